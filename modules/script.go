@@ -23,6 +23,7 @@ type Script struct {
 	Major    int    // version of the server; 0 if it is not known
 	Database string // "" is postgres
 	User     string // system user and database role; "" is postgres
+	Account  string // system user, if it is not User
 	Remote   string // libpq's parameters for a remote server and the role there, instead of Socket, Port and User
 	Text     string
 	Values   map[string]string // may be secret: they are passed on stdin
@@ -51,7 +52,7 @@ func (s Script) Command() Command {
 		Argv:   append(argv, "-f", "-"),
 		Env:    env,
 		Stdin:  []byte(s.variables() + s.Text + "\n"),
-		User:   user,
+		User:   cmp.Or(s.Account, user),
 		script: s.Remote == "", // no session elsewhere is read-only
 	}
 }

@@ -27,13 +27,13 @@ import (
 func Registry() runner.Registry {
 	return runner.Registry{
 		{Name: preflight.Name, New: preflight.New},
-		{Name: cluster.Name, New: cluster.New},
-		{Name: pki.Name, New: pki.New},
+		{Name: cluster.Name, New: cluster.New, Guests: true},
+		{Name: pki.Name, New: pki.New, Guests: true},
 		{Name: os.Name, New: os.New},
 		{Name: aptrepo.Name, New: aptrepo.New},
 		{Name: firewall.Name, New: firewall.New}, // before any service needs a host that is new
 		// Before PostgreSQL archives its first WAL.
-		{Name: pgbackrest.Name, New: pgbackrest.New, Reads: []string{cluster.Name, pki.Name, postgres.Name}},
+		{Name: pgbackrest.Name, New: pgbackrest.New, Guests: true, Reads: []string{cluster.Name, pki.Name, postgres.Name}},
 		{Name: etcd.Name, Group: "etcd", Called: []string{"etcd_cluster"}, New: etcd.New, Reads: []string{pki.Name}},
 		{Name: postgres.Name, Group: "postgres", Called: []string{"databases", "postgres_cluster", "pg_cluster"}, New: postgres.New, Reads: []string{cluster.Name, pki.Name}},
 		{Name: patroni.Name, Group: "postgres", New: patroni.New, Reads: []string{cluster.Name, pgbouncer.Name, pki.Name, postgres.Name}},
@@ -41,7 +41,7 @@ func Registry() runner.Registry {
 		{Name: keepalived.Name, Group: "balancers", New: keepalived.New, Reads: []string{haproxy.Name}},
 		{Name: pacemaker.Name, Group: "balancers", New: pacemaker.New, Reads: []string{haproxy.Name}},
 		{Name: haproxy.Name, Group: "balancers", Called: []string{"load_balancers"}, New: haproxy.New, Reads: []string{cluster.Name, pki.Name}},
-		{Name: pgmonitor.Name, New: pgmonitor.New, Reads: []string{cluster.Name, pgbouncer.Name, pki.Name, postgres.Name}}, // of all services before it
-		{Name: logging.Name, New: logging.New, Reads: []string{pki.Name}},                                                  // when the services have their logs
+		{Name: pgmonitor.Name, New: pgmonitor.New, Guests: true, Reads: []string{cluster.Name, pgbouncer.Name, pki.Name, postgres.Name}}, // of all services before it
+		{Name: logging.Name, New: logging.New, Reads: []string{pki.Name}},                                                                // when the services have their logs
 	}
 }

@@ -18,6 +18,7 @@ type Recorder interface {
 type LastRun struct {
 	User     string // who ran pgrun, and where: ann@laptop
 	Playbook string // the name of its file
+	Suffix   string // see View.Suffix
 	Ended    time.Time
 	Changed  int // steps
 	// Failed is set if the host may have been left with a part of the work. It is not set if the

@@ -15,10 +15,15 @@ type Entry struct {
 	Called []string
 	New    func() Role // fresh, with the defaults
 	Reads  []string    // sections of other roles, on this host, that it may read
+	// Guests is set for a role that runs on guests too. It keeps their things apart by
+	// View.Suffix, and installs no packages there.
+	Guests bool
 }
 
 // On reports whether the role may run on a host.
-func (e Entry) On(p Peer) bool { return e.Group == "" || p.In(e.Group) }
+func (e Entry) On(p Peer) bool { return (e.Group == "" || p.In(e.Group)) && !e.bars(p) }
+
+func (e Entry) bars(p Peer) bool { return p.Guest() && !e.Guests }
 
 // Registry is the literal table of roles.
 type Registry []Entry
@@ -64,7 +69,7 @@ func (r Registry) View(role, cluster string, host Peer, peers Peers, sections ma
 			seen[name] = section
 		}
 	}
-	return &View{Cluster: cluster, Host: host, peers: peers, sections: seen, report: report}
+	return &View{Cluster: cluster, Host: host, barred: entry.bars(host), peers: peers, sections: seen, report: report}
 }
 
 // Tell returns the host with what its roles publish and claim. view returns what

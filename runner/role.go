@@ -28,7 +28,7 @@ type Optional interface {
 // Wants reports whether a host has anything for a role to do.
 func Wants(role Role, v *View) bool {
 	optional, ok := role.(Optional)
-	return !ok || optional.Wanted(v)
+	return !v.barred && (!ok || optional.Wanted(v))
 }
 
 // WantsAction reports whether a host has anything for an action of a role to do. "" stands
@@ -110,6 +110,9 @@ type Action struct {
 	// Together marks an action in which all hosts of the cluster take part. pgrun refuses it
 	// with --limit and --local.
 	Together bool
+	// Shared marks a step of an upgrade that all clusters on a machine must take in one run (see
+	// Peer.GuestOf). Alike compares the hosts of all those clusters.
+	Shared bool
 	// Single marks an action that interrupts a cluster, or replaces its data, because the operator
 	// asks for it. pgrun refuses it for several clusters at once.
 	Single bool

@@ -12,6 +12,8 @@ type Peer struct {
 	Name    string     `json:"name"`
 	Address netip.Addr `json:"address"` // where cluster members reach it
 	Groups  []string   `json:"groups,omitempty"`
+	// GuestOf names the host of another cluster whose machine this one uses; "" for none.
+	GuestOf string `json:"guest_of,omitempty"`
 	// Told has what its roles publish, by role. Use Published to read it.
 	Told map[string]json.RawMessage `json:"told,omitempty"`
 	// Claims has the claims of its roles, in the registry's order.
@@ -56,6 +58,7 @@ type View struct {
 	// Cluster is the cluster's name.
 	Cluster string
 
+	barred   bool // the role does not run on guests, and the host is one
 	peers    Peers
 	sections map[string]Role
 	report   func(key, message string, warning bool)

@@ -46,6 +46,12 @@ type Role struct {
 	// allow, since a setting that is written but not in effect is a surprise at
 	// the next failover.
 	Restarts string `yaml:"restarts"`
+	// Lets one machine keep the backups of several clusters. Write it for one host of the group
+	// backup, and name a backup host of another cluster that has the same address. That host, the
+	// owner, has the packages, the firewall and all other settings of the machine. The guest has
+	// its own user, certificates and services, and needs its own pgbackrest.port and
+	// pgbackrest.folder, and with monitoring its own pgmonitor.node_port.
+	GuestOf string `yaml:"guest_of"`
 }
 
 // PostponesRestarts reports whether restarts wait for an operator.
@@ -64,6 +70,9 @@ func New() runner.Role { return &Role{Name: "main", PostgresVersion: 17, Restart
 // and as an etcd token.
 var clusterName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,48}[a-z0-9])?$`)
 
+// longestGuest leaves room for a role's prefix in the 31 characters that systemd allows for a user.
+const longestGuest = 17
+
 // Validate reports what the hosts of the cluster do not agree on.
 func (r *Role) Validate(v *runner.View) {
 	if !clusterName.MatchString(r.Name) {
@@ -74,6 +83,9 @@ func (r *Role) Validate(v *runner.View) {
 	}
 	if r.Restarts != "allow" && r.Restarts != "postpone" {
 		v.Problem("restarts", "%q is neither allow nor postpone", r.Restarts)
+	}
+	if r.GuestOf != "" && len(r.Name) > longestGuest {
+		v.Problem("guest_of", "the name %s is too long for the users of a guest, which allow %d characters: give this cluster a backup host of its own", r.Name, longestGuest)
 	}
 	r.validateNetworks(v)
 	r.validatePeers(v)

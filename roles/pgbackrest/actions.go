@@ -25,7 +25,7 @@ func (r *Role) Actions() []runner.Action {
 		case "status":
 			actions[i].Show, actions[i].SameVersion = r.strayToo(r.droppedToo(r.trialToo(r.copyToo(leftToo(r.alone(actions[i].Show)))))), true
 		}
-		actions[i].Wanted = wanted
+		actions[i].Wanted, actions[i].Shared = wanted, actions[i].Name == "download"
 	}
 	return append(append(actions, service.Reload(r.service),
 		runner.Action{Name: "check", Wanted: func(v *runner.View) bool { return r.fills(v) || len(r.common(v)) > 0 }, Unanimous: true, Do: r.check},
@@ -43,7 +43,7 @@ func (r *Role) idle(ready func(context.Context, *runner.Target) error) func(cont
 		if err := ready(ctx, t); err != nil || !r.fills(t.View) {
 			return err
 		}
-		has, err := repo.Read(ctx, t, t.Cluster)
+		has, err := repo.Read(ctx, t, repo.Of(t.View))
 		if err == nil && has.Status.Lock.Backup.Held {
 			err = runner.Refuse("a backup of %s is being taken, and the upgrade would end it: run again when `pgrun status` shows it", t.Cluster)
 		}

@@ -21,7 +21,6 @@ import (
 )
 
 const (
-	unit = "pgbackrest.service"
 	// copyPath is the program by which Patroni makes a replica's data from a backup.
 	copyPath = configDir + "/copy-replica"
 	// walPath is the program by which PostgreSQL archives WAL and gets it back.
@@ -45,19 +44,17 @@ var (
 	tellText string
 )
 
-// dropIn takes out the package's wait for the start, which takes three seconds.
-const dropIn = "# Written by pgrun.\n[Service]\nExecStartPost=\nLimitCORE=0\nNoNewPrivileges=yes\n"
-
 func (r *Role) service(v *runner.View) service.Service {
+	l, tls := layoutOf(v), pki.FolderOf(v).TLS(Name)
 	return service.Service{
 		Title: "pgBackRest", Packages: packages(v),
 		// 2.45 is the first with all that the configuration says.
 		Oldest: "2.45",
 		Unit: modules.Service{
-			Name: unit, Reload: []string{configPath, pki.CertificatePath(Name), pki.KeyPath(Name), pki.AuthorityPath},
+			Name: l.unit(), Reload: []string{l.Config(), tls.Certificate, tls.Key, tls.Authority},
 			RestartAtOnce: true, // whoever archives tries again
 		},
-		DropIn: dropIn, Shield: r.shield(v),
+		DropIn: l.dropIn(), Shield: r.shield(v),
 		Facts: r.facts, Well: r.well,
 	}
 }
@@ -68,7 +65,11 @@ func (r *Role) shield(v *runner.View) string {
 	if !v.Host.In(group) || v.Host.In("postgres") {
 		return "ProtectSystem=full\nProtectHome=yes\n"
 	}
-	return "ProtectSystem=strict\nProtectHome=yes\nReadWritePaths=" + r.archiveFolder() + " -/run/postgresql -/var/log/pgbackrest\n"
+	others := "-/run/postgresql -/var/log/pgbackrest"
+	if v.Host.Guest() {
+		others = layoutOf(v).spool()
+	}
+	return "ProtectSystem=strict\nProtectHome=yes\nReadWritePaths=" + r.archiveFolder() + " " + others + "\n"
 }
 
 // archiveFolder has the WAL in a repository.
@@ -79,8 +80,8 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.refuseLoss(ctx, t); err != nil {
 		return err
 	}
-	s := r.service(t.View)
-	if err := t.Ensure(ctx, s.Packages); err != nil {
+	s, l := r.service(t.View), layoutOf(t.View)
+	if err := t.Ensure(ctx, append([]modules.Module{service.Install(t.View, s.Packages)}, l.account()...)...); err != nil {
 		return err
 	}
 	if err := pki.Ensure(ctx, t, Name); err != nil {
@@ -90,19 +91,19 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	private := modules.Attributes{Owner: "root", Group: postgres.Superuser, Mode: 0o640}
+	private := modules.Attributes{Owner: "root", Group: l.User(), Mode: 0o640}
 	files := []modules.Module{
-		modules.Directory{Path: configDir, Attributes: modules.Root(0o755)},
-		modules.File{Path: configPath, Content: r.configuration(t.View, size{r.processes(t.Facts.CPUs), queue}), Attributes: private},
+		modules.Directory{Path: l.Dir(), Attributes: modules.Root(0o755)},
+		modules.File{Path: l.Config(), Content: r.configuration(t.View, size{r.processes(t.Facts.CPUs), queue}), Attributes: private},
 	}
 	if r.S3 != nil {
-		files = append(files, modules.File{Path: s3Authority, Content: string(r.S3.CACertificate), Absent: r.S3.CACertificate == "", Attributes: modules.Root(0o644)})
+		files = append(files, modules.File{Path: l.s3Authority(), Content: string(r.S3.CACertificate), Absent: r.S3.CACertificate == "", Attributes: modules.Root(0o644)})
 	}
 	if t.Host.In(group) {
 		if err := r.ensureFolder(ctx, t); err != nil {
 			return err
 		}
-		files = append(files, modules.File{Path: trialConfig, Content: r.trialConfiguration(t.View, size{processes: 1}), Attributes: private})
+		files = append(files, modules.File{Path: l.trialConfig(), Content: r.trialConfiguration(t.View, size{processes: 1}), Attributes: private})
 	}
 	pushes, err := r.pushFiles(ctx, t, size{r.processes(t.Facts.CPUs), queue})
 	if err != nil {
@@ -112,7 +113,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if r.answers(t.View) {
 		err = s.Apply(ctx, t, files...)
 	} else {
-		err = t.Ensure(ctx, append(files, modules.Service{Name: unit, Stopped: true, Disabled: true})...)
+		err = t.Ensure(ctx, append(files, modules.Service{Name: l.unit(), Stopped: true, Disabled: true})...)
 	}
 	if err != nil {
 		return err
@@ -125,16 +126,17 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 
 // programs are those that Patroni and the timers run.
 func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
+	l := layoutOf(v)
 	var numbers []int
 	names := map[int]string{}
 	for _, p := range r.filled(v) {
 		numbers, names[p.number] = append(numbers, p.number), p.name()
 	}
 	data := map[string]any{
-		"Tried": r.Schedule.Trial != "", "Places": r.places(v), "Pushes": r.pushes(v), "Push": pushPath, "QueueMB": queueMB, "Locks": lockDir, "Metrics": pgmonitor.TextFiles, "Looked": missingFolder(v), "Scheduled": len(r.Schedule.backups()) > 0,
-		"Stanza": v.Cluster, "Member": v.Host.Name, "Repositories": numbers, "Names": names, "Take": takePath, "Leads": v.Host.In("postgres"), "Socket": told(v.Host).Socket, "Port": told(v.Host).Port,
-		"Replicas": r.answers(v) && len(v.Group("postgres")) > 1, "Folder": r.trialFolder(), "Report": r.reportPath(), "Config": trialConfig, "Get": getPath,
-		"Data": told(v.Host).Data, "Bin": (&postgres.Role{}).Paths(runner.Section[*cluster.Role](v).PostgresVersion, "").Bin,
+		"Tried": r.Schedule.Trial != "", "Places": r.places(v), "Pushes": r.pushes(v), "Push": pushPath, "QueueMB": queueMB, "Locks": lockDir, "Metrics": pgmonitor.TextFilesOf(v), "Looked": missingFolder(v), "Scheduled": len(r.Schedule.backups()) > 0,
+		"Stanza": v.Cluster, "Member": v.Host.Name, "Repositories": numbers, "Names": names, "Take": l.takePath(), "Leads": v.Host.In("postgres"), "Socket": told(v.Host).Socket, "Port": told(v.Host).Port,
+		"Replicas": r.answers(v) && len(v.Group("postgres")) > 1, "Folder": r.trialFolder(), "Report": r.reportPath(), "Config": l.trialConfig(), "Get": l.getPath(),
+		"User": l.User(), "Incr": l.backupUnit("incr"), "Trial": l.trial(), "Data": told(v.Host).Data, "Bin": (&postgres.Role{}).Paths(runner.Section[*cluster.Role](v).PostgresVersion, "").Bin,
 	}
 	var files []modules.Module
 	add := func(wanted bool, path, text string) {
@@ -146,32 +148,33 @@ func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
 	add(len(r.pushes(v)) > 0, pushPath, pushText)
 	add(v.Host.In("postgres"), walPath, walText)
 	add(v.Host.In("postgres"), inheritedPath, inheritedText)
-	add(r.fills(v), takePath, takeText)
-	add(r.fills(v), tellPath, tellText)
-	add(r.fills(v), missingPath, missingText)
-	add(v.Host.In(group), tryPath, tryText)
-	add(v.Host.In(group), getPath, restore.GetWAL)
+	add(r.fills(v), l.takePath(), takeText)
+	add(r.fills(v), l.tellPath(), tellText)
+	add(r.fills(v), l.missingPath(), missingText)
+	add(v.Host.In(group), l.tryPath(), tryText)
+	add(v.Host.In(group), l.getPath(), restore.GetWAL)
 	return files
 }
 
 // ensureFolder gives the folder of the repository to pgBackRest, unless it holds what is
 // somebody else's.
 func (r *Role) ensureFolder(ctx context.Context, t *runner.Target) error {
-	owner, err := modules.SomebodyElses(ctx, t, r.Folder, postgres.Superuser)
+	l := layoutOf(t.View)
+	owner, err := modules.SomebodyElses(ctx, t, r.Folder, l.User())
 	if err != nil {
 		return err
 	}
 	if owner != "" {
-		return runner.Refuse("pgbackrest: %s on %s belongs to %s and is not empty, so it is not given to pgBackRest: write another folder, or, if a repository of pgBackRest is in it, run `chown -R postgres:postgres %s`",
-			r.Folder, t.Host.Name, owner, r.Folder)
+		return runner.Refuse("pgbackrest: %s on %s belongs to %s and is not empty, so it is not given to pgBackRest: write another folder, or, if a repository of pgBackRest is in it, run `chown -R %[4]s:%[4]s %[1]s`",
+			r.Folder, t.Host.Name, owner, l.User())
 	}
-	private := modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o750}
-	return t.Ensure(ctx, modules.Directory{Path: r.Folder, Attributes: private}, modules.Directory{Path: r.archiveFolder(), Attributes: private})
+	return t.Ensure(ctx, modules.Directory{Path: r.Folder, Attributes: l.owned()}, modules.Directory{Path: r.archiveFolder(), Attributes: l.owned()})
 }
 
 // refuseForeign leaves a configuration alone that somebody else wrote: backups may depend on
 // it. pgBackRest would no longer read the older one of its two places.
 func refuseForeign(ctx context.Context, o *runner.Observer) error {
+	configPath := layoutOf(o.View).Config()
 	text, err := o.ReadFile(ctx, configPath, modules.MaxFile)
 	if err == nil && !strings.HasPrefix(string(text), written) {
 		return runner.Refuse("%s on %s was written by somebody else, and pgrun would replace it: move it away if nothing there is needed any more, and run again", configPath, o.Host.Name)

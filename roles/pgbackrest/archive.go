@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/pgmonitor"
-	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -42,7 +42,7 @@ func (r *Role) archive(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	return t.Ensure(ctx, metrics())
+	return t.Ensure(ctx, metrics(t.View))
 }
 
 // askable reports whether pgBackRest can be asked. In check mode it may have to be installed first.
@@ -51,7 +51,7 @@ func askable(ctx context.Context, t *runner.Target) (bool, error) {
 		return true, nil
 	}
 	return t.Known(ctx, "the repository", func(ctx context.Context) error {
-		_, err := repo.Read(ctx, t, t.Cluster)
+		_, err := repo.Read(ctx, t, repo.Of(t.View))
 		return err
 	})
 }
@@ -79,7 +79,7 @@ func (r *Role) fillsNow(ctx context.Context, t *runner.Target) (bool, error) {
 // backups under the same name.
 func (r *Role) stanza(t *runner.Target, p repository, made *bool) modules.Module {
 	return modules.Func{Name: p.String(), Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
-		has, err := repo.Read(ctx, reader, t.Cluster)
+		has, err := repo.Read(ctx, reader, repo.Of(t.View))
 		if err != nil {
 			return nil, err
 		}
@@ -106,7 +106,7 @@ func (r *Role) stanza(t *runner.Target, p repository, made *bool) modules.Module
 // foreign refuses a repository that has the backups of another cluster under this name. Until
 // that is settled, PostgreSQL keeps its WAL.
 func foreign(ctx context.Context, r modules.Reader, t *runner.Target, p repository, archived string) error {
-	for _, n := range rest.TakeSnapshot(ctx, r, t.Group("postgres")).Nodes {
+	for _, n := range rest.TakeSnapshot(ctx, pki.FolderOf(t.View).Reader(r), t.Group("postgres")).Nodes {
 		if n.System != "" && n.System != archived {
 			return runner.Refuse("%s has backups of another cluster under the name %s (its data is %s, and this cluster's is %s). If this cluster is to have the data of those backups, run `pgrun restore.yml -e latest=true`; "+
 				"if nobody needs them, move the folders archive/%[2]s and backup/%[2]s of the repository away", p, t.Cluster, archived, n.System)
@@ -119,7 +119,7 @@ func foreign(ctx context.Context, r modules.Reader, t *runner.Target, p reposito
 // host may be ready before the others.
 func whenReady(ctx context.Context, h modules.Host, t *runner.Target, deadline time.Duration, command string) error {
 	for end := time.Now().Add(t.Patience); ; {
-		_, err := h.Exec(ctx, modules.Command{Argv: []string{"pgbackrest", command, "--stanza=" + t.Cluster}, User: postgres.Superuser, Deadline: deadline})
+		_, err := h.Exec(ctx, repo.Of(t.View).Command(deadline, command))
 		if err == nil || !repo.Unready(err) || time.Now().After(end) {
 			return repo.Explain(err)
 		}
@@ -135,7 +135,7 @@ func whenReady(ctx context.Context, h modules.Host, t *runner.Target, deadline t
 func (r *Role) first(ctx context.Context, t *runner.Target, p repository) error {
 	var has repo.Stanza
 	known, err := t.Known(ctx, "backups in "+p.String(), func(ctx context.Context) (err error) {
-		has, err = repo.Read(ctx, t, t.Cluster)
+		has, err = repo.Read(ctx, t, repo.Of(t.View))
 		return err
 	})
 	if _, there := has.Last(p.number); err != nil || !known || there {
@@ -146,13 +146,14 @@ func (r *Role) first(ctx context.Context, t *runner.Target, p repository) error 
 
 // metrics tells Prometheus of the backups that there were before it came. Later ones do so
 // themselves.
-func metrics() modules.Module {
-	return modules.Run{Name: "metrics of the backups", Command: modules.Command{Argv: []string{tellPath, "backup"}}, Needed: func(ctx context.Context, r modules.Reader) (string, error) {
-		monitored, err := modules.Lookup(ctx, r, pgmonitor.TextFiles)
+func metrics(v *runner.View) modules.Module {
+	l := layoutOf(v)
+	return modules.Run{Name: "metrics of the backups", Command: modules.Command{Argv: []string{l.tellPath(), "backup"}, Env: l.Env()}, Needed: func(ctx context.Context, r modules.Reader) (string, error) {
+		monitored, err := modules.Lookup(ctx, r, pgmonitor.TextFilesOf(v))
 		if err != nil || monitored == nil {
 			return "", err
 		}
-		if known, err := modules.Lookup(ctx, r, pgmonitor.TextFiles+"/pgrun_backup.prom"); err != nil || known != nil {
+		if known, err := modules.Lookup(ctx, r, pgmonitor.TextFilesOf(v)+"/pgrun_backup.prom"); err != nil || known != nil {
 			return "", err
 		}
 		return "there are none yet", nil

@@ -17,16 +17,15 @@ const (
 	// pushDeadline is how long a segment may take to reach the repositories, as pgBackRest's
 	// own check waits (archive-timeout).
 	pushDeadline = 90 * time.Second
-	// triedPath has the digest of the configuration with which WAL last arrived.
-	triedPath = configDir + "/tried"
-	arrival   = "WAL arrives in the repositories"
+	arrival      = "WAL arrives in the repositories"
 )
 
 // arrives has the leader finish a segment of WAL, and waits until it is in all repositories. Once
 // that has succeeded, it is done again when a repository is new or the configuration has changed.
 func arrives(t *runner.Target, made bool) modules.Module {
+	triedPath := layoutOf(t.View).triedPath()
 	return modules.Func{Name: arrival, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		now, err := configured(ctx, r)
+		now, err := configured(ctx, r, t.View)
 		if err != nil {
 			return nil, err
 		}
@@ -44,9 +43,10 @@ func arrives(t *runner.Target, made bool) modules.Module {
 }
 
 // configured returns a digest of the files on which the archive depends.
-func configured(ctx context.Context, r modules.Reader) (string, error) {
+func configured(ctx context.Context, r modules.Reader, v *runner.View) (string, error) {
+	l, tls := layoutOf(v), pki.FolderOf(v).TLS(Name)
 	sum := sha256.New()
-	for _, path := range []string{configPath, s3Authority, pki.AuthorityPath, pki.CertificatePath(Name)} {
+	for _, path := range []string{l.Config(), l.s3Authority(), tls.Authority, tls.Certificate} {
 		text, err := r.ReadFile(ctx, path, modules.MaxFile)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", err

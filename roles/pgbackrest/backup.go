@@ -15,10 +15,6 @@ import (
 // kinds are those of pgBackRest's backups.
 func kinds() []string { return []string{"full", "diff", "incr"} }
 
-// backupUnit is the unit that takes a backup. Timers start it, and so does pgrun: a backup goes
-// on when a run ends.
-func backupUnit(kind string) string { return "pgrun-backup@" + kind + ".service" }
-
 func validKind(_ *runner.View, kind string) error {
 	if slices.Contains(kinds(), kind) {
 		return nil
@@ -48,11 +44,11 @@ func newer(b repo.Backup, before repo.Stanza) bool {
 
 // take has a backup taken, and waits for its end as long as the run has patience.
 func (r *Role) take(ctx context.Context, t *runner.Target, kind string) error {
-	before, err := repo.Read(ctx, t, t.Cluster)
+	before, err := repo.Read(ctx, t, repo.Of(t.View))
 	if err != nil && !t.Check {
 		return err
 	}
-	name, took := backupUnit(kind), time.Now()
+	name, took := layoutOf(t.View).backupUnit(kind), time.Now()
 	if err := t.Ensure(ctx, modules.Always(kind+" backup", modules.Change{Summary: "started", Apply: func(ctx context.Context, h modules.Host) error {
 		return h.Job(ctx, name, "start-no-block")
 	}})); err != nil || t.Check {
@@ -75,7 +71,7 @@ func (r *Role) take(ctx context.Context, t *runner.Target, kind string) error {
 		t.Report("the "+kind+" backup goes on; `pgrun status` shows when it is complete", 0)
 		return nil
 	}
-	after, err := repo.Read(ctx, t, t.Cluster)
+	after, err := repo.Read(ctx, t, repo.Of(t.View))
 	if last, there := after.Last(0); there {
 		t.Report(fmt.Sprintf("%s backup %s of %s", last.Type, last.Label, repo.Size(last.Info.Size)), 0)
 	}
@@ -88,7 +84,7 @@ func taken(ctx context.Context, r modules.Reader, t *runner.Target, unit string,
 	if err != nil || is.Running() {
 		return false, err
 	}
-	now, err := repo.Read(ctx, r, t.Cluster)
+	now, err := repo.Read(ctx, r, repo.Of(t.View))
 	if err != nil {
 		return false, err
 	}

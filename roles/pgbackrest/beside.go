@@ -13,13 +13,12 @@ import (
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
+	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
 const (
-	// copyUnit runs the copy of the cluster at an earlier moment.
-	copyUnit = "pgrun-copy.service"
 	// copyDeadline is for the copy of a big database, and for days of WAL.
 	copyDeadline = 48 * time.Hour
 	endsCopy     = "`pgrun restore-copy.yml -e end=true` stops it and deletes it"
@@ -36,9 +35,7 @@ CollectMode=inactive-or-failed
 [Service]
 Type=forking
 PIDFile=` + r.copyFolder() + `/data/postmaster.pid
-User=postgres
-Group=postgres
-ExecStart=` + tryPath + ` ` + r.copyFolder() + ` "` + strings.Join(c.Options, `" "`) + `"
+` + layoutOf(v).runsAs() + `ExecStart=` + layoutOf(v).tryPath() + ` ` + r.copyFolder() + ` "` + strings.Join(c.Options, `" "`) + `"
 KillMode=mixed
 KillSignal=SIGQUIT
 TimeoutStartSec=infinity
@@ -66,8 +63,8 @@ func (r *Role) copy(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	steps := append(r.programs(t.View, queue), // those of an earlier pgrun make no copies
-		modules.File{Path: units + copyUnit, Content: r.copyService(t.View, c), Attributes: modules.Root(0o644)},
-		begins(c))
+		modules.File{Path: units + layoutOf(t.View).copyUnit(), Content: r.copyService(t.View, c), Attributes: modules.Root(0o644)},
+		begins(layoutOf(t.View).copyUnit(), c))
 	if err := t.Ensure(ctx, steps...); err != nil || t.Check {
 		return err
 	}
@@ -91,7 +88,7 @@ func (r *Role) chooseCopy(ctx context.Context, o *runner.Observer) (restore.Copy
 }
 
 // begins restores the copy and has it replay WAL, until it takes writes.
-func begins(c restore.Copy) modules.Module {
+func begins(copyUnit string, c restore.Copy) modules.Module {
 	return modules.Always("copy of the cluster", modules.Change{Summary: c.Moment + ", from " + repo.Size(c.From.Info.Size) + " of " + c.From.Label, Deadline: copyDeadline, Apply: func(ctx context.Context, h modules.Host) error {
 		if err := h.Job(ctx, "", "daemon-reload"); err != nil {
 			return err
@@ -125,7 +122,7 @@ func needsHost(v *runner.View) {
 // tellCopy says what to type.
 func (r *Role) tellCopy(ctx context.Context, t *runner.Target, c restore.Copy) error {
 	major := runner.Section[*cluster.Role](t.View).PostgresVersion
-	server := postgres.Server{Bin: (&postgres.Role{}).Paths(major, "").Bin, Data: r.copyFolder() + "/data", Socket: r.copyFolder(), Port: 5432, Major: major}
+	server := postgres.Server{Bin: (&postgres.Role{}).Paths(major, "").Bin, Data: r.copyFolder() + "/data", Socket: r.copyFolder(), Port: 5432, Major: major, Account: layoutOf(t.View).User()}
 	var newest *time.Time
 	if err := server.Query(ctx, t, "postgres", "SELECT coalesce(pg_catalog.to_json(pg_catalog.pg_last_xact_replay_timestamp()), 'null');\n", nil, &newest); err != nil {
 		return err
@@ -135,7 +132,7 @@ func (r *Role) tellCopy(ctx context.Context, t *runner.Target, c restore.Copy) e
 		last = newest.UTC().Format(time.RFC3339Nano)
 	}
 	t.Report(fmt.Sprintf("a copy of the cluster runs beside it: %s; last transaction: %s", c.Moment, last), 0)
-	for _, line := range r.bringsBack(t, major, restore.Leader(ctx, t, t.View)) {
+	for _, line := range r.bringsBack(t, major, restore.Leader(ctx, pki.FolderOf(t.View).Reader(t), t.View)) {
 		t.Report(line, 0)
 	}
 	t.Report("then: "+endsCopy, 0)
@@ -148,12 +145,16 @@ func (r *Role) bringsBack(t *runner.Target, major int, leader string) []string {
 	members := t.Group("postgres")
 	server := told(members[max(0, slices.IndexFunc(members, func(p runner.Peer) bool { return p.Name == leader }))])
 	leader = cmp.Or(leader, "LEADER")
+	machine, dump := cmp.Or(t.Host.GuestOf, t.Host.Name), "sudo -u postgres pg_dump"
+	if t.Host.Guest() || len(t.Host.GuestPackages(Name)) > 0 { // the machine may have several major versions
+		dump = "sudo -u " + layoutOf(t.View).User() + " " + (&postgres.Role{}).Paths(major, "").Bin + "/pg_dump -U postgres"
+	}
 	table := "-t"
 	if major >= 16 {
 		table = "--table-and-children"
 	}
 	return []string{
-		fmt.Sprintf("to bring a table back: ssh %s sudo -u postgres pg_dump -Fc -h %s %s TABLE DATABASE | ssh %s 'umask 077; cat >TABLE.dump'", t.Host.Name, r.copyFolder(), table, leader),
+		fmt.Sprintf("to bring a table back: ssh %s %s -Fc -h %s %s TABLE DATABASE | ssh %s 'umask 077; cat >TABLE.dump'", machine, dump, r.copyFolder(), table, leader),
 		fmt.Sprintf("and, with its owner's password: ssh -t %s pg_restore -1 -h %s -p %d -U OWNER -d DATABASE TABLE.dump", leader, server.Socket, server.Port),
 	}
 }

@@ -56,7 +56,7 @@ func (r *Role) refuseLoss(ctx context.Context, t *runner.Target) error {
 // refuseAnotherPassword refuses to write another password than that of a repository: nobody could
 // archive there any more, or read what it has.
 func (r *Role) refuseAnotherPassword(ctx context.Context, t *runner.Target) error {
-	text, err := t.ReadFile(ctx, configPath, modules.MaxFile)
+	text, err := t.ReadFile(ctx, layoutOf(t.View).Config(), modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -80,11 +80,11 @@ func (r *Role) refuseAnotherPassword(ctx context.Context, t *runner.Target) erro
 
 // refuseUnlessWrong lets a run correct a password with which the repository cannot be read.
 func (r *Role) refuseUnlessWrong(ctx context.Context, t *runner.Target, p repository) error {
-	if _, err := repo.Read(ctx, t, t.Cluster); runner.IsRefused(err) {
+	if _, err := repo.Read(ctx, t, repo.Of(t.View)); runner.IsRefused(err) {
 		return nil
 	}
 	return runner.Refuse("pgbackrest.cipher_pass and encrypt cannot change: %s could no longer be read. Restore the former values, which are in %s on %s. If the old backups are not needed any more, move them away, remove %s on that host, and run again",
-		p, configPath, t.Host.Name, p.markPath())
+		p, layoutOf(t.View).Config(), t.Host.Name, p.markPath())
 }
 
 // password is that of the repositories, "" if they are not encrypted.

@@ -34,10 +34,10 @@ func (r *Role) refuseIfReadable(ctx context.Context, t *runner.Target, configura
 		case runner.IsRefused(err) || err == nil && state.Empty(): // there is nothing that the former password opens
 		case err == nil:
 			return runner.Refuse("pgbackrest.cipher_pass and encrypt cannot change: %s could no longer be read. Restore the former values, which are in %s on %s. If the old backups are not needed any more, move them away, and run again",
-				p, configPath, t.Host.Name)
+				p, layoutOf(t.View).Config(), t.Host.Name)
 		default: // this may be the last copy of the password
 			return runner.Refuse("pgbackrest.cipher_pass or encrypt has changed, and nobody can tell whether %s could still be read, since it does not answer (%w). Run again when it does, or restore the former values, which are in %s on %s. If they are wrong, or its backups are not needed any more, move that file away, and run again",
-				p, err, configPath, t.Host.Name)
+				p, err, layoutOf(t.View).Config(), t.Host.Name)
 		}
 	}
 	return nil
@@ -63,7 +63,7 @@ func (r *Role) refuseUnreadable(ctx context.Context, t *runner.Target) error {
 
 // stateOf returns the state of the repository that has this number in the present configuration.
 func stateOf(ctx context.Context, t *runner.Target, number int) (repo.State, error) {
-	has, err := repo.Read(ctx, t, t.Cluster)
+	has, err := repo.Read(ctx, t, repo.Of(t.View))
 	if state := has.Of(number); state.Number == number {
 		return state, state.Err()
 	}

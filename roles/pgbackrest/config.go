@@ -10,12 +10,10 @@ import (
 )
 
 const (
-	configDir  = "/etc/pgbackrest"
-	configPath = configDir + "/pgbackrest.conf"
-	written    = "# Written by pgrun: a change made here is lost at its next run.\n"
-	// lockDir is below a folder that only postgres can write to, and that is there after a
-	// boot. Anybody could take pgBackRest's own default in /tmp.
-	lockDir = "/run/postgresql/pgbackrest"
+	// configDir and lockDir are those of database hosts. Code for backup hosts uses layout.
+	configDir = "/etc/pgbackrest"
+	written   = "# Written by pgrun: a change made here is lost at its next run.\n"
+	lockDir   = "/run/postgresql/pgbackrest"
 )
 
 // file is a configuration of pgBackRest.
@@ -35,7 +33,7 @@ type size struct {
 func (r *Role) configuration(v *runner.View, s size) string {
 	f := &file{}
 	f.WriteString(written)
-	r.global(f, s, lockDir)
+	r.global(f, v, s, layoutOf(v).locks())
 	for _, p := range r.repositories(v) {
 		r.describe(f, v, p)
 	}
@@ -73,12 +71,17 @@ func (r *Role) patience(f *file, v *runner.View) {
 }
 
 // global has what is the same everywhere.
-func (r *Role) global(f *file, s size, locks string) {
+func (r *Role) global(f *file, v *runner.View, s size, locks string) {
 	f.section("global")
 	f.set("compress-type", "zst")
 	f.set("lock-path", locks)
 	f.set("log-level-console", "warn")
-	f.set("log-level-file", "info")
+	if v.Host.Guest() { // the folders of the package are the owner's; warnings are in the journal
+		f.set("log-level-file", "off")
+		f.set("spool-path", layoutOf(v).spool())
+	} else {
+		f.set("log-level-file", "info")
+	}
 	f.set("process-max", s.processes)
 	f.set("start-fast", "y") // otherwise a backup waits for the next checkpoint
 	// A host that is gone is noticed after a minute. Otherwise what it had locked would stay so
@@ -95,7 +98,7 @@ func (r *Role) describe(f *file, v *runner.View, p repository) {
 			return // another backup host has it
 		}
 		f.set(p.key("host"), p.host.Address)
-		r.tls(f, p.key("host"), told(p.host).Answers)
+		r.tls(f, v, p.key("host"), told(p.host).Answers)
 		return
 	}
 	switch {
@@ -105,7 +108,7 @@ func (r *Role) describe(f *file, v *runner.View, p repository) {
 		if hosts := v.Group(group); !v.Host.In("postgres") && hosts[0].Name != v.Host.Name {
 			return
 		}
-		r.S3.describe(f, p)
+		r.S3.describe(f, v, p)
 	default:
 		f.set(p.key("path"), r.SharedFolder)
 	}
@@ -119,12 +122,12 @@ func (r *Role) describe(f *file, v *runner.View, p repository) {
 }
 
 // tls has how this host shows who it is to another one.
-func (r *Role) tls(f *file, prefix string, port int) {
+func (r *Role) tls(f *file, v *runner.View, prefix string, port int) {
 	f.set(prefix+"-type", "tls")
 	f.set(prefix+"-port", port)
-	f.set(prefix+"-ca-file", pki.AuthorityPath)
-	f.set(prefix+"-cert-file", pki.CertificatePath(Name))
-	f.set(prefix+"-key-file", pki.KeyPath(Name))
+	f.set(prefix+"-ca-file", pki.FolderOf(v).Authority())
+	f.set(prefix+"-cert-file", pki.FolderOf(v).Certificate(Name))
+	f.set(prefix+"-key-file", pki.FolderOf(v).Key(Name))
 }
 
 // server has who may connect to this host: on a database host those that take its backups, on
@@ -135,9 +138,9 @@ func (r *Role) server(f *file, v *runner.View) {
 	}
 	f.set("tls-server-address", v.Host.Address)
 	f.set("tls-server-port", r.Port)
-	f.set("tls-server-ca-file", pki.AuthorityPath)
-	f.set("tls-server-cert-file", pki.CertificatePath(Name))
-	f.set("tls-server-key-file", pki.KeyPath(Name))
+	f.set("tls-server-ca-file", pki.FolderOf(v).Authority())
+	f.set("tls-server-cert-file", pki.FolderOf(v).Certificate(Name))
+	f.set("tls-server-key-file", pki.FolderOf(v).Key(Name))
 	from := v.Group(group)
 	if v.Host.In(group) || len(from) == 0 {
 		from = v.Group("postgres")
@@ -172,7 +175,7 @@ func (r *Role) servers(f *file, v *runner.View) {
 		if p.Name != v.Host.Name {
 			add(p)
 			set("host", p.Address)
-			r.tls(f, fmt.Sprintf("pg%d-host", number), told(p).Answers)
+			r.tls(f, v, fmt.Sprintf("pg%d-host", number), told(p).Answers)
 		}
 	}
 }

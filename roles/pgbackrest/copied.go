@@ -33,16 +33,17 @@ func (c copied) String() string {
 var copyMoment = regexp.MustCompile(`(?m)^Description=Copy of [^ ]+: (.*)$`)
 
 // copied returns the copy that is on this host, nil if there is none.
-func (r *Role) copied(ctx context.Context, reader modules.Reader) (*copied, error) {
-	folder, err := modules.Lookup(ctx, reader, r.copyFolder())
+func (r *Role) copied(ctx context.Context, o *runner.Observer) (*copied, error) {
+	copyUnit := layoutOf(o.View).copyUnit()
+	folder, err := modules.Lookup(ctx, o, r.copyFolder())
 	if err != nil || folder == nil {
 		return nil, err
 	}
-	text, err := reader.ReadFile(ctx, units+copyUnit, 0)
+	text, err := o.ReadFile(ctx, units+copyUnit, 0)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	unit, err := reader.Unit(ctx, copyUnit)
+	unit, err := o.Unit(ctx, copyUnit)
 	if err != nil {
 		return nil, err
 	}
@@ -58,6 +59,7 @@ func (r *Role) copied(ctx context.Context, reader modules.Reader) (*copied, erro
 
 // endCopy stops the copy and deletes it.
 func (r *Role) endCopy(ctx context.Context, t *runner.Target) error {
+	copyUnit := layoutOf(t.View).copyUnit()
 	return t.Ensure(ctx,
 		modules.Service{Name: copyUnit, Stopped: true, Disabled: true},
 		modules.Func{Name: "copy in " + r.copyFolder(), Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
@@ -66,12 +68,14 @@ func (r *Role) endCopy(ctx context.Context, t *runner.Target) error {
 			if err != nil || unread != nil || folder == nil && file == nil {
 				return nil, errors.Join(err, unread)
 			}
-			return &modules.Change{Summary: "it is deleted", Deadline: deleteDeadline, Apply: r.deleteCopy}, nil
+			return &modules.Change{Summary: "it is deleted", Deadline: deleteDeadline, Apply: func(ctx context.Context, h modules.Host) error {
+				return r.deleteCopy(ctx, h, copyUnit)
+			}}, nil
 		}},
 	)
 }
 
-func (r *Role) deleteCopy(ctx context.Context, h modules.Host) error {
+func (r *Role) deleteCopy(ctx context.Context, h modules.Host, copyUnit string) error {
 	if _, err := h.Exec(ctx, modules.Command{Argv: []string{"rm", "-rf", r.copyFolder()}, Deadline: deleteDeadline}); err != nil {
 		return err
 	}

@@ -106,7 +106,7 @@ func lastDropped(ctx context.Context, o *runner.Observer) (time.Time, error) {
 // since tells of each repository that has no backup since WAL was dropped. From a later backup, a
 // restore passes the hole. Hosts that take the backups say themselves which ones do not answer.
 func (r *Role) since(ctx context.Context, o *runner.Observer, at time.Time) (faults []string) {
-	has, failed := repo.Read(ctx, o, o.Cluster)
+	has, failed := repo.Read(ctx, o, repo.Of(o.View))
 	for _, p := range r.repositories(o.View) {
 		unread := failed
 		if state := has.Of(p.number); state.Number == p.number {

@@ -21,7 +21,7 @@ func (r *Role) place(p repository) string {
 }
 
 // markPath is outside the repository: it is there when the repository's disk is not.
-func (p repository) markPath() string { return configDir + "/repository-" + p.name() }
+func (p repository) markPath() string { return p.dir + "/repository-" + p.name() }
 
 // mark notes that the repository has been made.
 func (p repository) mark(place string) modules.Module {

@@ -9,11 +9,6 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-const (
-	missing     = "pgrun-missing-wal"
-	missingPath = configDir + "/tell-missing"
-)
-
 //go:embed tell-missing.pl
 var missingText string
 
@@ -26,7 +21,7 @@ After=network-online.target
 ConditionPathIsDirectory=%s
 [Service]
 Type=oneshot
-ExecStart=` + missingPath + `
+%sExecStart=%s
 TimeoutStartSec=30min
 Nice=19
 IOSchedulingClass=idle
@@ -39,16 +34,17 @@ NoNewPrivileges=yes
 // missingFolder has what the last look found: for Prometheus, where it collects metrics.
 func missingFolder(v *runner.View) string {
 	if v.Monitored() {
-		return pgmonitor.TextFiles
+		return pgmonitor.TextFilesOf(v)
 	}
-	return configDir
+	return layoutOf(v).Dir()
 }
 
 // watchArchive has the host that takes the backups look for holes in the archive. A leader that is
 // lost with WAL, or a disk that loses files, tells nobody.
 func (r *Role) watchArchive(v *runner.View) []modules.Module {
-	unwanted := !r.fills(v)
+	unwanted, l := !r.fills(v), layoutOf(v)
+	missing := "pgrun-missing-wal" + l.Suffix
 	return append([]modules.Module{
-		modules.File{Path: units + missing + ".service", Content: fmt.Sprintf(missingService, missingFolder(v)), Absent: unwanted, Attributes: modules.Root(0o644)},
+		modules.File{Path: units + missing + ".service", Content: fmt.Sprintf(missingService, missingFolder(v), l.environment(), l.missingPath()), Absent: unwanted, Attributes: modules.Root(0o644)},
 	}, scheduled(missing+".timer", timer("Look for WAL that the repositories lack", "hourly", missing+".service"), missing+".service", unwanted)...)
 }

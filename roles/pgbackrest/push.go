@@ -57,12 +57,13 @@ func (r *Role) pushFiles(ctx context.Context, t *runner.Target, s size) ([]modul
 		wanted = append(wanted, p.config())
 		files = append(files, modules.File{Path: p.config(), Content: r.pushConfiguration(t.View, s, p), Attributes: private})
 	}
-	there, err := t.ReadDir(ctx, configDir)
+	dir := layoutOf(t.View).Dir()
+	there, err := t.ReadDir(ctx, dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	for _, name := range there {
-		path := configDir + "/" + name
+		path := dir + "/" + name
 		if strings.HasPrefix(name, "push-") && strings.HasSuffix(name, ".conf") && !slices.Contains(wanted, path) {
 			files = append(files, modules.File{Path: path, Absent: true})
 		}
@@ -75,7 +76,7 @@ func (r *Role) pushFiles(ctx context.Context, t *runner.Target, s size) ([]modul
 func (r *Role) pushConfiguration(v *runner.View, s size, p place) string {
 	f := &file{}
 	f.WriteString(written)
-	r.global(f, s, lockDir+"/"+p.Name)
+	r.global(f, v, s, lockDir+"/"+p.Name)
 	f.set("archive-async", "y")
 	f.set("io-timeout", 10)
 	r.describe(f, v, p.repository)

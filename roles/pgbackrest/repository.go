@@ -13,6 +13,7 @@ type repository struct {
 	number int
 	host   runner.Peer // of the group backup; the zero Peer for S3 and a shared folder
 	s3     bool
+	dir    string // where this host keeps its mark
 }
 
 // String names the repository in messages.
@@ -43,14 +44,15 @@ func (p repository) key(option string) string { return fmt.Sprintf("repo%d-%s", 
 // repositories returns those of the cluster.
 func (r *Role) repositories(v *runner.View) []repository {
 	var list []repository
+	dir := layoutOf(v).Dir()
 	for _, p := range v.Group(group) {
-		list = append(list, repository{number: len(list) + 1, host: p})
+		list = append(list, repository{number: len(list) + 1, dir: dir, host: p})
 	}
 	if r.S3 != nil {
-		list = append(list, repository{number: len(list) + 1, s3: true})
+		list = append(list, repository{number: len(list) + 1, dir: dir, s3: true})
 	}
 	if r.SharedFolder != "" {
-		list = append(list, repository{number: len(list) + 1})
+		list = append(list, repository{number: len(list) + 1, dir: dir})
 	}
 	return list
 }

@@ -24,7 +24,7 @@ import (
 const Name = "pgbackrest"
 
 // group is that of the hosts with a repository.
-const group = "backup"
+const group = runner.Backups
 
 // Role is the section pgbackrest.
 type Role struct {
@@ -128,9 +128,10 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 		if v.Host.In(group) || len(v.Group(group)) == 0 {
 			from = []string{"postgres"}
 		}
-		claims.Units = []string{unit}
-		claims.Ports = []runner.Port{{Number: r.Port, Key: "port", What: "pgBackRest", Unit: unit, Groups: from}}
-		claims.Certificates = []runner.Certificate{{Purpose: Name, Owner: postgres.Superuser, Client: true, AddressAsName: true}}
+		l := layoutOf(v)
+		claims.Units = []string{l.unit()}
+		claims.Ports = []runner.Port{{Number: r.Port, Key: "port", What: "pgBackRest", Unit: l.unit(), Groups: from}}
+		claims.Certificates = []runner.Certificate{{Purpose: Name, Owner: l.User(), Client: true, AddressAsName: true}}
 	}
 	if v.Host.In(group) {
 		claims.Folders = []string{r.Folder}
@@ -165,6 +166,10 @@ func packages(v *runner.View) apt.Packages {
 		server := (&postgres.Role{}).Install(runner.Section[*cluster.Role](v).PostgresVersion)
 		names, p.Preseed = append(names, server.Names...), server.Preseed
 	}
-	p.Names = slices.Clone(names)
+	for _, name := range append(names, v.Host.GuestPackages(Name)...) {
+		if !slices.Contains(p.Names, name) {
+			p.Names = append(p.Names, name)
+		}
+	}
 	return p
 }

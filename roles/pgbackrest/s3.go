@@ -38,8 +38,6 @@ type S3 struct {
 const (
 	// stylePath is the form of requests in which the bucket is part of the path.
 	stylePath = "path"
-	// s3Authority has the authority of the storage's certificate.
-	s3Authority = configDir + "/s3.crt"
 )
 
 var (
@@ -56,7 +54,7 @@ func (s *S3) String() string {
 	return "s3://" + s.Bucket + s.folder()
 }
 
-func (s *S3) describe(f *file, p repository) {
+func (s *S3) describe(f *file, v *runner.View, p repository) {
 	f.set(p.key("type"), "s3")
 	f.set(p.key("path"), s.folder())
 	f.set(p.key("s3-bucket"), s.Bucket)
@@ -68,7 +66,7 @@ func (s *S3) describe(f *file, p repository) {
 		f.set(p.key("s3-uri-style"), stylePath)
 	}
 	if s.CACertificate != "" {
-		f.set(p.key("storage-ca-file"), s3Authority)
+		f.set(p.key("storage-ca-file"), layoutOf(v).s3Authority())
 	}
 }
 

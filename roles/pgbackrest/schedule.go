@@ -8,31 +8,24 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-const (
-	takePath = configDir + "/take-backup"
-	tryPath  = configDir + "/try-backup"
-	getPath  = configDir + "/get-wal"
-	tellPath = configDir + "/tell-metrics"
-	units    = "/etc/systemd/system/"
-)
+const units = "/etc/systemd/system/"
 
 // backupService is the unit for backups of all kinds. Without backup hosts every member has it,
 // and it does something only on the leader.
 func (r *Role) backupService(v *runner.View) string {
+	l := layoutOf(v)
 	text := `# Written by pgrun.
 [Unit]
 Description=Backup of PostgreSQL (%i)
 After=network-online.target
 [Service]
 Type=oneshot
-User=postgres
-Group=postgres
-`
+` + l.runsAs()
 	if v.Host.In("postgres") {
-		text += "ExecCondition=" + takePath + " leads\n"
+		text += "ExecCondition=" + l.takePath() + " leads\n"
 	}
-	return text + `ExecStart=` + takePath + ` %i
-ExecStopPost=+-` + tellPath + ` backup
+	return text + `ExecStart=` + l.takePath() + ` %i
+ExecStopPost=+-` + l.tellPath() + ` backup
 TimeoutStartSec=infinity
 Nice=10
 IOSchedulingClass=best-effort
@@ -55,21 +48,22 @@ func timer(what, calendar, unit string) string {
 // schedule returns the units that take the backups, with their timers. Database hosts lose theirs
 // when a backup host takes over.
 func (r *Role) schedule(v *runner.View) []modules.Module {
-	fills := r.fills(v)
+	fills, l := r.fills(v), layoutOf(v)
+	trial := l.trial()
 	steps := []modules.Module{
-		modules.File{Path: units + "pgrun-backup@.service", Content: r.backupService(v), Absent: !fills, Attributes: modules.Root(0o644)},
+		modules.File{Path: units + l.backupUnit(""), Content: r.backupService(v), Absent: !fills, Attributes: modules.Root(0o644)},
 	}
 	for _, t := range []struct{ name, what, calendar, unit string }{
-		{"pgrun-backup-full", "Full backup of PostgreSQL", r.Schedule.Full, backupUnit("full")},
-		{"pgrun-backup-diff", "Differential backup of PostgreSQL", r.Schedule.Diff, backupUnit("diff")},
-		{"pgrun-backup-incr", "Incremental backup of PostgreSQL", r.Schedule.Incr, backupUnit("incr")},
+		{"pgrun-backup-full" + l.Suffix, "Full backup of PostgreSQL", r.Schedule.Full, l.backupUnit("full")},
+		{"pgrun-backup-diff" + l.Suffix, "Differential backup of PostgreSQL", r.Schedule.Diff, l.backupUnit("diff")},
+		{"pgrun-backup-incr" + l.Suffix, "Incremental backup of PostgreSQL", r.Schedule.Incr, l.backupUnit("incr")},
 		{trial, "Trial of the newest backup of PostgreSQL", r.Schedule.Trial, trial + ".service"},
 	} {
 		if t.name == trial {
 			if !v.Host.In(group) {
 				continue
 			}
-			steps = append(steps, modules.File{Path: units + trial + ".service", Content: trialService, Attributes: modules.Root(0o644)})
+			steps = append(steps, modules.File{Path: units + trial + ".service", Content: l.trialService(), Attributes: modules.Root(0o644)})
 		}
 		steps = append(steps, scheduled(t.name+".timer", timer(t.what, t.calendar, t.unit), t.unit, t.calendar == "" || !fills)...)
 	}

@@ -13,12 +13,8 @@ import (
 
 // refuseShared refuses a backup host that another cluster has: this one's configuration and
 // certificates would end its archive and its backups.
-//
-// pgBackRest cannot serve both. It takes the name of a client from any authority that it trusts,
-// opens whatever folder a client names, and speaks only with its own version, so that an upgrade of
-// one cluster would end the archive of the other.
 func refuseShared(ctx context.Context, t *runner.Target) error {
-	text, err := t.ReadFile(ctx, trialConfig, modules.MaxFile)
+	text, err := t.ReadFile(ctx, layoutOf(t.View).trialConfig(), modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -37,8 +33,8 @@ func refuseShared(ctx context.Context, t *runner.Target) error {
 	default:
 		whose = "another cluster named " + whose + ", with another authority (pki)"
 	}
-	return runner.Refuse("%s has the backups of %s, which this run would end: take another host, such as a container on the same machine. "+
-		"If nothing archives there any more, move %s on %[1]s away and run again", t.Host.Name, whose, configDir)
+	return runner.Refuse("%s has the backups of %s, which this run would end: take another host, or share this one by cluster.guest_of. "+
+		"If nothing archives there any more, move %s on %[1]s away and run again", t.Host.Name, whose, layoutOf(t.View).Dir())
 }
 
 // stanzaOf returns the name of the last section in a configuration, which is the cluster's.

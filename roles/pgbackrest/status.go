@@ -53,7 +53,7 @@ func (r *Role) facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, er
 	if !r.fills(o.View) {
 		return nil, nil
 	}
-	has, err := repo.Read(ctx, o, o.Cluster)
+	has, err := repo.Read(ctx, o, repo.Of(o.View))
 	if err != nil {
 		return nil, err
 	}
@@ -82,6 +82,7 @@ func minute(t time.Time) string { return t.UTC().Format("2006-01-02 15:04Z") }
 
 // tried returns an error if the last trial of a backup has failed.
 func tried(ctx context.Context, o *runner.Observer) error {
+	trial := layoutOf(o.View).trial()
 	last, err := o.Unit(ctx, trial+".service")
 	if err == nil && last.ActiveState == "failed" {
 		err = fmt.Errorf("the last trial of a backup has failed, so it may be of no use: see `journalctl -u %s` on %s", trial, o.Host.Name)
@@ -105,7 +106,7 @@ func (r *Role) well(ctx context.Context, o *runner.Observer) error {
 	if !r.fills(o.View) {
 		return nil
 	}
-	has, err := repo.Read(ctx, o, o.Cluster)
+	has, err := repo.Read(ctx, o, repo.Of(o.View))
 	if err != nil {
 		return err
 	}
@@ -122,7 +123,7 @@ func (r *Role) well(ctx context.Context, o *runner.Observer) error {
 		case !there:
 			return fmt.Errorf("%s has no backup yet: run site.yml, or backup.yml", p)
 		case late > 0 && time.Since(last.End()) > late && !has.Status.Lock.Backup.Held:
-			return fmt.Errorf("the newest backup in %s is of %s: see `journalctl -u 'pgrun-backup@*'` on %s", p, minute(last.End()), o.Host.Name)
+			return fmt.Errorf("the newest backup in %s is of %s: see `journalctl -u 'pgrun-backup%s@*'` on %s", p, minute(last.End()), o.Suffix(), o.Host.Name)
 		case last.Error:
 			return fmt.Errorf("the newest backup in %s has pages with wrong checksums: the data may be damaged on the server; see PostgreSQL's log", p)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -20,7 +21,7 @@ func (r *Role) strayToo(show func(context.Context, *runner.Observer) (runner.Sta
 		if err != nil || !r.fills(o.View) {
 			return status, err
 		}
-		has, err := repo.Read(ctx, o, o.Cluster)
+		has, err := repo.Read(ctx, o, repo.Of(o.View))
 		if err != nil {
 			return status, err
 		}
@@ -35,7 +36,7 @@ func (r *Role) strayToo(show func(context.Context, *runner.Observer) (runner.Sta
 
 // leading returns who leads, and on which timeline; 0 if nobody does.
 func leading(ctx context.Context, o *runner.Observer) (leader string, timeline int) {
-	for name, n := range rest.TakeSnapshot(ctx, o, o.Group("postgres")).Nodes {
+	for name, n := range rest.TakeSnapshot(ctx, pki.FolderOf(o.View).Reader(o), o.Group("postgres")).Nodes {
 		if n.Primary() && n.Up() && n.Timeline > timeline {
 			leader, timeline = name, n.Timeline
 		}

@@ -42,7 +42,7 @@ if ($what eq 'trial') {
     }
 } else {
     gauge('pgrun_backup_last_failed', 'Whether the last backup failed.', $result eq 'success' ? 0 : 1);
-    open my $from, '-|', 'runuser', '-u', 'postgres', '--', 'pgbackrest', 'info', "--stanza=$cluster", '--output=json', '--io-timeout=3' or die "runuser: $!\n";
+    open my $from, '-|', 'runuser', '-u', '{{ .User }}', '--', 'pgbackrest', 'info', "--stanza=$cluster", '--output=json', '--io-timeout=3' or die "runuser: $!\n";
     my ($known) = @{ decode_json(do { local $/; <$from> }) };
     my @backups = @{ $known->{backup} };
     if (@backups) {

@@ -17,7 +17,7 @@ my $folder = '{{ .Looked }}';
 my $file = "$folder/pgrun_missing.prom";
 my $began = time;
 my $patience = 600; # for so many seconds, later segments may overtake one
-my @as = ('runuser', '-u', 'postgres', '--');
+my @as = ('runuser', '-u', '{{ .User }}', '--');
 {{- if .Leads }}
 if (system @as, '{{ .Take }}', 'leads') { # another host takes the backups now
     unlink $file;
@@ -155,7 +155,7 @@ publish();
 my $asked = "$folder/pgrun_missing.backup";
 if (grep({ $_ } values %since) && time - ((stat $asked)[9] // 0) > 6 * 3600) {
     open my $out, '>', $asked or die "$asked: $!\n";
-    system 'systemctl', 'start', '--no-block', 'pgrun-backup@incr.service';
+    system 'systemctl', 'start', '--no-block', '{{ .Incr }}';
 }
 {{- end }}
 exit($failed ? 1 : 0);

@@ -12,13 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-const (
-	// trial is the name of the units that try out the newest backup.
-	trial       = "pgrun-backup-trial"
-	trialConfig = configDir + "/trial.conf"
-	// trialDeadline is for the restore and the check of a big database.
-	trialDeadline = 24 * time.Hour
-)
+// trialDeadline is for the restore and the check of a big database.
+const trialDeadline = 24 * time.Hour
 
 // sparing gives a service one processor, and what the disk can spare.
 const sparing = `Nice=19
@@ -28,17 +23,17 @@ LimitCORE=0
 NoNewPrivileges=yes
 `
 
-const trialService = `# Written by pgrun.
+func (l layout) trialService() string {
+	return `# Written by pgrun.
 [Unit]
 Description=Trial of the newest backup of PostgreSQL
 [Service]
 Type=oneshot
-User=postgres
-Group=postgres
-ExecStart=` + tryPath + `
-ExecStopPost=+-` + tellPath + ` trial
+` + l.runsAs() + `ExecStart=` + l.tryPath() + `
+ExecStopPost=+-` + l.tellPath() + ` trial
 TimeoutStartSec=24h
 ` + sparing
+}
 
 // trialFolder is where backups are tried: on the disk of the repository, which is the big one.
 func (r *Role) trialFolder() string { return r.Folder + "/trial" }
@@ -49,7 +44,7 @@ func (r *Role) reportPath() string { return r.Folder + "/trial.json" }
 func (r *Role) trialConfiguration(v *runner.View, s size) string {
 	f := &file{}
 	f.WriteString(written)
-	r.global(f, s, lockDir)
+	r.global(f, v, s, layoutOf(v).locks())
 	for _, p := range r.repositories(v) {
 		r.describe(f, v, p)
 	}
@@ -84,6 +79,7 @@ func (r *Role) lastTrial(ctx context.Context, reader modules.Reader) (last repor
 // try is the action try: it restores the newest backup to a folder of its own, starts it and
 // checks it. A timer does the same.
 func (r *Role) try(ctx context.Context, t *runner.Target) error {
+	trial := layoutOf(t.View).trial()
 	if err := t.Ensure(ctx, modules.Always("trial of the newest backup", modules.Change{Summary: "restored, started and checked", Deadline: trialDeadline, Apply: func(ctx context.Context, h modules.Host) error {
 		return modules.Hint(h.Job(ctx, trial+".service", "start"), "see `journalctl -u %s` on %s", trial, t.Host.Name)
 	}})); err != nil || t.Check {

@@ -35,7 +35,8 @@ sub ask {
 $| = 1;
 open my $turn, '>>', "$report.lock" or die "$report.lock: $!\n";
 flock $turn, @ARGV ? 6 : 2 # one after the other: each takes most of the room. People do not wait
-    or die "a backup is being tried out: wait for its end, or run `systemctl stop pgrun-backup-trial` here\n";
+    or die "a backup is being tried out: wait for its end, or run `systemctl stop {{ .Trial }}` here\n";
+$ENV{PGUSER} = 'postgres';
 # The owner of a database may have given it other settings.
 $ENV{PGOPTIONS} = '-c search_path=pg_catalog -c default_transaction_read_only=off -c role=none';
 # The leader ends its segment of WAL. If some was dropped before, only a later one shows that it is missing.
@@ -69,9 +70,9 @@ my %settings = (
     recovery_end_command => '', archive_cleanup_command => '', log_connections => 'off', log_disconnections => 'off',
 );
 $settings{max_locks_per_transaction} = 1024 if @ARGV; # a dump locks all tables at once
-# Only postgres reaches the socket. People look at a copy as the owner of a database, whose functions
+# Only this user reaches the socket. People look at a copy as the owner of a database, whose functions
 # run then.
-for my $file (['pg_hba.conf', @ARGV ? "local all all trust\n" : "local all postgres peer\n"], ['pg_ident.conf', '']) {
+for my $file (['pg_hba.conf', @ARGV ? "local all all trust\n" : "local all postgres trust\n"], ['pg_ident.conf', '']) {
     open my $out, '>', "$folder/$file->[0]" or die "$file->[0]: $!\n";
     print $out $file->[1];
     close $out;

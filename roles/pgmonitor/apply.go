@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/pki"
+	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -19,7 +20,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	if err := t.Ensure(ctx, modules.User{Name: user, System: true, Home: "/nonexistent", Shell: "/usr/sbin/nologin"}); err != nil {
+	if err := t.Ensure(ctx, modules.User{Name: account(t.View), System: true, Home: "/nonexistent", Shell: "/usr/sbin/nologin"}); err != nil {
 		return err
 	}
 	if err := pki.Ensure(ctx, t, Name); err != nil {
@@ -28,7 +29,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	steps := []modules.Module{
 		modules.Directory{Path: folder, Attributes: modules.Root(0o755)},
 		modules.Directory{Path: textFilesParent, Attributes: modules.Root(0o755)},
-		modules.Directory{Path: TextFiles, Attributes: modules.Root(0o755)},
+		modules.Directory{Path: TextFilesOf(t.View), Attributes: modules.Root(0o755)},
 		r.web(t.View),
 		certificates(t.View),
 	}
@@ -53,7 +54,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 // export runs the exporters, and waits until they answer.
 func (r *Role) export(ctx context.Context, t *runner.Target) error {
 	for _, e := range r.exporters(t.View) {
-		if err := t.Ensure(ctx, e.packages()); err != nil {
+		if err := t.Ensure(ctx, service.Install(t.View, e.packages())); err != nil {
 			return err
 		}
 		if e.name == poolerExporter {

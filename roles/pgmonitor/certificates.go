@@ -23,11 +23,11 @@ const usual = 30 * 24 * time.Hour
 // certificates is a file of metrics that tells when the host's certificates end. Only pgrun
 // renews them, so it is always right.
 func certificates(v *runner.View) modules.Module {
-	file := modules.File{Path: TextFiles + "/pgrun_certificates.prom", Attributes: modules.Root(0o644)}
+	file := modules.File{Path: TextFilesOf(v) + "/pgrun_certificates.prom", Attributes: modules.Root(0o644)}
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		places := [][2]string{{"authority", pki.AuthorityPath}}
+		places := [][2]string{{"authority", pki.FolderOf(v).Authority()}}
 		for _, c := range v.Host.Certificates() {
-			places = append(places, [2]string{c.Purpose, pki.CertificatePath(c.Purpose)})
+			places = append(places, [2]string{c.Purpose, pki.FolderOf(v).Certificate(c.Purpose)})
 		}
 		var ends, spares strings.Builder
 		for _, place := range places {

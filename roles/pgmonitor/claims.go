@@ -16,11 +16,11 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	}
 	var claims runner.Claims
 	if certified(v) {
-		claims.Certificates = []runner.Certificate{{Purpose: Name, Owner: user}}
+		claims.Certificates = []runner.Certificate{{Purpose: Name, Owner: account(v)}}
 	}
 	for _, e := range r.exporters(v) {
-		claims.Units, claims.Packages = append(claims.Units, e.name), append(claims.Packages, e.name)
-		claims.Ports = append(claims.Ports, runner.Port{Number: e.port, Key: e.key, What: e.title, Unit: e.name, Groups: []string{runner.Monitors}})
+		claims.Units, claims.Packages = append(claims.Units, e.unit(v)), append(claims.Packages, e.name)
+		claims.Ports = append(claims.Ports, runner.Port{Number: e.port, Key: e.key, What: e.title, Unit: e.unit(v), Groups: []string{runner.Monitors}})
 		claims.Metrics = append(claims.Metrics, runner.Endpoint{Job: e.job, Address: e.address(v), Password: true})
 	}
 	if v.Host.In("postgres") {

@@ -16,9 +16,8 @@ import (
 
 const (
 	// user runs the exporters, and is the database role that they log in as.
-	user    = postgres.Monitor
-	folder  = "/etc/pgrun-monitor"
-	webPath = folder + "/web.yml"
+	user   = postgres.Monitor
+	folder = "/etc/pgrun-monitor"
 	// TextFiles is the folder for the metrics of pgrun's own programs, on hosts that are
 	// watched. They write as root, so all folders above it are root's: /var/lib/prometheus
 	// belongs to a user that an attacker may have.
@@ -31,6 +30,15 @@ const (
 	postgresExporter = "prometheus-postgres-exporter"
 	poolerExporter   = "prometheus-pgbouncer-exporter"
 )
+
+// TextFilesOf is TextFiles for roles that run on guests too. The exporter of the owner does not read
+// a guest's folder.
+func TextFilesOf(v *runner.View) string { return TextFiles + v.Suffix() }
+
+// account is the user of the system that runs the exporters.
+func account(v *runner.View) string { return user + v.Suffix() }
+
+func webPath(v *runner.View) string { return folder + "/web" + v.Suffix() + ".yml" }
 
 // exporter is a program of a Debian package, whose program and unit have the same name.
 type exporter struct {
@@ -78,9 +86,13 @@ func nodeArguments(_ context.Context, t *runner.Target) ([]string, error) {
 		}
 	}
 	slices.Sort(units)
+	files := allTextFiles
+	if t.Host.Guest() {
+		files = TextFilesOf(t.View)
+	}
 	list := []string{
 		"--collector.systemd", "--collector.systemd.unit-include=" + strings.Join(slices.Compact(units), "|"),
-		"--collector.netdev.address-info", "--collector.textfile.directory=" + allTextFiles,
+		"--collector.netdev.address-info", "--collector.textfile.directory=" + files,
 	}
 	if t.Facts.Container {
 		list = append(list, "--no-collector.timex")
@@ -100,14 +112,14 @@ func (e exporter) address(v *runner.View) runner.Address {
 // dropIn overrides the package's unit. The exporters only read: what they cannot do, nobody
 // can who breaks into them.
 func (e exporter) dropIn(v *runner.View, arguments []string) string {
-	argv := append([]string{"/usr/bin/" + e.name, "--web.listen-address=" + e.address(v).Host.String(), "--web.config.file=" + webPath}, arguments...)
+	argv := append([]string{"/usr/bin/" + e.name, "--web.listen-address=" + e.address(v).Host.String(), "--web.config.file=" + webPath(v)}, arguments...)
 	text := `# Written by pgrun.
 [Unit]
 StartLimitIntervalSec=0
 
 [Service]
-User=` + user + `
-Group=` + user + `
+User=` + account(v) + `
+Group=` + account(v) + `
 EnvironmentFile=
 `
 	if e.environment != "" {
@@ -133,10 +145,12 @@ LockPersonality=yes
 func (e exporter) service(v *runner.View, arguments []string) service.Service {
 	return service.Service{
 		Title: e.title, Packages: e.packages(),
-		Unit:   modules.Service{Name: e.name, RestartAtOnce: true, Restart: append([]string{webPath}, e.files...)},
+		Unit:   modules.Service{Name: e.unit(v), RestartAtOnce: true, Restart: append([]string{webPath(v)}, e.files...)},
 		DropIn: e.dropIn(v, arguments), Shield: "ProtectSystem=full\n",
 	}
 }
+
+func (e exporter) unit(v *runner.View) string { return e.name + v.Suffix() }
 
 func (e exporter) packages() apt.Packages {
 	return apt.Packages{Names: []string{e.name}, Hold: true, Services: []string{e.name}}

@@ -38,7 +38,7 @@ var databasesTimer string
 // boot whether the kernel is the newest, and every ten minutes what only a session in each
 // database sees. An exporter would keep such sessions, and nobody could drop a database.
 func watchHost(ctx context.Context, t *runner.Target) error {
-	if !t.Facts.Container { // which has the kernel of its machine
+	if !t.Facts.Container && !t.Host.Guest() { // these have the kernel of another host
 		if err := t.Ensure(ctx,
 			modules.Template{Path: folder + "/kernel.sh", Text: kernelScript, Data: map[string]any{"TextFiles": TextFiles}, Attributes: modules.Root(0o755)},
 			modules.File{Path: unitFolder + kernelUnit, Content: kernelService, Attributes: modules.Root(0o644)},

@@ -11,7 +11,7 @@ import (
 
 // Record writes the metrics of a run, on hosts that are watched.
 func (r *Role) Record(ctx context.Context, h modules.Host, last runner.LastRun) error {
-	if found, err := modules.Lookup(ctx, h, TextFiles); err != nil || found == nil {
+	if found, err := modules.Lookup(ctx, h, TextFiles+last.Suffix); err != nil || found == nil {
 		return err
 	}
 	failed := 0
@@ -30,5 +30,5 @@ func (r *Role) Record(ctx context.Context, h modules.Host, last runner.LastRun) 
 	} {
 		fmt.Fprintf(&text, "# HELP %[1]s %[2]s\n# TYPE %[1]s gauge\n%[1]s{user=\"%[3]s\",playbook=\"%[4]s\"} %[5]d\n", m.name, m.help, escape(last.User), escape(last.Playbook), m.value)
 	}
-	return h.WriteFile(ctx, modules.Content{Path: TextFiles + "/pgrun_run.prom", Data: []byte(text.String()), Attributes: modules.Root(0o644)})
+	return h.WriteFile(ctx, modules.Content{Path: TextFiles + last.Suffix + "/pgrun_run.prom", Data: []byte(text.String()), Attributes: modules.Root(0o644)})
 }

@@ -18,7 +18,7 @@ import (
 func (r *Role) Actions() []runner.Action {
 	return []runner.Action{
 		{Name: "status", Wanted: r.Wanted, Show: r.status},
-		{Name: "download", Wanted: r.Wanted, Do: r.download},
+		{Name: "download", Wanted: func(v *runner.View) bool { return !v.Host.Guest() }, Do: r.download},
 		{Name: "upgrade", Wanted: r.Wanted, Do: r.upgrade},
 		// For rotate-ca.yml. The exporters read new certificates by themselves.
 		{Name: "reload", Wanted: r.Wanted, Do: func(ctx context.Context, t *runner.Target) error { return t.Ensure(ctx, certificates(t.View)) }},
@@ -35,7 +35,7 @@ func (r *Role) download(ctx context.Context, t *runner.Target) error {
 func (r *Role) upgrade(ctx context.Context, t *runner.Target) error {
 	packages := r.packages(t.View)
 	packages.Latest = true
-	if err := t.Ensure(ctx, packages); err != nil {
+	if err := t.Ensure(ctx, service.Install(t.View, packages)); err != nil {
 		return err
 	}
 	return r.Apply(ctx, t)
@@ -46,7 +46,7 @@ func (r *Role) upgrade(ctx context.Context, t *runner.Target) error {
 func (r *Role) status(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	var status runner.Status
 	for _, e := range r.exporters(o.View) {
-		down, err := service.Down(ctx, o, e.title, e.name+".service")
+		down, err := service.Down(ctx, o, e.title, e.unit(o.View)+".service")
 		if err != nil {
 			return status, err
 		}

@@ -29,9 +29,9 @@ func certified(v *runner.View) bool { return runner.Section[*pki.Role](v).On() }
 // web is the file by which the exporters show a certificate and ask for the password. It has
 // no more than a hash of that.
 func (r *Role) web(v *runner.View) modules.Module {
-	file := modules.File{Path: webPath, Attributes: modules.Attributes{Owner: "root", Group: user, Mode: 0o640}}
+	file := modules.File{Path: webPath(v), Attributes: modules.Attributes{Owner: "root", Group: account(v), Mode: 0o640}}
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
-		before, err := reader.ReadFile(ctx, webPath, 0)
+		before, err := reader.ReadFile(ctx, file.Path, 0)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
@@ -41,7 +41,7 @@ func (r *Role) web(v *runner.View) modules.Module {
 		}
 		file.Content = "# Written by pgrun.\n"
 		if certified(v) {
-			file.Content += fmt.Sprintf("tls_server_config:\n  cert_file: %s\n  key_file: %s\n", pki.CertificatePath(Name), pki.KeyPath(Name))
+			file.Content += fmt.Sprintf("tls_server_config:\n  cert_file: %s\n  key_file: %s\n", pki.FolderOf(v).Certificate(Name), pki.FolderOf(v).Key(Name))
 		}
 		file.Content += fmt.Sprintf("basic_auth_users:\n  %s: \"%s\"\n", scraper, hash)
 		change, err := file.Check(ctx, reader)
@@ -66,7 +66,7 @@ func (r *Role) hash(file []byte) (string, error) {
 func (r *Role) ask(e exporter, v *runner.View) modules.Request {
 	request := modules.Request{URL: e.address(v).URL("/"), User: scraper, Password: r.Password.Reveal()}
 	if certified(v) {
-		request.TLS = modules.TLS{Authority: pki.AuthorityPath, Certificate: pki.CertificatePath(Name), Key: pki.KeyPath(Name)}
+		request.TLS = pki.FolderOf(v).TLS(Name)
 	}
 	return request
 }

@@ -19,13 +19,14 @@ type wanted struct {
 	runner.Certificate
 	signer
 	host   string
+	folder Folder
 	names  names
 	guards bool // a service of the cluster lets in by certificate
 	late   bool // another role renews it early
 }
 
 func (r *Role) wanted(v *runner.View, c runner.Certificate, by signer) wanted {
-	return wanted{Certificate: c, signer: by, host: v.Host.Name, names: r.namesOf(v, c), guards: guards(v)}
+	return wanted{Certificate: c, signer: by, host: v.Host.Name, folder: FolderOf(v), names: r.namesOf(v, c), guards: guards(v)}
 }
 
 // subject is the name that the certificate has first. Some clients look for the host there.
@@ -34,7 +35,7 @@ func (w wanted) subject() string { return cmp.Or(w.Name, w.host) }
 // keyStep makes the private key. A renewed certificate keeps its key: so the two files
 // fit together at every moment, and the service can start.
 func (w wanted) keyStep() modules.Module {
-	file := modules.File{Path: KeyPath(w.Purpose), Attributes: modules.Attributes{Owner: w.Owner, Group: "root", Mode: 0o600}}
+	file := modules.File{Path: w.folder.Key(w.Purpose), Attributes: modules.Attributes{Owner: w.Owner, Group: "root", Mode: 0o600}}
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		text, key, err := w.key(ctx, r)
 		if err != nil {
@@ -56,7 +57,7 @@ func (w wanted) keyStep() modules.Module {
 
 // key reads the private key; nil is none that can be used.
 func (w wanted) key(ctx context.Context, r modules.Reader) (text string, key *ecdsa.PrivateKey, err error) {
-	content, err := r.ReadFile(ctx, KeyPath(w.Purpose), 0)
+	content, err := r.ReadFile(ctx, w.folder.Key(w.Purpose), 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil, nil
 	}
@@ -72,11 +73,11 @@ func (w wanted) key(ctx context.Context, r modules.Reader) (text string, key *ec
 
 // step has the certificate signed where there is none, or not a good one.
 func (w wanted) step(t *runner.Target) modules.Module {
-	file := modules.File{Path: CertificatePath(w.Purpose), Attributes: modules.Root(0o644)}
+	file := modules.File{Path: w.folder.Certificate(w.Purpose), Attributes: modules.Root(0o644)}
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		_, key, err := w.key(ctx, r)
 		if err != nil || key == nil {
-			return nil, errors.Join(err, errors.New(KeyPath(w.Purpose)+" is not there any more"))
+			return nil, errors.Join(err, errors.New(w.folder.Key(w.Purpose)+" is not there any more"))
 		}
 		content, err := r.ReadFile(ctx, file.Path, 0)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -7,16 +7,6 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// folder has the certificates and keys of this host.
-const folder = "/etc/ssl/pgrun"
-
-// CertificatePath returns where the certificate for a purpose is. Its service reads it
-// again when it changes.
-func CertificatePath(purpose string) string { return folder + "/" + purpose + ".crt" }
-
-// KeyPath returns where the private key for a purpose is.
-func KeyPath(purpose string) string { return folder + "/" + purpose + ".key" }
-
 // Ensure makes the certificates that a role claims on this host, and renews them. The
 // role calls it when the users exist that own the keys, and before its service needs
 // them. With TLS between members, pgrun's own comes too: a run may leave this role out.
@@ -44,8 +34,8 @@ func (r *Role) ensure(ctx context.Context, t *runner.Target, role string, list [
 		return err
 	}
 	steps := []modules.Module{
-		modules.Directory{Path: folder, Attributes: modules.Root(0o755)},
-		known(now.trusted),
+		modules.Directory{Path: string(FolderOf(t.View)), Attributes: modules.Root(0o755)},
+		known(t.View, now.trusted),
 	}
 	for _, c := range list {
 		w := r.wanted(t.View, c, now.signs)

@@ -25,7 +25,7 @@ func TLS(service runner.Address) modules.TLS {
 	if service.Scheme != "https" {
 		return modules.TLS{}
 	}
-	return modules.TLS{Authority: AuthorityPath, Certificate: CertificatePath(own), Key: KeyPath(own)}
+	return Folder(folder).TLS(own)
 }
 
 // Own reports whether the authorities that the hosts know are the cluster's own. With the root of
@@ -78,7 +78,7 @@ func leave(ctx context.Context, t *runner.Target) error {
 		if !c.Client {
 			continue
 		}
-		if err := t.Ensure(ctx, modules.File{Path: KeyPath(c.Purpose), Absent: true}); err != nil {
+		if err := t.Ensure(ctx, modules.File{Path: FolderOf(t.View).Key(c.Purpose), Absent: true}); err != nil {
 			return err
 		}
 	}

@@ -23,7 +23,7 @@ func (r *Role) Replaced(ctx context.Context, v *runner.View, h modules.Reader) (
 
 // authorities returns those that this host knows, and those that it should know.
 func (r *Role) authorities(ctx context.Context, v *runner.View, h modules.Reader) (before, now []*x509.Certificate, err error) {
-	if _, before, err = trusted(ctx, h); err != nil || len(before) == 0 {
+	if _, before, err = trusted(ctx, v, h); err != nil || len(before) == 0 {
 		return nil, nil, err
 	}
 	stage, err := r.stage(ctx, v, h)
@@ -69,14 +69,14 @@ func (r *Role) refuseUnknown(ctx context.Context, t *runner.Target, before, now,
 	switch {
 	case len(kept) > 0 && !contains(before, now[0]):
 		return runner.Refuse("pki: %s does not know the authority that comes first in ca_certificate. "+
-			"Have ca_certificate and ca_key name the authority that it knows (%s), and rotate-ca.yml replace that", t.Host.Name, AuthorityPath)
+			"Have ca_certificate and ca_key name the authority that it knows (%s), and rotate-ca.yml replace that", t.Host.Name, FolderOf(t.View).Authority())
 	case len(kept) > 0:
 		return r.refuseHalfway(ctx, t, kept)
 	case !r.Members:
 		return runner.Refuse("pki: %s knows none of the authorities in ca_certificate, so clients that verify the server would refuse its next certificate. "+
 			"Have ca_certificate and ca_key name the authority that it knows (%s), and rotate-ca.yml replace that. If only this host was away while the authority was replaced, delete that file on it and run again. "+
 			"If the key of the old authority is lost, give the clients both certificates, delete the file on all hosts, and run site.yml on all of them",
-			t.Host.Name, AuthorityPath)
+			t.Host.Name, FolderOf(t.View).Authority())
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func (r *Role) refuseNewcomer(ctx context.Context, t *runner.Target) error {
 	if r.NextCertificate == "" || len(t.Host.Certificates()) == 0 {
 		return nil
 	}
-	_, list, err := trusted(ctx, t)
+	_, list, err := trusted(ctx, t.View, t)
 	if err != nil || len(list) > 0 {
 		return err
 	}

@@ -169,7 +169,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 // may have to be set up for that.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if r.Between() && !serves(t.Host) {
-		return t.Ensure(ctx, modules.File{Path: KeyPath(own), Absent: true})
+		return t.Ensure(ctx, modules.File{Path: FolderOf(t.View).Key(own), Absent: true})
 	}
 	if err := Ensure(ctx, t, Name); err != nil {
 		return err

@@ -72,14 +72,14 @@ func (r *Role) introduce(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	text, list, err := trusted(ctx, t)
+	text, list, err := trusted(ctx, t.View, t)
 	if err != nil {
 		return err
 	}
 	if !contains(list, next.authority) {
 		text = r.both()
 	}
-	return t.Ensure(ctx, known(text))
+	return t.Ensure(ctx, known(t.View, text))
 }
 
 // signAnew has the next authority sign the certificates of this host.
@@ -94,7 +94,7 @@ func (r *Role) signAnew(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	text, _, err := trusted(ctx, t)
+	text, _, err := trusted(ctx, t.View, t)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (r *Role) signAnew(ctx context.Context, t *runner.Target) error {
 	}
 	// This file is last: a reload waits until the services show what it says.
 	if text != string(r.NextCertificate) {
-		steps = append(steps, modules.File{Path: NextPath, Content: string(r.NextCertificate), Attributes: modules.Root(0o644)})
+		steps = append(steps, modules.File{Path: FolderOf(t.View).Certificate("next"), Content: string(r.NextCertificate), Attributes: modules.Root(0o644)})
 	}
 	return t.Ensure(ctx, steps...)
 }
@@ -117,7 +117,7 @@ func (r *Role) forget(ctx context.Context, t *runner.Target) error {
 	if err := r.complete(ctx, t); err != nil {
 		return err
 	}
-	err := t.Ensure(ctx, known(string(r.NextCertificate)), modules.File{Path: NextPath, Absent: true})
+	err := t.Ensure(ctx, known(t.View, string(r.NextCertificate)), modules.File{Path: FolderOf(t.View).Certificate("next"), Absent: true})
 	if err == nil && !t.Check {
 		t.Warn("the next authority has replaced the old one. Now put its certificate and key (or sign_command) in the place of ca_certificate and ca_key (pki), " +
 			"and take next_certificate and next_key out of the inventory: site.yml then has nothing to change. Clients no longer need the old certificate")

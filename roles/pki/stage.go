@@ -45,7 +45,7 @@ func (r *Role) stage(ctx context.Context, v *runner.View, h modules.Reader) (sta
 	if err != nil {
 		return stage{}, err
 	}
-	text, list, err := trusted(ctx, h)
+	text, list, err := trusted(ctx, v, h)
 	if err != nil {
 		return stage{}, err
 	}
@@ -81,8 +81,8 @@ func (r *Role) both() string {
 }
 
 // trusted returns the authorities that a host knows; none if their file is damaged.
-func trusted(ctx context.Context, h modules.Reader) (text string, list []*x509.Certificate, err error) {
-	content, err := h.ReadFile(ctx, AuthorityPath, 0)
+func trusted(ctx context.Context, v *runner.View, h modules.Reader) (text string, list []*x509.Certificate, err error) {
+	content, err := h.ReadFile(ctx, FolderOf(v).Authority(), 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil, nil
 	}
@@ -94,7 +94,7 @@ func trusted(ctx context.Context, h modules.Reader) (text string, list []*x509.C
 func shown(ctx context.Context, v *runner.View, h modules.Reader) ([]*x509.Certificate, error) {
 	var own []*x509.Certificate
 	for _, c := range v.Host.Certificates() {
-		content, err := h.ReadFile(ctx, CertificatePath(c.Purpose), 0)
+		content, err := h.ReadFile(ctx, FolderOf(v).Certificate(c.Purpose), 0)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
@@ -110,8 +110,8 @@ func contains(list []*x509.Certificate, c *x509.Certificate) bool {
 }
 
 // known is the step that writes the authorities which a host knows. Its diff names them.
-func known(text string) modules.Module {
-	file := modules.File{Path: AuthorityPath, Content: text, Attributes: modules.Root(0o644)}
+func known(v *runner.View, text string) modules.Module {
+	file := modules.File{Path: FolderOf(v).Authority(), Content: text, Attributes: modules.Root(0o644)}
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		change, err := file.Check(ctx, r)
 		if change != nil {

@@ -27,7 +27,7 @@ func (r *Role) Actions() []runner.Action {
 func status(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	var s runner.Status
 	for _, c := range o.Host.Certificates() {
-		text, err := o.ReadFile(ctx, CertificatePath(c.Purpose), modules.MaxFile)
+		text, err := o.ReadFile(ctx, FolderOf(o.View).Certificate(c.Purpose), modules.MaxFile)
 		if errors.Is(err, fs.ErrNotExist) {
 			s.Faults = append(s.Faults, c.Purpose+" has no certificate yet: run site.yml")
 			continue
@@ -37,7 +37,7 @@ func status(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 		}
 		list, err := certificates(string(text))
 		if err != nil {
-			return s, fmt.Errorf("%s %w", CertificatePath(c.Purpose), err)
+			return s, fmt.Errorf("%s %w", FolderOf(o.View).Certificate(c.Purpose), err)
 		}
 		end := list[0].NotAfter
 		s.Add(c.Purpose, "until "+end.Format(time.DateOnly))

@@ -63,7 +63,7 @@ func (r *Role) narrow(ctx context.Context, t *runner.Target) error {
 	var found []runner.Certificate
 	var purposes []string
 	for _, c := range t.Host.Certificates() {
-		text, err := t.ReadFile(ctx, CertificatePath(c.Purpose), 0)
+		text, err := t.ReadFile(ctx, FolderOf(t.View).Certificate(c.Purpose), 0)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

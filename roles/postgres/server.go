@@ -19,13 +19,15 @@ type Server struct {
 	Socket string
 	Port   int // the wanted one
 	Major  int
+	// Account is the user of the system that runs the server; "" is postgres.
+	Account string
 }
 
 // Script returns a script for a database of the server.
 func (s Server) Script(ctx context.Context, r modules.Reader, database, text string, values map[string]string) modules.Script {
 	return modules.Script{
 		Bin: s.Bin + "/psql", Socket: s.Socket, Port: s.port(ctx, r), Major: s.Major,
-		Database: database, Text: text, Values: values,
+		Account: s.Account, Database: database, Text: text, Values: values,
 	}
 }
 

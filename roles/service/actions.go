@@ -99,6 +99,9 @@ func (s Service) onOffer(ctx context.Context, o *runner.Observer) (map[string]st
 
 // download fetches the packages, so that the upgrade itself is short.
 func (s Service) download(ctx context.Context, t *runner.Target) error {
+	if t.Host.Guest() {
+		return nil
+	}
 	if err := t.Ensure(ctx, apt.Lists{MaxAge: time.Hour}); err != nil {
 		return err
 	}
@@ -197,7 +200,7 @@ func (s Service) upgrade(ctx context.Context, t *runner.Target) error {
 	if t.Check && change != nil && s.Versions == nil {
 		t.Plan(s.Outage, "%s restarts: %s", s.Title, change.Summary)
 	}
-	if err := t.Ensure(ctx, s.newest()); err != nil {
+	if err := t.Ensure(ctx, Install(t.View, s.newest())); err != nil {
 		return err
 	}
 	if err := s.renew(ctx, t); err != nil || t.Check {

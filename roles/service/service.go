@@ -68,13 +68,16 @@ type Service struct {
 // Apply installs the service, writes its files and starts it, or reloads it where a
 // file wants that. It restarts nothing.
 func (s Service) Apply(ctx context.Context, t *runner.Target, files ...modules.Module) error {
-	if err := t.Ensure(ctx, s.Packages); err != nil {
+	if err := t.Ensure(ctx, Install(t.View, s.Packages)); err != nil {
 		return err
 	}
 	if err := s.refuseOld(ctx, t); err != nil {
 		return err
 	}
 	steps := slices.Clone(s.Needs)
+	if t.Host.Guest() {
+		steps = append(steps, s.guestUnit(t.View))
+	}
 	if s.DropIn != "" {
 		steps = append(steps, modules.Directory{Path: s.dropInFolder(), Attributes: modules.Root(0o755)}, s.DropInFile(t.Observer))
 	}

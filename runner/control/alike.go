@@ -24,7 +24,11 @@ func (r *run) alike(ctx context.Context, play playbooks.Play, p part, hosts []st
 	for i, l := range links {
 		values[l.host] = surveys[i].Alike
 	}
-	for _, members := range r.byCluster(hosts) {
+	sets := r.byCluster(hosts)
+	if p.shared {
+		sets = r.plan.bySharing(hosts)
+	}
+	for _, members := range sets {
 		if differences := differ(members, values); len(differences) > 0 {
 			r.refuseUnlike(members[0], play, p, differences)
 			ok = false

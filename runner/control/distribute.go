@@ -51,6 +51,7 @@ func (p *Plan) distribute(plays []PlannedPlay) {
 		}
 	}
 	p.tellOutside()
+	p.tellOwners()
 }
 
 // wanted returns a play without the roles and actions that none of its hosts wants, and

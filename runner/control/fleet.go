@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/pgrun/pgrun/config"
@@ -57,6 +58,7 @@ func resolve(inv *inventory.Inventory, registry runner.Registry, involved []*inv
 	for _, m := range f.members {
 		m.peer = registry.Tell(m.peer, m.roles, func(role string) *runner.View { return f.view(m, role) })
 	}
+	f.admitGuests()
 	f.group() // again, now that peers have what their roles publish
 	f.checkAuthorities()
 	f.tellUnwatched()
@@ -122,7 +124,7 @@ func (f *fleet) decode(host *inventory.Host) *member {
 	if !f.inventory.Involved(host) {
 		m.problems = &config.Problems{}
 	}
-	m.peer = runner.Peer{Name: host.Name, Address: f.inventory.ClusterAddress(host, m.problems), Groups: host.Groups}
+	m.peer = runner.Peer{Name: host.Name, Address: f.inventory.ClusterAddress(host, m.problems), Groups: host.Groups, GuestOf: clusterValue(host, guestKey)}
 	f.inventory.Connection(host, m.problems)
 	for _, entry := range f.registry {
 		m.roles[entry.Name] = f.section(entry, host.Section(entry.Name), m.problems)
@@ -145,17 +147,20 @@ const clusterRole = "cluster"
 
 // clusterName reads the cluster's name before the sections are decoded, because
 // it decides which hosts are peers.
-func clusterName(host *inventory.Host) string {
+func clusterName(host *inventory.Host) string { return cmp.Or(clusterValue(host, "name"), "main") }
+
+// clusterValue returns a key of the section cluster, "" if it is not there.
+func clusterValue(host *inventory.Host, key string) string {
 	section := host.Section(clusterRole)
 	if section == nil {
-		return "main"
+		return ""
 	}
 	for i := 0; i+1 < len(section.Content); i += 2 {
-		if section.Content[i].Value == "name" && section.Content[i+1].Value != "" && !config.IsNull(section.Content[i+1]) {
+		if section.Content[i].Value == key && !config.IsNull(section.Content[i+1]) {
 			return section.Content[i+1].Value
 		}
 	}
-	return "main"
+	return ""
 }
 
 // view returns what a role of a host may know.

@@ -108,6 +108,9 @@ func (p *Plan) validateActions() {
 		for _, entry := range planned.Play.Roles {
 			action, _ := findAction(p.options.Registry, entry)
 			together = together || action.Together
+			if action.Shared {
+				p.validateShared(entry.Role, entry.Action, planned.Hosts)
+			}
 			if action.Needs == nil {
 				continue
 			}

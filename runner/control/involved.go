@@ -13,16 +13,17 @@ import (
 // clusters. An inventory may have further clusters, and hosts that pgrun cannot even reach.
 func involved(inv *inventory.Inventory, plays []PlannedPlay) []*inventory.Host {
 	chosen, clusters := map[string]bool{}, map[string]bool{}
+	shares := sharingOf(inv) // a mistake in the cluster of a guest would close its ports at the owner
 	for _, planned := range plays {
 		for _, name := range planned.Hosts {
 			if !chosen[name] {
-				chosen[name], clusters[clusterName(inv.Host(name))] = true, true
+				chosen[name], clusters[shares.set(clusterName(inv.Host(name)))] = true, true
 			}
 		}
 	}
 	var hosts []*inventory.Host
 	for _, host := range inv.Hosts {
-		if chosen[host.Name] || clusters[clusterName(host)] && inv.InKnownGroup(host) {
+		if chosen[host.Name] || clusters[shares.set(clusterName(host))] && inv.InKnownGroup(host) {
 			hosts = append(hosts, host)
 		}
 	}

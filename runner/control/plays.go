@@ -44,6 +44,7 @@ type part struct {
 	oneByOne bool
 	once     bool
 	alike    bool // hosts compare something first
+	shared   bool // also with the other clusters on their machines
 	// unanimous ends the run when a host fails that is there.
 	unanimous bool
 	restarts  bool // what other changes made due
@@ -60,7 +61,7 @@ func (r *run) parts(play playbooks.Play) []part {
 			}
 			list = append(list, part{
 				action:   &wire.Action{Role: entry.Role, Name: entry.Action},
-				oneByOne: action.OneByOne, once: action.Once, alike: action.Alike != nil, unanimous: action.Unanimous, restarts: action.Restarts,
+				oneByOne: action.OneByOne, once: action.Once, alike: action.Alike != nil, shared: action.Shared, unanimous: action.Unanimous, restarts: action.Restarts,
 			})
 			continue
 		}
@@ -104,7 +105,7 @@ func (r *run) part(ctx context.Context, play playbooks.Play, p part, hosts []str
 		return
 	}
 	failed := r.failed()
-	r.each(r.present(hosts), func(l *link) {
+	r.ownersFirst(r.present(hosts), func(l *link) {
 		_, err := r.work(ctx, l, play, p.request(failed[r.plan.setups[l.host].Cluster]))
 		var said *workerFailure
 		switch {

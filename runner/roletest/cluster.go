@@ -36,6 +36,7 @@ type Host struct {
 	Name     string
 	Address  string
 	Groups   []string
+	GuestOf  string            // see runner.Peer
 	Sections map[string]string // YAML by role; other roles have their defaults
 	Facts    runner.Facts      // empty: Debian trixie on amd64, 2 CPUs, 4 GiB
 }
@@ -180,7 +181,7 @@ func (c Cluster) peer(t testing.TB, h Host, told bool) runner.Peer {
 	if err != nil {
 		t.Fatalf("address of %s: %v", h.Name, err)
 	}
-	peer := runner.Peer{Name: h.Name, Address: address, Groups: h.Groups}
+	peer := runner.Peer{Name: h.Name, Address: address, Groups: h.Groups, GuestOf: h.GuestOf}
 	if !told {
 		return peer
 	}

@@ -42,7 +42,7 @@ func (s *session) record() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), recordLimit)
 	defer cancel()
-	last := runner.LastRun{User: s.setup.User, Playbook: s.setup.Playbook, Ended: time.Now(), Changed: s.engine.Changed, Failed: s.undone || s.refused}
+	last := runner.LastRun{User: s.setup.User, Playbook: s.setup.Playbook, Suffix: s.suffix, Ended: time.Now(), Changed: s.engine.Changed, Failed: s.undone || s.refused}
 	for _, entry := range s.worker.Registry {
 		if recorder, ok := entry.New().(runner.Recorder); ok {
 			_ = recorder.Record(ctx, s.worker.Host, last)

@@ -19,11 +19,12 @@ type session struct {
 	engine  *engine.Engine
 	answers answers
 
-	peers []runner.Peer
-	setup *wire.Setup
-	roles map[string]runner.Role
-	facts runner.Facts
-	lock  io.Closer
+	peers  []runner.Peer
+	setup  *wire.Setup
+	roles  map[string]runner.Role
+	facts  runner.Facts
+	lock   io.Closer
+	suffix string // of a guest, which has its own lock
 
 	failed  []string // of the last wire.Apply or wire.Action
 	undone  bool     // work was left undone here
@@ -102,8 +103,9 @@ func (s *session) prepare(ctx context.Context, setup *wire.Setup) error {
 		s.engine.Mask.Add(config.SecretsIn(role)...)
 		s.roles[name] = role
 	}
+	s.suffix = runner.NewView(setup.Cluster, s.peer(setup.Host), nil, nil, nil).Suffix()
 	if !setup.Shows {
-		lock, err := takeLock(ctx, s.worker.LockPath, setup.Owner, setup.Check, setup.Wait)
+		lock, err := takeLock(ctx, s.worker.LockPath+s.suffix, setup.Owner, setup.Check, setup.Wait)
 		if err != nil {
 			return err
 		}
@@ -153,11 +155,14 @@ func (s *session) observer(name string) *runner.Observer {
 }
 
 func (s *session) view(name string) *runner.View {
-	var me runner.Peer
+	return s.worker.Registry.View(name, s.setup.Cluster, s.peer(s.setup.Host), runner.NewPeers(s.peers), s.roles, nil)
+}
+
+func (s *session) peer(name string) runner.Peer {
 	for _, p := range s.peers {
-		if p.Name == s.setup.Host {
-			me = p
+		if p.Name == name {
+			return p
 		}
 	}
-	return s.worker.Registry.View(name, s.setup.Cluster, me, runner.NewPeers(s.peers), s.roles, nil)
+	return runner.Peer{}
 }

@@ -11,14 +11,13 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // archive is the WAL of a cluster in the repositories that may have it.
 type archive struct {
 	modules.Reader
-	stanza  string
+	client  Client
 	folders map[int]string // by the repository's number
 	names   []string       // of files and folders
 	bits    int            // the size of segments as a power of two
@@ -31,19 +30,19 @@ type span struct {
 	next     uint64 // the first segment of the next timeline
 }
 
-func (s Stanza) archive(r modules.Reader, stanza, system string) archive {
-	a := archive{Reader: r, stanza: stanza, folders: map[int]string{}}
+func (s Stanza) archive(r modules.Reader, c Client, system string) archive {
+	a := archive{Reader: r, client: c, folders: map[int]string{}}
 	for _, known := range s.Archive {
 		if s.system(known.Database) == system {
-			a.folders[known.Database.Repository] = "archive/" + stanza + "/" + known.ID
+			a.folders[known.Database.Repository] = "archive/" + c.Stanza + "/" + known.ID
 		}
 	}
 	return a
 }
 
 // Lacking returns those of the files of a cluster, whose identifier is given, that no repository has.
-func (s Stanza) Lacking(ctx context.Context, r modules.Reader, stanza, system string, files []string) ([]string, error) {
-	a, listed := s.archive(r, stanza, system), map[string]bool{}
+func (s Stanza) Lacking(ctx context.Context, r modules.Reader, c Client, system string, files []string) ([]string, error) {
+	a, listed := s.archive(r, c, system), map[string]bool{}
 	for _, file := range files {
 		below := "" // of histories
 		if len(file) >= 24 {
@@ -95,11 +94,8 @@ func (a *archive) archived(ctx context.Context, name string) (at time.Time, err 
 }
 
 func (a *archive) ask(ctx context.Context, repository int, command, path string, options ...string) (string, error) {
-	argv := append([]string{"pgbackrest", command, "--stanza=" + a.stanza, fmt.Sprintf("--repo=%d", repository), ioTimeout}, options...)
-	result, err := a.Query(ctx, modules.Command{
-		Argv: append(argv, strings.TrimSuffix(path, "/")),
-		User: postgres.Superuser, Deadline: time.Minute,
-	})
+	args := slices.Concat([]string{fmt.Sprintf("--repo=%d", repository), ioTimeout}, options, []string{strings.TrimSuffix(path, "/")})
+	result, err := a.Query(ctx, a.client.Command(time.Minute, command, args...))
 	if err != nil {
 		return "", Explain(err)
 	}

@@ -16,11 +16,11 @@ import (
 // PostgreSQL takes a gap for the end of the archive, so a restore of all WAL from this backup would silently
 // end there. timeline is the one that the restore follows, 0 for the newest. until is when the segment before
 // the gap was archived.
-func (s Stanza) Gap(ctx context.Context, r modules.Reader, stanza string, from Backup, timeline int) (missing string, until time.Time, err error) {
+func (s Stanza) Gap(ctx context.Context, r modules.Reader, c Client, from Backup, timeline int) (missing string, until time.Time, err error) {
 	if len(from.Archive.Start) != len("000000010000000000000001") {
 		return "", until, fmt.Errorf("pgbackrest info has no WAL for the backup %s", from.Label)
 	}
-	a := s.archive(r, stanza, s.system(from.Database))
+	a := s.archive(r, c, s.system(from.Database))
 	a.bits = s.segmentBits(from)
 	if err := a.list(ctx, ""); err != nil {
 		return "", until, err

@@ -73,7 +73,7 @@ func TestGap(t *testing.T) {
 		if err := json.Unmarshal([]byte(text), &s); err != nil {
 			t.Fatal(err)
 		}
-		got, until, err := s.Gap(t.Context(), holding(x.there...), "orders", s.Backups[0], x.timeline)
+		got, until, err := s.Gap(t.Context(), holding(x.there...), Client{Stanza: "orders"}, s.Backups[0], x.timeline)
 		if err != nil {
 			got = err.Error()
 		}
@@ -88,7 +88,7 @@ func TestGapInTheTimelines(t *testing.T) {
 	h := holding(has{1, 0, 4, 7}, has{3, 0, 8, 9})
 	h.Say("00000003.history\n0000000100000000\n", "pgbackrest", "repo-ls")
 	s, from := known()
-	if _, _, err := s.Gap(t.Context(), h, "orders", from, 0); !runner.IsRefused(err) || !strings.Contains(err.Error(), "lacks 00000002.history, but has 00000003.history") {
+	if _, _, err := s.Gap(t.Context(), h, Client{Stanza: "orders"}, from, 0); !runner.IsRefused(err) || !strings.Contains(err.Error(), "lacks 00000002.history, but has 00000003.history") {
 		t.Errorf("%v", err)
 	}
 }
@@ -98,7 +98,7 @@ func TestGapUnknown(t *testing.T) {
 	h := holding()
 	h.Fail(49, "ERROR: [049]: unable to connect", "pgbackrest", "repo-ls")
 	s, from := known()
-	if _, _, err := s.Gap(t.Context(), h, "orders", from, 0); err == nil || !strings.Contains(err.Error(), "unable to connect") {
+	if _, _, err := s.Gap(t.Context(), h, Client{Stanza: "orders"}, from, 0); err == nil || !strings.Contains(err.Error(), "unable to connect") {
 		t.Errorf("%v", err)
 	}
 }

@@ -14,27 +14,26 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/postgres"
 )
 
 // Read asks pgBackRest what the repositories have. It fails if it can read none of them.
 //
 // Each of several is asked by itself. pgBackRest takes the encryption of the first for that of all
 // (its issue 2291), and one that hangs would hold up the others.
-func Read(ctx context.Context, r modules.Reader, stanza string) (Stanza, error) {
-	numbers, err := configured(ctx, r)
+func Read(ctx context.Context, r modules.Reader, c Client) (Stanza, error) {
+	numbers, err := configured(ctx, r, c)
 	if err != nil {
 		return Stanza{}, err
 	}
 	if len(numbers) < 2 {
-		s, err := ask(ctx, r, stanza, time.Minute)
+		s, err := ask(ctx, r, c, time.Minute)
 		return s, errors.Join(err, s.unread())
 	}
 	answers := make([]chan Stanza, len(numbers))
 	for i, number := range numbers {
 		answers[i] = make(chan Stanza, 1)
 		go func() {
-			s, err := ask(ctx, r, stanza, 20*time.Second, fmt.Sprintf("--repo=%d", number))
+			s, err := ask(ctx, r, c, 20*time.Second, fmt.Sprintf("--repo=%d", number))
 			if err != nil {
 				silent := State{Number: number}
 				silent.Status.Code, silent.Status.Message = stateUnread, err.Error()
@@ -54,8 +53,8 @@ func Read(ctx context.Context, r modules.Reader, stanza string) (Stanza, error) 
 var numbered = regexp.MustCompile(`(?m)^repo([0-9]+)-`)
 
 // configured returns the numbers of this host's repositories.
-func configured(ctx context.Context, r modules.Reader) (numbers []int, err error) {
-	text, err := r.ReadFile(ctx, "/etc/pgbackrest/pgbackrest.conf", 0)
+func configured(ctx context.Context, r modules.Reader, c Client) (numbers []int, err error) {
+	text, err := r.ReadFile(ctx, c.Config(), 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -67,10 +66,8 @@ func configured(ctx context.Context, r modules.Reader) (numbers []int, err error
 	return slices.Compact(numbers), err
 }
 
-func ask(ctx context.Context, r modules.Reader, stanza string, within time.Duration, options ...string) (Stanza, error) {
-	result, err := r.Query(ctx, modules.Command{
-		Argv: append([]string{"pgbackrest", "info", "--stanza=" + stanza, "--output=json", ioTimeout}, options...), User: postgres.Superuser, Deadline: within,
-	})
+func ask(ctx context.Context, r modules.Reader, c Client, within time.Duration, options ...string) (Stanza, error) {
+	result, err := r.Query(ctx, c.Command(within, "info", append([]string{"--output=json", ioTimeout}, options...)...))
 	if err != nil {
 		return Stanza{}, Explain(err)
 	}

@@ -100,7 +100,7 @@ func (j *job) refuseOrphaned(ctx context.Context) error {
 
 // choose finds the backup from which the data is made.
 func (j *job) choose(ctx context.Context) error {
-	has, err := repo.Read(ctx, j, j.Cluster)
+	has, err := repo.Read(ctx, j, repo.Of(j.View))
 	if err != nil {
 		return err
 	}

@@ -73,13 +73,13 @@ func CopyOf(ctx context.Context, o *runner.Observer) (Copy, error) {
 	if err != nil {
 		return Copy{}, err
 	}
-	has, err := repo.Read(ctx, o, o.Cluster)
+	has, err := repo.Read(ctx, o, repo.Of(o.View))
 	if err != nil {
 		return Copy{}, err
 	}
 	from, err := t.begins(has)
 	if err == nil {
-		err = t.refuseGap(ctx, o, o.Cluster, has, from)
+		err = t.refuseGap(ctx, o, repo.Of(o.View), has, from)
 	}
 	return Copy{From: from, Moment: t.text, Options: t.options(from, promoted), Unreached: t.unreached("Run this again")}, err
 }

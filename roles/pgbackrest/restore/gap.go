@@ -16,7 +16,7 @@ func (j *job) refuseGap(ctx context.Context) error {
 	if (j.needsAll() || j.Check) && Leader(ctx, j, j.View) == "" {
 		return nil
 	}
-	return j.target.refuseGap(ctx, j, j.Cluster, j.has, j.from)
+	return j.target.refuseGap(ctx, j, repo.Of(j.View), j.has, j.from)
 }
 
 // refuseLateGap looks again after the copy, which may have taken hours, while the cluster still serves: what
@@ -32,7 +32,7 @@ func (j *job) refuseLateGap(ctx context.Context) error {
 // refuseGap refuses a restore of all that was archived if segments are missing in between: PostgreSQL would
 // end there and say nothing. It refuses a moment after the gap too, which the restore would not reach after the
 // whole copy. Any other target may be before the gap, and the restore fails if it is not.
-func (t target) refuseGap(ctx context.Context, r modules.Reader, stanza string, has repo.Stanza, from repo.Backup) error {
+func (t target) refuseGap(ctx context.Context, r modules.Reader, c repo.Client, has repo.Stanza, from repo.Backup) error {
 	if t.kind != "default" && t.kind != "time" || t.incomplete {
 		return nil
 	}
@@ -40,7 +40,7 @@ func (t target) refuseGap(ctx context.Context, r modules.Reader, stanza string, 
 	var until time.Time
 	for range 4 { // hosts archive several segments at once, so a later one may arrive first
 		var err error
-		if gap, until, err = t.gap(ctx, r, stanza, has, from); err != nil || gap == "" {
+		if gap, until, err = t.gap(ctx, r, c, has, from); err != nil || gap == "" {
 			return err
 		}
 		if err := modules.Pause(ctx, 5*time.Second); err != nil {
@@ -59,9 +59,9 @@ func (t target) refuseGap(ctx context.Context, r modules.Reader, stanza string, 
 }
 
 // gap returns the first missing segment if the target is behind it, and when the one before that was archived.
-func (t target) gap(ctx context.Context, r modules.Reader, stanza string, has repo.Stanza, from repo.Backup) (missing string, until time.Time, err error) {
+func (t target) gap(ctx context.Context, r modules.Reader, c repo.Client, has repo.Stanza, from repo.Backup) (missing string, until time.Time, err error) {
 	timeline, _ := strconv.Atoi(t.timeline) // 0 for the newest
-	missing, until, err = has.Gap(ctx, r, stanza, from, timeline)
+	missing, until, err = has.Gap(ctx, r, c, from, timeline)
 	if t.kind != "time" {
 		return missing, until, err
 	}

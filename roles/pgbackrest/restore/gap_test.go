@@ -47,7 +47,7 @@ func TestRefuseGap(t *testing.T) {
 			}, "pgbackrest", "repo-ls", "--stanza=orders", "--repo=1", "--io-timeout=3")
 			target, err := targetOf(map[string]string{x.target: x.value})
 			if err == nil {
-				err = target.refuseGap(t.Context(), h, "orders", has, has.Backups[0])
+				err = target.refuseGap(t.Context(), h, repo.Client{Stanza: "orders"}, has, has.Backups[0])
 			}
 			if (err == nil) != (x.want == "") || err != nil && (!runner.IsRefused(err) || !strings.Contains(err.Error(), x.want)) {
 				t.Errorf("%+v: %v", x, err)

@@ -61,7 +61,7 @@ func (j *job) warnLast(err error) {
 
 // lacking returns those segments that the archive needs: of several repositories, one that fails lacks them all.
 func (j *job) lacking(ctx context.Context, r modules.Reader, segments []string) []string {
-	has, err := repo.Read(ctx, r, j.Cluster)
+	has, err := repo.Read(ctx, r, repo.Of(j.View))
 	if err != nil || has.Failure() == nil {
 		return segments
 	}
@@ -69,7 +69,7 @@ func (j *job) lacking(ctx context.Context, r modules.Reader, segments []string) 
 	if err != nil {
 		return segments
 	}
-	lacking, err := has.Lacking(ctx, r, j.Cluster, system, segments)
+	lacking, err := has.Lacking(ctx, r, repo.Of(j.View), system, segments)
 	if err != nil {
 		return segments
 	}

@@ -108,7 +108,7 @@ func (j *job) archivedSomewhere(ctx context.Context, h modules.Host, transaction
 		return fmt.Errorf("psql printed %q and not the name of a segment", result.Stdout)
 	}
 	return modules.Wait(ctx, h, modules.Until{Name: "the archive has " + lines[1], Deadline: 3 * time.Minute, Met: func(ctx context.Context, r modules.Reader) (string, error) {
-		lacking, err := j.has.Lacking(ctx, r, j.Cluster, j.has.Current(j.from.Database.Repository), lines[1:])
+		lacking, err := j.has.Lacking(ctx, r, repo.Of(j.View), j.has.Current(j.from.Database.Repository), lines[1:])
 		if err != nil || len(lacking) == 0 {
 			return "", err
 		}

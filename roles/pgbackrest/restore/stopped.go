@@ -51,7 +51,7 @@ func (j *job) left(ctx context.Context) ([]string, error) {
 
 // archiving returns the repositories that archive the cluster of which the data here is.
 func (j *job) archiving(ctx context.Context) (numbers []int, err error) {
-	has, err := repo.Read(ctx, j, j.Cluster)
+	has, err := repo.Read(ctx, j, repo.Of(j.View))
 	if err != nil {
 		return nil, err
 	}

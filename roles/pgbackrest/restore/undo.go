@@ -82,7 +82,7 @@ func (j *job) undoable(ctx context.Context) error {
 	if !j.plan.Replaced || keeper(j.Observer, j.plan) != j.Host.Name {
 		return nil
 	}
-	_, err := repo.Read(ctx, j, j.Cluster)
+	_, err := repo.Read(ctx, j, repo.Of(j.View))
 	return j.refuseWithoutArchive(err)
 }
 

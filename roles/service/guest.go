@@ -1,0 +1,47 @@
+package service
+
+import (
+	"context"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// Install returns the step that installs packages. On a guest it only checks that the owner of
+// the machine has installed them: two runs must not use apt at once.
+func Install(v *runner.View, packages apt.Packages) modules.Module {
+	if !v.Host.Guest() {
+		return packages
+	}
+	return modules.Func{Name: packages.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+		for _, name := range packages.Names {
+			version, err := apt.InstalledVersion(ctx, r, name)
+			if err != nil {
+				return nil, err
+			}
+			if version == "" {
+				return &modules.Change{Summary: v.Host.GuestOf + " installs them", Brings: true, Apply: func(context.Context, modules.Host) error {
+					return runner.Refuse("%s is not installed, and only %s installs packages on this machine: run site.yml with that host too", name, v.Host.GuestOf)
+				}}, nil
+			}
+		}
+		return nil, nil
+	}}
+}
+
+// guestUnit takes the place of the package's unit, which is the owner's. The drop-in has the user and the command.
+func (s Service) guestUnit(v *runner.View) modules.Module {
+	return modules.File{Path: "/etc/systemd/system/" + modules.UnitName(s.Unit.Name), Attributes: modules.Root(0o644), Content: `# Written by pgrun.
+[Unit]
+Description=` + s.Title + ` for ` + v.Cluster + `
+Wants=network-online.target
+After=network-online.target
+StartLimitIntervalSec=0
+[Service]
+Restart=always
+RestartSec=1
+[Install]
+WantedBy=multi-user.target
+`}
+}

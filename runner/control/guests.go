@@ -1,0 +1,98 @@
+package control
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/runner"
+)
+
+// guestKey names the owner in a guest's section cluster.
+const guestKey = "guest_of"
+
+// admitGuests gives each owner the ports, folders and packages that its guests claim. So its
+// firewall, its checks and its installation cover them.
+func (f *fleet) admitGuests() {
+	for _, guest := range f.members {
+		if !guest.peer.Guest() || !f.checkOwner(guest) {
+			continue
+		}
+		owner := f.byName[guest.peer.GuestOf]
+		for _, c := range guest.peer.Claims {
+			f.checkClaims(guest, owner, c)
+			owner.peer.Claims = append(owner.peer.Claims, runner.Claims{
+				Role: c.Role, Guest: guest.peer.Name, Ports: f.byAddress(guest, c.Ports), Folders: c.Folders, Packages: c.Packages,
+			})
+		}
+	}
+}
+
+// checkOwner reports whether a guest can use the machine that it names.
+func (f *fleet) checkOwner(guest *member) bool {
+	v, name := f.view(guest, clusterRole), guest.peer.GuestOf
+	switch owner := f.byName[name]; {
+	case owner == nil:
+		v.Problem(guestKey, "the inventory has no host %q: name the backup host of another cluster", name)
+	case owner.cluster == guest.cluster:
+		v.Problem(guestKey, "%s is in the cluster %s too: name the backup host of another cluster", name, guest.cluster)
+	case owner.peer.Guest():
+		v.Problem(guestKey, "%s is a guest itself: write %s", name, owner.peer.GuestOf)
+	case !f.onlyBackups(guest):
+		v.Problem(guestKey, "is only for a host that keeps backups and does nothing else: put %s into the group %s and into no other group of pgrun", guest.peer.Name, runner.Backups)
+	case !f.onlyBackups(owner): // etcd and Prometheus may trust whoever is on their machine
+		v.Problem(guestKey, "%s must keep backups and do nothing else, or the cluster %s could reach its other services: put it into the group %s and into no other group of pgrun", name, guest.cluster, runner.Backups)
+	case owner.peer.Address != guest.peer.Address:
+		v.Problem(guestKey, "%s has the address %s, and %s has %s: they are one machine, so write the same for both", name, owner.peer.Address, guest.peer.Name, guest.peer.Address)
+	default:
+		return true
+	}
+	return false
+}
+
+func (f *fleet) onlyBackups(m *member) bool {
+	return m.peer.In(runner.Backups) && !slices.ContainsFunc(f.inventory.KnownGroups(), func(group string) bool {
+		return group != runner.Backups && m.peer.In(group)
+	})
+}
+
+// checkClaims reports what a guest claims and cannot have on the owner's machine.
+func (f *fleet) checkClaims(guest, owner *member, c runner.Claims) {
+	v := f.view(guest, c.Role)
+	if len(c.Packages) > 0 && !runner.Wants(owner.roles[c.Role], f.view(owner, c.Role)) {
+		v.Problem("", "%s needs %s, and %s does not install that: set up %s for the cluster %s too", guest.peer.Name, c.Packages[0], owner.peer.Name, c.Role, owner.cluster)
+	}
+	for _, taken := range owner.peer.Ports() {
+		for _, p := range c.Ports {
+			if p.Number == taken.Number && p.Protocol == taken.Protocol {
+				v.Problem(p.Key, "%d is the port of %s on %s: give %s another one", p.Number, taken.What, owner.peer.Name, guest.peer.Name)
+			}
+		}
+	}
+	for _, other := range owner.peer.Claims {
+		for _, taken := range other.Folders {
+			if slices.ContainsFunc(c.Folders, func(folder string) bool { return within(folder, taken) || within(taken, folder) }) {
+				v.Problem("folder", "another cluster has %s on %s: give %s a folder beside that one, such as %[1]s-%[4]s", taken, owner.peer.Name, guest.peer.Name, guest.cluster)
+			}
+		}
+	}
+}
+
+func within(folder, parent string) bool { return strings.HasPrefix(folder+"/", parent+"/") }
+
+// byAddress returns a guest's ports with addresses in place of groups: for the owner, a group is
+// one of its own cluster.
+func (f *fleet) byAddress(guest *member, ports []runner.Port) (list []runner.Port) {
+	for _, p := range ports {
+		p.What, p.Networks = p.What+" for "+guest.cluster, slices.Clone(p.Networks)
+		for _, group := range p.Groups {
+			for _, from := range f.clusters[guest.cluster][group] {
+				address := from.Address.Unmap().WithZone("")
+				p.Networks = append(p.Networks, netip.PrefixFrom(address, address.BitLen()))
+			}
+		}
+		p.Groups = nil
+		list = append(list, p)
+	}
+	return list
+}
