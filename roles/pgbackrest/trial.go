@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
@@ -63,6 +64,10 @@ type report struct {
 	Behind  int64  `json:"behind"`  // 1 if the leader could not archive its last WAL before
 	Tables  int64  `json:"tables"`
 	Rows    int64  `json:"rows"`
+	// Before are the rows of the trial before, nil for the first.
+	Before *int64 `json:"before"`
+	// Shrunk names the tables that have lost more than half of their rows since then.
+	Shrunk []string `json:"shrunk"`
 }
 
 func (r *Role) lastTrial(ctx context.Context, reader modules.Reader) (last report, err error) {
@@ -99,7 +104,14 @@ func (r *Role) try(ctx context.Context, t *runner.Target) error {
 	if last.Behind > 0 {
 		newest += " (the leader could not archive its last WAL before)"
 	}
-	t.Report(fmt.Sprintf("the backup %s is good: restored in %s; last transaction: %s; tables: %d; rows (estimated): %d",
-		last.Label, time.Duration(last.Seconds)*time.Second, newest, last.Tables, last.Rows), 0)
+	rows := fmt.Sprint(last.Rows)
+	if last.Before != nil {
+		rows += fmt.Sprintf(" (%+d since the trial before)", last.Rows-*last.Before)
+	}
+	t.Report(fmt.Sprintf("the backup %s is good: restored in %s; last transaction: %s; tables: %d; rows: %s",
+		last.Label, time.Duration(last.Seconds)*time.Second, newest, last.Tables, rows), 0)
+	if len(last.Shrunk) > 0 {
+		t.Warn("tables have lost more than half of their rows since the trial before: %s. If that is a mistake, restore-copy.yml brings them back", strings.Join(last.Shrunk, ", "))
+	}
 	return nil
 }

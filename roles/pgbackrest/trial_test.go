@@ -24,7 +24,7 @@ case "$*" in
 *pg_last_xact_replay_timestamp*) echo `+newest+` ;;
 *pg_walfile_name*) echo 000000010000000000000005 ;;
 *datname*) echo app ;;
-*) echo '1|2' ;;
+*count.sql*) cat counted || true ;;
 esac
 `)
 	b.write("df", "#!/bin/sh\nprintf 'Avail\\n100000000000\\n'\n")
@@ -52,6 +52,18 @@ func TestAgeOfWhatATrialRestores(t *testing.T) {
 	}
 }
 
+// A backup can be sound, and of data that somebody has deleted.
+func TestTrialComparesRows(t *testing.T) {
+	b := newBackupHost(t)
+	b.write("counted", "app.public.a\nCOPY 100\napp.public.b\nCOPY 10\napp.public.c\nCOPY 1\n")
+	trialOf(b, "0")
+	b.write("counted", "app.public.a\nCOPY 49\napp.public.b\nCOPY 5\n")
+	out, err := b.try("try-backup")
+	if err != nil || !strings.Contains(out, "app.public.a (100 to 49)") || !strings.Contains(out, "app.public.c (1 to no table)") || strings.Contains(out, "app.public.b") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
 // WAL that was dropped a moment ago is missing only when later WAL is there.
 func TestTrialAfterWALWasDropped(t *testing.T) {
 	b := newBackupHost(t)
@@ -74,6 +86,7 @@ func TestTrialIsReported(t *testing.T) {
 		`"newest": 1797842199, "age": 45`:   "last transaction: 2026-12-21T08:36:39Z; age of the newest data: 45s; tables",
 		`"newest": 1797842199`:              "last transaction: 2026-12-21T08:36:39Z; tables",
 		`"newest": 1797842199, "behind": 1`: "last transaction: 2026-12-21T08:36:39Z (the leader could not archive its last WAL before); tables",
+		`"rows": 54, "before": 111`:         "rows: 54 (-57 since the trial before)",
 		`"newest": 0, "age": 7200`:          "last transaction: none since it was taken; age of the newest data: 2h0m0s; tables",
 	} {
 		c, h := inventory(t, password), machine()

@@ -2,13 +2,15 @@
 # Written by pgrun: a change made here is lost at its next run.
 #
 # Restores the newest backup to a folder of its own, lets PostgreSQL replay all WAL that the
-# repository has, and checks every page, table and index. The folder is removed afterwards.
+# repository has, and checks every page, table and index. It counts the rows, and compares them
+# with those of the trial before. The folder is removed afterwards.
 #
 # `try-backup FOLDER OPTION...` makes a copy for people instead: it restores to where pgBackRest's
 # options say, and leaves the server running.
 use strict;
 use warnings;
 use JSON::PP;
+use List::Util 'sum0';
 
 my ($stanza, $bin, $report) = ('{{ .Stanza }}', '{{ .Bin }}', '{{ .Report }}');
 my ($folder, @target) = @ARGV ? @ARGV : '{{ .Folder }}';
@@ -26,10 +28,46 @@ sub output {
     return $text;
 }
 sub ask {
-    my ($database, $question) = @_;
+    my ($database, $question, $option) = @_;
     $database =~ s/([\\'])/\\$1/g;
-    chomp(my $answer = output('psql', '-XAtw', '-v', 'ON_ERROR_STOP=1', '-h', $folder, '-d', "dbname='$database'", '-c', $question));
+    chomp(my $answer = output('psql', '-XAtw', '-v', 'ON_ERROR_STOP=1', '-h', $folder, '-d', "dbname='$database'", $option // '-c', $question));
     return $answer;
+}
+sub save {
+    my ($path, $value) = @_;
+    open my $out, '>', "$path.new" or die "$path.new: $!\n";
+    print $out ref $value ? encode_json($value) : $value;
+    close $out or die "$path.new: $!\n";
+    rename "$path.new", $path or die "$path: $!\n";
+}
+
+# count returns the tables of a database, each with its rows. It copies one column of a built-in type.
+# For count(*), the planner would run functions of the table's owner as the superuser, and would need
+# the libraries of extensions, which are not installed here.
+sub count {
+    save("$folder/count.sql", <<'SQL');
+SELECT DISTINCT ON (c.oid) format('SELECT %L', translate(current_database() || '.' || c.oid::regclass, E'\n', ' ')),
+    format('COPY %s (%I) TO %L', c.oid::regclass, attname, '/dev/null')
+FROM pg_class c JOIN pg_attribute ON attrelid = c.oid
+WHERE c.oid >= 16384 AND relkind = 'r' AND relpersistence = 'p' AND relam < 16384
+    AND attnum > 0 AND NOT attisdropped AND attgenerated = '' AND atttypid < 16384
+ORDER BY c.oid, attlen < 0, attnum \gexec
+SQL
+    utf8::decode(my $answer = ask($_[0], "$folder/count.sql", '-f'));
+    return $answer =~ /^(.+)\nCOPY (\d+)$/mg;
+}
+
+# compare returns what the report says of the rows. A sound backup does not help if its data was deleted
+# before, and nobody notices that until the older backups have expired.
+sub compare {
+    my %rows = @_;
+    my @sums = (tables => scalar keys %rows, rows => 0 + sum0 values %rows);
+    my $before = -e "$report.rows" && eval { decode_json(output('cat', "$report.rows")) } or return @sums;
+    my @shrunk = sort { $before->{$b} <=> $before->{$a} || $a cmp $b } grep { ($rows{$_} // 0) < $before->{$_} / 2 } keys %$before;
+    @shrunk = map { "$_ ($before->{$_} to " . ($rows{$_} // 'no table') . ')' } @shrunk;
+    print "Fewer than half of the rows are left: $_\n" for @shrunk;
+    splice @shrunk, 5, @shrunk, 'and ' . (@shrunk - 5) . ' more' if @shrunk > 5;
+    return @sums, before => 0 + sum0(values %$before), shrunk => \@shrunk;
 }
 
 $| = 1;
@@ -38,7 +76,7 @@ flock $turn, @ARGV ? 6 : 2 # one after the other: each takes most of the room. P
     or die "a backup is being tried out: wait for its end, or run `systemctl stop {{ .Trial }}` here\n";
 $ENV{PGUSER} = 'postgres';
 # The owner of a database may have given it other settings.
-$ENV{PGOPTIONS} = '-c search_path=pg_catalog -c default_transaction_read_only=off -c role=none';
+$ENV{PGOPTIONS} = '-c search_path=pg_catalog -c default_transaction_read_only=off -c role=none -c statement_timeout=0';
 # The leader ends its segment of WAL. If some was dropped before, only a later one shows that it is missing.
 my $current = @ARGV || system('pgbackrest', 'check', "--stanza=$stanza") == 0;
 warn "The WAL of the last moments is not archived: the trial is of what was there before.\n" unless $current;
@@ -72,11 +110,8 @@ my %settings = (
 $settings{max_locks_per_transaction} = 1024 if @ARGV; # a dump locks all tables at once
 # Only this user reaches the socket. People look at a copy as the owner of a database, whose functions
 # run then.
-for my $file (['pg_hba.conf', @ARGV ? "local all all trust\n" : "local all postgres trust\n"], ['pg_ident.conf', '']) {
-    open my $out, '>', "$folder/$file->[0]" or die "$file->[0]: $!\n";
-    print $out $file->[1];
-    close $out;
-}
+save("$folder/pg_hba.conf", "local all all trust\n");
+save("$folder/pg_ident.conf", '');
 
 my $ok = eval {
     run('mkdir', '-m', '0700', "$folder/tablespaces");
@@ -101,20 +136,13 @@ my $ok = eval {
     my $until = $newest ? gmtime($newest) . ' UTC' : "the end of the backup $backup->{label}";
     die "WAL is missing in the archive, before $archived: the cluster cannot be restored past $until, until there is a new backup\n"
         if $end lt substr $archived, 8;
-    my ($tables, $rows) = (0, 0);
-    for my $database (split /\n/, output('psql', '-XAtw', '-h', $folder, '-d', 'postgres', '-c', 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn ORDER BY 1')) {
-        my ($t, $r) = split /\|/, ask($database, "SELECT count(*), coalesce(sum(greatest(reltuples, 0)), 0)::int8 FROM pg_class WHERE relkind = 'r' AND relnamespace >= 16384 OR relkind = 'r' AND relnamespace = 2200");
-        $tables += $t;
-        $rows += $r;
-    }
+    my %rows = map { count($_) } split /\n/, ask('postgres', 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn ORDER BY 1');
     run("$bin/pg_amcheck", '--all', '--install-missing', '--host', $folder, '--no-password');
     run("$bin/pg_ctl", 'stop', '--silent', '--mode=fast', "--pgdata=$data", '--timeout=600');
     my $summed = output("$bin/pg_controldata", $data) =~ /^Data page checksum version: +[1-9]/m;
     run("$bin/pg_checksums", '--check', "--pgdata=$data") if $summed;
-    open my $out, '>', "$report.new" or die "$report.new: $!\n";
-    print $out encode_json({ label => $backup->{label}, ended => time, seconds => $seconds, newest => $newest + 0, age => $age, behind => $current ? 0 : 1, tables => $tables, rows => $rows });
-    close $out or die "$report.new: $!\n";
-    rename "$report.new", $report or die "$report: $!\n";
+    save($report, { label => $backup->{label}, ended => time, seconds => $seconds, newest => $newest + 0, age => $age, behind => $current ? 0 : 1, compare(%rows) });
+    save("$report.rows", \%rows);
     1;
 };
 my $why = $@;
