@@ -1,0 +1,47 @@
+package pgbackrest_test
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
+)
+
+// withGuest is a cluster whose backup host uses the machine of another cluster.
+func withGuest(t *testing.T) roletest.Cluster {
+	t.Helper()
+	c := inventory(t, password+"\nport: 8433\nfolder: /var/lib/pgbackrest-stock")
+	c.Name, c.Hosts[2].GuestOf = "stock", "owner"
+	for i := range c.Registry {
+		c.Registry[i].Guests = true
+	}
+	return c
+}
+
+func TestGuestLeavesTheOwnerAlone(t *testing.T) {
+	owner, guest, h := inventory(t, password), withGuest(t), machine()
+	if steps, err := owner.Apply(t, "backup1", "pgbackrest", h, false); err != nil {
+		t.Fatalf("%v\n%s", err, steps)
+	}
+	steps, err := guest.Apply(t, "backup1", "pgbackrest", h, false)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, steps)
+	}
+	owners := regexp.MustCompile(`.*(/(etc|lib|log|spool)/pgbackrest/|/ssl/pgrun/|/run/postgresql/|User=postgres|'-u', 'postgres'|pgrun-backup@).*`)
+	if found := owners.FindAllString(steps.String(), -1); found != nil {
+		t.Errorf("the guest uses what is the owner's: %q", found)
+	}
+	for _, c := range []roletest.Cluster{owner, guest} {
+		if steps, err := c.Apply(t, "backup1", "pgbackrest", h, false); err != nil || len(steps.Changed()) > 0 {
+			t.Errorf("the second run of %s: %v\n%s", c.Name, err, steps)
+		}
+	}
+}
+
+func TestGuestInstallsNothing(t *testing.T) {
+	if _, err := withGuest(t).Apply(t, "backup1", "pgbackrest", machine(), false); !runner.IsRefused(err) || !strings.Contains(err.Error(), "only owner installs") {
+		t.Error(err)
+	}
+}
