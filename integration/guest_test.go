@@ -41,7 +41,7 @@ func (c *cluster) keptApart(t *testing.T) {
 	for _, x := range []struct{ host, own, option, want string }{
 		{"db2", "stock", "--repo1-path=/var/lib/pgbackrest", "Permission denied"},
 		{"db2", "stock", "--repo1-host-config=/etc/pgbackrest/pgbackrest.conf", "Permission denied"},
-		{"db2", "stock", "--repo1-host-port=8432", "timeout connecting"},
+		{"db2", "stock", "--repo1-host-port=8432", "No route to host"}, // by the firewall
 		{"db1", "orders", "--repo1-path=/var/lib/pgbackrest-stock", "Permission denied"},
 		{"db1", "orders", "--repo1-host-config=/etc/pgbackrest-stock/pgbackrest.conf", "Permission denied"},
 	} {
