@@ -32,6 +32,7 @@ func TestGuestsAreChecked(t *testing.T) {
 		{"", "", "rolling-upgrade.yml", "", ""},
 		{"", "", "rolling-upgrade.yml", "orders", "leaves out db2, stock-backup1"},
 		{"", "", "rolling-upgrade.yml", "stock", "leaves out db1, backup1"},
+		{"guest_of: backup1", "", "site.yml", "stock", "write guest_of: backup1"},
 		{"guest_of: backup1", "guest_of: backup9", "site.yml", "", `no host "backup9"`},
 		{"guest_of: backup1", "guest_of: stock-backup1", "site.yml", "", "in the cluster stock too"},
 		{"guest_of: backup1", "guest_of: db1", "site.yml", "", "db1 must keep backups and do nothing else"},

@@ -61,16 +61,16 @@ func (i *Inventory) CheckAddresses(hosts []*Host, p *config.Problems) {
 		}
 		owners[address] = h
 		c := i.Connection(h, &told)
-		if other, ok := reached[c.way()]; ok && !c.Local {
+		if other, ok := reached[c.Way()]; ok && !c.Local {
 			p.Warn(i.pos(h, vars[1:]...), vars[1], "%s is reached at %s, and so is %s (%s): give each host a machine of its own",
 				h.Name, c.Address, other.Name, i.pos(other, vars[1:]...))
 		}
-		reached[c.way()] = h
+		reached[c.Way()] = h
 	}
 }
 
-// way identifies the machine that a connection leads to.
-func (c Connection) way() string {
+// Way identifies the machine that a connection leads to.
+func (c Connection) Way() string {
 	return fmt.Sprintf("%t %q %d %q %q %q", c.Local, c.Address, c.Port, c.Args, c.CommonArgs, c.ExtraArgs)
 }
 

@@ -37,9 +37,12 @@ func (r *Role) Actions() []runner.Action {
 	), r.restores()...)
 }
 
-// idle refuses an upgrade that would end a backup.
+// idle refuses an upgrade that would end a backup, or the archive of a guest.
 func (r *Role) idle(ready func(context.Context, *runner.Target) error) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
+		if err := refuseUnknownGuests(ctx, t); err != nil {
+			return err
+		}
 		if err := ready(ctx, t); err != nil || !r.fills(t.View) {
 			return err
 		}

@@ -22,6 +22,9 @@ func (r *Role) check(ctx context.Context, t *runner.Target) error {
 		if err := refuseShared(ctx, t); err != nil {
 			return err
 		}
+		if err := refuseUnknownGuests(ctx, t); err != nil {
+			return err
+		}
 		if err := r.refuseAlone(ctx, t); err != nil {
 			return err
 		}

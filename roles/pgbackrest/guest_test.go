@@ -33,6 +33,12 @@ func TestGuestLeavesTheOwnerAlone(t *testing.T) {
 	if found := owners.FindAllString(steps.String(), -1); found != nil {
 		t.Errorf("the guest uses what is the owner's: %q", found)
 	}
+	for _, action := range []string{"check", "ready"} { // the owner's inventory lacks the guest
+		target, _ := owner.Target(t, "backup1", "pgbackrest", h, false)
+		if err := owner.Action(t, "backup1", "pgbackrest", action).Do(t.Context(), target); !runner.IsRefused(err) || !strings.Contains(err.Error(), "the cluster stock") {
+			t.Errorf("%s: %v", action, err)
+		}
+	}
 	for _, c := range []roletest.Cluster{owner, guest} {
 		if steps, err := c.Apply(t, "backup1", "pgbackrest", h, false); err != nil || len(steps.Changed()) > 0 {
 			t.Errorf("the second run of %s: %v\n%s", c.Name, err, steps)

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -35,6 +37,37 @@ func refuseShared(ctx context.Context, t *runner.Target) error {
 	}
 	return runner.Refuse("%s has the backups of %s, which this run would end: take another host, or share this one by cluster.guest_of. "+
 		"If nothing archives there any more, move %s on %[1]s away and run again", t.Host.Name, whose, layoutOf(t.View).Dir())
+}
+
+// refuseUnknownGuests refuses a machine that serves a guest which the inventory lacks. A run would
+// close the guest's port, or upgrade pgBackRest without the guest's cluster.
+func refuseUnknownGuests(ctx context.Context, t *runner.Target) error {
+	if !t.Host.In(group) || t.Host.Guest() {
+		return nil
+	}
+	names, err := t.ReadDir(ctx, "/etc")
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		cluster, guests := strings.CutPrefix(name, "pgbackrest-")
+		guest := layout{repo.Client{Suffix: "-" + cluster}}
+		if !guests || slices.ContainsFunc(t.Host.Ports(), func(p runner.Port) bool { return p.Unit == guest.unit() }) {
+			continue
+		}
+		if ours, _ := modules.Lookup(ctx, t, guest.trialConfig()); ours == nil { // another program's file or folder
+			continue
+		}
+		unit, err := t.Unit(ctx, guest.unit())
+		if err != nil {
+			return err
+		}
+		if unit.Running() {
+			return runner.Refuse("%s also keeps the backups of the cluster %s, and the inventory has no such guest, so this run could end its archive: add that cluster to the inventory. "+
+				"If it no longer archives there, run `systemctl disable --now %s` on %[1]s", t.Host.Name, cluster, guest.unit())
+		}
+	}
+	return nil
 }
 
 // stanzaOf returns the name of the last section in a configuration, which is the cluster's.

@@ -75,6 +75,9 @@ func (r *Role) facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, er
 		when = minute(time.Unix(checked.Ended, 0))
 	}
 	status.Add("last trial", when)
+	if len(checked.Shrunk) > 0 { // no fault: a queue is emptied all the time
+		status.Add("shrunk", checked.Shrunk[0])
+	}
 	return status.Facts, nil
 }
 

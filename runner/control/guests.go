@@ -5,15 +5,17 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // guestKey names the owner in a guest's section cluster.
 const guestKey = "guest_of"
 
-// admitGuests gives each owner the ports, folders and packages that its guests claim. So its
+// admitGuests gives each owner the ports, folders, units and packages that its guests claim. So its
 // firewall, its checks and its installation cover them.
 func (f *fleet) admitGuests() {
+	f.checkUndeclared()
 	for _, guest := range f.members {
 		if !guest.peer.Guest() || !f.checkOwner(guest) {
 			continue
@@ -22,8 +24,27 @@ func (f *fleet) admitGuests() {
 		for _, c := range guest.peer.Claims {
 			f.checkClaims(guest, owner, c)
 			owner.peer.Claims = append(owner.peer.Claims, runner.Claims{
-				Role: c.Role, Guest: guest.peer.Name, Ports: f.byAddress(guest, c.Ports), Folders: c.Folders, Packages: c.Packages,
+				Role: c.Role, Guest: guest.peer.Name, Ports: f.byAddress(guest, c.Ports), Folders: c.Folders, Units: c.Units, Packages: c.Packages,
 			})
+		}
+	}
+}
+
+// checkUndeclared reports backup hosts of two clusters on one machine, of which neither is a guest.
+// Each would replace the certificates of the other.
+func (f *fleet) checkUndeclared() {
+	machines := map[string]*member{}
+	for _, m := range f.members {
+		if !m.peer.In(runner.Backups) || m.peer.Guest() {
+			continue
+		}
+		machine := m.peer.Address.String() + f.inventory.Connection(m.host, &config.Problems{}).Way()
+		first, taken := machines[machine]
+		switch {
+		case !taken:
+			machines[machine] = m
+		case first.cluster != m.cluster && (f.inventory.Involved(m.host) || f.inventory.Involved(first.host)):
+			f.problems.Add(m.host.Pos(), "", "%s and %s are one machine in two clusters: if %[1]s had it first, write %[3]s: %[1]s in the section cluster of %[2]s", first.host.Name, m.host.Name, guestKey)
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // identify finds out which host of the inventory this machine is: the one that
 // --as names, otherwise the only one with an address of this machine, otherwise
-// the one with its name.
+// the one with its name. Guests have the address of their owner, and need --as.
 func identify(inv *inventory.Inventory, as string) (string, error) {
 	if as != "" {
 		if inv.Host(as) == nil {
@@ -27,7 +27,7 @@ func identify(inv *inventory.Inventory, as string) (string, error) {
 	mine := localAddresses()
 	var found []string
 	for _, host := range inv.Hosts {
-		if slices.Contains(mine, inv.ClusterAddress(host, &config.Problems{})) { // problems are reported later
+		if clusterValue(host, guestKey) == "" && slices.Contains(mine, inv.ClusterAddress(host, &config.Problems{})) { // problems are reported later
 			found = append(found, host.Name)
 		}
 	}
