@@ -24,9 +24,13 @@ func TestSharedBackupHost(t *testing.T) {
 
 	t.Run("kept apart", c.keptApart)
 	t.Run("restored", c.guestRestored)
+	t.Run("hostile table", c.hostileTable)
 	t.Run("after a boot", func(t *testing.T) {
 		must(t, c.Host("backup1").Kill(t.Context()))
 		must(t, c.Start(t.Context(), c.Host("backup1")))
+		if state := on(t, c.Host("backup1"), "systemctl", "show", "-P", "LoadState", "postgresql@17-any"); !strings.Contains(state, "masked") {
+			t.Errorf("postgres could run programs as the guest's user: postgresql@ is %s", state)
+		}
 		pgrun(t, "backup.yml", "-i", c.Inventory()).want(t, 0)
 		pgrun(t, "backup-verify.yml", "-i", c.Inventory()).want(t, 0)
 	})
@@ -50,6 +54,15 @@ func (c *cluster) keptApart(t *testing.T) {
 			t.Errorf("%s with %s: %s, %v; want %q", x.host, x.option, out, err, x.want)
 		}
 	}
+}
+
+// hostileTable has a name that breaks out of its quotes, with settings that a database's owner can make.
+func (c *cluster) hostileTable(t *testing.T) {
+	sql(t, c.Host("db1"), "CREATE DATABASE app")
+	app(t, c.Host("db1"), `CREATE TABLE U&"\00A5';COPY(SELECT)TO PROGRAM $$id>/tmp/ran$$;--" AS SELECT 1 n;
+		ALTER DATABASE app SET client_encoding = 'SJIS'; ALTER DATABASE app SET standard_conforming_strings = off; ALTER DATABASE app SET backslash_quote = on`)
+	pgrun(t, "backup-verify.yml", "-i", c.Inventory(), "-l", "orders").want(t, 0).says(t, "tables: 2; rows: 11")
+	on(t, c.Host("backup1"), "test", "!", "-e", "/tmp/ran")
 }
 
 // guestRestored takes the guest's cluster back to a moment, and the other one keeps its data.

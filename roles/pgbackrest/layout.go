@@ -76,6 +76,9 @@ func (l layout) account() []modules.Module {
 		return nil
 	}
 	return []modules.Module{
+		// postgres is the owner's user, and can write to /etc/postgresql. This unit would run a program
+		// that is named there as any user, also as the guest's. An empty file masks it.
+		modules.File{Path: units + "postgresql@.service", Attributes: modules.Root(0o644)},
 		modules.User{Name: l.User(), System: true, Home: l.spool(), Shell: "/usr/sbin/nologin"},
 		modules.Directory{Path: l.spool(), Attributes: l.owned()},
 	}

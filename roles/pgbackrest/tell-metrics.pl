@@ -21,7 +21,7 @@ my (@lines, %told);
 sub gauge {
     my ($name, $help, $value, %labels) = @_;
     push @lines, "# HELP $name $help\n", "# TYPE $name gauge\n" unless $told{$name}++;
-    push @lines, "$name\{" . join(',', "cluster=\"$cluster\"", map { "$_=\"$labels{$_}\"" } sort keys %labels) . "} $value\n";
+    push @lines, "$name\{" . join(',', "cluster=\"$cluster\"", map { "$_=\"$labels{$_}\"" } sort keys %labels) . '} ' . (0 + $value) . "\n";
 }
 # former returns the value that the file has for a metric, if any.
 sub former {
@@ -33,7 +33,8 @@ sub former {
 
 if ($what eq 'trial') {
     gauge('pgrun_backup_verify_failed', 'Whether the last trial of a backup failed.', $result eq 'success' ? 0 : 1);
-    if (open my $in, '<', $report) {
+    # Not as root: that user could make the report a link to any file.
+    if (-f $report and open my $in, '-|', 'runuser', '-u', '{{ .User }}', '--', 'head', '-c', 65536, $report) {
         local $/;
         my $last = decode_json(<$in>);
         gauge('pgrun_backup_verified_timestamp_seconds', 'When a backup was last restored and checked.', $last->{ended});

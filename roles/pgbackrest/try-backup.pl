@@ -76,7 +76,9 @@ flock $turn, @ARGV ? 6 : 2 # one after the other: each takes most of the room. P
     or die "a backup is being tried out: wait for its end, or run `systemctl stop {{ .Trial }}` here\n";
 $ENV{PGUSER} = 'postgres';
 # The owner of a database may have given it other settings.
-$ENV{PGOPTIONS} = '-c search_path=pg_catalog -c default_transaction_read_only=off -c role=none -c statement_timeout=0';
+$ENV{PGOPTIONS} = '-c search_path=pg_catalog -c default_transaction_read_only=off -c role=none -c statement_timeout=0 -c standard_conforming_strings=on';
+# Names go to psql and back. Converted to another encoding, a character may come back as a backslash.
+$ENV{PGCLIENTENCODING} = 'SQL_ASCII';
 # The leader ends its segment of WAL. If some was dropped before, only a later one shows that it is missing.
 my $current = @ARGV || system('pgbackrest', 'check', "--stanza=$stanza") == 0;
 warn "The WAL of the last moments is not archived: the trial is of what was there before.\n" unless $current;

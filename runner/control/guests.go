@@ -63,12 +63,23 @@ func (f *fleet) checkOwner(guest *member) bool {
 		v.Problem(guestKey, "is only for a host that keeps backups and does nothing else: put %s into the group %s and into no other group of pgrun", guest.peer.Name, runner.Backups)
 	case !f.onlyBackups(owner): // etcd and Prometheus may trust whoever is on their machine
 		v.Problem(guestKey, "%s must keep backups and do nothing else, or the cluster %s could reach its other services: put it into the group %s and into no other group of pgrun", name, guest.cluster, runner.Backups)
+	case !certified(owner) || !certified(guest):
+		v.Problem(guestKey, "needs pki.members: true in the clusters %s and %s: both let the address of %s in, and only certificates keep one out of the other's etcd", owner.cluster, guest.cluster, name)
 	case owner.peer.Address != guest.peer.Address:
 		v.Problem(guestKey, "%s has the address %s, and %s has %s: they are one machine, so write the same for both", name, owner.peer.Address, guest.peer.Name, guest.peer.Address)
 	default:
 		return true
 	}
 	return false
+}
+
+// certified reports whether the members of a host's cluster let others in only by certificate. The
+// role that signs then claims one for pgrun itself.
+func certified(m *member) bool {
+	return slices.ContainsFunc(m.peer.Claims, func(c runner.Claims) bool {
+		_, signs := m.roles[c.Role].(runner.Signer)
+		return signs && len(c.Certificates) > 0
+	})
 }
 
 func (f *fleet) onlyBackups(m *member) bool {
