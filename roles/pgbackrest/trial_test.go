@@ -27,6 +27,7 @@ case "$*" in
 *count.sql*) cat counted || true ;;
 esac
 `)
+	b.write("runuser", "#!/bin/sh\nshift 3\nexec \"$@\"\n")
 	b.write("df", "#!/bin/sh\nprintf 'Avail\\n100000000000\\n'\n")
 	for _, program := range []string{"pg_ctl", "pg_amcheck", "pg_controldata"} {
 		b.write(program, "#!/bin/sh\n")
