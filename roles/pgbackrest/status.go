@@ -31,6 +31,9 @@ func (r *Role) alone(served func(context.Context, *runner.Observer) (runner.Stat
 			return status, err
 		}
 		status.Add(runner.FactVersion, apt.Upstream(version))
+		if status.Faults, err = r.failed(ctx, o); err != nil {
+			return status, err
+		}
 		return status, r.well(ctx, o)
 	}
 }
@@ -104,6 +107,16 @@ func (r *Role) trialToo(show func(context.Context, *runner.Observer) (runner.Sta
 	}
 }
 
+// noBackup says why a repository has none.
+func (r *Role) noBackup(ctx context.Context, o *runner.Observer, p repository, state repo.State) error {
+	if state.Empty() {
+		if err := p.refuseGone(ctx, o, r.place(p), o.Host.Name); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("%s has no backup yet: run site.yml, or backup.yml", p)
+}
+
 // well passes while every repository has a backup that is as new as the schedule promises.
 func (r *Role) well(ctx context.Context, o *runner.Observer) error {
 	if !r.fills(o.View) {
@@ -124,7 +137,7 @@ func (r *Role) well(ctx context.Context, o *runner.Observer) error {
 		last, there := has.Last(p.number)
 		switch {
 		case !there:
-			return fmt.Errorf("%s has no backup yet: run site.yml, or backup.yml", p)
+			return r.noBackup(ctx, o, p, has.Of(p.number))
 		case late > 0 && time.Since(last.End()) > late && !has.Status.Lock.Backup.Held:
 			return fmt.Errorf("the newest backup in %s is of %s: see `journalctl -u 'pgrun-backup%s@*'` on %s", p, minute(last.End()), o.Suffix(), o.Host.Name)
 		case last.Error:

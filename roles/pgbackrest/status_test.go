@@ -79,3 +79,29 @@ func TestStatusComparesVersions(t *testing.T) {
 		t.Error("different versions would only be a column")
 	}
 }
+
+// A failed backup is a fault until a later one has succeeded, of whichever kind.
+func TestStatusOfAFailedBackup(t *testing.T) {
+	for began, want := range map[int64]bool{1797814820 + 60: true, 1797814820 - 60: false} {
+		c, h := inventory(t, password+"\nschedule: {full: '', diff: ''}"), machine()
+		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+		h.SetUnit(modules.Unit{Name: "pgrun-backup@diff.service", ActiveState: "failed", Started: time.Unix(began, 0)})
+		h.Say(full, "pgbackrest", "info")
+		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
+		if err != nil || strings.Contains(fmt.Sprint(s.Faults), "journalctl -u pgrun-backup@diff") != want {
+			t.Errorf("begun at %d: %q, %v", began, s.Faults, err)
+		}
+	}
+}
+
+// A repository whose disk is not mounted is not a new one.
+func TestStatusOfARepositoryThatIsGone(t *testing.T) {
+	c, h := inventory(t, password+"\nschedule: {full: '', diff: ''}"), machine()
+	h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+	h.Put("/etc/pgbackrest/repository-backup1", "/var/lib/pgbackrest\n")
+	h.Say(`[{"repo": [{"key": 1, "status": {"code": 1}}]}]`, "pgbackrest", "info")
+	_, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
+	if !strings.Contains(fmt.Sprint(err), "whether its disk is mounted") {
+		t.Error(err)
+	}
+}

@@ -71,7 +71,7 @@ sub compare {
 }
 
 $| = 1;
-open my $turn, '>>', "$report.lock" or die "$report.lock: $!\n";
+open my $turn, '>>', "$report.lock" or die "$report.lock: $!; see whether the disk of the repository is mounted\n";
 flock $turn, @ARGV ? 6 : 2 # one after the other: each takes most of the room. People do not wait
     or die "a backup is being tried out: wait for its end, or run `systemctl stop {{ .Trial }}` here\n";
 $ENV{PGUSER} = 'postgres';
