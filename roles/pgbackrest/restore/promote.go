@@ -16,7 +16,18 @@ import (
 const promoting = "pgrun-restore"
 
 // promote begins a new timeline with the restored data.
-func (j *job) promote() modules.Module { return j.endRecovery(j.restored(), nil) }
+func (j *job) promote() modules.Module {
+	return modules.Func{Name: "end of the recovery", Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+		if done, err := modules.Lookup(ctx, r, j.mark("promoted")); err != nil || done != nil {
+			return nil, err
+		}
+		settings, err := j.withoutLost(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		return j.endRecovery(j.restored(), settings).Check(ctx, r)
+	}}
+}
 
 // endRecovery begins a new timeline with the data in a folder. more are settings for that.
 func (j *job) endRecovery(data string, more map[string]string) modules.Module {

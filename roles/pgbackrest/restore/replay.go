@@ -59,6 +59,7 @@ func (j *job) replayed() modules.Module {
 func (j *job) recover(ctx context.Context, h modules.Host, options ...string) error {
 	settings := j.alone()
 	settings["listen_addresses"], settings["unix_socket_directories"] = "", j.restored()
+	settings["restore_command"] = j.getsWAL() // a repository may have been lost since the copy
 	_, err := h.Exec(ctx, modules.Command{Argv: append(j.postgres(j.restored(), settings), options...), User: postgres.Superuser, Deadline: long})
 	return modules.Hint(err, "the cluster has not been touched. If WAL could not be restored, the repository failed: run this again. If the target was not reached, %s", j.target.unreached("Give the restore up with restore-undo.yml; then run restore.yml"))
 }

@@ -34,6 +34,8 @@ func (j *job) resume(ctx context.Context) error {
 		if good, err := j.continues(ctx); err != nil || good {
 			return err
 		}
+	} else if j.outlivesRepository(ctx) {
+		return nil
 	}
 	j.from = newest
 	return j.Ensure(ctx, modules.File{Path: j.mark("copied"), Absent: true})

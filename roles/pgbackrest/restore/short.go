@@ -52,11 +52,7 @@ func (j *job) refuseShort() modules.Module {
 
 // ends returns the position at which the restored data has left the archive's timeline.
 func (j *job) ends(ctx context.Context, r modules.Reader) (string, error) {
-	timeline, err := j.says(ctx, r, j.restored(), timelineOf)
-	if err != nil {
-		return "", err
-	}
-	number, err := strconv.Atoi(timeline)
+	number, err := j.timelineIn(ctx, r, j.restored())
 	if err != nil {
 		return "", err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
 )
 
 func backups(ends ...time.Time) repo.Stanza {
@@ -111,7 +112,7 @@ func TestTargetNotReached(t *testing.T) {
 		}
 		h := fake.New()
 		h.Fail(1, "FATAL:  recovery ended before configured recovery target was reached", "/bin/postgres")
-		j := &job{target: target, server: postgres.Server{Bin: "/bin", Data: "/data"}}
+		j := &job{Target: &runner.Target{Observer: &runner.Observer{View: &runner.View{}}}, target: target, server: postgres.Server{Bin: "/bin", Data: "/data"}}
 		change, err := j.replayed().Check(t.Context(), h)
 		if err != nil {
 			t.Fatal(err)
