@@ -55,6 +55,7 @@ func readOnly() map[string]rule {
 		"systemd-analyze":              first("calendar"),
 		"tail":                         func(_ Command, args []string) bool { return len(args) == 3 && args[0] == "-c" },
 		"timedatectl":                  first("show"),
+		"vacant":                       func(_ Command, args []string) bool { return len(args) == 0 }, // of an archive
 	}
 }
 

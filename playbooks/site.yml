@@ -23,6 +23,12 @@
   hosts: all
   roles: [{action: verify}]
 
+# An empty cluster whose repository has the backups of another one stays closed, and the run
+# ends here: restore.yml comes next.
+- name: applications may log in
+  hosts: all
+  roles: [{action: admit}]
+
 - name: restarts that are due
   hosts: all
   roles: [{action: restart}]

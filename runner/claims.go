@@ -75,7 +75,13 @@ type Archive struct {
 	Copy string `json:"copy"`
 	// Inherit is a program that has a new leader archive what the former one had not. It runs as postgres.
 	Inherit string `json:"inherit"`
+	// Vacant is a program that succeeds if the archive has no backups of another cluster under this name. It exits with
+	// ArchiveTaken if it has, and with another code if it cannot tell, and prints why. It runs as postgres.
+	Vacant string `json:"vacant"`
 }
+
+// ArchiveTaken is the exit code of [Archive.Vacant] for an archive that is another cluster's.
+const ArchiveTaken = 6
 
 // Port is a port that a service of the role listens on, or a protocol without ports that
 // it speaks with other hosts.

@@ -198,5 +198,5 @@ func (r *Role) lead(ctx context.Context, t *runner.Target, pg *postgres.Role) er
 	if pgbouncer.InFront(t.View) {
 		own = append(own, postgres.DatabaseRole{Name: pgbouncer.Name, Password: runner.Section[*pgbouncer.Role](t.View).Password})
 	}
-	return pg.Objects(ctx, t, server(t.Observer), own, r.Unmanaged != "ignore")
+	return pg.Objects(ctx, t, server(t.Observer), own, r.Unmanaged != "ignore", r.admission.ask)
 }

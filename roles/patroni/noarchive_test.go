@@ -20,7 +20,7 @@ func (archiver) Claims(v *runner.View) runner.Claims {
 	if !v.Host.In("postgres") {
 		return runner.Claims{}
 	}
-	return runner.Claims{Archive: &runner.Archive{Push: "/etc/keep/wal push %p", Get: `/etc/keep/wal get %f "%p"`}}
+	return runner.Claims{Archive: &runner.Archive{Push: "/etc/keep/wal push %p", Get: `/etc/keep/wal get %f "%p"`, Vacant: "/etc/keep/vacant"}}
 }
 
 // With --tags, Patroni's part may come before the program that its server would run.

@@ -127,6 +127,7 @@ type Role struct {
 	undecided bool     // a member did not answer when synchronous_mode: auto was decided
 	before    []string // this member's own settings, in lower case, when the run began
 	drilled   *drilled // what this host has measured in a drill
+	admission admission
 
 	// digests has what shared returned for a section of postgres. On the
 	// controller, hosts whose sections are the same share them.

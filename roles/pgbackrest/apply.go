@@ -146,6 +146,7 @@ func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
 	add(len(r.pushes(v)) > 0, pushPath, pushText)
 	add(v.Host.In("postgres"), walPath, walText)
 	add(v.Host.In("postgres"), inheritedPath, inheritedText)
+	add(v.Host.In("postgres"), vacantPath, vacantText)
 	add(r.fills(v), takePath, takeText)
 	add(r.fills(v), tellPath, tellText)
 	add(r.fills(v), missingPath, missingText)

@@ -139,7 +139,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 		claims.Backups = r.Schedule.backups()
 	}
 	if v.Host.In("postgres") {
-		claims.Archive = &runner.Archive{Push: walPath + " push %p", Get: walPath + ` get %f "%p"`, Copy: copyPath, Inherit: inheritedPath}
+		claims.Archive = &runner.Archive{Push: walPath + " push %p", Get: walPath + ` get %f "%p"`, Copy: copyPath, Inherit: inheritedPath, Vacant: vacantPath}
 	}
 	return claims
 }

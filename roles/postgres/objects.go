@@ -27,8 +27,8 @@ BEGIN;
 // state that the section describes. They run on the leader only. own are the
 // roles that Patroni and pgrun use. What cannot be done is refused before
 // anything is. report says whether settings that the inventory does not
-// describe are named.
-func (r *Role) Objects(ctx context.Context, t *runner.Target, s Server, own []DatabaseRole, report bool) error {
+// describe are named. admits is asked only while no application can use the cluster.
+func (r *Role) Objects(ctx context.Context, t *runner.Target, s Server, own []DatabaseRole, report bool, admits Admission) error {
 	roles, objects := Claimed(t.View)
 	for _, role := range roles {
 		if !slices.ContainsFunc(own, func(r DatabaseRole) bool { return r.Name == role.Name }) {
@@ -50,7 +50,11 @@ func (r *Role) Objects(ctx context.Context, t *runner.Target, s Server, own []Da
 		return err
 	}
 	r.warn(t, live, own, report)
-	if err := t.Ensure(ctx, r.steps(t, v, own)...); err != nil {
+	wanted := r
+	if r.opens(live) && !admits(ctx, t) {
+		wanted = &Role{}
+	}
+	if err := t.Ensure(ctx, wanted.steps(t, v, own)...); err != nil {
 		return err
 	}
 	for _, object := range objects {

@@ -1,0 +1,78 @@
+package patroni_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni"
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
+)
+
+// archived is a cluster whose archive answers with these exit codes, one after the other.
+func archived(t *testing.T, codes ...int) (roletest.Cluster, *machine) {
+	t.Helper()
+	c := three(map[string]string{"postgres": "{roles: [{name: app}], databases: [{name: app, owner: app}]}"})
+	c.Registry = append(c.Registry, runner.Entry{Name: "archiver", New: func() runner.Role { return archiver{} }})
+	m := newMachine(t, "db1")
+	m.PutDir("/etc/keep", modules.Root(0o755))
+	m.Put("/etc/keep/wal", "")
+	m.Answer(func(c modules.Command) (string, error) {
+		if len(codes) == 0 {
+			t.Fatal("the archive is asked once too often")
+		}
+		code := codes[0]
+		if codes = codes[1:]; code == 0 {
+			return "", nil
+		}
+		return "", &modules.ExitError{Argv: c.Argv, Code: code, Stderr: "what the archive says\n"}
+	}, "/etc/keep/vacant")
+	return c, m
+}
+
+// What applications wrote to an empty cluster on new hosts would be lost when its backups are restored.
+func TestApplicationsWaitForTheArchive(t *testing.T) {
+	const taken, silent = runner.ArchiveTaken, 1
+	for _, x := range []struct {
+		name                string
+		codes               []int
+		early, late, warned bool
+	}{
+		{"first deployment", []int{0}, true, true, false},
+		{"the backup host comes later", []int{silent, 0}, false, true, false},
+		{"the backup host is down", []int{silent, silent}, false, true, true},
+		{"new hosts", []int{taken, taken}, false, false, false},
+		{"new hosts, which the backup host lets in later", []int{silent, taken}, false, false, false},
+		{"new hosts, and then the backup host is down", []int{taken, silent}, false, false, false},
+	} {
+		t.Run(x.name, func(t *testing.T) {
+			c, m := archived(t, x.codes...)
+			target, steps := c.Target(t, "db1", "patroni", m, false)
+			role := runner.Section[*patroni.Role](target.View)
+			open := func() bool { return strings.Contains(steps.String(), "role app") }
+			if err := role.Apply(t.Context(), target); err != nil || open() != x.early || !strings.Contains(steps.String(), "role pgrun_probe") {
+				t.Fatalf("apply: %v\n%s", err, steps)
+			}
+			actions := role.Actions()
+			err := actions[slices.IndexFunc(actions, func(a runner.Action) bool { return a.Name == "admit" })].Do(t.Context(), target)
+			if open() != x.late || x.late && err != nil || !x.late && (!runner.IsRefused(err) || !strings.Contains(err.Error(), "what the archive says")) {
+				t.Errorf("admit: %v\n%s", err, steps)
+			}
+			if got := strings.Join(steps.Warnings(), "\n"); strings.Contains(got, "what the archive says") != x.warned {
+				t.Errorf("warnings: %q", got)
+			}
+		})
+	}
+}
+
+func TestClusterInUseDoesNotAskTheArchive(t *testing.T) {
+	c, m := archived(t, 0)
+	apply(t, c, "db1", m, false)
+	apply(t, c, "db1", m, false)
+
+	c, m = archived(t)
+	m.others = []map[string]any{{"name": "made by hand"}}
+	apply(t, c, "db1", m, false)
+}
