@@ -125,6 +125,7 @@ func TestUndoWithoutAMember(t *testing.T) {
 	} {
 		c, store, h := restoring(t, `{"host":"`+x.lost+`","target":"all that was archived","began":"2026-11-20T10:00:00Z","led":true}`)
 		c.Failed = []string{x.lost}
+		h.Say(full, "pgbackrest", "info")
 		store.Put("/service/orders/sync", x.sync, 0)
 		h.Put("/etc/patroni/config.yml", "scope: orders\nnamespace: /service\n")
 		h.Handle("GET", "*", func(r modules.Request) (*modules.Response, error) {

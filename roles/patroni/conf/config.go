@@ -15,9 +15,10 @@ import (
 // Own is what the configuration on the host says: which member of which cluster it is,
 // and how its server runs.
 type Own struct {
-	Scope     string `yaml:"scope"`
-	Namespace string `yaml:"namespace"`
-	Name      string `yaml:"name"`
+	Scope     string         `yaml:"scope"`
+	Namespace string         `yaml:"namespace"`
+	Name      string         `yaml:"name"`
+	Tags      map[string]any `yaml:"tags"`
 	Etcd      struct {
 		Protocol string `yaml:"protocol"`
 		Hosts    list   `yaml:"hosts"`

@@ -26,7 +26,7 @@ type Plan struct {
 	Led bool `json:"led,omitempty"`
 	// Halted is set when that host stops, as the last one. Until then it must lead.
 	Halted bool `json:"halted,omitempty"`
-	// Last is the other member that stopped last: without that host, it has the newest data.
+	// Last is the other member that stopped last: without that host, it has the newest data unless it lagged.
 	Last string `json:"last,omitempty"`
 	// Replaced is set when the restored data has taken the place of the former. From then on
 	// there is no way back but the former data.
@@ -90,6 +90,9 @@ func (p Plan) Write(ctx context.Context, h modules.Host, v *runner.View) error {
 
 // Done forgets the plan.
 func Done(ctx context.Context, h modules.Host, v *runner.View) error {
+	if err := forgetEnds(ctx, h, v); err != nil {
+		return err
+	}
 	return api.Of(v, h.Send).Delete(ctx, key(v))
 }
 

@@ -41,19 +41,27 @@ func Undo(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
+	if j.leaderless(ctx) {
+		j.warnUnarchived()
+		back = append(back, j.tellEnd())
+	}
 	// Remove the marks, so that a later restore does not reuse this data. Do it last: without them,
 	// an interrupted undo would have restore.yml copy the data again and find its place taken.
 	return t.Ensure(ctx, append(back, j.unmarked()...)...)
 }
 
-// LeadAgain starts the member that stopped last before the others: it has what they may lack.
+// LeadAgain starts the member with the newest data before the others: it has what they may lack.
 func LeadAgain(ctx context.Context, t *runner.Target) error {
 	plan, err := readPlan(ctx, t.Observer)
-	if err != nil || plan == nil || keeper(t.Observer, plan) != t.Host.Name {
+	if err != nil || plan == nil {
 		return err
 	}
 	j := &job{Target: t, server: serverOf(t.View), plan: plan}
+	if first, err := j.first(ctx); err != nil || first != t.Host.Name {
+		return err
+	}
 	if plan.Replaced && Leader(ctx, t, t.View) == "" { // by a host that is lost
+		plan.Last = t.Host.Name // it ends the plan, and removes its marks then
 		steps, err := j.revive(ctx)
 		if err != nil {
 			return err
@@ -65,7 +73,7 @@ func LeadAgain(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if plan.Led && plan.Host == t.Host.Name && !guarded { // otherwise etcd keeps the others from leading with less
+	if (plan.Led && plan.Host == t.Host.Name || plan.Orphaned(t.View)) && !guarded { // otherwise etcd keeps the others from leading with less
 		steps = append(steps, j.ledOrReady())
 	}
 	return modules.Hint(t.Ensure(ctx, steps...), "if PostgreSQL can never start on %s again, stop Patroni there, take the host out of the inventory, and run this again", t.Host.Name)
@@ -79,7 +87,7 @@ func (j *job) undoable(ctx context.Context) error {
 	if err := j.refuseMissingMembers(ctx); err != nil {
 		return err
 	}
-	if !j.plan.Replaced || keeper(j.Observer, j.plan) != j.Host.Name {
+	if keeper(j.Observer, j.plan) != j.Host.Name || !j.leaderless(ctx) {
 		return nil
 	}
 	_, err := repo.Read(ctx, j, j.Cluster)

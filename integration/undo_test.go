@@ -1,0 +1,83 @@
+//go:build integration && all
+
+package integration
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// TestUndoWithoutTheLeader loses the host that restores for good, twice, while a replica lags.
+func TestUndoWithoutTheLeader(t *testing.T) {
+	t.Parallel()
+	c := hosts(t, lab.Config{Name: "undo", Ready: true, Hosts: []string{"db1", "db2", "db3", "vote1"}})
+	text, _, _ := strings.Cut(string(read(t, "../playbooks/examples/bare-minimum.yml")), "  hosts:\n")
+	text = strings.Replace(text, "    patroni:\n", "    patroni:\n      synchronous_mode: off\n", 1) + `    pgbackrest: {cipher_pass: !file secrets/backups}
+  hosts:
+    vote1: {ansible_host: 10.0.0.31}
+  children:
+    etcd: {hosts: {vote1: {}}}
+    backup: {hosts: {vote1: {}}}
+    postgres:
+      hosts:
+        db1: {ansible_host: 10.0.0.11}
+        db2: {ansible_host: 10.0.0.12}
+        db3: {ansible_host: 10.0.0.13}
+`
+	must(t, c.Describe(t.Context(), binary(t), text))
+	c.site(t).want(t, 0)
+	leader, archive := c.leader(t), c.Host("vote1")
+	replicas := slices.DeleteFunc(c.Databases(), func(h *lab.Host) bool { return h.Name == leader.Name })
+	undo := []string{"restore-undo.yml", "-i", c.Inventory()}
+
+	// Without the archive, only the replica that stopped first has the rows.
+	c.losesRestorer(t, leader, replicas[1], "streamed", "what etcd has of the former data ends")
+	on(t, archive, "systemctl", "stop", "pgbackrest")
+	pgrun(t, append(undo, "-e", "without=archive")...).want(t, 0)
+	leadsWith(t, replicas[0], "streamed")
+	on(t, archive, "systemctl", "start", "pgbackrest")
+	c.site(t).want(t, 0)
+	pgrun(t, "backup.yml", "-i", c.Inventory()).want(t, 0)
+
+	// Only the archive has them.
+	c.losesRestorer(t, replicas[0], replicas[1], "archived", "the restored data leads begins")
+	on(t, archive, "systemctl", "stop", "pgbackrest")
+	pgrun(t, undo...).want(t, gateRefused).says(t, "without=archive")
+	on(t, archive, "systemctl", "start", "pgbackrest")
+	pgrun(t, undo...).want(t, 0)
+	leadsWith(t, replicas[1], "archived")
+}
+
+// losesRestorer makes a table that a replica does not get, and loses the leader at a step of a restore to the moment before.
+func (c *cluster) losesRestorer(t *testing.T, leader, lags *lab.Host, table, step string) {
+	t.Helper()
+	deafen := func(verb string) {
+		for _, port := range []string{"--sport=5432", "--sport=8432"} {
+			must(t, lags.Iptables(t.Context(), verb, "INPUT", "!", "-i", "lo", "-p", "tcp", port, "-j", "REJECT", "--reject-with", "tcp-reset"))
+		}
+	}
+	deafen("-I")
+	before := at(time.Now())
+	app(t, leader, "CREATE TABLE "+table+" AS SELECT generate_series(1, 1000)")
+	k := &killer{hit: map[string]bool{}, only: step}
+	if r, killed := k.run(t, true, "restore.yml", "-i", c.Inventory(), "-e", "consent=minimum", "-e", before); killed == "" {
+		t.Fatalf("the restore has ended: %s", last(r.stdout, 2000))
+	}
+	must(t, leader.Kill(t.Context()))
+	deafen("-D")
+	write(t, c.Inventory(), strings.Replace(string(read(t, c.Inventory())), leader.Name+":", "# "+leader.Name+":", 1))
+	c.Hosts = slices.DeleteFunc(c.Hosts, func(h *lab.Host) bool { return h.Name == leader.Name })
+	c.unlocked(t)
+}
+
+func leadsWith(t *testing.T, h *lab.Host, table string) {
+	t.Helper()
+	if got := app(t, h, "SELECT count(*) FROM "+table+" WHERE NOT pg_is_in_recovery()"); got != "1000" {
+		t.Fatalf("%s leads with %s rows of %s, want 1000", h.Name, got, table)
+	}
+	t.Logf("%s leads with all rows of %s", h.Name, table)
+}

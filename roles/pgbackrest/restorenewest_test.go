@@ -1,0 +1,68 @@
+package pgbackrest_test
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+)
+
+func down(modules.Request) (*modules.Response, error) { return nil, syscall.ECONNREFUSED }
+
+// The leader stops last. If it is lost then, its last commits are only in the archive, also before it has replaced its data.
+func TestUndoNeedsTheArchiveOfALostLeader(t *testing.T) {
+	for without, refused := range map[string]bool{"": true, "archive": false} {
+		c, _, h := restoring(t, `{"host":"db9","last":"db1","target":"all that was archived","led":true,"halted":true}`)
+		h.Handle("GET", "*", down)
+		h.Fail(103, "unable to connect", "pgbackrest", "info")
+		c.Given = map[string]string{"without": without}
+		target, steps := c.Target(t, "db1", "pgbackrest", h, false)
+		err := c.Action(t, "db1", "pgbackrest", "undo").Do(t.Context(), target)
+		if told := strings.Contains(strings.Join(steps.Warnings(), "\n"), "db9 wrote"); runner.IsRefused(err) != refused || told == refused {
+			t.Errorf("without %q: %v, %q", without, err, steps.Warnings())
+		}
+	}
+}
+
+// The member that stopped last, db2, may have lagged.
+func TestUndoStartsTheNewestDataFirst(t *testing.T) {
+	type member struct{ timeline, replayed, received, tags string }
+	for name, x := range map[string]struct {
+		db1  member
+		want string
+	}{
+		"the same":               {member{"2", "0/D001210", "", ""}, "db2"},
+		"more":                   {member{"2", "0/E000FB0", "", ""}, "db1"},
+		"more, and not replayed": {member{"2", "0/C000000", "rmgr: Transaction tx: 7, lsn: 0/0D001210, prev 0/0D0011D0, desc: COMMIT", ""}, "db1"},
+		"a former timeline":      {member{"1", "0/E000FB0", "", ""}, "db2"},
+		"it may not lead":        {member{"2", "0/E000FB0", "", "nofailover: true"}, "db2"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c, _, h := restoring(t, `{"host":"db9","last":"db2","target":"all that was archived","led":true,"replaced":true}`)
+			h.Handle("GET", "*", down)
+			h.Say(full, "pgbackrest", "info")
+			h.Put("/var/lib/postgresql/17/orders/global/pg_control", "")
+			members := map[string]member{"db1": x.db1, "db2": {"2", "0/D001210", "", ""}}
+			for host, m := range members {
+				h.Put("/etc/patroni/config.yml", "tags: {"+m.tags+"}\n")
+				h.Say("Database system identifier: "+archivedSystem+"\nLatest checkpoint location: 0/3000028\nMinimum recovery ending location: "+m.replayed+
+					"\nMin recovery ending loc's timeline: "+m.timeline+"\n", "/usr/lib/postgresql/17/bin/pg_controldata")
+				h.Say(m.received, "sh")
+				target, _ := c.Target(t, host, "pgbackrest", h, false)
+				if err := c.Action(t, host, "pgbackrest", "undo").Do(t.Context(), target); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for host := range members {
+				target, steps := c.Target(t, host, "pgbackrest", h, false)
+				err := c.Action(t, host, "pgbackrest", "lead-again").Do(t.Context(), target) // the recovery cannot begin here
+				if strings.Contains(steps.String(), "PostgreSQL has stopped") != (host == x.want) {
+					t.Errorf("%s: %s: %v, want %s first\n%s", name, host, err, x.want, steps)
+				}
+			}
+		})
+	}
+}
