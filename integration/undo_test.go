@@ -55,12 +55,9 @@ func TestUndoWithoutTheLeader(t *testing.T) {
 // losesRestorer makes a table that a replica does not get, and loses the leader at a step of a restore to the moment before.
 func (c *cluster) losesRestorer(t *testing.T, leader, lags *lab.Host, table, step string) {
 	t.Helper()
-	deafen := func(verb string) {
-		for _, port := range []string{"--sport=5432", "--sport=8432"} {
-			must(t, lags.Iptables(t.Context(), verb, "INPUT", "!", "-i", "lo", "-p", "tcp", port, "-j", "REJECT", "--reject-with", "tcp-reset"))
-		}
-	}
-	deafen("-I")
+	stream := []string{"INPUT", "!", "-i", "lo", "-p", "tcp", "--sport=5432", "-j", "DROP"}
+	must(t, lags.Iptables(t.Context(), append([]string{"-I"}, stream...)...))
+	on(t, lags, "sed", "-i", "2i exit 1;", "/etc/pgbackrest/wal") // it would catch up from the archive
 	before := at(time.Now())
 	app(t, leader, "CREATE TABLE "+table+" AS SELECT generate_series(1, 1000)")
 	k := &killer{hit: map[string]bool{}, only: step}
@@ -68,7 +65,8 @@ func (c *cluster) losesRestorer(t *testing.T, leader, lags *lab.Host, table, ste
 		t.Fatalf("the restore has ended: %s", last(r.stdout, 2000))
 	}
 	must(t, leader.Kill(t.Context()))
-	deafen("-D")
+	must(t, lags.Iptables(t.Context(), append([]string{"-D"}, stream...)...))
+	on(t, lags, "sed", "-i", "2d", "/etc/pgbackrest/wal")
 	write(t, c.Inventory(), strings.Replace(string(read(t, c.Inventory())), leader.Name+":", "# "+leader.Name+":", 1))
 	c.Hosts = slices.DeleteFunc(c.Hosts, func(h *lab.Host) bool { return h.Name == leader.Name })
 	c.unlocked(t)

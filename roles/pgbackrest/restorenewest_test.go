@@ -1,6 +1,7 @@
 package pgbackrest_test
 
 import (
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
@@ -64,5 +65,23 @@ func TestUndoStartsTheNewestDataFirst(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// Clients write to the restored data before the others have copied it.
+func TestUndoTellsOfWritesToTheRestoredData(t *testing.T) {
+	for _, x := range []struct{ action, host, replaced string }{
+		{"undo", "db2", "true"}, {"restorable", "db9", "true"}, {"undo", "db9", "true"},
+		{"undo", "db9", "false"}, // after one that was interrupted
+	} {
+		c, store, h := restoring(t, `{"host":"`+x.host+`","target":"all that was archived","began":"2026-11-20T10:00:00Z","replaced":`+x.replaced+`}`)
+		store.Put("/pgrun/orders/restored", `[{"began":"2026-11-20T10:00:00Z","at":"2026-11-20T10:30:00Z"}]`, 0)
+		h.Handle("GET", "*", down)
+		h.Say(full, "pgbackrest", "info")
+		target, steps := c.Target(t, "db1", "pgbackrest", h, false)
+		err := c.Action(t, "db1", "pgbackrest", x.action).Do(t.Context(), target)
+		if said := fmt.Sprint(err, steps.Warnings()); !strings.Contains(said, "loses all that clients wrote to the restored data on "+x.host+" since 2026-11-20T10:30:00Z") {
+			t.Errorf("%+v: %s", x, said)
+		}
 	}
 }

@@ -95,7 +95,7 @@ func (j *job) refuseOrphaned(ctx context.Context) error {
 	if j.plan == nil || !j.plan.Orphaned(j.View) || j.plan.Replaced && Leader(ctx, j, j.View) != "" {
 		return nil
 	}
-	return runner.Refuse("%s, which restored the data, is no longer in the inventory: go back to the former data of the others with restore-undo.yml, and then run this again", j.plan.Host)
+	return j.adviseUndo(ctx, "%s, which restored the data, is no longer in the inventory: go back to the former data of the others with restore-undo.yml, and then run this again", j.plan.Host)
 }
 
 // choose finds the backup from which the data is made.

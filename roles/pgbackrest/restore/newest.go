@@ -97,10 +97,3 @@ func (j *job) received(ctx context.Context, h modules.Host, timeline string, rep
 	}
 	return replayed, nil
 }
-
-// warnUnarchived says what may be gone with a leader that is lost: it took writes while the others stopped.
-func (j *job) warnUnarchived() {
-	if j.plan.Led && keeper(j.Observer, j.plan) == j.Host.Name {
-		j.Warn("what %s wrote last, and no other member received, is lost unless it is in a repository that can be read", j.plan.Host)
-	}
-}

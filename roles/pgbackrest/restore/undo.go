@@ -37,12 +37,14 @@ func Undo(ctx context.Context, t *runner.Target) error {
 	if err := j.undoable(ctx); err != nil {
 		return err
 	}
+	if err := j.warnOfLosses(ctx); err != nil {
+		return err
+	}
 	back, err := j.back(ctx)
 	if err != nil {
 		return err
 	}
 	if j.leaderless(ctx) {
-		j.warnUnarchived()
 		back = append(back, j.tellEnd())
 	}
 	// Remove the marks, so that a later restore does not reuse this data. Do it last: without them,
@@ -82,7 +84,7 @@ func LeadAgain(ctx context.Context, t *runner.Target) error {
 // undoable refuses where the way back would lose data.
 func (j *job) undoable(ctx context.Context) error {
 	if j.plan.Replaced && (!j.plan.Orphaned(j.View) || Leader(ctx, j, j.View) != "") {
-		return runner.Refuse("the restored data is already in place: run restore.yml again, which finishes the restore. If nobody leads and %s is lost for good, take it out of the inventory, and run restore-undo.yml again", j.plan.Host)
+		return j.adviseUndo(ctx, "the restored data is already in place: run restore.yml again, which finishes the restore. If nobody leads and %s is lost for good, take it out of the inventory, and run restore-undo.yml again", j.plan.Host)
 	}
 	if err := j.refuseMissingMembers(ctx); err != nil {
 		return err
