@@ -158,8 +158,12 @@ var GetWAL string
 
 // getsWAL is the command by which the restored server reads the archive. Patroni replaces it.
 func (j *job) getsWAL() string {
-	numbers := strings.Trim(strings.ReplaceAll(fmt.Sprint(j.archives), " ", ","), "[]")
-	return fmt.Sprintf(`/usr/bin/perl "%s" "%s" "%s" %%f "%%p"`, j.mark("get-wal"), j.Cluster, numbers)
+	return fmt.Sprintf(`/usr/bin/perl "%s" "%s" "%s" %%f "%%p"`, j.mark("get-wal"), j.Cluster, j.numbers())
+}
+
+// numbers are those of the repositories, as get-wal takes them.
+func (j *job) numbers() string {
+	return strings.Trim(strings.ReplaceAll(fmt.Sprint(j.archives), " ", ","), "[]")
 }
 
 // mark is a file beside the restored data that says how far it is.

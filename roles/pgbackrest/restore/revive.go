@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"strconv"
+	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -38,8 +39,9 @@ func (j *job) revive(ctx context.Context) ([]modules.Module, error) {
 		return nil, err
 	}
 	return []modules.Module{
-		stopped(), ended(j.server.Data), j.skip(on),
+		stopped(), ended(j.server.Data),
 		modules.File{Path: j.mark("get-wal"), Content: GetWAL, Attributes: modules.Root(0o755)},
+		j.skip(on),
 		modules.File{Path: j.server.Data + "/standby.signal", Absent: true},
 		modules.File{Path: j.server.Data + "/recovery.signal", Attributes: modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}},
 		j.endRecovery(j.server.Data, map[string]string{"recovery_target_timeline": on, "restore_command": getsWAL}),
@@ -52,20 +54,16 @@ const abandoned = 8
 
 // skip writes a history for each timeline that the lost host may have begun, so that this server takes a later number. If
 // both had the same number, that host could come back as a replica whose data differs from its leader's. Members and
-// restores ask for every history in between, so these files must exist. No data follows them.
+// restores ask for every history in between, so these files must exist.
 func (j *job) skip(on string) modules.Module {
-	return modules.Always("timelines of "+j.plan.Host, modules.Change{Summary: fmt.Sprintf("the %d numbers after %s are skipped, since that host may have used them", abandoned, on), Apply: func(ctx context.Context, h modules.Host) error {
+	return modules.Always("timelines of "+j.plan.Host, modules.Change{Summary: fmt.Sprintf("the %d numbers after %s are skipped, since that host may have used them", abandoned, on), Deadline: time.Hour, Apply: func(ctx context.Context, h modules.Host) error {
 		number, err := strconv.Atoi(on)
 		if err != nil {
 			return err
 		}
 		for i := 1; i <= abandoned; i++ {
-			name := fmt.Sprintf("%08X.history", number+i)
-			private := modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}
-			for path, text := range map[string]string{name: "1\t0/1\ta restore that was given up\n", "archive_status/" + name + ".ready": ""} {
-				if err := h.WriteFile(ctx, modules.Content{Path: j.server.Data + "/pg_wal/" + path, Data: []byte(text), Attributes: private}); err != nil {
-					return err
-				}
+			if err := j.occupy(ctx, h, fmt.Sprintf("%08X.history", number+i)); err != nil {
+				return err
 			}
 		}
 		return nil

@@ -68,7 +68,7 @@ func LeadAgain(ctx context.Context, t *runner.Target) error {
 		if err != nil {
 			return err
 		}
-		return t.Ensure(ctx, append(steps, j.forget(false), conf.Service(), j.led())...)
+		return t.Ensure(ctx, append(steps, j.forget(false), conf.Service(), j.led(), j.announced())...)
 	}
 	steps := []modules.Module{conf.Service()}
 	guarded, err := j.synchronous(ctx)
@@ -77,6 +77,9 @@ func LeadAgain(ctx context.Context, t *runner.Target) error {
 	}
 	if (plan.Led && plan.Host == t.Host.Name || plan.Orphaned(t.View)) && !guarded { // otherwise etcd keeps the others from leading with less
 		steps = append(steps, j.ledOrReady())
+	}
+	if plan.Orphaned(t.View) { // an earlier run may have revived the data
+		steps = append(steps, j.announced())
 	}
 	return modules.Hint(t.Ensure(ctx, steps...), "if PostgreSQL can never start on %s again, stop Patroni there, take the host out of the inventory, and run this again", t.Host.Name)
 }
@@ -158,6 +161,8 @@ func Rejoin(ctx context.Context, t *runner.Target) error {
 		if err := j.undoable(ctx); err != nil {
 			return err
 		}
+	} else if plan.Orphaned(t.View) { // it has to find a new timeline
+		return t.Ensure(ctx, conf.Service(), j.discard(), j.runs())
 	}
 	return t.Ensure(ctx, conf.Service(), j.discard())
 }
