@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/pgrun/pgrun/modules"
+	plans "github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -83,5 +84,14 @@ func TestUndoTellsOfWritesToTheRestoredData(t *testing.T) {
 		if said := fmt.Sprint(err, steps.Warnings()); !strings.Contains(said, "loses all that clients wrote to the restored data on "+x.host+" since 2026-11-20T10:30:00Z") {
 			t.Errorf("%+v: %s", x, said)
 		}
+	}
+}
+
+// restore.yml refuses to go on without its host.
+func TestUndoIsAdvisedWithoutTheHost(t *testing.T) {
+	c, _, h := restoring(t, `{"host":"db9","target":"all that was archived","replaced":true}`)
+	target, _ := c.Target(t, "db1", "pgbackrest", h, false)
+	if err := plans.Look(t.Context(), h.Send, target.View); !runner.IsRefused(err) || !strings.Contains(err.Error(), "restore-undo.yml") {
+		t.Error(err)
 	}
 }

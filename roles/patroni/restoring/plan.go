@@ -102,7 +102,7 @@ func Refuse(ctx context.Context, send api.Sender, v *runner.View) error {
 	if err != nil || plan == nil {
 		return err
 	}
-	return plan.refuse()
+	return plan.refuse(v)
 }
 
 // Look is like Refuse, for runs that change nothing. It also works while etcd has no quorum, and
@@ -114,12 +114,16 @@ func Look(ctx context.Context, send api.Sender, v *runner.View) error {
 	if err != nil || plan == nil {
 		return err
 	}
-	return plan.refuse()
+	return plan.refuse(v)
 }
 
-func (p Plan) refuse() error {
+func (p Plan) refuse(v *runner.View) error {
 	if p.Followed {
 		return nil
+	}
+	if p.Orphaned(v) {
+		return runner.Refuse("the cluster is being restored (%s), and %s, which did that, is no longer in the inventory: if a member leads with the restored data, run restore.yml again with the same variables; "+
+			"otherwise go back to the former data: `pgrun restore-undo.yml`", p.Target, p.Host)
 	}
 	back := "; or go back to the former data: `pgrun restore-undo.yml`"
 	if p.Replaced {
