@@ -70,18 +70,23 @@ func LeadAgain(ctx context.Context, t *runner.Target) error {
 		}
 		return t.Ensure(ctx, append(steps, j.forget(false), conf.Service(), j.led(), j.announced())...)
 	}
+	return j.startFirst(ctx)
+}
+
+// startFirst starts this member, and waits until the others can start without harm.
+func (j *job) startFirst(ctx context.Context) error {
 	steps := []modules.Module{conf.Service()}
 	guarded, err := j.synchronous(ctx)
 	if err != nil {
 		return err
 	}
-	if (plan.Led && plan.Host == t.Host.Name || plan.Orphaned(t.View)) && !guarded { // otherwise etcd keeps the others from leading with less
+	if (j.plan.Led && j.plan.Host == j.Host.Name || j.plan.Orphaned(j.View)) && !guarded { // otherwise etcd keeps the others from leading with less
 		steps = append(steps, j.ledOrReady())
 	}
-	if plan.Orphaned(t.View) { // an earlier run may have revived the data
+	if j.plan.Orphaned(j.View) { // an earlier run may have revived the data
 		steps = append(steps, j.announced())
 	}
-	return modules.Hint(t.Ensure(ctx, steps...), "if PostgreSQL can never start on %s again, stop Patroni there, take the host out of the inventory, and run this again", t.Host.Name)
+	return modules.Hint(j.Ensure(ctx, steps...), "if PostgreSQL can never start on %s again, stop Patroni there, take the host out of the inventory, and run this again", j.Host.Name)
 }
 
 // undoable refuses where the way back would lose data.
