@@ -46,6 +46,8 @@ func TestRestoreWithoutItsHost(t *testing.T) {
 		h.Put(data+"/global/pg_control", "")
 		h.Put(data+"/pg_wal/archive_status/x", "")
 		h.Say("Database system identifier:           "+archivedSystem+"\nDatabase cluster state:               shut down\nMin recovery ending loc's timeline:   20\n", "/usr/lib/postgresql/17/bin/pg_controldata")
+		h.Fail(1, "", "/usr/bin/perl")
+		h.Say("00000015.history 00000016.history 00000017.history 00000018.history 00000019.history 0000001A.history 0000001B.history 0000001C.history", "pgbackrest", "repo-ls")
 		admitted := 0 // roles that get the passwords of today
 		h.Answer(func(c modules.Command) (string, error) {
 			switch text := string(c.Stdin); {
@@ -125,6 +127,7 @@ func TestUndoWithoutAMember(t *testing.T) {
 	} {
 		c, store, h := restoring(t, `{"host":"`+x.lost+`","target":"all that was archived","began":"2026-11-20T10:00:00Z","led":true}`)
 		c.Failed = []string{x.lost}
+		h.Say(full, "pgbackrest", "info")
 		store.Put("/service/orders/sync", x.sync, 0)
 		h.Put("/etc/patroni/config.yml", "scope: orders\nnamespace: /service\n")
 		h.Handle("GET", "*", func(r modules.Request) (*modules.Response, error) {

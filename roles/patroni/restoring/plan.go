@@ -26,7 +26,7 @@ type Plan struct {
 	Led bool `json:"led,omitempty"`
 	// Halted is set when that host stops, as the last one. Until then it must lead.
 	Halted bool `json:"halted,omitempty"`
-	// Last is the other member that stopped last: without that host, it has the newest data.
+	// Last is the other member that stopped last: without that host, it has the newest data unless it lagged.
 	Last string `json:"last,omitempty"`
 	// Replaced is set when the restored data has taken the place of the former. From then on
 	// there is no way back but the former data.
@@ -90,6 +90,9 @@ func (p Plan) Write(ctx context.Context, h modules.Host, v *runner.View) error {
 
 // Done forgets the plan.
 func Done(ctx context.Context, h modules.Host, v *runner.View) error {
+	if err := forgetEnds(ctx, h, v); err != nil {
+		return err
+	}
 	return api.Of(v, h.Send).Delete(ctx, key(v))
 }
 
@@ -99,7 +102,7 @@ func Refuse(ctx context.Context, send api.Sender, v *runner.View) error {
 	if err != nil || plan == nil {
 		return err
 	}
-	return plan.refuse()
+	return plan.refuse(v)
 }
 
 // Look is like Refuse, for runs that change nothing. It also works while etcd has no quorum, and
@@ -111,12 +114,16 @@ func Look(ctx context.Context, send api.Sender, v *runner.View) error {
 	if err != nil || plan == nil {
 		return err
 	}
-	return plan.refuse()
+	return plan.refuse(v)
 }
 
-func (p Plan) refuse() error {
+func (p Plan) refuse(v *runner.View) error {
 	if p.Followed {
 		return nil
+	}
+	if p.Orphaned(v) {
+		return runner.Refuse("the cluster is being restored (%s), and %s, which did that, is no longer in the inventory: if a member leads with the restored data, run restore.yml again with the same variables; "+
+			"otherwise go back to the former data: `pgrun restore-undo.yml`", p.Target, p.Host)
 	}
 	back := "; or go back to the former data: `pgrun restore-undo.yml`"
 	if p.Replaced {

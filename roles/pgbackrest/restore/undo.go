@@ -37,49 +37,67 @@ func Undo(ctx context.Context, t *runner.Target) error {
 	if err := j.undoable(ctx); err != nil {
 		return err
 	}
+	if err := j.warnOfLosses(ctx); err != nil {
+		return err
+	}
 	back, err := j.back(ctx)
 	if err != nil {
 		return err
+	}
+	if j.leaderless(ctx) {
+		back = append(back, j.tellEnd())
 	}
 	// Remove the marks, so that a later restore does not reuse this data. Do it last: without them,
 	// an interrupted undo would have restore.yml copy the data again and find its place taken.
 	return t.Ensure(ctx, append(back, j.unmarked()...)...)
 }
 
-// LeadAgain starts the member that stopped last before the others: it has what they may lack.
+// LeadAgain starts the member with the newest data before the others: it has what they may lack.
 func LeadAgain(ctx context.Context, t *runner.Target) error {
 	plan, err := readPlan(ctx, t.Observer)
-	if err != nil || plan == nil || keeper(t.Observer, plan) != t.Host.Name {
+	if err != nil || plan == nil {
 		return err
 	}
 	j := &job{Target: t, server: serverOf(t.View), plan: plan}
+	if first, err := j.first(ctx); err != nil || first != t.Host.Name {
+		return err
+	}
 	if plan.Replaced && Leader(ctx, t, t.View) == "" { // by a host that is lost
+		plan.Last = t.Host.Name // it ends the plan, and removes its marks then
 		steps, err := j.revive(ctx)
 		if err != nil {
 			return err
 		}
-		return t.Ensure(ctx, append(steps, j.forget(false), conf.Service(), j.led())...)
+		return t.Ensure(ctx, append(steps, j.forget(false), conf.Service(), j.led(), j.announced())...)
 	}
+	return j.startFirst(ctx)
+}
+
+// startFirst starts this member, and waits until the others can start without harm.
+func (j *job) startFirst(ctx context.Context) error {
 	steps := []modules.Module{conf.Service()}
 	guarded, err := j.synchronous(ctx)
 	if err != nil {
 		return err
 	}
-	if plan.Led && plan.Host == t.Host.Name && !guarded { // otherwise etcd keeps the others from leading with less
+	if (j.plan.Led && j.plan.Host == j.Host.Name || j.plan.Orphaned(j.View)) && !guarded { // otherwise etcd keeps the others from leading with less
 		steps = append(steps, j.ledOrReady())
 	}
-	return modules.Hint(t.Ensure(ctx, steps...), "if PostgreSQL can never start on %s again, stop Patroni there, take the host out of the inventory, and run this again", t.Host.Name)
+	if j.plan.Orphaned(j.View) { // an earlier run may have revived the data
+		steps = append(steps, j.announced())
+	}
+	return modules.Hint(j.Ensure(ctx, steps...), "if PostgreSQL can never start on %s again, stop Patroni there, take the host out of the inventory, and run this again", j.Host.Name)
 }
 
 // undoable refuses where the way back would lose data.
 func (j *job) undoable(ctx context.Context) error {
 	if j.plan.Replaced && (!j.plan.Orphaned(j.View) || Leader(ctx, j, j.View) != "") {
-		return runner.Refuse("the restored data is already in place: run restore.yml again, which finishes the restore. If nobody leads and %s is lost for good, take it out of the inventory, and run restore-undo.yml again", j.plan.Host)
+		return j.adviseUndo(ctx, "the restored data is already in place: run restore.yml again, which finishes the restore. If nobody leads and %s is lost for good, take it out of the inventory, and run restore-undo.yml again", j.plan.Host)
 	}
 	if err := j.refuseMissingMembers(ctx); err != nil {
 		return err
 	}
-	if !j.plan.Replaced || keeper(j.Observer, j.plan) != j.Host.Name {
+	if keeper(j.Observer, j.plan) != j.Host.Name || !j.leaderless(ctx) {
 		return nil
 	}
 	_, err := repo.Read(ctx, j, repo.Of(j.View))
@@ -148,6 +166,8 @@ func Rejoin(ctx context.Context, t *runner.Target) error {
 		if err := j.undoable(ctx); err != nil {
 			return err
 		}
+	} else if plan.Orphaned(t.View) { // it has to find a new timeline
+		return t.Ensure(ctx, conf.Service(), j.discard(), j.runs())
 	}
 	return t.Ensure(ctx, conf.Service(), j.discard())
 }
