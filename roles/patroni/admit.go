@@ -1,6 +1,7 @@
 package patroni
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -40,12 +41,15 @@ func (r *Role) admit(ctx context.Context, t *runner.Target) error {
 	if r.admission.withheld == nil {
 		return nil
 	}
-	switch err := vacant(ctx, t); {
+	away := len(t.Unreached(t.Group(runner.Backups))) > 0
+	switch err := awaitVacant(ctx, t, !away); {
 	case err == nil:
 	case runner.IsRefused(err):
-		return err
+		return modules.Hint(err, "the run ends here for all its hosts: if the inventory has other clusters, run site.yml for them with --limit")
 	case runner.IsRefused(r.admission.withheld):
 		return r.admission.withheld
+	case !away: // by a firewall, or since new hosts have a newer version: both are likely when hosts are replaced
+		return runner.Refuse("the cluster is empty, and stays closed to applications until it is known whether there are backups of its data: %w. Correct that, and run site.yml again", err)
 	default:
 		t.Warn("applications are let into this empty cluster, though it is not known whether there are backups of its data: %v. If these hosts replace lost ones, keep applications away until restore.yml has run", err)
 	}
@@ -53,11 +57,30 @@ func (r *Role) admit(ctx context.Context, t *runner.Target) error {
 	return r.lead(ctx, t, postgresSection(t.View))
 }
 
+// awaitVacant is vacant, and can wait for backup hosts to answer: with --local, they may be set up later.
+func awaitVacant(ctx context.Context, t *runner.Target, waits bool) error {
+	if !waits || t.Check || len(t.Group(runner.Backups)) == 0 {
+		return vacant(ctx, t)
+	}
+	var answer error
+	end := time.Now().Add(t.Patience)
+	err := t.Ensure(ctx, modules.Until{Name: "the archive is asked for backups", Every: 2 * time.Second, Deadline: t.Patience + 2*vacantDeadline, Met: func(ctx context.Context, _ modules.Reader) (string, error) {
+		if answer = vacant(ctx, t); answer == nil || runner.IsRefused(answer) || time.Now().After(end) {
+			return "", nil
+		}
+		return answer.Error(), nil
+	}})
+	return cmp.Or(err, answer)
+}
+
+// vacantDeadline is for several repositories that do not answer.
+const vacantDeadline = 2 * time.Minute
+
 func archives(v *runner.View) bool { return v.Host.Archive() != nil }
 
 // vacant refuses an archive that is another cluster's. Other errors say why that is not known.
 func vacant(ctx context.Context, t *runner.Target) error {
-	_, err := t.Query(ctx, modules.Command{Argv: []string{t.Host.Archive().Vacant}, User: postgres.Superuser, Deadline: 2 * time.Minute})
+	_, err := t.Query(ctx, modules.Command{Argv: []string{t.Host.Archive().Vacant}, User: postgres.Superuser, Deadline: vacantDeadline})
 	var exit *modules.ExitError
 	if !errors.As(err, &exit) {
 		return err

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni"
@@ -24,7 +25,10 @@ func archived(t *testing.T, codes ...int) (roletest.Cluster, *machine) {
 			t.Fatal("the archive is asked once too often")
 		}
 		code := codes[0]
-		if codes = codes[1:]; code == 0 {
+		if len(codes) > 1 || code != 1 { // an archive that is silent in the end stays so
+			codes = codes[1:]
+		}
+		if code == 0 {
 			return "", nil
 		}
 		return "", &modules.ExitError{Argv: c.Argv, Code: code, Stderr: "what the archive says\n"}
@@ -43,12 +47,18 @@ func TestApplicationsWaitForTheArchive(t *testing.T) {
 		{"first deployment", []int{0}, true, true, false},
 		{"the backup host comes later", []int{silent, 0}, false, true, false},
 		{"the backup host is down", []int{silent, silent}, false, true, true},
+		{"the backup host is up, and lets nobody in", []int{silent, silent, silent}, false, false, false},
+		{"the backup host comes much later", []int{silent, silent, 0}, false, true, false},
 		{"new hosts", []int{taken, taken}, false, false, false},
 		{"new hosts, which the backup host lets in later", []int{silent, taken}, false, false, false},
 		{"new hosts, and then the backup host is down", []int{taken, silent}, false, false, false},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			c, m := archived(t, x.codes...)
+			c.Hosts, c.Patience = append(c.Hosts, roletest.Host{Name: "backup1", Address: "10.0.0.31", Groups: []string{"backup"}}), time.Second
+			if strings.HasSuffix(x.name, "is down") {
+				c.Failed = []string{"backup1"}
+			}
 			target, steps := c.Target(t, "db1", "patroni", m, false)
 			role := runner.Section[*patroni.Role](target.View)
 			open := func() bool { return strings.Contains(steps.String(), "role app") }

@@ -69,6 +69,19 @@ func TestUndoStartsTheNewestDataFirst(t *testing.T) {
 	}
 }
 
+// A member that is passed over would be rewound, and lose what only it has.
+func TestUndoRefusesDataOfUnknownAge(t *testing.T) {
+	c, _, h := restoring(t, `{"host":"db9","last":"db2","target":"all that was archived","led":true}`)
+	h.Handle("GET", "*", down)
+	h.Put("/var/lib/postgresql/17/orders/global/pg_control", "")
+	h.Put("/etc/patroni/config.yml", "tags: {}\n")
+	h.Fail(1, "Input/output error", "/usr/lib/postgresql/17/bin/pg_controldata")
+	target, _ := c.Target(t, "db1", "pgbackrest", h, false)
+	if err := c.Action(t, "db1", "pgbackrest", "undo").Do(t.Context(), target); !runner.IsRefused(err) || !strings.Contains(err.Error(), "may have the newest data") {
+		t.Error(err)
+	}
+}
+
 // Clients write to the restored data before the others have copied it.
 func TestUndoTellsOfWritesToTheRestoredData(t *testing.T) {
 	for _, x := range []struct{ action, host, replaced string }{

@@ -37,7 +37,8 @@ for my $number (sort keys %at) {
             if $said =~ /\[AccessError\].*access denied/;
         end(6, "$name cannot be read with pgbackrest.cipher_pass: write the password with which it was made")
             if $said =~ /\[(Crypto|Format)Error\].*unable to load info file|found outside of section/ and $said !~ /certificate|TLS/;
-        push @unread, $name;
+        $said = $1 if $said =~ m{<Message>(.*?)</Message>}s; # of S3, below all headers
+        push @unread, "$name " . ($said =~ /(.{1,300})/ ? "cannot be read ($1)" : 'cannot be read: see that it runs, and that its firewall lets this host in');
         next;
     }
     my ($archived) = map { $_->{'system-id'} } reverse @{$has->{db}};
@@ -46,4 +47,4 @@ for my $number (sort keys %at) {
         . 'If this cluster is to have the data of those backups, run `pgrun restore.yml -e latest=true`; '
         . "if nobody needs them, move the folders archive/$stanza and backup/$stanza of the repository away");
 }
-end(1, join(' and ', @unread) . ' cannot be read') if @unread;
+end(1, join('; ', @unread)) if @unread;

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
 )
 
 // When the host that restores is lost, the member that starts first leads. The order in which they stopped does not
@@ -44,8 +45,9 @@ func (j *job) first(ctx context.Context) (string, error) {
 func (j *job) tellEnd() modules.Module {
 	return modules.Always("end of this host's WAL", modules.Change{Summary: "noted in etcd: the newest data leads", Deadline: time.Hour, Apply: func(ctx context.Context, h modules.Host) error {
 		end, err := j.end(ctx, h)
-		if err != nil { // damaged data must not keep the others down
-			j.Warn("it is not known how new the data of this host is, so other members come first: %v", err)
+		if err != nil {
+			return modules.Hint(runner.Refuse("%s may have the newest data, but the end of its WAL cannot be read: %w", j.Host.Name, err),
+				"run this again. If its data is damaged, move %s away first: the host then gets the data of the next leader", j.server.Data)
 		}
 		return end.Write(ctx, h, j.View)
 	}})
