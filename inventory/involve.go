@@ -33,3 +33,14 @@ func (i *Inventory) Involve(hosts []*Host, p *config.Problems) {
 
 // Involved reports whether a run is about a host.
 func (i *Inventory) Involved(h *Host) bool { return i.involved == nil || i.involved[h] }
+
+// Unread returns a file with variables of pgrun's hosts that could not be read, "" for none. A
+// run that is not about those hosts goes on without it.
+func (i *Inventory) Unread() string {
+	for _, file := range i.files {
+		if !file.read && slices.ContainsFunc(file.hosts(), i.InKnownGroup) {
+			return file.path
+		}
+	}
+	return ""
+}

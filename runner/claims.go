@@ -90,7 +90,8 @@ type Port struct {
 	// Process may have the port while the unit does not run: a PostgreSQL that
 	// outlived its Patroni is taken over, not refused.
 	Process string `json:"process,omitempty"`
-	// Groups and Networks are who has to reach it.
+	// Groups and Networks are who has to reach it. Monitors stands for those of another cluster
+	// too, if they watch this one; "all" does not.
 	Groups   []string       `json:"groups,omitempty"`
 	Networks []netip.Prefix `json:"networks,omitempty"`
 }

@@ -43,6 +43,8 @@ type Event struct {
 	Failure *Failure `json:"failure,omitempty"`
 	MS      int64    `json:"ms,omitempty"`
 	Cause   bool     `json:"cause,omitempty"` // other faults may follow from this one
+	// Cluster is set for a fault of another cluster than that of the host, which watches it.
+	Cluster string `json:"cluster,omitempty"`
 	// Figures are what a report has measured, for programs: {"outage_ms": 21300, "lost": 0}.
 	Figures map[string]int64 `json:"figures,omitempty"`
 

@@ -18,7 +18,7 @@ type Endpoint struct {
 }
 
 // Monitored reports whether any host collects the cluster's metrics.
-func (v *View) Monitored() bool { return len(v.peers[Monitors]) > 0 }
+func (v *View) Monitored() bool { return v.HasMonitor() || len(v.Watch.By) > 0 }
 
 // Metrics returns the endpoints of all roles of a peer.
 func (p Peer) Metrics() []Endpoint {

@@ -110,6 +110,9 @@ type Action struct {
 	// Together marks an action in which all hosts of the cluster take part. pgrun refuses it
 	// with --limit and --local.
 	Together bool
+	// Watchers marks an action for the monitor hosts that watch a cluster of the run from another
+	// one. pgrun refuses a --limit without them. It needs a play of its own.
+	Watchers bool
 	// Single marks an action that interrupts a cluster, or replaces its data, because the operator
 	// asks for it. pgrun refuses it for several clusters at once.
 	Single bool

@@ -9,6 +9,8 @@ type Status struct {
 	// Causes are faults from which those of other services and hosts may follow, such as a
 	// full disk. The operator sees them first.
 	Causes []string
+	// Others are the faults of other clusters in the run that the host watches, by cluster.
+	Others map[string][]string
 }
 
 // Fact is one thing that is so at the moment: the role is leader.

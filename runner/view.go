@@ -55,6 +55,8 @@ type View struct {
 	Host Peer
 	// Cluster is the cluster's name.
 	Cluster string
+	// Watch is what the host knows of other clusters.
+	Watch Watch
 
 	peers    Peers
 	sections map[string]Role

@@ -24,6 +24,9 @@ func (r *Role) rotation() []runner.Action {
 	}
 }
 
+// NextAuthority returns the certificate of the authority that replaces the present one.
+func (r *Role) NextAuthority() string { return string(r.NextCertificate) }
+
 // validateNext reports what is wrong with the next authority.
 func (r *Role) validateNext(v *runner.View) {
 	switch {

@@ -129,7 +129,7 @@ func shorten(r *wire.Reply) int {
 		size += len(*text)
 	}
 	if e := r.Event; e != nil {
-		for _, name := range []*string{&e.Host, &e.Play, &e.Role, &e.Action, &e.Step} {
+		for _, name := range []*string{&e.Host, &e.Cluster, &e.Play, &e.Role, &e.Action, &e.Step} {
 			limit(name, wire.MaxStep)
 		}
 		limit(&e.Why, wire.MaxWhy)

@@ -13,6 +13,9 @@ func (r *run) event(host, play string, e runner.Event) {
 	e.Host, e.Play = host, play
 	e.OK, e.Check, e.Hosts, e.Failure = nil, nil, nil, believed(e.Failure)
 	e.Number, e.Of, e.On, e.OneByOne = 0, 0, 0, false
+	if e.Cluster != "" && !r.plan.speaksFor(host, e.Cluster) {
+		e.Cluster = ""
+	}
 	maps.DeleteFunc(e.Figures, func(name string, _ int64) bool { return !figureName.MatchString(name) })
 	switch e.Event {
 	case runner.EventStep, runner.EventStart, runner.EventNote, runner.EventWarning, runner.EventReport, runner.EventPlan, runner.EventStatus:

@@ -19,6 +19,7 @@ type fleet struct {
 	clusters  map[string]runner.Peers
 	lost      map[string]bool // clusters with a host that has no address
 	sections  map[place]runner.Role
+	watchers  map[string]string // by cluster, the other one whose monitor hosts watch it
 }
 
 // place is where a section is written, nil for none. Hosts with the same section
@@ -36,6 +37,7 @@ type member struct {
 	roles    map[string]runner.Role
 	problems *config.Problems // of this host; nobody sees those of a host that is not involved
 	apart    bool             // the others do not know it
+	watch    runner.Watch
 }
 
 // resolve decodes the sections of all hosts and collects what their roles
@@ -51,6 +53,7 @@ func resolve(inv *inventory.Inventory, registry runner.Registry, involved []*inv
 	f.decodeUnused()
 	f.decodeAll()
 	f.group()
+	f.tellWatchers()
 	for _, hosts := range f.hostsByCluster() {
 		inv.CheckAddresses(hosts, problems)
 	}
@@ -59,6 +62,7 @@ func resolve(inv *inventory.Inventory, registry runner.Registry, involved []*inv
 	}
 	f.group() // again, now that peers have what their roles publish
 	f.checkAuthorities()
+	f.checkWatchers()
 	f.tellUnwatched()
 	return f
 }
@@ -180,5 +184,7 @@ func (f *fleet) view(m *member, role string) *runner.View {
 			m.problems.Missing(pos, path, "%s", message)
 		}
 	}
-	return f.registry.View(role, m.cluster, m.peer, f.clusters[m.cluster], m.roles, report)
+	v := f.registry.View(role, m.cluster, m.peer, f.clusters[m.cluster], m.roles, report)
+	v.Watch = m.watch
+	return v
 }

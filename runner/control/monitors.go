@@ -2,17 +2,17 @@ package control
 
 import "github.com/pgrun/pgrun/runner"
 
-// tellUnwatched warns of clusters without a monitor host where others have one: nobody is told of
-// their faults.
+// tellUnwatched warns of clusters that no monitor host watches where others have one: nobody is
+// told of their faults.
 func (f *fleet) tellUnwatched() {
-	var monitors, clusters []string
+	var watching, clusters []string
 	var first *member
 	told := map[string]bool{}
 	for _, m := range f.members {
 		switch {
 		case m.peer.In(runner.Monitors):
-			monitors = append(monitors, m.host.Name)
-		case len(f.clusters[m.cluster][runner.Monitors]) > 0 || !f.inventory.Involved(m.host) || !f.inventory.InKnownGroup(m.host):
+			watching = append(watching, m.cluster)
+		case len(f.clusters[m.cluster][runner.Monitors]) > 0 || f.watchers[m.cluster] != "" || !f.inventory.Involved(m.host) || !f.inventory.InKnownGroup(m.host):
 		case !told[m.cluster]:
 			told[m.cluster], clusters = true, append(clusters, m.cluster)
 			if first == nil {
@@ -20,9 +20,10 @@ func (f *fleet) tellUnwatched() {
 			}
 		}
 	}
-	if len(monitors) == 0 || first == nil {
+	if len(watching) == 0 || first == nil {
 		return
 	}
-	f.problems.Warn(first.host.Pos(), "", "no monitor host watches %s: each of them (%s) watches only its own cluster. Put a host of every cluster into the group %s",
-		some(clusters), some(monitors), runner.Monitors)
+	f.problems.Warn(first.host.Pos(), "", "no monitor host watches %s: write `%s: {%s: %s}` below all, and the monitor hosts of %[4]s do. "+
+		"site.yml then installs exporters there, and restarts etcd, one member at a time",
+		some(clusters), monitorRole, watchedKey, watching[0])
 }

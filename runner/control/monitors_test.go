@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Monitor hosts watch only their own cluster, which nobody expects who has one for all.
+// By default monitor hosts watch only their own cluster, which nobody expects who has one for all.
 func TestClustersWithoutMonitor(t *testing.T) {
 	const inv = `
 all:
@@ -21,7 +21,7 @@ all:
     monitor: {hosts: {mon1: {}}}
 `
 	for _, c := range []struct{ inventory, limit, want string }{
-		{inv, "", "no monitor host watches stock: each of them (mon1) watches only its own cluster"},
+		{inv, "", "no monitor host watches stock: write `pgmonitor: {watched_by: orders}` below all"},
 		{inv, "db2", "no monitor host watches stock"},
 		{inv, "db1", ""},
 		{strings.Replace(inv, "monitor: {hosts: {mon1: {}}}", "monitor: {hosts: {mon1: {}, db3: {}}}", 1), "", ""},

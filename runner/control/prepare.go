@@ -32,6 +32,9 @@ type Plan struct {
 	rolesOf map[string][]string // that the plays have for a host of the run
 	applies map[string][]string // those of them that are applied, not only asked for an action
 	signs   map[string]bool     // hosts that may need certificates
+
+	monitoring map[string]bool // hosts on which the run may change what gives or collects metrics
+	guests     []string        // monitor hosts that take part only for the other clusters that they watch
 }
 
 // PlannedPlay is a play with what tags and limit left of it.
@@ -52,9 +55,13 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	o.Inventory.Groups = o.Registry.Groups()
 	allowed := p.allowed()
 	plays := p.choose(allowed)
-	p.fleet = resolve(o.Inventory, o.Registry, involved(o.Inventory, plays), o.Problems)
+	p.inviteGuests(plays, allowed)
+	p.findMonitoring(plays)
+	p.fleet = resolve(o.Inventory, o.Registry, append(involved(o.Inventory, plays), p.described()...), o.Problems)
+	p.tellWatched(plays)
 	p.distribute(plays)
 	p.validate()
+	p.validateDescribed()
 	if p.validateGiven() {
 		p.validateSingle()
 	}
@@ -73,6 +80,7 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	for _, name := range p.Hosts {
 		p.setup(ctx, p.fleet.byName[name])
 	}
+	p.comparePasswords(ctx)
 	return p, o.Problems.Err()
 }
 
@@ -125,7 +133,7 @@ func (p *Plan) setup(ctx context.Context, m *member) {
 	o := p.options
 	who, playbook := operator(), filepath.Base(o.Playbook.Path)
 	setup := wire.Setup{
-		Host: m.host.Name, Cluster: m.cluster, Owner: owner(who, playbook), User: who, Playbook: playbook,
+		Host: m.host.Name, Cluster: m.cluster, Owner: owner(who, playbook), User: who, Playbook: playbook, Watch: m.watch,
 		Sections: map[string]string{}, Applies: p.applies[m.host.Name], Check: o.Check, Shows: o.Shows, Wait: o.Local, Patience: o.Patience, Given: p.given, LeftOut: p.leftOut(m),
 	}
 	resolves := o.Inventory.Files.Resolve

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -79,8 +80,11 @@ func (s *statusView) Close() error {
 	return nil
 }
 
+// about returns the cluster of which an event tells.
+func (s *statusView) about(e runner.Event) string { return cmp.Or(e.Cluster, s.clusterOf(e.Host)) }
+
 func (s *statusView) cluster(name string) string {
-	in := func(e runner.Event) bool { return s.clusterOf(e.Host) == name }
+	in := func(e runner.Event) bool { return s.about(e) == name }
 	text := s.view.paint(bold, line(name)) + ": "
 	if faults := s.remarks(in); faults != "" {
 		text += s.view.paint(red, "not well") + "\n" + faults

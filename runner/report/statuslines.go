@@ -43,7 +43,7 @@ func StatusLines(w io.Writer, o Options, hosts []string, clusterOf func(host str
 	s.form = func(cluster string) string {
 		prefix := s.view.Now().Format(time.TimeOnly) + "  " + line(cluster) + ": "
 		var text strings.Builder
-		for _, f := range s.faultsOf(func(e runner.Event) bool { return s.clusterOf(e.Host) == cluster }) {
+		for _, f := range s.faultsOf(func(e runner.Event) bool { return s.about(e) == cluster }) {
 			fmt.Fprintf(&text, "%snot well: %s: %s\n", prefix, names(f.hosts), line(f.text))
 		}
 		if text.Len() == 0 {

@@ -21,8 +21,9 @@ type Cluster struct {
 	Hosts    []Host
 	Patience time.Duration // 0 is 2 s
 	Given    map[string]string
-	LeftOut  []string // hosts that --limit excludes
-	Failed   []string // hosts that have failed in this run
+	LeftOut  []string     // hosts that --limit excludes
+	Failed   []string     // hosts that have failed in this run
+	Watch    runner.Watch // what all hosts know of other clusters
 	// Reach answers a step that asks whether the controller still reaches the host. Nil is
 	// as with --local.
 	Reach func(ctx context.Context) error
@@ -54,7 +55,9 @@ func (c Cluster) View(t testing.TB, host, role string) (*runner.View, *Problems)
 		t.Fatalf("the registry has no role %q", role)
 	}
 	problems := &Problems{}
-	return c.Registry.View(role, c.name(), c.peer(t, h, true), runner.NewPeers(c.peers(t, true)), c.sections(t, h), problems.add), problems
+	v := c.Registry.View(role, c.name(), c.peer(t, h, true), runner.NewPeers(c.peers(t, true)), c.sections(t, h), problems.add)
+	v.Watch = c.Watch
+	return v, problems
 }
 
 // Validate runs the role's Validate and returns what it reports.
@@ -186,7 +189,9 @@ func (c Cluster) peer(t testing.TB, h Host, told bool) runner.Peer {
 	}
 	sections := c.sections(t, h)
 	return c.Registry.Tell(peer, sections, func(role string) *runner.View {
-		return c.Registry.View(role, c.name(), peer, runner.NewPeers(c.peers(t, false)), sections, nil)
+		v := c.Registry.View(role, c.name(), peer, runner.NewPeers(c.peers(t, false)), sections, nil)
+		v.Watch.By = c.Watch.By
+		return v
 	})
 }
 

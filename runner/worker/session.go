@@ -159,5 +159,7 @@ func (s *session) view(name string) *runner.View {
 			me = p
 		}
 	}
-	return s.worker.Registry.View(name, s.setup.Cluster, me, runner.NewPeers(s.peers), s.roles, nil)
+	v := s.worker.Registry.View(name, s.setup.Cluster, me, runner.NewPeers(s.peers), s.roles, nil)
+	v.Watch = s.setup.Watch
+	return v
 }

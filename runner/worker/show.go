@@ -39,4 +39,10 @@ func (s *session) show(ctx context.Context, a wire.Action, action runner.Action,
 		event.Why, event.Cause = fault, i < len(status.Causes)
 		s.engine.Tell(event)
 	}
+	for _, other := range o.Watch.Clusters {
+		for _, fault := range status.Others[other.Name] {
+			event.Why, event.Cause, event.Cluster = fault, false, other.Name
+			s.engine.Tell(event)
+		}
+	}
 }

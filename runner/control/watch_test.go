@@ -1,0 +1,61 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/pgrun/pgrun/runner"
+)
+
+// lookout tells what it knows of other clusters, and has a fault for stock whether it may or not.
+type lookout struct {
+	WatchedBy string `yaml:"watched_by"`
+}
+
+func (*lookout) Validate(*runner.View) {}
+
+func (*lookout) Apply(context.Context, *runner.Target) error { return nil }
+
+func (*lookout) Actions() []runner.Action {
+	return []runner.Action{{Name: "status", Show: func(_ context.Context, o *runner.Observer) (status runner.Status, err error) {
+		status.Add("knows", fmt.Sprintf("peers %d, by %v, others %d", len(o.Peers()), o.Watch.By, len(o.Watch.Clusters)))
+		status.Others = map[string][]string{"stock": {"fault"}}
+		return status, nil
+	}}}
+}
+
+// Hosts of another cluster are no peers, and --limit does not change who watches whom.
+func TestWhatHostsKnowOfOtherClusters(t *testing.T) {
+	const inv = `
+all:
+  vars: {pgmonitor: {watched_by: orders}}
+  hosts:
+    db1: {ansible_host: 10.0.0.1, cluster: {name: orders}}
+    db2: {ansible_host: 10.0.0.2, cluster: {name: stock}}
+    db3: {ansible_host: 10.0.0.3, cluster: {name: apart}}
+  children:
+    backup: {hosts: {db2: {}}}
+    monitor: {hosts: {db1: {}, db3: {}}}
+`
+	const monitor, watched = "db1 : peers 1, by [], others 1", "db2 : peers 1, by [10.0.0.1], others 0"
+	for limit, want := range map[string][]string{
+		"":    {monitor, "db1 stock: fault", watched, "db3 : peers 1, by [], others 0"},
+		"db1": {"db1 : fault", monitor}, // no report would show a fault of stock
+		"db2": {watched},
+	} {
+		l := newLab(t)
+		l.more = runner.Registry{{Name: monitorRole, New: func() runner.Role { return &lookout{} }}}
+		_, problems := l.run(inv, "- {hosts: all, roles: [{role: pgmonitor, action: status}]}\n", func(o *Options) { o.Limit, o.Check, o.Shows = limit, true, true })
+		var told []string
+		for _, e := range l.events {
+			if e.Event == runner.EventStatus {
+				told = append(told, e.Host+" "+e.Cluster+": "+e.Why)
+			}
+		}
+		if slices.Sort(told); problems != "" || !slices.Equal(told, want) {
+			t.Errorf("limit %q: %s%q, want %q", limit, problems, told, want)
+		}
+	}
+}
