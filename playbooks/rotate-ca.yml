@@ -12,6 +12,11 @@
   any_errors_fatal: true
   roles: [{role: patroni, action: healthy}]
 
+- name: monitor hosts of other clusters know the next authority
+  hosts: all
+  any_errors_fatal: true
+  roles: [{role: pgmonitor, action: introduce}]
+
 - name: all hosts know the next authority
   hosts: all
   any_errors_fatal: true
@@ -35,6 +40,11 @@
   hosts: all
   any_errors_fatal: true
   roles: [{action: reload}]
+
+- name: monitor hosts of other clusters forget the old authority
+  hosts: all
+  any_errors_fatal: true
+  roles: [{role: pgmonitor, action: forget}]
 
 - name: all hosts forget the old authority
   hosts: all

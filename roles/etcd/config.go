@@ -48,7 +48,7 @@ func (m *member) config(begin bootstrap) modules.Template {
 
 // metricsURL is a place of their own for metrics, "" where the client port has them.
 func (m *member) metricsURL() string {
-	if !m.view.Monitored() || !m.secured() {
+	if !m.view.Monitored() || !metricsApart(m.view) {
 		return ""
 	}
 	return m.metrics(m.view).String()

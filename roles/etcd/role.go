@@ -40,6 +40,7 @@ type Role struct {
 	// pki.members is true: the client port then asks for a certificate with which the
 	// monitor hosts could change who leads. It speaks plain text, and tells numbers alone,
 	// neither keys nor values. With the section firewall only the monitor hosts reach it.
+	// Those of another cluster (pgmonitor.watched_by) always use this port.
 	MetricsPort int `yaml:"metrics_port"`
 	// The milliseconds between two heartbeats: about the round trip between
 	// members. The default is etcd's own and fits one data centre; several want
@@ -109,9 +110,15 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return claims
 }
 
+// metricsApart reports whether the monitor hosts are kept from the client port, where they could
+// change who leads.
+func metricsApart(v *runner.View) bool {
+	return runner.Section[*pki.Role](v).Between() || len(v.Watch.By) > 0
+}
+
 // metrics is where the monitor hosts read the member's metrics.
 func (r *Role) metrics(v *runner.View) runner.Address {
-	if runner.Section[*pki.Role](v).Between() {
+	if metricsApart(v) {
 		return runner.HTTP(v.Host.Address, r.MetricsPort)
 	}
 	return runner.HTTP(v.Host.Address, r.ClientPort)

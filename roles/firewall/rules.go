@@ -59,11 +59,21 @@ func members(v *runner.View, groups []string) []netip.Prefix {
 	for _, p := range v.Peers() {
 		in := func(group string) bool { return group == "all" || p.In(group) }
 		if p.Name != v.Host.Name && slices.ContainsFunc(groups, in) {
-			address := p.Address.Unmap().WithZone("")
-			list = append(list, netip.PrefixFrom(address, address.BitLen()))
+			list = append(list, alone(p.Address))
+		}
+	}
+	if slices.Contains(groups, runner.Monitors) {
+		for _, address := range v.Watch.By {
+			list = append(list, alone(address))
 		}
 	}
 	return list
+}
+
+// alone returns the network that has only one address.
+func alone(address netip.Addr) netip.Prefix {
+	address = address.Unmap().WithZone("")
+	return netip.PrefixFrom(address, address.BitLen())
 }
 
 // add appends the rules for one port: one for IPv4 and one for IPv6, if anybody has to

@@ -36,3 +36,12 @@ func (r *Role) metrics(v *runner.View, at netip.Addr) []runner.Endpoint {
 	}
 	return []runner.Endpoint{endpoint}
 }
+
+// visitors are the groups that have to reach a port. Monitor hosts of another cluster are not
+// among all, and get only to the statistics.
+func (r *Role) visitors(v *runner.View, port int) []string {
+	if port == r.StatisticsPort && len(v.Watch.By) > 0 {
+		return []string{"all", runner.Monitors}
+	}
+	return []string{"all"}
+}

@@ -101,8 +101,8 @@ func (r *Role) collectors(v *runner.View) []string {
 	for _, network := range r.MetricsNetworks {
 		list = append(list, network.String())
 	}
-	for _, p := range v.Group(runner.Monitors) {
-		list = append(list, p.Address.String())
+	for _, address := range v.Collectors() {
+		list = append(list, address.String())
 	}
 	return list
 }

@@ -69,7 +69,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	} {
 		if p.number != 0 || p.required {
 			claims.Ports = append(claims.Ports, runner.Port{
-				Number: p.number, Key: p.key, What: p.what, Unit: unit, Groups: []string{"all"}, Networks: networks,
+				Number: p.number, Key: p.key, What: p.what, Unit: unit, Groups: r.visitors(v, p.number), Networks: networks,
 			})
 		}
 	}

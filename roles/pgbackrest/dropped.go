@@ -74,7 +74,7 @@ NoNewPrivileges=yes
 func (r *Role) droppedToo(show func(context.Context, *runner.Observer) (runner.Status, error)) func(context.Context, *runner.Observer) (runner.Status, error) {
 	return func(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 		status, err := show(ctx, o)
-		if o.Monitored() || !o.Host.In("postgres") {
+		if o.HasMonitor() || !o.Host.In("postgres") {
 			return status, err
 		}
 		at, unknown := lastDropped(ctx, o)

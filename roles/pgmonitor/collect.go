@@ -7,7 +7,6 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/pgmonitor/alerts"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -45,11 +44,11 @@ func (r *Role) collect(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, collecting()); err != nil {
 		return err
 	}
-	conditions, err := r.alerts(ctx, t.Observer)
+	stale, err := leftovers(ctx, t.Observer, jobs(t.View))
 	if err != nil {
 		return err
 	}
-	rules, err := alerts.Text(conditions)
+	rules, err := r.alerts(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
@@ -62,29 +61,31 @@ func (r *Role) collect(ctx context.Context, t *runner.Target) error {
 	); err != nil {
 		return err
 	}
-	for _, job := range jobs(t.View) {
-		text, err := targets(t.View, job)
-		if err != nil {
-			return err
-		}
-		if err := t.Ensure(ctx, modules.File{Path: targetsPath(job), Content: written + text, Attributes: modules.Root(0o644)}); err != nil {
-			return err
-		}
+	if err := writeTargets(ctx, t); err != nil {
+		return err
 	}
 	if err := r.alertmanager(t.View).Apply(ctx, t, r.routes(private)); err != nil {
 		return err
 	}
-	data := map[string]any{
-		"ScrapeInterval": r.ScrapeInterval, "EvaluationInterval": r.EvaluationInterval, "Alerts": alertsPath, "Rules": rulesFolder, "Cluster": t.Cluster, "Host": t.Host.Name,
-		"Alertmanager": r.AlertmanagerPort, "Prometheus": r.PrometheusPort, "Scraper": scraper, "Password": passwordPath, "Authority": authority(t.View),
-		"Targets": own, "Named": jobs(t.View)[2:],
+	if err := r.prometheus().Apply(ctx, t, r.configuration(t.View)); err != nil {
+		return err
 	}
-	if err := r.prometheus().Apply(ctx, t, modules.Template{
-		Path: prometheusPath, Text: prometheusText, Data: data, Attributes: modules.Root(0o644), Validate: []string{"promtool", "check", "config", "{}"},
-	}); err != nil {
+	if err := t.Ensure(ctx, stale...); err != nil { // when Prometheus no longer needs them to start
 		return err
 	}
 	return r.show(ctx, t)
+}
+
+// configuration is that of Prometheus.
+func (r *Role) configuration(v *runner.View) modules.Module {
+	data := map[string]any{
+		"ScrapeInterval": r.ScrapeInterval, "EvaluationInterval": r.EvaluationInterval, "Alerts": alertsPath, "Rules": rulesFolder, "Cluster": v.Cluster, "Host": v.Host.Name,
+		"Alertmanager": r.AlertmanagerPort, "Prometheus": r.PrometheusPort, "Scraper": scraper, "Password": passwordPath,
+		"Jobs": jobs(v), "Several": len(v.Watch.Clusters) > 0,
+	}
+	return modules.Template{
+		Path: prometheusPath, Text: prometheusText, Data: data, Attributes: modules.Root(0o644), Validate: []string{"promtool", "check", "config", "{}"},
+	}
 }
 
 // authority is the file by which Prometheus knows the cluster's certificates.

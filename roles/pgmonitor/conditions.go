@@ -10,18 +10,26 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// alerts are those of the cluster, as its hosts make them necessary.
-func (r *Role) alerts(ctx context.Context, o *runner.Observer) ([]alerts.Alert, error) {
-	v := o.View
-	age, err := r.backupAge(ctx, o)
-	if err != nil {
-		return nil, err
+// alerts returns the file of rules for all clusters that the host watches.
+func (r *Role) alerts(ctx context.Context, o *runner.Observer) (string, error) {
+	var clusters []alerts.Cluster
+	for _, w := range watched(o.View) {
+		age, err := r.backupAge(ctx, o, w.Hosts)
+		if err != nil {
+			return "", err
+		}
+		clusters = append(clusters, describe(w, age))
 	}
-	c := alerts.Cluster{Name: v.Cluster, BackupMaxAge: age}
-	for _, p := range v.Group("backup") {
-		c.BackupHosts = append(c.BackupHosts, p.Name)
-	}
-	for _, p := range v.Peers() {
+	return alerts.Text(alerts.Of(clusters...))
+}
+
+// describe returns what the alerts of a cluster depend on.
+func describe(w runner.Watched, backupAge time.Duration) alerts.Cluster {
+	c := alerts.Cluster{Name: w.Name, BackupMaxAge: backupAge}
+	for _, p := range w.Hosts {
+		if p.In("backup") {
+			c.BackupHosts = append(c.BackupHosts, p.Name)
+		}
 		c.Backed = c.Backed || p.Archive() != nil
 		for _, claims := range p.Claims {
 			for _, address := range claims.Shared {
@@ -33,16 +41,16 @@ func (r *Role) alerts(ctx context.Context, o *runner.Observer) ([]alerts.Alert, 
 			}
 		}
 	}
-	return c.All(), nil
+	return c
 }
 
 // backupAge is that of the host with the fewest backups.
-func (r *Role) backupAge(ctx context.Context, o *runner.Observer) (time.Duration, error) {
+func (r *Role) backupAge(ctx context.Context, o *runner.Observer, hosts []runner.Peer) (time.Duration, error) {
 	if r.BackupMaxAge > 0 {
 		return r.BackupMaxAge, nil
 	}
 	schedules := map[string][]string{} // most hosts have the same
-	for _, p := range o.Peers() {
+	for _, p := range hosts {
 		for _, claims := range p.Claims {
 			schedules[strings.Join(claims.Backups, "\n")] = claims.Backups
 		}

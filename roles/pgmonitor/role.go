@@ -1,5 +1,5 @@
-// Package pgmonitor watches a cluster that has a host in the group monitor. Without such a
-// host it installs nothing.
+// Package pgmonitor watches a cluster that has a host in the group monitor, and the clusters
+// that name it in watched_by. In any other cluster it installs nothing.
 //
 // Every host gets exporters, which give the metrics of the host, of PostgreSQL and of
 // PgBouncer. They show the cluster's certificates (pki) and ask for a password, and only
@@ -28,9 +28,14 @@ const Name = "pgmonitor"
 // Role is the section pgmonitor.
 type Role struct {
 	// The password with which the monitor hosts ask the exporters, of 16 to 72 bytes.
-	// Required where the cluster has a host in the group monitor. All hosts need it, so
-	// write it below all.
+	// Required where a monitor host watches the cluster. All hosts need the same one, also
+	// those of other clusters that it watches, so write it below all.
 	Password config.Secret `yaml:"password"`
+	// The name of another cluster (its cluster.name) whose monitor hosts watch this one too. A
+	// cluster with a monitor host of its own ignores it, so one line below all has every cluster
+	// watched. There is no default, since the hosts get exporters for it, and etcd restarts once,
+	// one member at a time. Receivers, intervals and backup_max_age are those of the monitor hosts.
+	WatchedBy string `yaml:"watched_by"`
 
 	// The port of the host's exporter (node_exporter). The default is its own.
 	NodePort int `yaml:"node_port"`

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
@@ -22,6 +21,8 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "upgrade", Wanted: r.Wanted, Do: r.upgrade},
 		// For rotate-ca.yml. The exporters read new certificates by themselves.
 		{Name: "reload", Wanted: r.Wanted, Do: func(ctx context.Context, t *runner.Target) error { return t.Ensure(ctx, certificates(t.View)) }},
+		{Name: "introduce", Watchers: true, Wanted: watchesRotation, Do: knowOthers},
+		{Name: "forget", Watchers: true, Wanted: watchesRotation, Do: forgetOld},
 	}
 }
 
@@ -65,27 +66,6 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (runner.Status, e
 	return status, r.collected(ctx, o, &status)
 }
 
-func (r *Role) collected(ctx context.Context, o *runner.Observer, status *runner.Status) error {
-	up, err := r.query(ctx, o, "up")
-	if err != nil {
-		return err
-	}
-	var silent []string
-	for _, s := range up {
-		if s.down() {
-			silent = append(silent, s.Labels["job"]+" of "+s.Labels["instance"])
-		}
-	}
-	status.Add("targets", fmt.Sprintf("%d of %d", len(up)-len(silent), len(up)))
-	if len(silent) > 0 {
-		status.Faults = append(status.Faults, "Prometheus gets no metrics from "+strings.Join(silent, ", ")+": see whether they run, and run site.yml")
-	}
-	firing, err := r.firing(ctx, o)
-	status.Add("alerts", fmt.Sprint(len(firing)))
-	status.Faults = append(status.Faults, firing...)
-	return err
-}
-
 // sample is an element of Prometheus's answer to a query.
 type sample struct {
 	Labels map[string]string `json:"metric"`
@@ -102,8 +82,8 @@ func (r *Role) query(ctx context.Context, reader modules.Reader, expression stri
 	return answer.Data.Result, err
 }
 
-// firing returns what the alerts say that have held long enough.
-func (r *Role) firing(ctx context.Context, reader modules.Reader) ([]string, error) {
+// firing returns what the alerts say that have held long enough, by cluster.
+func (r *Role) firing(ctx context.Context, o *runner.Observer) (map[string][]string, error) {
 	var answer struct {
 		Data struct {
 			Alerts []struct {
@@ -113,11 +93,12 @@ func (r *Role) firing(ctx context.Context, reader modules.Reader) ([]string, err
 			}
 		}
 	}
-	var list []string
-	err := r.api(ctx, reader, "/api/v1/alerts", &answer)
+	list := map[string][]string{}
+	err := r.api(ctx, o, "/api/v1/alerts", &answer)
 	for _, a := range answer.Data.Alerts {
 		if a.State == "firing" {
-			list = append(list, fmt.Sprintf("%s: %s. %s", a.Labels["alertname"], a.Annotations["summary"], a.Annotations["runbook"]))
+			cluster := whose(o.View, a.Labels)
+			list[cluster] = append(list[cluster], named(cluster, a.Labels)+fmt.Sprintf("%s: %s. %s", a.Labels["alertname"], a.Annotations["summary"], a.Annotations["runbook"]))
 		}
 	}
 	return list, err

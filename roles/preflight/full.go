@@ -42,7 +42,7 @@ func (r *Role) fullDisk(ctx context.Context, o *runner.Observer) (string, error)
 // status tells of disks only. Other services may be down because of them.
 func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
 	tell := r.nearlyFull
-	if o.Monitored() { // an alert says so
+	if o.HasMonitor() { // an alert says so
 		tell = r.full
 	}
 	wrong, err := short(ctx, o, tell)

@@ -44,6 +44,8 @@ type Cluster struct {
 	Backed       bool          // it has a repository for backups
 	BackupHosts  []string      // that take them; without any, the leader does
 	BackupMaxAge time.Duration // 0: any
+
+	several bool // Prometheus has the metrics of other clusters too
 }
 
 // Shared is an address that one of several hosts must have.
@@ -53,11 +55,47 @@ type Shared struct {
 }
 
 // All returns the alerts of a cluster.
-func (c Cluster) All() []Alert {
-	list := slices.Concat(leadership(), replication(), server(), storage(), etcd(), clients(), c.addresses(), hosts(), upkeep(), c.backups())
+func (c Cluster) All() []Alert { return Of(c) }
+
+// Of returns the alerts of clusters whose metrics are in one Prometheus. Most are there once, and
+// keep the clusters apart by the label cluster. Those that depend on the inventory are there for each.
+func Of(clusters ...Cluster) []Alert {
+	var addresses, backups []Alert
+	for _, c := range clusters {
+		c.several = len(clusters) > 1
+		addresses, backups = append(addresses, c.addresses()...), append(backups, c.labelled(c.backups())...)
+	}
+	list := slices.Concat(leadership(), replication(), server(), storage(), etcd(), clients(), addresses, hosts(), upkeep(), backups)
 	for i, a := range list {
 		if a.For >= 10*time.Minute {
 			list[i].Expression = steady(a.Expression)
+		}
+	}
+	return list
+}
+
+// only joins matchers, with one that keeps out the metrics of other clusters if there are any.
+func (c Cluster) only(matchers ...string) string {
+	if c.several {
+		matchers = append([]string{`cluster="` + c.Name + `"`}, matchers...)
+	}
+	return strings.Join(matchers, ", ")
+}
+
+// metric selects a metric of this cluster.
+func (c Cluster) metric(name string) string {
+	if !c.several {
+		return name
+	}
+	return name + "{" + c.only() + "}"
+}
+
+// labelled tells rules from those of other clusters. Prometheus knows a rule by its name and labels,
+// and after a reload would hand what one has seen to another.
+func (c Cluster) labelled(list []Alert) []Alert {
+	for i, a := range list {
+		if c.several && a.Labels == nil { // the others have the label
+			list[i].Labels = map[string]string{"cluster": c.Name}
 		}
 	}
 	return list

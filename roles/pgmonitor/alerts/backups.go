@@ -35,7 +35,7 @@ func (c Cluster) dated(list []Alert) []Alert {
 // the others are lost. Database hosts may have metrics of a time when they took the backups.
 func (c Cluster) backupsOfHosts() []Alert {
 	const on = " on {{ $labels.instance }}"
-	hosts := fmt.Sprintf(`instance=~"%s"`, strings.Join(c.BackupHosts, "|"))
+	hosts := c.only(fmt.Sprintf(`instance=~"%s"`, strings.Join(c.BackupHosts, "|")))
 	var list []Alert
 	for _, host := range c.BackupHosts {
 		// A host without metrics counts as having a backup: other alerts report its silence.
@@ -69,13 +69,13 @@ func (c Cluster) backupsOfHosts() []Alert {
 // its first backup, so those of the former one count until that is due.
 func (c Cluster) backupsOfLeader() []Alert {
 	last := func(labels string) string {
-		return fmt.Sprintf(`max_over_time(%s{%stype="any"}[%ds])`, lastBackup, labels, int(cmp.Or(c.BackupMaxAge, month).Seconds()))
+		return fmt.Sprintf(`max_over_time(%s{%s}[%ds])`, lastBackup, labels, int(cmp.Or(c.BackupMaxAge, month).Seconds()))
 	}
-	return append(walMissing(""),
-		c.noBackup(last(fmt.Sprintf(`cluster="%s", `, c.Name)), ""),
-		walDropped(`max by (cluster) (`+last("")+`)`),
-		c.backupTooOld(`max by (cluster) (`+last("")+` > 0)`, ""),
-		backupFailed(`max by (cluster) (pgrun_backup_last_failed * on (cluster, instance) `+leads+`)`, ""))
+	return append(walMissing(c.only()),
+		c.noBackup(last(fmt.Sprintf(`cluster="%s", type="any"`, c.Name)), ""),
+		walDropped(`max by (cluster) (`+last(c.only(`type="any"`))+`)`),
+		c.backupTooOld(`max by (cluster) (`+last(c.only(`type="any"`))+` > 0)`, ""),
+		backupFailed(`max by (cluster) (`+c.metric("pgrun_backup_last_failed")+` * on (cluster, instance) `+leads+`)`, ""))
 }
 
 func (c Cluster) noBackup(last, where string) Alert {

@@ -1,0 +1,88 @@
+package pgmonitor
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// othersFolder has the targets and the authorities of other clusters. The name of each file begins
+// with that of its cluster and a dot, which no cluster has in its name.
+const othersFolder = own + "/clusters"
+
+func authorityOf(cluster string) string { return othersFolder + "/" + cluster + ".crt" }
+
+// watched returns the clusters that a monitor host watches, its own first.
+func watched(v *runner.View) []runner.Watched {
+	return append([]runner.Watched{{Name: v.Cluster, Hosts: v.Peers()}}, v.Watch.Clusters...)
+}
+
+// knowOthers writes the authorities of other clusters. While one replaces another, Prometheus
+// knows both, until rotate-ca.yml has had it forget the old one.
+func knowOthers(ctx context.Context, t *runner.Target) error {
+	if len(t.Watch.Clusters) == 0 {
+		return nil
+	}
+	steps := []modules.Module{modules.Directory{Path: othersFolder, Attributes: modules.Root(0o755)}}
+	for _, c := range t.Watch.Clusters {
+		before, err := t.ReadFile(ctx, authorityOf(c.Name), 0)
+		switch {
+		case err != nil && !errors.Is(err, fs.ErrNotExist):
+			return err
+		case c.Next != "" && string(before) == c.Next:
+			steps = append(steps, known(c.Name, c.Next))
+		case c.Authority != "":
+			steps = append(steps, known(c.Name, c.Authority))
+		}
+	}
+	return t.Ensure(ctx, steps...)
+}
+
+// known is the file by which Prometheus verifies a cluster. It reads it again by itself.
+func known(cluster, certificates string) modules.Module {
+	return modules.File{Path: authorityOf(cluster), Content: certificates, Attributes: modules.Root(0o644)}
+}
+
+// rotating reports whether this run of rotate-ca.yml replaces the authority of a cluster.
+func rotating(c runner.Watched) bool { return c.InRun && c.Next != "" }
+
+func watchesRotation(v *runner.View) bool { return slices.ContainsFunc(v.Watch.Clusters, rotating) }
+
+// forgetOld removes the authorities that this run has replaced.
+func forgetOld(ctx context.Context, t *runner.Target) error {
+	var steps []modules.Module
+	for _, c := range t.Watch.Clusters {
+		if rotating(c) {
+			steps = append(steps, known(c.Name, c.Next))
+		}
+	}
+	return t.Ensure(ctx, steps...)
+}
+
+// leftovers returns the steps that delete files of other clusters which no job reads any more. It
+// refuses if a cluster may only seem to be gone.
+func leftovers(ctx context.Context, o *runner.Observer, wanted []job) ([]modules.Module, error) {
+	names, err := o.ReadDir(ctx, othersFolder)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	var steps []modules.Module
+	for _, name := range names {
+		path := othersFolder + "/" + name
+		if slices.ContainsFunc(wanted, func(j job) bool { return path == j.Targets || path == j.Authority }) {
+			continue
+		}
+		cluster, _, _ := strings.Cut(name, ".")
+		if o.Watch.Unread != "" && !slices.ContainsFunc(wanted, func(j job) bool { return j.Cluster.Name == cluster }) {
+			return nil, runner.Refuse("%s would no longer watch the cluster %s, perhaps only because %s cannot be read: correct that file; `pgrun inventory` says what is wrong with it",
+				o.Host.Name, cluster, o.Watch.Unread)
+		}
+		steps = append(steps, modules.File{Path: path, Absent: true})
+	}
+	return steps, nil
+}

@@ -1,0 +1,95 @@
+package pgmonitor_test
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/pgmonitor"
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
+)
+
+const others = "/etc/prometheus/pgrun/clusters"
+
+// watching is a cluster without TLS whose monitor host also watches stock, which has it.
+func watching(t *testing.T) roletest.Cluster {
+	t.Helper()
+	stock := withTLS(t, monitored(t, "password: "+password))
+	stock.Hosts, stock.Watch.By = stock.Hosts[:2], []netip.Addr{netip.MustParseAddr("10.0.0.41")}
+	view, _ := stock.View(t, "db1", pgmonitor.Name)
+	w := runner.Watched{Name: "stock", Authority: "old\n", InRun: true}
+	for _, p := range view.Peers() {
+		w.Hosts = append(w.Hosts, p.Outline())
+	}
+	c := monitored(t, "password: "+password)
+	c.Watch.Clusters = []runner.Watched{w}
+	return c
+}
+
+func applied(t *testing.T, c roletest.Cluster, h *fake.Host) *fake.Host {
+	t.Helper()
+	if steps, err := c.Apply(t, "mon1", pgmonitor.Name, h, false); err != nil {
+		t.Fatalf("%v\n%s", err, steps)
+	}
+	return h
+}
+
+// Each cluster has jobs of its own, and loses them only when it is sure to be gone.
+func TestOtherClusters(t *testing.T) {
+	c := watching(t)
+	if steps, err := c.Apply(t, "mon1", pgmonitor.Name, fake.New(), true); err != nil {
+		t.Errorf("check mode: %v\n%s", err, steps)
+	}
+	h := applied(t, c, bare())
+	roletest.Golden(t, "mon1-others", h.Content("/etc/prometheus/prometheus.yml")+h.Content(others+"/stock.services.yml"))
+	h.ClearLog()
+	c.Watch = runner.Watch{Unread: "group_vars/stock.yml"}
+	if _, err := c.Apply(t, "mon1", pgmonitor.Name, h, false); err == nil || !strings.Contains(err.Error(), "group_vars/stock.yml") || h.Log() != "" {
+		t.Errorf("with a file that cannot be read: %v\n%s", err, h.Log())
+	}
+	c.Watch = runner.Watch{}
+	left, err := applied(t, c, h).ReadDir(t.Context(), others)
+	if text := h.Content("/etc/prometheus/prometheus.yml") + h.Content("/etc/prometheus/pgrun/alerts.yml"); err != nil || len(left) > 0 || strings.Contains(text, "stock") {
+		t.Errorf("%q are left: %v\n%s", left, err, text)
+	}
+}
+
+// Only the run that has replaced an authority forgets it, and site.yml does not bring it back.
+func TestAuthorityOfAnotherCluster(t *testing.T) {
+	c := watching(t)
+	h, stock := applied(t, c, bare()), &c.Watch.Clusters[0]
+	stock.Authority, stock.Next = "old\nnext\n", "next\n"
+	for _, step := range []struct {
+		action string
+		inRun  bool
+		want   string
+	}{{"introduce", true, "old\nnext\n"}, {"forget", false, "old\nnext\n"}, {"forget", true, "next\n"}, {"introduce", true, "next\n"}} {
+		stock.InRun = step.inRun
+		target, _ := c.Target(t, "mon1", pgmonitor.Name, h, false)
+		err := c.Action(t, "mon1", pgmonitor.Name, step.action).Do(t.Context(), target)
+		if got := h.Content(others + "/stock.crt"); err != nil || got != step.want || applied(t, c, h).Content(others+"/stock.crt") != got {
+			t.Errorf("%+v: %q, %v", step, got, err)
+		}
+	}
+}
+
+// A fault is told for the cluster that has it, or else with its name.
+func TestFaultsOfOtherClusters(t *testing.T) {
+	c := watching(t)
+	h := applied(t, c, bare())
+	h.Serve("GET", "http://127.0.0.1:9090/api/v1/query?query=up", 200, `{"data": {"result": [{"metric": {"cluster": "stock"}, "value": [0, "0"]}]}}`)
+	h.Serve("GET", "http://127.0.0.1:9090/api/v1/alerts", 200, `{"data": {"alerts": [{"state": "firing", "labels": {"cluster": "stock"}}]}}`)
+	for _, test := range []struct {
+		watched    []runner.Watched
+		own, stock int
+	}{{c.Watch.Clusters, 0, 2}, {[]runner.Watched{{Name: "stock"}}, 0, 0}, {nil, 2, 0}} {
+		c.Watch.Clusters = test.watched
+		status, err := c.Action(t, "mon1", pgmonitor.Name, "status").Show(t.Context(), c.Observer(t, "mon1", pgmonitor.Name, h))
+		named := strings.Count(strings.Join(status.Faults, "\n"), "(cluster stock)")
+		if err != nil || len(status.Faults) != test.own || named != test.own || len(status.Others["stock"]) != test.stock {
+			t.Errorf("%+v, %v; want %d and %d faults", status, err, test.own, test.stock)
+		}
+	}
+}
