@@ -79,7 +79,7 @@ func leftovers(ctx context.Context, o *runner.Observer, wanted []job) ([]modules
 		}
 		cluster, _, _ := strings.Cut(name, ".")
 		if o.Watch.Unread != "" && !slices.ContainsFunc(wanted, func(j job) bool { return j.Cluster.Name == cluster }) {
-			return nil, runner.Refuse("%s would no longer watch the cluster %s, perhaps only because %s cannot be read: correct that file; `pgrun inventory` says what is wrong with it",
+			return nil, runner.Refuse("%s would no longer watch the cluster %s, perhaps only because %s cannot be read: correct that file; a run without --limit says what is wrong with it",
 				o.Host.Name, cluster, o.Watch.Unread)
 		}
 		steps = append(steps, modules.File{Path: path, Absent: true})

@@ -67,7 +67,7 @@ func (f *fleet) checkWatchers() {
 			case watchedBy(m.host) != by:
 				v.Problem(watchedKey, "is %s for other hosts of %s, but not for %s: write it once, below all or in a group with all hosts of the cluster", by, cluster, m.host.Name)
 			case lost >= 0:
-				v.Problem(watchedKey, "the monitor host %s of %s has no address of its own, so %s cannot let it in: `pgrun inventory` says what is wrong", f.members[lost].host.Name, by, cluster)
+				v.Problem(watchedKey, "the monitor host %s of %s has no address of its own, so %s cannot let it in: a run without --limit says what is wrong", f.members[lost].host.Name, by, cluster)
 			case len(m.watch.By) == 0:
 				v.Problem(watchedKey, "the inventory has no cluster %q with a host in the group %s: write the cluster.name of the monitor hosts", by, runner.Monitors)
 			}
