@@ -132,7 +132,7 @@ func (p *Plan) tears() bool {
 	}
 	var whole []string
 	for _, m := range p.fleet.members {
-		if slices.ContainsFunc(p.Hosts, func(host string) bool { return p.Cluster(host) == m.cluster && !p.isGuest(host) }) {
+		if slices.ContainsFunc(p.Hosts, func(host string) bool { return p.Cluster(host) == m.cluster && !p.isInvited(host) }) {
 			whole = append(whole, m.host.Name)
 		}
 	}

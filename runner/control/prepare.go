@@ -34,7 +34,7 @@ type Plan struct {
 	signs   map[string]bool     // hosts that may need certificates
 
 	monitoring map[string]bool // hosts on which the run may change what gives or collects metrics
-	guests     []string        // monitor hosts that take part only for the other clusters that they watch
+	invited    []string        // monitor hosts that take part only for the other clusters that they watch
 }
 
 // PlannedPlay is a play with what tags and limit left of it.
@@ -55,7 +55,7 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	o.Inventory.Groups = o.Registry.Groups()
 	allowed := p.allowed()
 	plays := p.choose(allowed)
-	p.inviteGuests(plays, allowed)
+	p.inviteWatchers(plays, allowed)
 	p.findMonitoring(plays)
 	p.fleet = resolve(o.Inventory, o.Registry, append(involved(o.Inventory, plays), p.described()...), o.Problems)
 	p.tellWatched(plays)

@@ -16,10 +16,10 @@ func (p *Plan) forWatchers(planned PlannedPlay) bool {
 	})
 }
 
-// inviteGuests prepares a limited run in which the monitor hosts of other clusters take part. They
-// are guests if --limit has no other host of their own cluster, and then get only the plays that
+// inviteWatchers prepares a limited run in which the monitor hosts of other clusters take part. They
+// are only invited if --limit has no other host of their own cluster, and then get only the plays that
 // are for them.
-func (p *Plan) inviteGuests(plays []PlannedPlay, allowed []string) {
+func (p *Plan) inviteWatchers(plays []PlannedPlay, allowed []string) {
 	o := p.options
 	if o.Limit == "" || o.Local || !slices.ContainsFunc(plays, p.forWatchers) {
 		return
@@ -32,7 +32,7 @@ func (p *Plan) inviteGuests(plays []PlannedPlay, allowed []string) {
 		case !slices.Contains(allowed, host.Name):
 			missing = append(missing, host.Name)
 		case !meant[cluster]:
-			p.guests = append(p.guests, host.Name)
+			p.invited = append(p.invited, host.Name)
 		}
 	}
 	if len(missing) > 0 {
@@ -41,7 +41,7 @@ func (p *Plan) inviteGuests(plays []PlannedPlay, allowed []string) {
 	}
 	for i, planned := range plays {
 		if !p.forWatchers(planned) {
-			plays[i].Hosts = slices.DeleteFunc(planned.Hosts, p.isGuest)
+			plays[i].Hosts = slices.DeleteFunc(planned.Hosts, p.isInvited)
 		}
 	}
 }
@@ -60,4 +60,4 @@ func (p *Plan) watchersOf(hosts []string) (needed, meant map[string]bool) {
 	return needed, meant
 }
 
-func (p *Plan) isGuest(host string) bool { return slices.Contains(p.guests, host) }
+func (p *Plan) isInvited(host string) bool { return slices.Contains(p.invited, host) }
