@@ -38,12 +38,12 @@ all:
     monitor: {hosts: {mon1: {}}}
 `
 
-func limited(t *testing.T, text, playbook, limit string) (*control.Plan, error) {
+func limited(t *testing.T, text, playbook, limit string, skipped ...string) (*control.Plan, error) {
 	t.Helper()
 	problems := &config.Problems{}
 	hosts := inventory.Load([]string{withSecrets(t, []byte(text))}, nil, problems)
 	return control.Prepare(t.Context(), control.Options{
-		Registry: roles.Registry(), Inventory: hosts, Problems: problems, Limit: limit, Playbook: playbooks.Load(playbook, hosts.Files, problems),
+		Registry: roles.Registry(), Inventory: hosts, Problems: problems, Limit: limit, SkipTags: skipped, Playbook: playbooks.Load(playbook, hosts.Files, problems),
 	})
 }
 
@@ -91,5 +91,9 @@ func TestRotationOfAWatchedCluster(t *testing.T) {
 	}
 	if want := []string{"pgmonitor introduce[mon1]", "pki sign[db2 db3]", "pgmonitor forget[mon1]"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
+	}
+	// A key that has leaked cannot wait for a monitor host that is down.
+	if plan, err = limited(t, twoClusters, "rotate-ca.yml", "stock", "watchers"); err != nil || slices.Contains(plan.Hosts, "mon1") {
+		t.Errorf("without the monitor host: %v", err)
 	}
 }

@@ -17,14 +17,14 @@ import (
 )
 
 const (
-	ordersTargets = 2 + 3 + 2 // hosts; PostgreSQL, Patroni and etcd; the two programs on mon1
-	stockTargets  = 2 + 3 + 1 // the same, and HAProxy
+	ordersTargets = 3 + 3 + 2 // hosts; PostgreSQL, Patroni and etcd; the two programs on mon1
+	stockTargets  = 3 + 3 + 1 // the same, and HAProxy
 )
 
 // TestOneMonitorForTwoClusters has the monitor host of one running cluster watch another one too.
 func TestOneMonitorForTwoClusters(t *testing.T) {
 	t.Parallel()
-	c := hosts(t, lab.Config{Name: "watch", Ready: true, Hosts: []string{"db1", "db2", "lb1", "mon1"}})
+	c := hosts(t, lab.Config{Name: "watch", Ready: true, Hosts: []string{"db1", "db2", "lb1", "mon1", "backup1"}})
 	mon := prometheus{c.Host("mon1")}
 	must(t, c.Describe(t.Context(), binary(t), string(read(t, "testdata/two_clusters.yml"))))
 	write(t, filepath.Join(c.Dir, "group_vars", "stock.yml"), "cluster: {networks: [192.0.2.0/24]}\n") // the monitor host is no client
@@ -37,9 +37,9 @@ func TestOneMonitorForTwoClusters(t *testing.T) {
 	write(t, c.Inventory(), strings.Replace(apart, "    pgmonitor:\n", "    pgmonitor:\n      watched_by: orders\n", 1))
 	c.site(t).want(t, 0)
 	mon.scrapes(t, ordersTargets+stockTargets)
-	c.site(t).unchanged(t, len(c.Hosts))
-	c.site(t, "-l", "orders").unchanged(t, 2)
-	c.site(t, "-l", "stock").unchanged(t, 2)
+	c.site(t).unchanged(t, len(c.Hosts)+1) // and the guest
+	c.site(t, "-l", "orders").unchanged(t, 3)
+	c.site(t, "-l", "stock").unchanged(t, 3).says(t, "the run leaves out mon1")
 	pgrun(t, "status", "-i", c.Inventory()).want(t, 0)
 
 	c.keepsOut(t, mon)
@@ -47,7 +47,7 @@ func TestOneMonitorForTwoClusters(t *testing.T) {
 	c.alarmsForOne(t, mon)
 
 	write(t, c.Inventory(), apart)
-	c.site(t, "-l", "mon1").want(t, 0)
+	c.site(t, "-l", "mon1").want(t, 0).says(t, "mon1 stops watching stock")
 	mon.scrapes(t, ordersTargets)
 	if left := on(t, mon.Host, "ls", "/etc/prometheus/pgrun/clusters"); left != "" {
 		t.Errorf("the monitor host still has %s", left)
@@ -65,10 +65,11 @@ func (c *cluster) keepsOut(t *testing.T, mon prometheus) {
 			}
 		}
 	}
-	const metrics = "pgrun_backup_size_bytes{cluster=\"stock\",type=\"own\"} 1\npgrun_backup_size_bytes{cluster=\"orders\",type=\"forged\"} 1\n"
+	const metrics = "pgrun_backup_test{cluster=\"stock\",type=\"own\"} 1\npgrun_backup_test{cluster=\"orders\",type=\"forged\"} 1\n"
 	_, err := c.Host("db2").Feed(t.Context(), strings.NewReader(metrics), "tee", "/var/lib/prometheus-pgrun/node-exporter/test.prom")
 	must(t, err)
-	mon.finds(t, 30*time.Second, "pgrun_backup_size_bytes", "stock")
+	mon.finds(t, 30*time.Second, "pgrun_backup_test", "stock")
+	mon.finds(t, 30*time.Second, `pgrun_backup_last_success_timestamp_seconds{type="any"}`, "orders", "stock")
 }
 
 // rotatesWatched replaces the authority of stock. No scrape of an exporter fails for that.
@@ -85,7 +86,7 @@ func (c *cluster) rotatesWatched(t *testing.T, mon prometheus) {
 	}
 	mon.finds(t, 30*time.Second, fmt.Sprintf("min by (cluster) (timestamp(up) * up) > %d", time.Now().Unix()+1), "orders", "stock")
 	mon.finds(t, 10*time.Second, fmt.Sprintf(`min_over_time(up{job=~"node|postgres"}[%.0fs]) == 0`, time.Since(begun).Seconds()))
-	c.site(t).unchanged(t, len(c.Hosts))
+	c.site(t).unchanged(t, len(c.Hosts)+1)
 }
 
 // alarmsForOne takes the leader from stock while orders has one.

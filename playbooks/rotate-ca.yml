@@ -14,6 +14,7 @@
 
 - name: monitor hosts of other clusters know the next authority
   hosts: all
+  tags: [watchers]
   any_errors_fatal: true
   roles: [{role: pgmonitor, action: introduce}]
 
@@ -41,11 +42,6 @@
   any_errors_fatal: true
   roles: [{action: reload}]
 
-- name: monitor hosts of other clusters forget the old authority
-  hosts: all
-  any_errors_fatal: true
-  roles: [{role: pgmonitor, action: forget}]
-
 - name: all hosts forget the old authority
   hosts: all
   any_errors_fatal: true
@@ -59,3 +55,8 @@
 - name: etcd forgets it
   hosts: etcd
   roles: [{role: etcd, action: reread}]
+
+- name: monitor hosts of other clusters forget it
+  hosts: all
+  tags: [watchers]
+  roles: [{role: pgmonitor, action: forget}]

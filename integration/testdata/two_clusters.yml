@@ -1,5 +1,5 @@
-# Two clusters with an authority each, and one monitor host. The etcd of stock asks for no certificate, so only the
-# firewall keeps the monitor host out of it.
+# Two clusters with an authority each, one monitor host and one backup machine. The etcd of stock asks for no
+# certificate, so only the firewall keeps the monitor host out of it.
 all:
   vars:
     ansible_user: admin
@@ -20,17 +20,22 @@ all:
       vars:
         cluster: {name: orders}
         pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key, members: true}
+        pgbackrest: {cipher_pass: !file secrets/backups}
       hosts:
         db1: {ansible_host: 10.0.0.11}
         mon1: {ansible_host: 10.0.0.31}
+        backup1: {ansible_host: 10.0.0.41}
     stock:
       vars:
         cluster: {name: stock}
         pki: {ca_certificate: !file stock/ca.crt, ca_key: !file stock/secrets/ca.key}
+        pgbackrest: {cipher_pass: !file secrets/stock}
       hosts:
         db2: {ansible_host: 10.0.0.12}
         lb1: {ansible_host: 10.0.0.21}
+        stock-backup1: {ansible_host: 10.0.0.41, cluster: {guest_of: backup1}, pgbackrest: {port: 8433, folder: /var/lib/pgbackrest-stock}, pgmonitor: {node_port: 9101}}
     etcd: {hosts: {db1: {}, db2: {}}}
     postgres: {hosts: {db1: {}, db2: {}}}
     balancers: {hosts: {lb1: {}}}
+    backup: {hosts: {backup1: {}, stock-backup1: {}}}
     monitor: {hosts: {mon1: {}}}

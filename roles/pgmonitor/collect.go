@@ -44,7 +44,7 @@ func (r *Role) collect(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, collecting()); err != nil {
 		return err
 	}
-	stale, err := leftovers(ctx, t.Observer, jobs(t.View))
+	stale, err := leftovers(ctx, t, jobs(t.View))
 	if err != nil {
 		return err
 	}

@@ -64,25 +64,36 @@ func forgetOld(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, steps...)
 }
 
-// leftovers returns the steps that delete files of other clusters which no job reads any more. It
-// refuses if a cluster may only seem to be gone.
-func leftovers(ctx context.Context, o *runner.Observer, wanted []job) ([]modules.Module, error) {
-	names, err := o.ReadDir(ctx, othersFolder)
+// leftovers returns the steps that delete files of other clusters which no job reads any more.
+func leftovers(ctx context.Context, t *runner.Target, wanted []job) ([]modules.Module, error) {
+	names, err := t.ReadDir(ctx, othersFolder)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	var steps []modules.Module
+	var gone []string
 	for _, name := range names {
 		path := othersFolder + "/" + name
-		if slices.ContainsFunc(wanted, func(j job) bool { return path == j.Targets || path == j.Authority }) {
-			continue
+		if !slices.ContainsFunc(wanted, func(j job) bool { return path == j.Targets || path == j.Authority }) {
+			steps = append(steps, modules.File{Path: path, Absent: true})
 		}
-		cluster, _, _ := strings.Cut(name, ".")
-		if o.Watch.Unread != "" && !slices.ContainsFunc(wanted, func(j job) bool { return j.Cluster.Name == cluster }) {
-			return nil, runner.Refuse("%s would no longer watch the cluster %s, perhaps only because %s cannot be read: correct that file; a run without --limit says what is wrong with it",
-				o.Host.Name, cluster, o.Watch.Unread)
+		cluster, found := strings.CutSuffix(name, "."+exporters+".yml")
+		if found && !slices.ContainsFunc(wanted, func(j job) bool { return j.Cluster.Name == cluster }) {
+			gone = append(gone, cluster)
 		}
-		steps = append(steps, modules.File{Path: path, Absent: true})
 	}
-	return steps, nil
+	return steps, letGo(t, strings.Join(gone, ", "))
+}
+
+// letGo warns of clusters that lose their targets, and refuses if they may only seem to be gone.
+func letGo(t *runner.Target, clusters string) error {
+	switch {
+	case clusters == "":
+	case t.Watch.Unread != "":
+		return runner.Refuse("%s would no longer watch %s, perhaps only because %s cannot be read: correct that file; a run without --limit says what is wrong with it",
+			t.Host.Name, clusters, t.Watch.Unread)
+	default:
+		t.Warn("%s stops watching %s. If that is a mistake, see that the run has all files of the inventory and pgmonitor.watched_by, and run site.yml again", t.Host.Name, clusters)
+	}
+	return nil
 }

@@ -107,7 +107,7 @@ func (f *fleet) byAddress(guest *member, ports []runner.Port) (list []runner.Por
 	for _, p := range ports {
 		p.What, p.Networks = p.What+" for "+guest.cluster, slices.Clone(p.Networks)
 		for _, group := range p.Groups {
-			for _, from := range f.clusters[guest.cluster][group] {
+			for _, from := range f.reaching(guest.cluster, group) {
 				address := from.Address.Unmap().WithZone("")
 				p.Networks = append(p.Networks, netip.PrefixFrom(address, address.BitLen()))
 			}

@@ -33,11 +33,12 @@ func (p *Plan) inviteWatchers(plays []PlannedPlay, allowed []string) {
 			missing = append(missing, host.Name)
 		case !meant[cluster]:
 			p.invited = append(p.invited, host.Name)
+			o.Problems.Warn(config.Pos{}, "", "%s takes part only for the clusters that it watches: its own, %s, stays as it is", host.Name, cluster)
 		}
 	}
 	if len(missing) > 0 {
 		o.Problems.Add(config.Pos{File: "--limit"}, "", "the monitor hosts that watch a cluster take part in this playbook, or they would get no more metrics from it. "+
-			"Their own cluster stays as it is: write -l '%s,%s'", o.Limit, strings.Join(missing, ","))
+			"Their own cluster stays as it is: write -l '%s,%s'. If they are down, add --skip-tags watchers instead, and run site.yml on them when they are back", o.Limit, strings.Join(missing, ","))
 	}
 	for i, planned := range plays {
 		if !p.forWatchers(planned) {

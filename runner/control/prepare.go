@@ -62,6 +62,7 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	p.distribute(plays)
 	p.validate()
 	p.validateDescribed()
+	p.tellOfWatchers()
 	if p.validateGiven() {
 		p.validateSingle()
 	}

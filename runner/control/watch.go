@@ -47,6 +47,14 @@ func (f *fleet) watching(cluster string) []runner.Peer {
 	return f.clusters[f.watchers[cluster]][runner.Monitors]
 }
 
+// reaching returns the hosts that a port of a cluster is open to, if it names a group.
+func (f *fleet) reaching(cluster, group string) []runner.Peer {
+	if group == runner.Monitors && f.watchers[cluster] != "" {
+		return f.watching(cluster)
+	}
+	return f.clusters[cluster][group]
+}
+
 // tellWatchers tells hosts who watches them. What their roles claim depends on it.
 func (f *fleet) tellWatchers() {
 	f.watchers = watchers(f.inventory)
