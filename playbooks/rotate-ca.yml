@@ -12,6 +12,12 @@
   any_errors_fatal: true
   roles: [{role: patroni, action: healthy}]
 
+- name: monitor hosts of other clusters know the next authority
+  hosts: all
+  tags: [watchers]
+  any_errors_fatal: true
+  roles: [{role: pgmonitor, action: introduce}]
+
 - name: all hosts know the next authority
   hosts: all
   any_errors_fatal: true
@@ -49,3 +55,8 @@
 - name: etcd forgets it
   hosts: etcd
   roles: [{role: etcd, action: reread}]
+
+- name: monitor hosts of other clusters forget it
+  hosts: all
+  tags: [watchers]
+  roles: [{role: pgmonitor, action: forget}]

@@ -110,6 +110,9 @@ type Action struct {
 	// Together marks an action in which all hosts of the cluster take part. pgrun refuses it
 	// with --limit and --local.
 	Together bool
+	// Watchers marks an action for the monitor hosts that watch a cluster of the run from another
+	// one. pgrun refuses a --limit without them. It needs a play of its own.
+	Watchers bool
 	// Shared marks a step of an upgrade that all clusters on a machine must take in one run (see
 	// Peer.GuestOf). Alike compares the hosts of all those clusters.
 	Shared bool

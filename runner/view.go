@@ -57,6 +57,8 @@ type View struct {
 	Host Peer
 	// Cluster is the cluster's name.
 	Cluster string
+	// Watch is what the host knows of other clusters.
+	Watch Watch
 
 	barred   bool // the role does not run on guests, and the host is one
 	peers    Peers

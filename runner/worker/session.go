@@ -155,7 +155,9 @@ func (s *session) observer(name string) *runner.Observer {
 }
 
 func (s *session) view(name string) *runner.View {
-	return s.worker.Registry.View(name, s.setup.Cluster, s.peer(s.setup.Host), runner.NewPeers(s.peers), s.roles, nil)
+	v := s.worker.Registry.View(name, s.setup.Cluster, s.peer(s.setup.Host), runner.NewPeers(s.peers), s.roles, nil)
+	v.Watch = s.setup.Watch
+	return v
 }
 
 func (s *session) peer(name string) runner.Peer {
