@@ -25,12 +25,7 @@ func identify(inv *inventory.Inventory, as string) (string, error) {
 		return as, nil
 	}
 	mine := localAddresses()
-	var found []string
-	for _, host := range inv.Hosts {
-		if clusterValue(host, guestKey) == "" && slices.Contains(mine, inv.ClusterAddress(host, &config.Problems{})) { // problems are reported later
-			found = append(found, host.Name)
-		}
-	}
+	found := owning(inv, mine)
 	hostname, _ := os.Hostname()
 	short, _, _ := strings.Cut(hostname, ".")
 	if len(found) == 0 {
@@ -48,6 +43,17 @@ func identify(inv *inventory.Inventory, as string) (string, error) {
 	default:
 		return "", fmt.Errorf("this machine could be %s: name the host with --as HOST", strings.Join(found, " or "))
 	}
+}
+
+// owning names the hosts that have one of the addresses, and are not guests.
+func owning(inv *inventory.Inventory, mine []netip.Addr) []string {
+	var found []string
+	for _, host := range inv.Hosts {
+		if clusterValue(host, guestKey) == "" && slices.Contains(mine, inv.ClusterAddress(host, &config.Problems{})) { // problems are reported later
+			found = append(found, host.Name)
+		}
+	}
+	return found
 }
 
 func localAddresses() []netip.Addr {
