@@ -20,7 +20,7 @@ type Claimer interface {
 // Claims are what a role has on one host.
 type Claims struct {
 	Role string `json:"role"` // set by the engine
-	// Guest is set by the engine where the host has these claims for a guest, and names that.
+	// Guest names the guest for which the host holds these claims, if any. The engine sets it.
 	Guest string `json:"guest,omitempty"`
 	// Ports that its services listen on. Two roles of a host cannot have the
 	// same one.

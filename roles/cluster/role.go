@@ -85,7 +85,7 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("restarts", "%q is neither allow nor postpone", r.Restarts)
 	}
 	if r.GuestOf != "" && len(r.Name) > longestGuest {
-		v.Problem("guest_of", "the name %s is too long for the users of a guest, which allow %d characters: give this cluster a backup host of its own", r.Name, longestGuest)
+		v.Problem("guest_of", "the name %s is too long for a guest, whose user names leave %d characters for cluster.name: give this cluster a backup host of its own", r.Name, longestGuest)
 	}
 	r.validateNetworks(v)
 	r.validatePeers(v)

@@ -40,7 +40,7 @@ type Role struct {
 	// pki.members is true: the client port then asks for a certificate with which the
 	// monitor hosts could change who leads. It speaks plain text, and tells numbers alone,
 	// neither keys nor values. With the section firewall only the monitor hosts reach it.
-	// Those of another cluster (pgmonitor.watched_by) always use this port.
+	// Monitor hosts of another cluster (pgmonitor.watched_by) use this port even without pki.members.
 	MetricsPort int `yaml:"metrics_port"`
 	// The milliseconds between two heartbeats: about the round trip between
 	// members. The default is etcd's own and fits one data centre; several want

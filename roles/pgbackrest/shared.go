@@ -35,7 +35,7 @@ func refuseShared(ctx context.Context, t *runner.Target) error {
 	default:
 		whose = "another cluster named " + whose + ", with another authority (pki)"
 	}
-	return runner.Refuse("%s has the backups of %s, which this run would end: take another host, or share this one by cluster.guest_of. "+
+	return runner.Refuse("%s has the backups of %s, and this run would stop that cluster's archiving: use another host, or share this one with cluster.guest_of. "+
 		"If nothing archives there any more, move %s on %[1]s away and run again", t.Host.Name, whose, layoutOf(t.View).Dir())
 }
 

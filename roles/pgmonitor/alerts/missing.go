@@ -33,7 +33,7 @@ func walMissing(hosts string) []Alert {
 			Expression: `time() - max by (cluster, repository) (pgrun_backup_wal_looked_timestamp_seconds{` + hosts + `}) > 10800`,
 			Summary:    "For {{ $value | humanizeDuration }} nobody could see whether the repository {{ $labels.repository }} lacks WAL of {{ $labels.cluster }}",
 			Meaning:    "If WAL is missing there, no alert tells it.",
-			Runbook:    "`journalctl -u pgrun-missing-wal` says why, on the backup host, or on the leader if there is none. See that the repository can be reached.",
+			Runbook:    "`journalctl -u pgrun-missing-wal` says why, on the backup host, or on the leader if there is none. On a guest, the unit is pgrun-missing-wal-CLUSTER. See that the repository can be reached.",
 		},
 	}
 }
