@@ -41,25 +41,23 @@ func (r *Role) admit(ctx context.Context, t *runner.Target) error {
 	if r.admission.withheld == nil {
 		return nil
 	}
-	away := len(t.Unreached(t.Group(runner.Backups))) > 0
-	switch err := awaitVacant(ctx, t, !away); {
+	switch err := awaitVacant(ctx, t); {
 	case err == nil:
 	case runner.IsRefused(err):
 		return modules.Hint(err, "the run ends here for all its hosts: if the inventory has other clusters, run site.yml for them with --limit")
 	case runner.IsRefused(r.admission.withheld):
 		return r.admission.withheld
-	case !away: // by a firewall, or since new hosts have a newer version: both are likely when hosts are replaced
-		return runner.Refuse("the cluster is empty, and stays closed to applications until it is known whether there are backups of its data: %w. Correct that, and run site.yml again", err)
-	default:
-		t.Warn("applications are let into this empty cluster, though it is not known whether there are backups of its data: %v. If these hosts replace lost ones, keep applications away until restore.yml has run", err)
+	default: // a firewall, a newer version and a disk that is not mounted are all likely after a disaster
+		return runner.Refuse("the cluster is empty, and stays closed to applications until it is known whether there are backups of its data: %w. "+
+			"Correct that, and run site.yml on all hosts. To begin without that repository, take it out of the inventory", err)
 	}
 	r.admission = admission{granted: true}
 	return r.lead(ctx, t, postgresSection(t.View))
 }
 
-// awaitVacant is vacant, and can wait for backup hosts to answer: with --local, they may be set up later.
-func awaitVacant(ctx context.Context, t *runner.Target, waits bool) error {
-	if !waits || t.Check || len(t.Group(runner.Backups)) == 0 {
+// awaitVacant is vacant, and waits for backup hosts that may still answer: with --local, they may be set up later.
+func awaitVacant(ctx context.Context, t *runner.Target) error {
+	if hosts := t.Group(runner.Backups); t.Check || len(hosts) == 0 || len(t.Unreached(hosts)) > 0 {
 		return vacant(ctx, t)
 	}
 	var answer error

@@ -40,18 +40,18 @@ func archived(t *testing.T, codes ...int) (roletest.Cluster, *machine) {
 func TestApplicationsWaitForTheArchive(t *testing.T) {
 	const taken, silent = runner.ArchiveTaken, 1
 	for _, x := range []struct {
-		name                string
-		codes               []int
-		early, late, warned bool
+		name        string
+		codes       []int
+		early, late bool
 	}{
-		{"first deployment", []int{0}, true, true, false},
-		{"the backup host comes later", []int{silent, 0}, false, true, false},
-		{"the backup host is down", []int{silent, silent}, false, true, true},
-		{"the backup host is up, and lets nobody in", []int{silent, silent, silent}, false, false, false},
-		{"the backup host comes much later", []int{silent, silent, 0}, false, true, false},
-		{"new hosts", []int{taken, taken}, false, false, false},
-		{"new hosts, which the backup host lets in later", []int{silent, taken}, false, false, false},
-		{"new hosts, and then the backup host is down", []int{taken, silent}, false, false, false},
+		{"first deployment", []int{0}, true, true},
+		{"the backup host comes later", []int{silent, 0}, false, true},
+		{"the backup host is down", []int{silent, silent}, false, false},
+		{"the backup host is up, and lets nobody in", []int{silent, silent, silent}, false, false},
+		{"the backup host comes much later", []int{silent, silent, 0}, false, true},
+		{"new hosts", []int{taken, taken}, false, false},
+		{"new hosts, which the backup host lets in later", []int{silent, taken}, false, false},
+		{"new hosts, and then the backup host is down", []int{taken, silent}, false, false},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			c, m := archived(t, x.codes...)
@@ -69,9 +69,6 @@ func TestApplicationsWaitForTheArchive(t *testing.T) {
 			err := actions[slices.IndexFunc(actions, func(a runner.Action) bool { return a.Name == "admit" })].Do(t.Context(), target)
 			if open() != x.late || x.late && err != nil || !x.late && (!runner.IsRefused(err) || !strings.Contains(err.Error(), "what the archive says")) {
 				t.Errorf("admit: %v\n%s", err, steps)
-			}
-			if got := strings.Join(steps.Warnings(), "\n"); strings.Contains(got, "what the archive says") != x.warned {
-				t.Errorf("warnings: %q", got)
 			}
 		})
 	}

@@ -12,7 +12,7 @@ import (
 // begins returns the backup from which the data is made.
 func (t target) begins(has repo.Stanza) (repo.Backup, error) {
 	if len(has.Backups) == 0 {
-		return repo.Backup{}, runner.Refuse("there is no backup to restore")
+		return repo.Backup{}, runner.Refuse("there is no backup to restore; if there should be one, see whether the disk of the repository is mounted")
 	}
 	if t.at.After(time.Now()) {
 		return repo.Backup{}, runner.Refuse("%s is in the future", t.text)
