@@ -54,7 +54,7 @@ func TestStrayTimelineIsNotArchived(t *testing.T) {
 		t.Fatalf("%v\n%s", err, steps)
 	}
 	b := backupHost{t, t.TempDir()}
-	b.write("wal", h.Content("/etc/pgbackrest/wal"))
+	b.write("wal", strings.ReplaceAll(h.Content("/etc/pgbackrest/wal"), "/run/postgresql", t.TempDir()))
 	b.write("pgbackrest", "#!/bin/sh\n")
 	for _, x := range []struct {
 		members, file string
@@ -63,6 +63,8 @@ func TestStrayTimelineIsNotArchived(t *testing.T) {
 		{`[{"Cluster": "orders", "Member": "db1", "Role": "Leader", "TL": 2}, {"Cluster": "orders", "Member": "db2", "Role": "Replica", "TL": 1}]`, "pg_wal/00000002.history", true},
 		{`[{"Cluster": "orders", "Member": "db1", "Role": "Replica", "TL": 2}, {"Cluster": "orders", "Member": "db2", "Role": "Leader", "TL": 1}]`, "pg_wal/00000002.history", false},
 		{`[{"Cluster": "orders", "Member": "db1", "Role": "Replica", "TL": 2}, {"Cluster": "orders", "Member": "db2", "Role": "Leader", "TL": 1}]`, "pg_wal/000000010000000000000009", true}, // the last of a former leader
+		{"", "pg_wal/00000002.history", false}, // no answer, after one that another member leads
+		{"", "pg_wal/00000003.history", true},
 		{`[{"Cluster": "orders", "Member": "db1", "Role": "Replica", "TL": 2}]`, "pg_wal/00000002.history", true},
 		{"", "pg_wal/00000002.history", true}, // etcd does not answer
 	} {

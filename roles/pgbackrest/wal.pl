@@ -53,6 +53,16 @@ sub leader {
 
 sub refuse { warn "another member leads: the timeline of this server is not archived\n"; exit 1 }
 
+# stray reports whether another member leads. Without an answer the last one counts: PostgreSQL tries
+# again and again, and on a busy host one of the answers comes too late.
+sub stray {
+    my $refused = '/run/postgresql/pgbackrest-refused-' . ($files[0] =~ s{.*/}{}r);
+    my $members = members() or return -e $refused;
+    unless (leader($members)) { unlink $refused; return 0 }
+    if (open my $out, '>', $refused) { close $out }
+    return 1;
+}
+
 # lineage returns the timelines that a history names, each with its end.
 sub lineage {
     open my $in, '<', $_[0] or return '';
@@ -126,7 +136,7 @@ sub more {
 {{ end -}}
 if ($verb eq 'push') {
     former($1) if $files[0] =~ m{^(/.*)/pg_wal/};
-    refuse() if $files[0] =~ /^pg_wal.*\.history$/ and leader(members());
+    refuse() if $files[0] =~ /^pg_wal.*\.history$/ and stray();
 {{- if .Pushes }}
     $ENV{WAL_DISK_FULL} = full() unless $files[0] =~ m{^/};
     exec '{{ .Push }}', @files or die "{{ .Push }}: $!\n";
