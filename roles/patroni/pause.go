@@ -3,6 +3,7 @@ package patroni
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
@@ -16,6 +17,8 @@ func paused(is bool) func(context.Context, *runner.Observer) (string, error) {
 	return func(ctx context.Context, o *runner.Observer) (string, error) {
 		c, err := rest.Of(o.Host).Cluster(ctx, o)
 		switch {
+		case err != nil && is && anotherAnswers(ctx, o):
+			return "", nil // that one resumes for all
 		case err != nil || c.Pause != is:
 			return "", err
 		case is:
@@ -23,6 +26,16 @@ func paused(is bool) func(context.Context, *runner.Observer) (string, error) {
 		}
 		return "Patroni is not paused", nil
 	}
+}
+
+// anotherAnswers reports whether Patroni answers on another host of this run.
+func anotherAnswers(ctx context.Context, o *runner.Observer) bool {
+	for name := range rest.TakeSnapshot(ctx, o, o.Group("postgres")).Nodes {
+		if name != o.Host.Name && !slices.Contains(o.LeftOut, name) {
+			return true
+		}
+	}
+	return false
 }
 
 // setPause pauses or resumes Patroni and waits until every member that answers has

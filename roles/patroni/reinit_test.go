@@ -93,3 +93,18 @@ func TestResumeWaitsForTheLeader(t *testing.T) {
 		}
 	}
 }
+
+// A member whose Patroni is stopped must not keep the cluster paused.
+func TestResumeWithoutAMember(t *testing.T) {
+	m, in := newMachine(t, "db1"), three(nil)
+	m.told("running", true)
+	m.Serve("GET", "http://10.0.0.13:8008/cluster", 500, "")
+	o, action := in.Observer(t, "db3", "patroni", m), in.Action(t, "db3", "patroni", "resume")
+	if why, err := action.Due(t.Context(), o); why != "" || err != nil {
+		t.Errorf("due %q, %v; want it left to the others", why, err)
+	}
+	o.LeftOut = []string{"db1", "db2"}
+	if _, err := action.Due(t.Context(), o); err == nil {
+		t.Error("no error, though no host of the run can resume")
+	}
+}
