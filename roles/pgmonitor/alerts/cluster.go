@@ -29,8 +29,8 @@ func leadership() []Alert {
 			Meaning:    "Two servers take writes, and what clients write to one of them will be lost.",
 			Runbook: "`patronictl -c /etc/patroni/config.yml list`, as root on a database host, shows the right leader. " +
 				"On the other host, stop Patroni at once (`systemctl stop patroni`), and PostgreSQL if it still runs (`pkill -INT -o -x postgres`). " +
-				"Save what was written there: the last step deletes it. If `pgrun status` says that the archive has another server's timeline, do what it says. " +
-				"Then run `pgrun reinit.yml -e host=NAME` for the stopped host.",
+				"Save what was written there: it is deleted when Patroni starts again. If `pgrun status` says that the archive has another server's timeline, do what it says. " +
+				"If Patroni is paused, run `pgrun resume.yml`. Then start Patroni on the stopped host (`systemctl start patroni`), and when the list shows that host, run `pgrun reinit.yml -e host=NAME`.",
 		},
 		{
 			Name: "FailsafeMode", Severity: Critical, For: 2 * time.Minute,

@@ -28,7 +28,7 @@ func server() []Alert {
 			Summary:    "The database {{ $labels.datname }} has used half of its transaction IDs without a vacuum",
 			Meaning:    "At 2 billion PostgreSQL takes no more writes.",
 			Runbook: "Look for what holds vacuum back: a transaction that is open for days, a prepared one (`pg_prepared_xacts`), or a slot with an old xmin. End that. " +
-				"Then run `VACUUM (FREEZE)` in {{ $labels.datname }}.",
+				"Then run `VACUUM (FREEZE)` in {{ $labels.datname }}. Nobody can connect to template0: autovacuum does it there.",
 		},
 		{
 			Name: "ChecksumFailures", Severity: Critical, For: 0,
