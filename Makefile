@@ -62,7 +62,7 @@ test: bin/pgrun docker
 # With the failovers that take minutes (the presets safe and wide), all that
 # docs/day-two.md says, and more deployments that are killed.
 test-all:
-	PGRUN_ALL=1 $(MAKE) test TAGS=integration,all TIMEOUT=3h
+	PGRUN_ALL=1 $(MAKE) test TAGS=integration,all TIMEOUT=4h30m
 
 bench: bin/pgrun docker
 	$(GO) test -run '^$$' -bench Fleet -benchtime 3x ./command

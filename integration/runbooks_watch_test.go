@@ -1,0 +1,108 @@
+//go:build integration && all
+
+package integration
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// trouble is a fault that has been caused, and the alert that must tell of it.
+type trouble struct {
+	alert   string
+	label   string        // that the alert must have, such as instance="db1"
+	stated  time.Duration // in docs/alerts.md
+	runbook string        // a part of it
+	// The fault came about between these two.
+	begun, caused time.Time
+}
+
+// noticed is the time in which a change reaches an alert: a round of Patroni, a scrape and two evaluations, and as much for a busy machine.
+const noticed = time.Minute
+
+// by causes the fault.
+func (x trouble) by(cause func()) trouble {
+	x.begun = time.Now()
+	cause()
+	x.caused = time.Now()
+	return x
+}
+
+func (x trouble) series() string {
+	return fmt.Sprintf(`ALERTS{alertname=%q, alertstate="firing", %s}`, x.alert, x.label)
+}
+
+// tells waits for an alert, and expects it in its time and with its runbook. Prometheus knows when it
+// began to fire, so the test may have been busy with other faults then.
+func (p prometheus) tells(t *testing.T, x trouble) {
+	t.Helper()
+	due := x.caused.Add(x.stated + noticed)
+	p.awaits(t, max(time.Until(due), 0)+slack, x.series())
+	fired := p.firedAt(t, x, "min")
+	t.Logf("measured: %s states %.0f s, and fires after %.0f s", x.alert, x.stated.Seconds(), fired.Sub(x.caused).Seconds())
+	if fired.Before(x.begun.Add(x.stated)) || fired.After(due) {
+		t.Errorf("%s fires after %s, and states %s", x.alert, fired.Sub(x.caused), x.stated)
+	}
+	eventually(t, slack, func(ctx context.Context) error { return p.passesOn(ctx, x) })
+}
+
+// passesOn expects that Alertmanager has the alert with its runbook, and does not hold it back.
+func (p prometheus) passesOn(ctx context.Context, x trouble) error {
+	out, err := p.Exec(ctx, "amtool", "--alertmanager.url=http://127.0.0.1:9093", "--output=json", "alert", "query", "alertname="+x.alert, x.label)
+	if err != nil {
+		return err
+	}
+	var list []struct{ Annotations struct{ Runbook string } }
+	if err := json.Unmarshal([]byte(out), &list); err != nil {
+		return err
+	}
+	if len(list) == 0 || !strings.Contains(list[0].Annotations.Runbook, x.runbook) {
+		return fmt.Errorf("%s is sent as %q, want a runbook with %q", x.alert, list, x.runbook)
+	}
+	return nil
+}
+
+// clears expects that an alert fires until the fault is mended, and ends then.
+func (p prometheus) clears(t *testing.T, x trouble, mend func()) {
+	t.Helper()
+	p.tells(t, x)
+	begun := time.Now()
+	mend()
+	took, within := time.Since(begun), noticed
+	if x.stated >= 10*time.Minute {
+		within += 2 * time.Minute // such alerts remember a metric that is gone
+	}
+	p.awaits(t, within, "absent("+x.series()+")")
+	t.Logf("measured: %s ends %.0f s after the beginning of its repair, which takes %.0f s", x.alert, p.firedAt(t, x, "max").Sub(begun).Seconds(), took.Seconds())
+}
+
+// firedAt returns the first (min) or the last (max) second in which the alert fired.
+func (p prometheus) firedAt(t *testing.T, x trouble, which string) time.Time {
+	t.Helper()
+	query := fmt.Sprintf(`count_values("at", %s_over_time((max(%s) * time())[%.0fs:1s]))`, which, x.series(), time.Since(x.begun).Seconds())
+	at, err := strconv.ParseInt(p.awaits(t, slack, query)["at"], 10, 64)
+	must(t, err)
+	return time.Unix(at, 0)
+}
+
+// awaits returns the labels of a query's first value, as soon as it has one. It asks seldom, since that may take an hour.
+func (p prometheus) awaits(t *testing.T, within time.Duration, query string) map[string]string {
+	t.Helper()
+	end := time.Now().Add(within)
+	for tick := time.Tick(5 * time.Second); ; <-tick {
+		replies, err := p.ask(t.Context(), "query?query="+url.QueryEscape(query))
+		if err == nil && len(replies[0].Data.Result) > 0 {
+			return replies[0].Data.Result[0].Metric
+		}
+		if time.Now().After(end) {
+			firing, _ := p.firing(t.Context())
+			t.Fatalf("no %s within %s (%v, %v); %q fire", query, within, replies, err, firing)
+		}
+	}
+}
