@@ -11,10 +11,11 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestSharedBackupHost has one machine keep the backups of two clusters.
+// TestSharedBackupHost has one machine keep the backups of two clusters. It has pgBackRest 2.45;
+// TestOneMonitorForTwoClusters shares a machine with 2.55.
 func TestSharedBackupHost(t *testing.T) {
 	t.Parallel()
-	c := hosts(t, lab.Config{Name: "guest", Hosts: []string{"db1", "db2", "backup1"}})
+	c := hosts(t, lab.Config{Name: "guest", Release: "bookworm", Hosts: []string{"db1", "db2", "backup1"}})
 	must(t, c.Describe(t.Context(), binary(t), string(read(t, "testdata/guest.yml"))))
 	must(t, os.Mkdir(c.Dir+"/stock", 0o700))
 	pgrun(t, "init", c.Dir+"/stock/starter.yml").want(t, 0) // for its authority
@@ -28,7 +29,7 @@ func TestSharedBackupHost(t *testing.T) {
 	t.Run("after a boot", func(t *testing.T) {
 		must(t, c.Host("backup1").Kill(t.Context()))
 		must(t, c.Start(t.Context(), c.Host("backup1")))
-		if state := on(t, c.Host("backup1"), "systemctl", "show", "-P", "LoadState", "postgresql@17-any"); !strings.Contains(state, "masked") {
+		if state := on(t, c.Host("backup1"), "systemctl", "show", "-P", "LoadState", "postgresql@15-any"); !strings.Contains(state, "masked") {
 			t.Errorf("postgres could run programs as the guest's user: postgresql@ is %s", state)
 		}
 		pgrun(t, "backup.yml", "-i", c.Inventory()).want(t, 0)
