@@ -175,7 +175,9 @@ func (m *membership) removed(t *testing.T) {
 func (m *membership) gone(t *testing.T, h *lab.Host) {
 	t.Helper()
 	leader := m.leader(t)
-	if list := on(t, leader, "etcdctl", "--endpoints=http://127.0.0.1:2379", "member", "list"); strings.Contains(list, h.Name) || strings.Count(list, "started") != 3 {
+	list := on(t, leader, "etcdctl", "--endpoints=http://127.0.0.1:2379", "member", "list")
+	// Whole columns are compared: a member's ID is hexadecimal, and may have db1 in it.
+	if strings.Contains(list, ", "+h.Name+", ") || strings.Count(list, ", started, ") != 3 || strings.Contains(list, ", unstarted, ") {
 		t.Errorf("members of etcd:\n%s", list)
 	}
 	members, err := m.Members(t.Context())
