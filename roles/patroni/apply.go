@@ -66,6 +66,9 @@ func (r *Role) refuse(ctx context.Context, t *runner.Target, paths postgres.Path
 	if err := rest.RefuseMoved(ctx, t, t.View); err != nil {
 		return err
 	}
+	if err := refuseLostArchive(ctx, t.Observer); err != nil {
+		return err
+	}
 	return refuseNoArchive(ctx, t)
 }
 

@@ -163,7 +163,7 @@ func (r *Role) render(o *runner.Observer, machine postgres.Machine) ([]byte, err
 		Tags:     r.Tags.wanted(),
 	}
 	if archive := o.Host.Archive(); archive != nil {
-		f.PostgreSQL.CreateReplica = []string{"from_backup", "basebackup"}
+		f.PostgreSQL.CreateReplica = []string{fromBackup, "basebackup"}
 		f.PostgreSQL.FromBackup = map[string]any{"command": archive.Copy, "keep_data": true}
 	}
 	f.between(o.View)

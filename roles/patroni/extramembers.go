@@ -99,6 +99,9 @@ func (r *Role) refuseHost(ctx context.Context, t *runner.Target) error {
 	if err := refuseLostTLS(ctx, t.Observer); err != nil {
 		return err
 	}
+	if err := refuseLostArchive(ctx, t.Observer); err != nil {
+		return err
+	}
 	if err := refuseUncertified(ctx, t.Observer); err != nil {
 		return err
 	}

@@ -57,3 +57,26 @@ func TestArchiveGetsWhatIsWrittenSoon(t *testing.T) {
 		}
 	}
 }
+
+// The backup host may be in a file that somebody forgot to name. WAL that is not archived meanwhile is lost for good.
+func TestArchiveEndsOnlyOnPurpose(t *testing.T) {
+	for parameters, refused := range map[string]bool{
+		"{}": true, "{archive_mode: on}": true, "{archive_command: null}": true,
+		"{archive_command: /bin/true}": false, "{ARCHIVE_COMMAND: cp %p /wal}": false,
+	} {
+		before, m := archived(t, 0)
+		apply(t, before, "db1", m, false)
+		c := three(map[string]string{"postgres": "parameters: " + parameters})
+		target, _ := c.Target(t, "db1", "patroni", m, false)
+		checked := c.Action(t, "db1", "patroni", "check").Do(t.Context(), target)
+		_, applied := c.Apply(t, "db1", "patroni", m, false)
+		for _, err := range []error{checked, applied} {
+			if runner.IsRefused(err) != refused || err != nil && !strings.Contains(err.Error(), "would stop archiving") {
+				t.Errorf("%s: %v, want refused %t", parameters, err, refused)
+			}
+		}
+		if !refused { // the line is needed only once
+			apply(t, three(nil), "db1", m, false)
+		}
+	}
+}

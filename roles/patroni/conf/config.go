@@ -31,6 +31,8 @@ type Own struct {
 		Listen     string            `yaml:"listen"`
 		Parameters map[string]string `yaml:"parameters"`
 		HBA        []string          `yaml:"pg_hba"`
+		// CreateReplica has the methods by which a new replica gets its data.
+		CreateReplica []string `yaml:"create_replica_methods"`
 		// Authentication has the roles with which the member connects to others.
 		Authentication map[string]struct {
 			SSLMode string `yaml:"sslmode"`
