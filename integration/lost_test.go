@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -32,7 +33,22 @@ func TestRestoreAfterLosses(t *testing.T) {
 	restore := []string{"restore.yml", "-i", c.Inventory(), "-e", "consent=minimum", "-e", "latest=true"}
 	if t.Run("all database hosts", func(t *testing.T) { c.replacedHosts(t, restore) }) {
 		t.Run("a backup host", func(t *testing.T) { c.lostWhileStopped(t, restore) })
+		t.Run("all repositories", c.withoutRepositories)
 	}
+}
+
+// withoutRepositories takes the backup hosts out of the inventory: first by mistake, and then on purpose.
+func (c *cluster) withoutRepositories(t *testing.T) {
+	db := c.Host("db2")
+	write(t, c.Inventory(), regexp.MustCompile(`(?m)^.*backup1.*\n`).ReplaceAllString(string(read(t, c.Inventory())), ""))
+	if changes := c.site(t).want(t, gateRefused).says(t, "would stop archiving").changes(); len(changes) > 0 {
+		t.Errorf("the refused run changed %q", changes)
+	}
+	c.site(t, "-i", c.overlay(t, "postgres: {parameters: {archive_command: /bin/true}}")).want(t, 0)
+	if got := sql(t, db, "SHOW archive_command"); got != "/bin/true" {
+		t.Errorf("archive_command is %q", got)
+	}
+	c.site(t).unchanged(t, 1)
 }
 
 // replacedHosts also adds a backup host: a backup of the empty cluster there would be the one that is restored.
@@ -45,6 +61,11 @@ func (c *cluster) replacedHosts(t *testing.T, restore []string) {
 	).Replace(string(read(t, c.Inventory()))))
 	pgrun(t, "site.yml", "-i", c.Inventory(), "-l", next.Name).want(t, gateRefused).says(t, "on the backup host too")
 	c.site(t).want(t, gateRefused).says(t, "restore.yml -e latest=true")
+	c.site(t, "-l", "backup").want(t, gateRefused).says(t, "restore.yml -e latest=true")
+	c.withoutBackupDisk(t, next)
+	if made := on(t, c.Host("backup2"), "find", "/var/lib/pgbackrest", "-name", "backup.info"); made != "" {
+		t.Errorf("the new repository was made for the empty cluster: %s", made)
+	}
 	if got := sql(t, next, "SELECT count(*) FROM pg_roles WHERE rolname = 'app'"); got != "0" {
 		t.Fatal("applications can log in to the empty cluster")
 	}
@@ -54,6 +75,16 @@ func (c *cluster) replacedHosts(t *testing.T, restore []string) {
 	if got := app(t, next, "SELECT count(*) FROM kept"); got != "1000" {
 		t.Errorf("%s rows, want 1000", got)
 	}
+}
+
+// withoutBackupDisk hides the backups, as a disk does that is not mounted. The backup host still answers.
+func (c *cluster) withoutBackupDisk(t *testing.T, db *lab.Host) {
+	backup := c.Host("backup1")
+	on(t, backup, "mv", "/var/lib/pgbackrest/backup", "/var/lib/hidden")
+	c.site(t, "-l", db.Name).want(t, gateRefused).says(t, "disk is mounted")
+	c.site(t).want(t, gateRefused).says(t, "disk is mounted")
+	c.site(t, "-l", "backup").want(t, gateRefused).says(t, "disk is mounted")
+	on(t, backup, "mv", "-T", "/var/lib/hidden", "/var/lib/pgbackrest/backup")
 }
 
 // lostWhileStopped loses the repository from which the backup was copied.

@@ -33,6 +33,11 @@
   hosts: all
   roles: [{action: restart}]
 
+# With several repositories: none is made while one has the backups of another cluster.
+- name: may the cluster be backed up
+  hosts: all
+  roles: [{action: archivable}]
+
 # The repositories are made when a leader runs, and the first backup is taken when nothing
 # restarts any more.
 - name: backups

@@ -72,9 +72,6 @@ func (r *Role) shield(v *runner.View) string {
 	return "ProtectSystem=strict\nProtectHome=yes\nReadWritePaths=" + r.archiveFolder() + " " + others + "\n"
 }
 
-// archiveFolder has the WAL in a repository.
-func (r *Role) archiveFolder() string { return r.Folder + "/archive" }
-
 // Apply configures pgBackRest. The repository is made when the cluster has a leader.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.refuseLoss(ctx, t); err != nil {
@@ -155,21 +152,6 @@ func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
 	add(v.Host.In(group), l.tryPath(), tryText)
 	add(v.Host.In(group), l.getPath(), restore.GetWAL)
 	return files
-}
-
-// ensureFolder gives the folder of the repository to pgBackRest, unless it holds what is
-// somebody else's.
-func (r *Role) ensureFolder(ctx context.Context, t *runner.Target) error {
-	l := layoutOf(t.View)
-	owner, err := modules.SomebodyElses(ctx, t, r.Folder, l.User())
-	if err != nil {
-		return err
-	}
-	if owner != "" {
-		return runner.Refuse("pgbackrest: %s on %s belongs to %s and is not empty, so it is not given to pgBackRest: write another folder, or, if a repository of pgBackRest is in it, run `chown -R %[4]s:%[4]s %[1]s`",
-			r.Folder, t.Host.Name, owner, l.User())
-	}
-	return t.Ensure(ctx, modules.Directory{Path: r.Folder, Attributes: l.owned()}, modules.Directory{Path: r.archiveFolder(), Attributes: l.owned()})
 }
 
 // refuseForeign leaves a configuration alone that somebody else wrote: backups may depend on

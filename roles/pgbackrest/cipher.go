@@ -48,8 +48,11 @@ func (r *Role) refuseAlone(ctx context.Context, t *runner.Target) error {
 	return runner.Refuse("%s is new, and this run leaves out %s, which knows whether pgbackrest.cipher_pass is that of the other repositories: run again without --limit", own, strings.Join(left, ", "))
 }
 
-// refuseLoss keeps a configuration that is needed. A playbook may have no checks.
+// refuseLoss keeps a repository and a configuration that are needed. A playbook may have no checks.
 func (r *Role) refuseLoss(ctx context.Context, t *runner.Target) error {
+	if err := r.refuseUnmounted(ctx, t); err != nil {
+		return err
+	}
 	if err := refuseForeign(ctx, t.Observer); err != nil {
 		return err
 	}

@@ -28,6 +28,9 @@ type place struct {
 	At     string // its address and port as Perl takes them; "" for a folder
 }
 
+// Hosted reports whether the repository is on a backup host.
+func (p place) Hosted() bool { return p.host.Name != "" }
+
 // config is where the configuration for archiving to this repository alone is.
 func (p place) config() string { return configDir + "/push-" + p.Name + ".conf" }
 

@@ -10,6 +10,7 @@ use JSON::PP;
 
 my $stanza = '{{ .Stanza }}';
 my %at = ({{ range .Places }}{{ .Number }} => [{{ .At }}], {{ end }}); # by the repository's number; no address: a folder
+my %hosted = ({{ range .Places }}{{ if .Hosted }}{{ .Number }} => 1, {{ end }}{{ end }}); # those on backup hosts
 
 sub end { warn "$_[1]\n"; exit $_[0] }
 
@@ -41,6 +42,8 @@ for my $number (sort keys %at) {
         push @unread, "$name " . ($said =~ /(.{1,300})/ ? "cannot be read ($1)" : 'cannot be read: see that it runs, and that its firewall lets this host in');
         next;
     }
+    # pgrun makes the cluster's folder on a backup host only if that host has never had the repository.
+    push @unread, "$name has no folder backup/$stanza: see whether its disk is mounted" if $hosted{$number} and $state->{code} == 1;
     my ($archived) = map { $_->{'system-id'} } reverse @{$has->{db}};
     next if !@{$has->{backup}} or $archived eq $system;
     end(6, "$name has backups of another cluster under the name $stanza (its data is $archived, and this cluster's is $system). "

@@ -41,3 +41,21 @@ func TestVacant(t *testing.T) {
 		}
 	}
 }
+
+// A backup host whose disk is not mounted answers that it has nothing.
+func TestVacantOnBackupHost(t *testing.T) {
+	c, h := inventory(t, password), machine()
+	if steps, err := c.Apply(t, "db1", "pgbackrest", h, false); err != nil {
+		t.Fatalf("%v\n%s", err, steps)
+	}
+	b := backupHost{t, t.TempDir()}
+	b.write("vacant", strings.NewReplacer("/var/lib/postgresql/17/orders/global", b.dir, "'10.0.0.31', 8432", listener(t)).Replace(h.Content("/etc/pgbackrest/vacant")))
+	b.write("pg_control", "12345678")
+	prepared := strings.Replace(nothing, `1,"message":"missing stanza path"`, `3,"message":"missing stanza data"`, 1)
+	for info, vacant := range map[string]bool{nothing: false, prepared: true} {
+		b.write("pgbackrest", "#!/bin/sh\necho '"+info+"'\n")
+		if out, err := b.try("vacant"); (err == nil) != vacant || strings.Contains(out, "mounted") == vacant {
+			t.Errorf("%s: %v\n%s", info, err, out)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package pgbackrest
+
+import (
+	"context"
+	"path"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// archiveFolder has the WAL in a repository.
+func (r *Role) archiveFolder() string { return r.Folder + "/archive" }
+
+// ensureFolder gives the folder of the repository to pgBackRest, unless it holds what is
+// somebody else's.
+func (r *Role) ensureFolder(ctx context.Context, t *runner.Target) error {
+	l := layoutOf(t.View)
+	owner, err := modules.SomebodyElses(ctx, t, r.Folder, l.User())
+	if err != nil {
+		return err
+	}
+	if owner != "" {
+		return runner.Refuse("pgbackrest: %s on %s belongs to %s and is not empty, so it is not given to pgBackRest: write another folder, or, if a repository of pgBackRest is in it, run `chown -R %[4]s:%[4]s %[1]s`",
+			r.Folder, t.Host.Name, owner, l.User())
+	}
+	forBackups, err := r.firstFolders(ctx, t)
+	if err != nil {
+		return err
+	}
+	var steps []modules.Module
+	for _, folder := range append([]string{r.Folder, r.archiveFolder()}, forBackups...) {
+		steps = append(steps, modules.Directory{Path: folder, Attributes: l.owned()})
+	}
+	return t.Ensure(ctx, steps...)
+}
+
+// firstFolders returns the folders that a new repository needs for the cluster's backups. Database hosts
+// take the empty folder as proof that there are none, so a repository that is gone is refused.
+func (r *Role) firstFolders(ctx context.Context, t *runner.Target) ([]string, error) {
+	folder := path.Join(r.Folder, "backup", t.Cluster)
+	if there, err := modules.Lookup(ctx, t, folder); err != nil || there != nil {
+		return nil, err
+	}
+	return []string{path.Dir(folder), folder}, r.filled(t.View)[0].refuseGone(ctx, t, r.Folder, t.Host.Name)
+}
+
+// refuseUnmounted refuses a repository whose disk is in fstab and is not mounted: it would seem to have no backups.
+func (r *Role) refuseUnmounted(ctx context.Context, t *runner.Target) error {
+	folder := r.SharedFolder
+	if t.Host.In(group) {
+		folder = r.Folder
+	}
+	if folder == "" {
+		return nil
+	}
+	why, err := modules.Unmounted(ctx, t, folder)
+	if err != nil || why == "" {
+		return err
+	}
+	return runner.Refuse("pgbackrest: %s", why)
+}

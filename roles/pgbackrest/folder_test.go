@@ -1,0 +1,56 @@
+package pgbackrest_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// New database hosts take the cluster's empty folder as proof that there are no backups. So it is not made on the wrong disk.
+func TestFolderOfRepository(t *testing.T) {
+	const folder = "/var/lib/pgbackrest/backup/orders"
+	for _, x := range []struct {
+		name, mark       string
+		backups, refused bool
+	}{
+		{"a new repository", "", false, false},
+		{"one in use", "/var/lib/pgbackrest", true, false},
+		{"its disk on a new host", "", true, false},
+		{"another folder than before", "/srv/backups", false, false},
+		{"one that is gone", "/var/lib/pgbackrest", false, true},
+	} {
+		c, h := inventory(t, password), machine()
+		h.PutDir("/var/lib/pgbackrest", modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o750})
+		if x.mark != "" {
+			h.Put("/etc/pgbackrest/repository-backup1", x.mark+"\n")
+		}
+		if x.backups {
+			h.Put(folder+"/backup.info", "")
+		}
+		_, err := c.Apply(t, "backup1", "pgbackrest", h, false)
+		if runner.IsRefused(err) != x.refused || err != nil && !strings.Contains(err.Error(), "mounted") {
+			t.Errorf("%s: %v, want refused %t", x.name, err, x.refused)
+		}
+		for _, path := range []string{folder, "/var/lib/pgbackrest/archive"} {
+			if _, err := h.Lstat(t.Context(), path); (err != nil) != x.refused {
+				t.Errorf("%s: %s: %v", x.name, path, err)
+			}
+		}
+	}
+}
+
+// A new host has no note of the repository, but its fstab may name the disk.
+func TestFolderIsNotMounted(t *testing.T) {
+	for host, section := range map[string]string{"backup1": "\nfolder: /srv/backups", "db1": "\nshared_folder: /srv/backups"} {
+		for state, refused := range map[string]bool{"failed": true, "active": false} {
+			c, h := inventory(t, password+section), machine()
+			h.SetUnit(modules.Unit{Name: "srv-backups.mount", LoadState: "loaded", ActiveState: state, SourcePath: "/etc/fstab"})
+			_, err := c.Apply(t, host, "pgbackrest", h, false)
+			if runner.IsRefused(err) != refused || err != nil && !strings.Contains(err.Error(), "systemctl start srv-backups.mount") {
+				t.Errorf("%s, %s: %v", host, state, err)
+			}
+		}
+	}
+}
