@@ -77,7 +77,7 @@ func (c *cluster) replacedHosts(t *testing.T, restore []string) {
 	}
 }
 
-// withoutBackupDisk hides the backups, as a disk does that is not mounted. The backup host still answers.
+// withoutBackupDisk hides the backups, as if their disk were not mounted. The backup host still answers.
 func (c *cluster) withoutBackupDisk(t *testing.T, db *lab.Host) {
 	backup := c.Host("backup1")
 	on(t, backup, "mv", "/var/lib/pgbackrest/backup", "/var/lib/hidden")

@@ -33,7 +33,7 @@
   hosts: all
   roles: [{action: restart}]
 
-# With several repositories: none is made while one has the backups of another cluster.
+# No new repository is made while an existing one has the backups of another cluster.
 - name: may the cluster be backed up
   hosts: all
   roles: [{action: archivable}]

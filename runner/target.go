@@ -186,6 +186,9 @@ func Refuse(format string, args ...any) error {
 	return &RefusedError{Err: modules.Hopeless(fmt.Errorf(format, args...))}
 }
 
+// EndsForAll is the hint for a unanimous action that refuses in the middle of site.yml.
+const EndsForAll = "the run ends here for all its hosts: if the inventory has other clusters, run site.yml for them with --limit"
+
 // IsRefused reports whether an error comes from a safety gate.
 func IsRefused(err error) bool {
 	var refused *RefusedError

@@ -22,7 +22,7 @@ An action is what a role does in a play of its own. The built-in playbooks run t
   ` + "`replace`" + ` adds a member of etcd that has no data. ` + "`verify`" + ` compares once more what
   runs with the inventory. ` + "`admit`" + ` lets applications into a new cluster, unless a repository has
   the backups of another. ` + "`restart`" + ` makes the restarts that are due. ` + "`archivable`" + ` refuses
-  if one of several repositories belongs to another cluster. ` + "`tighten`" + ` lets
+  to go on if one of several repositories belongs to another cluster. ` + "`tighten`" + ` lets
   the firewall close old ports. ` + "`prove`" + ` writes through every balancer.
 - ` + "`rolling-upgrade.yml`" + `: ` + "`ready`" + ` refuses an upgrade of hosts that are not healthy.
   ` + "`download`" + ` fetches the packages, ` + "`upgrade`" + ` installs and starts the new version, and

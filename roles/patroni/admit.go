@@ -44,12 +44,12 @@ func (r *Role) admit(ctx context.Context, t *runner.Target) error {
 	switch err := awaitVacant(ctx, t); {
 	case err == nil:
 	case runner.IsRefused(err):
-		return modules.Hint(err, "the run ends here for all its hosts: if the inventory has other clusters, run site.yml for them with --limit")
+		return modules.Hint(err, runner.EndsForAll)
 	case runner.IsRefused(r.admission.withheld):
 		return r.admission.withheld
 	default: // a firewall, a newer version and a disk that is not mounted are all likely after a disaster
 		return runner.Refuse("the cluster is empty, and stays closed to applications until it is known whether there are backups of its data: %w. "+
-			"Correct that, and run site.yml on all hosts. To begin without that repository, take it out of the inventory", err)
+			"Correct that, and run site.yml on all hosts. To begin without that repository, take it out of the inventory; if it is the only one, see \"Stop taking backups\" in docs/day-two.md", err)
 	}
 	r.admission = admission{granted: true}
 	return r.lead(ctx, t, postgresSection(t.View))

@@ -7,11 +7,12 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// fromBackup is the method for new replicas that a member has while a role keeps its WAL.
+// fromBackup is the method that creates a replica from a backup. It is configured only while a role archives the WAL.
 const fromBackup = "from_backup"
 
 // refuseNoArchive refuses to have the server ask a program for WAL that is not there yet.
@@ -32,20 +33,23 @@ func refuseNoArchive(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// refuseLostArchive refuses to end the archive because the inventory has no repository: it may be in a file
-// that somebody forgot to name. The WAL would be discarded, and the alerts about backups would be removed too.
+// refuseLostArchive refuses an inventory that no longer has a repository: somebody may have forgotten to pass
+// a file with -i. The run would discard new WAL, and remove the alerts about backups too.
 func refuseLostArchive(ctx context.Context, o *runner.Observer) error {
-	if archives(o.View) {
+	if archives(o.View) || decidesOnArchive(postgresSection(o.View)) {
 		return nil
-	}
-	for name, value := range postgresSection(o.View).Parameters {
-		if strings.EqualFold(name, "archive_command") && value != nil {
-			return nil
-		}
 	}
 	if own, err := conf.Read(ctx, o); err != nil || !slices.Contains(own.PostgreSQL.CreateReplica, fromBackup) {
 		return nil // without a configuration, Apply reports why
 	}
-	return runner.Refuse("PostgreSQL would stop archiving its WAL: the inventory no longer has a repository for backups. Put it back, or add another one. "+
+	return runner.Refuse("PostgreSQL would stop archiving its WAL: the inventory no longer has a repository for backups. Put the repository back, or add another one. "+
 		"To go on without backups, write archive_command: %s in postgres.parameters, and see \"Stop taking backups\" in docs/day-two.md", postgres.NoArchive)
+}
+
+// decidesOnArchive reports whether postgres.parameters says what becomes of the WAL. An empty
+// archive_command does not: PostgreSQL would keep all WAL until the disk is full.
+func decidesOnArchive(pg *postgres.Role) bool {
+	set, _ := pg.Settings()
+	written := slices.ContainsFunc(sortedNames(pg.Parameters), func(name string) bool { return strings.EqualFold(name, "archive_command") })
+	return written && set["archive_command"] != "" || set["archive_library"] != "" || rest.Meaning(set["archive_mode"]) == "off"
 }

@@ -61,7 +61,8 @@ func TestArchiveGetsWhatIsWrittenSoon(t *testing.T) {
 // The backup host may be in a file that somebody forgot to name. WAL that is not archived meanwhile is lost for good.
 func TestArchiveEndsOnlyOnPurpose(t *testing.T) {
 	for parameters, refused := range map[string]bool{
-		"{}": true, "{archive_mode: on}": true, "{archive_command: null}": true,
+		"{}": true, "{archive_mode: on}": true, "{archive_command: null}": true, "{archive_command: ''}": true,
+		"{archive_mode: off}": false, "{archive_library: basic_archive, archive_command: ''}": false,
 		"{archive_command: /bin/true}": false, "{ARCHIVE_COMMAND: cp %p /wal}": false,
 	} {
 		before, m := archived(t, 0)

@@ -23,14 +23,15 @@ func TestArchivable(t *testing.T) {
 		{"no answer, which must not keep other repositories from their backups", "", nil, false},
 		{"a new one in place of one that is dead", nothing, []string{"backup2", "db2"}, false},
 		{"a new one without the leader", nothing, []string{"db1"}, false},
-		{"a new one without both", nothing, []string{"backup2", "db1"}, true},
-		{"one in use without both", full, []string{"backup2", "db1"}, false},
+		{"a new one with neither the leader nor backup2", nothing, []string{"backup2", "db1"}, true},
+		{"the same while no leader answers", nothing, []string{"backup2", "db1"}, true},
+		{"one in use with neither the leader nor backup2", full, []string{"backup2", "db1"}, false},
 	} {
 		c, _, h := restoring(t, "")
 		c.Hosts = append(c.Hosts, roletest.Host{Name: "backup2", Address: "10.0.0.32", Groups: []string{"backup"}, Sections: c.Hosts[0].Sections})
 		c.Failed = x.failed
 		h.Handle("GET", "*", func(r modules.Request) (*modules.Response, error) {
-			if !strings.Contains(r.URL, "10.0.0.11") {
+			if !strings.Contains(r.URL, "10.0.0.11") || strings.HasSuffix(x.name, "no leader answers") {
 				return nil, syscall.ECONNREFUSED
 			}
 			return &modules.Response{Status: 200, Body: []byte(`{"role":"primary","state":"running","timeline":1,"database_system_identifier":"` + archivedSystem + `"}`)}, nil

@@ -48,7 +48,8 @@ func (r *Role) refuseAlone(ctx context.Context, t *runner.Target) error {
 	return runner.Refuse("%s is new, and this run leaves out %s, which knows whether pgbackrest.cipher_pass is that of the other repositories: run again without --limit", own, strings.Join(left, ", "))
 }
 
-// refuseLoss keeps a repository and a configuration that are needed. A playbook may have no checks.
+// refuseLoss protects a repository and a configuration that are still needed.
+// Apply calls it because a playbook may leave out the action check.
 func (r *Role) refuseLoss(ctx context.Context, t *runner.Target) error {
 	if err := r.refuseUnmounted(ctx, t); err != nil {
 		return err

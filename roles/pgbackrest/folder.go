@@ -2,13 +2,12 @@ package pgbackrest
 
 import (
 	"context"
-	"path"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// archiveFolder has the WAL in a repository.
+// archiveFolder returns the folder in which a repository keeps WAL.
 func (r *Role) archiveFolder() string { return r.Folder + "/archive" }
 
 // ensureFolder gives the folder of the repository to pgBackRest, unless it holds what is
@@ -35,13 +34,23 @@ func (r *Role) ensureFolder(ctx context.Context, t *runner.Target) error {
 }
 
 // firstFolders returns the folders that a new repository needs for the cluster's backups. Database hosts
-// take the empty folder as proof that there are none, so a repository that is gone is refused.
+// take the cluster's empty folder as proof that it has no backups. So firstFolders refuses if this host
+// had the repository and it is gone.
 func (r *Role) firstFolders(ctx context.Context, t *runner.Target) ([]string, error) {
-	folder := path.Join(r.Folder, "backup", t.Cluster)
-	if there, err := modules.Lookup(ctx, t, folder); err != nil || there != nil {
-		return nil, err
+	var missing []string
+	for _, folder := range []string{r.Folder + "/backup", r.Folder + "/backup/" + t.Cluster} {
+		there, err := modules.Lookup(ctx, t, folder)
+		if err != nil {
+			return nil, err
+		}
+		if there == nil {
+			missing = append(missing, folder)
+		}
 	}
-	return []string{path.Dir(folder), folder}, r.filled(t.View)[0].refuseGone(ctx, t, r.Folder, t.Host.Name)
+	if len(missing) == 0 {
+		return nil, nil
+	}
+	return missing, r.filled(t.View)[0].refuseGone(ctx, t, r.Folder, t.Host.Name)
 }
 
 // refuseUnmounted refuses a repository whose disk is in fstab and is not mounted: it would seem to have no backups.
@@ -57,5 +66,5 @@ func (r *Role) refuseUnmounted(ctx context.Context, t *runner.Target) error {
 	if err != nil || why == "" {
 		return err
 	}
-	return runner.Refuse("pgbackrest: %s", why)
+	return runner.Refuse("the repository cannot be used: %s", why)
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// New database hosts take the cluster's empty folder as proof that there are no backups. So it is not made on the wrong disk.
+// New database hosts take the cluster's empty folder as proof that there are no backups. So the folder
+// must not be made on the wrong disk.
 func TestFolderOfRepository(t *testing.T) {
 	const folder = "/var/lib/pgbackrest/backup/orders"
 	for _, x := range []struct {
@@ -52,5 +53,18 @@ func TestFolderIsNotMounted(t *testing.T) {
 				t.Errorf("%s, %s: %v", host, state, err)
 			}
 		}
+	}
+}
+
+// The repository's user can give this name to any folder in the repository, such as lost+found.
+func TestFolderOfRootStays(t *testing.T) {
+	c, h := inventory(t, password), machine()
+	h.PutDir("/var/lib/pgbackrest", modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o750})
+	h.PutDir("/var/lib/pgbackrest/backup", modules.Root(0o700))
+	if steps, err := c.Apply(t, "backup1", "pgbackrest", h, false); err != nil {
+		t.Fatalf("%v\n%s", err, steps)
+	}
+	if stat, err := h.Lstat(t.Context(), "/var/lib/pgbackrest/backup"); err != nil || stat.Owner != "root" {
+		t.Errorf("%+v, %v", stat, err)
 	}
 }
