@@ -4,6 +4,7 @@ package integration
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -50,11 +51,19 @@ func example(t *testing.T, name string, config lab.Config) *cluster {
 	t.Helper()
 	config.Name, config.Ready = name, !config.Older
 	c := hosts(t, config)
-	must(t, c.Describe(t.Context(), binary(t), string(read(t, "../playbooks/examples/"+name+".yml"))))
+	must(t, c.Describe(t.Context(), binary(t), laterBackups(string(read(t, "../playbooks/examples/"+name+".yml")))))
 	c.site(t).want(t, 0)
 	c.site(t).unchanged(t, len(c.Hosts))
 	c.connects(t, 10*time.Second)
 	return c
+}
+
+// laterBackups moves the timers of an inventory twelve hours away from now. The backup at 01:00 would
+// otherwise disturb a test that runs at that time.
+func laterBackups(inventory string) string {
+	at := time.Now().UTC().Add(12 * time.Hour).Format("15:04")
+	schedule := fmt.Sprintf(`schedule: {full: "Sun %[1]s", diff: "Mon..Sat %[1]s", trial: "Sun %[1]s"}`, at)
+	return strings.ReplaceAll(inventory, "pgbackrest: {cipher_pass:", "pgbackrest: {"+schedule+", cipher_pass:")
 }
 
 func (c *cluster) losesItsLeader(t *testing.T) {

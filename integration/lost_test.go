@@ -25,7 +25,7 @@ func TestRestoreAfterLosses(t *testing.T) {
     postgres: {hosts: {db1: {}}}
     backup: {hosts: {backup1: {}}}
 `
-	must(t, c.Describe(t.Context(), binary(t), text))
+	must(t, c.Describe(t.Context(), binary(t), laterBackups(text)))
 	c.site(t).want(t, 0)
 	app(t, c.Host("db1"), "CREATE TABLE kept AS SELECT generate_series(1, 1000)")
 	pgrun(t, "backup.yml", "-i", c.Inventory()).want(t, 0)

@@ -33,7 +33,7 @@ func TestRunbooks(t *testing.T) {
 func untroubled(t *testing.T) *troubled {
 	t.Helper()
 	c := hosts(t, lab.Config{Name: "runbooks", Ready: true, Hosts: []string{"db1", "db2", "db3", "lb1", "lb2", "backup1", "mon1"}})
-	must(t, c.Describe(t.Context(), binary(t), string(read(t, "testdata/troubled.yml"))))
+	must(t, c.Describe(t.Context(), binary(t), laterBackups(string(read(t, "testdata/troubled.yml")))))
 	c.site(t).want(t, 0)
 	c.whole(t, time.Minute)
 	return cast(t, c)
