@@ -84,7 +84,12 @@ func (c *cluster) withoutBackupDisk(t *testing.T, db *lab.Host) {
 	c.site(t, "-l", db.Name).want(t, gateRefused).says(t, "disk is mounted")
 	c.site(t).want(t, gateRefused).says(t, "disk is mounted")
 	c.site(t, "-l", "backup").want(t, gateRefused).says(t, "disk is mounted")
+	c.site(t, "-t", "pgbackrest").want(t, gateRefused).says(t, "disk is mounted")
 	on(t, backup, "mv", "-T", "/var/lib/hidden", "/var/lib/pgbackrest/backup")
+
+	on(t, backup, "sh", "-c", "echo '/var/lib/pgbackrest /var/lib/pgbackrest none bind' >>/etc/fstab") // systemd is not told
+	c.site(t).want(t, gateRefused).says(t, "run `mount /var/lib/pgbackrest`")
+	on(t, backup, "mount", "/var/lib/pgbackrest")
 }
 
 // lostWhileStopped loses the repository from which the backup was copied.

@@ -3,7 +3,9 @@ package modules
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"strings"
 )
@@ -31,6 +33,29 @@ func Unmounted(ctx context.Context, r Reader, folder string) (why string, err er
 		source := cmp.Or(waits.SourcePath, waits.FragmentPath, "/etc/fstab")
 		return fmt.Sprintf("the data folder %s lies on %s, which is not mounted (%s is %s), though %s says so: mount it (`systemctl start %s`), or, where it is not meant for the data, take the mount out of %s and run `systemctl daemon-reload`",
 			folder, place, waits.Name, waits.ActiveState, source, waits.Name, source), nil
+	}
+	return "", nil
+}
+
+// UnmountedInFstab is like [Unmounted], but reads /etc/fstab itself: systemd knows a new line only after a reload.
+func UnmountedInFstab(ctx context.Context, r Reader, folder string) (why string, err error) {
+	text, err := r.ReadFile(ctx, "/etc/fstab", MaxFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	for line := range strings.Lines(string(text)) {
+		fields := strings.Fields(line)
+		if len(fields) < 2 || fields[0][0] == '#' || !strings.HasPrefix(folder+"/", path.Clean(fields[1])+"/") {
+			continue
+		}
+		_, err := r.Query(ctx, Command{Argv: []string{"mountpoint", "-q", fields[1]}}) // it follows links, as mount does
+		var exit *ExitError
+		if errors.As(err, &exit) {
+			return fmt.Sprintf("the disk of %s is in /etc/fstab and is not mounted: run `mount %s`, or remove that line", folder, fields[1]), nil
+		}
+		if err != nil {
+			return "", err
+		}
 	}
 	return "", nil
 }

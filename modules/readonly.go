@@ -41,6 +41,7 @@ func readOnly() map[string]rule {
 		"locale":         always,
 		"lsblk":          always,
 		"modinfo":        always,
+		"mountpoint":     always,
 		"nft":            nftRead,
 		"pg_controldata": always,
 		"pgbackrest": func(_ Command, args []string) bool {

@@ -34,6 +34,8 @@ type Observer struct {
 	Given map[string]string
 	// LeftOut names the hosts of the cluster that --limit excludes from this run.
 	LeftOut []string
+	// Tagged is true if the run has --tags or --skip-tags, so that checks of other roles may not have run.
+	Tagged bool
 	// Failed names the hosts of the cluster that had failed in this run when the role
 	// began: what only they could bring about does not come.
 	Failed []string

@@ -35,16 +35,23 @@ func (r *Role) archivable(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// refuseUnasked refuses a new repository if the leader and another backup host are both missing from the run.
-// Either of them would end the run if the cluster had to be restored first.
+// refuseUnasked refuses a new repository if another backup host is missing from the run, unless the
+// leader has had its part. Either of them would end the run if the cluster had to be restored first.
 func refuseUnasked(ctx context.Context, t *runner.Target, p repository) error {
-	others, members := t.Unreached(t.Group(group)), t.Unreached(t.Group("postgres"))
-	if len(others) == 0 || len(members) == 0 {
+	others := t.Unreached(t.Group(group))
+	if len(others) == 0 || !t.Tagged && reachesLeader(ctx, t.Observer) {
 		return nil
 	}
-	if leader, _ := leading(ctx, t.Observer); leader != "" && !slices.Contains(members, leader) {
-		return nil
-	}
-	return runner.Refuse("%s is new, and the cluster may have to be restored from %s first. pgrun cannot tell without the leader: run site.yml again and include the database hosts",
+	return runner.Refuse("%s is new, and the cluster may have to be restored from %s first. Only a complete run on the leader can tell: run site.yml without --tags and --skip-tags, and include the database hosts",
 		p, strings.Join(others, ", "))
+}
+
+// reachesLeader reports whether the leader is certain to be in this run.
+func reachesLeader(ctx context.Context, o *runner.Observer) bool {
+	missing := o.Unreached(o.Group("postgres"))
+	if len(missing) == 0 {
+		return true
+	}
+	leader, _ := leading(ctx, o)
+	return leader != "" && !slices.Contains(missing, leader)
 }

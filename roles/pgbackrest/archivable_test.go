@@ -25,11 +25,13 @@ func TestArchivable(t *testing.T) {
 		{"a new one without the leader", nothing, []string{"db1"}, false},
 		{"a new one with neither the leader nor backup2", nothing, []string{"backup2", "db1"}, true},
 		{"the same while no leader answers", nothing, []string{"backup2", "db1"}, true},
+		{"a new one without backup2, with --tags", nothing, []string{"backup2"}, true},
+		{"a new one with --tags", nothing, nil, false},
 		{"one in use with neither the leader nor backup2", full, []string{"backup2", "db1"}, false},
 	} {
 		c, _, h := restoring(t, "")
 		c.Hosts = append(c.Hosts, roletest.Host{Name: "backup2", Address: "10.0.0.32", Groups: []string{"backup"}, Sections: c.Hosts[0].Sections})
-		c.Failed = x.failed
+		c.Failed, c.Tagged = x.failed, strings.HasSuffix(x.name, "--tags")
 		h.Handle("GET", "*", func(r modules.Request) (*modules.Response, error) {
 			if !strings.Contains(r.URL, "10.0.0.11") || strings.HasSuffix(x.name, "no leader answers") {
 				return nil, syscall.ECONNREFUSED

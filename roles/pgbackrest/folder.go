@@ -62,7 +62,10 @@ func (r *Role) refuseUnmounted(ctx context.Context, t *runner.Target) error {
 	if folder == "" {
 		return nil
 	}
-	why, err := modules.Unmounted(ctx, t, folder)
+	why, err := modules.UnmountedInFstab(ctx, t, folder)
+	if err == nil && why == "" {
+		why, err = modules.Unmounted(ctx, t, folder)
+	}
 	if err != nil || why == "" {
 		return err
 	}

@@ -22,6 +22,7 @@ type Cluster struct {
 	Patience time.Duration // 0 is 2 s
 	Given    map[string]string
 	LeftOut  []string     // hosts that --limit excludes
+	Tagged   bool         // the run has --tags or --skip-tags
 	Failed   []string     // hosts that have failed in this run
 	Watch    runner.Watch // what all hosts know of other clusters
 	// Reach answers a step that asks whether the controller still reaches the host. Nil is
@@ -82,7 +83,7 @@ func (c Cluster) Observer(t testing.TB, host, role string, r modules.Reader) *ru
 		facts.Addresses = []netip.Addr{view.Host.Address}
 	}
 	return &runner.Observer{
-		View: view, Reader: r, Facts: facts, Given: c.Given, LeftOut: c.LeftOut, Failed: c.Failed,
+		View: view, Reader: r, Facts: facts, Given: c.Given, LeftOut: c.LeftOut, Tagged: c.Tagged, Failed: c.Failed,
 		Installations: func(ctx context.Context) ([]modules.Module, error) {
 			return c.Registry.Installations(ctx, c.sections(t, c.host(t, host)), c.rolesOn(view.Host), func(role string) *runner.Observer {
 				return c.Observer(t, host, role, r)
