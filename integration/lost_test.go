@@ -69,6 +69,7 @@ func (c *cluster) replacedHosts(t *testing.T, restore []string) {
 	if got := sql(t, next, "SELECT count(*) FROM pg_roles WHERE rolname = 'app'"); got != "0" {
 		t.Fatal("applications can log in to the empty cluster")
 	}
+	pgrun(t, append(restore, "--check")...).want(t, wouldChange)
 	t.Logf("measured: restored on new hosts in %s", pgrun(t, restore...).want(t, 0).took.Round(time.Second))
 	c.site(t).want(t, 0)
 	c.site(t).unchanged(t, 3)

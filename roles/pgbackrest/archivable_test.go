@@ -49,3 +49,21 @@ func TestArchivable(t *testing.T) {
 		}
 	}
 }
+
+// In check mode, a restore leaves the empty cluster on new hosts. That is no reason to advise moving the backups away.
+func TestArchiveAfterForeseenRestore(t *testing.T) {
+	for _, x := range []struct{ restore, check, refused bool }{{true, true, false}, {true, false, true}, {false, true, true}} {
+		c, _, h := restoring(t, "")
+		if !x.restore {
+			c.Given = nil
+		}
+		h.Handle("GET", "*", func(modules.Request) (*modules.Response, error) {
+			return &modules.Response{Status: 200, Body: []byte(`{"role":"primary","state":"running","database_system_identifier":"7"}`)}, nil
+		})
+		h.Say(full, "pgbackrest", "info")
+		target, _ := c.Target(t, "backup1", "pgbackrest", h, x.check)
+		if err := c.Action(t, "backup1", "pgbackrest", "archive").Do(t.Context(), target); runner.IsRefused(err) != x.refused || !x.refused && err != nil {
+			t.Errorf("%+v: %v", x, err)
+		}
+	}
+}

@@ -3,12 +3,14 @@ package pgbackrest
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
 	"github.com/pgrun/pgrun/roles/pgmonitor"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -45,10 +47,15 @@ func (r *Role) archive(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, metrics(t.View))
 }
 
-// askable reports whether pgBackRest can be asked. In check mode it may have to be installed first.
+// askable reports whether pgBackRest can be asked. In check mode it may have to be installed first, and
+// a restore has not yet brought the data with which the repository is compared.
 func askable(ctx context.Context, t *runner.Target) (bool, error) {
 	if !t.Check {
 		return true, nil
+	}
+	if slices.ContainsFunc(restore.Variables(), func(v runner.Variable) bool { return t.Given[v.Name] != "" }) {
+		t.Skip(ctx, "the repository", "not known before the data is restored")
+		return false, nil
 	}
 	return t.Known(ctx, "the repository", func(ctx context.Context) error {
 		_, err := repo.Read(ctx, t, repo.Of(t.View))

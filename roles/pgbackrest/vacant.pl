@@ -43,7 +43,7 @@ for my $number (sort keys %at) {
         next;
     }
     # pgrun makes the cluster's folder on a backup host only if that host has never had the repository.
-    push @unread, "$name has no folder backup/$stanza: see whether its disk is mounted, and run site.yml on the backup host" if $hosted{$number} and $state->{code} == 1;
+    push @unread, "$name has no folder backup/$stanza: see whether its disk is mounted" if $hosted{$number} and $state->{code} == 1;
     my ($archived) = map { $_->{'system-id'} } reverse @{$has->{db}};
     next if !@{$has->{backup}} or $archived eq $system;
     end(6, "$name has backups of another cluster under the name $stanza (its data is $archived, and this cluster's is $system). "
