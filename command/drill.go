@@ -8,14 +8,14 @@ acknowledged rows are lost, and what the inventory promises (patroni.rto). It
 refuses a cluster that is not well, and ends when everything is back. The host
 starts the service again by itself, whatever becomes of pgrun.
 
-pgrun shows what it would kill, and asks for the name of the cluster. With
--e consent=NAME it does not ask.
+pgrun shows what it would kill, and asks for the name of the cluster.
 
       --kill WHAT          leader: Patroni and PostgreSQL there, until a replica
                            must have taken over
                            replica: the same on a synchronous replica
                            balancer: HAProxy where the shared address is
                            etcd: the member that leads
+      --yes CLUSTER        do it without asking; the same as -e consent=CLUSTER
   -C, --check              kill nothing: say what would happen
 
   -i, --inventory FILE     inventory file or folder, may be repeated
@@ -37,7 +37,8 @@ func (p *program) drillVerb() *cli.Command {
 		UsageText: "pgrun drill --kill leader|replica|balancer|etcd [flags]", Description: drillHelp,
 		Flags: []cli.Flag{
 			inventoryFlag(), extraFlag(),
-			&cli.StringFlag{Name: "kill"}, &cli.StringFlag{Name: "limit", Aliases: []string{"l"}},
+			&cli.StringFlag{Name: "kill"}, &cli.StringFlag{Name: "yes"},
+			&cli.StringFlag{Name: "limit", Aliases: []string{"l"}},
 			&cli.BoolFlag{Name: "check", Aliases: []string{"C"}},
 			&cli.StringFlag{Name: "user", Aliases: []string{"u"}},
 			&cli.StringFlag{Name: "private-key", Aliases: []string{"key-file"}},
@@ -59,7 +60,11 @@ func (p *program) drill(c *cli.Context) error {
 	case c.String("output") != "text" && c.String("output") != "json":
 		return usagef("--output %s: text or json", c.String("output"))
 	}
-	options, err := p.options(c, "drill.yml", "kill="+c.String("kill"))
+	variables := []string{"kill=" + c.String("kill")}
+	if c.IsSet("yes") {
+		variables = append(variables, "consent="+c.String("yes"))
+	}
+	options, err := p.options(c, "drill.yml", variables...)
 	if err != nil {
 		return err
 	}

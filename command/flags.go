@@ -43,8 +43,8 @@ func runFlags() []cli.Flag {
 	}
 }
 
-// refusedFlag says why a flag of ansible-playbook or ansible-inventory is not
-// supported, and what to do instead. It returns "" for a flag that neither has.
+// refusedFlag says why a flag of ansible-playbook, of ansible-inventory or of another verb is not
+// supported, and what to do instead. It returns "" for any other flag.
 func refusedFlag(name string) string {
 	for _, refused := range []struct{ names, why string }{
 		{"K ask-become-pass become-password-file become-pass-file", "a password for sudo is not supported yet: let sudo ask for none (NOPASSWD)"},
@@ -58,6 +58,7 @@ func refusedFlag(name string) string {
 		{"force-handlers flush-cache M module-path", "pgrun has nothing like it: leave it out"},
 		{"T timeout", "write ansible_timeout, in seconds, into the inventory"},
 		{"list-tags", "--list-tasks shows the tags of each role"},
+		{"yes", "for a playbook that asks for the name of the cluster, write -e consent=NAME"},
 		{"inventory-file", "write --inventory"},
 		{"subset", "write --limit"},
 		{"limit l", "pgrun inventory shows all hosts; --host HOST and --explain HOST show one"},

@@ -14,7 +14,7 @@ func drill(what string, bound time.Duration) func(*testing.T, *cluster) {
 	return func(t *testing.T, c *cluster) {
 		before := c.whole(t, time.Minute)
 		w := c.write(t, "drill")
-		r := pgrun(t, "drill", "-i", c.Inventory(), "--kill", what, "-e", "consent="+c.Name, "--output", "json")
+		r := pgrun(t, "drill", "-i", c.Inventory(), "--kill", what, "--yes", c.Name, "--output", "json")
 		w.flows(t, 10*time.Second)
 		figures := r.figures()
 		outage, promised := figures["outage_ms"], figures["promised_ms"]

@@ -15,6 +15,7 @@ import (
 var (
 	addressed = regexp.MustCompile(`(\w+): \{ansible_host: [0-9.]+`)
 	shared    = regexp.MustCompile(`virtual_ips: \[[0-9.]+`)
+	named     = regexp.MustCompile(`(?m)^( +cluster:\n +name:) \S+`)
 	secret    = regexp.MustCompile(`!file (secrets/[a-z]+)\b[^.]`)
 )
 
@@ -62,3 +63,6 @@ func (l *Lab) Here(text string) string {
 	})
 	return shared.ReplaceAllString(text, "virtual_ips: ["+l.free().String())
 }
+
+// Named gives the cluster of an example the lab's name, which is what a person types as consent.
+func (l *Lab) Named(text string) string { return named.ReplaceAllString(text, "$1 "+l.Name) }

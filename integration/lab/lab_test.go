@@ -132,3 +132,18 @@ func TestInventoriesOfTheDocumentationAreMovedHere(t *testing.T) {
 		}
 	}
 }
+
+func TestTheClusterOfTheDemoIsNamedDemo(t *testing.T) {
+	text, err := os.ReadFile("../../playbooks/examples/reference.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var inventory struct {
+		All struct {
+			Vars struct{ Cluster struct{ Name string } }
+		}
+	}
+	if err := yaml.Unmarshal([]byte(example(t, "db1").Named(string(text))), &inventory); err != nil || inventory.All.Vars.Cluster.Name != "demo" {
+		t.Errorf("the cluster is %+v: %v", inventory.All.Vars.Cluster, err)
+	}
+}

@@ -47,7 +47,7 @@ func up(ctx context.Context, config lab.Config, inventory string) error {
 		if err != nil {
 			return err
 		}
-		if err := l.Describe(ctx, filepath.Join("bin", "pgrun"), string(text)); err != nil {
+		if err := l.Describe(ctx, filepath.Join("bin", "pgrun"), l.Named(string(text))); err != nil {
 			return err
 		}
 	}
