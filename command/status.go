@@ -25,8 +25,8 @@ const statusHelp = `What is not well comes first, each with what to do. It chang
   -l, --limit PATTERN      only hosts of this pattern
   -u, --user USER          log in as this user
       --private-key FILE   log in with this key
-      --output text|json   json: a line for each fact, and for each fault one
-                           with the state failed
+      --output text|json   json: for each cluster a line with ok, then a line
+                           for each fault (state: failed) and for each fact
       --drift              also say on which hosts site.yml would change something:
                            takes as long as site.yml --check, and needs the
                            passwords and the hosts' locks as that does
@@ -151,7 +151,7 @@ func (p *program) watchStatus(c *cli.Context, plan *control.Plan, shown *stage) 
 
 func (p *program) statusReporter(c *cli.Context, plan *control.Plan, w io.Writer) report.Reporter {
 	if c.String("output") == "json" {
-		return report.StatusJSON(w)
+		return report.StatusJSON(w, plan.Hosts, plan.Cluster)
 	}
 	o := report.Options{Color: colored(p.stdout)}
 	for _, role := range p.registry {

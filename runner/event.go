@@ -43,7 +43,8 @@ type Event struct {
 	Failure *Failure `json:"failure,omitempty"`
 	MS      int64    `json:"ms,omitempty"`
 	Cause   bool     `json:"cause,omitempty"` // other faults may follow from this one
-	// Cluster is set for a fault of another cluster than that of the host, which watches it.
+	// Cluster is set for a fault of another cluster than that of the host, which watches it. In the
+	// output of the status, every event has it.
 	Cluster string `json:"cluster,omitempty"`
 	// Figures are what a report has measured, for programs: {"outage_ms": 21300, "lost": 0}.
 	Figures map[string]int64 `json:"figures,omitempty"`
@@ -55,7 +56,7 @@ type Event struct {
 	On       int  `json:"on,omitempty"`
 	OneByOne bool `json:"one_by_one,omitempty"`
 
-	// Only a recap has these.
+	// Only a recap has these. The first line of a cluster's status has OK too.
 	OK    *bool             `json:"ok,omitempty"`
 	Check *bool             `json:"check,omitempty"`
 	Hosts map[string]Counts `json:"hosts,omitempty"`

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
@@ -22,10 +24,11 @@ func (r *Role) Actions() []runner.Action {
 	)
 }
 
-// status tells until when the certificates of this host are good. One that no run has
-// renewed in its last third is a fault.
+// status tells how many certificates this host has, and which of them ends first. One that no
+// run has renewed in its last third is a fault.
 func status(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	var s runner.Status
+	var ends []ending
 	for _, c := range o.Host.Certificates() {
 		text, err := o.ReadFile(ctx, FolderOf(o.View).Certificate(c.Purpose), modules.MaxFile)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -40,7 +43,7 @@ func status(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 			return s, fmt.Errorf("%s %w", FolderOf(o.View).Certificate(c.Purpose), err)
 		}
 		end := list[0].NotAfter
-		s.Add(c.Purpose, "until "+end.Format(time.DateOnly))
+		ends = append(ends, ending{c.Purpose, end})
 		if time.Until(end) >= min(lifetime, end.Sub(list[0].NotBefore))/spare {
 			continue
 		}
@@ -50,7 +53,19 @@ func status(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 		}
 		s.Faults = append(s.Faults, fmt.Sprintf("the certificate of %s ends on %s: %s", c.Purpose, end.Format(time.DateOnly), what))
 	}
+	if len(ends) > 0 {
+		first := slices.MinFunc(ends, func(a, b ending) int { return a.at.Compare(b.at) })
+		s.Add("certificates", strconv.Itoa(len(ends)))
+		s.Add("valid until", first.at.Format(time.DateOnly))
+		s.Add("first to end", first.purpose)
+	}
 	return s, nil
+}
+
+// ending is when the certificate of a purpose ends.
+type ending struct {
+	purpose string
+	at      time.Time
 }
 
 // warnOfShort says when site.yml has to run for an authority that signs for shorter than the

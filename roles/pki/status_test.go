@@ -1,8 +1,13 @@
 package pki_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/roles/pki"
+	"github.com/pgrun/pgrun/runner"
 )
 
 // An authority may sign for weeks. Its certificate is no fault before site.yml had time to
@@ -15,5 +20,10 @@ func TestAShortCertificateIsNoFault(t *testing.T) {
 	s, err := c.Action(t, "db1", "pki", "status").Show(t.Context(), c.Observer(t, "db1", "pki", h))
 	if err != nil || len(s.Faults) > 0 {
 		t.Errorf("%v, %s", err, strings.Join(s.Faults, "; "))
+	}
+	end := parse(t, h.Content(pki.CertificatePath("postgres"))).NotAfter.Format(time.DateOnly)
+	want := []runner.Fact{{Name: "certificates", Value: "1"}, {Name: "valid until", Value: end}, {Name: "first to end", Value: "postgres"}}
+	if !slices.Equal(s.Facts, want) {
+		t.Errorf("facts %v, want %v", s.Facts, want)
 	}
 }

@@ -83,8 +83,10 @@ func TestStatusInLines(t *testing.T) {
 		step("db1", "etcd", "status", runner.Unchanged),
 		{Event: runner.EventHost, Host: "db2", Failure: &runner.Failure{Error: "no route to host", Hint: "is it up?"}},
 	}
-	const both = `{"event":"status","host":"db1","role":"etcd","step":"role","why":"leader"}
-{"event":"status","host":"db2","state":"failed","why":"no route to host: is it up?"}
+	const both = `{"event":"status","cluster":"orders","ok":false}
+{"event":"status","host":"db2","state":"failed","why":"no route to host: is it up?","cluster":"orders"}
+{"event":"status","host":"db1","role":"etcd","step":"role","why":"leader","cluster":"orders"}
+{"event":"status","cluster":"stock","ok":true}
 `
 	cluster := func(host string) string {
 		return map[string]string{"db1": "orders", "db2": "orders", "x1": "stock"}[host]
@@ -95,7 +97,7 @@ func TestStatusInLines(t *testing.T) {
 		Reporter
 		out *bytes.Buffer
 	}{
-		both: {StatusJSON(&programs), &programs},
+		both: {StatusJSON(&programs, []string{"db1", "db2", "x1"}, cluster), &programs},
 		clock.now.Format("15:04:05") + "  orders: not well: db2: no route to host: is it up?\n" + clock.now.Format("15:04:05") + "  stock: well\n": {
 			StatusLines(&logs, Options{Now: clock.read}, []string{"db1", "db2", "x1"}, cluster), &logs,
 		},

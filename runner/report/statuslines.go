@@ -3,26 +3,33 @@ package report
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/runner"
 )
 
-// StatusJSON returns a reporter for a run that only looks. It writes a line for each fact and
-// each fault, and nothing else.
-func StatusJSON(w io.Writer) Reporter { return onlyStatus{JSON(w)} }
-
-type onlyStatus struct{ Reporter }
-
-func (o onlyStatus) Event(e runner.Event) {
-	if e.Failure != nil { // a host that cannot be asked
-		e = runner.Event{Event: runner.EventStatus, Host: e.Host, Role: e.Role, State: runner.Failed, Why: fault(e)}
+// StatusJSON returns a reporter like Status for programs. For each cluster it writes a line that
+// says whether all is well, then a line for each fault, then one for each fact.
+func StatusJSON(w io.Writer, hosts []string, clusterOf func(host string) string) Reporter {
+	s := newStatusView(w, Options{}, hosts, clusterOf)
+	s.form = func(cluster string) string {
+		events := slices.Concat(s.inOrder(s.causes), s.inOrder(s.faults), s.inOrder(s.facts))
+		events = slices.DeleteFunc(events, func(e runner.Event) bool { return s.about(e) != cluster })
+		well := !slices.ContainsFunc(events, Faulty)
+		var text strings.Builder
+		out := JSON(&text) // which cannot fail
+		for _, e := range append([]runner.Event{{Event: runner.EventStatus, OK: &well}}, events...) {
+			if e.Failure != nil { // a host that cannot be asked
+				e = runner.Event{Event: runner.EventStatus, Host: e.Host, Role: e.Role, State: runner.Failed, Why: fault(e)}
+			}
+			e.Play, e.Cluster = "", cluster
+			out.Event(e)
+		}
+		return text.String()
 	}
-	if e.Event == runner.EventStatus {
-		e.Play = ""
-		o.Reporter.Event(e)
-	}
+	return s
 }
 
 // fault returns what is not well, and what to do.
