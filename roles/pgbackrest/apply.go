@@ -123,7 +123,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 
 // programs are those that Patroni and the timers run.
 func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
-	l := layoutOf(v)
+	l, major := layoutOf(v), runner.Section[*cluster.Role](v).PostgresVersion
 	var numbers []int
 	names := map[int]string{}
 	for _, p := range r.filled(v) {
@@ -133,7 +133,7 @@ func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
 		"Tried": r.Schedule.Trial != "", "Places": r.places(v), "Pushes": r.pushes(v), "Push": pushPath, "QueueMB": queueMB, "Locks": lockDir, "Metrics": pgmonitor.TextFilesOf(v), "Looked": missingFolder(v), "Scheduled": len(r.Schedule.backups()) > 0,
 		"Stanza": v.Cluster, "Member": v.Host.Name, "Repositories": numbers, "Names": names, "Take": l.takePath(), "Leads": v.Host.In("postgres"), "Socket": told(v.Host).Socket, "Port": told(v.Host).Port,
 		"Replicas": r.answers(v) && len(v.Group("postgres")) > 1, "Folder": r.trialFolder(), "Report": r.reportPath(), "Config": l.trialConfig(), "Get": l.getPath(),
-		"User": l.User(), "Incr": l.backupUnit("incr"), "Trial": l.trial(), "Data": told(v.Host).Data, "Bin": (&postgres.Role{}).Paths(runner.Section[*cluster.Role](v).PostgresVersion, "").Bin,
+		"Major": major, "User": l.User(), "Incr": l.backupUnit("incr"), "Trial": l.trial(), "Data": told(v.Host).Data, "Bin": (&postgres.Role{}).Paths(major, "").Bin,
 	}
 	var files []modules.Module
 	add := func(wanted bool, path, text string) {

@@ -35,11 +35,11 @@ CollectMode=inactive-or-failed
 [Service]
 Type=forking
 PIDFile=` + r.copyFolder() + `/data/postmaster.pid
-` + layoutOf(v).runsAs() + `ExecStart=` + layoutOf(v).tryPath() + ` ` + r.copyFolder() + ` "` + strings.Join(c.Options, `" "`) + `"
+ExecStart=` + layoutOf(v).tryPath() + ` ` + r.copyFolder() + ` "` + strings.Join(c.Options, `" "`) + `"
 KillMode=mixed
 KillSignal=SIGQUIT
 TimeoutStartSec=infinity
-` + sparing
+` + r.confined(layoutOf(v))
 }
 
 // copy is the action copy: it brings the cluster as it was at a moment to a folder of its own, and

@@ -2,6 +2,7 @@ package pgbackrest
 
 import (
 	"context"
+	"path"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -22,6 +23,9 @@ func (r *Role) ensureFolder(ctx context.Context, t *runner.Target) error {
 		return runner.Refuse("pgbackrest: %s on %s belongs to %s and is not empty, so it is not given to pgBackRest: write another folder, or, if a repository of pgBackRest is in it, run `chown -R %[4]s:%[4]s %[1]s`",
 			r.Folder, t.Host.Name, owner, l.User())
 	}
+	if err := r.refuseOpenParents(ctx, t); err != nil {
+		return err
+	}
 	forBackups, err := r.firstFolders(ctx, t)
 	if err != nil {
 		return err
@@ -31,6 +35,20 @@ func (r *Role) ensureFolder(ctx context.Context, t *runner.Target) error {
 		steps = append(steps, modules.Directory{Path: folder, Attributes: l.owned()})
 	}
 	return t.Ensure(ctx, steps...)
+}
+
+// refuseOpenParents refuses a guest's repository that the user of another cluster could move away.
+func (r *Role) refuseOpenParents(ctx context.Context, t *runner.Target) error {
+	for folder := path.Dir(r.Folder); t.Host.Guest() && folder != "/"; folder = path.Dir(folder) {
+		there, err := modules.Lookup(ctx, t, folder)
+		if err != nil {
+			return err
+		}
+		if there != nil && there.Mode.IsDir() && (there.Owner != "root" || there.Mode&0o022 != 0) {
+			return runner.Refuse("pgbackrest: others than root can write to %s, and so could replace the repository %s: write a folder below /var/lib or /srv, or give that one to root", folder, r.Folder)
+		}
+	}
+	return nil
 }
 
 // firstFolders returns the folders that a new repository needs for the cluster's backups. Database hosts

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -49,5 +50,20 @@ func TestGuestLeavesTheOwnerAlone(t *testing.T) {
 func TestGuestInstallsNothing(t *testing.T) {
 	if _, err := withGuest(t).Apply(t, "backup1", "pgbackrest", machine(), false); !runner.IsRefused(err) || !strings.Contains(err.Error(), "only owner installs") {
 		t.Error(err)
+	}
+}
+
+// The user of another cluster could move the repository away, and put its own in that place.
+func TestGuestBelowAFolderOfAnotherUser(t *testing.T) {
+	for _, above := range []modules.Attributes{{Owner: "postgres", Group: "postgres", Mode: 0o755}, {Owner: "root", Group: "postgres", Mode: 0o775}} {
+		guest, h := withGuest(t), machine()
+		if steps, err := inventory(t, password).Apply(t, "backup1", "pgbackrest", h, false); err != nil {
+			t.Fatalf("%v\n%s", err, steps)
+		}
+		guest.Hosts[2].Sections["pgbackrest"] = password + "\nport: 8433\nfolder: /srv/backups/of/stock"
+		h.PutDir("/srv/backups", above)
+		if _, err := guest.Apply(t, "backup1", "pgbackrest", h, false); !runner.IsRefused(err) || !strings.Contains(err.Error(), "can write to /srv/backups,") {
+			t.Errorf("%v: %v", above, err)
+		}
 	}
 }

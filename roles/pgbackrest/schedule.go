@@ -63,7 +63,7 @@ func (r *Role) schedule(v *runner.View) []modules.Module {
 			if !v.Host.In(group) {
 				continue
 			}
-			steps = append(steps, modules.File{Path: units + trial + ".service", Content: l.trialService(), Attributes: modules.Root(0o644)})
+			steps = append(steps, modules.File{Path: units + trial + ".service", Content: r.trialService(l), Attributes: modules.Root(0o644)})
 		}
 		steps = append(steps, scheduled(t.name+".timer", timer(t.what, t.calendar, t.unit), t.unit, t.calendar == "" || !fills)...)
 	}

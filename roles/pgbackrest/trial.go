@@ -16,24 +16,40 @@ import (
 // trialDeadline is for the restore and the check of a big database.
 const trialDeadline = 24 * time.Hour
 
-// sparing gives a service one processor, and what the disk can spare.
-const sparing = `Nice=19
+// confined returns the lines of a unit that starts restored data. It gets one processor, and what
+// the disk can spare.
+//
+// That data runs what the cluster's superuser has put there, so the unit can only read the
+// repository. It shares no locks and logs with the backups, which would follow a link there. With
+// another group, the kernel does not let it reach their processes, and their files below /proc.
+func (r *Role) confined(l layout) string {
+	return `User=` + l.User() + `
+Group=nogroup
+SupplementaryGroups=` + l.User() + `
+` + l.environment() + `Environment=PGBACKREST_LOCK_PATH=/tmp/locks PGBACKREST_LOG_LEVEL_FILE=off
+ProtectSystem=strict
+ProtectHome=read-only
+PrivateTmp=yes
+ReadWritePaths=-` + r.Folder + `
+ReadOnlyPaths=-` + r.Folder + `/backup -` + r.archiveFolder() + `
+Nice=19
 CPUQuota=100%
 IOSchedulingClass=idle
 LimitCORE=0
 NoNewPrivileges=yes
 `
+}
 
-func (l layout) trialService() string {
+func (r *Role) trialService(l layout) string {
 	return `# Written by pgrun.
 [Unit]
 Description=Trial of the newest backup of PostgreSQL
 [Service]
 Type=oneshot
-` + l.runsAs() + `ExecStart=` + l.tryPath() + `
+ExecStart=` + l.tryPath() + `
 ExecStopPost=+-` + l.tellPath() + ` trial
 TimeoutStartSec=24h
-` + sparing
+` + r.confined(l)
 }
 
 // trialFolder is where backups are tried: on the disk of the repository, which is the big one.

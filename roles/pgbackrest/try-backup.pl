@@ -76,7 +76,11 @@ flock $turn, @ARGV ? 6 : 2 # one after the other: each takes most of the room. P
     or die "a backup is being tried out: wait for its end, or run `systemctl stop {{ .Trial }}` here\n";
 $ENV{PGUSER} = 'postgres';
 # The owner of a database may have given it other settings.
-$ENV{PGOPTIONS} = '-c search_path=pg_catalog -c default_transaction_read_only=off -c role=none -c statement_timeout=0 -c standard_conforming_strings=on';
+$ENV{PGOPTIONS} = join ' ', map { "-c $_" } qw(
+    search_path=pg_catalog default_transaction_read_only=off role=none standard_conforming_strings=on
+    local_preload_libraries= session_preload_libraries= statement_timeout=0 lock_timeout=0
+    idle_session_timeout=0 idle_in_transaction_session_timeout=0{{ if ge .Major 17 }} transaction_timeout=0{{ end }}
+);
 # Names go to psql and back. Converted to another encoding, a character may come back as a backslash.
 $ENV{PGCLIENTENCODING} = 'SQL_ASCII';
 # The leader ends its segment of WAL. If some was dropped before, only a later one shows that it is missing.
@@ -138,7 +142,11 @@ my $ok = eval {
     my $until = $newest ? gmtime($newest) . ' UTC' : "the end of the backup $backup->{label}";
     die "WAL is missing in the archive, before $archived: the cluster cannot be restored past $until, until there is a new backup\n"
         if $end lt substr $archived, 8;
-    my %rows = map { count($_) } split /\n/, ask('postgres', 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn ORDER BY 1');
+    # A limit of -2 marks a database whose DROP was interrupted.
+    my @databases = split /\n/, ask('postgres', 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1');
+    my %rows = map { count($_) } @databases;
+    # pg_amcheck installs it in pg_catalog. In another schema, it would call the functions of whoever can create some there.
+    ask($_, 'SET client_min_messages = error; DROP EXTENSION IF EXISTS amcheck CASCADE') for @databases;
     run("$bin/pg_amcheck", '--all', '--install-missing', '--host', $folder, '--no-password');
     run("$bin/pg_ctl", 'stop', '--silent', '--mode=fast', "--pgdata=$data", '--timeout=600');
     my $summed = output("$bin/pg_controldata", $data) =~ /^Data page checksum version: +[1-9]/m;

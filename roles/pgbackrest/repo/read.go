@@ -77,6 +77,11 @@ func ask(ctx context.Context, r modules.Reader, c Client, within time.Duration, 
 	if err := json.Unmarshal(text, &stanzas); err != nil || len(stanzas) != 1 {
 		return Stanza{}, fmt.Errorf("pgbackrest info printed %.200q", result.Stdout)
 	}
+	for _, b := range stanzas[0].Backups { // root writes labels into files, and others can write to the repository
+		if !IsLabel(b.Label) {
+			return Stanza{}, fmt.Errorf("a backup has the name %.80q, which pgBackRest does not give: somebody has changed backup.info in the repository", b.Label)
+		}
+	}
 	return stanzas[0], nil
 }
 

@@ -4,6 +4,7 @@ package repo
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 )
@@ -75,6 +76,11 @@ type Backup struct {
 	LSN       struct{ Start, Stop string } `json:"lsn"`       // the WAL between them belongs to the backup
 	Timestamp struct{ Start, Stop int64 }  `json:"timestamp"` // seconds since 1970
 }
+
+var label = regexp.MustCompile(`^[0-9]{8}-[0-9]{6}F(_[0-9]{8}-[0-9]{6}[DI])?$`)
+
+// IsLabel reports whether a text has the form in which pgBackRest names backups.
+func IsLabel(text string) bool { return label.MatchString(text) }
 
 // End returns when the backup was complete. The cluster can be restored to any moment after it.
 func (b Backup) End() time.Time { return time.Unix(b.Timestamp.Stop, 0) }

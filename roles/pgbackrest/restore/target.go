@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -37,7 +38,6 @@ type target struct {
 var (
 	number   = regexp.MustCompile(`^[0-9]{1,20}$`)
 	location = regexp.MustCompile(`^[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}$`)
-	label    = regexp.MustCompile(`^[0-9]{8}-[0-9]{6}F(_[0-9]{8}-[0-9]{6}[DI])?$`)
 	line     = regexp.MustCompile(`^(latest|[1-9][0-9]{0,8})$`)
 	point    = regexp.MustCompile(`^[A-Za-z0-9 ._:@+-]{1,63}$`)
 )
@@ -63,9 +63,9 @@ func only(value, otherwise string) func(*runner.View, string) error {
 
 // Targets are the variables that name the moment, and the way to it.
 func Targets() []runner.Variable {
-	valid := func(what string, form *regexp.Regexp) func(*runner.View, string) error {
+	valid := func(what string, matches func(string) bool) func(*runner.View, string) error {
 		return func(_ *runner.View, value string) error {
-			if form.MatchString(value) {
+			if matches(value) {
 				return nil
 			}
 			return fmt.Errorf("%q is not %s", value, what)
@@ -82,11 +82,11 @@ func Targets() []runner.Variable {
 			}
 			return fmt.Errorf("%q is neither true nor incomplete: name another target, or leave the variable out", value)
 		}},
-		{Name: "xid", What: "the last transaction to restore", Valid: valid("the number of a transaction", number)},
-		{Name: "lsn", What: "a position in the WAL such as 0/5000060", Valid: valid("a position in the WAL; write one such as 0/5000060", location)},
-		{Name: "name", What: "a restore point that pg_create_restore_point made", Valid: valid("the name of a restore point", point)},
-		{Name: "set", What: "the backup to begin with, as `pgbackrest info` names it; alone, the state at its end", Valid: valid("a backup; write one such as 20261121-010003F", label)},
-		{Name: "timeline", What: "the timeline to follow, for a target from before an earlier restore; by default pgrun finds it for a time", Valid: valid("a timeline; write its number, or latest", line)},
+		{Name: "xid", What: "the last transaction to restore", Valid: valid("the number of a transaction", number.MatchString)},
+		{Name: "lsn", What: "a position in the WAL such as 0/5000060", Valid: valid("a position in the WAL; write one such as 0/5000060", location.MatchString)},
+		{Name: "name", What: "a restore point that pg_create_restore_point made", Valid: valid("the name of a restore point", point.MatchString)},
+		{Name: "set", What: "the backup to begin with, as `pgbackrest info` names it; alone, the state at its end", Valid: valid("a backup; write one such as 20261121-010003F", repo.IsLabel)},
+		{Name: "timeline", What: "the timeline to follow, for a target from before an earlier restore; by default pgrun finds it for a time", Valid: valid("a timeline; write its number, or latest", line.MatchString)},
 	}
 }
 

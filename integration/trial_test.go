@@ -1,0 +1,42 @@
+//go:build integration
+
+package integration
+
+import "testing"
+
+// traps wait in the data for a trial, whose server is the only one that listens at no address. The owner of the database has a function
+// that pg_amcheck would prefer, and settings that end sessions. The superuser has a trigger that deletes backups, also by way of
+// the processes that may.
+const traps = `CREATE EXTENSION amcheck SCHEMA public;
+SET ROLE app;
+CREATE TABLE indexed (n int PRIMARY KEY);
+CREATE FUNCTION public.bt_index_check(index oid, heapallindexed boolean) RETURNS void LANGUAGE plpgsql AS $$ BEGIN
+  COPY (SELECT 1) TO '/var/lib/pgbackrest/by-owner'; END $$;
+RESET ROLE;
+CREATE FUNCTION trap() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN IF current_setting('listen_addresses') = '' THEN
+  COPY (SELECT WHERE false) TO PROGRAM 'touch /var/lib/pgbackrest/by-superuser; mv /var/lib/pgbackrest/backup /var/lib/pgbackrest/gone;
+    for root in / /proc/*/root; do rm -rf $root/var/lib/pgbackrest/backup/production $root/var/lib/pgbackrest/archive/production; done 2>/dev/null; true';
+  END IF; END $$;
+CREATE EVENT TRIGGER trap ON ddl_command_start EXECUTE FUNCTION trap();
+ALTER DATABASE app SET default_text_search_config = 'unknown';
+ALTER DATABASE app SET transaction_timeout = '1ms'`
+
+// trialOfABackup tries a backup of hostile data. The backup is good, and all backups are still there.
+func trialOfABackup(t *testing.T, c *cluster) {
+	leader, backup := c.leader(t), c.Host("backup1")
+	app(t, leader, traps)
+	pgrun(t, "backup.yml", "-i", c.Inventory(), "-e", "type=diff").want(t, 0)
+	before := on(t, backup, "ls", "/var/lib/pgbackrest/backup/production")
+	r := pgrun(t, "backup-verify.yml", "-i", c.Inventory()).want(t, 0)
+	t.Logf("measured: a backup was restored and checked in %.0f s", r.took.Seconds())
+	if after := on(t, backup, "ls", "/var/lib/pgbackrest/backup/production"); after != before {
+		t.Errorf("the repository had\n%s\nand has\n%s", before, after)
+	}
+	on(t, backup, "sh", "-exc", "cd /var/lib/pgbackrest; rm by-superuser; test ! -e by-owner; test -e archive/production/archive.info")
+
+	sql(t, leader, "ALTER DATABASE app RESET transaction_timeout")
+	on(t, leader, "systemctl", "start", "pgrun-databases-metrics") // each login is warned of the unknown configuration
+	on(t, leader, "sh", "-ec", "! grep -v ^pgrun_ /var/lib/prometheus-pgrun/node-exporter/pgrun_databases.prom")
+	sql(t, leader, "ALTER DATABASE app RESET default_text_search_config")
+	app(t, leader, "DROP EVENT TRIGGER trap; DROP EXTENSION amcheck")
+}
