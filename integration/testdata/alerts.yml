@@ -152,6 +152,8 @@ tests:
       - {series: 'up{instance="lb1", job="node"}', values: '0x90'}
       - {series: 'up{instance="lb1", job="haproxy"}', values: '1x90'}
       - {series: 'node_systemd_unit_state{instance="lb2", name="keepalived.service", state="failed"}', values: '1x90'}
+      - {series: 'node_systemd_unit_state{instance="guest1", name="pgbackrest-stock.service", state="active"}', values: '0x90'}
+      - {series: 'node_textfile_scrape_error{instance="lb2"}', values: '1x90'}
       - {series: 'node_time_seconds{instance="lb2"}', values: '100+60x90'}
       - {series: 'scrape_duration_seconds{instance="lb2"}', values: '0.1x90'}
       - {series: 'node_time_seconds{instance="lb3"}', values: '4+60x90'} # it is slow
@@ -179,6 +181,8 @@ tests:
           - {labels: '{alertname="NoMetrics", instance="db1"}', value: 1}
           - {labels: '{alertname="NoMetrics", instance="lb1"}', value: 1}
           - {labels: '{alertname="ServiceFailed", instance="lb2"}', value: 1}
+          - {labels: '{alertname="ServiceFailed", instance="guest1"}', value: 1}
+          - {labels: '{alertname="MetricsFileUnreadable", instance="lb2"}', value: 1}
           - {labels: '{alertname="ClockOff", instance="lb2"}', value: 1}
           - {labels: '{alertname="ClockNotSynchronized", instance="lb2"}', value: 1}
           - {labels: '{alertname="DiskFilling", instance="lb2"}', value: 1}

@@ -8,7 +8,7 @@ const hostDown = "HostDown"
 // alwaysRun matches the services that run on every host that has them, and give no metrics of
 // their own, so that no other alert tells when they stop. Debian's postgresql.service is none
 // of them: Patroni runs the server.
-const alwaysRun = `(corosync|keepalived|pacemaker|pgbackrest|pgbouncer|pgbouncer-process@[0-9]+)[.]service`
+const alwaysRun = `(corosync|keepalived|pacemaker|pgbackrest(-.+)?|pgbouncer|pgbouncer-process@[0-9]+)[.]service`
 
 func hosts() []Alert {
 	return []Alert{
@@ -25,6 +25,13 @@ func hosts() []Alert {
 			Summary:    "{{ $labels.job }} on {{ $labels.instance }} gives no metrics",
 			Meaning:    "The service or its exporter is down, and alerts about it do not come.",
 			Runbook:    "Run `pgrun status`, and `pgrun site.yml`, which starts what is stopped.",
+		},
+		{
+			Name: "MetricsFileUnreadable", Severity: Warning, For: 15 * time.Minute,
+			Expression: `max by (cluster, instance) (node_textfile_scrape_error) > 0`,
+			Summary:    "The exporter on {{ $labels.instance }} cannot read a file of metrics",
+			Meaning:    "Alerts about backups, sequences or certificates may not come.",
+			Runbook:    "`journalctl -u 'prometheus-node-exporter*'` there names the file. Delete it, and run `pgrun site.yml`.",
 		},
 		{
 			// The exporter tells only of units that pgrun's roles claim. A service that systemd
