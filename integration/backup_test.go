@@ -30,6 +30,7 @@ func TestBackups(t *testing.T) {
 		{"restore to one moment and another", restoreToMoments},
 		{"restore that is given up", restoreGivenUp},
 		{"trial of a backup", trialOfABackup},
+		{"every expression has data", expressionsHaveData},
 		{"gap in the archive", gapInTheArchive},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, c) }) {
@@ -42,7 +43,7 @@ func TestBackups(t *testing.T) {
 // monitored holds at once after a run: everything is watched, and nothing is wrong.
 func monitored(t *testing.T, c *cluster) {
 	mon := prometheus{c.Host("mon1")}
-	mon.scrapes(t, 7+3+2+3+3+2+2) // hosts, servers, poolers, Patroni, etcd, HAProxy, and the two programs on mon1
+	mon.scrapes(t, 7+3+3+3+3+2+2) // hosts, servers, poolers, Patroni, etcd, HAProxy, and the two programs on mon1
 	mon.quiet(t)
 	must(t, mon.Copy(t.Context(), "testdata", "/root", "backup_alerts.yml"))
 	addresses := strings.ReplaceAll(string(read(t, "testdata/address_alerts.yml")), "10.0.0.20", c.Entry().String())
@@ -101,12 +102,6 @@ func (c *cluster) archives(t *testing.T, segment string) {
 func app(t *testing.T, h *lab.Host, query string) string {
 	t.Helper()
 	return on(t, h, "runuser", "-u", "postgres", "--", "psql", "-XAtqd", "app", "-c", query)
-}
-
-func trialOfABackup(t *testing.T, c *cluster) {
-	pgrun(t, "backup.yml", "-i", c.Inventory(), "-e", "type=diff").want(t, 0)
-	r := pgrun(t, "backup-verify.yml", "-i", c.Inventory()).want(t, 0)
-	t.Logf("measured: a backup was restored and checked in %.0f s", r.took.Seconds())
 }
 
 // gapInTheArchive is where a restore of all WAL would end, and say nothing.

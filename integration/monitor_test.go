@@ -7,8 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -17,20 +15,14 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestMonitor builds a monitored cluster, asks its Prometheus everything that alerts and dashboards ask, and breaks things.
+// TestMonitor builds a monitored cluster with a firewall, and breaks things.
 func TestMonitor(t *testing.T) {
 	t.Parallel()
 	c, mon := watched(t, lab.Config{Name: "monitor", Ready: true})
-	on(t, mon.Host, "mkdir", "/etc/grafana") // as Grafana's package does
 	c.site(t).want(t, 0)
-	leader := c.leader(t)
-	on(t, leader, "runuser", "-u", "postgres", "--", "psql", "-Xqd", "app", "-c", `CREATE TABLE numbered (n int GENERATED ALWAYS AS IDENTITY);
-		INSERT INTO numbered SELECT FROM generate_series(1, 300000); DELETE FROM numbered WHERE n % 10 > 0`, "-c", "VACUUM ANALYZE numbered") // leaves bloat
-	on(t, leader, "systemctl", "start", "pgrun-databases-metrics")
 	c.site(t).unchanged(t, len(c.Hosts))
 
 	mon.scrapes(t, 5+3+1+3+3+1+2) // hosts, servers, pooler, Patroni, etcd, HAProxy, and the two programs on mon1
-	mon.answers(t)
 	mon.quiet(t)
 	must(t, mon.Copy(t.Context(), "testdata", "/root", "alerts.yml"))
 	on(t, mon.Host, "promtool", "test", "rules", "/root/alerts.yml")
@@ -128,68 +120,6 @@ func (p prometheus) scrapes(t *testing.T, want int) {
 		}
 		if len(targets) != want {
 			return fmt.Errorf("%d targets, want %d", len(targets), want)
-		}
-		return nil
-	})
-}
-
-var limit = regexp.MustCompile(` [<>] [0-9.e+]+$`)
-
-// answers expects data for the value of every alert and for every panel. What a healthy cluster in containers does not have is named.
-func (p prometheus) answers(t *testing.T) {
-	t.Helper()
-	without := []string{"WatchdogNotArmed", "ClockNotSynchronized", "OlderKernel", "DiskNotSeen"}
-	rules, err := p.ask(t.Context(), "rules")
-	must(t, err)
-	var names, expressions []string
-	for _, r := range rules[0].Data.Groups[0].Rules {
-		if r.Health != "ok" {
-			t.Errorf("%s is %s: %s", r.Name, r.Health, r.LastError)
-		}
-		names, expressions = append(names, r.Name), append(expressions, limit.ReplaceAllString(r.Query, ""))
-	}
-	for _, file := range strings.Fields(on(t, p.Host, "sh", "-c", "ls /etc/grafana/pgrun/*.json")) {
-		var page struct {
-			Panels []struct {
-				Title   string
-				Targets []struct{ Expr string }
-			}
-		}
-		must(t, json.Unmarshal([]byte(on(t, p.Host, "cat", file)), &page))
-		for _, panel := range page.Panels {
-			name := filepath.Base(file) + ": " + panel.Title
-			if strings.Contains(panel.Targets[0].Expr, "pgrun_backup_") { // there is no backup host
-				without = append(without, name)
-			}
-			names = append(names, name)
-			expressions = append(expressions, strings.NewReplacer("$cluster", "monitored", "$instance", ".*", "$__rate_interval", "1m").Replace(panel.Targets[0].Expr))
-		}
-	}
-	if len(names) < 80 {
-		t.Errorf("only %d expressions were found", len(names))
-	}
-	p.haveData(t, names, expressions, without)
-}
-
-func (p prometheus) haveData(t *testing.T, names, expressions, without []string) {
-	t.Helper()
-	queries := make([]string, len(expressions))
-	for i, e := range expressions {
-		queries[i] = "query?query=" + url.QueryEscape(e)
-	}
-	eventually(t, time.Minute, func(context.Context) error { // a rate needs two samples
-		replies, err := p.ask(t.Context(), queries...)
-		if err != nil {
-			return err
-		}
-		var wrong []string
-		for i, r := range replies {
-			if r.Status != "success" || len(r.Data.Result) == 0 != slices.Contains(without, names[i]) {
-				wrong = append(wrong, fmt.Sprintf("%s: %d values %s of %s", names[i], len(r.Data.Result), r.Error, expressions[i]))
-			}
-		}
-		if len(wrong) > 0 {
-			return fmt.Errorf("%s", strings.Join(wrong, "\n"))
 		}
 		return nil
 	})

@@ -1,7 +1,7 @@
-# What a company's main database needs: three hosts with etcd, PostgreSQL and Patroni each, two
-# balancers that share the address 10.0.0.20, a host for backups and one that watches the others.
-# Any one of the seven may be lost. The backup host has 14 days of backups and all WAL since, and
-# tries a restore every week. The monitor host sends alerts, each with what to do.
+# What a company's main database needs: three hosts with etcd, PostgreSQL, Patroni and PgBouncer
+# each, two balancers that share the address 10.0.0.20, a host for backups and one that watches the
+# others. Any one of the seven may be lost. The backup host has 14 days of backups and all WAL
+# since, and tries a restore every week. The monitor host sends alerts, each with what to do.
 #
 #   pgrun init production.yml         # asks for your hosts, and writes this for them
 #   pgrun site.yml -i production.yml --check
@@ -14,7 +14,6 @@ all:
       postgres_version: 17
       networks: [10.0.0.0/24]       # where clients come from
     pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key, required: true, members: true}
-    pgbouncer: {password: !file secrets/pooler}
     # Keep a copy of this file elsewhere: without it nobody can read a backup.
     pgbackrest: {cipher_pass: !file secrets/backups}
     # Without a receiver only `pgrun status` and the pages of Prometheus show the alerts.
@@ -57,7 +56,9 @@ all:
         haproxy: {statistics_password: !file secrets/statistics}
         keepalived: {virtual_ips: [10.0.0.20]}    # a free one: clients connect to it
     poolers:
-      hosts: {lb1: {}, lb2: {}}    # clients of port 6432 wait while the leader changes, and get no error
+      # Writes and reads are pooled, and clients connect again after a switchover. With the
+      # poolers on the balancers, as in the topology reference, they wait instead.
+      hosts: {db1: {}, db2: {}, db3: {}}
     backup:
       hosts: {backup1: {}}
     monitor:
