@@ -104,20 +104,6 @@ func (a *archive) ask(ctx context.Context, repository int, command, path string,
 
 func history(timeline int) string { return fmt.Sprintf("%08X.history", timeline) }
 
-// newest returns the timeline that a restore follows from another one: PostgreSQL looks for the next one until there is
-// none.
-func (a *archive) newest(timeline int) (int, error) {
-	for slices.Contains(a.names, history(timeline+1)) {
-		timeline++
-	}
-	later := slices.IndexFunc(a.names, func(name string) bool { return historyFile.MatchString(name) && name > history(timeline) })
-	if later < 0 {
-		return timeline, nil
-	}
-	return 0, runner.Refuse("the archive lacks %s, but has %s: the restored data would end on timeline %d, and everything written later would be lost. If the cluster works, run backup.yml and then this again. "+
-		"If not, find a database host that has the missing file in pg_wal, and run there as postgres: `/etc/pgbackrest/wal push DATA/pg_wal/%[1]s`", history(timeline+1), a.names[later], timeline)
-}
-
 // follow finds the timelines that lead from a backup to the target.
 func (a *archive) follow(ctx context.Context, from Backup, timeline int) error {
 	begun := int(field(from.Archive.Start, 0))

@@ -88,7 +88,7 @@ func TestGapInTheTimelines(t *testing.T) {
 	h := holding(has{1, 0, 4, 7}, has{3, 0, 8, 9})
 	h.Say("00000003.history\n0000000100000000\n", "pgbackrest", "repo-ls")
 	s, from := known()
-	if _, _, err := s.Gap(t.Context(), h, Client{Stanza: "orders"}, from, 0); !runner.IsRefused(err) || !strings.Contains(err.Error(), "lacks 00000002.history, but has 00000003.history") {
+	if _, _, err := s.Gap(t.Context(), h, Client{Stanza: "orders"}, from, 0); !runner.IsRefused(err) || !strings.Contains(err.Error(), "lacks 00000002.history, but has files of timeline 3") {
 		t.Errorf("%v", err)
 	}
 }
@@ -114,4 +114,18 @@ func known() (s Stanza, from Backup) {
 	from.Database = Place{1, 1}
 	from.Archive.Start, from.LSN.Start = "000000010000000000000004", "0/4000028"
 	return s, from
+}
+
+// The restored server would end before that timeline, give its own the same number, and then read the WAL of the other.
+func TestTimelineWithoutHistory(t *testing.T) {
+	s, from := known()
+	for last, want := range map[int]string{2: "", 3: "lacks 00000003.history, but has files of timeline 3"} {
+		h := holding(has{1, 0, 4, 7}, has{2, 0, 8, 8}, has{last, 0, 9, 10})
+		_, _, gap := s.Gap(t.Context(), h, Client{Stanza: "orders"}, from, 0)
+		for _, err := range []error{gap, s.RefuseLostHistory(t.Context(), h, Client{Stanza: "orders"}, from, 1)} {
+			if (err == nil) != (want == "") || err != nil && (!runner.IsRefused(err) || !strings.Contains(err.Error(), want)) {
+				t.Errorf("the last timeline is %d: %v", last, err)
+			}
+		}
+	}
 }

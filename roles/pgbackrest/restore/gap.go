@@ -16,6 +16,10 @@ func (j *job) refuseGap(ctx context.Context) error {
 	if (j.needsAll() || j.Check) && Leader(ctx, j, j.View) == "" {
 		return nil
 	}
+	timeline, _ := strconv.Atoi(j.target.timeline) // 0 for the newest
+	if err := j.has.RefuseLostHistory(ctx, j, repo.Of(j.View), j.from, timeline); err != nil {
+		return err
+	}
 	return j.target.refuseGap(ctx, j, repo.Of(j.View), j.has, j.from)
 }
 
