@@ -72,9 +72,10 @@ sub answers {
     return !$host || IO::Socket::IP->new(PeerHost => $host, PeerPort => $port, Timeout => 2);
 }
 
+# stopping returns since when the server stops, 0 if it does not.
 sub stopping {
     open my $in, '<', 'postmaster.pid' or return 0;
-    return grep { /^stopping/ } <$in>;
+    return grep({ /^stopping/ } <$in>) ? (stat $in)[9] : 0;
 }
 
 mkdir $locks, 0770;
@@ -87,6 +88,8 @@ my @all = sort keys %at;
 my @try = grep { !($former || $much > 1) || !gone($_) || $now - (failing($_))[0] >= $pause } @all;
 # PostgreSQL waits for this when it stops, and others wait for one that is gone.
 my @asked = grep { !$stops && !-e "$locks/failing-$_" || answers($_) } @try;
+# PostgreSQL would try six times before it stops, so a repository that fails gets one try.
+@asked = grep { ((stat "$locks/failing-$_")[8] // 0) < $stops } @asked if $stops and not $former;
 
 my $wait = $much > 2 ? 2 : $stops ? 15 : 30;
 my %has = map { $_ => 1 } push_to($file, $wait, @asked);

@@ -19,9 +19,10 @@ my ($verb, @files) = @ARGV;
 my $often = $verb eq 'get' && $files[1] !~ m{^/};
 my $silent = '/run/postgresql/pgbackrest-silent-'; # the repository did not answer at the time of this file
 
+# stopping returns since when the server stops, 0 if it does not.
 sub stopping {
     open my $in, '<', 'postmaster.pid' or return 0;
-    return grep { /^stopping/ } <$in>;
+    return grep({ /^stopping/ } <$in>) ? (stat $in)[9] : 0;
 }
 
 sub silence {
@@ -133,6 +134,22 @@ sub more {
     return '--archive-push-queue-max=' . 2 * $limit . 'MiB';
 }
 
+my $failed = '/run/postgresql/pgbackrest-failed'; # WAL could not be archived at the time of this file
+
+# archive runs pgBackRest, and ends it if a server that stops has to wait too long.
+sub archive {
+    my $pid = fork // exit 1;
+    unless ($pid) { exec 'pgbackrest', 'archive-push', "--stanza=$stanza", @_ or exit 1 }
+    my $left = $longest;
+    local $SIG{ALRM} = sub { kill 'KILL', $pid if stopping() and --$left <= 0; alarm 1 };
+    alarm 1;
+    waitpid $pid, 0;
+    my $code = $? & 127 ? 1 : $? >> 8;
+    alarm 0;
+    if ($code and open my $out, '>', $failed) { close $out }
+    return $code;
+}
+
 {{ end -}}
 if ($verb eq 'push') {
     former($1) if $files[0] =~ m{^(/.*)/pg_wal/};
@@ -141,19 +158,20 @@ if ($verb eq 'push') {
     $ENV{WAL_DISK_FULL} = full() unless $files[0] =~ m{^/};
     exec '{{ .Push }}', @files or die "{{ .Push }}: $!\n";
 {{- else }}
+    # A former leader has paths from the root. The limit to what waits is for the disk of a leader.
+    if ($files[0] =~ m{^/}) {
+        exec 'pgbackrest', 'archive-push', "--stanza=$stanza", '--reset-archive-push-queue-max', @files or die "pgbackrest: $!\n";
+    }
+    # PostgreSQL would try six times before it stops, and nobody can write meanwhile.
     my $stops = stopping();
-    if ($stops and not grep { answers($_) } keys %at) {
-        warn "the repository does not answer: the WAL is archived when the server runs again\n";
+    if ($stops and (((stat $failed)[9] // 0) >= $stops or not grep { answers($_) } keys %at)) {
+        warn "the repository does not take the WAL: it is archived when a server leads again\n";
         exit 1; # PostgreSQL takes a code above 125 for the end of its archiver, and die may have one
     }
-    # PostgreSQL tries three times before it stops. The default is a minute each time.
-    my @options = $stops ? '--archive-timeout=15' : ();
-    # A former leader has paths from the root. The limit to what waits is for the disk of a leader.
-    my $full = $files[0] !~ m{^/} && full();
+    my $full = full();
     # The repository may be back. With the lower limit, pgBackRest drops all before it tries.
-    exit 0 if $full and !system 'pgbackrest', 'archive-push', "--stanza=$stanza", '--archive-timeout=15', @files;
-    push @options, $files[0] =~ m{^/} ? '--reset-archive-push-queue-max' : $full ? '--archive-push-queue-max=1MiB' : more();
-    exec 'pgbackrest', 'archive-push', "--stanza=$stanza", @options, @files or die "pgbackrest: $!\n";
+    exit 0 if $full and !archive('--archive-timeout=15', @files);
+    exit archive($full ? '--archive-push-queue-max=1MiB' : more(), @files);
 {{- end }}
 }
 my @limit = $files[1] =~ m{^/} ? () : ('timeout', '--foreground', '--signal=KILL', $longest);
