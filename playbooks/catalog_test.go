@@ -16,7 +16,7 @@ func conventional() Catalog {
 		{Name: "preflight", Actions: []CatalogAction{all("ready")}}, {Name: "cluster"}, {Name: "pki", Actions: []CatalogAction{all("leave"), all("replaceable"), all("introduce"), all("sign"), all("forget")}}, {Name: "os"}, {Name: "apt_repo"},
 		{Name: "firewall", Actions: []CatalogAction{all("check"), all("tighten")}},
 		{Name: "pgbackrest", Actions: []CatalogAction{
-			all("archivable"), all("archive"), {Name: "backup", Takes: []string{"type"}}, all("try"), all("copyable"), all("archive-stopped"), {Name: "undo", Takes: []string{"without"}}, {Name: "copy", Takes: []string{"time", "latest", "xid", "lsn", "name", "set", "timeline", "end"}}, {Name: "restorable", Takes: []string{"time", "latest", "xid", "lsn", "name", "set", "timeline", "host", "keep", "consent"}},
+			all("archivable"), all("archive"), {Name: "backup", Takes: []string{"type"}}, all("begin-backup"), all("try"), all("copyable"), all("archive-stopped"), {Name: "undo", Takes: []string{"without"}}, {Name: "copy", Takes: []string{"time", "latest", "xid", "lsn", "name", "set", "timeline", "end"}}, {Name: "restorable", Takes: []string{"time", "latest", "xid", "lsn", "name", "set", "timeline", "host", "keep", "consent"}},
 			all("prepare"), one("halt"), all("restore"), all("follow"), all("finish"), all("complete"), all("lead-again"), all("rejoin"), all("forget-restore"),
 		}},
 		{Name: "etcd", Group: "etcd", Actions: []CatalogAction{all("check"), all("ready"), all("download"), one("replace"), one("restart"), one("upgrade"), all("removable"), one("remove"), all("leave"), all("reread")}},

@@ -37,7 +37,7 @@
   roles: [{role: pgbackrest, action: archive}]
 - name: a backup of the restored data
   hosts: all
-  roles: [{role: pgbackrest, action: backup}]
+  roles: [{role: pgbackrest, action: begin-backup}] # that of a big database goes on after the run
 - name: it is over
   hosts: postgres
   roles: [{role: pgbackrest, action: complete}]

@@ -31,9 +31,10 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: "check", Wanted: func(v *runner.View) bool { return r.fills(v) || len(r.common(v)) > 0 }, Unanimous: true, Do: r.check},
 		runner.Action{Name: "archivable", Wanted: r.fillsOneOfSeveral, Unanimous: true, Do: r.archivable},
 		runner.Action{Name: "archive", Wanted: r.Wanted, Alike: installed, Do: r.archive},
-		runner.Action{Name: "backup", Wanted: r.fills, Do: r.backup, Takes: []runner.Variable{
+		runner.Action{Name: "backup", Wanted: r.fills, Do: r.backup(true), Takes: []runner.Variable{
 			{Name: "type", What: "full, diff or incr; by default incr, which is what has changed since the last backup", Valid: validKind},
 		}},
+		runner.Action{Name: "begin-backup", Wanted: r.fills, Do: r.backup(false)},
 		runner.Action{Name: "try", Wanted: func(v *runner.View) bool { return v.Host.In(group) }, Do: r.try},
 	), r.restores()...)
 }

@@ -24,7 +24,7 @@ func (r *Role) archivable(ctx context.Context, t *runner.Target) error {
 	for _, p := range r.filled(t.View) {
 		var err error
 		if system := has.Current(p.number); system != "" {
-			err = foreign(ctx, t, t, p, system)
+			err = foreign(t.View, askMembers(ctx, t, t.View), p, system)
 		} else if has.Of(p.number).Empty() {
 			err = refuseUnasked(ctx, t, p)
 		}
@@ -52,6 +52,6 @@ func reachesLeader(ctx context.Context, o *runner.Observer) bool {
 	if len(missing) == 0 {
 		return true
 	}
-	leader, _ := leading(ctx, o)
+	leader, _ := leading(askMembers(ctx, o, o.View))
 	return leader != "" && !slices.Contains(missing, leader)
 }

@@ -98,7 +98,7 @@ func (r *Role) stanza(t *runner.Target, p repository, made *bool) modules.Module
 			if has.Current(p.number) == "" {
 				return nil, modules.Hint(fmt.Errorf("%s: %s", p, state.Status.Message), "see `pgbackrest info` as postgres on %s", t.Host.Name)
 			}
-			return nil, foreign(ctx, reader, t, p, has.Current(p.number))
+			return nil, foreign(t.View, askMembers(ctx, reader, t.View), p, has.Current(p.number))
 		}
 		if err := p.refuseGone(ctx, reader, r.place(p), t.Host.Name); err != nil {
 			return nil, err
@@ -112,14 +112,18 @@ func (r *Role) stanza(t *runner.Target, p repository, made *bool) modules.Module
 
 // foreign refuses a repository that has the backups of another cluster under this name. Until
 // that is settled, PostgreSQL keeps its WAL.
-func foreign(ctx context.Context, r modules.Reader, t *runner.Target, p repository, archived string) error {
-	for _, n := range rest.TakeSnapshot(ctx, pki.FolderOf(t.View).Reader(r), t.Group("postgres")).Nodes {
-		if n.System != "" && n.System != archived {
+func foreign(v *runner.View, members rest.Snapshot, p repository, archived string) error {
+	for _, n := range members.Nodes {
+		if n.System != "" && archived != "" && n.System != archived {
 			return runner.Refuse("%s has backups of another cluster under the name %s (its data is %s, and this cluster's is %s). If this cluster is to have the data of those backups, run `pgrun restore.yml -e latest=true`; "+
-				"if nobody needs them, move the folders archive/%[2]s and backup/%[2]s of the repository away", p, t.Cluster, archived, n.System)
+				"if nobody needs them, move the folders archive/%[2]s and backup/%[2]s of the repository away", p, v.Cluster, archived, n.System)
 		}
 	}
 	return nil
+}
+
+func askMembers(ctx context.Context, r modules.Reader, v *runner.View) rest.Snapshot {
+	return rest.TakeSnapshot(ctx, pki.FolderOf(v).Reader(r), v.Group("postgres"))
 }
 
 // whenReady runs a command of pgBackRest that needs the leader. It waits for one: with --local, this
@@ -148,7 +152,7 @@ func (r *Role) first(ctx context.Context, t *runner.Target, p repository) error 
 	if _, there := has.Last(p.number); err != nil || !known || there {
 		return err
 	}
-	return r.take(ctx, t, "full")
+	return r.take(ctx, t, "full", false)
 }
 
 // metrics tells Prometheus of the backups that there were before it came. Later ones do so

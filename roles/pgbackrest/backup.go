@@ -1,6 +1,7 @@
 package pgbackrest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,16 +23,17 @@ func validKind(_ *runner.View, kind string) error {
 	return fmt.Errorf("%q is not a kind of backup; write full, diff or incr", kind)
 }
 
-// backup is the action backup: it takes one now.
-func (r *Role) backup(ctx context.Context, t *runner.Target) error {
-	if fills, err := r.fillsNow(ctx, t); err != nil || !fills {
-		return err
+// backupDeadline is for the backup of a big database. It goes on if the run ends before.
+const backupDeadline = 24 * time.Hour
+
+// backup returns an action that takes a backup now. With toEnd, it succeeds only if the backup does.
+func (r *Role) backup(toEnd bool) func(context.Context, *runner.Target) error {
+	return func(ctx context.Context, t *runner.Target) error {
+		if fills, err := r.fillsNow(ctx, t); err != nil || !fills {
+			return err
+		}
+		return r.take(ctx, t, cmp.Or(t.Given["type"], "incr"), toEnd)
 	}
-	kind := t.Given["type"]
-	if kind == "" {
-		kind = "incr"
-	}
-	return r.take(ctx, t, kind)
 }
 
 // startsWithin is the time in which systemd has begun a backup.
@@ -42,8 +44,8 @@ func newer(b repo.Backup, before repo.Stanza) bool {
 	return !was || old.Label != b.Label
 }
 
-// take has a backup taken, and waits for its end as long as the run has patience.
-func (r *Role) take(ctx context.Context, t *runner.Target, kind string) error {
+// take has a backup taken. It waits to its end, or else as long as the run has patience.
+func (r *Role) take(ctx context.Context, t *runner.Target, kind string, toEnd bool) error {
 	before, err := repo.Read(ctx, t, repo.Of(t.View))
 	if err != nil && !t.Check {
 		return err
@@ -54,13 +56,16 @@ func (r *Role) take(ctx context.Context, t *runner.Target, kind string) error {
 	}})); err != nil || t.Check {
 		return err
 	}
-	goesOn := false
-	if err := t.Ensure(ctx, modules.Until{Name: "the backup is complete", Every: time.Second, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+	goesOn, deadline := false, t.Patience
+	if toEnd {
+		deadline = backupDeadline
+	}
+	if err := t.Ensure(ctx, modules.Until{Name: "the backup is complete", Deadline: deadline, Every: time.Second, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 		complete, err := taken(ctx, reader, t, name, before, took)
 		if err != nil || complete {
 			return "", err
 		}
-		if goesOn = time.Since(took) > t.Patience*3/4; goesOn {
+		if goesOn = !toEnd && time.Since(took) > t.Patience*3/4; goesOn {
 			return "", nil
 		}
 		return "it is being taken", nil

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -35,5 +37,25 @@ func TestBackupFails(t *testing.T) {
 		if !errors.As(err, &hint) || !strings.HasSuffix(err.Error(), x.want) || !strings.Contains(hint.Hint, x.hint) {
 			t.Errorf("%v (%+v), want %s (%s)", err, hint, x.want, x.hint)
 		}
+	}
+}
+
+// Scripts go on with a migration when backup.yml ends with 0. A restore does not wait: the operator needs site.yml next.
+func TestBackupThatFailsLate(t *testing.T) {
+	for action, fails := range map[string]bool{"backup": true, "begin-backup": false} {
+		synctest.Test(t, func(t *testing.T) {
+			c, h := inventory(t, password), machine()
+			h.Say(full, "pgbackrest", "info")
+			h.Say("", "journalctl")
+			unit := modules.Unit{Name: "pgrun-backup@incr.service", LoadState: "loaded", ActiveState: "activating", UnitFileState: "static"}
+			h.SetUnit(unit)
+			h.OnJob(unit.Name, func(string) error { return fake.NothingDone{} })
+			unit.ActiveState = "failed"
+			defer time.AfterFunc(time.Hour, func() { h.SetUnit(unit) }).Stop()
+			target, _ := c.Target(t, "backup1", "pgbackrest", h, false)
+			if err := c.Action(t, "backup1", "pgbackrest", action).Do(t.Context(), target); (err != nil) != fails || fails && !strings.Contains(err.Error(), "the backup has failed") {
+				t.Errorf("%s: %v", action, err)
+			}
+		})
 	}
 }

@@ -125,3 +125,20 @@ if [ "$1" = archive-get ]; then for last; do :; done; cp archived "$last"; else 
 		}
 	}
 }
+
+// After all database hosts were replaced, the newest timeline of the archive is the only copy of the last commits.
+func TestTimelineOfTheLostClusterIsNotStray(t *testing.T) {
+	c, _, h := restoring(t, "")
+	for _, host := range c.Hosts {
+		host.Sections["pgbackrest"] = password + "\nschedule: {full: '', diff: ''}" // no backup is too old
+	}
+	h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+	h.Handle("GET", "*", func(modules.Request) (*modules.Response, error) {
+		return &modules.Response{Status: 200, Body: []byte(`{"role":"primary","state":"running","timeline":1,"database_system_identifier":"7"}`)}, nil
+	})
+	h.Say(strings.Replace(full, `"max":"000000010000000000000009"`, `"max":"000000090000000000000009"`, 1), "pgbackrest", "info")
+	s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
+	if err != nil || len(s.Faults) > 0 || len(s.Causes) != 1 || !strings.Contains(s.Causes[0], "restore.yml -e latest=true") {
+		t.Errorf("%q, %q, %v", s.Causes, s.Faults, err)
+	}
+}
