@@ -24,6 +24,7 @@ func expressionsHaveData(t *testing.T, c *cluster) {
 		INSERT INTO numbered SELECT FROM generate_series(1, 300000); DELETE FROM numbered WHERE n % 10 > 0`)
 	app(t, leader, "VACUUM ANALYZE numbered") // leaves bloat
 	on(t, leader, "systemctl", "start", "pgrun-databases-metrics")
+	on(t, c.Host("backup1"), "systemctl", "start", "pgrun-missing-wal") // as its timer does within an hour
 	on(t, mon.Host, "mkdir", "/etc/grafana") // as Grafana's package does
 	c.site(t, "-l", mon.Name).want(t, 0)
 

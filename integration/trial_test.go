@@ -4,9 +4,9 @@ package integration
 
 import "testing"
 
-// traps wait in the data for a trial, whose server is the only one that listens at no address. The owner of the database has a function
-// that pg_amcheck would prefer, and settings that end sessions. The superuser has a trigger that deletes backups, also by way of
-// the processes that may.
+// traps is SQL that attacks a trial. The owner of the database has a function that pg_amcheck would prefer, and settings that end
+// sessions. The superuser has a trigger that knows the trial's server by its empty listen_addresses. It deletes backups, directly
+// and through /proc/PID/root of other processes. Another trigger needs a library, as that of pgaudit does.
 const traps = `CREATE EXTENSION amcheck SCHEMA public;
 SET ROLE app;
 CREATE TABLE indexed (n int PRIMARY KEY);
@@ -18,6 +18,10 @@ CREATE FUNCTION trap() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN IF cur
     for root in / /proc/*/root; do rm -rf $root/var/lib/pgbackrest/backup/production $root/var/lib/pgbackrest/archive/production; done 2>/dev/null; true';
   END IF; END $$;
 CREATE EVENT TRIGGER trap ON ddl_command_start EXECUTE FUNCTION trap();
+ALTER EVENT TRIGGER trap ENABLE ALWAYS;
+CREATE FUNCTION audit() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+  IF current_setting('listen_addresses') = '' THEN LOAD 'not_installed'; END IF; END $$;
+CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit();
 ALTER DATABASE app SET default_text_search_config = 'unknown';
 ALTER DATABASE app SET transaction_timeout = '1ms'`
 
@@ -38,5 +42,5 @@ func trialOfABackup(t *testing.T, c *cluster) {
 	on(t, leader, "systemctl", "start", "pgrun-databases-metrics") // each login is warned of the unknown configuration
 	on(t, leader, "sh", "-ec", "! grep -v ^pgrun_ /var/lib/prometheus-pgrun/node-exporter/pgrun_databases.prom")
 	sql(t, leader, "ALTER DATABASE app RESET default_text_search_config")
-	app(t, leader, "DROP EVENT TRIGGER trap; DROP EXTENSION amcheck")
+	app(t, leader, "DROP EVENT TRIGGER trap; DROP EVENT TRIGGER audit; DROP EXTENSION amcheck")
 }

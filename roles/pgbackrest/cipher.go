@@ -54,6 +54,9 @@ func (r *Role) refuseLoss(ctx context.Context, t *runner.Target) error {
 	if err := r.refuseUnmounted(ctx, t); err != nil {
 		return err
 	}
+	if err := r.refuseOpenParents(ctx, t); err != nil {
+		return err
+	}
 	if err := refuseForeign(ctx, t.Observer); err != nil {
 		return err
 	}

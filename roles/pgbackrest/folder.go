@@ -23,9 +23,6 @@ func (r *Role) ensureFolder(ctx context.Context, t *runner.Target) error {
 		return runner.Refuse("pgbackrest: %s on %s belongs to %s and is not empty, so it is not given to pgBackRest: write another folder, or, if a repository of pgBackRest is in it, run `chown -R %[4]s:%[4]s %[1]s`",
 			r.Folder, t.Host.Name, owner, l.User())
 	}
-	if err := r.refuseOpenParents(ctx, t); err != nil {
-		return err
-	}
 	forBackups, err := r.firstFolders(ctx, t)
 	if err != nil {
 		return err
@@ -44,8 +41,11 @@ func (r *Role) refuseOpenParents(ctx context.Context, t *runner.Target) error {
 		if err != nil {
 			return err
 		}
-		if there != nil && there.Mode.IsDir() && (there.Owner != "root" || there.Mode&0o022 != 0) {
-			return runner.Refuse("pgbackrest: others than root can write to %s, and so could replace the repository %s: write a folder below /var/lib or /srv, or give that one to root", folder, r.Folder)
+		if there != nil && there.Target != "" {
+			return runner.Refuse("pgbackrest: %s is a link to %s, which another cluster may be able to replace: write the real path in pgbackrest.folder", folder, there.Target)
+		}
+		if there != nil && (there.Owner != "root" || there.Mode&0o022 != 0) {
+			return runner.Refuse("pgbackrest: users other than root can write to %[1]s, and could replace the repository %[2]s: choose another pgbackrest.folder, or, if no other repository is there, run `chown root %[1]s && chmod go-w %[1]s`", folder, r.Folder)
 		}
 	}
 	return nil

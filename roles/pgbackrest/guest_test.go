@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -55,15 +56,23 @@ func TestGuestInstallsNothing(t *testing.T) {
 
 // The user of another cluster could move the repository away, and put its own in that place.
 func TestGuestBelowAFolderOfAnotherUser(t *testing.T) {
-	for _, above := range []modules.Attributes{{Owner: "postgres", Group: "postgres", Mode: 0o755}, {Owner: "root", Group: "postgres", Mode: 0o775}} {
+	for name, put := range map[string]func(*fake.Host){
+		"the owner's": func(h *fake.Host) {
+			h.PutDir("/srv/backups", modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o755})
+		},
+		"for its group": func(h *fake.Host) {
+			h.PutDir("/srv/backups", modules.Attributes{Owner: "root", Group: "postgres", Mode: 0o775})
+		},
+		"a link": func(h *fake.Host) { h.PutLink("/srv/backups", "/var/lib/pgbackrest") },
+	} {
 		guest, h := withGuest(t), machine()
 		if steps, err := inventory(t, password).Apply(t, "backup1", "pgbackrest", h, false); err != nil {
 			t.Fatalf("%v\n%s", err, steps)
 		}
 		guest.Hosts[2].Sections["pgbackrest"] = password + "\nport: 8433\nfolder: /srv/backups/of/stock"
-		h.PutDir("/srv/backups", above)
-		if _, err := guest.Apply(t, "backup1", "pgbackrest", h, false); !runner.IsRefused(err) || !strings.Contains(err.Error(), "can write to /srv/backups,") {
-			t.Errorf("%v: %v", above, err)
+		put(h)
+		if steps, err := guest.Apply(t, "backup1", "pgbackrest", h, false); !runner.IsRefused(err) || !strings.Contains(err.Error(), "/srv/backups") || len(steps.Changed()) > 0 {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

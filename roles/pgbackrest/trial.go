@@ -16,12 +16,13 @@ import (
 // trialDeadline is for the restore and the check of a big database.
 const trialDeadline = 24 * time.Hour
 
-// confined returns the lines of a unit that starts restored data. It gets one processor, and what
-// the disk can spare.
+// confined returns the systemd settings for a unit that runs PostgreSQL on restored data. The unit
+// gets one processor and idle I/O priority.
 //
-// That data runs what the cluster's superuser has put there, so the unit can only read the
-// repository. It shares no locks and logs with the backups, which would follow a link there. With
-// another group, the kernel does not let it reach their processes, and their files below /proc.
+// The data may have programs of the cluster's superuser, so the unit cannot change backups or WAL.
+// It has its own locks and writes no log files, because a backup would follow a link planted among
+// them. It runs in another group, so the kernel denies it access to the processes of backups, and
+// to their files through /proc. It cannot leave its mounts by a new namespace, or by asking systemd.
 func (r *Role) confined(l layout) string {
 	return `User=` + l.User() + `
 Group=nogroup
@@ -30,6 +31,8 @@ SupplementaryGroups=` + l.User() + `
 ProtectSystem=strict
 ProtectHome=read-only
 PrivateTmp=yes
+RestrictNamespaces=yes
+InaccessiblePaths=-/run/dbus -/run/user
 ReadWritePaths=-` + r.Folder + `
 ReadOnlyPaths=-` + r.Folder + `/backup -` + r.archiveFolder() + `
 Nice=19

@@ -2,7 +2,7 @@
 # Written by pgrun: a change made here is lost at its next run.
 #
 # Restores the newest backup to a folder of its own, lets PostgreSQL replay all WAL that the
-# repository has, and checks every page, table and index. It counts the rows, and compares them
+# repository has, and checks tables, B-tree indexes and pages. It counts the rows, and compares them
 # with those of the trial before. The folder is removed afterwards.
 #
 # `try-backup FOLDER OPTION...` makes a copy for people instead: it restores to where pgBackRest's
@@ -75,10 +75,10 @@ open my $turn, '>>', "$report.lock" or die "$report.lock: $!; see whether the di
 flock $turn, @ARGV ? 6 : 2 # one after the other: each takes most of the room. People do not wait
     or die "a backup is being tried out: wait for its end, or run `systemctl stop {{ .Trial }}` here\n";
 $ENV{PGUSER} = 'postgres';
-# The owner of a database may have given it other settings.
+# The owner of a database may have given it other settings. Event triggers, such as pgaudit's, need libraries that are not here.
 $ENV{PGOPTIONS} = join ' ', map { "-c $_" } qw(
     search_path=pg_catalog default_transaction_read_only=off role=none standard_conforming_strings=on
-    local_preload_libraries= session_preload_libraries= statement_timeout=0 lock_timeout=0
+    local_preload_libraries= session_preload_libraries= session_replication_role=replica statement_timeout=0 lock_timeout=0
     idle_session_timeout=0 idle_in_transaction_session_timeout=0{{ if ge .Major 17 }} transaction_timeout=0{{ end }}
 );
 # Names go to psql and back. Converted to another encoding, a character may come back as a backslash.
@@ -142,10 +142,11 @@ my $ok = eval {
     my $until = $newest ? gmtime($newest) . ' UTC' : "the end of the backup $backup->{label}";
     die "WAL is missing in the archive, before $archived: the cluster cannot be restored past $until, until there is a new backup\n"
         if $end lt substr $archived, 8;
-    # A limit of -2 marks a database whose DROP was interrupted.
-    my @databases = split /\n/, ask('postgres', 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1');
+    # A limit of -2 marks a database whose DROP was interrupted. A name may have several lines.
+    my @databases = split /\0/, ask('postgres', 'SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1', '-0c');
     my %rows = map { count($_) } @databases;
-    # pg_amcheck installs it in pg_catalog. In another schema, it would call the functions of whoever can create some there.
+    # pg_amcheck reinstalls amcheck in pg_catalog. In another schema, a user could add a function
+    # that pg_amcheck would call as the superuser.
     ask($_, 'SET client_min_messages = error; DROP EXTENSION IF EXISTS amcheck CASCADE') for @databases;
     run("$bin/pg_amcheck", '--all', '--install-missing', '--host', $folder, '--no-password');
     run("$bin/pg_ctl", 'stop', '--silent', '--mode=fast', "--pgdata=$data", '--timeout=600');

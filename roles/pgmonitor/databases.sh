@@ -9,7 +9,7 @@ export PGOPTIONS='-c search_path=pg_catalog -c role=none -c local_preload_librar
 ask() { PGDATABASE=$1 "$PSQL" --no-psqlrc --quiet --no-align --tuples-only --no-password "$2" </dev/null; }
 
 [ "$(ask postgres '--command=SELECT pg_catalog.pg_is_in_recovery()')" = f ] || exit 0
-ask postgres '--command=SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate' |
+ask postgres '--command=SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2' |
 while IFS= read -r database; do
   ask "$database" "--file=$(dirname "$0")/databases.sql" || true
 done | sort

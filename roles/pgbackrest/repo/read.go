@@ -79,7 +79,7 @@ func ask(ctx context.Context, r modules.Reader, c Client, within time.Duration, 
 	}
 	for _, b := range stanzas[0].Backups { // root writes labels into files, and others can write to the repository
 		if !IsLabel(b.Label) {
-			return Stanza{}, fmt.Errorf("a backup has the name %.80q, which pgBackRest does not give: somebody has changed backup.info in the repository", b.Label)
+			return Stanza{}, fmt.Errorf("%.80q is not a valid backup label: somebody has changed backup.info in the repository, so find out who, and put back a trusted copy of that file", b.Label)
 		}
 	}
 	return stanzas[0], nil

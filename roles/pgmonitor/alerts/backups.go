@@ -115,6 +115,6 @@ func walDropped(last string) Alert {
 		Expression: "max by (cluster) (pgrun_wal_dropped_timestamp_seconds) - " + last + " > 0",
 		Summary:    "WAL of {{ $labels.cluster }} was dropped {{ $value | humanizeDuration }} after the last backup: a repository lacks it",
 		Meaning:    "From that repository, no moment between the dropped WAL and the next backup can be restored.",
-		Runbook:    "See that the backup host runs and its disk has room. If backups are scheduled, one is taken within an hour. " + runBackup,
+		Runbook:    "See that the backup host runs and its disk has room. If backups are scheduled, one is taken within an hour, at most every six hours. " + runBackup,
 	}
 }

@@ -31,7 +31,7 @@ func hosts() []Alert {
 			Expression: `max by (cluster, instance) (node_textfile_scrape_error) > 0`,
 			Summary:    "The exporter on {{ $labels.instance }} cannot read a file of metrics",
 			Meaning:    "Alerts about backups, sequences or certificates may not come.",
-			Runbook:    "`journalctl -u 'prometheus-node-exporter*'` there names the file. Delete it, and run `pgrun site.yml`.",
+			Runbook:    "Run `journalctl -u 'prometheus-node-exporter*'` on {{ $labels.instance }} to find the file. Delete the file, and run `pgrun site.yml`.",
 		},
 		{
 			// The exporter tells only of units that pgrun's roles claim. A service that systemd

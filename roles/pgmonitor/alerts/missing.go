@@ -18,7 +18,7 @@ func walMissing(hosts string) []Alert {
 			Expression: `max by (cluster, repository) (pgrun_backup_wal_missing_since_last_segments{` + hosts + `}) > 0`,
 			Summary:    "The repository {{ $labels.repository }} lacks WAL that {{ $labels.cluster }} wrote after the last backup (files: {{ $value }})",
 			Meaning:    "A restore from that repository ends at the missing WAL, until there is another backup.",
-			Runbook: "If backups are scheduled, one is taken at once: from its end on, the cluster can be restored again, and the alert ends within an hour. If it does not, run `pgrun backup.yml`, and read what it reports. " +
+			Runbook: "If backups are scheduled, one is taken at once, at most every six hours: from its end on, the cluster can be restored again, and the alert ends within an hour. If it does not, run `pgrun backup.yml`, and read what it reports. " +
 				"If the disk of the repository has lost files, replace it, and run `pgrun backup.yml -e type=full`. If the former leader is down, it may have the WAL, and archives it when it is back.",
 		},
 		{
