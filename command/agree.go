@@ -19,7 +19,11 @@ func (p *program) agree(c *cli.Context, plan *control.Plan, name string) error {
 		return nil
 	}
 	if !isTerminal(os.Stdin) {
-		return usagef("%s needs your consent: --check shows what it would do, and -e %s=NAME does it, where NAME is that of the cluster", name, variable)
+		how := "-e " + variable + "=NAME"
+		if c.Command.Name == "drill" {
+			how = "--yes NAME"
+		}
+		return usagef("%s needs your consent: --check shows what it would do, and %s does it, where NAME is that of the cluster", name, how)
 	}
 	shown, err := p.reporter(c, "")
 	if err != nil {

@@ -54,7 +54,7 @@ func (p *program) drillVerb() *cli.Command {
 func (p *program) drill(c *cli.Context) error {
 	switch {
 	case c.NArg() > 0:
-		return usagef("drill takes no argument: --kill names what to kill")
+		return usagef("drill takes no argument: --kill names what to kill, and --yes the cluster")
 	case c.String("kill") == "":
 		return usagef("what to kill? --kill takes leader, replica, balancer or etcd")
 	case c.String("output") != "text" && c.String("output") != "json":

@@ -58,7 +58,7 @@ func refusedFlag(name string) string {
 		{"force-handlers flush-cache M module-path", "pgrun has nothing like it: leave it out"},
 		{"T timeout", "write ansible_timeout, in seconds, into the inventory"},
 		{"list-tags", "--list-tasks shows the tags of each role"},
-		{"yes", "for a playbook that asks for the name of the cluster, write -e consent=NAME"},
+		{"yes", "only pgrun drill has it; for a playbook such as restore.yml, write -e consent=NAME"},
 		{"inventory-file", "write --inventory"},
 		{"subset", "write --limit"},
 		{"limit l", "pgrun inventory shows all hosts; --host HOST and --explain HOST show one"},

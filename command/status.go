@@ -16,7 +16,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-const statusHelp = `What is not well comes first, each with what to do. It changes nothing. Without
+const statusHelp = `Faults come first, each with what to do. The command changes nothing. Without
 --drift it takes no locks, so it also works during another run.
 
   -i, --inventory FILE     inventory file or folder, may be repeated

@@ -23,6 +23,7 @@ const (
 	EventPlan    = "plan"    // what would interrupt a service, in the order of the run; ms is how long clients could not write
 	EventDue     = "due"     // a restart that is due and was postponed
 	EventStatus  = "status"  // a fact (step is its name, why its value), or with the state failed a fault
+	EventCluster = "cluster" // the status of a cluster begins; ok says whether all is well (controller)
 	EventHost    = "host"    // a host connected, became unreachable or left the run
 	EventRecap   = "recap"   // the last event
 )
@@ -43,8 +44,8 @@ type Event struct {
 	Failure *Failure `json:"failure,omitempty"`
 	MS      int64    `json:"ms,omitempty"`
 	Cause   bool     `json:"cause,omitempty"` // other faults may follow from this one
-	// Cluster is set for a fault of another cluster than that of the host, which watches it. In the
-	// output of the status, every event has it.
+	// Cluster names the watched cluster when a monitor host reports a fault in it.
+	// `pgrun status --output json` sets it on every event.
 	Cluster string `json:"cluster,omitempty"`
 	// Figures are what a report has measured, for programs: {"outage_ms": 21300, "lost": 0}.
 	Figures map[string]int64 `json:"figures,omitempty"`
@@ -56,7 +57,7 @@ type Event struct {
 	On       int  `json:"on,omitempty"`
 	OneByOne bool `json:"one_by_one,omitempty"`
 
-	// Only a recap has these. The first line of a cluster's status has OK too.
+	// Only a recap has these. An event of a cluster has OK too.
 	OK    *bool             `json:"ok,omitempty"`
 	Check *bool             `json:"check,omitempty"`
 	Hosts map[string]Counts `json:"hosts,omitempty"`

@@ -56,8 +56,8 @@ all:
         haproxy: {statistics_password: !file secrets/statistics}
         keepalived: {virtual_ips: [10.0.0.20]}    # a free one: clients connect to it
     poolers:
-      # Writes and reads are pooled, and clients connect again after a switchover. With the
-      # poolers on the balancers, as in the topology reference, they wait instead.
+      # Writes and reads are pooled, and clients connect again after a switchover. If the poolers
+      # run on the balancers, as in reference.yml, clients keep their connections and wait.
       hosts: {db1: {}, db2: {}, db3: {}}
     backup:
       hosts: {backup1: {}}

@@ -24,7 +24,7 @@ func TestDrill(t *testing.T) {
 		broken  string // by its end
 	}{
 		"the promise holds":      {down: 20 * time.Second},
-		"it takes too long":      {down: 60 * time.Second, broken: "(promised are 41 s at most, by patroni.rto: norm)"},
+		"it takes too long":      {down: 60 * time.Second, broken: "(the promise is at most 41 s, by patroni.rto: norm)"},
 		"rows are lost":          {lost: 3, broken: "3 acknowledged rows are lost"},
 		"nobody could be killed": {struck: errors.New("db1: a long transaction"), refused: "the drill has ended before anything was measured: db1: a long transaction"},
 	} {

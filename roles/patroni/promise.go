@@ -34,7 +34,7 @@ func (r *Role) promised(what string) (time.Duration, string) {
 // judged says how long clients could not write, beside what is promised.
 func (r *Role) judged(what string, outage time.Duration) string {
 	promised, by := r.promised(what)
-	return fmt.Sprintf("clients could not write for %s (promised are %s at most, %s)", shortly(outage), seconds(promised), by)
+	return fmt.Sprintf("clients could not write for %s (the promise is at most %s, %s)", shortly(outage), seconds(promised), by)
 }
 
 // broken says which promise did not hold. Without a standby that confirms commits, the loss of

@@ -83,10 +83,10 @@ func TestStatusInLines(t *testing.T) {
 		step("db1", "etcd", "status", runner.Unchanged),
 		{Event: runner.EventHost, Host: "db2", Failure: &runner.Failure{Error: "no route to host", Hint: "is it up?"}},
 	}
-	const both = `{"event":"status","cluster":"orders","ok":false}
+	const both = `{"event":"cluster","cluster":"orders","ok":false}
 {"event":"status","host":"db2","state":"failed","why":"no route to host: is it up?","cluster":"orders"}
 {"event":"status","host":"db1","role":"etcd","step":"role","why":"leader","cluster":"orders"}
-{"event":"status","cluster":"stock","ok":true}
+{"event":"cluster","cluster":"stock","ok":true}
 `
 	cluster := func(host string) string {
 		return map[string]string{"db1": "orders", "db2": "orders", "x1": "stock"}[host]

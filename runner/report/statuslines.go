@@ -20,7 +20,7 @@ func StatusJSON(w io.Writer, hosts []string, clusterOf func(host string) string)
 		well := !slices.ContainsFunc(events, Faulty)
 		var text strings.Builder
 		out := JSON(&text) // which cannot fail
-		for _, e := range append([]runner.Event{{Event: runner.EventStatus, OK: &well}}, events...) {
+		for _, e := range append([]runner.Event{{Event: runner.EventCluster, OK: &well}}, events...) {
 			if e.Failure != nil { // a host that cannot be asked
 				e = runner.Event{Event: runner.EventStatus, Host: e.Host, Role: e.Role, State: runner.Failed, Why: fault(e)}
 			}
