@@ -24,6 +24,7 @@ func TestBackups(t *testing.T) {
 		do   func(*testing.T, *cluster)
 	}{
 		{"monitored", monitored},
+		{"neglected", neglected},
 		{"backup host of another cluster", backupHostTaken},
 		{"what would fail later", refusedEarly},
 		{"backup host lost", backupHostLost},

@@ -31,3 +31,18 @@ func status(t *testing.T, c *cluster) {
 		return nil
 	})
 }
+
+// neglected has somebody end the backups by hand, in ways that no service takes for an error.
+func neglected(t *testing.T, c *cluster) {
+	leader, backup := c.leader(t), c.Host("backup1")
+	sql(t, leader, "ALTER SYSTEM SET archive_command = '/etc/pgbackrest/wal push %p || true'")
+	sql(t, leader, "SELECT pg_reload_conf()")
+	on(t, backup, "sh", "-ec", "systemctl stop pgrun-backup-diff.timer; cd /var/lib/pgbackrest; mkdir away; mv backup/production/2*F away")
+	r := pgrun(t, "status", "-i", c.Inventory()).want(t, gateRefused)
+	for _, fault := range []string{"has set archive_command by ALTER SYSTEM", "pgrun-backup-diff.timer is stopped", "F are gone from"} {
+		r.says(t, fault)
+	}
+	sql(t, leader, "ALTER SYSTEM RESET archive_command")
+	sql(t, leader, "SELECT pg_reload_conf()")
+	on(t, backup, "sh", "-ec", "systemctl start pgrun-backup-diff.timer; cd /var/lib/pgbackrest; mv away/* backup/production; rmdir away")
+}

@@ -50,7 +50,7 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 	}
 	status.Add("tags", strings.Join(tagsOn(node), " "))
 	status.Faults = slices.Concat(status.Faults, r.gate(o.View).Refusals(snapshot), health.Versions(snapshot))
-	for _, look := range []func(context.Context, *runner.Observer, rest.Node) ([]string, error){unread, unarchived} {
+	for _, look := range []func(context.Context, *runner.Observer, rest.Node) ([]string, error){unread, unarchived, diverted} {
 		faults, err := look(ctx, o, node)
 		status.Faults = append(status.Faults, faults...)
 		if err != nil {

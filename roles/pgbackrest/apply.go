@@ -55,7 +55,7 @@ func (r *Role) service(v *runner.View) service.Service {
 			RestartAtOnce: true, // whoever archives tries again
 		},
 		DropIn: l.dropIn(), Shield: r.shield(v),
-		Facts: r.facts, Well: r.well, Left: r.failed,
+		Facts: r.facts, Well: r.well, Left: r.neglected,
 	}
 }
 

@@ -119,31 +119,3 @@ func failure(ctx context.Context, r modules.Reader, t *runner.Target, unit strin
 	}
 	return modules.Hint(failed, "see `journalctl -u %s` on %s", unit, t.Host.Name)
 }
-
-// failed names the backups that have failed here, unless all repositories have a later one.
-func (r *Role) failed(ctx context.Context, o *runner.Observer) (faults []string, err error) {
-	if !r.fills(o.View) {
-		return nil, nil
-	}
-	for _, kind := range kinds() {
-		name := layoutOf(o.View).backupUnit(kind)
-		unit, err := o.Unit(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-		if unit.ActiveState != "failed" {
-			continue
-		}
-		has, err := repo.Read(ctx, o, repo.Of(o.View))
-		if err != nil {
-			return nil, err
-		}
-		if slices.ContainsFunc(r.filled(o.View), func(p repository) bool {
-			last, _ := has.Last(p.number)
-			return last.End().Before(unit.Started)
-		}) {
-			faults = append(faults, fmt.Sprintf("the %s backup of %s has failed: see `journalctl -u %s` on %s, and run backup.yml", kind, minute(unit.Started), name, o.Host.Name))
-		}
-	}
-	return faults, nil
-}

@@ -3,7 +3,6 @@ package pgbackrest
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -94,8 +93,7 @@ func begins(copyUnit string, c restore.Copy) modules.Module {
 			return err
 		}
 		err := h.Job(ctx, copyUnit, "start")
-		var exit *modules.ExitError
-		if errors.As(err, &exit) && strings.Contains(exit.Stderr, "recovery ended before configured recovery target was reached") {
+		if restore.Unreached(err) {
 			return modules.Hint(fmt.Errorf("the archive ended before %s", c.Moment), "%s", c.Unreached)
 		}
 		return err

@@ -174,7 +174,7 @@ func TestStatusOfTheCopy(t *testing.T) {
 		{"inactive", time.Hour, "and does not run"},
 		{"active", 25 * time.Hour, "when nobody needs it any more"},
 	} {
-		c, h := inventory(t, password+"\nschedule: {full: '', diff: ''}"), machine()
+		c, h := inventory(t, password+"\nschedule: {full: '', diff: '', trial: ''}"), machine()
 		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
 		h.SetUnit(modules.Unit{Name: copyUnit, ActiveState: x.state, InvocationID: "1", Started: time.Now().Add(-x.age)})
 		h.Say(full, "pgbackrest", "info")

@@ -53,6 +53,7 @@ func machine() *fake.Host {
 	h.PutDir("/var/lib/postgresql", modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o755})
 	h.Say("Size\n100000000000\n", "df")
 	h.Say("", "pgbackrest", "repo-ls")
+	h.Say("20261221-010003F\n", listsBackups()...)
 	for _, name := range []string{"pgbackrest", "postgresql-17", "postgresql-client-17"} {
 		h.Offer(fake.Package{Name: name, Version: "2.55.1-1", Files: map[string]string{"/var/lib/dpkg/info/" + name + ".md5sums": name}})
 	}

@@ -45,27 +45,35 @@ func timer(what, calendar, unit string) string {
 	return fmt.Sprintf("# Written by pgrun.\n[Unit]\nDescription=%s\n[Timer]\nOnCalendar=%s\nPersistent=yes\nRandomizedDelaySec=5min\nUnit=%s\n[Install]\nWantedBy=timers.target\n", what, calendar, unit)
 }
 
+// backupTimer starts a unit at the times of a calendar, or never if that is "".
+type backupTimer struct{ name, what, calendar, unit string }
+
+// timers are those of the backups, and on a backup host that of the trial.
+func (r *Role) timers(v *runner.View) []backupTimer {
+	l := layoutOf(v)
+	list := []backupTimer{
+		{"pgrun-backup-full" + l.Suffix + ".timer", "Full backup of PostgreSQL", r.Schedule.Full, l.backupUnit("full")},
+		{"pgrun-backup-diff" + l.Suffix + ".timer", "Differential backup of PostgreSQL", r.Schedule.Diff, l.backupUnit("diff")},
+		{"pgrun-backup-incr" + l.Suffix + ".timer", "Incremental backup of PostgreSQL", r.Schedule.Incr, l.backupUnit("incr")},
+	}
+	if v.Host.In(group) {
+		list = append(list, backupTimer{l.trial() + ".timer", "Trial of the newest backup of PostgreSQL", r.Schedule.Trial, l.trial() + ".service"})
+	}
+	return list
+}
+
 // schedule returns the units that take the backups, with their timers. Database hosts lose theirs
 // when a backup host takes over.
 func (r *Role) schedule(v *runner.View) []modules.Module {
 	fills, l := r.fills(v), layoutOf(v)
-	trial := l.trial()
 	steps := []modules.Module{
 		modules.File{Path: units + l.backupUnit(""), Content: r.backupService(v), Absent: !fills, Attributes: modules.Root(0o644)},
 	}
-	for _, t := range []struct{ name, what, calendar, unit string }{
-		{"pgrun-backup-full" + l.Suffix, "Full backup of PostgreSQL", r.Schedule.Full, l.backupUnit("full")},
-		{"pgrun-backup-diff" + l.Suffix, "Differential backup of PostgreSQL", r.Schedule.Diff, l.backupUnit("diff")},
-		{"pgrun-backup-incr" + l.Suffix, "Incremental backup of PostgreSQL", r.Schedule.Incr, l.backupUnit("incr")},
-		{trial, "Trial of the newest backup of PostgreSQL", r.Schedule.Trial, trial + ".service"},
-	} {
-		if t.name == trial {
-			if !v.Host.In(group) {
-				continue
-			}
-			steps = append(steps, modules.File{Path: units + trial + ".service", Content: r.trialService(l), Attributes: modules.Root(0o644)})
-		}
-		steps = append(steps, scheduled(t.name+".timer", timer(t.what, t.calendar, t.unit), t.unit, t.calendar == "" || !fills)...)
+	if v.Host.In(group) {
+		steps = append(steps, modules.File{Path: units + l.trial() + ".service", Content: r.trialService(l), Attributes: modules.Root(0o644)})
+	}
+	for _, t := range r.timers(v) {
+		steps = append(steps, scheduled(t.name, timer(t.what, t.calendar, t.unit), t.unit, t.calendar == "" || !fills)...)
 	}
 	return steps
 }

@@ -31,7 +31,7 @@ func (r *Role) alone(served func(context.Context, *runner.Observer) (runner.Stat
 			return status, err
 		}
 		status.Add(runner.FactVersion, apt.Upstream(version))
-		if status.Faults, err = r.failed(ctx, o); err != nil {
+		if status.Faults, err = r.neglected(ctx, o); err != nil {
 			return status, err
 		}
 		return status, r.well(ctx, o)

@@ -21,7 +21,7 @@ func TestStrayTimeline(t *testing.T) {
 	} {
 		c, _, h := restoring(t, "")
 		for _, host := range c.Hosts {
-			host.Sections["pgbackrest"] = password + "\nschedule: {full: '', diff: ''}" // no backup is too old
+			host.Sections["pgbackrest"] = password + "\nschedule: {full: '', diff: '', trial: ''}" // no backup is too old
 		}
 		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
 		h.Handle("GET", "*", func(r modules.Request) (*modules.Response, error) {
@@ -130,7 +130,7 @@ if [ "$1" = archive-get ]; then for last; do :; done; cp archived "$last"; else 
 func TestTimelineOfTheLostClusterIsNotStray(t *testing.T) {
 	c, _, h := restoring(t, "")
 	for _, host := range c.Hosts {
-		host.Sections["pgbackrest"] = password + "\nschedule: {full: '', diff: ''}" // no backup is too old
+		host.Sections["pgbackrest"] = password + "\nschedule: {full: '', diff: '', trial: ''}" // no backup is too old
 	}
 	h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
 	h.Handle("GET", "*", func(modules.Request) (*modules.Response, error) {

@@ -62,12 +62,13 @@ type State struct {
 
 // Backup is a set that can be restored.
 type Backup struct {
-	Label    string                       `json:"label"`
-	Type     string                       `json:"type"` // full, diff or incr
-	Database Place                        `json:"database"`
-	Error    bool                         `json:"error"` // pages with wrong checksums
-	Archive  struct{ Start, Stop string } `json:"archive"`
-	Info     struct {
+	Label     string                       `json:"label"`
+	Type      string                       `json:"type"`      // full, diff or incr
+	Reference []string                     `json:"reference"` // the labels of the backups that it rests on
+	Database  Place                        `json:"database"`
+	Error     bool                         `json:"error"` // pages with wrong checksums
+	Archive   struct{ Start, Stop string } `json:"archive"`
+	Info      struct {
 		Size       int64 `json:"size"` // of the database
 		Repository struct {
 			Size int64 `json:"size"` // of the backup, with those that it rests on

@@ -27,14 +27,15 @@ func Replace(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	running := conf.Service()
-	return t.Ensure(ctx, running, modules.Until{Name: "the restored server leads", Deadline: leadsWithin, Met: func(ctx context.Context, r modules.Reader) (string, error) {
+	err = t.Ensure(ctx, conf.Service(), modules.Until{Name: "the restored server leads", Deadline: leadsWithin, Met: func(ctx context.Context, r modules.Reader) (string, error) {
 		n, err := rest.Of(t.Host).Node(ctx, r)
 		if err == nil && !n.Primary() && Leader(ctx, r, t.View) == "" { // another may have taken over since
 			return "it is " + n.Role + " (" + n.State + ")", nil
 		}
 		return "", err
 	}})
+	return modules.Hint(err, "see PostgreSQL's log and `journalctl -u patroni` on %s, and run this again. If the restored data can never start, "+
+		"stop Patroni there, take the host out of the inventory, and run restore-undo.yml: the other members still have the former data", t.Host.Name)
 }
 
 // swap moves the former data aside, and the restored data to its place.

@@ -2,9 +2,11 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -61,7 +63,17 @@ func (j *job) recover(ctx context.Context, h modules.Host, options ...string) er
 	settings["listen_addresses"], settings["unix_socket_directories"] = "", j.restored()
 	settings["restore_command"] = j.getsWAL() // a repository may have been lost since the copy
 	_, err := h.Exec(ctx, modules.Command{Argv: append(j.postgres(j.restored(), settings), options...), User: postgres.Superuser, Deadline: long})
-	return modules.Hint(err, "the cluster has not been touched. If WAL could not be restored, the repository failed: run this again. If the target was not reached, %s", j.target.unreached("Give the restore up with restore-undo.yml; then run restore.yml"))
+	unreached := j.target.unreached("Give the restore up with restore-undo.yml; then run restore.yml")
+	if Unreached(err) {
+		return modules.Hint(fmt.Errorf("the archive ended before %s", j.target.text), "the cluster has not been touched, and %s", unreached)
+	}
+	return modules.Hint(err, "the cluster has not been touched. If WAL could not be restored, the repository failed: run this again. If the target was not reached, %s", unreached)
+}
+
+// Unreached reports whether PostgreSQL has ended because the archive does not have the target.
+func Unreached(err error) bool {
+	var exit *modules.ExitError
+	return errors.As(err, &exit) && strings.Contains(exit.Stderr, "recovery ended before configured recovery target was reached")
 }
 
 // alone are settings for a server that only replays WAL, beside another one. The restored
