@@ -25,7 +25,7 @@ func expressionsHaveData(t *testing.T, c *cluster) {
 	app(t, leader, "VACUUM ANALYZE numbered") // leaves bloat
 	on(t, leader, "systemctl", "start", "pgrun-databases-metrics")
 	on(t, c.Host("backup1"), "systemctl", "start", "pgrun-missing-wal") // as its timer does within an hour
-	on(t, mon.Host, "mkdir", "/etc/grafana") // as Grafana's package does
+	on(t, mon.Host, "mkdir", "/etc/grafana")                            // as Grafana's package does
 	c.site(t, "-l", mon.Name).want(t, 0)
 
 	expressions := mon.rules(t)

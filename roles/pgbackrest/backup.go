@@ -76,8 +76,13 @@ func (r *Role) take(ctx context.Context, t *runner.Target, kind string, toEnd bo
 		t.Report("the "+kind+" backup goes on; `pgrun status` shows when it is complete", 0)
 		return nil
 	}
-	after, err := repo.Read(ctx, t, repo.Of(t.View))
-	if last, there := after.Last(0); there {
+	return tellBackup(ctx, t)
+}
+
+// tellBackup reports the newest backup.
+func tellBackup(ctx context.Context, t *runner.Target) error {
+	has, err := repo.Read(ctx, t, repo.Of(t.View))
+	if last, there := has.Last(0); there {
 		t.Report(fmt.Sprintf("%s backup %s of %s", last.Type, last.Label, repo.Size(last.Info.Size)), 0)
 	}
 	return err
