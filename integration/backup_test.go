@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -28,6 +29,7 @@ func TestBackups(t *testing.T) {
 		{"backup host of another cluster", backupHostTaken},
 		{"what would fail later", refusedEarly},
 		{"backup host lost", backupHostLost},
+		{"history lost", historyLost},
 		{"restore to one moment and another", restoreToMoments},
 		{"restore that is given up", restoreGivenUp},
 		{"trial of a backup", trialOfABackup},
@@ -85,6 +87,15 @@ func backupHostLost(t *testing.T, c *cluster) {
 	must(t, c.Start(t.Context(), lost))
 	c.whole(t, 2*time.Minute)
 	c.archives(t, kept)
+}
+
+// historyLost takes the history of the failover out of the archive. A restore is refused until the command that it advises has run.
+func historyLost(t *testing.T, c *cluster) {
+	on(t, c.Host("backup1"), "sh", "-ec", "rm /var/lib/pgbackrest/archive/production/*/00000002.history")
+	refusal := pgrun(t, append(c.restore(at(time.Now())), "--output", "json")...).want(t, gateRefused).says(t, "lacks 00000002.history")
+	advice := regexp.MustCompile("pgbackrest --stanza=[^`]+").FindString(refusal.stdout)
+	on(t, c.leader(t), "runuser", "-u", "postgres", "--", "sh", "-c", strings.Replace(advice, "DATA", "/var/lib/postgresql/17/production", 1))
+	pgrun(t, append(c.restore("latest=true"), "--check")...).want(t, wouldChange)
 }
 
 // archives waits until a segment is archived.

@@ -47,7 +47,8 @@ func (g Gate) Refusals(snapshot rest.Snapshot) []string {
 		refusals = append(refusals, g.ofMember(name, cluster, snapshot)...)
 	}
 	if g.Synchronous && len(g.Members) > 1 && !slices.ContainsFunc(cluster.Members, rest.Member.Synchronous) {
-		refusals = append(refusals, "there is no synchronous standby, so a commit would wait or could be lost: wait until one has caught up, see `patronictl list`")
+		refusals = append(refusals, "there is no synchronous standby, so a commit would wait or could be lost: wait until one has caught up, see `patronictl list`. "+
+			"If one has, and this lasts, run `systemctl reload patroni` on the leader")
 	}
 	return refusals
 }

@@ -36,7 +36,7 @@ func (a *archive) newest(timeline int) (int, error) {
 		return timeline, nil
 	}
 	return 0, runner.Refuse("the archive lacks %s, but has files of timeline %d: a restore could not get past timeline %d, and would use the next number a second time. "+
-		"Find a database host that has the missing file in pg_wal, and run there as postgres: `/etc/pgbackrest/wal push DATA/pg_wal/%[1]s`. "+
+		"Find a database host that has the missing file in pg_wal, and run there as postgres: `pgbackrest --stanza=%[4]s archive-push --no-archive-async DATA/pg_wal/%[1]s`. "+
 		"If no host has it, move the files and folders of all timelines after %[3]d (%08[2]X* and others) out of archive/%[4]s/* in the repository: what was written on them is lost",
 		history(timeline+1), field(a.names[later], 0), timeline, a.client.Stanza)
 }

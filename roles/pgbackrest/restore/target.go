@@ -163,5 +163,5 @@ func (t target) unreached(again string) string {
 	case t.kind == "lsn":
 		return "the archive does not reach that position. " + again + " with -e latest=true, which restores everything that was archived"
 	}
-	return "it is not in the archive, or it is older than the backup from which the restore started. " + again + " with another target, or add an older backup with -e set=LABEL (`pgbackrest info` lists them)"
+	return "the target is not in the archive, or it is older than the backup from which the restore started. " + again + " with another target, or add an older backup with -e set=LABEL (`pgbackrest info` lists them)"
 }
