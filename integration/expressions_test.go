@@ -36,6 +36,7 @@ func expressionsHaveData(t *testing.T, c *cluster) {
 	t.Logf("measured: %d expressions of alerts and panels", len(expressions))
 	// A healthy cluster in containers has no value for these.
 	mon.haveData(t, expressions, []string{"WatchdogNotArmed", "ClockNotSynchronized", "OlderKernel", "DiskNotSeen"})
+	app(t, leader, "DROP TABLE numbered") // the next run would grant it to the readers
 }
 
 var limit = regexp.MustCompile(` [<>] [0-9.e+]+$`)

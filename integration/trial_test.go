@@ -42,5 +42,5 @@ func trialOfABackup(t *testing.T, c *cluster) {
 	on(t, leader, "systemctl", "start", "pgrun-databases-metrics") // each login is warned of the unknown configuration
 	on(t, leader, "sh", "-ec", "! grep -v ^pgrun_ /var/lib/prometheus-pgrun/node-exporter/pgrun_databases.prom")
 	sql(t, leader, "ALTER DATABASE app RESET default_text_search_config")
-	app(t, leader, "DROP EVENT TRIGGER trap; DROP EVENT TRIGGER audit; DROP EXTENSION amcheck")
+	app(t, leader, "DROP EVENT TRIGGER trap; DROP EVENT TRIGGER audit; DROP EXTENSION amcheck; DROP TABLE indexed")
 }
