@@ -77,6 +77,7 @@ func (c *cluster) storeIn(t *testing.T, h *lab.Host, programs string) {
 
 // bucketGone holds for the time without it: clients write, the operator is told why there are no backups, and the WAL arrives later.
 func bucketGone(t *testing.T, c *cluster) {
+	pgrun(t, "status", "-i", c.Inventory()).want(t, 0)
 	on(t, c.Host("vote1"), "mv", "/srv/s3/backups", "/srv/elsewhere")
 	c.connects(t, 10*time.Second)
 	kept := sql(t, c.leader(t), "SELECT pg_walfile_name(pg_switch_wal())")
