@@ -34,8 +34,11 @@ func Replace(ctx context.Context, t *runner.Target) error {
 		}
 		return "", err
 	}})
-	return modules.Hint(err, "see PostgreSQL's log and `journalctl -u patroni` on %s, and run this again. If the restored data can never start, "+
-		"stop Patroni there, take the host out of the inventory, and run restore-undo.yml: the other members still have the former data", t.Host.Name)
+	back := "" // an undo needs another member
+	if len(t.Group("postgres")) > 1 {
+		back = ". If the restored data can never start, stop Patroni there, take the host out of the inventory, and run restore-undo.yml"
+	}
+	return modules.Hint(err, "see PostgreSQL's log and `journalctl -u patroni` on %s, and run this again%s", t.Host.Name, back)
 }
 
 // swap moves the former data aside, and the restored data to its place.
