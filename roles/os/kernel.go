@@ -95,8 +95,14 @@ func (r *Role) applyKernel(ctx context.Context, t *runner.Target) error {
 	}
 	// Of files that set the same, the last one by its name counts, and Debian 12 has a
 	// 99-sysctl.conf.
-	return t.Ensure(ctx, modules.Sysctl{Name: "99-zz-pgrun", Values: values, Optional: true})
+	return t.Ensure(ctx,
+		modules.Sysctl{Name: "99-zz-pgrun", Values: values, Optional: true},
+		modules.File{Path: formerSysctlFile, Absent: true})
 }
+
+// formerSysctlFile is where the first release wrote the settings. A key that has left
+// os.sysctl since would come back from there at boot.
+const formerSysctlFile = "/etc/sysctl.d/90-pgrun.conf"
 
 // dropMachine leaves out what a container shares with others.
 func dropMachine(ctx context.Context, t *runner.Target, values map[string]string) {
