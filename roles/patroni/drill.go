@@ -10,7 +10,6 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -118,7 +117,8 @@ func (r *Role) away(what string) time.Duration {
 // whole waits until all members are healthy.
 func (r *Role) whole(t *runner.Target) modules.Until {
 	return modules.Until{Name: "all members are healthy", Deadline: settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		return strings.Join(r.gate(t.View).Refusals(rest.TakeSnapshot(ctx, reader, t.Group("postgres"))), "; "), nil
+		g, snapshot := r.inspect(ctx, reader, t.View)
+		return strings.Join(g.Refusals(snapshot), "; "), nil
 	}}
 }
 

@@ -2,6 +2,7 @@ package patroni
 
 import (
 	"context"
+	"strings"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -17,18 +18,35 @@ func (r *Role) gate(v *runner.View) health.Gate {
 	return health.Gate{Members: groupNames(v), Synchronous: r.waitsForStandby(v), Tags: map[string]map[string]any{v.Host.Name: r.Tags.wanted()}}
 }
 
+// inspect asks all members, and returns the gate that judges what they say. Where a
+// synchronous standby is missing, the gate knows whether the mode is off.
+func (r *Role) inspect(ctx context.Context, reader modules.Reader, v *runner.View) (health.Gate, rest.Snapshot) {
+	g, snapshot := r.gate(v), rest.TakeSnapshot(ctx, reader, v.Group("postgres"))
+	cluster, answers := snapshot.Clusters[v.Host.Name]
+	if !answers || !g.LacksStandby(cluster) {
+		return g, snapshot
+	}
+	now, check := modules.Now(reader)
+	g.ModeOff = modeIsOff(ctx, now, v.Host)
+	if g.ModeOff && check && !modeIsOff(ctx, reader, v.Host) {
+		g.Synchronous = false // the run turns it on first, and a standby comes with that
+	}
+	return g, snapshot
+}
+
 // healthy is the gate of every action that takes a member out for a moment, and an action
 // of its own before work on all members at once.
 func (r *Role) healthy(ctx context.Context, o *runner.Observer) error {
-	return r.gate(o.View).Refuse(rest.TakeSnapshot(ctx, o, o.Group("postgres")))
+	g, snapshot := r.inspect(ctx, o.Reader, o.View)
+	return g.Refuse(snapshot)
 }
 
 // restartable is the gate before a restart. A replica that is not healthy may be
 // restarted: that may repair it.
 func (r *Role) restartable(ctx context.Context, o *runner.Observer) error {
-	g := r.gate(o.View)
+	g, snapshot := r.inspect(ctx, o.Reader, o.View)
 	g.Spared = o.Host.Name
-	if err := g.Refuse(rest.TakeSnapshot(ctx, o, o.Group("postgres"))); err != nil {
+	if err := g.Refuse(snapshot); err != nil {
 		return err
 	}
 	return r.unused(ctx, o)
@@ -116,8 +134,8 @@ func (x *transaction) refused(host string, longest int) error {
 // leader, all members run the same version, which is the installed one, and
 // nothing is pending.
 func (r *Role) closing(ctx context.Context, t *runner.Target) error {
-	snapshot := rest.TakeSnapshot(ctx, t, t.Group("postgres"))
-	refusals := r.gate(t.View).Refusals(snapshot)
+	g, snapshot := r.inspect(ctx, t.Reader, t.View)
+	refusals := g.Refusals(snapshot)
 	refusals = append(refusals, health.Unequal(snapshot)...)
 	versions, err := apt.Offers(ctx, t, packageNames(t.View)...)
 	if err != nil {
@@ -136,5 +154,28 @@ func (r *Role) closing(ctx context.Context, t *runner.Target) error {
 	if err := health.Refuse(refusals); err != nil {
 		return err
 	}
+	if s.node.Primary() {
+		if err := r.reportSiteDue(ctx, t); err != nil {
+			return err
+		}
+	}
 	return r.writes(ctx, t)
+}
+
+// reportSiteDue tells of the settings that site.yml would change now. Some follow from the
+// version: synchronous_mode auto means quorum once all members run Patroni 4.
+func (r *Role) reportSiteDue(ctx context.Context, t *runner.Target) error {
+	live, err := rest.Of(t.Host).Config(ctx, t)
+	if err != nil {
+		return err
+	}
+	decided, err := r.withCommonMode(ctx, t.Observer)
+	if err != nil {
+		return err
+	}
+	differ := patch(decided.asked(postgresSection(t.View), live), live)
+	if names := strings.Join(without(differ, recordKey).leaves(), ", "); names != "" {
+		t.Report("a run of site.yml is due: it would change "+names+" in Patroni's dynamic configuration", 0)
+	}
+	return nil
 }

@@ -31,7 +31,7 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 	if err != nil {
 		return status, fmt.Errorf("%w: look at `journalctl -u patroni`", err)
 	}
-	snapshot := rest.TakeSnapshot(ctx, o, o.Group("postgres"))
+	gate, snapshot := r.inspect(ctx, o.Reader, o.View)
 	member, known := snapshot.Clusters[o.Host.Name].Member(o.Host.Name)
 	status.Add("role", shownRole(node, member))
 	status.Add("state", stateOf(node, member))
@@ -49,7 +49,7 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 		status.Add("restart due", strings.Join(append([]string{"yes"}, sortedNames(node.Reason)...), " "))
 	}
 	status.Add("tags", strings.Join(tagsOn(node), " "))
-	status.Faults = slices.Concat(status.Faults, r.gate(o.View).Refusals(snapshot), health.Versions(snapshot))
+	status.Faults = slices.Concat(status.Faults, gate.Refusals(snapshot), health.Versions(snapshot))
 	for _, look := range []func(context.Context, *runner.Observer, rest.Node) ([]string, error){unread, unarchived, diverted} {
 		faults, err := look(ctx, o, node)
 		status.Faults = append(status.Faults, faults...)

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -25,6 +26,14 @@ const quorumSince = 4
 // waitsForStandby reports whether commits wait for a standby.
 func (r *Role) waitsForStandby(v *runner.View) bool {
 	return r.SynchronousMode != synchronousOff && (r.SynchronousMode != synchronousAuto || survivesLoss(v))
+}
+
+// modeIsOff reports whether the dynamic configuration has synchronous_mode off, or not at all.
+// It is false if the member does not tell.
+func modeIsOff(ctx context.Context, reader modules.Reader, member runner.Peer) bool {
+	live, err := rest.Of(member).Config(ctx, reader)
+	mode := live["synchronous_mode"]
+	return err == nil && (mode == nil || rest.Meaning(mode) == synchronousOff)
 }
 
 // survivesLoss reports whether a standby that confirms commits is left when

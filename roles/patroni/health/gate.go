@@ -22,6 +22,7 @@ const mostLag = 10 << 20
 type Gate struct {
 	Members     []string // of the inventory
 	Synchronous bool     // there must be a synchronous standby
+	ModeOff     bool     // there can be none: the cluster runs with synchronous_mode off
 	Tags        map[string]map[string]any
 	Spared      string // the replica to restart, which need not be healthy
 }
@@ -46,11 +47,24 @@ func (g Gate) Refusals(snapshot rest.Snapshot) []string {
 	for _, name := range g.Members {
 		refusals = append(refusals, g.ofMember(name, cluster, snapshot)...)
 	}
-	if g.Synchronous && len(g.Members) > 1 && !slices.ContainsFunc(cluster.Members, rest.Member.Synchronous) {
-		refusals = append(refusals, "there is no synchronous standby, so a commit would wait or could be lost: wait until one has caught up, see `patronictl list`. "+
-			"If one has, and this lasts, run `systemctl reload patroni` on the leader")
+	if g.LacksStandby(cluster) {
+		refusals = append(refusals, g.noStandby())
 	}
 	return refusals
+}
+
+// LacksStandby reports whether there must be a synchronous standby, and is none.
+func (g Gate) LacksStandby(cluster rest.Cluster) bool {
+	return g.Synchronous && len(g.Members) > 1 && !slices.ContainsFunc(cluster.Members, rest.Member.Synchronous)
+}
+
+func (g Gate) noStandby() string {
+	if g.ModeOff {
+		return "synchronous_mode is off and the inventory wants it: run site.yml"
+	}
+	return "there is no synchronous standby, so a commit would wait or could be lost: " +
+		"wait until one has caught up, see `patronictl list`. " +
+		"If one has, and this lasts, run `systemctl reload patroni` on the leader"
 }
 
 func (g Gate) ofMember(name string, cluster rest.Cluster, snapshot rest.Snapshot) []string {
