@@ -72,9 +72,14 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	), r.ensureDisk(ctx, t), noteUpdates(ctx, t))
 }
 
-// Actions has ready, the gate of an upgrade that every host must pass, and status.
+// Actions has ready, the gate of an upgrade that every host must pass, and status. upgradable
+// is the name that ready has in playbooks of the first release.
 func (r *Role) Actions() []runner.Action {
-	return []runner.Action{{Name: "ready", Do: r.upgradable}, {Name: "status", Show: r.status}}
+	return []runner.Action{
+		{Name: "ready", Do: r.upgradable},
+		{Name: "upgradable", Do: r.upgradable},
+		{Name: "status", Show: r.status},
+	}
 }
 
 // all makes every check, though some fail, so that the operator sees all.
