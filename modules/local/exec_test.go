@@ -124,11 +124,9 @@ func TestExecKeepsHeadAndTail(t *testing.T) {
 
 func TestExecDoesNotWaitForADaemon(t *testing.T) {
 	h, _ := rooted(t)
-	began := time.Now()
-	result, err := h.Exec(context.Background(), shell("setsid sleep 30 & echo $!"))
-	if err != nil || time.Since(began) > 10*time.Second {
-		t.Fatalf("%v after %s", err, time.Since(began))
-	}
+	// The daemon outlives go test's timeout: who waits for it hangs.
+	result, err := h.Exec(context.Background(), shell("setsid sleep 900 & echo $!"))
+	must(t, err)
 	pid, err := strconv.Atoi(strings.TrimSpace(string(result.Stdout)))
 	must(t, err)
 	must(t, unix.Kill(pid, unix.SIGKILL))

@@ -59,10 +59,13 @@ func TestAServerThatStopsTriesOnce(t *testing.T) {
 }
 
 func TestAServerThatStopsEndsATryThatHangs(t *testing.T) {
-	b := stoppingServer(t, "echo stopping >postmaster.pid; exec sleep 60")
-	begun := time.Now()
-	if out, err := b.try("wal", "push", "pg_wal/"+segment(1, 0, 7)); err == nil || err.Error() != "exit status 1" || time.Since(begun) > 30*time.Second {
-		t.Errorf("after %s: %v %s", time.Since(begun), err, out)
+	b := stoppingServer(t, "echo stopping >postmaster.pid; exec sleep 900") // longer than go test waits
+	out, err := b.try("wal", "push", "pg_wal/"+segment(1, 0, 7))
+	if err == nil {
+		t.Fatalf("the segment counts as archived: %s", out)
+	}
+	if err.Error() != "exit status 1" {
+		t.Errorf("%v %s", err, out)
 	}
 }
 

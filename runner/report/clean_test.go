@@ -1,10 +1,12 @@
 package report
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/pgrun/pgrun/runner"
 )
@@ -54,20 +56,35 @@ func TestEventIsCleaned(t *testing.T) {
 	}
 }
 
-// Texts as long as a frame, in which every escape sequence needs a search for
-// its end, must be cleaned quickly: all reporters wait for that.
-func TestHostileTextsAreCleanedAtOnce(t *testing.T) {
-	for _, part := range []string{"\x1b]", "\x1bP", "\x1b[", "\x1b[1;", "\x1b", "\x1b]\x1b", "\r", "\u202e", "\xff", "\x1b]\n"} {
-		hostile := strings.Repeat(part, 1<<20/len(part))
-		best := time.Hour
-		for try := 0; try < 10 && best > 250*time.Millisecond; try++ { // it takes 20 to 60 ms, or more on a busy machine
-			began := time.Now()
-			_ = text(hostile)
-			best = min(best, time.Since(began))
+// hostileTexts are as long as a frame, and every escape sequence in them needs
+// a search for its end.
+func hostileTexts() (texts []string) {
+	parts := []string{"\x1b]", "\x1bP", "\x1b[", "\x1b[1;", "\x1b", "\x1b]\x1b", "\r", "\u202e", "\xff", "\x1b]\n"}
+	for _, part := range parts {
+		texts = append(texts, strings.Repeat(part, 1<<20/len(part)))
+	}
+	return texts
+}
+
+func TestHostileTextsAreCleaned(t *testing.T) {
+	for _, hostile := range hostileTexts() {
+		if got := text(hostile); strings.ContainsAny(got, "\x1b\r\u202e") || !utf8.ValidString(got) {
+			t.Errorf("%.8q becomes %.40q", hostile, got)
 		}
-		if best > 250*time.Millisecond {
-			t.Errorf("%q: %s", part, best)
-		}
+	}
+}
+
+// They must be cleaned quickly: all reporters wait for that. It takes 20 to 60 ms.
+func BenchmarkHostileTexts(b *testing.B) {
+	for _, hostile := range hostileTexts() {
+		b.Run(fmt.Sprintf("%.4q", hostile), func(b *testing.B) {
+			for b.Loop() {
+				_ = text(hostile)
+			}
+			if each := b.Elapsed() / time.Duration(b.N); each > 250*time.Millisecond {
+				b.Errorf("%s, allowed are 250 ms", each)
+			}
+		})
 	}
 }
 

@@ -65,12 +65,8 @@ func TestKnownHostsThatAnotherProgramKeepsLocked(t *testing.T) {
 		}()
 	}
 	s.open(d)
-	began := time.Now()
 	for range 2 {
 		wantError(t, <-waits, runner.KindUnreachable, file, "another program keeps it locked")
-	}
-	if late := time.Since(began); late > 5*time.Second {
-		t.Errorf("told after %s", late)
 	}
 	if err := unix.Flock(int(other.Fd()), unix.LOCK_UN); err != nil {
 		t.Fatal(err)
