@@ -184,20 +184,13 @@ func (c *cluster) hasUntil(t *testing.T, w *traffic, moment time.Time) {
 	}
 }
 
-// killed kills the controller at some moment of a restore. The same command ends it.
+// restoreChanges is less than the steps that a restore changes before it is over.
+const restoreChanges = 12
+
+// killed kills the controller at some step of a restore. The same command ends it.
 func (c *cluster) killed(t *testing.T, restore []string) {
 	t.Helper()
-	moment := rand.N(40 * time.Second)
-	t.Logf("kill after %s", moment)
-	p := begin(t.Context(), t, restore...)
-	select {
-	case <-t.Context().Done():
-	case <-time.After(moment): // the moment is the input of this test
-	}
-	if err := p.cmd.Process.Signal(syscall.SIGKILL); err != nil {
-		t.Logf("it had ended already: %v", err)
-	}
-	p.end(t)
+	killAtChange(t, 1+rand.N(restoreChanges), restore...)
 	c.unlocked(t)
 	pgrun(t, restore...).want(t, 0)
 }

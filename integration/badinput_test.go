@@ -95,9 +95,7 @@ func TestUnreachable(t *testing.T) {
 	inventory := filepath.Join(t.TempDir(), "inventory.yml")
 	write(t, inventory, sound)
 	r := pgrun(t, "site.yml", "-i", inventory).want(t, unreachable).says(t, "127.0.0.1")
-	if r.took > 30*time.Second {
-		t.Errorf("it took %s", r.took)
-	}
+	budget(t, "giving up a host", r.took, 30*time.Second)
 }
 
 func (r result) says(t *testing.T, text string) result {

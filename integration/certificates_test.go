@@ -26,6 +26,7 @@ const certificatePath = "/etc/ssl/pgrun/postgres.crt"
 
 // TestCertificates gives a running cluster TLS, and renews a certificate, while a client writes.
 func TestCertificates(t *testing.T) {
+	t.Parallel()
 	c := hosts(t, lab.Config{Name: "certificates", Ready: true})
 	c.site(t).want(t, 0)
 	dir := t.TempDir()

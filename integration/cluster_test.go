@@ -12,6 +12,7 @@ import (
 
 // TestCluster builds one cluster and walks through its life. Each step finds the cluster whole, and leaves it so.
 func TestCluster(t *testing.T) {
+	t.Parallel()
 	c := hosts(t, lab.Config{Name: "cluster"})
 	steps := []struct {
 		name string
@@ -52,7 +53,8 @@ func first(t *testing.T, c *cluster) {
 	}
 	r.want(t, 0).silent(t, secrets)
 	c.whole(t, time.Minute)
-	t.Logf("measured: from hosts without anything to a running cluster: %.1f s", r.took.Seconds())
+	t.Logf("measured: from hosts without anything to a running cluster: %.1f s, %d changes",
+		r.took.Seconds(), len(r.changes()))
 }
 
 func second(t *testing.T, c *cluster) {
@@ -86,7 +88,5 @@ func endpoints(t *testing.T, c *cluster) {
 func farAway(t *testing.T, c *cluster) {
 	n := c.trips(t)
 	t.Logf("measured: round trips of a second run: %.1f (allowed %d)", n, tripsAllowed)
-	if n > tripsAllowed {
-		t.Errorf("%.1f round trips, allowed are %d", n, tripsAllowed)
-	}
+	budget(t, "time in round trips", time.Duration(n*float64(trip)), tripsAllowed*trip)
 }

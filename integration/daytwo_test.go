@@ -1,4 +1,4 @@
-//go:build integration && all
+//go:build integration
 
 package integration
 

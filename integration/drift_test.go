@@ -30,6 +30,7 @@ type drift struct {
 
 // TestDrift does to one cluster what people do past pgrun, and asks the services what they run with after each run.
 func TestDrift(t *testing.T) {
+	t.Parallel()
 	c := hosts(t, lab.Config{Name: "drift", Ready: true})
 	c.site(t).want(t, 0)
 	c.site(t).unchanged(t, len(c.Hosts))

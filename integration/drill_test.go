@@ -19,16 +19,15 @@ func drill(what string, bound time.Duration) func(*testing.T, *cluster) {
 		figures := r.figures()
 		outage, promised := figures["outage_ms"], figures["promised_ms"]
 		kept := 0
-		if outage > promised { // on a machine that is too busy, which the end of the client's writes judges
+		if outage > promised { // on a machine that is too busy, which the budget of the client's writes judges
 			kept = 2
 		}
 		r.want(t, kept)
 		if figures["acknowledged"] < 10 || figures["lost"] != 0 {
 			t.Errorf("figures: %v", figures)
 		}
-		if gap := w.Ledger.Longest().Length(); gap > time.Duration(outage)*time.Millisecond+2*time.Second {
-			t.Errorf("a client could not write for %s, and the drill says %d ms", gap, outage)
-		}
+		told := time.Duration(outage) * time.Millisecond
+		budget(t, "a client's gap beyond what the drill says", w.Ledger.Longest().Length()-told, 2*time.Second)
 		t.Logf("measured: drill --kill %s: %v, all of it %.1f s", what, figures, r.took.Seconds())
 		w.end(t, "drill --kill "+what, bound)
 		if after := c.whole(t, time.Second); what == "leader" && after[0].Timeline == before[0].Timeline {

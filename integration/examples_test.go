@@ -5,7 +5,6 @@ package integration
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,29 +15,28 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestExamples builds the example inventories as they are, and connects by the way that pgrun connect shows. One of them is also
-// upgraded, on a release that has newer packages of everything; with `make test-all` each is.
+// TestExamples builds the example inventories as they are, and connects by the way that pgrun connect shows. Then
+// each is upgraded, and loses its leader.
 func TestExamples(t *testing.T) {
 	t.Parallel()
-	all := os.Getenv("PGRUN_ALL") != ""
 	for name, config := range map[string]lab.Config{
-		"simple":       {Older: all, Hosts: []string{"etcd1", "db1", "db2", "db3", "lb1"}},
-		"bare-minimum": {Older: true, Release: "bookworm", Hosts: []string{"db1", "db2", "vote1"}},
-		"nine-node":    {Older: all, Release: "bookworm", Hosts: []string{"etcd1", "etcd2", "etcd3", "db1", "db2", "db3", "lb1", "lb2", "lb3"}},
+		"simple":       {Hosts: []string{"etcd1", "db1", "db2", "db3", "lb1"}},
+		"bare-minimum": {Release: "bookworm", Hosts: []string{"db1", "db2", "vote1"}},
+		"nine-node":    {Release: "bookworm", Hosts: strings.Fields("etcd1 etcd2 etcd3 db1 db2 db3 lb1 lb2 lb3")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			config.Older = true
 			c := example(t, name, config)
-			if config.Older {
-				c.upgrades(t, 3*switchover) // other tests run meanwhile
-			}
+			c.upgrades(t, 3*switchover)
 			c.losesItsLeader(t)
 		})
 	}
 }
 
-// TestReference builds the example with poolers on its balancers. How long their clients wait is measured, so no other test runs meanwhile.
+// TestReference builds the example with poolers on its balancers.
 func TestReference(t *testing.T) {
+	t.Parallel()
 	c := example(t, "reference", lab.Config{Older: true, Hosts: []string{"db1", "db2", "db3", "lb1", "lb2"}})
 	if w := c.upgrades(t, held); w.Ledger.Errors > 0 {
 		t.Errorf("clients of the poolers saw %d errors, the last %v", w.Ledger.Errors, w.Ledger.Last)

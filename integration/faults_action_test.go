@@ -35,7 +35,6 @@ func actions() []action {
 }
 
 func (a action) run(t *testing.T, c *trial) {
-	defer c.share(a.bound)()
 	c.begin(t)
 	a.do(t, c)
 	c.end(t, a.name, a.bound)

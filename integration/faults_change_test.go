@@ -62,7 +62,6 @@ func changeList(t *testing.T, c *trial) {
 		args = append(args, "-i", c.vars(t, x))
 		t.Run(x.name, func(t *testing.T) { x.run(t, c, args) })
 	}
-	defer c.share(switchover)()
 	c.begin(t)
 	c.site(t).want(t, 0)
 	c.end(t, "all of them taken back", switchover)
@@ -81,7 +80,6 @@ func (c *trial) vars(t *testing.T, x edit) string {
 }
 
 func (x edit) run(t *testing.T, c *trial, args []string) {
-	defer c.share(x.bound)()
 	c.begin(t)
 	units, started := c.invocations(t), c.postmasters(t)
 	plan, r := c.announced(t, args...)

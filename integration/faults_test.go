@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -31,8 +30,7 @@ type fault struct {
 // trial is a cluster that faults happen to.
 type trial struct {
 	*cluster
-	machine      *sync.RWMutex // of all clusters
-	w            *traffic      // that of the fault
+	w            *traffic // that of the fault
 	faults, lies int
 }
 
@@ -40,7 +38,7 @@ type trial struct {
 // acknowledged may be lost, and no run may say 0 while something is wrong. What is left is whole, and a second run changes nothing.
 // Most of the time is spent waiting, so there are two clusters.
 func TestFaults(t *testing.T) {
-	machine := &sync.RWMutex{}
+	t.Parallel()
 	for name, suffer := range map[string]func(*testing.T, *trial){
 		"processes": func(t *testing.T, c *trial) {
 			for _, f := range slices.Concat(processFaults(), diskFaults()) {
@@ -59,7 +57,7 @@ func TestFaults(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := &trial{cluster: hosts(t, lab.Config{Name: name, Ready: true}), machine: machine}
+			c := &trial{cluster: hosts(t, lab.Config{Name: name, Ready: true})}
 			c.site(t).want(t, 0)
 			c.standbys(t, "quorum_standby")
 			suffer(t, c)
@@ -71,19 +69,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// share waits for a turn on the machine. Planned work has it to itself: what the other cluster does would count as time without
-// writes.
-func (c *trial) share(bound time.Duration) (done func()) {
-	if bound == switchover {
-		c.machine.Lock()
-		return c.machine.Unlock
-	}
-	c.machine.RLock()
-	return c.machine.RUnlock
-}
-
 func (f fault) run(t *testing.T, c *trial) {
-	defer c.share(f.bound)()
 	c.begin(t)
 	h := c.leader(t)
 	if f.replica {
@@ -92,8 +78,11 @@ func (f fault) run(t *testing.T, c *trial) {
 	f.do(t, c, h)
 	if !f.idle {
 		r := c.site(t)
-		if r.code != f.code && (f.code >= 0 || r.code == 0) || f.within > 0 && r.took > f.within {
-			t.Errorf("exit %d after %s, want %d within %s\n%s\n%s", r.code, r.took, f.code, f.within, last(r.stdout, 5000), last(r.stderr, 2000))
+		if r.code != f.code && (f.code >= 0 || r.code == 0) {
+			t.Errorf("exit %d, want %d\n%s\n%s", r.code, f.code, last(r.stdout, 5000), last(r.stderr, 2000))
+		}
+		if f.within > 0 {
+			budget(t, "the run that finds the fault", r.took, f.within)
 		}
 		for _, text := range f.says {
 			r.says(t, text)

@@ -95,9 +95,10 @@ func lockedOut(t *testing.T, c *cluster, _ string) {
 	breakRules(t, db)
 	before := on(t, db, "nft", "list", "table", "inet", "pgrun")
 	r := c.site(t, "-i", more, "--limit", "db1").want(t, 2).says(t, "the new rules were taken back: pgrun could not connect to this host any more")
-	if after := on(t, db, "nft", "list", "table", "inet", "pgrun"); after != before || r.took > time.Minute {
+	if after := on(t, db, "nft", "list", "table", "inet", "pgrun"); after != before {
 		t.Errorf("after %s:\n%s", r.took, after)
 	}
+	budget(t, "taking the rules back", r.took, time.Minute)
 	if !reaches(t.Context(), other, db, 22) {
 		t.Error("SSH stays closed")
 	}

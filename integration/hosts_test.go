@@ -110,7 +110,7 @@ func sql(t *testing.T, h *lab.Host, query string) string {
 // eventually asks until the answer is right, and fails with the last answer when the time is up.
 func eventually(t *testing.T, within time.Duration, ask func(context.Context) error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), within)
+	ctx, cancel := context.WithTimeout(t.Context(), deadline(within))
 	defer cancel()
 	for {
 		err := ask(ctx)
@@ -119,7 +119,7 @@ func eventually(t *testing.T, within time.Duration, ask func(context.Context) er
 		}
 		select {
 		case <-ctx.Done():
-			t.Fatalf("not within %s: %v", within, err)
+			t.Fatalf("not within %s: %v", deadline(within), err)
 		case <-time.After(250 * time.Millisecond):
 		}
 	}

@@ -8,51 +8,42 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestKilledController kills the controller at a random moment of a first deployment, four times (ten with make test-all), each on
-// fresh hosts: the next run converges. Two go on at once, since most of a deployment is waiting. In one round (with make test-all in
-// five) the packages have to be installed too; in the others more moments fall into what comes after them. PGRUN_KILLS says how
-// often otherwise.
+// deploymentChanges is a little less than the steps that a first deployment on the default lab changes.
+const deploymentChanges = 110
+
+// TestKilledDeployment kills the controller in the middle of a first deployment: the next run converges.
+func TestKilledDeployment(t *testing.T) {
+	t.Parallel()
+	killed(t, lab.Config{Name: "killed"}, deploymentChanges*2/3)
+}
+
+// TestKilledController does so in each tenth of a deployment, on fresh hosts. In every other round the packages have
+// to be installed too. PGRUN_KILLS says how many rounds there are otherwise.
 func TestKilledController(t *testing.T) {
 	t.Parallel()
-	times := 4
-	if os.Getenv("PGRUN_ALL") != "" {
-		times = 10
-	}
+	rounds := 10
 	if n, err := strconv.Atoi(os.Getenv("PGRUN_KILLS")); err == nil {
-		times = n
+		rounds = min(n, deploymentChanges)
 	}
-	for i := range times {
+	for i := range rounds {
 		t.Run(strconv.Itoa(i+1), func(t *testing.T) {
 			t.Parallel()
-			killed(t, i)
+			share := deploymentChanges / rounds
+			killed(t, lab.Config{Name: "killed-" + strconv.Itoa(i+1), Ready: i%2 == 1}, 1+i*share+rand.N(share))
 		})
 	}
 }
 
-func killed(t *testing.T, round int) {
-	bare, whole := round%5 == 0 || os.Getenv("PGRUN_ALL") != "" && round%2 == 0, 60*time.Second // about a first deployment beside another
-	if !bare {
-		whole = 30 * time.Second
-	}
-	c := hosts(t, lab.Config{Name: "killed-" + strconv.Itoa(round+1), Ready: !bare})
-	moment := rand.N(whole)
-	t.Logf("kill after %s", moment)
-	p := begin(t.Context(), t, "site.yml", "-i", c.Inventory(), "--output", "json")
-	select {
-	case <-t.Context().Done():
-	case <-time.After(moment): // the moment is the input of this test
-	}
-	if err := p.cmd.Process.Signal(syscall.SIGKILL); err != nil {
-		t.Logf("it had ended already: %v", err)
-	}
-	p.end(t)
+// killed kills the controller of a first deployment at its n-th change.
+func killed(t *testing.T, config lab.Config, n int) {
+	c := hosts(t, config)
+	killAtChange(t, n, "site.yml", "-i", c.Inventory())
 
 	c.afterLock(t).want(t, 0)
 	c.whole(t, time.Minute)
@@ -93,9 +84,7 @@ func TestTwoRuns(t *testing.T) {
 		return err
 	})
 	r := c.site(t).want(t, locked)
-	if r.took > 5*time.Second {
-		t.Errorf("it took %s to say so", r.took)
-	}
+	budget(t, "refusing a second run", r.took, 5*time.Second)
 	if text := r.stdout + r.stderr; !strings.Contains(text, "lock") {
 		t.Errorf("it does not say what is wrong:\n%s", text)
 	}

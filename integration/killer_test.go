@@ -1,4 +1,4 @@
-//go:build integration && all
+//go:build integration
 
 package integration
 
@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -36,6 +37,27 @@ func (k *killer) run(t *testing.T, kills bool, args ...string) (r result, at str
 	}})
 	r = p.start(t).end(t)
 	return r, at
+}
+
+// killAtChange runs pgrun, and kills it at the n-th event that reports a change. It fails if the run had ended.
+func killAtChange(t *testing.T, n int, args ...string) {
+	t.Helper()
+	p := prepare(t.Context(), t, append(args, "--output", "json")...)
+	changes := 0
+	p.cmd.Stdout = io.MultiWriter(&p.stdout, &events{do: func(e event) {
+		if e.Event != "step" || e.State != "changed" {
+			return
+		}
+		if changes++; changes == n {
+			t.Logf("killed at change %d: %s %s: %s", n, e.Host, e.Role, e.Step)
+			_ = p.cmd.Process.Kill() // the state of the process says whether in time
+		}
+	}})
+	r := p.start(t).end(t)
+	if r.state.Exited() || slices.ContainsFunc(r.events, func(e event) bool { return e.Event == "recap" }) {
+		t.Fatalf("the run ended with exit %d after %d changes, and was to be killed at change %d\n%s\n%s",
+			r.code, changes, n, last(r.stdout, 3000), last(r.stderr, 2000))
+	}
 }
 
 // moment names the beginning of an action, the middle of a step that takes long, its end, or the end of an action; "" is none

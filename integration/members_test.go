@@ -24,6 +24,7 @@ type membership struct {
 
 // TestMembers walks through who is in a cluster. Four hosts, so that three are left when one is away.
 func TestMembers(t *testing.T) {
+	t.Parallel()
 	m := &membership{cluster: hosts(t, lab.Config{Name: "members", Ready: true, Hosts: []string{"db1", "db2", "db3", "db4", "lb1"}})}
 	m.edit(t, "inventory.yml", "rto: fast", "rto: fast\n          synchronous_mode: on")
 	for _, step := range []struct {

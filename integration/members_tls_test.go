@@ -17,6 +17,7 @@ import (
 
 // TestMembersWithTLS builds a cluster whose members speak only with each other.
 func TestMembersWithTLS(t *testing.T) {
+	t.Parallel()
 	c := hosts(t, lab.Config{Name: "members-tls", Ready: true})
 	dir := t.TempDir()
 	pgrun(t, "init", filepath.Join(dir, "inventory.yml")).want(t, 0)

@@ -77,7 +77,10 @@ type reply struct {
 			Labels map[string]string
 		}
 		Groups []struct {
-			Rules []struct{ Name, Query, Health, LastError string }
+			Rules []struct {
+				Name, Query, Health, LastError string
+				Duration                       float64 // of an alert's wait, in seconds
+			}
 		}
 	}
 }

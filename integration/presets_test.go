@@ -5,7 +5,6 @@ package integration
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -30,17 +29,18 @@ type preset struct {
 	bound              time.Duration
 }
 
-// presets are norm, and with `make test-all` safe and wide too: their failovers take minutes. The other tests have fast.
+// presets are all but fast, which the other tests have.
 func presets() []preset {
-	list := []preset{{"norm", "on", "sync_standby", 30, lostNorm}}
-	if os.Getenv("PGRUN_ALL") != "" {
-		list = append(list, preset{"safe", "quorum", "quorum_standby", 60, lostSafe}, preset{"wide", "off", "replica", 120, lostWide})
+	return []preset{
+		{"norm", "on", "sync_standby", 30, lostNorm},
+		{"safe", "quorum", "quorum_standby", 60, lostSafe},
+		{"wide", "off", "replica", 120, lostWide},
 	}
-	return list
 }
 
 // TestPresets loses the leader under each preset: what was acknowledged is there.
 func TestPresets(t *testing.T) {
+	t.Parallel()
 	c := hosts(t, lab.Config{Name: "presets", Ready: true})
 	for _, p := range presets() {
 		ok := t.Run(p.rto+", synchronous "+p.mode, func(t *testing.T) {

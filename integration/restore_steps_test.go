@@ -1,4 +1,4 @@
-//go:build integration && all
+//go:build integration
 
 package integration
 
@@ -15,14 +15,30 @@ import (
 // of target.
 func TestRestoreKilledAtEveryStep(t *testing.T) {
 	t.Parallel()
-	c := hosts(t, lab.Config{Name: "restore-steps", Ready: true, Hosts: []string{"db1", "db2", "vote1"}})
+	c := withBackups(t, "restore-steps")
+	if t.Run("restored", c.killedRestores) {
+		c.site(t).unchanged(t, len(c.Hosts))
+	}
+}
+
+// TestUndoKilledAtEveryStep does the same to the runs that give a restore up.
+func TestUndoKilledAtEveryStep(t *testing.T) {
+	t.Parallel()
+	c := withBackups(t, "undo-steps")
+	if t.Run("given up", c.killedUndos) && t.Run("given up, and not", c.killedUndoRestored) {
+		c.site(t).unchanged(t, len(c.Hosts))
+	}
+}
+
+// withBackups builds the example bare-minimum, with backups on the host that only votes.
+func withBackups(t *testing.T, name string) *cluster {
+	t.Helper()
+	c := hosts(t, lab.Config{Name: name, Ready: true, Hosts: []string{"db1", "db2", "vote1"}})
 	text := string(read(t, "../playbooks/examples/bare-minimum.yml")) + "    backup:\n      hosts: {vote1: {}}\n"
 	must(t, c.Describe(t.Context(), binary(t), text))
 	write(t, c.Dir+"/group_vars/etcd.yml", "pgbackrest: {cipher_pass: a password of many characters}\n")
 	c.site(t).want(t, 0)
-	if t.Run("restored", c.killedRestores) && t.Run("given up", c.killedUndos) && t.Run("given up, and not", c.killedUndoRestored) {
-		c.site(t).unchanged(t, len(c.Hosts))
-	}
+	return c
 }
 
 func (c *cluster) killedRestores(t *testing.T) {

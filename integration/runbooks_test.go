@@ -1,4 +1,4 @@
-//go:build integration && all
+//go:build integration
 
 package integration
 
@@ -12,7 +12,7 @@ import (
 )
 
 // TestRunbooks causes the faults that TestAlarms and TestMonitor do not. It expects each alert in the time that it states, with
-// its runbook, and its end after what that says. Three alerts wait for an hour; the other faults come and go meanwhile.
+// its runbook, and its end after what that says. Three faults last all the time; the others come and go.
 func TestRunbooks(t *testing.T) {
 	t.Parallel()
 	c := untroubled(t)
@@ -36,6 +36,7 @@ func untroubled(t *testing.T) *troubled {
 	must(t, c.Describe(t.Context(), binary(t), laterBackups(string(read(t, "testdata/troubled.yml")))))
 	c.site(t).want(t, 0)
 	c.whole(t, time.Minute)
+	prometheus{c.Host("mon1")}.shortensWaits(t)
 	return cast(t, c)
 }
 

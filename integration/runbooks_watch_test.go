@@ -1,4 +1,4 @@
-//go:build integration && all
+//go:build integration
 
 package integration
 
@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -42,13 +43,19 @@ func (x trouble) series() string {
 // began to fire, so the test may have been busy with other faults then.
 func (p prometheus) tells(t *testing.T, x trouble) {
 	t.Helper()
-	due := x.caused.Add(x.stated + noticed)
+	if waits := p.waitsOf(t, x.alert); !slices.Contains(waits, x.stated) {
+		t.Errorf("the rules for %s wait %v, and it states %s", x.alert, waits, x.stated)
+	}
+	wait := shortened(x.stated)
+	due := x.caused.Add(wait + noticed)
 	p.awaits(t, max(time.Until(due), 0)+slack, x.series())
 	fired := p.firedAt(t, x, "min")
-	t.Logf("measured: %s states %.0f s, and fires after %.0f s", x.alert, x.stated.Seconds(), fired.Sub(x.caused).Seconds())
-	if fired.Before(x.begun.Add(x.stated)) || fired.After(due) {
-		t.Errorf("%s fires after %s, and states %s", x.alert, fired.Sub(x.caused), x.stated)
+	took := fired.Sub(x.caused)
+	t.Logf("measured: %s waits %.0f s, and fires after %.0f s", x.alert, wait.Seconds(), took.Seconds())
+	if fired.Before(x.begun.Add(wait)) {
+		t.Errorf("%s fires after %s, and is to wait %s", x.alert, took, wait)
 	}
+	budget(t, x.alert+" fires", took, wait+noticed)
 	eventually(t, slack, func(ctx context.Context) error { return p.passesOn(ctx, x) })
 }
 
@@ -94,7 +101,7 @@ func (p prometheus) firedAt(t *testing.T, x trouble, which string) time.Time {
 // awaits returns the labels of a query's first value, as soon as it has one. It asks seldom, since that may take an hour.
 func (p prometheus) awaits(t *testing.T, within time.Duration, query string) map[string]string {
 	t.Helper()
-	end := time.Now().Add(within)
+	end := time.Now().Add(deadline(within))
 	for tick := time.Tick(5 * time.Second); ; <-tick {
 		replies, err := p.ask(t.Context(), "query?query="+url.QueryEscape(query))
 		if err == nil && len(replies[0].Data.Result) > 0 {

@@ -4,6 +4,7 @@ package integration
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
@@ -42,14 +43,14 @@ func writeTo(t *testing.T, e client.Endpoint, table string) *traffic {
 
 func (w *traffic) flows(t *testing.T, within time.Duration) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), within)
+	ctx, cancel := context.WithTimeout(t.Context(), deadline(within))
 	defer cancel()
 	if err := w.Flows(ctx); err != nil {
-		t.Fatalf("within %s: %v", within, err)
+		t.Fatalf("within %s: %v", deadline(within), err)
 	}
 }
 
-// end stops the writer and judges: nothing acknowledged may be missing, and no gap be longer than the bound.
+// end stops the writer and judges: nothing acknowledged may be missing. The bound is the budget of the longest gap.
 func (w *traffic) end(t *testing.T, what string, bound time.Duration) {
 	t.Helper()
 	w.stop()
@@ -63,7 +64,5 @@ func (w *traffic) end(t *testing.T, what string, bound time.Duration) {
 	if !verdict.Clean() {
 		t.Errorf("lost %v, duplicates %v, foreign %v", verdict.Lost, verdict.Duplicates, verdict.Foreign)
 	}
-	if gap > bound {
-		t.Errorf("nobody could write for %s; last error: %v", gap, w.Ledger.Last)
-	}
+	budget(t, fmt.Sprintf("%s: longest write gap (last error: %v)", what, w.Ledger.Last), gap, bound)
 }

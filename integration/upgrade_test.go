@@ -14,6 +14,7 @@ import (
 // TestRollingUpgrade goes from an older point release, and from the former release's etcd and Patroni, to the newest while a
 // client writes. TestExamples does it on other topologies and on bookworm.
 func TestRollingUpgrade(t *testing.T) {
+	t.Parallel()
 	c := hosts(t, lab.Config{Name: "upgrade", Older: true})
 	c.site(t).want(t, 0)
 	older := c.versions(t)
@@ -102,9 +103,10 @@ func reports(t *testing.T, c *cluster, r result) {
 	}
 	gap := time.Duration(longest) * time.Millisecond
 	t.Logf("measured: pgrun's own report of the longest gap: %.2f s; %v", gap.Seconds(), told)
-	if switchovers != 1 || gap == 0 || gap > switchover {
+	if switchovers != 1 || gap == 0 {
 		t.Errorf("%d switchovers, longest gap %s", switchovers, gap)
 	}
+	budget(t, "the gap that pgrun reports", gap, switchover)
 }
 
 // stopsAtTheFirstBadHost upgrades while one replica cannot take packages: the run ends there and says how to go on, the leader
