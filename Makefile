@@ -1,24 +1,34 @@
 # make build | release | demo | demo-down | unit | test | test-all | bench | lint | vuln | generate
 
 GO      ?= go
-LINTER  := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 VULN    := golang.org/x/vuln/cmd/govulncheck@v1.1.4
 ARCHES  ?= amd64 arm64
-TAGS    ?= integration
-TIMEOUT ?= 90m
 # No path of this machine is in a binary, and the commit is: who builds the same
 # commit with the same Go gets the same bytes.
 BUILD    = $(GO) build -buildvcs=auto -ldflags "-s -w"
 SOURCES := go.mod go.sum $(shell find *.go command config inventory modules playbooks roles runner -type f \
              -not -path '*/testdata/*' -not -name '*_test.go' 2>/dev/null)
 LAB     := bin/lab
-SUM     := $(GO) run ./integration/cmd/testsum
+
+# The tools of the gate are built here, so that it never depends on what the machine has.
+LINTER_VERSION    := 2.15.0
+GOTESTSUM_VERSION := 1.13.0
+LINTER            := bin/tools/$(LINTER_VERSION)/golangci-lint
+export GOTESTSUM  := bin/tools/$(GOTESTSUM_VERSION)/gotestsum
+GOTEST            := integration/gotest.sh
+
+# Labs at once: each needs a core.
+LABS    ?= 2
+# For the tests of one group. With the two of the unit tests it ends before CI's limit of 90 minutes does, so that
+# a hang prints its stacks.
+TIMEOUT ?= 40m
 
 # The same for all that is built, also for tests, so that nothing is compiled twice.
 export CGO_ENABLED := 0
 export GOFLAGS     := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: build release demo demo-down unit test test-all bench lint linter vuln generate docker image
+.PHONY: build release demo demo-down unit race test test-all bench lint linter vet api vuln generate
+.PHONY: docker image images cc checks
 
 build: bin/pgrun
 
@@ -51,31 +61,74 @@ $(LAB): $(shell find integration/cmd/lab integration/lab integration/image integ
 image:
 	$(GO) run ./integration/cmd/image cached trixie
 
-# The quick half: no root, no docker, seconds.
+images: image
+	$(GO) run ./integration/cmd/image installed trixie
+
+# The unit tests alone: no root, no docker, and Go's cache makes a second run quick.
 unit:
 	$(GO) test ./...
 
-# Everything; in CI a skipped test counts as a failure.
-test: bin/pgrun docker
-	$(GO) test -json -timeout $(TIMEOUT) -tags $(TAGS) ./... | $(SUM)
+race: cc $(GOTESTSUM)
+	CGO_ENABLED=1 $(GOTEST) race testname -count 1 -timeout 10m -race ./runner/...
 
-# With the failovers that take minutes (the presets safe and wide), all that
-# docs/day-two.md says, and more deployments that are killed.
-test-all:
-	PGRUN_ALL=1 $(MAKE) test TAGS=integration,all TIMEOUT=4h30m
+# The gate. The images are built beside the checks; the labs have the machine to themselves.
+test: docker cc
+	@$(MAKE) --no-print-directory -j2 images checks
+	@$(MAKE) --no-print-directory test-all GROUP=gate
 
+checks: bin/pgrun $(GOTESTSUM)
+	@$(MAKE) --no-print-directory -j1 lint api
+	$(GOTEST) unit testname -count 1 -timeout 10m $$($(GO) list ./... | grep -v '^github.com/pgrun/pgrun/runner')
+	@$(MAKE) --no-print-directory race
+
+# The groups of integration/groups.txt, one after the other, also after one has failed. GROUP="a b" chooses some.
+KNOWN := $(shell awk '/^[a-z]/ && !seen[$$1]++ { print $$1 }' integration/groups.txt)
+GROUP ?= $(filter-out gate,$(KNOWN))
+tests-of = $(shell awk '$$1 == "$(1)" { for (i = 2; i <= NF; i++) printf "%s%s", n++ ? "|" : "", $$i }' \
+             integration/groups.txt)
+
+test-all: bin/pgrun $(GOTESTSUM) docker
+	$(if $(filter-out $(KNOWN),$(or $(GROUP),none)),$(error no group "$(GROUP)": there are $(KNOWN)))
+	@failed=; $(foreach group,$(GROUP),echo "== $(group)"; \
+	  $(GOTEST) $(group) standard-verbose -count 1 -timeout $(TIMEOUT) -parallel $(LABS) -tags integration \
+	    -run '^($(call tests-of,$(group)))$$' ./integration || failed="$$failed $(group)";) \
+	[ -z "$$failed" ] || { echo "groups that failed:$$failed" >&2; exit 1; }
+
+# Times, on a machine that does nothing else: the table of speeds, then the gate's tests with their budgets enforced.
+# With GROUP, the budgets of those groups instead.
 bench: bin/pgrun docker
-	$(GO) test -run '^$$' -bench Fleet -benchtime 3x ./command
+ifeq ($(origin GROUP),file)
+	$(GO) test -run '^$$' -bench . -benchtime 3x ./command ./runner/report
 	$(GO) test -timeout 60m -tags bench -count 1 -v -run TestBench ./integration
+	@$(MAKE) --no-print-directory bench GROUP=gate
+else
+	@PGRUN_BENCH=1 $(MAKE) --no-print-directory test-all LABS=1 TIMEOUT=3h
+endif
 
-lint:
-	@if command -v golangci-lint >/dev/null; then golangci-lint run; \
-	elif [ -x "$$($(GO) env GOPATH)/bin/golangci-lint" ]; then "$$($(GO) env GOPATH)/bin/golangci-lint" run; \
-	else $(GO) run $(LINTER) run; fi
+lint: vet linter
+	$(LINTER) run
+	@git cat-file -e 92be421 || { echo "new lines are found by the history: git fetch --unshallow" >&2; exit 1; }
+	$(LINTER) run --config .golangci-new.yml
 
-# Whether the linter is here or can be fetched, which takes minutes the first time.
-linter:
-	@command -v golangci-lint >/dev/null || [ -x "$$($(GO) env GOPATH)/bin/golangci-lint" ] || $(GO) run $(LINTER) version
+# TestEveryBuildTagIsVetted holds these tags against the files.
+vet:
+	@wrong=$$(gofmt -l .) && [ -z "$$wrong" ] || { echo "run gofmt -w on: $$wrong" >&2; exit 1; }
+	$(GO) vet -tags integration ./...
+	$(GO) vet -tags bench ./integration
+
+linter: $(LINTER)
+	@have=$$($(LINTER) version --short) && [ "$$have" = $(LINTER_VERSION) ] || \
+	  { echo "$(LINTER) is not golangci-lint $(LINTER_VERSION) ($$have): remove it, and make builds it" >&2; exit 1; }
+
+bin/tools/%/golangci-lint:
+	GOBIN=$(abspath $(@D)) $(GO) install -ldflags "-s -w" github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$*
+
+bin/tools/%/gotestsum:
+	GOBIN=$(abspath $(@D)) $(GO) install gotest.tools/gotestsum@v$*
+
+# The public packages against the last release.
+api:
+	$(GO) run ./integration/cmd/apicheck
 
 # Known vulnerabilities in what is built in; it asks vuln.go.dev, or what GOVULNDB names.
 vuln:
@@ -86,3 +139,6 @@ generate:
 
 docker:
 	@integration/docker.sh
+
+cc:
+	@integration/cc.sh
