@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/roles"
 )
 
-// The README shows the ports of the reference cluster as the roles claim them.
-func TestReadmeShowsThePorts(t *testing.T) {
+// The manual shows the ports of the reference cluster as the roles claim them.
+func TestManualShowsThePorts(t *testing.T) {
 	problems := &config.Problems{}
 	example, err := os.ReadFile("../playbooks/examples/reference.yml")
 	if err != nil {
@@ -33,12 +33,12 @@ func TestReadmeShowsThePorts(t *testing.T) {
 	if err := (&program{registry: roles.Registry()}).showPorts(&table, inv); err != nil {
 		t.Fatal(err)
 	}
-	readme, err := os.ReadFile("../README.md")
+	page, err := os.ReadFile("../docs/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	indented := "    " + strings.ReplaceAll(strings.TrimSpace(table.String()), "\n", "\n    ") + "\n"
-	if !strings.Contains(string(readme), indented) {
-		t.Errorf("README.md does not have this table:\n%s", indented)
+	if !strings.Contains(string(page), indented) {
+		t.Errorf("docs/security.md does not have this table:\n%s", indented)
 	}
 }

@@ -15,17 +15,21 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/integration/lab"
+	"github.com/pgrun/pgrun/integration/manual"
 )
 
-// TestDayTwo does what docs/day-two.md says, in its order, with the inventory of the README: every change of the inventory can be made
-// as it is shown, every command ends well, and prints the lines that are shown, whatever their numbers. A client writes all the while.
+// TestDayTwo does what the sections say that docs/day-two.md links to, in its order, with the inventory of the README:
+// every change of the inventory can be made as it is shown, every command ends well, and prints the lines that are
+// shown, whatever their numbers. A client writes all the while.
 func TestDayTwo(t *testing.T) {
 	t.Parallel()
+	tasks, err := manual.Tasks(os.DirFS("../docs"))
+	must(t, err)
 	c := hosts(t, lab.Config{Name: "daytwo", Ready: true, Hosts: []string{"db1", "db2", "db3", "db4", "db5", "lb1", "backup1"}})
 	d := newReader(t, c)
 	var w *traffic
-	for _, part := range strings.Split(string(read(t, "../docs/day-two.md")), "\n## ") {
-		title, text, _ := strings.Cut(part, "\n")
+	for _, task := range tasks {
+		title, text := task.Title, task.Text
 		if !fenced.MatchString(text) {
 			continue
 		}

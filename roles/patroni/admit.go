@@ -49,7 +49,8 @@ func (r *Role) admit(ctx context.Context, t *runner.Target) error {
 		return r.admission.withheld
 	default: // a firewall, a newer version and a disk that is not mounted are all likely after a disaster
 		return runner.Refuse("the cluster is empty, and stays closed to applications until it is known whether there are backups of its data: %w. "+
-			"Correct that, and run site.yml on all hosts. To begin without that repository, take it out of the inventory; if it is the only one, see \"Stop taking backups\" in docs/day-two.md", err)
+			"Correct that, and run site.yml on all hosts. To begin without that repository, take it out of the inventory; "+
+			"if it is the only one, see \"Stop taking backups\" in docs/backups.md", err)
 	}
 	r.admission = admission{granted: true}
 	return r.lead(ctx, t, postgresSection(t.View))

@@ -43,7 +43,8 @@ func refuseLostArchive(ctx context.Context, o *runner.Observer) error {
 		return nil // without a configuration, Apply reports why
 	}
 	return runner.Refuse("PostgreSQL would stop archiving its WAL: the inventory no longer has a repository for backups. Put the repository back, or add another one. "+
-		"To go on without backups, write archive_command: %s in postgres.parameters, and see \"Stop taking backups\" in docs/day-two.md", postgres.NoArchive)
+		"To go on without backups, write archive_command: %s in postgres.parameters, "+
+		"and see \"Stop taking backups\" in docs/backups.md", postgres.NoArchive)
 }
 
 // decidesOnArchive reports whether postgres.parameters says what becomes of the WAL. An empty

@@ -2,7 +2,7 @@ package report
 
 import "github.com/pgrun/pgrun/runner"
 
-// The exit codes of a run, as documented in README and `pgrun --help`.
+// The exit codes of a run, as documented in docs/playbooks.md and `pgrun --help`.
 const (
 	ExitOK          = 0
 	ExitInternal    = 1

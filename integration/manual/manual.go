@@ -1,0 +1,43 @@
+// Package manual finds the sections of the manual whose commands TestDayTwo runs.
+package manual
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"strings"
+)
+
+// Task is a section of a page, from its heading of the second level to the next.
+type Task struct {
+	Page, Title, Text string
+}
+
+var item = regexp.MustCompile(`(?m)^[0-9]+\. \[(.+)\]\((.+\.md)#.+\)$`)
+
+// Tasks returns the sections that day-two.md lists, in its order: each rests on the changes of those before it.
+func Tasks(docs fs.FS) ([]Task, error) {
+	list, err := fs.ReadFile(docs, "day-two.md")
+	if err != nil {
+		return nil, err
+	}
+	var tasks []Task
+	for _, link := range item.FindAllStringSubmatch(string(list), -1) {
+		title, page := link[1], link[2]
+		content, err := fs.ReadFile(docs, page)
+		if err != nil {
+			return nil, err
+		}
+		_, rest, found := strings.Cut(string(content), "\n## "+title+"\n")
+		if !found {
+			return nil, fmt.Errorf("day-two.md lists %q, but %s has no such section", title, page)
+		}
+		text, _, _ := strings.Cut(rest, "\n## ")
+		tasks = append(tasks, Task{Page: page, Title: title, Text: text})
+	}
+	if len(tasks) == 0 {
+		return nil, errors.New("day-two.md lists no sections")
+	}
+	return tasks, nil
+}
