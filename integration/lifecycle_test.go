@@ -40,7 +40,11 @@ func TestLifecycle(t *testing.T) {
 // upgradeUnderLoad expects newer versions in all processes that have one, after one switchover.
 func upgradeUnderLoad(t *testing.T, c *cluster) {
 	older, timeline := c.versions(t), lab.Leader(c.whole(t, time.Minute)).Timeline
-	c.upgrades(t, switchoverNorm)
+	must(t, c.Publish(t.Context()))
+	w := c.write(t, "upgrade")
+	c.upgrade(t).want(t, 0).says(t, "a run of site.yml is due") // for what Patroni 4 can do
+	w.flows(t, 10*time.Second)
+	w.end(t, "rolling upgrade", switchoverNorm)
 	if n := lab.Leader(c.whole(t, time.Minute)).Timeline - timeline; n != 1 {
 		t.Errorf("the timeline went on by %d: one switchover was wanted", n)
 	}
