@@ -34,6 +34,8 @@ func (g *Greeting) Apply(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.File{
 		Path:    "/etc/motd",
 		Content: fmt.Sprintf("%s\nThis is %s, one of %d databases.\n", g.Text, t.Host.Name, len(t.Group("postgres"))),
+
+		Attributes: modules.Root(0o644),
 	})
 }
 
@@ -42,6 +44,8 @@ func (g *Greeting) Apply(ctx context.Context, t *runner.Target) error {
 // command line instead, main is one more line:
 //
 //	os.Exit(command.Main(self, registry, os.Args))
+//
+// The role has no group, so site.yml runs it only if the inventory has the section `greeting`.
 func Example() {
 	registry := append(roles.Registry(), runner.Entry{
 		Name: "greeting",

@@ -15,6 +15,8 @@ type CatalogRole struct {
 	Name    string
 	Group   string // of the hosts on which it may run; "" is every host
 	Actions []CatalogAction
+	// Unasked marks a role that the phases of built-in plays leave out.
+	Unasked bool
 }
 
 // CatalogAction is an action of a role.

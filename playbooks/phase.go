@@ -26,12 +26,17 @@ func (b *Playbook) Expand(catalog Catalog) *Playbook {
 	expanded.Plays = nil
 	for _, play := range b.Plays {
 		if len(play.Roles) == 1 && play.Roles[0].phase() {
-			expanded.Plays = append(expanded.Plays, catalog.expand(play)...)
+			expanded.Plays = append(expanded.Plays, catalog.askedFor(play).expand(play)...)
 		} else {
 			expanded.Plays = append(expanded.Plays, play)
 		}
 	}
 	return &expanded
+}
+
+// askedFor returns the roles that a phase of the play means.
+func (c Catalog) askedFor(play Play) Catalog {
+	return slices.DeleteFunc(slices.Clone(c), func(role CatalogRole) bool { return play.BuiltIn && role.Unasked })
 }
 
 func (c Catalog) expand(play Play) []Play {

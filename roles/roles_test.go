@@ -53,3 +53,12 @@ func TestActionsHaveNamesOfTheirOwn(t *testing.T) {
 		}
 	}
 }
+
+// Without the mark, site.yml would leave such a role out wherever the inventory has no section for it.
+func TestRolesWithoutAGroupAreBaseRoles(t *testing.T) {
+	for _, entry := range roles.Registry() {
+		if _, base := entry.New().(runner.Base); base != (entry.Group == "") {
+			t.Errorf("%s has the group %q, and is a runner.Base: %t", entry.Name, entry.Group, base)
+		}
+	}
+}

@@ -25,6 +25,13 @@ type Optional interface {
 	Wanted(v *View) bool
 }
 
+// Base is a role without a group that built-in playbooks run although the inventory has no section
+// for it, as they run preflight and os. They leave out any other such role: a program's own role
+// must not change every host unasked.
+type Base interface {
+	BaseRole()
+}
+
 // Wants reports whether a host has anything for a role to do.
 func Wants(role Role, v *View) bool {
 	optional, ok := role.(Optional)

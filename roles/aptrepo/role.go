@@ -74,6 +74,9 @@ type Role struct {
 // New returns the section with its defaults.
 func New() runner.Role { return &Role{Source: PGDG} }
 
+// BaseRole has built-in playbooks run the role without a section too.
+func (*Role) BaseRole() {}
+
 // Apply sets the repository up, and installs from it what the host's roles need.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.ensureSource(ctx, t); err != nil {

@@ -66,6 +66,9 @@ type Published struct {
 // New returns the section with its defaults.
 func New() runner.Role { return &Role{Name: "main", PostgresVersion: 17, Restarts: "allow"} }
 
+// BaseRole has built-in playbooks run the role without a section too.
+func (*Role) BaseRole() {}
+
 // clusterName is what is safe in a path, in a unit's name, in Patroni's scope
 // and as an etcd token.
 var clusterName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,48}[a-z0-9])?$`)

@@ -60,6 +60,9 @@ type Opening struct {
 // New returns the role with its defaults.
 func New() runner.Role { return &Role{} }
 
+// BaseRole has built-in playbooks run the role without a section too.
+func (*Role) BaseRole() {}
+
 func (r *Role) on() bool { return r.Enabled != nil && *r.Enabled }
 
 // Apply opens what is needed from now on. What was open before stays so until the action

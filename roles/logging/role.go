@@ -44,6 +44,9 @@ type Role struct {
 // New returns the section with its defaults.
 func New() runner.Role { return &Role{JournalMaxMB: 1024, QueueMaxMB: 1024} }
 
+// BaseRole has built-in playbooks run the role without a section too.
+func (*Role) BaseRole() {}
+
 // Claims returns the certificate that the host shows to the receiver. It does not open etcd.
 func (r *Role) Claims(v *runner.View) runner.Claims {
 	if r.Forward == "" || !certified(v) {

@@ -50,6 +50,9 @@ func New() runner.Role {
 	return &Role{HostsFile: true, TransparentHugePages: "never", OpenFiles: 65536, RestartGuard: true}
 }
 
+// BaseRole has built-in playbooks run the role without a section too.
+func (*Role) BaseRole() {}
+
 // Validate reports what cannot be set.
 func (r *Role) Validate(v *runner.View) {
 	if !slices.Contains([]string{"never", "madvise", "leave"}, r.TransparentHugePages) {

@@ -86,6 +86,9 @@ func New() runner.Role {
 	}
 }
 
+// BaseRole has built-in playbooks run the role without a section too.
+func (*Role) BaseRole() {}
+
 // Wanted reports whether the host has a part in the backups of its cluster.
 func (r *Role) Wanted(v *runner.View) bool {
 	return v.Host.In(group) || v.Host.In("postgres") && len(r.repositories(v)) > 0

@@ -141,6 +141,9 @@ func New() runner.Role {
 	}
 }
 
+// BaseRole has built-in playbooks run the role without a section too.
+func (*Role) BaseRole() {}
+
 // Wanted reports whether the cluster is monitored.
 func (r *Role) Wanted(v *runner.View) bool { return v.Monitored() }
 

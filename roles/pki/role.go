@@ -102,6 +102,9 @@ type Role struct {
 // without it.
 func New() runner.Role { return &Role{} }
 
+// BaseRole has built-in playbooks run the role without a section too.
+func (*Role) BaseRole() {}
+
 // On reports whether the cluster has certificates.
 func (r *Role) On() bool { return r.CACertificate != "" }
 

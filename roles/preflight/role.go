@@ -36,6 +36,9 @@ type Role struct {
 // New returns the section with its defaults.
 func New() runner.Role { return &Role{MinMemoryMB: 512, MinDiskMB: 2048, UpgradeFreePercent: 20} }
 
+// BaseRole has built-in playbooks run the role without a section too.
+func (*Role) BaseRole() {}
+
 // Validate reports bounds that make no sense.
 func (r *Role) Validate(v *runner.View) {
 	if r.MinMemoryMB < 0 {

@@ -1,9 +1,11 @@
 package control
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -31,10 +33,22 @@ func Catalog(registry runner.Registry) playbooks.Catalog {
 // plays of roles in the place of phases.
 func expand(o Options) *playbooks.Playbook {
 	catalog := Catalog(o.Registry)
+	for i, entry := range o.Registry {
+		// The status only looks, also at roles that a playbook of the user's has applied.
+		catalog[i].Unasked = !o.Shows && unasked(entry, o.Inventory)
+	}
 	o.Playbook.Validate(catalog, o.Problems)
 	o.Playbook = o.Playbook.Expand(catalog)
 	checkTags(o)
 	return o.Playbook
+}
+
+// unasked reports whether a role is a program's own that neither a group nor a section asks for.
+func unasked(entry runner.Entry, inv *inventory.Inventory) bool {
+	if _, base := entry.New().(runner.Base); base || entry.Group != "" {
+		return false
+	}
+	return !slices.ContainsFunc(inv.Hosts, func(h *inventory.Host) bool { return h.Section(entry.Name) != nil })
 }
 
 func checkTags(o Options) {
