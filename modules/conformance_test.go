@@ -46,6 +46,10 @@ func fileKinds() []kind {
 		{"file with other content", modules.File{Path: "/etc/x.conf", Content: "a\n"}, put("b\n")},
 		{"file with other attributes", modules.File{Path: "/etc/x.conf", Content: "a\n", Attributes: owned}, put("a\n")},
 		{"file absent", modules.File{Path: "/etc/x.conf", Absent: true}, put("a\n")},
+		{"file once", modules.File{Path: "/etc/x.conf", Content: "a\n", Once: true}, nil},
+		{"link", modules.Symlink{Path: "/etc/x", Target: "y"}, nil},
+		{"link that leads elsewhere", modules.Symlink{Path: "/etc/x", Target: "y"},
+			func(h *fake.Host) { h.PutLink("/etc/x", "z") }},
 		{"template", modules.Template{Path: "/etc/x.conf", Text: "{{ .name }}\n", Data: map[string]any{"name": "n"}}, nil},
 		{"directory", modules.Directory{Path: "/etc/x/y", Attributes: modules.Attributes{Owner: "postgres", Mode: 0o700}}, nil},
 		{"directory with other mode", modules.Directory{Path: "/etc/x", Attributes: modules.Attributes{Mode: 0o2750}},
@@ -77,6 +81,26 @@ func TestFileRefusesWhatItMustNotReplace(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), name) || !errors.As(err, &hint) {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestFileOnceKeepsWhatIsThere(t *testing.T) {
+	h := fake.New()
+	h.Put("/etc/x", "the operator's\n")
+	if c := moduletest.Check(t, h, modules.File{Path: "/etc/x", Content: "a\n", Once: true}); c != nil {
+		t.Errorf("it would change: %s", c.Summary)
+	}
+}
+
+func TestSymlinkReplacesNoFile(t *testing.T) {
+	h := fake.New()
+	h.Put("/etc/x", "")
+	_, err := modules.Symlink{Path: "/etc/x", Target: "y"}.Check(t.Context(), h)
+	if err == nil {
+		t.Fatal("a file would be replaced")
+	}
+	if !strings.Contains(err.Error(), "is not a symbolic link") {
+		t.Error(err)
 	}
 }
 

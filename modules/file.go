@@ -20,6 +20,7 @@ type File struct {
 	Validate     []string // see Content.Validate
 	ValidateUser string   // see Content.ValidateUser
 	Absent       bool     // the file must not exist
+	Once         bool     // written only where nothing is; an existing file is left as it is
 }
 
 func (m File) String() string { return "file " + m.Path }
@@ -38,6 +39,9 @@ func (m File) Check(ctx context.Context, r Reader) (*Change, error) {
 	}
 	if m.Absent {
 		return m.remove(ctx, r, stat)
+	}
+	if m.Once {
+		return nil, nil
 	}
 	if err := m.replaceable(stat); err != nil {
 		return nil, err

@@ -142,6 +142,10 @@ type Request struct {
 	User, Password string        // basic authentication where User is set
 	Deadline       time.Duration // 0 is 10 s
 	TLS            TLS           // for https; without it, the system's authorities count
+	// CA, Cert and Key are paths on the host, for https where TLS is not set. Unlike there, the
+	// authority and the client's certificate are each optional.
+	CA, Cert, Key string
+	Socket        string // path of a Unix socket to connect to, in place of the URL's host
 }
 
 // TLS names the files on the host with which it speaks TLS to other hosts. Both sides

@@ -29,6 +29,8 @@ func systemKinds() []kind {
 		{"service without waiting", modules.Service{Name: "etcd", NoBlock: true}, etcd("inactive", "disabled")},
 		{"service whose unit was just written", modules.Service{Name: "x"}, func(h *fake.Host) { h.Put("/etc/systemd/system/x.service", "") }},
 		{"service stopped", modules.Service{Name: "etcd", Stopped: true, Disabled: true}, etcd("active", "enabled")},
+		{"service masked", modules.Service{Name: "etcd", Masked: true}, etcd("active", "enabled")},
+		{"group", modules.Group{Name: "ssl", System: true}, nil},
 		{"service unmasked", modules.Service{Name: "etcd"}, func(h *fake.Host) {
 			h.SetUnit(modules.Unit{Name: "etcd", LoadState: "masked", UnitFileState: "masked"})
 		}},

@@ -30,7 +30,7 @@ type silence struct {
 
 // ask sends a request, unless the same one was not answered before.
 func (s *silence) ask(ctx context.Context, from Reader, r Request) (*Response, error) {
-	question := fmt.Sprintf("%s %s %s %s", r.Method, r.URL, r.Deadline, r.Body)
+	question := fmt.Sprintf("%s %s %s %s %s", r.Method, r.Socket, r.URL, r.Deadline, r.Body)
 	s.mu.Lock()
 	err := s.known[question]
 	s.mu.Unlock()

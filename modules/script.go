@@ -90,6 +90,11 @@ const (
 // would replace the others.
 func sessionOptions(major int) string { return "PGOPTIONS=-c " + strings.Join(pins(major), " -c ") }
 
+// ReadOnlySession is a variable of psql's environment that makes its session read-only.
+//
+// Deprecated: Use Command.ReadOnlySession, which keeps the other options of a script's session.
+const ReadOnlySession = "PGOPTIONS=-c default_transaction_read_only=on"
+
 // IsScript reports whether Script.Command made the command. A Reader then runs the
 // result of ReadOnlySession.
 func (c Command) IsScript() bool { return c.script }

@@ -13,6 +13,7 @@ type Service struct {
 	Name     string
 	Stopped  bool // must not run (default: must run)
 	Disabled bool // must not start at boot (default: must)
+	Masked   bool // must not run, and nothing may start it
 	// Reload and Restart name files that the unit has to be reloaded or restarted
 	// for when they change. A folder stands for the files in it. Service reloads a
 	// unit, but restarts it only with RestartAtOnce: an action restarts units that
@@ -93,6 +94,9 @@ func (m Service) steps(ctx context.Context, r Reader, unit *Unit) ([]step, error
 	if unit.LoadState == "not-found" && m.Stopped && m.Disabled {
 		return nil, nil // a missing unit neither runs nor starts
 	}
+	if m.Masked {
+		return maskSteps(unit), nil
+	}
 	steps := append(loadSteps(unit), m.bootSteps(unit)...)
 	if m.Stopped {
 		if unit.Running() {
@@ -105,6 +109,17 @@ func (m Service) steps(ctx context.Context, r Reader, unit *Unit) ([]step, error
 	}
 	changed, err := m.changedSteps(ctx, r, unit)
 	return append(steps, changed...), err
+}
+
+func maskSteps(unit *Unit) []step {
+	var steps []step
+	if unit.Running() {
+		steps = append(steps, step{"stop", "it runs"})
+	}
+	if unit.UnitFileState != "masked" && unit.LoadState != "masked" {
+		steps = append(steps, step{"mask", "not masked"})
+	}
+	return steps
 }
 
 // loadSteps returns the jobs that make systemd read the unit's files.

@@ -52,6 +52,7 @@ func (m Together) missing(installed map[string]Package) Packages {
 		}
 		one.Names = append(one.Names, names...)
 		one.Services = append(one.Services, part.Services...)
+		one.LockWait = max(one.LockWait, part.LockWait)
 		all = all || len(part.Services) == 0
 		maps.Copy(one.Preseed, part.Preseed)
 	}

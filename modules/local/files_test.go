@@ -84,6 +84,12 @@ func TestConformance(t *testing.T) {
 		"template":             {modules.Template{Path: "/etc/x", Text: "{{ . }}", Data: "a"}, nil},
 		"directory":            {modules.Directory{Path: "/var/lib/x", Attributes: modules.Attributes{Mode: 0o2750}}, nil},
 		"directory, no setgid": {modules.Directory{Path: "/etc", Attributes: modules.Attributes{Mode: 0o700}}, nil},
+
+		"file once": {modules.File{Path: "/etc/x", Content: "a\n", Once: true}, nil},
+		"link":      {modules.Symlink{Path: "/etc/x", Target: "$(id)"}, nil},
+		"link that leads elsewhere": {modules.Symlink{Path: "/etc/x", Target: "y"}, func(t *testing.T, root string) {
+			must(t, os.Symlink("z", filepath.Join(root, "etc/x")))
+		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h, root := rooted(t)

@@ -45,7 +45,7 @@ func (h *Host) Send(ctx context.Context, r modules.Request) (*modules.Response, 
 	}
 	bounded, cancel := context.WithTimeout(ctx, deadline)
 	defer cancel()
-	response, err := exchange(bounded, r)
+	response, err := h.exchange(bounded, r)
 	switch {
 	case err == nil:
 		return response, nil
@@ -58,7 +58,7 @@ func (h *Host) Send(ctx context.Context, r modules.Request) (*modules.Response, 
 }
 
 // exchange sends a request without a proxy, on a connection of its own.
-func exchange(ctx context.Context, r modules.Request) (*modules.Response, error) {
+func (h *Host) exchange(ctx context.Context, r modules.Request) (*modules.Response, error) {
 	if address, only := strings.CutPrefix(r.URL, "tcp://"); only {
 		return connect(ctx, address)
 	}
@@ -72,12 +72,12 @@ func exchange(ctx context.Context, r modules.Request) (*modules.Response, error)
 	if r.User != "" {
 		request.SetBasicAuth(r.User, r.Password)
 	}
-	secure, err := configure(r.TLS)
+	transport, err := h.transport(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	client := http.Client{
-		Transport:     &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: mostHeader, TLSClientConfig: secure},
+		Transport:     transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	answer, err := client.Do(request)
@@ -94,6 +94,20 @@ func exchange(ctx context.Context, r modules.Request) (*modules.Response, error)
 		response.Header[name] = values[0]
 	}
 	return response, nil
+}
+
+func (h *Host) transport(ctx context.Context, r modules.Request) (*http.Transport, error) {
+	secure, err := h.clientTLS(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: mostHeader, TLSClientConfig: secure}
+	if r.Socket != "" {
+		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", r.Socket)
+		}
+	}
+	return transport, nil
 }
 
 func connect(ctx context.Context, address string) (*modules.Response, error) {

@@ -3,6 +3,7 @@
 package local
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -26,9 +27,9 @@ func configure(t modules.TLS) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	authorities := x509.NewCertPool()
-	if !authorities.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s has no certificate", t.Authority)
+	authorities, err := certificatePool(t.Authority, text)
+	if err != nil {
+		return nil, err
 	}
 	own, err := tls.LoadX509KeyPair(t.Certificate, t.Key)
 	if err != nil {
@@ -38,4 +39,53 @@ func configure(t modules.TLS) (*tls.Config, error) {
 		MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{own}, ServerName: t.Name,
 		RootCAs: authorities, ClientCAs: authorities, ClientAuth: tls.RequireAndVerifyClientCert,
 	}, nil
+}
+
+func certificatePool(path string, text []byte) (*x509.CertPool, error) {
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(text) {
+		return nil, fmt.Errorf("%s has no certificate", path)
+	}
+	return pool, nil
+}
+
+// clientTLS returns how a request speaks TLS; nil where it names no files.
+func (h *Host) clientTLS(ctx context.Context, r modules.Request) (*tls.Config, error) {
+	if r.TLS != (modules.TLS{}) || r.CA == "" && r.Cert == "" {
+		return configure(r.TLS)
+	}
+	secure := &tls.Config{MinVersion: tls.VersionTLS12}
+	if r.CA != "" {
+		text, err := h.ReadFile(ctx, r.CA, 0)
+		if err != nil {
+			return nil, err
+		}
+		if secure.RootCAs, err = certificatePool(r.CA, text); err != nil {
+			return nil, err
+		}
+	}
+	if r.Cert != "" {
+		pair, err := h.keyPair(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		secure.Certificates = []tls.Certificate{pair}
+	}
+	return secure, nil
+}
+
+func (h *Host) keyPair(ctx context.Context, r modules.Request) (tls.Certificate, error) {
+	cert, err := h.ReadFile(ctx, r.Cert, 0)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := h.ReadFile(ctx, r.Key, 0)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	pair, err := tls.X509KeyPair(cert, key)
+	if err != nil {
+		return pair, fmt.Errorf("%s and %s: %w", r.Cert, r.Key, err)
+	}
+	return pair, nil
 }

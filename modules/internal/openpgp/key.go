@@ -1,4 +1,5 @@
-package apt
+// Package openpgp reads the keys with which package sources are signed.
+package openpgp
 
 import (
 	"bytes"
@@ -32,44 +33,49 @@ const (
 	packetUserAttribute = 17
 )
 
-// SigningKey is one OpenPGP public key. It holds only packets that belong to the key.
-type SigningKey struct {
+var (
+	errSecret = errors.New("there is a secret key in it")
+	errNoKey  = errors.New("there is no OpenPGP public key in it")
+)
+
+// Key is one OpenPGP public key. It holds only packets that belong to the key.
+type Key struct {
 	Fingerprint string // of the primary key, in capital hexadecimal digits
 	packets     []byte
 }
 
-// ParseSigningKey reads an OpenPGP key file, armoured or binary, that holds one
+// Parse reads an OpenPGP key file, armoured or binary, that holds one
 // public key and nothing else. apt trusts every key that it finds in a file, and
 // its parser may be more lenient than this one. So apt gets Text, never the file.
-func ParseSigningKey(file []byte) (SigningKey, error) {
-	key := SigningKey{packets: file}
+func Parse(file []byte) (Key, error) {
+	key := Key{packets: file}
 	if armoured(file) {
 		var err error
 		if key.packets, err = unarmor(string(file)); err != nil {
-			return SigningKey{}, err
+			return Key{}, err
 		}
 	}
 	for rest := key.packets; len(rest) > 0; {
 		kind, body, after, err := packet(rest)
 		if err != nil {
-			return SigningKey{}, err
+			return Key{}, err
 		}
 		if err := key.take(kind, body); err != nil {
-			return SigningKey{}, err
+			return Key{}, err
 		}
 		rest = after
 	}
 	if key.Fingerprint == "" {
-		return SigningKey{}, errors.New("there is no OpenPGP public key in it")
+		return Key{}, errNoKey
 	}
 	return key, nil
 }
 
 // take adds the key's next packet, or refuses it.
-func (k *SigningKey) take(kind int, body []byte) error {
+func (k *Key) take(kind int, body []byte) error {
 	switch kind {
 	case packetSecretKey, packetSecretSubkey:
-		return errors.New("there is a secret key in it")
+		return errSecret
 	case packetPublicKey:
 		if k.Fingerprint != "" {
 			return errors.New("there is more than one key in it: give the one that signs, as `gpg --armor --export FINGERPRINT` prints it")
@@ -88,7 +94,7 @@ func (k *SigningKey) take(kind int, body []byte) error {
 
 // Text returns the key in the plainest armoured form, which every parser reads
 // the same way.
-func (k SigningKey) Text() string {
+func (k Key) Text() string {
 	var text strings.Builder
 	text.WriteString(armorBegin + "\n\n")
 	for data := range slices.Chunk(k.packets, 48) { // 64 characters a line

@@ -1,4 +1,4 @@
-package apt
+package modules
 
 import (
 	"context"
@@ -7,11 +7,9 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
-
-	"github.com/pgrun/pgrun/modules"
 )
 
-func (m Packages) plan(ctx context.Context, r modules.Reader) (*plan, error) {
+func (m Packages) plan(ctx context.Context, r Reader) (*plan, error) {
 	installed, err := InstalledPackages(ctx, r)
 	if err != nil {
 		return nil, err
@@ -76,7 +74,7 @@ func (m Packages) add(p *plan, name, wanted string, have Package, candidate, rea
 }
 
 // dropFetched leaves out packages that are already in apt's archive.
-func (p *plan) dropFetched(ctx context.Context, r modules.Reader, candidates map[string]string) error {
+func (p *plan) dropFetched(ctx context.Context, r Reader, candidates map[string]string) error {
 	files, err := r.ReadDir(ctx, "/var/cache/apt/archives")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -1,18 +1,16 @@
-package apt
+package modules
 
 import (
 	"context"
 	"fmt"
 	"maps"
 	"slices"
-
-	"github.com/pgrun/pgrun/modules"
 )
 
 // repairDpkg finishes the work of an interrupted dpkg. Packages that it was
 // unpacking are installed again first: apt believes that they are installed, and
 // dpkg refuses to configure them.
-func repairDpkg(ctx context.Context, h modules.Host) error {
+func repairDpkg(ctx context.Context, h Host) error {
 	journal, err := dpkgJournal(ctx, h)
 	if err != nil {
 		return err
@@ -46,7 +44,7 @@ func repairDpkg(ctx context.Context, h modules.Host) error {
 	return nil
 }
 
-func installAgain(ctx context.Context, h modules.Host, damaged []string, journal bool) error {
+func installAgain(ctx context.Context, h Host, damaged []string, journal bool) error {
 	if len(damaged) == 0 {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package apt
+package modules
 
 import (
 	"cmp"
@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-
-	"github.com/pgrun/pgrun/modules"
 )
 
 // Offer has the versions of a package that are installed and that apt would
 // install; "" means none.
+//
+// Deprecated: Use apt.Offer.
 type Offer struct{ Installed, Candidate string }
 
 // Upgradable reports whether the candidate differs from the installed version.
@@ -22,11 +22,13 @@ func (o Offer) Upgradable() bool {
 
 // Offers asks apt for the installed and the candidate version of packages. Names
 // that apt does not know are left out.
-func Offers(ctx context.Context, r modules.Reader, names ...string) (map[string]Offer, error) {
+//
+// Deprecated: Use apt.Offers.
+func Offers(ctx context.Context, r Reader, names ...string) (map[string]Offer, error) {
 	if err := checkPackageNames(names); err != nil {
 		return nil, err
 	}
-	result, err := r.Query(ctx, modules.Command{Argv: append([]string{"apt-cache", "policy"}, names...)})
+	result, err := r.Query(ctx, Command{Argv: append([]string{"apt-cache", "policy"}, names...)})
 	if err != nil {
 		return nil, fmt.Errorf("asking apt for versions: %w", err)
 	}
@@ -35,7 +37,9 @@ func Offers(ctx context.Context, r modules.Reader, names ...string) (map[string]
 
 // Candidates asks apt which version of each package it would install. Packages
 // that it cannot install are left out.
-func Candidates(ctx context.Context, r modules.Reader, names ...string) (map[string]string, error) {
+//
+// Deprecated: Use apt.Candidates.
+func Candidates(ctx context.Context, r Reader, names ...string) (map[string]string, error) {
 	offers, err := Offers(ctx, r, names...)
 	candidates := map[string]string{}
 	for name, offer := range offers {
@@ -49,7 +53,9 @@ func Candidates(ctx context.Context, r modules.Reader, names ...string) (map[str
 // UpstreamCandidates returns the upstream part of each candidate, so that hosts
 // with different releases of the distribution can be compared; "none" stands for
 // a package without a candidate.
-func UpstreamCandidates(ctx context.Context, r modules.Reader, names ...string) (map[string]string, error) {
+//
+// Deprecated: Use apt.UpstreamCandidates.
+func UpstreamCandidates(ctx context.Context, r Reader, names ...string) (map[string]string, error) {
 	offers, err := Offers(ctx, r, names...)
 	upstream := map[string]string{}
 	for _, name := range names {
@@ -85,6 +91,8 @@ var upstream = regexp.MustCompile(`^(?:\d+:)?(\d+(?:\.\d+)*)`)
 
 // Upstream returns the upstream part of a package's version, such as 17.11 for
 // 17.11-0+deb13u1, or "" when the version does not begin with a number.
+//
+// Deprecated: Use apt.Upstream.
 func Upstream(version string) string {
 	found := upstream.FindStringSubmatch(version)
 	if found == nil {
@@ -94,6 +102,8 @@ func Upstream(version string) string {
 }
 
 // FromTo describes an upgrade by the versions before and after it.
+//
+// Deprecated: Use apt.FromTo.
 func FromTo(before, after string) string {
 	if before == after {
 		return after + ", package renewed"

@@ -1,4 +1,4 @@
-package apt
+package modules
 
 import (
 	"context"
@@ -7,17 +7,15 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
-
-	"github.com/pgrun/pgrun/modules"
 )
 
 // foresee returns dpkg's status file with the packages that are new, so that check mode
 // names each of them once, although several roles ask for it. The version is left out
 // where apt decides it.
-func (p *plan) foresee(ctx context.Context, r modules.Reader) (modules.Foreseen, error) {
-	status, err := r.ReadFile(ctx, statusPath, 4*modules.MaxFile)
+func (p *plan) foresee(ctx context.Context, r Reader) (Foreseen, error) {
+	status, err := r.ReadFile(ctx, statusPath, 4*MaxFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return modules.Foreseen{}, err
+		return Foreseen{}, err
 	}
 	text := strings.Builder{}
 	text.Write(status)
@@ -33,5 +31,5 @@ func (p *plan) foresee(ctx context.Context, r modules.Reader) (modules.Foreseen,
 		name, _, _ = strings.Cut(name, ":")
 		fmt.Fprintf(&text, "\nPackage: %s\nStatus: %s ok installed\nVersion: %s\n", name, selection, strings.TrimSuffix(version, "*"))
 	}
-	return modules.Foreseen{Files: map[string]modules.Content{statusPath: {Path: statusPath, Data: []byte(text.String())}}}, nil
+	return Foreseen{Files: map[string]Content{statusPath: {Path: statusPath, Data: []byte(text.String())}}}, nil
 }

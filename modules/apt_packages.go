@@ -1,4 +1,4 @@
-package apt
+package modules
 
 import (
 	"context"
@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/pgrun/pgrun/modules"
 )
 
 // Packages are Debian packages. Installing them starts none of their Services, asks
 // no question and removes no other package.
+//
+// Deprecated: Use apt.Packages.
 type Packages struct {
 	Names []string
 	// Versions maps names to the wanted versions, as dpkg writes them; a trailing *
@@ -23,6 +23,7 @@ type Packages struct {
 	Fetch    bool              // only download what would be installed, for a quick upgrade later
 	Preseed  map[string]string // files written before the installation where there are none, path to content (0644)
 	Services []string          // of the packages and their dependencies; they do not start. None means all services
+	LockWait time.Duration     // for another package manager to end; 0 is 5 minutes
 }
 
 const (
@@ -76,7 +77,7 @@ func (p *plan) reasons() []string { return p.words(func(l lack) string { return 
 
 // Check reads dpkg's status file, which needs no other process. Only Latest and
 // Fetch ask apt.
-func (m Packages) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+func (m Packages) Check(ctx context.Context, r Reader) (*Change, error) {
 	if err := m.validate(); err != nil {
 		return nil, err
 	}
@@ -94,11 +95,11 @@ func (m Packages) Check(ctx context.Context, r modules.Reader) (*modules.Change,
 	if len(plan.lacks) == 0 {
 		return nil, nil
 	}
-	change := &modules.Change{
+	change := &Change{
 		Summary:  strings.Join(plan.reasons(), ", "),
 		Before:   asLines(plan.words(func(l lack) string { return l.before })),
 		After:    asLines(plan.words(func(l lack) string { return l.after })),
-		Deadline: packagesDeadline + lockWait,
+		Deadline: packagesDeadline + m.lockWait(),
 		Brings:   !m.Fetch && slices.ContainsFunc(plan.lacks, lack.isNew),
 		Apply:    m.apply,
 	}
@@ -106,6 +107,13 @@ func (m Packages) Check(ctx context.Context, r modules.Reader) (*modules.Change,
 		change.Foresees, err = plan.foresee(ctx, r)
 	}
 	return change, err
+}
+
+func (m Packages) lockWait() time.Duration {
+	if m.LockWait > 0 {
+		return m.LockWait
+	}
+	return lockWait
 }
 
 func asLines(list []string) []byte {

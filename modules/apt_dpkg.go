@@ -1,4 +1,4 @@
-package apt
+package modules
 
 import (
 	"bufio"
@@ -10,13 +10,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/pgrun/pgrun/modules"
 )
 
 const statusPath = "/var/lib/dpkg/status"
 
 // Package is a package in dpkg's status file.
+//
+// Deprecated: Use apt.Package.
 type Package struct {
 	Name      string
 	Arch      string
@@ -70,9 +70,11 @@ func (t packageTable) nameAlone() packageTable {
 // InstalledPackages reads dpkg's status file, and the journal that an interrupted
 // dpkg leaves. The keys are name and name:arch. Packages that are not fully
 // installed are included.
-func InstalledPackages(ctx context.Context, r modules.Reader) (map[string]Package, error) {
+//
+// Deprecated: Use apt.InstalledPackages.
+func InstalledPackages(ctx context.Context, r Reader) (map[string]Package, error) {
 	table := packageTable{}
-	status, err := r.ReadFile(ctx, statusPath, 4*modules.MaxFile)
+	status, err := r.ReadFile(ctx, statusPath, 4*MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return table, nil
 	}
@@ -85,7 +87,7 @@ func InstalledPackages(ctx context.Context, r modules.Reader) (map[string]Packag
 		return nil, err
 	}
 	for _, name := range journal {
-		text, err := r.ReadFile(ctx, "/var/lib/dpkg/updates/"+name, modules.MaxFile)
+		text, err := r.ReadFile(ctx, "/var/lib/dpkg/updates/"+name, MaxFile)
 		if errors.Is(err, fs.ErrNotExist) { // a running dpkg has merged it
 			continue
 		}
@@ -98,7 +100,9 @@ func InstalledPackages(ctx context.Context, r modules.Reader) (map[string]Packag
 }
 
 // InstalledVersion returns the version of a package, "" when it is not installed.
-func InstalledVersion(ctx context.Context, r modules.Reader, name string) (string, error) {
+//
+// Deprecated: Use apt.InstalledVersion.
+func InstalledVersion(ctx context.Context, r Reader, name string) (string, error) {
 	table, err := InstalledPackages(ctx, r)
 	if err != nil {
 		return "", err
@@ -110,7 +114,7 @@ func InstalledVersion(ctx context.Context, r modules.Reader, name string) (strin
 }
 
 // dpkgJournal lists the files of dpkg's journal, the oldest first.
-func dpkgJournal(ctx context.Context, r modules.Reader) ([]string, error) {
+func dpkgJournal(ctx context.Context, r Reader) ([]string, error) {
 	names, err := r.ReadDir(ctx, "/var/lib/dpkg/updates")
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

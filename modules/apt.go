@@ -1,7 +1,7 @@
-// Package apt has the modules for Debian packages and their repositories, and
-// reads what apt and dpkg know. No service starts while packages are installed,
-// and an installation goes on when the run that began it ends.
-package apt
+package modules
+
+// The files apt*.go implement package apt. They are here because the first release had
+// their names in this package, which cannot import apt.
 
 import (
 	"context"
@@ -12,8 +12,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/pgrun/pgrun/modules"
 )
 
 const (
@@ -31,8 +29,8 @@ const (
 // aptRun runs apt or dpkg in a transient unit, so that dpkg goes on when the
 // worker or its session ends. The next run waits for it. The output goes to a
 // file, and an error shows its last lines.
-func aptRun(ctx context.Context, h modules.Host, argv []string) error {
-	if err := modules.MakeMissingDir(ctx, h, path.Dir(aptLog)); err != nil {
+func aptRun(ctx context.Context, h Host, argv []string) error {
+	if err := MakeMissingDir(ctx, h, path.Dir(aptLog)); err != nil {
 		return err
 	}
 	if err := h.Remove(ctx, aptLog); err != nil {
@@ -46,15 +44,15 @@ func aptRun(ctx context.Context, h modules.Host, argv []string) error {
 		wrapped = append(wrapped, "--setenv="+variable)
 	}
 	stop := follow(ctx, h)
-	_, err := h.Exec(ctx, modules.Command{Argv: append(append(wrapped, "--"), argv...), Deadline: packagesDeadline})
+	_, err := h.Exec(ctx, Command{Argv: append(append(wrapped, "--"), argv...), Deadline: packagesDeadline})
 	stop()
-	var exit *modules.ExitError
+	var exit *ExitError
 	if !errors.As(err, &exit) {
 		return err
 	}
-	failed := &modules.ExitError{Argv: argv, Code: exit.Code, Stderr: exit.Stderr}
-	if text, readErr := h.ReadFile(ctx, aptLog, modules.MaxFile); readErr == nil && len(text) > 0 {
-		failed.Stderr = modules.LastLines(string(text), 20)
+	failed := &ExitError{Argv: argv, Code: exit.Code, Stderr: exit.Stderr}
+	if text, readErr := h.ReadFile(ctx, aptLog, MaxFile); readErr == nil && len(text) > 0 {
+		failed.Stderr = LastLines(string(text), 20)
 	}
 	return aptHint(failed)
 }
@@ -69,7 +67,7 @@ func aptEnvironment() []string {
 }
 
 // aptHint adds advice to the failures that operators meet most.
-func aptHint(err *modules.ExitError) error {
+func aptHint(err *ExitError) error {
 	for _, known := range []struct{ sign, hint string }{
 		{"remove is disabled", "the installation would remove other packages: look with apt-get -s install, and remove them yourself if that is right"},
 		{"enough free space", "make room in /var/cache/apt/archives (apt-get clean) and on /"},
@@ -100,36 +98,36 @@ func aptHint(err *modules.ExitError) error {
 		{lockTaken, "another package manager runs: wait for it, or end it"},
 	} {
 		if strings.Contains(err.Stderr, known.sign) {
-			return modules.Hint(err, "%s", known.hint)
+			return Hint(err, "%s", known.hint)
 		}
 	}
-	return modules.Hint(err, "the whole output is in %s on the host", aptLog)
+	return Hint(err, "the whole output is in %s on the host", aptLog)
 }
 
 // updateLists fetches all package lists.
-func updateLists(ctx context.Context, h modules.Host) error {
+func updateLists(ctx context.Context, h Host) error {
 	if err := aptUpdate(ctx, h); err != nil {
 		return fmt.Errorf("fetching package lists: %w", err)
 	}
-	if err := modules.MakeMissingDir(ctx, h, path.Dir(aptStamp)); err != nil {
+	if err := MakeMissingDir(ctx, h, path.Dir(aptStamp)); err != nil {
 		return err
 	}
-	return h.WriteFile(ctx, modules.Content{Path: aptStamp, Attributes: modules.Root(0o644)})
+	return h.WriteFile(ctx, Content{Path: aptStamp, Attributes: Root(0o644)})
 }
 
 // aptUpdate fetches lists, and fails when one of them cannot be fetched: by
 // default apt-get only warns. It waits for the lock on the lists, which apt-get
 // does not.
-func aptUpdate(ctx context.Context, h modules.Host, options ...string) error {
+func aptUpdate(ctx context.Context, h Host, options ...string) error {
 	argv := append([]string{
 		"apt-get", "update", "-q", "-o", "Acquire::Retries=2", "-o", "APT::Update::Error-Mode=any",
 	}, options...)
 	run := func() error {
-		_, err := h.Exec(ctx, modules.Command{Argv: argv, Env: aptEnvironment(), Deadline: updateDeadline})
+		_, err := h.Exec(ctx, Command{Argv: argv, Env: aptEnvironment(), Deadline: updateDeadline})
 		return err
 	}
 	err := run()
-	var exit *modules.ExitError
+	var exit *ExitError
 	if errors.As(err, &exit) && strings.Contains(exit.Stderr, lockTaken) {
 		if err := awaitApt(ctx, h, lockWait); err != nil {
 			return err
@@ -144,7 +142,7 @@ func aptUpdate(ctx context.Context, h modules.Host, options ...string) error {
 
 // listsFresh reports whether there are package lists, and whether one of the
 // witness files is younger than the age.
-func listsFresh(ctx context.Context, r modules.Reader, age time.Duration, witnesses ...string) (bool, error) {
+func listsFresh(ctx context.Context, r Reader, age time.Duration, witnesses ...string) (bool, error) {
 	names, err := r.ReadDir(ctx, aptLists)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
@@ -153,7 +151,7 @@ func listsFresh(ctx context.Context, r modules.Reader, age time.Duration, witnes
 		return strings.HasSuffix(name, "Release") || strings.Contains(name, "_Packages")
 	})
 	for _, witness := range witnesses {
-		stat, err := modules.Lookup(ctx, r, witness)
+		stat, err := Lookup(ctx, r, witness)
 		if err != nil {
 			return false, err
 		}

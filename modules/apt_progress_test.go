@@ -1,4 +1,4 @@
-package apt
+package modules
 
 import (
 	"context"
@@ -8,8 +8,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/pgrun/pgrun/modules"
 )
 
 // What apt 3.0 writes, with some lines left out.
@@ -57,7 +55,7 @@ func TestProgress(t *testing.T) {
 
 // logOnly is a machine with apt's log, and nothing else.
 type logOnly struct {
-	modules.Reader
+	Reader
 	text string
 }
 
@@ -73,7 +71,7 @@ func (l *logOnly) ReadDir(context.Context, string) ([]string, error) { return ni
 func TestTheOperatorLearnsHowFarAptIs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told []string
-		ctx := modules.WithStatus(t.Context(), func(status string) { told = append(told, status) })
+		ctx := WithStatus(t.Context(), func(status string) { told = append(told, status) })
 		log := &logOnly{}
 		stop := follow(ctx, log)
 		time.Sleep(1500 * time.Millisecond)

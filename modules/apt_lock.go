@@ -1,4 +1,4 @@
-package apt
+package modules
 
 import (
 	"context"
@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/pgrun/pgrun/modules"
 )
 
 // aptLocks returns the lock files of apt and dpkg. They are locked with fcntl, so
@@ -24,7 +22,7 @@ func aptLocks() []string {
 
 // awaitApt waits until no other package manager runs. That may be the apt of an
 // earlier run.
-func awaitApt(ctx context.Context, h modules.Host, patience time.Duration) error {
+func awaitApt(ctx context.Context, h Host, patience time.Duration) error {
 	waiting, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	holder := "unknown"
@@ -38,13 +36,13 @@ func awaitApt(ctx context.Context, h modules.Host, patience time.Duration) error
 			return nil
 		default:
 			holder = now
-			modules.Status(ctx, "%s; waits %s at most", holder, patience)
+			Status(ctx, "%s; waits %s at most", holder, patience)
 		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-waiting.Done():
-			return modules.Hint(fmt.Errorf("another package manager still runs after %s: %s", patience, holder),
+			return Hint(fmt.Errorf("another package manager still runs after %s: %s", patience, holder),
 				"wait for it to end, or see what it waits for: systemctl status %s; ps -p <pid>", aptUnit)
 		case <-time.After(time.Second):
 		}
@@ -52,7 +50,7 @@ func awaitApt(ctx context.Context, h modules.Host, patience time.Duration) error
 }
 
 // aptHolder names the process that holds one of the locks, "" when none does.
-func aptHolder(ctx context.Context, r modules.Reader) (string, error) {
+func aptHolder(ctx context.Context, r Reader) (string, error) {
 	for _, pid := range lockers(ctx, r) {
 		lock, err := opensLock(ctx, r, pid)
 		if err != nil {
@@ -73,8 +71,8 @@ func aptHolder(ctx context.Context, r modules.Reader) (string, error) {
 }
 
 // lockers lists the processes that hold a POSIX lock for writing.
-func lockers(ctx context.Context, r modules.Reader) []int {
-	text, err := r.ReadFile(ctx, "/proc/locks", modules.MaxFile)
+func lockers(ctx context.Context, r Reader) []int {
+	text, err := r.ReadFile(ctx, "/proc/locks", MaxFile)
 	if err != nil {
 		return nil // apt itself waits for its locks
 	}
@@ -93,7 +91,7 @@ func lockers(ctx context.Context, r modules.Reader) []int {
 
 // opensLock names the apt lock that a process has open; "" when it has none or
 // has ended.
-func opensLock(ctx context.Context, r modules.Reader, pid int) (string, error) {
+func opensLock(ctx context.Context, r Reader, pid int) (string, error) {
 	folder := fmt.Sprintf("/proc/%d/fd", pid)
 	names, err := r.ReadDir(ctx, folder)
 	if err != nil {
@@ -114,7 +112,7 @@ func opensLock(ctx context.Context, r modules.Reader, pid int) (string, error) {
 	return "", nil
 }
 
-func commandOf(ctx context.Context, r modules.Reader, pid int) string {
+func commandOf(ctx context.Context, r Reader, pid int) string {
 	text, err := r.ReadFile(ctx, fmt.Sprintf("/proc/%d/cmdline", pid), 0)
 	if err != nil || len(text) == 0 {
 		return "ended"

@@ -1,4 +1,4 @@
-package apt
+package modules
 
 import (
 	"context"
@@ -8,8 +8,6 @@ import (
 	"regexp"
 	"strings"
 	"time"
-
-	"github.com/pgrun/pgrun/modules"
 )
 
 // While packages are installed, a policy-rc.d keeps their services from starting:
@@ -44,7 +42,7 @@ func policyText(services []string) string {
 // withoutStarts runs apt or dpkg while the services cannot start. Where apt still
 // runs at the end (after a deadline or an interruption), it still needs the policy,
 // and the next run removes it.
-func withoutStarts(ctx context.Context, h modules.Host, services []string, run func() error) error {
+func withoutStarts(ctx context.Context, h Host, services []string, run func() error) error {
 	err := putPolicy(ctx, h, services)
 	if err == nil {
 		err = run()
@@ -63,16 +61,16 @@ func withoutStarts(ctx context.Context, h modules.Host, services []string, run f
 
 // policyLeftover reports whether an interrupted run has left pgrun's policy, or the
 // administrator's moved aside.
-func policyLeftover(ctx context.Context, r modules.Reader) (bool, error) {
+func policyLeftover(ctx context.Context, r Reader) (bool, error) {
 	ours, err := policyIsOurs(ctx, r)
 	if err != nil || ours {
 		return ours, err
 	}
-	aside, err := modules.Lookup(ctx, r, policyAside)
+	aside, err := Lookup(ctx, r, policyAside)
 	return aside != nil, err
 }
 
-func policyIsOurs(ctx context.Context, r modules.Reader) (bool, error) {
+func policyIsOurs(ctx context.Context, r Reader) (bool, error) {
 	text, err := r.ReadFile(ctx, policyPath, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -80,15 +78,15 @@ func policyIsOurs(ctx context.Context, r modules.Reader) (bool, error) {
 	return strings.Contains(string(text), policyMark), err
 }
 
-func putPolicy(ctx context.Context, h modules.Host, services []string) error {
+func putPolicy(ctx context.Context, h Host, services []string) error {
 	if err := putAside(ctx, h); err != nil {
 		return err
 	}
-	return h.WriteFile(ctx, modules.Content{Path: policyPath, Data: []byte(policyText(services)), Attributes: modules.Root(0o755)})
+	return h.WriteFile(ctx, Content{Path: policyPath, Data: []byte(policyText(services)), Attributes: Root(0o755)})
 }
 
-func putAside(ctx context.Context, h modules.Host) error {
-	stat, err := modules.Lookup(ctx, h, policyPath)
+func putAside(ctx context.Context, h Host) error {
+	stat, err := Lookup(ctx, h, policyPath)
 	if err != nil || stat == nil {
 		return err
 	}
@@ -102,24 +100,24 @@ func putAside(ctx context.Context, h modules.Host) error {
 	if err != nil || strings.Contains(string(theirs), policyMark) {
 		return err
 	}
-	attributes := modules.Attributes{Owner: stat.Owner, Group: stat.Group, Mode: stat.Mode}
-	return h.WriteFile(ctx, modules.Content{Path: policyAside, Data: theirs, Attributes: attributes})
+	attributes := Attributes{Owner: stat.Owner, Group: stat.Group, Mode: stat.Mode}
+	return h.WriteFile(ctx, Content{Path: policyAside, Data: theirs, Attributes: attributes})
 }
 
 // dropPolicy removes pgrun's policy and restores the administrator's, wherever a run
 // was interrupted. One replaces the other in one step, so that there is always a
 // policy. A policy in its place that is not pgrun's is newer than the one that was
 // moved aside, and stays.
-func dropPolicy(ctx context.Context, h modules.Host) error {
+func dropPolicy(ctx context.Context, h Host) error {
 	ours, err := policyIsOurs(ctx, h)
 	if err != nil {
 		return err
 	}
-	there, err := modules.Lookup(ctx, h, policyPath)
+	there, err := Lookup(ctx, h, policyPath)
 	if err != nil {
 		return err
 	}
-	aside, err := modules.Lookup(ctx, h, policyAside)
+	aside, err := Lookup(ctx, h, policyAside)
 	switch {
 	case err != nil:
 		return err
@@ -135,7 +133,7 @@ func dropPolicy(ctx context.Context, h modules.Host) error {
 	return h.Remove(ctx, policyAside)
 }
 
-func putBack(ctx context.Context, h modules.Host, aside *modules.Stat) error {
+func putBack(ctx context.Context, h Host, aside *Stat) error {
 	if aside.Mode&fs.ModeSymlink != 0 {
 		return h.Link(ctx, policyPath, aside.Target)
 	}
@@ -143,6 +141,6 @@ func putBack(ctx context.Context, h modules.Host, aside *modules.Stat) error {
 	if err != nil {
 		return err
 	}
-	attributes := modules.Attributes{Owner: aside.Owner, Group: aside.Group, Mode: aside.Mode}
-	return h.WriteFile(ctx, modules.Content{Path: policyPath, Data: theirs, Attributes: attributes})
+	attributes := Attributes{Owner: aside.Owner, Group: aside.Group, Mode: aside.Mode}
+	return h.WriteFile(ctx, Content{Path: policyPath, Data: theirs, Attributes: attributes})
 }

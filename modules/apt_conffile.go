@@ -1,4 +1,4 @@
-package apt
+package modules
 
 import (
 	"bufio"
@@ -9,14 +9,14 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
-
-	"github.com/pgrun/pgrun/modules"
 )
 
 // Pristine reports whether a configuration file is unchanged since its package
 // installed it. It is false for a file that is not in the package.
-func Pristine(ctx context.Context, r modules.Reader, name, path string) (bool, error) {
-	status, err := r.ReadFile(ctx, statusPath, 4*modules.MaxFile)
+//
+// Deprecated: Use apt.Pristine.
+func Pristine(ctx context.Context, r Reader, name, path string) (bool, error) {
+	status, err := r.ReadFile(ctx, statusPath, 4*MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -27,7 +27,7 @@ func Pristine(ctx context.Context, r modules.Reader, name, path string) (bool, e
 	if shipped == "" {
 		return false, nil
 	}
-	text, err := r.ReadFile(ctx, path, modules.MaxFile)
+	text, err := r.ReadFile(ctx, path, MaxFile)
 	if err != nil {
 		return false, err
 	}

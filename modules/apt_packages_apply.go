@@ -1,4 +1,4 @@
-package apt
+package modules
 
 import (
 	"context"
@@ -10,14 +10,12 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/pgrun/pgrun/modules"
 )
 
 // apply plans again after every wait, because another package manager, a repair or
 // newer lists may have changed the state.
-func (m Packages) apply(ctx context.Context, h modules.Host) error {
-	if err := awaitApt(ctx, h, lockWait); err != nil {
+func (m Packages) apply(ctx context.Context, h Host) error {
+	if err := awaitApt(ctx, h, m.lockWait()); err != nil {
 		return err
 	}
 	if err := dropPolicy(ctx, h); err != nil {
@@ -39,7 +37,7 @@ func (m Packages) apply(ctx context.Context, h modules.Host) error {
 		}
 	}
 	if len(p.hold) > 0 {
-		if _, err := h.Exec(ctx, modules.Command{Argv: append([]string{"apt-mark", "hold"}, p.hold...)}); err != nil {
+		if _, err := h.Exec(ctx, Command{Argv: append([]string{"apt-mark", "hold"}, p.hold...)}); err != nil {
 			return fmt.Errorf("holding packages: %w", err)
 		}
 	}
@@ -51,28 +49,28 @@ func (m Packages) apply(ctx context.Context, h modules.Host) error {
 
 // verify checks the result. apt also succeeds when it has installed another package
 // that provides the name.
-func (m Packages) verify(ctx context.Context, r modules.Reader) error {
+func (m Packages) verify(ctx context.Context, r Reader) error {
 	p, err := m.plan(ctx, r)
 	if err != nil || len(p.lacks) == 0 {
 		return err
 	}
-	return modules.Hint(fmt.Errorf("apt-get reported success, but %s", strings.Join(p.reasons(), ", ")),
+	return Hint(fmt.Errorf("apt-get reported success, but %s", strings.Join(p.reasons(), ", ")),
 		"the name may be one that other packages provide: see apt-cache policy; the whole output is in %s on the host", aptLog)
 }
 
-func (m Packages) preseed(ctx context.Context, h modules.Host) error {
+func (m Packages) preseed(ctx context.Context, h Host) error {
 	for _, name := range slices.Sorted(maps.Keys(m.Preseed)) {
-		there, err := modules.Lookup(ctx, h, name)
+		there, err := Lookup(ctx, h, name)
 		if err != nil {
 			return err
 		}
 		if there != nil { // a service may already run with it
 			continue
 		}
-		if err := modules.MakeMissingDir(ctx, h, path.Dir(name)); err != nil {
+		if err := MakeMissingDir(ctx, h, path.Dir(name)); err != nil {
 			return err
 		}
-		content := modules.Content{Path: name, Data: []byte(m.Preseed[name]), Attributes: modules.Root(0o644)}
+		content := Content{Path: name, Data: []byte(m.Preseed[name]), Attributes: Root(0o644)}
 		if err := h.WriteFile(ctx, content); err != nil {
 			return err
 		}
@@ -82,7 +80,7 @@ func (m Packages) preseed(ctx context.Context, h modules.Host) error {
 
 // install installs the packages with package lists that are fresh enough. Where apt
 // does not find what the lists name, it fetches them and tries once more.
-func (m Packages) install(ctx context.Context, h modules.Host, p *plan) error {
+func (m Packages) install(ctx context.Context, h Host, p *plan) error {
 	updated, err := m.freshen(ctx, h, p)
 	if err != nil {
 		return err
@@ -102,7 +100,7 @@ func (m Packages) install(ctx context.Context, h modules.Host, p *plan) error {
 	return m.runApt(ctx, h, p)
 }
 
-func (m Packages) runApt(ctx context.Context, h modules.Host, p *plan) error {
+func (m Packages) runApt(ctx context.Context, h Host, p *plan) error {
 	run := func() error { return aptRun(ctx, h, m.argv(p)) }
 	if m.Fetch {
 		return run()
@@ -113,7 +111,7 @@ func (m Packages) runApt(ctx context.Context, h modules.Host, p *plan) error {
 // freshen fetches the package lists when they are missing or old, or lack a name. A
 // failure is ignored when the old lists have every name: a machine without a
 // network can install from apt's archive.
-func (m Packages) freshen(ctx context.Context, h modules.Host, p *plan) (updated bool, err error) {
+func (m Packages) freshen(ctx context.Context, h Host, p *plan) (updated bool, err error) {
 	fresh, err := listsFresh(ctx, h, listsMaxAge, aptLists, aptStamp)
 	if err != nil {
 		return false, err
@@ -131,7 +129,7 @@ func (m Packages) freshen(ctx context.Context, h modules.Host, p *plan) (updated
 }
 
 // known reports whether apt has a candidate for every name.
-func (m Packages) known(ctx context.Context, r modules.Reader, p *plan) (bool, error) {
+func (m Packages) known(ctx context.Context, r Reader, p *plan) (bool, error) {
 	names := p.install()
 	for i, word := range names {
 		names[i], _, _ = strings.Cut(word, "=")
@@ -144,7 +142,7 @@ func (m Packages) known(ctx context.Context, r modules.Reader, p *plan) (bool, e
 }
 
 func (m Packages) argv(p *plan) []string {
-	argv := aptInstall(lockWait)
+	argv := aptInstall(m.lockWait())
 	if p.held {
 		argv = append(argv, "--allow-change-held-packages")
 	}
@@ -166,7 +164,7 @@ func aptInstall(wait time.Duration) []string {
 
 // staleLists reports whether apt may succeed with newer lists.
 func staleLists(err error) bool {
-	var exit *modules.ExitError
+	var exit *ExitError
 	if !errors.As(err, &exit) {
 		return false
 	}

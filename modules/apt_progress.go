@@ -1,4 +1,4 @@
-package apt
+package modules
 
 import (
 	"context"
@@ -6,8 +6,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/pgrun/pgrun/modules"
 )
 
 // aptPartial has the packages that are being downloaded.
@@ -16,7 +14,7 @@ const aptPartial = "/var/cache/apt/archives/partial"
 // follow tells the operator how far apt is, until stop is called. It reads apt's
 // output, since systemd-run cannot open the file that the option APT::Status-Fd
 // needs.
-func follow(ctx context.Context, r modules.Reader) (stop func()) {
+func follow(ctx context.Context, r Reader) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
@@ -29,8 +27,8 @@ func follow(ctx context.Context, r modules.Reader) (stop func()) {
 				return
 			case <-tick.C:
 			}
-			if text, err := r.ReadFile(ctx, aptLog, modules.MaxFile); err == nil {
-				modules.Status(ctx, "%s", progress(string(text), arriving(ctx, r)))
+			if text, err := r.ReadFile(ctx, aptLog, MaxFile); err == nil {
+				Status(ctx, "%s", progress(string(text), arriving(ctx, r)))
 			}
 		}
 	}()
@@ -41,7 +39,7 @@ func follow(ctx context.Context, r modules.Reader) (stop func()) {
 }
 
 // arriving returns how much is there of the packages that are being downloaded.
-func arriving(ctx context.Context, r modules.Reader) float64 {
+func arriving(ctx context.Context, r Reader) float64 {
 	names, err := r.ReadDir(ctx, aptPartial)
 	if err != nil {
 		return 0

@@ -1,4 +1,4 @@
-package apt
+package modules
 
 import (
 	"context"
@@ -6,17 +6,21 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"net/url"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/internal/openpgp"
 )
 
-// Repository is a deb822 source with a signing key of a known fingerprint.
-type Repository struct {
+// AptRepository is a deb822 source with a signing key of a known fingerprint.
+//
+// Deprecated: Use apt.Repository.
+type AptRepository struct {
 	Name        string // file name below /etc/apt/sources.list.d, without .sources
 	URIs        []string
 	Suites      []string
@@ -24,13 +28,15 @@ type Repository struct {
 	Key         []byte   // armoured or binary OpenPGP key
 	Fingerprint string   // the key's whole fingerprint, which it must have
 	Trusted     bool     // no key; only for a local folder
+
+	Pin map[string]int // apt's priority of this source's packages, by a glob of their names
 }
 
-func (m Repository) String() string { return "apt repository " + m.Name }
+func (m AptRepository) String() string { return "apt repository " + m.Name }
 
 // Check compares the files, and finds out whether the lists were fetched since
 // they were written. It checks the key's fingerprint first.
-func (m Repository) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+func (m AptRepository) Check(ctx context.Context, r Reader) (*Change, error) {
 	if err := m.validate(); err != nil {
 		return nil, err
 	}
@@ -58,14 +64,14 @@ func (m Repository) Check(ctx context.Context, r modules.Reader) (*modules.Chang
 	if len(reasons) == 0 {
 		return nil, nil
 	}
-	return &modules.Change{
+	return &Change{
 		Summary: strings.Join(reasons, ", "), Before: before, After: after,
 		Deadline: updateDeadline + lockWait + time.Minute,
 		Apply:    m.apply,
 	}, nil
 }
 
-func (m Repository) apply(ctx context.Context, h modules.Host) error {
+func (m AptRepository) apply(ctx context.Context, h Host) error {
 	for _, file := range m.files() {
 		change, err := file.Check(ctx, h)
 		if err != nil {
@@ -74,7 +80,7 @@ func (m Repository) apply(ctx context.Context, h modules.Host) error {
 		if change == nil {
 			continue
 		}
-		if err := modules.MakeMissingDir(ctx, h, path.Dir(file.Path)); err != nil {
+		if err := MakeMissingDir(ctx, h, path.Dir(file.Path)); err != nil {
 			return err
 		}
 		if err := change.Apply(ctx, h); err != nil {
@@ -89,21 +95,21 @@ func (m Repository) apply(ctx context.Context, h modules.Host) error {
 	if err != nil {
 		return fmt.Errorf("fetching the lists of %s: %w", m.Name, err)
 	}
-	if err := modules.MakeMissingDir(ctx, h, path.Dir(m.stamp())); err != nil {
+	if err := MakeMissingDir(ctx, h, path.Dir(m.stamp())); err != nil {
 		return err
 	}
-	return h.WriteFile(ctx, modules.Content{Path: m.stamp(), Data: []byte(m.digest()), Attributes: modules.Root(0o644)})
+	return h.WriteFile(ctx, Content{Path: m.stamp(), Data: []byte(m.digest()), Attributes: Root(0o644)})
 }
 
-func (m Repository) sourcesPath() string { return "/etc/apt/sources.list.d/" + m.Name + ".sources" }
+func (m AptRepository) sourcesPath() string { return "/etc/apt/sources.list.d/" + m.Name + ".sources" }
 
-func (m Repository) stamp() string { return "/var/lib/pgrun/apt/" + m.Name }
+func (m AptRepository) stamp() string { return "/var/lib/pgrun/apt/" + m.Name }
 
-func (m Repository) keyPath() string { return "/etc/apt/keyrings/" + m.Name + ".asc" }
+func (m AptRepository) keyPath() string { return "/etc/apt/keyrings/" + m.Name + ".asc" }
 
 // keyText returns the key for apt. It holds only bytes that were parsed and checked.
-func (m Repository) keyText() string {
-	key, err := ParseSigningKey(m.Key)
+func (m AptRepository) keyText() string {
+	key, err := openpgp.Parse(m.Key)
 	if err != nil {
 		return "" // validate has refused it
 	}
@@ -112,18 +118,21 @@ func (m Repository) keyText() string {
 
 // files returns the files in the order of writing, so that apt never sees a
 // source without its key.
-func (m Repository) files() []modules.File {
-	var list []modules.File
-	mode := modules.Root(0o644)
+func (m AptRepository) files() []File {
+	var list []File
+	mode := Root(0o644)
 	if !m.Trusted {
-		list = append(list, modules.File{Path: m.keyPath(), Content: m.keyText(), Attributes: mode})
+		list = append(list, File{Path: m.keyPath(), Content: m.keyText(), Attributes: mode})
 	}
-	// A pin file of that name could make apt prefer other versions.
-	pins := modules.File{Path: "/etc/apt/preferences.d/" + m.Name + ".pref", Absent: true}
-	return append(list, pins, modules.File{Path: m.sourcesPath(), Content: m.sources(), Attributes: mode})
+	// A pin file that nobody asks for could make apt prefer other versions.
+	pins := File{
+		Path: "/etc/apt/preferences.d/" + m.Name + ".pref", Content: m.preferences(),
+		Attributes: mode, Absent: len(m.Pin) == 0,
+	}
+	return append(list, pins, File{Path: m.sourcesPath(), Content: m.sources(), Attributes: mode})
 }
 
-func (m Repository) sources() string {
+func (m AptRepository) sources() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "Types: deb\nURIs: %s\nSuites: %s\n", strings.Join(m.URIs, " "), strings.Join(m.Suites, " "))
 	if len(m.Components) > 0 {
@@ -137,7 +146,23 @@ func (m Repository) sources() string {
 	return text.String()
 }
 
-func (m Repository) digest() string {
+// preferences pins by the host that the packages come from.
+func (m AptRepository) preferences() string {
+	var stanzas []string
+	for _, uri := range m.URIs {
+		origin := ""
+		if u, err := url.Parse(uri); err == nil {
+			origin = u.Hostname()
+		}
+		for _, glob := range slices.Sorted(maps.Keys(m.Pin)) {
+			stanza := fmt.Sprintf("Package: %s\nPin: origin %q\nPin-Priority: %d\n", glob, origin, m.Pin[glob])
+			stanzas = append(stanzas, stanza)
+		}
+	}
+	return strings.Join(stanzas, "\n")
+}
+
+func (m AptRepository) digest() string {
 	sum := sha256.New()
 	for _, file := range m.files() {
 		fmt.Fprintf(sum, "%s %d\n%s", file.Path, len(file.Content), file.Content)
@@ -151,14 +176,14 @@ var sourceWord = regexp.MustCompile(`^[!-~]+$`)
 
 // validate refuses values that would add a field or a source to the file, and
 // checks the key.
-func (m Repository) validate() error {
+func (m AptRepository) validate() error {
 	if !sourceName.MatchString(m.Name) {
 		return fmt.Errorf("%q is not a valid name of a package source", m.Name)
 	}
 	if len(m.URIs) == 0 || len(m.Suites) == 0 {
 		return fmt.Errorf("package source %s: URIs and suites are needed", m.Name)
 	}
-	for _, value := range slices.Concat(m.URIs, m.Suites, m.Components) {
+	for _, value := range slices.Concat(m.URIs, m.Suites, m.Components, slices.Collect(maps.Keys(m.Pin))) {
 		if !sourceWord.MatchString(value) {
 			return fmt.Errorf("package source %s: %q is not a single word", m.Name, value)
 		}
@@ -170,7 +195,7 @@ func (m Repository) validate() error {
 }
 
 // local refuses a repository without a signature unless it is a local folder.
-func (m Repository) local() error {
+func (m AptRepository) local() error {
 	for _, uri := range m.URIs {
 		if !strings.HasPrefix(uri, "file:/") && !strings.HasPrefix(uri, "copy:/") {
 			return fmt.Errorf("package source %s: %s is not a local folder (file:/...), so it needs a key", m.Name, uri)
@@ -179,14 +204,20 @@ func (m Repository) local() error {
 	return nil
 }
 
-func (m Repository) checkKey() error {
-	key, err := ParseSigningKey(m.Key)
+func (m AptRepository) checkKey() error {
+	key, err := openpgp.Parse(m.Key)
 	if err != nil {
 		return fmt.Errorf("the key of package source %s: %w", m.Name, err)
 	}
 	if want := strings.ToUpper(strings.ReplaceAll(m.Fingerprint, " ", "")); key.Fingerprint != want {
-		return modules.Hint(fmt.Errorf("the key of package source %s has the fingerprint %s, not %s", m.Name, key.Fingerprint, want),
+		return Hint(fmt.Errorf("the key of package source %s has the fingerprint %s, not %s", m.Name, key.Fingerprint, want),
 			"get the key from its owner again and compare the fingerprint over another channel; nothing was written")
 	}
 	return nil
 }
+
+// Fingerprints returns those of the primary keys in an OpenPGP key file, armoured or binary,
+// in capital hexadecimal digits.
+//
+// Deprecated: Use apt.ParseSigningKey. A package source takes a file with one key only.
+func Fingerprints(key []byte) ([]string, error) { return openpgp.Fingerprints(key) }

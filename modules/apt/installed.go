@@ -1,0 +1,55 @@
+//nolint:staticcheck // what is deprecated in modules implements this package
+package apt
+
+import (
+	"context"
+
+	"github.com/pgrun/pgrun/modules"
+)
+
+// Package is a package in dpkg's status file.
+type Package struct {
+	Name      string
+	Arch      string
+	Version   string
+	Selection string // what is wanted: install, hold, deinstall, purge
+	State     string // installed, unpacked, half-configured, config-files, ...
+	Damaged   bool   // dpkg was interrupted while it unpacked: it must be installed again
+}
+
+// Installed reports whether the package can be used. That is also true while it
+// waits for triggers.
+func (p Package) Installed() bool { return modules.Package(p).Installed() }
+
+// Interrupted reports whether dpkg was interrupted while it worked on the package.
+func (p Package) Interrupted() bool { return modules.Package(p).Interrupted() }
+
+// InstalledPackages reads dpkg's status file, and the journal that an interrupted
+// dpkg leaves. The keys are name and name:arch. Packages that are not fully
+// installed are included.
+func InstalledPackages(ctx context.Context, r modules.Reader) (map[string]Package, error) {
+	found, err := modules.InstalledPackages(ctx, r)
+	return converted(found, func(p modules.Package) Package { return Package(p) }), err
+}
+
+// InstalledVersion returns the version of a package, "" when it is not installed.
+func InstalledVersion(ctx context.Context, r modules.Reader, name string) (string, error) {
+	return modules.InstalledVersion(ctx, r, name)
+}
+
+// Pristine reports whether a configuration file is unchanged since its package
+// installed it. It is false for a file that is not in the package.
+func Pristine(ctx context.Context, r modules.Reader, name, path string) (bool, error) {
+	return modules.Pristine(ctx, r, name, path)
+}
+
+func converted[From, To any](byName map[string]From, convert func(From) To) map[string]To {
+	if byName == nil {
+		return nil
+	}
+	all := make(map[string]To, len(byName))
+	for name, value := range byName {
+		all[name] = convert(value)
+	}
+	return all
+}
