@@ -95,6 +95,11 @@ func stepIndex(n *yaml.Node, path string) (next *yaml.Node, rest string) {
 	return n.Content[i], rest
 }
 
+// Merge lays over on under, as Merger.Merge does.
+//
+// Deprecated: Use a Merger, which merges the same two nodes only once.
+func Merge(under, over *yaml.Node) *yaml.Node { return Merger{}.Merge(under, over) }
+
 // Merger merges nodes. It remembers what it has merged, and returns the same
 // node for the same two: hosts whose values come from the same places share them.
 type Merger map[[2]*yaml.Node]*yaml.Node

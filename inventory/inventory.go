@@ -5,6 +5,11 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
+// Conventional returns the groups that the roles of the first release knew.
+//
+// Deprecated: Use Inventory.KnownGroups, which follows the program's registry.
+func Conventional() []string { return []string{"etcd", "postgres", "balancers", "backup", "monitor"} }
+
 // Host is a host with its merged variables.
 type Host struct {
 	Name   string

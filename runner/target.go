@@ -208,6 +208,14 @@ func (e *FailureError) Error() string { return e.Err.Error() }
 
 func (e *FailureError) Unwrap() error { return e.Err }
 
+// ErrUnreachable matches a FailureError of KindUnreachable in errors.Is.
+var ErrUnreachable = errors.New("unreachable")
+
+// Is reports whether the target is ErrUnreachable, and the host could not be reached.
+func (e *FailureError) Is(target error) bool {
+	return target == ErrUnreachable && e.Kind == KindUnreachable
+}
+
 // Unreached names those of the peers that this run does not reach: --limit excludes them, or
 // they have failed.
 func (o *Observer) Unreached(peers []Peer) []string {

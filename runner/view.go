@@ -23,6 +23,19 @@ type Peer struct {
 // In reports whether the peer is in a group.
 func (p Peer) In(group string) bool { return slices.Contains(p.Groups, group) }
 
+// WithPublished returns the peer with what its roles publish, by role.
+//
+// Deprecated: Set Told.
+func (p Peer) WithPublished(published map[string]json.RawMessage) Peer {
+	p.Told = published
+	return p
+}
+
+// AllPublished returns what the peer's roles publish, by role.
+//
+// Deprecated: Read Told.
+func (p Peer) AllPublished() map[string]json.RawMessage { return p.Told }
+
 // Published returns what a role of a peer publishes, and whether it publishes
 // anything.
 func Published[T any](p Peer, role string) (T, bool) {

@@ -78,10 +78,10 @@ func New() runner.Role {
 // Publish tells the other hosts where this member answers.
 func (r *Role) Publish(v *runner.View) any {
 	secured := runner.Section[*pki.Role](v)
+	client, peer := secured.Address(v.Host.Address, r.ClientPort), secured.Address(v.Host.Address, r.PeerPort)
 	return api.Published{
-		Client:  secured.Address(v.Host.Address, r.ClientPort),
-		Peer:    secured.Address(v.Host.Address, r.PeerPort),
-		DataDir: r.dataDir(v),
+		Client: client, Peer: peer, DataDir: r.dataDir(v),
+		Name: v.Host.Name, ClientURL: client.String(), PeerURL: peer.String(),
 	}
 }
 

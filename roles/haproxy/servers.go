@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
+	"github.com/pgrun/pgrun/roles/published"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -86,6 +87,17 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 		}
 	}
 	return claims
+}
+
+// Publish tells a program's own roles where the balancer listens. pgrun's roles read its claims.
+func (r *Role) Publish(v *runner.View) any {
+	address, ok := r.address(v)
+	if !ok {
+		return nil
+	}
+	ports := []int{r.WritesPort, r.ReplicasPort, r.SynchronousPort, r.AsynchronousPort, r.StatisticsPort}
+	ports = slices.DeleteFunc(ports, func(port int) bool { return port == 0 })
+	return published.HAProxy{Address: address.String(), WritesPort: r.WritesPort, Ports: ports}
 }
 
 // address is where a client reaches this balancer and no other: not one that

@@ -181,6 +181,7 @@ func (r *Role) Publish(v *runner.View) any {
 	postgres := postgresSection(v)
 	return rest.Published{
 		REST: r.address(v, v.Host.Address), PostgresPort: postgres.Port, RTO: r.RTO, Shared: r.shared(postgres),
+		RESTPort: r.RestPort, Synchronous: r.publishedMode(v), DataDir: postgres.DataDir,
 	}
 }
 

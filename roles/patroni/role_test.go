@@ -107,7 +107,11 @@ func TestPublish(t *testing.T) {
 			t.Errorf("%s publishes %+v, %v", p.Name, got, ok)
 		}
 		got.Shared = rest.Shared{}
-		if want := (rest.Published{REST: runner.HTTP(p.Address, 8008), PostgresPort: 5433, RTO: "fast"}); ok && got != want {
+		want := rest.Published{
+			REST: runner.HTTP(p.Address, 8008), PostgresPort: 5433, RTO: "fast",
+			RESTPort: 8008, Synchronous: "on", DataDir: "/var/lib/postgresql",
+		}
+		if ok && got != want {
 			t.Errorf("%s publishes %+v", p.Name, got)
 		}
 	}

@@ -28,6 +28,17 @@ func (r *Role) waitsForStandby(v *runner.View) bool {
 	return r.SynchronousMode != synchronousOff && (r.SynchronousMode != synchronousAuto || survivesLoss(v))
 }
 
+// publishedMode decides auto as far as the inventory can: whether commits wait for a standby.
+func (r *Role) publishedMode(v *runner.View) string {
+	switch {
+	case r.SynchronousMode != synchronousAuto:
+		return r.SynchronousMode
+	case survivesLoss(v):
+		return synchronousOn
+	}
+	return synchronousOff
+}
+
 // modeIsOff reports whether the dynamic configuration has synchronous_mode off, or not at all.
 // It is false if the member does not tell.
 func modeIsOff(ctx context.Context, reader modules.Reader, member runner.Peer) bool {

@@ -111,7 +111,7 @@ func (c Cluster) Target(t testing.TB, host, role string, h modules.Host, check b
 	if patience == 0 {
 		patience = 2 * time.Second
 	}
-	steps := newSteps(h, check)
+	steps := newSteps(h, role, check)
 	if !check {
 		steps.engine.Signer, steps.engine.Reacher, steps.engine.Holder = c.signer(t, host), c.Reach, c.Hold
 	}
@@ -119,7 +119,10 @@ func (c Cluster) Target(t testing.TB, host, role string, h modules.Host, check b
 		steps.engine.Mask.Add(config.SecretsIn(section)...)
 	}
 	observer := c.Observer(t, host, role, steps.engine.Reader())
-	return runner.NewTarget(observer, strict{steps.engine.For(role, "")}, check, patience), steps
+	if ofPgrun(c.Role(t, host, role)) {
+		steps.roleEngine = strict{steps.roleEngine}
+	}
+	return runner.NewTarget(observer, steps, check, patience), steps
 }
 
 // signer signs as the controller does, if the registry has a role for that.

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/preflight"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -66,5 +68,18 @@ func TestStepsAreRecordedAndSecretsHidden(t *testing.T) {
 	target.Skip(t.Context(), "later", "the word is s3cret")
 	if got, want := steps.String(), "skipped: later (the word is ***)\n"; got != want {
 		t.Errorf("steps are %q, want %q", got, want)
+	}
+}
+
+func TestOnlyRolesOfPgrunMustGiveAttributes(t *testing.T) {
+	c := cluster()
+	c.Registry = append(c.Registry, runner.Entry{Name: preflight.Name, New: preflight.New})
+	for role, refused := range map[string]bool{"greeter": false, preflight.Name: true} {
+		for _, m := range []modules.Module{modules.Directory{Path: "/etc/x"}, modules.File{Path: "/etc/y"}} {
+			target, _ := c.Target(t, "db1", role, fake.New(), false)
+			if err := target.Ensure(t.Context(), m); (err != nil) != refused {
+				t.Errorf("%s, %s: error %v, want one: %t", role, m, err, refused)
+			}
+		}
 	}
 }

@@ -3,6 +3,7 @@ package roletest
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"strings"
 	"time"
 
@@ -26,8 +27,11 @@ type Report struct {
 	Gap  time.Duration // how long clients cannot write
 }
 
-// Steps records the steps of a role and everything that it tells the operator.
+// Steps records the steps of a role and everything that it tells the operator. It is the
+// runner.Engine of the role's Target.
 type Steps struct {
+	roleEngine
+	hidden   []string
 	engine   engine.Engine
 	list     []Step
 	reports  []Report
@@ -36,8 +40,12 @@ type Steps struct {
 	figures  map[string]int64
 }
 
-func newSteps(h modules.Host, check bool) *Steps {
+// roleEngine gives Steps the methods of an engine without an exported field.
+type roleEngine = runner.Engine
+
+func newSteps(h modules.Host, role string, check bool) *Steps {
 	s := &Steps{}
+	s.roleEngine = s.engine.For(role, "")
 	s.engine.Host, s.engine.Send = h, s.record
 	if check {
 		s.engine.Preview = modules.NewPreview(h)
@@ -64,6 +72,13 @@ func (s *Steps) record(e runner.Event) {
 	case runner.EventPlan:
 		s.plan = append(s.plan, report)
 	}
+}
+
+// ofPgrun reports whether a role is one of pgrun's, which are held to strict. A program's own
+// role may leave owner, group and mode as they are.
+func ofPgrun(role runner.Role) bool {
+	kind := reflect.Indirect(reflect.ValueOf(role)).Type()
+	return strings.HasPrefix(kind.PkgPath(), "github.com/pgrun/pgrun/roles/")
 }
 
 // strict refuses modules whose result would depend on the state of the host
@@ -99,6 +114,15 @@ func withoutAttributes(m modules.Module) error {
 	}
 	return nil
 }
+
+// Hide keeps values out of the steps from now on.
+func (s *Steps) Hide(values ...string) {
+	s.hidden = append(s.hidden, values...)
+	s.roleEngine.Hide(values...)
+}
+
+// Hidden returns the values that the role asked to hide.
+func (s *Steps) Hidden() []string { return s.hidden }
 
 // WantsAgain reports whether the role asked to act once more.
 func (s *Steps) WantsAgain() bool { return s.engine.Again }

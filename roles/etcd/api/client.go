@@ -93,6 +93,9 @@ type Published struct {
 	Client  runner.Address
 	Peer    runner.Address // for the other members
 	DataDir string
+
+	// Programs read these through package published.
+	Name, ClientURL, PeerURL string
 }
 
 // PublishedBy returns what a host publishes, and whether it is in the group etcd.

@@ -139,6 +139,11 @@ type Published struct {
 	// leader is replaced: fast, norm, safe, wide.
 	RTO    string
 	Shared Shared
+
+	// Programs read these through package published.
+	RESTPort    int
+	Synchronous string
+	DataDir     string
 }
 
 // Shared has digests of the settings that must be the same on all members.
