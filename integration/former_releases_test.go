@@ -98,7 +98,8 @@ const storedChecksum = "SELECT count(*), md5(string_agg(s::text, ',' ORDER BY n)
 func (c *cluster) store(t *testing.T) string {
 	t.Helper()
 	leader := c.leader(t)
-	app(t, leader, "CREATE TABLE stored AS SELECT n, md5(random()::text) FROM generate_series(1, 100000) n")
+	// As the owner: the next run would have to grant a superuser's table to the readers.
+	app(t, leader, "SET ROLE app; CREATE TABLE stored AS SELECT n, md5(random()::text) FROM generate_series(1, 1e5) n")
 	return app(t, leader, storedChecksum)
 }
 
