@@ -67,7 +67,7 @@ func TestHelpIsComplete(t *testing.T) {
 		}
 	}
 	p := &program{}
-	for _, verb := range p.app().Commands {
+	for _, verb := range p.app().VisibleCommands() {
 		if !strings.Contains(helpTemplate, "\n  "+verb.Name) {
 			t.Errorf("the help does not tell of the verb %s", verb.Name)
 		}

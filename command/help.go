@@ -26,6 +26,8 @@ Verbs (pgrun VERB --help)
   connect                  show how to connect to the cluster, or start psql
   user-data                print cloud-init user data that builds the cluster
   role [NAME]              print the keys of a role, their defaults and reasons
+  completion SHELL         print the completion script for bash, zsh or fish
+  man                      print the man page
   version                  print the version, as --version does
 
 What to run on

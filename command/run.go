@@ -119,8 +119,24 @@ func checkFlags(c *cli.Context) error {
 		return usagef("--forks %d: at least 1", c.Int("forks"))
 	case c.IsSet("as") && !c.Bool("local"):
 		return usagef("--as names this machine for --local, and there is no --local")
+	case c.Bool("local") && !listOnly(c):
+		return canBeHost(runtime.GOOS)
 	}
 	return nil
+}
+
+// canBeHost refuses --local on a system that is a controller only.
+func canBeHost(goos string) error {
+	if goos == "linux" {
+		return nil
+	}
+	return usagef("--local makes this machine a host of the cluster, and hosts run Linux, not %s: "+
+		"leave --local out to reach them over SSH", goos)
+}
+
+// listOnly reports whether the flags ask for no run.
+func listOnly(c *cli.Context) bool {
+	return c.Bool("list-hosts") || c.Bool("list-tasks") || c.Bool("syntax-check")
 }
 
 // options reads the inventory and the playbook, with more variables than those of -e. What is
@@ -139,7 +155,7 @@ func (p *program) options(c *cli.Context, name string, more ...string) (control.
 		Limit:    c.String("limit"), Tags: splitTags(c, "tags"), SkipTags: splitTags(c, "skip-tags"),
 		Check: c.Bool("check"), Local: c.Bool("local"), As: c.String("as"),
 		Patience: control.PatiencePushed, NoRestart: c.Bool("no-restart"),
-		ListOnly: c.Bool("list-hosts") || c.Bool("list-tasks") || c.Bool("syntax-check"),
+		ListOnly: listOnly(c),
 	}
 	inv.WarnUnread(problems)
 	warnAnsible(problems)

@@ -1,0 +1,149 @@
+package command
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/pgrun/pgrun/command/internal/shell"
+	"github.com/pgrun/pgrun/roles"
+)
+
+const completedInventory = `all:
+  vars:
+    cluster: {name: orders}
+    postgres:
+      roles: [{name: app, password: !command [touch, ran]}]
+      databases: [{name: shop}]
+  children:
+    postgres: {hosts: {"db[1:2]": {ansible_password: !command [touch, ran]}}}
+    balancers: {hosts: {lb1: {}}}
+`
+
+// inCompletedFolder makes the working folder one with inventories and playbooks.
+func inCompletedFolder(t *testing.T) {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	if err := os.Mkdir("stage", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range map[string]string{
+		"inventory.yml":   completedInventory,
+		"stage/hosts.yml": "etcd: {hosts: {test1: {}}}",
+		"stage/notes.txt": "",
+		"mine.yml":        "- {hosts: all, roles: [{role: os, tags: [base, early]}, nonsense]}",
+		"broken.yml":      "{[",
+	} {
+		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := syscall.Mkfifo("pipe", 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// completed returns the words that a line can be completed to. ^ is the cursor, if that is not at the end.
+func completed(typed string) string {
+	before, after, _ := strings.Cut(typed, "^")
+	line := shell.Read("pgrun "+before, after)
+	var words []string
+	for _, choice := range (&program{registry: roles.Registry()}).complete(line) {
+		words = append(words, line.Word+choice.Rest)
+	}
+	slices.Sort(words)
+	return strings.Join(slices.Compact(words), " ")
+}
+
+func TestComplete(t *testing.T) {
+	inCompletedFolder(t)
+	for typed, want := range map[string]string{
+		"s":                                   "site.yml stage/ status switchover.yml",
+		"m":                                   "man mine.yml",
+		"inv":                                 "inventory",
+		"_":                                   "",
+		"stage/":                              "stage/hosts.yml",
+		"-C -l db1 rol":                       "role rolling-upgrade.yml",
+		"site.yml s":                          "",
+		"site.yml --li":                       "--limit --list-hosts --list-tasks",
+		"--li^ status":                        "--limit",
+		"site.yml -i":                         "-i",
+		"role -":                              "--help",
+		"version ":                            "--help",
+		"site.yml -i stage/":                  "stage/hosts.yml stage/notes.txt",
+		"site.yml --inventory=sta":            "--inventory=stage/",
+		"site.yml -l ":                        "all balancers db1 db2 lb1 postgres",
+		"-l d^ site.yml":                      "db1 db2",
+		"site.yml -Cl l":                      "lb1",
+		"site.yml -ll":                        "-llb1",
+		"site.yml --limit=db1,l":              "--limit=db1,lb1",
+		"site.yml -l 'all:!d":                 "all:!db1 all:!db2",
+		"site.yml -l @m":                      "@mine.yml",
+		"-i stage/hosts.yml status -l ":       "all etcd test1",
+		"status -l t^ -i stage/hosts.yml":     "test1",
+		"status -i broken.yml -l ":            "",
+		"status -i missing.yml -l ":           "",
+		"status -i pipe -l ":                  "",
+		"site.yml --local --as ":              "db1 db2 lb1",
+		"inventory --host ":                   "db1 db2 lb1",
+		"inventory --explain l":               "lb1",
+		"inventory --graph ":                  "all balancers postgres",
+		"switchover.yml -e ":                  "to=",
+		"switchover.yml -e to=d":              "to=db1 to=db2",
+		"-e h^ remove-node.yml":               "host=",
+		"reinit.yml -e 'a=b host=l":           "a=b host=lb1",
+		"restore.yml -e consent=":             "consent=orders",
+		"backup.yml -e type=":                 "type=diff type=full type=incr",
+		"site.yml -e @b":                      "@broken.yml",
+		"-t etc":                              "etcd",
+		"mine.yml --skip-tags base,":          "base,base base,early",
+		"broken.yml -t ":                      "",
+		"pipe -e to":                          "",
+		"role pa":                             "pacemaker patroni",
+		"completion ":                         "bash fish zsh",
+		"init --topology s":                   "simple",
+		"status --output ":                    "json text",
+		"drill --kill ":                       "balancer etcd leader replica",
+		"drill --yes ":                        "orders",
+		"user-data --arch ":                   "amd64 arm64",
+		"connect --role ":                     "app",
+		"connect --database ":                 "shop",
+		"connect --exec -- --com":             "",
+		"site.yml --forks ":                   "",
+		"site.yml --no-such-flag --output js": "json",
+	} {
+		if got := completed(typed); got != want {
+			t.Errorf("%q: got %q, want %q", typed, got, want)
+		}
+	}
+	if ran, _ := filepath.Glob("ran"); ran != nil {
+		t.Error("completing ran a !command")
+	}
+}
+
+func TestEachFlagAndVerbIsDescribed(t *testing.T) {
+	p := &program{}
+	help := p.complete(shell.Line{Word: "--"})
+	for _, verb := range p.app().VisibleCommands() {
+		help = append(help, typing{program: p}.verbNames(verb.Name)...)
+		help = append(help, p.complete(shell.Line{Before: []string{verb.Name}, Word: "--"})...)
+	}
+	for _, choice := range help {
+		if choice.About == "" {
+			t.Errorf("the help has no entry for %q, so the man page and the completion have none", choice.Rest)
+		}
+	}
+}
+
+func TestOnlyLinuxIsAHost(t *testing.T) {
+	if err := canBeHost("linux"); err != nil {
+		t.Error(err)
+	}
+	var said strings.Builder
+	if code := tell(&said, canBeHost("darwin")); code != 4 || !strings.Contains(said.String(), "leave --local out") {
+		t.Errorf("exit %d: %s", code, &said)
+	}
+}

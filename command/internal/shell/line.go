@@ -1,0 +1,71 @@
+package shell
+
+import (
+	"os"
+	"regexp"
+	"strings"
+)
+
+// Line is a command line that is being typed, without the program's name.
+type Line struct {
+	Before []string
+	Word   string // up to the cursor
+	After  []string
+}
+
+var (
+	// A word may end within quotes, since it is not finished.
+	word       = regexp.MustCompile(`(?s)(?:\\.?|'[^']*'?|"(?:\\.?|[^"\\])*"?|[^\s\\'"])+`)
+	piece      = regexp.MustCompile(`(?s)\\.?|'[^']*'?|"(?:\\.?|[^"\\])*"?|[^\\'"]+`)
+	inQuotes   = regexp.MustCompile("\\\\[\\\\\"$`]|\"|\\$\\w+|\\$\\{\\w+\\}")
+	assignment = regexp.MustCompile(`^\w+=`)
+)
+
+// Read splits the text before and after the cursor as a shell would. It puts in
+// ~ and exported variables, and runs nothing.
+func Read(before, after string) Line {
+	text := before + after
+	var line Line
+	for _, at := range word.FindAllStringIndex(text, -1) {
+		raw := text[at[0]:at[1]]
+		switch {
+		case at[0] > len(before):
+			line.After = append(line.After, unquote(raw))
+		case at[1] >= len(before):
+			line.Word = unquote(before[at[0]:])
+		case raw == "\\\n", len(line.Before) == 0 && assignment.MatchString(raw):
+		default:
+			line.Before = append(line.Before, unquote(raw))
+		}
+	}
+	if len(line.Before) > 0 {
+		line.Before = line.Before[1:]
+	}
+	return line
+}
+
+func unquote(raw string) string {
+	home := ""
+	if strings.HasPrefix(raw, "~/") {
+		home, raw = os.Getenv("HOME"), raw[1:]
+	}
+	return home + piece.ReplaceAllStringFunc(raw, func(text string) string {
+		switch text[0] {
+		case '\\':
+			return strings.TrimPrefix(text[1:], "\n")
+		case '\'':
+			return strings.Trim(text, "'")
+		case '"':
+			return inQuotes.ReplaceAllStringFunc(text, unquoteDouble)
+		}
+		return os.ExpandEnv(text)
+	})
+}
+
+// unquoteDouble returns what a match of inQuotes stands for.
+func unquoteDouble(text string) string {
+	if text[0] == '$' {
+		return os.ExpandEnv(text)
+	}
+	return text[1:]
+}
