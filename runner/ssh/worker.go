@@ -92,6 +92,9 @@ func (c *Client) late(limit time.Duration, output *noise, stderr string) error {
 
 // silent returns the error for a command without an answer.
 func (c *Client) silent(exit int, output *noise, stderr string) error {
+	if err := c.unloadable(exit, stderr); err != nil {
+		return err
+	}
 	switch {
 	case c.become && aboutSudo(stderr):
 		return c.noSudo(stderr)
