@@ -52,12 +52,19 @@ func (s Self) For(goos, goarch string) (string, error) {
 		return s.executable, nil
 	}
 	path := filepath.Join(filepath.Dir(s.executable), fmt.Sprintf("pgrun-%s-%s", goos, goarch))
+	this := thisBuild()
 	if _, err := os.Stat(path); err != nil {
-		return "", fmt.Errorf("the host is %s/%s and this pgrun is %s/%s: put the binary of that platform at %s",
-			goos, goarch, runtime.GOOS, runtime.GOARCH, path)
+		return "", fmt.Errorf("the host is %s/%s and this pgrun is %s/%s: put the binary of that platform at %s; "+
+			"take it from the same release, or build it: %s",
+			goos, goarch, runtime.GOOS, runtime.GOARCH, path, howToBuild(this, goos, goarch, path))
 	}
 	if err := owned(path); err != nil {
 		return "", err
+	}
+	if other := otherVersion(this, path); other != "" {
+		return "", fmt.Errorf("%s is %s and this pgrun is %s, and only the same versions understand each other: "+
+			"take it from the same release, or build it: %s",
+			path, other, versionOf(this), howToBuild(this, goos, goarch, path))
 	}
 	return path, nil
 }
