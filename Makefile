@@ -36,11 +36,16 @@ bin/pgrun: $(SOURCES)
 	$(BUILD) -o $@ .
 
 # A controller of another platform looks for pgrun-<os>-<arch> beside itself.
-# Beside the binaries: licences, a bill of materials, SHA256SUMS.
+# Beside the binaries: .deb packages, archives for macOS, licences, a bill of materials, SHA256SUMS.
+MAC_ARCHES ?= $(ARCHES)
+DIST       := dist
+NFPM       := github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 release:
-	rm -rf dist
-	for arch in $(ARCHES); do GOOS=linux GOARCH=$$arch $(BUILD) -o dist/pgrun-linux-$$arch . || exit; done
-	$(GO) run ./integration/cmd/release
+	rm -rf "$(DIST)"
+	for platform in $(ARCHES:%=linux-%) $(MAC_ARCHES:%=darwin-%); do \
+	  GOOS=$${platform%-*} GOARCH=$${platform#*-} $(BUILD) -o "$(DIST)/pgrun-$$platform" . || exit; \
+	done
+	$(GO) run ./integration/cmd/release -dist "$(DIST)" -nfpm $(NFPM)
 
 # Three database hosts and two balancers, from bare systems to a running cluster.
 # The hosts' image is built while the programs are compiled.

@@ -1,5 +1,6 @@
 // Command release writes what goes with the binaries of a release: the
-// licences of the modules in them, a bill of materials, and checksums of all.
+// licences of the modules in them, a bill of materials, Debian packages,
+// archives for macOS, and checksums of all.
 package main
 
 import (
@@ -8,11 +9,13 @@ import (
 	"debug/buildinfo"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -22,13 +25,16 @@ import (
 var licence = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|copyright)(\.|-|$)`)
 
 func main() {
-	if err := write("dist"); err != nil {
+	dist := flag.String("dist", "dist", "the folder with the binaries")
+	nfpm := flag.String("nfpm", "", "nfpm's package and version, for go run")
+	flag.Parse()
+	if err := write(*dist, *nfpm); err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
 		os.Exit(1)
 	}
 }
 
-func write(dist string) error {
+func write(dist, nfpm string) error {
 	binaries, err := filepath.Glob(filepath.Join(dist, "pgrun-*-*"))
 	if err != nil || len(binaries) == 0 {
 		return errors.Join(err, fmt.Errorf("no binary in %s", dist))
@@ -50,7 +56,42 @@ func write(dist string) error {
 			return err
 		}
 	}
+	if err := pack(dist, nfpm, notices); err != nil {
+		return err
+	}
 	return checksums(dist)
+}
+
+// pack writes the packages and the archives.
+func pack(dist, nfpm string, notices []byte) error {
+	scratch, err := os.MkdirTemp("", "pgrun-release-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(scratch)
+	pgrun, err := runnable(dist, scratch)
+	if err != nil {
+		return err
+	}
+	r, err := gather(dist, pgrun, notices)
+	if err != nil {
+		return err
+	}
+	if err := r.debs(nfpm, scratch); err != nil {
+		return err
+	}
+	return r.archives()
+}
+
+// runnable returns a pgrun for this machine, and builds one if the release has none.
+func runnable(dist, scratch string) (string, error) {
+	path := filepath.Join(dist, "pgrun-"+runtime.GOOS+"-"+runtime.GOARCH)
+	if _, err := os.Stat(path); err == nil {
+		return filepath.Abs(path)
+	}
+	path = filepath.Join(scratch, "pgrun")
+	_, err := output("go", "build", "-buildvcs=auto", "-o", path, ".")
+	return path, err
 }
 
 // modulesOf reads from the binaries themselves what is in them.

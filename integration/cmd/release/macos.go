@@ -1,0 +1,66 @@
+package main
+
+import (
+	"archive/tar"
+	"bytes"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// archives replaces each macOS binary by an archive: without the Linux workers beside it, it
+// can reach no host.
+func (r *release) archives() error {
+	controllers, err := filepath.Glob(filepath.Join(r.dist, "pgrun-darwin-*"))
+	if err != nil {
+		return err
+	}
+	for _, controller := range controllers {
+		archive, err := r.archive(controller)
+		if err != nil {
+			return err
+		}
+		if err := os.WriteFile(controller+".tar.gz", compressed(archive), 0o644); err != nil {
+			return err
+		}
+		if err := os.Remove(controller); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// archive returns a tar of the folder pgrun.
+func (r *release) archive(controller string) ([]byte, error) {
+	programs := map[string]string{"pgrun": controller}
+	for _, worker := range r.workers {
+		programs[filepath.Base(worker)] = worker
+	}
+	// The folders have entries, so that the umask cannot make them writable for others, which pgrun refuses.
+	files := map[string][]byte{"": nil, "completions/": nil}
+	maps.Copy(files, r.texts)
+	for name, path := range programs {
+		data, err := os.ReadFile(path)
+		if err != nil {
+			return nil, err
+		}
+		files[name] = data
+	}
+	var out bytes.Buffer
+	w := tar.NewWriter(&out)
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		header := &tar.Header{Name: "pgrun/" + name, Size: int64(len(files[name])), Mode: 0o644, ModTime: r.time}
+		if files[name] == nil || programs[name] != "" {
+			header.Mode = 0o755
+		}
+		if err := w.WriteHeader(header); err != nil {
+			return nil, err
+		}
+		if _, err := w.Write(files[name]); err != nil {
+			return nil, err
+		}
+	}
+	err := w.Close()
+	return out.Bytes(), err
+}
