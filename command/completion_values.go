@@ -72,8 +72,12 @@ func fixedValues(name string) []string {
 		return []string{service.Leader, service.Replica, service.Balancer, service.Etcd}
 	case "type":
 		return []string{"full", "diff", "incr"}
-	case "force", "latest", "end":
+	case "force", "end":
 		return []string{"true"}
+	case "latest":
+		return []string{"true", "incomplete"}
+	case "keep":
+		return []string{"leader"}
 	case "without":
 		return []string{"archive"}
 	}

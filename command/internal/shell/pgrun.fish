@@ -3,9 +3,9 @@ function __pgrun_complete
     set -l program (string replace -r '^~/' $HOME/ -- (commandline -opc)[1])
     command -q -- $program; or return
     set -l before (commandline -pc | string collect)
-    set -l after (string sub -s (math (string length -- "$before") + 1) -- (commandline -p | string collect))
     set -l word (commandline -tc | string unescape)
-    for line in (command $program __complete -- "$before" "$after" 2>/dev/null </dev/null)
+    # While it completes, fish shows nothing of what follows the cursor.
+    for line in (command $program __complete -- "$before" '' 2>/dev/null </dev/null)
         printf '%s%s\n' "$word" $line
     end
 end
