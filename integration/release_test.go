@@ -4,6 +4,7 @@ package integration
 
 import (
 	"bytes"
+	"debug/macho"
 	"encoding/json"
 	"os"
 	"os/exec"
@@ -30,11 +31,18 @@ func TestRelease(t *testing.T) {
 	if !bytes.Equal(sums[0], sums[1]) {
 		t.Errorf("two builds differ:\n%s\n%s", sums[0], sums[1])
 	}
-	for _, name := range []string{"pgrun-linux-" + runtime.GOARCH, "THIRD-PARTY.txt", "pgrun.cdx.json"} {
+	for _, name := range []string{
+		"pgrun-linux-" + runtime.GOARCH, "THIRD-PARTY.txt", "pgrun.cdx.json",
+		filepath.Base(debIn(t, dist)), "pgrun-darwin-" + runtime.GOARCH + ".tar.gz",
+	} {
 		if !strings.Contains(string(sums[0]), "  "+name+"\n") {
 			t.Errorf("%s has no checksum:\n%s", name, sums[0])
 		}
 	}
+	if name := filepath.Base(debIn(t, dist)); strings.HasPrefix(name, "pgrun_0.0.0~0_") {
+		t.Errorf("%s does not have the version of its commit", name)
+	}
+	checkMacArchive(t, dist)
 	var bill struct {
 		BomFormat  string
 		Components []struct{ Name, Version string }
@@ -48,6 +56,30 @@ func TestRelease(t *testing.T) {
 			t.Errorf("%s %s is in the binary, and its licence is not in THIRD-PARTY.txt", c.Name, c.Version)
 		}
 	}
+}
+
+// debIn returns the package for this machine's architecture.
+func debIn(t *testing.T, dist string) string {
+	t.Helper()
+	found, _ := filepath.Glob(filepath.Join(dist, "pgrun_*_"+runtime.GOARCH+".deb"))
+	if len(found) != 1 {
+		t.Fatalf("the packages in %s are %q", dist, found)
+	}
+	return found[0]
+}
+
+// checkMacArchive looks for a program for macOS, with the release's own worker beside it.
+func checkMacArchive(t *testing.T, dist string) {
+	t.Helper()
+	folder, worker := t.TempDir(), "pgrun-linux-"+runtime.GOARCH
+	command(t, folder, "tar", "-xzf", filepath.Join(dist, "pgrun-darwin-"+runtime.GOARCH+".tar.gz"))
+	command(t, folder, "cmp", "pgrun/"+worker, filepath.Join(dist, worker))
+	command(t, folder, "test", "-x", "pgrun/pgrun")
+	controller, err := macho.Open(filepath.Join(folder, "pgrun", "pgrun"))
+	if err != nil {
+		t.Fatalf("the controller is no program for macOS: %v", err)
+	}
+	controller.Close()
 }
 
 func command(t *testing.T, dir, program string, args ...string) {
