@@ -17,6 +17,15 @@ func (p *Plan) nobody(allowed []string) {
 		o.Problems.Add(config.Pos{}, "--limit", "this machine is %s, which %q leaves out", self, o.Limit)
 	case len(allowed) == 0:
 		o.Problems.Add(config.Pos{}, "--limit", "no host matches the pattern %q", o.Limit)
+	default:
+		p.noPlay(allowed)
+	}
+}
+
+// noPlay reports why no play is for the hosts that a run has.
+func (p *Plan) noPlay(allowed []string) {
+	o := p.options
+	switch {
 	case len(o.Playbook.Plays) == 0:
 		o.Problems.Add(config.Pos{File: o.Playbook.Path}, "", "has nothing to run: its actions are those of roles "+
 			"with neither a group nor a section; give such a role a section in the inventory, or name it in a playbook")
