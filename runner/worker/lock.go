@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -63,12 +64,32 @@ func takeLock(ctx context.Context, path, owner string, shared, wait bool) (io.Cl
 		_ = f.Close()
 		return nil, err
 	}
+	lock := &hostLock{file: f}
 	context.AfterFunc(ctx, func() {
 		if errors.Is(context.Cause(ctx), errGone) {
-			_ = writeOwner(f, owner+orphaned) // fails if the lock was freed, and then nobody reads it
+			lock.rename(owner + orphaned)
 		}
 	})
-	return f, nil
+	return lock, nil
+}
+
+// hostLock is a lock that was taken. It is free when Close returns: a file that
+// is closed during a write would stay locked until the write has ended.
+type hostLock struct {
+	mu   sync.Mutex
+	file *os.File
+}
+
+func (l *hostLock) rename(owner string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_ = writeOwner(l.file, owner) // fails if the lock was freed, and then nobody reads it
+}
+
+func (l *hostLock) Close() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.file.Close()
 }
 
 func flock(f *os.File, shared bool) error {
