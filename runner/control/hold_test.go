@@ -20,7 +20,7 @@ all:
 `
 
 // server is a role with a step that takes the leader away.
-type server struct{ lab *lab }
+type server struct{ lab func() *lab }
 
 func (s *server) Validate(*runner.View) {}
 
@@ -30,20 +30,20 @@ func (s *server) Apply(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Always("switchover", modules.Change{Apply: func(step context.Context, _ modules.Host) error {
 		release, err := t.Hold(step)
 		if err != nil {
-			s.lab.note("not held: " + err.Error())
+			s.lab().note("not held: " + err.Error())
 		}
-		if s.lab.stop != nil {
-			close(s.lab.stop)
+		if s.lab().stop != nil {
+			close(s.lab().stop)
 			<-ctx.Done() // the step itself goes on
 		}
-		s.lab.note("db1 hands over")
+		s.lab().note("db1 hands over")
 		return release(step)
 	}}))
 }
 
 // pooler is a role that can hold clients.
 type pooler struct {
-	lab   *lab
+	lab   func() *lab
 	fails error
 }
 
@@ -57,7 +57,7 @@ func (p *pooler) Actions() []runner.Action {
 	action := func(name string) runner.Action {
 		return runner.Action{Name: name, Do: func(ctx context.Context, t *runner.Target) error {
 			return t.Ensure(ctx, modules.Always(name, modules.Change{Waits: true, Apply: func(context.Context, modules.Host) error {
-				p.lab.note(t.Host.Name + " " + name)
+				p.lab().note(t.Host.Name + " " + name)
 				return p.fails
 			}}))
 		}}
@@ -67,8 +67,8 @@ func (p *pooler) Actions() []runner.Action {
 
 func (l *lab) pool(fails error) {
 	l.more = runner.Registry{
-		{Name: "pooler", Group: "poolers", New: func() runner.Role { return &pooler{l, fails} }},
-		{Name: "server", Group: "servers", New: func() runner.Role { return &server{l} }},
+		{Name: "pooler", Group: "poolers", New: func() runner.Role { return &pooler{l.self, fails} }},
+		{Name: "server", Group: "servers", New: func() runner.Role { return &server{l.self} }},
 	}
 }
 

@@ -72,7 +72,7 @@ func TestProblemsOfHostsThatTheRunIsNotAbout(t *testing.T) {
 // Who names a host is told what is wrong with it.
 func TestProblemsOfAHostThatAPlaybookNames(t *testing.T) {
 	l := newLab(t)
-	l.more = runner.Registry{{Name: "server", Group: "servers", New: func() runner.Role { return &server{l} }}}
+	l.more = runner.Registry{{Name: "server", Group: "servers", New: func() runner.Role { return &server{l.self} }}}
 	_, problems := l.run(shared, "- {hosts: windows, roles: [thing]}\n", nil)
 	if !strings.Contains(problems, "pgrun reaches hosts over SSH") || !strings.Contains(problems, "win1 has no address") {
 		t.Error(problems)

@@ -28,7 +28,8 @@ all:
 		{strings.Replace(inv, "monitor: {hosts: {mon1: {}}}", "monitor: {}", 1), "", ""},
 	} {
 		l := newLab(t)
-		l.more = runner.Registry{{Name: "server", Group: "servers", New: func() runner.Role { return &server{l} }}} // so web1 is none of pgrun's
+		// So web1 is none of pgrun's.
+		l.more = runner.Registry{{Name: "server", Group: "servers", New: func() runner.Role { return &server{l.self} }}}
 		var problems *config.Problems
 		if _, err := l.prepare(c.inventory, "- {hosts: all, roles: [thing]}\n", func(o *Options) { o.Limit, problems = c.limit, o.Problems }); err != nil {
 			t.Fatal(err)

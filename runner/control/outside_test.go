@@ -27,7 +27,7 @@ all:
 
 // builtIn makes a playbook one that pgrun carries, for roles of which one has a group.
 func builtIn(l *lab, limit string) func(*Options) {
-	l.more = runner.Registry{{Name: "server", Group: "servers", New: func() runner.Role { return &server{l} }}}
+	l.more = runner.Registry{{Name: "server", Group: "servers", New: func() runner.Role { return &server{l.self} }}}
 	return func(o *Options) {
 		o.Limit, o.Registry = limit, l.registry()
 		for i := range o.Playbook.Plays {

@@ -14,7 +14,7 @@ import (
 )
 
 // walled is a role with a step that asks for a new connection.
-type walled struct{ lab *lab }
+type walled struct{ lab func() *lab }
 
 func (g *walled) Validate(*runner.View) {}
 
@@ -24,7 +24,7 @@ func (g *walled) Apply(ctx context.Context, t *runner.Target) error {
 		if err := t.Reach(ctx); err != nil {
 			said = err.Error()
 		}
-		g.lab.note(said)
+		g.lab().note(said)
 		return nil
 	}}))
 }
@@ -47,7 +47,7 @@ func TestANewConnectionProvesThatTheHostIsReached(t *testing.T) {
 	const play = "- {hosts: all, roles: [walled]}\n"
 	for want, err := range map[string]error{"reached": nil, "no route to host": errors.New("no route to host")} {
 		l := newLab(t)
-		l.more = runner.Registry{{Name: "walled", New: func() runner.Role { return &walled{l} }}}
+		l.more = runner.Registry{{Name: "walled", New: func() runner.Role { return &walled{l.self} }}}
 		transport := &second{lab: l, err: err}
 		summary, problems := l.run(oneHost, play, func(o *Options) { o.Transport = transport })
 		if problems != "" || !summary.OK() || !slices.Equal(l.log, []string{want}) || transport.opened.Load() != 2 {

@@ -47,6 +47,9 @@ func newLab(t *testing.T) *lab {
 	return &lab{t: t, rank: map[string]int{}, fail: map[string]error{}, lock: t.TempDir(), ctx: t.Context()}
 }
 
+// self is how a role keeps the lab. A worker searches the fields of a role for secrets, and must not read the lab.
+func (l *lab) self() *lab { return l }
+
 func (l *lab) note(text string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -186,7 +189,7 @@ func (s *section) Actions() []runner.Action {
 func (l *lab) registry() runner.Registry {
 	return append(runner.Registry{
 		{Name: "cluster", New: func() runner.Role { return &clusterSection{} }},
-		{Name: "thing", New: func() runner.Role { return &section{lab: func() *lab { return l }, Size: 1} }},
+		{Name: "thing", New: func() runner.Role { return &section{lab: l.self, Size: 1} }},
 	}, l.more...)
 }
 

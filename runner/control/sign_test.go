@@ -16,7 +16,7 @@ import (
 type authority struct {
 	Name config.Secret `yaml:"name"`
 	Key  config.Secret `yaml:"key"`
-	lab  *lab
+	lab  func() *lab
 }
 
 func (a *authority) Validate(*runner.View) {}
@@ -41,10 +41,10 @@ func (a *authority) Actions() []runner.Action {
 }
 
 func (a *authority) Apply(ctx context.Context, t *runner.Target) error {
-	a.lab.note("the host knows " + a.Name.Reveal() + a.Key.Reveal())
+	a.lab().note("the host knows " + a.Name.Reveal() + a.Key.Reveal())
 	return t.Ensure(ctx, modules.Always("certificate", modules.Change{Apply: func(ctx context.Context, _ modules.Host) error {
 		certificate, err := t.Sign(ctx, runner.SigningRequest{Purpose: "thing"})
-		a.lab.note(string(certificate))
+		a.lab().note(string(certificate))
 		return err
 	}}))
 }
@@ -58,7 +58,7 @@ all:
 const applied = "- {hosts: all, roles: [authority]}\n"
 
 func withAuthority(l *lab) runner.Registry {
-	return runner.Registry{{Name: "authority", New: func() runner.Role { return &authority{lab: l} }}}
+	return runner.Registry{{Name: "authority", New: func() runner.Role { return &authority{lab: l.self} }}}
 }
 
 // As it is with --local: the same code, in one process.

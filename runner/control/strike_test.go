@@ -17,7 +17,7 @@ all:
 `
 
 // observer is a role that has another host's service killed.
-type observer struct{ lab *lab }
+type observer struct{ lab func() *lab }
 
 func (o *observer) Validate(*runner.View) {}
 
@@ -29,7 +29,7 @@ func (o *observer) Actions() []runner.Action {
 	do := func(ctx context.Context, t *runner.Target) error {
 		return t.Ensure(ctx, modules.Always("drill", modules.Change{Apply: func(ctx context.Context, _ modules.Host) error {
 			if err := t.Strike(ctx); err != nil {
-				o.lab.note("not: " + err.Error())
+				o.lab().note("not: " + err.Error())
 			}
 			return nil
 		}}))
@@ -39,7 +39,7 @@ func (o *observer) Actions() []runner.Action {
 
 // mortal is a role whose service can be killed, on hosts with a rank.
 type mortal struct {
-	lab   *lab
+	lab   func() *lab
 	ranks map[string]int
 	early error
 	gone  bool // when it is its turn
@@ -63,7 +63,7 @@ func (m *mortal) Actions() []runner.Action {
 		Early: func(context.Context, *runner.Observer) error { return m.early },
 		Do: func(ctx context.Context, t *runner.Target) error {
 			return t.Ensure(ctx, modules.Always("kill", modules.Change{Apply: func(context.Context, modules.Host) error {
-				m.lab.note(t.Host.Name + " is killed")
+				m.lab().note(t.Host.Name + " is killed")
 				return nil
 			}}))
 		},
@@ -83,10 +83,10 @@ func TestADrillKillsOneHost(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
-			c.mortal.lab = l
+			c.mortal.lab = l.self
 			l.more = runner.Registry{
 				{Name: "mortal", Group: "poolers", New: func() runner.Role { m := c.mortal; return &m }},
-				{Name: "observer", Group: "servers", New: func() runner.Role { return &observer{l} }},
+				{Name: "observer", Group: "servers", New: func() runner.Role { return &observer{l.self} }},
 			}
 			summary, problems := l.run(drilled, "- {hosts: poolers, roles: [{role: mortal, action: healthy}]}\n- {hosts: servers, roles: [{role: observer, action: drill}]}\n", nil)
 			if got := strings.Join(l.log, ", "); problems != "" || got != c.want || !summary.OK() {
@@ -100,7 +100,7 @@ func TestADrillKillsOneHost(t *testing.T) {
 func TestRequestsToKillAreBounded(t *testing.T) {
 	for action, want := range map[string]string{"harmless": "in a run that is no drill", "drill": "or has done so"} {
 		l := newLab(t)
-		l.more = runner.Registry{{Name: "observer", Group: "servers", New: func() runner.Role { return &observer{l} }}}
+		l.more = runner.Registry{{Name: "observer", Group: "servers", New: func() runner.Role { return &observer{l.self} }}}
 		summary, _ := l.run("all: {hosts: {db1: {ansible_host: 10.0.0.1}}, children: {servers: {hosts: {db1: {}}}}}",
 			"- {hosts: servers, roles: [{role: observer, action: "+action+"}]}\n", func(o *Options) {
 				o.Transport = talkers(func(h talk) {
