@@ -14,13 +14,14 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// deploymentChanges is a little less than the steps that a first deployment on the default lab changes.
-const deploymentChanges = 110
+// deploymentChanges are those of a first deployment on the default lab, up to the balancer's. About ten more follow,
+// so the run still goes on when the kill arrives.
+const deploymentChanges = 80
 
-// TestKilledDeployment kills the controller in the middle of a first deployment: the next run converges.
+// TestKilledDeployment kills the controller in a first deployment, as Patroni is set up: the next run converges.
 func TestKilledDeployment(t *testing.T) {
 	t.Parallel()
-	killed(t, lab.Config{Name: "killed"}, deploymentChanges*2/3)
+	killed(t, lab.Config{Name: "killed"}, deploymentChanges*3/4)
 }
 
 // TestKilledController does so in each tenth of a deployment, on fresh hosts. In every other round the packages have
