@@ -98,6 +98,31 @@ func TestArchiveIsTriedOut(t *testing.T) {
 	}
 }
 
+// PostgreSQL archives from its first start. An attempt from before the repository was there may last as long
+// as pgBackRest's check waits.
+func TestNewRepositoryOutwaitsAnEarlierPush(t *testing.T) {
+	for timeouts, fails := range map[int]bool{1: false, 2: true} {
+		c, h := inventory(t, password), machine()
+		state, checks := nothing, 0
+		h.Answer(func(modules.Command) (string, error) { return state, nil }, "pgbackrest", "info")
+		h.Answer(func(modules.Command) (string, error) {
+			state = full
+			return "", nil
+		}, "pgbackrest", "stanza-create")
+		h.Answer(func(modules.Command) (string, error) {
+			if checks++; checks <= timeouts {
+				return "", fake.Exit(82, "WAL segment was not archived before the 60000ms timeout")
+			}
+			return "", nil
+		}, "pgbackrest", "check")
+		target, steps := c.Target(t, "backup1", "pgbackrest", h, false)
+		err := c.Action(t, "backup1", "pgbackrest", "archive").Do(t.Context(), target)
+		if (err != nil) != fails {
+			t.Errorf("after %d timeouts: %v\n%s", timeouts, err, steps)
+		}
+	}
+}
+
 // A repository that has been made and is not there is not made anew: its disk may not be mounted.
 func TestArchiveUnmounted(t *testing.T) {
 	for _, x := range []struct {

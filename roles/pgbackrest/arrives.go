@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -34,12 +35,22 @@ func arrives(t *runner.Target, made bool) modules.Module {
 			return nil, err
 		}
 		return &modules.Change{Summary: "tried out", Waits: true, Deadline: t.Patience + 2*pushDeadline, Apply: func(ctx context.Context, h modules.Host) error {
-			if err := whenReady(ctx, h, t, pushDeadline, "check"); err != nil {
+			if err := checkArchive(ctx, h, t, made); err != nil {
 				return modules.Hint(err, "see PostgreSQL's log on the leader, which has pgBackRest's error messages. If a lot of WAL was waiting to be archived, run this again once it has been archived")
 			}
 			return h.WriteFile(ctx, modules.Content{Path: triedPath, Data: []byte(now), Attributes: modules.Root(0o600)})
 		}}, nil
 	}}
+}
+
+// checkArchive runs pgBackRest's check. A new repository gets a second one after a timeout: a push from before
+// it existed can occupy PostgreSQL's archiver for as long as the check waits.
+func checkArchive(ctx context.Context, h modules.Host, t *runner.Target, made bool) error {
+	err := whenReady(ctx, h, t, pushDeadline, "check")
+	if made && repo.ArchiveTimeout(err) {
+		return whenReady(ctx, h, t, pushDeadline, "check")
+	}
+	return err
 }
 
 // configured returns a digest of the files on which the archive depends.

@@ -19,6 +19,7 @@ const (
 	codeConnect  = 49
 	codeLocked   = 50 // WAL is being archived; where that cannot succeed yet, for a minute or two
 	codeDatabase = 56
+	codeArchive  = 82 // a segment was not archived in time
 	codeCrypto   = 95
 )
 
@@ -30,6 +31,12 @@ func Unready(err error) bool {
 	var exit *modules.ExitError
 	return errors.As(err, &exit) && (slices.Contains([]int{codeConnect, codeLocked, codeDatabase}, exit.Code) ||
 		strings.Contains(exit.Stderr, "no database found") || strings.Contains(exit.Stderr, "primary database not found"))
+}
+
+// ArchiveTimeout reports whether a WAL segment did not reach the repository in time.
+func ArchiveTimeout(err error) bool {
+	var exit *modules.ExitError
+	return errors.As(err, &exit) && exit.Code == codeArchive
 }
 
 var logPrefix = regexp.MustCompile(`(?m)^(\d{4}-\d\d-\d\d [0-9:.]+ )?P\d+ +(ERROR|WARN): (\[\d+\]: )?`)
