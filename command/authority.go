@@ -86,7 +86,8 @@ func makeSecrets(folder string, text []byte) error {
 }
 
 func existsAlready(path string) error {
-	return usagef("%s exists already and is left as it is; name another file: pgrun init FILE", path)
+	return usagef("%s exists already and is left as it is; name another file: pgrun init FILE. "+
+		"That also makes ca.crt and the passwords in secrets/ beside it, where they are missing", path)
 }
 
 // create writes a new file. With O_EXCL an existing file or link is never written to.

@@ -7,10 +7,12 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/inventory"
+	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
 	"github.com/urfave/cli/v2"
@@ -76,13 +78,59 @@ func (p *program) connect(c *cli.Context) error {
 		return usagef("the cluster %s has no host in the group postgres", access.Cluster)
 	}
 	if access.Authority != "" {
-		way.root = "ca.crt"
+		way.root = authorityFile(inv, access.Authority)
 	}
 	if c.Bool("exec") {
 		return p.psql(c, way, access.Authority)
 	}
-	_, err = fmt.Fprint(p.stdout, way.describe(access.Cluster))
+	_, err = fmt.Fprint(p.stdout, way.describe(access.Cluster, execLine(c)))
 	return err
+}
+
+// authorityFile returns the path of the authority's certificate, as seen from the working folder. For one that is
+// written into the inventory it returns the name under which to save it.
+func authorityFile(inv *inventory.Inventory, authority string) string {
+	for _, h := range inv.Hosts {
+		_, source := config.Get(h.Section(pki.Name), "ca_certificate")
+		if source == nil || source.ShortTag() != "!file" {
+			continue
+		}
+		path := config.Absolute(filepath.Dir(inv.Files.Pos(source).File), source.Value)
+		text, err := config.ReadFile(path)
+		if err != nil {
+			continue
+		}
+		if strings.Contains(authority, strings.TrimSpace(string(text))) { // other clusters have other authorities
+			return path
+		}
+	}
+	return "ca.crt"
+}
+
+// execLine returns this command line with --exec.
+func execLine(c *cli.Context) string {
+	words := []string{"pgrun", "connect"}
+	for _, path := range c.StringSlice("inventory") {
+		words = append(words, "-i", shellWord(path))
+	}
+	for _, flag := range []string{"cluster", "role", "database"} {
+		if c.IsSet(flag) {
+			words = append(words, "--"+flag, shellWord(c.String(flag)))
+		}
+	}
+	if c.Bool("replica") {
+		words = append(words, "--replica")
+	}
+	return strings.Join(append(words, "--exec"), " ")
+}
+
+var plainWord = regexp.MustCompile(`^[\w./-]+$`)
+
+func shellWord(word string) string {
+	if plainWord.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
 func chooseCluster(clusters []control.Access, name string) (control.Access, error) {

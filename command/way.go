@@ -24,7 +24,7 @@ type way struct {
 // client has to find the right one.
 func (w way) direct() bool { return w.doors[0].Purpose == runner.DoorServer }
 
-func (w way) describe(cluster string) string {
+func (w way) describe(cluster, execLine string) string {
 	what := "writes"
 	if w.replica {
 		what = "reads from a replica"
@@ -42,7 +42,7 @@ func (w way) describe(cluster string) string {
 		text += "\n" + w.root + " is the authority's certificate, pki.ca_certificate of the inventory.\n"
 	}
 	if w.login.Password.IsSet() {
-		return text + "\nThe password is the inventory's; `pgrun connect --exec` starts psql with it.\n"
+		return text + "\nThe password is the inventory's; `" + printable(execLine) + "` starts psql with it.\n"
 	}
 	return text + "\nThe inventory has no password of this role.\n"
 }
@@ -61,13 +61,13 @@ func printable(text string) string {
 func (w way) uri() string {
 	u := url.URL{Scheme: "postgresql", User: url.User(w.login.Role), Host: w.hosts(), Path: "/" + w.login.Database}
 	u.RawQuery = strings.Join(append(w.options("target_session_attrs=read-write", "target_session_attrs=prefer-standby", "connect_timeout=3"),
-		w.verified("sslmode=verify-full", "sslrootcert="+url.QueryEscape(w.root))...), "&")
+		w.verified("sslmode=verify-full", "sslrootcert="+w.escapedRoot())...), "&")
 	return u.String()
 }
 
 func (w way) jdbc() string {
 	list := append([]string{"user=" + url.QueryEscape(w.login.Role)}, w.options("targetServerType=primary", "targetServerType=preferSecondary", "connectTimeout=3")...)
-	list = append(list, w.verified("sslmode=verify-full", "sslrootcert="+url.QueryEscape(w.root))...)
+	list = append(list, w.verified("sslmode=verify-full", "sslrootcert="+w.escapedRoot())...)
 	return "jdbc:postgresql://" + w.hosts() + "/" + url.PathEscape(w.login.Database) + "?" + strings.Join(list, "&")
 }
 
@@ -75,6 +75,11 @@ func (w way) dotnet() string {
 	list := append([]string{"Host=" + w.hosts(), "Username=" + dotnetValue(w.login.Role), "Database=" + dotnetValue(w.login.Database)},
 		w.options("Target Session Attributes=read-write", "Target Session Attributes=prefer-standby", "Timeout=3")...)
 	return strings.Join(append(list, w.verified("SSL Mode=VerifyFull", "Root Certificate="+dotnetValue(w.root))...), ";")
+}
+
+// escapedRoot returns the certificate's path for a URI. libpq does not take + for a space.
+func (w way) escapedRoot() string {
+	return strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(w.root))
 }
 
 // dotnetValue quotes a value that would end its entry.

@@ -26,7 +26,7 @@ func (d *decoder) document(n *yaml.Node, out reflect.Value, path string) {
 		value, err := d.files.ask(context.Background(), n)
 		if err != nil {
 			d.problem(n, path, "%v", err)
-			return
+			value = n.Value // so that it is not also reported as missing
 		}
 		out.SetString(value)
 	}

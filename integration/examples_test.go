@@ -5,7 +5,6 @@ package integration
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -92,8 +91,7 @@ func (c *cluster) shown(t *testing.T) client.Endpoint {
 	password, err := c.Secret("app")
 	must(t, err)
 	return client.Endpoint{
-		URI:      strings.Replace(uri, "sslrootcert=ca.crt", "sslrootcert="+filepath.Join(c.Dir, "ca.crt"), 1),
-		Password: password, Patience: 2 * longestHold,
+		URI: uri, Password: password, Patience: 2 * longestHold,
 	}
 }
 
