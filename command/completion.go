@@ -23,7 +23,7 @@ func (p *program) completionVerb() *cli.Command {
 		Name: "completion", Usage: "Prints the script by which a shell completes pgrun's command line",
 		UsageText: "pgrun completion bash|zsh|fish", Description: completionHelp,
 		Action: func(c *cli.Context) error {
-			script, ok := shell.Script(c.Args().First())
+			script, ok := shell.Script(c.Args().First(), p.name)
 			if !ok || c.NArg() != 1 {
 				return usagef("completion takes one shell: bash, zsh or fish (pgrun completion --help)")
 			}

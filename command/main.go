@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"runtime/debug"
 
@@ -20,11 +21,15 @@ import (
 // whole command line too.
 func Main(self worker.Self, registry runner.Registry, args []string) int {
 	p := &program{self: self, registry: registry, stdout: os.Stdout, stderr: os.Stderr}
+	if len(args) > 0 {
+		p.name = filepath.Base(args[0])
+	}
 	return p.main(args)
 }
 
 // program has what the verbs share.
 type program struct {
+	name           string // of the executable
 	self           worker.Self
 	registry       runner.Registry
 	stdout, stderr *os.File

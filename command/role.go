@@ -2,12 +2,15 @@ package command
 
 import (
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/docs"
+	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
 	"github.com/urfave/cli/v2"
+	"gopkg.in/yaml.v3"
 )
 
 func (p *program) roleVerb() *cli.Command {
@@ -28,15 +31,27 @@ func (p *program) role(c *cli.Context) error {
 		return usagef("role takes one name")
 	}
 	name := c.Args().First()
-	if _, ok := p.registry.Find(name); !ok {
+	entry, ok := p.registry.Find(name)
+	if !ok {
 		return usagef("there is no role %q%s", name, config.DidYouMean(name, p.registry.Names()))
 	}
 	text, ok := docs.Role(name)
 	if !ok {
-		return usagef("role %s has no reference in this program", name)
+		return printDefaults(p.stdout, entry)
 	}
 	_, err := fmt.Fprintln(p.stdout, strings.TrimSpace(text))
 	return err
+}
+
+// printDefaults describes a program's own role, whose comments are not in the binary.
+func printDefaults(out io.Writer, entry runner.Entry) error {
+	fmt.Fprintln(out, "# The keys of this program's own role, with their defaults.")
+	encoder := yaml.NewEncoder(out)
+	encoder.SetIndent(2)
+	if err := encoder.Encode(map[string]runner.Role{entry.Name: entry.New()}); err != nil {
+		return fmt.Errorf("print the keys of %s: %w", entry.Name, err)
+	}
+	return encoder.Close()
 }
 
 // roleList returns each role with its actions.

@@ -7,9 +7,12 @@
 package shell
 
 import (
+	"bytes"
 	"embed"
 	"fmt"
 	"io"
+	"regexp"
+	"runtime"
 	"strings"
 	"unicode"
 )
@@ -20,9 +23,15 @@ var scripts embed.FS
 // Names returns the shells that have a script.
 func Names() []string { return []string{"bash", "zsh", "fish"} }
 
-// Script returns the script of a shell.
-func Script(name string) ([]byte, bool) {
+var plainName = regexp.MustCompile(`^\w[\w-]*$`)
+
+// Script returns the script of a shell for a program, which may be one that embeds pgrun. The binaries of a
+// release, pgrun-OS-ARCH, are installed as pgrun.
+func Script(name, program string) ([]byte, bool) {
 	text, err := scripts.ReadFile("pgrun." + name)
+	if plainName.MatchString(program) && !strings.HasPrefix(program, "pgrun-"+runtime.GOOS+"-") {
+		text = bytes.ReplaceAll(text, []byte("pgrun"), []byte(program))
+	}
 	return text, err == nil
 }
 
