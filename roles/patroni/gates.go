@@ -3,6 +3,7 @@ package patroni
 import (
 	"context"
 	"strings"
+	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -34,17 +35,34 @@ func (r *Role) inspect(ctx context.Context, reader modules.Reader, v *runner.Vie
 	return g, snapshot
 }
 
+// reloadTakes is how long Patroni's port may be closed while it reloads its certificates.
+const reloadTakes = 4 * time.Second
+
+// inspectForGate is inspect, but gives a member whose port is closed the time of a reload. Patroni reloads in its
+// next loop, which may come after the run that asked for it has ended.
+func (r *Role) inspectForGate(ctx context.Context, o *runner.Observer) (health.Gate, rest.Snapshot) {
+	for end := time.Now().Add(reloadTakes); ; {
+		g, snapshot := r.inspect(ctx, o.Reader, o.View)
+		if !snapshot.PortClosed() || time.Now().After(end) {
+			return g, snapshot
+		}
+		if err := modules.Pause(ctx, reloadTakes/8); err != nil {
+			return g, snapshot
+		}
+	}
+}
+
 // healthy is the gate of every action that takes a member out for a moment, and an action
 // of its own before work on all members at once.
 func (r *Role) healthy(ctx context.Context, o *runner.Observer) error {
-	g, snapshot := r.inspect(ctx, o.Reader, o.View)
+	g, snapshot := r.inspectForGate(ctx, o)
 	return g.Refuse(snapshot)
 }
 
 // restartable is the gate before a restart. A replica that is not healthy may be
 // restarted: that may repair it.
 func (r *Role) restartable(ctx context.Context, o *runner.Observer) error {
-	g, snapshot := r.inspect(ctx, o.Reader, o.View)
+	g, snapshot := r.inspectForGate(ctx, o)
 	g.Spared = o.Host.Name
 	if err := g.Refuse(snapshot); err != nil {
 		return err
@@ -134,7 +152,7 @@ func (x *transaction) refused(host string, longest int) error {
 // leader, all members run the same version, which is the installed one, and
 // nothing is pending.
 func (r *Role) closing(ctx context.Context, t *runner.Target) error {
-	g, snapshot := r.inspect(ctx, t.Reader, t.View)
+	g, snapshot := r.inspectForGate(ctx, t.Observer)
 	refusals := g.Refusals(snapshot)
 	refusals = append(refusals, health.Unequal(snapshot)...)
 	versions, err := apt.Offers(ctx, t, packageNames(t.View)...)

@@ -2,9 +2,11 @@ package rest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"syscall"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -124,6 +126,16 @@ func TakeSnapshot(ctx context.Context, r modules.Reader, members []runner.Peer) 
 		s.Clusters[a.member], s.Nodes[a.member] = a.cluster, a.node
 	}
 	return s
+}
+
+// PortClosed reports whether the host of a member answered, and nothing listened on the port of the REST API.
+func (s Snapshot) PortClosed() bool {
+	for _, err := range s.Silent {
+		if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) {
+			return true
+		}
+	}
+	return false
 }
 
 // Senders returns the replicas that any member sends to.
