@@ -1,5 +1,5 @@
-# Two clusters with an authority each, one monitor host and one backup machine. The etcd of stock asks for no
-# certificate, so only the firewall keeps the monitor host out of it.
+# Two clusters with an authority each, one monitor host and one backup machine. Sharing that machine needs
+# pki.members in both.
 all:
   vars:
     ansible_user: admin
@@ -28,7 +28,7 @@ all:
     stock:
       vars:
         cluster: {name: stock}
-        pki: {ca_certificate: !file stock/ca.crt, ca_key: !file stock/secrets/ca.key}
+        pki: {ca_certificate: !file stock/ca.crt, ca_key: !file stock/secrets/ca.key, members: true}
         pgbackrest: {cipher_pass: !file secrets/stock}
       hosts:
         db2: {ansible_host: 10.0.0.12}
