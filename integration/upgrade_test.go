@@ -88,7 +88,7 @@ func reports(t *testing.T, c *cluster, r result) {
 	longest := int64(0)
 	for _, e := range r.events {
 		if e.Event == "report" {
-			told[e.Host], longest = e.Why, max(longest, e.MS)
+			told[e.Host], longest = told[e.Host]+e.Why+"; ", max(longest, e.MS)
 		}
 	}
 	switchovers := 0
