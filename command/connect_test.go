@@ -94,7 +94,8 @@ func TestAccess(t *testing.T) {
 // A name can hold anything, and must not write over the terminal.
 func TestWaysAreDescribedOnPlainLines(t *testing.T) {
 	w := way{doors: []runner.Door{{Purpose: runner.DoorWrites, Address: netip.MustParseAddr("10.0.0.20"), Port: 5000}}, login: runner.Login{Role: "a\x1b[2J\nb", Database: "c\rd"}}
-	if text := w.describe("shop", "pgrun connect --exec"); strings.ContainsAny(text, "\x1b\r") || strings.Count(text, "\n") != 8 {
+	text := w.describe("shop", "pgrun connect --exec")
+	if strings.ContainsAny(text, "\x1b\r") || strings.Count(text, "\n") != 8 {
 		t.Errorf("%q", text)
 	}
 }
