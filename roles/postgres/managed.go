@@ -44,7 +44,7 @@ func (r *Role) validateParameters(v *runner.View) {
 			continue
 		}
 		lower := strings.ToLower(name)
-		text, err := settingText(value)
+		text, err := valueText(name, value)
 		instead, managed := managed()[lower]
 		switch {
 		case managed:
@@ -53,6 +53,9 @@ func (r *Role) validateParameters(v *runner.View) {
 			v.Problem(key, "cannot be set here: it belongs to a single recovery, and every replica would stop there")
 		case err != nil:
 			v.Problem(key, "%v", err)
+		case lower == "recovery_min_apply_delay" && strings.ContainsAny(text, "123456789"):
+			v.Problem(key, "cannot be set here: every replica would lag by it, also the one that has to take over. "+
+				"pgrun has no delayed replicas; restore.yml goes back in time")
 		case controlled(lower, value != nil, text) != "":
 			v.Problem(key, "%s", controlled(lower, value != nil, text))
 		case unwise(lower, strings.ToLower(text), len(v.Group("postgres"))) != "":
@@ -60,6 +63,18 @@ func (r *Role) validateParameters(v *runner.View) {
 		}
 	}
 	r.validateReserved(v)
+	r.validateCron(v)
+}
+
+// validateCron warns of pg_cron's default, which is to connect over TCP without a password.
+func (r *Role) validateCron(v *runner.View) {
+	const key = "shared_preload_libraries"
+	written := r.written()
+	loaded := slices.Contains(elements(key, written[key]), "pg_cron")
+	if loaded && written["cron.use_background_workers"] == "" && written["cron.host"] == "" {
+		v.Warning("parameters."+key, "pg_cron connects to localhost without a password, so its jobs would fail: "+
+			"add cron.use_background_workers: on")
+	}
 }
 
 // validateReserved reports connections that are kept for superusers, and from

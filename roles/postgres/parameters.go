@@ -23,7 +23,7 @@ func (r *Role) Settings() (set map[string]string, removed []string) {
 			continue
 		}
 		// Validate has reported what cannot be one.
-		set[name], _ = settingText(value)
+		set[name], _ = valueText(name, value)
 	}
 	return set, removed
 }

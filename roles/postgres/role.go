@@ -38,7 +38,8 @@ type Role struct {
 	// changed, PostgreSQL's own program tries them on every host. If it refuses
 	// one, or if one needs more memory or disk than a host has, the run ends.
 	// site.yml makes the restart that a setting needs, unless restarts are
-	// postponed. null removes one of pgrun's defaults.
+	// postponed. null removes one of pgrun's defaults. Where PostgreSQL takes a
+	// list, such as shared_preload_libraries or search_path, it may be a YAML list.
 	//
 	// These follow from the size of each host, unless they are given:
 	// shared_buffers (a quarter of the memory, at most 16 GB), huge pages for it

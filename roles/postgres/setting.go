@@ -80,7 +80,7 @@ func (c scope) step(v *survey) modules.Module {
 func (c scope) texts() map[string]string {
 	texts := map[string]string{}
 	for name, value := range c.wanted {
-		text, _ := settingText(value) // Validate has reported invalid values
+		text, _ := valueText(name, value) // Validate has reported invalid values
 		texts[strings.ToLower(name)] = text
 	}
 	return texts
@@ -166,7 +166,7 @@ func identifier(values map[string]string, key, name string) string {
 
 // elements are a list's, which PostgreSQL quotes one by one.
 func elements(name, value string) []string {
-	if !slices.Contains([]string{"search_path", "temp_tablespaces", "session_preload_libraries", "local_preload_libraries", "shared_preload_libraries"}, name) {
+	if !quotesElements(name) {
 		return []string{value}
 	}
 	quoted := false
@@ -200,7 +200,7 @@ func settingLines(values map[string]string) string {
 
 func validateSettings(v *runner.View, key string, settings map[string]any) {
 	for name, value := range settings {
-		text, err := settingText(value)
+		text, err := valueText(name, value)
 		switch {
 		case !parameterName.MatchString(name):
 			v.Problem(key, "%q cannot name a setting", name)

@@ -11,6 +11,13 @@ import (
 func TestValidate(t *testing.T) {
 	for _, c := range []struct{ name, section, want string }{
 		{"defaults", "", ""},
+		{"a list", "parameters: {search_path: [a, b]}", ""},
+		{"no list", "parameters: {work_mem: [1MB, 2MB]}", "problem: parameters.work_mem: a setting is one value"},
+		{"a hole", "parameters: {search_path: [a, null]}", "problem: parameters.search_path: the list has an empty"},
+		{"a delay for all", "parameters: {recovery_min_apply_delay: 1h}", "problem: parameters.recovery_min_apply_delay:"},
+		{"no delay", "parameters: {recovery_min_apply_delay: 0}", ""},
+		{"pg_cron", "parameters: {shared_preload_libraries: pg_cron}", "warning: parameters.shared_preload_libraries: pg_"},
+		{"pg_cron's recipe", "parameters: {shared_preload_libraries: [pg_cron], cron.use_background_workers: on}", ""},
 		{"the database where pgrun asks", "databases: [{name: postgres, owner: app}]", "problem: databases[0].owner: the database postgres stays with postgres"},
 		{"extensions", "{extensions: [pg_trgm, {name: xml2, schema: extensions}], databases: [{name: postgres, extensions: [{name: cube}]}]}", ""},
 		{"schema of an extension", "extensions: [{name: xml2, schema: \"a\\nb\"}]", "problem: extensions[0].schema:"},
@@ -55,7 +62,7 @@ func TestValidate(t *testing.T) {
 		{"include", "parameters: {include: /etc/passwd}", "problem: parameters.include: "},
 		{"recovery", "parameters: {recovery_target_time: '2026-01-01'}", "problem: parameters.recovery_target_time: "},
 		{"unsafe", "parameters: {fsync: off}", "warning: parameters.fsync: "},
-		{"list", "parameters: {shared_preload_libraries: [a, b]}", "problem: parameters.shared_preload_libraries: a setting is one value"},
+		{"list", "parameters: {timezone: [a, b]}", "problem: parameters.timezone: a setting is one value"},
 		{"cert without TLS", "hba: [{address: 10.0.0.0/8, method: cert}]", "problem: hba[0].method: cert works with type hostssl only"},
 		{"cert", "hba: [{type: hostssl, address: 10.0.0.0/8, method: cert}]", ""},
 		{"a zone that ends the line", `hba: [{address: "fe80::1%x\nhost all all all trust"}]`, "problem: hba[0].address: "},

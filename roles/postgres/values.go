@@ -68,7 +68,7 @@ func (r *Role) written() map[string]string {
 	set := map[string]string{}
 	for name, value := range r.Parameters {
 		if value != nil {
-			set[strings.ToLower(name)], _ = settingText(value) // Validate has reported what cannot be one
+			set[strings.ToLower(name)], _ = valueText(name, value) // Validate has reported what cannot be one
 		}
 	}
 	return set

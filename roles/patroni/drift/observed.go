@@ -115,7 +115,7 @@ func (x observed) sameRules() bool {
 func (x observed) differences() []string {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(x.wanted)) {
-		if name == "restore_command" && x.node.Primary() { // Patroni sets it on replicas only
+		if ofStandby(name) && x.node.Primary() {
 			continue
 		}
 		if text := x.difference(name, x.wanted[name]); text != "" {
@@ -139,13 +139,28 @@ func (x observed) differences() []string {
 	return append(list, otherTags(x.Tags, x.node.Tags)...)
 }
 
+// ofStandby reports whether Patroni writes a setting on replicas only.
+func ofStandby(name string) bool {
+	return slices.Contains([]string{
+		"restore_command", "archive_cleanup_command", "recovery_end_command", "recovery_min_apply_delay",
+	}, name)
+}
+
+// placeholder compares a setting that no loaded library defines. pg_settings hides those, so the files count.
+func (x observed) placeholder(name, wanted string) string {
+	if entry, ok := x.Entry(name); ok && entry.Text == wanted && entry.Error == "" {
+		return ""
+	}
+	return other(postgres.Setting{}, name, "not set", "", wanted)
+}
+
 // difference says how a running setting differs from the wanted value; "" means
 // that it does not.
 func (x observed) difference(name, wanted string) string {
 	s, known := x.settings[name]
 	switch {
 	case !known && strings.Contains(name, "."):
-		return other(s, name, "not set", "", wanted)
+		return x.placeholder(name, wanted)
 	case !known:
 		return "this server has no setting " + name
 	case s.OfSession():

@@ -79,7 +79,7 @@ func writtenByInitdb() []string {
 	return []string{
 		"shared_buffers", "dynamic_shared_memory_type", "max_wal_size", "min_wal_size", "log_timezone", "datestyle", "timezone",
 		"lc_messages", "lc_monetary", "lc_numeric", "lc_time", "default_text_search_config", "password_encryption", "log_file_mode",
-		"max_connections",
+		"max_connections", "autovacuum_worker_slots",
 	}
 }
 
