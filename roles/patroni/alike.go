@@ -20,6 +20,9 @@ func (r *Role) shared(pg *postgres.Role) rest.Shared {
 	parameters := all["postgresql"]
 	delete(all, "postgresql")
 	delete(all, recordKey)
+	if len(r.Slots) > 0 {
+		all[slotsKey] = slotSettings(r.Slots)
+	}
 	if r.digests == nil {
 		r.digests = map[*postgres.Role]rest.Shared{}
 	}
@@ -48,7 +51,7 @@ func (r *Role) validateAlike(v *runner.View) {
 	}
 	here := own.Shared
 	for _, c := range []struct{ what, here, there string }{
-		{"the timing, lag and synchronous mode", here.Settings, there.Shared.Settings},
+		{"the timing, lag, slots and synchronous mode", here.Settings, there.Shared.Settings},
 		{"postgres.parameters", here.Parameters, there.Shared.Parameters},
 		{"postgres.roles", here.Roles, there.Shared.Roles},
 		{"postgres.databases and postgres.extensions", here.Databases, there.Shared.Databases},

@@ -33,6 +33,9 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.refuse(ctx, t, paths); err != nil {
 		return err
 	}
+	if err := r.warnOfIgnoredPriority(ctx, t); err != nil {
+		return err
+	}
 	if err := pki.Ensure(ctx, t, Name); err != nil {
 		return err
 	}
@@ -201,5 +204,8 @@ func (r *Role) lead(ctx context.Context, t *runner.Target, pg *postgres.Role) er
 	if pgbouncer.InFront(t.View) {
 		own = append(own, postgres.DatabaseRole{Name: pgbouncer.Name, Password: runner.Section[*pgbouncer.Role](t.View).Password})
 	}
-	return pg.Objects(ctx, t, server(t.Observer), own, r.Unmanaged != "ignore", r.admission.ask)
+	if err := pg.Objects(ctx, t, server(t.Observer), own, r.Unmanaged != "ignore", r.admission.ask); err != nil {
+		return err
+	}
+	return r.shareSlots(ctx, t)
 }

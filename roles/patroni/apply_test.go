@@ -19,6 +19,7 @@ import (
 
 // machine is a host on which Patroni begins to answer when it is started.
 type machine struct {
+	slots string // what the server has of them, in JSON
 	*fake.Host
 	t *testing.T
 	// settings are those in etcd. They begin as the configuration's.
@@ -143,6 +144,8 @@ func (m *machine) psql(c modules.Command) (string, error) {
 	switch {
 	case strings.Contains(script, "pg_file_settings"):
 		return m.server.live()
+	case strings.Contains(script, "slot_type AS type"):
+		return cmp.Or(m.slots, "{}"), nil
 	case strings.Contains(script, "ALTER SYSTEM"):
 		m.server.reset(script)
 		return "", nil

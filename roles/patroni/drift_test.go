@@ -72,7 +72,7 @@ func TestDriftInWhatRuns(t *testing.T) {
 		{
 			"edit-config of what the inventory has not", func(m *machine) {
 				m.settings["slots"] = map[string]any{"x": map[string]any{"type": "physical"}}
-			}, "", "the settings in etcd have slots, which the inventory does not describe: pgrun has no key for that", nil,
+			}, "", "the settings in etcd have slots.x, which the inventory does not describe: write it to patroni.slots", nil,
 		},
 		{
 			"edit-config of a setting of the server", func(m *machine) {

@@ -79,12 +79,17 @@ func (r *Role) quiet(ctx context.Context, o *runner.Observer) error {
 	return r.unused(ctx, o)
 }
 
-// unused refuses while a client has a long transaction open, which would be ended.
+// unused refuses while a client has a long transaction open, which would be ended, or a slot that would be lost.
 // A server that does not run has none.
 func (r *Role) unused(ctx context.Context, o *runner.Observer) error {
 	n, err := rest.Of(o.Host).Node(ctx, o)
 	if err != nil || !n.Up() {
 		return err
+	}
+	if n.Primary() {
+		if err := r.refuseLosingSlots(ctx, o); err != nil {
+			return err
+		}
 	}
 	return r.shortTransactions(ctx, o)
 }

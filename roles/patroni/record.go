@@ -108,6 +108,8 @@ func (r *Role) warnOfUnmanagedKeys(t *runner.Target, wanted settings, live map[s
 	if r.Unmanaged == "ignore" {
 		return
 	}
+	wanted = maps.Clone(wanted)
+	wanted[slotsKey] = slotSettings(r.Slots)
 	unmanaged := wanted.unmanagedKeys(live)
 	for i, path := range unmanaged {
 		if i == mostShown {
@@ -117,6 +119,9 @@ func (r *Role) warnOfUnmanagedKeys(t *runner.Target, wanted settings, live map[s
 		name, advice := strings.Join(path, "."), "pgrun has no key for that, and leaves it; `patronictl edit-config` removes it"
 		if strings.HasPrefix(name, "postgresql.parameters.") {
 			advice = "write it to postgres.parameters, or remove it with `patronictl edit-config`"
+		}
+		if path[0] == slotsKey {
+			advice = "write it to patroni.slots, or drop it there with state: absent"
 		}
 		t.Warn("the settings in etcd have %s, which the inventory does not describe: %s (patroni.unmanaged)", name, advice)
 	}

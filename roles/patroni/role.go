@@ -104,6 +104,15 @@ type Role struct {
 	// a host. The default is more than most transactions need and less than a
 	// batch job. For one run: -e '{patroni: {longest_transaction: 3600}}'.
 	LongestTransaction int `yaml:"longest_transaction"`
+	// Permanent replication slots, by name. Patroni keeps them on every member that
+	// can lead, so they survive a failover; any other slot it drops when its client
+	// disconnects. Patroni restarts the replicas once to copy a new logical slot. A
+	// slot that is taken out of this list stays: write state: absent to drop it.
+	Slots map[string]Slot `yaml:"slots"`
+	// Logical slots that are not permanent, and that planned work may lose. Without
+	// this consent a switchover, restart or upgrade of their leader is refused. For
+	// one run: -e '{patroni: {lose_slots: [cdc]}}'.
+	LoseSlots []string `yaml:"lose_slots"`
 	// Patroni's tags, which set this host apart from the other members.
 	Tags Tags `yaml:"tags"`
 	// What happens to unmanaged settings. The inventory does not describe them:
@@ -147,7 +156,8 @@ type Tags struct {
 	// The host from which this one streams, instead of the leader.
 	ReplicateFrom string `yaml:"replicatefrom"`
 	// Decides between equal replicas: the one with the higher number takes over. 0
-	// leaves it to Patroni's default.
+	// leaves it to Patroni's default. Patroni before 3.2 ignores it, and so does
+	// synchronous_mode quorum: pgrun warns of both.
 	FailoverPriority int `yaml:"failover_priority"`
 	// Tags of your own, for balancers that read them.
 	Custom map[string]string `yaml:"custom"`

@@ -113,6 +113,9 @@ func (r *Role) switchover(ctx context.Context, t *runner.Target, out *outage, ch
 
 // beforeSwitchover does what clients would have to wait for otherwise.
 func (r *Role) beforeSwitchover(ctx context.Context, t *runner.Target, choice health.Successor) error {
+	if err := r.keepSlots(ctx, t, choice.Named); err != nil {
+		return err
+	}
 	// Patroni makes a checkpoint before it stops the server.
 	if err := t.Ensure(ctx, r.wholeQuorum(t, choice), r.checkpoint(t)); err != nil || t.Check {
 		return err

@@ -46,6 +46,8 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("locale", "%q is not a locale; write one such as C.UTF-8", r.Locale)
 	}
 	r.validateModes(v)
+	validateName(v)
+	r.validateSlots(v)
 	r.validateTags(v)
 	r.validateWithout(v)
 	r.validateAlike(v)

@@ -1,0 +1,106 @@
+//go:build integration
+
+package integration
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+const forSubscribers = `postgres:
+  parameters: {wal_level: logical}
+  roles: [{name: app, password: !file %s/secrets/app, replication: true}]
+`
+
+// TestLogicalSlots follows a subscriber from a slot that would be lost to one that survives a switchover and a
+// failover.
+func TestLogicalSlots(t *testing.T) {
+	t.Parallel()
+	c := hosts(t, lab.Config{Name: "slots", Ready: true})
+	logical := fmt.Sprintf(forSubscribers, c.Dir)
+	plain := c.overlay(t, logical)
+	c.site(t, "-i", plain).want(t, 0)
+	w := c.write(t, "published")
+	subscriber := c.subscribe(t, "published")
+
+	switchover := []string{"switchover.yml", "-i", c.Inventory(), "-i"}
+	pgrun(t, append(switchover, plain)...).want(t, gateRefused).says(t, "{cdc: {database: app, plugin: pgoutput}}")
+	pgrun(t, append(switchover, plain, "--check", "-e", "{patroni: {lose_slots: [cdc]}}")...).
+		want(t, wouldChange).says(t, "a switchover loses it")
+
+	declared := c.overlay(t, logical+"patroni: {slots: {cdc: {database: app}, barman: {}}}")
+	c.site(t, "-i", declared, "--check").want(t, wouldChange)
+	c.site(t, "-i", declared).want(t, 0)
+	c.site(t, "-i", declared).unchanged(t, len(c.Hosts))
+	pgrun(t, append(switchover, declared)...).want(t, 0)
+	w.flows(t, 10*time.Second)
+	c.standbys(t, "quorum_standby")
+	leader := c.leader(t)
+	must(t, leader.Kill(t.Context()))
+	w.flows(t, time.Minute)
+	must(t, c.Start(t.Context(), leader))
+	c.whole(t, 2*time.Minute)
+	w.end(t, "a switchover and a failover under a subscriber", lost+lostEtcd)
+
+	const rows = "SELECT count(*), md5(string_agg(p::text, ',' ORDER BY p::text)) FROM published p"
+	want := inApp(t, c.leader(t), rows)
+	eventually(t, time.Minute, func(context.Context) error {
+		if got := subscriber(rows); got != want {
+			return fmt.Errorf("the subscriber has %s, the cluster %s", got, want)
+		}
+		return nil
+	})
+	t.Logf("measured: rows and their digest, on the cluster and the subscriber: %s", want)
+
+	const slots = "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'barman'"
+	if got := sql(t, c.leader(t), slots); got != "1" {
+		t.Errorf("%s physical slots are left", got)
+	}
+	c.site(t, "-i", c.overlay(t, logical+"patroni: {slots: {cdc: {database: app}, barman: {state: absent}}}")).want(t, 0)
+	eventually(t, 30*time.Second, func(context.Context) error {
+		if got := sql(t, c.leader(t), slots); got != "0" {
+			return fmt.Errorf("%s slots that are absent", got)
+		}
+		return nil
+	})
+}
+
+func inApp(t *testing.T, h *lab.Host, query string) string {
+	t.Helper()
+	return on(t, h, "runuser", "-u", "postgres", "--", "psql", "-XAtq", "-d", "app", "-c", query)
+}
+
+// subscribe starts a server of its own on the balancer, which subscribes to a table through HAProxy.
+func (c *cluster) subscribe(t *testing.T, table string) (ask func(query string) string) {
+	t.Helper()
+	h, bin := c.Balancers()[0], "/usr/lib/postgresql/"+c.Postgres()+"/bin/"
+	asPostgres := func(h *lab.Host, argv ...string) string {
+		return on(t, h, append([]string{"runuser", "-u", "postgres", "--"}, argv...)...)
+	}
+	asPostgres(h, bin+"initdb", "--no-sync", "/tmp/subscriber")
+	asPostgres(h, bin+"pg_ctl", "start", "-D", "/tmp/subscriber", "-l", "/tmp/subscriber/log", "-o", "-p 5440 -k /tmp")
+	psql := []string{"psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-h", "/tmp", "-p", "5440"}
+	ask = func(query string) string { return asPostgres(h, append(psql, "-c", query)...) }
+
+	schema := asPostgres(c.leader(t), "pg_dump", "--schema-only", "--no-owner", "--table", table, "app")
+	restore := append([]string{"runuser", "-u", "postgres", "--"}, psql...)
+	_, err := h.Feed(t.Context(), strings.NewReader(schema+"\n"), restore...)
+	must(t, err)
+	inApp(t, c.leader(t), "CREATE PUBLICATION cdc FOR TABLE "+table)
+	password, err := c.Secret("app")
+	must(t, err)
+	ask(fmt.Sprintf("CREATE SUBSCRIPTION cdc CONNECTION 'host=%s port=5000 dbname=app user=app password=%s' "+
+		"PUBLICATION cdc", h.Address, password))
+	eventually(t, time.Minute, func(context.Context) error {
+		if state := ask("SELECT srsubstate FROM pg_subscription_rel"); state != "r" {
+			return fmt.Errorf("the table's state is %q", state)
+		}
+		return nil
+	})
+	return ask
+}

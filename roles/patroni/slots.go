@@ -1,0 +1,230 @@
+package patroni
+
+import (
+	"cmp"
+	"context"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// Slot is a permanent replication slot.
+type Slot struct {
+	// physical or logical. By default a slot with a database is logical.
+	Type string `yaml:"type"`
+	// The database of a logical slot.
+	Database string `yaml:"database"`
+	// The output plugin of a logical slot. The default is pgoutput, which
+	// subscriptions and Debezium use.
+	Plugin string `yaml:"plugin"`
+	// absent drops the slot on all members, as soon as no client uses it.
+	State string `yaml:"state"`
+}
+
+const (
+	slotsKey     = "slots" // in Patroni's dynamic configuration
+	slotLogical  = "logical"
+	slotPhysical = "physical"
+	slotAbsent   = "absent"
+)
+
+// complete returns the slot with its defaults.
+func (s Slot) complete() Slot {
+	if s.Type == "" && s.Database == "" && s.Plugin == "" {
+		s.Type = slotPhysical
+	}
+	if s.Type = cmp.Or(s.Type, slotLogical); s.Type == slotLogical {
+		s.Plugin = cmp.Or(s.Plugin, "pgoutput")
+	}
+	return s
+}
+
+func (s Slot) String() string {
+	if s.Type == slotPhysical {
+		return "{type: physical}"
+	}
+	return "{database: " + s.Database + ", plugin: " + s.Plugin + "}"
+}
+
+var slotForm = regexp.MustCompile(`^[a-z0-9_]{1,63}$`)
+
+func (r *Role) validateSlots(v *runner.View) {
+	if len(r.Slots) == 0 {
+		return
+	}
+	parameters, _ := postgresSection(v).Settings()
+	for _, name := range sortedNames(r.Slots) {
+		s, key := r.Slots[name].complete(), "slots."+name
+		switch {
+		case !slotForm.MatchString(name):
+			v.Problem("slots", "%q cannot name a slot: PostgreSQL takes up to 63 lower-case letters, digits and _", name)
+		case isMembersSlot(v, name):
+			v.Problem(key, "is the slot of a member, which Patroni keeps by itself: choose another name")
+		case s.State == slotAbsent:
+		case s.State != "" && s.State != "present":
+			v.Problem(key+".state", "%q is not a state; write present or absent", s.State)
+		case s.Type != slotLogical && s.Type != slotPhysical:
+			v.Problem(key+".type", "%q is not a type of slot; write physical or logical", s.Type)
+		case s.Type == slotPhysical && s.Database+s.Plugin != "":
+			v.Problem(key, "a physical slot has no database and no plugin: remove them, or write type: logical")
+		case s.Type == slotLogical && s.Database == "":
+			v.Problem(key, "a logical slot belongs to one database: write database: NAME")
+		case s.Type == slotLogical && !strings.EqualFold(parameters["wal_level"], slotLogical):
+			v.Problem(key, "a logical slot needs wal_level: logical in postgres.parameters")
+		}
+	}
+}
+
+func isMembersSlot(v *runner.View, name string) bool {
+	return slices.ContainsFunc(v.Group("postgres"), func(p runner.Peer) bool { return slotOf(p.Name) == name })
+}
+
+// slotSettings returns the slots as the dynamic configuration has them.
+func slotSettings(slots map[string]Slot) settings {
+	all := settings{}
+	for name, slot := range slots {
+		switch s := slot.complete(); {
+		case s.State == slotAbsent:
+			all[name] = nil
+		case s.Type == slotPhysical:
+			all[name] = settings{"type": s.Type, "database": nil, "plugin": nil}
+		default:
+			all[name] = settings{"type": s.Type, "database": s.Database, "plugin": s.Plugin}
+		}
+	}
+	return all
+}
+
+// liveSlot is a row of pg_replication_slots.
+type liveSlot struct {
+	Name     string `json:"name"`
+	Type     string `json:"type"`
+	Database string `json:"database"`
+	Plugin   string `json:"plugin"`
+	Lost     bool   `json:"lost"` // its WAL is gone
+}
+
+func (s liveSlot) declaration() Slot {
+	return Slot{Type: s.Type, Database: s.Database, Plugin: s.Plugin}
+}
+
+// liveSlots is what a server has of replication slots.
+type liveSlots struct {
+	Slots     []liveSlot `json:"slots"`
+	Logical   bool       `json:"logical"` // wal_level
+	Databases []string   `json:"databases"`
+}
+
+func readSlots(ctx context.Context, reader modules.Reader, o *runner.Observer) (liveSlots, error) {
+	const read = `SELECT pg_catalog.json_build_object(
+'slots', (SELECT pg_catalog.json_agg(s ORDER BY name) FROM (SELECT slot_name AS name, slot_type AS type, database,
+  plugin, wal_status OPERATOR(pg_catalog.=) 'lost' AS lost FROM pg_catalog.pg_replication_slots WHERE NOT temporary) s),
+'logical', pg_catalog.current_setting('wal_level') OPERATOR(pg_catalog.=) 'logical',
+'databases', (SELECT pg_catalog.json_agg(datname) FROM pg_catalog.pg_database));
+`
+	var live liveSlots
+	err := server(o).Query(ctx, reader, "postgres", read, nil, &live)
+	return live, err
+}
+
+// shareSlots declares the permanent slots to Patroni, and waits until the members have them. It comes after the
+// databases, without which Patroni could not create them.
+func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
+	if len(r.Slots) == 0 {
+		return nil
+	}
+	live, err := readSlots(ctx, t, t.Observer)
+	if err != nil {
+		return err
+	}
+	possible, err := r.possibleSlots(t, live)
+	if err != nil {
+		return err
+	}
+	wanted := settings{slotsKey: slotSettings(possible)}
+	var names []string
+	for _, name := range sortedNames(possible) {
+		if possible[name].State != slotAbsent {
+			names = append(names, name)
+		}
+	}
+	return t.Ensure(ctx, r.declareSlots(t, wanted), slotsExist(t, names), r.slotsCopied(t, "", false))
+}
+
+// possibleSlots returns the slots that Patroni can keep now. It refuses one that exists with another database or
+// plugin: Patroni would drop it, and its client would miss changes.
+func (r *Role) possibleSlots(t *runner.Target, live liveSlots) (map[string]Slot, error) {
+	for _, has := range live.Slots {
+		s, declared := r.Slots[has.Name]
+		if declared && s.State != slotAbsent && s.complete().String() != has.declaration().String() {
+			return nil, runner.Refuse("patroni.slots.%s is %s, and the slot that exists is %s: Patroni would drop it. "+
+				"Declare it as it is, or drop it first with state: absent", has.Name, s.complete(), has.declaration())
+		}
+		if declared && s.State != slotAbsent && has.Lost {
+			t.Warn("the slot %s has lost its WAL (max_slot_wal_keep_size), so its client needs a new copy: "+
+				"run site.yml with state: absent for it, and then without", has.Name)
+		}
+	}
+	possible := map[string]Slot{}
+	databases := slices.Concat(live.Databases, postgresSection(t.View).DatabaseNames())
+	for _, name := range sortedNames(r.Slots) {
+		s := r.Slots[name].complete()
+		switch {
+		case s.State == slotAbsent || s.Type == slotPhysical:
+			possible[name] = s
+		case !slices.Contains(databases, s.Database):
+			return nil, runner.Refuse("patroni.slots.%s names the database %s, which neither the inventory nor the "+
+				"cluster has: write it in postgres.databases, or correct the name", name, s.Database)
+		case !live.Logical:
+			t.Warn("the slot %s is created only when PostgreSQL has restarted with wal_level logical: "+
+				"run site.yml again after the restarts", name)
+		case t.Check || slices.Contains(live.Databases, s.Database): // a cluster that waits for a restore has none
+			possible[name] = s
+		}
+	}
+	return possible, nil
+}
+
+func (r *Role) declareSlots(t *runner.Target, wanted settings) modules.Module {
+	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+		live, err := rest.Of(t.Host).Config(ctx, reader)
+		if err != nil {
+			return nil, err
+		}
+		differ := patch(wanted, live)
+		if len(differ) == 0 {
+			return nil, nil
+		}
+		change, err := describe(live, differ)
+		if err != nil {
+			return nil, err
+		}
+		change.Apply = func(ctx context.Context, h modules.Host) error {
+			return r.api(t.Host).UpdateConfig(ctx, h, func(live map[string]any) map[string]any { return patch(wanted, live) })
+		}
+		change.Foresees, err = rest.Of(t.Host).ForeseeConfig(patched(live, differ))
+		return change, err
+	}
+	return modules.Func{Name: "permanent slots", Find: find}
+}
+
+func slotsExist(t *runner.Target, names []string) modules.Module {
+	met := func(ctx context.Context, reader modules.Reader) (string, error) {
+		live, err := readSlots(ctx, reader, t.Observer)
+		if err != nil {
+			return "", err
+		}
+		for _, name := range names {
+			if !slices.ContainsFunc(live.Slots, func(s liveSlot) bool { return s.Name == name }) {
+				return "Patroni has not created the slot " + name + ": it waits for open transactions, or " +
+					"`journalctl -u patroni` has an error about its plugin or max_replication_slots", nil
+			}
+		}
+		return "", nil
+	}
+	return modules.Until{Name: "the leader has the permanent slots", Met: met}
+}

@@ -1,0 +1,86 @@
+package patroni_test
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
+)
+
+func withSlots(section string) roletest.Cluster {
+	return three(map[string]string{"patroni": section, "postgres": "parameters: {wal_level: logical}"})
+}
+
+const hasCDC = `{"logical":true,"databases":["app"],"slots":[{"name":"db2","type":"physical"},
+{"name":"cdc","type":"logical","database":"app","plugin":"wal2json"}]}`
+
+func TestPlannedWorkRefusesToLoseALogicalSlot(t *testing.T) {
+	for _, x := range []struct {
+		name, section, inEtcd string
+		refused               bool
+	}{
+		{"not declared", "", "{}", true},
+		{"only in the inventory so far", "slots: {cdc: {database: app, plugin: wal2json}}", "{}", true},
+		{"permanent", "", `{"slots":{"cdc":{"database":"app","plugin":"wal2json"}}}`, false},
+		{"consent", "lose_slots: [cdc]", "{}", false},
+		{"consent for another", "lose_slots: [other]", "{}", true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m, c := newMachine(t, "db1"), withSlots(x.section)
+			apply(t, withSlots(""), "db1", m, false)
+			m.slots = hasCDC
+			if err := json.Unmarshal([]byte(x.inEtcd), &m.settings); err != nil {
+				t.Fatal(err)
+			}
+			target, _ := c.Target(t, "db1", "patroni", m, false)
+			for _, action := range []string{"switchover", "restart"} {
+				err := c.Action(t, "db1", "patroni", action).Early(t.Context(), target.Observer)
+				if runner.IsRefused(err) != x.refused {
+					t.Fatalf("%s, %s: %v", x.name, action, err)
+				}
+				if x.refused && !strings.Contains(err.Error(), "{slots: {cdc: {database: app, plugin: wal2json}}}") {
+					t.Errorf("%s: the advice: %v", x.name, err)
+				}
+			}
+		})
+	}
+}
+
+func TestSlotsThatPatroniCannotKeepAreNotDeclared(t *testing.T) {
+	for _, x := range []struct{ section, live, want string }{
+		{"slots: {cdc: {database: app}}", hasCDC, "the slot that exists is {database: app, plugin: wal2json}"},
+		{"slots: {new: {database: shop}}", hasCDC, "names the database shop, which neither"},
+		{"slots: {new: {database: app}}", `{"databases":["app"]}`, "run site.yml again after the restarts"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newMachine(t, "db1")
+			m.slots = x.live
+			steps, err := withSlots(x.section).Apply(t, "db1", "patroni", m, false)
+			said := strings.Join(steps.Warnings(), "\n")
+			if err != nil {
+				said = err.Error()
+			}
+			if !strings.Contains(said, x.want) || m.settings["slots"] != nil {
+				t.Errorf("%s: %s; etcd has %v", x.section, said, m.settings["slots"])
+			}
+		})
+	}
+}
+
+func TestHostNamesAsPostgreSQLUsesThem(t *testing.T) {
+	for name, want := range map[string]string{
+		strings.Repeat("a", 63): "",
+		strings.Repeat("a", 64): "PostgreSQL cuts a replica's application_name at 63",
+		"DB.2":                  "db-2 and DB.2 would share the replication slot db_2",
+	} {
+		c := three(nil)
+		c.Hosts[1].Name, c.Hosts[2].Name = "db-2", name
+		got := strings.Join(c.Validate(t, name, "patroni").Lines(), "\n")
+		if !strings.Contains(got, want) || strings.HasPrefix(got, "problem") != (want != "") {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}
