@@ -57,6 +57,9 @@ func (r *Role) copy(ctx context.Context, t *runner.Target) error {
 	if members := t.Group("postgres"); len(t.Unreached(members)) == len(members) {
 		t.Warn("no database host could be asked: what was written last may not be in the archive, and if the cluster was restored since the moment that you want, the copy may be of another one (-e timeline)")
 	}
+	if c.Damage != "" {
+		t.Warn("%s", c.Damage)
+	}
 	queue, err := r.queue(ctx, t.Observer)
 	if err != nil {
 		return err

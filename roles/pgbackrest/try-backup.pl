@@ -3,7 +3,8 @@
 #
 # Restores the newest backup to a folder of its own, lets PostgreSQL replay all WAL that the
 # repository has, and checks tables, B-tree indexes and pages. It counts the rows, and compares them
-# with those of the trial before. The folder is removed afterwards.
+# with those of the trial before. The folder is removed afterwards. If the newest backup has page
+# checksum errors, it tries the newest without any, as a restore would, and fails even if that is good.
 #
 # `try-backup FOLDER OPTION...` makes a copy for people instead: it restores to where pgBackRest's
 # options say, and leaves the server running.
@@ -90,6 +91,18 @@ $began = time;
 my ($known) = @{ decode_json(output('pgbackrest', 'info', "--stanza=$stanza", '--output=json')) };
 my ($named) = map { /^--set=(.+)/ } @target;
 my ($backup) = grep { !$named || $_->{label} eq $named } reverse @{ $known->{backup} } or die "there is no backup yet\n";
+my %system = map { ("$_->{'repo-key'} $_->{id}" => $_->{'system-id'}) } @{ $known->{db} };
+sub cluster { $system{"$_[0]{database}{'repo-key'} $_[0]{database}{id}"} }
+my $damaged = $backup->{error} && "the backup $backup->{label} has page checksum errors";
+my ($sound) = grep { !$_->{error} && cluster($_) eq cluster($backup) } $damaged && !$named ? reverse @{ $known->{backup} } : ();
+$backup = $sound // $backup;
+warn ucfirst($damaged), $sound ? ": the trial is of $sound->{label}" : '', ".\n" if $damaged;
+# From 2.60 on, pgBackRest stops a restore at a file with such errors. Earlier versions refuse the option.
+my @despite;
+if ($backup->{error}) {
+    my ($major, $minor) = output('pgbackrest', 'version') =~ /(\d+)\.(\d+)/ or die "pgbackrest names no version\n";
+    @despite = '--no-checksum-page-error' if ($major <=> 2 || $minor <=> 60) >= 0;
+}
 my $place = $backup->{database};
 my ($of) = grep { $_->{id} == $place->{id} and $_->{'repo-key'} == $place->{'repo-key'} } @{ $known->{db} };
 my $archives = join ',', map { $_->{'repo-key'} } grep { $_->{'system-id'} eq $of->{'system-id'} } @{ $known->{db} };
@@ -123,7 +136,7 @@ my $ok = eval {
     run('mkdir', '-m', '0700', "$folder/tablespaces");
     @target = ("--repo=$place->{'repo-key'}", "--set=$backup->{label}") unless @target;
     run('pgbackrest', 'restore', "--config={{ .Config }}", "--stanza=$stanza", '--archive-mode=off',
-        "--pg1-path=$data", @target, "--tablespace-map-all=$folder/tablespaces",
+        "--pg1-path=$data", @target, @despite, "--tablespace-map-all=$folder/tablespaces",
         "--recovery-option=restore_command=PGBACKREST_CONFIG={{ .Config }} {{ .Get }} $stanza $archives %f \"%p\"");
     run("$bin/pg_ctl", 'start', '--silent', '--wait', '--timeout=86400', "--pgdata=$data", "--log=$folder/log",
         '--options=' . join(' ', map { "-c $_='$settings{$_}'" } sort keys %settings));
@@ -161,4 +174,6 @@ system('tail', '-n', '20', "$folder/log") if $why =~ /pg_ctl|PostgreSQL/ && -e "
 system("$bin/pg_ctl", 'stop', '--silent', '--mode=immediate', "--pgdata=$data") if -e "$data/postmaster.pid";
 system('rm', '-rf', $folder);
 die $why unless $ok;
+# The server may still have these pages, and no other alert knows of them until a query reads one.
+die "$backup->{label} can be restored, but $damaged: check the server's data with pg_amcheck, repair it, and take a full backup\n" if $sound;
 print "The backup $backup->{label} is good.\n";

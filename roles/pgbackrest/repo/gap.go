@@ -48,6 +48,19 @@ func (s Stanza) Gap(ctx context.Context, r modules.Reader, c Client, from Backup
 	return a.name(number), until, err
 }
 
+// Joins reports whether the archive has all WAL from an older backup up to a newer one, so that restores of both
+// reach equally far. It refuses if one of them does not lead to the timeline line, which is 0 for the newest.
+func (s Stanza) Joins(ctx context.Context, r modules.Reader, c Client, older, newer Backup, line int) (bool, error) {
+	if _, _, err := s.Gap(ctx, r, c, newer, line); err != nil {
+		return false, err
+	}
+	missing, _, err := s.Gap(ctx, r, c, older, line)
+	if err != nil {
+		return false, err
+	}
+	return missing == "" || missing[8:] >= newer.Archive.Start[8:], nil
+}
+
 // gap compares what is there with what there should be, up to the newest segment.
 func (a *archive) gap(first uint64) (number uint64, there bool) {
 	has, last := map[uint64]bool{}, first

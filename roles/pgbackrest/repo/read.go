@@ -87,6 +87,7 @@ func ask(ctx context.Context, r modules.Reader, c Client, within time.Duration, 
 
 // add takes over what one repository has.
 func (s *Stanza) add(number int, from Stanza) {
+	s.Name = cmp.Or(s.Name, from.Name)
 	for _, known := range from.Archive {
 		if known.Database.Repository == number {
 			s.Archive = append(s.Archive, known)

@@ -20,6 +20,7 @@ const (
 
 // Stanza is what the repositories have of a cluster, as `pgbackrest info` tells it.
 type Stanza struct {
+	Name    string `json:"name"`
 	Archive []struct {
 		ID       string `json:"id"` // the name of its folder
 		Database Place  `json:"database"`
@@ -125,6 +126,9 @@ func (s Stanza) Having(b Backup) (numbers []int) {
 	}
 	return numbers
 }
+
+// SameCluster reports whether two backups are of one cluster.
+func (s Stanza) SameCluster(a, b Backup) bool { return s.system(a.Database) == s.system(b.Database) }
 
 // Last returns the newest backup of a repository; 0 is any.
 func (s Stanza) Last(number int) (Backup, bool) {

@@ -122,7 +122,7 @@ func (j *job) choose(ctx context.Context) error {
 		system, _ = j.says(ctx, j, j.server.Data, systemOf)
 	}
 	has = has.Prefer(system)
-	if j.from, err = j.target.begins(has); err != nil {
+	if j.from, err = j.target.best(ctx, j, repo.Of(j.View), has); err != nil {
 		return err
 	}
 	j.has, j.archives = has, has.Having(j.from)

@@ -19,6 +19,8 @@ type Copy struct {
 	Options []string // of pgBackRest
 	// Unreached says what to do when all WAL was replayed and the moment did not come.
 	Unreached string
+	// Damage is a warning of page checksum errors, "" for none.
+	Damage string
 }
 
 // CopyVariables name the moment that is copied, or end the copy.
@@ -77,11 +79,14 @@ func CopyOf(ctx context.Context, o *runner.Observer) (Copy, error) {
 	if err != nil {
 		return Copy{}, err
 	}
-	from, err := t.begins(has)
+	from, err := t.best(ctx, o, repo.Of(o.View), has)
 	if err == nil {
 		err = t.refuseGap(ctx, o, repo.Of(o.View), has, from)
 	}
-	return Copy{From: from, Moment: t.text, Options: t.options(from, promoted), Unreached: t.unreached("Run this again")}, err
+	return Copy{
+		From: from, Moment: t.text, Options: t.options(from, promoted),
+		Unreached: t.unreached("Run this again"), Damage: t.damage(has, from),
+	}, err
 }
 
 // RefuseFull refuses a copy for which a folder has no room. Meanwhile, the repository there needs

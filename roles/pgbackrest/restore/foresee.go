@@ -14,6 +14,9 @@ func (j *job) foresee(ctx context.Context) error {
 	if err != nil || host != j.Host.Name {
 		return err
 	}
+	if j.plan == nil { // otherwise Prepare knows which backup it goes on with
+		j.warnOfDamage()
+	}
 	whose := j.Cluster
 	if j.newcomer {
 		whose = "another cluster that had this name"

@@ -34,6 +34,9 @@ func Prepare(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
+	if j.plan != nil { // Restorable has warned of a restore that begins
+		j.warnOfDamage()
+	}
 	steps, err := j.stale(ctx)
 	if err != nil {
 		return err
@@ -122,6 +125,10 @@ func (j *job) copy() modules.Module {
 		if done, err := modules.Lookup(ctx, r, j.mark("copied")); err != nil || done != nil {
 			return nil, err
 		}
+		despite, err := despiteDamage(ctx, r, j.from)
+		if err != nil {
+			return nil, err
+		}
 		return &modules.Change{Summary: repo.Size(j.from.Info.Size) + " of " + j.from.Label, Deadline: long, Apply: func(ctx context.Context, h modules.Host) error {
 			if err := stopPromoting(ctx, h); err != nil { // of a restore that was given up halfway
 				return err
@@ -142,7 +149,7 @@ func (j *job) copy() modules.Module {
 			argv := append([]string{
 				"pgbackrest", "restore", "--stanza=" + j.Cluster, "--pg1-path=" + j.restored(), "--delta", "--log-level-console=error",
 				"--recovery-option=restore_command=" + j.getsWAL(),
-			}, j.target.options(j.from, "shutdown")...)
+			}, append(j.target.options(j.from, "shutdown"), despite...)...)
 			if _, err := h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser, Deadline: long}); err != nil {
 				return modules.Hint(repo.Explain(err), "if the repository failed, run this again when it is back: the copy is continued. The cluster has not been touched; restore-undo.yml gives the restore up")
 			}

@@ -1,0 +1,166 @@
+package pgbackrest_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/fake"
+)
+
+const (
+	olderBackup = "20261220-010003F"
+	newerBackup = "20261221-010003F"
+	despite     = "--no-checksum-page-error"
+)
+
+// twoBackups is what pgBackRest tells of backups that begin in the segments 3 and 5. The newer has page checksum
+// errors. The older is sound, damaged, or foreign: of another cluster.
+func twoBackups(older string) string {
+	const backup = `{"label":%q,"error":%t,"database":{"id":%d,"repo-key":1},"info":{"size":1},"timestamp":{"stop":%[4]d},
+		"archive":{"start":"00000001000000000000000%[4]d"},"lsn":{"start":"0/%[4]d000028","stop":"0/%[4]d000100"}}`
+	of := 2
+	if older == "foreign" {
+		of = 1
+	}
+	return `[{"name":"orders","backup":[` + fmt.Sprintf(backup, olderBackup, older == "damaged", of, 3) + "," +
+		fmt.Sprintf(backup, newerBackup, true, 2, 5) + `],
+		"archive":[{"id":"17-2","database":{"id":2,"repo-key":1},"max":"000000010000000000000005"}],
+		"db":[{"id":1,"repo-key":1,"system-id":7},{"id":2,"repo-key":1,"system-id":` + archivedSystem + `}],
+		"repo":[{"key":1,"status":{"code":0}}]}]`
+}
+
+// archives has the repository list these segments of timeline 1, and other files.
+func archives(h *fake.Host, segments string, others ...string) {
+	names := append(others, "0000000100000000")
+	for number := range strings.FieldsSeq(segments) {
+		names = append(names, "00000001000000000000000"+number+"-a.zst")
+	}
+	h.Answer(func(c modules.Command) (string, error) {
+		if slices.Contains(c.Argv, "--output=json") {
+			return "{}", nil
+		}
+		return strings.Join(names, "\n"), nil
+	}, "pgbackrest", "repo-ls")
+}
+
+// An older backup takes the place of a damaged one only if the restored data ends at the same point.
+func TestRestoreOfDamagedBackups(t *testing.T) {
+	const passed, damaged = "the restore begins with " + olderBackup, "--stanza=orders --set=" + newerBackup + "`"
+	for _, x := range []struct{ given, older, segments, version, from, warning string }{
+		{"latest=true", "sound", "3 4 5 6", "2.60.0-1", olderBackup, passed},
+		{"xid=700", "sound", "3 4 5 6", "2.60.0-1", olderBackup, passed},
+		{"latest=incomplete", "sound", "3 4 5 7", "2.60.0-1", olderBackup, passed},
+		{"latest=incomplete", "sound", "3 5 6", "2.60.0-1", newerBackup + " " + despite, damaged},
+		{"latest=true", "sound", "3 5 6", "2.60.1-1.pgdg13+1", newerBackup + " " + despite, damaged},
+		{"latest=true", "damaged", "3 4 5 6", "2.60.0-1", newerBackup + " " + despite, damaged},
+		{"latest=true", "damaged", "3 4 5 6", "2.59.3-1", newerBackup, damaged},
+		{"latest=true", "damaged", "3 4 5 6", "2.45-1", newerBackup, damaged},
+		{"latest=true", "foreign", "3 4 5 6", "2.55.1-1", newerBackup, damaged},
+		{"name=deploy", "sound", "3 4 5 6", "2.55.1-1", newerBackup, damaged},
+		{"set=" + newerBackup, "sound", "3 4 5 6", "2.60.0-1", newerBackup + " " + despite, damaged},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c, _, h := restoring(t, "")
+			leads(h, 0)
+			name, value, _ := strings.Cut(x.given, "=")
+			c.Given = map[string]string{name: value}
+			h.Install(fake.Package{Name: "pgbackrest", Version: x.version})
+			h.Say(twoBackups(x.older), "pgbackrest", "info")
+			archives(h, x.segments)
+			h.Say("", "/usr/lib/postgresql/17/bin/postgres")
+			var options []string
+			h.Answer(func(c modules.Command) (string, error) {
+				options = slices.DeleteFunc(slices.Clone(c.Argv), func(option string) bool {
+					return option != despite && !strings.HasPrefix(option, "--set=")
+				})
+				return "", nil
+			}, "pgbackrest", "restore")
+			do := func(host string, actions ...string) {
+				target, steps := c.Target(t, host, "pgbackrest", h, false)
+				for _, action := range actions {
+					if err := c.Action(t, host, "pgbackrest", action).Do(t.Context(), target); err != nil {
+						t.Fatalf("%+v, %s: %v\n%s", x, action, err, steps)
+					}
+				}
+				if got := strings.Join(steps.Warnings(), "\n"); strings.Count(got, x.warning) != 1 {
+					t.Errorf("%+v, %s: %q", x, actions, got)
+				}
+			}
+			do("db1", "restorable", "prepare")
+			if got := strings.Join(options, " "); got != "--set="+x.from {
+				t.Errorf("%+v: %s", x, got)
+			}
+			do("db1", "restorable", "prepare") // a run that continues warns too
+
+			h.Say("null", "/usr/lib/postgresql/17/bin/psql")
+			do("backup1", "copy")
+			unit := h.Content("/etc/systemd/system/" + copyUnit)
+			if !strings.Contains(unit, "--set="+strings.Fields(x.from)[0]) {
+				t.Errorf("%+v: %s", x, unit)
+			}
+		})
+	}
+}
+
+// From the older backup, a restore would follow a timeline that lacks what the newer one has.
+func TestDamagedBackupBesideAnotherTimeline(t *testing.T) {
+	c, _, h := restoring(t, "")
+	leads(h, 0)
+	h.Say(twoBackups("sound"), "pgbackrest", "info")
+	archives(h, "3 4 5 6", "00000002.history")
+	h.Say("1\t0/4000060\tx\n", "pgbackrest", "repo-get")
+	target, _ := c.Target(t, "db1", "pgbackrest", h, true)
+	err := c.Action(t, "db1", "pgbackrest", "restorable").Do(t.Context(), target)
+	if !strings.Contains(fmt.Sprint(err), newerBackup+" does not lead to timeline 2") {
+		t.Error(err)
+	}
+}
+
+func TestTrialOfDamagedBackups(t *testing.T) {
+	b := newBackupHost(t)
+	trialOf(b, "0")
+	for _, x := range []struct {
+		older, version, want string
+		copies, fails        bool
+	}{
+		{"sound", "2.60.0", olderBackup, false, true},
+		{"foreign", "2.55.1", newerBackup, false, false},
+		{"damaged", "2.45", newerBackup, false, false},
+		{"damaged", "2.60.0", newerBackup + " " + despite, false, false},
+		{"sound", "2.60.0", newerBackup + " " + despite, true, false},
+		{"sound", "2.59.3", newerBackup, true, false},
+	} {
+		b.write("pgbackrest", `#!/bin/sh
+case $1 in
+version) echo pgBackRest `+x.version+` ;;
+info) echo '`+twoBackups(x.older)+`' ;;
+restore) echo "$*" >calls ;;
+esac
+`)
+		var arguments []string
+		if x.copies {
+			arguments = []string{filepath.Join(b.dir, "copy"), "--set=" + newerBackup}
+		}
+		out, err := b.try("try-backup", arguments...)
+		if (err != nil) != x.fails {
+			t.Errorf("%+v: %v\n%s", x, err, out)
+		}
+		if !strings.Contains(out, newerBackup+" has page checksum errors") ||
+			strings.Contains(out, olderBackup+" can be restored, but") != x.fails {
+			t.Errorf("%+v: %s", x, out)
+		}
+		calls, err := os.ReadFile(filepath.Join(b.dir, "calls"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(string(calls), "--set="+x.want+" --tablespace-map-all") {
+			t.Errorf("%+v: %s", x, calls)
+		}
+	}
+}
