@@ -78,7 +78,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	s, l := r.service(t.View), layoutOf(t.View)
-	if err := t.Ensure(ctx, append([]modules.Module{service.Install(t.View, s.Packages)}, l.account()...)...); err != nil {
+	if err := r.install(ctx, t); err != nil {
 		return err
 	}
 	if err := pki.Ensure(ctx, t, Name); err != nil {
@@ -119,6 +119,20 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return t.Ensure(ctx, append(r.schedule(t.View), r.watchArchive(t.View)...)...)
+}
+
+// install brings the packages and the user, unless that version of pgBackRest would not take the bucket.
+func (r *Role) install(ctx context.Context, t *runner.Target) error {
+	if !t.Check { // which has not added the source of packages
+		if err := r.S3.refuseOffered(ctx, t.Observer); err != nil {
+			return err
+		}
+	}
+	steps := append([]modules.Module{service.Install(t.View, packages(t.View))}, layoutOf(t.View).account()...)
+	if err := t.Ensure(ctx, steps...); err != nil {
+		return err
+	}
+	return r.S3.refuseInstalled(ctx, t.Observer) // apt may have had no lists before
 }
 
 // programs are those that Patroni and the timers run.

@@ -18,6 +18,9 @@ var passwordLine = regexp.MustCompile(`(?m)^repo[0-9]+-cipher-pass=(.*)$`)
 
 // check is the action check: it refuses what would end an archive, before anything is changed.
 func (r *Role) check(ctx context.Context, t *runner.Target) error {
+	if err := r.S3.refuseInstalled(ctx, t.Observer); err != nil {
+		return err
+	}
 	if t.Host.In(group) {
 		if err := refuseShared(ctx, t); err != nil {
 			return err

@@ -155,8 +155,12 @@ func (r *Role) answers(v *runner.View) bool {
 	return certificates.On() && (len(v.Group(group)) > 0 || len(v.Group("postgres")) > 1 && certificates.Own())
 }
 
-// Installation returns pgBackRest's packages, unless somebody else's configuration is there.
+// Installation returns pgBackRest's packages, unless somebody else's configuration is there, or they
+// would not take the bucket.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
+	if err := r.S3.refuseOffered(ctx, o); err != nil {
+		return nil, err
+	}
 	return packages(o.View), refuseForeign(ctx, o)
 }
 

@@ -14,7 +14,8 @@ import (
 
 // S3 is a bucket.
 type S3 struct {
-	// The bucket's name. It must exist.
+	// The bucket's name. It must exist. A name with a dot needs the style path, and pgBackRest
+	// 2.58 or later.
 	Bucket string `yaml:"bucket"`
 	// The host's name of the storage, with a port unless that is 443:
 	// s3.eu-central-1.amazonaws.com. It must speak HTTPS, with a certificate that has the name.
@@ -76,6 +77,9 @@ func (s *S3) validate(v *runner.View) {
 	}
 	if !bucketForm.MatchString(s.Bucket) {
 		v.Problem("s3.bucket", "%q is not the name of a bucket", s.Bucket)
+	} else if s.dotted() && s.Style != stylePath {
+		v.Problem("s3.bucket", "%q has a dot, so the storage's certificate would not match, and pgBackRest refuses "+
+			"it: take a bucket without a dot, or write s3.style: path, with pgBackRest 2.58 or later", s.Bucket)
 	}
 	name := repository{s3: true}.name()
 	if slices.ContainsFunc(v.Group(group), func(p runner.Peer) bool { return p.Name == name }) {

@@ -91,7 +91,8 @@ func explained(said string) error {
 	switch {
 	case strings.Contains(said, "certificate"):
 		return modules.Hint(fmt.Errorf("the repository cannot be read: %s", first),
-			"if it is in S3: the hosts must trust the authority of its certificate (pgbackrest.s3.ca_certificate), and the certificate must have the name in the message; a bucket with a dot in its name needs s3.style: path")
+			"if it is in S3: the hosts must trust the authority of its certificate "+
+				"(pgbackrest.s3.ca_certificate), and the certificate must have the name in the message")
 	case strings.Contains(said, "Crypto") || strings.Contains(said, unopened):
 		return refusePassword(first)
 	}
