@@ -22,7 +22,11 @@ type S3 struct {
 	Endpoint string `yaml:"endpoint"`
 	// The region. Storage that has none takes any word.
 	Region string `yaml:"region"`
-	// The access key.
+	// Where the credentials come from: shared, the default, is key and key_secret. With auto,
+	// pgBackRest gets temporary ones from the IAM role of the EC2 instance, which all database
+	// hosts and the first backup host then need.
+	KeyType string `yaml:"key_type"`
+	// The access key. Required, unless key_type is auto.
 	Key config.Secret `yaml:"key"`
 	// The secret of the access key.
 	KeySecret config.Secret `yaml:"key_secret"`
@@ -39,6 +43,8 @@ type S3 struct {
 const (
 	// stylePath is the form of requests in which the bucket is part of the path.
 	stylePath = "path"
+	// keyAuto is the type of key that the instance's IAM role gives.
+	keyAuto = "auto"
 )
 
 var (
@@ -61,8 +67,12 @@ func (s *S3) describe(f *file, v *runner.View, p repository) {
 	f.set(p.key("s3-bucket"), s.Bucket)
 	f.set(p.key("s3-endpoint"), s.Endpoint)
 	f.set(p.key("s3-region"), s.Region)
-	f.set(p.key("s3-key"), s.Key.Reveal())
-	f.set(p.key("s3-key-secret"), s.KeySecret.Reveal())
+	if s.KeyType == keyAuto {
+		f.set(p.key("s3-key-type"), keyAuto)
+	} else {
+		f.set(p.key("s3-key"), s.Key.Reveal())
+		f.set(p.key("s3-key-secret"), s.KeySecret.Reveal())
+	}
 	if s.Style == stylePath {
 		f.set(p.key("s3-uri-style"), stylePath)
 	}
@@ -128,11 +138,28 @@ func (s *S3) validateAccess(v *runner.View) {
 	if s.Style != "" && s.Style != "host" && s.Style != stylePath {
 		v.Problem("s3.style", "%q is not a style; write host or path", s.Style)
 	}
-	if !s.Key.IsSet() || !s.KeySecret.IsSet() {
-		v.Problem("s3.key", "key and key_secret are both needed: say where they are, as in key: !file secrets/s3_key")
-	}
+	s.validateKey(v)
 	if s.CACertificate != "" && !x509.NewCertPool().AppendCertsFromPEM([]byte(s.CACertificate)) {
 		v.Problem("s3.ca_certificate", "has no certificate in PEM: write !file and the path of one")
+	}
+}
+
+// validateKey reports credentials that are missing, or would not be used.
+func (s *S3) validateKey(v *runner.View) {
+	switch s.KeyType {
+	case keyAuto:
+		if s.Key.IsSet() || s.KeySecret.IsSet() {
+			v.Problem("s3.key_type", "is auto, so the instance's IAM role gives the credentials, "+
+				"and key and key_secret would not be used: leave them out, or leave key_type out")
+		}
+	case "", "shared":
+		if !s.Key.IsSet() || !s.KeySecret.IsSet() {
+			v.Problem("s3.key", "key and key_secret are both needed: say where they are, as in "+
+				"key: !file secrets/s3_key. On EC2 instances with an IAM role, write key_type: auto instead")
+		}
+	default:
+		v.Problem("s3.key_type", "%q is not a type of key; write shared for key and key_secret, "+
+			"or auto for the IAM role of an EC2 instance", s.KeyType)
 	}
 }
 

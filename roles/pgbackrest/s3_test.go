@@ -13,9 +13,14 @@ const configuration = "/etc/pgbackrest/pgbackrest.conf"
 
 func TestValidateS3(t *testing.T) {
 	for section, want := range map[string]string{
-		"bucket: a.b.c, key: k, key_secret: s":              `s3.bucket: "a.b.c" has a dot`,
-		"bucket: a.b.c, key: k, key_secret: s, style: host": `s3.bucket: "a.b.c" has a dot`,
-		"bucket: a.b.c, key: k, key_secret: s, style: path": "",
+		"bucket: a.b.c, key: k, key_secret: s":                 `s3.bucket: "a.b.c" has a dot`,
+		"bucket: a.b.c, key: k, key_secret: s, style: host":    `s3.bucket: "a.b.c" has a dot`,
+		"bucket: a.b.c, key: k, key_secret: s, style: path":    "",
+		"bucket: abc, key_type: auto":                          "",
+		"bucket: abc, key_type: shared, key: k, key_secret: s": "",
+		"bucket: abc, key_type: shared":                        "write key_type: auto instead",
+		"bucket: abc, key_type: auto, key_secret: s":           "s3.key_type: is auto",
+		"bucket: abc, key_type: iam":                           `s3.key_type: "iam" is not a type of key`,
 	} {
 		c := inventory(t, s3("endpoint: s3.example.com, region: eu, "+section))
 		got := strings.Join(c.Validate(t, "db1", "pgbackrest").Lines(), "\n")
@@ -53,5 +58,16 @@ func TestBucketWithADot(t *testing.T) {
 		if (len(steps.Changed()) == 0) != x.refused || (h.Content(configuration) == "") != x.refused {
 			t.Errorf("%+v:\n%s", x, steps)
 		}
+	}
+}
+
+func TestInstanceRole(t *testing.T) {
+	c, h := inventory(t, s3("bucket: orders, endpoint: s3.example.com, region: eu, key_type: auto")), machine()
+	if steps, err := c.Apply(t, "db1", "pgbackrest", h, false); err != nil {
+		t.Fatalf("%v\n%s", err, steps)
+	}
+	got := h.Content(configuration)
+	if !strings.Contains(got, "\nrepo1-s3-key-type=auto\n") || strings.Count(got, "-s3-key") != 1 {
+		t.Error(got)
 	}
 }
