@@ -27,7 +27,7 @@ my $alone = ($ENV{PGBACKREST_ARCHIVE_ASYNC} // 'y') eq 'n'; # other segments the
 # PostgreSQL takes an exit code above 125 for the end of its archiver, and die may have one.
 sub fail { warn "$_[0]\n"; exit 1 }
 
--e "$locks/$_.stop" and fail('`pgbackrest stop` was run here: `pgbackrest start` ends that') for $stanza, 'all';
+-e "$locks/$_.stop" and fail('`pgbackrest stop` was run here: `pgbackrest start` as postgres ends that') for $stanza, 'all';
 open my $control, '<:raw', 'global/pg_control' or fail("global/pg_control: $!");
 read $control, my $start, 8;
 my $system = unpack 'Q', $start; # the spool of a former cluster has the same names

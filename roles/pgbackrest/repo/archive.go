@@ -131,7 +131,9 @@ func (a *archive) follow(ctx context.Context, from Backup, timeline int) error {
 	}
 	a.path = append(a.path, span{timeline, math.MaxUint64})
 	if !slices.ContainsFunc(a.path, func(s span) bool { return s.timeline == begun && a.count(from.Archive.Start) <= s.next }) {
-		return runner.Refuse("the backup %s does not lead to timeline %d, which branched off before that backup. To stay on the backup's own timeline, write -e timeline=%d. To begin with an older backup, write -e set=LABEL (`pgbackrest info` lists them)", from.Label, timeline, begun)
+		return runner.Refuse("the backup %s does not lead to timeline %d, which branched off before that backup. "+
+			"To stay on the backup's own timeline, write -e timeline=%d. "+
+			"To begin with an older backup, write -e set=LABEL (%s)", from.Label, timeline, begun, Lists)
 	}
 	return nil
 }

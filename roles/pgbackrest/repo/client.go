@@ -8,6 +8,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
+// Lists tells an operator how to see the backups. From 2.59 on, pgBackRest refuses root for all but a restore.
+const Lists = "`sudo -u postgres pgbackrest info` on a database host lists them"
+
 // Client is how a host runs pgBackRest for its cluster.
 //
 // A guest has a user and a configuration of its own. pgBackRest's server opens whatever folder a

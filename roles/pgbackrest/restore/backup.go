@@ -32,7 +32,7 @@ func (t target) begins(has repo.Stanza) (repo.Backup, error) {
 func (t target) named(has repo.Stanza) (repo.Backup, error) {
 	i := slices.IndexFunc(has.Backups, func(b repo.Backup) bool { return b.Label == t.set })
 	if i < 0 {
-		return repo.Backup{}, runner.Refuse("there is no backup %s: `pgbackrest info` lists them", t.set)
+		return repo.Backup{}, runner.Refuse("there is no backup %s: %s", t.set, repo.Lists)
 	}
 	if t.kind != "immediate" && !t.leads(has.Backups[i]) {
 		return repo.Backup{}, runner.Refuse("the cluster was restored since the backup %s to a moment before it, so that it does not lead to %s: leave set out, or write it without another target", t.set, t.text)

@@ -53,7 +53,8 @@ func (t target) refuseGap(ctx context.Context, r modules.Reader, c repo.Client, 
 	}
 	if t.kind == "time" {
 		if until.IsZero() {
-			return runner.Refuse("the archive lacks the segment %s, the first that the backup %s needs. Begin with another backup: add -e set=LABEL (`pgbackrest info` lists them)", gap, from.Label)
+			return runner.Refuse("the archive lacks the segment %s, the first that the backup %s needs. "+
+				"Begin with another backup: add -e set=LABEL (%s)", gap, from.Label, repo.Lists)
 		}
 		return runner.Refuse("the archive lacks the segment %s, so the backup %s can be brought only to a moment before %s. Name an earlier moment, or one after the end of a later backup",
 			gap, from.Label, until.UTC().Format(time.RFC3339))

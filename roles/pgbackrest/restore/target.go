@@ -85,7 +85,11 @@ func Targets() []runner.Variable {
 		{Name: "xid", What: "the last transaction to restore", Valid: valid("the number of a transaction", number.MatchString)},
 		{Name: "lsn", What: "a position in the WAL such as 0/5000060", Valid: valid("a position in the WAL; write one such as 0/5000060", location.MatchString)},
 		{Name: "name", What: "a restore point that pg_create_restore_point made", Valid: valid("the name of a restore point", point.MatchString)},
-		{Name: "set", What: "the backup to begin with, as `pgbackrest info` names it; alone, the state at its end", Valid: valid("a backup; write one such as 20261121-010003F", repo.IsLabel)},
+		{
+			Name:  "set",
+			What:  "the backup to begin with (" + repo.Lists + "); alone, the state at its end",
+			Valid: valid("a backup; write one such as 20261121-010003F", repo.IsLabel),
+		},
 		{Name: "timeline", What: "the timeline to follow, for a target from before an earlier restore; by default pgrun finds it for a time", Valid: valid("a timeline; write its number, or latest", line.MatchString)},
 	}
 }
@@ -163,5 +167,6 @@ func (t target) unreached(again string) string {
 	case t.kind == "lsn":
 		return "the archive does not reach that position. " + again + " with -e latest=true, which restores everything that was archived"
 	}
-	return "the target is not in the archive, or it is older than the backup from which the restore started. " + again + " with another target, or add an older backup with -e set=LABEL (`pgbackrest info` lists them)"
+	return "the target is not in the archive, or it is older than the backup from which the restore started. " +
+		again + " with another target, or add an older backup with -e set=LABEL (" + repo.Lists + ")"
 }

@@ -1,0 +1,38 @@
+package pgbackrest_test
+
+import (
+	"go/scanner"
+	"go/token"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// From 2.59 on, pgBackRest refuses root for all but a restore, so a message that names a command names its user.
+func TestAdviceNamesTheUser(t *testing.T) {
+	command := regexp.MustCompile("`pgbackrest (--|info|check|expire|backup|verify|start|stanza|archive|repo)")
+	for _, pattern := range []string{"*.go", "*/*.go"} {
+		files, err := filepath.Glob(pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, file := range files {
+			if strings.HasSuffix(file, "_test.go") {
+				continue
+			}
+			source, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var s scanner.Scanner
+			s.Init(token.NewFileSet().AddFile(file, -1, len(source)), source, nil, 0)
+			for _, kind, text := s.Scan(); kind != token.EOF; _, kind, text = s.Scan() {
+				if command.MatchString(text) && !strings.Contains(text, "as postgres") {
+					t.Errorf("%s: %s", file, text)
+				}
+			}
+		}
+	}
+}
