@@ -23,7 +23,8 @@ func (r *Role) Actions() []runner.Action {
 		case "ready":
 			actions[i].Do = r.idle(actions[i].Do)
 		case "status":
-			actions[i].Show, actions[i].SameVersion = r.strayToo(r.droppedToo(r.trialToo(r.copyToo(leftToo(r.alone(actions[i].Show)))))), true
+			show := r.strayToo(r.droppedToo(r.trialToo(r.copyToo(leftToo(r.alone(actions[i].Show))))))
+			actions[i].Show, actions[i].SameVersion = askingOnce(show), true
 		}
 		actions[i].Wanted, actions[i].Shared = wanted, actions[i].Name == "download"
 	}

@@ -13,6 +13,18 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
+// shows is a function that tells the status of a host.
+type shows = func(context.Context, *runner.Observer) (runner.Status, error)
+
+// askingOnce has all parts of the status share one answer of each repository, which may be slow or down.
+func askingOnce(show shows) shows {
+	return func(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+		once := *o
+		once.Reader = repo.Once(o.Reader)
+		return show(ctx, &once)
+	}
+}
+
 // alone tells the status of a host that has no service, since no other host connects to it.
 func (r *Role) alone(served func(context.Context, *runner.Observer) (runner.Status, error)) func(context.Context, *runner.Observer) (runner.Status, error) {
 	return func(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -103,5 +104,29 @@ func TestStatusOfARepositoryThatIsGone(t *testing.T) {
 	_, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
 	if !strings.Contains(fmt.Sprint(err), "whether its disk is mounted") {
 		t.Error(err)
+	}
+}
+
+// A repository that is slow costs its time once. The next status asks again.
+func TestStatusAsksOnce(t *testing.T) {
+	for text, repositories := range map[string]int32{"repo1-path=/a\n": 1, "repo1-path=/a\nrepo2-type=s3\n": 2} {
+		c, h := inventory(t, password+"\nschedule: {full: '', diff: ''}"), machine()
+		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+		h.SetUnit(modules.Unit{Name: "pgrun-backup@diff.service", ActiveState: "failed"})
+		h.Put(configuration, text)
+		var asked atomic.Int32
+		h.Answer(func(modules.Command) (string, error) {
+			asked.Add(1)
+			return full, nil
+		}, "pgbackrest", "info")
+		status, o := c.Action(t, "backup1", "pgbackrest", "status"), c.Observer(t, "backup1", "pgbackrest", h)
+		for range 2 {
+			if _, err := status.Show(t.Context(), o); err != nil {
+				t.Fatal(err)
+			}
+			if got := asked.Swap(0); got != repositories {
+				t.Errorf("%d repositories were asked %d times", repositories, got)
+			}
+		}
 	}
 }
