@@ -37,8 +37,10 @@ func TestLogicalSlots(t *testing.T) {
 	c.site(t, "-i", declared, "--check").want(t, wouldChange)
 	c.site(t, "-i", declared).want(t, 0)
 	c.site(t, "-i", declared).unchanged(t, len(c.Hosts))
+	c.subscriberFollows(t, subscriber)
 	pgrun(t, append(switchover, declared)...).want(t, 0)
 	w.flows(t, 10*time.Second)
+	c.subscriberFollows(t, subscriber)
 	c.standbys(t, "quorum_standby")
 	leader := c.leader(t)
 	must(t, leader.Kill(t.Context()))
@@ -47,14 +49,12 @@ func TestLogicalSlots(t *testing.T) {
 	c.whole(t, 2*time.Minute)
 	w.end(t, "a switchover and a failover under a subscriber", lost+lostEtcd)
 
+	c.subscriberFollows(t, subscriber)
 	const rows = "SELECT count(*), md5(string_agg(p::text, ',' ORDER BY p::text)) FROM published p"
 	want := inApp(t, c.leader(t), rows)
-	eventually(t, time.Minute, func(context.Context) error {
-		if got := subscriber(rows); got != want {
-			return fmt.Errorf("the subscriber has %s, the cluster %s", got, want)
-		}
-		return nil
-	})
+	if got := subscriber(rows); got != want {
+		t.Errorf("the subscriber has %s, the cluster %s", got, want)
+	}
 	t.Logf("measured: rows and their digest, on the cluster and the subscriber: %s", want)
 
 	const slots = "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'barman'"
@@ -67,6 +67,20 @@ func TestLogicalSlots(t *testing.T) {
 			return fmt.Errorf("%s slots that are absent", got)
 		}
 		return nil
+	})
+}
+
+// subscriberFollows waits until the subscriber has as many rows as the leader has now.
+func (c *cluster) subscriberFollows(t *testing.T, ask func(string) string) {
+	t.Helper()
+	leader := c.leader(t)
+	rows := inApp(t, leader, "SELECT count(*) FROM published")
+	eventually(t, time.Second, func(context.Context) error {
+		if ask("SELECT count(*) >= "+rows+" FROM published") == "t" {
+			return nil
+		}
+		return fmt.Errorf("the subscriber has %s of %s rows\n%s\n%s", ask("SELECT count(*) FROM published"), rows,
+			on(t, c.Balancers()[0], "tail", "-n", "40", "/tmp/subscriber/log"), sql(t, leader, "TABLE pg_replication_slots"))
 	})
 }
 
