@@ -87,17 +87,13 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 
 // ensureSource adds the repository, or takes an earlier one away.
 func (r *Role) ensureSource(ctx context.Context, t *runner.Target) error {
+	if err := r.refuseSource(ctx, t); err != nil {
+		return err
+	}
 	switch r.Source {
 	case PGDG, Mirror:
-		repository := r.repository(t.Facts.Codename)
-		if err := refuseConflict(ctx, t, repository); err != nil {
-			return err
-		}
-		return t.Ensure(ctx, apt.Packages{Names: []string{"ca-certificates"}}, repository)
+		return t.Ensure(ctx, apt.Packages{Names: []string{"ca-certificates"}}, r.repository(t.Facts.Codename))
 	case Folder:
-		if err := r.checkFolder(ctx, t); err != nil {
-			return err
-		}
 		return t.Ensure(ctx, apt.Repository{
 			Name: "pgrun", URIs: []string{"file:" + strings.TrimRight(r.Path, "/")}, Suites: []string{"./"}, Trusted: true,
 		}, noKey())

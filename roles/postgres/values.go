@@ -21,6 +21,9 @@ func (r *Role) Actions() []runner.Action {
 // changed. Where the server's program is not installed yet, Apply does it
 // afterwards.
 func (r *Role) check(ctx context.Context, t *runner.Target) error {
+	if _, err := t.Installations(ctx); err != nil { // Debian's own cluster, or what another role finds in its way
+		return err
+	}
 	if r.Volume != nil {
 		if _, err := r.findVolume(ctx, t); err != nil {
 			return err

@@ -103,10 +103,7 @@ func (r *Role) ensureDisk(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if !installed {
-		return all(ctx, t, check{"enough disk space", r.disk})
-	}
-	if err := all(ctx, t, check{"no disk is full", r.fullDisk}); err != nil {
+	if err := all(ctx, t, r.room(installed)); err != nil || !installed {
 		return err
 	}
 	wrong, err := r.disk(ctx, t.Observer)
@@ -115,6 +112,14 @@ func (r *Role) ensureDisk(ctx context.Context, t *runner.Target) error {
 		t.Warn("%s: make room before it is full", wrong)
 	}
 	return err
+}
+
+// room is the check of the disks, for a host whose services are installed or are not.
+func (r *Role) room(installed bool) check {
+	if installed {
+		return check{"no disk is full", r.fullDisk}
+	}
+	return check{"enough disk space", r.disk}
 }
 
 // allInstalled reports whether the services of this host's roles are there.

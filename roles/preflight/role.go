@@ -65,20 +65,39 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	r.noteRelease(ctx, t)
-	return errors.Join(all(ctx, t,
-		check{"release is supported", r.release},
-		check{"systemd runs the machine", systemd},
-		check{"address is this host's", ownAddress},
-		check{"locale C.UTF-8 is there", locale},
-		check{"enough memory", r.memory},
-		check{"ports are free", ports},
-	), r.ensureDisk(ctx, t), noteUpdates(ctx, t))
+	return errors.Join(all(ctx, t, r.checks()...), r.ensureDisk(ctx, t), noteUpdates(ctx, t))
 }
 
-// Actions has ready, the gate of an upgrade that every host must pass, and status. upgradable
+// checks are those of the machine, but for its disks.
+func (r *Role) checks() []check {
+	return []check{
+		{"release is supported", r.release},
+		{"systemd runs the machine", systemd},
+		{"address is this host's", ownAddress},
+		{"locale C.UTF-8 is there", locale},
+		{"enough memory", r.memory},
+		{"ports are free", ports},
+	}
+}
+
+// fit refuses what Apply would, before any host is changed. Tags may leave the role out, and
+// only Apply follows them.
+func (r *Role) fit(ctx context.Context, t *runner.Target) error {
+	if t.Tagged {
+		return nil
+	}
+	installed, err := allInstalled(ctx, t)
+	if err != nil {
+		return err
+	}
+	return all(ctx, t, append(r.checks(), r.room(installed))...)
+}
+
+// Actions has check, ready, the gate of an upgrade that every host must pass, and status. upgradable
 // is the name that ready has in playbooks of the first release.
 func (r *Role) Actions() []runner.Action {
 	return []runner.Action{
+		{Name: "check", Unanimous: true, Do: r.fit},
 		{Name: "ready", Do: r.upgradable},
 		{Name: "upgradable", Do: r.upgradable},
 		{Name: "status", Show: r.status},

@@ -1,0 +1,77 @@
+package aptrepo_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles"
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
+)
+
+// host is the only one of its cluster.
+func host(group, source string) roletest.Cluster {
+	return roletest.Cluster{Name: "orders", Registry: roles.Registry(), Hosts: []roletest.Host{{
+		Name: "h1", Address: "10.0.0.1", Groups: []string{group},
+		Sections: map[string]string{"apt_repo": source, "cluster": "postgres_version: 17"},
+	}}}
+}
+
+// checked runs the checks that ask the roles for their packages.
+func checked(t *testing.T, c roletest.Cluster, h *fake.Host) error {
+	t.Helper()
+	asking := []string{"apt_repo"}
+	if c.Hosts[0].Groups[0] == "postgres" {
+		asking = append(asking, "postgres")
+	}
+	for _, role := range asking {
+		target, _ := c.Target(t, "h1", role, h, false)
+		if err := c.Action(t, "h1", role, "check").Do(t.Context(), target); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func TestWhatIsInTheWayIsRefusedInTheChecks(t *testing.T) {
+	for _, c := range []struct{ group, file, want string }{
+		{"postgres", "/etc/postgresql/17/main/postgresql.conf", "17/main of Debian's own has port 5432"},
+		{"balancers", "/etc/haproxy/haproxy.cfg", "haproxy.cfg on h1 was written by somebody else"},
+		{"monitor", "/etc/prometheus/prometheus.yml", "prometheus.yml on h1 was written by somebody else"},
+		{"backup", "/etc/pgbackrest.conf", "/etc/pgbackrest.conf"},
+	} {
+		t.Run(c.group, func(t *testing.T) {
+			h := fake.New()
+			if err := checked(t, host(c.group, ""), h); err != nil {
+				t.Fatalf("a bare host: %v", err)
+			}
+			h.Put(c.file, "port = 5432\n")
+			h.SetUnit(modules.Unit{Name: "postgresql@17-main.service", ActiveState: "active"})
+			wantRefusal(t, checked(t, host(c.group, ""), h), c.want)
+			if h.Log() != "" {
+				t.Errorf("the host was changed:\n%s", h.Log())
+			}
+		})
+	}
+}
+
+func TestASourceIsRefusedInTheChecks(t *testing.T) {
+	c := host("balancers", "{source: folder, path: /srv}")
+	wantRefusal(t, checked(t, c, fake.New()), "has no index")
+	c.Tagged = true
+	if err := checked(t, c, fake.New()); err != nil {
+		t.Errorf("with tags: %v", err)
+	}
+}
+
+func wantRefusal(t *testing.T, err error, want string) {
+	t.Helper()
+	if !runner.IsRefused(err) {
+		t.Fatalf("not refused: %v", err)
+	}
+	if !strings.Contains(err.Error(), want) {
+		t.Errorf("it does not say %q: %v", want, err)
+	}
+}
