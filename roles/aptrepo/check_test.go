@@ -75,3 +75,50 @@ func wantRefusal(t *testing.T, err error, want string) {
 		t.Errorf("it does not say %q: %v", want, err)
 	}
 }
+
+func jammy(source string) roletest.Cluster {
+	c := host("etcd", source)
+	c.Hosts[0].Facts = runner.Facts{OS: "ubuntu", Version: "22.04", Codename: "jammy"}
+	return c
+}
+
+func TestOldEtcdIsRefusedInTheChecks(t *testing.T) {
+	h := fake.New()
+	wantRefusal(t, checked(t, jammy(""), h), "etcd 3.3.25 is too old") // without lists
+	h.Offer(fake.Package{Name: "etcd-server", Version: "3.3.25+dfsg-7"})
+	wantRefusal(t, checked(t, jammy(""), h), "etcd 3.3.25+dfsg-7 is too old")
+	wantRefusal(t, checked(t, jammy("source: distribution"), h), "apt.postgresql.org has no etcd")
+	h.Offer(fake.Package{Name: "etcd-server", Version: "3.5.16-4"})
+	if err := checked(t, jammy(""), h); err != nil {
+		t.Errorf("with a source of the host's own: %v", err)
+	}
+	h.Install(fake.Package{Name: "etcd-server", Version: "3.3.25+dfsg-7"})
+	wantRefusal(t, checked(t, jammy(""), h), "apt-get remove")
+}
+
+// The refusal advises a source with a newer etcd, so that source must get its turn.
+func TestEtcdOfASourceThatIsNotSetUpYet(t *testing.T) {
+	for version, installed := range map[string]bool{"3.5.16-4": true, "3.3.25+dfsg-7": false} {
+		c, h := jammy("{source: folder, path: /srv/packages/}"), fake.New()
+		h.Put("/srv/packages/Packages", "")
+		h.Offer(fake.Package{Name: "etcd-server", Version: "3.3.25+dfsg-7"})
+		h.Answer(func(modules.Command) (string, error) {
+			h.Offer(fake.Package{Name: "etcd-server", Version: version})
+			h.Offer(fake.Package{Name: "etcd-client", Version: version})
+			return "", nil
+		}, "apt-get", "update")
+		if err := checked(t, c, h); err != nil {
+			t.Fatal(err)
+		}
+		if steps, err := c.Apply(t, "h1", "apt_repo", h, false); err != nil {
+			t.Fatalf("%v\n%s", err, steps)
+		}
+		if !installed {
+			_, err := c.Apply(t, "h1", "etcd", h, false)
+			wantRefusal(t, err, "is too old")
+		}
+		if strings.Contains(h.Log(), "apt-get install") != installed {
+			t.Errorf("the source has %s:\n%s", version, h.Log())
+		}
+	}
+}

@@ -5,7 +5,6 @@ package aptrepo
 import (
 	"context"
 	_ "embed"
-	"strings"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -95,7 +94,7 @@ func (r *Role) ensureSource(ctx context.Context, t *runner.Target) error {
 		return t.Ensure(ctx, apt.Packages{Names: []string{"ca-certificates"}}, r.repository(t.Facts.Codename))
 	case Folder:
 		return t.Ensure(ctx, apt.Repository{
-			Name: "pgrun", URIs: []string{"file:" + strings.TrimRight(r.Path, "/")}, Suites: []string{"./"}, Trusted: true,
+			Name: "pgrun", URIs: []string{r.folderURI()}, Suites: []string{"./"}, Trusted: true,
 		}, noKey())
 	default:
 		return t.Ensure(ctx, // of an earlier choice

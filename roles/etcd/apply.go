@@ -10,10 +10,7 @@ import (
 )
 
 func (m *member) apply(ctx context.Context, t *runner.Target) error {
-	if err := t.Ensure(ctx, packages()); err != nil {
-		return err
-	}
-	if err := refuseOldVersion(ctx, t); err != nil {
+	if err := m.install(ctx, t); err != nil {
 		return err
 	}
 	if err := m.refuseOtherCluster(ctx, t); err != nil {
@@ -47,15 +44,39 @@ func (m *member) apply(ctx context.Context, t *runner.Target) error {
 	return m.await(ctx, t)
 }
 
-// prepare makes what etcd needs before it starts, and pgrun before it asks the others.
-func (m *member) prepare(ctx context.Context, t *runner.Target) error {
-	switch why, err := modules.Unmounted(ctx, t, m.data); {
+// install looks at the version again afterwards: apt may have had no lists before.
+func (m *member) install(ctx context.Context, t *runner.Target) error {
+	if err := m.refuseHost(ctx, t.Observer); err != nil {
+		return err
+	}
+	if err := t.Ensure(ctx, packages()); err != nil {
+		return err
+	}
+	return refuseOldVersion(ctx, t.Observer)
+}
+
+// refuseHost refuses a host without a fit version, or without a place for the data.
+func (m *member) refuseHost(ctx context.Context, o *runner.Observer) error {
+	if err := refuseOldVersion(ctx, o); err != nil {
+		return err
+	}
+	return m.refusePlace(ctx, o)
+}
+
+// refusePlace refuses a data folder whose disk is not mounted, or that is somebody else's.
+func (m *member) refusePlace(ctx context.Context, r modules.Reader) error {
+	switch why, err := modules.Unmounted(ctx, r, m.data); {
 	case err != nil:
 		return err
 	case why != "":
 		return runner.Refuse("%s", why)
 	}
-	if err := m.refuseToTake(ctx, t); err != nil {
+	return m.refuseToTake(ctx, r)
+}
+
+// prepare makes what etcd needs before it starts, and pgrun before it asks the others.
+func (m *member) prepare(ctx context.Context, t *runner.Target) error {
+	if err := m.refusePlace(ctx, t); err != nil {
 		return err
 	}
 	own := modules.Attributes{Owner: "etcd", Group: "etcd", Mode: 0o700}
@@ -74,12 +95,12 @@ func (m *member) prepare(ctx context.Context, t *runner.Target) error {
 	return pki.Ensure(ctx, t, Name)
 }
 
-func (m *member) refuseToTake(ctx context.Context, t *runner.Target) error {
-	data, err := m.hasData(ctx, t)
+func (m *member) refuseToTake(ctx context.Context, r modules.Reader) error {
+	data, err := m.hasData(ctx, r)
 	if err != nil || data {
 		return err
 	}
-	owner, err := modules.SomebodyElses(ctx, t, m.data, "etcd", "member")
+	owner, err := modules.SomebodyElses(ctx, r, m.data, "etcd", "member")
 	if err != nil || owner == "" {
 		return err
 	}

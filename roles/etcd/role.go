@@ -129,6 +129,9 @@ func (r *Role) metrics(v *runner.View) runner.Address {
 // drop-in that keeps etcd from starting, until Apply replaces it. An etcd that is there
 // already, from wherever it came, is left alone.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
+	if err := newMember(r, o.View).refuseHost(ctx, o); err != nil {
+		return nil, err
+	}
 	installation := packages()
 	u, err := o.Unit(ctx, unit)
 	if err == nil && u.LoadState == "not-found" {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/aptrepo"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -33,14 +34,44 @@ func (r release) compare(other release) int {
 
 func (r release) known() bool { return r != release{} }
 
+// newerEtcd says how to get an etcd that will do.
+const newerEtcd = "pgrun needs 3.4 or later, and apt.postgresql.org has no etcd. " +
+	"Give the group etcd hosts with Debian 12 or 13 or Ubuntu 24.04; the other groups may stay where they are. " +
+	"Or set apt_repo to a mirror or a folder with a newer etcd-server and etcd-client; " +
+	"if a source of the host has them already, run `apt-get update` there"
+
 // refuseOldVersion refuses versions without learners and without the JSON gateway under
-// /v3. Ubuntu 22.04 has 3.3.
-func refuseOldVersion(ctx context.Context, t *runner.Target) error {
-	version, err := apt.InstalledVersion(ctx, t, serverPackage)
-	if err != nil || !tooOld(version) {
+// /v3: the one that is installed, or else the one that would be.
+func refuseOldVersion(ctx context.Context, o *runner.Observer) error {
+	version, err := apt.InstalledVersion(ctx, o, serverPackage)
+	switch {
+	case err != nil:
+		return err
+	case tooOld(version):
+		return runner.Refuse("etcd %s is too old on %s: %s. If this host stays in the group, remove that etcd first: "+
+			"`apt-get remove --allow-change-held-packages etcd-server etcd-client`", version, o.Host.Name, newerEtcd)
+	case version != "":
+		return nil
+	}
+	if version, err = coming(ctx, o); err != nil || !tooOld(version) {
 		return err
 	}
-	return runner.Refuse("etcd %s is too old, pgrun needs 3.4 or later: set apt_repo to a source that has it, such as pgdg", version)
+	return runner.Refuse("etcd %s is too old, and apt has no newer one for %s: %s", version, o.Host.Name, newerEtcd)
+}
+
+// coming returns the version that apt would install, "" if that is not known yet.
+func coming(ctx context.Context, o *runner.Observer) (string, error) {
+	if awaited, err := aptrepo.Awaited(ctx, o); err != nil || awaited {
+		return "", err
+	}
+	candidates, err := apt.Candidates(ctx, o, serverPackage)
+	if err != nil { // the installation tells of apt's trouble, which apt_repo may still mend
+		return "", context.Cause(ctx)
+	}
+	if candidates[serverPackage] == "" && o.Facts.OS == "ubuntu" && o.Facts.Version == "22.04" {
+		return "3.3.25", nil // an image without lists: this is what they will offer
+	}
+	return candidates[serverPackage], nil
 }
 
 func tooOld(version string) bool {
