@@ -28,6 +28,9 @@ func expressionsHaveData(t *testing.T, c *cluster) {
 	on(t, mon.Host, "mkdir", "/etc/grafana")                            // as Grafana's package does
 	c.site(t, "-l", mon.Name).want(t, 0)
 
+	must(t, mon.Copy(t.Context(), "../roles/pgmonitor/alerts/testdata", "/root", "told.yml"))
+	on(t, mon.Host, "promtool", "test", "rules", "/root/told.yml")
+
 	expressions := mon.rules(t)
 	maps.Copy(expressions, mon.panels(t))
 	if len(expressions) < 100 {

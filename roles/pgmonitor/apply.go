@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -53,31 +51,42 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 
 // export runs the exporters, and waits until they answer.
 func (r *Role) export(ctx context.Context, t *runner.Target) error {
+	var running []exporter
 	for _, e := range r.exporters(t.View) {
-		if err := t.Ensure(ctx, service.Install(t.View, e.packages())); err != nil {
-			return err
-		}
 		if e.name == poolerExporter {
-			if err := refuseOtherExporter(ctx, t); err != nil {
+			fit, err := decidePooler(ctx, t)
+			if err != nil {
 				return err
 			}
+			if !fit {
+				continue
+			}
 		}
-		arguments, err := e.arguments(ctx, t)
-		if err != nil {
+		if err := e.run(ctx, t); err != nil {
 			return err
 		}
-		if err := e.service(t.View, arguments).Apply(ctx, t); err != nil {
-			return err
-		}
+		running = append(running, e)
 	}
 	return t.Ensure(ctx, modules.Until{Name: "the exporters answer", Met: func(ctx context.Context, o modules.Reader) (string, error) {
-		for _, e := range r.exporters(t.View) {
+		for _, e := range running {
 			if err := r.answers(ctx, o, e, t.View); err != nil {
 				return "", err
 			}
 		}
 		return "", nil
 	}})
+}
+
+// run installs an exporter and starts it.
+func (e exporter) run(ctx context.Context, t *runner.Target) error {
+	if err := t.Ensure(ctx, service.Install(t.View, e.packages())); err != nil {
+		return err
+	}
+	arguments, err := e.arguments(ctx, t)
+	if err != nil {
+		return err
+	}
+	return e.service(t.View, arguments).Apply(ctx, t)
 }
 
 // answers passes when an exporter runs and takes the password. Whether it gets anywhere is for
@@ -91,15 +100,4 @@ func (r *Role) answers(ctx context.Context, o modules.Reader, e exporter, v *run
 		return fmt.Errorf("%s: %w", e.title, err)
 	}
 	return nil
-}
-
-// refuseOtherExporter refuses a program that has the same name in Debian 12, and knows neither
-// TLS nor a password. The version of the right one has an epoch.
-func refuseOtherExporter(ctx context.Context, t *runner.Target) error {
-	version, err := apt.InstalledVersion(ctx, t, poolerExporter)
-	if err != nil || version == "" || strings.HasPrefix(version, "1:") {
-		return err
-	}
-	return runner.Refuse("%s on %s is %s, which has neither TLS nor a password: set apt_repo to a source with 1:0.10 or later, such as pgdg, or take %[2]s out of the group poolers",
-		poolerExporter, t.Host.Name, version)
 }

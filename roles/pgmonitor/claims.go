@@ -51,21 +51,27 @@ func collecting() apt.Packages {
 }
 
 // packages are those of a host.
-func (r *Role) packages(v *runner.View) apt.Packages {
+func (r *Role) packages(ctx context.Context, o *runner.Observer) (apt.Packages, error) {
 	all := apt.Packages{Hold: true}
-	for _, e := range r.exporters(v) {
+	list, err := r.available(ctx, o)
+	if err != nil {
+		return all, err
+	}
+	for _, e := range list {
 		all.Names, all.Services = append(all.Names, e.name), append(all.Services, e.name)
 	}
-	if collects(v) {
+	if collects(o.View) {
 		all.Names, all.Services = append(all.Names, collecting().Names...), append(all.Services, collecting().Services...)
 	}
-	return all
+	return all, nil
 }
 
 // Installation returns the packages of a host, unless somebody else's Prometheus is there.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	if !collects(o.View) {
-		return r.packages(o.View), nil
+	if collects(o.View) {
+		if err := refuseForeign(ctx, o); err != nil {
+			return nil, err
+		}
 	}
-	return r.packages(o.View), refuseForeign(ctx, o)
+	return r.packages(ctx, o)
 }

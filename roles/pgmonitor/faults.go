@@ -6,13 +6,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/roles/pgmonitor/alerts"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // collected tells what Prometheus has found, each fault for the cluster that has it. Those of
 // clusters that the operator has not asked about are only counted.
 func (r *Role) collected(ctx context.Context, o *runner.Observer, status *runner.Status) error {
-	up, err := r.query(ctx, o, "up")
+	up, err := r.query(ctx, o, alerts.Up)
 	if err != nil {
 		return err
 	}

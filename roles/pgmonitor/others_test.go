@@ -79,7 +79,8 @@ func TestAuthorityOfAnotherCluster(t *testing.T) {
 func TestFaultsOfOtherClusters(t *testing.T) {
 	c := watching(t)
 	h := applied(t, c, bare())
-	h.Serve("GET", "http://127.0.0.1:9090/api/v1/query?query=up", 200, `{"data": {"result": [{"metric": {"cluster": "stock"}, "value": [0, "0"]}]}}`)
+	h.Serve("GET", "http://127.0.0.1:9090/api/v1/query?query=up+unless*", 200,
+		`{"data": {"result": [{"metric": {"cluster": "stock"}, "value": [0, "0"]}]}}`)
 	h.Serve("GET", "http://127.0.0.1:9090/api/v1/alerts", 200, `{"data": {"alerts": [{"state": "firing", "labels": {"cluster": "stock"}}]}}`)
 	for _, test := range []struct {
 		watched    []runner.Watched

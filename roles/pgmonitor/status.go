@@ -27,14 +27,20 @@ func (r *Role) Actions() []runner.Action {
 }
 
 func (r *Role) download(ctx context.Context, t *runner.Target) error {
-	packages := r.packages(t.View)
+	packages, err := r.packages(ctx, t.Observer)
+	if err != nil {
+		return err
+	}
 	packages.Latest, packages.Fetch = true, true
 	return t.Ensure(ctx, apt.Lists{MaxAge: time.Hour}, packages)
 }
 
 // upgrade applies the role after that: the exporters' options differ between versions.
 func (r *Role) upgrade(ctx context.Context, t *runner.Target) error {
-	packages := r.packages(t.View)
+	packages, err := r.packages(ctx, t.Observer)
+	if err != nil {
+		return err
+	}
 	packages.Latest = true
 	if err := t.Ensure(ctx, service.Install(t.View, packages)); err != nil {
 		return err
@@ -46,7 +52,14 @@ func (r *Role) upgrade(ctx context.Context, t *runner.Target) error {
 // and the alerts.
 func (r *Role) status(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	var status runner.Status
-	for _, e := range r.exporters(o.View) {
+	expected, err := r.expected(ctx, o)
+	if err != nil {
+		return status, err
+	}
+	if len(expected) < len(r.exporters(o.View)) {
+		status.Add("PgBouncer's exporter", "no package")
+	}
+	for _, e := range expected {
 		down, err := service.Down(ctx, o, e.title, e.unit(o.View)+".service")
 		if err != nil {
 			return status, err

@@ -21,6 +21,8 @@ func clients() []Alert {
 			Summary:    "{{ $value }} clients of {{ $labels.database }} wait for a connection at PgBouncer on {{ $labels.instance }}",
 			Meaning:    "All connections of the pool are in use.",
 			Runbook:    "Look for statements that take long, or wait for a lock. If there are none, raise pgbouncer.pool_size, or postgres.parameters.max_connections.",
+			Needs: "This alert needs PgBouncer's exporter, which Debian 13 has. " +
+				"Where apt has no package for it, the alert never fires, and `pgrun site.yml` warns of that.",
 		},
 	}
 }

@@ -10,6 +10,11 @@ const hostDown = "HostDown"
 // of them: Patroni runs the server.
 const alwaysRun = `(corosync|keepalived|pacemaker|pgbackrest(-.+)?|pgbouncer|pgbouncer-process@[0-9]+)[.]service`
 
+// Up is the metric up without the exporters for which their host has no package. What a host has
+// said last holds while its own exporter is down.
+const Up = `up unless on (cluster, instance, job) ` +
+	`label_replace(last_over_time(pgrun_exporter_missing[1d]) == 1, "job", "$1", "exporter", "(.+)")`
+
 func hosts() []Alert {
 	return []Alert{
 		{
@@ -21,7 +26,7 @@ func hosts() []Alert {
 		},
 		{
 			Name: "NoMetrics", Severity: Warning, For: 2 * time.Minute,
-			Expression: `min by (cluster, instance, job) (up) < 1`,
+			Expression: `min by (cluster, instance, job) (` + Up + `) < 1`,
 			Summary:    "{{ $labels.job }} on {{ $labels.instance }} gives no metrics",
 			Meaning:    "The service or its exporter is down, and alerts about it do not come.",
 			Runbook:    "Run `pgrun status`, and `pgrun site.yml`, which starts what is stopped.",
