@@ -3,6 +3,7 @@ package pacemaker
 import (
 	"context"
 	_ "embed"
+	"slices"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
@@ -62,7 +63,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 // service describes corosync. Its restart restarts pacemaker too, which needs it.
 func (r *Role) service(*runner.View) service.Service {
 	return service.Service{
-		Title: "Pacemaker", Packages: r.packages(),
+		Title: "Pacemaker", PackagesOn: r.packages,
 		Unit:    modules.Service{Name: corosync, Reload: []string{configPath, keyPath}, Restart: []string{"/var/lib/dpkg/info/corosync.md5sums"}},
 		DropIn:  dropInText,
 		Restart: virtual.Restart,
@@ -83,15 +84,30 @@ func (r *Role) Actions() []runner.Action {
 
 // Installation returns the packages, unless somebody else's cluster is there.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	return r.packages(), refuseForeign(ctx, o)
+	return r.packages(o.Facts), refuseForeign(ctx, o)
 }
 
-func (r *Role) packages() apt.Packages {
-	names := []string{"pacemaker", "corosync", "pacemaker-cli-utils", "resource-agents", "pcs"}
+func (r *Role) packages(facts runner.Facts) apt.Packages {
+	agents, fences := "resource-agents", []string{"fence-agents"}
+	if facts.OS == "ubuntu" { // which has split both; IPaddr2 is among the base agents
+		agents, fences = "resource-agents-base", []string{"fence-agents-base", "fence-agents-extra"}
+	}
+	names := []string{"pacemaker", "corosync", "pacemaker-cli-utils", agents, "pcs"}
 	if r.Fencing.Agent != "" {
-		names = append(names, "fence-agents")
+		names = append(names, fences...)
 	}
 	return apt.Packages{Names: names, Hold: true, Services: append([]string{"corosync", "pacemaker"}, unneeded()...)}
+}
+
+// claimed are the packages of every system, since claims do not know the host's.
+func (r *Role) claimed() []string {
+	names := r.packages(runner.Facts{OS: "debian"}).Names
+	for _, name := range r.packages(runner.Facts{OS: "ubuntu"}).Names {
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // unneeded are services that come with the packages: pcsd lets other hosts change the

@@ -90,7 +90,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return runner.Claims{
 		Ports:    []runner.Port{{Number: 5405, Protocol: "udp", What: "corosync", Unit: corosync, Groups: []string{"balancers"}}},
 		Units:    []string{corosync, virtual.Pacemaker().Unit},
-		Packages: r.packages().Names,
+		Packages: r.claimed(),
 		Shared:   r.wanted(v).Told().Addresses,
 	}
 }

@@ -45,11 +45,13 @@ func Reload(of Of) runner.Action {
 }
 
 func (of Of) do(act func(Service, context.Context, *runner.Target) error) func(context.Context, *runner.Target) error {
-	return func(ctx context.Context, t *runner.Target) error { return act(of(t.View), ctx, t) }
+	return func(ctx context.Context, t *runner.Target) error { return act(of(t.View).on(t.Facts), ctx, t) }
 }
 
 func ask[T any](of Of, question func(Service, context.Context, *runner.Observer) (T, error)) func(context.Context, *runner.Observer) (T, error) {
-	return func(ctx context.Context, o *runner.Observer) (T, error) { return question(of(o.View), ctx, o) }
+	return func(ctx context.Context, o *runner.Observer) (T, error) {
+		return question(of(o.View).on(o.Facts), ctx, o)
+	}
 }
 
 func (of Of) gate(ctx context.Context, o *runner.Observer) error {

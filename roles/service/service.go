@@ -32,6 +32,8 @@ type Service struct {
 	// started too, and Restart restarts them.
 	More []modules.Service
 
+	// PackagesOn replaces Packages for a service whose packages differ between systems.
+	PackagesOn func(runner.Facts) apt.Packages
 	// Present reports whether this host has the service. Without it, the host has the
 	// service if the package is installed.
 	Present func(ctx context.Context, r modules.Reader) (bool, error)
@@ -68,6 +70,7 @@ type Service struct {
 // Apply installs the service, writes its files and starts it, or reloads it where a
 // file wants that. It restarts nothing.
 func (s Service) Apply(ctx context.Context, t *runner.Target, files ...modules.Module) error {
+	s = s.on(t.Facts)
 	if err := t.Ensure(ctx, Install(t.View, s.Packages)); err != nil {
 		return err
 	}
@@ -82,6 +85,14 @@ func (s Service) Apply(ctx context.Context, t *runner.Target, files ...modules.M
 		steps = append(steps, modules.Directory{Path: s.dropInFolder(), Attributes: modules.Root(0o755)}, s.DropInFile(t.Observer))
 	}
 	return t.Ensure(ctx, append(append(steps, files...), s.Running())...)
+}
+
+// on returns the service with the packages of a system.
+func (s Service) on(facts runner.Facts) Service {
+	if s.PackagesOn != nil {
+		s.Packages = s.PackagesOn(facts)
+	}
+	return s
 }
 
 // DropInFile is pgrun's drop-in for the unit.
