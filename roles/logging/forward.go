@@ -114,10 +114,21 @@ func (r *Role) forward(ctx context.Context, t *runner.Target) error {
 		modules.Func{Name: "group of the journal", Find: findJournal},
 		modules.Directory{Path: spool, Attributes: modules.Attributes{Owner: user, Group: user, Mode: 0o700}}, // rsyslogd looks for it when it checks the file
 		modules.File{Path: authorityPath, Content: string(r.CACertificate), Absent: r.CACertificate == "", Attributes: modules.Root(0o644)},
-		modules.Template{Path: configPath, Text: configText, Data: content, Attributes: modules.Root(0o644), Validate: []string{"rsyslogd", "-N1", "-f", "{}"}},
+		modules.Template{
+			Path: configPath, Text: configText, Data: content, Attributes: modules.Root(0o644), Validate: trial(),
+		},
 		modules.Template{Path: unitPath, Text: unitText, Data: content, Attributes: modules.Root(0o644)},
 		content.running(),
 	)
+}
+
+// trial checks a configuration. It runs unconfined, as the unit does: Ubuntu's AppArmor profile lets
+// rsyslogd read none but the system's. Without AppArmor, systemd ignores the property.
+func trial() []string {
+	return []string{
+		"systemd-run", "--wait", "--pipe", "--collect", "--quiet", "--property=AppArmorProfile=-unconfined",
+		"--", "/usr/sbin/rsyslogd", "-N1", "-f", "{}",
+	}
 }
 
 // findJournal finds a journal that its group cannot read: journald makes the folder without

@@ -60,7 +60,6 @@ func machine() *fake.Host {
 		fake.Package{Name: "rsyslog", Version: "8.2504.0-1", Units: []string{"rsyslog"}},
 		fake.Package{Name: "rsyslog-gnutls", Version: "8.2504.0-1"}, fake.Package{Name: "ca-certificates", Version: "1"},
 	)
-	h.Say("", "rsyslogd", "-N1")
 	h.Say("", "systemctl", "clean")
 	return h
 }
@@ -94,6 +93,15 @@ func TestForward(t *testing.T) {
 		}
 		roletest.Golden(t, "removed", apply(t, hosts("", section, logs), h).String())
 	})
+}
+
+// Under Ubuntu's profile, rsyslogd could not read the file.
+func TestTheConfigurationIsCheckedUnconfined(t *testing.T) {
+	h := machine()
+	apply(t, hosts("forward: logs.example.com", "", logs), h)
+	if !strings.Contains(h.Log(), "--property=AppArmorProfile=-unconfined -- /usr/sbin/rsyslogd -N1 -f") {
+		t.Error(h.Log())
+	}
 }
 
 // Without certificates of the cluster, the host shows none.
