@@ -168,6 +168,10 @@ func staleLists(err error) bool {
 	if !errors.As(err, &exit) {
 		return false
 	}
-	return slices.ContainsFunc([]string{"Unable to locate", "Failed to fetch", "404 ", "was not found", "no installation candidate"},
-		func(sign string) bool { return strings.Contains(exit.Stderr, sign) })
+	signs := []string{
+		"Unable to locate", "Failed to fetch", "404 ", "was not found", "no installation candidate",
+		// A dependency may be in a list that is missing.
+		"unmet dependencies", "Unable to correct problems", "Unable to satisfy dependencies",
+	}
+	return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(exit.Stderr, sign) })
 }

@@ -66,7 +66,7 @@ func (m AptRepository) Check(ctx context.Context, r Reader) (*Change, error) {
 	}
 	return &Change{
 		Summary: strings.Join(reasons, ", "), Before: before, After: after,
-		Deadline: updateDeadline + lockWait + time.Minute,
+		Deadline: 2*updateDeadline + lockWait + time.Minute,
 		Apply:    m.apply,
 	}, nil
 }
@@ -90,15 +90,31 @@ func (m AptRepository) apply(ctx context.Context, h Host) error {
 	if err := awaitApt(ctx, h, lockWait); err != nil {
 		return err
 	}
-	err := aptUpdate(ctx, h, "-o", "Dir::Etc::sourcelist="+m.sourcesPath(), "-o", "Dir::Etc::sourceparts=-",
-		"-o", "APT::Get::List-Cleanup=0")
-	if err != nil {
-		return fmt.Errorf("fetching the lists of %s: %w", m.Name, err)
+	if err := m.fetch(ctx, h); err != nil {
+		return err
 	}
 	if err := MakeMissingDir(ctx, h, path.Dir(m.stamp())); err != nil {
 		return err
 	}
 	return h.WriteFile(ctx, Content{Path: m.stamp(), Data: []byte(m.digest()), Attributes: Root(0o644)})
+}
+
+// fetch fetches the source's lists. That makes all lists look fresh, so the others are fetched too
+// unless they are. A local folder is for hosts that could not fetch them.
+func (m AptRepository) fetch(ctx context.Context, h Host) error {
+	fresh, err := listsFresh(ctx, h, listsMaxAge, aptLists, aptStamp)
+	if err != nil {
+		return err
+	}
+	err = aptUpdate(ctx, h, "-o", "Dir::Etc::sourcelist="+m.sourcesPath(), "-o", "Dir::Etc::sourceparts=-",
+		"-o", "APT::Get::List-Cleanup=0")
+	if err != nil {
+		return fmt.Errorf("fetching the lists of %s: %w", m.Name, err)
+	}
+	if !fresh && !m.Trusted {
+		_ = updateLists(ctx, h) // a broken source matters only to an installation that needs it, which tries again
+	}
+	return context.Cause(ctx)
 }
 
 func (m AptRepository) sourcesPath() string { return "/etc/apt/sources.list.d/" + m.Name + ".sources" }
