@@ -3,6 +3,9 @@ package apt
 
 import (
 	"context"
+	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/pgrun/pgrun/modules"
 )
@@ -38,6 +41,22 @@ func UpstreamCandidates(ctx context.Context, r modules.Reader, names ...string) 
 // Upstream returns the upstream part of a package's version, such as 17.11 for
 // 17.11-0+deb13u1, or "" when the version does not begin with a number.
 func Upstream(version string) string { return modules.Upstream(version) }
+
+// Older reports whether the upstream part of a package's version comes before another, such as 1.5.
+// It is false where the version does not begin with a number.
+func Older(version, than string) bool {
+	upstream := Upstream(version)
+	return upstream != "" && slices.Compare(numbers(upstream), numbers(than)) < 0
+}
+
+func numbers(version string) []int {
+	var list []int
+	for part := range strings.SplitSeq(version, ".") {
+		n, _ := strconv.Atoi(part)
+		list = append(list, n)
+	}
+	return list
+}
 
 // FromTo describes an upgrade by the versions before and after it.
 func FromTo(before, after string) string { return modules.FromTo(before, after) }

@@ -86,7 +86,11 @@ func (e exporter) run(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	return e.service(t.View, arguments).Apply(ctx, t)
+	web, err := e.webArgument(ctx, t.Observer)
+	if err != nil {
+		return err
+	}
+	return e.service(t.View, append([]string{web}, arguments...)).Apply(ctx, t)
 }
 
 // answers passes when an exporter runs and takes the password. Whether it gets anywhere is for

@@ -27,6 +27,7 @@ const (
 	// version 1.9 the exporter takes one pattern only.
 	allTextFiles = "/var/lib/prometheus*/node-exporter"
 
+	nodeExporter     = "prometheus-node-exporter"
 	postgresExporter = "prometheus-postgres-exporter"
 	poolerExporter   = "prometheus-pgbouncer-exporter"
 )
@@ -53,7 +54,8 @@ type exporter struct {
 // exporters are those that a host needs.
 func (r *Role) exporters(v *runner.View) []exporter {
 	list := []exporter{{
-		job: "node", title: "the host's exporter", name: "prometheus-node-exporter", key: "node_port", port: r.NodePort, arguments: nodeArguments,
+		job: "node", title: "the host's exporter", name: nodeExporter, key: "node_port", port: r.NodePort,
+		arguments: nodeArguments,
 	}}
 	if v.Host.In("postgres") {
 		list = append(list, exporter{
@@ -109,10 +111,26 @@ func (e exporter) address(v *runner.View) runner.Address {
 	return a
 }
 
+// webArgument names the file with the certificate and the password. The host's exporter had another
+// flag for it before version 1.5, as in Ubuntu 22.04.
+func (e exporter) webArgument(ctx context.Context, o *runner.Observer) (string, error) {
+	flag := "--web.config.file="
+	if e.name == nodeExporter {
+		version, err := apt.InstalledVersion(ctx, o, e.name)
+		if err != nil {
+			return "", err
+		}
+		if apt.Older(version, "1.5") {
+			flag = "--web.config="
+		}
+	}
+	return flag + webPath(o.View), nil
+}
+
 // dropIn overrides the package's unit. The exporters only read: what they cannot do, nobody
 // can who breaks into them.
 func (e exporter) dropIn(v *runner.View, arguments []string) string {
-	argv := append([]string{"/usr/bin/" + e.name, "--web.listen-address=" + e.address(v).Host.String(), "--web.config.file=" + webPath(v)}, arguments...)
+	argv := append([]string{"/usr/bin/" + e.name, "--web.listen-address=" + e.address(v).Host.String()}, arguments...)
 	text := `# Written by pgrun.
 [Unit]
 StartLimitIntervalSec=0

@@ -71,7 +71,7 @@ func decidePooler(ctx context.Context, t *runner.Target) (bool, error) {
 	}
 	if t.Check && version == "" {
 		// Check mode has fetched no lists. Without any, apt does not know the host's exporter either.
-		if known, err := apt.Candidates(ctx, t, "prometheus-node-exporter"); err != nil || len(known) == 0 {
+		if known, err := apt.Candidates(ctx, t, nodeExporter); err != nil || len(known) == 0 {
 			t.Skip(ctx, "PgBouncer's exporter", "apt has no lists yet that tell whether it has a package")
 			return false, err
 		}

@@ -49,7 +49,8 @@ func withTLS(t *testing.T, c roletest.Cluster) roletest.Cluster {
 func bare() *fake.Host {
 	h := fake.New()
 	for _, name := range []string{"node-exporter", "postgres-exporter", "pgbouncer-exporter", "alertmanager"} {
-		h.Offer(fake.Package{Name: "prometheus-" + name, Version: "1:1.0-1", Units: []string{"prometheus-" + name}})
+		name = "prometheus-" + name
+		h.Offer(fake.Package{Name: name, Version: "1:1.9-1", Units: []string{name}})
 	}
 	h.Offer(fake.Package{Name: "prometheus", Version: "2.53", Units: []string{"prometheus"}})
 	h.AddUser("prometheus", 990, "/var/lib/prometheus", "/usr/sbin/nologin")
@@ -235,5 +236,23 @@ func TestUpgrade(t *testing.T) {
 	}
 	if log := h.Log(); !strings.Contains(log, "job restart prometheus-node-exporter.service") || strings.Contains(log, "job restart prometheus-pgbouncer-exporter") {
 		t.Errorf("%s", log)
+	}
+}
+
+// Ubuntu 22.04 has version 1.3, and Debian 12 the first with the new flag.
+func TestFlagOfTheHostsExporter(t *testing.T) {
+	const name = "prometheus-node-exporter"
+	for version, want := range map[string]string{
+		"1.3.1-1ubuntu0.22.04.2": " --web.config=", "1.5.0-1+b6": " --web.config.file=",
+		"1.10.2-1": " --web.config.file=",
+	} {
+		h := bare()
+		h.Offer(fake.Package{Name: name, Version: version, Units: []string{name}})
+		if steps, err := monitored(t, "password: "+password).Apply(t, "lb1", pgmonitor.Name, h, false); err != nil {
+			t.Fatalf("%v\n%s", err, steps)
+		}
+		if text := h.Content("/etc/systemd/system/" + name + ".service.d/pgrun.conf"); !strings.Contains(text, want) {
+			t.Errorf("%s:\n%s", version, text)
+		}
 	}
 }

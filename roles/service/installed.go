@@ -2,9 +2,6 @@ package service
 
 import (
 	"context"
-	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -14,21 +11,10 @@ import (
 // refuseOld refuses a version that the role cannot work with.
 func (s Service) refuseOld(ctx context.Context, t *runner.Target) error {
 	version, err := apt.InstalledVersion(ctx, t, s.Packages.Names[0])
-	if err != nil || version == "" || !older(apt.Upstream(version), s.Oldest) {
+	if err != nil || !apt.Older(version, s.Oldest) {
 		return err
 	}
 	return runner.Refuse("%s on %s is %s, and pgrun needs %s or later: set apt_repo to a source that has it, such as pgdg", s.Title, t.Host.Name, version, s.Oldest)
-}
-
-func older(version, least string) bool { return slices.Compare(numbers(version), numbers(least)) < 0 }
-
-func numbers(version string) []int {
-	var list []int
-	for part := range strings.SplitSeq(version, ".") {
-		n, _ := strconv.Atoi(part)
-		list = append(list, n)
-	}
-	return list
 }
 
 // other returns "" when the version that runs is the installed one.
