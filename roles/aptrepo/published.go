@@ -30,6 +30,12 @@ func (r *Role) Publish(*runner.View) any {
 
 func (r *Role) folderURI() string { return "file:" + strings.TrimRight(r.Path, "/") }
 
+// Adds reports whether the host gets a source beside those that it has.
+func Adds(v *runner.View) bool {
+	told, _ := runner.Published[published](v.Host, Name)
+	return told.Source != Distribution
+}
+
 // Awaited reports whether the inventory names a mirror or a folder that apt does not read yet.
 // Until it does, nobody knows which versions it will offer.
 func Awaited(ctx context.Context, o *runner.Observer) (bool, error) {
