@@ -78,3 +78,16 @@ func (c *troubled) catchUp(t *testing.T) {
 	})
 	t.Logf("measured: %d segments waited, and are archived", len(waiting))
 }
+
+// loseStandbys stops all members but the leader.
+func (c *troubled) loseStandbys(t *testing.T) trouble {
+	leader := c.leader(t)
+	x := trouble{alert: "NoSynchronousStandby", label: wholeCluster, stated: 5 * time.Minute, runbook: "pgrun site.yml"}
+	return x.by(func() {
+		for _, h := range c.Databases() {
+			if h != leader {
+				on(t, h, "systemctl", "stop", "patroni")
+			}
+		}
+	})
+}

@@ -50,6 +50,7 @@ func (c *troubled) afterAnHour(t *testing.T, restart, trial, certificate trouble
 	c.mon.clears(t, trial, c.playbook(t, "backup-verify.yml"))
 	c.mon.clears(t, restart, c.playbook(t, "restart.yml"))
 	c.mon.clears(t, certificate, c.playbook(t, "site.yml"))
+	c.mon.clears(t, c.loseStandbys(t), c.playbook(t, "site.yml")) // no alert waits for the replica any more
 	c.mon.fires(t, noticed)
 	c.playbook(t, "status")()
 }

@@ -42,7 +42,7 @@ func (p prometheus) shortensWaits(t *testing.T) {
 	}
 	slow := []string{
 		"ArchiveFailing", "BackupNotVerified", "BackupTooOld", "CertificateEnds", "ClockOff", "ConnectionsNearLimit",
-		"EtcdNearQuota", "PatroniPaused", "ReplicationLag", "RestartPending", "SlotRetainsWAL",
+		"EtcdNearQuota", "NoSynchronousStandby", "PatroniPaused", "ReplicationLag", "RestartPending", "SlotRetainsWAL",
 		"TransactionIDsRunOut", "WatchdogNotArmed",
 	}
 	var deployed ruleFile

@@ -32,7 +32,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 		certificates(t.View),
 	}
 	if t.Host.In("postgres") {
-		steps = append(steps, queries(t.View))
+		steps = append(steps, queries(t.View), synchronous(t.View))
 	}
 	if err := t.Ensure(ctx, steps...); err != nil {
 		return err

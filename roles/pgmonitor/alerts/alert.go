@@ -65,7 +65,8 @@ func Of(clusters ...Cluster) []Alert {
 		c.several = len(clusters) > 1
 		addresses, backups = append(addresses, c.addresses()...), append(backups, c.labelled(c.backups())...)
 	}
-	list := slices.Concat(leadership(), replication(), server(), storage(), etcd(), clients(), addresses, hosts(), upkeep(), backups)
+	list := slices.Concat(leadership(), replication(), synchronous(), server(), storage(), etcd(), clients(),
+		addresses, hosts(), upkeep(), backups)
 	for i, a := range list {
 		if a.For >= 10*time.Minute {
 			list[i].Expression = steady(a.Expression)

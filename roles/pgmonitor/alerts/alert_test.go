@@ -52,8 +52,11 @@ func sayWhatToDo(t *testing.T, c alerts.Cluster) {
 // monitor host. Here it counts that no alert is left out.
 func TestEveryAlertIsTried(t *testing.T) {
 	var tried string
-	for _, name := range []string{"alerts.yml", "address_alerts.yml", "backup_alerts.yml"} {
-		text, err := os.ReadFile("../../../integration/testdata/" + name)
+	const lab = "../../../integration/testdata/"
+	for _, name := range []string{
+		lab + "alerts.yml", lab + "address_alerts.yml", lab + "backup_alerts.yml", "testdata/told.yml",
+	} {
+		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -62,7 +65,7 @@ func TestEveryAlertIsTried(t *testing.T) {
 	c := alerts.Cluster{Name: "orders", Backed: true, BackupHosts: []string{"bk1"}, BackupMaxAge: time.Hour, Shared: []alerts.Shared{{Hosts: []string{"lb1"}}}}
 	for _, a := range c.All() {
 		if !strings.Contains(tried, `labels: '{alertname="`+a.Name+`"`) {
-			t.Errorf("no test in integration/testdata has %s fire", a.Name)
+			t.Errorf("no test for promtool has %s fire", a.Name)
 		}
 	}
 }

@@ -66,6 +66,26 @@ func leadership() []Alert {
 	}
 }
 
+// synchronous is about what the leader's PostgreSQL says, which decides whether a commit waits. Without
+// a leader there is no value. A pause is planned work, in which Patroni chooses no standby.
+func synchronous() []Alert {
+	const (
+		standbys = `count by (cluster) (pg_replication_lag_bytes{state="streaming", sync_state=~"sync|quorum"})`
+		none     = `max by (cluster) (pg_server_in_recovery == 0)`
+		wanted   = ` and on (cluster) pgrun_synchronous_mode == 1 unless on (cluster) patroni_is_paused == 1`
+	)
+	return []Alert{{
+		Name: "NoSynchronousStandby", Severity: Critical, For: 5 * time.Minute,
+		Expression: `((` + standbys + ` or ` + none + `)` + wanted + `) < 1`,
+		Summary:    "{{ $labels.cluster }} has no synchronous standby",
+		Meaning: "Commits are on the leader alone, and no replica takes over by itself if it is lost. " +
+			"With patroni.synchronous_mode_strict, commits wait instead.",
+		Runbook: "Run `pgrun status`. If the replicas are down, `pgrun site.yml` starts them; " +
+			"it also turns synchronous_mode on again. If they are behind, wait until one has caught up. " +
+			"If one streams without lag and has no tag nosync, run `systemctl reload patroni` on the leader.",
+	}}
+}
+
 func replication() []Alert {
 	return []Alert{
 		{

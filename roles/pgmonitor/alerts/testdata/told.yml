@@ -17,3 +17,41 @@ tests:
         exp_samples:
           - {labels: '{instance="lb1", job="node"}', value: 1}
           - {labels: '{instance="lb2", job="pgbouncer"}', value: 1}
+
+  - name: the replicas stream and none is synchronous, or all are lost, until one is back
+    interval: 1m
+    input_series:
+      - {series: 'pgrun_synchronous_mode{cluster="a", instance="db1"}', values: '1x30'}
+      - {series: 'pg_server_in_recovery{cluster="a", instance="db1"}', values: '0x30'}
+      - {series: 'pg_replication_lag_bytes{cluster="a", instance="db1", member="db2", state="streaming", sync_state="async"}', values: '0x30'}
+      - {series: 'pgrun_synchronous_mode{cluster="b", instance="db1"}', values: '1x30'}
+      - {series: 'pg_server_in_recovery{cluster="b", instance="db1"}', values: '0x30'}
+      - {series: 'pg_replication_lag_bytes{cluster="b", instance="db1", member="db2", state="streaming", sync_state="quorum"}', values: '_x10 0x20'}
+    promql_expr_test:
+      - {eval_time: 4m, expr: 'count(ALERTS{alertname="NoSynchronousStandby", alertstate="firing"})'}
+      - eval_time: 6m
+        expr: count by (alertname, cluster) (ALERTS{alertname="NoSynchronousStandby", alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="NoSynchronousStandby", cluster="a"}', value: 1}
+          - {labels: '{alertname="NoSynchronousStandby", cluster="b"}', value: 1}
+      - eval_time: 12m
+        expr: count by (cluster) (ALERTS{alertname="NoSynchronousStandby"})
+        exp_samples: [{labels: '{cluster="a"}', value: 1}]
+
+  - name: no standby is missed where the mode is off, in a pause, without a leader, or for three minutes after a switchover
+    interval: 1m
+    input_series:
+      - {series: 'pgrun_synchronous_mode{cluster="off", instance="db1"}', values: '0x30'}
+      - {series: 'pg_server_in_recovery{cluster="off", instance="db1"}', values: '0x30'}
+      - {series: 'pgrun_synchronous_mode{cluster="paused", instance="db1"}', values: '1x30'}
+      - {series: 'pg_server_in_recovery{cluster="paused", instance="db1"}', values: '0x30'}
+      - {series: 'patroni_is_paused{cluster="paused", instance="db1"}', values: '1x30'}
+      - {series: 'pgrun_synchronous_mode{cluster="leaderless", instance="db1"}', values: '1x30'}
+      - {series: 'pg_server_in_recovery{cluster="leaderless", instance="db1"}', values: '1x30'}
+      - {series: 'pgrun_synchronous_mode{cluster="switched", instance="db1"}', values: '1x30'}
+      - {series: 'pg_server_in_recovery{cluster="switched", instance="db1"}', values: '0x5 1x25'}
+      - {series: 'pg_server_in_recovery{cluster="switched", instance="db2"}', values: '1x5 0x25'}
+      - {series: 'pg_replication_lag_bytes{cluster="switched", instance="db1", member="db2", state="streaming", sync_state="sync"}', values: '0x5 stale'}
+      - {series: 'pg_replication_lag_bytes{cluster="switched", instance="db2", member="db1", state="streaming", sync_state="sync"}', values: '_x9 0x21'}
+    promql_expr_test:
+      - {eval_time: 25m, expr: 'count(count_over_time(ALERTS{alertname="NoSynchronousStandby", alertstate="firing"}[25m]))'}
