@@ -166,6 +166,9 @@ func (c *Client) noSudo(stderr string) *runner.FailureError {
 		hint = fmt.Sprintf("log in as root, or install sudo and give %s a rule", user)
 	case strings.Contains(stderr, "password is required"), strings.Contains(stderr, "authentication is required"):
 		what = "sudo wants a password, and pgrun cannot give one yet"
+	case strings.Contains(stderr, "must have a tty"):
+		what = "sudo wants a terminal (requiretty), and pgrun uses none"
+		hint = fmt.Sprintf("add the line \"Defaults:%s !requiretty\" at the end of /etc/sudoers, with visudo", user)
 	case strings.Contains(stderr, "sudoers"), strings.Contains(stderr, "not allowed"):
 		what = "sudo refused"
 	}

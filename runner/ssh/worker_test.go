@@ -156,6 +156,10 @@ func TestSudoRefused(t *testing.T) {
 		"not in sudoers": {`echo "admin is not in the sudoers file." >&2; exit 1`, "sudo refused", "admin ALL=(ALL)"},
 		"other language": {`echo "sudo: il est nécessaire de saisir un mot de passe" >&2; exit 1`, "mot de passe", "NOPASSWD"},
 		"no such":        {`echo "sh: 1: exec: sudo: not found" >&2; exit 127`, "not installed", "install sudo"},
+		"requiretty": {
+			`echo "sudo: sorry, you must have a tty to run sudo" >&2; exit 1`,
+			"wants a terminal", "Defaults:admin !requiretty",
+		},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
