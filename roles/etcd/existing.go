@@ -23,7 +23,8 @@ type existing struct {
 	runs     bool
 	evidence map[string]founding.Evidence
 
-	data, recordPath string // for the operator
+	data, recordPath string                 // for the operator
+	move             func(id uint64) string // the steps to another address
 }
 
 // refuseWrongData refuses to go on where the data is not what the inventory says it
@@ -48,6 +49,7 @@ func (m *member) refuseWrongData(ctx context.Context, t *runner.Target) error {
 	h := existing{
 		me: m.me, others: m.others(), id: id, record: record.ClusterID, configured: known, runs: runs(u),
 		evidence: founding.Gather(ctx, t.Get, t.Cluster, m.others()), data: m.data, recordPath: founding.RecordPath(t.Cluster),
+		move: m.move,
 	}
 	if why := h.problem(); why != "" {
 		return runner.Refuse("etcd: %s", why)
@@ -64,7 +66,7 @@ func (h existing) problem() string {
 	if why := h.otherMember(); why != "" {
 		return why
 	}
-	return h.elsewhere(h.me, h.runs)
+	return h.elsewhere(h.me, h.runs, h.move(h.id.member))
 }
 
 func (h existing) otherCluster() string {
@@ -140,6 +142,5 @@ func (h existing) moved(l api.Member, quorum bool) string {
 	if !quorum {
 		return why + "There is no quorum to change that: put the old address back, or start the members that are missing"
 	}
-	return why + fmt.Sprintf("Put the old address back; or, one host after the other, run `%s member update %x --peer-urls=%s` on another member, `systemctl stop etcd` on %s, and pgrun again",
-		api.Ctl(h.me.Client), l.ID, h.me.Peer, h.me.Name)
+	return why + h.move(l.ID)
 }

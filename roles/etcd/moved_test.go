@@ -58,3 +58,25 @@ func TestTheClientPortStays(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// The first refusal has all steps, so that the next run succeeds.
+func TestAllStepsOfAMoveAreSaidAtOnce(t *testing.T) {
+	c, h := inventory("client_port: 2389"), bare("3.5.16-4")
+	c.Hosts[0].Groups = []string{Name, "postgres"}
+	h.Put(walPath, wal(0xab, 0xc1))
+	h.Put(configPath, "data-dir: /var/lib/etcd/orders\nadvertise-client-urls: http://10.0.0.7:2389\n")
+	h.SetUnit(modules.Unit{Name: unit, ActiveState: "active", UnitFileState: "enabled"})
+	target, _ := c.Target(t, "db1", Name, h, false)
+	err := c.Action(t, "db1", Name, "check").Do(t.Context(), target)
+	if !runner.IsRefused(err) {
+		t.Fatalf("not refused: %v", err)
+	}
+	for _, want := range []string{
+		"`etcdctl --endpoints=http://127.0.0.1:2389 member update ab --peer-urls=http://10.0.0.1:2380`",
+		"`systemctl stop patroni etcd` on db1",
+	} {
+		if !strings.Contains(err.Error(), want) {
+			t.Errorf("it does not say %s: %v", want, err)
+		}
+	}
+}

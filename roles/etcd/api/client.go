@@ -114,7 +114,10 @@ func Of(v *runner.View, send Sender) Client {
 // Ctl is how an operator calls etcd's own tool, as root on the host of any member.
 func Ctl(member runner.Address) string {
 	if member.Scheme != "https" {
-		return "etcdctl"
+		if member.Port() == 2379 { // where it asks by itself
+			return "etcdctl"
+		}
+		return fmt.Sprintf("etcdctl --endpoints=http://127.0.0.1:%d", member.Port())
 	}
 	own := pki.TLS(member)
 	return fmt.Sprintf("etcdctl --endpoints=https://127.0.0.1:%d --cacert=%s --cert=%s --key=%s", member.Port(), own.Authority, own.Certificate, own.Key)
