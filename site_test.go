@@ -1,6 +1,7 @@
 package main_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/pgrun/pgrun/config"
@@ -41,6 +42,23 @@ func TestSiteChecksBeforeItChanges(t *testing.T) {
 	}
 	if checks < 3 || actions[len(actions)-1] != "prove" {
 		t.Errorf("%d checks, of %q", checks, actions)
+	}
+}
+
+// Poolers reconnect after all that changes settings, also in a run that is only for PostgreSQL.
+func TestPoolersReconnectAfterSettingsChange(t *testing.T) {
+	book := playbooks.Load("site.yml", &config.Files{}, &config.Problems{})
+	for _, tags := range [][]string{nil, {"postgres"}, {"patroni"}, {"poolers"}} {
+		var actions []string
+		for _, play := range book.Expand(control.Catalog(roles.Registry())).Plays {
+			for _, entry := range play.Select(tags, nil).Roles {
+				actions = append(actions, entry.Action)
+			}
+		}
+		changes := func(action string) bool { return slices.Contains([]string{"", "verify", "admit", "restart"}, action) }
+		if at := slices.Index(actions, "reconnect"); at < 0 || slices.ContainsFunc(actions[at:], changes) {
+			t.Errorf("tags %q: %q", tags, actions)
+		}
 	}
 }
 

@@ -35,7 +35,8 @@ func TestBuiltInPlaybooks(t *testing.T) {
 	for _, name := range BuiltIns() {
 		var problems config.Problems
 		book := Load(name, &config.Files{}, &problems)
-		book.Validate(append(conventional(), CatalogRole{Name: "pgbouncer", Actions: []CatalogAction{{Name: "release"}}},
+		pooler := CatalogRole{Name: "pgbouncer", Actions: []CatalogAction{{Name: "release"}, {Name: "reconnect"}}}
+		book.Validate(append(conventional(), pooler,
 			CatalogRole{Name: "pgmonitor", Actions: []CatalogAction{{Name: "introduce"}, {Name: "forget"}}}), &problems)
 		if err := problems.Err(); err != nil || !book.BuiltIn || len(book.Plays) == 0 {
 			t.Errorf("%s: %v", name, err)

@@ -33,6 +33,13 @@
   hosts: all
   roles: [{action: restart}]
 
+# A pooler keeps the settings that its server connections began with. The tags are those of
+# the roles that change settings.
+- name: settings reach pooled clients
+  hosts: all
+  tags: [postgres, patroni]
+  roles: [{action: reconnect}]
+
 # No new repository is made while an existing one has the backups of another cluster.
 - name: may the cluster be backed up
   hosts: all

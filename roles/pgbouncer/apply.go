@@ -97,10 +97,12 @@ func read(v *runner.View) []string {
 }
 
 // Actions are those of every service, one that reads certificates again, one that refuses
-// what would turn clients away, and on balancers those that hold clients.
+// what would turn clients away, one that brings changed settings to clients, and on balancers
+// those that hold clients.
 func (r *Role) Actions() []runner.Action {
 	return append(service.Actions(r.service), service.Reload(r.service),
 		runner.Action{Name: "check", Unanimous: true, Do: r.check},
+		runner.Action{Name: "reconnect", Do: r.renew},
 		runner.Action{Name: runner.ActionHold, Wanted: front, Do: r.hold},
 		runner.Action{Name: runner.ActionRelease, Wanted: front, Due: held, Do: r.release},
 	)

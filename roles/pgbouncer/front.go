@@ -55,7 +55,7 @@ func (r *Role) claimsInFront(v *runner.View) runner.Claims {
 		Packages:     packages(v).Names,
 		Roles:        []string{Name},
 		Rules:        []string{fmt.Sprintf("host postgres %s %s scram-sha-256", Name, postgres.Single(v.Host)), refuse},
-		Objects:      []runner.Object{lookup()},
+		Objects:      []runner.Object{lookup(), settings()},
 		Doors:        []runner.Door{{Purpose: runner.DoorWrites, Address: v.Host.Address, Port: r.Port, Rank: 1, Plain: !encrypts(v)}},
 		Certificates: certificates(v),
 		Holds:        true,

@@ -10,8 +10,8 @@ const body = `SELECT r.rolname::pg_catalog.text, r.rolpassword FROM pg_catalog.p
   WHERE r.rolname OPERATOR(pg_catalog.=) $1 AND r.rolcanlogin AND r.rolpassword IS NOT NULL AND NOT r.rolsuper AND NOT r.rolreplication
     AND (r.rolvaliduntil IS NULL OR r.rolvaliduntil OPERATOR(pg_catalog.>) pg_catalog.now())`
 
-// lookup is the function by which the pooler asks for a verifier, the only thing
-// that its database role can do.
+// lookup is the function by which the pooler asks for a verifier. Its database role can
+// do nothing but call this and [settings].
 func lookup() runner.Object {
 	return runner.Object{
 		Name: "function " + Name + ".login",

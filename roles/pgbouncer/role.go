@@ -118,7 +118,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 		Packages: packages(v).Names,
 		Roles:    []string{Name},
 		Rules:    []string{"local postgres " + Name + " peer", refuse},
-		Objects:  []runner.Object{lookup()},
+		Objects:  []runner.Object{lookup(), settings()},
 		// The pooler tells every client what the server said of itself when the pooler first
 		// connected. Without this, clients that ask for a server that takes writes
 		// (target_session_attrs) would take a new leader for a replica.

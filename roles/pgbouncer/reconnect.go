@@ -1,0 +1,140 @@
+package pgbouncer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/pki"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+const (
+	// seenPath has the digest of the server's settings at the last RECONNECT. It is written after
+	// that, so the next run makes up for one that was killed.
+	seenPath = "/run/pgrun/pgbouncer-settings"
+	// passfile has the pooler's password while pgrun asks the leader.
+	passfile = "/run/pgrun/pgbouncer-passfile"
+)
+
+// renew is the action reconnect. A server connection keeps the settings that it began with, and
+// PgBouncer gives some of the first connection's to all later clients; a reload changes neither.
+// The server is asked, not the inventory: the leader may be changed in another run than the pooler.
+func (r *Role) renew(ctx context.Context, t *runner.Target) error {
+	if t.Check {
+		return nil // no setting has changed
+	}
+	consoles, err := r.consoles(ctx, t.Observer)
+	if err != nil || len(consoles) == 0 {
+		return err
+	}
+	var digest string
+	var unknown error
+	ask := modules.Change{Summary: "the server is asked", Waits: true}
+	ask.Apply = func(ctx context.Context, h modules.Host) error {
+		digest, unknown = r.askDigest(ctx, h, t.View)
+		return ctx.Err()
+	}
+	if err := t.Ensure(ctx, modules.Always("settings that sessions begin with", ask)); err != nil {
+		return err
+	}
+	if unknown != nil { // a replica may still be copying
+		t.Skip(ctx, "comparison of the settings", fmt.Sprint("PgBouncer reconnects in any case: ", unknown))
+	}
+	return t.Ensure(ctx, renewal(consoles, digest))
+}
+
+// renewal has the pooler reconnect, unless it has done so since the settings became those of the
+// digest. Where the present or the former ones are not known, that is a precaution and no change.
+func renewal(consoles []modules.Command, digest string) modules.Module {
+	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+		seen, err := r.ReadFile(ctx, seenPath, 0)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		change := &modules.Change{Summary: "settings of a role, a database or the server have changed"}
+		switch {
+		case digest == "" || len(seen) == 0:
+			change.Summary, change.Waits = "settings may have changed", true
+		case digest == string(seen):
+			return nil, nil
+		}
+		change.Apply = func(ctx context.Context, h modules.Host) error {
+			for _, command := range consoles {
+				if _, err := h.Exec(ctx, command); err != nil {
+					return modules.Hint(err, "pooled clients may have the former settings: "+
+						"see `journalctl -u 'pgbouncer*'`, and run site.yml again")
+				}
+			}
+			return write(ctx, h, modules.Content{Path: seenPath, Data: []byte(digest), Attributes: modules.Root(0o600)})
+		}
+		return change, nil
+	}
+	return modules.Func{Name: "PgBouncer's server connections", Find: find}
+}
+
+// consoles returns RECONNECT for each process that listens. Its socket has the port: one that was
+// changed counts only after a restart.
+func (r *Role) consoles(ctx context.Context, o *runner.Observer) ([]modules.Command, error) {
+	all, err := having(ctx, o, process.Sockets)
+	if err != nil {
+		return nil, err
+	}
+	var list []modules.Command
+	for _, p := range all {
+		names, err := o.ReadDir(ctx, p.Sockets())
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names {
+			if port, err := strconv.Atoi(strings.TrimPrefix(name, ".s.PGSQL.")); err == nil {
+				list = append(list, (&Role{Port: port}).console(o.View, p, "RECONNECT"))
+			}
+		}
+	}
+	return list, nil
+}
+
+// askDigest calls the function of [settings] on the pooler's server, as the pooler logs in there.
+func (r *Role) askDigest(ctx context.Context, h modules.Host, v *runner.View) (string, error) {
+	major := runner.Section[*cluster.Role](v).PostgresVersion
+	pg := runner.Section[*postgres.Role](v)
+	paths := pg.Paths(major, v.Cluster)
+	script := modules.Script{
+		Bin: paths.Bin + "/psql", Socket: paths.Socket, Port: pg.Port, Major: major, User: Name,
+		Text: "SELECT pgbouncer.settings();",
+	}
+	if front(v) {
+		password := strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(r.Password.Reveal())
+		err := write(ctx, h, modules.Content{
+			Path: passfile, Data: []byte("*:*:postgres:" + Name + ":" + password + "\n"),
+			Attributes: modules.Attributes{Owner: Name, Group: Name, Mode: 0o600},
+		})
+		if err != nil {
+			return "", err
+		}
+		defer func() { _ = h.Remove(context.WithoutCancel(ctx), passfile) }()
+		script.Remote = fmt.Sprintf("%s user=%s passfile=%s sslmode=verify-full sslrootcert=%s connect_timeout=5",
+			server(v), Name, passfile, pki.AuthorityPath)
+	}
+	result, err := h.Exec(ctx, script.Command())
+	if err != nil {
+		return "", err
+	}
+	return strings.TrimSpace(string(result.Stdout)), nil
+}
+
+// write writes a file in /run, whose folder is gone after a reboot.
+func write(ctx context.Context, h modules.Host, file modules.Content) error {
+	if err := modules.MakeMissingDir(ctx, h, path.Dir(file.Path)); err != nil {
+		return err
+	}
+	return h.WriteFile(ctx, file)
+}
