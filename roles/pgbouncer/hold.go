@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -45,6 +45,9 @@ func (r *Role) hold(ctx context.Context, t *runner.Target) error {
 // errTaken is the error of a PAUSE during another that pgrun did not make.
 var errTaken = errors.New("somebody else has paused this PgBouncer")
 
+// alreadyPaused matches PgBouncer's answer to a second PAUSE. It is the shorter one since 1.26.
+var alreadyPaused = regexp.MustCompile(`already (suspended/)?paused`)
+
 // pauseAll has the clients of all processes wait. Somebody else's pause is left as it is: the
 // timer would end it, so the clients of the other processes go on.
 func (r *Role) pauseAll(ctx context.Context, h modules.Host, v *runner.View, all []process) error {
@@ -76,7 +79,7 @@ func (r *Role) pause(ctx context.Context, h modules.Host, v *runner.View, p proc
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil
-	case err != nil && strings.Contains(err.Error(), "already suspended/paused"):
+	case err != nil && alreadyPaused.MatchString(err.Error()):
 		return errTaken
 	}
 	return err

@@ -27,6 +27,7 @@ func TestClientsWaitAtAllProcesses(t *testing.T) {
 		"all wait":            {release: both},
 		"one does not answer": {second: fake.Exit(2, "connection refused"), release: both},
 		"another pause":       {second: fake.Exit(1, "ERROR:  already suspended/paused"), at: one + "\n"},
+		"another one in 1.26": {second: fake.Exit(1, "ERROR:  already paused"), at: one + "\n"},
 	} {
 		c, h := inFront(t, password), fake.New()
 		h.PutDir("/run/pgbouncer-process-2", modules.Attributes{})
