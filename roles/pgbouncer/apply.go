@@ -141,6 +141,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 		modules.Template{Path: configPath, Text: configText, Attributes: private(), Data: map[string]any{
 			"Front": front(t.View), "Server": server(t.View), "Listen": addresses(t.View), "Port": r.Port,
 			"PoolMode": r.PoolMode, "PoolSize": r.poolSize(t.View, 1), "MaxClients": r.MaxClients,
+			"Unnamed": unnamed(t.View),
 			"Monitor": monitor(t.View), "Databases": names(t.View), "TLS": encrypts(t.View), "Certificate": pki.CertificatePath(Name), "Key": pki.KeyPath(Name), "Authority": pki.AuthorityPath,
 		}},
 	}, surplus...)

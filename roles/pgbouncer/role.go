@@ -42,6 +42,8 @@ type Role struct {
 	// other databases get 5, and only pgrun can use the database postgres. 0 divides
 	// among these databases, and among the poolers on balancers, what max_connections leaves
 	// after 22 for Patroni, monitoring and people and 8 for each process of a pooler.
+	// If a name in postgres.databases has a character other than ASCII letters, digits, _, -
+	// and ., other databases get this size too: PgBouncer cannot tell them from that one.
 	PoolSize int `yaml:"pool_size"`
 	// The most clients that may be connected at once. Each costs about 2 kB of
 	// memory.
@@ -79,6 +81,7 @@ func (r *Role) Validate(v *runner.View) {
 	}
 	r.validatePlace(v)
 	r.validateSizes(v)
+	validateNames(v)
 	for i, rule := range runner.Section[*postgres.Role](v).HBA {
 		// One that lets clients in is left out, which only refuses more.
 		if counts(rule) && unknown(rule) && pooled(rule).Method == "reject" {
@@ -87,21 +90,50 @@ func (r *Role) Validate(v *runner.View) {
 	}
 }
 
-// validateSizes reports pools that the server has no room for.
+// validateNames warns of databases that clients cannot reach through the pooler.
+func validateNames(v *runner.View) {
+	for _, name := range limits(v).Databases {
+		if taken(name) {
+			v.Warning("", "clients cannot reach the database %s through PgBouncer, which has one of that name itself: "+
+				"give it another name in postgres.databases", name)
+		}
+	}
+}
+
+// validateSizes reports pools that the server has no room for. Sizes that fit the databases with
+// plain names were valid, and stay so.
 func (r *Role) validateSizes(v *runner.View) {
-	most := mostConnections(v, r.Processes)
 	if n := r.Processes; n < 1 || n > int(mostProcesses) {
 		v.Problem("processes", "%d is out of range; write 1 to %d", n, mostProcesses)
-	} else if n > 1 && min(most, cmp.Or(r.PoolSize, most)) < n {
-		v.Problem("processes", "%d processes leave some without a connection to each of %d databases: write fewer, or raise pool_size or postgres.parameters.max_connections", n, databases(v))
-	} else if most < 1 {
-		v.Problem("pool_size", "postgres.parameters.max_connections leaves no connection for each of %d databases: write %d or more", databases(v), leastConnections(v))
-	} else if r.PoolSize > most && r.PoolSize <= formerMost(v) {
-		v.Warning("pool_size", "%d connections for each of %d databases leave too few for people when all are in use: write %d or less, or raise max_connections", r.PoolSize, databases(v), most)
-	} else if r.PoolSize < 0 || r.PoolSize > most {
-		v.Problem("pool_size", "%d connections for each of %d databases are more than postgres.parameters.max_connections has room for: write %d or less, or raise max_connections",
-			r.PoolSize, databases(v), most)
+		return
 	}
+	key, why, refused := r.misfit(v, databases(v))
+	if _, _, formerly := r.misfit(v, formerDatabases(v)); refused && formerly {
+		v.Problem(key, "%s", why)
+	} else if why != "" {
+		v.Warning(key, "%s", why)
+	}
+}
+
+// misfit says what is wrong with the pools of count databases, and at which key; "" is nothing.
+func (r *Role) misfit(v *runner.View, count int) (key, why string, refused bool) {
+	most := mostConnections(v, r.Processes, count)
+	switch n := r.Processes; {
+	case n > 1 && min(most, cmp.Or(r.PoolSize, most)) < n:
+		return "processes", fmt.Sprintf("%d processes leave some without a connection to each of %d databases: "+
+			"write fewer, or raise pool_size or postgres.parameters.max_connections", n, count), true
+	case most < 1:
+		return "pool_size", fmt.Sprintf("postgres.parameters.max_connections leaves no connection for each of "+
+			"%d databases: write %d or more", count, leastConnections(v, count)), true
+	case r.PoolSize > most && r.PoolSize <= formerMost(v, count):
+		why = "leave too few for people when all are in use"
+	case r.PoolSize < 0 || r.PoolSize > most:
+		why, refused = "are more than postgres.parameters.max_connections has room for", true
+	default:
+		return "", "", false
+	}
+	return "pool_size", fmt.Sprintf("%d connections for each of %d databases %s: "+
+		"write %d or less, or raise max_connections", r.PoolSize, count, why, most), refused
 }
 
 // Claims are what the pooler has on its host, and what it needs in the database.

@@ -66,6 +66,7 @@ func (r *Role) shared(o *runner.Observer, n int) []modules.Module {
 	for _, p := range r.processes() {
 		steps = append(steps, modules.Template{Path: p.Config(), Text: processText, Attributes: private(), Data: map[string]any{
 			"Process": p, "Peers": r.processes(), "Port": r.Port, "Databases": names(o.View), "Server": server(o.View), "PoolSize": r.poolSize(o.View, n),
+			"Unnamed": unnamed(o.View),
 		}})
 	}
 	return steps
