@@ -27,7 +27,7 @@ var configText string
 // page is what the template is rendered from: the section, and what follows from it.
 type page struct {
 	*Role
-	Bind           []string
+	Bind           []binding
 	Listens        []listen
 	Servers        []server
 	Checks         checks
@@ -76,7 +76,8 @@ func (r *Role) page(v *runner.View) (page, error) {
 	}
 	listens := r.listens()
 	return page{
-		Role: r, Bind: bracketed(r.Bind), Listens: listens, Servers: servers, Checks: times, Clients: r.clients(v), Collectors: r.collectors(v),
+		Role: r, Bind: r.bindings(v), Listens: listens, Servers: servers, Checks: times,
+		Clients: r.clients(v), Collectors: r.collectors(v),
 		Total: len(listens)*r.MaxConnections + statisticsConnections, StatisticsMost: statisticsConnections,
 		Certificate: certificate, Socket: socketPath, State: statePath, Health: health, HealthUser: user,
 	}, nil

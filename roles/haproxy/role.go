@@ -23,8 +23,8 @@ const Name = "haproxy"
 // Role is the section haproxy.
 type Role struct {
 	// The addresses that HAProxy listens on: IP addresses, or * for all of IPv4,
-	// which includes an address that keepalived moves. pgrun itself connects to
-	// the first one, which must be the host's own.
+	// and all of IPv6 too if the host's address or a virtual IP is of that kind.
+	// pgrun itself connects to the first one, which must be the host's own.
 	Bind []string `yaml:"bind"`
 
 	// The port that leads to the leader, the only server that can write.

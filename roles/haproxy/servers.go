@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/published"
+	"github.com/pgrun/pgrun/roles/virtual"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -110,13 +111,25 @@ func (r *Role) address(v *runner.View) (netip.Addr, bool) {
 	return address, err == nil // else Validate reports it
 }
 
-func bracketed(hosts []string) []string {
-	list := make([]string, len(hosts))
-	for i, host := range hosts {
-		list[i] = host
+// binding is an address that HAProxy listens on, as it stands before a port.
+type binding struct {
+	Host   string
+	V6Only bool // IPv4 has a binding of its own
+}
+
+// bindings are those of the section. HAProxy's own * is only IPv4. IPv6 is added only where the
+// balancer has such an address: a kernel without it would keep HAProxy from starting.
+func (r *Role) bindings(v *runner.View) []binding {
+	var list []binding
+	for _, host := range r.Bind {
 		if a, err := netip.ParseAddr(host); err == nil {
-			list[i] = bracket(a)
+			host = bracket(a)
 		}
+		list = append(list, binding{Host: host})
+	}
+	shared, _ := virtual.Of(v.Host)
+	if slices.Contains(r.Bind, "*") && (v.Host.Address.Is6() || slices.ContainsFunc(shared.Addresses, netip.Addr.Is6)) {
+		list = append(list, binding{Host: "[::]", V6Only: true})
 	}
 	return list
 }

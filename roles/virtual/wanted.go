@@ -88,7 +88,7 @@ func (w Wanted) Validate(v *runner.View) {
 func (w Wanted) bound(address netip.Addr) bool {
 	return slices.ContainsFunc(w.Bind, func(bind string) bool {
 		known, err := netip.ParseAddr(bind)
-		return bind == "*" && address.Is4() || err == nil && (known == address || known == netip.IPv6Unspecified() && address.Is6())
+		return bind == "*" || err == nil && (known == address || known == netip.IPv6Unspecified() && address.Is6())
 	})
 }
 
