@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"context"
+	"net/netip"
 	"slices"
 
 	"github.com/pgrun/pgrun/config"
@@ -53,7 +54,7 @@ func AccessTo(ctx context.Context, inv *inventory.Inventory, registry runner.Reg
 func (f *fleet) doors(m *member, purpose string) []runner.Door {
 	var doors []runner.Door
 	for _, p := range f.clusters[m.cluster][""] {
-		if door, ok := p.Door(purpose); ok && !slices.Contains(doors, door) {
+		if door, ok := clientDoor(p, purpose); ok && !slices.Contains(doors, door) {
 			doors = append(doors, door)
 		}
 	}
@@ -65,6 +66,29 @@ func (f *fleet) doors(m *member, purpose string) []runner.Door {
 	}
 	best := slices.MaxFunc(doors, runner.Door.Compare)
 	return slices.DeleteFunc(doors, func(d runner.Door) bool { return d.Compare(best) < 0 })
+}
+
+// clientDoor returns the best door of a peer. Where the members' address is outside the clients'
+// networks and the balancer listens on another one inside them, the door has that one.
+func clientDoor(p runner.Peer, purpose string) (runner.Door, bool) {
+	door, ok := p.Door(purpose)
+	if !ok || door.Shared || purpose == runner.DoorServer {
+		return door, ok
+	}
+	var networks []netip.Prefix
+	for _, port := range p.Ports() {
+		if port.Number == door.Port {
+			networks = append(networks, port.Networks...)
+		}
+	}
+	// Certificates have the addresses of all doors for writes.
+	for _, other := range append([]runner.Door{door}, p.Doors(runner.DoorWrites)...) {
+		if slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(other.Address) }) {
+			door.Address = other.Address
+			break
+		}
+	}
+	return door, true
 }
 
 // authority returns the certificate by which clients verify the server of a host, if
