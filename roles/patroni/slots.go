@@ -64,18 +64,26 @@ func (r *Role) validateSlots(v *runner.View) {
 			v.Problem("slots", "%q cannot name a slot: PostgreSQL takes up to 63 lower-case letters, digits and _", name)
 		case isMembersSlot(v, name):
 			v.Problem(key, "is the slot of a member, which Patroni keeps by itself: choose another name")
-		case s.State == slotAbsent:
-		case s.State != "" && s.State != "present":
-			v.Problem(key+".state", "%q is not a state; write present or absent", s.State)
-		case s.Type != slotLogical && s.Type != slotPhysical:
-			v.Problem(key+".type", "%q is not a type of slot; write physical or logical", s.Type)
-		case s.Type == slotPhysical && s.Database+s.Plugin != "":
-			v.Problem(key, "a physical slot has no database and no plugin: remove them, or write type: logical")
-		case s.Type == slotLogical && s.Database == "":
-			v.Problem(key, "a logical slot belongs to one database: write database: NAME")
-		case s.Type == slotLogical && !strings.EqualFold(parameters["wal_level"], slotLogical):
-			v.Problem(key, "a logical slot needs wal_level: logical in postgres.parameters")
+		case s.State != slotAbsent:
+			s.validate(v, key, parameters["wal_level"])
 		}
+	}
+}
+
+func (s Slot) validate(v *runner.View, key, walLevel string) {
+	switch {
+	case s.State != "" && s.State != "present":
+		v.Problem(key+".state", "%q is not a state; write present or absent", s.State)
+	case s.Type == slotPhysical:
+		if s.Database+s.Plugin != "" {
+			v.Problem(key, "a physical slot has no database and no plugin: remove them, or write type: logical")
+		}
+	case s.Type != slotLogical:
+		v.Problem(key+".type", "%q is not a type of slot; write physical or logical", s.Type)
+	case s.Database == "":
+		v.Problem(key, "a logical slot belongs to one database: write database: NAME")
+	case !strings.EqualFold(walLevel, slotLogical):
+		v.Problem(key, "a logical slot needs wal_level: logical in postgres.parameters")
 	}
 }
 
@@ -141,6 +149,9 @@ func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
+	if err := r.refuseOtherSlot(t, live); err != nil {
+		return err
+	}
 	possible, err := r.possibleSlots(t, live)
 	if err != nil {
 		return err
@@ -155,20 +166,26 @@ func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, r.declareSlots(t, wanted), slotsExist(t, names), r.slotsCopied(t, "", false))
 }
 
-// possibleSlots returns the slots that Patroni can keep now. It refuses one that exists with another database or
-// plugin: Patroni would drop it, and its client would miss changes.
-func (r *Role) possibleSlots(t *runner.Target, live liveSlots) (map[string]Slot, error) {
+// refuseOtherSlot refuses a slot that exists with another database or plugin: Patroni would drop it, and its
+// client would miss changes.
+func (r *Role) refuseOtherSlot(t *runner.Target, live liveSlots) error {
 	for _, has := range live.Slots {
 		s, declared := r.Slots[has.Name]
-		if declared && s.State != slotAbsent && s.complete().String() != has.declaration().String() {
-			return nil, runner.Refuse("patroni.slots.%s is %s, and the slot that exists is %s: Patroni would drop it. "+
+		switch {
+		case !declared || s.State == slotAbsent:
+		case s.complete().String() != has.declaration().String():
+			return runner.Refuse("patroni.slots.%s is %s, and the slot that exists is %s: Patroni would drop it. "+
 				"Declare it as it is, or drop it first with state: absent", has.Name, s.complete(), has.declaration())
-		}
-		if declared && s.State != slotAbsent && has.Lost {
+		case has.Lost:
 			t.Warn("the slot %s has lost its WAL (max_slot_wal_keep_size), so its client needs a new copy: "+
 				"run site.yml with state: absent for it, and then without", has.Name)
 		}
 	}
+	return nil
+}
+
+// possibleSlots returns the slots that Patroni can keep now.
+func (r *Role) possibleSlots(t *runner.Target, live liveSlots) (map[string]Slot, error) {
 	possible := map[string]Slot{}
 	databases := slices.Concat(live.Databases, postgresSection(t.View).DatabaseNames())
 	for _, name := range sortedNames(r.Slots) {
