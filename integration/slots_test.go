@@ -75,7 +75,7 @@ func (c *cluster) subscriberFollows(t *testing.T, ask func(string) string) {
 	t.Helper()
 	leader := c.leader(t)
 	rows := inApp(t, leader, "SELECT count(*) FROM published")
-	eventually(t, time.Second, func(context.Context) error {
+	eventually(t, time.Minute, func(context.Context) error {
 		if ask("SELECT count(*) >= "+rows+" FROM published") == "t" {
 			return nil
 		}
@@ -89,7 +89,7 @@ func inApp(t *testing.T, h *lab.Host, query string) string {
 	return on(t, h, "runuser", "-u", "postgres", "--", "psql", "-XAtq", "-d", "app", "-c", query)
 }
 
-// subscribe starts a server of its own on the balancer, which subscribes to a table through HAProxy.
+// subscribe starts a server of its own on the balancer, which subscribes to a table as the manual says.
 func (c *cluster) subscribe(t *testing.T, table string) (ask func(query string) string) {
 	t.Helper()
 	h, bin := c.Balancers()[0], "/usr/lib/postgresql/"+c.Postgres()+"/bin/"
@@ -108,8 +108,12 @@ func (c *cluster) subscribe(t *testing.T, table string) (ask func(query string) 
 	inApp(t, c.leader(t), "CREATE PUBLICATION cdc FOR TABLE "+table)
 	password, err := c.Secret("app")
 	must(t, err)
-	ask(fmt.Sprintf("CREATE SUBSCRIPTION cdc CONNECTION 'host=%s port=5000 dbname=app user=app password=%s' "+
-		"PUBLICATION cdc", h.Address, password))
+	var members []string
+	for _, member := range c.Databases() {
+		members = append(members, member.Address.String())
+	}
+	ask(fmt.Sprintf("CREATE SUBSCRIPTION cdc CONNECTION 'host=%s target_session_attrs=read-write tcp_user_timeout=10000 "+
+		"dbname=app user=app password=%s' PUBLICATION cdc", strings.Join(members, ","), password))
 	eventually(t, time.Minute, func(context.Context) error {
 		if state := ask("SELECT srsubstate FROM pg_subscription_rel"); state != "r" {
 			return fmt.Errorf("the table's state is %q", state)
