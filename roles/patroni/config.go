@@ -34,12 +34,18 @@ type file struct {
 // logging goes to standard error, and so to the journal, which adds the time.
 type logging struct{ Level, Format string }
 
+// restThreads is how many connections the REST API serves at once. Patroni 4.0.8 and 4.1.1 limit
+// them to 5, and each silent one keeps its thread from the balancers' checks. Older versions
+// ignore the key; newer ones read it at their start, and reserve 512 kB for each thread.
+const restThreads = 64
+
 type restAPI struct {
 	Listen         string      `yaml:"listen"`
 	ConnectAddress string      `yaml:"connect_address"`
 	Authentication credentials `yaml:"authentication"`
 	Allowlist      []string    `yaml:"allowlist"`
 	IncludeMembers bool        `yaml:"allowlist_include_members"`
+	Threads        int         `yaml:"thread_pool_size"`
 	Certificate    string      `yaml:"certfile,omitempty"`
 	Key            string      `yaml:"keyfile,omitempty"`
 	Authority      string      `yaml:"cafile,omitempty"` // of the other members, and for patronictl
@@ -126,7 +132,7 @@ func (r *Role) render(o *runner.Observer, machine postgres.Machine) ([]byte, err
 		Log: logging{Level: "INFO", Format: "%(levelname)s: %(message)s"},
 		RestAPI: restAPI{
 			Listen: api, ConnectAddress: api, Authentication: credentials{Username: rest.User, Password: quoted(r.RestapiPassword.Reveal())},
-			Allowlist: allowlist(o.View), IncludeMembers: true,
+			Allowlist: allowlist(o.View), IncludeMembers: true, Threads: restThreads,
 		},
 		Etcd3: etcdOf(o.View),
 		Bootstrap: bootstrap{
