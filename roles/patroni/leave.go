@@ -52,7 +52,7 @@ func (r *Role) leave(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if unit.ActiveState == "active" {
+	if conf.Runs(unit) {
 		if err := r.resign(ctx, t); err != nil {
 			return err
 		}

@@ -77,7 +77,7 @@ func (r *Role) removable(ctx context.Context, t *runner.Target) error {
 // host. One that is not well is asked nothing: it is removed for that.
 func (r *Role) unusedThere(ctx context.Context, o *runner.Observer) error {
 	unit, err := o.Unit(ctx, conf.Unit)
-	if err != nil || unit.ActiveState != "active" {
+	if err != nil || !conf.Runs(unit) {
 		return err
 	}
 	if _, err := rest.Of(o.Host).Node(ctx, o); err != nil {

@@ -1,6 +1,7 @@
 package patroni_test
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -132,7 +133,10 @@ func TestLeave(t *testing.T) {
 	for name, c := range map[string]struct {
 		departing, config string
 		leaves            bool
+		unit              string // "" is active
 	}{
+		"while it reloads": {departing: "db3", config: "scope: orders\nname: db3\n", leaves: true, unit: "reloading"},
+
 		"it goes":           {departing: "db3", config: "scope: orders\nname: db3\npostgresql: {data_dir: /var/lib/postgresql/17/orders}\n", leaves: true},
 		"another goes":      {departing: "db2", config: "scope: orders\nname: db3\n"},
 		"another cluster's": {departing: "db3", config: "scope: prod\nname: db3\n"},
@@ -142,7 +146,16 @@ func TestLeave(t *testing.T) {
 			s, m := newStore(), newMachine(t, "db1")
 			s.serve(m)
 			m.serve("db1")
-			m.SetUnit(modules.Unit{Name: "patroni.service", LoadState: "loaded", ActiveState: "active", UnitFileState: "enabled"})
+			m.SetUnit(modules.Unit{Name: "patroni.service", ActiveState: cmp.Or(c.unit, "active"), UnitFileState: "enabled",
+				InvocationID: "1"})
+			if c.unit == "reloading" { // systemd holds a job back until that has ended
+				m.OnJob("patroni.service", func(verb string) error {
+					if verb == "reload" {
+						m.SetUnit(modules.Unit{Name: "patroni.service", ActiveState: "active", UnitFileState: "enabled"})
+					}
+					return nil
+				})
+			}
 			if c.config != "" {
 				m.Put("/etc/patroni/config.yml", c.config)
 			}
@@ -344,6 +357,7 @@ func TestALongTransactionKeepsAHostFromLeaving(t *testing.T) {
 	}{
 		"none":         {"null", "active", "", false},
 		"long":         {long, "active", "", true},
+		"reloading":    {long, "reloading", "", true},
 		"as asked for": {long, "active", "longest_transaction: 3600", false},
 		"stopped":      {long, "inactive", "", false},
 	} {

@@ -5,6 +5,9 @@ import (
 	"bytes"
 	"context"
 	_ "embed"
+	"errors"
+	"io/fs"
+	"regexp"
 	"strings"
 	"time"
 
@@ -34,7 +37,46 @@ const (
 // would hide data and keys of backups. RestrictSUIDSGID and RestrictNamespaces
 // would break commands that copy modes or use containers. In a container that may
 // not mount, a unit with ProtectSystem does not start.
-func DropIn(data string, container bool) modules.File {
+func DropIn(data string, container bool) modules.Module {
+	file := dropIn(data, container)
+	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+		waits, err := notifies(ctx, r)
+		if err != nil {
+			return nil, err
+		}
+		wanted := file
+		if waits { // other units do without, since a changed drop-in makes a restart due
+			wanted.Content += startTimeout
+		}
+		return wanted.Check(ctx, r)
+	}}
+}
+
+const startTimeout = `# Patroni reports that it is ready only when etcd has a quorum.
+TimeoutStartSec=infinity
+`
+
+var notifyType = regexp.MustCompile(`(?m)^\s*Type\s*=\s*notify`)
+
+// notifies reports whether the package's unit has systemd wait until Patroni is ready, as that of
+// Patroni 4.1 does. It reads the file, which systemd may not have loaded yet.
+func notifies(ctx context.Context, r modules.Reader) (bool, error) {
+	for _, folder := range []string{"/usr/lib/systemd/system/", "/lib/systemd/system/"} {
+		text, err := r.ReadFile(ctx, folder+Unit, 0)
+		if !errors.Is(err, fs.ErrNotExist) {
+			return notifyType.Match(text), err
+		}
+	}
+	return false, nil
+}
+
+// Runs reports whether Patroni has started. From version 4.1.2 on, its unit is reloading from a
+// reload until its next loop.
+func Runs(unit *modules.Unit) bool {
+	return unit.ActiveState == "active" || unit.ActiveState == "reloading"
+}
+
+func dropIn(data string, container bool) modules.File {
 	shield := "ProtectSystem=full\nProtectControlGroups=yes\n"
 	if container {
 		shield = ""

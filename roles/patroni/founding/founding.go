@@ -61,7 +61,7 @@ func (g Guard) RefuseForeignData(ctx context.Context, t *runner.Target, paths po
 // may not be the newest. Where Patroni runs, that is decided already.
 func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here string, beingMade bool, paths postgres.Paths) error {
 	unit, err := t.Unit(ctx, conf.Unit)
-	if err != nil || unit.ActiveState == "active" || unit.ActiveState == "reloading" {
+	if err != nil || conf.Runs(unit) {
 		return err
 	}
 	if beingMade {
