@@ -16,6 +16,9 @@ type Until struct {
 	Deadline time.Duration // required; Target.Ensure sets the target's patience
 	Every    time.Duration // 0 is 500 ms, growing to 2 s
 	Optional bool          // the run goes on if the condition does not hold by the deadline
+	// Failed, if set, is asked during the wait whenever the condition does not hold. An error of
+	// Hopeless ends the wait. Another is a failure that may pass, and is told with what is missing.
+	Failed func(ctx context.Context, r Reader) error
 }
 
 const (
@@ -69,6 +72,22 @@ func (m Until) missing(ctx context.Context, r Reader) (string, error) {
 	return missing, nil
 }
 
+// stillMissing is missing, with what has failed meanwhile.
+func (m Until) stillMissing(ctx context.Context, r Reader) (string, error) {
+	missing, err := m.missing(ctx, r)
+	if err != nil || missing == "" || m.Failed == nil {
+		return missing, err
+	}
+	err = m.Failed(ctx, r)
+	if end := (*hopelessError)(nil); errors.As(err, &end) {
+		return "", err
+	}
+	if err != nil {
+		missing += "; " + err.Error()
+	}
+	return missing, nil
+}
+
 // hopelessError ends a wait.
 type hopelessError struct{ error }
 
@@ -95,7 +114,7 @@ func (m Until) wait(ctx context.Context, r Reader, missing string) error {
 			}
 			return fmt.Errorf("not within %s: %s", m.Deadline, missing)
 		}
-		now, err := m.missing(waiting, r)
+		now, err := m.stillMissing(waiting, r)
 		if err != nil || now == "" {
 			return err
 		}

@@ -15,7 +15,8 @@ import (
 // join waits until there is a leader and this host is a running member. It does
 // not wait for the copy of a big database, which goes on by itself.
 func (r *Role) join(ctx context.Context, t *runner.Target) (copying bool, err error) {
-	failed := r.watchStart(t.View)
+	watch := r.watchStart(t.View)
+	watch.Grace = t.Patience / 2
 	founder := founding.Watch{Guard: founding.Guard{Namespace: r.Namespace}, View: t.View, Data: server(t.Observer).Data}
 	if err := t.Ensure(ctx,
 		modules.Until{Name: "there is a leader", Met: func(ctx context.Context, reader modules.Reader) (string, error) {
@@ -34,30 +35,38 @@ func (r *Role) join(ctx context.Context, t *runner.Target) (copying bool, err er
 				return "", err
 			}
 			return endedByPause(c, missing)
-		}}, r.replaceHalfRewound(t)); err != nil {
+		}, Failed: watch.FailedToLead}, r.replaceHalfRewound(t)); err != nil {
 		return false, err
 	}
-	return awaitMember(ctx, t, "this host is a member", func(ctx context.Context, reader modules.Reader) (string, error) {
-		return "", failed.hopeless(ctx, reader)
-	})
+	return awaitMember(ctx, t, "this host is a member", watch, nil)
 }
 
 // awaitMember waits until this host is a running member, or has copied the leader's data
-// for most of the time that there is. first says what else is missing before that.
-func awaitMember(ctx context.Context, t *runner.Target, name string, first func(context.Context, modules.Reader) (string, error)) (copying bool, err error) {
+// for most of the time that there is. first, if set, says what else is missing before that.
+func awaitMember(ctx context.Context, t *runner.Target, name string, watch *startWatch,
+	first func(context.Context, modules.Reader) string,
+) (copying bool, err error) {
 	begin := time.Now()
-	err = t.Ensure(ctx, modules.Until{Name: name, Every: 500 * time.Millisecond, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		if missing, err := first(ctx, reader); err != nil || missing != "" {
+	met := func(ctx context.Context, reader modules.Reader) (string, error) {
+		if first != nil {
+			if missing := first(ctx, reader); missing != "" {
+				return missing, nil
+			}
+		}
+		missing, copies, err := membership(ctx, reader, t.View)
+		if !copies || time.Since(begin) <= t.Patience*3/4 {
 			return missing, err
 		}
-		missing, now, err := membership(ctx, reader, t.View)
-		if copying = now && time.Since(begin) > t.Patience*3/4; copying {
+		if copying, err = watch.CopyGoesOn(ctx, reader); copying {
 			return "", nil
 		}
 		return missing, err
-	}})
+	}
+	err = t.Ensure(ctx, modules.Until{Name: name, Every: 500 * time.Millisecond, Met: met, Failed: watch.Failed})
 	if err == nil && copying {
-		t.Skip(ctx, "replica streams", "it still copies the data from the leader; `patronictl list` shows when it is done")
+		t.Skip(ctx, "replica streams", "it still copies the data from the leader")
+		t.Warn("%s still copies the leader's data, and is no replica until that has ended: "+
+			"`pgrun status` shows when it streams, or why the copy has failed", t.Host.Name)
 	}
 	return copying, err
 }

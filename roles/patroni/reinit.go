@@ -54,12 +54,15 @@ func (r *Role) reinit(ctx context.Context, t *runner.Target) error {
 	} else if err := t.Ensure(ctx, r.copyFromLeader(t)); err != nil || t.Check {
 		return err
 	}
-	_, err = awaitMember(ctx, t, "this host is a member again", func(ctx context.Context, reader modules.Reader) (string, error) {
+	begun := func(ctx context.Context, reader modules.Reader) string {
 		if n, err := rest.Of(t.Host).Node(ctx, reader); err == nil && n.Started == before.Started && n.Started != "" {
-			return "the copy has not begun", nil
+			return "the copy has not begun"
 		}
-		return "", nil
-	})
+		return ""
+	}
+	watch := r.watchStart(t.View)
+	watch.Grace = t.Patience / 8 // this run changes nothing on the leader, but that may restart
+	_, err = awaitMember(ctx, t, "this host is a member again", watch, begun)
 	return err
 }
 

@@ -24,11 +24,13 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 		if len(unfinished) > 0 { // site.yml, by which Patroni would start, refuses to run
 			status.Faults = unfinished
 		}
+		status.Causes = causes(ownMember(o.View).WhySilent(ctx, o))
 		return status, err
 	}
 	status.Faults = unfinished
 	node, err := rest.Of(o.Host).Node(ctx, o)
 	if err != nil {
+		status.Causes = causes(ownMember(o.View).WhySilent(ctx, o))
 		return status, fmt.Errorf("%w: look at `journalctl -u patroni`", err)
 	}
 	gate, snapshot := r.inspect(ctx, o.Reader, o.View)
@@ -49,7 +51,8 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 		status.Add("restart due", strings.Join(append([]string{"yes"}, sortedNames(node.Reason)...), " "))
 	}
 	status.Add("tags", strings.Join(tagsOn(node), " "))
-	status.Faults = slices.Concat(status.Faults, gate.Refusals(snapshot), health.Versions(snapshot))
+	status.Faults = slices.Concat(status.Faults, gate.Faults(snapshot), health.Versions(snapshot))
+	explain(ctx, o, node, snapshot, &status)
 	for _, look := range []func(context.Context, *runner.Observer, rest.Node) ([]string, error){unread, unarchived, diverted} {
 		faults, err := look(ctx, o, node)
 		status.Faults = append(status.Faults, faults...)

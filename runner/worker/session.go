@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules"
@@ -25,6 +26,7 @@ type session struct {
 	facts  runner.Facts
 	lock   io.Closer
 	suffix string // of a guest, which has its own lock
+	began  time.Time
 
 	failed  []string // of the last wire.Apply or wire.Action
 	undone  bool     // work was left undone here
@@ -32,7 +34,7 @@ type session struct {
 }
 
 func newSession(w Worker, box *outbox) *session {
-	s := &session{worker: w, box: box, answers: newAnswers(), engine: &engine.Engine{
+	s := &session{worker: w, box: box, answers: newAnswers(), began: time.Now(), engine: &engine.Engine{
 		Host:  w.Host,
 		Send:  func(e runner.Event) { box.send(wire.Reply{Event: &e}) },
 		Begin: box.doing.begin,
@@ -49,6 +51,7 @@ func (s *session) close() {
 }
 
 func (s *session) handle(ctx context.Context, r wire.Request) {
+	ctx = runner.WithBegan(ctx, s.began)
 	switch {
 	case r.Peers != nil:
 		s.peers = append(s.peers, r.Peers...)

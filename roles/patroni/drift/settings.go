@@ -4,10 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
+	"regexp"
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -54,6 +55,9 @@ func text(value any) string {
 	return fmt.Sprint(value)
 }
 
+// refusal matches the lines of Patroni's journal that may tell why a setting was left out.
+var refusal = regexp.MustCompile(`Removing|failed validation|invalid value|is too (low|big)|Exception|ERROR:|FATAL:`)
+
 // settingErrors returns what the server and Patroni say about settings that do not
 // take effect: PostgreSQL refuses a value, or Patroni leaves the setting out.
 func (x observed) settingErrors(ctx context.Context, reader modules.Reader) []string {
@@ -63,19 +67,7 @@ func (x observed) settingErrors(ctx context.Context, reader modules.Reader) []st
 			list = append(list, "PostgreSQL says of "+e.Name+": "+e.Error)
 		}
 	}
-	result, err := reader.Query(ctx, modules.Command{Argv: []string{"journalctl", "-u", conf.Unit, "--since", "-5min", "-n", "300", "-o", "cat", "--no-pager"}})
-	if err != nil {
-		return list
-	}
-	signs := []string{"Removing", "failed validation", "invalid value", "is too low", "is too big", "Exception", "ERROR:", "FATAL:"}
-	var lines []string
-	for line := range strings.Lines(string(result.Stdout)) {
-		line = strings.TrimSpace(line)
-		if slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(line, sign) }) && !slices.Contains(lines, line) {
-			lines = append(lines, line)
-		}
-	}
-	for _, line := range lines[max(0, len(lines)-3):] {
+	for _, line := range journal.Matching(journal.Read(ctx, reader, conf.Unit, runner.Began(ctx)), refusal, 3) {
 		list = append(list, "the journal has: "+line)
 	}
 	return list

@@ -53,6 +53,18 @@ func (g Gate) Refusals(snapshot rest.Snapshot) []string {
 	return refusals
 }
 
+// askStatus is the advice for a member that is not well. Only its own logs show whether that passes.
+const askStatus = ": wait, or see whether `pgrun status` names a lasting cause"
+
+// Faults are the refusals as pgrun status shows them, where a member that is not well gives the advice.
+func (g Gate) Faults(snapshot rest.Snapshot) []string {
+	faults := g.Refusals(snapshot)
+	for i, fault := range faults {
+		faults[i] = strings.TrimSuffix(fault, askStatus)
+	}
+	return faults
+}
+
 // LacksStandby reports whether there must be a synchronous standby, and is none.
 func (g Gate) LacksStandby(cluster rest.Cluster) bool {
 	return g.Synchronous && len(g.Members) > 1 && !slices.ContainsFunc(cluster.Members, rest.Member.Synchronous)
@@ -78,7 +90,7 @@ func (g Gate) ofMember(name string, cluster rest.Cluster, snapshot rest.Snapshot
 	refusals := g.member(m, cluster, snapshot.Senders())
 	// What etcd has of a member is as old as the member's last loop.
 	if n := snapshot.Nodes[name]; n.State != "running" {
-		refusals = append(refusals, fmt.Sprintf("PostgreSQL of %s is %s: wait until it runs", name, n.State))
+		refusals = append(refusals, fmt.Sprintf("PostgreSQL of %s is %s"+askStatus, name, n.State))
 	}
 	return refusals
 }
@@ -143,7 +155,7 @@ func (g Gate) member(m rest.Member, cluster rest.Cluster, senders []rest.Sender)
 	}
 	if m.Leads() {
 		if m.State != "running" {
-			add("leads and is %s: wait until it runs", m.State)
+			add("leads and is %s"+askStatus, m.State)
 		}
 		return refusals
 	}
@@ -158,7 +170,7 @@ func (g Gate) member(m rest.Member, cluster rest.Cluster, senders []rest.Sender)
 func Behind(m, leader rest.Member, senders []rest.Sender) string {
 	switch {
 	case !m.Streams(senders):
-		return fmt.Sprintf("is %s and does not stream: wait, or look at `journalctl -u patroni` there", m.State)
+		return fmt.Sprintf("is %s and does not stream"+askStatus, m.State)
 	case m.Timeline != leader.Timeline && m.Timeline != 0:
 		return fmt.Sprintf("is on timeline %d and the leader on %d: wait, or `patronictl reinit` it", m.Timeline, leader.Timeline)
 	case m.Lag < 0 || m.Lag > mostLag:

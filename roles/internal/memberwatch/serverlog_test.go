@@ -1,8 +1,10 @@
-package patroni
+package memberwatch
 
 import (
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
@@ -17,7 +19,7 @@ func TestLogsOfTheServerAreReadAsPostgres(t *testing.T) {
 		user = c.User
 		return "the end", nil
 	}, "tail")
-	if text := newestLog(t.Context(), h, "/log"); text != "the end" || user != postgres.Superuser {
+	if text, _ := newestLog(t.Context(), h, "/log"); text != "the end" || user != postgres.Superuser {
 		t.Errorf("%q, read as %q", text, user)
 	}
 }
@@ -45,6 +47,25 @@ func TestFatalMessages(t *testing.T) {
 	} {
 		if got := fatalIn(c.text); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestLinesSince(t *testing.T) {
+	written := time.Date(2026, 11, 21, 10, 0, 30, 0, time.UTC)
+	for name, c := range map[string]struct{ old, recent string }{
+		"text":          {"2026-11-21 10:00:00.000 UTC [7] a\n\tb\n", "2026-11-21 10:00:30.000 UTC [7] c\n\td"},
+		"JSON":          {`{"timestamp":"2026-11-21 10:00:00 UTC"}` + "\n", `{"timestamp":"2026-11-21 10:00:30 UTC"}`},
+		"east of UTC":   {"2026-11-21 15:30:00.000 IST,a\n", "2026-11-21 15:30:30.000 IST,b"},
+		"west of UTC":   {"2026-11-21 07:00:00.000 -03 a\n", "2026-11-21 07:00:30.000 -03 b"},
+		"cut in a line": {"TAL:  a\n", "2026-11-21 10:00:30 UTC b"},
+		"without times": {"", "FATAL:  a"},
+	} {
+		if got := linesSince(c.old+c.recent, written, written.Add(-10*time.Second)); strings.Join(got, "\n") != c.recent {
+			t.Errorf("%s: %q", name, got)
+		}
+		if got := linesSince(c.old+c.recent, written, written.Add(time.Second)); len(got) > 0 {
+			t.Errorf("%s, all old: %q", name, got)
 		}
 	}
 }

@@ -1,0 +1,76 @@
+// Package memberwatch tells a member of Patroni that has failed from one that needs more time.
+// Patroni and systemd try everything again for ever, so the states look alike and only the logs
+// differ. A Watch ends the waits for a member; Member gives the same causes to pgrun status.
+package memberwatch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// Member is the member on this host.
+type Member struct {
+	View *runner.View
+	Data string // PGDATA
+}
+
+// complaint matches what initdb, Patroni and Python say before Patroni ends. The error of
+// initdb continues the line of the step that failed.
+var complaint = regexp.MustCompile(`\binitdb: |^((ERROR|CRITICAL|[\w.]+(Error|Exception)): |` +
+	regexp.QuoteMeta(conf.Unit) + `: (Main process exited|Control process exited|Failed at step|.* timed out))`)
+
+// dying reports a Patroni that has ended twice. Once is no failure: another host may bootstrap the
+// cluster instead, or the process had read its configuration before a repair.
+func (m Member) dying(ctx context.Context, r modules.Reader, since time.Time) error {
+	count, last := journal.Deaths(journal.Read(ctx, r, conf.Unit, since), conf.Unit)
+	if count < 2 {
+		return nil
+	}
+	said := journal.Matching(last, complaint, 5)
+	if len(said) == 0 {
+		said = last[max(0, len(last)-3):]
+	}
+	return m.WithLog(ctx, r, since, fmt.Errorf("%s keeps failing: %s", conf.Unit, strings.Join(said, "; ")))
+}
+
+var errNoStart = errors.New("PostgreSQL does not start")
+
+// recoveryFailed matches the end of a server in its recovery. Patroni calls such a server starting.
+var recoveryFailed = regexp.MustCompile(`startup process \(PID \d+\) (exited with exit code|was terminated)`)
+
+// crashing reports a server whose recovery has failed three times. A former leader may fail before
+// Patroni rewinds it.
+func (m Member) crashing(ctx context.Context, r modules.Reader, since time.Time) error {
+	if len(dated(m.serverLog(ctx, r, since), recoveryFailed)) < 3 {
+		return nil
+	}
+	return m.WithLog(ctx, r, since, errNoStart)
+}
+
+// walGone matches the message of a replica that needs WAL which the leader no longer has.
+var walGone = regexp.MustCompile(`requested WAL segment [0-9A-F]+ has already been removed`)
+
+// starved returns the error for a line that walGone matches.
+func (m Member) starved(line string) error {
+	return modules.Hint(
+		fmt.Errorf("it was away for too long, and no member has the WAL that it needs any more: %s",
+			walGone.FindString(line)),
+		"have its data copied from the leader: pgrun reinit.yml -e host=%s", m.View.Host.Name)
+}
+
+// dated returns the lines of a server's log that match and have a time. Others may be of any age.
+func dated(lines []string, pattern *regexp.Regexp) []string {
+	return slices.DeleteFunc(slices.Clone(lines), func(line string) bool {
+		return !pattern.MatchString(line) || !logTime.MatchString(line)
+	})
+}
