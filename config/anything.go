@@ -34,8 +34,9 @@ func (d *decoder) plain(n *yaml.Node, path string) any {
 	case yaml.MappingNode:
 		mapping := make(map[string]any, len(n.Content)/2)
 		for i := 0; i+1 < len(n.Content); i += 2 {
-			name := n.Content[i].Value
-			mapping[name] = d.plain(n.Content[i+1], JoinPath(path, name))
+			if key := n.Content[i]; !d.lostValue(key, path) {
+				mapping[key.Value] = d.plain(n.Content[i+1], JoinPath(path, key.Value))
+			}
 		}
 		return mapping
 	case yaml.SequenceNode:

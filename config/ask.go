@@ -12,7 +12,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
 )
@@ -42,7 +41,7 @@ func (f *Files) ask(ctx context.Context, n *yaml.Node) (string, error) {
 		f.secrets[id] = r
 	}
 	f.mu.Unlock()
-	r.once.Do(func() { r.value, r.err = fetch(ctx, n, filepath.Dir(f.Pos(n).File)) })
+	r.once.Do(func() { r.value, r.err = fetch(ctx, n, f.Pos(n)) })
 	return r.value, r.err
 }
 
@@ -60,7 +59,8 @@ func (f *Files) identify(n *yaml.Node) string {
 	return strings.Join(append(parts, argvOf(n)...), "\x00")
 }
 
-func fetch(ctx context.Context, n *yaml.Node, folder string) (string, error) {
+func fetch(ctx context.Context, n *yaml.Node, pos Pos) (string, error) {
+	folder := filepath.Dir(pos.File)
 	var value, what string
 	var err error
 	switch n.ShortTag() {
@@ -85,7 +85,7 @@ func fetch(ctx context.Context, n *yaml.Node, folder string) (string, error) {
 			return "", fmt.Errorf("%s: %w", what, err)
 		}
 	}
-	return checked(what, value)
+	return checked(pos, what, value)
 }
 
 // argvOf returns the program and the arguments of a !command.
@@ -95,19 +95,6 @@ func argvOf(n *yaml.Node) []string {
 		argv = append(argv, argument.Value)
 	}
 	return argv
-}
-
-// checked returns a secret without the newline that editors and programs write
-// at the end. It refuses what cannot be one.
-func checked(what, value string) (string, error) {
-	value = strings.TrimSuffix(strings.TrimSuffix(value, "\n"), "\r")
-	switch {
-	case value == "":
-		return "", fmt.Errorf("%s is empty", what)
-	case !utf8.ValidString(value) || strings.ContainsRune(value, 0):
-		return "", fmt.Errorf("%s is not text: a secret is UTF-8 without NUL bytes", what)
-	}
-	return value, nil
 }
 
 // Absolute returns a path that is relative to a folder, or to the user's home,

@@ -21,6 +21,10 @@ import (
 // Text, Command, any, yaml.Node, and types with UnmarshalText (netip.Addr,
 // netip.Prefix). A struct that has both keys and UnmarshalText may be written
 // either way.
+//
+// As in Ansible, yes, no, on and off are true and false too, and a number may
+// have quotes. A string field with the tag config:"onoff" is a mode with these
+// two among its values: it gets on or off for every word for true or false.
 func Decode(f *Files, n *yaml.Node, into any, path string, p *Problems) {
 	out := reflect.ValueOf(into)
 	if out.Kind() != reflect.Pointer || out.IsNil() {
@@ -154,6 +158,9 @@ func (d *decoder) mapping(n *yaml.Node, out reflect.Value, path string) {
 // entry decodes a key and its value into a map, over the value that the key has
 // there.
 func (d *decoder) entry(name, value *yaml.Node, out reflect.Value, path string) {
+	if d.lostValue(name, path) {
+		return
+	}
 	if out.IsNil() {
 		out.Set(reflect.MakeMap(out.Type()))
 	}

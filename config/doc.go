@@ -23,7 +23,8 @@
 // nodes share their values and never change them, so each value keeps its place.
 // Decode follows the Go type, since yaml.v3 is strict at the top level only. Every
 // unknown key, wrong type and value out of range is a problem with its place, the
-// nearest known key and what to write instead. null keeps the default.
+// nearest known key and what to write instead. null keeps the default. A value
+// that a comma cuts short, as in {search_path: a,b}, is a problem too.
 //
 // # Secrets
 //

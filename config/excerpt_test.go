@@ -151,7 +151,6 @@ func TestTemplates(t *testing.T) {
 
 func TestTaggedScalars(t *testing.T) {
 	for text, want := range map[string]string{
-		"on: !!bool yes":      "true or false is expected, not the boolean yes: write true",
 		"on: !!bool hm":       "true or false is expected",
 		"custom: !!bool hm":   "true or false is expected",
 		"size: !!int abc":     "a whole number is expected",

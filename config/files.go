@@ -125,8 +125,14 @@ func (f *Files) Adopt(made, from *yaml.Node) {
 }
 
 // ReadFile reads a file that a person has written, up to the size limit of a
-// YAML file. Its errors do not name the file.
-func ReadFile(path string) ([]byte, error) { return readFile(path, maxFile) }
+// YAML file, without a byte order mark. Its errors do not name the file.
+func ReadFile(path string) ([]byte, error) {
+	text, err := readFile(path, maxFile)
+	if wide := wideEncoding(text); wide != "" {
+		return nil, fmt.Errorf("is %s: save it as UTF-8", wide)
+	}
+	return withoutBOM(text), err
+}
 
 func (f *Files) read(path string, p *Problems) ([]byte, bool) {
 	f.mu.Lock()

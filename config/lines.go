@@ -55,6 +55,16 @@ func isBlank(line string) bool {
 	return line == "" || line[0] == '#'
 }
 
+// strayTab finds a tab in a line that is empty otherwise, or has only a comment.
+func (m *mistake) strayTab() (at int, what string) {
+	line := m.line(m.from)
+	tab := strings.IndexByte(line[:indent(line)], '\t')
+	if tab < 0 || !isBlank(line) {
+		return 0, ""
+	}
+	return m.from + tab, "a tab, which YAML allows neither in an empty line nor before a comment: delete it"
+}
+
 // keyless finds a line that was meant as a key: it was read as a text, which
 // goes on in the line below up to its colon.
 func (m *mistake) keyless() (at int, what string) {

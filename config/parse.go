@@ -11,7 +11,8 @@ import (
 
 const (
 	// maxDepth limits nesting. No sensible inventory comes near it.
-	maxDepth = 100
+	maxDepth      = 100
+	nestedTooDeep = "is nested more than %d levels deep"
 	// maxAliased limits what aliases add to a file: otherwise 100 kB of text
 	// can expand to any size.
 	maxAliased = 100_000
@@ -41,6 +42,8 @@ func (f *Files) parse(s *source, p *Problems) *yaml.Node {
 		return nil
 	}
 	s.closed = root.Kind == yaml.ScalarNode
+	s.problems, s.colonless = p, map[*yaml.Node]colonless{}
+	s.findColonless(root, newCursor(s.text))
 	w := walk{files: f, source: s, problems: p, extent: map[*yaml.Node]extent{}, open: map[*yaml.Node]bool{}}
 	f.mu.Lock()
 	if f.nodes == nil {

@@ -34,6 +34,14 @@ func TestParseTellsPlaceAndRemedy(t *testing.T) {
 		{"a: b: c\n", "f.yml:1:5: a second \": \""},
 		{"x: 1\n\ta: 1\n", "f.yml:2:1: a tab: indent with spaces"},
 		{"a:\n\t- b\n", "f.yml:2:1: a tab: indent with spaces"},
+		{"a:\n\t\nb:\n", "f.yml:2:1: a tab"},
+		{"a: 1\r\n\r\n\t\r\nb:\r\n", "f.yml:3:1: a tab"},
+		{"a:\n  b: {}\n  \t# c\n  d: 1\n", "f.yml:3:3: a tab"},
+		{"a:\n\t", "f.yml:2:1: a tab"},
+		{"\xff\xfea\x00:\x00", "f.yml: is UTF-16: save it as UTF-8"},
+		{"\xfe\xff\x00a\x00:", "f.yml: is UTF-16: save it as UTF-8"},
+		{"a\x00:\x00", "f.yml: is UTF-16: save it as UTF-8"},
+		{"\xff\xfe\x00\x00a\x00\x00\x00", "f.yml: is UTF-32: save it as UTF-8"},
 		{"a: 1\nb: *x\n", "f.yml:2:4: an alias to an unknown anchor: quote a value that begins with *"},
 		{"a: 1\nb: \"foo\nb: 1\n", "f.yml:2:4: the quote that begins here is not closed: write \" after the value"},
 		{"a: {b: 1\n\nc: 2\n", "f.yml:1:4: the mapping that begins here is not closed: write } after its last value"},
@@ -202,5 +210,25 @@ func TestParseBoundsValues(t *testing.T) {
 	}
 	if got := parseError(t, hosts.String()); got != "" {
 		t.Errorf("10,000 hosts: %s", got)
+	}
+}
+
+func TestDeepAndLongLinesAreRefusedAtOnce(t *testing.T) {
+	const deep = "is nested more than 100 levels deep"
+	for _, c := range []struct{ text, want string }{
+		{strings.Repeat("- ", 9_000), deep},
+		{strings.Repeat("- ", 11_000), "f.yml:1:1: " + deep},
+		{"a: 1\nb:\n" + strings.Repeat("- ", 100_000), "f.yml:3:1: " + deep},
+		{"a: 1\nb: " + strings.Repeat("[", 100_000) + strings.Repeat("]", 100_000), "f.yml:2:1: " + deep},
+		{strings.Repeat("{", 100_000) + strings.Repeat("}", 100_000), deep},
+		{strings.Repeat("- ", 9_000) + "@" + strings.Repeat("x", 100_000), "a value cannot begin with this character"},
+	} {
+		begin := cpuTime(t)
+		if got := parseError(t, c.text); !strings.Contains(got, c.want) {
+			t.Errorf("%.20q: %.100s, want %s", c.text, got, c.want)
+		}
+		if spent := cpuTime(t) - begin; spent > 2*time.Second {
+			t.Errorf("%.20q: took %s", c.text, spent)
+		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"unicode/utf8"
+
+	"gopkg.in/yaml.v3"
 )
 
 // source is a file that was read, or a text with a name.
@@ -16,6 +18,9 @@ type source struct {
 	holds string // what to write when it is empty; "" allows that
 	split sync.Once
 	lines [][]byte // for excerpts
+
+	problems  *Problems                // of parsing; warnings of its secrets join them
+	colonless map[*yaml.Node]colonless // by key; does not change after parsing
 
 	closed  bool // not YAML and perhaps a secret: nothing of it is shown
 	mu      sync.Mutex
@@ -55,6 +60,10 @@ func (s *source) clean(p *Problems) bool {
 	text := s.text
 	if bytes.HasPrefix(text, []byte("$ANSIBLE_VAULT;")) {
 		p.Add(Pos{File: s.name}, "", "is encrypted by ansible-vault, which this version does not read: write secrets as !env, !file or !command")
+		return false
+	}
+	if wide := wideEncoding(text); wide != "" {
+		p.Add(Pos{File: s.name}, "", "is %s: save it as UTF-8", wide)
 		return false
 	}
 	if at := bytes.IndexByte(text, 0); at >= 0 {

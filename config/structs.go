@@ -26,7 +26,10 @@ func (d *decoder) structure(n *yaml.Node, out reflect.Value, path string) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		name, value := n.Content[i], n.Content[i+1]
 		if index, ok := known.index[name.Value]; ok {
-			d.value(value, out.FieldByIndex(index), JoinPath(path, name.Value))
+			d.warnColonless(name, path)
+			if field := out.FieldByIndex(index); !known.onOff[name.Value] || !onOff(value, field) {
+				d.value(value, field, JoinPath(path, name.Value))
+			}
 			continue
 		}
 		if known.rest != nil {
@@ -63,6 +66,8 @@ func (d *decoder) unknown(n *yaml.Node, at int, out reflect.Value, path string) 
 	case near != "":
 		d.problems.Add(pos, path, "unknown key %q (did you mean %q?)", clip(name.Value), near)
 		d.problems.Explain(JoinPath(path, near))
+	case d.files.CheckComma(name, path, d.problems):
+		d.problems.Explain(path)
 	default:
 		d.problems.Add(pos, path, "unknown key %q%s", clip(name.Value), unknownAmong(known.names, path))
 		d.problems.Explain(path)
@@ -102,14 +107,15 @@ func reference(path string) string {
 type fields struct {
 	index map[string][]int
 	names []string
-	rest  []int // the inline map, which takes all other keys
+	onOff map[string]bool // texts with the tag config:"onoff"
+	rest  []int           // the inline map, which takes all other keys
 }
 
 func (d *decoder) of(t reflect.Type) *fields {
 	if known, ok := d.fields[t]; ok {
 		return known
 	}
-	known := &fields{index: map[string][]int{}}
+	known := &fields{index: map[string][]int{}, onOff: map[string]bool{}}
 	known.collect(t, nil)
 	d.fields[t] = known
 	return known
@@ -129,6 +135,7 @@ func (k *fields) collect(t reflect.Type, above []int) {
 				name = strings.ToLower(field.Name)
 			}
 			k.index[name] = index
+			k.onOff[name] = field.Type.Kind() == reflect.String && field.Tag.Get("config") == "onoff"
 			k.names = append(k.names, name)
 		case field.Type.Kind() == reflect.Struct:
 			k.collect(field.Type, index)

@@ -23,6 +23,10 @@ func (s *source) syntax(err error, p *Problems) {
 		line, _ = strconv.Atoi(found[1])
 		m.message = m.message[len(found[0]):]
 	}
+	if strings.Contains(m.message, "exceeded max depth") { // the search below would go as deep with each try
+		p.Add(s.at(m.before(m.reached())), "", nestedTooDeep, maxDepth)
+		return
+	}
 	if anchor, ok := strings.CutPrefix(m.message, "unknown anchor '"); ok {
 		name, _, _ := strings.Cut(anchor, "'")
 		if at := bytes.Index(s.text, []byte("*"+name)); at >= 0 {
@@ -52,15 +56,20 @@ type mistake struct {
 // locate finds the lines. It gives up in a text that is too long for that.
 func (m *mistake) locate() bool {
 	most := 8 << 20 // the bytes that may be parsed for this
-	reader := &lineReader{rest: m.lines}
-	_, _ = decodeOne(reader)
-	m.to = len(m.lines) - len(reader.rest)
+	m.to = m.reached()
 	for m.from = m.before(m.to); m.from > 0 && !m.parses(m.from); m.from = m.before(m.from) {
 		if most -= m.from; most < 0 {
 			return false
 		}
 	}
 	return true
+}
+
+// reached returns how far the parser reads before it fails.
+func (m *mistake) reached() int {
+	reader := &lineReader{rest: m.lines}
+	_, _ = decodeOne(reader)
+	return len(m.lines) - len(reader.rest)
 }
 
 // parses reports whether the text up to a place is sound.
@@ -84,7 +93,7 @@ func (r *lineReader) Read(into []byte) (int, error) {
 
 // flaw returns the place of the mistake, and what to write there.
 func (m *mistake) flaw() (at int, what string) {
-	for _, find := range []func() (int, string){m.keyless, m.tooDeep, m.askew} {
+	for _, find := range []func() (int, string){m.strayTab, m.keyless, m.tooDeep, m.askew} {
 		if at, what := find(); what != "" {
 			return at, what
 		}
@@ -108,11 +117,11 @@ func (m *mistake) flaw() (at int, what string) {
 // givesUp returns where the last token of a line begins that the parser did not
 // take: the shortest beginning of the line that fails as all longer ones do.
 func (m *mistake) givesUp(from, end int) int {
-	if m.to > 256<<10 { // each try parses everything before it
-		return from
-	}
-	for end > from && !m.parses(end-1) {
-		end--
+	most := 2 << 20 // the bytes that may be parsed for this: each try parses everything before it
+	for ; end > from && !m.parses(end-1); end-- {
+		if most -= end; most < 0 {
+			return from
+		}
 	}
 	at := max(end-1, from)
 	for at > from && strings.IndexByte(" \n", m.lines[at]) >= 0 {
@@ -155,7 +164,6 @@ func plainly(message string) string {
 		{"while parsing a tag", "a tag that cannot be read: quote a value that begins with !"},
 		{"indentation indicator", "an indentation of 0 behind | or >: leave the number out"},
 		{"%", "a line that begins with %: quote it, or indent it"},
-		{"max depth", "is nested too deep"},
 	} {
 		if strings.Contains(message, known[0]) {
 			return known[1]

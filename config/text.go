@@ -36,5 +36,6 @@ func (d *decoder) document(n *yaml.Node, out reflect.Value, path string) {
 // read.
 func isPublic(path string) bool {
 	text, err := readFile(path, maxSecret)
+	text = withoutBOM(text)
 	return err == nil && strings.HasPrefix(string(text), "-----BEGIN CERTIFICATE-----") && !strings.Contains(string(text), "PRIVATE KEY")
 }

@@ -82,30 +82,58 @@ func (d *decoder) str(n *yaml.Node, path string) (string, bool) {
 var typographic = regexp.MustCompile(`^[“”„‘’«].*[“”‘’»]$`)
 
 func (d *decoder) boolean(n *yaml.Node, out reflect.Value, path string) {
-	value := strings.ToLower(n.Value)
-	if n.ShortTag() == "!!bool" && (value == "true" || value == "false") {
-		out.SetBool(value == "true")
+	value, ok := truth(n.Value)
+	if !ok {
+		d.problem(n, path, "true or false is expected, not %s", describe(n))
 		return
 	}
-	switch value {
-	case "yes", "on", "y", "1", "true":
-		d.problem(n, path, "true or false is expected, not %s: write true", describe(n))
-	case "no", "off", "n", "0", "false":
-		d.problem(n, path, "true or false is expected, not %s: write false", describe(n))
-	default:
-		d.problem(n, path, "true or false is expected, not %s", describe(n))
+	out.SetBool(value)
+}
+
+// truth reads the words that Ansible takes for true and false.
+func truth(word string) (value, ok bool) {
+	switch strings.ToLower(word) {
+	case "true", "yes", "on", "y", "t", "1":
+		return true, true
+	case "false", "no", "off", "n", "f", "0":
+		return false, true
 	}
+	return false, false
+}
+
+// onOff decodes any word for true or false as on or off, and returns whether the node is one.
+func onOff(n *yaml.Node, out reflect.Value) bool {
+	value, ok := truth(n.Value)
+	switch {
+	case !ok || !isPlainTag(n):
+		return false
+	case value:
+		out.SetString("on")
+	default:
+		out.SetString("off")
+	}
+	return true
+}
+
+// decimal matches a number that means the same with quotes and without.
+var decimal = regexp.MustCompile(`^[-+]?[0-9]+(\.[0-9]+)?$`)
+
+// numberTag returns the tag that a number in quotes would have without them, and the tag of any other node.
+func numberTag(n *yaml.Node) string {
+	switch {
+	case n.ShortTag() != "!!str" || !decimal.MatchString(n.Value):
+		return n.ShortTag()
+	case strings.Contains(n.Value, "."):
+		return "!!float"
+	}
+	return "!!int"
 }
 
 var octal = regexp.MustCompile(`^[-+]?0[0-9]`)
 
 func (d *decoder) integer(n *yaml.Node, out reflect.Value, path string) {
 	text := strings.ReplaceAll(n.Value, "_", "")
-	if n.ShortTag() != "!!int" {
-		if _, err := strconv.ParseInt(text, 10, 64); err == nil && n.ShortTag() == "!!str" {
-			d.problem(n, path, "a whole number is expected, not %s: write it without quotes", describe(n))
-			return
-		}
+	if numberTag(n) != "!!int" {
 		hint := inUnit(path, n.Value)
 		if n.ShortTag() == "!!float" && out.CanInt() && out.Int() != 0 {
 			hint = fmt.Sprintf(": write one such as %d, the default", out.Int())
@@ -179,7 +207,7 @@ func span(out reflect.Value) string {
 
 func (d *decoder) float(n *yaml.Node, out reflect.Value, path string) {
 	number, err := strconv.ParseFloat(strings.ReplaceAll(n.Value, "_", ""), 64)
-	tag := n.ShortTag()
+	tag := numberTag(n)
 	if tag != "!!int" && tag != "!!float" || err != nil || math.IsNaN(number) || math.IsInf(number, 0) {
 		d.problem(n, path, "a number is expected, not %s", describe(n))
 		return

@@ -34,7 +34,7 @@ func (w *walk) problem(n *yaml.Node, format string, args ...any) {
 func (w *walk) register(n *yaml.Node, depth int) {
 	if depth > maxDepth {
 		if !w.failed {
-			w.fatal(n, "is nested more than %d levels deep", maxDepth)
+			w.fatal(n, nestedTooDeep, maxDepth)
 		}
 		return
 	}

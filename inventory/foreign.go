@@ -28,7 +28,7 @@ func (l *loader) foreign(path string) bool {
 	defer file.Close()
 	head := make([]byte, 4096)
 	n, _ := file.Read(head)
-	head = head[:n]
+	head = bytes.TrimPrefix(head[:n], []byte("\ufeff"))
 	if bytes.HasPrefix(head, []byte("#!")) {
 		l.problems.Add(config.Pos{File: path, Line: 1}, "", "is a script: dynamic inventories are not run; write a YAML inventory")
 		return true

@@ -54,8 +54,15 @@ func (c checker) layers(layers []layer) {
 			continue
 		}
 		c.seen[layer.node] = true
+		read := false // the variable before: those of other programs may be written in any way
 		for at := 0; at+1 < len(layer.node.Content); at += 2 {
-			c.key(layer.node.Content[at])
+			key := layer.node.Content[at]
+			own := slices.Contains(connectionVars(), key.Value) || slices.Contains(c.known, key.Value)
+			if !own && read && c.inv.Files.CheckComma(key, "", c.problems) {
+				continue
+			}
+			read = own && key.Value != "custom"
+			c.key(key)
 		}
 	}
 }

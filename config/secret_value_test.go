@@ -1,0 +1,66 @@
+package config_test
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/config"
+)
+
+// secretIn returns the secret of a file with a content, and the warnings.
+func secretIn(t *testing.T, content string) (secret string, warnings []config.Problem, err error) {
+	t.Helper()
+	folder := write(t, map[string]string{"db.yml": "password: !file pw\n", "pw": content})
+	var files config.Files
+	var problems config.Problems
+	resolved, err := files.Resolve(t.Context(), files.Load(filepath.Join(folder, "db.yml"), &problems), "")
+	if err != nil {
+		return "", nil, err
+	}
+	return config.Find(resolved, "password").Value, problems.Warnings(), nil
+}
+
+func TestSecretFilesAsEditorsSaveThem(t *testing.T) {
+	const space = "/pw has a space at its beginning or end, which is a part of the secret"
+	for _, c := range []struct{ content, secret, warning string }{
+		{"hunter two\r\n", "hunter two", ""},
+		{"hunter2 \n", "hunter2 ", space},
+		{"\thunter2", "\thunter2", space},
+		{"hunter2\u00a0\r\n", "hunter2\u00a0", space},
+		{"\ufeffhunter2\n", "hunter2", "/pw begins with a byte order mark, which pgrun leaves out"},
+		{"hunter2\n\n", "hunter2", "/pw ends with empty lines, which pgrun leaves out"},
+		{"hunter2\r\n \r\n\r\n", "hunter2", "/pw ends with empty lines"},
+		{"BEGIN\nEND\n\n", "BEGIN\nEND\n", ""},
+	} {
+		secret, warnings, err := secretIn(t, c.content)
+		if err != nil {
+			t.Fatalf("%q: %v", c.content, err)
+		}
+		if secret != c.secret {
+			t.Errorf("%q is read as %q, want %q", c.content, secret, c.secret)
+		}
+		told := ""
+		for _, warning := range warnings {
+			told += warning.Text()
+		}
+		if !strings.Contains(told, c.warning) || c.warning == "" && told != "" || strings.Contains(told, "hunter") {
+			t.Errorf("%q: warned %q, want %q", c.content, told, c.warning)
+		}
+	}
+}
+
+func TestSecretFilesThatHaveNoSecret(t *testing.T) {
+	for content, want := range map[string]string{
+		"\xff\xfep\x00w\x00": "/pw is UTF-16: save it as UTF-8",
+		"\ufeff\r\n\r\n":     "/pw is empty",
+	} {
+		_, _, err := secretIn(t, content)
+		if err == nil {
+			t.Fatalf("%q passes", content)
+		}
+		if !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, want %s", content, err, want)
+		}
+	}
+}
