@@ -17,11 +17,26 @@ func Nearest(name string, known []string) string {
 		if strings.EqualFold(strings.ReplaceAll(name, "-", "_"), candidate) {
 			return candidate
 		}
-		if d := Distance(strings.ToLower(name), strings.ToLower(candidate)); d <= least && (best == "" || d < least) {
+		written, right := strings.ToLower(name), strings.ToLower(candidate)
+		if d := Distance(written, right); d <= least && (best == "" || d < least) && !otherWord(written, right, d) {
 			best, least = candidate, d
 		}
 	}
 	return best
+}
+
+// otherWord reports whether two names at a distance differ by a word and not by a slip, as wal_dir and
+// data_dir do. The words that they share do not make them nearer.
+func otherWord(name, candidate string, distance int) bool {
+	a, b := strings.Split(name, "_"), strings.Split(candidate, "_")
+	for len(a) > 0 && len(b) > 0 && a[0] == b[0] {
+		a, b = a[1:], b[1:]
+	}
+	for len(a) > 0 && len(b) > 0 && a[len(a)-1] == b[len(b)-1] {
+		a, b = a[:len(a)-1], b[:len(b)-1]
+	}
+	// A word that is only added or left out is a slip: ttl_s for ttl.
+	return len(a) > 0 && len(b) > 0 && distance > max(1, len(strings.Join(a, "_"))/2, len(strings.Join(b, "_"))/2)
 }
 
 // abbreviated returns the one known name that a shorter name abbreviates, word
