@@ -2,10 +2,12 @@ package command
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"strings"
 
+	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/urfave/cli/v2"
 )
@@ -19,6 +21,11 @@ func sources(c *cli.Context) ([]string, error) {
 		return paths, nil
 	}
 	if _, err := os.Stat(defaultInventory); errors.Is(err, fs.ErrNotExist) {
+		var problems config.Problems
+		warnAnsible(&problems) // they may name the inventory that the user expects
+		for _, warning := range problems.Warnings() {
+			fmt.Fprintf(c.App.ErrWriter, "warning: %s\n", warning)
+		}
 		return nil, usagef("no inventory: name one with -i, or write one with pgrun init")
 	}
 	return []string{defaultInventory}, nil
