@@ -104,6 +104,8 @@ func TestComplete(t *testing.T) {
 		"pipe -e to":                          "",
 		"role pa":                             "pacemaker patroni",
 		"completion ":                         "bash fish zsh",
+		"site.yml --tr":                       "--trust-files",
+		"connect --tr":                        "--trust-files",
 		"init --topology s":                   "simple",
 		"status --output ":                    "json text",
 		"drill --kill ":                       "balancer etcd leader replica",

@@ -21,6 +21,7 @@ func runFlags() []cli.Flag {
 		&cli.StringFlag{Name: "limit", Aliases: []string{"l"}},
 		&cli.StringSliceFlag{Name: "tags", Aliases: []string{"t"}},
 		&cli.StringSliceFlag{Name: "skip-tags"},
+		&cli.BoolFlag{Name: trustFlag},
 
 		&cli.BoolFlag{Name: "check", Aliases: []string{"C"}},
 		&cli.BoolFlag{Name: "no-restart"},

@@ -38,7 +38,7 @@ What to run on
   -l, --limit PATTERN      only hosts of this pattern
   -t, --tags TAGS          only roles with one of these tags, a,b
       --skip-tags TAGS     skip roles with one of these tags
-
+` + trustHelp + `
 How to run
   -C, --check              change nothing; exit 7: something would change
       --no-restart         change and reload, but postpone restarts

@@ -102,8 +102,8 @@ func (p *program) app() *cli.App {
 // verbs returns all verbs; a run of a playbook has none.
 func (p *program) verbs() []*cli.Command {
 	verbs := []*cli.Command{
-		p.initVerb(), p.inventoryVerb(), p.statusVerb(), p.drillVerb(), p.connectVerb(), p.userDataVerb(),
-		p.roleVerb(), p.completionVerb(), p.completeVerb(), p.manVerb(), p.versionVerb(),
+		p.initVerb(), p.inventoryVerb(), withTrust(p.statusVerb()), withTrust(p.drillVerb()), withTrust(p.connectVerb()),
+		p.userDataVerb(), p.roleVerb(), p.completionVerb(), p.completeVerb(), p.manVerb(), p.versionVerb(),
 	}
 	for _, verb := range verbs {
 		verb.OnUsageError, verb.CustomHelpTemplate, verb.HideHelpCommand = onUsageError, verbTemplate, true

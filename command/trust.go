@@ -11,12 +11,39 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
+// The consent to files that others could change, for mounts that ignore chmod and for root in another user's checkout.
+const (
+	trustFlag     = "trust-files"
+	trustVariable = "PGRUN_TRUST_FILES"
+	trustHelp     = `      --trust-files        use files that other users could change, although
+                           they can run commands as you; or PGRUN_TRUST_FILES=1
+`
+)
+
+// withTrust adds the flag to a verb that calls checkTrust, and to its help after -e.
+func withTrust(verb *cli.Command) *cli.Command {
+	const extraHelp = "variables that override all others\n"
+	verb.Flags = append(verb.Flags, &cli.BoolFlag{Name: trustFlag})
+	verb.Description = strings.Replace(verb.Description, extraHelp, extraHelp+trustHelp, 1)
+	return verb
+}
+
+// trustsAll reports whether the user consents. The flag overrides the variable.
+func trustsAll(c *cli.Context) bool {
+	if c.IsSet(trustFlag) {
+		return c.Bool(trustFlag)
+	}
+	return slices.Contains([]string{"1", "true", "yes", "on"}, strings.ToLower(os.Getenv(trustVariable)))
+}
+
 // checkTrust refuses files that other users could change. Users may name such a
 // file, since which files to follow is their decision. For root it is refused
-// however it is named.
+// however it is named, unless root consents.
 func checkTrust(c *cli.Context, playbook string, files *config.Files, problems *config.Problems) {
-	files.CheckTrust(config.NewTrust(), func(path string) bool {
-		return os.Geteuid() != 0 && named(c, playbook, path)
+	trust, all := config.NewTrust(), trustsAll(c)
+	trust.Consent = "add --" + trustFlag + " (or set " + trustVariable + "=1) if you trust all who can change it"
+	files.CheckTrust(trust, func(path string) bool {
+		return all || os.Geteuid() != 0 && named(c, playbook, path)
 	}, problems)
 }
 

@@ -19,6 +19,9 @@ import (
 // Trust says whose files pgrun may use. An inventory names commands that run as
 // the user, and a playbook decides what is done to the hosts.
 type Trust struct {
+	// Consent says how the user can have a refused file used all the same. It ends each refusal.
+	Consent string
+
 	users  []int // root, the user, and the user who called sudo
 	groups []int // without other members: with umask 002 each user has such a group
 }
@@ -203,18 +206,26 @@ func (t Trust) faultIn(info fs.FileInfo, path, what string) string {
 		if mine {
 			return "" // the mode of a link has no effect
 		}
-		return path + " is a link that belongs to " + userName(int(owned.Uid)) + ": remove it"
+		return t.refusal("%s is a link that belongs to %s: remove it", path, userName(int(owned.Uid)))
 	}
 	state := fmt.Sprintf("owner %s, mode %04o", userName(int(owned.Uid)), mode.Perm())
 	// In a folder like /tmp, others can neither change nor replace our files.
 	sticky := mode.IsDir() && mode&fs.ModeSticky != 0
 	switch {
 	case !mine:
-		return fmt.Sprintf("%s belongs to neither root nor you (%s): chown it", what, state)
+		return t.refusal("%s belongs to neither root nor you (%s): chown it", what, state)
 	case mode&0o002 != 0 && !sticky:
-		return fmt.Sprintf("%s is writable by everybody (%s): chmod o-w %s", what, state, path)
+		return t.refusal("%s is writable by everybody (%s): chmod o-w %s", what, state, path)
 	case mode&0o020 != 0 && !sticky && !slices.Contains(t.groups, int(owned.Gid)):
-		return fmt.Sprintf("%s is writable by the group %s (%s): chmod g-w %s", what, groupName(int(owned.Gid)), state, path)
+		return t.refusal("%s is writable by the group %s (%s): chmod g-w %s", what, groupName(int(owned.Gid)), state, path)
 	}
 	return ""
+}
+
+func (t Trust) refusal(format string, args ...any) string {
+	text := fmt.Sprintf(format, args...)
+	if t.Consent != "" {
+		text += "; or " + t.Consent
+	}
+	return text
 }
