@@ -40,6 +40,8 @@ type Problems struct {
 	seen map[key]bool
 	lost map[place]string // paths of values that could not be decoded
 
+	errors int // in list, without the warnings
+
 	explained []string // paths where other problems explain what is missing
 }
 
@@ -89,6 +91,16 @@ func (p *Problems) add(problem Problem) {
 		p.lost[at] = problem.Path
 	}
 	p.list = append(p.list, problem)
+	if !problem.Warning {
+		p.errors++
+	}
+}
+
+// Count returns how many problems there are so far, without the warnings.
+func (p *Problems) Count() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.errors
 }
 
 // lose remembers a place whose value was refused, so it is not known. What is
@@ -120,7 +132,12 @@ func (p *Problems) follows(at place, path string) bool {
 func (p *Problems) Forget(file string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.list = slices.DeleteFunc(p.list, func(problem Problem) bool { return problem.Pos.File == file })
+	p.list = slices.DeleteFunc(p.list, func(problem Problem) bool {
+		if problem.Pos.File == file && !problem.Warning {
+			p.errors--
+		}
+		return problem.Pos.File == file
+	})
 }
 
 // Err returns an *Error with all problems; nil when there are only warnings.

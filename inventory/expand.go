@@ -10,6 +10,8 @@ import (
 
 const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 
+var errHosts = fmt.Errorf("the inventory has more than %d hosts", maxHosts)
+
 var withPort = regexp.MustCompile(`^(.*[^:]):(\d+)$`)
 
 // expand returns the names that a host entry stands for: "db[1:3]",
@@ -27,7 +29,7 @@ func expandRange(entry string, most int) ([]string, error) {
 	open, colon, end := strings.Index(entry, "["), strings.Index(entry, ":"), strings.Index(entry, "]")
 	if open < 0 || colon < open || end < colon {
 		if most < 1 {
-			return nil, fmt.Errorf("%q: the inventory has more than %d hosts", entry, maxHosts)
+			return nil, errHosts
 		}
 		return []string{entry}, nil
 	}
@@ -69,7 +71,7 @@ func sequence(text string, most int) ([]string, error) {
 	case from > to:
 		return nil, fmt.Errorf("a range begins with the smaller value")
 	case (to-from)/step >= most:
-		return nil, fmt.Errorf("the inventory has more than %d hosts", maxHosts)
+		return nil, errHosts
 	}
 	items := make([]string, (to-from)/step+1)
 	for i := range items { // adding the step to the end could overflow

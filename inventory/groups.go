@@ -42,7 +42,13 @@ func (i *Inventory) KnownGroups() []string {
 // InKnownGroup reports whether a host is in one of them, or below one. Where no role has a
 // group, every host is.
 func (i *Inventory) InKnownGroup(h *Host) bool {
-	return len(i.Groups) == 0 || slices.ContainsFunc(i.conventional(), func(group string) bool { return slices.Contains(h.Groups, group) })
+	return len(i.Groups) == 0 || slices.ContainsFunc(h.Groups, i.isConventional)
+}
+
+// isConventional reports whether conventional has a group, without making the list.
+func (i *Inventory) isConventional(group string) bool {
+	_, known := i.Groups[group]
+	return known || group == "backup" || group == "monitor"
 }
 
 // Misnamed reports whether a group of a host has a name that was reported, since the roles
@@ -85,12 +91,14 @@ func (i *Inventory) presume(g *group, right string) {
 // missed returns the first host of a group that is not in the right one, or
 // nil.
 func (i *Inventory) missed(g *group, right string) *Host {
-	var there []*Host
+	there := map[*Host]bool{}
 	if other := i.byName[right]; other != nil {
-		there = i.of(other)
+		for _, h := range i.of(other) {
+			there[h] = true
+		}
 	}
 	for _, h := range i.of(g) {
-		if !slices.Contains(there, h) {
+		if !there[h] {
 			return h
 		}
 	}

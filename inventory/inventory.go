@@ -67,6 +67,7 @@ type group struct {
 	hosts    []*Host // those that it lists itself
 	priority int     // ansible_group_priority, 1 by default
 	depth    int
+	height   int // levels of groups below it
 	place    int // in the inventory's order
 }
 
@@ -88,14 +89,15 @@ func Load(paths, extra []string, p *config.Problems) *Inventory {
 // LoadBeside never returns nil; p says what is wrong.
 func LoadBeside(playbook string, paths, extra []string, p *config.Problems) *Inventory {
 	l := newLoader(paths, p)
-	inv := l.inv
 	if len(paths) == 0 {
 		p.Add(config.Pos{}, "", "no inventory is given: name it with -i inventory.yml")
 	}
 	for _, path := range paths {
 		l.source(path, 0)
 	}
+	l.dropIfExceeded()
 	l.reconcile()
+	inv := l.inv
 	inv.folders = l.folders(paths, playbook)
 	l.groupVars(inv.folders)
 	hostFiles := l.hostVars(inv.folders)
@@ -115,6 +117,7 @@ func Parse(name string, text []byte, p *config.Problems) *Inventory {
 	} else {
 		l.broken()
 	}
+	l.dropIfExceeded()
 	l.reconcile()
 	for _, h := range l.inv.Hosts {
 		l.finish(h, nil)

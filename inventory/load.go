@@ -11,9 +11,6 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// maxHosts limits how many hosts ranges expand to.
-const maxHosts = 100_000
-
 // deepest limits the depth of folders, since a link may lead back to a folder
 // above.
 const deepest = 10
@@ -23,6 +20,8 @@ type loader struct {
 	problems *config.Problems
 	files    int // how many sources are files
 	merged   config.Merger
+	listings int  // see maxListings
+	exceeded bool // a limit
 }
 
 // newLoader returns a loader of an inventory that has only the groups of all inventories.

@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"errors"
 	"regexp"
 	"slices"
 	"strconv"
@@ -98,7 +99,7 @@ func (l *loader) priority(g *group, vars *yaml.Node) {
 
 func (l *loader) child(parent, child *group, pos config.Pos) {
 	switch {
-	case slices.Contains(child.parents, parent): // a group has few parents, but "all" has many children
+	case l.exceeded, slices.Contains(child.parents, parent): // a group has few parents, but "all" has many children
 		return
 	case child.name == "all" || parent == child || child.contains(parent):
 		l.problems.Add(pos, parent.name+".children", "the group %s would contain itself", child.name)
@@ -106,6 +107,10 @@ func (l *loader) child(parent, child *group, pos config.Pos) {
 	}
 	parent.children = append(parent.children, child)
 	child.parents = append(child.parents, parent)
+	if !parent.raise(child.height + 1) {
+		l.exceed(pos, parent.name+".children",
+			"groups are nested more than %d levels deep: list %s in a group further up", maxLevels, child.name)
+	}
 }
 
 // contains reports whether another group is below this one.
@@ -113,7 +118,7 @@ func (g *group) contains(other *group) bool {
 	seen := map[*group]bool{}
 	var below func(*group) bool
 	below = func(at *group) bool {
-		if seen[at] {
+		if seen[at] || at.height <= other.height {
 			return false
 		}
 		seen[at] = true
@@ -132,9 +137,8 @@ func (l *loader) hosts(g *group, key, vars *yaml.Node, path string) {
 		l.lost(key, path, "%q is an IPv6 address, not a name: write db1: {ansible_host: %q%s}", key.Value, address, port)
 		return
 	}
-	names, port, err := expand(key.Value, maxHosts-len(l.inv.Hosts))
-	if err != nil {
-		l.lost(key, path, "%v", err)
+	names, port, ok := l.names(key, path)
+	if !ok {
 		return
 	}
 	if !config.IsNull(vars) && vars.Kind != yaml.MappingNode {
@@ -162,6 +166,32 @@ func (l *loader) hosts(g *group, key, vars *yaml.Node, path string) {
 			h.own = append(h.own, layer{"host " + name, vars})
 		}
 	}
+}
+
+// names returns the hosts that an entry stands for, if the inventory has room for them.
+func (l *loader) names(key *yaml.Node, path string) (names []string, port string, ok bool) {
+	if l.exceeded {
+		return nil, "", false
+	}
+	names, port, err := expand(key.Value, maxHosts)
+	hosts := len(l.inv.Hosts)
+	for _, name := range names {
+		if l.inv.hosts[name] == nil {
+			hosts++
+		}
+	}
+	switch l.listings += len(names); {
+	case errors.Is(err, errHosts) || hosts > maxHosts:
+		l.exceed(l.inv.Files.Pos(key), path, "%q: %v: correct the range, or split the inventory", key.Value, errHosts)
+	case l.listings > maxListings:
+		l.exceed(l.inv.Files.Pos(key), path,
+			"the groups list more than %d hosts together: list the hosts once, and their group below children", maxListings)
+	case err != nil:
+		l.lost(key, path, "%v", err)
+	default:
+		return names, port, true
+	}
+	return nil, "", false
 }
 
 func (l *loader) host(name string, key *yaml.Node) *Host {

@@ -16,10 +16,19 @@ func (p *Plan) choose(allowed []string) []PlannedPlay {
 		may[name] = true
 	}
 	var plays []PlannedPlay
+	builtIn := map[string][]string{} // hosts by pattern: the many built-in plays have few
 	for _, play := range p.options.Playbook.Plays {
-		if play = play.Select(p.options.Tags, p.options.SkipTags); len(play.Roles) > 0 {
-			plays = append(plays, PlannedPlay{Play: play, Hosts: p.hostsOf(play, may)})
+		if play = play.Select(p.options.Tags, p.options.SkipTags); len(play.Roles) == 0 {
+			continue
 		}
+		hosts, known := builtIn[play.Hosts]
+		if !known || !play.BuiltIn {
+			hosts = p.hostsOf(play, may)
+		}
+		if play.BuiltIn && len(hosts) > 0 {
+			builtIn[play.Hosts] = hosts
+		}
+		plays = append(plays, PlannedPlay{Play: play, Hosts: slices.Clone(hosts)})
 	}
 	return plays
 }

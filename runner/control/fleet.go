@@ -2,6 +2,8 @@ package control
 
 import (
 	"cmp"
+	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/pgrun/pgrun/config"
@@ -20,7 +22,8 @@ type fleet struct {
 	clusters  map[string]runner.Peers
 	lost      map[string]bool // clusters with a host that has no address
 	sections  map[place]runner.Role
-	watchers  map[string]string // by cluster, the other one whose monitor hosts watch it
+	lastRoles map[string]runner.Role // of the host that was decoded last
+	watchers  map[string]string      // by cluster, the other one whose monitor hosts watch it
 }
 
 // place is where a section is written, nil for none. Hosts with the same section
@@ -43,6 +46,7 @@ type member struct {
 
 // resolve decodes the sections of all hosts and collects what their roles
 // publish and claim. It reports only what is wrong with the hosts that are involved.
+// It returns nil if it gives up over the number of problems.
 func resolve(inv *inventory.Inventory, registry runner.Registry, involved []*inventory.Host, problems *config.Problems) *fleet {
 	f := &fleet{
 		inventory: inv, registry: registry, problems: problems,
@@ -52,21 +56,40 @@ func resolve(inv *inventory.Inventory, registry runner.Registry, involved []*inv
 	inv.CheckKeys(registry.Names(), problems)
 	inv.CheckMisplaced(registry.Names(), problems)
 	f.decodeUnused()
-	f.decodeAll()
+	if !f.decodeAll() {
+		return nil
+	}
 	f.group()
 	f.tellWatchers()
 	for _, hosts := range f.hostsByCluster() {
 		inv.CheckAddresses(hosts, problems)
 	}
-	for _, m := range f.members {
-		m.peer = registry.Tell(m.peer, m.roles, func(role string) *runner.View { return f.view(m, role) })
+	if f.givesUp() {
+		return nil
 	}
+	f.tell()
 	f.admitGuests()
 	f.group() // again, now that peers have what their roles publish
 	f.checkAuthorities()
 	f.checkWatchers()
 	f.tellUnwatched()
 	return f
+}
+
+// tell collects what the roles of all hosts publish and claim. Hosts outside the groups of the roles are
+// many and mostly alike, so each shares with the one before what is equal.
+func (f *fleet) tell() {
+	var before runner.Peer
+	for _, m := range f.members {
+		m.peer = f.registry.Tell(m.peer, m.roles, func(role string) *runner.View { return f.view(m, role) })
+		if f.inventory.InKnownGroup(m.host) {
+			continue
+		}
+		if reflect.DeepEqual(m.peer.Told, before.Told) && reflect.DeepEqual(m.peer.Claims, before.Claims) {
+			m.peer.Told, m.peer.Claims = before.Told, slices.Clip(before.Claims)
+		}
+		before = m.peer
+	}
 }
 
 // checkAuthorities reports clusters that share the authority by whose certificates their
@@ -133,6 +156,10 @@ func (f *fleet) decode(host *inventory.Host) *member {
 	for _, entry := range f.registry {
 		m.roles[entry.Name] = f.section(entry, host.Section(entry.Name), m.problems)
 	}
+	if maps.Equal(m.roles, f.lastRoles) { // roles are pointers
+		m.roles = f.lastRoles
+	}
+	f.lastRoles = m.roles
 	return m
 }
 

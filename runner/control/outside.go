@@ -16,11 +16,15 @@ func (p *Plan) inside(play playbooks.Play, hosts []string) []string {
 	if !play.BuiltIn {
 		return hosts
 	}
+	noted := make(map[string]bool, len(p.outside))
+	for _, name := range p.outside {
+		noted[name] = true
+	}
 	return slices.DeleteFunc(hosts, func(name string) bool {
 		if p.grouped(name) {
 			return false
 		}
-		if !slices.Contains(p.outside, name) {
+		if !noted[name] {
 			p.outside = append(p.outside, name)
 		}
 		return true
@@ -36,8 +40,13 @@ func (p *Plan) grouped(host string) bool {
 // their group has said so.
 func (p *Plan) tellOutside() {
 	inv := p.options.Inventory
+	misnamed := map[string]bool{} // by a host's groups, which many hosts share
 	hosts := slices.DeleteFunc(slices.Clone(p.outside), func(name string) bool {
-		return len(p.rolesOf[name]) > 0 || inv.Misnamed(inv.Host(name))
+		groups := strings.Join(inv.Host(name).Groups, ",")
+		if _, known := misnamed[groups]; !known {
+			misnamed[groups] = inv.Misnamed(inv.Host(name))
+		}
+		return len(p.rolesOf[name]) > 0 || misnamed[groups]
 	})
 	if len(hosts) > 0 && len(p.Hosts) > 0 {
 		p.options.Problems.Warn(config.Pos{}, "", "%s", p.ungrouped(hosts, ", so the run leaves them out"))

@@ -53,11 +53,17 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	p := &Plan{options: o, setups: map[string]wire.Setup{}, links: map[string]inventory.Connection{}, signers: map[string]*signer{}}
 	p.takeGiven()
 	o.Inventory.Groups = o.Registry.Groups()
+	if crowded(o.Inventory, o.Problems) {
+		return nil, o.Problems.Err()
+	}
 	allowed := p.allowed()
 	plays := p.choose(allowed)
 	p.inviteWatchers(plays, allowed)
 	p.findMonitoring(plays)
 	p.fleet = resolve(o.Inventory, o.Registry, append(involved(o.Inventory, plays), p.described()...), o.Problems)
+	if p.fleet == nil {
+		return nil, o.Problems.Err()
+	}
 	p.tellWatched(plays)
 	p.distribute(plays)
 	p.validate()
