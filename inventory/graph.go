@@ -28,6 +28,9 @@ func (i *Inventory) GraphOf(w io.Writer, name string) error {
 		text.WriteString(name + "\n")
 	}
 	draw = func(g *group, depth int) {
+		if text.Len() > maxGraph {
+			return
+		}
 		line("@"+g.name+":", depth)
 		for _, child := range g.children {
 			draw(child, depth+1)
@@ -39,7 +42,12 @@ func (i *Inventory) GraphOf(w io.Writer, name string) error {
 			line(h.Name, depth+1)
 		}
 	}
-	draw(top, 0)
+	if draw(top, 0); text.Len() > maxGraph {
+		var problems config.Problems
+		problems.Add(config.Pos{}, "", "the graph is larger than %d MiB, since it repeats a group below each of its "+
+			"parents: name a group further down, or use --list", maxGraph>>20)
+		return problems.Err()
+	}
 	_, err := fmt.Fprint(w, text.String())
 	return err
 }

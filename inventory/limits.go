@@ -7,6 +7,7 @@ const (
 	maxHosts    = 100_000
 	maxListings = 1_000_000 // hosts, counted each time that a group lists them
 	maxLevels   = 100       // of groups within groups, without all
+	maxGraph    = 32 << 20  // bytes
 )
 
 // exceed reports that the inventory is past a limit. Nothing more of it is read.

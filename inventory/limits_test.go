@@ -59,3 +59,15 @@ func TestUpToTheLimitsAllIsRead(t *testing.T) {
 		t.Errorf("%d hosts, the first in %d groups", len(inv.Hosts), groups)
 	}
 }
+
+// Two groups a level, each with both of the next: the tree doubles with every level.
+func TestAGraphDoesNotGrowWithoutEnd(t *testing.T) {
+	var text, graph strings.Builder
+	for i := range 50 {
+		fmt.Fprintf(&text, "a%d: {children: {a%d: , b%[2]d: }}\nb%[1]d: {children: {a%[2]d: , b%[2]d: }}\n", i, i+1)
+	}
+	err := inventory.Parse("i.yml", []byte(text.String()), &config.Problems{}).Graph(&graph)
+	if got := fmt.Sprint(err); !strings.HasPrefix(got, "the graph is larger than 32 MiB") || graph.Len() > 0 {
+		t.Errorf("%s, and %d bytes", got, graph.Len())
+	}
+}
