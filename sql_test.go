@@ -153,7 +153,9 @@ func unqualified(text string) (list []string) {
 		made[m[1]] = true
 	}
 	for _, m := range callee.FindAllStringSubmatch(text, -1) {
-		if !strings.HasPrefix(m[1], "pg_catalog.") && !grammar[strings.ToUpper(m[1])] && !made[m[1]] {
+		// The schema pgbouncer is pgrun's, and belongs to postgres.
+		trusted := strings.HasPrefix(m[1], "pg_catalog.") || strings.HasPrefix(m[1], "pgbouncer.")
+		if !trusted && !grammar[strings.ToUpper(m[1])] && !made[m[1]] {
 			list = append(list, m[1]+" is not named by pg_catalog")
 		}
 	}

@@ -21,7 +21,8 @@ An action is what a role does in a play of its own. The built-in playbooks run t
 - ` + "`site.yml`" + `: ` + "`check`" + ` refuses a run that would do harm, before anything is changed.
   ` + "`replace`" + ` adds a member of etcd that has no data. ` + "`verify`" + ` compares once more what
   runs with the inventory. ` + "`admit`" + ` lets applications into a new cluster, unless a repository has
-  the backups of another. ` + "`restart`" + ` makes the restarts that are due. ` + "`archivable`" + ` refuses
+  the backups of another. ` + "`restart`" + ` makes the restarts that are due.
+  ` + "`reconnect`" + ` brings changed settings to the clients of PgBouncer. ` + "`archivable`" + ` refuses
   to go on if one of several repositories belongs to another cluster. ` + "`tighten`" + ` lets
   the firewall close old ports. ` + "`prove`" + ` writes through every balancer.
 - ` + "`rolling-upgrade.yml`" + `: ` + "`ready`" + ` refuses an upgrade of hosts that are not healthy.

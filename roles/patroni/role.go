@@ -78,7 +78,7 @@ type Role struct {
 	// and on if not; with fewer hosts off, since the loss of one would leave no
 	// standby to wait for. A commit that waits takes a round trip longer. When no
 	// standby is left, on and quorum go on alone.
-	SynchronousMode string `yaml:"synchronous_mode"`
+	SynchronousMode string `yaml:"synchronous_mode" config:"onoff"`
 	// Blocks commits while no standby is left, instead of going on without one.
 	SynchronousModeStrict bool `yaml:"synchronous_mode_strict"`
 	// How many standbys confirm a commit.
@@ -92,7 +92,7 @@ type Role struct {
 	// automatic uses the host's, or else the kernel's (softdog), which pgrun loads; a
 	// container has none. With required, a host without a watchdog never leads. off uses
 	// none.
-	Watchdog string `yaml:"watchdog"`
+	Watchdog string `yaml:"watchdog" config:"onoff"`
 	// The watchdog's device.
 	WatchdogDevice string `yaml:"watchdog_device"`
 	// How many seconds before the end of ttl the watchdog restarts the host. The default

@@ -52,6 +52,7 @@ func three(sections map[string]string) roletest.Cluster {
 func TestValidate(t *testing.T) {
 	for _, c := range []struct{ name, section, want string }{
 		{"defaults", "", ""},
+		{"modes as booleans", "{synchronous_mode: true, watchdog: false}", ""},
 		{"physical slots", "slots: {barman: {type: physical}, other: {}, old: {state: absent}}", ""},
 		{"slot's name", "slots: {My-Slot: {}}", `problem: slots: "My-Slot" cannot name a slot`},
 		{"member's slot", "slots: {db2: {}}", "problem: slots.db2: is the slot of a member"},
