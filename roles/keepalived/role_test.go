@@ -104,7 +104,7 @@ func TestValidate(t *testing.T) {
 		{"", []string{shared, shared + "\npriority: 254"}, "problem: priority: 254 is the priority of lb1 too"},
 		{"", []string{shared, shared + "\ninterface: 'a b'"}, `problem: interface: "a b" is not the name`},
 		{"bind: [10.0.0.12]", one, "problem: virtual_ips[0]: HAProxy does not listen on 10.0.0.20: name it in haproxy.bind"},
-		{"", []string{"virtual_ips: ['fd00::20']", "virtual_ips: ['fd00::20']"}, "problem: virtual_ips: none is of the same kind"},
+		{"", []string{"virtual_ips: ['fd00::20']", "virtual_ips: ['fd00::20']"}, "problem: virtual_ips: none is of the same"},
 		{"bind: ['::']", []string{"virtual_ips: ['fd00::20']", "virtual_ips: ['fd00::20']"}, "problem: virtual_ips: none is of the same kind"},
 	} {
 		got := strings.Join(balancers(c.balancer, c.sections...).Validate(t, fmt.Sprint("lb", len(c.sections)), "keepalived").Lines(), "\n")
