@@ -132,7 +132,9 @@ func TestMistakesInInventories(t *testing.T) {
 		{"rto: norm", "rto: soon",
 			`inventory.yml:6:12: patroni.rto: "soon" is not a preset; write fast, norm, safe or wide`},
 		{"db2: {ansible_host", "db2: {patroni: {rto: fast}, ansible_host",
-			`inventory.yml:13:21: patroni: the timing, lag and synchronous mode differ from those of db1. All members share them, so every new leader would set its own. Write them where they apply to all hosts of the cluster`},
+			`inventory.yml:13:21: patroni: the timing, lag, slots and synchronous mode differ from those of db1. ` +
+				`All members share them, so every new leader would set its own. ` +
+				`Write them where they apply to all hosts of the cluster`},
 		{"rto: norm", "rto: “norm”",
 			`inventory.yml:6:12: patroni.rto: the text "“norm”" has typographic quotes, which YAML does not know: write " or '`},
 		{"    ansible_user: admin", "    preflight: {min_memory_mb: 2GB}\n    ansible_user: admin",

@@ -84,3 +84,12 @@ func TestHostNamesAsPostgreSQLUsesThem(t *testing.T) {
 		}
 	}
 }
+
+func TestSlotsAreAlikeOnAllMembers(t *testing.T) {
+	c := three(nil)
+	c.Hosts[1].Sections = map[string]string{"patroni": "slots: {barman: {}}"}
+	got := strings.Join(c.Validate(t, "db2", "patroni").Lines(), "\n")
+	if !strings.Contains(got, "slots and synchronous mode differ from those of db1") {
+		t.Error(got)
+	}
+}

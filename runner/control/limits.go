@@ -9,7 +9,7 @@ const (
 	// maxMembers limits the hosts of one cluster. Each is checked against all others.
 	maxMembers = 10_000
 	// maxProblems is where the search for problems ends. Only the first ones are printed anyway.
-	maxProblems = 1000
+	maxProblems = 2000
 )
 
 // crowded reports a cluster with too many hosts, and returns whether there is one.
