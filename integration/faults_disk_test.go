@@ -67,8 +67,10 @@ func (d *smallDisk) fillReplica(t *testing.T, c *trial, h *lab.Host) {
 }
 
 func (d *smallDisk) fillLeader(t *testing.T, c *trial, _ *lab.Host) {
-	c.counts(t, d.host.Name)
-	c.play(t, "switchover.yml", "-e", "to="+d.host.Name).want(t, 0)
+	if c.leader(t) != d.host { // it leads again if its disk was emptied before a failover
+		c.counts(t, d.host.Name)
+		c.play(t, "switchover.yml", "-e", "to="+d.host.Name).want(t, 0)
+	}
 	c.whole(t, time.Minute)
 	d.fill(t, c)
 }
