@@ -7,6 +7,7 @@ import (
 	"io/fs"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -36,7 +37,7 @@ func (m *member) begin(ctx context.Context, t *runner.Target, begin bootstrap) e
 		m.config(begin),
 		s.DropInFile(t.Observer),
 		s.Running(),
-		modules.Until{Name: "etcd has begun", Met: m.withoutData},
+		modules.Until{Name: "etcd has begun", Met: m.withoutData, Failed: journal.CrashLoop(unit)},
 		modules.File{Path: m.permission(), Absent: true},
 	)
 }

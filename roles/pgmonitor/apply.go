@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -67,14 +68,19 @@ func (r *Role) export(ctx context.Context, t *runner.Target) error {
 		}
 		running = append(running, e)
 	}
-	return t.Ensure(ctx, modules.Until{Name: "the exporters answer", Met: func(ctx context.Context, o modules.Reader) (string, error) {
+	var units []string
+	for _, e := range running {
+		units = append(units, e.unit(t.View))
+	}
+	met := func(ctx context.Context, o modules.Reader) (string, error) {
 		for _, e := range running {
 			if err := r.answers(ctx, o, e, t.View); err != nil {
 				return "", err
 			}
 		}
 		return "", nil
-	}})
+	}
+	return t.Ensure(ctx, modules.Until{Name: "the exporters answer", Met: met, Failed: journal.CrashLoop(units...)})
 }
 
 // run installs an exporter and starts it.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -47,5 +48,5 @@ func (s Service) RunInstalled(ctx context.Context, t *runner.Target) error {
 				return h.Job(ctx, s.Unit.Name, "reload")
 			}}, nil
 		},
-	}, modules.Until{Name: "the installed version runs", Met: s.other})
+	}, modules.Until{Name: "the installed version runs", Met: s.other, Failed: journal.CrashLoop(s.Unit.Name)})
 }

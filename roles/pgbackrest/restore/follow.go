@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/memberwatch"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
@@ -39,20 +40,32 @@ func Follow(ctx context.Context, t *runner.Target) error {
 	return j.follows(ctx)
 }
 
+// longestLoop is the loop_wait of Patroni's slowest preset.
+const longestLoop = 20 * time.Second
+
 // follows waits until this host's server follows, or for some time while it copies the data.
 func (j *job) follows(ctx context.Context) error {
 	began, copying := time.Now(), false
-	err := j.Ensure(ctx, conf.Service(), modules.Until{Name: "this host follows the restored server", Met: func(ctx context.Context, r modules.Reader) (string, error) {
+	watch := memberwatch.Watch{
+		Member: memberwatch.Member{View: j.View, Data: j.server.Data}, Loop: longestLoop, Grace: j.Patience / 2,
+	}
+	met := func(ctx context.Context, r modules.Reader) (string, error) {
 		n, err := rest.Of(j.Host).Node(ctx, r)
-		if err != nil || n.Up() {
+		if err != nil {
 			return "", err
 		}
-		copying = n.Copies() && time.Since(began) > j.Patience*3/4
-		if copying {
+		if n.Up() {
 			return "", nil
 		}
-		return "it is " + n.State, nil
-	}})
+		if n.Copies() && time.Since(began) > j.Patience*3/4 {
+			if copying, err = watch.CopyGoesOn(ctx, r); copying {
+				return "", nil
+			}
+		}
+		return "it is " + n.State, err
+	}
+	err := j.Ensure(ctx, conf.Service(),
+		modules.Until{Name: "this host follows the restored server", Met: met, Failed: watch.Failed})
 	if err == nil && copying {
 		j.Report("still copies the restored data; `pgrun status` shows when it follows", 0)
 	}
