@@ -4,7 +4,11 @@ package integration
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
+	"net/netip"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -27,6 +31,7 @@ func TestLogicalSlots(t *testing.T) {
 	c.site(t, "-i", plain).want(t, 0)
 	w := c.write(t, "published")
 	subscriber := c.subscribe(t, "published")
+	c.connectingClientIsClosed(t)
 
 	switchover := []string{"switchover.yml", "-i", c.Inventory(), "-i"}
 	pgrun(t, append(switchover, plain)...).want(t, gateRefused).says(t, "{cdc: {database: app, plugin: pgoutput}}")
@@ -108,12 +113,8 @@ func (c *cluster) subscribe(t *testing.T, table string) (ask func(query string) 
 	inApp(t, c.leader(t), "CREATE PUBLICATION cdc FOR TABLE "+table)
 	password, err := c.Secret("app")
 	must(t, err)
-	var members []string
-	for _, member := range c.Databases() {
-		members = append(members, member.Address.String())
-	}
-	ask(fmt.Sprintf("CREATE SUBSCRIPTION cdc CONNECTION 'host=%s target_session_attrs=read-write tcp_user_timeout=10000 "+
-		"dbname=app user=app password=%s' PUBLICATION cdc", strings.Join(members, ","), password))
+	ask(fmt.Sprintf("CREATE SUBSCRIPTION cdc CONNECTION 'host=%s port=5000 dbname=app user=app password=%s' "+
+		"PUBLICATION cdc", c.Entry(), password))
 	eventually(t, time.Minute, func(context.Context) error {
 		if state := ask("SELECT srsubstate FROM pg_subscription_rel"); state != "r" {
 			return fmt.Errorf("the table's state is %q", state)
@@ -121,4 +122,88 @@ func (c *cluster) subscribe(t *testing.T, table string) (ask func(query string) 
 		return nil
 	})
 	return ask
+}
+
+// connectingClientIsClosed has HAProxy end the sessions of a leader to which a client is still connecting.
+// A subscription's worker has no connect timeout, and would wait for ever.
+func (c *cluster) connectingClientIsClosed(t *testing.T) {
+	t.Helper()
+	balancer, leader := c.Balancers()[0], c.leader(t)
+	rule := []string{"OUTPUT", "-d", leader.Address.String(), "-p", "tcp", "--syn", "--dport=5432", "-j", "DROP"}
+	must(t, balancer.Iptables(t.Context(), append([]string{"-I"}, rule...)...))
+	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", netip.AddrPortFrom(c.Entry(), 5000).String())
+	must(t, err)
+	defer func() { must(t, conn.Close()) }()
+	eventually(t, 10*time.Second, func(context.Context) error {
+		if on(t, balancer, "ss", "-Htn", "state", "syn-sent", "dport", "=", ":5432") == "" {
+			return errors.New("HAProxy does not connect")
+		}
+		return nil
+	})
+	on(t, balancer, "perl", "-MIO::Socket::UNIX", "-e",
+		`$s = IO::Socket::UNIX->new("/run/haproxy/admin.sock"); print $s "@ARGV\n"; print <$s>`,
+		"shutdown sessions server writes/"+leader.Name)
+	must(t, balancer.Iptables(t.Context(), append([]string{"-D"}, rule...)...))
+	must(t, conn.SetReadDeadline(time.Now().Add(20*time.Second)))
+	if _, err := conn.Read(make([]byte, 1)); errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Error("HAProxy leaves the client hanging")
+	}
+}
+
+// TestSlotsAfterCopies declares a slot on a running cluster, loses the leader while the replicas copy it, and then
+// copies the data anew by reinit.yml and by a restore.
+func TestSlotsAfterCopies(t *testing.T) {
+	t.Parallel()
+	c := asynchronous(t, "slots-copies")
+	const logical = "postgres: {parameters: {wal_level: logical}}\n"
+	one := c.overlay(t, logical+"patroni: {slots: {cdc: {database: app}}}")
+	c.site(t, "-i", one).want(t, 0)
+	c.haveSlots(t, "cdc", 0)
+
+	two := c.overlay(t, logical+"patroni: {slots: {cdc: {database: app}, late: {database: app}}}")
+	leader := c.leader(t)
+	run := begin(t.Context(), t, "site.yml", "-i", c.Inventory(), "-i", two)
+	eventually(t, 2*time.Minute, func(context.Context) error {
+		if sql(t, leader, "SELECT count(*) FROM pg_replication_slots WHERE slot_name = 'late'") != "1" {
+			return errors.New("the leader does not have the slot")
+		}
+		return nil
+	})
+	must(t, run.cmd.Process.Kill())
+	run.end(t)
+	must(t, leader.Kill(t.Context()))
+	must(t, c.Start(t.Context(), leader))
+	c.whole(t, 3*time.Minute)
+	c.site(t, "-i", two).want(t, 0)
+	c.haveSlots(t, "cdc,late", 0)
+
+	replica := c.Databases()[0]
+	if replica == c.leader(t) {
+		replica = c.Databases()[1]
+	}
+	pgrun(t, "reinit.yml", "-i", c.Inventory(), "-i", two, "-e", "host="+replica.Name).want(t, 0)
+	c.haveSlots(t, "cdc,late", time.Minute)
+	pgrun(t, "restore.yml", "-i", c.Inventory(), "-i", two, "-e", "latest=true", "-e", "consent=minimum").want(t, 0)
+	c.haveSlots(t, "cdc,late", 2*time.Minute)
+	c.whole(t, 2*time.Minute)
+	c.site(t, "-i", two).unchanged(t, len(c.Hosts))
+}
+
+// haveSlots waits until all members have these logical slots.
+func (c *cluster) haveSlots(t *testing.T, want string, within time.Duration) {
+	t.Helper()
+	const query = "SELECT string_agg(slot_name, ',' ORDER BY slot_name) FROM pg_replication_slots " +
+		"WHERE slot_type = 'logical' AND wal_status <> 'lost'"
+	eventually(t, within+time.Second, func(ctx context.Context) error {
+		for _, h := range c.Databases() {
+			got, err := h.Exec(ctx, "runuser", "-u", "postgres", "--", "psql", "-XAtqc", query)
+			if err != nil {
+				return err
+			}
+			if strings.TrimSpace(got) != want {
+				return fmt.Errorf("%s has the logical slots %q, not %s", h.Name, got, want)
+			}
+		}
+		return nil
+	})
 }

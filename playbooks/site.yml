@@ -33,6 +33,11 @@
   hosts: all
   roles: [{action: restart}]
 
+# Extensions whose library was not loaded, and logical slots before wal_level was logical.
+- name: what waited for the restarts
+  hosts: all
+  roles: [{action: complete}]
+
 # A pooler keeps the settings that its server connections began with. The tags are those of
 # the roles that change settings.
 - name: settings reach pooled clients

@@ -22,6 +22,7 @@ An action is what a role does in a play of its own. The built-in playbooks run t
   ` + "`replace`" + ` adds a member of etcd that has no data. ` + "`verify`" + ` compares once more what
   runs with the inventory. ` + "`admit`" + ` lets applications into a new cluster, unless a repository has
   the backups of another. ` + "`restart`" + ` makes the restarts that are due.
+  ` + "`complete`" + ` creates the extensions and slots that waited for them.
   ` + "`reconnect`" + ` brings changed settings to the clients of PgBouncer. ` + "`archivable`" + ` refuses
   to go on if one of several repositories belongs to another cluster. ` + "`tighten`" + ` lets
   the firewall close old ports. ` + "`prove`" + ` writes through every balancer.

@@ -27,7 +27,7 @@ const leaderRank = 2
 const sickRank = -2
 
 // Actions are of three kinds. check, status, ready, healthy, verify, download, close and prove
-// only look or prepare. admit lets applications into a new cluster.
+// only look or prepare. admit lets applications into a new cluster. complete creates what waited for a restart.
 // reload reads new certificates. removable, yield, leave and forget take a host out of the
 // cluster. open-drill, drill, close-drill and strike are a drill. The others act on one member
 // at a time.
@@ -40,6 +40,7 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "recovered", Do: r.recovered},
 		{Name: "verify", Do: r.verify},
 		{Name: "admit", Wanted: archives, Unanimous: true, Do: r.admit},
+		{Name: "complete", Do: r.complete},
 		{Name: "reload", Do: r.reload},
 		{Name: "download", Due: r.upgradable, Alike: r.onOffer, Do: r.download},
 		{

@@ -197,6 +197,11 @@ func (r *Role) lead(ctx context.Context, t *runner.Target, pg *postgres.Role) er
 	if err := decided.share(ctx, t, pg); err != nil {
 		return err
 	}
+	return r.createObjects(ctx, t, pg)
+}
+
+// createObjects creates roles, databases, extensions and slots, on the leader.
+func (r *Role) createObjects(ctx context.Context, t *runner.Target, pg *postgres.Role) error {
 	password := probe.Password(r.SuperuserPassword, t.Cluster)
 	t.Hide(password.Reveal())
 	own := append(postgres.Own(r.SuperuserPassword, r.ReplicationPassword, r.RewindPassword),

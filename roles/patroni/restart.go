@@ -103,6 +103,7 @@ func (r *Role) restart(ctx context.Context, t *runner.Target, out *outage) error
 		}
 		return r.tellPlan(ctx, t, out, done, why, leads)
 	}
+	r.restarted = true
 	warnOfRestarts(ctx, t)
 	if leads {
 		if err := t.Ensure(ctx, remember(t.View, out)); err != nil {

@@ -133,6 +133,7 @@ type Role struct {
 	identity  string   // of the watchdog that Patroni may use, "" for none
 	verifies  bool     // this member verifies the server from which it copies
 	led       bool     // this host has done the leader's part in this run
+	restarted bool     // this run has restarted PostgreSQL here
 	undecided bool     // a member did not answer when synchronous_mode: auto was decided
 	before    []string // this member's own settings, in lower case, when the run began
 	drilled   *drilled // what this host has measured in a drill

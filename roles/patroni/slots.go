@@ -198,7 +198,7 @@ func (r *Role) possibleSlots(t *runner.Target, live liveSlots) (map[string]Slot,
 				"cluster has: write it in postgres.databases, or correct the name", name, s.Database)
 		case !live.Logical:
 			t.Warn("the slot %s is created only when PostgreSQL has restarted with wal_level logical: "+
-				"run site.yml again after the restarts", name)
+				"if this run does not restart it, run site.yml again after the restarts", name)
 		case t.Check || slices.Contains(live.Databases, s.Database): // a cluster that waits for a restore has none
 			possible[name] = s
 		}
