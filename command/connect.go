@@ -80,10 +80,24 @@ func (p *program) connect(c *cli.Context) error {
 	if access.Authority != "" {
 		way.root = authorityFile(inv, access.Authority)
 	}
+	return p.lead(c, way, access)
+}
+
+const apartNote = `
+The servers listen only on their address, which is not in cluster.networks. Clients need a route
+to it, or a host in the group balancers, which listens in both networks.
+`
+
+// lead prints the way, or with --exec goes it.
+func (p *program) lead(c *cli.Context, w way, access control.Access) error {
 	if c.Bool("exec") {
-		return p.psql(c, way, access.Authority)
+		return p.psql(c, w, access.Authority)
 	}
-	_, err = fmt.Fprint(p.stdout, way.describe(access.Cluster, execLine(c)))
+	text := w.describe(access.Cluster, execLine(c))
+	if access.Apart {
+		text += apartNote
+	}
+	_, err := fmt.Fprint(p.stdout, text)
 	return err
 }
 

@@ -31,12 +31,19 @@ func TestWays(t *testing.T) {
 		{way{doors: servers, login: app}, "postgresql://app@10.0.0.11:5432,10.0.0.12:5432/app?target_session_attrs=read-write&connect_timeout=3",
 			"jdbc:postgresql://10.0.0.11:5432,10.0.0.12:5432/app?user=app&targetServerType=primary&connectTimeout=3",
 			"Host=10.0.0.11:5432,10.0.0.12:5432;Username=app;Database=app;Target Session Attributes=read-write;Timeout=3"},
-		{way{doors: servers[:1], login: odd, replica: true}, "postgresql://o%27neill;%20x@10.0.0.11:5432/a%20b/c?target_session_attrs=prefer-standby",
-			"jdbc:postgresql://10.0.0.11:5432/a%20b%2Fc?user=o%27neill%3B+x&targetServerType=preferSecondary",
-			`Host=10.0.0.11:5432;Username="o'neill; x";Database="a b/c";Target Session Attributes=prefer-standby`},
-		{way{doors: servers[:1], login: app, root: "ca.crt"}, "postgresql://app@10.0.0.11:5432/app?target_session_attrs=read-write&sslmode=verify-full&sslrootcert=ca.crt",
-			"jdbc:postgresql://10.0.0.11:5432/app?user=app&targetServerType=primary&sslmode=verify-full&sslrootcert=ca.crt",
-			"Host=10.0.0.11:5432;Username=app;Database=app;Target Session Attributes=read-write;SSL Mode=VerifyFull;Root Certificate=ca.crt"},
+		{way{doors: servers[:1], login: odd, replica: true},
+			"postgresql://o%27neill;%20x@10.0.0.11:5432/a%20b/c?target_session_attrs=prefer-standby&connect_timeout=10",
+			"jdbc:postgresql://10.0.0.11:5432/a%20b%2Fc?user=o%27neill%3B+x&targetServerType=preferSecondary&" +
+				"connectTimeout=10",
+			`Host=10.0.0.11:5432;Username="o'neill; x";Database="a b/c";Target Session Attributes=prefer-standby;` +
+				`Timeout=10`},
+		{way{doors: servers[:1], login: app, root: "ca.crt"},
+			"postgresql://app@10.0.0.11:5432/app?target_session_attrs=read-write&" +
+				"connect_timeout=10&sslmode=verify-full&sslrootcert=ca.crt",
+			"jdbc:postgresql://10.0.0.11:5432/app?user=app&targetServerType=primary&" +
+				"connectTimeout=10&sslmode=verify-full&sslrootcert=ca.crt",
+			"Host=10.0.0.11:5432;Username=app;Database=app;Target Session Attributes=read-write;" +
+				"Timeout=10;SSL Mode=VerifyFull;Root Certificate=ca.crt"},
 	} {
 		if got := c.way.uri(); got != c.uri {
 			t.Errorf("URI\n%s, want\n%s", got, c.uri)

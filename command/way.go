@@ -60,20 +60,21 @@ func printable(text string) string {
 // uri is that of libpq, which tries several hosts in order.
 func (w way) uri() string {
 	u := url.URL{Scheme: "postgresql", User: url.User(w.login.Role), Host: w.hosts(), Path: "/" + w.login.Database}
-	u.RawQuery = strings.Join(append(w.options("target_session_attrs=read-write", "target_session_attrs=prefer-standby", "connect_timeout=3"),
-		w.verified("sslmode=verify-full", "sslrootcert="+w.escapedRoot())...), "&")
+	list := w.options("target_session_attrs=read-write", "target_session_attrs=prefer-standby", "connect_timeout=")
+	u.RawQuery = strings.Join(append(list, w.verified("sslmode=verify-full", "sslrootcert="+w.escapedRoot())...), "&")
 	return u.String()
 }
 
 func (w way) jdbc() string {
-	list := append([]string{"user=" + url.QueryEscape(w.login.Role)}, w.options("targetServerType=primary", "targetServerType=preferSecondary", "connectTimeout=3")...)
+	list := append([]string{"user=" + url.QueryEscape(w.login.Role)},
+		w.options("targetServerType=primary", "targetServerType=preferSecondary", "connectTimeout=")...)
 	list = append(list, w.verified("sslmode=verify-full", "sslrootcert="+w.escapedRoot())...)
 	return "jdbc:postgresql://" + w.hosts() + "/" + url.PathEscape(w.login.Database) + "?" + strings.Join(list, "&")
 }
 
 func (w way) dotnet() string {
 	list := append([]string{"Host=" + w.hosts(), "Username=" + dotnetValue(w.login.Role), "Database=" + dotnetValue(w.login.Database)},
-		w.options("Target Session Attributes=read-write", "Target Session Attributes=prefer-standby", "Timeout=3")...)
+		w.options("Target Session Attributes=read-write", "Target Session Attributes=prefer-standby", "Timeout=")...)
 	return strings.Join(append(list, w.verified("SSL Mode=VerifyFull", "Root Certificate="+dotnetValue(w.root))...), ";")
 }
 
@@ -91,7 +92,8 @@ func dotnetValue(value string) string {
 }
 
 // options returns what a client needs to find the leader, or a replica, by itself.
-// A balancer has found it already.
+// A balancer has found it already. timeout is the option's name: a connection that is
+// made during a failover may never get an answer.
 func (w way) options(leader, replica, timeout string) []string {
 	var options []string
 	switch {
@@ -102,9 +104,12 @@ func (w way) options(leader, replica, timeout string) []string {
 		options = append(options, leader)
 	}
 	if len(w.doors) > 1 { // a host that is gone must not hold up the next one
-		options = append(options, timeout)
+		return append(options, timeout+"3")
 	}
-	return options
+	if w.doors[0].Rank > 0 && !w.direct() { // a pooler that holds its clients through a switchover
+		return append(options, timeout+"60")
+	}
+	return append(options, timeout+"10")
 }
 
 // verified returns the options by which a client verifies the server.

@@ -22,6 +22,17 @@ func (i *Inventory) ClusterAddress(h *Host, p *config.Problems) netip.Addr {
 		}
 		return address
 	}
+	if address := h.LoginAddress(); address.IsValid() {
+		return address
+	}
+	p.Missing(h.pos, "address", "the host %s has no address at which the cluster's other hosts reach it: "+
+		"write address: and its IP", h.Name)
+	return netip.Addr{}
+}
+
+// LoginAddress returns ansible_host, or without it the host's name, if that is an IP address that
+// a host can have. Otherwise it returns the zero address.
+func (h *Host) LoginAddress() netip.Addr {
 	reached := h.Name
 	for _, name := range []string{"ansible_ssh_host", "ansible_host"} {
 		if _, value := config.Get(h.Vars, name); value != nil && !config.IsNull(value) {
@@ -31,7 +42,6 @@ func (i *Inventory) ClusterAddress(h *Host, p *config.Problems) netip.Addr {
 	if address, err := netip.ParseAddr(reached); err == nil && !unreachable(address.Unmap()) {
 		return address.Unmap()
 	}
-	p.Missing(h.pos, "address", "the host %s has no address at which the cluster's other hosts reach it: write address: and its IP", h.Name)
 	return netip.Addr{}
 }
 

@@ -12,6 +12,8 @@ type Peer struct {
 	Name    string     `json:"name"`
 	Address netip.Addr `json:"address"` // where cluster members reach it
 	Groups  []string   `json:"groups,omitempty"`
+	// Second is the IP address that pgrun logs in to, where that is another one than Address.
+	Second netip.Addr `json:"second,omitzero"`
 	// GuestOf names the host of another cluster whose machine this one uses; "" for none.
 	GuestOf string `json:"guest_of,omitempty"`
 	// Told has what its roles publish, by role. Use Published to read it.
@@ -22,6 +24,15 @@ type Peer struct {
 
 // In reports whether the peer is in a group.
 func (p Peer) In(group string) bool { return slices.Contains(p.Groups, group) }
+
+// SecondIn returns Second, and whether that lies in one of the networks while Address lies in none:
+// whoever is in them may not reach Address.
+func (p Peer) SecondIn(networks []netip.Prefix) (netip.Addr, bool) {
+	in := func(address netip.Addr) bool {
+		return slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(address) })
+	}
+	return p.Second, in(p.Second) && !in(p.Address)
+}
 
 // WithPublished returns the peer with what its roles publish, by role.
 //

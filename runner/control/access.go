@@ -20,6 +20,8 @@ type Access struct {
 	Logins        []runner.Login
 	// Authority is the certificate in PEM by which clients verify the servers, or "".
 	Authority string
+	// Apart is set where clients connect to the servers themselves, which listen in another network than theirs.
+	Apart bool
 }
 
 // AccessTo returns how clients get into each cluster of the inventory, in its order.
@@ -38,6 +40,7 @@ func AccessTo(ctx context.Context, inv *inventory.Inventory, registry runner.Reg
 			places[m.cluster] = i
 			list = append(list, Access{Cluster: m.cluster, Writes: f.doors(m, runner.DoorWrites), Reads: f.doors(m, runner.DoorReads)})
 		}
+		list[i].Apart = list[i].Apart || apart(m.peer, list[i].Writes)
 		if len(list[i].Logins) == 0 {
 			list[i].Logins = f.logins(ctx, m, secrets)
 		}
@@ -53,9 +56,10 @@ func AccessTo(ctx context.Context, inv *inventory.Inventory, registry runner.Reg
 // none.
 func (f *fleet) doors(m *member, purpose string) []runner.Door {
 	var doors []runner.Door
+	seen := map[runner.Door]bool{}
 	for _, p := range f.clusters[m.cluster][""] {
-		if door, ok := clientDoor(p, purpose); ok && !slices.Contains(doors, door) {
-			doors = append(doors, door)
+		if door, ok := clientDoor(p, purpose); ok && !seen[door] {
+			doors, seen[door] = append(doors, door), true
 		}
 	}
 	if len(doors) == 0 && purpose != runner.DoorServer {
@@ -68,6 +72,27 @@ func (f *fleet) doors(m *member, purpose string) []runner.Door {
 	return slices.DeleteFunc(doors, func(d runner.Door) bool { return d.Compare(best) < 0 })
 }
 
+// apart reports whether clients are sent to the server of a peer, and are in its second network.
+func apart(p runner.Peer, writes []runner.Door) bool {
+	door, serves := p.Door(runner.DoorServer)
+	if !serves || len(writes) == 0 || writes[0].Purpose != runner.DoorServer {
+		return false
+	}
+	_, second := p.SecondIn(visitors(p, door))
+	return second
+}
+
+// visitors returns the networks that a door is open to.
+func visitors(p runner.Peer, door runner.Door) []netip.Prefix {
+	var networks []netip.Prefix
+	for _, port := range p.Ports() {
+		if port.Number == door.Port {
+			networks = append(networks, port.Networks...)
+		}
+	}
+	return networks
+}
+
 // clientDoor returns the best door of a peer. Where the members' address is outside the clients'
 // networks and the balancer listens on another one inside them, the door has that one.
 func clientDoor(p runner.Peer, purpose string) (runner.Door, bool) {
@@ -75,12 +100,7 @@ func clientDoor(p runner.Peer, purpose string) (runner.Door, bool) {
 	if !ok || door.Shared || purpose == runner.DoorServer {
 		return door, ok
 	}
-	var networks []netip.Prefix
-	for _, port := range p.Ports() {
-		if port.Number == door.Port {
-			networks = append(networks, port.Networks...)
-		}
-	}
+	networks := visitors(p, door)
 	// Certificates have the addresses of all doors for writes.
 	for _, other := range append([]runner.Door{door}, p.Doors(runner.DoorWrites)...) {
 		if slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(other.Address) }) {

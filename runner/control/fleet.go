@@ -152,6 +152,9 @@ func (f *fleet) decode(host *inventory.Host) *member {
 		m.problems = &config.Problems{}
 	}
 	m.peer = runner.Peer{Name: host.Name, Address: f.inventory.ClusterAddress(host, m.problems), Groups: host.Groups, GuestOf: clusterValue(host, guestKey)}
+	if login := host.LoginAddress(); login != m.peer.Address && !login.IsLoopback() { // that would be a tunnel
+		m.peer.Second = login
+	}
 	f.inventory.Connection(host, m.problems)
 	for _, entry := range f.registry {
 		m.roles[entry.Name] = f.section(entry, host.Section(entry.Name), m.problems)
