@@ -3,6 +3,7 @@ package runner
 import (
 	"encoding/json"
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
 )
@@ -67,9 +68,18 @@ type Peers map[string][]Peer
 
 // NewPeers returns hosts by group.
 func NewPeers(all []Peer) Peers {
+	sizes := map[string]int{}
+	for _, p := range all {
+		for _, group := range p.Groups {
+			sizes[group]++
+		}
+	}
 	peers := Peers{"": all}
 	for _, p := range all {
 		for _, group := range p.Groups {
+			if peers[group] == nil {
+				peers[group] = make([]Peer, 0, sizes[group])
+			}
 			peers[group] = append(peers[group], p)
 		}
 	}
@@ -83,6 +93,8 @@ type View struct {
 	Cluster string
 	// Watch is what the host knows of other clusters.
 	Watch Watch
+	// Memo is shared by the views of the cluster's hosts; without one PerCluster keeps nothing.
+	Memo *Memo
 
 	barred   bool // the role does not run on guests, and the host is one
 	peers    Peers
@@ -97,8 +109,38 @@ func NewView(cluster string, host Peer, peers []Peer, sections map[string]Role, 
 	return &View{Host: host, Cluster: cluster, peers: NewPeers(peers), sections: sections, report: report}
 }
 
-// Group returns the cluster's hosts in a group, in the inventory's order.
+// Group returns a copy of the cluster's hosts in a group, in the inventory's order. What is asked
+// for every host, as Validate and Claims are, uses Size, Each, First and PerCluster instead.
 func (v *View) Group(name string) []Peer { return slices.Clone(v.peers[name]) }
+
+// Size returns how many of the cluster's hosts are in a group.
+func (v *View) Size(group string) int { return len(v.peers[group]) }
+
+// Each yields the cluster's hosts in a group, in the inventory's order; "" has all of them.
+func (v *View) Each(group string) iter.Seq[Peer] { return slices.Values(v.peers[group]) }
+
+// First returns the first host of a group, and the zero Peer if it has none.
+func (v *View) First(group string) Peer {
+	if v.Size(group) == 0 {
+		return Peer{}
+	}
+	return v.peers[group][0]
+}
+
+// Has reports whether a host of that name is in a group.
+func (v *View) Has(group, name string) bool { return v.Place(group, name) >= 0 }
+
+// Place returns that of a host in a group, from 0; -1 if it is not in it.
+func (v *View) Place(group, name string) int {
+	type places string
+	return PerCluster(v, places(group), func() map[string]int {
+		numbers := make(map[string]int, v.Size(group))
+		for i, p := range v.peers[group] {
+			numbers[p.Name] = i + 1
+		}
+		return numbers
+	})[name] - 1
+}
 
 // Peers returns all hosts of the cluster, including this one, in the
 // inventory's order.

@@ -3,7 +3,6 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"net/netip"
@@ -119,10 +118,7 @@ func (r *Role) validatePeers(v *runner.View) {
 	if _, serves := v.Host.Door(runner.DoorServer); !serves {
 		return
 	}
-	for _, p := range v.Peers() {
-		if _, serves := p.Door(runner.DoorServer); !serves || bytes.Equal(p.Told[Name], v.Host.Told[Name]) {
-			continue // as nearly always, and cheaper to see than to decode
-		}
+	for _, p := range v.ServersUnlike(Name) {
 		other, ok := runner.Published[Published](p, Name)
 		if !ok {
 			continue

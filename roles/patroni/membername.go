@@ -11,14 +11,14 @@ const longestName = 63
 
 // slotOf returns the name that Patroni gives a member's replication slot.
 func slotOf(member string) string {
-	name := strings.NewReplacer("-", "_", ".", "_").Replace(strings.ToLower(member))
+	name := strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(member), "-", "_"), ".", "_")
 	return name[:min(len(name), longestName)]
 }
 
 // validateName checks the host's name as PostgreSQL and Patroni will use it. A single member never streams.
 func validateName(v *runner.View) {
-	members := v.Group("postgres")
-	if len(members) < 2 {
+	members := v.Size("postgres")
+	if members < 2 {
 		return
 	}
 	const advice = "; give the host another name in the inventory, and its DNS name or address as ansible_host"
@@ -28,17 +28,26 @@ func validateName(v *runner.View) {
 		return
 	}
 	report := v.Problem
-	if len(members) == 2 { // only one of them streams at a time
+	if members == 2 { // only one of them streams at a time
 		report = v.Warning
 	}
 	slot := slotOf(v.Host.Name)
-	for _, p := range members {
-		if p.Name == v.Host.Name {
-			return // the later of two reports it
-		}
-		if len(p.Name) == len(v.Host.Name) && slotOf(p.Name) == slot {
-			report("", "%s and %s would share the replication slot %s, from which only one replica can stream"+advice,
-				p.Name, v.Host.Name, slot)
-		}
+	if first := slotOwners(v)[slot]; first != v.Host.Name { // the later of two reports it
+		report("", "%s and %s would share the replication slot %s, from which only one replica can stream"+advice,
+			first, v.Host.Name, slot)
 	}
+}
+
+// slotOwners returns, by slot, the first member whose name gives it.
+func slotOwners(v *runner.View) map[string]string {
+	type owners struct{}
+	return runner.PerCluster(v, owners{}, func() map[string]string {
+		first := map[string]string{}
+		for p := range v.Each("postgres") {
+			if slot := slotOf(p.Name); first[slot] == "" {
+				first[slot] = p.Name
+			}
+		}
+		return first
+	})
 }

@@ -52,20 +52,20 @@ func (r *Role) validatePeers(v *runner.View) {
 	if _, serves := v.Host.Door(runner.DoorServer); !serves {
 		return
 	}
-	for _, p := range v.Peers() {
-		if _, serves := p.Door(runner.DoorServer); serves && !bytes.Equal(p.Told[Name], v.Host.Told[Name]) {
-			v.Problem("", "is not the same on %s: clients of one host would not get into the other when that leads. Write the section pki where it applies to all hosts of the cluster", p.Name)
-			return
-		}
+	if others := v.ServersUnlike(Name); len(others) > 0 {
+		v.Problem("", "is not the same on %s: clients of one host would not get into the other when that leads. "+
+			"Write the section pki where it applies to all hosts of the cluster", others[0].Name)
 	}
 }
 
 func validateMembers(v *runner.View) {
-	for _, p := range v.Peers() {
-		if !bytes.Equal(p.Told[Name], v.Host.Told[Name]) {
-			v.Problem("members", "is true, and the section pki is not the same on %s: the hosts would not reach each other. Write the section where it applies to all hosts of the cluster", p.Name)
-			return
-		}
+	type section string
+	own := v.Host.Told[Name]
+	others := runner.Unlike(v, section(own), func(p runner.Peer) bool { return !bytes.Equal(p.Told[Name], own) })
+	if len(others) > 0 {
+		v.Problem("members", "is true, and the section pki is not the same on %s: "+
+			"the hosts would not reach each other. Write the section where it applies to all hosts of the cluster",
+			others[0].Name)
 	}
 }
 

@@ -43,13 +43,13 @@ func (p *Plan) distribute(plays []PlannedPlay) {
 		}
 		play := planned.Play
 		p.Plays = append(p.Plays, planned)
-		for _, host := range planned.Hosts {
-			for _, entry := range play.Roles {
+		for _, entry := range play.Roles {
+			action, _ := findAction(p.options.Registry, entry)
+			for _, host := range planned.Hosts {
 				p.rolesOf[host] = append(p.rolesOf[host], entry.Role)
 				if entry.Action == "" {
 					p.applies[host] = append(p.applies[host], entry.Role)
 				}
-				action, _ := findAction(p.options.Registry, entry)
 				p.signs[host] = p.signs[host] || entry.Action == "" || action.Signs
 			}
 		}

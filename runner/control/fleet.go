@@ -20,7 +20,8 @@ type fleet struct {
 	members   []*member
 	byName    map[string]*member
 	clusters  map[string]runner.Peers
-	lost      map[string]bool // clusters with a host that has no address
+	memos     map[string]*runner.Memo // by cluster, of its peers as they are now
+	lost      map[string]bool         // clusters with a host that has no address
 	sections  map[place]runner.Role
 	lastRoles map[string]runner.Role // of the host that was decoded last
 	watchers  map[string]string      // by cluster, the other one whose monitor hosts watch it
@@ -61,12 +62,6 @@ func resolve(inv *inventory.Inventory, registry runner.Registry, involved []*inv
 	}
 	f.group()
 	f.tellWatchers()
-	for _, hosts := range f.hostsByCluster() {
-		inv.CheckAddresses(hosts, problems)
-	}
-	if f.givesUp() {
-		return nil
-	}
 	f.tell()
 	f.admitGuests()
 	f.group() // again, now that peers have what their roles publish
@@ -76,19 +71,27 @@ func resolve(inv *inventory.Inventory, registry runner.Registry, involved []*inv
 	return f
 }
 
-// tell collects what the roles of all hosts publish and claim. Hosts outside the groups of the roles are
-// many and mostly alike, so each shares with the one before what is equal.
+// tell collects what the roles of all hosts publish and claim. Hosts may be many and are
+// mostly alike, so each shares with the one before what is equal.
 func (f *fleet) tell() {
 	var before runner.Peer
 	for _, m := range f.members {
 		m.peer = f.registry.Tell(m.peer, m.roles, func(role string) *runner.View { return f.view(m, role) })
-		if f.inventory.InKnownGroup(m.host) {
-			continue
-		}
-		if reflect.DeepEqual(m.peer.Told, before.Told) && reflect.DeepEqual(m.peer.Claims, before.Claims) {
-			m.peer.Told, m.peer.Claims = before.Told, slices.Clip(before.Claims)
-		}
+		share(&m.peer, before)
 		before = m.peer
+	}
+}
+
+// share lets a peer use the memory of another one for what both publish and claim.
+func share(p *runner.Peer, other runner.Peer) {
+	if reflect.DeepEqual(p.Told, other.Told) && reflect.DeepEqual(p.Claims, other.Claims) {
+		p.Told, p.Claims = other.Told, slices.Clip(other.Claims)
+		return
+	}
+	for i := range min(len(p.Claims), len(other.Claims)) {
+		if objects := other.Claims[i].Objects; len(objects) > 0 && slices.Equal(p.Claims[i].Objects, objects) {
+			p.Claims[i].Objects = slices.Clip(objects) // pages of SQL
+		}
 	}
 }
 
@@ -124,26 +127,20 @@ func (f *fleet) decodeUnused() {
 
 // group collects the clusters' peers.
 func (f *fleet) group() {
-	all := map[string][]runner.Peer{}
+	all := map[string][]*member{}
 	for _, m := range f.members {
 		if !m.apart {
-			all[m.cluster] = append(all[m.cluster], m.peer)
+			all[m.cluster] = append(all[m.cluster], m)
 		}
 	}
-	f.clusters = map[string]runner.Peers{}
-	for name, peers := range all {
-		f.clusters[name] = runner.NewPeers(peers)
-	}
-}
-
-func (f *fleet) hostsByCluster() map[string][]*inventory.Host {
-	clusters := map[string][]*inventory.Host{}
-	for _, m := range f.members {
-		if f.inventory.Involved(m.host) {
-			clusters[m.cluster] = append(clusters[m.cluster], m.host)
+	f.clusters, f.memos = map[string]runner.Peers{}, map[string]*runner.Memo{}
+	for name, members := range all {
+		peers := make([]runner.Peer, len(members)) // peers are large: a growing list would take several times the memory
+		for i, m := range members {
+			peers[i] = m.peer
 		}
+		f.clusters[name], f.memos[name] = runner.NewPeers(peers), &runner.Memo{}
 	}
-	return clusters
 }
 
 func (f *fleet) decode(host *inventory.Host) *member {
@@ -220,6 +217,6 @@ func (f *fleet) view(m *member, role string) *runner.View {
 		}
 	}
 	v := f.registry.View(role, m.cluster, m.peer, f.clusters[m.cluster], m.roles, report)
-	v.Watch = m.watch
+	v.Watch, v.Memo = m.watch, f.memos[m.cluster]
 	return v
 }

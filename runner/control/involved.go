@@ -34,9 +34,6 @@ func involved(inv *inventory.Inventory, plays []PlannedPlay) []*inventory.Host {
 // the fleet is empty.
 func resolveAll(inv *inventory.Inventory, registry runner.Registry, problems *config.Problems) *fleet {
 	inv.Groups = registry.Groups()
-	if crowded(inv, problems) {
-		return &fleet{}
-	}
 	var hosts []*inventory.Host
 	for _, host := range inv.Hosts {
 		if inv.InKnownGroup(host) {
@@ -46,36 +43,57 @@ func resolveAll(inv *inventory.Inventory, registry runner.Registry, problems *co
 	return cmp.Or(resolve(inv, registry, hosts, problems), &fleet{})
 }
 
+// seat is an address in a cluster, which only one host can have.
+type seat struct {
+	cluster string
+	address netip.Addr
+}
+
 // decodeAll decodes the sections of all hosts, and first of those that are involved: what
 // is wrong with a section is reported where it is decoded first. It returns false if it gives up.
 func (f *fleet) decodeAll() bool {
-	type seat struct {
-		cluster string
-		address netip.Addr
-	}
 	taken := map[seat]bool{}
-	for _, involved := range []bool{true, false} {
-		for _, host := range f.inventory.Hosts {
-			if f.inventory.Involved(host) != involved {
-				continue
-			}
-			if f.givesUp() {
-				return false
-			}
-			m := f.decode(host)
-			f.byName[host.Name] = m
-			address := m.peer.Address
-			switch {
-			case !involved:
-				m.apart = !address.IsValid() || taken[seat{m.cluster, address}]
-			case !address.IsValid():
-				f.lost[m.cluster] = true
-			}
-			taken[seat{m.cluster, address}] = true
-		}
+	if !f.decodeInvolved(taken) {
+		return false
 	}
 	for _, host := range f.inventory.Hosts {
+		if !f.inventory.Involved(host) {
+			m := f.decode(host)
+			at := seat{m.cluster, m.peer.Address}
+			m.apart = !at.address.IsValid() || taken[at]
+			f.byName[host.Name], taken[at] = m, true
+		}
 		f.members = append(f.members, f.byName[host.Name])
 	}
 	return true
+}
+
+// decodeInvolved decodes the hosts whose problems count, and checks their addresses.
+func (f *fleet) decodeInvolved(taken map[seat]bool) bool {
+	clusters, clashes := map[string][]*inventory.Host{}, 0
+	for _, host := range f.inventory.Hosts {
+		if !f.inventory.Involved(host) {
+			continue
+		}
+		if f.givesUp() || clashes == maxProblems { // each clash becomes a problem below
+			break
+		}
+		m := f.decode(host)
+		at := seat{m.cluster, m.peer.Address}
+		if !at.address.IsValid() {
+			f.lost[m.cluster] = true
+		} else if taken[at] {
+			clashes++
+		}
+		f.byName[host.Name], taken[at] = m, true
+		clusters[m.cluster] = append(clusters[m.cluster], host)
+	}
+	for _, hosts := range clusters {
+		f.inventory.CheckAddresses(hosts, f.problems)
+	}
+	if clashes == maxProblems {
+		f.giveUp()
+		return false
+	}
+	return !f.givesUp()
 }

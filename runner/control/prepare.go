@@ -53,9 +53,6 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	p := &Plan{options: o, setups: map[string]wire.Setup{}, links: map[string]inventory.Connection{}, signers: map[string]*signer{}}
 	p.takeGiven()
 	o.Inventory.Groups = o.Registry.Groups()
-	if crowded(o.Inventory, o.Problems) {
-		return nil, o.Problems.Err()
-	}
 	allowed := p.allowed()
 	plays := p.choose(allowed)
 	p.inviteWatchers(plays, allowed)
@@ -97,6 +94,9 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 // would follow from that, and so in an inventory of which parts were not read.
 func (p *Plan) validate() {
 	for _, name := range p.Hosts {
+		if p.fleet.givesUp() {
+			return
+		}
 		m := p.fleet.byName[name]
 		if p.fleet.lost[m.cluster] || p.options.Inventory.Broken() {
 			continue
