@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -58,29 +59,31 @@ func (r *Role) validateTimes(v *runner.View) {
 var memberName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
 func (r *Role) validateMembers(v *runner.View) {
-	members := membersOf(v)
 	if !v.Host.In(Name) {
 		return
 	}
 	if !memberName.MatchString(v.Host.Name) {
 		v.Problem("", "the host's name %q cannot name an etcd member: use letters, digits, dots and hyphens", v.Host.Name)
 	}
-	if v.Host.Name == members[0].Name { // once for the cluster
-		warnOfNumber(v, members)
+	if v.Host.Name == v.First(Name).Name { // once for the cluster
+		warnOfNumber(v, membersOf(v))
 	}
 	for i, name := range r.BootstrapWithout {
-		if !slices.ContainsFunc(members, func(m founding.Member) bool { return m.Name == name }) {
+		if !v.Has(Name, name) {
 			v.Problem("bootstrap_without["+strconv.Itoa(i)+"]", "%q is not a host in group etcd of this cluster", name)
 		}
 	}
-	if n := len(r.BootstrapWithout); n > 0 && n >= len(members) {
+	if n := len(r.BootstrapWithout); n > 0 && n >= v.Size(Name) {
 		v.Problem("bootstrap_without", "names all members: at least one must found the cluster")
 	}
 	mine := runner.HTTP(v.Host.Address, r.ClientPort).Port()
-	for _, m := range members {
-		if m.Client.IsValid() && m.Name != v.Host.Name && m.Client.Port() != mine {
-			v.Problem("client_port", "is %d here and %d on %s", r.ClientPort, m.Client.Port(), m.Name)
-		}
+	type clientPort int
+	for _, p := range runner.Unlike(v, clientPort(mine), func(p runner.Peer) bool {
+		known, _ := api.PublishedBy(p)
+		return known.Client.IsValid() && known.Client.Port() != mine
+	}) {
+		known, _ := api.PublishedBy(p)
+		v.Problem("client_port", "is %d here and %d on %s", r.ClientPort, known.Client.Port(), p.Name)
 	}
 }
 

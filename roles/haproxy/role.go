@@ -23,7 +23,8 @@ const Name = "haproxy"
 // Role is the section haproxy.
 type Role struct {
 	// The addresses that HAProxy listens on: IP addresses, or * for all of IPv4,
-	// and all of IPv6 too if the host's address or a virtual IP is of that kind.
+	// and all of IPv6 too if the host's address, a virtual IP or an ansible_host in
+	// the clients' networks is of that kind.
 	// pgrun itself connects to the first one, which must be the host's own.
 	Bind []string `yaml:"bind"`
 

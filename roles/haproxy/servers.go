@@ -81,11 +81,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 		if r.ReplicasPort != 0 {
 			claims.Doors = append(claims.Doors, runner.Door{Purpose: runner.DoorReads, Address: address, Port: r.ReplicasPort})
 		}
-		for _, host := range r.Bind {
-			if other, err := netip.ParseAddr(host); err == nil && other != address {
-				claims.Doors = append(claims.Doors, runner.Door{Purpose: runner.DoorWrites, Address: other, Port: r.WritesPort, Rank: -1})
-			}
-		}
+		claims.Doors = append(claims.Doors, r.otherDoors(v, address)...)
 	}
 	return claims
 }
@@ -128,7 +124,11 @@ func (r *Role) bindings(v *runner.View) []binding {
 		list = append(list, binding{Host: host})
 	}
 	shared, _ := virtual.Of(v.Host)
-	if slices.Contains(r.Bind, "*") && (v.Host.Address.Is6() || slices.ContainsFunc(shared.Addresses, netip.Addr.Is6)) {
+	promised := append([]netip.Addr{v.Host.Address}, shared.Addresses...)
+	if second, ok := r.forClients(v); ok {
+		promised = append(promised, second)
+	}
+	if slices.Contains(r.Bind, "*") && slices.ContainsFunc(promised, netip.Addr.Is6) {
 		list = append(list, binding{Host: "[::]", V6Only: true})
 	}
 	return list

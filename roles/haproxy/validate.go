@@ -108,12 +108,17 @@ func (r *Role) validateLimits(v *runner.View) {
 }
 
 func (r *Role) validateServers(v *runner.View) {
-	servers, err := findServers(v)
-	if err != nil {
-		v.Problem("", "%v", err)
-		return
+	type unfit struct{ why string }
+	found := runner.PerCluster(v, unfit{}, func() unfit {
+		if _, err := findServers(v); err != nil {
+			return unfit{err.Error()}
+		}
+		return unfit{}
+	})
+	if found.why != "" {
+		v.Problem("", "%s", found.why)
 	}
-	if len(servers) == 0 {
+	if v.Size("postgres") == 0 {
 		v.Warning("", "the cluster %s has no host in the group postgres: there is nothing to lead clients to", v.Cluster)
 	}
 }

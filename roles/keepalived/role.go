@@ -12,8 +12,6 @@
 package keepalived
 
 import (
-	"slices"
-
 	"github.com/pgrun/pgrun/roles/haproxy"
 	"github.com/pgrun/pgrun/roles/virtual"
 	"github.com/pgrun/pgrun/runner"
@@ -61,7 +59,7 @@ func (r *Role) priority(v *runner.View) int {
 
 // place is the balancer's in the inventory, from 0.
 func (r *Role) place(v *runner.View) int {
-	return slices.IndexFunc(v.Group("balancers"), func(p runner.Peer) bool { return p.Name == v.Host.Name })
+	return v.Place("balancers", v.Host.Name)
 }
 
 func (r *Role) routerID() int {

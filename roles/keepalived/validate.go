@@ -19,14 +19,15 @@ func (r *Role) Validate(v *runner.View) {
 	if !r.Wanted(v) {
 		return
 	}
+	if n := v.Size("balancers"); n > highest {
+		v.Problem("virtual_ips", "%d balancers are more than can share an address: %d at most", n, highest)
+		return
+	}
 	r.wanted(v).Validate(v)
 	if !slices.ContainsFunc(r.VirtualIPs, func(a virtual.Address) bool { return a.Is4() == v.Host.Address.Is4() }) {
 		v.Problem("virtual_ips", "none is of the same kind (IPv4 or IPv6) as %s, by which the balancers know each other: add one", v.Host.Address)
 	}
 	balancers := v.Group("balancers")
-	if len(balancers) > highest {
-		v.Problem("virtual_ips", "%d balancers are more than can share an address: %d at most", len(balancers), highest)
-	}
 	if len(balancers) == 1 {
 		v.Warning("virtual_ips", "%s is the only balancer, so nobody takes over when it fails", v.Host.Name)
 	}

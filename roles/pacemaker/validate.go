@@ -21,6 +21,9 @@ var (
 	programOption = regexp.MustCompile(`[_-](path|script)$|sudo|^ssh[_-]options$`)
 )
 
+// mostMembers is Corosync's PROCESSOR_COUNT_MAX.
+const mostMembers = 384
+
 // Validate reports what is wrong with the section.
 func (r *Role) Validate(v *runner.View) {
 	r.wanted(v).ValidateInterface(v)
@@ -29,6 +32,10 @@ func (r *Role) Validate(v *runner.View) {
 	}
 	if _, both := runner.Published[virtual.Told](v.Host, virtual.Keepalived().Role); both {
 		v.Problem("virtual_ips", "keepalived.virtual_ips has addresses of %s too, and only one of both can move them: leave out the section keepalived, or this one", v.Host.Name)
+		return
+	}
+	if n := v.Size("balancers"); n > mostMembers {
+		v.Problem("virtual_ips", "%d balancers are more than Corosync takes: %d at most", n, mostMembers)
 		return
 	}
 	r.wanted(v).Validate(v)

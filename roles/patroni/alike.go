@@ -43,7 +43,7 @@ func digest(value any) string {
 }
 
 func (r *Role) validateAlike(v *runner.View) {
-	first := v.Group("postgres")[0]
+	first := v.First("postgres")
 	there, ok := rest.PublishedBy(first)
 	own, told := rest.PublishedBy(v.Host)
 	if !ok || !told {

@@ -199,7 +199,7 @@ func (r *Role) Publish(v *runner.View) any {
 // Claims returns what Patroni has on its host.
 func (r *Role) Claims(v *runner.View) runner.Claims {
 	clients := []string{"postgres", "balancers"}
-	if len(v.Group("backup")) > 0 { // which asks whose data its backups are of
+	if v.Size("backup") > 0 { // which asks whose data its backups are of
 		clients = append(clients, "backup")
 	}
 	var metrics []runner.Endpoint

@@ -88,7 +88,7 @@ func (s Slot) validate(v *runner.View, key, walLevel string) {
 }
 
 func isMembersSlot(v *runner.View, name string) bool {
-	return slices.ContainsFunc(v.Group("postgres"), func(p runner.Peer) bool { return slotOf(p.Name) == name })
+	return slotOwners(v)[name] != ""
 }
 
 // slotSettings returns the slots as the dynamic configuration has them.

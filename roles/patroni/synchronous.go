@@ -49,7 +49,7 @@ func modeIsOff(ctx context.Context, reader modules.Reader, member runner.Peer) b
 
 // survivesLoss reports whether a standby that confirms commits is left when
 // one member is lost.
-func survivesLoss(v *runner.View) bool { return len(v.Group("postgres")) >= 3 }
+func survivesLoss(v *runner.View) bool { return v.Size("postgres") >= 3 }
 
 // with returns the role with a mode that was decided.
 func (r *Role) with(mode string) *Role {

@@ -51,7 +51,7 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateTags(v)
 	r.validateWithout(v)
 	r.validateAlike(v)
-	if len(v.Group("etcd")) == 0 {
+	if v.Size("etcd") == 0 {
 		v.Problem("", "the cluster has no host in the group etcd, and Patroni needs etcd to agree on the leader; put three hosts there")
 	}
 }
@@ -146,7 +146,7 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 
 func (r *Role) validateSynchronous(v *runner.View) {
 	modes := []string{synchronousAuto, synchronousOff, synchronousOn, synchronousQuorum}
-	standbys := len(v.Group("postgres")) - 1
+	standbys := v.Size("postgres") - 1
 	switch {
 	case !slices.Contains(modes, r.SynchronousMode):
 		v.Problem("synchronous_mode", "%q is not a mode; write auto, off, on or quorum", r.SynchronousMode)
@@ -171,7 +171,7 @@ func (r *Role) validateTags(v *runner.View) {
 	if r.Tags.FailoverPriority < 0 {
 		v.Problem("tags.failover_priority", "cannot be negative; write nofailover: true for a host that must never lead")
 	}
-	if from := r.Tags.ReplicateFrom; from != "" && !slices.Contains(groupNames(v), from) {
+	if from := r.Tags.ReplicateFrom; from != "" && !v.Has("postgres", from) {
 		v.Problem("tags.replicatefrom", "%q is not a host of the group postgres in this cluster", from)
 	}
 	for name := range r.Tags.Custom {
@@ -184,13 +184,12 @@ func (r *Role) validateTags(v *runner.View) {
 }
 
 func (r *Role) validateWithout(v *runner.View) {
-	hosts := v.Group("postgres")
 	for i, name := range r.BootstrapWithout {
-		if !slices.ContainsFunc(hosts, func(p runner.Peer) bool { return p.Name == name }) {
+		if !v.Has("postgres", name) {
 			v.Problem("bootstrap_without["+strconv.Itoa(i)+"]", "%q is not a host in group postgres of this cluster", name)
 		}
 	}
-	if n := len(r.BootstrapWithout); n > 0 && n >= len(hosts) {
+	if n := len(r.BootstrapWithout); n > 0 && n >= v.Size("postgres") {
 		v.Problem("bootstrap_without", "names all members, and one of them must found the cluster")
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // fillsOneOfSeveral reports whether this host fills a repository, and the cluster has more than one.
 func (r *Role) fillsOneOfSeveral(v *runner.View) bool {
-	return r.fills(v) && len(r.repositories(v)) > 1
+	return r.fills(v) && (v.Size(group) > 1 || len(r.repositories(v)) > 1)
 }
 
 // archivable is the action archivable. It ends the run if a repository has another cluster's backups.

@@ -74,7 +74,7 @@ func (r *Role) filled(v *runner.View) []repository {
 
 // fills reports whether backups are taken by this host, or by it and other members when they
 // lead.
-func (r *Role) fills(v *runner.View) bool { return len(r.filled(v)) > 0 }
+func (r *Role) fills(v *runner.View) bool { return v.Host.In(group) || len(r.filled(v)) > 0 }
 
 // at is where a repository answers, as Perl takes it; "" for a folder.
 func (r *Role) at(p repository) string {

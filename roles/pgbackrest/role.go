@@ -128,7 +128,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	claims := runner.Claims{Packages: packages(v).Names}
 	if r.answers(v) {
 		from := []string{group}
-		if v.Host.In(group) || len(v.Group(group)) == 0 {
+		if v.Host.In(group) || v.Size(group) == 0 {
 			from = []string{"postgres"}
 		}
 		l := layoutOf(v)
@@ -152,7 +152,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 // up a replica, for which strangers must not get in.
 func (r *Role) answers(v *runner.View) bool {
 	certificates := runner.Section[*pki.Role](v)
-	return certificates.On() && (len(v.Group(group)) > 0 || len(v.Group("postgres")) > 1 && certificates.Own())
+	return certificates.On() && (v.Size(group) > 0 || v.Size("postgres") > 1 && certificates.Own())
 }
 
 // Installation returns pgBackRest's packages, unless somebody else's configuration is there, or they

@@ -3,7 +3,6 @@ package pgbackrest
 import (
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
@@ -57,8 +56,9 @@ func (r *Role) validateFolders(v *runner.View) {
 			v.Problem(key, "%s", why)
 		}
 	}
-	if r.SharedFolder != "" && len(v.Group(group)) > 0 {
-		v.Problem("shared_folder", "is for clusters without a host in the group backup, and %s is there: leave one of them out", v.Group(group)[0].Name)
+	if r.SharedFolder != "" && v.Size(group) > 0 {
+		v.Problem("shared_folder", "is for clusters without a host in the group backup, and %s is there: "+
+			"leave one of them out", v.First(group).Name)
 	}
 }
 
@@ -66,15 +66,15 @@ func (r *Role) validateFolders(v *runner.View) {
 func (r *Role) validatePlace(v *runner.View) {
 	certificates := runner.Section[*pki.Role](v)
 	switch {
-	case len(v.Group(group)) > 0 && !certificates.On():
+	case v.Size(group) > 0 && !certificates.On():
 		v.Problem("", "a backup host and the database hosts speak TLS with certificates of the cluster: write the section pki (`pgrun init` makes an authority)")
-	case len(v.Group(group)) > 0 && !certificates.WillBeOwn():
+	case v.Size(group) > 0 && !certificates.WillBeOwn():
 		v.Problem("", "the authority in pki.ca_certificate is below another one, and whoever has a certificate from there could pass for %s, which is the superuser's peer. "+
 			"Give the cluster an authority that is a root itself, such as a mount of its own in Vault; in a running cluster, `pgrun init --next` makes one, and rotate-ca.yml changes over to it. "+
-			"Or keep the backups in S3 or a shared folder, and no host in the group backup", v.Group(group)[0].Name)
+			"Or keep the backups in S3 or a shared folder, and no host in the group backup", v.First(group).Name)
 	case v.Host.In(group) && v.Host.In("postgres"):
 		v.Problem("", "%s is in the groups backup and postgres: its backups would be lost with its data, so take another host", v.Host.Name)
-	case v.Host.In(group) && len(v.Group("postgres")) == 0:
+	case v.Host.In(group) && v.Size("postgres") == 0:
 		v.Problem("", "the cluster has no host in the group postgres, and so nothing to back up")
 	}
 }
@@ -82,11 +82,13 @@ func (r *Role) validatePlace(v *runner.View) {
 // validateAlike reports a host without the repository in S3 that others have: nobody would make
 // that one, and the WAL would wait for it until it is dropped.
 func (r *Role) validateAlike(v *runner.View) {
-	for _, p := range slices.Concat(v.Group(group), v.Group("postgres")) {
-		if there := told(p).S3; there != r.S3.String() {
-			v.Problem("s3", "is %q, and on %s it is %q: all hosts of a cluster have the same repositories, so write it below all", r.S3, p.Name, there)
-			return
-		}
+	type bucket string
+	others := runner.Unlike(v, bucket(r.S3.String()), func(p runner.Peer) bool {
+		return (p.In(group) || p.In("postgres")) && told(p).S3 != r.S3.String()
+	})
+	if len(others) > 0 {
+		v.Problem("s3", "is %q, and on %s it is %q: all hosts of a cluster have the same repositories, "+
+			"so write it below all", r.S3, others[0].Name, told(others[0]).S3)
 	}
 }
 

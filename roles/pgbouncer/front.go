@@ -18,7 +18,15 @@ func front(v *runner.View) bool { return !v.Host.In("postgres") }
 // InFront reports whether poolers of the cluster log in to the leader over the network,
 // and so need a password.
 func InFront(v *runner.View) bool {
-	return slices.ContainsFunc(v.Group("poolers"), func(p runner.Peer) bool { return !p.In("postgres") })
+	return hasPooler(v, false)
+}
+
+// hasPooler reports whether the cluster has a pooler beside a server, or else one that is not.
+func hasPooler(v *runner.View, beside bool) bool {
+	type place bool
+	return runner.PerCluster(v, place(beside), func() bool {
+		return slices.ContainsFunc(v.Group("poolers"), func(p runner.Peer) bool { return p.In("postgres") == beside })
+	})
 }
 
 func (r *Role) validatePlace(v *runner.View) {
@@ -26,7 +34,7 @@ func (r *Role) validatePlace(v *runner.View) {
 	case !front(v):
 	case !v.Host.In("balancers"):
 		v.Problem("", "%s is in the group poolers, and neither in balancers nor in postgres: a pooler runs in front of HAProxy, or beside the server", v.Host.Name)
-	case slices.ContainsFunc(v.Group("poolers"), func(p runner.Peer) bool { return p.In("postgres") }):
+	case hasPooler(v, true):
 		v.Problem("", "%s and database hosts are both in the group poolers: clients would go through two poolers, so take either the balancers or the database hosts out", v.Host.Name)
 	case !encrypts(v):
 		v.Problem("", "%s is a pooler in front of HAProxy, and gets from the leader what PostgreSQL keeps of passwords: that needs TLS, so write the section pki (`pgrun init` makes an authority)", v.Host.Name)

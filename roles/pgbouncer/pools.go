@@ -30,7 +30,7 @@ func taken(name string) bool { return name == "pgbouncer" || name == "pgrun_logi
 
 // limits are the server's, as its role publishes them.
 func limits(v *runner.View) postgres.Told {
-	for _, p := range v.Group("postgres") {
+	for p := range v.Each("postgres") {
 		if told, ok := runner.Published[postgres.Told](p, postgres.Name); ok {
 			return told
 		}
@@ -62,7 +62,7 @@ func formerDatabases(v *runner.View) int {
 // sharing is how many poolers have one server. Those on balancers share it.
 func sharing(v *runner.View) int {
 	if front(v) {
-		return max(1, len(v.Group("poolers")))
+		return max(1, v.Size("poolers"))
 	}
 	return 1
 }

@@ -34,7 +34,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	claims.Ports = append(claims.Ports,
 		runner.Port{Number: r.PrometheusPort, Key: "prometheus_port", What: "Prometheus", Unit: prometheus},
 		runner.Port{Number: r.AlertmanagerPort, Key: "alertmanager_port", What: "Alertmanager", Unit: alertmanager})
-	if len(v.Group(runner.Monitors)) > 1 {
+	if v.Size(runner.Monitors) > 1 {
 		for _, protocol := range []string{"", "udp"} {
 			claims.Ports = append(claims.Ports, runner.Port{
 				Number: r.AlertmanagerPeerPort, Protocol: protocol, Key: "alertmanager_peer_port", What: "Alertmanager for the others", Unit: alertmanager,

@@ -11,7 +11,7 @@ import (
 func synchronous(v *runner.View) modules.File {
 	const name = "pgrun_synchronous_mode"
 	value := "0"
-	if told, ok := rest.PublishedBy(v.Host); ok && told.Synchronous != "off" && len(v.Group("postgres")) > 1 {
+	if told, ok := rest.PublishedBy(v.Host); ok && told.Synchronous != "off" && v.Size("postgres") > 1 {
 		value = "1"
 	}
 	return modules.File{

@@ -58,8 +58,8 @@ func (r *Role) validateParameters(v *runner.View) {
 				"pgrun has no delayed replicas; restore.yml goes back in time")
 		case controlled(lower, value != nil, text) != "":
 			v.Problem(key, "%s", controlled(lower, value != nil, text))
-		case unwise(lower, strings.ToLower(text), len(v.Group("postgres"))) != "":
-			v.Warning(key, "%s", unwise(lower, strings.ToLower(text), len(v.Group("postgres"))))
+		case unwise(lower, strings.ToLower(text), v.Size("postgres")) != "":
+			v.Warning(key, "%s", unwise(lower, strings.ToLower(text), v.Size("postgres")))
 		}
 	}
 	r.validateReserved(v)

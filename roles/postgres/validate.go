@@ -86,7 +86,11 @@ func reserved(name string) string {
 
 // taken says why a role of this cluster cannot be named so; "" is that it can.
 func taken(v *runner.View, name string) string {
-	claimed, _ := Claimed(v)
+	type claimedRoles struct{}
+	claimed := runner.PerCluster(v, claimedRoles{}, func() []DatabaseRole {
+		roles, _ := Claimed(v)
+		return roles
+	})
 	if slices.ContainsFunc(claimed, func(own DatabaseRole) bool { return own.Name == name }) {
 		return "is a role that pgrun makes for its own use"
 	}
