@@ -18,6 +18,10 @@ func (r *Role) shared(pg *postgres.Role) rest.Shared {
 	}
 	all := r.settings(pg)
 	parameters := all["postgresql"]
+	// The role postgres refuses this one and names the right key. Advice to write it for all would mislead.
+	below, _ := parameters.(settings)
+	each, _ := below["parameters"].(settings)
+	delete(each, delayKey)
 	delete(all, "postgresql")
 	delete(all, recordKey)
 	if len(r.Slots) > 0 {

@@ -166,12 +166,13 @@ func (r *Role) render(o *runner.Observer, machine postgres.Machine) ([]byte, err
 			PrePromote: hasRoom(paths.Data), BeforeStop: beforeStop(paths),
 		},
 		Watchdog: watchdogConfig{Mode: r.Watchdog, Device: r.WatchdogDevice, SafetyMargin: r.margin(), Identity: r.identity},
-		Tags:     r.Tags.wanted(),
+		Tags:     r.tags().wanted(),
 	}
 	if archive := o.Host.Archive(); archive != nil {
 		f.PostgreSQL.CreateReplica = []string{fromBackup, "basebackup"}
 		f.PostgreSQL.FromBackup = map[string]any{"command": archive.Copy, "keep_data": true}
 	}
+	r.delay(&f.PostgreSQL)
 	f.between(o.View)
 	text, err := yaml.Marshal(f)
 	return append([]byte(conf.Written), text...), err

@@ -16,7 +16,10 @@ import (
 // gate returns the conditions for taking a member out: the rest of the cluster
 // must be healthy.
 func (r *Role) gate(v *runner.View) health.Gate {
-	return health.Gate{Members: groupNames(v), Synchronous: r.waitsForStandby(v), Tags: map[string]map[string]any{v.Host.Name: r.Tags.wanted()}}
+	return health.Gate{
+		Members: groupNames(v), Delayed: rest.Delayed(v), Synchronous: r.waitsForStandby(v),
+		Tags: map[string]map[string]any{v.Host.Name: r.tags().wanted()},
+	}
 }
 
 // inspect asks all members, and returns the gate that judges what they say. Where a
@@ -159,7 +162,7 @@ func (x *transaction) refused(host string, longest int) error {
 func (r *Role) closing(ctx context.Context, t *runner.Target) error {
 	g, snapshot := r.inspectForGate(ctx, t.Observer)
 	refusals := g.Refusals(snapshot)
-	refusals = append(refusals, health.Unequal(snapshot)...)
+	refusals = append(refusals, health.Unequal(snapshot, g.Delayed...)...)
 	versions, err := apt.Offers(ctx, t, packageNames(t.View)...)
 	if err != nil {
 		return err

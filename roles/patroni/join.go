@@ -131,5 +131,6 @@ func membership(ctx context.Context, r modules.Reader, v *runner.View) (missing 
 	if slices.Contains(rest.TakeSnapshot(ctx, r, v.Group("postgres")).Senders(), rest.Sender{Name: m.Name, State: "streaming"}) {
 		return "", false, nil
 	}
-	return "no member streams to it", false, nil
+	missing, err = unstreamed(ctx, r, v)
+	return missing, false, err
 }

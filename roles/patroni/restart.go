@@ -32,17 +32,24 @@ func (r *Role) restartDue(ctx context.Context, o *runner.Observer) (string, erro
 	if why, err := askedFor(o.Given, n); err != nil || why != "" {
 		return why, err
 	}
+	return r.settingsDue(ctx, o, n)
+}
+
+// settingsDue says for which settings PostgreSQL needs a restart.
+func (r *Role) settingsDue(ctx context.Context, o *runner.Observer, n rest.Node) (why string, err error) {
+	names := sortedNames(n.Reason)
 	if !n.PendingRestart {
-		names, err := wouldRestart(ctx, o)
-		if err != nil || len(names) == 0 {
+		if names, err = wouldRestart(ctx, o); err != nil || len(names) == 0 {
 			return "", err
 		}
-		return "PostgreSQL needs a restart for " + strings.Join(names, ", "), nil
 	}
-	if len(n.Reason) == 0 {
+	if later, err := r.onlyAwaitsReplay(ctx, o, n, names); err != nil || later {
+		return "", err
+	}
+	if len(names) == 0 {
 		return "PostgreSQL needs a restart for its settings", nil
 	}
-	return "PostgreSQL needs a restart for " + strings.Join(sortedNames(n.Reason), ", "), nil
+	return "PostgreSQL needs a restart for " + strings.Join(names, ", "), nil
 }
 
 // askedFor reports whether the operator wants a restart although none is due. The
@@ -110,18 +117,22 @@ func (r *Role) restart(ctx context.Context, t *runner.Target, out *outage) error
 			return err
 		}
 	}
-	return t.Ensure(ctx, nonePending(t))
+	return t.Ensure(ctx, r.nonePending(t))
 }
 
-func nonePending(t *runner.Target) modules.Module {
+func (r *Role) nonePending(t *runner.Target) modules.Module {
 	return modules.Until{Name: "no restart is pending", Deadline: settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 		n, err := rest.Of(t.Host).Node(ctx, reader)
 		if err != nil {
 			return "", err
 		}
-		if n.PendingRestart {
-			return "PostgreSQL still needs a restart for " + strings.Join(sortedNames(n.Reason), ", "), nil
+		if !n.PendingRestart {
+			return "", nil
 		}
-		return "", nil
+		now := &runner.Observer{View: t.View, Reader: reader, Facts: t.Facts}
+		if later, err := r.onlyAwaitsReplay(ctx, now, n, sortedNames(n.Reason)); err != nil || later {
+			return "", err
+		}
+		return "PostgreSQL still needs a restart for " + strings.Join(sortedNames(n.Reason), ", "), nil
 	}}
 }

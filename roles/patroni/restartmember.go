@@ -39,7 +39,7 @@ func (r *Role) restartMember(ctx context.Context, t *runner.Target, out *outage,
 }
 
 func (r *Role) beforeStop(ctx context.Context, t *runner.Target, leads bool) error {
-	if !leads {
+	if !leads && !r.delayed() {
 		if err := r.waitForLowered(ctx, t); err != nil {
 			return err
 		}

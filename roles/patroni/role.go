@@ -8,6 +8,7 @@ package patroni
 
 import (
 	"net/netip"
+	"time"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
@@ -113,6 +114,10 @@ type Role struct {
 	// this consent a switchover, restart or upgrade of their leader is refused. For
 	// one run: -e '{patroni: {lose_slots: [cdc]}}'.
 	LoseSlots []string `yaml:"lose_slots"`
+	// Makes this host a delayed replica, which replays each commit so much later: 1h. It
+	// implies the tags nofailover, noloadbalance and nosync, and synchronous_mode auto
+	// does not count the host. Write it for one host. See docs/delayed-replica.md.
+	RecoveryMinApplyDelay time.Duration `yaml:"recovery_min_apply_delay"`
 	// Patroni's tags, which set this host apart from the other members.
 	Tags Tags `yaml:"tags"`
 	// What happens to unmanaged settings. The inventory does not describe them:
@@ -193,6 +198,7 @@ func (r *Role) Publish(v *runner.View) any {
 	return rest.Published{
 		REST: r.address(v, v.Host.Address), PostgresPort: postgres.Port, RTO: r.RTO, Shared: r.shared(postgres),
 		RESTPort: r.RestPort, Synchronous: r.publishedMode(v), DataDir: postgres.DataDir,
+		Delay: r.RecoveryMinApplyDelay, Auto: r.SynchronousMode == synchronousAuto,
 	}
 }
 

@@ -37,11 +37,7 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 	member, known := snapshot.Clusters[o.Host.Name].Member(o.Host.Name)
 	status.Add("role", shownRole(node, member))
 	status.Add("state", stateOf(node, member))
-	lag := "-"
-	if known && !node.Primary() && member.Lag >= 0 {
-		lag = fmt.Sprintf("%.1f MB", float64(member.Lag)/1e6)
-	}
-	status.Add("lag", lag)
+	status.Add("lag", shownLag(node, member, known))
 	if node.Timeline > 0 {
 		status.Add("timeline", strconv.Itoa(node.Timeline))
 	}
@@ -52,15 +48,28 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 	}
 	status.Add("tags", strings.Join(tagsOn(node), " "))
 	status.Faults = slices.Concat(status.Faults, gate.Faults(snapshot), health.Versions(snapshot))
-	explain(ctx, o, node, snapshot, &status)
+	excused, err := r.delayStatus(ctx, o, node, member.Streams(snapshot.Senders()), &status)
+	if err != nil {
+		return status, err
+	}
+	if !excused {
+		explain(ctx, o, node, snapshot, &status)
+	}
+	faults, err := ownFaults(ctx, o, node)
+	status.Faults = append(status.Faults, faults...)
+	return status, err
+}
+
+// ownFaults returns what only this host can know.
+func ownFaults(ctx context.Context, o *runner.Observer, node rest.Node) (all []string, err error) {
 	for _, look := range []func(context.Context, *runner.Observer, rest.Node) ([]string, error){unread, unarchived, diverted} {
 		faults, err := look(ctx, o, node)
-		status.Faults = append(status.Faults, faults...)
+		all = append(all, faults...)
 		if err != nil {
-			return status, err
+			return all, err
 		}
 	}
-	return status, nil
+	return all, nil
 }
 
 // restore says that a restore has not ended. If etcd does not answer, its own status says so.
@@ -108,6 +117,13 @@ func unread(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, 
 		}
 	}
 	return faults, err
+}
+
+func shownLag(n rest.Node, m rest.Member, known bool) string {
+	if !known || n.Primary() || m.Lag < 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.1f MB", float64(m.Lag)/1e6)
 }
 
 func shownRole(n rest.Node, m rest.Member) string {

@@ -38,6 +38,9 @@ func strikeRank(ctx context.Context, o *runner.Observer) (int, error) {
 	if m, _ := c.Member(o.Host.Name); err != nil || m.Synchronous() {
 		return 0, err
 	}
+	if rest.Delay(o.Host) > 0 { // nobody would miss it
+		return 2, nil
+	}
 	return 1, nil
 }
 

@@ -14,6 +14,10 @@ import (
 )
 
 func (r *Role) switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
+	if to := o.Given["to"]; slices.Contains(rest.Delayed(o.View), to) {
+		return "", runner.Refuse("%s cannot take over: it is a delayed replica. Name another host, or remove "+
+			"patroni.%s from it and run site.yml first", to, delayKey)
+	}
 	c, err := rest.Of(o.Host).Cluster(ctx, o)
 	leader := c.Leader()
 	if leader == "" {
@@ -60,6 +64,7 @@ func (r *Role) handOver(ctx context.Context, t *runner.Target, out *outage) erro
 // switchover makes the best suitable replica the leader, and waits until this host
 // streams from it.
 func (r *Role) switchover(ctx context.Context, t *runner.Target, out *outage, choice health.Successor) error {
+	choice.Delayed = rest.Delayed(t.View)
 	if err := r.beforeSwitchover(ctx, t, choice); err != nil {
 		return err
 	}

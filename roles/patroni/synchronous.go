@@ -25,7 +25,7 @@ const quorumSince = 4
 
 // waitsForStandby reports whether commits wait for a standby.
 func (r *Role) waitsForStandby(v *runner.View) bool {
-	return r.SynchronousMode != synchronousOff && (r.SynchronousMode != synchronousAuto || survivesLoss(v))
+	return r.SynchronousMode != synchronousOff && (r.SynchronousMode != synchronousAuto || rest.SurvivesLoss(v))
 }
 
 // publishedMode decides auto as far as the inventory can: whether commits wait for a standby.
@@ -33,7 +33,7 @@ func (r *Role) publishedMode(v *runner.View) string {
 	switch {
 	case r.SynchronousMode != synchronousAuto:
 		return r.SynchronousMode
-	case survivesLoss(v):
+	case rest.SurvivesLoss(v):
 		return synchronousOn
 	}
 	return synchronousOff
@@ -47,9 +47,14 @@ func modeIsOff(ctx context.Context, reader modules.Reader, member runner.Peer) b
 	return err == nil && (mode == nil || rest.Meaning(mode) == synchronousOff)
 }
 
-// survivesLoss reports whether a standby that confirms commits is left when
-// one member is lost.
-func survivesLoss(v *runner.View) bool { return v.Size("postgres") >= 3 }
+// besideDelayed explains a number of standbys that leaves out delayed replicas.
+func besideDelayed(v *runner.View) string {
+	names := rest.Delayed(v)
+	if len(names) == 0 {
+		return ""
+	}
+	return ": no commit waits for a delayed replica (" + strings.Join(names, ", ") + ")"
+}
 
 // with returns the role with a mode that was decided.
 func (r *Role) with(mode string) *Role {
@@ -63,7 +68,7 @@ func (r *Role) withOwnMode(ctx context.Context, o *runner.Observer) (*Role, erro
 	if r.SynchronousMode != synchronousAuto {
 		return r, nil
 	}
-	if !survivesLoss(o.View) {
+	if !rest.SurvivesLoss(o.View) {
 		return r.with(synchronousOff), nil
 	}
 	packages, err := apt.InstalledPackages(ctx, o)
@@ -80,7 +85,7 @@ func (r *Role) withCommonMode(ctx context.Context, o *runner.Observer) (*Role, e
 	if r.SynchronousMode != synchronousAuto {
 		return r, nil
 	}
-	if !survivesLoss(o.View) {
+	if !rest.SurvivesLoss(o.View) {
 		return r.with(synchronousOff), nil
 	}
 	seen := rest.TakeSnapshot(ctx, o, o.Group("postgres"))

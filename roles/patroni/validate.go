@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -49,6 +50,7 @@ func (r *Role) Validate(v *runner.View) {
 	validateName(v)
 	r.validateSlots(v)
 	r.validateTags(v)
+	r.validateDelay(v)
 	r.validateWithout(v)
 	r.validateAlike(v)
 	if v.Size("etcd") == 0 {
@@ -146,7 +148,7 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 
 func (r *Role) validateSynchronous(v *runner.View) {
 	modes := []string{synchronousAuto, synchronousOff, synchronousOn, synchronousQuorum}
-	standbys := v.Size("postgres") - 1
+	standbys := max(rest.Undelayed(v)-1, 0)
 	switch {
 	case !slices.Contains(modes, r.SynchronousMode):
 		v.Problem("synchronous_mode", "%q is not a mode; write auto, off, on or quorum", r.SynchronousMode)
@@ -155,7 +157,8 @@ func (r *Role) validateSynchronous(v *runner.View) {
 			v.Problem("synchronous_mode_strict", "has no meaning while synchronous_mode is off (auto is, with fewer than three hosts)")
 		}
 	case r.SynchronousNodeCount > standbys:
-		v.Problem("synchronous_node_count", "%d standbys are asked for and the cluster has %d", r.SynchronousNodeCount, standbys)
+		v.Problem("synchronous_node_count", "%d standbys are asked for and the cluster has %d%s",
+			r.SynchronousNodeCount, standbys, besideDelayed(v))
 	case r.SynchronousModeStrict && r.SynchronousNodeCount == standbys:
 		v.Warning("synchronous_mode_strict", "the loss of any standby stops all commits: let there be more standbys than synchronous_node_count")
 	}

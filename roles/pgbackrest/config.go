@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -172,7 +173,7 @@ func (r *Role) servers(f *file, v *runner.View) {
 		return
 	}
 	for _, p := range v.Group("postgres") {
-		if p.Name != v.Host.Name {
+		if p.Name != v.Host.Name && rest.Delay(p) == 0 { // a backup would wait for the replay of a delayed replica
 			add(p)
 			set("host", p.Address)
 			r.tls(f, v, fmt.Sprintf("pg%d-host", number), told(p).Answers)

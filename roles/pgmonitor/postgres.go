@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -22,6 +23,7 @@ var queriesText string
 func queries(v *runner.View) modules.Template {
 	return modules.Template{Path: queriesPath, Text: queriesText, Attributes: modules.Root(0o644), Data: map[string]any{
 		"Major": runner.Section[*cluster.Role](v).PostgresVersion, "Statements": countsStatements(v),
+		"Delayed": rest.Delay(v.Host) > 0,
 	}}
 }
 

@@ -55,7 +55,7 @@ func (r *Role) validateParameters(v *runner.View) {
 			v.Problem(key, "%v", err)
 		case lower == "recovery_min_apply_delay" && strings.ContainsAny(text, "123456789"):
 			v.Problem(key, "cannot be set here: every replica would lag by it, also the one that has to take over. "+
-				"pgrun has no delayed replicas; restore.yml goes back in time")
+				"For a delayed replica, write patroni.recovery_min_apply_delay for that host")
 		case controlled(lower, value != nil, text) != "":
 			v.Problem(key, "%s", controlled(lower, value != nil, text))
 		case unwise(lower, strings.ToLower(text), v.Size("postgres")) != "":

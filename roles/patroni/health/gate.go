@@ -25,6 +25,9 @@ type Gate struct {
 	ModeOff     bool     // there can be none: the cluster runs with synchronous_mode off
 	Tags        map[string]map[string]any
 	Spared      string // the replica to restart, which need not be healthy
+	// Delayed are the delayed replicas of the inventory. They only have to run: they are behind on purpose,
+	// and stream again only when they have replayed the WAL that they have.
+	Delayed []string
 }
 
 // Refusals returns the conditions that a snapshot does not meet, each with what to
@@ -147,6 +150,9 @@ func (g Gate) member(m rest.Member, cluster rest.Cluster, senders []rest.Sender)
 	add := func(format string, args ...any) { refusals = append(refusals, m.Name+" "+fmt.Sprintf(format, args...)) }
 	if scheduled := m.Scheduled(); scheduled != "" {
 		add("has a restart scheduled (%s): wait for it, or `patronictl flush <cluster> restart`", scheduled)
+	}
+	if slices.Contains(g.Delayed, m.Name) {
+		return refusals // nor do its tags count: a leader gets them only after it has handed over
 	}
 	for _, tag := range []string{"nofailover", "nosync", "noloadbalance"} {
 		if wanted := g.Tags[m.Name]; wanted != nil && rest.On(m.Tags[tag]) != rest.On(wanted[tag]) {

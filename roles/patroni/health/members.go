@@ -34,11 +34,12 @@ func Followed(snapshot rest.Snapshot, previous string, timeline int) string {
 	return ""
 }
 
-// Unequal returns the differences between the members, and what is pending.
-func Unequal(snapshot rest.Snapshot) []string {
+// Unequal returns the differences between the members, and what is pending. A delayed
+// replica may have to wait with its restart.
+func Unequal(snapshot rest.Snapshot, delayed ...string) []string {
 	var refusals []string
 	for _, name := range slices.Sorted(maps.Keys(snapshot.Nodes)) {
-		if snapshot.Nodes[name].PendingRestart {
+		if snapshot.Nodes[name].PendingRestart && !slices.Contains(delayed, name) {
 			refusals = append(refusals, name+" needs a restart of PostgreSQL: run site.yml")
 		}
 	}

@@ -45,8 +45,8 @@ func (d Removal) Refusals() []string {
 	return refusals
 }
 
-// standbys counts the replicas that stay and have caught up, and those of them for which a
-// commit can wait.
+// standbys counts the replicas that stay and have caught up: those that may lead, and those
+// for which a commit can wait.
 func (d Removal) standbys(c rest.Cluster) (all, synchronous int) {
 	leader := c.Leader()
 	lead, _ := c.Member(leader)
@@ -54,7 +54,9 @@ func (d Removal) standbys(c rest.Cluster) (all, synchronous int) {
 		if m.Name == d.Departing || m.Name == leader || Behind(m, lead, d.Snapshot.Senders()) != "" {
 			continue
 		}
-		all++
+		if !rest.On(m.Tags["nofailover"]) {
+			all++
+		}
 		if d.confirms(leader, m) {
 			synchronous++
 		}

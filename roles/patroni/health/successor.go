@@ -14,6 +14,7 @@ import (
 type Successor struct {
 	Suitable func(rest.Node) bool // nil means that all are
 	Named    string               // by the operator; "" means the best one
+	Delayed  []string             // by the inventory, although they may not have their tags yet
 	// Due reports whether a restart is due on a replica when the leader hands
 	// over. nil means what the replica says of itself now.
 	Due func(name string) bool
@@ -91,6 +92,8 @@ func (s Successor) OutOfQuorum(c rest.Cluster, snapshot rest.Snapshot) []string 
 func (s Successor) unfit(m rest.Member, snapshot rest.Snapshot) string {
 	node, answers := snapshot.Nodes[m.Name]
 	switch {
+	case slices.Contains(s.Delayed, m.Name):
+		return "is a delayed replica (patroni.recovery_min_apply_delay)"
 	case !answers:
 		return "does not answer on its REST API"
 	case rest.On(m.Tags["nofailover"]):

@@ -139,6 +139,10 @@ type Published struct {
 	// leader is replaced: fast, norm, safe, wide.
 	RTO    string
 	Shared Shared
+	// Delay is that of a delayed replica.
+	Delay time.Duration `json:",omitempty"`
+	// Auto says that Synchronous follows from the number of members: see SynchronousMode.
+	Auto bool `json:",omitempty"`
 
 	// Programs read these through package published.
 	RESTPort    int

@@ -163,7 +163,10 @@ func (j *job) host(ctx context.Context) (string, error) {
 	}
 	name := j.Given["host"]
 	for _, p := range members {
-		if name == "" || p.Name == name {
+		switch delayed := rest.Delay(p) > 0; {
+		case delayed && p.Name == name:
+			return "", runner.Refuse("%s is a delayed replica, which never leads: name another host", name)
+		case !delayed && (name == "" || p.Name == name):
 			return p.Name, nil
 		}
 	}

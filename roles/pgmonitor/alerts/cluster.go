@@ -9,6 +9,15 @@ const leads = `max by (cluster, instance) ({__name__=~"patroni_(primary|master)"
 // later. Nobody reads from those, and they keep WAL while the replica itself is behind.
 const ofLeader = ` unless on (cluster, instance) patroni_replica == 1`
 
+// A delayed replica is behind on purpose. It streams again only when it has replayed the WAL that it has, and
+// it knows the exporter's role only when the delay is over: Patroni tells whether it runs.
+const (
+	unlessDelayed     = ` unless on (cluster, member) pgrun_replay_delay_seconds`
+	unlessReplaying   = ` unless on (cluster, instance) pg_delay_replaying == 1`
+	unlessDelayedRuns = ` unless on (cluster, instance) ` +
+		`(patroni_postgres_running == 1 and on (cluster, instance) pgrun_replay_delay_seconds)`
+)
+
 func leadership() []Alert {
 	return []Alert{
 		{
@@ -90,7 +99,7 @@ func replication() []Alert {
 	return []Alert{
 		{
 			Name: "PostgresDown", Severity: Critical, For: 2 * time.Minute,
-			Expression: `max by (cluster, instance) (pg_up) < 1`,
+			Expression: `max by (cluster, instance) (pg_up` + unlessDelayedRuns + `) < 1`,
 			Summary:    "PostgreSQL on {{ $labels.instance }} does not answer",
 			Meaning:    "The cluster has one member fewer. Losing another may stop writes or lose commits.",
 			Runbook: "Run `pgrun status`, and read `journalctl -u patroni` and /var/log/postgresql on {{ $labels.instance }}. `pgrun site.yml` starts what is stopped; " +
@@ -98,7 +107,7 @@ func replication() []Alert {
 		},
 		{
 			Name: "ReplicaNotStreaming", Severity: Warning, For: 2 * time.Minute,
-			Expression: `min by (cluster, instance) (pg_recovery_streaming) < 1`,
+			Expression: `min by (cluster, instance) (pg_recovery_streaming` + unlessReplaying + `) < 1`,
 			Summary:    "The replica {{ $labels.instance }} does not follow the leader",
 			Meaning:    "The replica falls behind, and cannot take over.",
 			Runbook: "Read the end of PostgreSQL's log on {{ $labels.instance }}. If the WAL that it needs is gone (\"requested WAL segment has already been removed\"), " +
@@ -106,7 +115,7 @@ func replication() []Alert {
 		},
 		{
 			Name: "ReplicationLag", Severity: Warning, For: 5 * time.Minute,
-			Expression: `max by (cluster, member) (pg_replication_lag_bytes{state="streaming"}) > 1e8`,
+			Expression: `max by (cluster, member) (pg_replication_lag_bytes{state="streaming"}` + unlessDelayed + `) > 1e8`,
 			Summary:    "{{ $labels.member }} is {{ $value | humanize1024 }}B behind",
 			Meaning:    "Balancers send the replica no readers, and it cannot take over (patroni.maximum_lag_on_failover).",
 			Runbook:    "Look for a long query on the replica, for a slow disk or network, and for a job that writes much. The lag ends by itself when that does.",

@@ -55,3 +55,23 @@ tests:
       - {series: 'pg_replication_lag_bytes{cluster="switched", instance="db2", member="db1", state="streaming", sync_state="sync"}', values: '_x9 0x21'}
     promql_expr_test:
       - {eval_time: 25m, expr: 'count(count_over_time(ALERTS{alertname="NoSynchronousStandby", alertstate="firing"}[25m]))'}
+
+  - name: db3 is delayed and runs out of WAL after 15 minutes, db2 is not delayed
+    interval: 1m
+    input_series:
+      - {series: 'pgrun_replay_delay_seconds{cluster="a", instance="db3", member="db3"}', values: '3600x30'}
+      - {series: 'pg_replication_lag_bytes{cluster="a", instance="db1", member="db2", state="streaming"}', values: '1000000000x30'}
+      - {series: 'pg_replication_lag_bytes{cluster="a", instance="db1", member="db3", state="streaming"}', values: '1000000000x30'}
+      - {series: 'pg_recovery_streaming{cluster="a", instance="db3"}', values: '0x30'}
+      - {series: 'pg_delay_replaying{cluster="a", instance="db3"}', values: '1x15 0x15'}
+      - {series: 'pg_up{cluster="a", instance="db3"}', values: '0x30'}
+      - {series: 'patroni_postgres_running{cluster="a", instance="db3"}', values: '1x15 0x15'}
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname, member) (ALERTS{alertname=~"Replica.*|PostgresDown"})
+        exp_samples: [{labels: '{alertname="ReplicationLag", member="db2"}', value: 1}]
+      - eval_time: 25m
+        expr: count by (alertname) (ALERTS{alertname=~"Replica.*|PostgresDown", instance="db3", alertstate="firing"})
+        exp_samples:
+          - {labels: '{alertname="ReplicaNotStreaming"}', value: 1}
+          - {labels: '{alertname="PostgresDown"}', value: 1}
