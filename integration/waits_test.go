@@ -66,16 +66,18 @@ func lostSlot(t *testing.T, c *cluster, leader, replica *lab.Host) {
 	c.whole(t, time.Minute)
 }
 
+// failedCopy damages the replica's data, and leaves a file in the leader's that only root can read.
 func failedCopy(t *testing.T, c *cluster, leader, replica *lab.Host) {
-	folders := []string{"install", "-d", "-o", "postgres", "-g", "postgres", "/srv/space", "/srv/space/x"}
-	on(t, leader, folders...)
-	sql(t, leader, "ALTER ROLE postgres SET synchronous_commit = local")
-	sql(t, leader, "CREATE TABLESPACE space LOCATION '/srv/space/x'")
-	c.statusSays(t, `PostgreSQL does not start; the server said: directory "/srv/space/x" does not exist`)
-	const cause = `pg_basebackup: error: could not create directory "/srv/space": Permission denied`
+	data := sql(t, leader, "SHOW data_directory")
+	on(t, replica, "systemctl", "stop", "patroni")
+	on(t, replica, "rmdir", data+"/pg_twophase")
+	on(t, replica, "systemctl", "start", "patroni")
+	c.statusSays(t, `PostgreSQL does not start; the server said: could not open directory "pg_twophase"`)
+	on(t, leader, "install", "-m", "0600", "/etc/hostname", data+"/stray")
+	const cause = `could not open file "./stray": Permission denied`
 	pgrun(t, "reinit.yml", "-i", c.Inventory(), "-e", "host="+replica.Name).want(t, 2).says(t, cause).endedEarly(t)
 	c.statusSays(t, cause)
-	on(t, replica, folders...)
+	on(t, leader, "rm", data+"/stray")
 	c.whole(t, time.Minute)
 }
 
@@ -95,7 +97,6 @@ func (c *cluster) statusSays(t *testing.T, cause string) {
 	eventually(t, time.Minute, func(context.Context) error {
 		r := pgrun(t, "status", "-i", c.Inventory())
 		if r.code != gateRefused || !strings.Contains(strings.Join(strings.Fields(r.stdout), " "), cause) {
-			time.Sleep(2 * time.Second)
 			return errors.New(r.stdout + r.stderr)
 		}
 		t.Log(r.stdout)

@@ -32,6 +32,9 @@
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: finish}]
+- name: locales of the restored databases
+  hosts: postgres
+  roles: [{role: patroni, action: locales}]
 - name: the archive goes on
   hosts: all
   roles: [{role: pgbackrest, action: archive}]

@@ -10,6 +10,12 @@
   tags: [always]
   roles: [{action: check}]
 
+# All running members have a locale before the leader uses it.
+- name: locales
+  hosts: all
+  tags: [postgres, patroni]
+  roles: [{action: locales}]
+
 - name: apply
   hosts: all
   roles: [{action: apply}]

@@ -19,6 +19,7 @@ The page is made from the source by ` + "`make generate`" + `.
 An action is what a role does in a play of its own. The built-in playbooks run them:
 
 - ` + "`site.yml`" + `: ` + "`check`" + ` refuses a run that would do harm, before anything is changed.
+  ` + "`locales`" + ` gives running members the [locales](locales.md) of the databases.
   ` + "`replace`" + ` adds a member of etcd that has no data. ` + "`verify`" + ` compares once more what
   runs with the inventory. ` + "`admit`" + ` lets applications into a new cluster, unless a repository has
   the backups of another. ` + "`restart`" + ` makes the restarts that are due.

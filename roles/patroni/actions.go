@@ -34,6 +34,7 @@ const sickRank = -2
 func (r *Role) Actions() []runner.Action {
 	return []runner.Action{
 		{Name: "check", Unanimous: true, Do: r.members},
+		{Name: "locales", Unanimous: true, Do: r.serverLocales},
 		{Name: "status", Show: r.status},
 		{Name: "ready", Do: r.ready},
 		{Name: "healthy", Do: func(ctx context.Context, t *runner.Target) error { return r.healthy(ctx, t.Observer) }},

@@ -78,6 +78,9 @@ func (r *Role) refuse(ctx context.Context, t *runner.Target, paths postgres.Path
 // configure writes Patroni's files and starts it. loading says whether Patroni has
 // something new to load.
 func (r *Role) configure(ctx context.Context, t *runner.Target, pg *postgres.Role, paths postgres.Paths) (loading bool, err error) {
+	if err := r.ensureLocales(ctx, t); err != nil {
+		return false, err
+	}
 	if err := r.fence().Ensure(ctx, t); err != nil {
 		return false, err
 	}

@@ -137,13 +137,13 @@ func (r *Role) render(o *runner.Observer, machine postgres.Machine) ([]byte, err
 		Etcd3: etcdOf(o.View),
 		Bootstrap: bootstrap{
 			DCS: r.settings(pg).withoutRemoved(),
-			InitDB: []any{
+			InitDB: append([]any{
 				"data-checksums",
 				map[string]string{"encoding": "UTF8"},
 				map[string]string{"locale": r.Locale},
 				map[string]string{"auth-local": "peer"},
 				map[string]string{"auth-host": "scram-sha-256"},
-			},
+			}, r.providerOptions()...),
 		},
 		PostgreSQL: postgresql{
 			Listen:         fmt.Sprintf("%s:%d", listen(o.Host), pg.Port),

@@ -38,6 +38,9 @@ func (r *Role) verify(ctx context.Context, t *runner.Target) error {
 	if err := r.leadAfterAll(ctx, t); err != nil {
 		return err
 	}
+	if err := r.serverLocales(ctx, t); err != nil { // of a server that has only just started
+		return err
+	}
 	if err := r.verifyWatchdog(ctx, t); err != nil {
 		return err
 	}

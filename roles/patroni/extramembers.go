@@ -64,6 +64,9 @@ func (r *Role) members(ctx context.Context, t *runner.Target) error {
 	if err := r.refuseDelayedLeader(ctx, t.Observer); err != nil {
 		return err
 	}
+	if err := r.refuseLocales(ctx, t); err != nil {
+		return err
+	}
 	var keys map[string]memberKey
 	known, err := api.Known(ctx, t, "members of Patroni", conf.Unit, func(ctx context.Context, now modules.Reader) (err error) {
 		keys, err = r.memberKeys(ctx, now.Get, t.View)

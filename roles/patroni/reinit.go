@@ -49,6 +49,9 @@ func (r *Role) reinit(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
+	if err := r.ensureLocales(ctx, t); err != nil {
+		return err
+	}
 	if before.Copies() {
 		t.Skip(ctx, copyStep, "it is being copied already: another request would start over")
 	} else if err := t.Ensure(ctx, r.copyFromLeader(t)); err != nil || t.Check {
@@ -62,8 +65,10 @@ func (r *Role) reinit(ctx context.Context, t *runner.Target) error {
 	}
 	watch := r.watchStart(t.View)
 	watch.Grace = t.Patience / 8 // this run changes nothing on the leader, but that may restart
-	_, err = awaitMember(ctx, t, "this host is a member again", watch, begun)
-	return err
+	if _, err = awaitMember(ctx, t, "this host is a member again", watch, begun); err != nil {
+		return err
+	}
+	return r.serverLocales(ctx, t)
 }
 
 const copyStep = "copy the data from the leader"

@@ -8,6 +8,7 @@ package patroni
 
 import (
 	"net/netip"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/config"
@@ -86,8 +87,17 @@ type Role struct {
 	SynchronousNodeCount int `yaml:"synchronous_node_count"`
 
 	// The locale of a new cluster; an existing one keeps its own. C.UTF-8 sorts by
-	// code point, so no update of the system's libraries can spoil an index.
+	// code point, so no update of the system's libraries can spoil an index. pgrun
+	// generates any other on every host.
 	Locale string `yaml:"locale"`
+	// Who sorts and classifies text in a new cluster: libc, icu or builtin. It follows
+	// from icu_locale or builtin_locale; without them it is libc.
+	LocaleProvider string `yaml:"locale_provider"`
+	// ICU's locale of a new cluster, as a language tag: sv-SE, de-u-co-phonebk.
+	ICULocale string `yaml:"icu_locale"`
+	// PostgreSQL's own locale of a new cluster: C or C.UTF-8, which need version 17, or
+	// PG_UNICODE_FAST, which needs 18.
+	BuiltinLocale string `yaml:"builtin_locale"`
 	// Whether the leader has a watchdog, which restarts the host when Patroni hangs.
 	// Without one, PostgreSQL could go on taking writes there while another member leads.
 	// automatic uses the host's, or else the kernel's (softdog), which pgrun loads; a
@@ -199,6 +209,7 @@ func (r *Role) Publish(v *runner.View) any {
 		REST: r.address(v, v.Host.Address), PostgresPort: postgres.Port, RTO: r.RTO, Shared: r.shared(postgres),
 		RESTPort: r.RestPort, Synchronous: r.publishedMode(v), DataDir: postgres.DataDir,
 		Delay: r.RecoveryMinApplyDelay, Auto: r.SynchronousMode == synchronousAuto,
+		Locales: strings.Join(r.namedLocales(postgres), " "),
 	}
 }
 

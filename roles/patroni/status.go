@@ -62,7 +62,9 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 
 // ownFaults returns what only this host can know.
 func ownFaults(ctx context.Context, o *runner.Observer, node rest.Node) (all []string, err error) {
-	for _, look := range []func(context.Context, *runner.Observer, rest.Node) ([]string, error){unread, unarchived, diverted} {
+	for _, look := range []func(context.Context, *runner.Observer, rest.Node) ([]string, error){
+		unread, unarchived, diverted, lackingLocales,
+	} {
 		faults, err := look(ctx, o, node)
 		all = append(all, faults...)
 		if err != nil {

@@ -46,6 +46,7 @@ func (r *Role) Validate(v *runner.View) {
 	if !localeForm.MatchString(r.Locale) {
 		v.Problem("locale", "%q is not a locale; write one such as C.UTF-8", r.Locale)
 	}
+	r.localeChoice().Validate(v, "", clusterSection(v).PostgresVersion)
 	r.validateModes(v)
 	validateName(v)
 	r.validateSlots(v)

@@ -31,12 +31,12 @@ func (r *Role) Actions() []runner.Action {
 	return append(append(actions, service.Reload(r.service),
 		runner.Action{Name: "check", Wanted: func(v *runner.View) bool { return r.fills(v) || len(r.common(v)) > 0 }, Unanimous: true, Do: r.check},
 		runner.Action{Name: "archivable", Wanted: r.fillsOneOfSeveral, Unanimous: true, Do: r.archivable},
-		runner.Action{Name: "archive", Wanted: r.Wanted, Alike: installed, Do: r.archive},
+		runner.Action{Name: "archive", Wanted: r.Wanted, Alike: installed, Do: withLocales(r.archive)},
 		runner.Action{Name: "backup", Wanted: r.fills, Do: r.backup(true), Takes: []runner.Variable{
 			{Name: "type", What: "full, diff or incr; by default incr, which is what has changed since the last backup", Valid: validKind},
 		}},
 		runner.Action{Name: "begin-backup", Wanted: r.fills, Do: r.backup(false)},
-		runner.Action{Name: "try", Wanted: func(v *runner.View) bool { return v.Host.In(group) }, Do: r.try},
+		runner.Action{Name: "try", Wanted: isBackupHost, Do: withLocales(r.try)},
 	), r.restores()...)
 }
 
@@ -84,6 +84,9 @@ func (r *Role) restores() []runner.Action {
 		{Name: "rejoin", Wanted: member, Unanimous: true, Do: restore.Rejoin},
 		{Name: "forget-restore", Wanted: member, Unanimous: true, Do: restore.Forget},
 		{Name: "copyable", Wanted: member, Unanimous: true, Needs: needsHost, Do: restore.Copyable},
-		{Name: "copy", Wanted: func(v *runner.View) bool { return v.Host.In(group) }, Single: true, Together: true, Takes: restore.CopyVariables(), Do: r.copy},
+		{
+			Name: "copy", Wanted: isBackupHost, Single: true, Together: true, Takes: restore.CopyVariables(),
+			Do: withLocales(r.copy),
+		},
 	}
 }

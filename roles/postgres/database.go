@@ -3,8 +3,13 @@ package postgres
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/locales"
+	"github.com/pgrun/pgrun/runner"
 )
 
 // Database is a database of the cluster.
@@ -22,8 +27,21 @@ type Database struct {
 	Grants []Grant `yaml:"grants"`
 	// The encoding of a new database. The default is the cluster's, UTF8.
 	Encoding string `yaml:"encoding"`
-	// The locale of a new database. The default is the cluster's, C.UTF-8.
+	// The C library's locale of a new database, such as sv_SE.UTF-8. pgrun generates it
+	// on every host. The default is the cluster's, patroni.locale.
 	Locale string `yaml:"locale"`
+	// Who sorts and classifies text in a new database: libc, icu or builtin. It follows
+	// from icu_locale, builtin_locale or locale; without any of them it is the cluster's.
+	LocaleProvider string `yaml:"locale_provider"`
+	// ICU's locale of a new database, as a language tag: sv-SE, de-u-co-phonebk.
+	ICULocale string `yaml:"icu_locale"`
+	// Rules that change the order of icu_locale, such as "&V << w". They need PostgreSQL 16.
+	ICURules string `yaml:"icu_rules"`
+	// PostgreSQL's own locale of a new database: C or C.UTF-8, which need version 17, or
+	// PG_UNICODE_FAST, which needs 18.
+	BuiltinLocale string `yaml:"builtin_locale"`
+	// The default tablespace of a new database. pgrun does not move an existing one.
+	Tablespace string `yaml:"tablespace"`
 	// Settings that sessions in the database begin with. Where they are given, the
 	// database's other settings are reset; {} resets all.
 	Settings map[string]any `yaml:"settings"`
@@ -41,14 +59,22 @@ type liveDatabase struct {
 	Encoding     string `json:"encoding"`
 	SameEncoding bool   `json:"same_encoding"` // as the wanted one, which has several names
 	Locale       string `json:"locale"`
-	Sessions     int    `json:"sessions"`
-	Limit        *int   `json:"limit"`  // of connections; -1 is none, and -2 marks one that is half dropped
-	Closed       bool   `json:"closed"` // ALLOW_CONNECTIONS false
-	Barred       bool   `json:"barred"` // the owner lacks the privilege to connect
+	Provider     string `json:"provider"`
+	// ProviderLocale is that of ICU, or the builtin one.
+	ProviderLocale string `json:"provider_locale"`
+	Rules          string `json:"rules"`
+	Tablespace     string `json:"tablespace"`
+	Sessions       int    `json:"sessions"`
+	Limit          *int   `json:"limit"`  // of connections; -1 is none, and -2 marks one that is half dropped
+	Closed         bool   `json:"closed"` // ALLOW_CONNECTIONS false
+	Barred         bool   `json:"barred"` // the owner lacks the privilege to connect
 }
 
 func (d Database) step(v *survey) modules.Module {
-	values := map[string]string{"name": d.Name, "owner": d.Owner, "encoding": d.Encoding, "locale": d.Locale}
+	values := map[string]string{"name": d.Name}
+	for _, o := range d.options() {
+		values[o.name] = o.value
+	}
 	return v.step("database "+d.Name, func(cluster *liveCluster) (*modules.Change, error) {
 		live := cluster.Databases[d.Name]
 		text, summary, err := d.plan(live)
@@ -68,11 +94,8 @@ func (d Database) plan(live *liveDatabase) (text, summary string, err error) {
 	if live == nil {
 		return d.create(), "is not there", nil
 	}
-	if d.Encoding != "" && !live.SameEncoding {
-		return "", "", d.fixed("encoding", live.Encoding, d.Encoding)
-	}
-	if d.Locale != "" && d.Locale != live.Locale {
-		return "", "", d.fixed("locale", live.Locale, d.Locale)
+	if err := d.refuseOther(live); err != nil {
+		return "", "", err
 	}
 	if d.Owner != "" && d.Owner != live.Owner {
 		return "ALTER DATABASE :\"name\" OWNER TO :\"owner\";\n", "another owner", nil
@@ -80,21 +103,72 @@ func (d Database) plan(live *liveDatabase) (text, summary string, err error) {
 	return "", "", nil
 }
 
+// refuseOther refuses an existing database that differs in what only a new one can be given.
+func (d Database) refuseOther(live *liveDatabase) error {
+	for _, c := range []struct {
+		what, live, wanted string
+		same               bool
+	}{
+		{"encoding", live.Encoding, d.Encoding, live.SameEncoding},
+		{"locale", live.Locale, d.Locale, locales.Same(live.Locale, d.Locale)},
+		{"locale_provider", live.Provider, d.choice().Implied(), live.Provider == d.choice().Implied()},
+		{"icu_locale", live.ProviderLocale, d.ICULocale, locales.SameTag(live.ProviderLocale, d.ICULocale)},
+		{"icu_rules", cmp.Or(live.Rules, `""`), d.ICURules, live.Rules == d.ICURules},
+		{"builtin_locale", live.ProviderLocale, d.BuiltinLocale, locales.Same(live.ProviderLocale, d.BuiltinLocale)},
+	} {
+		if c.wanted != "" && !c.same {
+			return d.fixed(c.what, c.live, c.wanted)
+		}
+	}
+	if d.Tablespace != "" && d.Tablespace != live.Tablespace {
+		return modules.Hint(
+			fmt.Errorf("database %s: its tablespace is %s and the inventory says %s", d.Name, live.Tablespace, d.Tablespace),
+			"pgrun moves no database: write %s, or run ALTER DATABASE ... SET TABLESPACE while nobody uses it", live.Tablespace)
+	}
+	return nil
+}
+
+func (d Database) choice() locales.Choice {
+	return locales.Choice{Provider: d.LocaleProvider, ICU: d.ICULocale, Rules: d.ICURules, Builtin: d.BuiltinLocale}
+}
+
+// validateCreation reports what CREATE DATABASE would not take.
+func (d Database) validateCreation(v *runner.View, key string) {
+	d.choice().Validate(v, key+".", runner.Section[*cluster.Role](v).PostgresVersion)
+	if d.Tablespace != "" && (!validName(d.Tablespace) || d.Tablespace == "pg_global") {
+		v.Problem(key+".tablespace", "%q cannot name the tablespace of a database", d.Tablespace)
+	}
+}
+
+// createOption is one of CREATE DATABASE.
+type createOption struct {
+	name, value string
+	identifier  bool // and no text. The others describe how text is stored, which only template0 leaves open
+}
+
+// options are those that the database is given.
+func (d Database) options() []createOption {
+	provider := d.choice().Implied()
+	if provider == "" && d.Locale != "" {
+		provider = locales.Libc // the cluster may have another
+	}
+	return slices.DeleteFunc([]createOption{
+		{"owner", d.Owner, true}, {"tablespace", d.Tablespace, true},
+		{"encoding", d.Encoding, false}, {"locale", d.Locale, false}, {"locale_provider", provider, false},
+		{"icu_locale", d.ICULocale, false}, {"icu_rules", d.ICURules, false}, {"builtin_locale", d.BuiltinLocale, false},
+	}, func(o createOption) bool { return o.value == "" })
+}
+
 func (d Database) create() string {
-	text := `CREATE DATABASE :"name"`
-	if d.Owner != "" {
-		text += ` OWNER :"owner"`
+	text, template := `CREATE DATABASE :"name"`, ""
+	for _, o := range d.options() {
+		quote := `"`
+		if !o.identifier {
+			quote, template = "'", " TEMPLATE template0"
+		}
+		text += " " + strings.ToUpper(o.name) + " :" + quote + o.name + quote
 	}
-	if d.Encoding != "" {
-		text += ` ENCODING :'encoding'`
-	}
-	if d.Locale != "" {
-		text += ` LOCALE :'locale'`
-	}
-	if d.Encoding != "" || d.Locale != "" {
-		text += ` TEMPLATE template0`
-	}
-	return text + ";\n"
+	return text + template + ";\n"
 }
 
 func (d Database) fixed(what, live, wanted string) error {

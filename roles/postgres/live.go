@@ -79,6 +79,12 @@ SELECT pg_catalog.json_build_object(
 'databases', (SELECT pg_catalog.json_object_agg(datname, pg_catalog.json_build_object('owner', pg_catalog.pg_get_userbyid(datdba),
     'encoding', pg_catalog.pg_encoding_to_char(d.encoding),
     'same_encoding', d.encoding OPERATOR(pg_catalog.=) pg_catalog.pg_char_to_encoding(base.encoding::pg_catalog.name), 'locale', datcollate,
+    'provider', pg_catalog.json_object_field_text('{"c": "libc", "i": "icu", "b": "builtin"}',
+      datlocprovider::pg_catalog.text),
+    'provider_locale', coalesce(pg_catalog.json_object_field_text(pg_catalog.row_to_json(d), 'datlocale'),
+      pg_catalog.json_object_field_text(pg_catalog.row_to_json(d), 'daticulocale')),
+    'rules', pg_catalog.json_object_field_text(pg_catalog.row_to_json(d), 'daticurules'),
+    'tablespace', (SELECT spcname FROM pg_catalog.pg_tablespace t WHERE t.oid OPERATOR(pg_catalog.=) dattablespace),
     'limit', datconnlimit, 'closed', NOT datallowconn, 'barred', NOT pg_catalog.has_database_privilege(datdba, d.oid, 'CONNECT'),
     'sessions', (SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_activity s WHERE s.datid OPERATOR(pg_catalog.=) d.oid
       AND s.backend_type OPERATOR(pg_catalog.=) 'client backend')))

@@ -62,7 +62,9 @@ func TestDatabasePlan(t *testing.T) {
 		fails               bool
 	}{
 		{"not there", "is not there", `CREATE DATABASE :"name";`, Database{Name: "d"}, nil, false},
-		{"with all", "is not there", `CREATE DATABASE :"name" OWNER :"owner" LOCALE :'locale' TEMPLATE template0;`, Database{Name: "d", Owner: "o", Locale: "C"}, nil, false},
+		{"with all", "is not there",
+			`CREATE DATABASE :"name" OWNER :"owner" LOCALE :'locale' LOCALE_PROVIDER :'locale_provider' TEMPLATE template0;`,
+			Database{Name: "d", Owner: "o", Locale: "C"}, nil, false},
 		{"as wanted", "", "", Database{Name: "d", Encoding: "UTF8"}, &liveDatabase{Owner: "postgres", Encoding: "UTF8", SameEncoding: true}, false},
 		{"owner", "another owner", `ALTER DATABASE :"name" OWNER TO :"owner";`, Database{Name: "d", Owner: "app"}, live, false},
 		{"encoding", "", "", Database{Name: "d", Encoding: "LATIN1"}, live, true},

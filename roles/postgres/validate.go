@@ -193,6 +193,7 @@ func (r *Role) validateDatabases(v *runner.View) {
 		default:
 			r.validateNamed(v, key+".owner", db.Owner)
 		}
+		db.validateCreation(v, key)
 		validateState(v, key, db.State)
 		validateSettings(v, key+".settings", db.Settings)
 		validateExtensions(v, key+".extensions", db.Extensions)

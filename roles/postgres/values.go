@@ -47,7 +47,7 @@ func serverProgram(r *Role, c *cluster.Role) string {
 // keep every member from starting again.
 func (r *Role) refuseValues(ctx context.Context, t *runner.Target) error {
 	c := runner.Section[*cluster.Role](t.View)
-	values := r.written()
+	values := withoutLocales(r.written())
 	wrong, err := invalid(ctx, t, serverProgram(r, c), values)
 	if err != nil {
 		return err

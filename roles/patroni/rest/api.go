@@ -143,6 +143,8 @@ type Published struct {
 	Delay time.Duration `json:",omitempty"`
 	// Auto says that Synchronous follows from the number of members: see SynchronousMode.
 	Auto bool `json:",omitempty"`
+	// Locales are those of the inventory that a host may lack, with spaces between them.
+	Locales string `json:",omitempty"`
 
 	// Programs read these through package published.
 	RESTPort    int

@@ -1,0 +1,157 @@
+package patroni
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/locales"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+func (r *Role) localeChoice() locales.Choice {
+	return locales.Choice{Provider: r.LocaleProvider, ICU: r.ICULocale, Builtin: r.BuiltinLocale}
+}
+
+// providerOptions are those of initdb that choose another provider than the C library.
+func (r *Role) providerOptions() []any {
+	provider := map[string]string{"locale-provider": r.localeChoice().Implied()}
+	switch r.localeChoice().Implied() {
+	case locales.ICU:
+		return []any{provider, map[string]string{"icu-locale": r.ICULocale}}
+	case locales.Builtin:
+		return []any{provider, map[string]string{"builtin-locale": r.BuiltinLocale}}
+	}
+	return nil
+}
+
+// namedLocales are those of the inventory that a host may lack.
+func (r *Role) namedLocales(pg *postgres.Role) []string {
+	names := []string{r.Locale}
+	for _, l := range pg.Locales() {
+		names = append(names, l.Name)
+	}
+	return locales.Needed(names...)
+}
+
+// refuseLocales refuses locales that do not exist, or with which nothing could be created. Before the
+// packages are there, a look cannot tell.
+func (r *Role) refuseLocales(ctx context.Context, t *runner.Target) error {
+	pg := postgresSection(t.View)
+	if len(r.namedLocales(pg)) == 0 {
+		return nil
+	}
+	use, known := server(t.Observer).LocaleUse(ctx, t)
+	_, runs := rest.UsedLocales(ctx, t, t.Group("postgres"))
+	data, err := modules.Lookup(ctx, t, server(t.Observer).Data+"/PG_VERSION")
+	if err != nil {
+		return err
+	}
+	named, fresh := pg.Locales(), !runs && data == nil
+	if fresh { // an existing cluster keeps its own
+		named = append(named, postgres.NamedLocale{Name: r.Locale, Place: "patroni.locale", Database: &postgres.Database{}})
+	}
+	var wrong []error
+	for _, l := range named {
+		created := fresh || known && l.Database != nil && !slices.Contains(use.Databases, l.Database.Name)
+		wrong = append(wrong, refuseLocale(ctx, t, l, created))
+	}
+	return errors.Join(wrong...)
+}
+
+// refuseLocale looks at one locale. created says that a database is still to be created with it.
+func refuseLocale(ctx context.Context, r modules.Reader, l postgres.NamedLocale, created bool) error {
+	if len(locales.Needed(l.Name)) == 0 {
+		return nil
+	}
+	charmap, err := locales.Charmap(ctx, r, l.Name)
+	var unknown *locales.UnknownError
+	switch {
+	case errors.Is(err, locales.ErrNoSources):
+		return nil
+	case errors.As(err, &unknown):
+		return runner.Refuse("%s: %v", l.Place, unknown)
+	case err != nil:
+		return err
+	case created && l.Misfit(charmap) != "":
+		return runner.Refuse("%s: %s", l.Place, l.Misfit(charmap))
+	}
+	return nil
+}
+
+// serverLocales is the action locales. A host whose server runs generates what the inventory names
+// and that server uses, and the leader notes the latter for hosts without a server. site.yml has it
+// in a play of its own, so that all members have a locale before the leader uses it.
+func (r *Role) serverLocales(ctx context.Context, t *runner.Target) error {
+	s, named := server(t.Observer), r.namedLocales(postgresSection(t.View))
+	use, known := s.LocaleUse(ctx, t)
+	if !known {
+		return nil
+	}
+	wanted := locales.Wanted{Named: named, Used: locales.Without(use.Names(), named)}
+	wanted.Unseen = s.UnseenLocales(ctx, t, slices.Concat(named, wanted.Used))
+	if err := wanted.Ensure(ctx, t); err != nil {
+		return err
+	}
+	return r.noteLocales(ctx, t, wanted.Used)
+}
+
+// noteLocales tells hosts without a server of locales that the inventory does not name, if this host leads.
+func (r *Role) noteLocales(ctx context.Context, t *runner.Target, used []string) error {
+	api := r.api(t.Host)
+	live, _ := api.Config(ctx, t) // without an answer nothing is kept
+	noted, kept := rest.NotedLocales(live)
+	if !kept || slices.Equal(noted, used) || !api.Leads(ctx, t) {
+		return nil
+	}
+	return t.Ensure(ctx, modules.Always("locales that the inventory does not name are noted", modules.Change{
+		Summary: "for new members and backup hosts",
+		Before:  []byte(strings.Join(noted, " ") + "\n"), After: []byte(strings.Join(used, " ") + "\n"),
+		Apply: func(ctx context.Context, h modules.Host) error { return api.NoteLocales(ctx, h, used) },
+	}))
+}
+
+// ensureLocales generates what a server needs before it starts here, or gets the leader's data.
+func (r *Role) ensureLocales(ctx context.Context, t *runner.Target) error {
+	if err := r.refuseLocales(ctx, t); err != nil { // the checks may have come before the packages
+		return err
+	}
+	used, _ := rest.UsedLocales(ctx, t, t.Group("postgres"))
+	return locales.Wanted{Named: r.namedLocales(postgresSection(t.View)), Used: used}.Ensure(ctx, t)
+}
+
+// lackingLocales are the faults of a member on which a database would not open.
+func lackingLocales(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, error) {
+	if !node.Up() {
+		return nil, nil
+	}
+	s := server(o)
+	use, _ := s.LocaleUse(ctx, o) // that a server does not answer is a fault of its own
+	if use.Shut {
+		return []string{fmt.Sprintf("PostgreSQL on %s lacks the cluster's locale, so the database postgres does not open: "+
+			"run site.yml, which generates it", o.Host.Name)}, nil
+	}
+	var faults []string
+	for _, name := range s.UnseenLocales(ctx, o, use.Names()) {
+		has, err := locales.Has(ctx, o, name)
+		if err != nil {
+			return faults, err
+		}
+		advice := "run site.yml, which generates it"
+		if has {
+			advice = "it came after the server's start; run site.yml, and if this stays, restart.yml -e force=true"
+		}
+		faults = append(faults, fmt.Sprintf("PostgreSQL on %s lacks the locale %s, which %s uses: %s",
+			o.Host.Name, printable(name), printable(use.Users[name]), advice))
+	}
+	return faults, nil
+}
+
+// printable escapes control characters in a name that users of the database chose.
+func printable(name string) string { return strings.Trim(strconv.Quote(name), `"`) }

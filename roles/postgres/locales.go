@@ -1,0 +1,122 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/locales"
+)
+
+// NamedLocale is a locale of the C library that the section names.
+type NamedLocale struct {
+	Name string
+	// Place is where, for messages.
+	Place string
+	// Database is the one that is created with it, nil for the value of a setting.
+	Database *Database
+}
+
+// Locales returns those of the databases, and of the settings lc_* of server, databases and roles.
+func (r *Role) Locales() []NamedLocale {
+	var list []NamedLocale
+	for _, db := range present(r.Databases) {
+		if db.Locale != "" {
+			list = append(list, NamedLocale{db.Locale, "the locale of the database " + db.Name, &db})
+		}
+	}
+	add := func(settings map[string]any, of string) {
+		for _, name := range slices.Sorted(maps.Keys(settings)) {
+			if value, is := settings[name].(string); is && locales.IsSetting(name) {
+				list = append(list, NamedLocale{Name: value, Place: name + " of " + of})
+			}
+		}
+	}
+	add(r.Parameters, "postgres.parameters")
+	for _, c := range r.scopes() {
+		add(c.wanted, "the "+c.String())
+	}
+	return list
+}
+
+// LocaleUse is what a running server has.
+type LocaleUse struct {
+	Databases []string `json:"databases"`
+	// Users has, for each locale of the C library, one database or setting that uses it.
+	Users map[string]string `json:"users"`
+	// Shut is set if the database postgres lacks its own locale, so that nothing else is known.
+	Shut bool `json:"-"`
+}
+
+// Names are the locales that a host may lack.
+func (u LocaleUse) Names() []string { return locales.Needed(slices.Sorted(maps.Keys(u.Users))...) }
+
+const readLocales = `WITH
+setting AS (SELECT name, setting AS value FROM pg_catalog.pg_file_settings
+  UNION SELECT pg_catalog.split_part(line, '=', 1), pg_catalog.split_part(line, '=', 2)
+  FROM pg_catalog.pg_db_role_setting, pg_catalog.unnest(setconfig) line),
+used AS (SELECT locale, pg_catalog.concat('the database ', datname) AS who
+  FROM pg_catalog.pg_database, pg_catalog.unnest(ARRAY[datcollate, datctype]) locale
+  UNION SELECT value, pg_catalog.concat('the setting ', name) FROM setting
+  WHERE name OPERATOR(pg_catalog.~*) '^lc_(messages|monetary|numeric|time)$')
+SELECT pg_catalog.json_build_object(
+'databases', (SELECT pg_catalog.json_agg(datname) FROM pg_catalog.pg_database),
+'users', (SELECT pg_catalog.json_object_agg(locale, who)
+  FROM (SELECT locale, pg_catalog.min(who) AS who FROM used GROUP BY locale) u));
+`
+
+// localeDeadline is short: a server that hangs must not hold up the run that would mend it.
+const localeDeadline = 10 * time.Second
+
+// LocaleUse asks the server. known is false if none runs, or it does not answer.
+func (s Server) LocaleUse(ctx context.Context, r modules.Reader) (use LocaleUse, known bool) {
+	if _, err := r.Lstat(ctx, s.Data+"/postmaster.pid"); err != nil {
+		return use, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, localeDeadline)
+	defer cancel()
+	err := s.Query(ctx, r, "postgres", readLocales, nil, &use)
+	use.Shut = err != nil && strings.Contains(err.Error(), "setlocale()") // a word that no translation changes
+	return use, err == nil
+}
+
+// UnseenLocales returns those that a new session of the running server cannot load.
+func (s Server) UnseenLocales(ctx context.Context, r modules.Reader, names []string) []string {
+	const load = "SELECT pg_catalog.set_config('lc_monetary', :'locale', true);\n"
+	const statementFailed = 3 // psql's exit code
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		command := s.Script(ctx, r, "postgres", load, map[string]string{"locale": name}).Command()
+		command.Deadline = localeDeadline
+		_, err := r.Query(ctx, command)
+		var exit *modules.ExitError
+		return !errors.As(err, &exit) || exit.Code != statementFailed
+	})
+}
+
+// withoutLocales leaves out the settings whose values PostgreSQL takes only when pgrun has generated them.
+func withoutLocales(values map[string]string) map[string]string {
+	maps.DeleteFunc(values, func(name, _ string) bool { return locales.IsSetting(name) })
+	return values
+}
+
+// Misfit says why a database cannot be created with its locale, which has this character set. "" is
+// that it can, as far as pgrun knows.
+func (l NamedLocale) Misfit(charmap string) string {
+	if l.Database == nil || charmap == "UTF-8" {
+		return ""
+	}
+	encoding := strings.ToUpper(strings.ReplaceAll(l.Database.Encoding, "-", ""))
+	if encoding != "" && encoding != "UTF8" {
+		return ""
+	}
+	advice := "write a locale for UTF-8, such as de_DE.UTF-8"
+	if l.Database.Name != "" {
+		advice += ", or give the database that encoding"
+	}
+	return fmt.Sprintf("%s is for the character set %s, and the encoding would be UTF8: %s", l.Name, charmap, advice)
+}
