@@ -16,7 +16,8 @@ func (m Service) tellForeign(unit *Unit) {
 	}
 	for _, place := range unit.DropIns {
 		byHand := strings.HasPrefix(place, "/etc/systemd/") || strings.HasPrefix(place, "/run/systemd/")
-		if byHand && own(place) && !slices.Contains(m.Restart, place) {
+		ours := path.Base(place) == "pgrun-disks.conf" // it needs no restart
+		if byHand && !ours && own(place) && !slices.Contains(m.Restart, place) {
 			m.Foreign(place)
 		}
 	}

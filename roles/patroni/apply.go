@@ -84,6 +84,9 @@ func (r *Role) configure(ctx context.Context, t *runner.Target, pg *postgres.Rol
 	if err := r.fence().Ensure(ctx, t); err != nil {
 		return false, err
 	}
+	if err := r.ensureStorage(ctx, t, paths); err != nil {
+		return false, err
+	}
 	r.identity = r.fence().Identity(ctx, t)
 	own, err := conf.Read(ctx, t)
 	if err == nil { // otherwise there is none, or Patroni cannot read it either

@@ -146,6 +146,8 @@ func (m *machine) psql(c modules.Command) (string, error) {
 		return m.server.live()
 	case strings.Contains(script, "slot_type AS type"):
 		return cmp.Or(m.slots, "{}"), nil
+	case strings.Contains(script, "SELECT pg_catalog.pg_tablespace_location"):
+		return "\n\n", nil
 	case strings.Contains(script, "ALTER SYSTEM"):
 		m.server.reset(script)
 		return "", nil

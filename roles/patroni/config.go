@@ -166,7 +166,7 @@ func (r *Role) render(o *runner.Observer, machine postgres.Machine) ([]byte, err
 			PrePromote: hasRoom(paths.Data), BeforeStop: beforeStop(paths),
 		},
 		Watchdog: watchdogConfig{Mode: r.Watchdog, Device: r.WatchdogDevice, SafetyMargin: r.margin(), Identity: r.identity},
-		Tags:     r.tags().wanted(),
+		Tags:     r.allTags(o.View),
 	}
 	if archive := o.Host.Archive(); archive != nil {
 		f.PostgreSQL.CreateReplica = []string{fromBackup, "basebackup"}
@@ -174,6 +174,7 @@ func (r *Role) render(o *runner.Observer, machine postgres.Machine) ([]byte, err
 	}
 	r.delay(&f.PostgreSQL)
 	f.between(o.View)
+	f.keepsWAL(paths.WAL)
 	text, err := yaml.Marshal(f)
 	return append([]byte(conf.Written), text...), err
 }

@@ -17,7 +17,7 @@ import (
 func (r *Role) converge(ctx context.Context, t *runner.Target, loading, again bool) error {
 	asked := drift.Asked{
 		Server: server(t.Observer), Rules: hba(t.View, postgresSection(t.View), clusterSection(t.View)),
-		Tags: r.tags().wanted(), Unmanaged: r.Unmanaged, Before: r.before,
+		Tags: r.allTags(t.View), Unmanaged: r.Unmanaged, Before: r.before,
 	}
 	return asked.Converge(ctx, t, func() bool { return loading || wouldShare(ctx, t) }, again)
 }

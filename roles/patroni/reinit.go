@@ -49,6 +49,9 @@ func (r *Role) reinit(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
+	if err := r.leadersFolders(ctx, t, 0); err != nil { // before any data is deleted
+		return err
+	}
 	if err := r.ensureLocales(ctx, t); err != nil {
 		return err
 	}

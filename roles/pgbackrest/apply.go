@@ -147,8 +147,8 @@ func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
 	data := map[string]any{
 		"Tried": r.Schedule.Trial != "", "Places": r.places(v), "Pushes": r.pushes(v), "Push": pushPath, "QueueMB": queueMB, "Locks": lockDir, "Metrics": pgmonitor.TextFilesOf(v), "Looked": missingFolder(v), "Scheduled": len(r.Schedule.backups()) > 0,
 		"Stanza": v.Cluster, "Member": v.Host.Name, "Repositories": numbers, "Names": names, "Take": l.takePath(), "Leads": v.Host.In("postgres"), "Socket": told(v.Host).Socket, "Port": told(v.Host).Port,
-		"Replicas": r.answers(v) && rest.Undelayed(v) > 1,
-		"Folder":   r.trialFolder(), "Report": r.reportPath(), "Config": l.trialConfig(), "Get": l.getPath(),
+		"Replicas": r.answers(v) && rest.Undelayed(v) > 1, "WAL": told(v.Host).WAL,
+		"Folder": r.trialFolder(), "Report": r.reportPath(), "Config": l.trialConfig(), "Get": l.getPath(),
 		"Major": major, "User": l.User(), "Incr": l.backupUnit("incr"), "Trial": l.trial(), "Data": told(v.Host).Data, "Bin": (&postgres.Role{}).Paths(major, "").Bin,
 	}
 	var files []modules.Module

@@ -39,12 +39,20 @@ func (r *Role) archive(ctx context.Context, t *runner.Target) error {
 	} else if err := t.Ensure(ctx, arrives(t, made)); err != nil {
 		return err
 	}
+	if err := r.needed(ctx, t); err != nil {
+		return err
+	}
+	return t.Ensure(ctx, metrics(t.View))
+}
+
+// needed takes the backups that cannot wait for the schedule.
+func (r *Role) needed(ctx context.Context, t *runner.Target) error {
 	for _, p := range r.filled(t.View) {
 		if err := r.first(ctx, t, p); err != nil {
 			return err
 		}
 	}
-	return t.Ensure(ctx, metrics(t.View))
+	return r.coverTablespaces(ctx, t)
 }
 
 // askable reports whether pgBackRest can be asked. In check mode it may have to be installed first, and

@@ -29,5 +29,6 @@ die "the backup has pages with wrong checksums\n" if $backup->{error};
 die "the backup is of another cluster\n" unless $of->{'system-id'} eq $system;
 die "the backup is of another timeline than the leader's\n" unless hex(substr $backup->{archive}{stop}, 0, 8) == $timeline;
 
-exec 'pgbackrest', 'restore', "--stanza=$stanza", "--repo=$place->{'repo-key'}", "--set=$backup->{label}", '--type=standby', '--delta'
+exec 'pgbackrest', 'restore', "--stanza=$stanza", "--repo=$place->{'repo-key'}", "--set=$backup->{label}", '--type=standby', '--delta'{{ if .WAL }},
+    '--link-map=pg_wal={{ .WAL }}'{{ end }}
     or die "pgbackrest: $!\n";

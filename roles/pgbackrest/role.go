@@ -102,6 +102,9 @@ type member struct {
 	Answers int    `json:"answers"` // the port of pgBackRest
 	Version int    `json:"version"` // of PostgreSQL
 	S3      string `json:"s3"`      // the repository there, "" for none
+	// WAL is the folder of postgres.wal_dir, and Tablespaces are those of postgres.tablespaces.
+	WAL         string   `json:"wal,omitempty"`
+	Tablespaces []string `json:"tablespaces,omitempty"`
 }
 
 // Publish tells where the data is on a database host, where pgBackRest answers, and the repository in S3.
@@ -111,6 +114,7 @@ func (r *Role) Publish(v *runner.View) any {
 		pg := runner.Section[*postgres.Role](v)
 		paths := pg.Paths(m.Version, v.Cluster)
 		m.Data, m.Socket, m.Port = paths.Data, paths.Socket, pg.Port
+		m.WAL, m.Tablespaces = paths.WAL, pg.Locations()
 	}
 	return m
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,10 +49,12 @@ func (r *Role) ensureFolders(ctx context.Context, t *runner.Target, paths Paths)
 		return refuseToTake(t, version, owner)
 	}
 	logs, err := logFolder(ctx, t)
-	if err != nil {
+	wal, refused := r.walFolders(ctx, t.Observer, paths)
+	if err := cmp.Or(err, refused); err != nil {
 		return err
 	}
-	return t.Ensure(ctx, slices.Concat([]modules.Module{modules.Directory{Path: version, Attributes: own}}, data, logs)...)
+	above := []modules.Module{modules.Directory{Path: version, Attributes: own}}
+	return t.Ensure(ctx, slices.Concat(above, data, wal, logs)...)
 }
 
 // logFolder is the folder of PostgreSQL's log as Debian's packages make it. A server

@@ -26,7 +26,7 @@ type Machine struct {
 // Machine measures the host. A container sees the machine below it, which it
 // shares with others: there the size is that of a small host.
 func (r *Role) Machine(ctx context.Context, o *runner.Observer, data string) (Machine, error) {
-	disk, err := diskOf(ctx, o, data+"/pg_wal")
+	disk, err := diskOf(ctx, o, r.walPlace(data))
 	if err != nil {
 		return Machine{}, err
 	}

@@ -92,6 +92,7 @@ func (r *Role) steps(t *runner.Target, v *survey, own []DatabaseRole) []modules.
 			steps = append(steps, role.noOthers(v))
 		}
 	}
+	steps = append(steps, r.tablespaceSteps(t, v.Server)...)
 	for _, db := range present(r.Databases) {
 		steps = append(steps, db.step(v))
 	}

@@ -28,6 +28,14 @@ type Role struct {
 	// refuses any other disk. The device may differ from host to host. By default the data
 	// is on whatever disk has data_dir.
 	Volume *Volume `yaml:"volume"`
+	// The folder for the WAL, on a disk of its own that you have mounted. The WAL is in
+	// <wal_dir>/<version>/<cluster name> below it. pgrun does not move existing WAL: it
+	// refuses a host that has it elsewhere, and says how to move it. By default the WAL
+	// is with the data.
+	WALDir string `yaml:"wal_dir"`
+	// The tablespaces. The leader creates one when all database hosts have made its
+	// folder. Other tablespaces are left alone, and none is dropped.
+	Tablespaces []Tablespace `yaml:"tablespaces"`
 	// The server's TCP port on each host. The default is PostgreSQL's own.
 	Port int `yaml:"port"`
 	// Further packages to install and hold: extensions such as
@@ -78,6 +86,7 @@ type Paths struct {
 	Data   string // PGDATA
 	Bin    string // folder of the server's programs
 	Socket string // folder of the Unix socket
+	WAL    string // to which pg_wal is a link; "" if the WAL is with the data
 }
 
 // Paths returns where the cluster of a version lies.
@@ -87,6 +96,7 @@ func (r *Role) Paths(version int, name string) Paths {
 		Data:   path.Join(r.DataDir, v, name),
 		Bin:    "/usr/lib/postgresql/" + v + "/bin",
 		Socket: "/var/run/postgresql",
+		WAL:    r.walFolder(v, name),
 	}
 }
 
@@ -108,7 +118,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 			Number: r.Port, Key: "port", What: "PostgreSQL", Unit: "patroni.service", Process: "postgres",
 			Groups: []string{"postgres", "balancers"}, Networks: r.Sources(c.Networks),
 		}},
-		Folders:  []string{data, data + "/pg_wal"}, // the WAL may lie on a disk of its own
+		Folders:  append([]string{data, r.walPlace(data)}, r.Locations()...), // the WAL may lie on a disk of its own
 		Logs:     r.logs(),
 		LogGroup: "postgres",
 		Units:    []string{"postgresql"},

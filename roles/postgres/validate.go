@@ -28,6 +28,7 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("data_dir", "%s", why)
 	}
 	r.Volume.validate(v)
+	r.validateStorage(v)
 	for i, name := range r.Packages {
 		if !packageName.MatchString(name) {
 			v.Problem(fmt.Sprintf("packages[%d]", i), "%q is not the name of a package", name)

@@ -29,6 +29,9 @@ func (r *Role) check(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
+	if err := r.checkStorage(ctx, t.Observer); err != nil {
+		return err
+	}
 	c := runner.Section[*cluster.Role](t.View)
 	if _, err := t.Lstat(ctx, serverProgram(r, c)); errors.Is(err, fs.ErrNotExist) {
 		t.Skip(ctx, "settings that PostgreSQL takes", fmt.Sprintf("PostgreSQL %d is not installed yet", c.PostgresVersion))
@@ -104,7 +107,7 @@ func (r *Role) misfits(ctx context.Context, t *runner.Target, c *cluster.Role, v
 		}
 		have, what := t.Facts.Memory, "of memory"
 		if limit.disk {
-			place := r.Paths(c.PostgresVersion, t.Cluster).Data + "/pg_wal"
+			place := r.walPlace(r.Paths(c.PostgresVersion, t.Cluster).Data)
 			if have, err = diskOf(ctx, t.Observer, place); err != nil {
 				return nil, err
 			}

@@ -77,6 +77,8 @@ type Backup struct {
 	} `json:"info"`
 	LSN       struct{ Start, Stop string } `json:"lsn"`       // the WAL between them belongs to the backup
 	Timestamp struct{ Start, Stop int64 }  `json:"timestamp"` // seconds since 1970
+	// Tablespaces are known only through the function of that name.
+	Tablespaces []Tablespace `json:"tablespace"`
 }
 
 var label = regexp.MustCompile(`^[0-9]{8}-[0-9]{6}F(_[0-9]{8}-[0-9]{6}[DI])?$`)

@@ -28,13 +28,23 @@ type job struct {
 	written string
 	plan    *restoring.Plan // nil before the restore has begun
 	server  postgres.Server
+	// wal is the folder of postgres.wal_dir, "" for none, and locations are those of postgres.tablespaces.
+	wal       string
+	locations []string
+}
+
+func newJob(t *runner.Target, plan *restoring.Plan) *job {
+	pg, major := runner.Section[*postgres.Role](t.View), runner.Section[*cluster.Role](t.View).PostgresVersion
+	return &job{
+		Target: t, plan: plan, server: serverOf(t.View), wal: pg.Paths(major, t.Cluster).WAL, locations: pg.Locations(),
+	}
 }
 
 // restored is where the data is restored, beside the present data.
-func (j *job) restored() string { return j.server.Data + ".restored" }
+func (j *job) restored() string { return j.server.Data + beside }
 
 func load(ctx context.Context, t *runner.Target) (*job, error) {
-	j := &job{Target: t, server: serverOf(t.View)}
+	j := newJob(t, nil)
 	var err error
 	if j.target, err = targetOf(t.Given); err != nil {
 		return nil, err
@@ -81,7 +91,9 @@ func Restorable(ctx context.Context, t *runner.Target) error {
 	if err := j.choose(ctx); err != nil {
 		return err
 	}
-	for _, refuse := range []func(context.Context) error{j.refuseDeletion, j.refuseAhead, j.refuseMount, j.refuseTablespaces, j.refuseFull} {
+	for _, refuse := range []func(context.Context) error{
+		j.refuseDeletion, j.refuseAhead, j.refuseMount, j.refuseOutside, j.refuseFull,
+	} {
 		if err := refuse(ctx); err != nil {
 			return err
 		}

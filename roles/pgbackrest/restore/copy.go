@@ -34,7 +34,7 @@ func Copyable(ctx context.Context, t *runner.Target) error {
 	if t.Given["end"] != "" {
 		return nil
 	}
-	j := &job{Target: t, server: serverOf(t.View)}
+	j := newJob(t, nil)
 	var err error
 	if j.target, err = targetOf(t.Given); err != nil {
 		return err

@@ -27,7 +27,8 @@ func Finish(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	t.Report("the cluster has the data of "+j.plan.Target, 0)
-	t.Warn("the former data is in %s on the database hosts: delete it when nobody needs it any more", former)
+	t.Warn("the former data is in %s on the database hosts: delete it when nobody needs it any more",
+		former+j.keptOutside(ctx))
 	return nil
 }
 

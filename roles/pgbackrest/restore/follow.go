@@ -33,7 +33,7 @@ func Follow(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if !unit.Running() {
-		if err := t.Ensure(ctx, j.led(), j.away()); err != nil {
+		if err := t.Ensure(ctx, j.led(), j.away(), j.outsideAway()); err != nil {
 			return err
 		}
 	}
@@ -114,8 +114,7 @@ func (j *job) away() modules.Module {
 			if j.Given["keep"] != "leader" {
 				return nil
 			}
-			_, err := h.Exec(ctx, modules.Command{Argv: []string{"rm", "--recursive", "--force", former}, Deadline: time.Hour})
-			return err
+			return j.deleteFormer(ctx, h)
 		}}
 		if j.Given["keep"] == "leader" {
 			change.Summary = "deleted: " + j.plan.Host + " keeps its own"

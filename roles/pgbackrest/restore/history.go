@@ -16,7 +16,7 @@ import (
 // occupy gives a timeline that is skipped a history, and has that archived. It takes the real one where the archive has
 // it: pgBackRest would overwrite that, and the WAL of the timeline would be of no use any more.
 func (j *job) occupy(ctx context.Context, h modules.Host, name string) error {
-	wal := j.server.Data + "/pg_wal/"
+	wal := j.walIn(ctx, h, j.server.Data) + "/"
 	private := modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}
 	found, err := j.fetch(ctx, h, name, wal+name)
 	if err == nil && !found {
@@ -48,7 +48,7 @@ func (j *job) fetch(ctx context.Context, h modules.Host, name, to string) (bool,
 func (j *job) announced() modules.Until {
 	return j.awhile("the archive knows the new timeline", "the archive does not know the new timeline yet: if a member stays in the state starting, restart Patroni there",
 		func(ctx context.Context, r modules.Reader) bool {
-			waits, err := waiting(ctx, r, j.server.Data)
+			waits, err := j.waiting(ctx, r)
 			waits = slices.DeleteFunc(waits, func(name string) bool { return !strings.HasSuffix(name, ".history") })
 			if len(waits) == 0 {
 				return err == nil

@@ -29,7 +29,7 @@ func (j *job) archiveLast() modules.Module {
 		if err := j.refuseKilled(ctx, r); err != nil {
 			return nil, err
 		}
-		waits, err := waiting(ctx, r, j.server.Data)
+		waits, err := j.waiting(ctx, r)
 		if err != nil || len(waits) == 0 {
 			return nil, err
 		}
@@ -99,8 +99,8 @@ func (j *job) refuseKilled(ctx context.Context, r modules.Reader) error {
 var stateKilled = regexp.MustCompile(`(?m)^Database cluster state: +(in production|shutting down)$`)
 
 // waiting returns the segments that a server has not archived, oldest first.
-func waiting(ctx context.Context, r modules.Reader, data string) ([]string, error) {
-	names, err := r.ReadDir(ctx, data+"/pg_wal/archive_status")
+func (j *job) waiting(ctx context.Context, r modules.Reader) ([]string, error) {
+	names, err := r.ReadDir(ctx, j.walIn(ctx, r, j.server.Data)+"/archive_status")
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -124,7 +124,7 @@ func (j *job) pushAll(ctx context.Context, h modules.Host, segments []string) er
 			}
 			continue
 		}
-		if err := h.Remove(ctx, wal+"archive_status/"+name+".ready"); err != nil {
+		if err := h.Remove(ctx, j.walIn(ctx, h, j.server.Data)+"/archive_status/"+name+".ready"); err != nil {
 			return err
 		}
 	}

@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
+	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -18,7 +21,25 @@ const formerIsOld = 7 * 24 * time.Hour
 
 // Leftovers names folders of this host that restores have left, and that fill its disk.
 func Leftovers(ctx context.Context, o *runner.Observer) (faults []string, err error) {
-	data := serverOf(o.View).Data
+	pg, major := runner.Section[*postgres.Role](o.View), runner.Section[*cluster.Role](o.View).PostgresVersion
+	paths := pg.Paths(major, o.Cluster)
+	used, err := postgres.TablespacesOf(ctx, o, paths.Data)
+	if err != nil {
+		return nil, err
+	}
+	folders := slices.Concat([]string{paths.Data, paths.WAL}, pg.Locations(), used)
+	slices.Sort(folders)
+	for _, folder := range slices.DeleteFunc(slices.Compact(folders), func(folder string) bool { return folder == "" }) {
+		found, err := leftBeside(ctx, o, folder)
+		if err != nil {
+			return nil, err
+		}
+		faults = append(faults, found...)
+	}
+	return faults, nil
+}
+
+func leftBeside(ctx context.Context, o *runner.Observer, data string) (faults []string, err error) {
 	names, err := o.ReadDir(ctx, path.Dir(data))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -146,10 +147,14 @@ func (j *job) copy() modules.Module {
 			if err := h.Remove(ctx, j.restored()+"/postmaster.pid"); err != nil { // of a server that was killed with an earlier run
 				return err
 			}
+			outside, err := j.mapped(ctx, h)
+			if err != nil {
+				return err
+			}
 			argv := append([]string{
 				"pgbackrest", "restore", "--stanza=" + j.Cluster, "--pg1-path=" + j.restored(), "--delta", "--log-level-console=error",
 				"--recovery-option=restore_command=" + j.getsWAL(),
-			}, append(j.target.options(j.from, "shutdown"), despite...)...)
+			}, slices.Concat(j.target.options(j.from, "shutdown"), despite, outside)...)
 			if _, err := h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser, Deadline: long}); err != nil {
 				return modules.Hint(repo.Explain(err), "if the repository failed, run this again when it is back: the copy is continued. The cluster has not been touched; restore-undo.yml gives the restore up")
 			}

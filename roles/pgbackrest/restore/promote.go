@@ -41,19 +41,23 @@ func (j *job) endRecovery(data string, more map[string]string) modules.Module {
 			settings["listen_addresses"], settings["unix_socket_directories"] = "", data
 			settings["recovery_target_action"] = "promote"
 			settings["archive_mode"], settings["archive_command"] = "on", "/bin/false" // Patroni's server archives what this one leaves
+			apart, err := j.apart(ctx, h, data)
+			if err != nil {
+				return err
+			}
 			argv := append([]string{
 				"systemd-run", "--quiet", "--collect", "--unit=" + promoting, "--description=PostgreSQL ends its recovery", "--uid=" + postgres.Superuser, "--gid=" + postgres.Superuser,
 				"--property=Type=notify", "--property=TimeoutStartSec=infinity", "--property=TimeoutStopSec=infinity", "--property=KillSignal=SIGINT",
-			}, j.postgres(data, settings)...)
+			}, append(apart, j.postgres(data, settings)...)...)
 			if err := stopPromoting(ctx, h); err != nil { // of a run that died
 				return err
 			}
 			if _, err := h.Exec(ctx, modules.Command{Argv: argv, Deadline: long}); err != nil {
 				return modules.Hint(err, "see `journalctl -u %s` on %s; restore-undo.yml goes back to the former data", promoting, j.Host.Name)
 			}
-			err := modules.Wait(ctx, h, j.recovered(data))
+			err = modules.Wait(ctx, h, j.recovered(data))
 			if err == nil {
-				err = j.admit(ctx, h, data)
+				err = errors.Join(j.admit(ctx, h, data), j.dropUncommitted(ctx, h, data))
 			}
 			if err := errors.Join(err, h.Job(ctx, promoting+".service", "stop"), j.whole(ctx, h, data)); err != nil {
 				return err

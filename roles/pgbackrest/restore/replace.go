@@ -52,8 +52,10 @@ func (j *job) swap() modules.Module {
 			return nil, j.refuseMissing(ctx, r)
 		}
 		return &modules.Change{Summary: "the former data goes to " + j.plan.Former(j.server.Data), Apply: func(ctx context.Context, h modules.Host) error {
-			if err := j.moveAside(ctx, h); err != nil {
-				return err
+			for _, step := range []func(context.Context, modules.Host) error{j.moveAside, j.outsideAside, j.outsideInPlace} {
+				if err := step(ctx, h); err != nil {
+					return err
+				}
 			}
 			return move(ctx, h, j.restored(), j.server.Data)
 		}}, nil

@@ -62,12 +62,42 @@ func (j *job) recover(ctx context.Context, h modules.Host, options ...string) er
 	settings := j.alone()
 	settings["listen_addresses"], settings["unix_socket_directories"] = "", j.restored()
 	settings["restore_command"] = j.getsWAL() // a repository may have been lost since the copy
-	_, err := h.Exec(ctx, modules.Command{Argv: append(j.postgres(j.restored(), settings), options...), User: postgres.Superuser, Deadline: long})
+	err := j.runApart(ctx, h, append(j.postgres(j.restored(), settings), options...))
 	unreached := j.target.unreached("Give the restore up with restore-undo.yml; then run restore.yml")
 	if Unreached(err) {
 		return modules.Hint(fmt.Errorf("the archive ended before %s", j.target.text), "the cluster has not been touched, and %s", unreached)
 	}
 	return modules.Hint(err, "the cluster has not been touched. If WAL could not be restored, the repository failed: run this again. If the target was not reached, %s", unreached)
+}
+
+// runApart runs a server on the restored data to its end. Where there are tablespaces, that takes a unit,
+// which hides those of the cluster from it.
+func (j *job) runApart(ctx context.Context, h modules.Host, argv []string) error {
+	apart, err := j.apart(ctx, h, j.restored())
+	if err != nil {
+		return err
+	}
+	if len(apart) == 0 {
+		_, err = h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser, Deadline: long})
+		return err
+	}
+	if err := stopPromoting(ctx, h); err != nil { // of a run that died
+		return err
+	}
+	const log = "/run/" + promoting + ".log" // --pipe would need D-Bus
+	defer func() { _ = h.Remove(context.WithoutCancel(ctx), log) }()
+	unit := []string{
+		"systemd-run", "--quiet", "--collect", "--unit=" + promoting, "--uid=" + postgres.Superuser,
+		"--gid=" + postgres.Superuser, "--property=Type=oneshot", "--property=StandardError=truncate:" + log,
+		"--property=TimeoutStopSec=infinity", "--property=KillSignal=SIGINT",
+	}
+	_, err = h.Exec(ctx, modules.Command{Argv: slices.Concat(unit, apart, argv), Deadline: long})
+	if exit := (*modules.ExitError)(nil); errors.As(err, &exit) {
+		if said, err := h.Query(ctx, modules.Command{Argv: []string{"tail", "-c", "4096", log}}); err == nil {
+			exit.Stderr += string(said.Stdout)
+		}
+	}
+	return err
 }
 
 // Unreached reports whether PostgreSQL has ended because the archive does not have the target.

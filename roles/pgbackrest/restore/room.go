@@ -2,7 +2,12 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -21,14 +26,56 @@ func (j *job) refuseMount(ctx context.Context) error {
 	return runner.Refuse("a disk is mounted at %s itself, so that the data cannot be moved aside: mount it at a folder above, or use `pgbackrest restore` by hand", j.server.Data)
 }
 
-// refuseTablespaces refuses data that is in several folders: the restored data would need as
-// many.
-func (j *job) refuseTablespaces(ctx context.Context) error {
-	names, err := j.ReadDir(ctx, j.server.Data+"/pg_tblspc")
-	if err != nil || len(names) == 0 {
-		return nil // without data there are none
+// refuseOutside refuses folders of the WAL and of tablespaces that cannot be made, or moved aside.
+func (j *job) refuseOutside(ctx context.Context) error {
+	folders, err := j.homes(ctx, j, j.server.Data)
+	if err != nil {
+		return err
 	}
-	return runner.Refuse("the cluster has tablespaces, and pgrun restores only data that is in one folder: use `pgbackrest restore` by hand, with --tablespace-map")
+	spaces, err := repo.Tablespaces(ctx, j, repo.Of(j.View), j.from)
+	if err != nil {
+		return err
+	}
+	for _, s := range spaces {
+		if _, err := j.Lstat(ctx, s.Location); errors.Is(err, fs.ErrNotExist) {
+			j.Warn("the backup has a tablespace in %[1]s, and %[2]s has no such folder, which it needs as a replica: "+
+				"run `install -d -o postgres -g postgres -m 0700 %[1]s` there", s.Location, j.Host.Name)
+		}
+		folders = append(folders, s.Location)
+	}
+	for _, folder := range folders {
+		why, err := j.inTheWay(ctx, folder)
+		if err != nil {
+			return err
+		}
+		if why != "" {
+			return runner.Refuse("%s on %s cannot be restored (%s): correct that, or use `pgbackrest restore` by hand, "+
+				"with --tablespace-map", folder, j.Host.Name, why)
+		}
+	}
+	return nil
+}
+
+// inTheWay says why a folder outside the data cannot be replaced; "" means that it can.
+func (j *job) inTheWay(ctx context.Context, folder string) (string, error) {
+	if strings.HasPrefix(folder, j.server.Data+"/") {
+		return "it lies inside the data folder", nil
+	}
+	if why, err := modules.Unmounted(ctx, j, folder); err != nil || why != "" {
+		return why, err
+	}
+	if why, err := postgres.Immovable(ctx, j, folder); err != nil || why != "" {
+		return why, err
+	}
+	// Root moves and makes these folders, and postgres can change the links that name them.
+	owner, err := modules.SomebodyElses(ctx, j, folder, postgres.Superuser)
+	if err != nil || owner != "" {
+		return "it belongs to " + owner, err
+	}
+	if stat, err := modules.Lookup(ctx, j, folder); err != nil || stat != nil && stat.Owner == postgres.Superuser {
+		return "", err
+	}
+	return modules.SystemFolder(folder), nil
 }
 
 // refuseDeletion refuses to delete the data of replicas while nobody leads: the newest may be theirs.
@@ -48,11 +95,24 @@ func (j *job) refuseFull(ctx context.Context) error {
 	if stat, err := modules.Lookup(ctx, j, above); err != nil || stat == nil {
 		return err
 	}
-	free, err := freeAt(ctx, j, above)
+	disks, err := j.needs(ctx, above)
 	if err != nil {
 		return err
 	}
-	need := j.from.Info.Size + j.from.Info.Size/10 + 1<<30
+	for _, d := range disks {
+		if err := j.refuseFullDisk(ctx, d); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (j *job) refuseFullDisk(ctx context.Context, d disk) error {
+	free, err := freeAt(ctx, j, d.folder)
+	if err != nil {
+		return err
+	}
+	need := d.bytes + d.bytes/10 + 1<<30
 	host, err := j.host(ctx)
 	if err != nil || free >= need || j.Given["keep"] == "leader" && host != j.Host.Name {
 		return err
@@ -61,7 +121,83 @@ func (j *job) refuseFull(ctx context.Context) error {
 	if host != j.Host.Name {
 		way += "; or have the former data of the replicas deleted: -e keep=leader"
 	}
-	return runner.Refuse("%s of %s needs %s for the restored data beside the former, and %s are free: %s", above, j.Host.Name, repo.Size(need), repo.Size(free), way)
+	return runner.Refuse("%s of %s needs %s for the restored data beside the former, and %s are free: %s",
+		d.folder, j.Host.Name, repo.Size(need), repo.Size(free), way)
+}
+
+// disk is what a restore writes to one file system, which a folder names.
+type disk struct {
+	folder, device string
+	bytes          int64
+}
+
+// needs shares the backup out among the disks, the data's first. Each needs room for WAL or growth too.
+func (j *job) needs(ctx context.Context, above string) ([]disk, error) {
+	disks := []disk{{folder: above, bytes: j.from.Info.Size}}
+	sizes, err := j.sizes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if j.wal != "" {
+		sizes[j.wal] = 0
+	}
+	if len(sizes) == 0 {
+		return disks, nil
+	}
+	if disks[0], err = diskAt(ctx, j, above); err != nil {
+		return nil, err
+	}
+	disks[0].bytes = j.from.Info.Size
+	for _, folder := range slices.Sorted(maps.Keys(sizes)) {
+		on, err := diskAt(ctx, j, folder)
+		if err != nil {
+			return nil, err
+		}
+		i := slices.IndexFunc(disks, func(d disk) bool { return d.device == on.device })
+		if i < 0 {
+			i, disks = len(disks), append(disks, on)
+		}
+		disks[0].bytes -= sizes[folder]
+		disks[i].bytes += sizes[folder]
+	}
+	return disks, nil
+}
+
+// sizes returns the bytes in each tablespace of the backup, by folder. pgBackRest does not tell them, so the
+// present size counts. Without a running server, the data and the tablespaces count as equally large.
+func (j *job) sizes(ctx context.Context) (map[string]int64, error) {
+	spaces, err := repo.Tablespaces(ctx, j, repo.Of(j.View), j.from)
+	sizes, now := map[string]int64{}, map[string]int64{}
+	if err != nil || len(spaces) == 0 {
+		return sizes, err
+	}
+	const query = `SELECT pg_catalog.json_object_agg(pg_catalog.pg_tablespace_location(oid),
+  pg_catalog.pg_tablespace_size(oid)) FROM pg_catalog.pg_tablespace;`
+	_ = j.server.Query(ctx, j, "postgres", query, nil, &now) // it may be down
+	left := j.from.Info.Size
+	for _, s := range spaces {
+		size, known := now[s.Location]
+		if !known {
+			size = j.from.Info.Size / int64(len(spaces)+1)
+		}
+		sizes[s.Location] = min(size, left)
+		left -= sizes[s.Location]
+	}
+	return sizes, nil
+}
+
+// diskAt returns the file system on which a folder lies or will lie.
+func diskAt(ctx context.Context, r modules.Reader, folder string) (disk, error) {
+	for ; folder != "/"; folder = path.Dir(folder) {
+		if _, err := r.Lstat(ctx, folder); err == nil {
+			break
+		}
+	}
+	result, err := r.Query(ctx, modules.Command{Argv: []string{"stat", "--dereference", "--format=%d", folder}})
+	if err != nil {
+		return disk{}, err
+	}
+	return disk{folder: folder, device: strings.TrimSpace(string(result.Stdout))}, nil
 }
 
 // freeAt returns how many bytes are free on the disk of a folder.

@@ -56,7 +56,7 @@ func (j *job) ends(ctx context.Context, r modules.Reader) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	path := fmt.Sprintf("%s/pg_wal/%08X.history", j.restored(), number)
+	path := fmt.Sprintf("%s/%08X.history", j.walIn(ctx, r, j.restored()), number)
 	text, err := r.ReadFile(ctx, path, 0)
 	if err != nil {
 		return "", err

@@ -46,7 +46,7 @@ func (j *job) left(ctx context.Context) ([]string, error) {
 	if runs, err := serves(ctx, j, j.server.Data); err != nil || runs {
 		return nil, err
 	}
-	return waiting(ctx, j, j.server.Data)
+	return j.waiting(ctx, j)
 }
 
 // archiving returns the repositories that archive the cluster of which the data here is.

@@ -27,7 +27,7 @@ func Undo(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	j := &job{Target: t, server: serverOf(t.View), plan: plan}
+	j := newJob(t, plan)
 	if plan == nil { // a host that was away may have brought a copy back
 		return t.Ensure(ctx, append([]modules.Module{j.discard()}, j.unmarked()...)...)
 	}
@@ -58,7 +58,7 @@ func LeadAgain(ctx context.Context, t *runner.Target) error {
 	if err != nil || plan == nil {
 		return err
 	}
-	j := &job{Target: t, server: serverOf(t.View), plan: plan}
+	j := newJob(t, plan)
 	if first, err := j.first(ctx); err != nil || first != t.Host.Name {
 		return err
 	}
@@ -151,6 +151,9 @@ func (j *job) back(ctx context.Context) ([]modules.Module, error) {
 				return err
 			}
 		}
+		if err := j.outsideBack(ctx, h); err != nil {
+			return err
+		}
 		return move(ctx, h, former, j.server.Data)
 	}})}, nil
 }
@@ -161,7 +164,7 @@ func Rejoin(ctx context.Context, t *runner.Target) error {
 	if err != nil || plan == nil || plan.Host == t.Host.Name {
 		return err
 	}
-	j := &job{Target: t, server: serverOf(t.View), plan: plan}
+	j := newJob(t, plan)
 	if Leader(ctx, t, t.View) == "" { // a member may have been lost since this began
 		if err := j.undoable(ctx); err != nil {
 			return err
@@ -178,7 +181,7 @@ func Forget(ctx context.Context, t *runner.Target) error {
 	if err != nil || plan == nil || keeper(t.Observer, plan) != t.Host.Name {
 		return err
 	}
-	j := &job{Target: t, server: serverOf(t.View), plan: plan}
+	j := newJob(t, plan)
 	if err := j.elect(ctx); err != nil {
 		return err
 	}
@@ -191,7 +194,7 @@ func Forget(ctx context.Context, t *runner.Target) error {
 // discard deletes restored data that nobody uses any more.
 func (j *job) discard() modules.Module {
 	return modules.Func{Name: "restored data in " + j.restored(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		if there, err := modules.Lookup(ctx, r, j.restored()); err != nil || there == nil {
+		if there, err := j.anyRestored(ctx, r); err != nil || !there {
 			return nil, err
 		}
 		return &modules.Change{Summary: "deleted", Deadline: time.Hour, Apply: func(ctx context.Context, h modules.Host) error {
@@ -200,7 +203,21 @@ func (j *job) discard() modules.Module {
 	}}
 }
 
+// anyRestored reports whether restored data is there, or one of its folders outside.
+func (j *job) anyRestored(ctx context.Context, r modules.Reader) (bool, error) {
+	folders, err := j.homes(ctx, r, j.server.Data)
+	if err != nil {
+		return false, err
+	}
+	for _, folder := range append(folders, j.server.Data) {
+		if there, err := modules.Lookup(ctx, r, folder+beside); err != nil || there != nil {
+			return there != nil, err
+		}
+	}
+	return false, nil
+}
+
 func (j *job) remove(ctx context.Context, h modules.Host) error {
-	_, err := h.Exec(ctx, modules.Command{Argv: []string{"rm", "--recursive", "--force", j.restored()}, Deadline: time.Hour})
-	return err
+	named := func(folder string) string { return folder + beside }
+	return j.removeWith(ctx, h, j.restored(), named, j.server.Data, j.restored())
 }
