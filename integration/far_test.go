@@ -43,7 +43,7 @@ func (c *cluster) far(t *testing.T) string {
 // The second run's round trips: 10 to connect, 1 for each play and each survey, 2 to spare. Three of the plays look before
 // anything is changed (members, settings), PostgreSQL's has two parts, and one writes as a client: that a run has nothing to
 // change is worth little where nobody can write.
-const tripsAllowed = 10 + 13 + 4 + 2
+const tripsAllowed = 10 + 14 + 4 + 2
 
 // trips counts the round trips of a run that has nothing to do, by the time that they add. It takes the quickest of six each, in turns:
 // what else the machine does adds time, and never takes any away.

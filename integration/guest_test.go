@@ -19,6 +19,10 @@ func TestSharedBackupHost(t *testing.T) {
 	must(t, c.Describe(t.Context(), binary(t), string(read(t, "testdata/guest.yml"))))
 	must(t, os.Mkdir(c.Dir+"/stock", 0o700))
 	pgrun(t, "init", c.Dir+"/stock/starter.yml").want(t, 0) // for its authority
+	alone := c.site(t, "-l", "stock").want(t, gateRefused).says(t, "only backup1 installs packages")
+	if changes := alone.changes(); len(changes) > 0 {
+		t.Errorf("a guest without its owner changed %q", changes)
+	}
 	c.site(t, "--check").want(t, 7)
 	c.site(t).want(t, 0)
 	c.site(t).unchanged(t, 4)

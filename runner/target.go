@@ -34,6 +34,8 @@ type Observer struct {
 	Given map[string]string
 	// LeftOut names the hosts of the cluster that --limit excludes from this run.
 	LeftOut []string
+	// WithoutOwner is true on a guest if the run applies no role to the owner of its machine.
+	WithoutOwner bool
 	// Tagged is true if the run has --tags or --skip-tags, so that checks of other roles may not have run.
 	Tagged bool
 	// Failed names the hosts of the cluster that had failed in this run when the role

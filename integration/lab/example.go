@@ -29,13 +29,17 @@ func (l *Lab) Describe(ctx context.Context, program, text string) error {
 	if err := errors.Join(os.Remove(starter), l.secrets(text), os.MkdirAll(filepath.Join(l.Dir, "group_vars"), 0o700)); err != nil {
 		return err
 	}
+	untested := ""
+	if l.Release == "forky" {
+		untested = "preflight: {untested_releases: [debian forky]}\n"
+	}
 	return errors.Join(os.WriteFile(l.Inventory(), []byte(l.Here(text)), 0o600),
 		os.WriteFile(filepath.Join(l.Dir, "group_vars", "all.yml"), fmt.Appendf(nil, `ansible_user: admin
 ansible_ssh_private_key_file: %[1]s/key
 ansible_ssh_common_args: -o UserKnownHostsFile=%[1]s/known_hosts
 cluster: {networks: [%[2]s], postgres_version: %[3]s}
 apt_repo: {source: distribution}
-`, l.Dir, l.Subnet, l.Postgres()), 0o600))
+%[4]s`, l.Dir, l.Subnet, l.Postgres(), untested), 0o600))
 }
 
 // secrets makes those that only this text names.

@@ -2,12 +2,8 @@ package aptrepo
 
 import (
 	"context"
-	"errors"
-	"io/fs"
-	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -43,12 +39,6 @@ func Awaited(ctx context.Context, o *runner.Observer) (bool, error) {
 	if len(told.URIs) == 0 {
 		return false, nil
 	}
-	text, err := o.ReadFile(ctx, sourcesDir+"/"+ownSources, modules.MaxFile)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return false, err
-	}
-	there := slices.ContainsFunc(parseStanzas(string(text)), func(s source) bool {
-		return slices.Equal(s.uris, told.URIs)
-	})
-	return !there, nil
+	there, err := reads(ctx, o, told.URIs)
+	return err == nil && !there, err
 }

@@ -114,7 +114,7 @@ func (r *Role) repository(codename string) apt.Repository {
 		Key: pgdgKey, Fingerprint: Fingerprint,
 	}
 	if len(repository.URIs) == 0 {
-		repository.URIs = []string{"https://apt.postgresql.org/pub/repos/apt"}
+		repository.URIs = []string{pgdgURI}
 	}
 	if len(repository.Suites) == 0 {
 		repository.Suites = []string{codename + "-pgdg"}

@@ -2,7 +2,6 @@ package patroni
 
 import (
 	"context"
-	"strings"
 
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
@@ -30,7 +29,7 @@ func (r *Role) warnOfIgnoredPriority(ctx context.Context, t *runner.Target) erro
 // priorityIgnored says why a version of Patroni ignores failover_priority in a mode, or "".
 func priorityIgnored(version, mode string) string {
 	switch {
-	case strings.HasPrefix(version, "3.0."), strings.HasPrefix(version, "3.1."):
+	case apt.Older(version, "3.2"):
 		return "Patroni " + version + " does not know it; it needs 3.2 or later (apt_repo)"
 	case mode == synchronousQuorum:
 		return "Patroni ignores it with synchronous_mode quorum, which auto means here too; " +

@@ -104,7 +104,8 @@ func (r *Role) stanza(t *runner.Target, p repository, made *bool) modules.Module
 		}
 		if !state.Empty() {
 			if has.Current(p.number) == "" {
-				return nil, modules.Hint(fmt.Errorf("%s: %s", p, state.Status.Message), "see `pgbackrest info` as postgres on %s", t.Host.Name)
+				return nil, modules.Hint(fmt.Errorf("%s: %s", p, state.Status.Message),
+					"see `pgbackrest info --stanza=%s` as postgres on %s", t.Cluster, t.Host.Name)
 			}
 			return nil, foreign(t.View, askMembers(ctx, reader, t.View), p, has.Current(p.number))
 		}

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+	"github.com/pgrun/pgrun/roles/aptrepo"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -40,8 +40,20 @@ func (s *S3) refuseOffered(ctx context.Context, o *runner.Observer) error {
 	return s.refuseVersion(o, offers["pgbackrest"].Candidate, "set apt_repo to a source that has it, such as pgdg")
 }
 
+// refuseComing is refuseOffered for the checks, when apt may still lack the inventory's source.
+func (s *S3) refuseComing(ctx context.Context, o *runner.Observer) error {
+	if !s.dotted() {
+		return nil
+	}
+	offered, err := aptrepo.Offered(ctx, o, "pgbackrest")
+	if offered == "" {
+		return err
+	}
+	return s.refuseOffered(ctx, o)
+}
+
 func (s *S3) refuseVersion(o *runner.Observer, version, way string) error {
-	if !repo.Before(version, 58) {
+	if !apt.Older(version, "2.58") {
 		return nil
 	}
 	return runner.Refuse("pgbackrest.s3.bucket %q has a dot, which needs pgBackRest 2.58 or later, and that for %s "+

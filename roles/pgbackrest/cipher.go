@@ -32,6 +32,9 @@ func (r *Role) check(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
+	if err := r.refuseHost(ctx, t); err != nil {
+		return err
+	}
 	return r.refuseAnotherPassword(ctx, t)
 }
 

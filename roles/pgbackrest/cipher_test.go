@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -74,6 +75,9 @@ func TestNewBackupHostWithLimit(t *testing.T) {
 		c.LeftOut, c.Failed = x.without, x.gone
 		if x.made {
 			h.Put("/etc/pgbackrest/repository-backup1", "/var/lib/pgbackrest\n")
+			for _, folder := range []string{"", "/backup", "/backup/orders"} {
+				h.PutDir("/var/lib/pgbackrest"+folder, modules.Attributes{Owner: "postgres", Mode: 0o750})
+			}
 		}
 		target, _ := c.Target(t, "backup1", "pgbackrest", h, false)
 		if err := check(t, c, "backup1", target); runner.IsRefused(err) != x.refused || err != nil && !strings.Contains(err.Error(), "leaves out backup2") {

@@ -15,13 +15,8 @@ func (r *Role) archiveFolder() string { return r.Folder + "/archive" }
 // somebody else's.
 func (r *Role) ensureFolder(ctx context.Context, t *runner.Target) error {
 	l := layoutOf(t.View)
-	owner, err := modules.SomebodyElses(ctx, t, r.Folder, l.User())
-	if err != nil {
+	if err := r.refuseToTake(ctx, t); err != nil {
 		return err
-	}
-	if owner != "" {
-		return runner.Refuse("pgbackrest: %s on %s belongs to %s and is not empty, so it is not given to pgBackRest: write another folder, or, if a repository of pgBackRest is in it, run `chown -R %[4]s:%[4]s %[1]s`",
-			r.Folder, t.Host.Name, owner, l.User())
 	}
 	forBackups, err := r.firstFolders(ctx, t)
 	if err != nil {
@@ -32,6 +27,22 @@ func (r *Role) ensureFolder(ctx context.Context, t *runner.Target) error {
 		steps = append(steps, modules.Directory{Path: folder, Attributes: l.owned()})
 	}
 	return t.Ensure(ctx, steps...)
+}
+
+// refuseToTake refuses a folder that holds what is somebody else's.
+func (r *Role) refuseToTake(ctx context.Context, t *runner.Target) error {
+	l := layoutOf(t.View)
+	owner, err := modules.SomebodyElses(ctx, t, r.Folder, l.User())
+	if err != nil {
+		return err
+	}
+	if owner != "" {
+		return runner.Refuse("pgbackrest: %s on %s belongs to %s and is not empty, "+
+			"so it is not given to pgBackRest: "+
+			"write another folder, or, if a repository of pgBackRest is in it, run `chown -R %[4]s:%[4]s %[1]s`",
+			r.Folder, t.Host.Name, owner, l.User())
+	}
+	return nil
 }
 
 // refuseOpenParents refuses a guest's repository that the user of another cluster could move away.

@@ -160,9 +160,14 @@ func (r *Role) answers(v *runner.View) bool {
 }
 
 // Installation returns pgBackRest's packages, unless somebody else's configuration is there, or they
-// would not take the bucket.
+// are too old for pgrun or for the bucket.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	if err := r.S3.refuseOffered(ctx, o); err != nil {
+	if r.answers(o.View) {
+		if err := r.service(o.View).RefuseOld(ctx, o); err != nil {
+			return nil, err
+		}
+	}
+	if err := r.S3.refuseComing(ctx, o); err != nil {
 		return nil, err
 	}
 	return packages(o.View), refuseForeign(ctx, o)

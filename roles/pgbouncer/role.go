@@ -170,9 +170,9 @@ func certificates(v *runner.View) []runner.Certificate {
 	return []runner.Certificate{{Purpose: Name, Owner: Name, Through: runner.DoorWrites}}
 }
 
-// Installation returns PgBouncer's package.
-func (r *Role) Installation(_ context.Context, o *runner.Observer) (modules.Module, error) {
-	return packages(o.View), nil
+// Installation returns PgBouncer's package, unless its version is too old.
+func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
+	return packages(o.View), r.service(o.View).RefuseOld(ctx, o)
 }
 
 // packages are PgBouncer's. On a host without a server they include psql, with which pgrun

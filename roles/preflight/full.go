@@ -56,7 +56,8 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 func wayOut(v *runner.View) string {
 	if v.Host.In("backup") {
 		return fmt.Sprintf("When the disk of the repository is full, no WAL can be archived, and the disks of the database hosts fill up. `du -xah MOUNTPOINT | sort -h | tail -n 20` shows what fills this one. If it is the repository, make the disk bigger, or delete the oldest full backup and those that depend on it: "+
-			"`pgbackrest expire --stanza=%s --set=LABEL` as postgres (`pgbackrest info` lists them)", v.Cluster)
+			"`pgbackrest expire --stanza=%[1]s --set=LABEL` as postgres "+
+			"(`pgbackrest info --stanza=%[1]s` lists them)", v.Cluster)
 	}
 	return "A full disk stops PostgreSQL and etcd. Make room: `du -xah MOUNTPOINT | sort -h | tail -n 20` shows what fills it; " +
 		"WAL is kept by slots that nobody reads (pg_replication_slots) and by an archive_command that fails (pg_stat_archiver): repair those, and remove nothing in pg_wal by hand"

@@ -15,19 +15,44 @@ func Install(v *runner.View, packages apt.Packages) modules.Module {
 		return packages
 	}
 	return modules.Func{Name: packages.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		for _, name := range packages.Names {
-			version, err := apt.InstalledVersion(ctx, r, name)
-			if err != nil {
-				return nil, err
-			}
-			if version == "" {
-				return &modules.Change{Summary: v.Host.GuestOf + " installs them", Brings: true, Apply: func(context.Context, modules.Host) error {
-					return runner.Refuse("%s is not installed, and only %s installs packages on this machine: run site.yml with that host too", name, v.Host.GuestOf)
-				}}, nil
-			}
+		name, err := missing(ctx, r, packages)
+		if name == "" {
+			return nil, err
 		}
-		return nil, nil
+		refuse := func(context.Context, modules.Host) error { return onlyTheOwner(v, name) }
+		return &modules.Change{Summary: v.Host.GuestOf + " installs them", Brings: true, Apply: refuse}, nil
 	}}
+}
+
+// RefuseWithoutOwner refuses a guest that lacks one of these packages, in a run that leaves out the owner.
+func RefuseWithoutOwner(ctx context.Context, o *runner.Observer, packages apt.Packages) error {
+	if !o.WithoutOwner {
+		return nil
+	}
+	name, err := missing(ctx, o, packages)
+	if name == "" {
+		return err
+	}
+	return onlyTheOwner(o.View, name)
+}
+
+// missing names the first package that is not installed, "" for none.
+func missing(ctx context.Context, r modules.Reader, packages apt.Packages) (string, error) {
+	for _, name := range packages.Names {
+		version, err := apt.InstalledVersion(ctx, r, name)
+		if err != nil {
+			return "", err
+		}
+		if version == "" {
+			return name, nil
+		}
+	}
+	return "", nil
+}
+
+func onlyTheOwner(v *runner.View, name string) error {
+	return runner.Refuse("%s is not installed, and only %s installs packages on this machine: "+
+		"run site.yml with that host too", name, v.Host.GuestOf)
 }
 
 // guestUnit takes the place of the package's unit, which is the owner's. The drop-in has the user and the command.

@@ -4,19 +4,9 @@ import (
 	"context"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/runner"
 )
-
-// refuseOld refuses a version that the role cannot work with.
-func (s Service) refuseOld(ctx context.Context, t *runner.Target) error {
-	version, err := apt.InstalledVersion(ctx, t, s.Packages.Names[0])
-	if err != nil || !apt.Older(version, s.Oldest) {
-		return err
-	}
-	return runner.Refuse("%s on %s is %s, and pgrun needs %s or later: set apt_repo to a source that has it, such as pgdg", s.Title, t.Host.Name, version, s.Oldest)
-}
 
 // other returns "" when the version that runs is the installed one.
 func (s Service) other(ctx context.Context, r modules.Reader) (string, error) {

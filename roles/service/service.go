@@ -71,10 +71,13 @@ type Service struct {
 // file wants that. It restarts nothing.
 func (s Service) Apply(ctx context.Context, t *runner.Target, files ...modules.Module) error {
 	s = s.on(t.Facts)
+	if err := s.RefuseOld(ctx, t.Observer); err != nil {
+		return err
+	}
 	if err := t.Ensure(ctx, Install(t.View, s.Packages)); err != nil {
 		return err
 	}
-	if err := s.refuseOld(ctx, t); err != nil {
+	if err := s.RefuseOld(ctx, t.Observer); err != nil { // apt may have had no lists before
 		return err
 	}
 	steps := slices.Clone(s.Needs)

@@ -142,7 +142,7 @@ func (p *Plan) setup(ctx context.Context, m *member) {
 	setup := wire.Setup{
 		Host: m.host.Name, Cluster: m.cluster, Owner: owner(who, playbook), User: who, Playbook: playbook, Watch: m.watch,
 		Sections: map[string]string{}, Applies: p.applies[m.host.Name], Check: o.Check, Shows: o.Shows, Wait: o.Local, Patience: o.Patience, Given: p.given, LeftOut: p.leftOut(m),
-		Tagged: len(o.Tags)+len(o.SkipTags) > 0,
+		Tagged: len(o.Tags)+len(o.SkipTags) > 0, WithoutOwner: m.peer.Guest() && len(p.applies[m.peer.GuestOf]) == 0,
 	}
 	resolves := o.Inventory.Files.Resolve
 	if o.Shows { // whoever looks may not have the secrets

@@ -37,8 +37,11 @@ type Setup struct {
 	Patience time.Duration     `json:"patience"`
 	Given    map[string]string `json:"given,omitempty"`    // variables for actions
 	LeftOut  []string          `json:"left_out,omitempty"` // hosts of the cluster that --limit excludes
-	Tagged   bool              `json:"tagged,omitempty"`   // the run has --tags or --skip-tags
-	Watch    runner.Watch      `json:"watch,omitzero"`
+
+	WithoutOwner bool `json:"without_owner,omitempty"` // see runner.Observer
+
+	Tagged bool         `json:"tagged,omitempty"` // the run has --tags or --skip-tags
+	Watch  runner.Watch `json:"watch,omitzero"`
 }
 
 // Apply asks the worker to apply roles in order.

@@ -9,7 +9,8 @@ import (
 )
 
 // Lists tells an operator how to see the backups. From 2.59 on, pgBackRest refuses root for all but a restore.
-const Lists = "`sudo -u postgres pgbackrest info` on a database host lists them"
+// A backup host tells a database host only of the stanza that it asks for.
+const Lists = "`sudo -u postgres pgbackrest info --stanza=CLUSTER` on a database host lists them"
 
 // Client is how a host runs pgBackRest for its cluster.
 //

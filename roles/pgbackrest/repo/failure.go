@@ -28,7 +28,8 @@ func Failure(log, stanza string) error {
 	}
 	if code == codeWrite || strings.Contains(said, "No space left on device") {
 		return modules.Hint(errors.New(said), "see with `df -h` whether the disk of the repository is full. If it is, make it bigger, or, if there are several full backups, delete the oldest with all that depends on it: "+
-			"`pgbackrest expire --stanza=%s --set=LABEL` as postgres (`pgbackrest info` lists them). With a lower pgbackrest.keep_days they go earlier, after the next backup", stanza)
+			"`pgbackrest expire --stanza=%[1]s --set=LABEL` as postgres (`pgbackrest info --stanza=%[1]s` lists them). "+
+			"With a lower pgbackrest.keep_days they go earlier, after the next backup", stanza)
 	}
 	if known := explain(code, said); known != nil {
 		return known

@@ -82,7 +82,7 @@ func despiteDamage(ctx context.Context, r modules.Reader, from repo.Backup) ([]s
 	if err != nil {
 		return nil, err
 	}
-	if repo.Before(version, 60) {
+	if apt.Older(version, "2.60") {
 		return nil, nil
 	}
 	return []string{"--no-checksum-page-error"}, nil
