@@ -9,8 +9,6 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-const psqlPath = "/usr/lib/postgresql/17/bin/psql"
-
 func TestEveryCopyKeepsTheWALInItsFolder(t *testing.T) {
 	m := newMachine(t, "db1")
 	apply(t, three(map[string]string{"postgres": "wal_dir: /mnt/wal"}), "db2", m, false)

@@ -59,6 +59,7 @@ func (p *Plan) distribute(plays []PlannedPlay) {
 			p.Hosts = append(p.Hosts, host.Name)
 		}
 	}
+	p.addHolders()
 	p.tellOutside()
 	p.tellOwners()
 }

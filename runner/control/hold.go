@@ -66,6 +66,26 @@ func (p *Plan) mayHold(host string) bool {
 	})
 }
 
+// addHolders gives the run's hosts their roles that hold clients, in clusters where a role of the run may
+// ask for that. No play need name them.
+func (p *Plan) addHolders() {
+	asks := map[string]bool{} // by cluster
+	for _, host := range p.Hosts {
+		for _, c := range p.fleet.byName[host].peer.Claims {
+			if c.AsksToHold && slices.Contains(p.rolesOf[host], c.Role) {
+				asks[p.Cluster(host)] = true
+			}
+		}
+	}
+	for _, host := range p.Hosts {
+		for _, c := range p.fleet.byName[host].peer.Claims {
+			if c.Holds && asks[p.Cluster(host)] {
+				p.rolesOf[host] = append(p.rolesOf[host], c.Role)
+			}
+		}
+	}
+}
+
 // holds lets every pooler of a host's cluster act at the same time.
 func (r *run) holds(from, action string) error {
 	var mu sync.Mutex

@@ -65,9 +65,17 @@ func (p *pooler) Actions() []runner.Action {
 	return []runner.Action{action(runner.ActionHold), action(runner.ActionRelease)}
 }
 
+// bystander is a role that has nothing to do with clients.
+type bystander struct{}
+
+func (*bystander) Validate(*runner.View) {}
+
+func (*bystander) Apply(context.Context, *runner.Target) error { return nil }
+
 func (l *lab) pool(fails error) {
 	l.more = runner.Registry{
 		{Name: "pooler", Group: "poolers", New: func() runner.Role { return &pooler{l.self, fails} }},
+		{Name: "bystander", Group: "poolers", New: func() runner.Role { return &bystander{} }},
 		{Name: "server", Group: "servers", New: func() runner.Role { return &server{l.self} }},
 	}
 }
@@ -80,9 +88,13 @@ func TestPoolersHoldClientsWhileTheLeaderIsAway(t *testing.T) {
 		down    string
 		want    string
 	}{
-		"a switchover":              {play: all, want: "lb1 hold, lb2 hold, db1 hands over, lb1 release, lb2 release"},
-		"a run that is stopped":     {play: all, stopped: true, want: "lb1 hold, lb2 hold, db1 hands over, lb1 release, lb2 release"},
-		"a balancer is down":        {play: all, down: "lb2", want: "lb1 hold, not held: lb2: is not in this run, db1 hands over, lb1 release"},
+		"a switchover":          {play: all, want: "lb1 hold, lb2 hold, db1 hands over, lb1 release, lb2 release"},
+		"a run that is stopped": {play: all, stopped: true, want: "lb1 hold, lb2 hold, db1 hands over, lb1 release, lb2 release"},
+		"a balancer is down":    {play: all, down: "lb2", want: "lb1 hold, not held: lb2: is not in this run, db1 hands over, lb1 release"},
+		"poolers with other work": {
+			play: "- {hosts: poolers, roles: [{role: bystander}]}\n- {hosts: servers, roles: [server]}\n",
+			want: "lb1 hold, lb2 hold, db1 hands over, lb1 release, lb2 release",
+		},
 		"a run without the poolers": {play: "- {hosts: servers, roles: [server]}\n", want: "not held: lb1: is not in this run; lb2: is not in this run, db1 hands over"},
 	} {
 		t.Run(name, func(t *testing.T) {
