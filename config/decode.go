@@ -24,7 +24,10 @@ import (
 //
 // As in Ansible, yes, no, on and off are true and false too, and a number may
 // have quotes. A string field with the tag config:"onoff" is a mode with these
-// two among its values: it gets on or off for every word for true or false.
+// two among its values: it gets on or off for every word for true or false. With
+// config:"folder" it loses a slash at its end, and with config:"lower" its
+// capitals. The tag elsewhere:"a b" has the names of other tools for a key: they
+// are refused, and the message names the key. A time may have PostgreSQL's units.
 func Decode(f *Files, n *yaml.Node, into any, path string, p *Problems) {
 	out := reflect.ValueOf(into)
 	if out.Kind() != reflect.Pointer || out.IsNil() {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -27,7 +28,7 @@ func (d *decoder) structure(n *yaml.Node, out reflect.Value, path string) {
 		name, value := n.Content[i], n.Content[i+1]
 		if index, ok := known.index[name.Value]; ok {
 			d.warnColonless(name, path)
-			if field := out.FieldByIndex(index); !known.onOff[name.Value] || !onOff(value, field) {
+			if field := out.FieldByIndex(index); !respelled(known.kinds[name.Value], value, field) {
 				d.value(value, field, JoinPath(path, name.Value))
 			}
 			continue
@@ -51,7 +52,7 @@ func (d *decoder) unknown(n *yaml.Node, at int, out reflect.Value, path string) 
 		return
 	}
 	key, value, colon := strings.Cut(name.Value, ":")
-	near := Nearest(name.Value, known.names)
+	near := cmp.Or(known.other[name.Value], Nearest(name.Value, known.names))
 	if near == "" {
 		near = abbreviated(name.Value, known.names)
 	}
@@ -107,15 +108,16 @@ func reference(path string) string {
 type fields struct {
 	index map[string][]int
 	names []string
-	onOff map[string]bool // texts with the tag config:"onoff"
-	rest  []int           // the inline map, which takes all other keys
+	kinds map[string]string // of texts: their tag config
+	other map[string]string // by a name in the tag elsewhere, the field's own
+	rest  []int             // the inline map, which takes all other keys
 }
 
 func (d *decoder) of(t reflect.Type) *fields {
 	if known, ok := d.fields[t]; ok {
 		return known
 	}
-	known := &fields{index: map[string][]int{}, onOff: map[string]bool{}}
+	known := &fields{index: map[string][]int{}, kinds: map[string]string{}, other: map[string]string{}}
 	known.collect(t, nil)
 	d.fields[t] = known
 	return known
@@ -135,7 +137,7 @@ func (k *fields) collect(t reflect.Type, above []int) {
 				name = strings.ToLower(field.Name)
 			}
 			k.index[name] = index
-			k.onOff[name] = field.Type.Kind() == reflect.String && field.Tag.Get("config") == "onoff"
+			k.noteTags(name, field)
 			k.names = append(k.names, name)
 		case field.Type.Kind() == reflect.Struct:
 			k.collect(field.Type, index)
@@ -144,5 +146,14 @@ func (k *fields) collect(t reflect.Type, above []int) {
 		default:
 			panic(fmt.Sprintf("config: %s.%s is inline, but neither struct nor map", t, field.Name))
 		}
+	}
+}
+
+func (k *fields) noteTags(name string, field reflect.StructField) {
+	if field.Type.Kind() == reflect.String {
+		k.kinds[name] = field.Tag.Get("config")
+	}
+	for other := range strings.FieldsSeq(field.Tag.Get("elsewhere")) {
+		k.other[other] = name
 	}
 }

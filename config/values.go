@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 
 	"gopkg.in/yaml.v3"
 )
@@ -218,7 +217,7 @@ func (d *decoder) float(n *yaml.Node, out reflect.Value, path string) {
 func (d *decoder) duration(n *yaml.Node, out reflect.Value, path string) {
 	const how = "write a time with its unit: 30s, 5m, 1h"
 	if n.Kind == yaml.ScalarNode {
-		if duration, err := time.ParseDuration(n.Value); err == nil {
+		if duration, err := parseDuration(n.Value); err == nil {
 			out.SetInt(int64(duration))
 			return
 		}

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/integration/lab"
-	"github.com/pgrun/pgrun/modules/apt"
 )
 
 // TestNewest runs the example production on Debian testing, whose versions are about those of PGDG.
@@ -55,7 +54,7 @@ func newestVersions(t *testing.T, c *cluster) {
 	} {
 		version := on(t, c.Host("db1"), "dpkg-query", "--show", "--showformat=${Version}", name)
 		t.Logf("measured: %s %s", name, version)
-		if apt.Older(version, least) {
+		if _, err := c.Host("db1").Exec(t.Context(), "dpkg", "--compare-versions", version, "ge", least); err != nil {
 			t.Errorf("%s is %s, want %s or later", name, version, least)
 		}
 	}

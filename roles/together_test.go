@@ -27,7 +27,7 @@ func bare() *fake.Host {
 	for _, name := range []string{
 		"etcd-server", "etcd-client", "postgresql-17", "postgresql-client-17", "postgresql-17-pgaudit", "patroni", "python3-etcd", "pgbouncer",
 	} {
-		h.Offer(fake.Package{Name: name, Version: "1"})
+		h.Offer(fake.Package{Name: name, Version: "99.0"})
 	}
 	h.Offer(fake.Package{Name: "haproxy", Version: "3.0.11-1"})
 	return h

@@ -29,7 +29,7 @@ type Role struct {
 	// disk of its own, or at least one that syncs within 10 ms, keeps the
 	// leadership stable. A system folder (/etc, /home, /var ...) is refused, and
 	// so is one that holds other things.
-	DataDir string `yaml:"data_dir"`
+	DataDir string `yaml:"data_dir" config:"folder"`
 	// The port for clients, on the host's address and on 127.0.0.1. It must be the
 	// same on all members. The default is etcd's own.
 	ClientPort int `yaml:"client_port"`

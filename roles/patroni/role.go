@@ -89,10 +89,10 @@ type Role struct {
 	// The locale of a new cluster; an existing one keeps its own. C.UTF-8 sorts by
 	// code point, so no update of the system's libraries can spoil an index. pgrun
 	// generates any other on every host.
-	Locale string `yaml:"locale"`
+	Locale string `yaml:"locale" elsewhere:"lc_collate lc_ctype"`
 	// Who sorts and classifies text in a new cluster: libc, icu or builtin. It follows
 	// from icu_locale or builtin_locale; without them it is libc.
-	LocaleProvider string `yaml:"locale_provider"`
+	LocaleProvider string `yaml:"locale_provider" config:"lower"`
 	// ICU's locale of a new cluster, as a language tag: sv-SE, de-u-co-phonebk.
 	ICULocale string `yaml:"icu_locale"`
 	// PostgreSQL's own locale of a new cluster: C or C.UTF-8, which need version 17, or

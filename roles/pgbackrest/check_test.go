@@ -15,7 +15,12 @@ import (
 // refusal fails unless an error is a refusal with that text, or there is neither.
 func refusal(t *testing.T, what string, err error, want string) {
 	t.Helper()
-	if want == "" && err != nil || want != "" && !(runner.IsRefused(err) && strings.Contains(err.Error(), want)) {
+	switch {
+	case err == nil:
+		if want != "" {
+			t.Errorf("%s passes; want %q", what, want)
+		}
+	case want == "" || !runner.IsRefused(err) || !strings.Contains(err.Error(), want):
 		t.Errorf("%s: %v; want %q", what, err, want)
 	}
 }

@@ -39,13 +39,13 @@ type Role struct {
 	KeepDays int `yaml:"keep_days"`
 	// The folder of the repository on the hosts of the group backup. It should be on a disk
 	// of its own.
-	Folder string `yaml:"folder"`
+	Folder string `yaml:"folder" config:"folder"`
 	// A repository in storage that speaks the protocol of Amazon S3, besides those on hosts of
 	// the group backup, or in place of them.
 	S3 *S3 `yaml:"s3"`
 	// A folder for the repository that all database hosts have mounted, as of NFS. It is for
 	// clusters without a host in the group backup.
-	SharedFolder string `yaml:"shared_folder"`
+	SharedFolder string `yaml:"shared_folder" config:"folder"`
 	// When backups are taken.
 	Schedule Schedule `yaml:"schedule"`
 	// The TCP port at which pgBackRest answers on database and backup hosts. The default is

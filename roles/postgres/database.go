@@ -29,10 +29,10 @@ type Database struct {
 	Encoding string `yaml:"encoding"`
 	// The C library's locale of a new database, such as sv_SE.UTF-8. pgrun generates it
 	// on every host. The default is the cluster's, patroni.locale.
-	Locale string `yaml:"locale"`
+	Locale string `yaml:"locale" elsewhere:"lc_collate lc_ctype"`
 	// Who sorts and classifies text in a new database: libc, icu or builtin. It follows
 	// from icu_locale, builtin_locale or locale; without any of them it is the cluster's.
-	LocaleProvider string `yaml:"locale_provider"`
+	LocaleProvider string `yaml:"locale_provider" config:"lower"`
 	// ICU's locale of a new database, as a language tag: sv-SE, de-u-co-phonebk.
 	ICULocale string `yaml:"icu_locale"`
 	// Rules that change the order of icu_locale, such as "&V << w". They need PostgreSQL 16.

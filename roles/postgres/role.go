@@ -22,7 +22,7 @@ type Role struct {
 	// /home, /var ...) is refused. So is a folder that holds other things, except
 	// below /var/lib, /srv, /data and /mnt, where pgrun leaves its owner and mode
 	// alone.
-	DataDir string `yaml:"data_dir"`
+	DataDir string `yaml:"data_dir" config:"folder"`
 	// A separate disk for the data, mounted at data_dir. pgrun never overwrites data: it
 	// makes a file system on an empty disk, mounts an existing file system as it is, and
 	// refuses any other disk. The device may differ from host to host. By default the data
@@ -32,7 +32,7 @@ type Role struct {
 	// <wal_dir>/<version>/<cluster name> below it. pgrun does not move existing WAL: it
 	// refuses a host that has it elsewhere, and says how to move it. By default the WAL
 	// is with the data.
-	WALDir string `yaml:"wal_dir"`
+	WALDir string `yaml:"wal_dir" config:"folder"`
 	// The tablespaces. The leader creates one when all database hosts have made its
 	// folder. Other tablespaces are left alone, and none is dropped.
 	Tablespaces []Tablespace `yaml:"tablespaces"`

@@ -21,7 +21,7 @@ type Tablespace struct {
 	// Its folder, the same on all database hosts; pgrun makes it. It must be for this
 	// tablespace alone, and lie below the mount point of its disk, as in
 	// /mnt/fast/orders: a restore renames it. pgrun does not move a tablespace.
-	Location string `yaml:"location"`
+	Location string `yaml:"location" config:"folder"`
 	// The role that owns the tablespace, and so may create tables in it; the default is
 	// postgres. An existing tablespace is given to this role.
 	Owner string `yaml:"owner"`
