@@ -89,6 +89,7 @@ func TestClusterOfFormat2(t *testing.T) {
 	pgrun(t, c.restore(at(moment))...).want(t, 0)
 	c.hasUntil(t, w, moment)
 	c.hasStored(t, stored)
+	c.site(t).want(t, 0) // the restored data lacks the functions that this release has added
 	c.site(t).unchanged(t, len(c.Hosts))
 }
 
