@@ -26,6 +26,7 @@ func TestEverydaySettings(t *testing.T) {
     search_path: [$user, Shop, public]
     archive_cleanup_command: /bin/true
   databases: [{name: app, owner: app, extensions: [pg_cron]}]`)
+	c.site(t, "-i", overlay, "--no-restart").want(t, 0).says(t, "run site.yml again after the restarts")
 	c.site(t, "-i", overlay).want(t, 0)
 	c.site(t, "-i", overlay).unchanged(t, len(c.Hosts))
 	for _, h := range c.Databases() {

@@ -39,7 +39,7 @@ func TestLogicalSlots(t *testing.T) {
 		want(t, wouldChange).says(t, "a switchover loses it")
 
 	declared := c.overlay(t, logical+"patroni: {slots: {cdc: {database: app}, barman: {}}}")
-	c.site(t, "-i", declared, "--check").want(t, wouldChange)
+	c.site(t, "-i", declared, "--check").want(t, wouldChange).says(t, "restarts each replica to copy the slot cdc")
 	c.site(t, "-i", declared).want(t, 0)
 	c.site(t, "-i", declared).unchanged(t, len(c.Hosts))
 	c.subscriberFollows(t, subscriber)

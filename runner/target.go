@@ -36,6 +36,10 @@ type Observer struct {
 	LeftOut []string
 	// WithoutOwner is true on a guest if the run applies no role to the owner of its machine.
 	WithoutOwner bool
+	// Completes is true if ActionComplete is still to come on this host.
+	Completes bool
+	// NoRestart is true if the run has --no-restart.
+	NoRestart bool
 	// Tagged is true if the run has --tags or --skip-tags, so that checks of other roles may not have run.
 	Tagged bool
 	// Failed names the hosts of the cluster that had failed in this run when the role
@@ -144,6 +148,21 @@ func (t *Target) Measured(done string, figures map[string]int64) { t.engine.Meas
 // that was not done, or a setting that differs from the inventory and stays
 // that way. A warning that several hosts give is shown once.
 func (t *Target) Warn(format string, args ...any) { t.engine.Warn(fmt.Sprintf(format, args...)) }
+
+// ActionComplete names the action that does, after the restarts, what had to wait for them.
+const ActionComplete = "complete"
+
+// AfterRestart says that a step has to wait for a restart. That is a warning, unless this run tries it again.
+func (t *Target) AfterRestart(ctx context.Context, step, why string) {
+	switch {
+	case !t.Completes:
+		t.Warn("%s: run site.yml again after the restarts", why)
+	case t.Check:
+		t.Warn("%s: the run does that after its restarts", why)
+	default:
+		t.Skip(ctx, step, why)
+	}
+}
 
 // Foresee tells check mode what this host would see after a change that another
 // host of the run would make. The steps after this one then see it.

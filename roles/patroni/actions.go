@@ -41,7 +41,7 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "recovered", Do: r.recovered},
 		{Name: "verify", Do: r.verify},
 		{Name: "admit", Wanted: archives, Unanimous: true, Do: r.admit},
-		{Name: "complete", Do: r.complete},
+		{Name: runner.ActionComplete, Do: r.complete},
 		{Name: "reload", Do: r.reload},
 		{Name: "download", Due: r.upgradable, Alike: r.onOffer, Do: r.download},
 		{

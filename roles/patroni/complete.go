@@ -3,6 +3,7 @@ package patroni
 import (
 	"context"
 
+	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -11,14 +12,15 @@ import (
 // The restarts move the leader, so the host that does it need not be the one that left them out.
 func (r *Role) complete(ctx context.Context, t *runner.Target) error {
 	pg := postgresSection(t.View)
-	if !r.restarted || len(r.Slots) == 0 && !hasExtensions(pg) {
+	if t.Check || len(r.Slots) == 0 && !hasExtensions(pg) {
 		return nil
 	}
-	leads, err := leading(ctx, t.Observer)
+	n, err := rest.Of(t.Host).Node(ctx, t)
 	if err != nil {
 		return err
 	}
-	if !leads {
+	// With a restart still pending, this only warns of what is missing.
+	if !n.Primary() || !r.restarted && !n.PendingRestart {
 		return nil
 	}
 	return r.createObjects(ctx, t, pg)

@@ -152,8 +152,11 @@ func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
 	if err := r.refuseOtherSlot(t, live); err != nil {
 		return err
 	}
-	possible, err := r.possibleSlots(t, live)
+	possible, err := r.possibleSlots(ctx, t, live)
 	if err != nil {
+		return err
+	}
+	if err := r.weighCopies(ctx, t, possible); err != nil {
 		return err
 	}
 	wanted := settings{slotsKey: slotSettings(possible)}
@@ -185,7 +188,7 @@ func (r *Role) refuseOtherSlot(t *runner.Target, live liveSlots) error {
 }
 
 // possibleSlots returns the slots that Patroni can keep now.
-func (r *Role) possibleSlots(t *runner.Target, live liveSlots) (map[string]Slot, error) {
+func (r *Role) possibleSlots(ctx context.Context, t *runner.Target, live liveSlots) (map[string]Slot, error) {
 	possible := map[string]Slot{}
 	databases := slices.Concat(live.Databases, postgresSection(t.View).DatabaseNames())
 	for _, name := range sortedNames(r.Slots) {
@@ -197,13 +200,40 @@ func (r *Role) possibleSlots(t *runner.Target, live liveSlots) (map[string]Slot,
 			return nil, runner.Refuse("patroni.slots.%s names the database %s, which neither the inventory nor the "+
 				"cluster has: write it in postgres.databases, or correct the name", name, s.Database)
 		case !live.Logical:
-			t.Warn("the slot %s is created only when PostgreSQL has restarted with wal_level logical: "+
-				"if this run does not restart it, run site.yml again after the restarts", name)
+			t.AfterRestart(ctx, "slot "+name,
+				"the slot "+name+" is created only when PostgreSQL has restarted with wal_level logical")
 		case t.Check || slices.Contains(live.Databases, s.Database): // a cluster that waits for a restore has none
 			possible[name] = s
 		}
 	}
 	return possible, nil
+}
+
+// weighCopies is about new logical slots, which Patroni copies to the replicas by restarting them. They are part
+// of the plan, and are taken out of the possible ones while restarts are postponed.
+func (r *Role) weighCopies(ctx context.Context, t *runner.Target, possible map[string]Slot) error {
+	postponed := t.NoRestart || clusterSection(t.View).PostponesRestarts()
+	if !postponed && !t.Check || rest.Undelayed(t.View) < 2 {
+		return nil
+	}
+	now, _ := modules.Now(t.Reader)
+	live, err := rest.Of(t.Host).Config(ctx, now)
+	if err != nil {
+		return err
+	}
+	declared, _ := live[slotsKey].(map[string]any)
+	for _, name := range sortedNames(r.Slots) {
+		switch s := r.Slots[name].complete(); {
+		case s.Type != slotLogical || s.State == slotAbsent || declared[name] != nil:
+		case postponed:
+			delete(possible, name)
+			t.Warn("the slot %s is not permanent yet: Patroni restarts the replicas to copy it, and restarts are "+
+				"postponed. When they may happen, run site.yml -e '{cluster: {restarts: allow}}', without --no-restart", name)
+		default:
+			t.Plan(0, "Patroni restarts each replica to copy the slot %s; synchronous commits wait meanwhile", name)
+		}
+	}
+	return nil
 }
 
 func (r *Role) declareSlots(t *runner.Target, wanted settings) modules.Module {

@@ -93,3 +93,30 @@ func TestSlotsAreAlikeOnAllMembers(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestANewLogicalSlotRestartsTheReplicas(t *testing.T) {
+	for name, x := range map[string]struct {
+		live                 string
+		completes, noRestart bool
+		want                 string
+	}{
+		"restarts are postponed":          {live: hasCDC, noRestart: true, want: "restarts are postponed"},
+		"the run creates it later itself": {live: `{"databases":["app"]}`, completes: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m, c := newMachine(t, "db1"), withSlots("slots: {new: {database: app}}")
+			m.slots, c.Completes, c.NoRestart = x.live, x.completes, x.noRestart
+			steps, err := c.Apply(t, "db1", "patroni", m, false)
+			if err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			said := strings.Join(steps.Warnings(), "\n")
+			if !strings.Contains(said, x.want) || strings.Contains(said, "the slot new") != (x.want != "") {
+				t.Errorf("%s: the warnings are %q", name, said)
+			}
+			if m.settings["slots"] != nil {
+				t.Errorf("%s: etcd has %v", name, m.settings["slots"])
+			}
+		})
+	}
+}

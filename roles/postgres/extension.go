@@ -108,8 +108,8 @@ func (r *Role) extension(t *runner.Target, v *survey, e Extension, database stri
 		}
 		if waits, err := r.waits(ctx, reader, s, e); err != nil || waits {
 			if waits {
-				t.Warn("the extension %s comes into the database %s only when PostgreSQL has restarted with its library: "+
-					"if this run does not restart it, run site.yml again after the restarts", e.Name, database)
+				t.AfterRestart(ctx, "extension "+e.Name+" in "+database, "the extension "+e.Name+
+					" comes into the database "+database+" only when PostgreSQL has restarted with its library")
 			}
 			return nil, err
 		}

@@ -36,6 +36,7 @@ func (p *Plan) choose(allowed []string) []PlannedPlay {
 // distribute gives the hosts what the plays have for them.
 func (p *Plan) distribute(plays []PlannedPlay) {
 	p.rolesOf, p.applies, p.signs = map[string][]string{}, map[string][]string{}, map[string]bool{}
+	p.completes = map[string]bool{}
 	for _, planned := range plays {
 		p.checkGroups(planned)
 		if planned = p.wanted(planned); len(planned.Play.Roles) == 0 {
@@ -49,6 +50,9 @@ func (p *Plan) distribute(plays []PlannedPlay) {
 				p.rolesOf[host] = append(p.rolesOf[host], entry.Role)
 				if entry.Action == "" {
 					p.applies[host] = append(p.applies[host], entry.Role)
+				}
+				if entry.Action == runner.ActionComplete {
+					p.completes[host] = true
 				}
 				p.signs[host] = p.signs[host] || entry.Action == "" || action.Signs
 			}

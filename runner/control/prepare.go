@@ -29,6 +29,8 @@ type Plan struct {
 	departs  string            // the host that leaves the cluster by this run; "": none
 	outside  []string          // hosts that built-in plays leave out, since no role knows their groups
 
+	completes map[string]bool // hosts that have runner.ActionComplete
+
 	rolesOf map[string][]string // that the plays have for a host of the run
 	applies map[string][]string // those of them that are applied, not only asked for an action
 	signs   map[string]bool     // hosts that may need certificates
@@ -143,6 +145,7 @@ func (p *Plan) setup(ctx context.Context, m *member) {
 		Host: m.host.Name, Cluster: m.cluster, Owner: owner(who, playbook), User: who, Playbook: playbook, Watch: m.watch,
 		Sections: map[string]string{}, Applies: p.applies[m.host.Name], Check: o.Check, Shows: o.Shows, Wait: o.Local, Patience: o.Patience, Given: p.given, LeftOut: p.leftOut(m),
 		Tagged: len(o.Tags)+len(o.SkipTags) > 0, WithoutOwner: m.peer.Guest() && len(p.applies[m.peer.GuestOf]) == 0,
+		Completes: p.completes[m.host.Name], NoRestart: o.NoRestart,
 	}
 	resolves := o.Inventory.Files.Resolve
 	if o.Shows { // whoever looks may not have the secrets

@@ -25,6 +25,8 @@ type Cluster struct {
 	Tagged   bool         // the run has --tags or --skip-tags
 	Failed   []string     // hosts that have failed in this run
 	Watch    runner.Watch // what all hosts know of other clusters
+	// Completes and NoRestart are those of runner.Observer.
+	Completes, NoRestart bool
 	// Reach answers a step that asks whether the controller still reaches the host. Nil is
 	// as with --local.
 	Reach func(ctx context.Context) error
@@ -84,6 +86,7 @@ func (c Cluster) Observer(t testing.TB, host, role string, r modules.Reader) *ru
 	}
 	return &runner.Observer{
 		View: view, Reader: r, Facts: facts, Given: c.Given, LeftOut: c.LeftOut, Tagged: c.Tagged, Failed: c.Failed,
+		Completes: c.Completes, NoRestart: c.NoRestart,
 		Installations: func(ctx context.Context) ([]modules.Module, error) {
 			return c.Registry.Installations(ctx, c.sections(t, c.host(t, host)), c.rolesOn(view.Host), func(role string) *runner.Observer {
 				return c.Observer(t, host, role, r)

@@ -38,7 +38,10 @@ type Setup struct {
 	Given    map[string]string `json:"given,omitempty"`    // variables for actions
 	LeftOut  []string          `json:"left_out,omitempty"` // hosts of the cluster that --limit excludes
 
-	WithoutOwner bool `json:"without_owner,omitempty"` // see runner.Observer
+	// See runner.Observer.
+	WithoutOwner bool `json:"without_owner,omitempty"`
+	Completes    bool `json:"completes,omitempty"`
+	NoRestart    bool `json:"no_restart,omitempty"`
 
 	Tagged bool         `json:"tagged,omitempty"` // the run has --tags or --skip-tags
 	Watch  runner.Watch `json:"watch,omitzero"`

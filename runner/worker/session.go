@@ -145,13 +145,15 @@ func (s *session) target(name, action string) (runner.Role, *runner.Target, erro
 	if !ok {
 		return nil, nil, fmt.Errorf("role %s was not announced for this host", name)
 	}
-	return role, runner.NewTarget(s.observer(name), s.engine.For(name, action), s.setup.Check, s.setup.Patience), nil
+	o := s.observer(name)
+	o.Completes = o.Completes && action != runner.ActionComplete
+	return role, runner.NewTarget(o, s.engine.For(name, action), s.setup.Check, s.setup.Patience), nil
 }
 
 func (s *session) observer(name string) *runner.Observer {
 	return &runner.Observer{
 		View: s.view(name), Reader: s.engine.Reader(), Facts: s.facts, Given: s.setup.Given, LeftOut: s.setup.LeftOut, Tagged: s.setup.Tagged, Failed: s.failed,
-		WithoutOwner: s.setup.WithoutOwner,
+		WithoutOwner: s.setup.WithoutOwner, Completes: s.setup.Completes, NoRestart: s.setup.NoRestart,
 		Installations: func(ctx context.Context) ([]modules.Module, error) {
 			return s.worker.Registry.Installations(ctx, s.roles, s.setup.Applies, s.observer)
 		},
