@@ -44,3 +44,32 @@ func TestEverydaySettings(t *testing.T) {
 		return nil
 	})
 }
+
+// TestUncreatableIsRefused declares what the leader could not create. The checks refuse it, and their advice works.
+func TestUncreatableIsRefused(t *testing.T) {
+	t.Parallel()
+	c := hosts(t, lab.Config{Name: "uncreatable", Ready: true, Hosts: []string{"db1"}})
+	c.site(t, "-i", c.overlay(t, "postgres: {parameters: {wal_level: logical}}")).want(t, 0)
+	const slot = "patroni: {slots: {cdc: {database: app, plugin: wal2json}}}\n"
+	pack := "postgresql-" + c.Postgres() + "-wal2json"
+	for vars, want := range map[string]string{
+		"postgres: {databases: [{name: czech, icu_locale: cz-CZ}]}":                             "ICU has no language cz",
+		"postgres: {databases: [{name: hot, tablespace: ssd}]}":                                 "the tablespace ssd",
+		"patroni: {slots: {cdc: {database: ap}}}\npostgres: {parameters: {wal_level: logical}}": "names the database ap,",
+		slot + "postgres: {parameters: {wal_level: logical}}":                                   pack,
+	} {
+		if changes := c.site(t, "-i", c.overlay(t, vars)).want(t, gateRefused).says(t, want).changes(); len(changes) > 0 {
+			t.Errorf("%s: the refused run changed %q", vars, changes)
+		}
+	}
+	mended := c.overlay(t, slot+`postgres:
+  packages: [`+pack+`]
+  parameters: {wal_level: logical, output_plugin_libraries: [pgoutput, test_decoding, wal2json]}
+  databases: [{name: app, owner: app}, {name: czech, icu_locale: cs-CZ}]`)
+	pgrun(t, "status", "-i", c.Inventory(), "-i", mended).says(t, "lacks the permanent slot cdc")
+	c.site(t, "-i", mended).want(t, 0)
+	c.site(t, "-i", mended).unchanged(t, 1)
+	if got := sql(t, c.leader(t), "SELECT plugin FROM pg_replication_slots"); got != "wal2json" {
+		t.Errorf("the slot has the plugin %q", got)
+	}
+}

@@ -125,6 +125,7 @@ func TestStorage(t *testing.T) {
 		s.run(t, "backup-verify.yml").want(t, 0)
 	})
 	s.step(t, "a tablespace made by hand", s.byHand)
+	s.step(t, "a copy that was cut short", s.halfCopied)
 	s.step(t, "a rewind", func(t *testing.T) {
 		leader, replica := s.leader(t), s.replica(t)
 		stream := []string{"INPUT", "!", "-i", "lo", "-p", "tcp", "--sport=5432", "-j", "DROP"}
@@ -180,6 +181,22 @@ func (s stored) byHand(t *testing.T) {
 	on(t, replica, "rm", "-rf", "/srv/wal")
 	on(t, replica, "chmod", "0644", "/etc/pgbackrest/copy-replica")
 	s.site(t, "-t", "postgres,patroni").want(t, 0)
+	s.has(t, "SELECT count(*) FROM b", "500")
+}
+
+// halfCopied leaves a replica as pg_basebackup does: the tablespaces come first, their links and pg_control last.
+func (s stored) halfCopied(t *testing.T) {
+	replica := s.replica(t)
+	on(t, replica, "systemctl", "stop", "patroni")
+	on(t, replica, "find", s.data()+"/pg_tblspc", s.data()+"/global/pg_control", "!", "-type", "d", "-delete")
+	on(t, replica, "systemctl", "start", "patroni")
+	eventually(t, 2*time.Minute, func(context.Context) error {
+		if r := pgrun(t, "status", "-i", s.Inventory()); !strings.Contains(r.stdout, "reinit.yml -e host="+replica.Name) {
+			return errors.New(r.stdout)
+		}
+		return nil
+	})
+	s.run(t, "reinit.yml", "-e", "host="+replica.Name).want(t, 0)
 	s.has(t, "SELECT count(*) FROM b", "500")
 }
 

@@ -3,6 +3,7 @@ package patroni
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -61,11 +62,9 @@ func (r *Role) members(ctx context.Context, t *runner.Target) error {
 	if err := r.refuseHost(ctx, t); err != nil {
 		return err
 	}
-	if err := r.refuseDelayedLeader(ctx, t.Observer); err != nil {
-		return err
-	}
-	if err := r.refuseLocales(ctx, t); err != nil {
-		return err
+	wishes := errors.Join(r.refuseDelayedLeader(ctx, t.Observer), r.refuseLocales(ctx, t), r.refuseObjects(ctx, t))
+	if wishes != nil {
+		return wishes
 	}
 	var keys map[string]memberKey
 	known, err := api.Known(ctx, t, "members of Patroni", conf.Unit, func(ctx context.Context, now modules.Reader) (err error) {

@@ -49,7 +49,7 @@ func (r *Role) reinit(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if err := r.leadersFolders(ctx, t, 0); err != nil { // before any data is deleted
+	if err := r.foldersForCopy(ctx, t, before); err != nil { // before any data is deleted
 		return err
 	}
 	if err := r.ensureLocales(ctx, t); err != nil {
@@ -72,6 +72,24 @@ func (r *Role) reinit(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return r.serverLocales(ctx, t)
+}
+
+// foldersForCopy gives this host the empty folders that the leader's tablespaces need.
+func (r *Role) foldersForCopy(ctx context.Context, t *runner.Target, now rest.Node) error {
+	locations, err := r.leadersLocations(ctx, t, 0)
+	if err != nil {
+		return err
+	}
+	if !now.Copies() {
+		found, err := clearHalfCopy(ctx, t, slices.Concat(locations, postgresSection(t.View).Locations()))
+		if err != nil {
+			return err
+		}
+		if found && t.Check { // the folders only look occupied
+			return nil
+		}
+	}
+	return ensureLocations(ctx, t, locations)
 }
 
 const copyStep = "copy the data from the leader"

@@ -30,6 +30,8 @@ const (
 	slotLogical  = "logical"
 	slotPhysical = "physical"
 	slotAbsent   = "absent"
+
+	defaultPlugin = "pgoutput"
 )
 
 // complete returns the slot with its defaults.
@@ -38,7 +40,7 @@ func (s Slot) complete() Slot {
 		s.Type = slotPhysical
 	}
 	if s.Type = cmp.Or(s.Type, slotLogical); s.Type == slotLogical {
-		s.Plugin = cmp.Or(s.Plugin, "pgoutput")
+		s.Plugin = cmp.Or(s.Plugin, defaultPlugin)
 	}
 	return s
 }
@@ -149,13 +151,13 @@ func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if err := r.refuseOtherSlot(t, live); err != nil {
+	if err := r.refuseSlots(ctx, t, live); err != nil {
 		return err
 	}
-	possible, err := r.possibleSlots(ctx, t, live)
-	if err != nil {
-		return err
+	for _, lost := range r.lostSlots(live) {
+		t.Warn("%s", lost)
 	}
+	possible := r.possibleSlots(ctx, t, live)
 	if err := r.weighCopies(ctx, t, possible); err != nil {
 		return err
 	}
@@ -171,34 +173,25 @@ func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
 
 // refuseOtherSlot refuses a slot that exists with another database or plugin: Patroni would drop it, and its
 // client would miss changes.
-func (r *Role) refuseOtherSlot(t *runner.Target, live liveSlots) error {
+func (r *Role) refuseOtherSlot(live liveSlots) error {
 	for _, has := range live.Slots {
 		s, declared := r.Slots[has.Name]
-		switch {
-		case !declared || s.State == slotAbsent:
-		case s.complete().String() != has.declaration().String():
+		if declared && s.State != slotAbsent && s.complete().String() != has.declaration().String() {
 			return runner.Refuse("patroni.slots.%s is %s, and the slot that exists is %s: Patroni would drop it. "+
 				"Declare it as it is, or drop it first with state: absent", has.Name, s.complete(), has.declaration())
-		case has.Lost:
-			t.Warn("the slot %s has lost its WAL (max_slot_wal_keep_size), so its client needs a new copy: "+
-				"run site.yml with state: absent for it, and then without", has.Name)
 		}
 	}
 	return nil
 }
 
 // possibleSlots returns the slots that Patroni can keep now.
-func (r *Role) possibleSlots(ctx context.Context, t *runner.Target, live liveSlots) (map[string]Slot, error) {
+func (r *Role) possibleSlots(ctx context.Context, t *runner.Target, live liveSlots) map[string]Slot {
 	possible := map[string]Slot{}
-	databases := slices.Concat(live.Databases, postgresSection(t.View).DatabaseNames())
 	for _, name := range sortedNames(r.Slots) {
 		s := r.Slots[name].complete()
 		switch {
 		case s.State == slotAbsent || s.Type == slotPhysical:
 			possible[name] = s
-		case !slices.Contains(databases, s.Database):
-			return nil, runner.Refuse("patroni.slots.%s names the database %s, which neither the inventory nor the "+
-				"cluster has: write it in postgres.databases, or correct the name", name, s.Database)
 		case !live.Logical:
 			t.AfterRestart(ctx, "slot "+name,
 				"the slot "+name+" is created only when PostgreSQL has restarted with wal_level logical")
@@ -206,7 +199,7 @@ func (r *Role) possibleSlots(ctx context.Context, t *runner.Target, live liveSlo
 			possible[name] = s
 		}
 	}
-	return possible, nil
+	return possible
 }
 
 // weighCopies is about new logical slots, which Patroni copies to the replicas by restarting them. They are part
@@ -267,11 +260,10 @@ func slotsExist(t *runner.Target, names []string) modules.Module {
 		}
 		for _, name := range names {
 			if !slices.ContainsFunc(live.Slots, func(s liveSlot) bool { return s.Name == name }) {
-				return "Patroni has not created the slot " + name + ": it waits for open transactions, or " +
-					"`journalctl -u patroni` has an error about its plugin or max_replication_slots", nil
+				return "Patroni has not created the slot " + name + " yet: that waits for open transactions", nil
 			}
 		}
 		return "", nil
 	}
-	return modules.Until{Name: "the leader has the permanent slots", Met: met}
+	return modules.Until{Name: "the leader has the permanent slots", Met: met, Failed: slotFailed()}
 }

@@ -55,15 +55,15 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 	if !excused {
 		explain(ctx, o, node, snapshot, &status)
 	}
-	faults, err := ownFaults(ctx, o, node)
+	faults, err := r.ownFaults(ctx, o, node)
 	status.Faults = append(status.Faults, faults...)
 	return status, err
 }
 
 // ownFaults returns what only this host can know.
-func ownFaults(ctx context.Context, o *runner.Observer, node rest.Node) (all []string, err error) {
+func (r *Role) ownFaults(ctx context.Context, o *runner.Observer, node rest.Node) (all []string, err error) {
 	for _, look := range []func(context.Context, *runner.Observer, rest.Node) ([]string, error){
-		unread, unarchived, diverted, lackingLocales,
+		unread, unarchived, diverted, lackingLocales, r.slotFaults,
 	} {
 		faults, err := look(ctx, o, node)
 		all = append(all, faults...)

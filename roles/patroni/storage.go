@@ -104,6 +104,10 @@ func (r *Role) leadersFolders(ctx context.Context, t *runner.Target, patience ti
 	if err != nil {
 		return err
 	}
+	return ensureLocations(ctx, t, locations)
+}
+
+func ensureLocations(ctx context.Context, t *runner.Target, locations []string) (err error) {
 	var wanted []string
 	for _, folder := range locations {
 		if why := modules.SystemFolder(folder); why == "" {

@@ -11,7 +11,7 @@ import (
 func quotesElements(name string) bool {
 	return slices.Contains([]string{
 		"search_path", "temp_tablespaces", "session_preload_libraries", "local_preload_libraries",
-		"shared_preload_libraries", "oauth_validator_libraries",
+		"shared_preload_libraries", "oauth_validator_libraries", approvedPlugins,
 	}, name)
 }
 

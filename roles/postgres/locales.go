@@ -107,12 +107,17 @@ func withoutLocales(values map[string]string) map[string]string {
 // Misfit says why a database cannot be created with its locale, which has this character set. "" is
 // that it can, as far as pgrun knows.
 func (l NamedLocale) Misfit(charmap string) string {
-	if l.Database == nil || charmap == "UTF-8" {
+	if l.Database == nil {
 		return ""
 	}
-	encoding := strings.ToUpper(strings.ReplaceAll(l.Database.Encoding, "-", ""))
-	if encoding != "" && encoding != "UTF8" {
+	encoding := strings.ToUpper(strings.NewReplacer("-", "", "_", "").Replace(l.Database.Encoding))
+	inUTF8 := slices.Contains([]string{"", "UTF8", "UNICODE"}, encoding)
+	if inUTF8 == (charmap == "UTF-8") || encoding == "SQLASCII" {
 		return ""
+	}
+	if !inUTF8 {
+		return fmt.Sprintf("%s is for UTF-8, and the encoding is %s: leave the encoding out, or write a locale for it",
+			l.Name, l.Database.Encoding)
 	}
 	advice := "write a locale for UTF-8, such as de_DE.UTF-8"
 	if l.Database.Name != "" {

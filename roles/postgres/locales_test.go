@@ -53,5 +53,8 @@ func TestLocaleMustFitTheEncoding(t *testing.T) {
 		if why := l.Misfit("ISO-8859-15"); (why == "") != fits {
 			t.Errorf("encoding %q: %q", encoding, why)
 		}
+		if why := l.Misfit("UTF-8"); (why == "") == fits {
+			t.Errorf("encoding %q with a locale for UTF-8: %q", encoding, why)
+		}
 	}
 }

@@ -43,7 +43,7 @@ func (r *Role) Objects(ctx context.Context, t *runner.Target, s Server, own []Da
 	if err := r.refuseMissing(live, own); err != nil {
 		return err
 	}
-	if err := r.refuseClosed(live); err != nil {
+	if err := cmp.Or(r.refuseClosed(live), r.RefuseUncreatable(ctx, t, s)); err != nil {
 		return err
 	}
 	if err := r.refuseGoing(ctx, t, v, live); err != nil {

@@ -115,12 +115,11 @@ func (r *Role) validateStorage(v *runner.View) {
 // checkStorage refuses a host on which the WAL or a tablespace cannot be where the section says.
 func (r *Role) checkStorage(ctx context.Context, o *runner.Observer) error {
 	paths := r.Paths(runner.Section[*cluster.Role](o.View).PostgresVersion, o.Cluster)
+	var wal error
 	if paths.WAL != "" {
-		if err := r.checkWAL(ctx, o, paths); err != nil {
-			return err
-		}
+		wal = r.checkWAL(ctx, o, paths)
 	}
-	if err := RefuseLocations(ctx, o, paths.Data, r.Locations()); err != nil {
+	if err := errors.Join(wal, RefuseLocations(ctx, o, paths.Data, r.Locations())); err != nil {
 		return err
 	}
 	return r.refuseUnprepared(ctx, o, paths.Data)
@@ -192,17 +191,16 @@ func RefuseLocations(ctx context.Context, o *runner.Observer, data string, locat
 	if err != nil {
 		return err
 	}
+	var refusals []error
 	for _, folder := range locations {
 		if slices.Contains(used, folder) {
 			err = refuseUnmounted(ctx, o, folder)
 		} else if err = refuseUnusable(ctx, o, "a tablespace", folder); err == nil {
 			err = refuseOccupied(ctx, o, data, folder)
 		}
-		if err != nil {
-			return err
-		}
+		refusals = append(refusals, err)
 	}
-	return nil
+	return errors.Join(refusals...)
 }
 
 func refuseUnmounted(ctx context.Context, o *runner.Observer, folder string) error {

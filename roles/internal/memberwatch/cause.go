@@ -1,6 +1,7 @@
 package memberwatch
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -30,7 +31,7 @@ func (m Member) WhyDown(ctx context.Context, r modules.Reader, n rest.Node) erro
 	if err := m.whyNoCopy(ctx, r); err != nil || n.Copies() {
 		return err
 	}
-	return m.crashing(ctx, r, since)
+	return cmp.Or(m.halfCopied(ctx, r, time.Now().Add(-justNow)), m.crashing(ctx, r, since))
 }
 
 // whyNoCopy looks back to Patroni's start, since a big copy may take hours to fill a disk.

@@ -43,6 +43,24 @@ func (m Member) dying(ctx context.Context, r modules.Reader, since time.Time) er
 	return m.WithLog(ctx, r, since, fmt.Errorf("%s keeps failing: %s", conf.Unit, strings.Join(said, "; ")))
 }
 
+// halfCopied reports data without a control file, as a copy leaves it that was cut short. Patroni keeps such data.
+func (m Member) halfCopied(ctx context.Context, r modules.Reader, since time.Time) error {
+	count := 0
+	for _, line := range journal.Read(ctx, r, conf.Unit, since) {
+		switch {
+		case strings.Contains(line, "is not empty, but system ID is invalid"):
+			count++
+		case strings.Contains(line, "Removing data directory"):
+			count = 0
+		}
+	}
+	if count < 2 {
+		return nil
+	}
+	return modules.Hint(fmt.Errorf("the data in %s has no valid pg_control, as after a copy that was cut short", m.Data),
+		"have its data copied from the leader: pgrun reinit.yml -e host=%s", m.View.Host.Name)
+}
+
 var errNoStart = errors.New("PostgreSQL does not start")
 
 // recoveryFailed matches the end of a server in its recovery. Patroni calls such a server starting.

@@ -1,6 +1,7 @@
 package memberwatch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -119,7 +120,7 @@ func (w *Watch) look(ctx context.Context, r modules.Reader) error {
 	if w.copy.lasts(w.Grace) {
 		return w.copy.err(w.View.Host.Name)
 	}
-	return w.crashing(ctx, r, since)
+	return cmp.Or(w.halfCopied(ctx, r, since), w.crashing(ctx, r, since))
 }
 
 const startFailed = "start failed"
