@@ -182,7 +182,7 @@ func TestSlotsAfterCopies(t *testing.T) {
 		replica = c.Databases()[1]
 	}
 	pgrun(t, "reinit.yml", "-i", c.Inventory(), "-i", two, "-e", "host="+replica.Name).want(t, 0)
-	c.haveSlots(t, "cdc,late", time.Minute)
+	c.haveSlots(t, "cdc,late", 0)
 	pgrun(t, "restore.yml", "-i", c.Inventory(), "-i", two, "-e", "latest=true", "-e", "consent=minimum").want(t, 0)
 	c.haveSlots(t, "cdc,late", 2*time.Minute)
 	c.whole(t, 2*time.Minute)

@@ -1,6 +1,7 @@
 package patroni
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -49,10 +50,11 @@ func (r *Role) reinit(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if err := r.foldersForCopy(ctx, t, before); err != nil { // before any data is deleted
+	// These come before any data is deleted.
+	if err := r.ensureLocales(ctx, t); err != nil {
 		return err
 	}
-	if err := r.ensureLocales(ctx, t); err != nil {
+	if err := r.foldersForCopy(ctx, t, before); err != nil {
 		return err
 	}
 	if before.Copies() {
@@ -68,10 +70,14 @@ func (r *Role) reinit(ctx context.Context, t *runner.Target) error {
 	}
 	watch := r.watchStart(t.View)
 	watch.Grace = t.Patience / 8 // this run changes nothing on the leader, but that may restart
-	if _, err = awaitMember(ctx, t, "this host is a member again", watch, begun); err != nil {
+	copying, err := awaitMember(ctx, t, "this host is a member again", watch, begun)
+	if err != nil {
 		return err
 	}
-	return r.serverLocales(ctx, t)
+	if copying {
+		return nil
+	}
+	return cmp.Or(r.awaitOwnSlots(ctx, t), r.serverLocales(ctx, t))
 }
 
 // foldersForCopy gives this host the empty folders that the leader's tablespaces need.

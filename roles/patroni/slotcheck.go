@@ -81,9 +81,31 @@ func (r *Role) slotFaults(ctx context.Context, o *runner.Observer, node rest.Nod
 	}
 	var faults []string
 	for _, name := range r.missingSlots(live) {
-		faults = append(faults, "the leader lacks the permanent slot "+name+": run site.yml, which creates it or says why not")
+		faults = append(faults,
+			"the leader lacks the permanent slot "+name+": run site.yml, which creates it or says why not")
 	}
 	return append(faults, r.lostSlots(live)...), nil
+}
+
+// awaitOwnSlots waits on a new replica for the logical slots, which Patroni copies by one more restart. If they do
+// not come, a switchover says why.
+func (r *Role) awaitOwnSlots(ctx context.Context, t *runner.Target) error {
+	logical := func(name string) bool { return r.Slots[name].complete().Type == slotLogical }
+	if r.tags().NoFailover || !slices.ContainsFunc(r.missingSlots(liveSlots{}), logical) {
+		return nil
+	}
+	met := func(ctx context.Context, reader modules.Reader) (string, error) {
+		live, err := readSlots(ctx, reader, t.Observer)
+		if err != nil {
+			return "", err
+		}
+		if slices.ContainsFunc(r.missingSlots(live), logical) {
+			return "Patroni has not copied them yet", nil
+		}
+		missing, _, err := membership(ctx, reader, t.View)
+		return missing, err
+	}
+	return t.Ensure(ctx, modules.Until{Name: "this host has the logical slots", Met: met, Optional: true})
 }
 
 // lostSlots says what to do about each permanent slot whose WAL is gone.

@@ -24,7 +24,8 @@ func (r *Role) PluginLacks(ctx context.Context, reader modules.Reader, s Server,
 		lacks = append(lacks, "name its package in postgres.packages, such as postgresql-"+strconv.Itoa(s.Major)+"-"+plugin)
 	}
 	var now *string // nil where the server has no such setting
-	const read = "SELECT coalesce(pg_catalog.to_json(pg_catalog.current_setting('" + approvedPlugins + "', true)), 'null');"
+	const read = "SELECT coalesce(pg_catalog.to_json(pg_catalog.current_setting('" + approvedPlugins +
+		"', true)), 'null');"
 	if err := s.Query(ctx, reader, "postgres", read, nil, &now); err != nil {
 		return nil, err
 	}
