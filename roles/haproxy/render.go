@@ -52,6 +52,8 @@ type listen struct {
 	Fallback bool
 	// Quorum leads to the servers of the proxy "quorum" too.
 	Quorum bool
+	// Seldom is a port in which some members are always down: see checks.Seldom.
+	Seldom bool
 }
 
 func (r *Role) page(v *runner.View) (page, error) {
@@ -125,8 +127,8 @@ func (r *Role) listens() []listen {
 	for _, l := range []listen{
 		{Name: writes, Port: r.WritesPort, Check: "/primary", Single: true},
 		{Name: "replicas", Port: r.ReplicasPort, Check: "/replica" + lag, Fallback: r.ReplicasFallback},
-		{Name: "synchronous", Port: r.SynchronousPort, Check: "/sync", Quorum: true},
-		{Name: "asynchronous", Port: r.AsynchronousPort, Check: "/async" + lag},
+		{Name: "synchronous", Port: r.SynchronousPort, Check: "/sync", Quorum: true, Seldom: true},
+		{Name: "asynchronous", Port: r.AsynchronousPort, Check: "/async" + lag, Seldom: true},
 	} {
 		if l.Port != 0 {
 			offered = append(offered, l)

@@ -148,6 +148,10 @@ type checks struct {
 	Rise, Fall        int           // checks in a row that turn a server up, down
 }
 
+// Seldom is the time between checks of a server that is down in a port for standbys of one kind. While nobody
+// leads, Patroni opens a replication connection for each check, with the CPU that the failover needs.
+func (c checks) Seldom() time.Duration { return 3 * c.Inter }
+
 // checksFor returns the health checks of an RTO preset. They fit the preset's
 // Patroni settings: a leader that hangs is taken out well before another can
 // lead, and a new leader is found within the time that the preset promises.
