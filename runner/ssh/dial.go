@@ -81,7 +81,7 @@ func (d *Dialer) transport(ctx context.Context, t *openssh.Target, through *ssh.
 	var raw net.Conn
 	var err error
 	if through != nil {
-		raw, err = through.DialContext(dialCtx, "tcp", t.Address())
+		raw, err = dialThrough(dialCtx, through, t.Address())
 	} else {
 		dialer := net.Dialer{Control: boundSilence(d.limits.silence),
 			KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: d.limits.keepalive, Interval: d.limits.keepalive, Count: 3}}

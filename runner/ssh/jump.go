@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 
@@ -49,6 +50,24 @@ func (d *Dialer) through(ctx context.Context, t *openssh.Target) (client *ssh.Cl
 		return nil, "", err
 	}
 	return client, "through " + last.Address(), nil
+}
+
+var errJumpEnded = errors.New("the connection to the jump host has ended")
+
+// dialThrough connects through a jump host. x/crypto/ssh never answers a request for a channel that it took
+// while the connection ended, so that end has to end the wait.
+func dialThrough(ctx context.Context, jump *ssh.Client, address string) (net.Conn, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	go func() {
+		_ = jump.Wait()
+		cancel(errJumpEnded)
+	}()
+	conn, err := jump.DialContext(ctx, "tcp", address)
+	if errors.Is(err, context.Canceled) {
+		return nil, context.Cause(ctx)
+	}
+	return conn, err
 }
 
 // jumpHost returns the shared connection, and opens it if there is none. It is
