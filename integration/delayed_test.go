@@ -53,7 +53,7 @@ func TestDelayedReplica(t *testing.T) {
 		inApp(t, c.leader(t), "CREATE TABLE orders AS SELECT generate_series(1, 100) id")
 		c.site(t).want(t, 0)
 		answersSoon(t, db3, "app", orders, "100")
-		c.standbys(t, "quorum_standby")
+		c.counts(t, "db3")
 		pgrun(t, "switchover.yml", "-i", c.Inventory(), "-e", "to=db3").want(t, 0)
 		c.site(t, "-i", hour).want(t, gateRefused).says(t, "run switchover.yml")
 		run(t, "switchover.yml").want(t, 0)
