@@ -63,6 +63,12 @@ func TestDelayedReplica(t *testing.T) {
 	t.Run("rows come back", func(t *testing.T) { rowsComeBack(t, c, db3) })
 	lower := c.overlay(t, "postgres: {parameters: {max_connections: 60}}")
 	t.Run("planned work", func(t *testing.T) {
+		eventually(t, time.Minute, func(context.Context) error { // the manual's commands have restarted db3
+			if r := run(t, "status"); r.code != 0 {
+				return fmt.Errorf("status says:\n%s", r.stdout)
+			}
+			return nil
+		})
 		run(t, "switchover.yml").want(t, 0)
 		c.site(t, "-i", hour, "-i", lower).want(t, 0)
 		c.site(t, "-i", hour, "-i", lower).unchanged(t, len(c.Hosts))
