@@ -89,7 +89,11 @@ func TestClusterOfFormat2(t *testing.T) {
 	pgrun(t, c.restore(at(moment))...).want(t, 0)
 	c.hasUntil(t, w, moment)
 	c.hasStored(t, stored)
-	c.site(t).want(t, 0) // the restored data lacks the functions that this release has added
+	for _, change := range c.site(t).want(t, 0).changes() {
+		if !strings.HasSuffix(change, "function pgbouncer.settings") { // which the restored data lacks
+			t.Errorf("the run after the restore changed %s", change)
+		}
+	}
 	c.site(t).unchanged(t, len(c.Hosts))
 }
 
