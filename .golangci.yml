@@ -78,6 +78,7 @@ linters:
           files: ["${base-path}/inventory/**"]
           allow:
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/internal
             - github.com/pgrun/pgrun/inventory
           deny: *ours
         playbooks:

@@ -15,6 +15,8 @@ type Host struct {
 	Name   string
 	Groups []string // all groups of the host but "all", in the inventory's order
 	Vars   *yaml.Node
+	// Instance is nil for a host that only files name.
+	Instance *Instance
 
 	pos    config.Pos
 	own    []layer  // from the inventory files, below its name

@@ -17,6 +17,12 @@ type Peer struct {
 	Second netip.Addr `json:"second,omitzero"`
 	// GuestOf names the host of another cluster whose machine this one uses; "" for none.
 	GuestOf string `json:"guest_of,omitempty"`
+	// Site is where the host stands: a data centre, or a region. "" if the inventory does not say.
+	Site string `json:"site,omitempty"`
+	// Instance is the ID of the host's machine on EC2; "" if the inventory does not come from there.
+	Instance string `json:"instance,omitempty"`
+	// Former has the addresses of earlier instances of that name, which EC2 has reported as terminated.
+	Former []netip.Addr `json:"former,omitempty"`
 	// Told has what its roles publish, by role. Use Published to read it.
 	Told map[string]json.RawMessage `json:"told,omitempty"`
 	// Claims has the claims of its roles, in the registry's order.

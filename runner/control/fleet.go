@@ -149,6 +149,9 @@ func (f *fleet) decode(host *inventory.Host) *member {
 		m.problems = &config.Problems{}
 	}
 	m.peer = runner.Peer{Name: host.Name, Address: f.inventory.ClusterAddress(host, m.problems), Groups: host.Groups, GuestOf: clusterValue(host, guestKey)}
+	if instance := host.Instance; instance != nil {
+		m.peer.Site, m.peer.Instance, m.peer.Former = instance.Region, instance.ID, instance.Former
+	}
 	if login := host.LoginAddress(); login != m.peer.Address && !login.IsLoopback() { // that would be a tunnel
 		m.peer.Second = login
 	}

@@ -1,0 +1,96 @@
+// Package aws asks the few services of AWS that pgrun needs. The SDK finds the credentials and
+// signs; the requests are written here, since the SDK's client of EC2 alone would double the binary.
+package aws
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+
+	sdk "github.com/aws/aws-sdk-go-v2/aws"
+	transport "github.com/aws/aws-sdk-go-v2/aws/transport/http"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
+	"github.com/aws/aws-sdk-go-v2/service/sts"
+	"github.com/aws/smithy-go/logging"
+)
+
+// Options say as whom a session acts. The zero value is what the AWS CLI would use: the
+// environment, ~/.aws, or the instance's role.
+type Options struct {
+	Profile string
+	RoleARN string // assumed with those credentials
+	Region  string // of STS, where the configuration has none
+}
+
+// Session has credentials for all regions. Several goroutines may use it.
+type Session struct {
+	config sdk.Config
+}
+
+// Open reads the configuration. It contacts nobody.
+func Open(ctx context.Context, o Options) (*Session, error) {
+	c, err := config.LoadDefaultConfig(ctx, config.WithSharedConfigProfile(o.Profile), config.WithLogger(logging.Nop{}))
+	if err != nil {
+		return nil, fmt.Errorf("read the configuration of AWS: %w", err)
+	}
+	if o.RoleARN != "" {
+		client := sts.NewFromConfig(c, func(s *sts.Options) { s.Region = cmp.Or(s.Region, o.Region, "us-east-1") })
+		c.Credentials = sdk.NewCredentialsCache(stscreds.NewAssumeRoleProvider(client, o.RoleARN,
+			func(a *stscreds.AssumeRoleOptions) { a.RoleSessionName = "pgrun" }))
+	}
+	if c.HTTPClient == nil { // it is there with AWS_CA_BUNDLE
+		c.HTTPClient = transport.NewBuildableClient()
+	}
+	return &Session{config: c}, nil
+}
+
+// Credentials returns what the session signs with.
+func (s *Session) Credentials(ctx context.Context) (sdk.Credentials, error) {
+	credentials, err := s.config.Credentials.Retrieve(ctx)
+	if err != nil {
+		return credentials, fmt.Errorf("%w: %w", ErrNoCredentials, err)
+	}
+	return credentials, nil
+}
+
+// ErrNoCredentials is the cause where nothing could be signed.
+var ErrNoCredentials = errors.New("no credentials for AWS (set AWS_PROFILE, log in, or give the instance a role)")
+
+// Region returns the region of the configuration, or else that of the instance on which this runs.
+func (s *Session) Region(ctx context.Context) (string, error) {
+	if s.config.Region != "" {
+		return s.config.Region, nil
+	}
+	me, err := s.Identity(ctx)
+	if err != nil {
+		return "", fmt.Errorf("no region is known (set AWS_REGION): %w", err)
+	}
+	return me.Region, nil
+}
+
+var regionName = regexp.MustCompile(`^[a-z]{2,4}(-gov|-iso[a-z]?|-de)?-(central|(north|south)?(east|west)?)-[0-9]+$`)
+
+// CheckRegion refuses what cannot be a region's name. It has no list, since AWS adds regions.
+func CheckRegion(name string) error {
+	if !regionName.MatchString(name) || strings.Contains(name, "--") {
+		return fmt.Errorf("%q is no region of AWS: write one such as eu-west-1", name)
+	}
+	return nil
+}
+
+// endpoint returns the address of a service.
+func (s *Session) endpoint(service Service, region string) string {
+	if address := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_"+service.id), sdk.ToString(s.config.BaseEndpoint)); address != "" {
+		return strings.TrimSuffix(address, "/")
+	}
+	domain := "amazonaws.com"
+	if strings.HasPrefix(region, "cn-") {
+		domain += ".cn"
+	}
+	return fmt.Sprintf("https://%s.%s.%s", service.name, region, domain)
+}
