@@ -40,6 +40,8 @@ type Observer struct {
 	Completes bool
 	// NoRestart is true if the run has --no-restart.
 	NoRestart bool
+	// Unattended is true if an instance of EC2 configures itself: nobody has said that a silent host is gone.
+	Unattended bool
 	// Tagged is true if the run has --tags or --skip-tags, so that checks of other roles may not have run.
 	Tagged bool
 	// Failed names the hosts of the cluster that had failed in this run when the role

@@ -51,6 +51,11 @@ type Role struct {
 	// its own user, certificates and services, and needs its own pgbackrest.port and
 	// pgbackrest.folder, and with monitoring its own pgmonitor.node_port.
 	GuestOf string `yaml:"guest_of"`
+	// How many hosts each group has at least, such as {etcd: 3, postgres: 3, balancers: 2}. While
+	// the inventory has fewer, site.yml changes nothing and an instance that boots waits. Required
+	// where the hosts come from EC2, which may list only some of them: these would bootstrap a
+	// cluster of their own, or shut the others out. Lower it before you remove a host for good.
+	Expected Counts `yaml:"expected"`
 }
 
 // PostponesRestarts reports whether restarts wait for an operator.
@@ -60,6 +65,7 @@ func (r *Role) PostponesRestarts() bool { return r.Restarts == "postpone" }
 type Published struct {
 	PostgresVersion int
 	Networks        []netip.Prefix // sorted, each once
+	Expected        Counts         `json:",omitempty"`
 }
 
 // New returns the section with its defaults.
@@ -91,6 +97,7 @@ func (r *Role) Validate(v *runner.View) {
 	}
 	r.validateNetworks(v)
 	r.validatePeers(v)
+	r.validateExpected(v)
 }
 
 func (r *Role) validateNetworks(v *runner.View) {
@@ -138,7 +145,7 @@ func (r *Role) networks() []netip.Prefix {
 
 // Publish tells the other hosts what this one goes by.
 func (r *Role) Publish(*runner.View) any {
-	return Published{PostgresVersion: r.PostgresVersion, Networks: r.networks()}
+	return Published{PostgresVersion: r.PostgresVersion, Networks: r.networks(), Expected: r.Expected}
 }
 
 // Apply does nothing: the section is there for other roles to read.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/pgrun/pgrun/modules"
+	section "github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -34,7 +35,7 @@ func (m *member) apply(ctx context.Context, t *runner.Target) error {
 	switch decision.Verdict {
 	case founding.Replace:
 		t.Skip(ctx, "start etcd", decision.Why+": the action replace brings it in")
-		return nil
+		return m.awaitPredecessor(ctx, t)
 	case founding.Join:
 		begin.State = stateExisting
 	}
@@ -108,6 +109,9 @@ func (m *member) refuseToTake(ctx context.Context, r modules.Reader) error {
 }
 
 func (m *member) decideStart(ctx context.Context, t *runner.Target) (founding.Decision, error) {
+	if missing := section.Missing(t.View); missing != "" { // for playbooks without the checks
+		return founding.Decision{}, runner.Refuse("etcd is not bootstrapped: %s", missing)
+	}
 	record, err := founding.ReadRecord(ctx, t, t.Cluster)
 	if err != nil {
 		return founding.Decision{}, err

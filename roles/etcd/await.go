@@ -21,6 +21,9 @@ func (m *member) await(ctx context.Context, t *runner.Target) error {
 	if err := m.record(ctx, t); err != nil {
 		return err
 	}
+	if err := m.removeTerminated(ctx, t); err != nil {
+		return err
+	}
 	return m.refuseExtraMembersOnceKnown(ctx, t)
 }
 

@@ -82,7 +82,7 @@ func (m *member) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Targ
 func (m *member) refuseExtraMembers(listed []api.Member, departing string) error {
 	var refusals []string
 	for _, l := range listed {
-		if departing != "" && m.is(l, departing) {
+		if departing != "" && m.is(l, departing) || m.terminated(l) {
 			continue
 		}
 		if why := m.contradicts(l, len(listed) == 1); why != "" {

@@ -24,6 +24,9 @@ func (m *member) removeStale(ctx context.Context, t *runner.Target, c *cluster) 
 		if here && !l.Started() || !here && (l.Name != m.me.Name || m.inventoryHas(l)) {
 			continue
 		}
+		if t.Unattended && !here && !m.terminated(l) {
+			return runner.Refuse("etcd: %s", m.mayStillRun(l))
+		}
 		if err := t.Ensure(ctx, m.remove(l, here)); err != nil {
 			return err
 		}

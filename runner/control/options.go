@@ -35,6 +35,10 @@ type Options struct {
 	Patience       time.Duration
 	NoRestart      bool // postpone restarts that are due
 
+	// Unattended is for an instance of EC2 that configures itself; see runner.Observer.
+	Unattended bool
+	// Unlisted is for an inventory whose instances are not known yet. Only keys and types are checked.
+	Unlisted bool
 	// ListOnly is for a plan that is shown and never run. No secrets are read.
 	ListOnly bool
 

@@ -63,6 +63,9 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	if p.fleet == nil {
 		return nil, o.Problems.Err()
 	}
+	if o.Unlisted {
+		return p, o.Problems.Err()
+	}
 	p.tellWatched(plays)
 	p.distribute(plays)
 	p.validate()
@@ -145,7 +148,7 @@ func (p *Plan) setup(ctx context.Context, m *member) {
 		Host: m.host.Name, Cluster: m.cluster, Owner: owner(who, playbook), User: who, Playbook: playbook, Watch: m.watch,
 		Sections: map[string]string{}, Applies: p.applies[m.host.Name], Check: o.Check, Shows: o.Shows, Wait: o.Local, Patience: o.Patience, Given: p.given, LeftOut: p.leftOut(m),
 		Tagged: len(o.Tags)+len(o.SkipTags) > 0, WithoutOwner: m.peer.Guest() && len(p.applies[m.peer.GuestOf]) == 0,
-		Completes: p.completes[m.host.Name], NoRestart: o.NoRestart,
+		Completes: p.completes[m.host.Name], NoRestart: o.NoRestart, Unattended: o.Unattended,
 	}
 	resolves := o.Inventory.Files.Resolve
 	if o.Shows { // whoever looks may not have the secrets

@@ -25,8 +25,8 @@ type Cluster struct {
 	Tagged   bool         // the run has --tags or --skip-tags
 	Failed   []string     // hosts that have failed in this run
 	Watch    runner.Watch // what all hosts know of other clusters
-	// Completes and NoRestart are those of runner.Observer.
-	Completes, NoRestart bool
+	// Completes, NoRestart and Unattended are those of runner.Observer.
+	Completes, NoRestart, Unattended bool
 	// Reach answers a step that asks whether the controller still reaches the host. Nil is
 	// as with --local.
 	Reach func(ctx context.Context) error
@@ -41,6 +41,8 @@ type Host struct {
 	Address  string
 	Groups   []string
 	GuestOf  string            // see runner.Peer
+	Instance string            // see runner.Peer
+	Former   []netip.Addr      // see runner.Peer
 	Sections map[string]string // YAML by role; other roles have their defaults
 	Facts    runner.Facts      // empty: Debian trixie on amd64, 2 CPUs, 4 GiB
 }
@@ -86,7 +88,7 @@ func (c Cluster) Observer(t testing.TB, host, role string, r modules.Reader) *ru
 	}
 	return &runner.Observer{
 		View: view, Reader: r, Facts: facts, Given: c.Given, LeftOut: c.LeftOut, Tagged: c.Tagged, Failed: c.Failed,
-		Completes: c.Completes, NoRestart: c.NoRestart,
+		Completes: c.Completes, NoRestart: c.NoRestart, Unattended: c.Unattended,
 		Installations: func(ctx context.Context) ([]modules.Module, error) {
 			return c.Registry.Installations(ctx, c.sections(t, c.host(t, host)), c.rolesOn(view.Host), func(role string) *runner.Observer {
 				return c.Observer(t, host, role, r)
@@ -192,6 +194,7 @@ func (c Cluster) peer(t testing.TB, h Host, told bool) runner.Peer {
 		t.Fatalf("address of %s: %v", h.Name, err)
 	}
 	peer := runner.Peer{Name: h.Name, Address: address, Groups: h.Groups, GuestOf: h.GuestOf}
+	peer.Instance, peer.Former = h.Instance, h.Former
 	if !told {
 		return peer
 	}

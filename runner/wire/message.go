@@ -42,6 +42,7 @@ type Setup struct {
 	WithoutOwner bool `json:"without_owner,omitempty"`
 	Completes    bool `json:"completes,omitempty"`
 	NoRestart    bool `json:"no_restart,omitempty"`
+	Unattended   bool `json:"unattended,omitempty"`
 
 	Tagged bool         `json:"tagged,omitempty"` // the run has --tags or --skip-tags
 	Watch  runner.Watch `json:"watch,omitzero"`

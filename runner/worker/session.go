@@ -154,6 +154,7 @@ func (s *session) observer(name string) *runner.Observer {
 	return &runner.Observer{
 		View: s.view(name), Reader: s.engine.Reader(), Facts: s.facts, Given: s.setup.Given, LeftOut: s.setup.LeftOut, Tagged: s.setup.Tagged, Failed: s.failed,
 		WithoutOwner: s.setup.WithoutOwner, Completes: s.setup.Completes, NoRestart: s.setup.NoRestart,
+		Unattended: s.setup.Unattended,
 		Installations: func(ctx context.Context) ([]modules.Module, error) {
 			return s.worker.Registry.Installations(ctx, s.roles, s.setup.Applies, s.observer)
 		},

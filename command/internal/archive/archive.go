@@ -1,0 +1,156 @@
+// Package archive packs the files of an inventory for instances, and unpacks them there.
+package archive
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+const (
+	manifestName = "pgrun-archive.json"
+	format       = 1
+	mostUnpacked = 16 << 20
+)
+
+// Manifest says how the files are read. Its paths are relative to the archive's top.
+type Manifest struct {
+	Format   int      `json:"format"`
+	Sources  []string `json:"sources"`            // of -i
+	Playbook string   `json:"playbook,omitempty"` // the folder whose group_vars count last
+}
+
+// Archive is an inventory with all its files.
+type Archive struct {
+	Manifest
+	Files map[string][]byte // by path
+}
+
+// Collect reads files into an archive whose top is the lowest folder that has them all, and the sources.
+func Collect(sources, files []string, playbook string) (*Archive, error) {
+	top, err := common(slices.Concat(sources, files))
+	if err != nil {
+		return nil, err
+	}
+	a := &Archive{Manifest: Manifest{Format: format, Playbook: below(top, playbook)}, Files: map[string][]byte{}}
+	for _, source := range sources {
+		a.Sources = append(a.Sources, below(top, source))
+	}
+	for _, file := range files {
+		if a.Files[below(top, file)], err = os.ReadFile(filepath.Clean(file)); err != nil {
+			return nil, err
+		}
+	}
+	return a, nil
+}
+
+func common(paths []string) (string, error) {
+	top := ""
+	for _, path := range paths {
+		full, err := filepath.Abs(path)
+		if err != nil {
+			return "", err
+		}
+		if top == "" {
+			top = full
+		}
+		for top != filepath.Dir(top) && (top == full || below(top, full) == "") {
+			top = filepath.Dir(top)
+		}
+	}
+	return top, nil
+}
+
+// below returns a path as seen from a folder, "" if it is not in it.
+func below(folder, path string) string {
+	full, err := filepath.Abs(path)
+	if err != nil {
+		return ""
+	}
+	relative, err := filepath.Rel(folder, full)
+	if err != nil {
+		return ""
+	}
+	if !filepath.IsLocal(relative) {
+		return ""
+	}
+	return relative
+}
+
+// Pack returns a .tar.gz. The same files give the same bytes, so that OpenTofu sees no change.
+func (a *Archive) Pack() ([]byte, error) {
+	manifest, err := json.Marshal(a.Manifest)
+	if err != nil {
+		return nil, err
+	}
+	files := maps.Clone(a.Files)
+	files[manifestName] = manifest
+	var out bytes.Buffer
+	zip, _ := gzip.NewWriterLevel(&out, gzip.BestCompression) // the level is valid
+	w := tar.NewWriter(zip)
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		if err := w.WriteHeader(&tar.Header{Name: name, Mode: 0o600, Size: int64(len(files[name]))}); err != nil {
+			return nil, err
+		}
+		if _, err := w.Write(files[name]); err != nil {
+			return nil, err
+		}
+	}
+	err = errors.Join(w.Close(), zip.Close())
+	return out.Bytes(), err
+}
+
+// Read returns what Pack has packed.
+func Read(packed []byte) (*Archive, error) {
+	files, err := untar(packed)
+	if err != nil {
+		return nil, fmt.Errorf("not an archive of `pgrun user-data --archive`: %w", err)
+	}
+	a := &Archive{Files: files}
+	if err := json.Unmarshal(files[manifestName], &a.Manifest); err != nil {
+		return nil, fmt.Errorf("not an archive of `pgrun user-data --archive`: it has no valid %s", manifestName)
+	}
+	if a.Format != format {
+		return nil, fmt.Errorf("the archive has format %d, and this pgrun reads %d: make it with the instances' version",
+			a.Format, format)
+	}
+	delete(files, manifestName)
+	return a, nil
+}
+
+func untar(packed []byte) (map[string][]byte, error) {
+	zip, err := gzip.NewReader(bytes.NewReader(packed))
+	if err != nil {
+		return nil, err
+	}
+	plain, err := io.ReadAll(io.LimitReader(zip, mostUnpacked+1)) // to its end, where the checksum is
+	if err != nil {
+		return nil, err
+	}
+	if len(plain) > mostUnpacked {
+		return nil, fmt.Errorf("it has more than %d MiB", mostUnpacked>>20)
+	}
+	files, r := map[string][]byte{}, tar.NewReader(bytes.NewReader(plain))
+	for {
+		header, err := r.Next()
+		switch {
+		case errors.Is(err, io.EOF):
+			return files, nil
+		case err != nil:
+			return nil, err
+		case header.Typeflag != tar.TypeReg || !filepath.IsLocal(header.Name):
+			return nil, fmt.Errorf("%q is no file within it", header.Name)
+		}
+		if files[header.Name], err = io.ReadAll(r); err != nil {
+			return nil, err
+		}
+	}
+}

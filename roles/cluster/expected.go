@@ -1,0 +1,70 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/runner"
+)
+
+// Counts are numbers of hosts by group.
+type Counts map[string]int
+
+// Missing says which groups have fewer hosts than these, "" if none has.
+func (c Counts) Missing(size func(group string) int) string {
+	var short []string
+	for _, group := range slices.Sorted(maps.Keys(c)) {
+		if have := size(group); have < c[group] {
+			short = append(short, fmt.Sprintf("%d of %d hosts in the group %s", have, c[group], group))
+		}
+	}
+	if len(short) == 0 {
+		return ""
+	}
+	return "the inventory has " + strings.Join(short, ", ")
+}
+
+// Missing says which groups have fewer hosts than cluster.expected, "" if none has.
+func Missing(v *runner.View) string {
+	own, _ := runner.Published[Published](v.Host, Name)
+	return own.Expected.Missing(v.Size)
+}
+
+func (r *Role) validateExpected(v *runner.View) {
+	for _, group := range slices.Sorted(maps.Keys(r.Expected)) {
+		if r.Expected[group] < 0 {
+			v.Problem("expected."+group, "%d is no number of hosts", r.Expected[group])
+		}
+	}
+	if v.Host.Instance == "" {
+		return
+	}
+	for _, group := range []string{"etcd", "postgres"} {
+		if v.Host.In(group) && r.Expected[group] < 1 {
+			v.Problem("expected", "EC2 may list only some hosts of the group %s, which would bootstrap a cluster of their own: "+
+				"write how many each group has, such as expected: {etcd: 3, postgres: 3, balancers: 2}", group)
+		}
+	}
+}
+
+// expectation is the action check. It refuses before any host is contacted, and has no step.
+func (r *Role) expectation() runner.Action {
+	return runner.Action{
+		Name:   "check",
+		Wanted: func(*runner.View) bool { return len(r.Expected) > 0 },
+		Needs: func(v *runner.View) {
+			if missing := r.Expected.Missing(v.Size); missing != "" {
+				v.Problem("expected", "%s, and a host that is not listed never counts as removed: "+
+					"start the missing ones and see to their tags; if they are gone for good, lower the number", missing)
+			}
+		},
+		Unanimous: true,
+		Do:        func(context.Context, *runner.Target) error { return nil },
+	}
+}
+
+// Actions has the check of cluster.expected.
+func (r *Role) Actions() []runner.Action { return []runner.Action{r.expectation()} }
