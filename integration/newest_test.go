@@ -241,11 +241,5 @@ func removeLeader(t *testing.T, c *cluster) {
 		t.Errorf("members without %s: %+v", goes.Name, members)
 	}
 	c.connects(t, time.Minute)
-	// Prometheus keeps a target's last sample for two more intervals.
-	eventually(t, time.Minute, func(context.Context) error {
-		if r := pgrun(t, "status", "-i", c.Inventory()); r.code != 0 {
-			return errors.New(r.stdout)
-		}
-		return nil
-	})
+	pgrun(t, "status", "-i", c.Inventory()).want(t, 0)
 }

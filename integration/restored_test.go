@@ -3,9 +3,7 @@
 package integration
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -67,15 +65,7 @@ func (r *restore) restored(t *testing.T, ended result) {
 func (c *cluster) well(t *testing.T) {
 	t.Helper()
 	c.whole(t, 2*time.Minute)
-	// A backup switches WAL segments, and Patroni shows those as lag until its next loop.
-	var r result
-	eventually(t, 30*time.Second, func(context.Context) error {
-		if r = pgrun(t, "status", "-i", c.Inventory()); strings.Contains(r.stdout, "has a lag of") {
-			return errors.New(r.stdout)
-		}
-		return nil
-	})
-	r.want(t, 0)
+	pgrun(t, "status", "-i", c.Inventory()).want(t, 0)
 }
 
 func toTime(*testing.T, *cluster) []string { return []string{at(time.Now())} }

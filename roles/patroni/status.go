@@ -34,6 +34,7 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 		return status, fmt.Errorf("%w: look at `journalctl -u patroni`", err)
 	}
 	gate, snapshot := r.inspect(ctx, o.Reader, o.View)
+	snapshot.FreshenLags()
 	member, known := snapshot.Clusters[o.Host.Name].Member(o.Host.Name)
 	status.Add("role", shownRole(node, member))
 	status.Add("state", stateOf(node, member))

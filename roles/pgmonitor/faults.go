@@ -18,7 +18,7 @@ func (r *Role) collected(ctx context.Context, o *runner.Observer, status *runner
 		return err
 	}
 	targets := map[string][]sample{}
-	for _, s := range up {
+	for _, s := range r.withoutRemoved(ctx, o, up) {
 		cluster := whose(o.View, s.Labels)
 		targets[cluster] = append(targets[cluster], s)
 	}
@@ -43,6 +43,31 @@ func (r *Role) collected(ctx context.Context, o *runner.Observer, status *runner
 	status.Add("also watches", strings.Join(others, ", "))
 	return err
 }
+
+// withoutRemoved leaves out failures of targets that Prometheus no longer has: it keeps their last
+// sample for two more intervals. If it does not say which it has, all count.
+func (r *Role) withoutRemoved(ctx context.Context, o *runner.Observer, up []sample) []sample {
+	if !slices.ContainsFunc(up, sample.down) {
+		return up
+	}
+	var answer struct {
+		Data struct{ ActiveTargets []target }
+	}
+	if err := r.api(ctx, o, "/api/v1/targets?state=active", &answer); err != nil {
+		return up
+	}
+	active := map[target]bool{}
+	for _, t := range answer.Data.ActiveTargets {
+		active[t] = true
+	}
+	return slices.DeleteFunc(up, func(s sample) bool {
+		return s.down() && !active[target{targetLabels{s.Labels["cluster"], s.Labels["job"], s.Labels["instance"]}}]
+	})
+}
+
+type target struct{ Labels targetLabels }
+
+type targetLabels struct{ Cluster, Job, Instance string }
 
 // answering counts the targets of a cluster that answer, and has a fault for the others.
 func answering(cluster string, targets []sample) (count string, faults []string) {

@@ -94,3 +94,22 @@ func TestFaultsOfOtherClusters(t *testing.T) {
 		}
 	}
 }
+
+func TestARemovedTargetIsNoFault(t *testing.T) {
+	c := watching(t)
+	c.Watch.Clusters = nil
+	h := applied(t, c, bare())
+	h.Serve("GET", "http://127.0.0.1:9090/api/v1/query?query=up+unless*", 200, `{"data": {"result": [
+		{"metric": {"job": "node", "instance": "db2"}, "value": [0, "0"]},
+		{"metric": {"job": "node", "instance": "db3"}, "value": [0, "0"]}]}}`)
+	h.Serve("GET", "http://127.0.0.1:9090/api/v1/targets*", 200,
+		`{"data": {"activeTargets": [{"labels": {"job": "node", "instance": "db2"}}]}}`)
+	h.Serve("GET", "http://127.0.0.1:9090/api/v1/alerts", 200, `{"data": {}}`)
+	status, err := c.Action(t, "mon1", pgmonitor.Name, "status").Show(t.Context(), c.Observer(t, "mon1", pgmonitor.Name, h))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if faults := strings.Join(status.Faults, "\n"); !strings.Contains(faults, "from node of db2: ") {
+		t.Error(faults)
+	}
+}

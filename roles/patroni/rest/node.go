@@ -27,6 +27,7 @@ type Node struct {
 	Senders        []Sender       `json:"replication"`
 	Pause          bool           `json:"pause"`
 	Tags           map[string]any `json:"tags"`
+	WAL            Positions      `json:"xlog"`
 	// System identifies the cluster's data: PostgreSQL makes it when the cluster is founded.
 	System  string `json:"database_system_identifier"`
 	Patroni struct {
