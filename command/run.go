@@ -148,7 +148,9 @@ func (p *program) options(c *cli.Context, name string, more ...string) (control.
 		playbooks.Load(name, &config.Files{}, problems) // a name with a typo comes first
 		return control.Options{}, cmp.Or(problems.Err(), err)
 	}
-	inv := inventory.LoadBeside(filepath.Dir(name), paths, append(c.StringSlice("extra-vars"), more...), problems)
+	inv := inventory.LoadWith(c.Context, inventory.Options{
+		Playbook: filepath.Dir(name), Paths: paths, Extra: append(c.StringSlice("extra-vars"), more...),
+	}, problems)
 	o := control.Options{
 		Self: p.self, Registry: p.registry, Problems: problems, Inventory: inv,
 		Playbook: playbooks.Load(name, inv.Files, problems),

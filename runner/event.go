@@ -26,6 +26,10 @@ const (
 	EventCluster = "cluster" // the status of a cluster begins; ok says whether all is well (controller)
 	EventHost    = "host"    // a host connected, became unreachable or left the run
 	EventRecap   = "recap"   // the last event
+
+	// These end an attempt of an instance to configure itself, in its log: ok, or why not.
+	EventBoot     = "boot"
+	EventConverge = "converge"
 )
 
 // Event is one thing that happened. It is sent by workers and written by

@@ -1,0 +1,149 @@
+package command
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/command/internal/archive"
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/inventory"
+	"github.com/pgrun/pgrun/playbooks"
+	"github.com/pgrun/pgrun/runner/control"
+	"github.com/urfave/cli/v2"
+	"gopkg.in/yaml.v3"
+)
+
+// portable is an inventory as instances get it.
+type portable struct {
+	*archive.Archive
+	single  []byte // its text, if it is one file
+	dynamic bool
+}
+
+// portable returns the inventory with all its files, if it has no password in it: every process of an
+// instance can read its user data.
+func (p *program) portable(c *cli.Context) (portable, error) {
+	paths, err := sources(c)
+	if err != nil {
+		return portable{}, err
+	}
+	problems := &config.Problems{}
+	inv := inventory.LoadWith(c.Context, inventory.Options{Playbook: ".", Paths: paths, Listing: inventory.Unlisted}, problems)
+	if inv.Dynamic() {
+		loadAllVars(inv, problems)
+	}
+	_, err = control.Prepare(c.Context, control.Options{
+		Self: p.self, Registry: p.registry, Problems: problems, Inventory: inv,
+		Playbook: playbooks.Load(siteBook, &config.Files{}, problems), ListOnly: true, Unlisted: inv.Dynamic(),
+	})
+	p.warn(problems)
+	if err != nil {
+		return portable{}, err
+	}
+	if err := refuseSecrets(inv, problems); err != nil {
+		return portable{}, err
+	}
+	if err := refuseUnguarded(inv); err != nil {
+		return portable{}, err
+	}
+	return p.collect(inv, c.IsSet("updates"))
+}
+
+func (p *program) collect(inv *inventory.Inventory, updated bool) (portable, error) {
+	read := inv.Files.Opened()
+	certificates, needed := inv.Files.Included()
+	all, err := archive.Collect(inv.Paths, slices.Concat(read, certificates), ".")
+	if err != nil {
+		return portable{}, err
+	}
+	result := portable{Archive: all, dynamic: inv.Dynamic()}
+	if !result.dynamic && !updated && len(read) == 1 && slices.Equal(read, inv.Paths) {
+		needed = inv.Files.Named("!file")
+		if result.single, err = os.ReadFile(filepath.Clean(read[0])); err != nil {
+			return portable{}, err
+		}
+	}
+	if len(needed) > 0 {
+		fmt.Fprintf(p.stderr, "note: the instances need these files, in /etc/pgrun if they have no whole path: %s\n",
+			strings.Join(needed, ", "))
+	}
+	return result, nil
+}
+
+// loadAllVars reads the variables of hosts and groups that only EC2's answer will name.
+func loadAllVars(inv *inventory.Inventory, problems *config.Problems) {
+	folders := []string{"."}
+	for _, path := range inv.Paths {
+		if info, _ := os.Stat(path); info == nil || !info.IsDir() {
+			path = filepath.Dir(path)
+		}
+		folders = append(folders, path)
+	}
+	load := func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return nil // the loader has said what cannot be read
+		}
+		vars := slices.Contains([]string{"", ".yml", ".yaml", ".json"}, filepath.Ext(path))
+		hidden := strings.HasPrefix(entry.Name(), ".") || strings.HasSuffix(path, "~")
+		switch {
+		case hidden && entry.IsDir():
+			return fs.SkipDir
+		case vars && !hidden && !entry.IsDir() && !slices.Contains(inv.Files.Opened(), path):
+			inv.Files.LoadVars(path, problems)
+		}
+		return nil
+	}
+	for _, folder := range folders {
+		for _, name := range []string{"group_vars", "host_vars"} {
+			_ = filepath.WalkDir(filepath.Join(folder, name)+"/", load) // load returns no error
+		}
+	}
+}
+
+func refuseSecrets(inv *inventory.Inventory, problems *config.Problems) error {
+	const refusal = "every process of an instance can read its user data, so no secret may be in it: see %s; " +
+		"!ssm NAME, !secretsmanager NAME or !command [...] has instances fetch one"
+	for _, path := range inv.Files.Opened() {
+		text, err := os.ReadFile(filepath.Clean(path))
+		if err != nil {
+			return err
+		}
+		if line := config.Revealing(text); line > 0 {
+			return usagef(refusal, fmt.Sprintf("%s:%d", path, line))
+		}
+	}
+	if slices.ContainsFunc(problems.Warnings(), func(w config.Problem) bool { return w.Message == config.PlainSecret }) {
+		return usagef(refusal, "the warnings")
+	}
+	if names := inv.Files.Named("!env"); len(names) > 0 {
+		return usagef("an instance that boots has no variable %s: write !ssm, !command or !file in place of !env",
+			strings.Join(names, ", "))
+	}
+	return nil
+}
+
+// refuseUnguarded refuses now what every instance would refuse at its boot, or would lay open.
+func refuseUnguarded(inv *inventory.Inventory) error {
+	if inv.Dynamic() && !anywhere(inv, "cluster", "expected") {
+		return usagef("EC2 may list only some instances, which would bootstrap a cluster of their own: " +
+			"write how many each group has, such as cluster: {expected: {etcd: 3, postgres: 3, balancers: 2}}")
+	}
+	if len(inv.Files.Named("!ssm"))+len(inv.Files.Named("!secretsmanager")) > 0 && !anywhere(inv, "imds", "root_only") {
+		return usagef("every user of an instance can use its role, so a superuser of the database could read all secrets: " +
+			"write imds: {root_only: true}, or false if you accept that (pgrun role imds)")
+	}
+	return nil
+}
+
+// anywhere reports whether a host or group sets a key.
+func anywhere(inv *inventory.Inventory, role, key string) bool {
+	vars := inv.Unused()
+	for _, host := range inv.Hosts {
+		vars = append(vars, host.Vars)
+	}
+	return slices.ContainsFunc(vars, func(n *yaml.Node) bool { return config.Has(n, role+"."+key) })
+}
