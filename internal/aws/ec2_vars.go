@@ -1,0 +1,108 @@
+package aws
+
+import (
+	"cmp"
+	"encoding/xml"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/jinja"
+	"gopkg.in/yaml.v3"
+)
+
+// element is any element of EC2's XML.
+type element struct {
+	XMLName  xml.Name
+	Text     string    `xml:",chardata"`
+	Children []element `xml:",any"`
+}
+
+// Vars returns the fields of an instance under the names and with the types that they have in Ansible.
+func (i Instance) Vars() *yaml.Node {
+	var root element
+	_ = xml.Unmarshal([]byte("<instance>"+i.XML+"</instance>"), &root) // it was parsed when it came
+	root.Children = slices.DeleteFunc(root.Children, func(e element) bool { return e.XMLName.Local == "tagSet" })
+	vars, tags := root.mapping(), &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}
+	seen := map[string]bool{}
+	for _, tag := range i.Tags {
+		if !seen[tag.Key] {
+			tags.Content = append(tags.Content, jinja.Text(tag.Key), jinja.Text(tag.Value))
+		}
+		seen[tag.Key] = true
+	}
+	put(vars, "tags", tags)
+	put(vars, "ec2_tags", tags)
+	put(vars, "owner_id", jinja.Text(i.Reservation.Owner))
+	put(vars, "requester_id", jinja.Text(i.Reservation.Requester))
+	put(vars, "reservation_id", jinja.Text(i.Reservation.ID))
+	return vars
+}
+
+func put(mapping *yaml.Node, name string, value *yaml.Node) {
+	key := jinja.Text(name)
+	key.Style = 0
+	mapping.Content = append(mapping.Content, key, value)
+}
+
+func (e element) mapping() *yaml.Node {
+	n := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}
+	seen := map[string]bool{}
+	for _, child := range e.Children {
+		name := variable(e.XMLName.Local, child.XMLName.Local)
+		if !seen[name] {
+			put(n, name, child.value(e.XMLName.Local))
+		}
+		if zone := child.Text; name == "availability_zone" && zone != "" && !seen[name] {
+			put(n, "region", jinja.Text(zone[:len(zone)-1]))
+		}
+		seen[name] = true
+	}
+	return n
+}
+
+var (
+	listField    = regexp.MustCompile(`Set$|^(blockDeviceMapping|productCodes)$`)
+	numberField  = regexp.MustCompile(`(Index|Count|Limit|Number|PerCore|Timeout)$|^instanceState\.code$`)
+	textField    = regexp.MustCompile(`(Name|Token|description)$`)
+	wordBoundary = regexp.MustCompile(`([a-z0-9])([A-Z])`)
+	afterAcronym = regexp.MustCompile(`([A-Z])([A-Z][a-z])`)
+	digits       = regexp.MustCompile(`^[0-9]{1,9}$`)
+)
+
+func (e element) value(parent string) *yaml.Node {
+	name := e.XMLName.Local
+	switch {
+	case listField.MatchString(name):
+		list := &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq"}
+		for _, item := range e.Children {
+			list.Content = append(list.Content, item.value(name))
+		}
+		return list
+	case len(e.Children) > 0:
+		return e.mapping()
+	case numberField.MatchString(parent+"."+name) && digits.MatchString(e.Text):
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: e.Text}
+	case (e.Text == "true" || e.Text == "false") && !textField.MatchString(name):
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!bool", Value: e.Text}
+	}
+	if at, err := time.Parse(time.RFC3339, e.Text); err == nil && strings.HasSuffix(name, "Time") {
+		return jinja.Text(at.Format("2006-01-02T15:04:05-07:00"))
+	}
+	return jinja.Text(e.Text)
+}
+
+// variable returns the name of a field in Ansible, which is that of Python's SDK in snake case.
+func variable(parent, field string) string {
+	if parent == "instance" {
+		field = cmp.Or(map[string]string{
+			"instanceState": "state", "dnsName": "publicDnsName", "ipAddress": "publicIpAddress",
+			"reason": "stateTransitionReason", "groupSet": "securityGroups", "blockDeviceMapping": "blockDeviceMappings",
+		}[field], field)
+	}
+	if stem, ok := strings.CutSuffix(field, "Set"); ok {
+		field = strings.Replace(strings.TrimSuffix(stem, "s")+"s", "Prefixs", "Prefixes", 1)
+	}
+	return strings.ToLower(wordBoundary.ReplaceAllString(afterAcronym.ReplaceAllString(field, "${1}_$2"), "${1}_$2"))
+}
