@@ -2,6 +2,7 @@ package command
 
 import (
 	"cmp"
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
@@ -132,9 +133,11 @@ func (t typing) inventories() []string {
 	return paths
 }
 
-// hosts returns what can be read of the inventory. Loading resolves no secret.
+// hosts returns what can be read of the inventory. Loading resolves no secret, and asks no cloud.
 func (t typing) hosts() []*inventory.Host {
-	return inventory.LoadBeside(".", slices.DeleteFunc(t.inventories(), isStream), nil, &config.Problems{}).Hosts
+	paths := slices.DeleteFunc(t.inventories(), isStream)
+	options := inventory.Options{Playbook: ".", Paths: paths, Listing: inventory.Offline}
+	return inventory.LoadWith(context.Background(), options, &config.Problems{}).Hosts
 }
 
 // playbook returns that of the line, or site.yml while there is none.

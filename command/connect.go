@@ -54,7 +54,7 @@ func (p *program) connect(c *cli.Context) error {
 		return err
 	}
 	problems := &config.Problems{}
-	inv := inventory.LoadBeside(".", paths, c.StringSlice("extra-vars"), problems)
+	inv := p.listHosts(c, paths, problems)
 	if checkTrust(c, "", inv.Files, problems); problems.Err() != nil { // --exec runs its commands
 		return problems.Err()
 	}

@@ -50,7 +50,11 @@ func (p *program) inventory(c *cli.Context) error {
 	}
 	problems := &config.Problems{}
 	// Ansible, too, takes the working folder for the playbook's here.
-	inv := inventory.LoadBeside(".", paths, c.StringSlice("extra-vars"), problems)
+	options := inventory.Options{Playbook: ".", Paths: paths, Extra: c.StringSlice("extra-vars")}
+	if c.Bool("list") {
+		options.Listing = inventory.Current
+	}
+	inv := inventory.LoadWith(c.Context, options, problems)
 	inv.Groups = p.registry.Groups()
 	inv.WarnStrays(problems)
 	p.warn(problems)
@@ -58,6 +62,17 @@ func (p *program) inventory(c *cli.Context) error {
 		return err
 	}
 	return p.show(c, inv)
+}
+
+// listHosts loads the inventory for a verb that prints no other warnings than those of a cloud's list: that it is
+// old, or lacks an instance.
+func (p *program) listHosts(c *cli.Context, paths []string, problems *config.Problems) *inventory.Inventory {
+	options := inventory.Options{Playbook: ".", Paths: paths, Extra: c.StringSlice("extra-vars")}
+	inv := inventory.LoadWith(c.Context, options, problems)
+	if inv.Dynamic() {
+		p.warn(problems)
+	}
+	return inv
 }
 
 func (p *program) show(c *cli.Context, inv *inventory.Inventory) error {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/control"
@@ -61,7 +60,7 @@ func (p *program) status(c *cli.Context) error {
 		return err
 	}
 	problems := &config.Problems{}
-	inv := inventory.LoadBeside(".", paths, c.StringSlice("extra-vars"), problems)
+	inv := p.listHosts(c, paths, problems)
 	checkTrust(c, "", inv.Files, problems)
 	shown := &stage{stderr: p.stderr}
 	transport, err := p.remote(c, shown.event)

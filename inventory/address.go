@@ -22,7 +22,7 @@ func (i *Inventory) ClusterAddress(h *Host, p *config.Problems) netip.Addr {
 		}
 		return address
 	}
-	if address := h.LoginAddress(); address.IsValid() {
+	if address := h.LoginAddress(); address.IsValid() || i.unlisted {
 		return address
 	}
 	p.Missing(h.pos, "address", "the host %s has no address at which the cluster's other hosts reach it: "+

@@ -67,19 +67,20 @@ func (i *Inventory) explain(name string, known []string, p *config.Problems) {
 }
 
 func (i *Inventory) allLayers() [][]layer {
-	layers := [][]layer{i.extra}
+	layers := [][]layer{i.extra, i.spare}
 	for _, g := range i.groups {
 		layers = append(layers, g.own)
 		layers = append(layers, g.files...)
 	}
 	for _, h := range i.Hosts {
-		layers = append(layers, h.own)
+		layers = append(layers, h.written(h.own))
 	}
 	return layers
 }
 
 // Unused returns the variables of groups that have no host. No host gets them,
-// so no other check sees them.
+// so no other check sees them. With Unlisted, these include all group_vars and
+// host_vars of groups and hosts that the cloud may have.
 func (i *Inventory) Unused() []*yaml.Node {
 	var nodes []*yaml.Node
 	add := func(layers []layer) {
@@ -96,6 +97,7 @@ func (i *Inventory) Unused() []*yaml.Node {
 			add(layers)
 		}
 	}
+	add(i.spare)
 	if len(i.Hosts) == 0 {
 		add(i.extra)
 	}

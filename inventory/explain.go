@@ -18,7 +18,7 @@ func (i *Inventory) WriteHost(w io.Writer, h *Host) error {
 	var text strings.Builder
 	encoder := yaml.NewEncoder(&text)
 	encoder.SetIndent(2)
-	if err := encoder.Encode(shown(h.Vars)); err != nil {
+	if err := encoder.Encode(shown(h.withFacts().Vars)); err != nil {
 		return fmt.Errorf("host %s: %w", h.Name, err)
 	}
 	_, err := io.WriteString(w, text.String())
@@ -28,6 +28,7 @@ func (i *Inventory) WriteHost(w io.Writer, h *Host) error {
 // Explain writes each value of a host, the line that set it, and the values
 // that it replaced, the highest level first.
 func (i *Inventory) Explain(w io.Writer, h *Host) error {
+	h = h.withFacts()
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s: %s\n", h.Name, strings.Join(append([]string{"all"}, h.Groups...), ", "))
 	for _, leaf := range leaves(h.Vars, nil) {

@@ -14,6 +14,9 @@ func (l *loader) finish(h *Host, files []layer) {
 			h.Groups = append(h.Groups, g.name)
 		}
 	}
+	if h.machine.Defaults != nil {
+		h.layers = append(h.layers, layer{"instance " + h.Instance.ID, h.machine.Defaults})
+	}
 	for _, g := range groups {
 		h.layers = append(h.layers, g.own...)
 	}
@@ -25,7 +28,9 @@ func (l *loader) finish(h *Host, files []layer) {
 	h.layers = append(h.layers, l.inv.extra...)
 	h.Vars = &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}
 	for _, layer := range h.layers {
-		h.Vars = l.merged.Merge(h.Vars, layer.node)
+		if layer.node != h.machine.Facts {
+			h.Vars = l.merged.Merge(h.Vars, layer.node)
+		}
 	}
 }
 

@@ -19,8 +19,11 @@ func (i *Inventory) checkGroups(p *config.Problems) {
 		missed := i.missed(g, right+other)
 		switch {
 		case missed != nil && i.Groups[right] != nil:
-			p.Add(g.pos, "", "no role uses the group %q (did you mean %q?): its host %s is not in %[2]s", g.name, right, missed.Name)
+			p.Add(g.pos, "", "no role uses the group %q (did you mean %q?): its host %s is not in %[2]s",
+				g.name, right, missed.described())
 			i.presume(g, right)
+		case missed != nil && missed.Instance != nil:
+			p.Warn(g.pos, "", "no role uses the group %q of %s (did you mean %q?)", g.name, missed.described(), right+other)
 		case missed != nil, other == "" && len(i.of(g)) == 0 && len(g.own) > 0:
 			p.Warn(g.pos, "", "no role uses the group %q (did you mean %q?)", g.name, right+other)
 		}

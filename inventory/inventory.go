@@ -1,6 +1,8 @@
 package inventory
 
 import (
+	"context"
+
 	"github.com/pgrun/pgrun/config"
 	"gopkg.in/yaml.v3"
 )
@@ -17,6 +19,8 @@ type Host struct {
 	Vars   *yaml.Node
 	// Instance is nil for a host that only files name.
 	Instance *Instance
+
+	machine Machine
 
 	pos    config.Pos
 	own    []layer  // from the inventory files, below its name
@@ -47,6 +51,11 @@ type Inventory struct {
 	byName map[string]*group
 	hosts  map[string]*Host
 	extra  []layer
+
+	dynamic, stale bool
+	unlisted       bool // a cloud has hosts, and was not asked for them
+	regions        []string
+	spare          []layer // with unlisted: the variables of groups and hosts that may come
 
 	broken   bool     // parts could not be read
 	folders  []string // where group_vars and host_vars may be
@@ -90,23 +99,40 @@ func Load(paths, extra []string, p *config.Problems) *Inventory {
 // override all others: "name=value ...", YAML or JSON in braces, or @file.
 // LoadBeside never returns nil; p says what is wrong.
 func LoadBeside(playbook string, paths, extra []string, p *config.Problems) *Inventory {
-	l := newLoader(paths, p)
-	if len(paths) == 0 {
+	return LoadWith(context.Background(), Options{Playbook: playbook, Paths: paths, Extra: extra}, p)
+}
+
+// Options say what LoadWith reads.
+type Options struct {
+	Playbook string   // the folder of the playbook; "" for none
+	Paths    []string // files, or folders of files
+	Sources  []Source // of a program's own, read after Paths
+	Extra    []string // the variables of -e
+	Listing  Listing
+}
+
+// LoadWith is LoadBeside with a context for the sources that ask a cloud, and a choice of how they do.
+func LoadWith(ctx context.Context, o Options, p *config.Problems) *Inventory {
+	l := newLoader(o.Paths, p)
+	if len(o.Paths)+len(o.Sources) == 0 {
 		p.Add(config.Pos{}, "", "no inventory is given: name it with -i inventory.yml")
 	}
-	for _, path := range paths {
+	for _, path := range o.Paths {
 		l.source(path, 0)
 	}
+	l.sources = append(l.sources, o.Sources...)
+	l.read(ctx, o.Listing)
 	l.dropIfExceeded()
 	l.reconcile()
 	inv := l.inv
-	inv.folders = l.folders(paths, playbook)
+	inv.folders = l.folders(o.Paths, o.Playbook)
 	l.groupVars(inv.folders)
 	hostFiles := l.hostVars(inv.folders)
-	l.extras(extra)
+	l.extras(o.Extra)
 	for _, h := range inv.Hosts {
 		l.finish(h, hostFiles[h.Name])
 	}
+	inv.forgetReused()
 	return inv
 }
 

@@ -21,7 +21,7 @@ func (i *Inventory) Involve(hosts []*Host, p *config.Problems) {
 		i.involved[h] = true
 	}
 	for _, file := range i.files {
-		switch about := len(i.Hosts) == 0 || slices.ContainsFunc(file.hosts(), i.Involved); {
+		switch about := len(i.Hosts) == 0 || i.unlisted || slices.ContainsFunc(file.hosts(), i.Involved); {
 		case !about:
 			p.Forget(file.path)
 		case !file.read:

@@ -16,6 +16,7 @@ import (
 // roles. Groups without hosts are checked too, but not hosts that are not involved.
 func (i *Inventory) CheckKeys(known []string, p *config.Problems) {
 	i.checkGroups(p)
+	i.warnRoleless(p)
 	i.checkStrays(p, true)
 	c := checker{
 		inv: i, problems: p, known: append(slices.Clone(known), "address", "custom"),
@@ -32,9 +33,10 @@ func (i *Inventory) CheckKeys(known []string, p *config.Problems) {
 	}
 	for _, h := range i.Hosts {
 		if i.Involved(h) {
-			c.layers(h.layers)
+			c.layers(h.written(h.layers))
 		}
 	}
+	c.layers(i.spare)
 	c.layers(i.extra)
 	c.warn()
 }

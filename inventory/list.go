@@ -68,6 +68,9 @@ func (i *Inventory) listGroup(g *group, all map[string]any, seen map[*group]bool
 func (h *Host) replaced() map[string]any {
 	vars := map[string]any{}
 	for _, layer := range h.layers {
+		if layer.node == h.machine.Defaults {
+			continue
+		}
 		for at := 0; at+1 < len(layer.node.Content); at += 2 {
 			name := layer.node.Content[at].Value
 			if name == "ansible_group_priority" {

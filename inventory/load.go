@@ -18,6 +18,7 @@ const deepest = 10
 type loader struct {
 	inv      *Inventory
 	problems *config.Problems
+	sources  []Source
 	files    int // how many sources are files
 	merged   config.Merger
 	listings int  // see maxListings
@@ -80,7 +81,7 @@ func (l *loader) file(path string, info os.FileInfo) {
 	}
 	const holds = "an inventory is a mapping of groups, all: {hosts: ..., children: ..., vars: ...}; pgrun init writes one to begin with"
 	if root := l.inv.Files.LoadWith(path, holds, l.problems); root != nil {
-		l.root(root)
+		l.sources = append(l.sources, sourceOf(path, root))
 		return
 	}
 	l.broken()
@@ -102,7 +103,8 @@ func (l *loader) root(root *yaml.Node) {
 		return
 	}
 	if key, _ := config.Get(root, "plugin"); key != nil {
-		l.problem(key, "", "inventory plugins are not run: write the hosts")
+		l.lost(key, "", "inventory plugins are not run, except amazon.aws.aws_ec2 in a file whose name ends in "+
+			"aws_ec2.yml: write that, or the hosts")
 		return
 	}
 	for i := 0; i+1 < len(root.Content); i += 2 {

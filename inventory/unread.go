@@ -22,14 +22,26 @@ func (l *loader) findStrays(dir varsDir, kind string, known func(name string) bo
 		}
 		if !strings.HasPrefix(name, ".") && !strings.HasSuffix(name, "~") && !known(name) {
 			l.inv.strays = append(l.inv.strays, stray{filepath.Join(dir.path, file), kind, name})
+			l.readSpare(dir, kind, name)
 		}
 	}
 }
 
+// readSpare reads the variables of a group or host that a cloud may have, if it was not asked.
+func (l *loader) readSpare(dir varsDir, kind, name string) {
+	if !l.inv.unlisted {
+		return
+	}
+	for _, n := range l.varsFiles(dir, name, func() []*Host { return nil }) {
+		l.inv.spare = append(l.inv.spare, layer{kind + "_vars of " + name, n})
+	}
+}
+
 // WarnStrays warns of files of variables that belong to no group or host, and of
-// hosts and groups with the same name.
+// hosts and groups with the same name, and of instances without a role.
 func (i *Inventory) WarnStrays(p *config.Problems) {
 	i.checkStrays(p, false)
+	i.warnRoleless(p)
 	for _, h := range i.Hosts {
 		if i.byName[h.Name] != nil {
 			warnTwins(h, p)
@@ -48,6 +60,8 @@ func (i *Inventory) checkStrays(p *config.Problems, refuse bool) {
 		tell := p.Warn
 		if refuse && s.kind == "group" && i.Groups[i.nearlyConventional(s.name)] != nil {
 			tell = p.Add
+		} else if i.unlisted || i.dynamic && i.broken {
+			continue // the cloud may have it
 		}
 		tell(config.Pos{File: s.path}, "", "no %s is called %q%s", s.kind, s.name, config.DidYouMean(s.name, names[s.kind]))
 	}

@@ -1,0 +1,263 @@
+package inventory
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/aws"
+	"github.com/pgrun/pgrun/internal/jinja"
+	"github.com/pgrun/pgrun/inventory/internal/roster"
+	"gopkg.in/yaml.v3"
+)
+
+var ec2Suffix = regexp.MustCompile(`aws_ec2\.ya?ml$`)
+
+// sourceOf returns the source that a file describes. Ansible, too, knows an aws_ec2 file by its name and its plugin.
+func sourceOf(path string, root *yaml.Node) Source {
+	_, plugin := config.Get(root, "plugin")
+	if plugin != nil && ec2Suffix.MatchString(path) && strings.TrimPrefix(plugin.Value, "amazon.aws.") == "aws_ec2" {
+		return ec2Source{path: path, root: root}
+	}
+	return written{root}
+}
+
+// ec2Keys are the keys of an aws_ec2 file.
+type ec2Keys struct {
+	Plugin  *yaml.Node `yaml:"plugin"`
+	Regions *yaml.Node `yaml:"regions"`
+	Region  string     `yaml:"region"`
+	Profile string     `yaml:"profile"`
+	RoleARN string     `yaml:"assume_role_arn"`
+
+	Filters           *yaml.Node   `yaml:"filters"`
+	IncludeFilters    []*yaml.Node `yaml:"include_filters"`
+	ExcludeFilters    []*yaml.Node `yaml:"exclude_filters"`
+	StrictPermissions bool         `yaml:"strict_permissions"`
+
+	Hostnames        *yaml.Node   `yaml:"hostnames"`
+	Compose          *yaml.Node   `yaml:"compose"`
+	Groups           *yaml.Node   `yaml:"groups"`
+	KeyedGroups      []keyedGroup `yaml:"keyed_groups"`
+	LeadingSeparator bool         `yaml:"leading_separator"`
+	Strict           bool         `yaml:"strict"`
+	VarsPrefix       string       `yaml:"hostvars_prefix"`
+	VarsSuffix       string       `yaml:"hostvars_suffix"`
+}
+
+// keyedGroup is an entry of keyed_groups.
+type keyedGroup struct {
+	Key               *yaml.Node `yaml:"key"`
+	Prefix            string     `yaml:"prefix"`
+	Separator         *string    `yaml:"separator"`
+	Parent            *yaml.Node `yaml:"parent_group"`
+	Default           *string    `yaml:"default_value"`
+	TrailingSeparator *bool      `yaml:"trailing_separator"`
+
+	key, parent expression
+}
+
+// expression is Jinja at its place in the file.
+type expression struct {
+	*jinja.Expression
+	name, at *yaml.Node // name is nil outside compose and groups
+	path     string
+}
+
+// ec2File is an aws_ec2 file that has been read.
+type ec2File struct {
+	ec2Keys
+	files    *config.Files
+	problems *config.Problems // of this file alone
+
+	regions         []string
+	regionAt        map[string]*yaml.Node
+	query           roster.Query
+	hostnames       []hostname
+	compose, groups []expression
+}
+
+func (f *ec2File) problem(n *yaml.Node, path, format string, args ...any) {
+	f.problems.Add(f.files.Pos(cmp.Or(n, f.Plugin)), path, format, args...)
+}
+
+func (f *ec2File) warn(n *yaml.Node, path, format string, args ...any) {
+	f.problems.Warn(f.files.Pos(cmp.Or(n, f.Plugin)), path, format, args...)
+}
+
+func (f *ec2File) decode(root *yaml.Node) {
+	f.LeadingSeparator, f.StrictPermissions = true, true
+	config.Decode(f.files, f.ownKeys(root), &f.ec2Keys, "", f.problems)
+	f.decodeRegions()
+	if set := f.filters(f.Filters, "filters"); len(set) > 0 || len(f.IncludeFilters) == 0 {
+		f.query.Include = append(f.query.Include, set)
+	}
+	for at, n := range f.IncludeFilters {
+		f.query.Include = append(f.query.Include, f.filters(n, fmt.Sprintf("include_filters[%d]", at)))
+	}
+	for at, n := range f.ExcludeFilters {
+		f.query.Exclude = append(f.query.Exclude, f.filters(n, fmt.Sprintf("exclude_filters[%d]", at)))
+	}
+	f.decodeHostnames()
+	f.compose, f.groups = f.expressions(f.Compose, "compose"), f.expressions(f.Groups, "groups")
+	_, entries := config.Get(root, "keyed_groups")
+	for at := range f.KeyedGroups {
+		f.decodeKeyed(&f.KeyedGroups[at], entries.Content[at], fmt.Sprintf("keyed_groups[%d]", at))
+	}
+}
+
+var (
+	ec2Ignored = regexp.MustCompile(`^cache(_(plugin|timeout|connection|prefix))?$`)
+	ec2OnlyOff = regexp.MustCompile(`^(use_contrib_script_compatible_(sanitization|ec2_tag_keys)|use_extra_vars|` +
+		`use_ssm_inventory|allow_duplicated_hosts|include_extra_api_calls|route53_enabled)$`)
+	ec2Elsewhere = regexp.MustCompile(`^(aws_)?((secret_)?access_key(_id)?|secret_key|(session|security)_token|` +
+		`endpoint_url|ca_bundle)$`)
+)
+
+// ownKeys returns the keys that pgrun follows, each under its main name.
+func (f *ec2File) ownKeys(root *yaml.Node) *yaml.Node {
+	aliases := map[string]string{
+		"aws_profile": "profile", "boto_profile": "profile", "iam_role_arn": "assume_role_arn", "aws_region": "region",
+	}
+	own := mapping()
+	for at := 0; at+1 < len(root.Content); at += 2 {
+		key, value := root.Content[at], root.Content[at+1]
+		name := cmp.Or(aliases[key.Value], key.Value)
+		switch other, _ := config.Get(own, name); {
+		case ec2Ignored.MatchString(name), config.IsNull(value) && isEC2List(name):
+		case ec2OnlyOff.MatchString(name):
+			var on bool
+			if config.Decode(f.files, value, &on, name, f.problems); on {
+				f.problem(value, name, "only false is supported")
+			}
+		case ec2Elsewhere.MatchString(name):
+			f.problem(key, name, "is not read here: write profile, or set AWS's variables in the environment")
+		case other != nil:
+			f.problem(key, key.Value, "%s is set twice, under two names: keep one of them", name)
+		default:
+			own.Content = append(own.Content, f.placed(jinja.Text(name), key), value)
+		}
+	}
+	return own
+}
+
+// isEC2List reports whether a key is kept as a node, where null would not mean that it is left out.
+func isEC2List(name string) bool {
+	return slices.Contains([]string{"regions", "filters", "hostnames", "compose", "groups"}, name)
+}
+
+// items returns those of a list. Ansible takes a single value for a list of one.
+func items(n *yaml.Node) []*yaml.Node {
+	switch {
+	case n == nil:
+		return nil
+	case n.Kind == yaml.SequenceNode:
+		return n.Content
+	}
+	return []*yaml.Node{n}
+}
+
+// text decodes a value that has to be there.
+func (f *ec2File) text(n *yaml.Node, path string) (text string, ok bool) {
+	var told config.Problems
+	if config.Decode(f.files, n, &text, path, &told); config.IsNull(n) {
+		told.Add(f.files.Pos(n), path, "a value is missing")
+	}
+	f.problems.Absorb(told.Err())
+	return text, told.Count() == 0
+}
+
+func (f *ec2File) decodeRegions() {
+	f.regionAt = map[string]*yaml.Node{}
+	for _, n := range items(f.Regions) {
+		text, ok := f.text(n, "regions")
+		if !ok {
+			continue
+		}
+		for region := range strings.SplitSeq(text, ",") {
+			region = strings.TrimSpace(region)
+			if err := aws.CheckRegion(region); err != nil {
+				f.problem(n, "regions", "%v", err)
+			} else if f.regionAt[region] == nil {
+				f.regions, f.regionAt[region] = append(f.regions, region), n
+			}
+		}
+	}
+}
+
+// pairs returns the keys and values of a mapping.
+func (f *ec2File) pairs(n *yaml.Node, path string) [][]*yaml.Node {
+	if n == nil {
+		return nil
+	}
+	if n.Kind != yaml.MappingNode {
+		f.problem(n, path, "a mapping (key: value) is expected")
+		return nil
+	}
+	return slices.Collect(slices.Chunk(n.Content, 2))
+}
+
+// filters returns a set of filters in an order of their own: another order in the file is no change.
+func (f *ec2File) filters(n *yaml.Node, above string) []aws.Filter {
+	var set []aws.Filter
+	for _, pair := range f.pairs(n, above) {
+		filter, path := aws.Filter{Name: pair[0].Value}, above+"."+pair[0].Value
+		if len(items(pair[1])) == 0 {
+			f.problem(pair[1], path, "the list is empty: write a value, or delete the filter")
+		}
+		for _, item := range items(pair[1]) {
+			value, ok := f.text(item, path)
+			if truth, isBool := yaml11(item).(bool); isBool {
+				value = fmt.Sprint(truth)
+			}
+			known := slices.ContainsFunc(roster.States(), func(state string) bool { return roster.Matches(value, state) })
+			if ok && filter.Name == roster.StateFilter && !known {
+				f.problem(item, path, "no state is called %q%s", value, config.DidYouMean(value, roster.States()))
+			}
+			filter.Values = append(filter.Values, value)
+		}
+		slices.Sort(filter.Values)
+		set = append(set, filter)
+	}
+	slices.SortFunc(set, func(a, b aws.Filter) int { return cmp.Compare(a.Name, b.Name) })
+	return set
+}
+
+func (f *ec2File) expressions(n *yaml.Node, above string) []expression {
+	var list []expression
+	for _, pair := range f.pairs(n, above) {
+		e := f.compile(pair[1], above+"."+pair[0].Value, jinja.Compile)
+		e.name = pair[0]
+		list = append(list, e)
+	}
+	return list
+}
+
+func (f *ec2File) compile(n *yaml.Node, path string, compile func(string) (*jinja.Expression, error)) expression {
+	if n.Kind != yaml.ScalarNode || config.IsNull(n) || config.IsSource(n) {
+		f.problem(n, path, "a Jinja expression is expected: write it as text, in quotes if it begins with { or [")
+		return expression{}
+	}
+	compiled, err := compile(n.Value)
+	if err != nil {
+		f.problem(n, path, "%v", err)
+	}
+	return expression{Expression: compiled, at: n, path: path}
+}
+
+func (f *ec2File) decodeKeyed(k *keyedGroup, entry *yaml.Node, path string) {
+	if k.Key == nil {
+		f.problems.Missing(f.files.Pos(entry), path+".key", "is missing: write the expression that names the groups")
+		return
+	}
+	k.key = f.compile(k.Key, path+".key", jinja.Compile)
+	if k.Parent != nil && !config.IsNull(k.Parent) {
+		k.parent = f.compile(k.Parent, path+".parent_group", jinja.CompileText)
+	}
+	if k.Default != nil && k.TrailingSeparator != nil {
+		f.problem(entry, path, "default_value and trailing_separator exclude each other: keep one of them")
+	}
+}
