@@ -41,7 +41,7 @@ func (f *Files) ask(ctx context.Context, n *yaml.Node) (string, error) {
 		f.secrets[id] = r
 	}
 	f.mu.Unlock()
-	r.once.Do(func() { r.value, r.err = fetch(ctx, n, f.Pos(n)) })
+	r.once.Do(func() { r.value, r.err = f.fetch(ctx, n) })
 	return r.value, r.err
 }
 
@@ -55,11 +55,15 @@ func (f *Files) asked(n *yaml.Node) bool {
 
 // identify returns what sources with the same value have in common.
 func (f *Files) identify(n *yaml.Node) string {
+	if isStored(n) {
+		return n.ShortTag() + "\x00" + n.Value
+	}
 	parts := []string{n.ShortTag(), filepath.Dir(f.Pos(n).File), n.Value}
 	return strings.Join(append(parts, argvOf(n)...), "\x00")
 }
 
-func fetch(ctx context.Context, n *yaml.Node, pos Pos) (string, error) {
+func (f *Files) fetch(ctx context.Context, n *yaml.Node) (string, error) {
+	pos := f.Pos(n)
 	folder := filepath.Dir(pos.File)
 	var value, what string
 	var err error
@@ -71,13 +75,9 @@ func fetch(ctx context.Context, n *yaml.Node, pos Pos) (string, error) {
 			return "", fmt.Errorf("%s is not set", what)
 		}
 	case "!file":
-		path := Absolute(folder, n.Value)
-		what = "the file " + path
-		var text []byte
-		if text, err = readFile(path, maxSecret); err != nil {
-			return "", fmt.Errorf("%s: %w", what, err)
-		}
-		value = string(text)
+		return secretFile(pos, Absolute(folder, n.Value))
+	case TagSSM, TagSecretsManager:
+		return f.fetchStored(ctx, n)
 	case "!command":
 		argv := argvOf(n)
 		what = "the command " + argv[0]

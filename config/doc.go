@@ -29,7 +29,8 @@
 // # Secrets
 //
 // A Secret prints as ***. The file has its value, or names its source: !env NAME,
-// !file path, !command [argv]. Decode only checks how a source is written. Resolve
+// !file path, !command [argv], and with Stores !ssm NAME or !secretsmanager NAME.
+// Decode only checks how a source is written. Resolve
 // asks it, once, when the section is about to be sent, and Encode writes the text
 // that DecodeText reads on the host. SecretsIn collects the values for a Masker,
 // which hides them in texts in all the forms in which programs write them.

@@ -25,6 +25,7 @@ type Files struct {
 	mu      sync.Mutex
 	nodes   map[*yaml.Node]*source
 	secrets map[string]*resolved
+	stores  Stores
 	opened  []string // files that were read
 	// distrust returns why a program that a file names is not run. CheckTrust sets it.
 	distrust func(file string, argv []string) string

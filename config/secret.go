@@ -27,6 +27,8 @@ func (s Secret) Short() string {
 // PlainSecret is the warning at a secret that is written where it is used.
 const PlainSecret = "a secret in plain text: take it from !env NAME, !file path or !command [argv]"
 
+const sources = "!env NAME, !file path, !command [argv], !ssm NAME or !secretsmanager NAME"
+
 // Secret is a value that is never printed: formatted or marshalled in any way,
 // it is ***. The value is behind a pointer, so that %v of a struct with a
 // Secret shows nothing of it.
@@ -73,7 +75,7 @@ var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 // isSource reports whether a node names the source of a secret.
 func isSource(n *yaml.Node) bool {
 	switch n.ShortTag() {
-	case "!env", "!file", "!command", "!vault", "!vault-encrypted":
+	case "!env", "!file", "!command", TagSSM, TagSecretsManager, "!vault", "!vault-encrypted":
 		return true
 	}
 	return false
@@ -116,7 +118,6 @@ func (d *decoder) secret(n *yaml.Node, out reflect.Value, path string) {
 // secretFault returns what is wrong with how a secret is written, without
 // showing any of it.
 func (d *decoder) secretFault(n *yaml.Node) string {
-	const sources = "!env NAME, !file path or !command [argv]"
 	switch {
 	case isSource(n):
 		return sourceFault(n)
@@ -148,8 +149,10 @@ func sourceFault(n *yaml.Node) string {
 		}
 	case "!command":
 		fault = commandFault(n)
+	case TagSSM, TagSecretsManager:
+		fault = storedFault(n)
 	default:
-		fault = "!vault is not read by this version: take the secret from !env, !file or !command"
+		fault = "!vault is not read by this version: take the secret from " + sources
 	}
 	return fault
 }

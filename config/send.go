@@ -9,7 +9,7 @@ import (
 )
 
 // Resolve returns a copy of a node in which the values of !env, !file and
-// !command stand as scalars tagged !secret. Paths are relative to the file that
+// the other sources stand as scalars tagged !secret. Paths are relative to the file that
 // they are written in. Each source is asked once in the life of f. The error is
 // an *Error with everything that failed; path is the key path of the node.
 func (f *Files) Resolve(ctx context.Context, n *yaml.Node, path string) (*yaml.Node, error) {

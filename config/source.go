@@ -59,7 +59,8 @@ func (s *source) calledYAML() bool {
 func (s *source) clean(p *Problems) bool {
 	text := s.text
 	if bytes.HasPrefix(text, []byte("$ANSIBLE_VAULT;")) {
-		p.Add(Pos{File: s.name}, "", "is encrypted by ansible-vault, which this version does not read: write secrets as !env, !file or !command")
+		p.Add(Pos{File: s.name}, "", "is encrypted by ansible-vault, which this version does not read: "+
+			"write secrets as !env, !file, !command, !ssm or !secretsmanager")
 		return false
 	}
 	if wide := wideEncoding(text); wide != "" {

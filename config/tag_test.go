@@ -11,7 +11,8 @@ import (
 // A tag that pgrun does not know is a problem wherever it stands, also the one
 // that marks resolved secrets on their way to a host: no file can write it.
 func TestUnknownTagsAreNeverValues(t *testing.T) {
-	const known = "an unknown tag: known are !env NAME, !file path and !command [argv], which fetch secrets, and !unsafe; quote a value that begins with !"
+	const known = "an unknown tag: known are !env NAME, !file path, !command [argv], " +
+		"!ssm NAME and !secretsmanager NAME, which fetch secrets, and !unsafe; quote a value that begins with !"
 	for text, place := range map[string]string{
 		"password: !secret superuser":            "1:11",
 		"password: !<!secret> superuser":         "1:11",

@@ -8,7 +8,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Text is a text that is no secret, and may be in a file: !file path. It is for
+// Text is a text that is no secret, and may be in a file (!file path) or a store (!ssm NAME). It is for
 // what nobody writes by hand, such as a certificate.
 type Text string
 
@@ -18,7 +18,7 @@ func (d *decoder) document(n *yaml.Node, out reflect.Value, path string) {
 	switch {
 	case n.ShortTag() == tagSecret && n.Kind == yaml.ScalarNode: // what was in the file
 		out.SetString(n.Value)
-	case n.ShortTag() != "!file":
+	case n.ShortTag() != "!file" && !isStored(n):
 		if d.plainTag(n, path) {
 			d.scalar(n, out, path)
 		}

@@ -148,7 +148,8 @@ func (w *walk) keyTag(key *yaml.Node) {
 	}
 }
 
-const unknownTag = "an unknown tag: known are !env NAME, !file path and !command [argv], which fetch secrets, and !unsafe; quote a value that begins with !"
+const unknownTag = "an unknown tag: known are !env NAME, !file path, !command [argv], !ssm NAME and " +
+	"!secretsmanager NAME, which fetch secrets, and !unsafe; quote a value that begins with !"
 
 // unfold replaces aliases and merge keys by what they stand for. All aliases of
 // an anchor share its node, whose place is where it was written.
