@@ -69,12 +69,12 @@ func newAuthority(certificate, key string) error {
 }
 
 // passwordFile matches each file with a password that an inventory of init names.
-var passwordFile = regexp.MustCompile(`!file (secrets/[a-z]+)\b[^.]`)
+var passwordFile = regexp.MustCompile(`!file secrets/([a-z]+)\b[^.]`)
 
 // makeSecrets makes the passwords that an inventory names, where there are none yet.
-func makeSecrets(folder string, text []byte) error {
-	for _, found := range passwordFile.FindAllSubmatch(text, -1) {
-		path := filepath.Join(folder, string(found[1]))
+func makeSecrets(folder string, password *regexp.Regexp, text []byte) error {
+	for _, found := range password.FindAllSubmatch(text, -1) {
+		path := filepath.Join(folder, "secrets", string(found[1]))
 		if _, err := os.Lstat(path); err == nil {
 			continue
 		}

@@ -24,9 +24,11 @@ var starter []byte
 const initHelp = `FILE is inventory.yml by default. The authority's certificate is in ca.crt
 beside it, and its key and the passwords are in secrets/. No file that exists is
 overwritten. On a terminal, and without flags, init asks for what it needs.
+For the topology aws, init writes inventory/ and the rest into the folder DIR.
 
-      --topology NAME      bare-minimum, simple, reference, production or
-                           nine-node
+      --topology NAME      bare-minimum, simple, reference, production,
+                           nine-node or aws
+      --regions REGIONS    for aws: one to three, the leader's first
       --hosts HOSTS        their addresses, in the topology's order and with
                            commas; NAME=ADDRESS names a host too
   -u, --user USER          log in as this user (default: admin)
@@ -40,11 +42,13 @@ overwritten. On a terminal, and without flags, init asks for what it needs.
 func (p *program) initVerb() *cli.Command {
 	return &cli.Command{
 		Name: "init", Usage: "Writes an inventory, and makes its passwords and an authority for TLS",
-		UsageText: "pgrun init [FILE] [--topology NAME --hosts HOSTS [flags]]", Description: initHelp,
+		UsageText: "pgrun init [FILE] [--topology NAME --hosts HOSTS [flags]]\n" +
+			"pgrun init [DIR] --topology aws --regions REGIONS [--name NAME]",
+		Description: initHelp,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "topology"}, &cli.StringFlag{Name: "hosts"}, &cli.StringFlag{Name: "user", Aliases: []string{"u"}},
 			&cli.StringFlag{Name: "address"}, &cli.StringFlag{Name: "networks"}, &cli.StringFlag{Name: "name"},
-			&cli.BoolFlag{Name: "next"},
+			&cli.StringFlag{Name: "regions"}, &cli.BoolFlag{Name: "next"},
 		},
 		Action: p.init,
 	}
@@ -64,6 +68,17 @@ func (p *program) init(c *cli.Context) error {
 	if c.Bool("next") {
 		return nextAuthority(p.stdout, filepath.Dir(path))
 	}
+	if c.String("topology") == awsTopology {
+		return p.initAWS(c)
+	}
+	if c.IsSet("regions") {
+		return usagef("--regions is for --topology aws only")
+	}
+	return p.initFile(c, path)
+}
+
+// initFile writes an inventory that lists its hosts.
+func (p *program) initFile(c *cli.Context, path string) error {
 	if _, err := os.Lstat(path); err == nil { // before any question
 		return existsAlready(path)
 	}
@@ -77,7 +92,7 @@ func (p *program) init(c *cli.Context) error {
 	if err := makeAuthority(p.stdout, filepath.Dir(path)); err != nil {
 		return errors.Join(err, os.Remove(path)) // which names the authority
 	}
-	if err := makeSecrets(filepath.Dir(path), text); err != nil {
+	if err := makeSecrets(filepath.Dir(path), passwordFile, text); err != nil {
 		return err
 	}
 	if bytes.Contains(text, []byte("i_accept_split_brain: true")) {

@@ -26,7 +26,8 @@ var sharedAddress = regexp.MustCompile(`virtual_ips: \[([0-9.]+)\]`)
 func openTopology(name string) (*topology, error) {
 	text, err := playbooks.Example(name)
 	if err != nil {
-		return nil, usagef("--topology must be one of: %s", strings.Join(playbooks.Examples(), ", "))
+		return nil, usagef("--topology must be one of: %s, %s",
+			strings.Join(playbooks.Examples(), ", "), awsTopology)
 	}
 	t := &topology{name: name, text: string(text)}
 	problems := &config.Problems{}

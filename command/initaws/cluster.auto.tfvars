@@ -1,0 +1,19 @@
+# For the OpenTofu code in examples/aws of pgrun, whose variables.tf has more.
+# A change of the instances needs one of cluster.expected in the inventory.
+regions = {
+{{- range .Regions }}
+  {{ .Name }} = {
+    network = "{{ .Network }}"
+    instances = {
+{{- range .Instances }}
+      {{ .Name }} = { zone = {{ .Zone }}, groups = ["{{ join .Groups `", "` }}"] }
+{{- end }}
+    }
+  }
+{{- end }}
+}
+
+bucket_region = "{{ .BucketRegion }}"
+backup_bucket = "{{ .Bucket "backups" }}"
+boot_bucket   = "{{ .Bucket "boot" }}"
+state_bucket  = "{{ .Bucket "state" }}"

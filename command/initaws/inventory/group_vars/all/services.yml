@@ -1,0 +1,24 @@
+ansible_user: admin
+pki:
+  ca_certificate: !file ../../../ca.crt
+  ca_key: !ssm /pgrun/{{ .Name }}/ca.key
+  required: true
+  members: true
+  names:                        # of the NLBs, in the private zone that OpenTofu makes
+    - db.{{ .Name }}.internal
+{{- range .Regions }}{{ if .Count "balancers" }}
+    - {{ .Name }}.{{ $.Name }}.internal
+{{- end }}{{ end }}
+imds:
+  root_only: true               # the instance's role can read all secrets
+pgbouncer:
+  password: !ssm /pgrun/{{ .Name }}/pooler
+  processes: 2                  # each uses one core of a balancer
+pgbackrest:
+  # Keep a copy of secrets/backups elsewhere: without it nobody can read a backup.
+  cipher_pass: !ssm /pgrun/{{ .Name }}/backups
+  s3:
+    bucket: {{ .Bucket "backups" }}
+    endpoint: {{ .S3 }}
+    region: {{ .BucketRegion }}
+    key_type: auto
