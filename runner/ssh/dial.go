@@ -67,14 +67,20 @@ func (d *Dialer) attempt(ctx context.Context, t *openssh.Target) (client *ssh.Cl
 	client, cut, err = d.handshake(ctx, raw, t)
 	if err != nil {
 		raw.Close()
+		if proxy, ok := raw.(*proxyConn); ok {
+			cut, err = proxy.explain(t, cut, err)
+		}
 		return nil, cut, err
 	}
 	go keepAlive(client, d.limits)
 	return client, false, nil
 }
 
-// transport connects to the host's port, directly or through a jump host.
+// transport connects to the host's port, directly, through a jump host or by a command.
 func (d *Dialer) transport(ctx context.Context, t *openssh.Target, through *ssh.Client) (net.Conn, error) {
+	if t.Command != "" {
+		return dialProxy(t)
+	}
 	limit := cmp.Or(t.ConnectTimeout, d.limits.dial)
 	dialCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -1,6 +1,7 @@
 package ssh
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +33,11 @@ type outcome struct {
 // therefore runs in a goroutine of its own, which is abandoned when the time is
 // over.
 func (d *Dialer) handshake(ctx context.Context, raw net.Conn, t *openssh.Target) (client *ssh.Client, cut bool, err error) {
-	limited, cancel := context.WithTimeout(ctx, d.limits.handshake)
+	limit := d.limits.handshake
+	if t.Command != "" { // which has yet to connect
+		limit += cmp.Or(t.ConnectTimeout, d.limits.dial)
+	}
+	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stop := context.AfterFunc(limited, func() { raw.Close() })
 	defer stop()
@@ -56,7 +61,7 @@ func (d *Dialer) handshake(ctx context.Context, raw net.Conn, t *openssh.Target)
 	case ctx.Err() != nil:
 		return nil, false, context.Cause(ctx)
 	case limited.Err() != nil:
-		return nil, false, l.late(d.limits.handshake)
+		return nil, false, l.late(limit)
 	}
 	return nil, cutOff(result.err) && !l.keySeen.Load(), l.explain(result.err)
 }

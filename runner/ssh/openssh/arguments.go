@@ -115,7 +115,7 @@ func parseLine(line string) (key string, values []string, err error) {
 	key, rest := line[:end], strings.TrimLeft(line[end:], " \t")
 	rest = strings.TrimLeft(strings.TrimPrefix(rest, "="), " \t")
 	if strings.EqualFold(key, "ProxyCommand") {
-		return key, []string{strings.Trim(rest, `"`)}, nil
+		return key, []string{unquote(rest)}, nil
 	}
 	values, err = config.WordsBeforeComment(rest)
 	return key, values, err

@@ -66,7 +66,22 @@ func (c configFiles) line(s *settings, l configLine, alias string, outer bool, a
 	case strings.EqualFold(l.key, "Include"):
 		return c.include(s, l.path, l.values, alias, *active, depth)
 	}
-	return c.keyword(s, l.where, l.key, l.values, *active)
+	before := s.proxy
+	if err := c.keyword(s, l.where, l.key, l.values, *active); err != nil {
+		return err
+	}
+	return checkSource(l.path, before, s.proxy)
+}
+
+// checkSource refuses a ProxyCommand that a line has set, if others could change its file.
+func checkSource(path string, before, after *proxy) error {
+	if before == after || after.command == "" {
+		return nil
+	}
+	if fault := config.NewTrust().Fault(path); fault != "" {
+		return fmt.Errorf("ProxyCommand is not run, since others could change this file: %s", fault)
+	}
+	return nil
 }
 
 // keyword takes over a line of an active block. Keywords that pgrun does not

@@ -4,13 +4,17 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
 )
 
-// proxy is a chain of jump hosts. An empty one means a direct connection.
-type proxy struct{ hops []hop }
+// proxy is a chain of jump hosts, or a command. An empty one means a direct connection.
+type proxy struct {
+	hops    []hop
+	command string // with its tokens
+}
 
 // hop is a jump host in ProxyJump or ProxyCommand.
 type hop struct {
@@ -41,7 +45,7 @@ func (s *settings) setProxy(key, value string) error {
 	case key == "proxyjump":
 		p.hops, err = parseJumps(value)
 	default:
-		p.hops, err = parseProxyCommand(value)
+		err = p.parseProxyCommand(value)
 	}
 	s.proxy = p
 	return err
@@ -96,31 +100,28 @@ func splitPort(text string) (host, port string) {
 	return text, ""
 }
 
-// parseProxyCommand understands only the form that means a jump host: ssh -W
-// %h:%p, options, and the host. pgrun runs no commands to connect.
-func parseProxyCommand(value string) ([]hop, error) {
-	bad := func(why string) ([]hop, error) {
-		return nil, fmt.Errorf("ProxyCommand %q: pgrun understands only \"ssh -W %%h:%%p [options] [user@]host\" (%s); ProxyJump does the same", value, why)
-	}
-	words, err := config.Words(value)
+// parseProxyCommand takes ssh -W for the jump host that it means, whose connection all hosts
+// can share. Any other command is for the shell.
+func (p *proxy) parseProxyCommand(value string) error {
+	command := strings.TrimPrefix(value, "exec ")
+	words, err := config.Words(command)
 	if err != nil {
-		return bad(err.Error())
+		return fmt.Errorf("ProxyCommand %q: %w", value, err)
 	}
-	if len(words) > 0 && words[0] == "exec" {
-		words = words[1:]
-	}
-	if len(words) == 0 || (words[0] != "ssh" && words[0] != "/usr/bin/ssh") {
-		return bad("another program")
+	forwards := slices.ContainsFunc(words, func(word string) bool { return strings.HasPrefix(word, "-W") })
+	if !forwards || (words[0] != "ssh" && words[0] != "/usr/bin/ssh") {
+		p.command = command
+		return nil
 	}
 	parsed := arguments{forward: true}
-	if err := parsed.parse(words[1:]); err != nil {
-		return bad(err.Error())
+	if err = parsed.parse(words[1:]); err == nil {
+		p.hops, err = parsed.hops()
 	}
-	hops, err := parsed.hops()
 	if err != nil {
-		return bad(err.Error())
+		return fmt.Errorf("ProxyCommand %q: pgrun does ssh -W itself, and understands only "+
+			"\"ssh -W %%h:%%p [options] [user@]host\" (%s); ProxyJump does the same", value, err.Error())
 	}
-	return hops, nil
+	return nil
 }
 
 // hops returns the jump host of a ProxyCommand, after those on the way to it.
@@ -140,6 +141,9 @@ func (a *arguments) hops() ([]hop, error) {
 	last.with.user, last.with.port = user, port
 	if a.proxy == nil {
 		return []hop{last}, nil
+	}
+	if a.proxy.command != "" {
+		return nil, errors.New("a ProxyCommand of its own, which belongs in ~/.ssh/config")
 	}
 	last.with.proxy = nil
 	return append(a.proxy.hops, last), nil

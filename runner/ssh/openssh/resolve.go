@@ -147,6 +147,11 @@ func (r Resolver) jumps(t *Target, s settings, depth int) error {
 	if s.proxy == nil || s.proxy.leadsTo(t) {
 		return nil
 	}
+	if s.proxy.command != "" {
+		var err error
+		t.Command, err = expandCommand(s.proxy.command, t)
+		return err
+	}
 	for i, h := range s.proxy.hops {
 		if i > 0 {
 			h.with.proxy = &proxy{} // only the first may have jump hosts of its own

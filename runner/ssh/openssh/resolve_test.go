@@ -175,11 +175,15 @@ func TestWhatIsNotKnownIsNamed(t *testing.T) {
 		"operand":         {[]string{"somewhere"}, `"somewhere" is not an option`},
 		"port":            {[]string{"-p", "70000"}, `"70000" is not a port`},
 		"timeout":         {[]string{"-o", "ConnectTimeout=soon"}, "not a number of seconds"},
-		"other command":   {[]string{"-o", "ProxyCommand=nc %h %p"}, "another program"},
-		"unforwarded":     {[]string{"-o", "ProxyCommand=ssh bastion"}, "no -W %h:%p"},
+		"other command":   {[]string{"-o", "ProxyCommand=nc %h %p"}, ""},
+		"unforwarded":     {[]string{"-o", "ProxyCommand=ssh -W db1:22 bastion"}, "no -W %h:%p"},
 		"two hosts":       {[]string{"-o", "ProxyCommand=ssh -W %h:%p a b"}, "not one host"},
 		"no check at hop": {[]string{"-o", `ProxyCommand="ssh -o StrictHostKeyChecking=no -W %h:%p a"`}, "always checks host keys"},
 		"shell":           {[]string{"-o", "ProxyCommand=ssh -W %h:%p a; reboot"}, "ProxyCommand"},
+		"open quote":      {[]string{"-o", "ProxyCommand=nc '%h"}, "a quote is not closed"},
+		"token":           {[]string{"-o", "ProxyCommand=nc %x"}, `"%x" is no token`},
+		"last percent":    {[]string{"-o", "ProxyCommand=nc %"}, `"%" is no token`},
+		"hop by command":  {[]string{"-o", "ProxyCommand=ssh -W %h:%p -oProxyCommand=nc a"}, "a ProxyCommand of its own"},
 		"bad hop":         {[]string{"-J", "a,@"}, "[user@]host[:port]"},
 	}
 	r := Resolver{Machine: home(t, nil)}

@@ -23,6 +23,7 @@ type Target struct {
 	ConnectTimeout time.Duration // 0: the default
 	Retries        int           // when the host cannot be reached
 	Via            []*Target     // jump hosts, in the order in which they are dialled
+	Command        string        // a ProxyCommand for the shell, whose input and output are the connection
 }
 
 // Keys are the private keys to offer at a login.

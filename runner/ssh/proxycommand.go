@@ -1,0 +1,104 @@
+package ssh
+
+import (
+	"cmp"
+	"errors"
+	"net"
+	"os"
+	"os/exec"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/pgrun/pgrun/runner/ssh/openssh"
+)
+
+// How long a ProxyCommand has, after the end of its input, until SIGTERM and until SIGKILL.
+const (
+	proxyTerm = 250 * time.Millisecond
+	proxyKill = 2 * time.Second
+)
+
+// proxyConn is a connection through the standard input and output of a ProxyCommand.
+type proxyConn struct {
+	command  *exec.Cmd
+	from, to *os.File
+	stderr   tail
+	end      sync.Once
+}
+
+// startProxy runs a command as OpenSSH does: by the user's shell, with exec.
+func startProxy(command string) (*proxyConn, error) {
+	from, stdout, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer stdout.Close()
+	stdin, to, err := os.Pipe()
+	if err != nil {
+		return nil, errors.Join(err, from.Close())
+	}
+	defer stdin.Close()
+	c := &proxyConn{from: from, to: to, stderr: tail{limit: 2048}}
+	c.command = exec.Command(cmp.Or(os.Getenv("SHELL"), "/bin/sh"), "-c", "exec "+command)
+	c.command.Stdin, c.command.Stdout, c.command.Stderr = stdin, stdout, &c.stderr
+	c.command.WaitDelay = proxyTerm // its children may keep stderr open
+	// Ctrl-C must not reach it: steps in flight need the connection to end.
+	c.command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := c.command.Start(); err != nil {
+		return nil, errors.Join(err, from.Close(), to.Close())
+	}
+	return c, nil
+}
+
+func (c *proxyConn) Read(p []byte) (int, error)  { return c.from.Read(p) }
+func (c *proxyConn) Write(p []byte) (int, error) { return c.to.Write(p) }
+
+// Close ends the command and its children, and waits for it.
+func (c *proxyConn) Close() error {
+	c.end.Do(func() {
+		_, _ = c.to.Close(), c.from.Close() // pipes have nothing to flush
+		signal := func(s syscall.Signal) { _ = syscall.Kill(-c.command.Process.Pid, s) }
+		defer time.AfterFunc(proxyTerm, func() { signal(syscall.SIGTERM) }).Stop()
+		defer time.AfterFunc(proxyKill, func() { signal(syscall.SIGKILL) }).Stop()
+		_ = c.command.Wait() // explain reports how it ended
+		signal(syscall.SIGTERM)
+	})
+	return nil
+}
+
+// explain adds to the error of a handshake what the command, which has ended, has said. A command
+// that failed would fail again, so it does not count as cut off by a busy sshd.
+func (c *proxyConn) explain(t *openssh.Target, cut bool, err error) (bool, error) {
+	if _, unconnected := errors.AsType[*connectError](err); !unconnected {
+		return cut, err
+	}
+	const hint = "try the command in a shell: it must print the server's SSH-2.0 line, and ask nothing"
+	said := printable(c.stderr.String())
+	if said != "" {
+		said = ": " + said
+	}
+	if code := c.command.ProcessState.ExitCode(); cut && code > 0 {
+		return false, noConnection(hint, "ProxyCommand %q ended with exit code %d%s", t.Command, code, said)
+	}
+	return cut, noConnection(hint, "%w, through ProxyCommand %q%s", errors.Unwrap(err), t.Command, said)
+}
+
+func (c *proxyConn) SetReadDeadline(t time.Time) error  { return c.from.SetReadDeadline(t) }
+func (c *proxyConn) SetWriteDeadline(t time.Time) error { return c.to.SetWriteDeadline(t) }
+func (c *proxyConn) SetDeadline(t time.Time) error {
+	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
+}
+
+// The addresses are unknown, as behind a jump host.
+func (c *proxyConn) LocalAddr() net.Addr  { return &net.TCPAddr{IP: net.IPv4zero} }
+func (c *proxyConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4zero} }
+
+// dialProxy starts the ProxyCommand of a host.
+func dialProxy(t *openssh.Target) (net.Conn, error) {
+	c, err := startProxy(t.Command)
+	if err != nil {
+		return nil, unreachable("check the variable SHELL", "start ProxyCommand %q: %w", t.Command, err)
+	}
+	return c, nil
+}
