@@ -24,6 +24,7 @@ func (r *Role) Validate(v *runner.View) {
 		return
 	}
 	r.wanted(v).Validate(v)
+	virtual.WarnOnEC2(v)
 	if !slices.ContainsFunc(r.VirtualIPs, func(a virtual.Address) bool { return a.Is4() == v.Host.Address.Is4() }) {
 		v.Problem("virtual_ips", "none is of the same kind (IPv4 or IPv6) as %s, by which the balancers know each other: add one", v.Host.Address)
 	}

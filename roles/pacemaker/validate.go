@@ -39,6 +39,7 @@ func (r *Role) Validate(v *runner.View) {
 		return
 	}
 	r.wanted(v).Validate(v)
+	virtual.WarnOnEC2(v)
 	if n := len(v.Group("balancers")); n < fewest {
 		v.Problem("virtual_ips", "%d balancers are too few, since no majority is left when one fails: have %d or more, or choose keepalived, which needs two", n, fewest)
 	}
