@@ -17,3 +17,5 @@ bucket_region = "{{ .BucketRegion }}"
 backup_bucket = "{{ .Bucket "backups" }}"
 boot_bucket   = "{{ .Bucket "boot" }}"
 state_bucket  = "{{ .Bucket "state" }}"
+
+# ssh_keys = ["ssh-ed25519 AAAA... you@example.com"]

@@ -1,0 +1,170 @@
+package command
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/hcl/v2/hclsyntax"
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/inventory"
+	"github.com/pgrun/pgrun/roles"
+	"github.com/pgrun/pgrun/runner/control"
+)
+
+const threeRegions = "eu-west-1,eu-central-1,eu-north-1"
+
+// awsFolder returns a folder as docs/aws.md has it before tofu apply.
+func awsFolder(t *testing.T, regions string) (string, awsCluster) {
+	t.Helper()
+	folder := t.TempDir()
+	if err := os.CopyFS(folder, os.DirFS("../examples/aws")); err != nil {
+		t.Fatal(err)
+	}
+	cluster, err := newAWSCluster("orders", regions)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := makeAuthority(t.Output(), folder); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range awsFiles() {
+		if err := cluster.write(folder, name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	replaceIn(t, folder, "cluster.auto.tfvars", "# ssh_keys", "github_repository = \"acme/db\"\n\nssh_keys")
+	userData := "#cloud-config\nwrite_files: [{path: /etc/pgrun/x, content: x}]\nruncmd: [start]\n"
+	if err := create(filepath.Join(folder, "user-data.yml"), []byte(userData), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return folder, cluster
+}
+
+func replaceIn(t *testing.T, folder, name, old, with string) {
+	t.Helper()
+	path := filepath.Join(folder, name)
+	text := readText(t, path)
+	if !strings.Contains(text, old) {
+		t.Fatalf("%s has no %q", name, old)
+	}
+	if err := os.WriteFile(path, []byte(strings.Replace(text, old, with, 1)), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestOpenTofuCodeEvaluatesWithWhatInitWrites(t *testing.T) {
+	for regions, want := range map[string]string{
+		"eu-west-1":              "5 instances, 3 volumes, 1 NLBs, 0 peerings",
+		"eu-west-1,eu-central-1": "5 instances, 3 volumes, 2 NLBs, 1 peerings",
+		threeRegions:             "7 instances, 4 volumes, 2 NLBs, 3 peerings",
+	} {
+		t.Run(regions, func(t *testing.T) {
+			folder, _ := awsFolder(t, regions)
+			replaceIn(t, folder, "cluster.auto.tfvars", "\nssh_keys", "\nalarm_email = \"dba@example.com\"\n\nssh_keys")
+			m := openTofu(t, folder)
+			if m.plan(); m.unmet != nil {
+				t.Error(m.unmet)
+			}
+			n := func(name string) int { return m.value(name).LengthInt() }
+			got := fmt.Sprintf("%d instances, %d volumes, %d NLBs, %d peerings", n("aws_instance.member"),
+				n("aws_ebs_volume.data"), n("aws_lb.main"), n("aws_vpc_peering_connection.main"))
+			if got != want {
+				t.Errorf("%s, want %s", got, want)
+			}
+		})
+	}
+}
+
+func TestOpenTofuCodeHasNothingUnused(t *testing.T) {
+	folder, _ := awsFolder(t, threeRegions)
+	m := openTofu(t, folder)
+	m.blocks = slices.DeleteFunc(m.blocks, func(b *hclsyntax.Block) bool { return b.Type == "variable" })
+	m.plan()
+	for name := range m.named {
+		kind, _, _ := strings.Cut(name, ".")
+		if _, used := m.values[name]; !used && slices.Contains([]string{"var", "local", "data"}, kind) {
+			t.Errorf("%s is not used", name)
+		}
+	}
+}
+
+func TestOpenTofuRefusesAnInventoryThatDisagrees(t *testing.T) {
+	const cluster = "inventory/group_vars/all/cluster.yml"
+	for _, c := range []struct{ file, old, with, want string }{
+		{cluster, "postgres: 4", "postgres: 5", "cluster.expected"},
+		{cluster, ", 10.30.0.0/16", "", "cluster.networks"},
+		{cluster, "orders", "other", "tag:pgrun:cluster"},
+		{"inventory/aws_ec2.yml", ", eu-north-1", "", "the same regions"},
+	} {
+		folder, _ := awsFolder(t, threeRegions)
+		replaceIn(t, folder, c.file, c.old, c.with)
+		replaceIn(t, folder, "cluster.auto.tfvars", "github_repository", "# github_repository")
+		m := openTofu(t, folder)
+		if m.plan(); len(m.unmet) != 1 || !strings.Contains(m.unmet[0], c.want) {
+			t.Errorf("%q for %q: %q", c.with, c.old, m.unmet)
+		}
+	}
+}
+
+func TestUserDataKeepsThePartOfPgrun(t *testing.T) {
+	folder, _ := awsFolder(t, "eu-west-1")
+	merged := openTofu(t, folder).value("local.cloud_config").GetAttr("lb1").GoString()
+	for _, want := range []string{`"/etc/pgrun/x"`, `"start"`, "install-agents"} {
+		if !strings.Contains(merged, want) {
+			t.Errorf("no %s in %s", want, merged)
+		}
+	}
+}
+
+// staticHosts loads the inventory of init with hosts of a file in place of those of EC2.
+func staticHosts(t *testing.T, folder string, cluster awsCluster, problems *config.Problems) *inventory.Inventory {
+	t.Helper()
+	text := "poolers: {children: {balancers: {}}}\n"
+	for _, group := range []string{"etcd", "postgres", "balancers"} {
+		text += group + ":\n  hosts:\n"
+		for r, region := range cluster.Regions {
+			for i, instance := range region.Instances {
+				if slices.Contains(instance.Groups, group) {
+					text += fmt.Sprintf("    %s: {ansible_host: 10.%d.0.%d}\n", instance.Name, 10*(r+1), 10+i)
+				}
+			}
+		}
+	}
+	if err := os.Remove(filepath.Join(folder, "inventory", "aws_ec2.yml")); err != nil {
+		t.Fatal(err)
+	}
+	if err := create(filepath.Join(folder, "inventory", "hosts.yml"), []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return inventory.LoadBeside(folder, []string{filepath.Join(folder, "inventory")}, nil, problems)
+}
+
+func TestSecurityGroupsHaveThePortsThatRolesClaim(t *testing.T) {
+	folder, cluster := awsFolder(t, threeRegions)
+	m := openTofu(t, folder)
+	var opened, claimed []string
+	for _, p := range m.value("local.ports").AsValueSlice() {
+		var hosts []string
+		for name, instance := range m.value("local.instances").Elements() {
+			if slices.ContainsFunc(instance.GetAttr("groups").AsValueSlice(), p.GetAttr("on").RawEquals) {
+				hosts = append(hosts, name.AsString())
+			}
+		}
+		opened = append(opened, fmt.Sprintln(p.GetAttr("port").AsBigFloat(), hosts, p.GetAttr("clients").True()))
+	}
+	problems := &config.Problems{}
+	for _, p := range control.Ports(staticHosts(t, folder, cluster, problems), roles.Registry(), problems) {
+		claimed = append(claimed, fmt.Sprintln(number(p.Port), slices.Sorted(slices.Values(p.Hosts)), len(p.Networks) > 0))
+	}
+	if err := problems.Err(); err != nil {
+		t.Fatal(err)
+	}
+	if !slices.Equal(opened, claimed) {
+		t.Errorf("port, hosts and whether clients reach it; security_groups.tf has\n%s\nand the roles claim\n%s",
+			opened, claimed)
+	}
+}

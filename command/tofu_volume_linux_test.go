@@ -1,0 +1,69 @@
+package command
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// mountData runs examples/aws/mount-data.sh below root. What needs privileges only writes to the file calls.
+func mountData(t *testing.T, root string) error {
+	t.Helper()
+	for _, folder := range []string{"bin", "etc", "var/log"} {
+		if err := os.MkdirAll(filepath.Join(root, folder), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, code := range map[string]string{
+		"getent": "2", "mountpoint": "1", "groupadd": "0", "useradd": "0", "systemctl": "0", "mount": "0", "chown": "0",
+		"sleep": "0",
+	} {
+		script := "#!/bin/sh\necho " + name + ` "$@" >>"$ROOT/calls"; exit ` + code + "\n"
+		if err := os.WriteFile(filepath.Join(root, "bin", name), []byte(script), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	command := exec.Command("sh", "../examples/aws/mount-data.sh", "vol1")
+	command.Env = []string{"ROOT=" + root, "PATH=" + root + "/bin:/usr/sbin:/sbin:/usr/bin:/bin"}
+	command.Stderr = t.Output()
+	return command.Run()
+}
+
+func TestDataVolumeGetsAFileSystemOnlyOnce(t *testing.T) {
+	root := t.TempDir()
+	device := filepath.Join(root, "dev/disk/by-id/nvme-Amazon_Elastic_Block_Store_vol1")
+	if err := mountData(t, root); err == nil {
+		t.Error("no error without the volume")
+	}
+	if log := readText(t, root+"/var/log/pgrun.json"); !strings.HasPrefix(log, `{"event":"boot","ok":false,`) {
+		t.Errorf("the alarm would not see %q", log)
+	}
+	if err := os.MkdirAll(filepath.Dir(device), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(device, make([]byte, 8<<20), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var contents []string
+	for range 2 {
+		if err := mountData(t, root); err != nil {
+			t.Fatal(err)
+		}
+		contents = append(contents, readText(t, device))
+	}
+	if contents[0][1080:1082] != "\x53\xef" {
+		t.Error("the blank volume got no ext4")
+	}
+	if contents[0] != contents[1] {
+		t.Error("the second run wrote to the volume")
+	}
+	if got := readText(t, root+"/etc/fstab"); got != device+" "+root+"/var/lib/postgresql ext4 noatime,nofail 0 2\n" {
+		t.Errorf("fstab: %q", got)
+	}
+	calls := readText(t, root+"/calls")
+	if !strings.Contains(calls, "--uid 543") || !strings.Contains(calls, "mount "+root+"/var/lib/postgresql\nchown") {
+		t.Errorf("calls: %s", calls)
+	}
+}

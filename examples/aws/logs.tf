@@ -1,0 +1,42 @@
+# /var/log/pgrun.json of all instances, and an alarm for a boot that failed.
+
+resource "aws_cloudwatch_log_group" "pgrun" {
+  name              = "/pgrun/${local.name}"
+  retention_in_days = 30
+}
+
+resource "aws_cloudwatch_log_metric_filter" "failed_boot" {
+  name           = "failed-boot"
+  log_group_name = aws_cloudwatch_log_group.pgrun.name
+  pattern        = "{ $.event = \"boot\" && $.ok IS FALSE }"
+  metric_transformation {
+    namespace = "pgrun/${local.name}"
+    name      = "FailedBoots"
+    value     = "1"
+  }
+}
+
+resource "aws_cloudwatch_metric_alarm" "failed_boot" {
+  alarm_name          = "${local.name}-failed-boot"
+  alarm_description   = "An instance failed to configure itself. The log group /pgrun/${local.name} says why."
+  namespace           = aws_cloudwatch_log_metric_filter.failed_boot.metric_transformation[0].namespace
+  metric_name         = aws_cloudwatch_log_metric_filter.failed_boot.metric_transformation[0].name
+  statistic           = "Sum"
+  period              = 300
+  evaluation_periods  = 1
+  comparison_operator = "GreaterThanThreshold"
+  threshold           = 0
+  treat_missing_data  = "notBreaching"
+  alarm_actions       = [aws_sns_topic.alarms.arn]
+}
+
+resource "aws_sns_topic" "alarms" {
+  name = "${local.name}-alarms"
+}
+
+resource "aws_sns_topic_subscription" "email" {
+  count     = var.alarm_email == null ? 0 : 1
+  topic_arn = aws_sns_topic.alarms.arn
+  protocol  = "email"
+  endpoint  = var.alarm_email
+}

@@ -1,0 +1,82 @@
+# `pgrun init` writes the first five into cluster.auto.tfvars. Add ssh_keys there.
+
+variable "regions" {
+  description = "Each region's VPC (a /16) and its instances by name. Zones are counted from 0 to 3."
+  type = map(object({
+    network = string
+    instances = map(object({
+      zone   = number
+      groups = list(string)
+      type   = optional(string)
+    }))
+  }))
+  validation {
+    condition     = alltrue(flatten([for r in var.regions : [for i in r.instances : contains([0, 1, 2, 3], i.zone)]]))
+    error_message = "A zone is 0, 1, 2 or 3."
+  }
+}
+
+variable "bucket_region" {
+  description = "The region of the buckets, the log group and the alarm."
+  type        = string
+}
+
+variable "backup_bucket" {
+  description = "The bucket of pgbackrest.s3 in the inventory."
+  type        = string
+}
+
+variable "boot_bucket" {
+  description = "The bucket that `pgrun user-data` names for the binary and the inventory."
+  type        = string
+}
+
+variable "state_bucket" {
+  description = "The bucket for OpenTofu's state. It must exist before `tofu init`."
+  type        = string
+}
+
+variable "architecture" {
+  description = "amd64 or arm64. The types of the instances must have it, and be built on Nitro."
+  type        = string
+  default     = "amd64"
+}
+
+variable "postgres_type" {
+  description = "The type of instances in the group postgres that name none."
+  type        = string
+  default     = "m7i.large"
+}
+
+variable "other_type" {
+  description = "The type of balancers and witnesses that name none."
+  type        = string
+  default     = "c7i.large"
+}
+
+variable "data_gib" {
+  description = "The size of each data volume."
+  type        = number
+  default     = 100
+}
+
+variable "ssh_keys" {
+  description = "Public keys for the user admin of new instances, for `pgrun status` and pushes."
+  type        = list(string)
+  validation {
+    condition     = length(var.ssh_keys) > 0
+    error_message = "Name at least one key: without it no playbook can reach the instances."
+  }
+}
+
+variable "alarm_email" {
+  description = "Who hears of a failed boot. Without it, subscribe to the output alarm_topic."
+  type        = string
+  default     = null
+}
+
+variable "github_repository" {
+  description = "OWNER/NAME of the repository whose workflow may plan and apply."
+  type        = string
+  default     = null
+}
