@@ -51,6 +51,14 @@ type Role struct {
 	// its own user, certificates and services, and needs its own pgbackrest.port and
 	// pgbackrest.folder, and with monitoring its own pgmonitor.node_port.
 	GuestOf string `yaml:"guest_of"`
+	// Where this host stands: a data centre or a region, which can be lost as a whole. The
+	// default is the region of a host from EC2, and none for others. Either all hosts of a
+	// cluster have a site or none has. See docs/sites.md.
+	Site string `yaml:"site"`
+	// The site where the leader should be. Its members bootstrap a new cluster, and take over
+	// before others that are equally fit. A healthy leader elsewhere stays, and `pgrun status`
+	// tells of it.
+	PreferredSite string `yaml:"preferred_site"`
 }
 
 // PostponesRestarts reports whether restarts wait for an operator.
@@ -60,6 +68,7 @@ func (r *Role) PostponesRestarts() bool { return r.Restarts == "postpone" }
 type Published struct {
 	PostgresVersion int
 	Networks        []netip.Prefix // sorted, each once
+	PreferredSite   string         `json:",omitempty"`
 }
 
 // New returns the section with its defaults.
@@ -90,6 +99,8 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("guest_of", "the name %s is too long for a guest, whose user names leave %d characters for cluster.name: give this cluster a backup host of its own", r.Name, longestGuest)
 	}
 	r.validateNetworks(v)
+	r.validateSite(v)
+	r.validatePreferredSite(v)
 	r.validatePeers(v)
 }
 
@@ -129,6 +140,10 @@ func (r *Role) validatePeers(v *runner.View) {
 		if networks := r.networks(); !slices.Equal(networks, other.Networks) {
 			v.Problem("networks", "is %v here and %v on %s: clients of one host would be turned away when the other leads", networks, other.Networks, p.Name)
 		}
+		if other.PreferredSite != r.PreferredSite {
+			v.Problem("preferred_site", "is %q here and %q on %s: write it where it applies to all hosts of the cluster",
+				r.PreferredSite, other.PreferredSite, p.Name)
+		}
 	}
 }
 
@@ -138,7 +153,7 @@ func (r *Role) networks() []netip.Prefix {
 
 // Publish tells the other hosts what this one goes by.
 func (r *Role) Publish(*runner.View) any {
-	return Published{PostgresVersion: r.PostgresVersion, Networks: r.networks()}
+	return Published{PostgresVersion: r.PostgresVersion, Networks: r.networks(), PreferredSite: r.PreferredSite}
 }
 
 // Apply does nothing: the section is there for other roles to read.

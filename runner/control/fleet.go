@@ -152,6 +152,7 @@ func (f *fleet) decode(host *inventory.Host) *member {
 	if instance := host.Instance; instance != nil {
 		m.peer.Site, m.peer.Instance, m.peer.Former = instance.Region, instance.ID, instance.Former
 	}
+	m.peer.Site = cmp.Or(clusterValue(host, "site"), m.peer.Site)
 	if login := host.LoginAddress(); login != m.peer.Address && !login.IsLoopback() { // that would be a tunnel
 		m.peer.Second = login
 	}

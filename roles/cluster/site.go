@@ -1,0 +1,50 @@
+package cluster
+
+import (
+	"regexp"
+	"slices"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// Sites returns the sites that have a host of a group, sorted; "" is the group of all hosts.
+// Callers share the result, and must not change it.
+func Sites(v *runner.View, group string) []string {
+	type sites string
+	return runner.PerCluster(v, sites(group), func() []string {
+		var names []string
+		for p := range v.Each(group) {
+			if p.Site != "" {
+				names = append(names, p.Site)
+			}
+		}
+		slices.Sort(names)
+		return slices.Compact(names)
+	})
+}
+
+var siteName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+
+func (r *Role) validateSite(v *runner.View) {
+	if r.Site != "" && !siteName.MatchString(r.Site) {
+		v.Problem("site", "%q cannot name a site: use up to 63 letters, digits, dots, hyphens and underscores", r.Site)
+	}
+	if sites := Sites(v, ""); v.Host.Site == "" && len(sites) > 0 {
+		v.Problem("site", "is missing for %s, and other hosts of the cluster have one, such as %s: "+
+			"write it for all hosts or for none", v.Host.Name, sites[0])
+	}
+}
+
+func (r *Role) validatePreferredSite(v *runner.View) {
+	site, all := r.PreferredSite, Sites(v, "")
+	switch {
+	case site == "" || slices.Contains(Sites(v, "postgres"), site):
+	case len(all) == 0:
+		v.Problem("preferred_site", "has no meaning while no host has a site: write cluster.site for each host")
+	case slices.Contains(all, site):
+		v.Problem("preferred_site", "the site %s has no host of the group postgres, so no leader can be there", site)
+	default:
+		v.Problem("preferred_site", "no host of the cluster is at the site %q%s", site, config.DidYouMean(site, all))
+	}
+}
