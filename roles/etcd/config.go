@@ -34,12 +34,13 @@ type bootstrap struct {
 }
 
 func (m *member) config(begin bootstrap) modules.Template {
+	timing := m.timing(m.view)
 	return modules.Template{
 		Path: configPath, Text: configText, Attributes: modules.Root(0o644),
 		Data: map[string]any{
 			"Name": m.me.Name, "DataDir": m.data, "Token": m.view.Cluster, "Begin": begin,
 			"PeerURL": m.me.Peer.String(), "ClientURL": m.me.Client.String(), "LocalURL": m.local(),
-			"HeartbeatInterval": m.HeartbeatInterval, "ElectionTimeout": m.ElectionTimeout,
+			"HeartbeatInterval": timing.HeartbeatInterval, "ElectionTimeout": timing.ElectionTimeout,
 			"Retention": m.CompactionRetention.String(), "QuotaBytes": int64(m.QuotaMB) << 20,
 			"LogLevel": m.LogLevel, "TLS": m.tls(), "MetricsURL": m.metricsURL(),
 		},

@@ -43,12 +43,13 @@ type Role struct {
 	// Monitor hosts of another cluster (pgmonitor.watched_by) use this port even without pki.members.
 	MetricsPort int `yaml:"metrics_port"`
 	// The milliseconds between two heartbeats: about the round trip between
-	// members. The default is etcd's own and fits one data centre; several want
-	// 300.
+	// members. 0 takes etcd's own 100, which fits one data centre. Where the members
+	// are at several sites (cluster.site) and election_timeout is 0 too, it takes 200.
 	HeartbeatInterval int `yaml:"heartbeat_interval"`
 	// The milliseconds without a heartbeat after which the members elect another
 	// leader: at least 5 heartbeats, better 10. Until then Patroni cannot write
-	// either. It must be the same on all members.
+	// either. It must be the same on all members. 0 takes etcd's own 1000, or 2000
+	// where the members are at several sites and heartbeat_interval is 0 too.
 	ElectionTimeout int `yaml:"election_timeout"`
 	// How long earlier values of keys are kept. Patroni needs none; an hour is
 	// enough to find out what happened.
@@ -70,7 +71,6 @@ type Role struct {
 func New() runner.Role {
 	return &Role{
 		ClientPort: 2379, PeerPort: 2380, MetricsPort: 2381,
-		HeartbeatInterval: 100, ElectionTimeout: 1000,
 		CompactionRetention: time.Hour, QuotaMB: 8192, LogLevel: "info",
 	}
 }
@@ -79,10 +79,10 @@ func New() runner.Role {
 func (r *Role) Publish(v *runner.View) any {
 	secured := runner.Section[*pki.Role](v)
 	client, peer := secured.Address(v.Host.Address, r.ClientPort), secured.Address(v.Host.Address, r.PeerPort)
-	return api.Published{
+	return r.withTiming(v, api.Published{
 		Client: client, Peer: peer, DataDir: r.dataDir(v),
 		Name: v.Host.Name, ClientURL: client.String(), PeerURL: peer.String(),
-	}
+	})
 }
 
 // Claims returns what the member has on its host. Hosts of all groups take turns

@@ -42,14 +42,16 @@ func (r *Role) validateDataDir(v *runner.View) {
 }
 
 func (r *Role) validateTimes(v *runner.View) {
-	if r.HeartbeatInterval < 10 || r.HeartbeatInterval > 5000 {
-		v.Problem("heartbeat_interval", "%d ms is not between 10 and 5000", r.HeartbeatInterval)
+	t := r.timing(v)
+	if t.HeartbeatInterval < 10 || t.HeartbeatInterval > 5000 {
+		v.Problem("heartbeat_interval", "%d ms is not between 10 and 5000", t.HeartbeatInterval)
 	}
-	if r.ElectionTimeout < 5*r.HeartbeatInterval {
-		v.Problem("election_timeout", "%d ms is less than 5 heartbeats of %d ms: etcd refuses it", r.ElectionTimeout, r.HeartbeatInterval)
+	if t.ElectionTimeout < 5*t.HeartbeatInterval {
+		v.Problem("election_timeout", "%d ms is less than 5 heartbeats of %d ms: etcd refuses it",
+			t.ElectionTimeout, t.HeartbeatInterval)
 	}
-	if r.ElectionTimeout > 50000 {
-		v.Problem("election_timeout", "%d ms is more than the 50000 that etcd takes", r.ElectionTimeout)
+	if t.ElectionTimeout > 50000 {
+		v.Problem("election_timeout", "%d ms is more than the 50000 that etcd takes", t.ElectionTimeout)
 	}
 	if r.CompactionRetention < time.Minute {
 		v.Problem("compaction_retention", "%s is too short: at least 1m", r.CompactionRetention)
@@ -68,6 +70,7 @@ func (r *Role) validateMembers(v *runner.View) {
 	if v.Host.Name == v.First(Name).Name { // once for the cluster
 		warnOfNumber(v, membersOf(v))
 	}
+	validateEqualTiming(v)
 	for i, name := range r.BootstrapWithout {
 		if !v.Has(Name, name) {
 			v.Problem("bootstrap_without["+strconv.Itoa(i)+"]", "%q is not a host in group etcd of this cluster", name)
