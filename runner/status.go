@@ -11,6 +11,15 @@ type Status struct {
 	Causes []string
 	// Others are the faults of other clusters in the run that the host watches, by cluster.
 	Others map[string][]string
+	// Notes are worth knowing of the whole cluster, and no faults. The operator sees equal ones once.
+	Notes []Note
+}
+
+// Note is a sentence about a cluster: it survives the loss of a site.
+type Note struct {
+	Subject, Text string
+	// Figures say the same for programs.
+	Figures map[string]int64
 }
 
 // Fact is one thing that is so at the moment: the role is leader.

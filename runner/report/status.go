@@ -35,6 +35,7 @@ type statusView struct {
 	facts     []runner.Event
 	causes    []runner.Event // of faults
 	faults    []runner.Event
+	notes     []runner.Event
 	form      func(cluster string) string
 	between   string // two clusters
 }
@@ -55,6 +56,8 @@ func (s *statusView) Event(e runner.Event) {
 		s.faults = append(s.faults, e)
 	case e.Event == runner.EventStatus:
 		s.facts = append(s.facts, e)
+	case e.Event == runner.EventNote && e.Step != "": // of a role's status, and not of the run
+		s.notes = append(s.notes, e)
 	}
 }
 
@@ -101,7 +104,7 @@ func (s *statusView) cluster(name string) string {
 	for _, role := range roles {
 		text += "\n" + s.table(role, func(e runner.Event) bool { return in(e) && e.Role == role })
 	}
-	return text
+	return text + s.noted(name)
 }
 
 // table has a row for each host and a column for each fact.

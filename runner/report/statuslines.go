@@ -11,11 +11,11 @@ import (
 )
 
 // StatusJSON returns a reporter like Status for programs. For each cluster it writes a line that
-// says whether all is well, then a line for each fault, then one for each fact.
+// says whether all is well, then a line for each fault, then one for each fact and note.
 func StatusJSON(w io.Writer, hosts []string, clusterOf func(host string) string) Reporter {
 	s := newStatusView(w, Options{}, hosts, clusterOf)
 	s.form = func(cluster string) string {
-		events := slices.Concat(s.inOrder(s.causes), s.inOrder(s.faults), s.inOrder(s.facts))
+		events := slices.Concat(s.inOrder(s.causes), s.inOrder(s.faults), s.inOrder(s.facts), s.notesOf(cluster))
 		events = slices.DeleteFunc(events, func(e runner.Event) bool { return s.about(e) != cluster })
 		well := !slices.ContainsFunc(events, Faulty)
 		var text strings.Builder
