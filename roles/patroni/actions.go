@@ -33,13 +33,13 @@ const sickRank = -2
 // at a time.
 func (r *Role) Actions() []runner.Action {
 	return []runner.Action{
-		{Name: "check", Unanimous: true, Do: r.members},
+		{Name: "check", Unanimous: true, Do: r.check},
 		{Name: "locales", Unanimous: true, Do: r.serverLocales},
-		{Name: "status", Show: r.status},
+		{Name: "status", Show: r.statusWithSites},
 		{Name: "ready", Do: r.ready},
 		{Name: "healthy", Do: func(ctx context.Context, t *runner.Target) error { return r.healthy(ctx, t.Observer) }},
 		{Name: "recovered", Do: r.recovered},
-		{Name: "verify", Do: r.verify},
+		{Name: "verify", Do: r.verifyWithSites},
 		{Name: "admit", Wanted: archives, Unanimous: true, Do: r.admit},
 		{Name: runner.ActionComplete, Do: r.complete},
 		{Name: "reload", Do: r.reload},

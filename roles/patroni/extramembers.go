@@ -130,7 +130,11 @@ func (r *Role) refuseForeign(ctx context.Context, t *runner.Target, paths postgr
 	if err := r.refuseExtraMembersOnceKnown(ctx, t); err != nil {
 		return err
 	}
-	return founding.Guard{Namespace: r.Namespace, Without: r.BootstrapWithout}.RefuseForeignData(ctx, t, paths)
+	guard := founding.Guard{Namespace: r.Namespace, Without: r.BootstrapWithout}
+	if err := guard.RefuseForeignData(ctx, t, paths); err != nil {
+		return err
+	}
+	return r.yieldBootstrap(ctx, t) // only now has this host announced that it holds no data
 }
 
 func refuseExtraMembers(o *runner.Observer, keys map[string]memberKey) error {

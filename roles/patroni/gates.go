@@ -18,7 +18,7 @@ import (
 func (r *Role) gate(v *runner.View) health.Gate {
 	return health.Gate{
 		Members: groupNames(v), Delayed: rest.Delayed(v), Synchronous: r.waitsForStandby(v),
-		Tags: map[string]map[string]any{v.Host.Name: r.tags().wanted()},
+		Tags: map[string]map[string]any{v.Host.Name: r.tags().wanted()}, Sites: r.confirmingSites(v),
 	}
 }
 

@@ -28,7 +28,7 @@ func (r *Role) removal(ctx context.Context, o *runner.Observer) health.Removal {
 	}
 	r.askDeparting(ctx, o, d)
 	if r.SynchronousModeStrict {
-		d.Strict = r.SynchronousNodeCount
+		d.Strict = max(r.SynchronousNodeCount, 1)
 	}
 	return d
 }

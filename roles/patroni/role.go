@@ -83,8 +83,15 @@ type Role struct {
 	SynchronousMode string `yaml:"synchronous_mode" config:"onoff"`
 	// Blocks commits while no standby is left, instead of going on without one.
 	SynchronousModeStrict bool `yaml:"synchronous_mode_strict"`
-	// How many standbys confirm a commit.
+	// How many standbys confirm a commit. 0 takes one, or as many as synchronous_site needs.
 	SynchronousNodeCount int `yaml:"synchronous_node_count"`
+	// Whether a commit waits until a member at another site than the leader's has it
+	// (cluster.site). Otherwise the loss of the leader's site can lose commits, and Patroni
+	// then promotes nobody. It costs each commit a round trip between sites. While no other
+	// site answers, commits go on without one. The default is true where commits wait for
+	// a standby, etcd keeps its quorum without any one site, and synchronous_node_count is
+	// not given.
+	SynchronousSite *bool `yaml:"synchronous_site"`
 
 	// The locale of a new cluster; an existing one keeps its own. C.UTF-8 sorts by
 	// code point, so no update of the system's libraries can spoil an index. pgrun
@@ -172,8 +179,8 @@ type Tags struct {
 	// The host from which this one streams, instead of the leader.
 	ReplicateFrom string `yaml:"replicatefrom"`
 	// Decides between equal replicas: the one with the higher number takes over. 0
-	// leaves it to Patroni's default. Patroni before 3.2 ignores it, and so does
-	// synchronous_mode quorum: pgrun warns of both.
+	// leaves it to Patroni's default, 1, and is 2 at cluster.preferred_site. Patroni before 3.2
+	// ignores it, and does not promise it with synchronous_mode quorum: pgrun warns of both.
 	FailoverPriority int `yaml:"failover_priority"`
 	// Tags of your own, for balancers that read them.
 	Custom map[string]string `yaml:"custom"`
@@ -183,7 +190,7 @@ type Tags struct {
 func New() runner.Role {
 	return &Role{
 		Namespace: "/service", RestPort: 8008, RTO: "norm",
-		MaximumLagOnFailover: 32 << 20, SynchronousMode: synchronousAuto, SynchronousNodeCount: 1,
+		MaximumLagOnFailover: 32 << 20, SynchronousMode: synchronousAuto,
 		LongestTransaction: 15, Locale: "C.UTF-8", Watchdog: "automatic", WatchdogDevice: "/dev/watchdog", WatchdogSafetyMargin: safetyMargin, Unmanaged: "report",
 	}
 }
@@ -206,10 +213,11 @@ func (r *Role) address(v *runner.View, host netip.Addr) runner.Address {
 func (r *Role) Publish(v *runner.View) any {
 	postgres := postgresSection(v)
 	return rest.Published{
-		REST: r.address(v, v.Host.Address), PostgresPort: postgres.Port, RTO: r.RTO, Shared: r.shared(postgres),
+		REST: r.address(v, v.Host.Address), PostgresPort: postgres.Port, RTO: r.RTO, Shared: r.sharedAtSite(v),
 		RESTPort: r.RestPort, Synchronous: r.publishedMode(v), DataDir: postgres.DataDir,
 		Delay: r.RecoveryMinApplyDelay, Auto: r.SynchronousMode == synchronousAuto,
-		Locales: strings.Join(r.namedLocales(postgres), " "),
+		Locales:    strings.Join(r.namedLocales(postgres), " "),
+		NoFailover: r.tags().NoFailover, NoSync: r.tags().NoSync, Cascades: r.Tags.ReplicateFrom != "",
 	}
 }
 

@@ -1,6 +1,7 @@
 package patroni
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -34,7 +35,7 @@ func (r *Role) settings(pg *postgres.Role) settings {
 		"failsafe_mode":           true,
 		"synchronous_mode":        r.synchronous(),
 		"synchronous_mode_strict": r.SynchronousModeStrict,
-		"synchronous_node_count":  r.SynchronousNodeCount,
+		"synchronous_node_count":  cmp.Or(r.SynchronousNodeCount, 1),
 		"postgresql": settings{
 			"use_pg_rewind": true,
 			"use_slots":     true,

@@ -47,6 +47,7 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 		status.Add("restart due", strings.Join(append([]string{"yes"}, sortedNames(node.Reason)...), " "))
 	}
 	status.Add("tags", strings.Join(tagsOn(node), " "))
+	status.Notes = misplaced(o.View, snapshot.Clusters[o.Host.Name])
 	status.Faults = slices.Concat(status.Faults, gate.Faults(snapshot), health.Versions(snapshot))
 	excused, err := r.delayStatus(ctx, o, node, member.Streams(snapshot.Senders()), &status)
 	if err != nil {

@@ -27,7 +27,7 @@ const (
 // allTags returns the section's tags, and the one that tells the leader of this member's folders.
 // They are made before Patroni's configuration is written.
 func (r *Role) allTags(v *runner.View) map[string]any {
-	tags := r.tags().wanted()
+	tags := r.tagsAtSite(v).wanted()
 	if locations := postgresSection(v).Locations(); len(locations) > 0 {
 		tags[postgres.FoldersTag] = strings.Join(locations, " ")
 	}

@@ -56,26 +56,26 @@ func besideDelayed(v *runner.View) string {
 	return ": no commit waits for a delayed replica (" + strings.Join(names, ", ") + ")"
 }
 
-// with returns the role with a mode that was decided.
-func (r *Role) with(mode string) *Role {
+// with returns the role with a mode that was decided, and with the number of standbys.
+func (r *Role) with(v *runner.View, mode string) *Role {
 	decided := *r
-	decided.SynchronousMode = mode
+	decided.SynchronousMode, decided.SynchronousNodeCount = mode, r.nodeCount(v)
 	return &decided
 }
 
 // withOwnMode decides auto for a new cluster, by the Patroni of this host.
 func (r *Role) withOwnMode(ctx context.Context, o *runner.Observer) (*Role, error) {
 	if r.SynchronousMode != synchronousAuto {
-		return r, nil
+		return r.with(o.View, r.SynchronousMode), nil
 	}
 	if !rest.SurvivesLoss(o.View) {
-		return r.with(synchronousOff), nil
+		return r.with(o.View, synchronousOff), nil
 	}
 	packages, err := apt.InstalledPackages(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	return r.with(modeOf(packages["patroni"].Version)), nil
+	return r.with(o.View, modeOf(packages["patroni"].Version)), nil
 }
 
 // withCommonMode decides auto by the versions that all members run. A member that
@@ -83,24 +83,24 @@ func (r *Role) withOwnMode(ctx context.Context, o *runner.Observer) (*Role, erro
 // decided once more when all hosts have applied their part.
 func (r *Role) withCommonMode(ctx context.Context, o *runner.Observer) (*Role, error) {
 	if r.SynchronousMode != synchronousAuto {
-		return r, nil
+		return r.with(o.View, r.SynchronousMode), nil
 	}
 	if !rest.SurvivesLoss(o.View) {
-		return r.with(synchronousOff), nil
+		return r.with(o.View, synchronousOff), nil
 	}
 	seen := rest.TakeSnapshot(ctx, o, o.Group("postgres"))
 	if len(seen.Silent) == 0 {
-		return r.with(common(seen)), nil
+		return r.with(o.View, common(seen)), nil
 	}
 	live, err := rest.Of(o.Host).Config(ctx, o)
 	if err != nil {
 		return nil, err
 	}
 	if rest.Meaning(live["synchronous_mode"]) == synchronousQuorum {
-		return r.with(synchronousQuorum), nil
+		return r.with(o.View, synchronousQuorum), nil
 	}
 	r.undecided = true
-	return r.with(synchronousOn), nil
+	return r.with(o.View, synchronousOn), nil
 }
 
 // common returns the best mode that every member knows.

@@ -35,6 +35,8 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("rto", "%q is not a preset; write fast, norm, safe or wide", r.RTO)
 	} else if key, message := r.timing().problem(); key != "" {
 		v.Problem(r.given(key), "%s", message)
+	} else {
+		r.validateElection(v)
 	}
 	if !namespaceForm.MatchString(r.Namespace) {
 		v.Problem("namespace", "%q is not a prefix of keys; write one such as /service", r.Namespace)
@@ -43,6 +45,7 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("maximum_lag_on_failover", "cannot be negative")
 	}
 	r.validateSynchronous(v)
+	r.validateSynchronousSite(v)
 	if !localeForm.MatchString(r.Locale) {
 		v.Problem("locale", "%q is not a locale; write one such as C.UTF-8", r.Locale)
 	}
@@ -157,13 +160,13 @@ func (r *Role) validateSynchronous(v *runner.View) {
 		if r.SynchronousModeStrict {
 			v.Problem("synchronous_mode_strict", "has no meaning while synchronous_mode is off (auto is, with fewer than three hosts)")
 		}
-	case r.SynchronousNodeCount > standbys:
+	case r.nodeCount(v) > standbys:
 		v.Problem("synchronous_node_count", "%d standbys are asked for and the cluster has %d%s",
-			r.SynchronousNodeCount, standbys, besideDelayed(v))
-	case r.SynchronousModeStrict && r.SynchronousNodeCount == standbys:
+			r.nodeCount(v), standbys, besideDelayed(v))
+	case r.SynchronousModeStrict && max(r.SynchronousNodeCount, 1) == standbys:
 		v.Warning("synchronous_mode_strict", "the loss of any standby stops all commits: let there be more standbys than synchronous_node_count")
 	}
-	if r.SynchronousNodeCount < 1 {
+	if r.SynchronousNodeCount < 0 {
 		v.Problem("synchronous_node_count", "%d is too low; 1 is the least", r.SynchronousNodeCount)
 	}
 }

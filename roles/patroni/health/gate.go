@@ -28,6 +28,7 @@ type Gate struct {
 	// Delayed are the delayed replicas of the inventory. They only have to run: they are behind on purpose,
 	// and stream again only when they have replayed the WAL that they have.
 	Delayed []string
+	Sites   Sites // nil unless there must be a synchronous standby at another site
 }
 
 // Refusals returns the conditions that a snapshot does not meet, each with what to
@@ -52,6 +53,8 @@ func (g Gate) Refusals(snapshot rest.Snapshot) []string {
 	}
 	if g.LacksStandby(cluster) {
 		refusals = append(refusals, g.noStandby())
+	} else if why := g.Sites.Unconfirmed(cluster, snapshot); why != "" {
+		refusals = append(refusals, why+": wait until one has caught up; if this lasts, run site.yml")
 	}
 	return refusals
 }

@@ -145,6 +145,8 @@ type Published struct {
 	Auto bool `json:",omitempty"`
 	// Locales are those of the inventory that a host may lack, with spaces between them.
 	Locales string `json:",omitempty"`
+	// These follow from the member's tags nofailover, nosync and replicatefrom.
+	NoFailover, NoSync, Cascades bool `json:",omitempty"`
 
 	// Programs read these through package published.
 	RESTPort    int
