@@ -56,6 +56,14 @@ type Role struct {
 	// where the hosts come from EC2, which may list only some of them: these would bootstrap a
 	// cluster of their own, or shut the others out. Lower it before you remove a host for good.
 	Expected Counts `yaml:"expected"`
+	// Where this host stands: a data centre or a region, which can be lost as a whole. The
+	// default is the region of a host from EC2, and none for others. Either all hosts of a
+	// cluster have a site or none has. See docs/sites.md.
+	Site string `yaml:"site"`
+	// The site where the leader should be. Its members bootstrap a new cluster, and take over
+	// before others that are equally fit. A healthy leader elsewhere stays, and `pgrun status`
+	// tells of it.
+	PreferredSite string `yaml:"preferred_site"`
 }
 
 // PostponesRestarts reports whether restarts wait for an operator.
@@ -66,6 +74,7 @@ type Published struct {
 	PostgresVersion int
 	Networks        []netip.Prefix // sorted, each once
 	Expected        Counts         `json:",omitempty"`
+	PreferredSite   string         `json:",omitempty"`
 }
 
 // New returns the section with its defaults.
@@ -96,6 +105,8 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("guest_of", "the name %s is too long for a guest, whose user names leave %d characters for cluster.name: give this cluster a backup host of its own", r.Name, longestGuest)
 	}
 	r.validateNetworks(v)
+	r.validateSite(v)
+	r.validatePreferredSite(v)
 	r.validatePeers(v)
 	r.validateExpected(v)
 }
@@ -136,6 +147,10 @@ func (r *Role) validatePeers(v *runner.View) {
 		if networks := r.networks(); !slices.Equal(networks, other.Networks) {
 			v.Problem("networks", "is %v here and %v on %s: clients of one host would be turned away when the other leads", networks, other.Networks, p.Name)
 		}
+		if other.PreferredSite != r.PreferredSite {
+			v.Problem("preferred_site", "is %q here and %q on %s: write it where it applies to all hosts of the cluster",
+				r.PreferredSite, other.PreferredSite, p.Name)
+		}
 	}
 }
 
@@ -145,7 +160,9 @@ func (r *Role) networks() []netip.Prefix {
 
 // Publish tells the other hosts what this one goes by.
 func (r *Role) Publish(*runner.View) any {
-	return Published{PostgresVersion: r.PostgresVersion, Networks: r.networks(), Expected: r.Expected}
+	return Published{
+		PostgresVersion: r.PostgresVersion, Networks: r.networks(), Expected: r.Expected, PreferredSite: r.PreferredSite,
+	}
 }
 
 // Apply does nothing: the section is there for other roles to read.
