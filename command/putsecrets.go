@@ -1,0 +1,128 @@
+package command
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/aws"
+	"github.com/pgrun/pgrun/inventory"
+	"github.com/pgrun/pgrun/runner/report"
+	"github.com/urfave/cli/v2"
+)
+
+const putSecretsHelp = `For each !ssm /path/NAME of the inventory, the file secrets/NAME becomes a
+SecureString in every region. If a parameter has another value already, nothing
+is written. No value is ever shown.
+
+  -i, --inventory PATH     the inventory (default: inventory.yml)
+      --from FOLDER        the files (default: secrets, beside the inventory)
+      --regions A,B        the regions (default: those of the aws_ec2 file)
+      --overwrite NAME     replace this parameter if it differs; repeatable
+  -C, --check              write nothing; exit code 7 if something would change`
+
+func (p *program) putSecretsVerb() *cli.Command {
+	return &cli.Command{
+		Name: "put-secrets", Usage: "Puts the files of secrets into AWS Parameter Store",
+		UsageText: "pgrun put-secrets [flags]", Description: putSecretsHelp,
+		Flags: []cli.Flag{
+			inventoryFlag(), &cli.StringFlag{Name: "from"}, &cli.StringFlag{Name: "regions"},
+			&cli.StringSliceFlag{Name: "overwrite"}, &cli.BoolFlag{Name: "check", Aliases: []string{"C"}},
+		},
+		Action: p.putSecrets,
+	}
+}
+
+func (p *program) putSecrets(c *cli.Context) error {
+	if c.NArg() > 0 {
+		return usagef("put-secrets takes no argument: -i names the inventory")
+	}
+	paths, err := sources(c)
+	if err != nil {
+		return err
+	}
+	problems := &config.Problems{}
+	inv := inventory.LoadBeside(".", paths, nil, problems)
+	if err := problems.Err(); err != nil {
+		return err
+	}
+	folder := cmp.Or(c.String("from"), filepath.Join(paths[0], "..", "secrets"))
+	parameters, err := p.parameters(inv.Files.Named(config.TagSSM), folder, c.StringSlice("overwrite"))
+	if err != nil {
+		return err
+	}
+	session, regions, err := putWhere(c, aws.Defaults{})
+	if err != nil {
+		return err
+	}
+	plan, err := planPuts(c.Context, session, parameters, regions)
+	if err != nil {
+		return err
+	}
+	return p.put(c, session, plan)
+}
+
+// putWhere returns a session, and the regions that get the secrets.
+func putWhere(c *cli.Context, defaults aws.Defaults) (*aws.Session, []string, error) {
+	regions := defaults.Regions
+	if c.IsSet("regions") {
+		regions = slices.Compact(slices.Sorted(strings.SplitSeq(c.String("regions"), ",")))
+	}
+	if len(regions) == 0 {
+		return nil, nil, usagef("the inventory names no regions: say which get the secrets, as in --regions eu-west-1")
+	}
+	for _, region := range regions {
+		if err := aws.CheckRegion(region); err != nil {
+			return nil, nil, usagef("--regions: %v", err)
+		}
+	}
+	session, err := aws.Open(c.Context, defaults.Options)
+	return session, regions, err
+}
+
+// put carries a plan out, unless a part of it is refused.
+func (p *program) put(c *cli.Context, session *aws.Session, plan []putting) error {
+	if p.refusePuts(plan) {
+		return exitCode(report.ExitRefused)
+	}
+	var pending error
+	for _, step := range plan {
+		state := string(step.state)
+		switch {
+		case step.state != putCreated && step.state != putOverwritten:
+		case c.Bool("check"):
+			state, pending = "would be "+state, exitCode(report.ExitWouldChange)
+		default:
+			err := session.PutParameter(c.Context, step.region, step.name, step.value.Reveal(), step.state == putOverwritten)
+			if aws.Code(err) == "ParameterAlreadyExists" {
+				fmt.Fprintf(p.stderr, "pgrun: %s in %s was created meanwhile, and is left as it is: "+
+					"run this again to compare it\n", step.name, step.region)
+				return exitCode(report.ExitRefused)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		fmt.Fprintf(p.stdout, "%s %s: %s\n", step.region, step.name, state)
+	}
+	return pending
+}
+
+// refusePuts names the parameters that would lose their value unasked, and reports whether there are any.
+func (p *program) refusePuts(plan []putting) bool {
+	refused := false
+	for _, step := range plan {
+		if step.state == putDiffers {
+			refused = true
+			fmt.Fprintf(p.stderr, "%s %s: differs from %s\n", step.region, step.name, step.file)
+		}
+	}
+	if refused {
+		fmt.Fprintln(p.stderr, "pgrun: nothing was written, since a cluster may use those values: "+
+			"--overwrite NAME replaces a parameter")
+	}
+	return refused
+}
