@@ -7,6 +7,7 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd"
 	"github.com/pgrun/pgrun/roles/firewall"
 	"github.com/pgrun/pgrun/roles/haproxy"
+	"github.com/pgrun/pgrun/roles/imds"
 	"github.com/pgrun/pgrun/roles/keepalived"
 	"github.com/pgrun/pgrun/roles/logging"
 	"github.com/pgrun/pgrun/roles/os"
@@ -32,6 +33,8 @@ func Registry() runner.Registry {
 		{Name: os.Name, New: os.New},
 		{Name: aptrepo.Name, New: aptrepo.New},
 		{Name: firewall.Name, New: firewall.New}, // before any service needs a host that is new
+		// Before anybody can run a program as postgres.
+		{Name: imds.Name, New: imds.New},
 		// Before PostgreSQL archives its first WAL.
 		{Name: pgbackrest.Name, New: pgbackrest.New, Guests: true, Reads: []string{cluster.Name, pki.Name, postgres.Name}},
 		{Name: etcd.Name, Group: "etcd", Called: []string{"etcd_cluster"}, New: etcd.New, Reads: []string{pki.Name}},
