@@ -150,7 +150,8 @@ func TestMistakesInInventories(t *testing.T) {
 		{"rto: norm", "rto:norm",
 			"inventory.yml:6:10: a space is missing after this colon"},
 		{"superuser_password: !env P", "superuser_password: !secret superuser",
-			"inventory.yml:7:27: an unknown tag: known are !env NAME, !file path and !command [argv], which fetch secrets, and !unsafe; quote a value that begins with !"},
+			"inventory.yml:7:27: an unknown tag: known are !env NAME, !file path, !command [argv], " +
+				"!ssm NAME and !secretsmanager NAME, which fetch secrets, and !unsafe; quote a value that begins with !"},
 	} {
 		if !strings.Contains(sound, c.old) {
 			t.Fatalf("nothing is replaced: %q", c.old)

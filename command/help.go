@@ -24,6 +24,7 @@ Verbs (pgrun VERB --help)
   status                   show who leads, what runs, and what is not well
   drill                    kill a part of a cluster, and see what clients notice
   connect                  show how to connect to the cluster, or start psql
+  put-secrets              put the files of secrets into AWS Parameter Store
   user-data                print cloud-init user data that builds the cluster
   role [NAME]              print the keys of a role, their defaults and reasons
   completion SHELL         print the completion script for bash, zsh or fish

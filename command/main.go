@@ -104,6 +104,7 @@ func (p *program) verbs() []*cli.Command {
 	verbs := []*cli.Command{
 		p.initVerb(), p.inventoryVerb(), withTrust(p.statusVerb()), withTrust(p.drillVerb()), withTrust(p.connectVerb()),
 		p.userDataVerb(), p.roleVerb(), p.completionVerb(), p.completeVerb(), p.manVerb(), p.versionVerb(),
+		p.putSecretsVerb(), p.imdsVerb(),
 	}
 	for _, verb := range verbs {
 		verb.OnUsageError, verb.CustomHelpTemplate, verb.HideHelpCommand = onUsageError, verbTemplate, true

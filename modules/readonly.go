@@ -32,6 +32,7 @@ func readOnly() map[string]rule {
 		"cibadmin": func(_ Command, args []string) bool {
 			return slices.Equal(args, []string{"--query", "--scope", "configuration"})
 		},
+		"cmp":            first("--silent"),
 		"crm_mon":        func(_ Command, args []string) bool { return slices.Equal(args, []string{"--output-as", "xml"}) },
 		"df":             always,
 		"haproxy":        exactly("-v"),

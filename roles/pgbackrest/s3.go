@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/roles/imds"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -151,6 +152,10 @@ func (s *S3) validateKey(v *runner.View) {
 		if s.Key.IsSet() || s.KeySecret.IsSet() {
 			v.Problem("s3.key_type", "is auto, so the instance's IAM role gives the credentials, "+
 				"and key and key_secret would not be used: leave them out, or leave key_type out")
+		}
+		if imds.RejectsUsers(v.Host) {
+			v.Problem("s3.key_type", "is auto, and imds.root_only keeps pgBackRest from the instance's IAM role: "+
+				"name a role that may use the bucket in imds.user_role")
 		}
 	case "", "shared":
 		if !s.Key.IsSet() || !s.KeySecret.IsSet() {
