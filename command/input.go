@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/urfave/cli/v2"
 )
@@ -29,6 +30,11 @@ func sources(c *cli.Context) ([]string, error) {
 		return nil, usagef("no inventory: name one with -i, or write one with pgrun init")
 	}
 	return []string{defaultInventory}, nil
+}
+
+// unlisted reads an inventory before there are instances.
+func unlisted(paths []string) inventory.Options {
+	return inventory.Options{Playbook: ".", Paths: paths, Listing: inventory.Unlisted}
 }
 
 func splitTags(c *cli.Context, flag string) []string {

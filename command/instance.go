@@ -97,7 +97,7 @@ func (i *instance) look(ctx context.Context) (sight, error) {
 	if err != nil {
 		return sight{}, fmt.Errorf("unpack the inventory in %s: %w", i.folder, err)
 	}
-	var o inventory.Options
+	o := inventory.Options{Local: true}
 	for _, source := range a.Sources {
 		o.Paths = append(o.Paths, filepath.Join(string(i.folder), source))
 	}

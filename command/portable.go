@@ -2,7 +2,6 @@ package command
 
 import (
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -32,10 +31,7 @@ func (p *program) portable(c *cli.Context) (portable, error) {
 		return portable{}, err
 	}
 	problems := &config.Problems{}
-	inv := inventory.LoadWith(c.Context, inventory.Options{Playbook: ".", Paths: paths, Listing: inventory.Unlisted}, problems)
-	if inv.Dynamic() {
-		loadAllVars(inv, problems)
-	}
+	inv := inventory.LoadWith(c.Context, unlisted(paths), problems)
 	_, err = control.Prepare(c.Context, control.Options{
 		Self: p.self, Registry: p.registry, Problems: problems, Inventory: inv,
 		Playbook: playbooks.Load(siteBook, &config.Files{}, problems), ListOnly: true, Unlisted: inv.Dynamic(),
@@ -72,36 +68,6 @@ func (p *program) collect(inv *inventory.Inventory, updated bool) (portable, err
 			strings.Join(needed, ", "))
 	}
 	return result, nil
-}
-
-// loadAllVars reads the variables of hosts and groups that only EC2's answer will name.
-func loadAllVars(inv *inventory.Inventory, problems *config.Problems) {
-	folders := []string{"."}
-	for _, path := range inv.Paths {
-		if info, _ := os.Stat(path); info == nil || !info.IsDir() {
-			path = filepath.Dir(path)
-		}
-		folders = append(folders, path)
-	}
-	load := func(path string, entry fs.DirEntry, err error) error {
-		if err != nil {
-			return nil // the loader has said what cannot be read
-		}
-		vars := slices.Contains([]string{"", ".yml", ".yaml", ".json"}, filepath.Ext(path))
-		hidden := strings.HasPrefix(entry.Name(), ".") || strings.HasSuffix(path, "~")
-		switch {
-		case hidden && entry.IsDir():
-			return fs.SkipDir
-		case vars && !hidden && !entry.IsDir() && !slices.Contains(inv.Files.Opened(), path):
-			inv.Files.LoadVars(path, problems)
-		}
-		return nil
-	}
-	for _, folder := range folders {
-		for _, name := range []string{"group_vars", "host_vars"} {
-			_ = filepath.WalkDir(filepath.Join(folder, name)+"/", load) // load returns no error
-		}
-	}
 }
 
 func refuseSecrets(inv *inventory.Inventory, problems *config.Problems) error {

@@ -45,7 +45,7 @@ func (p *program) putSecrets(c *cli.Context) error {
 		return err
 	}
 	problems := &config.Problems{}
-	inv := inventory.LoadBeside(".", paths, nil, problems)
+	inv := inventory.LoadWith(c.Context, unlisted(paths), problems)
 	if err := problems.Err(); err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (p *program) putSecrets(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	session, regions, err := putWhere(c, aws.Defaults{})
+	session, regions, err := putWhere(c, inv)
 	if err != nil {
 		return err
 	}
@@ -66,8 +66,8 @@ func (p *program) putSecrets(c *cli.Context) error {
 }
 
 // putWhere returns a session, and the regions that get the secrets.
-func putWhere(c *cli.Context, defaults aws.Defaults) (*aws.Session, []string, error) {
-	regions := defaults.Regions
+func putWhere(c *cli.Context, inv *inventory.Inventory) (*aws.Session, []string, error) {
+	regions := inv.Regions()
 	if c.IsSet("regions") {
 		regions = slices.Compact(slices.Sorted(strings.SplitSeq(c.String("regions"), ",")))
 	}
@@ -79,7 +79,8 @@ func putWhere(c *cli.Context, defaults aws.Defaults) (*aws.Session, []string, er
 			return nil, nil, usagef("--regions: %v", err)
 		}
 	}
-	session, err := aws.Open(c.Context, defaults.Options)
+	login := inv.Login()
+	session, err := aws.Open(c.Context, aws.Options{Profile: login.Profile, RoleARN: login.RoleARN, Region: regions[0]})
 	return session, regions, err
 }
 

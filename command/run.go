@@ -150,6 +150,7 @@ func (p *program) options(c *cli.Context, name string, more ...string) (control.
 	}
 	inv := inventory.LoadWith(c.Context, inventory.Options{
 		Playbook: filepath.Dir(name), Paths: paths, Extra: append(c.StringSlice("extra-vars"), more...),
+		Local: c.Bool("local"),
 	}, problems)
 	o := control.Options{
 		Self: p.self, Registry: p.registry, Problems: problems, Inventory: inv,

@@ -25,7 +25,7 @@ type ec2Source struct {
 func (s ec2Source) Read(ctx context.Context, listing Listing, files *config.Files, p *config.Problems) Yield {
 	f := &ec2File{files: files, problems: &config.Problems{}}
 	f.decode(s.root)
-	y := Yield{Dynamic: true, Regions: f.regions}
+	y := Yield{Dynamic: true, Regions: f.regions, Login: Login{Profile: f.Profile, RoleARN: f.RoleARN}}
 	var regions []ec2Region
 	if f.problems.Count() == 0 && listing != Unlisted {
 		regions = f.list(ctx, s.path, listing)

@@ -53,6 +53,8 @@ type Inventory struct {
 	extra  []layer
 
 	dynamic, stale bool
+	local          bool
+	login          Login
 	unlisted       bool // a cloud has hosts, and was not asked for them
 	regions        []string
 	spare          []layer // with unlisted: the variables of groups and hosts that may come
@@ -109,11 +111,13 @@ type Options struct {
 	Sources  []Source // of a program's own, read after Paths
 	Extra    []string // the variables of -e
 	Listing  Listing
+	Local    bool // this machine is one of the hosts, and reads secrets in its own region
 }
 
 // LoadWith is LoadBeside with a context for the sources that ask a cloud, and a choice of how they do.
 func LoadWith(ctx context.Context, o Options, p *config.Problems) *Inventory {
 	l := newLoader(o.Paths, p)
+	l.inv.local = o.Local
 	if len(o.Paths)+len(o.Sources) == 0 {
 		p.Add(config.Pos{}, "", "no inventory is given: name it with -i inventory.yml")
 	}

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/aws"
 	"gopkg.in/yaml.v3"
 )
 
@@ -29,7 +28,7 @@ type loader struct {
 // newLoader returns a loader of an inventory that has only the groups of all inventories.
 func newLoader(paths []string, p *config.Problems) *loader {
 	inv := &Inventory{Files: &config.Files{}, Paths: paths, byName: map[string]*group{}, hosts: map[string]*Host{}}
-	inv.useStores(func() aws.Defaults { return aws.Defaults{} })
+	inv.useStores()
 	l := &loader{inv: inv, problems: p, merged: config.Merger{}}
 	l.group("all", config.Pos{})
 	l.group("ungrouped", config.Pos{})

@@ -1,6 +1,7 @@
 package inventory
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -33,10 +34,11 @@ type Source interface {
 
 // Yield is what a source has found.
 type Yield struct {
-	Groups   *yaml.Node         // as in a YAML inventory; nil: the source has failed
-	Dynamic  bool               // the hosts come from a cloud
-	Stale    bool               // some are from an earlier answer, since the cloud gave none
-	Regions  []string           // that the source covers
+	Groups   *yaml.Node // as in a YAML inventory; nil: the source has failed
+	Dynamic  bool       // the hosts come from a cloud
+	Stale    bool       // some are from an earlier answer, since the cloud gave none
+	Regions  []string   // that the source covers
+	Login    Login
 	Machines map[string]Machine // by the names of their hosts
 }
 
@@ -75,6 +77,7 @@ func (l *loader) read(ctx context.Context, listing Listing) {
 	wg.Wait()
 	for _, y := range yields {
 		l.inv.dynamic, l.inv.stale = l.inv.dynamic || y.Dynamic, l.inv.stale || y.Stale
+		l.inv.login = cmp.Or(l.inv.login, y.Login)
 		for _, region := range y.Regions {
 			if !slices.Contains(l.inv.regions, region) {
 				l.inv.regions = append(l.inv.regions, region)

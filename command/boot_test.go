@@ -1,0 +1,145 @@
+package command
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/pgrun/pgrun/command/internal/archive"
+	"github.com/pgrun/pgrun/internal/aws/awstest"
+	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// booted is the instance i-1, below a folder of the test.
+type booted struct {
+	root    string
+	ec2     *awstest.EC2
+	updates atomic.Pointer[[]byte]
+}
+
+func tagged(n int, name string) awstest.Instance {
+	return awstest.Instance{
+		ID: fmt.Sprint("i-", n), Address: fmt.Sprint("10.0.0.", n), Tags: map[string]string{"Name": name, "Group": "etcd"},
+	}
+}
+
+func expecting(t *testing.T, n int) []byte {
+	t.Helper()
+	a := archive.Archive{Manifest: archive.Manifest{Format: 1, Sources: []string{"inventory"}}, Files: map[string][]byte{
+		"inventory/aws_ec2.yml": []byte("{plugin: aws_ec2, regions: [eu-west-1], hostnames: ['tag:Name'], " +
+			"keyed_groups: [{key: tags.Group, separator: ''}]}"),
+		"inventory/group_vars/all.yml": fmt.Appendf(nil, "cluster: {expected: {etcd: %d}}", n),
+	}}
+	text, err := a.Pack()
+	noError(t, err)
+	return text
+}
+
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func newBooted(t *testing.T) *booted {
+	t.Helper()
+	b := &booted{root: t.TempDir(), ec2: &awstest.EC2{}}
+	b.ec2.Put(tagged(1, "db1"), tagged(2, "db2"))
+	b.ec2.RunOn("i-1")
+	awstest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch packed := b.updates.Load(); {
+		case r.URL.Path != "/files/all":
+			b.ec2.ServeHTTP(w, r)
+		case packed == nil:
+			http.Error(w, "<Error><Code>NoSuchKey</Code></Error>", http.StatusNotFound)
+		default:
+			w.Write(*packed)
+		}
+	}))
+	for _, folder := range []string{"etc/pgrun", "var/log", "run/pgrun"} {
+		noError(t, os.MkdirAll(filepath.Join(b.root, folder), 0o755))
+	}
+	noError(t, os.WriteFile(filepath.Join(b.root, "etc/pgrun", archive.Name), expecting(t, 3), 0o600))
+	return b
+}
+
+// converge runs the timer's command, and returns the last line of the log. The program has no role that could
+// change this machine.
+func (b *booted) converge(t *testing.T) (code int, last runner.Event) {
+	t.Helper()
+	out, err := os.Create(filepath.Join(b.root, "out"))
+	noError(t, err)
+	defer out.Close()
+	p := &program{registry: runner.Registry{{Name: cluster.Name, New: cluster.New}}, stdout: out, stderr: out}
+	code = p.main([]string{"pgrun", "converge", "--root", b.root, "--updates", "s3://files/all"})
+	log, err := os.ReadFile(filepath.Join(b.root, "var/log/pgrun.json"))
+	noError(t, err)
+	for line := range strings.Lines(string(log)) {
+		noError(t, json.Unmarshal([]byte(line), &last))
+	}
+	return code, last
+}
+
+// settled notes a run for what EC2 lists now, and returns a function that says whether another one is due.
+func (b *booted) settled(t *testing.T) func(context.Context) bool {
+	t.Helper()
+	i := &instance{folder: archive.Folder(b.root + "/etc/pgrun"), record: b.root + "/run/pgrun/converged"}
+	seen, err := i.look(t.Context())
+	noError(t, errors.Join(err, os.WriteFile(i.record, []byte(seen.digest), 0o644)))
+	return func(ctx context.Context) bool {
+		seen, err := i.look(ctx)
+		noError(t, err)
+		return i.due(seen)
+	}
+}
+
+func TestAnInstanceSaysWhyItChangesNothing(t *testing.T) {
+	for want, arrange := range map[string]func(*booted){
+		"2 of 3 hosts in the group etcd": func(*booted) {},
+		"EC2 does not list this instance (i-1 in eu-west-1)": func(b *booted) {
+			b.ec2.Change("i-1", func(i *awstest.Instance) { i.Tags = nil })
+		},
+		"i-4": func(b *booted) { b.ec2.Put(tagged(3, "db3"), tagged(4, "db3")); b.ec2.SetState("i-3", "stopped") },
+		"ec2:DescribeInstances on * in eu-west-1 is not allowed": func(b *booted) {
+			b.ec2.Fail(awstest.Fault{Status: http.StatusForbidden, Code: "UnauthorizedOperation"})
+		},
+		"2 of 5 hosts in the group etcd": func(b *booted) { b.updates.Store(new(expecting(t, 5))) },
+		"s3://files/all is not taken up": func(b *booted) { b.updates.Store(new([]byte("all: {}"))) },
+	} {
+		t.Run(want, func(t *testing.T) {
+			b := newBooted(t)
+			arrange(b)
+			code, last := b.converge(t)
+			if code == 0 || last.Event != runner.EventConverge || *last.OK || !strings.Contains(last.Why, want) {
+				t.Errorf("exit %d, and the log ends with %+v", code, last)
+			}
+		})
+	}
+}
+
+func TestARunIsDueWhenAPeerIsReplaced(t *testing.T) {
+	b := newBooted(t)
+	b.ec2.Put(tagged(3, "db3"))
+	due := b.settled(t)
+	if code, last := b.converge(t); code != 0 || last.Event != "" {
+		t.Fatalf("with nothing new: exit %d, %+v", code, last)
+	}
+	b.ec2.SetState("i-3", "stopped")
+	if due(t.Context()) {
+		t.Error("a run is due for a stopped peer")
+	}
+	b.ec2.SetState("i-3", "terminated")
+	b.ec2.Put(tagged(4, "db3"))
+	if !due(t.Context()) {
+		t.Error("no run is due for its successor")
+	}
+}
