@@ -15,7 +15,8 @@ var (
 	keyAlone  = regexp.MustCompile(`^\s*(?:- +)*([\w.-]+) +(?:[^\s:#]|#\S)`)
 	keyQuoted = regexp.MustCompile(`([\w.-]+) +["']`)
 	keyFirst  = regexp.MustCompile(`^\s*(?:- +)*["']?[\w.-]+["']?\s*:(?:\s|$)`)
-	origin    = regexp.MustCompile(`^!(?:env|file|command|vault)\b`)
+	origin    = regexp.MustCompile(`^!(?:env|file|command|vault|ssm|secretsmanager)\b`)
+	inStore   = regexp.MustCompile(`!(?:ssm|secretsmanager) +["']?[\w/+=.@:#-]+`)
 	quoted    = regexp.MustCompile(`^(?:"(?:\\.|[^"\\])*"|'(?:''|[^'])*')(?:\s*(?:[,}\]]|$)|\s+#)`)
 )
 
@@ -65,6 +66,10 @@ func secretsAt(line string, columns []int) []int {
 	for _, c := range columns {
 		begins = append(begins, offset(line, c))
 	}
+	// An ARN has "secret:" in it, and is none.
+	line = inStore.ReplaceAllStringFunc(line, func(name string) string {
+		return "!ssm" + strings.Repeat(" ", len(name)-len("!ssm"))
+	})
 	for _, at := range keyBefore.FindAllStringSubmatchIndex(line, -1) {
 		if at[1] < len(line) && SoundsSecret(line[at[2]:at[3]]) && !origin.MatchString(line[at[1]:]) {
 			begins = append(begins, at[1])
