@@ -51,17 +51,8 @@ func ternary(in *exec.Value, args *exec.VarArgs) (*exec.Value, error) {
 }
 
 func split(in *exec.Value, args *exec.VarArgs) (*exec.Value, error) {
-	var separator string
-	var most int
-	err := args.Take(exec.KeywordArgument("sep", exec.AsValue(""), exec.StringArgument(&separator)),
-		exec.KeywordArgument("maxsplit", exec.AsValue(-1), exec.IntArgument(&most)))
-	if most >= 0 {
-		most++
-	}
-	if separator == "" {
-		return exec.AsValue(strings.Fields(in.String())), err
-	}
-	return exec.AsValue(strings.SplitN(in.String(), separator, most)), err
+	parts, err := splitter(false)(in.String(), in, args)
+	return exec.AsValue(parts), err
 }
 
 // pattern takes a regular expression, and a replacement if one is wanted.

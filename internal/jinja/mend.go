@@ -92,15 +92,10 @@ func mendNode(v reflect.Value) {
 
 // methods returns those of Python. The library's return a type of text that is equal to no other text.
 func methods() exec.Methods {
-	mended := map[string]exec.Method[string]{
-		"split": func(_ string, value *exec.Value, args *exec.VarArgs) (any, error) {
-			parts, err := split(value, args)
-			return parts.Interface(), err
-		},
-	}
+	mended := map[string]exec.Method[string]{"split": splitter(false), "rsplit": splitter(true)}
 	for name := range strings.FieldsSeq(`capitalize casefold center endswith find format isalnum isalpha isdigit
 		islower isupper join ljust lower lstrip partition removeprefix removesuffix replace rfind rjust rpartition
-		rsplit rstrip splitlines startswith strip title upper zfill`) {
+		rstrip splitlines startswith strip title upper zfill`) {
 		method, _ := builtins.Methods.Str.Get(name)
 		mended[name] = func(self string, value *exec.Value, args *exec.VarArgs) (any, error) {
 			if name == "replace" && len(args.Args) == 2 {
@@ -122,4 +117,26 @@ func onlyUndefined(e *exec.Evaluator, in *exec.Value, args *exec.VarArgs) *exec.
 	}
 	original, _ := builtins.Filters.Get("default")
 	return original(e, in, args)
+}
+
+// splitter returns split or rsplit. The library's count maxsplit wrongly.
+func splitter(fromRight bool) exec.Method[string] {
+	return func(self string, _ *exec.Value, args *exec.VarArgs) (any, error) {
+		var separator string
+		var most int
+		err := args.Take(exec.KeywordArgument("sep", exec.AsValue(""), exec.StringArgument(&separator)),
+			exec.KeywordArgument("maxsplit", exec.AsValue(-1), exec.IntArgument(&most)))
+		parts := strings.Split(self, separator)
+		if separator == "" {
+			parts, separator = strings.Fields(self), " "
+		}
+		from, to := most, len(parts)
+		if fromRight {
+			from, to = 0, len(parts)-most
+		}
+		if most >= 0 && most < len(parts) {
+			parts = slices.Replace(parts, from, to, strings.Join(parts[from:to], separator))
+		}
+		return parts, err
+	}
 }
