@@ -117,7 +117,7 @@ func (l lister) allRegions(ctx context.Context) ([]string, error) {
 	hurried, cancel := context.WithDeadline(ctx, l.deadline.Add(-ec2Patience/2)) // the regions need time too
 	defer cancel()
 	regions, err := l.roster.Session.Regions(hurried, l.Region)
-	if roster.Outage(err) {
+	if roster.Outage(hurried, err) {
 		l.warn(nil, "", "the regions are those of the last answer: %v", err)
 		return known, nil
 	}
@@ -153,7 +153,7 @@ func (l lister) ask(ctx context.Context, name string, last roster.Answer) ec2Reg
 	switch {
 	case ctx.Err() != nil:
 		return ec2Region{name: name, err: ctx.Err()}
-	case fits && roster.Outage(err):
+	case fits && roster.Outage(hurried, err):
 		l.warn(l.regionAt[name], "", "the hosts in %s are those of EC2's last answer, which is %s old: %v",
 			name, time.Since(last.Asked).Round(time.Second), err)
 		return ec2Region{name: name, Answer: last, stale: true}

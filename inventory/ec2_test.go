@@ -274,6 +274,11 @@ func TestEC2TagsThatFail(t *testing.T) {
 	c := newCloud(t)
 	c.Change("i-3", func(i *awstest.Instance) { i.Tags["pgrun:groups"] = "etcd,postgress" })
 	c.expect(Ask, allThree, `error: aws_ec2.yml:10:...mean "postgres"...db1 (instance i-3, pgrun:groups="etcd,postgress")`)
+	var shown config.Problems
+	inv, _ := c.load(Current)
+	if inv.WarnStrays(&shown); !strings.Contains(fmt.Sprint(shown.Warnings()), `"postgress" of db1 (instance i-3`) {
+		t.Error(shown.Warnings())
+	}
 	c.Change("i-3", func(i *awstest.Instance) { i.Tags["pgrun:groups"] = "database" })
 	c.expect(Ask, allThree, `warning: ...name no group...db1 (instance i-3, pgrun:groups="database")`)
 	c.Change("i-3", func(i *awstest.Instance) { delete(i.Tags, "pgrun:groups") })

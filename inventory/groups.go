@@ -23,7 +23,7 @@ func (i *Inventory) checkGroups(p *config.Problems) {
 				g.name, right, missed.described())
 			i.presume(g, right)
 		case missed != nil && missed.Instance != nil:
-			p.Warn(g.pos, "", "no role uses the group %q of %s (did you mean %q?)", g.name, missed.described(), right+other)
+			i.warnMisnamed(g, p)
 		case missed != nil, other == "" && len(i.of(g)) == 0 && len(g.own) > 0:
 			p.Warn(g.pos, "", "no role uses the group %q (did you mean %q?)", g.name, right+other)
 		}

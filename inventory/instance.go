@@ -57,10 +57,23 @@ func (h *Host) withFacts() *Host {
 	return &shown
 }
 
+// warnMisnamed warns of a group that an instance has in place of one of the roles.
+func (i *Inventory) warnMisnamed(g *group, p *config.Problems) {
+	right := i.nearlyConventional(g.name) + i.calledOtherwise(g.name)
+	if right == "" {
+		return
+	}
+	if h := i.missed(g, right); h != nil && h.Instance != nil {
+		p.Warn(g.pos, "", "no role uses the group %q of %s (did you mean %q?)", g.name, h.described(), right)
+	}
+}
+
 // warnRoleless warns of instances whose tags name no group of the roles.
 func (i *Inventory) warnRoleless(p *config.Problems) {
 	const most = 5
-	hosts := slices.DeleteFunc(slices.Clone(i.Hosts), func(h *Host) bool { return h.Instance == nil || i.InKnownGroup(h) })
+	hosts := slices.DeleteFunc(slices.Clone(i.Hosts), func(h *Host) bool {
+		return h.Instance == nil || i.InKnownGroup(h) || i.Misnamed(h)
+	})
 	if len(hosts) == 0 || i.broken {
 		return
 	}

@@ -80,10 +80,15 @@ func (i *Inventory) named(expression string) ([]*Host, error) {
 		}
 	}
 	hosts = distinct(hosts)
-	if !group && len(hosts) == 0 && !slices.Contains(i.conventional(), expression) {
+	if !group && len(hosts) == 0 && !i.mayLack(expression) {
 		return nil, fmt.Errorf("no host or group is called %q%s", expression, i.instead(expression))
 	}
 	return hosts, nil
+}
+
+// mayLack reports whether it is no mistake that nothing has a name: the roles know it, or a failed cloud may.
+func (i *Inventory) mayLack(name string) bool {
+	return i.dynamic && i.broken || slices.Contains(i.conventional(), name)
 }
 
 // matcher takes a name, a glob, or ~ and a regular expression, which like

@@ -42,6 +42,11 @@ func (l *loader) readSpare(dir varsDir, kind, name string) {
 func (i *Inventory) WarnStrays(p *config.Problems) {
 	i.checkStrays(p, false)
 	i.warnRoleless(p)
+	for _, g := range i.groups {
+		if i.dynamic {
+			i.warnMisnamed(g, p)
+		}
+	}
 	for _, h := range i.Hosts {
 		if i.byName[h.Name] != nil {
 			warnTwins(h, p)

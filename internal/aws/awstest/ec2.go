@@ -237,7 +237,8 @@ func (i Instance) reservation() string {
 	}
 	fields += "<tagSet>"
 	for _, key := range slices.Sorted(maps.Keys(i.Tags)) {
-		fields += "<item><key>" + html.EscapeString(key) + "</key><value>" + html.EscapeString(i.Tags[key]) + "</value></item>"
+		fields += fmt.Sprintf("<item><key>%s</key><value>%s</value></item>",
+			html.EscapeString(key), html.EscapeString(i.Tags[key]))
 	}
 	return fmt.Sprintf("<item><reservationId>r-1</reservationId><ownerId>%s</ownerId><instancesSet><item>"+
 		"<instanceId>%s</instanceId><instanceState><name>%s</name></instanceState><launchTime>%s</launchTime>"+

@@ -130,10 +130,11 @@ func (r Roster) answer(records map[string]Record, gone []Tombstone) Answer {
 }
 
 // Outage reports whether an error is EC2's or the network's, and so none that the user can correct.
-func Outage(err error) bool {
+// ctx is that of the call.
+func Outage(ctx context.Context, err error) bool {
 	if refusal, ok := errors.AsType[*aws.Refusal](err); ok {
 		return refusal.Passing()
 	}
 	_, unanswered := errors.AsType[*aws.Unanswered](err)
-	return unanswered || errors.Is(err, context.DeadlineExceeded)
+	return unanswered || err != nil && ctx.Err() != nil
 }
