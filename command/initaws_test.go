@@ -1,0 +1,73 @@
+package command
+
+import (
+	"bytes"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/aws/awstest"
+	"github.com/pgrun/pgrun/inventory"
+	"github.com/pgrun/pgrun/runner/ssh/openssh"
+)
+
+// launch serves an EC2 that has the instances of a cluster, tagged as examples/aws tags them.
+func launch(t *testing.T, cluster awsCluster) {
+	t.Helper()
+	ec2 := &awstest.EC2{}
+	awstest.Serve(t, ec2)
+	for r, region := range cluster.Regions {
+		for i, instance := range region.Instances {
+			ec2.Put(awstest.Instance{
+				ID: fmt.Sprintf("i-%d%d", r, i), Region: region.Name, Address: fmt.Sprintf("10.%d.0.%d", 10*(r+1), 10+i),
+				Tags: map[string]string{
+					"Name": instance.Name, "pgrun:cluster": cluster.Name, "pgrun:groups": strings.Join(instance.Groups, ","),
+				},
+			})
+		}
+	}
+}
+
+func TestInventoryOfInitForAWSHasNoProblems(t *testing.T) {
+	for _, regions := range []string{"eu-west-1", "eu-west-1,eu-central-1", threeRegions} {
+		t.Run(regions, func(t *testing.T) {
+			folder, cluster := awsFolder(t, regions)
+			launch(t, cluster)
+			var stderr bytes.Buffer
+			check := exec.Command("pgrun", "site.yml", "-i", "inventory", "--syntax-check")
+			check.Dir, check.Stderr = folder, &stderr
+			if err := check.Run(); err != nil {
+				t.Error(err)
+			}
+			if stderr.Len() > 0 {
+				t.Error(&stderr)
+			}
+		})
+	}
+}
+
+func TestPushesGoThroughSessionManagerOfTheInstancesRegion(t *testing.T) {
+	folder, cluster := awsFolder(t, threeRegions)
+	launch(t, cluster)
+	problems := &config.Problems{}
+	inv := inventory.LoadBeside(folder, []string{filepath.Join(folder, "inventory")}, nil, problems)
+	var commands []string
+	for _, h := range inv.Hosts {
+		target, err := openssh.Resolver{}.Resolve(inv.Connection(h, problems), h.Name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		commands = append(commands, h.Name+": "+target.Command)
+	}
+	if err := problems.Err(); err != nil {
+		t.Fatal(err)
+	}
+	const want = "db4: aws ssm start-session --region eu-central-1 --target i-11 " +
+		"--document-name AWS-StartSSHSession --parameters portNumber=22"
+	if got := strings.Join(commands, "\n"); !strings.Contains(got, want) {
+		t.Errorf("no %q in\n%s", want, got)
+	}
+}
