@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,6 +24,17 @@ import (
 
 //go:embed Dockerfile
 var dockerfile []byte
+
+//go:embed aws.Dockerfile
+var awsStages []byte
+
+// recipe returns the Dockerfile that has a stage.
+func recipe(stage string) []byte {
+	if bytes.Contains(awsStages, []byte(" AS "+stage+"\n")) {
+		return slices.Concat(dockerfile, awsStages)
+	}
+	return dockerfile
+}
 
 // archiveKeys are those that Debian's archive is signed with, from its package debian-archive-keyring.
 const archiveKeys = "/usr/share/keyrings/debian-archive-keyring.gpg"
@@ -40,7 +52,7 @@ func Releases() map[string]string {
 // very Dockerfile.
 func Make(ctx context.Context, stage, release string) (string, error) {
 	name := "pgrun-lab-" + stage + ":" + release
-	digest := sha256.Sum256(dockerfile)
+	digest := sha256.Sum256(recipe(stage))
 	want := hex.EncodeToString(digest[:])
 	if there(ctx, name, want) {
 		return name, nil
@@ -56,7 +68,7 @@ func Make(ctx context.Context, stage, release string) (string, error) {
 	if err := base(ctx, release); err != nil {
 		return "", err
 	}
-	_, err = docker.Run(ctx, bytes.NewReader(dockerfile), "docker", "build", "--target", stage, "--tag", name,
+	_, err = docker.Run(ctx, bytes.NewReader(recipe(stage)), "docker", "build", "--target", stage, "--tag", name,
 		"--build-arg", "RELEASE="+release, "--build-arg", "POSTGRES="+Releases()[release], "--label", label+"="+want, "-")
 	if err != nil {
 		return "", fmt.Errorf("building %s: %w", name, err)

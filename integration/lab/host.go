@@ -1,7 +1,6 @@
 package lab
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -24,15 +23,17 @@ type Host struct {
 	Address netip.Addr
 	lab     string
 	keys    []string // its public host keys, as known_hosts has them
+	id      string   // tells it from hosts of the same name
 }
 
 // Container is the name that docker knows the host by.
-func (h *Host) Container() string { return "pgrun-" + h.lab + "-" + h.Name }
+func (h *Host) Container() string { return "pgrun-" + h.lab + "-" + h.Name + h.id }
 
 // system is what hosts are made of: an image, and volumes with some of its folders.
 type system struct {
 	image   string
 	volumes map[string]string
+	Extras
 }
 
 // ownFolders gives a host the image's packages and data below its own changes to them, which land on the machine's file system. All
@@ -41,7 +42,7 @@ const ownFolders = `for folder in usr var/lib; do
   mkdir -p /own/$folder /own/work/$folder
   mount -t overlay -o lowerdir=/image/$folder,upperdir=/own/$folder,workdir=/own/work/$folder $folder /$folder
 done
-exec /lab-init`
+`
 
 // boot creates the container, starts it and waits for a login.
 func (h *Host) boot(ctx context.Context, from system, key *key) error {
@@ -61,18 +62,16 @@ func (h *Host) create(ctx context.Context, from system, key *key) error {
 		Started: true,
 		Logger:  quiet{},
 		ContainerRequest: testcontainers.ContainerRequest{
-			Image:    from.image,
-			Cmd:      []string{"sh", "-ec", ownFolders, "init"},
-			Name:     h.Container(),
-			Networks: []string{networkName(h.lab)},
-			Env:      map[string]string{"container": "docker"},
-			Tmpfs:    map[string]string{"/run": "exec", "/run/lock": "", "/tmp": "exec"},
-			Labels:   map[string]string{label: h.lab, label + ".host": h.Name, label + ".address": h.Address.String()},
-			Files: []testcontainers.ContainerFile{
-				{Reader: bytes.NewReader(key.authorized), ContainerFilePath: "/home/admin/.ssh/authorized_keys", FileMode: 0o644},
-			},
+			Image:              from.image,
+			Cmd:                []string{"sh", "-ec", ownFolders + from.Boot + "\nexec /lab-init", "init"},
+			Name:               h.Container(),
+			Networks:           []string{networkName(h.lab)},
+			Env:                from.environment(),
+			Tmpfs:              map[string]string{"/run": "exec", "/run/lock": "", "/tmp": "exec"},
+			Labels:             map[string]string{label: h.lab, label + ".host": h.Name, label + ".address": h.Address.String()},
+			Files:              from.files(key),
 			ConfigModifier:     func(c *container.Config) { c.Hostname, c.StopSignal = h.Name, "SIGRTMIN+3" },
-			HostConfigModifier: func(c *container.HostConfig) { machine(c, from) },
+			HostConfigModifier: func(c *container.HostConfig) { machine(c, from); from.attach(c, h.lab) },
 			EndpointSettingsModifier: func(settings map[string]*network.EndpointSettings) {
 				settings[networkName(h.lab)].IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: h.Address}
 			},
@@ -95,12 +94,14 @@ func machine(c *container.HostConfig, from system) {
 }
 
 // await returns when systemd has settled and a login with the lab's key works. It learns the host's keys on the way.
-func (h *Host) await(ctx context.Context, key *key) error {
+func (h *Host) await(ctx context.Context, key *key) error { return until(ctx, key, h.ready) }
+
+func until(ctx context.Context, key *key, ready func(context.Context, *key) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute) // many hosts may boot at once
 	defer cancel()
 	var last error
 	for {
-		if last = h.ready(ctx, key); last == nil {
+		if last = ready(ctx, key); last == nil {
 			return nil
 		}
 		select {
@@ -115,6 +116,10 @@ func (h *Host) ready(ctx context.Context, key *key) error {
 	if out, err := h.Exec(ctx, "systemctl", "is-system-running"); err != nil {
 		return fmt.Errorf("systemd: %s: %w", strings.TrimSpace(out), err)
 	}
+	return h.login(ctx, key)
+}
+
+func (h *Host) login(ctx context.Context, key *key) error {
 	out, err := h.Exec(ctx, "sh", "-c", "cat /etc/ssh/ssh_host_*_key.pub")
 	if err != nil {
 		return err

@@ -18,12 +18,10 @@ var files embed.FS
 
 // write leaves in the folder what a pgrun command needs: inventory.yml, known_hosts and secrets.
 func (l *Lab) write() error {
-	var known strings.Builder
 	for _, h := range l.Hosts {
-		known.WriteString(h.knownHosts())
-	}
-	if err := os.WriteFile(filepath.Join(l.Dir, "known_hosts"), []byte(known.String()), 0o600); err != nil {
-		return err
+		if err := l.know(h); err != nil {
+			return err
+		}
 	}
 	for _, name := range []string{"superuser", "replication", "rewind", "restapi", "app", "haproxy"} {
 		if err := os.WriteFile(filepath.Join(l.Dir, "secrets", name), []byte(rand.Text()+"\n"), 0o600); err != nil {

@@ -37,6 +37,7 @@ type Config struct {
 	Older   bool         // knowing older versions only, until Publish
 	Subnet  netip.Prefix // a free 10.89.x.0/24
 	Hosts   []string     // db*: etcd and postgres; lb*: balancers; others belong to no group
+	Extras               // of those hosts
 }
 
 // Lab is a running lab.
@@ -66,6 +67,8 @@ func (c Config) complete() Config {
 // stage is that of the Dockerfile which the hosts are made of.
 func (c Config) stage() string {
 	switch {
+	case c.Stage != "":
+		return c.Stage
 	case c.Bare:
 		return "bare"
 	case c.Ready:
@@ -107,7 +110,7 @@ func Up(ctx context.Context, config Config) (*Lab, error) {
 		return nil, err
 	}
 	l := &Lab{Config: config}
-	if err := l.start(ctx, system{name, volumes}); err != nil {
+	if err := l.start(ctx, system{name, volumes, config.Extras}); err != nil {
 		return nil, errors.Join(err, remove(context.WithoutCancel(ctx), config.Name))
 	}
 	return l, nil

@@ -19,6 +19,15 @@ func remove(ctx context.Context, name string) error {
 			return err
 		}
 	}
+	volumes, err := docker.Command(ctx, "volume", "ls", "--quiet", "--filter", filter)
+	if err != nil {
+		return err
+	}
+	if volumes := strings.Fields(volumes); len(volumes) > 0 {
+		if _, err := docker.Command(ctx, append([]string{"volume", "rm"}, volumes...)...); err != nil {
+			return err
+		}
+	}
 	networks, err := docker.Command(ctx, "network", "ls", "--quiet", "--filter", filter)
 	if err != nil {
 		return err

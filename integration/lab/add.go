@@ -1,0 +1,103 @@
+package lab
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/pgrun/pgrun/integration/docker"
+	"github.com/pgrun/pgrun/integration/image"
+	"github.com/testcontainers/testcontainers-go"
+)
+
+// Extras are what a host has beyond the usual.
+type Extras struct {
+	Stage   string            // of the Dockerfile
+	Files   map[string]string // there before the first boot, by path; not below image.Folders
+	Env     map[string]string // of what Exec runs
+	Boot    string            // shell commands before systemd starts, at every boot
+	Disk    string            // names a volume at /disk, which lasts as long as the lab
+	Devices []string          // of this machine
+}
+
+func (e Extras) environment() map[string]string {
+	env := map[string]string{"container": "docker"}
+	maps.Copy(env, e.Env)
+	return env
+}
+
+func (e Extras) files(key *key) []testcontainers.ContainerFile {
+	files := []testcontainers.ContainerFile{
+		{Reader: bytes.NewReader(key.authorized), ContainerFilePath: "/home/admin/.ssh/authorized_keys", FileMode: 0o644},
+	}
+	for path, text := range e.Files {
+		files = append(files,
+			testcontainers.ContainerFile{Reader: strings.NewReader(text), ContainerFilePath: path, FileMode: 0o644})
+	}
+	return files
+}
+
+func (e Extras) attach(c *container.HostConfig, lab string) {
+	for _, path := range e.Devices {
+		c.Devices = append(c.Devices,
+			container.DeviceMapping{PathOnHost: path, PathInContainer: path, CgroupPermissions: "rw"})
+	}
+	if e.Disk != "" {
+		c.Mounts = append(c.Mounts, mount.Mount{
+			Type: mount.TypeVolume, Source: "pgrun-" + lab + "-" + e.Disk, Target: "/disk",
+			VolumeOptions: &mount.VolumeOptions{Labels: map[string]string{label: lab}},
+		})
+	}
+}
+
+// Add boots one more host, which may have the name of another. It returns when a login works, which may be long before
+// the boot ends. Down removes the host, but Hosts does not list it.
+func (l *Lab) Add(ctx context.Context, name string, address netip.Addr, extras Extras) (*Host, error) {
+	from, err := image.Make(ctx, extras.Stage, l.Release)
+	if err != nil {
+		return nil, err
+	}
+	volumes, err := image.Volumes(ctx, from)
+	if err != nil {
+		return nil, err
+	}
+	key, err := readKey(filepath.Join(l.Dir, "key"))
+	if err != nil {
+		return nil, err
+	}
+	h := &Host{Name: name, Address: address, lab: l.Name, id: fmt.Sprintf("-%d", address.As4()[3])}
+	if err := h.create(ctx, system{from, volumes, extras}, key); err != nil {
+		return nil, err
+	}
+	if err := until(ctx, key, h.login); err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return h, l.know(h)
+}
+
+// know adds a host's keys to known_hosts.
+func (l *Lab) know(h *Host) error {
+	f, err := os.OpenFile(filepath.Join(l.Dir, "known_hosts"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteString(h.knownHosts())
+	return errors.Join(err, f.Close())
+}
+
+// PowerOn boots a killed host, and waits for nothing.
+func (h *Host) PowerOn(ctx context.Context) error { return h.do(ctx, "start") }
+
+// Remove ends a host for good. Only its Disk stays.
+func (h *Host) Remove(ctx context.Context) error {
+	_, err := docker.Command(ctx, "rm", "--force", "--volumes", h.Container())
+	return err
+}
