@@ -1,4 +1,4 @@
-# make build | release | demo | demo-down | unit | test | test-all | bench | lint | vuln | generate
+# make build | release | demo | demo-down | demo-aws | demo-aws-down | unit | test | test-all | bench | lint | vuln | generate
 
 GO      ?= go
 VULN    := golang.org/x/vuln/cmd/govulncheck@v1.1.4
@@ -28,7 +28,7 @@ export CGO_ENABLED := 0
 export GOFLAGS     := $(shell $(GO) env GOFLAGS) -trimpath
 
 .PHONY: build release demo demo-down unit race test test-all bench lint linter vet api vuln generate
-.PHONY: docker image images cc checks
+.PHONY: demo-aws demo-aws-down docker image images cc checks
 
 build: bin/pgrun
 
@@ -56,9 +56,21 @@ demo: docker
 	bin/pgrun status -i .lab/inventory.yml
 	bin/pgrun connect -i .lab/inventory.yml
 
-demo-down: $(LAB)
+demo-down: demo-aws-down
 	$(LAB) down
 	rm -rf .lab
+
+# Seven instances in three regions of the lab's AWS get user data and nothing else; then they meet faults. The scenario
+# is a test's, and its cluster stays.
+demo-aws: docker bin/pgrun demo-aws-down
+	PGRUN_DEMO="$(CURDIR)/.lab/aws" $(GO) test -v -count 1 -timeout 1h -tags integration \
+	  -run '^TestTwoRegions$$' ./integration
+	@echo "The cluster runs until make demo-aws-down. To look at it:"
+	@echo "  (cd .lab/aws && . ./env && ../../bin/pgrun status -i inventory)"
+
+demo-aws-down: $(LAB)
+	$(LAB) -name demo-aws down
+	rm -rf .lab/aws
 
 $(LAB): $(shell find integration/cmd/lab integration/lab integration/image integration/docker -type f)
 	$(GO) build -o $@ ./integration/cmd/lab
@@ -68,6 +80,8 @@ image:
 
 images: image
 	$(GO) run ./integration/cmd/image installed trixie
+	$(GO) run ./integration/cmd/image instance trixie
+	$(GO) run ./integration/cmd/image aws trixie
 
 # The unit tests alone: no root, no docker, and Go's cache makes a second run quick.
 unit:
