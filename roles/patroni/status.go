@@ -34,6 +34,7 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 		return status, fmt.Errorf("%w: look at `journalctl -u patroni`", err)
 	}
 	gate, snapshot := r.inspect(ctx, o.Reader, o.View)
+	snapshot.FreshenLags()
 	member, known := snapshot.Clusters[o.Host.Name].Member(o.Host.Name)
 	status.Add("role", shownRole(node, member))
 	status.Add("state", stateOf(node, member))
@@ -47,6 +48,7 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 		status.Add("restart due", strings.Join(append([]string{"yes"}, sortedNames(node.Reason)...), " "))
 	}
 	status.Add("tags", strings.Join(tagsOn(node), " "))
+	status.Notes = misplaced(o.View, snapshot.Clusters[o.Host.Name])
 	status.Faults = slices.Concat(status.Faults, gate.Faults(snapshot), health.Versions(snapshot))
 	excused, err := r.delayStatus(ctx, o, node, member.Streams(snapshot.Senders()), &status)
 	if err != nil {
