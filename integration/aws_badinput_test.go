@@ -23,7 +23,7 @@ func TestEC2BadInput(t *testing.T) {
 	a.userData = a.publish(t)
 	must(t, a.Put(t.Context(), bootBucket, "pgrun", []byte("#!/bin/sh\ntouch /ran\n")))
 	for name, groups := range map[string]string{"db2": server, "db3": server, "lb1": "balancers", "lb2": "balancers"} {
-		a.list(t, a.spec(name, ireland, groups))
+		a.members[name] = a.list(t, a.spec(name, ireland, groups))
 	}
 	a.launch(t, a.spec("db1", ireland, server))
 	for _, step := range []struct {
@@ -106,8 +106,11 @@ func twoWithOneName(t *testing.T, a *account) {
 }
 
 func tagsNameNoGroup(t *testing.T, a *account) {
-	a.listing(t, a.spec("db4", ireland, "postgress"))
-	a.refused(t).says(t, "db4").says(t, "postgress")
+	misspelled := *a.members["lb2"]
+	misspelled.Groups = "balancer"
+	must(t, a.Tag(t.Context(), &misspelled))
+	t.Cleanup(func() { must(t, a.Tag(context.Background(), a.members["lb2"])) })
+	a.refused(t).says(t, "the tags name no group").says(t, "lb2").says(t, "1 of 2 hosts in the group balancers")
 }
 
 func userDataTooLarge(t *testing.T, a *account) {
