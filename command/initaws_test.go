@@ -3,6 +3,8 @@ package command
 import (
 	"bytes"
 	"fmt"
+	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -46,6 +48,27 @@ func TestInventoryOfInitForAWSHasNoProblems(t *testing.T) {
 				t.Error(&stderr)
 			}
 		})
+	}
+}
+
+func TestInventoryOfInitFitsIntoUserData(t *testing.T) {
+	folder, _ := awsFolder(t, threeRegions)
+	awstest.Serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("AWS was asked") }))
+	pack := exec.Command("pgrun", "user-data", "-i", "inventory", "--binary", "s3://boot/pgrun-linux-{arch}",
+		"--updates", "s3://boot/inventory.tar.gz", "--archive", "inventory.tar.gz")
+	pack.Dir, pack.Stderr = folder, t.Output()
+	text, err := pack.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(folder, "user-data.yml"), text, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	merged := openTofu(t, folder).value("local.cloud_config").GetAttr("lb1").GoString()
+	for _, want := range []string{"/usr/local/sbin/pgrun-build", "enable pgrun-build.service", "install-agents"} {
+		if !strings.Contains(merged, want) {
+			t.Errorf("user_data.tf has lost %s", want)
+		}
 	}
 }
 

@@ -110,16 +110,6 @@ func TestOpenTofuRefusesAnInventoryThatDisagrees(t *testing.T) {
 	}
 }
 
-func TestUserDataKeepsThePartOfPgrun(t *testing.T) {
-	folder, _ := awsFolder(t, "eu-west-1")
-	merged := openTofu(t, folder).value("local.cloud_config").GetAttr("lb1").GoString()
-	for _, want := range []string{`"/etc/pgrun/x"`, `"start"`, "install-agents"} {
-		if !strings.Contains(merged, want) {
-			t.Errorf("no %s in %s", want, merged)
-		}
-	}
-}
-
 // staticHosts loads the inventory of init with hosts of a file in place of those of EC2.
 func staticHosts(t *testing.T, folder string, cluster awsCluster, problems *config.Problems) *inventory.Inventory {
 	t.Helper()
