@@ -68,7 +68,7 @@ func fixedValues(name string) []string {
 	case "arch":
 		return []string{"amd64", "arm64"}
 	case "topology":
-		return playbooks.Examples()
+		return append(playbooks.Examples(), awsTopology)
 	case "kill":
 		return []string{service.Leader, service.Replica, service.Balancer, service.Etcd}
 	case "type":

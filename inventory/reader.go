@@ -139,6 +139,9 @@ func (r reader) args(name string) []string {
 	if err != nil {
 		r.problem(n, name, "%v", err)
 	}
+	if fault := r.inv.Files.FaultOfSSHOptions(n, words); fault != "" {
+		r.problem(n, name, "%s", fault)
+	}
 	return words
 }
 
