@@ -40,6 +40,7 @@ func (r *Role) validatePreferredSite(v *runner.View) {
 	site, all := r.PreferredSite, Sites(v, "")
 	switch {
 	case site == "" || slices.Contains(Sites(v, "postgres"), site):
+	case r.Expected.Missing(v.Size) != "": // its hosts may be the lost ones, and status and switchover must work then
 	case len(all) == 0:
 		v.Problem("preferred_site", "has no meaning while no host has a site: write cluster.site for each host")
 	case slices.Contains(all, site):

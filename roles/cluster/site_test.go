@@ -21,6 +21,7 @@ func TestValidateSites(t *testing.T) {
 		"no name":   {sites: three, section: "site: a b", want: `site: "a b" cannot name a site`},
 		"no sites":  {section: "preferred_site: milan", want: "preferred_site: has no meaning while no host has a site"},
 		"witness":   {sites: three, section: "preferred_site: dublin", want: "preferred_site: the site dublin has no host"},
+		"lost":      {sites: three, section: "{preferred_site: oslo, expected: {postgres: 4}}"},
 		"misspelt": {
 			sites: three, section: "preferred_site: milano",
 			want: `preferred_site: no host of the cluster is at the site "milano" (did you mean "milan"?)`,
