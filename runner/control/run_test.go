@@ -196,6 +196,7 @@ func (l *lab) registry() runner.Registry {
 type clusterSection struct {
 	Name     string `yaml:"name"`
 	Restarts string `yaml:"restarts"`
+	Site     string `yaml:"site"`
 }
 
 func (c *clusterSection) PostponesRestarts() bool { return c.Restarts == "postpone" }

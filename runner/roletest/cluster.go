@@ -41,6 +41,7 @@ type Host struct {
 	Address  string
 	Groups   []string
 	GuestOf  string            // see runner.Peer
+	Site     string            // see runner.Peer
 	Instance string            // see runner.Peer
 	Former   []netip.Addr      // see runner.Peer
 	Sections map[string]string // YAML by role; other roles have their defaults
@@ -194,7 +195,7 @@ func (c Cluster) peer(t testing.TB, h Host, told bool) runner.Peer {
 		t.Fatalf("address of %s: %v", h.Name, err)
 	}
 	peer := runner.Peer{Name: h.Name, Address: address, Groups: h.Groups, GuestOf: h.GuestOf}
-	peer.Instance, peer.Former = h.Instance, h.Former
+	peer.Site, peer.Instance, peer.Former = h.Site, h.Instance, h.Former
 	if !told {
 		return peer
 	}

@@ -34,6 +34,11 @@ func (s *session) show(ctx context.Context, a wire.Action, action runner.Action,
 		event.Step, event.Why = fact.Name, fact.Value
 		s.engine.Tell(event)
 	}
+	for _, note := range status.Notes {
+		s.engine.Tell(runner.Event{
+			Event: runner.EventNote, Role: a.Role, Action: a.Name, Step: note.Subject, Why: note.Text, Figures: note.Figures,
+		})
+	}
 	event.Step, event.State = "", runner.Failed
 	for i, fault := range slices.Concat(status.Causes, status.Faults) {
 		event.Why, event.Cause = fault, i < len(status.Causes)
