@@ -66,7 +66,7 @@ demo-aws: docker bin/pgrun demo-aws-down
 	PGRUN_DEMO="$(CURDIR)/.lab/aws" $(GO) test -v -count 1 -timeout 1h -tags integration \
 	  -run '^TestTwoRegions$$' ./integration
 	@echo "The cluster runs until make demo-aws-down. To look at it:"
-	@echo "  (cd .lab/aws && . ./env && ../../bin/pgrun status -i inventory)"
+	@echo '  env -i $$(cat .lab/aws/env) bin/pgrun status -i .lab/aws/inventory'
 
 demo-aws-down: $(LAB)
 	$(LAB) -name demo-aws down

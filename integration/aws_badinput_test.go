@@ -52,9 +52,7 @@ const appParameter = "/pgrun/" + awsCluster + "/app"
 // refused runs site.yml, which must end before it contacts a host.
 func (a *account) refused(t *testing.T) result {
 	t.Helper()
-	r := a.pgrun(t, "site.yml", "-i", "inventory").want(t, wrongInput)
-	t.Log(r.stderr)
-	return r
+	return a.pgrun(t, "site.yml", "-i", "inventory").want(t, wrongInput)
 }
 
 // denying takes a right from everybody until the test ends.
@@ -106,11 +104,13 @@ func twoWithOneName(t *testing.T, a *account) {
 }
 
 func tagsNameNoGroup(t *testing.T, a *account) {
-	misspelled := *a.members["lb2"]
-	misspelled.Groups = "balancer"
-	must(t, a.Tag(t.Context(), &misspelled))
 	t.Cleanup(func() { must(t, a.Tag(context.Background(), a.members["lb2"])) })
-	a.refused(t).says(t, "the tags name no group").says(t, "lb2").says(t, "1 of 2 hosts in the group balancers")
+	for tag, cause := range map[string]string{"balancer": `did you mean "balancers"`, "web": "the tags name no group"} {
+		wrong := *a.members["lb2"]
+		wrong.Groups = tag
+		must(t, a.Tag(t.Context(), &wrong))
+		a.refused(t).says(t, cause).says(t, wrong.ID).says(t, `pgrun:groups="`+tag+`"`)
+	}
 }
 
 func userDataTooLarge(t *testing.T, a *account) {

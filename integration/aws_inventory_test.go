@@ -43,8 +43,12 @@ func TestEC2Inventory(t *testing.T) {
 		}
 	})
 	t.Run("the last answer in an outage", func(t *testing.T) {
-		r, _ := lists(t, front.Faults{Outage: true})
-		r.says(t, "Unavailable")
+		before := a.pgrun(t, "inventory", "-i", "compared", "--graph").want(t, 0).says(t, "db3")
+		must(t, a.Inject(t.Context(), front.Faults{Outage: true}))
+		r := a.pgrun(t, "inventory", "-i", "compared", "--graph").want(t, 0).says(t, "Unavailable")
+		if r.stdout != before.stdout {
+			t.Errorf("it was\n%s\nand is\n%s", before.stdout, r.stdout)
+		}
 	})
 	t.Run("status in an outage", func(t *testing.T) { statusInAnOutage(t, a) })
 }

@@ -61,7 +61,7 @@ func distance(t *testing.T, a *account, near, far *cloud.Instance) {
 		if err != nil {
 			return err
 		}
-		t.Logf("measured: a round trip takes %s ms", strings.TrimSpace(out))
+		t.Logf("measured: a connection takes %s ms", strings.TrimSpace(out))
 		if ms, _ := strconv.ParseInt(strings.TrimSpace(out), 10, 64); ms < 2*cloud.Delay.Milliseconds() {
 			t.Error("that is less than twice the delay")
 		}

@@ -54,8 +54,7 @@ func openAccount(t *testing.T, config cloud.Config) *account {
 		}
 		must(t, c.Lab.Down(context.Background()))
 	})
-	write(t, filepath.Join(c.Lab.Dir, "env"),
-		"unset AWS_PROFILE AWS_SESSION_TOKEN\nexport "+strings.Join(c.Operator(), " ")+"\n")
+	write(t, filepath.Join(c.Lab.Dir, "env"), strings.Join(append(c.Operator(), "HOME="+c.Home()), "\n")+"\n")
 	return a
 }
 

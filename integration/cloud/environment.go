@@ -35,14 +35,16 @@ func (c *Cloud) Operator() []string {
 		"AWS_REGION="+c.Regions[0])
 }
 
+// Home is that operator's home folder.
+func (c *Cloud) Home() string { return filepath.Join(c.Lab.Dir, "home") }
+
 // Environment returns the whole environment for a process of that operator on this machine. Of the user's it has only
 // PATH, and its home is in the lab's folder, so ~/.aws is not the user's.
 func (c *Cloud) Environment() ([]string, error) {
-	home := filepath.Join(c.Lab.Dir, "home")
-	if err := os.MkdirAll(home, 0o700); err != nil {
+	if err := os.MkdirAll(c.Home(), 0o700); err != nil {
 		return nil, err
 	}
-	env := append(c.Operator(), "PATH="+os.Getenv("PATH"), "HOME="+home, "NO_COLOR=1")
+	env := append(c.Operator(), "PATH="+os.Getenv("PATH"), "HOME="+c.Home(), "NO_COLOR=1")
 	return env, confined(env, c.Lab.Subnet)
 }
 
