@@ -22,6 +22,10 @@ func TestSelfConfiguring(t *testing.T) {
 	a := openAccount(t, cloud.Config{Name: "self", Regions: []string{ireland}})
 	a.describe(t)
 	must(t, a.Inventory().Set(cloud.ClusterVars, "cluster.expected.balancers", "1"))
+	// A pooler on a database host leads to that host only, so clients take HAProxy's port.
+	must(t, a.Inventory().Set(cloud.Source, "groups", ""))
+	must(t, a.Inventory().Set(cloud.ServiceVars, "pgbouncer", ""))
+	a.port = 5000
 	a.userData = a.publish(t)
 	a.hasNoSecrets(t)
 

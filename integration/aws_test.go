@@ -32,6 +32,7 @@ const (
 type account struct {
 	*cloud.Cloud
 	userData string
+	port     int                        // of clients, on a balancer
 	members  map[string]*cloud.Instance // the cluster's, by name
 }
 
@@ -44,7 +45,7 @@ func openAccount(t *testing.T, config cloud.Config) *account {
 	}
 	c, err := cloud.Up(t.Context(), config)
 	must(t, err)
-	a := &account{Cloud: c, members: map[string]*cloud.Instance{}}
+	a := &account{Cloud: c, port: 6432, members: map[string]*cloud.Instance{}}
 	t.Cleanup(func() {
 		if t.Failed() {
 			a.showLogs(t)
@@ -143,13 +144,13 @@ func (a *account) cluster(regions ...string) *cluster {
 	return &cluster{l}
 }
 
-// through is a balancer's pooled port, where the NLB of its region leads.
+// through is a balancer, where the NLB of its region leads.
 func (a *account) through(t *testing.T, balancer string) client.Endpoint {
 	t.Helper()
 	password, err := a.Lab.Secret("app")
 	must(t, err)
 	return client.Endpoint{
-		Host: a.members[balancer].Address.String(), Port: 6432, User: "app", Password: password, Database: "app",
+		Host: a.members[balancer].Address.String(), Port: a.port, User: "app", Password: password, Database: "app",
 	}
 }
 

@@ -27,7 +27,8 @@ type Inventory string
 // Inventory is the one in the lab's folder.
 func (c *Cloud) Inventory() Inventory { return Inventory(filepath.Join(c.Lab.Dir, "inventory")) }
 
-// Adapt makes the inventory fit the lab: Debian's packages, plain SSH in place of Session Manager, and no backups.
+// Adapt makes the inventory fit the lab: Debian's packages, plain SSH in place of Session Manager, the lab's metadata
+// service, and no backups.
 func (c *Cloud) Adapt() error {
 	i := c.Inventory()
 	return errors.Join(
@@ -37,6 +38,7 @@ func (c *Cloud) Adapt() error {
 		i.Set(ServiceVars, "ansible_ssh_private_key_file", filepath.Join(c.Lab.Dir, "key")),
 		i.Set(ServiceVars, "ansible_ssh_common_args", "-o UserKnownHostsFile="+filepath.Join(c.Lab.Dir, "known_hosts")),
 		i.Set(ServiceVars, "apt_repo", "{source: distribution}"),
+		i.Set(ServiceVars, "imds.endpoint", c.Metadata()),
 		i.Set(ServiceVars, "pgbackrest", ""),
 		i.Check(),
 	)
