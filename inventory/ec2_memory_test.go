@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -107,6 +108,25 @@ func TestEC2EndIsFoundByID(t *testing.T) {
 			c.expect(Ask, "db1=i-4[10.0.0.1] db2=i-2 lb1=i-1")
 		}
 	}
+}
+
+// An operator's machine may not ask in the hour in which EC2 shows a terminated instance.
+func TestEC2EmptyAnswerForAnInstanceLongGone(t *testing.T) {
+	c := newCloud(t)
+	c.Tacit = true
+	c.expect(Ask, allThree)
+	c.Purge("i-3")
+	c.expect(Ask, allThree, "warning: ...db1 (instance i-3)...the answer is empty")
+	kept, _ := filepath.Glob(os.Getenv("XDG_CACHE_HOME") + "/pgrun/*")
+	for _, path := range kept {
+		text, _ := os.ReadFile(path)
+		text = regexp.MustCompile(`"Seen":"\d+`).ReplaceAll(text, []byte(`"Seen":"2020`))
+		if err := os.WriteFile(path, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.Put(tagged("i-4", "db1", "10.0.0.4", "etcd,postgres"))
+	c.expect(Ask, "db1=i-4[10.0.0.1] db2=i-2 lb1=i-1")
 }
 
 func TestEC2LastAnswer(t *testing.T) {

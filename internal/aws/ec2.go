@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"net/netip"
 	"net/url"
@@ -67,10 +68,13 @@ func (s *Session) Instance(ctx context.Context, region, id string) (Instance, er
 	}
 	at := slices.IndexFunc(found, func(i Instance) bool { return i.ID == id })
 	if at < 0 {
-		return Instance{}, fmt.Errorf("the answer for %s is empty", id)
+		return Instance{}, fmt.Errorf("%w for %s", ErrEmpty, id)
 	}
 	return found[at], nil
 }
+
+// ErrEmpty is how EC2 answers, in place of NoInstance, for a while after it has stopped showing a terminated instance.
+var ErrEmpty = errors.New("the answer is empty")
 
 // NoInstance is the code for an ID that EC2 does not know yet, or no longer.
 const NoInstance = "InvalidInstanceID.NotFound"

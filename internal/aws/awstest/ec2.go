@@ -44,6 +44,8 @@ type Fault struct {
 type EC2 struct {
 	// Paged gives each instance a page of its own, after an empty one.
 	Paged bool
+	// Tacit answers for an unknown ID with an empty list, in place of an error.
+	Tacit bool
 
 	mu        sync.Mutex
 	instances []Instance
@@ -193,7 +195,7 @@ func (e *EC2) describe(w http.ResponseWriter, region string, form url.Values) {
 			items = append(items, i.reservation())
 		}
 	}
-	if id != "" && len(items) == 0 {
+	if id != "" && len(items) == 0 && !e.Tacit {
 		refuse(w, http.StatusBadRequest, "InvalidInstanceID.NotFound")
 		return
 	}

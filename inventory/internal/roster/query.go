@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"time"
 
 	"github.com/pgrun/pgrun/internal/aws"
 )
@@ -24,6 +25,8 @@ type Record struct {
 	aws.Instance
 	Listed bool   // it is in the inventory
 	Absent string // why EC2 no longer lists it, if it is listed from an earlier answer
+	// Seen is when EC2 last showed an absent instance.
+	Seen time.Time `json:",omitzero"`
 }
 
 // ask returns the instances by their IDs. EC2 is not told the states, so that stopped and terminated ones are seen.

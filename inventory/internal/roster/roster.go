@@ -60,6 +60,7 @@ func (r Roster) Next(ctx context.Context, region string, last Answer) (Answer, e
 	for _, old := range last.Records {
 		now, seen := records[old.ID]
 		if r.dropsOut(old, now) {
+			old.Seen = cmp.Or(old.Seen, last.Asked)
 			now = r.follow(ctx, region, old, now)
 			if !r.Fits(last) { // the user has chosen otherwise; a namesake in another state still counts
 				now.Listed, now.Absent = false, ""
@@ -85,7 +86,7 @@ func (r Roster) dropsOut(old, now Record) bool {
 // follow finds out what has become of an instance. It returns its last record, with the present state.
 func (r Roster) follow(ctx context.Context, region string, old, now Record) Record {
 	if now.ID != "" {
-		old.State, old.Absent = now.State, "it is "+now.State
+		old.State, old.Absent, old.Seen = now.State, "it is "+now.State, time.Now()
 		if now.Listed {
 			old.Absent = "it has lost its name"
 		}
@@ -94,6 +95,9 @@ func (r Roster) follow(ctx context.Context, region string, old, now Record) Reco
 	switch found, err := r.Session.Instance(ctx, region, old.ID); {
 	case err == nil:
 		old.State, old.Absent = found.State, "it is "+found.State+", and the filters do not choose it"
+		old.Seen = time.Now()
+	case errors.Is(err, aws.ErrEmpty) && time.Since(old.Seen) > purgedAfter:
+		old.State = aws.Terminated
 	case aws.Code(err) != aws.NoInstance:
 		old.Absent = "its state is unknown: " + err.Error()
 	case !old.Launched.IsZero() && time.Since(old.Launched) > purgedAfter:
