@@ -126,9 +126,11 @@ func (i *instance) look(ctx context.Context) (sight, error) {
 // identify finds this instance in the inventory, and says who is not listed yet.
 func (i *instance) identify(seen sight, me aws.Identity) (missing string) {
 	inv := seen.inventory
-	at := slices.IndexFunc(inv.Hosts, func(h *inventory.Host) bool { return h.Instance != nil && h.Instance.ID == me.Instance })
+	at := slices.IndexFunc(inv.Hosts, func(h *inventory.Host) bool {
+		return h.Instance != nil && h.Instance.ID == me.Instance
+	})
 	if at < 0 {
-		return fmt.Sprintf("EC2 does not list this instance (%s in %s): its tags and region must fit the inventory's filters%s",
+		return fmt.Sprintf("EC2 does not list this instance (%s in %s): its tags and region must fit the inventory%s",
 			me.Instance, me.Region, warningsOf(seen.problems))
 	}
 	section := func(h *inventory.Host) *cluster.Role {
@@ -169,8 +171,8 @@ func digest(a *archive.Archive, inv *inventory.Inventory) (string, error) {
 	var hosts []string
 	for _, h := range inv.Hosts {
 		if h.Instance != nil {
-			address := inv.ClusterAddress(h, &config.Problems{})
-			hosts = append(hosts, fmt.Sprintln(h.Name, address, slices.Sorted(slices.Values(h.Groups)), h.Instance.ID, h.Instance.Former))
+			address, groups := inv.ClusterAddress(h, &config.Problems{}), slices.Sorted(slices.Values(h.Groups))
+			hosts = append(hosts, fmt.Sprintln(h.Name, address, groups, h.Instance.ID, h.Instance.Former))
 		}
 	}
 	slices.Sort(hosts)

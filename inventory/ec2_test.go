@@ -119,7 +119,8 @@ func TestEC2BesideFiles(t *testing.T) {
 	db2 := inv.Host("db2")
 	got := fmt.Sprint(db2.Groups, *db2.Instance, inv.Regions(), inv.Dynamic(), inv.Stale(),
 		inv.ClusterAddress(db2, nil), inv.ClusterAddress(inv.Host("lb1"), nil))
-	want := "[aws_ec2 etcd postgres] {i-2 eu-central-1 running [] false} [eu-west-1 eu-central-1] true false 10.1.0.2 10.9.9.9"
+	want := "[aws_ec2 etcd postgres] {i-2 eu-central-1 running [] false} " +
+		"[eu-west-1 eu-central-1] true false 10.1.0.2 10.9.9.9"
 	if got != want {
 		t.Errorf("got %s", got)
 	}
@@ -145,7 +146,8 @@ func TestEC2VariablesAreAnsibles(t *testing.T) {
 		i.XML = `<dnsName/><ipAddress>192.0.2.1</ipAddress><ebsOptimized>false</ebsOptimized><keyName>true</keyName>
 			<cpuOptions><coreCount>2</coreCount></cpuOptions><productCodes/>
 			<groupSet><item><groupId>sg-1</groupId></item></groupSet>
-			<privateDnsNameOptions><enableResourceNameDnsAAAARecord>true</enableResourceNameDnsAAAARecord></privateDnsNameOptions>
+			<privateDnsNameOptions>
+			<enableResourceNameDnsAAAARecord>true</enableResourceNameDnsAAAARecord></privateDnsNameOptions>
 			<networkInterfaceSet><item><groupSet/><ipv6AddressesSet/></item></networkInterfaceSet>`
 	})
 	c.write("aws_ec2.yml", strings.Replace(ec2Text, "compose:\n", "compose:\n  cluster: \"{'name': tags.Note}\"\n", 1))
@@ -284,7 +286,8 @@ func TestEC2TagsThatFail(t *testing.T) {
 	c.Change("i-3", func(i *awstest.Instance) { delete(i.Tags, "pgrun:groups") })
 	c.expect(Ask, allThree, `warning: ...name no group...db1 (instance i-3, Name="db1"`)
 	c.write("aws_ec2.yml", ec2Text+"strict: true\n")
-	c.expect(Ask, "", `error: aws_ec2.yml:10:10: keyed_groups[0].key: fails for db1 (instance i-3): "pgrun:groups" is undefined`)
+	c.expect(Ask, "",
+		`error: aws_ec2.yml:10:10: keyed_groups[0].key: fails for db1 (instance i-3): "pgrun:groups" is undefined`)
 }
 
 func TestEC2LateAndOddNames(t *testing.T) {

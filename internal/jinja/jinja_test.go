@@ -11,7 +11,8 @@ import (
 func scope(t *testing.T) *yaml.Node {
 	t.Helper()
 	var n yaml.Node
-	text := `{tags: {Name: db-1, Role: Postgres, "pgrun:groups": "etcd,postgres", Evil: "{{ 1 + 1 }}", On: "yes"}, cores: 2}`
+	text := `{tags: {Name: db-1, Role: Postgres, "pgrun:groups": "etcd,postgres", Evil: "{{ 1 + 1 }}", On: "yes"},
+		cores: 2}`
 	if err := yaml.Unmarshal([]byte(text), &n); err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +105,8 @@ func TestSyntaxErrorsAreFoundByCompile(t *testing.T) {
 
 func TestFailures(t *testing.T) {
 	for source, want := range map[string]string{
-		`nothing`: `"nothing" is undefined`, `tags.Site`: `"Site" is undefined`, `tags['a:b'].split(',')`: `"a:b" is undefined`,
+		`nothing`: `"nothing" is undefined`, `tags.Site`: `"Site" is undefined`,
+		`tags['a:b'].split(',')`: `"a:b" is undefined`,
 		`tags.Site not in ['a']`: "undefined", `'a' in tags.Site`: "undefined", `[tags.Site]`: "undefined",
 		`tags.Site | bool`: "undefined", `tags.Site > 1`: "undefined", `cores % 0`: "divide by zero",
 		`tags.Name | regex_replace('(') | default('')`: "missing closing", `lookup('file', '/etc/passwd')`: "lookup",

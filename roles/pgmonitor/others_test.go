@@ -105,7 +105,8 @@ func TestARemovedTargetIsNoFault(t *testing.T) {
 	h.Serve("GET", "http://127.0.0.1:9090/api/v1/targets*", 200,
 		`{"data": {"activeTargets": [{"labels": {"job": "node", "instance": "db2"}}]}}`)
 	h.Serve("GET", "http://127.0.0.1:9090/api/v1/alerts", 200, `{"data": {}}`)
-	status, err := c.Action(t, "mon1", pgmonitor.Name, "status").Show(t.Context(), c.Observer(t, "mon1", pgmonitor.Name, h))
+	o := c.Observer(t, "mon1", pgmonitor.Name, h)
+	status, err := c.Action(t, "mon1", pgmonitor.Name, "status").Show(t.Context(), o)
 	if err != nil {
 		t.Fatal(err)
 	}
