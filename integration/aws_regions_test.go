@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -27,6 +28,7 @@ func TestTwoRegions(t *testing.T) {
 	a := openAccount(t, config)
 	a.describe(t)
 	must(t, a.Inventory().Set(cloud.ServerVars, "patroni.synchronous_site", "true"))
+	a.backUpToS3(t)
 	a.userData = a.publish(t)
 	for _, step := range []struct {
 		name string
@@ -35,6 +37,7 @@ func TestTwoRegions(t *testing.T) {
 		{"boot in any order", bootInAnyOrder},
 		{"psql through each balancer", psqlInEachRegion},
 		{"the leader is terminated and replaced", leaderReplaced},
+		{"backups", backedUp},
 		{"a namesake of a stopped instance", namesakeOfAStoppedOne},
 		{"a newer inventory", newerInventory},
 		{"a site is cut off", siteCutOff},
@@ -44,6 +47,41 @@ func TestTwoRegions(t *testing.T) {
 			return
 		}
 	}
+}
+
+// backUpToS3 gives the cluster a bucket with keys, since pgBackRest would ask the real metadata address for a role.
+func (a *account) backUpToS3(t *testing.T) {
+	t.Helper()
+	a.cluster().serveBucket(t, a.AWS, buildGateway(t))
+	write(t, filepath.Join(a.Lab.Dir, "secrets", "bucket-user"), "operator")
+	write(t, filepath.Join(a.Lab.Dir, "secrets", "bucket"), "not a secret")
+	must(t, a.Inventory().Set(cloud.ServiceVars, "pgbackrest", fmt.Sprintf(`
+cipher_pass: !ssm /pgrun/%[1]s/backups
+s3:
+  bucket: backups
+  endpoint: %[2]s:9000
+  region: here
+  style: path
+  key: !ssm /pgrun/%[1]s/bucket-user
+  key_secret: !ssm /pgrun/%[1]s/bucket
+  ca_certificate: !file ../../../s3.crt
+`, awsCluster, a.AWS.Container())))
+	a.pgrun(t, "put-secrets", "-i", "inventory").want(t, 0)
+}
+
+// backedUp wants one first backup, although every instance ran by itself, and the WAL of the new leader.
+func backedUp(t *testing.T, a *account) {
+	leader := a.cluster().leader(t)
+	info := on(t, leader, "runuser", "-u", "postgres", "--", "pgbackrest", "--stanza="+awsCluster, "info")
+	if strings.Count(info, "full backup:") != 1 {
+		t.Error(info)
+	}
+	a.firstWrite(t, "lb1", time.Minute)
+	segment := sql(t, leader, "SELECT pg_walfile_name(pg_switch_wal())")
+	eventually(t, time.Minute, func(ctx context.Context) error {
+		_, err := a.AWS.Exec(ctx, "sh", "-c", `find /srv/s3/backups -name "$0-*" | grep .`, segment)
+		return err
+	})
 }
 
 // balancerIn names the one of a region with database hosts.

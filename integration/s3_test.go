@@ -52,8 +52,8 @@ func buildGateway(t *testing.T) string {
 	return folder
 }
 
-// storeIn has a host serve the bucket, and the cluster keep its backups there.
-func (c *cluster) storeIn(t *testing.T, h *lab.Host, programs string) {
+// serveBucket has a host serve the bucket backups. Its certificate is s3.crt in the lab's folder.
+func (c *cluster) serveBucket(t *testing.T, h *lab.Host, programs string) {
 	t.Helper()
 	must(t, h.Copy(t.Context(), programs, "/usr/local/bin"))
 	on(t, h, "mkdir", "-p", "/srv/s3/backups")
@@ -62,6 +62,12 @@ func (c *cluster) storeIn(t *testing.T, h *lab.Host, programs string) {
 	on(t, h, "systemd-run", "--unit=s3", "--setenv=ROOT_ACCESS_KEY=operator", "--setenv=ROOT_SECRET_KEY=not a secret",
 		"versitygw", "--port=:9000", "--region=here", "--cert=/srv/s3.crt", "--key=/srv/s3.key", "posix", "/srv/s3")
 	write(t, filepath.Join(c.Dir, "s3.crt"), on(t, h, "cat", "/srv/s3.crt")+"\n")
+}
+
+// storeIn has a host serve the bucket, and the cluster keep its backups there.
+func (c *cluster) storeIn(t *testing.T, h *lab.Host, programs string) {
+	t.Helper()
+	c.serveBucket(t, h, programs)
 	write(t, filepath.Join(c.Dir, "group_vars", "postgres.yml"), fmt.Sprintf(`pgbackrest:
   cipher_pass: a password of many characters
   s3:
