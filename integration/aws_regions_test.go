@@ -186,6 +186,7 @@ func siteCutOff(t *testing.T, a *account) {
 		lost, left = left, lost
 	}
 	w := writeTo(t, a.through(t, balancerIn[left]), "cut")
+	time.Sleep(5 * time.Second) // rows that could be lost
 	t.Logf("%s is cut off", lost)
 	must(t, a.CutSite(t.Context(), lost))
 	eventually(t, 3*time.Minute, func(ctx context.Context) error {
@@ -196,7 +197,17 @@ func siteCutOff(t *testing.T, a *account) {
 		return nil
 	})
 	w.flows(t, time.Minute)
+	time.Sleep(10 * time.Second) // rows that the other site has to catch up on
 	must(t, a.Heal(t.Context()))
+	// A member of that site may still report the cluster as it was, so the leader is asked.
+	leader := a.cluster(left).leader(t)
+	eventually(t, 5*time.Minute, func(context.Context) error {
+		if n := sql(t, leader, "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"); n != "3" {
+			time.Sleep(time.Second) // the instances need the cores
+			return fmt.Errorf("%s streams to %s replicas", leader.Name, n)
+		}
+		return nil
+	})
 	a.cluster().whole(t, 5*time.Minute)
 	w.flows(t, time.Minute)
 	w.end(t, "the leader's site cut off", time.Minute)
