@@ -112,6 +112,11 @@ func TestAnInstanceSaysWhyItChangesNothing(t *testing.T) {
 		"ec2:DescribeInstances on * in eu-west-1 is not allowed": func(b *booted) {
 			b.ec2.Fail(awstest.Fault{Status: http.StatusForbidden, Code: "UnauthorizedOperation"})
 		},
+		"there is no inventory at s3://files/all": func(b *booted) { os.Remove(b.root + "/etc/pgrun/" + archive.Name) },
+		"2 of 4 hosts in the group etcd": func(b *booted) {
+			os.Remove(b.root + "/etc/pgrun/" + archive.Name)
+			b.updates.Store(new(expecting(t, 4)))
+		},
 		"2 of 5 hosts in the group etcd": func(b *booted) { b.updates.Store(new(expecting(t, 5))) },
 		"s3://files/all is not taken up": func(b *booted) { b.updates.Store(new([]byte("all: {}"))) },
 	} {

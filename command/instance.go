@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -94,6 +95,9 @@ func (i *instance) update(ctx context.Context) error {
 
 func (i *instance) look(ctx context.Context) (sight, error) {
 	a, err := i.folder.Open()
+	if errors.Is(err, fs.ErrNotExist) && i.updates != "" {
+		return sight{missing: "there is no inventory at " + i.updates}, nil
+	}
 	if err != nil {
 		return sight{}, fmt.Errorf("unpack the inventory in %s: %w", i.folder, err)
 	}

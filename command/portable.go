@@ -46,6 +46,9 @@ func (p *program) portable(c *cli.Context) (portable, error) {
 	if err := refuseUnguarded(inv); err != nil {
 		return portable{}, err
 	}
+	if inv.Dynamic() {
+		p.warnOfValues(c.Context, inv)
+	}
 	return p.collect(inv, c.IsSet("updates"))
 }
 
@@ -94,6 +97,10 @@ func refuseSecrets(inv *inventory.Inventory, problems *config.Problems) error {
 
 // refuseUnguarded refuses now what every instance would refuse at its boot, or would lay open.
 func refuseUnguarded(inv *inventory.Inventory) error {
+	if profile := inv.Login().Profile; profile != "" {
+		return usagef("an instance has no profile %s, but its role: take profile out of the aws_ec2 file, "+
+			"and set AWS_PROFILE for your own commands", profile)
+	}
 	if inv.Dynamic() && !anywhere(inv, "cluster", "expected") {
 		return usagef("EC2 may list only some instances, which would bootstrap a cluster of their own: " +
 			"write how many each group has, such as cluster: {expected: {etcd: 3, postgres: 3, balancers: 2}}")

@@ -9,6 +9,7 @@ import (
 	"os"
 	"text/template"
 
+	"github.com/pgrun/pgrun/command/internal/archive"
 	"github.com/pgrun/pgrun/internal/aws"
 	"github.com/urfave/cli/v2"
 )
@@ -38,7 +39,8 @@ var userDataText string
 type userData struct {
 	Binaries []binary
 	Bucket   string // that has the binaries; "" if they come by http
-	// Inventory is one file of static hosts, and Archive any other inventory; both in base64.
+	// Inventory is one file of static hosts, and Archive any other inventory; both in base64. Without
+	// either, it is at Updates only.
 	Inventory, Archive string
 	Updates            string
 	Timer              bool
@@ -73,12 +75,12 @@ func (p *program) userData(c *cli.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	archive, err := inv.Pack()
+	whole, err := inv.Pack()
 	if err != nil {
 		return err
 	}
 	if data.Timer = inv.dynamic || data.Updates != ""; data.Timer || inv.single == nil {
-		data.Archive = base64.StdEncoding.EncodeToString(archive)
+		data.Archive = base64.StdEncoding.EncodeToString(whole)
 	} else {
 		data.Inventory = packed(inv.single)
 	}
@@ -86,7 +88,7 @@ func (p *program) userData(c *cli.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return p.deliver(text, archive, c.String("archive"))
+	return p.deliver(text, whole, c.String("archive"))
 }
 
 func (p *program) render(data userData) ([]byte, error) {
@@ -100,9 +102,14 @@ func (p *program) render(data userData) ([]byte, error) {
 	}
 	switch {
 	case out.Len() <= mostUserData:
+	case data.Archive != "" && data.Updates != "":
+		fmt.Fprintf(p.stderr, "note: the inventory does not fit into the %d bytes that EC2 takes: "+
+			"instances boot only once --archive is at %s\n", mostUserData, data.Updates)
+		data.Archive = ""
+		return p.render(data)
 	case data.Archive != "":
 		return nil, usagef("the user data would have %d bytes, %d of them the packed inventory, and EC2 takes %d: "+
-			"leave comments and other clusters out, or boot with less and put the whole at --updates",
+			"leave comments and other clusters out, or have instances load it from S3 with --updates",
 			out.Len(), len(data.Archive), mostUserData)
 	default: // other clouds take more
 		fmt.Fprintf(p.stderr, "warning: this has %d bytes, and EC2 takes %d: "+
@@ -111,9 +118,14 @@ func (p *program) render(data userData) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-func (p *program) deliver(text, archive []byte, archivePath string) error {
+func (p *program) deliver(text, packed []byte, archivePath string) error {
 	if archivePath != "" {
-		if err := os.WriteFile(archivePath, archive, 0o644); err != nil {
+		if present, _ := os.ReadFile(archivePath); len(present) > 0 { // mostly there is none
+			if _, err := archive.Read(present); err != nil {
+				return usagef("--archive: %s is not overwritten: %v", archivePath, err)
+			}
+		}
+		if err := os.WriteFile(archivePath, packed, 0o644); err != nil {
 			return usagef("--archive: %v", err)
 		}
 	}

@@ -121,7 +121,8 @@ func userDataTooLarge(t *testing.T, a *account) {
 	a.having(t, cloud.ServerVars, "notes", noise.String())
 	archive := filepath.Join(a.Lab.Dir, "inventory.tar.gz")
 	must(t, os.Remove(archive))
-	if r := a.pack(t).want(t, wrongInput).says(t, "16384"); r.stdout != "" {
+	r := a.pgrun(t, "user-data", "-i", "inventory", "--binary", "s3://"+bootBucket+"/pgrun", "--archive", archive)
+	if r.want(t, wrongInput).says(t, "16384"); r.stdout != "" {
 		t.Errorf("%d bytes of user data are printed", len(r.stdout))
 	}
 	if _, err := os.Stat(archive); err == nil {

@@ -54,7 +54,7 @@ type Role struct {
 	// How many hosts each group has at least, such as {etcd: 3, postgres: 3, balancers: 2}. While
 	// the inventory has fewer, site.yml changes nothing and an instance that boots waits. Required
 	// where the hosts come from EC2, which may list only some of them: these would bootstrap a
-	// cluster of their own, or shut the others out. Lower it before you remove a host for good.
+	// cluster of their own, or shut the others out. Lower it when you remove a host for good.
 	Expected Counts `yaml:"expected"`
 	// Where this host stands: a data centre or a region, which can be lost as a whole. The
 	// default is the region of a host from EC2, and none for others. Either all hosts of a

@@ -24,7 +24,10 @@ func (f Folder) Offer(packed []byte) error {
 	if _, err := Read(packed); err != nil {
 		return err
 	}
-	if _, err := f.Open(); err != nil { // an earlier offer may be half unpacked
+	switch _, err := f.Open(); { // an earlier offer may be half unpacked
+	case errors.Is(err, fs.ErrNotExist): // it did not fit into the user data
+		return write(f.path(Name), packed)
+	case err != nil:
 		return err
 	}
 	if present, _ := os.ReadFile(f.path(Name)); bytes.Equal(present, packed) {
