@@ -21,7 +21,7 @@ type standIns struct {
 	regions []string
 }
 
-func (s standIns) Read(_ context.Context, _ inventory.Listing, files *config.Files, p *config.Problems) inventory.Yield {
+func (s standIns) Read(_ context.Context, _ inventory.Listing, f *config.Files, p *config.Problems) inventory.Yield {
 	const most = 20 // of a group
 	y, text := inventory.Yield{Machines: map[string]inventory.Machine{}}, strings.Builder{}
 	for at, group := range slices.Sorted(maps.Keys(s.counts)) {
@@ -32,7 +32,7 @@ func (s standIns) Read(_ context.Context, _ inventory.Listing, files *config.Fil
 			y.Machines[name] = inventory.Machine{Instance: inventory.Instance{ID: name, Region: s.regions[n%len(s.regions)]}}
 		}
 	}
-	y.Groups = files.Parse("cluster.expected", []byte(text.String()), p)
+	y.Groups = f.Parse("cluster.expected", []byte(text.String()), p)
 	return y
 }
 
