@@ -58,12 +58,17 @@ func (p *program) logged(c *cli.Context, event string, attempt func(*cli.Context
 		folder: archive.Folder(root + "/etc/pgrun"), record: root + "/run/pgrun/converged",
 	}
 	err = attempt(c, i)
+	failedBefore := os.Remove(i.record+markFailed) == nil
 	if errors.Is(err, errNothingDue) {
-		return log.Close()
+		if !failedBefore { // else the log would end with a failure that has passed
+			return log.Close()
+		}
+		err = nil
 	}
 	outcome := runner.Event{Event: event, Host: i.name, OK: new(err == nil)}
 	if err != nil {
 		outcome.Why = i.cause(err)
+		_ = i.mark(markFailed) // the attempt's own error matters more
 	}
 	log.Event(outcome)
 	return errors.Join(err, log.Close())
@@ -115,7 +120,7 @@ func converge(c *cli.Context, i *instance) error {
 	case seen.missing != "":
 		err = errors.New("nothing is changed while " + seen.missing)
 	case i.due(seen):
-		err = i.run(c.Context, seen, convergePatience)
+		err = i.rerun(c.Context, seen)
 	case stale == nil:
 		err = errNothingDue
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/pgrun/pgrun/command/internal/archive"
 	"github.com/pgrun/pgrun/internal/aws/awstest"
@@ -146,5 +147,32 @@ func TestARunIsDueWhenAPeerIsReplaced(t *testing.T) {
 	b.ec2.Put(tagged(4, "db3"))
 	if !due(t.Context()) {
 		t.Error("no run is due for its successor")
+	}
+}
+
+func TestRunsAreRepeatedForAWhileAfterAChange(t *testing.T) {
+	b := newBooted(t)
+	b.ec2.Put(tagged(3, "db3"))
+	due := b.settled(t)
+	i := &instance{record: b.root + "/run/pgrun/converged"}
+	noError(t, i.mark(markChanged))
+	if !due(t.Context()) {
+		t.Error("no run follows, though the leader may not have run yet")
+	}
+	noError(t, os.Chtimes(i.record+markChanged, time.Time{}, time.Now().Add(-settleFor)))
+	if due(t.Context()) {
+		t.Error("the runs do not end")
+	}
+}
+
+func TestTheLogSaysThatAFailureHasPassed(t *testing.T) {
+	b := newBooted(t)
+	b.ec2.Put(tagged(3, "db3"))
+	b.settled(t)
+	for _, packed := range [][]byte{[]byte("cut short"), expecting(t, 3)} {
+		b.updates.Store(&packed)
+		if code, last := b.converge(t); *last.OK != (len(packed) > len("cut short")) || *last.OK != (code == 0) {
+			t.Errorf("exit %d, %+v", code, last)
+		}
 	}
 }

@@ -27,6 +27,10 @@ import (
 // runAgain is how old a run may get while nothing changes. Runs renew certificates and mend drift.
 const runAgain = time.Hour
 
+// settleFor is how long runs are repeated after one that took up or changed something. Instances run in any order:
+// a replica's restart is due only once the leader has written the setting, and the leader's only after that.
+const settleFor = 5 * time.Minute
+
 // instance is the machine that configures itself.
 type instance struct {
 	*program
@@ -38,6 +42,7 @@ type instance struct {
 	name    string // in the inventory, once it is known
 	noted   string
 	failure string // the first of the run
+	changed bool   // the run has changed something
 }
 
 // sight is the inventory at one moment.
@@ -188,8 +193,42 @@ func (i *instance) due(seen sight) bool {
 	if err != nil {
 		return true
 	}
+	return !i.tookUp(seen) || time.Since(info.ModTime()).Abs() > runAgain || i.settles()
+}
+
+// tookUp reports whether the last run succeeded, with this inventory.
+func (i *instance) tookUp(seen sight) bool {
 	last, _ := os.ReadFile(i.record) // what cannot be read differs
-	return string(last) != seen.digest || time.Since(info.ModTime()).Abs() > runAgain
+	return string(last) == seen.digest
+}
+
+// mark notes the time of something beside the record.
+func (i *instance) mark(what string) error {
+	if err := os.MkdirAll(filepath.Dir(i.record), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(i.record+what, nil, 0o644)
+}
+
+// The marks: a run took up or changed something, and the last attempt failed.
+const markChanged, markFailed = ".changed", ".failed"
+
+func (i *instance) settles() bool {
+	info, err := os.Stat(i.record + markChanged)
+	if err != nil {
+		return false
+	}
+	return time.Since(info.ModTime()).Abs() < settleFor
+}
+
+// rerun is a run of the timer.
+func (i *instance) rerun(ctx context.Context, seen sight) error {
+	news := !i.tookUp(seen)
+	err := i.run(ctx, seen, convergePatience)
+	if news || i.changed {
+		return errors.Join(err, i.mark(markChanged))
+	}
+	return err
 }
 
 // run is site.yml --local.
@@ -223,6 +262,7 @@ func (l runLog) Event(e runner.Event) {
 	if e.Failure != nil && l.failure == "" {
 		l.failure = strings.TrimPrefix(fmt.Sprintf("%s %s: %s", e.Role, e.Step, e.Failure.Error), " : ")
 	}
+	l.changed = l.changed || e.State == runner.Changed
 	l.log.Event(e)
 }
 
