@@ -95,6 +95,8 @@ func (d *reader) befall(t *testing.T, title string) {
 			}
 			return err
 		})
+	case "Upgrade": // the manual shows a cluster that is up to date, and the mirror may be newer than the image
+		pgrun(t, "rolling-upgrade.yml", "-i", d.Inventory()).want(t, 0)
 	case "Replace a host that is lost":
 		on(t, d.Host("db3"), "systemctl", "stop", "patroni", "etcd", "ssh")
 	case "Regain a member of etcd":
