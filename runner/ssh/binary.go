@@ -2,15 +2,19 @@ package ssh
 
 import (
 	"bytes"
-	"compress/gzip"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"runtime"
+	"slices"
 	"strings"
 	"sync"
+
+	"github.com/klauspost/compress/gzip"
+	"golang.org/x/sync/errgroup"
 )
 
 // Binary is the controller's own program, for each platform.
@@ -106,19 +110,29 @@ func hashFile(path string) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), nil
 }
 
+// memberSize is how much of the binary one gzip member has. The cores share the members, and gzip -d joins them.
+const memberSize = 4 << 20
+
 func packFile(path string) ([]byte, error) {
-	file, err := os.Open(path)
+	content, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("compress the binary: %w", err)
 	}
-	defer file.Close()
-	var packed bytes.Buffer
-	writer := gzip.NewWriter(&packed)
-	if _, err := io.Copy(writer, file); err != nil {
+	members := make([][]byte, len(content)/memberSize+1)
+	var group errgroup.Group
+	group.SetLimit(runtime.GOMAXPROCS(0))
+	for i := range members {
+		group.Go(func() error {
+			var packed bytes.Buffer
+			writer := gzip.NewWriter(&packed)
+			_, err := writer.Write(content[i*memberSize : min((i+1)*memberSize, len(content))])
+			err = errors.Join(err, writer.Close())
+			members[i] = packed.Bytes()
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
 		return nil, fmt.Errorf("compress the binary: %w", err)
 	}
-	if err := writer.Close(); err != nil {
-		return nil, fmt.Errorf("compress the binary: %w", err)
-	}
-	return packed.Bytes(), nil
+	return slices.Concat(members...), nil
 }

@@ -1,6 +1,11 @@
 package ssh
 
 import (
+	"bytes"
+	"crypto/rand"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"sync"
 	"testing"
 )
@@ -29,4 +34,28 @@ func TestTheBinaryIsHashedAhead(t *testing.T) {
 		t.Fatal(err)
 	}
 	stream.Close()
+}
+
+// The hosts' gzip has to join the members, whether or not the last one is full.
+func TestGzipUnpacksTheBinary(t *testing.T) {
+	for _, size := range []int{0, 1, memberSize, 2*memberSize + 1} {
+		content, path := make([]byte, size), filepath.Join(t.TempDir(), "pgrun")
+		rand.Read(content)
+		if err := os.WriteFile(path, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		packed, err := packFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		gunzip := exec.Command("gzip", "-dc")
+		gunzip.Stdin = bytes.NewReader(packed)
+		got, err := gunzip.Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !bytes.Equal(got, content) {
+			t.Errorf("%d bytes come back as %d others", size, len(got))
+		}
+	}
 }
