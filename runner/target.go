@@ -197,28 +197,8 @@ func (t *Target) Known(ctx context.Context, what string, read func(ctx context.C
 	return false, fmt.Errorf("%s: %w", what, err)
 }
 
-// RefusedError is the error of a safety gate that refused (exit code 6). Its
-// text says which gate it was, why it refused, and what to do.
-type RefusedError struct{ Err error }
-
-func (e *RefusedError) Error() string { return e.Err.Error() }
-
-func (e *RefusedError) Unwrap() error { return e.Err }
-
-// Refuse returns the error of a safety gate. It ends a modules.Until, because
-// waiting does not help.
-func Refuse(format string, args ...any) error {
-	return &RefusedError{Err: modules.Hopeless(fmt.Errorf(format, args...))}
-}
-
 // EndsForAll is the hint for a unanimous action that refuses in the middle of site.yml.
 const EndsForAll = "the run ends here for all its hosts: if the inventory has other clusters, run site.yml for them with --limit"
-
-// IsRefused reports whether an error comes from a safety gate.
-func IsRefused(err error) bool {
-	var refused *RefusedError
-	return errors.As(err, &refused)
-}
 
 // FailureError is an error with the kind of failure that it leads to.
 type FailureError struct {

@@ -48,7 +48,7 @@ func primary(ctx context.Context, r modules.Reader, v *runner.View) (string, err
 	for _, p := range members {
 		go func() {
 			for asking.Err() == nil {
-				if patroniOf(p).Leads(asking, r) {
+				if patroniOf(p).TakesWrites(asking, r) {
 					leads <- p.Name
 					return
 				}

@@ -43,7 +43,7 @@ func refuseLostServers(ctx context.Context, r modules.Reader, v *runner.View) er
 		case runs && i >= 0:
 			return runner.Refuse("Patroni of %s answers at %s, and not at %s, which the inventory says: clients of %s would lose that server. "+
 				"Put the old address back", before.Member, old, servers[i].Address, v.Host.Name)
-		case runs && node.Primary():
+		case runs && node.TakesWrites():
 			return runner.Refuse("%s (%s) leads and is not in the inventory: clients of %s could not write any more. Bring it back into the group postgres, "+
 				"or take it out of the cluster: %s", before.Member, old, v.Host.Name, naming.Removal(naming.Handle(before.Member)))
 		}

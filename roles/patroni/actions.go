@@ -88,7 +88,7 @@ func (r *Role) rank(ctx context.Context, o *runner.Observer) (int, error) {
 	}
 	m, _ := c.Member(o.Host.Name)
 	switch {
-	case m.Leads():
+	case m.HoldsLock():
 		return leaderRank, nil
 	case m.Synchronous():
 		return 1, nil

@@ -11,7 +11,7 @@ import (
 
 // unarchived says that the leader cannot archive its WAL. The other members archive none.
 func unarchived(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, error) {
-	if !node.Primary() || !node.Up() {
+	if !node.TakesWrites() || !node.Up() {
 		return nil, nil
 	}
 	const read = `SELECT coalesce((SELECT pg_catalog.json_build_object('segment', last_failed_wal, 'at', extract(epoch FROM last_failed_time)::pg_catalog.int8)

@@ -19,7 +19,7 @@ func explain(ctx context.Context, o *runner.Observer, node rest.Node, snapshot r
 	switch {
 	case !node.Up():
 		cause = ownMember(o.View).WhyDown(ctx, o, node)
-	case known && !node.Primary() && !member.Streams(snapshot.Senders()):
+	case known && !node.TakesWrites() && !member.Streams(snapshot.Senders()):
 		said, cause = ownMember(o.View).WhyNoStream(ctx, o)
 	default:
 		return

@@ -20,7 +20,7 @@ func (r *Role) complete(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	// With a restart still pending, this only warns of what is missing.
-	if !n.Primary() || !r.restarted && !n.PendingRestart {
+	if !n.TakesWrites() || !r.restarted && !n.PendingRestart {
 		return nil
 	}
 	return r.createObjects(ctx, t, pg)

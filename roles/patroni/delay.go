@@ -74,7 +74,7 @@ func (r *Role) validateDelay(v *runner.View) {
 // refuseDelayedLeader refuses to delay the leader: with the tag nofailover Patroni would leave it in its place, and
 // nothing would be delayed.
 func (r *Role) refuseDelayedLeader(ctx context.Context, o *runner.Observer) error {
-	if !r.delayed() || !rest.Of(o.Host).Leads(ctx, o) {
+	if !r.delayed() || !rest.Of(o.Host).TakesWrites(ctx, o) {
 		return nil
 	}
 	return runner.Refuse("%s leads, and patroni.%s makes it a delayed replica: run switchover.yml, and then this again",
@@ -124,7 +124,7 @@ func (r *Role) delayStatus(
 	if !r.delayed() || !node.Up() {
 		return false, nil
 	}
-	if node.Primary() {
+	if node.TakesWrites() {
 		status.Faults = append(status.Faults,
 			o.Host.Name+" leads, and the inventory makes it a delayed replica: run switchover.yml, and then site.yml")
 		return false, nil
@@ -170,7 +170,7 @@ func shownDelay(d time.Duration) string {
 // onlyAwaitsReplay reports whether a restart of this host would apply none of the settings named: they get lower,
 // and a delayed replica has to keep them until it has replayed the leader's restart. Patroni 3 names none.
 func (r *Role) onlyAwaitsReplay(ctx context.Context, o *runner.Observer, n rest.Node, names []string) (bool, error) {
-	if !r.delayed() || !n.Up() || n.Primary() {
+	if !r.delayed() || !n.Up() || n.TakesWrites() {
 		return false, nil
 	}
 	running, lower, higher, err := memoryChanges(ctx, o)

@@ -32,7 +32,7 @@ func (*Role) Leads(ctx context.Context, r modules.Reader) (bool, error) {
 		return err
 	})
 	if silent == nil {
-		return node.Primary() && api.Leads(ctx, r), nil
+		return node.TakesWrites() && api.TakesWrites(ctx, r), nil
 	}
 	if unit, err := r.Unit(ctx, conf.Unit); err == nil && !unit.Running() {
 		return false, nil

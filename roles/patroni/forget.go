@@ -71,7 +71,7 @@ func (r *Role) anotherLeads(ctx context.Context, t *runner.Target, departing str
 		switch {
 		case leader == "" || leader == departing:
 			return "a failover is under way", nil
-		case !d.Snapshot.Nodes[leader].Primary():
+		case !d.Snapshot.Nodes[leader].TakesWrites():
 			return leader + " is not up as the leader yet", nil
 		}
 		return "", nil

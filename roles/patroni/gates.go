@@ -89,7 +89,7 @@ func (r *Role) unused(ctx context.Context, o *runner.Observer) error {
 	if err != nil || !n.Up() {
 		return err
 	}
-	if n.Primary() {
+	if n.TakesWrites() {
 		if err := r.refuseLosingSlots(ctx, o); err != nil {
 			return err
 		}
@@ -180,7 +180,7 @@ func (r *Role) closing(ctx context.Context, t *runner.Target) error {
 	if err := health.Refuse(refusals); err != nil {
 		return err
 	}
-	if s.node.Primary() {
+	if s.node.TakesWrites() {
 		if err := r.reportSiteDue(ctx, t); err != nil {
 			return err
 		}

@@ -20,7 +20,7 @@ import (
 func (r *Role) replaceHalfRewound(t *runner.Target) modules.Module {
 	return modules.Func{Name: "data that pg_rewind left half written", Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 		n, err := rest.Of(t.Host).Node(ctx, reader)
-		if err != nil || n.Primary() || !slices.Contains([]string{"starting", "start failed", "stopped", "crashed"}, n.State) {
+		if err != nil || n.TakesWrites() || !slices.Contains([]string{"starting", "start failed", "stopped", "crashed"}, n.State) {
 			return nil, nil // the wait for this member reports an error
 		}
 		if half, err := halfRewound(ctx, reader, server(t.Observer).Data); err != nil || !half {

@@ -91,7 +91,7 @@ func leads(ctx context.Context, r modules.Reader, v *runner.View, name string) (
 		switch n, err := rest.Of(p).Node(ctx, r); {
 		case err != nil:
 			return "", fmt.Errorf("etcd names %s as the leader: %w", name, err)
-		case !n.Primary():
+		case !n.TakesWrites():
 			return fmt.Sprintf("etcd names %s as the leader, and its PostgreSQL is %s (%s)", name, n.Role, n.State), nil
 		}
 	}
@@ -109,7 +109,7 @@ func membership(ctx context.Context, r modules.Reader, v *runner.View) (missing 
 	switch {
 	case !ok:
 		return "it has not registered in etcd", false, nil
-	case m.Leads() && m.State != "running":
+	case m.HoldsLock() && m.State != "running":
 		return "it leads and is " + m.State, false, nil
 	case m.Copies():
 		return "it copies the data from the leader", true, nil
@@ -123,7 +123,7 @@ func membership(ctx context.Context, r modules.Reader, v *runner.View) (missing 
 	switch {
 	case now.State != "running":
 		return "PostgreSQL is " + now.State, false, nil
-	case m.Leads():
+	case m.HoldsLock():
 		return "", false, nil
 	}
 	// When its leader was restarted, a replica connects to it seconds later. What etcd

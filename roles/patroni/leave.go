@@ -106,9 +106,9 @@ func countsOn(c rest.Cluster, name string, yields bool) (string, error) {
 	switch {
 	case !ok:
 		return "", nil
-	case m.Leads() && yields:
+	case m.HoldsLock() && yields:
 		return "another leads first", nil
-	case m.Leads():
+	case m.HoldsLock():
 		return "", leadsStill(name)
 	case m.Synchronous():
 		return "it is still a synchronous standby", nil

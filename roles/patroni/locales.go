@@ -107,7 +107,7 @@ func (r *Role) noteLocales(ctx context.Context, t *runner.Target, used []string)
 	api := r.api(t.Host)
 	live, _ := api.Config(ctx, t) // without an answer nothing is kept
 	noted, kept := rest.NotedLocales(live)
-	if !kept || slices.Equal(noted, used) || !api.Leads(ctx, t) {
+	if !kept || slices.Equal(noted, used) || !api.TakesWrites(ctx, t) {
 		return nil
 	}
 	return t.Ensure(ctx, modules.Always("locales that the inventory does not name are noted", modules.Change{

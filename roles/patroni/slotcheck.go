@@ -18,7 +18,7 @@ import (
 // refuseObjects refuses in the checks, on the leader, slots and databases that it could not create.
 func (r *Role) refuseObjects(ctx context.Context, t *runner.Target) error {
 	pg := postgresSection(t.View)
-	if n, _ := rest.Of(t.Host).Node(ctx, t); !n.Primary() || !n.Up() {
+	if n, _ := rest.Of(t.Host).Node(ctx, t); !n.TakesWrites() || !n.Up() {
 		return nil
 	}
 	if err := pg.RefuseUncreatable(ctx, t, server(t.Observer)); err != nil {
@@ -72,7 +72,7 @@ func (r *Role) missingSlots(live liveSlots) []string {
 
 // slotFaults are those of a leader that lacks a permanent slot, or whose slot has lost its WAL.
 func (r *Role) slotFaults(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, error) {
-	if len(r.Slots) == 0 || !node.Primary() || !node.Up() {
+	if len(r.Slots) == 0 || !node.TakesWrites() || !node.Up() {
 		return nil, nil
 	}
 	live, err := readSlots(ctx, o, o)

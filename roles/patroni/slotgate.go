@@ -113,7 +113,7 @@ func successors(ctx context.Context, r modules.Reader, v *runner.View, named str
 	return slices.DeleteFunc(v.Group("postgres"), func(p runner.Peer) bool {
 		m, known := c.Member(p.Name)
 		runs := m.State == "streaming" || m.State == "running"
-		return !known || m.Leads() || rest.On(m.Tags["nofailover"]) || named != "" && p.Name != named || !all && !runs
+		return !known || m.HoldsLock() || rest.On(m.Tags["nofailover"]) || named != "" && p.Name != named || !all && !runs
 	}), err
 }
 

@@ -124,7 +124,7 @@ func unread(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, 
 }
 
 func shownLag(n rest.Node, m rest.Member, known bool) string {
-	if !known || n.Primary() || m.Lag < 0 {
+	if !known || n.TakesWrites() || m.Lag < 0 {
 		return "-"
 	}
 	return fmt.Sprintf("%.1f MB", float64(m.Lag)/1e6)
@@ -132,7 +132,7 @@ func shownLag(n rest.Node, m rest.Member, known bool) string {
 
 func shownRole(n rest.Node, m rest.Member) string {
 	switch {
-	case n.Primary():
+	case n.TakesWrites():
 		return "leader"
 	case m.Synchronous():
 		return "standby"

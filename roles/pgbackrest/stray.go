@@ -46,7 +46,7 @@ func (r *Role) strayToo(show func(context.Context, *runner.Observer) (runner.Sta
 // leading returns who leads, and on which timeline; 0 if nobody does.
 func leading(members rest.Snapshot) (leader string, timeline int) {
 	for name, n := range members.Nodes {
-		if n.Primary() && n.Up() && n.Timeline > timeline {
+		if n.TakesWrites() && n.Up() && n.Timeline > timeline {
 			leader, timeline = name, n.Timeline
 		}
 	}

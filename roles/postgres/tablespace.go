@@ -207,7 +207,7 @@ func (r *Role) refuseUnprepared(ctx context.Context, o *runner.Observer, data st
 	if len(r.Tablespaces) == 0 || len(o.Unreached(o.Group("postgres"))) == 0 {
 		return nil
 	}
-	if n, err := rest.Of(o.Host).Node(ctx, o); err != nil || !n.Primary() {
+	if n, err := rest.Of(o.Host).Node(ctx, o); err != nil || !n.TakesWrites() {
 		return ctx.Err()
 	}
 	has, err := TablespacesOf(ctx, o, data)

@@ -115,7 +115,7 @@ func (x observed) sameRules() bool {
 func (x observed) differences() []string {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(x.wanted)) {
-		if ofStandby(name) && x.node.Primary() {
+		if ofStandby(name) && x.node.TakesWrites() {
 			continue
 		}
 		if text := x.difference(name, x.wanted[name]); text != "" {

@@ -90,7 +90,7 @@ func (g Gate) ofMember(name string, cluster rest.Cluster, snapshot rest.Snapshot
 	if !ok {
 		return []string{name + " is not a member in etcd: run site.yml"}
 	}
-	if name == g.Spared && !m.Leads() {
+	if name == g.Spared && !m.HoldsLock() {
 		return nil
 	}
 	refusals := g.member(m, cluster, snapshot.Senders())
@@ -126,7 +126,7 @@ func (g Gate) Leader(snapshot rest.Snapshot) (name, refused string) {
 		return "", fmt.Sprintf("there is no single leader (%q): see `patronictl list` and the logs of Patroni and etcd", name)
 	}
 	for _, other := range slices.Sorted(maps.Keys(snapshot.Nodes)) {
-		if snapshot.Nodes[other].Primary() != (other == name) {
+		if snapshot.Nodes[other].TakesWrites() != (other == name) {
 			return "", fmt.Sprintf("etcd names %s as the leader, but PostgreSQL of %s is %s: a failover may be under way; wait and run again", name, other, snapshot.Nodes[other].Role)
 		}
 	}
@@ -162,7 +162,7 @@ func (g Gate) member(m rest.Member, cluster rest.Cluster, senders []rest.Sender)
 			add("has the tag %s: %v, and the inventory says %v: it may be left over from an interrupted maintenance; run site.yml", tag, rest.On(m.Tags[tag]), rest.On(wanted[tag]))
 		}
 	}
-	if m.Leads() {
+	if m.HoldsLock() {
 		if m.State != "running" {
 			add("leads and is %s"+askStatus, m.State)
 		}

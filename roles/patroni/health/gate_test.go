@@ -24,7 +24,7 @@ func whole() scene {
 	for _, m := range c.Members {
 		n := rest.Node{State: "running", Role: "replica", ServerVersion: 170011, Timeline: 3}
 		n.Patroni.Version = "4.0.7"
-		if m.Leads() {
+		if m.HoldsLock() {
 			n.Role = "primary"
 			n.Senders = []rest.Sender{{Name: "db2", State: "streaming"}, {Name: "db3", State: "streaming"}}
 		}

@@ -24,7 +24,7 @@ func Followed(snapshot rest.Snapshot, previous string, timeline int) string {
 	leader, _ := c.Member(name)
 	m, _ := c.Member(previous)
 	switch {
-	case leader.State != "running" || !snapshot.Nodes[name].Primary():
+	case leader.State != "running" || !snapshot.Nodes[name].TakesWrites():
 		return name + " is not up as the leader yet"
 	case leader.Timeline <= timeline:
 		return fmt.Sprintf("%s is still on timeline %d", name, leader.Timeline)
@@ -74,7 +74,7 @@ func Unsynchronized(c rest.Cluster, snapshot rest.Snapshot) string {
 		if m.Synchronous() {
 			return ""
 		}
-		if leader.SendsTo(m.Name) && !m.Leads() && !rest.On(m.Tags["nosync"]) {
+		if leader.SendsTo(m.Name) && !m.HoldsLock() && !rest.On(m.Tags["nosync"]) {
 			could = append(could, m.Name)
 		}
 	}
@@ -101,7 +101,7 @@ func WaitingLeader(lower []string, snapshot rest.Snapshot) string {
 	for _, name := range slices.Sorted(maps.Keys(snapshot.Nodes)) {
 		n := snapshot.Nodes[name]
 		of := slices.ContainsFunc(lower, func(setting string) bool { _, ok := n.Reason[setting]; return ok })
-		if n.Primary() && n.PendingRestart && (of || len(n.Reason) == 0) {
+		if n.TakesWrites() && n.PendingRestart && (of || len(n.Reason) == 0) {
 			return name
 		}
 	}

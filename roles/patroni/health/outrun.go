@@ -41,7 +41,7 @@ func afterSwitchover(setting string, snapshot rest.Snapshot) memberValues {
 			continue
 		}
 		values[name], wanted = runs, next
-		if n.Primary() { // it restarts as it steps down, and Patroni does not start it with less than it had
+		if n.TakesWrites() { // it restarts as it steps down, and Patroni does not start it with less than it had
 			values[name] = max(runs, next)
 		}
 	}

@@ -50,7 +50,7 @@ func (s Successor) choose(c rest.Cluster, snapshot rest.Snapshot) ([]string, err
 	var reasons []string
 	open := true // Patroni can take none but those that are fit
 	for _, m := range c.Members {
-		if m.Leads() {
+		if m.HoldsLock() {
 			continue
 		}
 		why := s.unfit(m, snapshot)
@@ -152,7 +152,7 @@ func (s Successor) judge(fit []rest.Member, snapshot rest.Snapshot) ([]string, e
 func (s Successor) Foretold(names []string, c rest.Cluster, snapshot rest.Snapshot) string {
 	m, _ := c.Member(names[0])
 	another := slices.ContainsFunc(c.Members, func(other rest.Member) bool {
-		return !other.Leads() && !other.Synchronous() && s.unfit(other, snapshot) == ""
+		return !other.HoldsLock() && !other.Synchronous() && s.unfit(other, snapshot) == ""
 	})
 	text := strings.Join(names, " or ")
 	if s.Then == nil || !s.Then(m.Name) || !m.Synchronous() || !another {

@@ -61,11 +61,16 @@ func (a API) Node(ctx context.Context, r modules.Reader) (Node, error) {
 	return n, err
 }
 
-// Leads reports whether the member holds the leader's key and takes writes.
-func (a API) Leads(ctx context.Context, r modules.Reader) bool {
+// Leads reports whether the member holds the leader lock and takes writes.
+//
+// Deprecated: Use TakesWrites.
+func (a API) Leads(ctx context.Context, r modules.Reader) bool { return a.TakesWrites(ctx, r) }
+
+// TakesWrites reports whether the member is a running primary, and holds the leader lock.
+func (a API) TakesWrites(ctx context.Context, r modules.Reader) bool {
 	response, err := a.ask(ctx, r, "/primary")
 	var n Node
-	return err == nil && response.Status == statusOK && json.Unmarshal(response.Body, &n) == nil && n.Primary() && n.Up()
+	return err == nil && response.Status == statusOK && json.Unmarshal(response.Body, &n) == nil && n.TakesWrites() && n.Up()
 }
 
 // MemberOf asks whether the Patroni at this address is that member of a cluster.

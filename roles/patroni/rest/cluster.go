@@ -43,7 +43,7 @@ func (c Cluster) Member(name string) (Member, bool) {
 func (c Cluster) Leaders() []string {
 	var names []string
 	for _, m := range c.Members {
-		if m.Leads() {
+		if m.HoldsLock() {
 			names = append(names, m.Name)
 		}
 	}
@@ -67,8 +67,14 @@ func (c Cluster) Names() []string {
 	return names
 }
 
-// Leads reports whether the member holds the leader's key.
-func (m Member) Leads() bool { return m.Role == "leader" || m.Role == "standby_leader" }
+// Leads reports whether the member holds the leader lock.
+//
+// Deprecated: Use HoldsLock.
+func (m Member) Leads() bool { return m.HoldsLock() }
+
+// HoldsLock reports whether the member holds the leader lock. The leader of a standby cluster does, and takes
+// no writes.
+func (m Member) HoldsLock() bool { return m.Role == "leader" || m.Role == "standby_leader" }
 
 // Synchronous reports whether commits may wait for the member.
 func (m Member) Synchronous() bool { return m.Role == "sync_standby" || m.InQuorum() }

@@ -57,8 +57,13 @@ type Sender struct {
 	State string `json:"state"`
 }
 
-// Primary reports whether the server takes writes; Patroni 3 calls it master.
-func (n Node) Primary() bool { return n.Role == "primary" || n.Role == "master" }
+// Primary reports whether the server takes writes.
+//
+// Deprecated: Use TakesWrites.
+func (n Node) Primary() bool { return n.TakesWrites() }
+
+// TakesWrites reports whether the server is a primary; Patroni 3 calls it master.
+func (n Node) TakesWrites() bool { return n.Role == "primary" || n.Role == "master" }
 
 // Up reports whether PostgreSQL runs.
 func (n Node) Up() bool { return n.State == "running" || n.State == "streaming" }

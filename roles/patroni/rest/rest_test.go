@@ -46,7 +46,7 @@ func TestVersions(t *testing.T) {
 		h.Serve("GET", base+"/patroni", 503, c.node)
 		cluster, err := api(t).Cluster(t.Context(), h)
 		node, nodeErr := api(t).Node(t.Context(), h)
-		if err != nil || nodeErr != nil || cluster.Leader() != "db1" || !node.Primary() || !node.Up() {
+		if err != nil || nodeErr != nil || cluster.Leader() != "db1" || !node.TakesWrites() || !node.Up() {
 			t.Errorf("%s: %+v, %v; %+v, %v", version, cluster, err, node, nodeErr)
 			continue
 		}

@@ -86,7 +86,7 @@ func (j *job) led() modules.Until {
 // Leader names the member whose server takes writes, "" for none.
 func Leader(ctx context.Context, r modules.Reader, v *runner.View) string {
 	for name, n := range rest.TakeSnapshot(ctx, r, v.Group("postgres")).Nodes {
-		if n.Primary() && n.Up() {
+		if n.TakesWrites() && n.Up() {
 			return name
 		}
 	}

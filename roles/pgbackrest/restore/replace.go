@@ -29,7 +29,7 @@ func Replace(ctx context.Context, t *runner.Target) error {
 	}
 	err = t.Ensure(ctx, conf.Service(), modules.Until{Name: "the restored server leads", Deadline: leadsWithin, Met: func(ctx context.Context, r modules.Reader) (string, error) {
 		n, err := rest.Of(t.Host).Node(ctx, r)
-		if err == nil && !n.Primary() && Leader(ctx, r, t.View) == "" { // another may have taken over since
+		if err == nil && !n.TakesWrites() && Leader(ctx, r, t.View) == "" { // another may have taken over since
 			return "it is " + n.Role + " (" + n.State + ")", nil
 		}
 		return "", err

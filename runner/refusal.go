@@ -1,0 +1,65 @@
+package runner
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/modules"
+)
+
+// RefusedError is the error of a safety gate that refused (exit code 6). Its
+// text says which gate it was, why it refused, and what to do.
+type RefusedError struct{ Err error }
+
+func (e *RefusedError) Error() string { return e.Err.Error() }
+
+func (e *RefusedError) Unwrap() error { return e.Err }
+
+// Refuse returns the error of a safety gate that one short sentence explains. It ends a modules.Until, because
+// waiting does not help.
+func Refuse(format string, args ...any) error {
+	return &RefusedError{Err: modules.Hopeless(fmt.Errorf(format, args...))}
+}
+
+// IsRefused reports whether an error comes from a safety gate.
+func IsRefused(err error) bool {
+	var refused *RefusedError
+	return errors.As(err, &refused)
+}
+
+// Refusal is like the error of Refuse, in parts. The operator sees each on a line of its own.
+//
+//	return runner.Refusing("%s has another system identifier", host).
+//		Because("it would not follow the leader").
+//		Next("run `pgrun reinit.yml -e host=%s`", host)
+type Refusal struct {
+	What  error
+	Why   string
+	Steps []string // what to do, in order; an alternative begins with "or"
+}
+
+// Refusing begins a refusal with what is wrong. The format may wrap an error.
+func Refusing(format string, args ...any) *Refusal {
+	return &Refusal{What: fmt.Errorf(format, args...)}
+}
+
+// Because returns the refusal with the harm that it prevents.
+func (r *Refusal) Because(format string, args ...any) *Refusal {
+	return &Refusal{What: r.What, Why: fmt.Sprintf(format, args...), Steps: r.Steps}
+}
+
+// Next returns the refusal with one more step for the operator.
+func (r *Refusal) Next(format string, args ...any) *Refusal {
+	return &Refusal{What: r.What, Why: r.Why, Steps: append(slices.Clip(r.Steps), fmt.Sprintf(format, args...))}
+}
+
+// Error has all parts in one line: "what: why: step; step".
+func (r *Refusal) Error() string {
+	parts := []string{r.What.Error(), r.Why, strings.Join(r.Steps, "; ")}
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
+}
+
+// Unwrap makes it a RefusedError.
+func (r *Refusal) Unwrap() error { return Refuse("%w", r.What) }
