@@ -110,22 +110,29 @@ func hashFile(path string) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), nil
 }
 
-// memberSize is how much of the binary one gzip member has. The cores share the members, and gzip -d joins them.
-const memberSize = 4 << 20
-
+// packFile compresses on several cores. Each makes one gzip member, and gzip -d joins them.
 func packFile(path string) ([]byte, error) {
-	content, err := os.ReadFile(path)
+	file, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("compress the binary: %w", err)
 	}
-	members := make([][]byte, len(content)/memberSize+1)
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return nil, fmt.Errorf("compress the binary: %w", err)
+	}
+	members := make([][]byte, min(runtime.NumCPU(), 4))
+	if before := runtime.GOMAXPROCS(0); before < len(members) { // a run on few hosts keeps to one core otherwise
+		runtime.GOMAXPROCS(len(members))
+		defer runtime.GOMAXPROCS(before)
+	}
+	size := info.Size()/int64(len(members)) + 1
 	var group errgroup.Group
-	group.SetLimit(runtime.GOMAXPROCS(0))
 	for i := range members {
 		group.Go(func() error {
-			var packed bytes.Buffer
-			writer := gzip.NewWriter(&packed)
-			_, err := writer.Write(content[i*memberSize : min((i+1)*memberSize, len(content))])
+			packed := bytes.NewBuffer(make([]byte, 0, size))
+			writer := gzip.NewWriter(packed)
+			_, err := io.Copy(writer, io.NewSectionReader(file, int64(i)*size, size))
 			err = errors.Join(err, writer.Close())
 			members[i] = packed.Bytes()
 			return err

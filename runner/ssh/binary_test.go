@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+	"time"
 )
 
 // watched tells when a binary is looked up.
@@ -36,9 +37,9 @@ func TestTheBinaryIsHashedAhead(t *testing.T) {
 	stream.Close()
 }
 
-// The hosts' gzip has to join the members, whether or not the last one is full.
+// The hosts' gzip has to join the members, also empty ones.
 func TestGzipUnpacksTheBinary(t *testing.T) {
-	for _, size := range []int{0, 1, memberSize, 2*memberSize + 1} {
+	for _, size := range []int{0, 1, 12, 1<<20 + 1} {
 		content, path := make([]byte, size), filepath.Join(t.TempDir(), "pgrun")
 		rand.Read(content)
 		if err := os.WriteFile(path, content, 0o600); err != nil {
@@ -56,6 +57,14 @@ func TestGzipUnpacksTheBinary(t *testing.T) {
 		}
 		if !bytes.Equal(got, content) {
 			t.Errorf("%d bytes come back as %d others", size, len(got))
+		}
+	}
+}
+
+func TestAFarHostGetsTheWholeWindow(t *testing.T) {
+	for roundTrip, want := range map[time.Duration]int{0: 8, 10 * time.Millisecond: 20, 100 * time.Millisecond: 64} {
+		if got := inFlight(roundTrip); got != want {
+			t.Errorf("%s: %d packets, want %d", roundTrip, got, want)
 		}
 	}
 }

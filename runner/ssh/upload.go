@@ -50,21 +50,30 @@ var (
 // every 32 KiB would cost a round trip.
 func (c *Client) uploadSFTP(content io.Reader, path string) error {
 	client, err := whileConnected(c.conn.Wait, func() (*sftp.Client, error) {
-		return sftp.NewClient(c.conn, sftp.UseConcurrentWrites(true), sftp.MaxConcurrentRequestsPerFile(64))
+		return sftp.NewClient(c.conn, sftp.UseConcurrentWrites(true), sftp.MaxConcurrentRequestsPerFile(mostInFlight))
 	})
 	if err != nil {
 		return fmt.Errorf("%w: %w", errNoSFTP, err)
 	}
 	defer client.Close()
+	asked := time.Now()
 	file, err := client.Create(path)
 	if err != nil {
 		return err
 	}
-	if _, err := file.ReadFromWithConcurrency(content, 0); err != nil {
+	if _, err := file.ReadFromWithConcurrency(content, inFlight(time.Since(asked))); err != nil {
 		file.Close()
 		return err
 	}
 	return file.Close()
+}
+
+const mostInFlight = 64 // packets of 32 KiB: the window of OpenSSH
+
+// inFlight returns how many packets keep a link of 64 MB/s busy. With more, a near sshd spends half a second on
+// growing its buffers.
+func inFlight(roundTrip time.Duration) int {
+	return min(max(int(2*roundTrip/time.Millisecond), 8), mostInFlight)
 }
 
 // uploadExec is for hosts whose sshd has no SFTP.
