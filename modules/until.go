@@ -130,6 +130,7 @@ func (m Until) wait(ctx context.Context, r Reader, missing string) error {
 // Pause waits between two questions. It returns the context's cause when that ends
 // first.
 func Pause(ctx context.Context, d time.Duration) error {
+	EndRound(ctx)
 	select {
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -38,10 +38,11 @@ func (h *Host) Query(ctx context.Context, c modules.Command) (*modules.Result, e
 	if known != nil {
 		return known, nil
 	}
+	query := h.exec
 	if c.IsScript() {
-		c = c.ReadOnlySession()
+		c, query = c.ReadOnlySession(), h.queryScript
 	}
-	result, err := h.exec(ctx, c)
+	result, err := query(ctx, c)
 	if err == nil {
 		h.answers.keep(c, result, changes)
 	}

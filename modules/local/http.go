@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -58,7 +60,7 @@ func (h *Host) Send(ctx context.Context, r modules.Request) (*modules.Response, 
 	return nil, fmt.Errorf("%s %s: %w", r.Method, r.URL, err)
 }
 
-// exchange sends a request on a connection of its own.
+// exchange sends a request, on a connection of its own unless a round keeps one.
 func (h *Host) exchange(ctx context.Context, r modules.Request) (*modules.Response, error) {
 	if address, only := strings.CutPrefix(r.URL, "tcp://"); only {
 		return connect(ctx, address)
@@ -74,9 +76,12 @@ func (h *Host) exchange(ctx context.Context, r modules.Request) (*modules.Respon
 	if r.User != "" {
 		request.SetBasicAuth(r.User, r.Password)
 	}
-	transport, err := h.transport(ctx, r)
+	transport, err := h.keptTransport(ctx, r)
 	if err != nil {
 		return nil, err
+	}
+	if !transport.DisableKeepAlives {
+		request.Header["Idempotency-Key"] = nil // not sent; a POST is repeated too if the server has closed meanwhile
 	}
 	client := http.Client{
 		Transport:     transport,
@@ -116,6 +121,31 @@ func receive(answer *http.Response, most int64) (*modules.Response, error) {
 	return response, nil
 }
 
+// route is what a transport depends on.
+type route struct {
+	tls                          modules.TLS
+	ca, cert, key, socket, proxy string
+	insecure                     bool
+	silence                      time.Duration
+}
+
+// keptTransport returns the round's transport for a request that only reads, and otherwise a new one.
+func (h *Host) keptTransport(ctx context.Context, r modules.Request) (*http.Transport, error) {
+	transport, err := h.transport(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if modules.ReadOnlyRequest(r) != nil {
+		return transport, nil
+	}
+	key := route{r.TLS, r.CA, r.Cert, r.Key, r.Socket, r.Proxy, r.Insecure, r.Silence}
+	kept, _ := modules.Keep(ctx, key, func() (*http.Transport, func()) {
+		transport.DisableKeepAlives, transport.IdleConnTimeout = false, idleSession
+		return transport, transport.CloseIdleConnections
+	})
+	return cmp.Or(kept, transport), nil
+}
+
 func (h *Host) transport(ctx context.Context, r modules.Request) (*http.Transport, error) {
 	secure, err := h.clientTLS(ctx, r)
 	if err != nil {
@@ -137,12 +167,26 @@ func (h *Host) transport(ctx context.Context, r modules.Request) (*http.Transpor
 		if err != nil {
 			return nil, err
 		}
+		if tcp, is := conn.(*net.TCPConn); is {
+			conn = acknowledging{tcp}
+		}
 		if r.Silence > 0 {
 			conn = impatient{conn, r.Silence}
 		}
 		return conn, nil
 	}
 	return transport, nil
+}
+
+// acknowledging is a connection without delayed ACKs. Patroni sends header and body apart, and with Nagle's
+// algorithm: each of its answers would take 40 ms longer.
+type acknowledging struct{ *net.TCPConn }
+
+func (c acknowledging) Read(data []byte) (int, error) {
+	if raw, err := c.SyscallConn(); err == nil { // the kernel forgets the option
+		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 1) })
+	}
+	return c.TCPConn.Read(data)
 }
 
 // impatient is a connection that fails when nothing has moved for a while.

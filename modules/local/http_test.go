@@ -98,3 +98,25 @@ func TestAnnounce(t *testing.T) {
 		stop()
 	}
 }
+
+func TestReadsOfARoundShareAConnection(t *testing.T) {
+	h, _ := rooted(t)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprint(w, r.RemoteAddr)
+	}))
+	defer server.Close()
+	ctx := modules.WithRound(t.Context())
+	from := func(method string) string {
+		answer, err := h.Send(ctx, modules.Request{Method: method, URL: server.URL})
+		must(t, err)
+		return string(answer.Body)
+	}
+	first := from("GET")
+	if from("GET") != first || from("PATCH") == first {
+		t.Error("reads have to share a connection, and a change must have its own")
+	}
+	modules.EndRound(ctx)
+	if from("GET") == first {
+		t.Error("the connection outlives the round")
+	}
+}

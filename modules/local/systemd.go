@@ -92,7 +92,18 @@ func (h *Host) Unit(ctx context.Context, name string) (*modules.Unit, error) {
 	if err := begin(ctx); err != nil {
 		return nil, err
 	}
+	type key string
 	name = modules.UnitName(name)
+	shared, err := modules.Recall(ctx, key(name), func() (*modules.Unit, error) { return h.askUnit(ctx, name) })
+	if err != nil {
+		return nil, err
+	}
+	unit := *shared
+	unit.DropIns = slices.Clone(unit.DropIns)
+	return &unit, nil
+}
+
+func (h *Host) askUnit(ctx context.Context, name string) (*modules.Unit, error) {
 	bounded, cancel := context.WithTimeout(ctx, answer)
 	defer cancel()
 	unit, err := h.readUnit(bounded, name)

@@ -35,6 +35,7 @@ func (s *steps) Foresee(f modules.Foreseen) {
 }
 
 func (s *steps) Sign(ctx context.Context, request runner.SigningRequest) ([]byte, error) {
+	modules.EndRound(ctx)
 	if s.Signer == nil {
 		return nil, runner.ErrUnsigned
 	}
@@ -42,6 +43,7 @@ func (s *steps) Sign(ctx context.Context, request runner.SigningRequest) ([]byte
 }
 
 func (s *steps) Reach(ctx context.Context) error {
+	modules.EndRound(ctx)
 	if s.Reacher == nil {
 		return runner.ErrNobodyOutside
 	}
@@ -49,6 +51,7 @@ func (s *steps) Reach(ctx context.Context) error {
 }
 
 func (s *steps) Hold(ctx context.Context, action string) error {
+	modules.EndRound(ctx)
 	if s.Holder == nil {
 		return runner.ErrNobodyHolds
 	}
@@ -143,6 +146,7 @@ func (s *steps) wouldWait(change *modules.Change) runner.Event {
 }
 
 func (s *steps) apply(ctx context.Context, change *modules.Change) error {
+	modules.EndRound(ctx)
 	limit := change.Deadline
 	if limit == 0 {
 		limit = changeLimit

@@ -130,8 +130,7 @@ func (s *session) turn(ctx context.Context, a wire.Action) *runner.Failure {
 			return err
 		}
 		if action.Show != nil {
-			s.show(ctx, a, action, target.Observer)
-			return nil
+			return s.show(ctx, a, action, target.Observer)
 		}
 		if s.setup.Shows {
 			return fmt.Errorf("the action %s changes something, and this run only looks", a.Name)
@@ -139,6 +138,7 @@ func (s *session) turn(ctx context.Context, a wire.Action) *runner.Failure {
 		if !action.OneByOne || target.Check {
 			return s.act(ctx, a, action, target)
 		}
+		modules.EndRound(ctx) // what interrupts a service is decided on fresh answers alone
 		keeper := s.keeper()
 		if keeper == nil {
 			return runner.Refuse("%s %s interrupts a service, so hosts must take turns, and this cluster has no role for that: the role etcd is one", a.Role, a.Name)
@@ -277,10 +277,8 @@ func (s *session) pass(ctx context.Context, step string, limit time.Duration, a 
 				Event: runner.EventStart, Role: a.Role, Action: a.Name, Step: step, Why: status, MS: time.Since(began).Milliseconds(),
 			})
 		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(time.Second):
+		if err := modules.Pause(ctx, time.Second); err != nil {
+			return err
 		}
 	}
 }

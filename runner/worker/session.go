@@ -21,7 +21,8 @@ type session struct {
 	box     *outbox
 	engine  *engine.Engine
 	answers answers
-	tasks   *run.Runner // nil before the first
+	tasks   *run.Runner          // nil before the first
+	looks   map[actionName]*look // that have begun ahead of their turn
 
 	peers  []runner.Peer
 	setup  *wire.Setup
@@ -55,6 +56,10 @@ func (s *session) close() {
 
 func (s *session) handle(ctx context.Context, r wire.Request) {
 	ctx = runner.WithBegan(ctx, s.began)
+	if !r.Tasks {
+		ctx = modules.WithRound(ctx)
+		defer modules.EndRound(ctx)
+	}
 	switch {
 	case r.Peers != nil:
 		s.peers = append(s.peers, r.Peers...)

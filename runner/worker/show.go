@@ -5,11 +5,23 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/engine"
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// shows tells the status of several roles.
+// shows tells the status of several roles. They all look at once, and are told in their order.
 func (s *session) shows(ctx context.Context, actions []wire.Action) *runner.Failure {
+	s.looks = map[actionName]*look{}
+	defer func() { s.looks = nil }()
+	for _, a := range actions {
+		_ = engine.Guard(func() error { // turn meets the same error, and reports it
+			action, target, err := s.action(a)
+			if err == nil && action.Show != nil && s.wants(a) {
+				s.looks[actionName{a.Role, a.Name}] = s.look(ctx, a, action, target.Observer)
+			}
+			return err
+		})
+	}
 	for _, a := range actions {
 		if failure := s.turn(ctx, a); failure != nil {
 			return failure
@@ -18,17 +30,45 @@ func (s *session) shows(ctx context.Context, actions []wire.Action) *runner.Fail
 	return nil
 }
 
-// show tells the status of a role. A look that fails is a fault of the service, and not
-// of the run: the other roles are still asked.
-func (s *session) show(ctx context.Context, a wire.Action, action runner.Action, o *runner.Observer) {
-	var status runner.Status
-	err := s.engine.Look(ctx, "looking at "+a.Role, func(ctx context.Context) (err error) {
-		status, err = action.Show(ctx, o)
-		return err
-	})
-	if err != nil {
-		status.Faults = append(status.Faults, err.Error())
+// actionName names an action of a role.
+type actionName struct{ role, action string }
+
+// look is a role's look at its service, which may still go on.
+type look struct {
+	done   chan struct{}
+	status runner.Status
+	broken error // a panic
+}
+
+// look begins one. If it fails, that is a fault of the service, and not of the run: the other roles are still asked.
+func (s *session) look(ctx context.Context, a wire.Action, action runner.Action, o *runner.Observer) *look {
+	l := &look{done: make(chan struct{})}
+	go func() {
+		defer close(l.done)
+		l.broken = engine.Guard(func() error {
+			err := s.engine.Look(ctx, "looking at "+a.Role, func(ctx context.Context) (err error) {
+				l.status, err = action.Show(ctx, o)
+				return err
+			})
+			if err != nil {
+				l.status.Faults = append(l.status.Faults, err.Error())
+			}
+			return nil
+		})
+	}()
+	return l
+}
+
+// show tells the status of a role.
+func (s *session) show(ctx context.Context, a wire.Action, action runner.Action, o *runner.Observer) error {
+	l := s.looks[actionName{a.Role, a.Name}]
+	if l == nil {
+		l = s.look(ctx, a, action, o)
 	}
+	if <-l.done; l.broken != nil {
+		return l.broken
+	}
+	status := l.status
 	event := runner.Event{Event: runner.EventStatus, Role: a.Role, Action: a.Name}
 	for _, fact := range status.Facts {
 		event.Step, event.Why = fact.Name, fact.Value
@@ -50,4 +90,5 @@ func (s *session) show(ctx context.Context, a wire.Action, action runner.Action,
 			s.engine.Tell(event)
 		}
 	}
+	return nil
 }

@@ -1,0 +1,86 @@
+//go:build linux
+
+package local
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/modules"
+)
+
+// standInPsql answers each query with its process id.
+const standInPsql = `#!/bin/sh
+while read -r word rest; do case "$word $rest" in
+ 'SELECT wrong'*) echo 'ERROR: wrong' >&2; exit 3;;
+ 'SELECT slow'*) sleep 60;;
+ SELECT*) echo $$;;
+ '\echo'*) echo "$rest";;
+esac; done
+`
+
+func askingPsql(t *testing.T) func(ctx context.Context, database, text string) (string, error) {
+	h, root := rooted(t)
+	bin := filepath.Join(root, "psql")
+	must(t, os.WriteFile(bin, []byte(standInPsql), 0o700))
+	me, err := user.Current()
+	must(t, err)
+	return func(ctx context.Context, database, text string) (string, error) {
+		result, err := h.Query(ctx, modules.Script{Bin: bin, Account: me.Username, Database: database, Text: text}.Command())
+		if err != nil {
+			return "", err
+		}
+		return strings.TrimSpace(string(result.Stdout)), nil
+	}
+}
+
+func TestQueriesOfARoundShareOnePsql(t *testing.T) {
+	ask := askingPsql(t)
+	for name, c := range map[string]struct {
+		database, text string
+		shared         bool
+	}{
+		"another query":      {"postgres", "SELECT 2;", true},
+		"another database":   {"app", "SELECT 2", false},
+		"several statements": {"postgres", "SELECT 2;\nSET ROLE app", false},
+		"a command of psql":  {"postgres", "SELECT 2\n\\gset", false},
+	} {
+		ctx := modules.WithRound(t.Context())
+		first, err := ask(ctx, "postgres", "SELECT 1")
+		must(t, err)
+		second, err := ask(ctx, c.database, c.text)
+		must(t, err)
+		if (first == second) != c.shared {
+			t.Errorf("%s: processes %s and %s", name, first, second)
+		}
+		modules.EndRound(ctx)
+		for _, pid := range []string{first, second} {
+			if _, err := os.Stat("/proc/" + pid); err == nil {
+				t.Errorf("%s: %s outlives the round", name, pid)
+			}
+		}
+	}
+}
+
+func TestAKeptPsqlFailsLikeOneOfItsOwn(t *testing.T) {
+	ask := askingPsql(t)
+	ctx := modules.WithRound(t.Context())
+	defer modules.EndRound(ctx)
+	_, err := ask(ctx, "postgres", "SELECT wrong")
+	if exit := (*modules.ExitError)(nil); !errors.As(err, &exit) || exit.Code != 3 || exit.Stderr != "ERROR: wrong" {
+		t.Errorf("a wrong query: %#v", err)
+	}
+	short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
+	defer cancel()
+	if _, err = ask(short, "postgres", "SELECT slow"); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("a slow query: %v", err)
+	}
+	_, err = ask(ctx, "postgres", "SELECT 1")
+	must(t, err)
+}
