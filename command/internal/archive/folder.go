@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/pgrun/pgrun/internal/atomicfile"
 )
 
 // Name is that of the archive in the folder into which it is unpacked.
@@ -115,19 +117,10 @@ func (f Folder) unpack(a *Archive) error {
 	return nil
 }
 
-// write replaces a file at once. The temporary one has a name that inventories ignore.
+// write replaces a file at once, and makes its folder.
 func write(path string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	name := filepath.Join(filepath.Dir(path), ".pgrun-new")
-	file, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = file.Write(content)
-	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
-		return err
-	}
-	return os.Rename(name, path)
+	return atomicfile.Write(path, content, nil)
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/atomicfile"
 	"github.com/pgrun/pgrun/internal/aws"
 )
 
@@ -71,13 +72,9 @@ func (c Cache) Write(region string, answer Answer) error {
 	if err := os.MkdirAll(c.folder, 0o700); err != nil {
 		return err
 	}
-	file, err := os.CreateTemp(c.folder, ".ec2-") // with the mode 0600
+	text, err := json.Marshal(answer)
 	if err != nil {
 		return err
 	}
-	defer os.Remove(file.Name())
-	if err := cmp.Or(json.NewEncoder(file).Encode(answer), file.Sync(), file.Close()); err != nil {
-		return err
-	}
-	return os.Rename(file.Name(), c.path(region))
+	return atomicfile.Write(c.path(region), append(text, '\n'), nil)
 }
