@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+
+	"github.com/pgrun/pgrun/config/internal/syntax"
 )
 
 // Pos is a place in a file; lines and columns count from 1. Without a line it
@@ -81,7 +83,7 @@ func (p Pos) excerpt() (line string, column int, ok bool) {
 		from = append(from, p.Column)
 	}
 	if p.source.continues(p.Line) {
-		from = append(from, indent(line)+1)
+		from = append(from, syntax.Indent(line)+1)
 	}
 	shown, column := conceal(line, p.Column, from)
 	if p.Column == 0 {

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -91,18 +92,16 @@ func (f *Files) Pos(n *yaml.Node) Pos {
 	if n == nil {
 		return Pos{}
 	}
-	pos := Pos{Line: n.Line, Column: n.Column}
-	if f == nil {
-		return pos
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for at := n; at != nil; at = first(at) {
-		if s, ok := f.nodes[at]; ok {
-			return Pos{File: s.name, Line: at.Line, Column: at.Column, source: s}
+	if f != nil {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		for at := n; at != nil; at = first(at) {
+			if s, ok := f.nodes[at]; ok {
+				return s.pos(at)
+			}
 		}
 	}
-	return pos
+	return Pos{Line: n.Line, Column: n.Column}
 }
 
 func first(n *yaml.Node) *yaml.Node {
@@ -114,18 +113,18 @@ func first(n *yaml.Node) *yaml.Node {
 
 // Adopt gives a node the place of the one that it was made from.
 func (f *Files) Adopt(made, from *yaml.Node) {
-	if f == nil {
-		return
+	if pos := f.Pos(from); pos.source != nil {
+		f.place(made, pos.source, pos.Line, pos.Column)
 	}
+}
+
+func (f *Files) place(n *yaml.Node, s *source, line, column int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for at := from; at != nil; at = first(at) {
-		if s, ok := f.nodes[at]; ok {
-			made.Line, made.Column = at.Line, at.Column
-			f.nodes[made] = s
-			return
-		}
+	if f.nodes == nil {
+		f.nodes = map[*yaml.Node]*source{}
 	}
+	n.Line, n.Column, f.nodes[n] = line, column, s
 }
 
 // ReadFile reads a file that a person has written, up to the size limit of a
@@ -218,4 +217,35 @@ func Reason(err error) error {
 		return at.Err
 	}
 	return err
+}
+
+// Placer gives a node that was made of a text its place there, and returns it.
+type Placer func(n *yaml.Node, line, column int) *yaml.Node
+
+// LoadText reads a file that is not YAML. It returns a nil Placer when it cannot; p says why.
+func (f *Files) LoadText(path string, p *Problems) (string, Placer) {
+	text, ok := f.read(path, p)
+	s := &source{name: path, text: withoutBOM(text), problems: p}
+	if !ok || !f.unlock(s, p) || !s.clean(p) {
+		return "", nil
+	}
+	if !bytes.Contains(s.text, []byte("\n")) {
+		s.text = bytes.ReplaceAll(s.text, []byte("\r"), []byte("\n"))
+	}
+	return string(s.text), f.placer(s)
+}
+
+// Unwritten returns the Placer of what no file has, such as a program's output. Messages have no excerpt of it.
+func (f *Files) Unwritten(name string, p *Problems) Placer {
+	return f.placer(&source{name: name, problems: p, closed: true})
+}
+
+func (f *Files) placer(s *source) Placer {
+	return func(n *yaml.Node, line, column int) *yaml.Node {
+		f.place(n, s, line, column)
+		if s.vaulted && n.Value != "" { // one reader makes all nodes of a text
+			s.private = append(s.private, privateText{line, n.Value})
+		}
+		return n
+	}
 }

@@ -51,11 +51,14 @@ type place struct {
 }
 
 type key struct {
-	file          string
-	line, column  int
+	place
 	path, message string
 	warning       bool
 }
+
+func (p Pos) place() place { return place{p.File, p.Line, p.Column} }
+
+func (p Problem) key() key { return key{p.Pos.place(), p.Path, p.Message, p.Warning} }
 
 // Add adds a problem at a place: Pos{} is nowhere (a flag), Pos{File: ...} a
 // whole file.
@@ -75,8 +78,7 @@ func (p *Problems) add(problem Problem) {
 	defer p.mu.Unlock()
 	problem.Message = Printable(problem.Pos.censor(problem.Message))
 	problem.Path = Printable(problem.Pos.censor(problem.Path))
-	k := key{problem.Pos.File, problem.Pos.Line, problem.Pos.Column, problem.Path, problem.Message, problem.Warning}
-	at := place{k.file, k.line, k.column}
+	k, at := problem.key(), problem.Pos.place()
 	if p.seen[k] || !problem.decoding && p.follows(at, problem.Path) {
 		return
 	}
@@ -111,13 +113,13 @@ func (p *Problems) lose(pos Pos, path string) {
 	if p.lost == nil {
 		p.lost = map[place]string{}
 	}
-	p.lost[place{pos.File, pos.Line, pos.Column}] = path
+	p.lost[pos.place()] = path
 }
 
 func (p *Problems) isLost(pos Pos) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, lost := p.lost[place{pos.File, pos.Line, pos.Column}]
+	_, lost := p.lost[pos.place()]
 	return lost
 }
 
@@ -133,13 +135,14 @@ func (p *Problems) Forget(file string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.list = slices.DeleteFunc(p.list, func(problem Problem) bool {
-		if at := problem.Pos; at.File == file {
-			delete(p.seen, key{file, at.Line, at.Column, problem.Path, problem.Message, problem.Warning})
+		if problem.Pos.File != file {
+			return false
 		}
-		if problem.Pos.File == file && !problem.Warning {
+		delete(p.seen, problem.key())
+		if !problem.Warning {
 			p.errors--
 		}
-		return problem.Pos.File == file
+		return true
 	})
 }
 

@@ -6,7 +6,9 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"gopkg.in/yaml.v3"
 )
@@ -52,10 +54,7 @@ func (d *decoder) unknown(n *yaml.Node, at int, out reflect.Value, path string) 
 		return
 	}
 	key, value, colon := strings.Cut(name.Value, ":")
-	near := cmp.Or(known.other[name.Value], Nearest(name.Value, known.names))
-	if near == "" {
-		near = abbreviated(name.Value, known.names)
-	}
+	near := cmp.Or(known.other[name.Value], Nearest(name.Value, known.names), abbreviated(name.Value, known.names))
 	pos := d.files.Pos(name)
 	switch {
 	case colon && IsNull(n.Content[at+1]) && slices.Contains(known.names, key):
@@ -70,7 +69,7 @@ func (d *decoder) unknown(n *yaml.Node, at int, out reflect.Value, path string) 
 	case d.files.CheckComma(name, path, d.problems):
 		d.problems.Explain(path)
 	default:
-		d.problems.Add(pos, path, "unknown key %q%s", clip(name.Value), unknownAmong(known.names, path))
+		d.problems.Add(pos, path, "unknown key %q%s", clip(name.Value), cmp.Or(DidYouMean("", known.names), reference(path)))
 		d.problems.Explain(path)
 	}
 }
@@ -83,14 +82,6 @@ func (d *decoder) restOfSecret(n *yaml.Node, at int, out reflect.Value) bool {
 	}
 	index, ok := d.of(out.Type()).index[n.Content[at-2].Value]
 	return ok && is[Secret](out.FieldByIndex(index))
-}
-
-// unknownAmong lists the known keys, or says where to find them.
-func unknownAmong(names []string, path string) string {
-	if list := DidYouMean("", names); list != "" {
-		return list
-	}
-	return reference(path)
 }
 
 // reference says where to read what a section may contain.
@@ -156,4 +147,47 @@ func (k *fields) noteTags(name string, field reflect.StructField) {
 	for other := range strings.FieldsSeq(field.Tag.Get("elsewhere")) {
 		k.other[other] = name
 	}
+}
+
+// respelled decodes a text field whose tag config says that several spellings mean the same. It reports
+// whether it has set the field.
+func respelled(kind string, n *yaml.Node, field reflect.Value) bool {
+	if kind == "onoff" {
+		return onOff(n, field)
+	}
+	if n.Kind != yaml.ScalarNode || n.ShortTag() != "!!str" {
+		return false
+	}
+	switch kind {
+	case "folder":
+		trimmed := strings.TrimRight(n.Value, "/")
+		if trimmed == "" {
+			return false
+		}
+		field.SetString(trimmed)
+	case "lower":
+		field.SetString(strings.ToLower(n.Value))
+	default:
+		return false
+	}
+	return true
+}
+
+// serverTime is a time as postgresql.conf has it: 5min, 1 h, 2d.
+var serverTime = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?) *(us|ms|s|min|h|d)$`)
+
+// parseDuration reads a time in the spelling of Go or of PostgreSQL.
+func parseDuration(text string) (time.Duration, error) {
+	parts := serverTime.FindStringSubmatch(text)
+	switch {
+	case parts == nil:
+		return time.ParseDuration(text)
+	case parts[2] != "d":
+		return time.ParseDuration(parts[1] + strings.TrimSuffix(parts[2], "in"))
+	}
+	days, err := strconv.ParseFloat(parts[1], 64)
+	if err != nil {
+		return 0, err
+	}
+	return time.ParseDuration(fmt.Sprintf("%fh", days*24))
 }

@@ -3,17 +3,15 @@ package config
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
-	"os/user"
 	"path/filepath"
-	"slices"
-	"strconv"
+	"regexp"
 	"strings"
-	"syscall"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/config/internal/trust"
 )
 
 // Trust says whose files pgrun may use. An inventory names commands that run as
@@ -22,23 +20,19 @@ type Trust struct {
 	// Consent says how the user can have a refused file used all the same. It ends each refusal.
 	Consent string
 
-	users  []int // root, the user, and the user who called sudo
-	groups []int // without other members: with umask 002 each user has such a group
+	owners trust.Policy
 }
 
 // NewTrust trusts root and the user who runs this program.
-func NewTrust() Trust {
-	t := Trust{users: []int{0, os.Geteuid()}}
-	if caller, err := strconv.Atoi(os.Getenv("SUDO_UID")); err == nil && os.Geteuid() == 0 {
-		t.users = append(t.users, caller)
-	}
-	for _, id := range t.users {
-		if own, err := user.LookupId(strconv.Itoa(id)); err == nil {
-			t.addPrivate(own.Username, own.Gid)
-		}
-	}
-	return t
+func NewTrust() Trust { return Trust{owners: trust.OfThisUser()} }
+
+func (t Trust) policy() trust.Policy {
+	t.owners.Consent = t.Consent
+	return t.owners
 }
+
+// Fault says who else could change a file, and what to do; "" if nobody could.
+func (t Trust) Fault(path string) string { return t.policy().Fault(path) }
 
 // CheckTrust reports files that users other than root and the operator could change:
 // those that were read, and the files and programs that secrets come from.
@@ -55,7 +49,7 @@ func (f *Files) CheckTrust(t Trust, named func(path string) bool, p *Problems) {
 		if named(path) {
 			continue
 		}
-		if fault := t.fault(path); fault != "" {
+		if fault := t.Fault(path); fault != "" {
 			p.Add(Pos{File: path}, "", "is not used, since it can make pgrun run commands: %s", fault)
 		}
 	}
@@ -65,18 +59,26 @@ func (f *Files) CheckTrust(t Trust, named func(path string) bool, p *Problems) {
 			p.Add(pos, "", "%s", fault)
 		}
 		path := Absolute(filepath.Dir(pos.File), n.Value)
-		if n.ShortTag() == "!file" && readableByAll(path) && !isPublic(path) && !isEncrypted(path) {
+		if n.ShortTag() == "!file" && trust.ReadableByAll(path) && !isPublic(path) && !isEncrypted(path) {
 			p.Warn(pos, "", "everybody on this machine can read the secret in %s: chmod 600 %s", path, path)
 		}
 	}
 }
 
+// CheckProgram refuses a program that users other than root and the operator could change.
+func (t Trust) CheckProgram(path string) error {
+	if fault := t.Fault(path); fault != "" {
+		return errors.New("is not run: " + fault)
+	}
+	return nil
+}
+
 // CheckScript refuses a script if others could change it, or the file that names it.
 func (t Trust) CheckScript(script, namedIn string) error {
-	if fault := t.fault(namedIn); fault != "" {
+	if fault := t.Fault(namedIn); fault != "" {
 		return fmt.Errorf("a program that %s names is not run: %s", namedIn, fault)
 	}
-	if fault := t.fault(script); fault != "" {
+	if fault := t.Fault(script); fault != "" {
 		return fmt.Errorf("the program %s is not run: %s", script, fault)
 	}
 	return nil
@@ -88,7 +90,7 @@ func (f *Files) sources() []*yaml.Node {
 	defer f.mu.Unlock()
 	var list []*yaml.Node
 	for n := range f.nodes {
-		if isSource(n) && sourceFault(n) == "" {
+		if IsSource(n) {
 			list = append(list, n)
 		}
 	}
@@ -100,7 +102,7 @@ func (t Trust) faultOfSource(n *yaml.Node, folder string) string {
 	fault := ""
 	switch n.ShortTag() {
 	case "!file":
-		if fault = t.fault(Absolute(folder, n.Value)); fault != "" {
+		if fault = t.Fault(Absolute(folder, n.Value)); fault != "" {
 			fault = "the secret in " + n.Value + " is not used: " + fault
 		}
 	case "!command":
@@ -121,7 +123,7 @@ func (t Trust) faultOfCommand(argv []string, folder string) string {
 		if err != nil || !info.IsDir() && !info.Mode().IsRegular() { // everybody can write to /dev/null
 			continue
 		}
-		if fault := t.fault(path); fault != "" {
+		if fault := t.Fault(path); fault != "" {
 			return "the program " + argv[0] + " is not given " + argument + ": " + fault
 		}
 	}
@@ -133,9 +135,9 @@ func (t Trust) faultOfCommand(argv []string, folder string) string {
 func (t Trust) faultOfProgram(name, folder string) string {
 	fault := ""
 	if strings.ContainsRune(name, filepath.Separator) {
-		fault = t.fault(Absolute(folder, name))
+		fault = t.Fault(Absolute(folder, name))
 	} else if found, err := exec.LookPath(name); err == nil {
-		fault = t.faultOf(found, "it")
+		fault = t.policy().FaultOfFile(found)
 	}
 	if fault != "" {
 		fault = "the program " + name + " is not run: " + fault
@@ -143,101 +145,43 @@ func (t Trust) faultOfProgram(name, folder string) string {
 	return fault
 }
 
-// readableByAll reports whether everybody can open a file, which depends on
-// its folders too.
-func readableByAll(path string) bool {
-	full, err := filepath.Abs(path)
-	if err != nil {
-		return false
-	}
-	if full, err = filepath.EvalSymlinks(full); err != nil {
-		return false
-	}
-	info, err := os.Stat(full)
-	if err != nil || info.Mode().Perm()&0o004 == 0 {
-		return false
-	}
-	for folder := filepath.Dir(full); ; folder = filepath.Dir(folder) {
-		if info, err := os.Stat(folder); err != nil || info.Mode().Perm()&0o001 == 0 {
-			return false
-		}
-		if folder == filepath.Dir(folder) {
-			return true
-		}
-	}
-}
+var proxyOption = regexp.MustCompile(`(?is)^(?:-o)?\s*ProxyCommand[\s=]+(?:exec\s+)?(.*)`)
 
-// fault says who else could change a file or replace it, and what to do. It
-// returns "" when nobody could, or when there is no such file. Every folder on
-// the way to the file counts, as for OpenSSH: whoever can write to one can
-// replace what is below it.
-func (t Trust) fault(path string) string {
-	file, err := filepath.Abs(path)
-	if err != nil {
-		return "it cannot be checked: " + err.Error()
-	}
-	way, err := passed(file)
-	if err != nil {
-		return "it cannot be checked: " + Reason(err).Error()
-	}
-	for _, at := range slices.Backward(way) { // the nearest place explains the most
-		what := "the folder " + at.path + ", which " + file + " is in,"
-		switch {
-		case at.path == file || !at.IsDir():
-			what = "it"
-		case at.path == filepath.Dir(file):
-			what = "its folder " + at.path
+// FaultOfSSHOptions returns why a ProxyCommand among the options of ssh in a node is not run, or "".
+// As for !command, others must not be able to change the program, or a file that it is given.
+// Nothing is refused before CheckTrust.
+func (f *Files) FaultOfSSHOptions(n *yaml.Node, options []string) string {
+	for _, option := range options {
+		found := proxyOption.FindStringSubmatch(option)
+		if found == nil || f.distrust == nil {
+			continue
 		}
-		if text := t.faultIn(at.FileInfo, at.path, what); text != "" {
-			return text
+		argv, _ := Words(found[1]) // the shell refuses what cannot be split
+		if len(argv) == 1 {        // the whole command may be in quotes
+			argv, _ = Words(argv[0])
+		}
+		for i, word := range argv {
+			if i > 0 || strings.Contains(word, "/") {
+				argv[i] = asTheShellFinds(word)
+			}
+		}
+		if len(argv) == 0 {
+			continue
+		}
+		if fault := f.distrust(f.Pos(n).File, argv); fault != "" {
+			return "ProxyCommand: " + fault
 		}
 	}
 	return ""
 }
 
-// faultOf returns the fault of a file itself, without its folders.
-func (t Trust) faultOf(path, what string) string {
-	info, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return ""
+// asTheShellFinds returns the file that a word names in the working directory.
+func asTheShellFinds(word string) string {
+	if rest, ok := strings.CutPrefix(word, "~/"); ok {
+		word = "$HOME/" + rest
 	}
-	if err != nil {
-		return what + " cannot be checked: " + Reason(err).Error()
+	if path, err := filepath.Abs(os.ExpandEnv(word)); err == nil {
+		return path
 	}
-	return t.faultIn(info, path, what)
-}
-
-func (t Trust) faultIn(info fs.FileInfo, path, what string) string {
-	mode := info.Mode()
-	owned, ok := info.Sys().(*syscall.Stat_t)
-	if !ok {
-		return ""
-	}
-	mine := slices.Contains(t.users, int(owned.Uid))
-	if mode&fs.ModeSymlink != 0 {
-		if mine {
-			return "" // the mode of a link has no effect
-		}
-		return t.refusal("%s is a link that belongs to %s: remove it", path, userName(int(owned.Uid)))
-	}
-	state := fmt.Sprintf("owner %s, mode %04o", userName(int(owned.Uid)), mode.Perm())
-	// In a folder like /tmp, others can neither change nor replace our files.
-	sticky := mode.IsDir() && mode&fs.ModeSticky != 0
-	switch {
-	case !mine:
-		return t.refusal("%s belongs to neither root nor you (%s): chown it", what, state)
-	case mode&0o002 != 0 && !sticky:
-		return t.refusal("%s is writable by everybody (%s): chmod o-w %s", what, state, path)
-	case mode&0o020 != 0 && !sticky && !slices.Contains(t.groups, int(owned.Gid)):
-		return t.refusal("%s is writable by the group %s (%s): chmod g-w %s", what, groupName(int(owned.Gid)), state, path)
-	}
-	return ""
-}
-
-func (t Trust) refusal(format string, args ...any) string {
-	text := fmt.Sprintf(format, args...)
-	if t.Consent != "" {
-		text += "; or " + t.Consent
-	}
-	return text
+	return word
 }

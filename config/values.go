@@ -52,10 +52,6 @@ func wanted(kind reflect.Kind) string {
 // mean the same. Other numbers (1.10, 0755, 1e3) and booleans need quotes:
 // other programs that read the file would get another value.
 func (d *decoder) str(n *yaml.Node, path string) (string, bool) {
-	if n.Kind != yaml.ScalarNode {
-		d.problem(n, path, "text is expected, not %s", describe(n))
-		return "", false
-	}
 	switch n.ShortTag() {
 	case "!!int":
 		if i, err := strconv.ParseInt(n.Value, 10, 64); err == nil && strconv.FormatInt(i, 10) == n.Value {
@@ -172,25 +168,19 @@ func inUnit(path, text string) string {
 }
 
 func setInteger(out reflect.Value, text string) error {
-	if !out.CanInt() {
-		if strings.HasPrefix(text, "-") {
-			return strconv.ErrRange
-		}
-		u, err := strconv.ParseUint(strings.TrimPrefix(text, "+"), 0, 64)
-		if err == nil && out.OverflowUint(u) {
-			err = strconv.ErrRange
-		}
+	if out.CanInt() {
+		i, err := strconv.ParseInt(text, 0, out.Type().Bits())
 		if err == nil {
-			out.SetUint(u)
+			out.SetInt(i)
 		}
 		return err
 	}
-	i, err := strconv.ParseInt(text, 0, 64)
-	if err == nil && out.OverflowInt(i) {
-		err = strconv.ErrRange
+	if strings.HasPrefix(text, "-") {
+		return strconv.ErrRange
 	}
+	u, err := strconv.ParseUint(strings.TrimPrefix(text, "+"), 0, out.Type().Bits())
 	if err == nil {
-		out.SetInt(i)
+		out.SetUint(u)
 	}
 	return err
 }

@@ -35,6 +35,8 @@ func words(line string, comments bool, escaped string) ([]string, error) {
 
 const blanks = " \t\n"
 
+var errOpenQuote = errors.New("a quote is not closed")
+
 // cutWord takes the first word off a line.
 func cutWord(line, escaped string) (word, rest string, err error) {
 	for line != "" && strings.IndexByte(blanks, line[0]) < 0 {
@@ -61,12 +63,10 @@ func cutWord(line, escaped string) (word, rest string, err error) {
 	return word, line, nil
 }
 
-func errOpen() error { return errors.New("a quote is not closed") }
-
 func cutSingle(line string) (part, rest string, err error) {
 	part, rest, closed := strings.Cut(line, "'")
 	if !closed {
-		err = errOpen()
+		err = errOpenQuote
 	}
 	return part, rest, err
 }
@@ -83,5 +83,5 @@ func cutDouble(line string) (part, rest string, err error) {
 		}
 		part += line[at : at+1]
 	}
-	return "", "", errOpen()
+	return "", "", errOpenQuote
 }

@@ -4,10 +4,109 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
+	"strings"
+	"sync"
 
 	"gopkg.in/yaml.v3"
 )
+
+const maxSecret = 64 << 10
+
+// resolved is the value of a source of secrets, which is asked only once.
+type resolved struct {
+	once  sync.Once
+	value string
+	err   error
+}
+
+// ask returns the value of a source, which it asks only the first time.
+func (f *Files) ask(ctx context.Context, n *yaml.Node) (string, error) {
+	if fault := sourceFault(n); fault != "" {
+		return "", errors.New(fault)
+	}
+	id := f.identify(n)
+	f.mu.Lock()
+	if f.secrets == nil {
+		f.secrets = map[string]*resolved{}
+	}
+	r, ok := f.secrets[id]
+	if !ok {
+		r = &resolved{}
+		f.secrets[id] = r
+	}
+	f.mu.Unlock()
+	r.once.Do(func() { r.value, r.err = f.fetch(ctx, n) })
+	return r.value, r.err
+}
+
+// asked reports whether somebody has asked for the value of a source.
+func (f *Files) asked(n *yaml.Node) bool {
+	id := f.identify(n)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.secrets[id] != nil
+}
+
+// identify returns what sources with the same value have in common.
+func (f *Files) identify(n *yaml.Node) string {
+	if isStored(n) {
+		return n.ShortTag() + "\x00" + n.Value
+	}
+	parts := []string{n.ShortTag(), filepath.Dir(f.Pos(n).File), n.Value}
+	return strings.Join(append(parts, argvOf(n)...), "\x00")
+}
+
+func (f *Files) fetch(ctx context.Context, n *yaml.Node) (string, error) {
+	pos := f.Pos(n)
+	folder := filepath.Dir(pos.File)
+	switch n.ShortTag() {
+	case "!env":
+		value, ok := os.LookupEnv(n.Value)
+		if !ok {
+			return "", fmt.Errorf("the environment variable %s is not set", n.Value)
+		}
+		return checked(pos, "the environment variable "+n.Value, value)
+	case tagDerived:
+		return f.fetchDerived(ctx, n)
+	case "!file":
+		return f.fetchFile(pos, Absolute(folder, n.Value))
+	case TagSSM, TagSecretsManager:
+		return f.fetchStored(ctx, n)
+	case "!command":
+		value, err := Command{argv: argvOf(n), folder: folder}.Output(ctx, nil)
+		if err != nil {
+			return "", err
+		}
+		return checked(pos, "the command "+n.Content[0].Value, value)
+	}
+	return f.fetchVault(n)
+}
+
+// argvOf returns the program and the arguments of a !command.
+func argvOf(n *yaml.Node) []string {
+	var argv []string
+	for _, argument := range n.Content {
+		argv = append(argv, argument.Value)
+	}
+	return argv
+}
+
+// Absolute returns a path that is relative to a folder, or to the user's home,
+// as an absolute one.
+func Absolute(folder, path string) string {
+	if rest, ok := strings.CutPrefix(path, "~/"); ok {
+		if home, err := os.UserHomeDir(); err == nil {
+			return filepath.Join(home, rest)
+		}
+	}
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return filepath.Join(folder, path)
+}
 
 // The tags of secrets that are kept in a store.
 const (

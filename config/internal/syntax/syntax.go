@@ -1,37 +1,85 @@
-package config
+// Package syntax parses YAML, and explains its syntax errors. yaml.v3 gives the line at best: that where the
+// broken construct begins, or where the parser gave up. So the text is scanned again for the mistake.
+package syntax
 
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"regexp"
 	"strconv"
 	"strings"
+
+	"gopkg.in/yaml.v3"
 )
 
-// syntax reports an error of yaml.v3 at its place. yaml.v3 gives the line at
-// best: that where the broken construct begins, or where the parser gave up.
-func (s *source) syntax(err error, p *Problems) {
-	var second errSecond
-	if errors.As(err, &second) {
-		p.Add(Pos{File: s.name, Line: second.line, Column: second.column, source: s}, "", "%s", second)
-		return
+// MaxDepth limits nesting. No sensible inventory comes near it.
+const MaxDepth = 100
+
+// Advice for mistakes that can also be in a text that parses.
+const (
+	TooDeep      = "is nested more than %d levels deep"
+	BareTemplate = `a value that begins with {{ needs quotes: "{{ name }}"`
+	UnknownTag   = "an unknown tag: known are !env NAME, !file path, !command [argv], !ssm NAME and " +
+		"!secretsmanager NAME, which fetch secrets, and !unsafe; quote a value that begins with !"
+)
+
+// SecondDocumentError says that a file has several documents.
+type SecondDocumentError struct{ Line, Column int }
+
+func (SecondDocumentError) Error() string {
+	return "a second YAML document begins here: write one document a file"
+}
+
+// Parse parses a text of one document, and returns nil when the text is
+// empty. yaml.v3 is not trusted never to panic on what a user wrote.
+func Parse(text io.Reader) (root *yaml.Node, err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			root, err = nil, fmt.Errorf("yaml: cannot be read: %v", r)
+		}
+	}()
+	decoder := yaml.NewDecoder(text)
+	var document, second yaml.Node
+	if err := decoder.Decode(&document); err != nil {
+		if errors.Is(err, io.EOF) {
+			return nil, nil
+		}
+		return nil, err
 	}
-	m := mistake{lines: bytes.ReplaceAll(s.text, []byte("\r\n"), []byte(" \n")), message: strings.TrimPrefix(err.Error(), "yaml: ")}
+	switch err := decoder.Decode(&second); {
+	case err == nil:
+		return nil, SecondDocumentError{second.Line, second.Column}
+	case !errors.Is(err, io.EOF):
+		return nil, err
+	}
+	if document.Kind == yaml.DocumentNode {
+		if len(document.Content) == 0 {
+			return nil, nil
+		}
+		return document.Content[0], nil
+	}
+	return &document, nil
+}
+
+// Explain returns the byte at which a text has the mistake that Parse failed at, and what to write there.
+// The advice for a secret text quotes nothing of it.
+func Explain(text []byte, err error, secret bool) (at int, advice string) {
+	m := mistake{lines: bytes.ReplaceAll(text, []byte("\r\n"), []byte(" \n"))}
+	m.message = strings.TrimPrefix(err.Error(), "yaml: ")
 	line := 0
 	if found := errorLine.FindStringSubmatch(m.message); found != nil {
 		line, _ = strconv.Atoi(found[1])
 		m.message = m.message[len(found[0]):]
 	}
 	if strings.Contains(m.message, "exceeded max depth") { // the search below would go as deep with each try
-		p.Add(s.at(m.before(m.reached())), "", nestedTooDeep, maxDepth)
-		return
+		return m.before(m.reached()), fmt.Sprintf(TooDeep, MaxDepth)
 	}
 	if anchor, ok := strings.CutPrefix(m.message, "unknown anchor '"); ok {
 		name, _, _ := strings.Cut(anchor, "'")
-		if at := bytes.Index(s.text, []byte("*"+name)); at >= 0 {
-			p.Add(s.at(at), "", "%s", plainly(m.message))
-			return
+		if at := bytes.Index(text, []byte("*"+name)); at >= 0 {
+			return at, plainly(m.message)
 		}
 	}
 	if !m.locate() {
@@ -39,11 +87,10 @@ func (s *source) syntax(err error, p *Problems) {
 			m.from = min(m.from+len(m.line(m.from))+1, len(m.lines))
 		}
 	}
-	at, what := m.flaw()
-	if s.vaulted { // the advice may quote the text
-		what = plainly(m.message)
+	if at, advice = m.flaw(); secret {
+		advice = plainly(m.message)
 	}
-	p.Add(s.at(at), "", "%s", what)
+	return at, advice
 }
 
 var errorLine = regexp.MustCompile(`^line (\d+): `)
@@ -71,13 +118,13 @@ func (m *mistake) locate() bool {
 // reached returns how far the parser reads before it fails.
 func (m *mistake) reached() int {
 	reader := &lineReader{rest: m.lines}
-	_, _ = decodeOne(reader)
+	_, _ = Parse(reader)
 	return len(m.lines) - len(reader.rest)
 }
 
 // parses reports whether the text up to a place is sound.
 func (m *mistake) parses(to int) bool {
-	_, err := decodeOne(bytes.NewReader(m.lines[:to]))
+	_, err := Parse(bytes.NewReader(m.lines[:to]))
 	return err == nil
 }
 
@@ -162,7 +209,7 @@ func plainly(message string) string {
 		{"hexdecimal number", "an escape in double quotes that is not complete: use single quotes, or write \\\\"},
 		{"could not find expected ':'", missingColon},
 		{"unknown anchor", "an alias to an unknown anchor: quote a value that begins with *"},
-		{"undefined tag handle", unknownTag},
+		{"undefined tag handle", UnknownTag},
 		{"URI", "a tag that cannot be read: quote a value that begins with !"},
 		{"while parsing a tag", "a tag that cannot be read: quote a value that begins with !"},
 		{"indentation indicator", "an indentation of 0 behind | or >: leave the number out"},

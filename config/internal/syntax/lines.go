@@ -1,4 +1,4 @@
-package config
+package syntax
 
 import (
 	"bytes"
@@ -58,7 +58,7 @@ func isBlank(line string) bool {
 // strayTab finds a tab in a line that is empty otherwise, or has only a comment.
 func (m *mistake) strayTab() (at int, what string) {
 	line := m.line(m.from)
-	tab := strings.IndexByte(line[:indent(line)], '\t')
+	tab := strings.IndexByte(line[:Indent(line)], '\t')
 	if tab < 0 || !isBlank(line) {
 		return 0, ""
 	}
@@ -102,17 +102,18 @@ func (m *mistake) tooDeep() (at int, what string) {
 	above, ok := m.above(from)
 	line := m.line(from)
 	if !ok || !strings.Contains(m.message, "mapping values are not allowed") || !aKey.MatchString(line) ||
-		indent(line) <= len(listItem.FindString(m.line(above))) {
+		Indent(line) <= len(listItem.FindString(m.line(above))) {
 		return 0, ""
 	}
-	return from + indent(line), "this line is indented deeper than the one above it, which has a value: begin both in the same column"
+	return from + Indent(line), "this line is indented deeper than the one above it, which has a value: " +
+		"begin both in the same column"
 }
 
 // askew finds the line beside which another one was meant to stand: the two
 // begin one column apart.
 func (m *mistake) askew() (at int, what string) {
 	from := m.written(m.from)
-	column := indent(m.line(from))
+	column := Indent(m.line(from))
 	if !strings.Contains(m.message, "did not find expected key") {
 		return 0, ""
 	}
@@ -127,3 +128,6 @@ func (m *mistake) askew() (at int, what string) {
 	}
 	return 0, ""
 }
+
+// Indent returns how many blanks and tabs a line begins with.
+func Indent(line string) int { return len(line) - len(strings.TrimLeft(line, " \t")) }

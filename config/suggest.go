@@ -9,10 +9,7 @@ import (
 // Nearest returns the known name that a mistyped one probably means, or "" when
 // none is near.
 func Nearest(name string, known []string) string {
-	best, least := "", len([]rune(name))/3+1
-	if least > 3 {
-		least = 3
-	}
+	best, least := "", min(len([]rune(name))/3+1, 3)
 	for _, candidate := range slices.Sorted(slices.Values(known)) {
 		if strings.EqualFold(strings.ReplaceAll(name, "-", "_"), candidate) {
 			return candidate

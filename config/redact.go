@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/pgrun/pgrun/config/internal/syntax"
 )
 
 var (
@@ -115,7 +117,7 @@ func (s *source) continues(number int) bool {
 	for n := number - 1; n > max(0, number-most); n-- {
 		above, _ := s.line(n)
 		keys := keyBefore.FindAllStringSubmatchIndex(above, -1)
-		if len(keys) == 0 || own && indent(above) >= indent(line) {
+		if len(keys) == 0 || own && syntax.Indent(above) >= syntax.Indent(line) {
 			continue
 		}
 		last := keys[len(keys)-1]
@@ -123,8 +125,6 @@ func (s *source) continues(number int) bool {
 	}
 	return false
 }
-
-func indent(line string) int { return len(line) - len(strings.TrimLeft(line, " \t")) }
 
 // keyAndValue is a name with what follows it, in the forms of most files:
 // YAML, JSON, "name = value", "name value".
@@ -143,16 +143,16 @@ func HideByKey(text, instead string, known func(line string) bool) string {
 	lines := strings.Split(text, "\n")
 	below := -1 // the indentation of a secret's key: deeper lines belong to it
 	for i, line := range lines {
-		if below >= 0 && (strings.TrimSpace(line) == "" || indent(line) > below) {
+		if below >= 0 && (strings.TrimSpace(line) == "" || syntax.Indent(line) > below) {
 			if strings.TrimSpace(line) != "" {
-				lines[i] = line[:indent(line)] + instead
+				lines[i] = line[:syntax.Indent(line)] + instead
 			}
 			continue
 		}
 		below = -1
 		at := secretValue(line)
 		if at >= 0 {
-			below = indent(line)
+			below = syntax.Indent(line)
 		}
 		switch {
 		case known(line):
