@@ -1,109 +1,314 @@
 package inventory
 
 import (
-	"maps"
+	"cmp"
+	"errors"
+	"regexp"
 	"slices"
+	"strconv"
+	"strings"
+
+	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/value"
 )
 
-// checkGroups reports groups whose names are nearly those of groups that the
-// roles know, if they have hosts that the right group does not have: no role
-// would touch these hosts.
-func (i *Inventory) checkGroups(p *config.Problems) {
-	for _, g := range i.groups {
-		right, other := i.nearlyConventional(g.name), i.calledOtherwise(g.name)
-		if right == "" && other == "" {
+var (
+	groupName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]*$`)
+	hostName  = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
+)
+
+// longestName is the limit of the DNS.
+const longestName = 253
+
+// group returns the group of a name, and creates it if it is new.
+func (l *loader) group(name string, pos config.Pos) *group {
+	if g, ok := l.inv.byName[name]; ok {
+		return g
+	}
+	g := &group{name: name, pos: pos, priority: 1, place: len(l.inv.groups)}
+	l.inv.byName[name] = g
+	l.inv.groups = append(l.inv.groups, g)
+	return g
+}
+
+// members reads what a file says about a group. It returns nil if that is not a
+// group.
+func (l *loader) members(key, body *yaml.Node, above string) *group {
+	path := config.JoinPath(above, key.Value)
+	if !groupName.MatchString(key.Value) {
+		l.lost(key, above, "%q cannot name a group: letters, digits, _ . and -", key.Value)
+		return nil
+	}
+	if !config.IsNull(body) && body.Kind != yaml.MappingNode {
+		l.lost(body, path, "a group contains hosts, children and vars")
+		return nil
+	}
+	g := l.group(key.Value, l.inv.Files.Pos(key))
+	for i := 0; i+1 < len(body.Content); i += 2 {
+		l.part(g, body.Content[i], body.Content[i+1], path)
+	}
+	return g
+}
+
+// part reads one key of a group, in the order of the file, as Ansible does.
+func (l *loader) part(g *group, key, body *yaml.Node, path string) {
+	known := []string{"hosts", "children", "vars"}
+	if !slices.Contains(known, key.Value) {
+		l.lost(key, path, "unknown key %q%s", key.Value, unknownPart(g, key, body, known))
+		return
+	}
+	path += "." + key.Value
+	switch {
+	case config.IsNull(body):
+		return
+	case body.Kind == yaml.ScalarNode && key.Value != "vars":
+		// Ansible takes a single name for a mapping of one.
+		body = &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{body, {Kind: yaml.ScalarNode, Tag: "!!null"}}}
+	case body.Kind != yaml.MappingNode:
+		l.lost(body, path, "a mapping is expected: write each as a key, \"db1:\" and not \"- db1\", with its own below")
+		return
+	}
+	switch key.Value {
+	case "vars":
+		g.own = append(g.own, layer{"group " + g.name, body})
+		l.priority(g, body)
+	case "children":
+		for i := 0; i+1 < len(body.Content); i += 2 {
+			if child := l.members(body.Content[i], body.Content[i+1], path); child != nil {
+				l.child(g, child, l.inv.Files.Pos(body.Content[i]))
+			}
+		}
+	case "hosts":
+		for i := 0; i+1 < len(body.Content); i += 2 {
+			l.hosts(g, body.Content[i], body.Content[i+1], path)
+		}
+	}
+}
+
+// priority reads the priority of a group from its variables.
+func (l *loader) priority(g *group, vars *yaml.Node) {
+	_, value := config.Get(vars, "ansible_group_priority")
+	if value == nil {
+		return
+	}
+	priority, err := strconv.Atoi(value.Value)
+	if err != nil {
+		l.problem(value, "ansible_group_priority", "a whole number is expected")
+		return
+	}
+	g.priority = priority
+}
+
+func (l *loader) child(parent, child *group, pos config.Pos) {
+	switch {
+	case l.exceeded, slices.Contains(child.parents, parent): // a group has few parents, but "all" has many children
+		return
+	case child.name == "all" || parent == child || child.contains(parent):
+		l.problems.Add(pos, parent.name+".children", "the group %s would contain itself", child.name)
+		return
+	}
+	parent.children = append(parent.children, child)
+	child.parents = append(child.parents, parent)
+	if !parent.raise(child.height + 1) {
+		l.exceed(pos, parent.name+".children",
+			"groups are nested more than %d levels deep: list %s in a group further up", maxLevels, child.name)
+	}
+}
+
+// contains reports whether another group is below this one.
+func (g *group) contains(other *group) bool {
+	seen := map[*group]bool{}
+	var below func(*group) bool
+	below = func(at *group) bool {
+		if seen[at] || at.height <= other.height {
+			return false
+		}
+		seen[at] = true
+		return slices.ContainsFunc(at.children, func(c *group) bool { return c == other || below(c) })
+	}
+	return below(g)
+}
+
+// hosts reads a host, or a range of them, and its variables.
+func (l *loader) hosts(g *group, key, vars *yaml.Node, path string) {
+	if len(key.Value) > longestName {
+		l.lost(key, path, "the name of a host has at most %d characters", longestName)
+		return
+	}
+	if address, port := asIPv6(key.Value); address != "" {
+		l.lost(key, path, "%q is an IPv6 address, not a name: write db1: {ansible_host: %q%s}", key.Value, address, port)
+		return
+	}
+	names, port, ok := l.names(key, path)
+	if !ok {
+		return
+	}
+	if !config.IsNull(vars) && vars.Kind != yaml.MappingNode {
+		l.lost(vars, path+"."+key.Value, "the variables of a host are a mapping (name: value)")
+		return
+	}
+	for _, name := range names {
+		if name == "all" {
+			l.lost(key, path, "\"all\" is the group of all hosts and cannot name one")
+			return
+		}
+		if !hostName.MatchString(name) {
+			l.lost(key, path, "%q cannot name a host: letters, digits, . _ and -, beginning with a letter or digit", name)
+			return
+		}
+		h := l.host(name, key)
+		if !slices.Contains(h.direct, g) {
+			g.hosts = append(g.hosts, h)
+			h.direct = append(h.direct, g)
+		}
+		if port != "" {
+			h.own = append(h.own, layer{"host " + name, l.portVar(key, port)})
+		}
+		if len(vars.Content) > 0 {
+			h.own = append(h.own, layer{"host " + name, vars})
+		}
+	}
+}
+
+// names returns the hosts that an entry stands for, if the inventory has room for them.
+func (l *loader) names(key *yaml.Node, path string) (names []string, port string, ok bool) {
+	if l.exceeded {
+		return nil, "", false
+	}
+	names, port, err := expand(key.Value, maxHosts)
+	hosts := len(l.inv.Hosts)
+	for _, name := range names {
+		if l.inv.hosts[name] == nil {
+			hosts++
+		}
+	}
+	switch l.listings += len(names); {
+	case errors.Is(err, errHosts) || hosts > maxHosts:
+		l.exceed(l.inv.Files.Pos(key), path, "%q: %v: correct the range, or split the inventory", key.Value, errHosts)
+	case l.listings > maxListings:
+		l.exceed(l.inv.Files.Pos(key), path,
+			"the groups list more than %d hosts together: list the hosts once, and their group below children", maxListings)
+	case err != nil:
+		l.lost(key, path, "%v", err)
+	default:
+		return names, port, true
+	}
+	return nil, "", false
+}
+
+func (l *loader) host(name string, key *yaml.Node) *Host {
+	if h, ok := l.inv.hosts[name]; ok {
+		return h
+	}
+	h := &Host{Name: name, pos: l.inv.Files.Pos(key)}
+	l.inv.hosts[name] = h
+	l.inv.Hosts = append(l.inv.Hosts, h)
+	return h
+}
+
+// portVar returns the variable that "db1:2222" sets.
+func (l *loader) portVar(key *yaml.Node, port string) *yaml.Node {
+	name := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "ansible_port"}
+	number := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: port}
+	l.inv.Files.Adopt(name, key)
+	l.inv.Files.Adopt(number, key)
+	return mapping(name, number)
+}
+
+// unknownPart says what an invalid key of a group was meant to be.
+func unknownPart(g *group, key, body *yaml.Node, known []string) string {
+	if body.Kind == yaml.MappingNode {
+		for _, part := range known {
+			if k, _ := config.Get(body, part); k != nil && config.Nearest(key.Value, known) == "" {
+				return " (a group?): groups belong below children"
+			}
+		}
+	}
+	if strings.HasPrefix(key.Value, "ansible_") || key.Value == "address" {
+		return ": " + g.name + " is a group here: write a host below hosts, and the variables of a group below vars"
+	}
+	return config.DidYouMean(key.Value, known) + ": variables belong below vars"
+}
+
+// reconcile ends the reading of groups: it puts each in its place below all, sets its depth, and adds localhost.
+func (l *loader) reconcile() {
+	l.dropIfExceeded()
+	all, ungrouped := l.inv.byName["all"], l.inv.byName["ungrouped"]
+	for _, g := range l.inv.groups {
+		if g != all && len(g.parents) == 0 {
+			l.child(all, g, g.pos)
+		}
+	}
+	for _, h := range l.inv.Hosts {
+		others := slices.DeleteFunc(slices.Clone(h.direct), func(g *group) bool { return g == all || g == ungrouped })
+		switch {
+		case len(others) > 0:
+			h.direct = slices.DeleteFunc(h.direct, func(g *group) bool { return g == ungrouped })
+		case !slices.Contains(h.direct, ungrouped):
+			ungrouped.hosts = append(ungrouped.hosts, h)
+			h.direct = append(h.direct, ungrouped)
+		}
+	}
+	ungrouped.hosts = slices.DeleteFunc(ungrouped.hosts,
+		func(h *Host) bool { return !slices.Contains(h.direct, ungrouped) })
+	measure(all)
+	l.imply()
+}
+
+// measure sets the depth of each group: the longest way down from all. A group
+// is measured after all its parents.
+func measure(all *group) {
+	waiting := map[*group]int{}
+	ready := []*group{all}
+	for len(ready) > 0 {
+		g := ready[0]
+		ready = ready[1:]
+		for _, c := range g.children {
+			c.depth = max(c.depth, g.depth+1)
+			if waiting[c]++; waiting[c] == len(c.parents) {
+				ready = append(ready, c)
+			}
+		}
+	}
+}
+
+// ancestors returns the groups of a host, including all, in Ansible's order of
+// precedence, the lowest first.
+func (h *Host) ancestors() []*group {
+	var groups []*group
+	seen := map[*group]bool{}
+	var above func(g *group)
+	above = func(g *group) {
+		if seen[g] {
+			return
+		}
+		seen[g] = true
+		groups = append(groups, g)
+		for _, parent := range g.parents {
+			above(parent)
+		}
+	}
+	for _, g := range h.direct {
+		above(g)
+	}
+	slices.SortFunc(groups, func(a, b *group) int {
+		return cmp.Or(cmp.Compare(a.depth, b.depth), cmp.Compare(a.priority, b.priority), cmp.Compare(a.name, b.name))
+	})
+	return groups
+}
+
+// imply adds the controller under its usual names, unless a host or group has them. It gets the variables of
+// all, but no group lists it.
+func (l *loader) imply() {
+	for _, name := range []string{"localhost", "127.0.0.1"} {
+		if l.inv.hosts[name] != nil || l.inv.byName[name] != nil {
 			continue
 		}
-		missed := i.missed(g, right+other)
-		switch {
-		case missed != nil && i.Groups[right] != nil:
-			p.Add(g.pos, "", "no role uses the group %q (did you mean %q?): its host %s is not in %[2]s",
-				g.name, right, missed.described())
-			i.presume(g, right)
-		case missed != nil && missed.Instance != nil:
-			i.warnMisnamed(g, p)
-		case missed != nil, other == "" && len(i.of(g)) == 0 && len(g.own) > 0:
-			p.Warn(g.pos, "", "no role uses the group %q (did you mean %q?)", g.name, right+other)
-		}
+		l.inv.implicit = append(l.inv.implicit, &Host{
+			Name: name, direct: []*group{l.inv.byName["all"]},
+			own: []layer{{"implicit host " + name, nested(value.Text("local"), "ansible_connection")}},
+		})
 	}
-}
-
-// conventional returns the groups that the roles know, and those of roles to
-// come: inventories have them already. An inventory may lack some of them; a
-// pattern may still name them.
-func (i *Inventory) conventional() []string {
-	return append(slices.Sorted(maps.Keys(i.Groups)), "backup", "monitor")
-}
-
-// KnownGroups returns the groups that the roles know, sorted.
-func (i *Inventory) KnownGroups() []string {
-	return slices.Compact(slices.Sorted(slices.Values(i.conventional())))
-}
-
-// InKnownGroup reports whether a host is in one of them, or below one. Where no role has a
-// group, every host is.
-func (i *Inventory) InKnownGroup(h *Host) bool {
-	return len(i.Groups) == 0 || slices.ContainsFunc(h.Groups, i.isConventional)
-}
-
-// isConventional reports whether conventional has a group, without making the list.
-func (i *Inventory) isConventional(group string) bool {
-	_, known := i.Groups[group]
-	return known || group == "backup" || group == "monitor"
-}
-
-// Misnamed reports whether a group of a host has a name that was reported, since the roles
-// have another one for it.
-func (i *Inventory) Misnamed(h *Host) bool {
-	return slices.ContainsFunc(h.Groups, func(group string) bool { return i.nearlyConventional(group)+i.calledOtherwise(group) != "" })
-}
-
-// nearlyConventional returns the group of the roles that a name was probably
-// meant to be. It returns "" for a group of the roles, and for a name that is
-// not near one.
-func (i *Inventory) nearlyConventional(name string) string {
-	if known := i.conventional(); !slices.Contains(known, name) {
-		return near(name, known)
-	}
-	return ""
-}
-
-// calledOtherwise returns the group of the roles for which other programs have
-// another name. Theirs may have hosts of other clusters.
-func (i *Inventory) calledOtherwise(name string) string {
-	for _, group := range slices.Sorted(maps.Keys(i.Groups)) {
-		if name != group && slices.ContainsFunc(i.Groups[group], func(other string) bool { return plain(other) == plain(name) }) {
-			return group
-		}
-	}
-	return ""
-}
-
-// presume has the hosts of a group with a typo in its name count as hosts of the
-// right one, so that nothing is told that only follows from it.
-func (i *Inventory) presume(g *group, right string) {
-	for _, h := range i.of(g) {
-		if !slices.Contains(h.Groups, right) {
-			h.Groups = append(h.Groups, right)
-		}
-	}
-}
-
-// missed returns the first host of a group that is not in the right one, or
-// nil.
-func (i *Inventory) missed(g *group, right string) *Host {
-	there := map[*Host]bool{}
-	if other := i.byName[right]; other != nil {
-		for _, h := range i.of(other) {
-			there[h] = true
-		}
-	}
-	for _, h := range i.of(g) {
-		if !there[h] {
-			return h
-		}
-	}
-	return nil
 }

@@ -4,9 +4,10 @@ import (
 	"context"
 	"slices"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/variables"
-	"gopkg.in/yaml.v3"
 )
 
 // Conventional returns the groups that the roles of the first release knew.
@@ -171,9 +172,7 @@ func LoadWith(ctx context.Context, o Options, p *config.Problems) *Inventory {
 	}
 	l.sources = append(l.sources, o.Sources...)
 	l.read(ctx, o.Listing)
-	l.dropIfExceeded()
 	l.reconcile()
-	l.imply()
 	inv := l.inv
 	inv.playbook, inv.dns.resolver = o.Playbook, o.Resolver
 	inv.folders = l.folders(o.Paths, o.Playbook)
@@ -194,9 +193,7 @@ func Parse(name string, text []byte, p *config.Problems) *Inventory {
 	} else {
 		l.broken()
 	}
-	l.dropIfExceeded()
 	l.reconcile()
-	l.imply()
 	l.finishAll(nil)
 	return l.inv
 }

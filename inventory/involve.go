@@ -16,10 +16,7 @@ type varsFile struct {
 // Involve says which hosts a run is about. From then on nothing is said of the variables
 // of others: they may be another program's, and encrypted for it.
 func (i *Inventory) Involve(hosts []*Host, p *config.Problems) {
-	i.involved = map[*Host]bool{}
-	for _, h := range hosts {
-		i.involved[h] = true
-	}
+	i.involved = setOf(hosts)
 	p.Absorb(&config.Error{Problems: i.setAside})
 	i.setAside = nil
 	i.forgetOthers(func(h *Host) bool { return i.involved[h] || i.tasked[h] }, p)

@@ -1,15 +1,15 @@
 package inventory
 
 import (
-	"bytes"
 	"encoding/json"
 	"io"
 	"strconv"
 	"strings"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/value"
-	"gopkg.in/yaml.v3"
 )
 
 // List writes what ansible-inventory --list writes: the groups, and the
@@ -17,7 +17,7 @@ import (
 // them (YAML 1.1).
 func (i *Inventory) List(w io.Writer) error {
 	all := map[string]any{}
-	i.listGroup(i.byName["all"], all, map[*group]bool{})
+	listGroup(i.byName["all"], all, map[*group]bool{})
 	hostVars := map[string]any{}
 	for _, h := range i.Hosts {
 		if vars := h.replaced(i.Files); len(vars) > 0 {
@@ -25,39 +25,27 @@ func (i *Inventory) List(w io.Writer) error {
 		}
 	}
 	all["_meta"] = map[string]any{"hostvars": hostVars, "profile": "inventory_legacy"}
-	var text bytes.Buffer
-	encoder := json.NewEncoder(&text)
+	encoder := json.NewEncoder(w)
 	encoder.SetEscapeHTML(false)
 	encoder.SetIndent("", "    ")
-	if err := encoder.Encode(all); err != nil {
-		return err
-	}
-	_, err := w.Write(text.Bytes())
-	return err
+	return encoder.Encode(all)
 }
 
 // listGroup adds a group and those below it, except empty ones.
-func (i *Inventory) listGroup(g *group, all map[string]any, seen map[*group]bool) {
+func listGroup(g *group, all map[string]any, seen map[*group]bool) {
 	if seen[g] {
 		return
 	}
 	seen[g] = true
-	entry := map[string]any{}
-	var children, hosts []string
+	entry := map[string][]string{}
 	for _, child := range g.children {
-		children = append(children, child.name)
-		i.listGroup(child, all, seen)
+		entry["children"] = append(entry["children"], child.name)
+		listGroup(child, all, seen)
 	}
 	if g.name != "all" {
 		for _, h := range g.hosts {
-			hosts = append(hosts, h.Name)
+			entry["hosts"] = append(entry["hosts"], h.Name)
 		}
-	}
-	if len(hosts) > 0 {
-		entry["hosts"] = hosts
-	}
-	if len(children) > 0 {
-		entry["children"] = children
 	}
 	if len(entry) > 0 {
 		all[g.name] = entry
@@ -72,12 +60,10 @@ func (h *Host) replaced(files *config.Files) map[string]any {
 		if layer.node == h.machine.Defaults {
 			continue
 		}
-		for at := 0; at+1 < len(layer.node.Content); at += 2 {
-			name := layer.node.Content[at].Value
-			if name == "ansible_group_priority" {
-				continue
+		for key, n := range value.Pairs(layer.node) {
+			if key.Value != "ansible_group_priority" {
+				vars[key.Value] = ansible(files.Concealed(n))
 			}
-			vars[name] = ansible(files.Concealed(layer.node.Content[at+1]))
 		}
 	}
 	return vars
@@ -105,10 +91,10 @@ func ansible(n *yaml.Node) any {
 		}
 		return list
 	}
-	switch tag := n.ShortTag(); {
-	case tag == "!vault" || tag == "!vault-encrypted":
+	switch {
+	case config.IsVault(n):
 		return map[string]any{"__ansible_vault": n.Value}
-	case !strings.HasPrefix(tag, "!!"):
+	case !strings.HasPrefix(n.ShortTag(), "!!"):
 		return hiddenSource
 	}
 	return value.YAML11(n)

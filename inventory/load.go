@@ -1,13 +1,19 @@
 package inventory
 
 import (
+	"bytes"
+	"context"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
+
+	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
-	"gopkg.in/yaml.v3"
+	"github.com/pgrun/pgrun/internal/value"
+	"github.com/pgrun/pgrun/internal/vault"
 )
 
 // deepest limits the depth of folders, since a link may lead back to a folder
@@ -50,22 +56,14 @@ func (l *loader) source(path string, depth int) {
 		l.file(path, info, depth == 0)
 		return
 	}
-	if depth > deepest {
-		l.problems.Add(config.Pos{File: path}, "", "is more than %d folders deep: does a link lead back?", deepest)
-		return
-	}
-	entries, err := os.ReadDir(path)
-	if err != nil {
-		l.unreadable(path, err)
-		return
-	}
+	entries, read := l.entries(path, depth)
 	before := l.files
 	for _, entry := range entries {
 		if !ignored.MatchString(entry.Name()) {
 			l.source(filepath.Join(path, entry.Name()), depth+1)
 		}
 	}
-	if depth == 0 && l.files == before && !holdsVars(entries) {
+	if read && depth == 0 && l.files == before && !holdsVars(entries) {
 		l.problems.Add(config.Pos{File: path}, "", "the folder contains no inventory file")
 	}
 }
@@ -119,4 +117,148 @@ func (l *loader) root(root *yaml.Node) {
 	for i := 0; i+1 < len(root.Content); i += 2 {
 		l.members(root.Content[i], root.Content[i+1], "")
 	}
+}
+
+// Broken reports whether parts of the inventory could not be read: groups,
+// hosts or variables that seem to be missing may be in them.
+func (i *Inventory) Broken() bool { return i.broken }
+
+// lost reports a problem that makes a part unreadable.
+func (l *loader) lost(n *yaml.Node, path, format string, args ...any) {
+	l.problem(n, path, format, args...)
+	l.broken()
+}
+
+func (l *loader) broken() {
+	l.inv.broken = true
+	l.problems.Explain("")
+}
+
+// Lines of an INI inventory: [group], a host with variables, and one without,
+// which a file of other texts may have too.
+var (
+	iniGroup = regexp.MustCompile(`^\[[\w.:-]+\]\s*([;#].*)?$`)
+	iniHost  = regexp.MustCompile(`^[\w.:\[\]-]*[\w\]]\s+\w+=`)
+	iniName  = regexp.MustCompile(`^([\w.-]|\[\w*:\w+(:\d+)?\])+(:\d+)?\s*([;#].*)?$`)
+)
+
+// otherThanYAML returns the source of a regular file that is a program or INI, and nil for any other. The
+// content decides, since YAML may have any name. named says that the file was not just found in a folder.
+func (l *loader) otherThanYAML(path string, info os.FileInfo, named bool) Source {
+	executable := info.Mode()&0o111 != 0
+	if head := headOf(path); bytes.HasPrefix(head, []byte("#!")) || executable && isBinary(head) {
+		return script{path: path, executable: executable, check: l.checkScript}
+	}
+	text, err := config.ReadFile(path)
+	if vault.IsEncrypted(text) {
+		text, _, err = l.inv.Files.ReadPlain(path)
+	}
+	if err != nil {
+		return nil // it is told where the file is read as YAML
+	}
+	end := filepath.Ext(path)
+	if isINI(string(text), end == ".ini" || named && !slices.Contains([]string{".yml", ".yaml", ".json"}, end)) {
+		return iniFile(path)
+	}
+	return nil
+}
+
+func headOf(path string) []byte {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	head := make([]byte, 4)
+	size, _ := file.Read(head)
+	return head[:size]
+}
+
+// isBinary knows the programs of Linux and macOS.
+func isBinary(head []byte) bool {
+	return slices.Contains([]string{"\x7fELF", "\xcf\xfa\xed\xfe", "\xca\xfe\xba\xbe"}, string(head))
+}
+
+// isINI reports whether a text is an INI inventory. One with nothing but names of hosts is one too. A single
+// word may be a password, and counts only where the file's name makes INI likely.
+func isINI(text string, likely bool) bool {
+	names := 0
+	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
+		switch line = strings.TrimSpace(line); {
+		case isRemark(line):
+		case iniGroup.MatchString(line), iniHost.MatchString(line), likely && line[0] == '[':
+			return true
+		case !iniName.MatchString(line), line == "---":
+			return false
+		default:
+			names++
+		}
+	}
+	return names > 1 || names == 1 && likely
+}
+
+// hostList is the source of -i db1,db2,
+type hostList string
+
+func isHostList(path string) bool {
+	_, err := os.Stat(path)
+	return err != nil && strings.Contains(path, ",") && !strings.Contains(path, "/")
+}
+
+func (list hostList) Read(_ context.Context, listing Listing, files *config.Files, p *config.Problems) Yield {
+	if listing == Unlisted {
+		p.Add(config.Pos{File: string(list)}, "", "instances cannot be given a list of hosts: write an inventory file")
+		return Yield{}
+	}
+	hosts := mapping()
+	for name := range strings.SplitSeq(string(list), ",") {
+		if name = strings.TrimSpace(name); name != "" {
+			hosts.Content = append(hosts.Content, value.Text(name), value.Null())
+		}
+	}
+	return Yield{Groups: placeAll(nested(hosts, "ungrouped", "hosts"), files.Unwritten(string(list), p), 0, 0)}
+}
+
+// The limits of an inventory. A few lines of ranges or children could otherwise take any time and memory.
+const (
+	maxHosts    = 100_000
+	maxListings = 1_000_000 // hosts, counted each time that a group lists them
+	maxLevels   = 100       // of groups within groups, without all
+	maxGraph    = 32 << 20  // bytes
+)
+
+// exceed reports that the inventory is past a limit. Nothing more of it is read.
+func (l *loader) exceed(pos config.Pos, path, format string, args ...any) {
+	if !l.exceeded {
+		l.problems.Add(pos, path, format, args...)
+	}
+	l.exceeded = true
+}
+
+// dropIfExceeded forgets the groups and hosts of an inventory that is past a limit, so that no time goes into them.
+func (l *loader) dropIfExceeded() {
+	if !l.exceeded {
+		return
+	}
+	files := l.inv.Files
+	*l = *newLoader(l.inv.Paths, l.problems)
+	l.inv.Files = files
+	l.broken()
+}
+
+// raise notes that a group has that many levels of groups below it, and so have those above it. It returns false if
+// one of them has too many.
+func (g *group) raise(height int) bool {
+	if height <= g.height || g.name == "all" {
+		return true
+	}
+	if g.height = height; height >= maxLevels {
+		return false
+	}
+	for _, parent := range g.parents {
+		if !parent.raise(height + 1) {
+			return false
+		}
+	}
+	return true
 }

@@ -1,12 +1,92 @@
 package inventory
 
 import (
+	"fmt"
+	"io"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
+	"unicode"
+
+	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
-	"gopkg.in/yaml.v3"
 )
+
+// WriteHost writes a host's merged variables as YAML. It hides values whose
+// names sound secret.
+func (i *Inventory) WriteHost(w io.Writer, h *Host) error {
+	var text strings.Builder
+	encoder := yaml.NewEncoder(&text)
+	encoder.SetIndent(2)
+	if err := encoder.Encode(shown(i.Files.Concealed(h.withFacts().Vars))); err != nil {
+		return fmt.Errorf("host %s: %w", h.Name, err)
+	}
+	_, err := io.WriteString(w, text.String())
+	return err
+}
+
+// Explain writes each value of a host, the line that set it, and the values
+// that it replaced, the highest level first.
+func (i *Inventory) Explain(w io.Writer, h *Host) error {
+	h = h.withFacts()
+	var text strings.Builder
+	fmt.Fprintf(&text, "%s: %s\n", h.Name, strings.Join(append([]string{"all"}, h.Groups...), ", "))
+	for _, leaf := range leaves(h.Vars, nil) {
+		over := false
+		for _, layer := range slices.Backward(h.layers) {
+			n := exact(layer.node, leaf)
+			if n == nil {
+				continue
+			}
+			shown, pos := inline(leaf, i.Files.Concealed(n)), i.Files.Pos(n)
+			if over {
+				fmt.Fprintf(&text, "    over %s: %s (%s)\n", shown, pos, layer.of)
+			} else {
+				fmt.Fprintf(&text, "%s: %s\n    %s (%s)\n", keyPath(leaf), shown, pos, layer.of)
+			}
+			over = true
+		}
+	}
+	_, err := io.WriteString(w, config.Printable(text.String()))
+	return err
+}
+
+// keyPath joins keys. It quotes those that could be taken for something else.
+func keyPath(keys []string) string {
+	var shown []string
+	for _, key := range keys {
+		if key == "" || strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsPrint(r) }) {
+			key = strconv.Quote(key)
+		}
+		shown = append(shown, key)
+	}
+	return strings.Join(shown, ".")
+}
+
+// leaves returns the key paths of all values that are not mappings with keys.
+func leaves(n *yaml.Node, path []string) [][]string {
+	if n.Kind != yaml.MappingNode || len(n.Content) == 0 {
+		if path == nil {
+			return nil
+		}
+		return [][]string{path}
+	}
+	var all [][]string
+	for at := 0; at+1 < len(n.Content); at += 2 {
+		all = append(all, leaves(n.Content[at+1], append(slices.Clone(path), n.Content[at].Value))...)
+	}
+	return all
+}
+
+// exact returns the node at a key path, nil when there is none.
+func exact(n *yaml.Node, path []string) *yaml.Node {
+	for _, name := range path {
+		_, n = config.Get(n, name)
+	}
+	return n
+}
 
 // inline writes a value on one line.
 func inline(path []string, n *yaml.Node) string {
@@ -52,13 +132,10 @@ func shown(n *yaml.Node) *yaml.Node {
 
 // hide hides all values of a node, except where they come from.
 func hide(n *yaml.Node) *yaml.Node {
-	if config.IsSource(n) || config.IsNull(n) {
+	switch {
+	case config.IsSource(n), config.IsNull(n), n.Kind == yaml.ScalarNode && n.Value == "":
 		return shown(n)
-	}
-	if n.Kind == yaml.ScalarNode {
-		if n.Value == "" {
-			return shown(n)
-		}
+	case n.Kind == yaml.ScalarNode:
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "***"}
 	}
 	made := &yaml.Node{Kind: n.Kind, Tag: n.Tag, Style: n.Style}
@@ -70,4 +147,47 @@ func hide(n *yaml.Node) *yaml.Node {
 		made.Content = append(made.Content, hide(child))
 	}
 	return made
+}
+
+// Graph writes the groups and hosts as a tree, like ansible-inventory --graph.
+func (i *Inventory) Graph(w io.Writer) error { return i.GraphOf(w, "all") }
+
+// GraphOf is Graph of a group and what is below it.
+func (i *Inventory) GraphOf(w io.Writer, name string) error {
+	top := i.byName[name]
+	if top == nil {
+		return fmt.Errorf("the inventory has no group %q%s", name,
+			config.DidYouMean(name, slices.Collect(maps.Keys(i.byName))))
+	}
+	var text strings.Builder
+	var draw func(g *group, depth int)
+	line := func(name string, depth int) {
+		if depth > 0 {
+			name = strings.Repeat("  |", depth) + "--" + name
+		}
+		text.WriteString(name + "\n")
+	}
+	draw = func(g *group, depth int) {
+		if text.Len() > maxGraph {
+			return
+		}
+		line("@"+g.name+":", depth)
+		for _, child := range g.children {
+			draw(child, depth+1)
+		}
+		if g.name == "all" {
+			return
+		}
+		for _, h := range g.hosts {
+			line(h.Name, depth+1)
+		}
+	}
+	if draw(top, 0); text.Len() > maxGraph {
+		var problems config.Problems
+		problems.Add(config.Pos{}, "", "the graph is larger than %d MiB, since it repeats a group below each of its "+
+			"parents: name a group further down, or use --list", maxGraph>>20)
+		return problems.Err()
+	}
+	_, err := fmt.Fprint(w, text.String())
+	return err
 }

@@ -6,9 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/value"
-	"gopkg.in/yaml.v3"
 )
 
 // TaskVars are the variables that tasks and templates see of a host. Each is a mapping of typed nodes, whose
@@ -115,10 +116,7 @@ func (i *Inventory) InvolveTasks(hosts []*Host, named []string, p *config.Proble
 	if len(hosts)+len(named) == 0 {
 		return
 	}
-	i.tasked, i.taskNames = map[*Host]bool{}, named
-	for _, h := range hosts {
-		i.tasked[h] = true
-	}
+	i.tasked, i.taskNames = setOf(hosts), named
 	told := p.Warnings()
 	if failed, ok := errors.AsType[*config.Error](p.Err()); ok {
 		told = append(told, failed.Problems...)

@@ -8,8 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/config"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/config"
 )
 
 // folders returns where group_vars and host_vars are, in the order of
@@ -133,15 +134,7 @@ func (l *loader) varsFiles(dir varsDir, name string, hosts func() []*Host) []*ya
 // varsFolder lists the files in a folder of variables, sorted, and those in the
 // folders below it.
 func (l *loader) varsFolder(folder string, depth int) []string {
-	if depth > deepest {
-		l.problems.Add(config.Pos{File: folder}, "", "is more than %d folders deep: does a link lead back?", deepest)
-		return nil
-	}
-	entries, err := os.ReadDir(folder)
-	if err != nil {
-		l.unreadable(folder, err)
-		return nil
-	}
+	entries, _ := l.entries(folder, depth)
 	var paths []string
 	for _, entry := range entries {
 		name, path := entry.Name(), filepath.Join(folder, entry.Name())
@@ -160,4 +153,82 @@ func (l *loader) varsFolder(folder string, depth int) []string {
 		}
 	}
 	return paths
+}
+
+// entries lists a folder of inventories or of variables.
+func (l *loader) entries(folder string, depth int) ([]os.DirEntry, bool) {
+	if depth > deepest {
+		l.problems.Add(config.Pos{File: folder}, "", "is more than %d folders deep: does a link lead back?", deepest)
+		return nil, false
+	}
+	entries, err := os.ReadDir(folder)
+	if err != nil {
+		l.unreadable(folder, err)
+		return nil, false
+	}
+	return entries, true
+}
+
+// heirs returns the hosts that get the variables of a group.
+func (i *Inventory) heirs(g *group) []*Host {
+	if g.name == "all" {
+		return append(i.of(g), i.implicit...)
+	}
+	return i.of(g)
+}
+
+// finishAll finishes the hosts, with their host_vars, and notes which variables have templates.
+func (l *loader) finishAll(files map[string][]layer) {
+	seen := map[*yaml.Node]bool{}
+	l.inv.templates.note(slices.Concat(l.inv.allLayers()...), seen)
+	for _, h := range slices.Concat(l.inv.Hosts, l.inv.implicit) {
+		l.inv.templates.note(files[h.Name], seen)
+		h.inv = l.inv
+		l.finish(h, files[h.Name])
+	}
+}
+
+// finish sets a host's groups, and merges its variables from all layers.
+func (l *loader) finish(h *Host, files []layer) {
+	groups := h.ancestors()
+	for _, g := range slices.SortedFunc(slices.Values(groups), func(a, b *group) int { return a.place - b.place }) {
+		if g.name != "all" && g.name != "ungrouped" {
+			h.Groups = append(h.Groups, g.name)
+		}
+	}
+	if h.machine.Defaults != nil {
+		h.layers = append(h.layers, layer{"instance " + h.Instance.ID, h.machine.Defaults})
+	}
+	for _, g := range groups {
+		h.layers = append(h.layers, g.own...)
+	}
+	all := slices.IndexFunc(groups, func(g *group) bool { return g.name == "all" })
+	h.layers = append(h.layers, byFolder(groups[all:all+1])...)
+	h.layers = append(h.layers, byFolder(slices.Delete(groups, all, all+1))...)
+	h.layers = append(h.layers, h.own...)
+	h.layers = append(h.layers, files...)
+	h.layers = append(h.layers, l.inv.extra...)
+	h.Vars = mapping()
+	for _, layer := range h.layers {
+		if layer.node != h.machine.Facts {
+			h.Vars = l.merged.Merge(h.Vars, layer.node)
+		}
+	}
+}
+
+// byFolder returns the group_vars of groups: first those beside the first
+// source, then those beside the next.
+func byFolder(groups []*group) []layer {
+	var layers []layer
+	for i := 0; ; i++ {
+		more := false
+		for _, g := range groups {
+			if i < len(g.files) {
+				layers, more = append(layers, g.files[i]...), true
+			}
+		}
+		if !more {
+			return layers
+		}
+	}
 }

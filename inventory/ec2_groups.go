@@ -7,9 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/jinja"
-	"gopkg.in/yaml.v3"
 )
 
 func mapping(content ...*yaml.Node) *yaml.Node {

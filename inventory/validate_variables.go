@@ -1,0 +1,290 @@
+package inventory
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/value"
+)
+
+// CheckKeys reports variables, groups and files of variables whose names are
+// nearly those that the roles know. It warns once of all variables that no role
+// reads: other programs may use the same inventory. known are the names of the
+// roles. Groups without hosts are checked too, but not hosts that are not involved.
+func (i *Inventory) CheckKeys(known []string, p *config.Problems) {
+	if i.Sections == nil {
+		i.Sections = known
+	}
+	i.checkGroups(p)
+	i.warnRoleless(p)
+	i.checkStrays(p, true)
+	c := checker{
+		inv: i, problems: p, known: append(slices.Clone(known), "address", "custom"),
+		seen: map[*yaml.Node]bool{}, unknown: map[string]bool{}, unfollowed: map[string]bool{},
+		named: i.namedVariables(),
+	}
+	c.layers(i.ofEmptyGroups())
+	for _, h := range i.Hosts {
+		if i.Involved(h) {
+			c.layers(h.written(h.layers))
+		}
+	}
+	c.layers(i.spare)
+	c.layers(i.extra)
+	c.warn()
+}
+
+type checker struct {
+	inv      *Inventory
+	problems *config.Problems
+	known    []string
+	named    map[string]bool // by tasks and templates
+
+	seen                map[*yaml.Node]bool // layers, which hosts share
+	unknown, unfollowed map[string]bool
+}
+
+func (c checker) layers(layers []layer) {
+	for _, layer := range layers {
+		if c.seen[layer.node] {
+			continue
+		}
+		c.seen[layer.node] = true
+		read := false // the variable before: those of other programs may be written in any way
+		for at := 0; at+1 < len(layer.node.Content); at += 2 {
+			key := layer.node.Content[at]
+			own := slices.Contains(connectionVars(), key.Value) || slices.Contains(c.known, key.Value)
+			if !own && read && c.inv.Files.CheckComma(key, "", c.problems) {
+				continue
+			}
+			read = own && key.Value != "custom"
+			c.key(key)
+		}
+	}
+}
+
+func (c checker) key(key *yaml.Node) {
+	name := key.Value
+	pos := c.inv.Files.Pos(key)
+	switch {
+	case slices.Contains(c.known, name), slices.Contains(connectionVars(), name), slices.Contains(ignoredVars(), name),
+		interpreter.MatchString(name), c.unknown[name] && pos.File != "-e":
+	case slices.Contains(notFollowed(), name):
+		c.unfollowed[name] = true
+	case c.named[name]:
+	case near(name, c.known) != "":
+		c.problems.Add(pos, "", "unknown variable %q (did you mean %q?)", name, near(name, c.known))
+	case near(name, connectionVars()) != "":
+		c.problems.Add(pos, "", "unknown connection variable %q (did you mean %q?)", name, near(name, connectionVars()))
+	case pos.File == "-e" && c.inv.tasked == nil: // it was written for this run, which would ignore it
+		c.problems.Add(pos, "", "unknown variable %q%s: no role reads it", name, config.Suggest(name, c.known))
+	default:
+		c.unknown[name] = true
+	}
+}
+
+// warn warns of the variables that are ignored: once, however many there are.
+func (c checker) warn() {
+	if len(c.unknown) > 0 {
+		c.problems.Warn(config.Pos{}, "", "no role knows %s: %s", these(c.unknown), listed(c.unknown))
+	}
+	if len(c.unfollowed) > 0 {
+		c.problems.Warn(config.Pos{}, "", "pgrun ignores %s of Ansible: %s", these(c.unfollowed), listed(c.unfollowed))
+	}
+}
+
+func these(names map[string]bool) string {
+	if len(names) == 1 {
+		return "this variable"
+	}
+	return fmt.Sprintf("these %d variables", len(names))
+}
+
+// listed returns the names, sorted, and at most as many as a person reads.
+func listed(names map[string]bool) string {
+	const most = 20
+	list := slices.Sorted(maps.Keys(names))
+	if more := len(list) - most; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(list[:most], ", "), more)
+	}
+	return strings.Join(list, ", ")
+}
+
+// CheckMisplaced reports hosts that are listed as groups. It also notes which
+// sections a variable with a typo in its name was meant for, since that
+// explains what is missing there. known are the names of the roles.
+func (i *Inventory) CheckMisplaced(known []string, p *config.Problems) {
+	for _, g := range i.groups {
+		switch h := i.hosts[g.name]; {
+		case h == nil:
+		case len(g.hosts) == 0 && len(g.children) == 0 && len(g.own) == 0 && len(g.parents) > 0:
+			p.Add(g.pos, "", "%s is a host (%s), and here an empty group: write it below hosts, not below children",
+				g.name, h.pos)
+			i.broken = true
+			p.Explain("")
+		default:
+			warnTwins(h, p)
+		}
+	}
+	named := i.namedVariables()
+	for _, layer := range slices.Concat(i.allLayers()...) {
+		for key := range value.Pairs(layer.node) {
+			if !named[key.Value] {
+				explainTypo(key.Value, known, p)
+			}
+		}
+	}
+}
+
+func warnTwins(h *Host, p *config.Problems) {
+	p.Warn(h.pos, "", "%s is a host and a group: a pattern of this name means the host", h.Name)
+}
+
+// explainTypo notes which section an unknown variable was meant to be.
+func explainTypo(name string, known []string, p *config.Problems) {
+	all := slices.Concat(known, connectionVars(), []string{"address", "custom"})
+	if slices.Contains(all, name) {
+		return
+	}
+	switch near := config.Nearest(name, all); near {
+	case "":
+	case "ansible_host", "ansible_ssh_host":
+		p.Explain("address")
+	default:
+		p.Explain(near)
+	}
+}
+
+func (i *Inventory) allLayers() [][]layer {
+	layers := [][]layer{i.extra, i.spare}
+	for _, g := range i.groups {
+		layers = append(layers, g.own)
+		layers = append(layers, g.files...)
+	}
+	for _, h := range i.Hosts {
+		layers = append(layers, h.written(h.own))
+	}
+	return layers
+}
+
+// Unused returns the variables of groups that have no host. No host gets them,
+// so no other check sees them. With Unlisted, these include all group_vars and
+// host_vars of groups and hosts that the cloud may have.
+func (i *Inventory) Unused() []*yaml.Node {
+	layers := append(i.ofEmptyGroups(), i.spare...)
+	if len(i.Hosts) == 0 {
+		layers = append(layers, i.extra...)
+	}
+	var nodes []*yaml.Node
+	for _, layer := range layers {
+		nodes = append(nodes, i.withoutTemplates(layer.node))
+	}
+	return nodes
+}
+
+// ofEmptyGroups returns the variables of the groups that have no host.
+func (i *Inventory) ofEmptyGroups() []layer {
+	var layers []layer
+	for _, g := range i.groups {
+		if len(i.of(g)) == 0 {
+			layers = append(append(layers, g.own...), slices.Concat(g.files...)...)
+		}
+	}
+	return layers
+}
+
+// connectionVars returns the variables that Connection reads.
+func connectionVars() []string {
+	return []string{
+		"ansible_host", "ansible_ssh_host", "ansible_port", "ansible_ssh_port", "ansible_user", "ansible_ssh_user",
+		"ansible_private_key_file", "ansible_ssh_private_key_file", "ansible_ssh_common_args", "ansible_ssh_extra_args",
+		"ansible_timeout", "ansible_ssh_timeout", "ansible_password", "ansible_ssh_pass", "ansible_ssh_password",
+		"ansible_become", "ansible_sudo", "ansible_become_method", "ansible_sudo_method", "ansible_become_user",
+		"ansible_sudo_user", "ansible_become_password", "ansible_become_pass", "ansible_sudo_pass", "ansible_connection",
+		"ansible_host_key_checking", "ansible_ssh_host_key_checking", "ansible_paramiko_host_key_checking",
+		"ansible_group_priority", "ansible_ssh_args", "ansible_ssh_executable", "ansible_ssh_retries", "ansible_become_exe",
+		"ansible_sudo_exe", "ansible_private_key", "ansible_ssh_private_key", "ansible_private_key_passphrase",
+		"ansible_ssh_private_key_passphrase", "ansible_ssh_pkcs11_provider",
+	}
+}
+
+// ignoredVars returns variables of Ansible that control how it runs Python on a
+// host. They have no meaning here.
+func ignoredVars() []string {
+	return []string{
+		"ansible_async_dir", "ansible_common_remote_group", "ansible_control_path", "ansible_control_path_dir",
+		"ansible_interpreter_python_fallback", "ansible_managed", "ansible_module_compression", "ansible_pipelining",
+		"ansible_remote_tmp", "ansible_shell_allow_world_readable_temp", "ansible_ssh_control_path",
+		"ansible_ssh_control_path_dir", "ansible_ssh_pipelining", "ansible_ssh_verbosity", "ansible_sshpass_prompt",
+		"ansible_system_tmpdirs",
+	}
+}
+
+// notFollowed returns variables of Ansible that change how it works on a host,
+// and change nothing here. A warning names those that are set.
+func notFollowed() []string {
+	return []string{
+		"ansible_become_flags", "ansible_sudo_flags", "ansible_become_plugin", "ansible_executable",
+		"ansible_shell_executable", "ansible_shell_type", "ansible_scp_executable", "ansible_scp_extra_args",
+		"ansible_scp_if_ssh", "ansible_sftp_batch_mode", "ansible_sftp_executable", "ansible_sftp_extra_args",
+		"ansible_ssh_transfer_method", "ansible_ssh_use_tty", "ansible_ssh_password_mechanism", "ansible_su",
+		"ansible_su_user", "ansible_su_pass", "ansible_su_exe", "ansible_su_flags",
+	}
+}
+
+var interpreter = regexp.MustCompile(`^ansible_\w+_interpreter$`)
+
+// near returns the known name that a mistyped one surely means, or "". It is
+// stricter than a suggestion, since what it finds is refused: it allows one
+// slip, or two in a long name, and none in a name of three letters, to which
+// any other word is near.
+func near(name string, known []string) string {
+	written := plain(name)
+	best, least := "", 3
+	for _, candidate := range known {
+		right := plain(candidate)
+		if written == right {
+			return candidate
+		}
+		if slips := config.Distance(written, right); slips < least && slips <= allowed(name, candidate) {
+			best, least = candidate, slips
+		}
+	}
+	return best
+}
+
+// plain returns a name without differences of notation.
+func plain(name string) string {
+	return strings.Map(func(r rune) rune {
+		if r == '-' || r == '_' || r == '.' {
+			return -1
+		}
+		return unicode.ToLower(r)
+	}, name)
+}
+
+// allowed returns how many slips there may be between two names. The prefix of
+// all of Ansible's variables does not count.
+func allowed(a, b string) int {
+	if rest, ok := strings.CutPrefix(a, "ansible_"); ok {
+		return allowedIn(max(len(rest), len(strings.TrimPrefix(b, "ansible_"))))
+	}
+	return allowedIn(min(len(a), len(b)))
+}
+
+func allowedIn(length int) int {
+	switch {
+	case length >= 8:
+		return 2
+	case length >= 4:
+		return 1
+	}
+	return 0
+}
