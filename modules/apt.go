@@ -1,18 +1,20 @@
 package modules
 
-// The files apt*.go implement package apt. They are here because the first release had
-// their names in this package, which cannot import apt.
-
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
+
+// The files apt*.go implement package apt. They are here because the first release had
+// their names in this package, which cannot import apt.
 
 const (
 	aptUnit     = "pgrun-apt.service"
@@ -107,23 +109,16 @@ func aptHint(err *ExitError) error {
 
 // updateLists fetches all package lists.
 func updateLists(ctx context.Context, h Host, env ...string) error {
-	if err := aptUpdateWith(ctx, h, env); err != nil {
+	if err := aptUpdate(ctx, h, env); err != nil {
 		return fmt.Errorf("fetching package lists: %w", err)
 	}
-	if err := MakeMissingDir(ctx, h, path.Dir(aptStamp)); err != nil {
-		return err
-	}
-	return h.WriteFile(ctx, Content{Path: aptStamp, Attributes: Root(0o644)})
+	return writeRoot(ctx, h, aptStamp, nil, 0o644)
 }
 
 // aptUpdate fetches lists, and fails when one of them cannot be fetched: by
 // default apt-get only warns. It waits for the lock on the lists, which apt-get
 // does not.
-func aptUpdate(ctx context.Context, h Host, options ...string) error {
-	return aptUpdateWith(ctx, h, nil, options...)
-}
-
-func aptUpdateWith(ctx context.Context, h Host, env []string, options ...string) error {
+func aptUpdate(ctx context.Context, h Host, env []string, options ...string) error {
 	argv := append([]string{
 		"apt-get", "update", "-q", "-o", "Acquire::Retries=2", "-o", "APT::Update::Error-Mode=any",
 	}, options...)
@@ -165,4 +160,114 @@ func listsFresh(ctx context.Context, r Reader, age time.Duration, witnesses ...s
 		}
 	}
 	return false, nil
+}
+
+// PackageLists are apt's lists, which are fetched again when they are older than
+// MaxAge. An action needs them to find the newest version. Fetching them does not
+// count as a change, so that an upgrade with nothing to do reports none.
+//
+// Deprecated: Use apt.Lists.
+type PackageLists struct {
+	MaxAge time.Duration // 0 is 24 hours
+}
+
+func (m PackageLists) String() string { return "package lists" }
+
+// Check compares the age with pgrun's own last successful update. The times of the
+// lists do not show whether all of them were fetched.
+func (m PackageLists) Check(ctx context.Context, r Reader) (*Change, error) {
+	age := cmp.Or(m.MaxAge, listsMaxAge)
+	fresh, err := listsFresh(ctx, r, age, aptStamp)
+	if err != nil || fresh {
+		return nil, err
+	}
+	return &Change{
+		Summary:  fmt.Sprintf("missing, or older than %s", age),
+		Deadline: updateDeadline + lockWait + time.Minute,
+		Waits:    true,
+		Apply:    AptSession{}.Update,
+	}, nil
+}
+
+const aptEnvFile = "/run/pgrun/apt.env"
+
+// AptSession runs apt-get with arguments that the caller chooses, under the precautions of Packages: it waits
+// for other package managers, repairs an interrupted dpkg first, and lets dpkg go on when the worker ends.
+// Unlike there, services start.
+type AptSession struct {
+	Env      []string      // NAME=value, such as a proxy
+	LockWait time.Duration // for another package manager to end; 0 is 5 minutes
+	Policy   *int          // the exit code of policy-rc.d meanwhile; nil leaves the machine's policy
+}
+
+func (s AptSession) lockWait() time.Duration { return Packages{LockWait: s.LockWait}.lockWait() }
+
+// Update fetches the package lists.
+func (s AptSession) Update(ctx context.Context, h Host) error {
+	if err := awaitApt(ctx, h, s.lockWait()); err != nil {
+		return err
+	}
+	return updateLists(ctx, h, s.Env...)
+}
+
+// Simulate returns what Run would print, and changes nothing.
+func (s AptSession) Simulate(ctx context.Context, h Host, args ...string) (string, error) {
+	argv := append([]string{"apt-get", "--simulate", "-y", "-q"}, args...)
+	result, err := h.Exec(ctx, Command{Argv: argv, Env: s.environment(), Deadline: updateDeadline})
+	if err != nil {
+		return "", err
+	}
+	return string(result.Stdout), nil
+}
+
+// Run returns what apt-get has printed, on both of its streams.
+func (s AptSession) Run(ctx context.Context, h Host, args ...string) (string, error) {
+	if err := prepareApt(ctx, h, s.lockWait()); err != nil {
+		return "", err
+	}
+	if err := s.writeEnvironment(ctx, h); err != nil {
+		return "", err
+	}
+	defer func() { _ = h.Remove(context.WithoutCancel(ctx), aptEnvFile) }() // only root can read a leftover
+	timeout := "DPkg::Lock::Timeout=" + strconv.Itoa(int(s.lockWait()/time.Second))
+	argv := append([]string{"apt-get", "-y", "-q", "-o", "Dpkg::Use-Pty=0", "-o", timeout}, args...)
+	run := func() error { return aptRun(ctx, h, argv, "--property=EnvironmentFile="+aptEnvFile) }
+	var err error
+	if s.Policy == nil {
+		err = run()
+	} else {
+		err = withPolicy(ctx, h, fmt.Sprintf("%sexit %d\n", policyHead, *s.Policy), run)
+	}
+	if err != nil {
+		return "", err
+	}
+	printed, err := h.ReadFile(ctx, aptLog, MaxFile)
+	return string(printed), err
+}
+
+// environment ends with what the caller cannot override: apt's output is read in English.
+func (s AptSession) environment() []string {
+	return slices.Concat(s.Env, aptEnvironment(), []string{"LC_ALL=C.UTF-8", "DEBIAN_PRIORITY=critical"})
+}
+
+// writeEnvironment keeps the password of a proxy out of the arguments of systemd-run.
+func (s AptSession) writeEnvironment(ctx context.Context, h Host) error {
+	quote := strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+	var text []byte
+	for _, variable := range s.environment() {
+		name, value, _ := strings.Cut(variable, "=")
+		text = fmt.Appendf(text, "%s=\"%s\"\n", name, quote.Replace(value))
+	}
+	return writeRoot(ctx, h, aptEnvFile, text, 0o600)
+}
+
+// prepareApt waits for other package managers, and clears up after an interrupted one.
+func prepareApt(ctx context.Context, h Host, patience time.Duration) error {
+	if err := awaitApt(ctx, h, patience); err != nil {
+		return err
+	}
+	if err := dropPolicy(ctx, h); err != nil {
+		return err
+	}
+	return repairDpkg(ctx, h)
 }

@@ -4,7 +4,9 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/md5" // dpkg's digest of configuration files
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
 	"slices"
@@ -87,10 +89,7 @@ func InstalledPackages(ctx context.Context, r Reader) (map[string]Package, error
 		return nil, err
 	}
 	for _, name := range journal {
-		text, err := r.ReadFile(ctx, "/var/lib/dpkg/updates/"+name, MaxFile)
-		if errors.Is(err, fs.ErrNotExist) { // a running dpkg has merged it
-			continue
-		}
+		text, err := readOptional(ctx, r, "/var/lib/dpkg/updates/"+name, MaxFile) // a running dpkg may have merged it
 		if err != nil {
 			return nil, err
 		}
@@ -155,4 +154,96 @@ func parseStatus(text []byte, into packageTable) {
 		}
 	}
 	into.add(p)
+}
+
+// Pristine reports whether a configuration file is unchanged since its package
+// installed it. It is false for a file that is not in the package.
+//
+// Deprecated: Use apt.Pristine.
+func Pristine(ctx context.Context, r Reader, name, path string) (bool, error) {
+	status, err := readOptional(ctx, r, statusPath, 4*MaxFile)
+	if err != nil {
+		return false, err
+	}
+	shipped := conffile(status, name, path)
+	if shipped == "" {
+		return false, nil
+	}
+	text, err := r.ReadFile(ctx, path, MaxFile)
+	if err != nil {
+		return false, err
+	}
+	return fmt.Sprintf("%x", md5.Sum(text)) == shipped, nil
+}
+
+// conffile returns the digest of a package's configuration file from dpkg's
+// status: the field Conffiles has lines of the form " path digest".
+func conffile(status []byte, name, path string) string {
+	current, field := "", ""
+	for line := range strings.Lines(string(status)) {
+		if !strings.HasPrefix(line, " ") {
+			key, value, _ := strings.Cut(line, ":")
+			if field = key; key == "Package" {
+				current = strings.TrimSpace(value)
+			}
+			continue
+		}
+		words := strings.Fields(line)
+		if current == name && field == "Conffiles" && len(words) > 1 && words[0] == path {
+			return words[1]
+		}
+	}
+	return ""
+}
+
+// repairDpkg finishes the work of an interrupted dpkg. Packages that it was
+// unpacking are installed again first: apt believes that they are installed, and
+// dpkg refuses to configure them.
+func repairDpkg(ctx context.Context, h Host) error {
+	journal, err := dpkgJournal(ctx, h)
+	if err != nil {
+		return err
+	}
+	packages, err := InstalledPackages(ctx, h)
+	if err != nil {
+		return err
+	}
+	broken := len(journal) > 0
+	var damaged []string
+	for _, key := range slices.Sorted(maps.Keys(packages)) {
+		p := packages[key]
+		broken = broken || p.Interrupted()
+		if p.Damaged && key == p.Name+":"+p.Arch {
+			damaged = append(damaged, key)
+		}
+	}
+	if !broken {
+		return nil
+	}
+	// These may be packages of any service, so none may start.
+	err = withPolicy(ctx, h, policyText(nil), func() error {
+		if err := installAgain(ctx, h, damaged, len(journal) > 0); err != nil {
+			return err
+		}
+		return aptRun(ctx, h, []string{"dpkg", "--force-confdef", "--force-confold", "--configure", "-a"})
+	})
+	if err != nil {
+		return fmt.Errorf("finishing an interrupted dpkg: %w", err)
+	}
+	return nil
+}
+
+func installAgain(ctx context.Context, h Host, damaged []string, journal bool) error {
+	if len(damaged) == 0 {
+		return nil
+	}
+	if journal {
+		// apt refuses to work while there is a journal. dpkg takes it up whenever it writes
+		// its status, and this does nothing else.
+		if err := aptRun(ctx, h, []string{"dpkg", "--set-selections"}); err != nil {
+			return err
+		}
+	}
+	again := append(aptInstall(lockWait), "--reinstall", "--allow-change-held-packages", "--")
+	return aptRun(ctx, h, append(again, damaged...))
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"regexp"
 	"strings"
 	"time"
 )
@@ -22,8 +21,6 @@ const (
 	policyDeny  = "exit 101\n"
 )
 
-var serviceName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
-
 // policyText returns the program that dpkg's helpers ask. They may put --quiet
 // before the service, and may name its unit. Without services it denies all.
 func policyText(services []string) string {
@@ -39,13 +36,8 @@ func policyText(services []string) string {
 		"[ ! -x " + policyAside + " ] || exec " + policyAside + " \"$@\"\n"
 }
 
-// withoutStarts runs apt or dpkg while the services cannot start. Where apt still
-// runs at the end (after a deadline or an interruption), it still needs the policy,
-// and the next run removes it.
-func withoutStarts(ctx context.Context, h Host, services []string, run func() error) error {
-	return withPolicy(ctx, h, policyText(services), run)
-}
-
+// withPolicy runs apt or dpkg under a policy. Where apt still runs at the end (after a deadline or an
+// interruption), it still needs the policy, and the next run removes it.
 func withPolicy(ctx context.Context, h Host, policy string, run func() error) error {
 	err := putPolicy(ctx, h, policy)
 	if err == nil {
@@ -75,10 +67,7 @@ func policyLeftover(ctx context.Context, r Reader) (bool, error) {
 }
 
 func policyIsOurs(ctx context.Context, r Reader) (bool, error) {
-	text, err := r.ReadFile(ctx, policyPath, 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
+	text, err := readOptional(ctx, r, policyPath, 0)
 	return strings.Contains(string(text), policyMark), err
 }
 

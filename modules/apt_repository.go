@@ -3,9 +3,7 @@ package modules
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"net/url"
 	"path"
@@ -54,8 +52,8 @@ func (m AptRepository) Check(ctx context.Context, r Reader) (*Change, error) {
 			}
 		}
 	}
-	fetched, err := r.ReadFile(ctx, m.stamp(), 0)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	fetched, err := readOptional(ctx, r, m.stamp(), 0)
+	if err != nil {
 		return nil, err
 	}
 	if len(reasons) == 0 && string(fetched) != m.digest() {
@@ -93,10 +91,7 @@ func (m AptRepository) apply(ctx context.Context, h Host) error {
 	if err := m.fetch(ctx, h); err != nil {
 		return err
 	}
-	if err := MakeMissingDir(ctx, h, path.Dir(m.stamp())); err != nil {
-		return err
-	}
-	return h.WriteFile(ctx, Content{Path: m.stamp(), Data: []byte(m.digest()), Attributes: Root(0o644)})
+	return writeRoot(ctx, h, m.stamp(), []byte(m.digest()), 0o644)
 }
 
 // fetch fetches the source's lists. That makes all lists look fresh, so the others are fetched too
@@ -106,7 +101,7 @@ func (m AptRepository) fetch(ctx context.Context, h Host) error {
 	if err != nil {
 		return err
 	}
-	err = aptUpdate(ctx, h, "-o", "Dir::Etc::sourcelist="+m.sourcesPath(), "-o", "Dir::Etc::sourceparts=-",
+	err = aptUpdate(ctx, h, nil, "-o", "Dir::Etc::sourcelist="+m.sourcesPath(), "-o", "Dir::Etc::sourceparts=-",
 		"-o", "APT::Get::List-Cleanup=0")
 	if err != nil {
 		return fmt.Errorf("fetching the lists of %s: %w", m.Name, err)
@@ -186,14 +181,12 @@ func (m AptRepository) digest() string {
 	return fmt.Sprintf("%x\n", sum.Sum(nil))
 }
 
-var sourceName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
-
 var sourceWord = regexp.MustCompile(`^[!-~]+$`)
 
 // validate refuses values that would add a field or a source to the file, and
 // checks the key.
 func (m AptRepository) validate() error {
-	if !sourceName.MatchString(m.Name) {
+	if !plainName.MatchString(m.Name) {
 		return fmt.Errorf("%q is not a valid name of a package source", m.Name)
 	}
 	if len(m.URIs) == 0 || len(m.Suites) == 0 {

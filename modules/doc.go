@@ -1,5 +1,5 @@
-// Package modules holds the idempotent primitives that roles are made of, one
-// file a kind, and the two interfaces through which they see a machine.
+// Package modules holds the idempotent primitives that roles are made of, and
+// the two interfaces through which they see a machine.
 //
 // A module is a value that describes wanted state. Its Check gets a Reader,
 // which cannot change anything, and returns the Change that would bring the

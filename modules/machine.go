@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"time"
 )
 
 // Machine is a host that also gives what neither a file nor a request does. The modules of tasks ask for it.
@@ -26,3 +27,13 @@ type Interface struct {
 
 // Capacity is the size of a file system, and what users other than root have left of it.
 type Capacity struct{ BlockSize, Blocks, FreeBlocks, Inodes, FreeInodes int }
+
+// Inode is a Stat with the rest of what the kernel knows of a file.
+type Inode struct {
+	Stat
+	Number, Device, DeviceType, Links uint64
+	Blocks, BlockSize                 int64
+	Accessed                          time.Time
+	// What the host's user may do with the file, or with the one that a link leads to.
+	Readable, Writable, Executable bool
+}

@@ -78,3 +78,43 @@ func Hint(err error, format string, args ...any) error {
 	}
 	return &HintError{Err: err, Hint: fmt.Sprintf(format, args...)}
 }
+
+// LeftError is returned by a change that was not made though the run can go on. The machine is
+// as it was, and the step counts as skipped.
+type LeftError struct{ Why string }
+
+func (e *LeftError) Error() string { return e.Why }
+
+type statusKey struct{}
+
+// WithStatus returns a context in which Status passes its text to tell.
+func WithStatus(ctx context.Context, tell func(status string)) context.Context {
+	return context.WithValue(ctx, statusKey{}, tell)
+}
+
+// Status tells the operator what a step does or waits for at the moment. A change
+// that takes long calls it whenever that changes.
+func Status(ctx context.Context, format string, args ...any) {
+	if tell, ok := ctx.Value(statusKey{}).(func(string)); ok {
+		tell(fmt.Sprintf(format, args...))
+	}
+}
+
+// Func is a step of a role's own.
+type Func struct {
+	Name string
+	Find func(ctx context.Context, r Reader) (*Change, error)
+}
+
+func (m Func) String() string { return m.Name }
+
+// Check calls Find.
+func (m Func) Check(ctx context.Context, r Reader) (*Change, error) { return m.Find(ctx, r) }
+
+// Always returns a step that makes its change every time it runs.
+func Always(name string, change Change) Func {
+	return Func{Name: name, Find: func(context.Context, Reader) (*Change, error) {
+		fresh := change
+		return &fresh, nil
+	}}
+}

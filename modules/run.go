@@ -1,6 +1,7 @@
 package modules
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -17,12 +18,7 @@ type Run struct {
 	Needed  func(ctx context.Context, r Reader) (why string, err error)
 }
 
-func (m Run) String() string {
-	if m.Name != "" {
-		return m.Name
-	}
-	return "run " + strings.Join(m.Command.Argv, " ")
-}
+func (m Run) String() string { return cmp.Or(m.Name, "run "+strings.Join(m.Command.Argv, " ")) }
 
 // Check calls Needed.
 func (m Run) Check(ctx context.Context, r Reader) (*Change, error) {
@@ -33,10 +29,7 @@ func (m Run) Check(ctx context.Context, r Reader) (*Change, error) {
 			return nil, err
 		}
 	}
-	deadline := m.Command.Deadline
-	if deadline == 0 {
-		deadline = DefaultDeadline
-	}
+	deadline := cmp.Or(m.Command.Deadline, DefaultDeadline)
 	return &Change{
 		Summary:  why,
 		Deadline: deadline + 10*time.Second, // the command's own deadline has the better message

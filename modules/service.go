@@ -1,8 +1,10 @@
 package modules
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -82,12 +84,7 @@ func checkUnitName(name string) error {
 	return nil
 }
 
-func (m Service) deadline() time.Duration {
-	if m.Deadline > 0 {
-		return m.Deadline
-	}
-	return serviceDeadline
-}
+func (m Service) deadline() time.Duration { return cmp.Or(max(m.Deadline, 0), serviceDeadline) }
 
 // steps returns the jobs that bring the unit to the wanted state, in order.
 func (m Service) steps(ctx context.Context, r Reader, unit *Unit) ([]step, error) {
@@ -179,4 +176,136 @@ func (m Service) up(unit *Unit) bool {
 		return m.NoBlock && !strings.HasPrefix(unit.SubState, "auto-restart")
 	}
 	return false
+}
+
+func (m Service) apply(ctx context.Context, h Host, steps []step) error {
+	for _, s := range steps {
+		if err := m.job(ctx, h, s.verb); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// job does one job and records the files that the unit has read.
+func (m Service) job(ctx context.Context, h Host, verb string) error {
+	before, err := h.Unit(ctx, m.Name)
+	if err != nil {
+		return err
+	}
+	// The files are read before the job, so that a change during it counts as unread.
+	files, err := m.files(ctx, h)
+	if err != nil {
+		return err
+	}
+	bounded, cancel := context.WithTimeout(ctx, m.deadline())
+	defer cancel()
+	if err := h.Job(bounded, UnitName(m.Name), verb); err != nil {
+		return err
+	}
+	switch verb {
+	case "start", "restart":
+		return m.begun(ctx, h, before, files)
+	case "start-no-block", "restart-no-block":
+		if verb == "start-no-block" && m.up(before) {
+			return nil // systemd was faster
+		}
+		if err := awaitInvocation(bounded, h, m.Name, before.InvocationID); err != nil {
+			return err
+		}
+		return m.writeRecord(ctx, h, files)
+	case "reload":
+		return m.recordReload(ctx, h, files)
+	}
+	return nil
+}
+
+// begun checks that the unit runs after its start: systemd also reports success when
+// a condition of the unit is not met. A start that joined another one is not
+// recorded, because that one may have read older files.
+func (m Service) begun(ctx context.Context, h Host, before *Unit, files record) error {
+	unit, err := h.Unit(ctx, m.Name)
+	if err != nil {
+		return err
+	}
+	if unit.ActiveState == "inactive" || unit.ActiveState == "failed" {
+		return Hint(fmt.Errorf("%s is %s after its start", unit.Name, unit.ActiveState),
+			"it ended at once, or one of its conditions is not met: systemctl status %s", unit.Name)
+	}
+	if unit.InvocationID == before.InvocationID {
+		return nil
+	}
+	return m.writeRecord(ctx, h, files)
+}
+
+// awaitInvocation waits until a start without blocking has begun, so that its
+// invocation can be recorded.
+func awaitInvocation(ctx context.Context, h Host, name, old string) error {
+	for {
+		unit, err := h.Unit(ctx, name)
+		if err == nil && unit.InvocationID != "" && unit.InvocationID != old {
+			return nil
+		}
+		if err := Pause(ctx, 100*time.Millisecond); err != nil {
+			return fmt.Errorf("%s did not begin to start: %w", name, err)
+		}
+	}
+}
+
+// Restart restarts a unit and records its invocation and the digests of its files,
+// so that Stale returns nothing afterwards. Only actions may use it.
+type Restart struct {
+	Service
+	Why string
+}
+
+func (m Restart) String() string { return "restart of " + m.Name }
+
+// Check always returns a change: the caller knows why the restart is needed.
+func (m Restart) Check(ctx context.Context, r Reader) (*Change, error) {
+	if err := checkUnitName(m.Name); err != nil {
+		return nil, err
+	}
+	unit, err := r.Unit(ctx, m.Name)
+	if err != nil {
+		return nil, err
+	}
+	why := cmp.Or(m.Why, "asked for")
+	steps := []step{{m.noBlock("restart"), why}}
+	if unit.NeedsReload || unit.LoadState == "not-found" {
+		steps = append([]step{{"daemon-reload", ""}}, steps...)
+	}
+	return &Change{
+		Summary:  why,
+		Deadline: m.deadline() + 30*time.Second,
+		Apply:    func(ctx context.Context, h Host) error { return m.apply(ctx, h, steps) },
+	}, nil
+}
+
+// tellForeign reports drop-ins that can override pgrun's. Those in service.d apply
+// to every service of the machine and are left out.
+func (m Service) tellForeign(unit *Unit) {
+	folder := UnitName(m.Name) + ".d"
+	own := func(place string) bool { return path.Base(path.Dir(place)) == folder }
+	if m.Foreign == nil || !slices.ContainsFunc(m.Restart, own) {
+		return
+	}
+	for _, place := range unit.DropIns {
+		byHand := strings.HasPrefix(place, "/etc/systemd/") || strings.HasPrefix(place, "/run/systemd/")
+		ours := path.Base(place) == "pgrun-disks.conf" // it needs no restart
+		if byHand && !ours && own(place) && !slices.Contains(m.Restart, place) {
+			m.Foreign(place)
+		}
+	}
+}
+
+// UnitName adds .service to a name without a unit type.
+func UnitName(name string) string {
+	kinds := []string{
+		".service", ".socket", ".timer", ".mount", ".automount", ".target", ".path", ".slice", ".scope", ".swap", ".device",
+	}
+	if slices.Contains(kinds, path.Ext(name)) {
+		return name
+	}
+	return name + ".service"
 }

@@ -85,10 +85,7 @@ func (m Sysctl) file() File {
 	for _, key := range slices.Sorted(maps.Keys(m.Values)) {
 		fmt.Fprintf(&text, "%s = %s\n", key, m.Values[key])
 	}
-	return File{
-		Path: "/etc/sysctl.d/" + m.Name + ".conf", Content: text.String(),
-		Attributes: Attributes{Owner: "root", Group: "root", Mode: 0o644},
-	}
+	return File{Path: "/etc/sysctl.d/" + m.Name + ".conf", Content: text.String(), Attributes: Root(0o644)}
 }
 
 // drift returns the live values that differ, by key; "" stands for a value that is
@@ -153,18 +150,13 @@ func (m Sysctl) remember(ctx context.Context, h Host, drift map[string]string) e
 	if err != nil {
 		return err
 	}
-	if err := MakeMissingDir(ctx, h, path.Dir(m.record())); err != nil {
-		return err
-	}
-	return h.WriteFile(ctx, Content{Path: m.record(), Data: append(text, '\n'), Attributes: Root(0o644)})
+	return writeRoot(ctx, h, m.record(), append(text, '\n'), 0o644)
 }
-
-var sysctlFile = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
 
 var sysctlKey = regexp.MustCompile(`^[a-z][a-zA-Z0-9_./-]*$`)
 
 func (m Sysctl) validate() error {
-	if !sysctlFile.MatchString(m.Name) {
+	if !plainName.MatchString(m.Name) {
 		return fmt.Errorf("%q is not a valid file name below /etc/sysctl.d", m.Name)
 	}
 	for key, value := range m.Values {

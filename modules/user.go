@@ -1,11 +1,13 @@
 package modules
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -37,30 +39,26 @@ func (m User) Check(ctx context.Context, r Reader) (*Change, error) {
 	}
 	i := slices.IndexFunc(accounts, func(a Account) bool { return a.Name == m.Name })
 	if i < 0 {
-		return m.run("absent", m.add(groups)), nil
+		return accountChange("absent", m.add(groups), m.Name), nil
 	}
 	reasons, argv := m.repair(accounts[i], groups)
 	if len(reasons) == 0 {
 		return nil, nil
 	}
-	return m.run(strings.Join(reasons, ", "), argv), nil
+	return accountChange(strings.Join(reasons, ", "), argv, m.Name), nil
 }
 
-func (m User) run(why string, argv []string) *Change {
+// accountChange runs useradd or one of its kind for a user or group.
+func accountChange(why string, argv []string, name string) *Change {
 	return &Change{Summary: why, Apply: func(ctx context.Context, h Host) error {
-		_, err := h.Exec(ctx, Command{Argv: append(argv, "--", m.Name)})
+		_, err := h.Exec(ctx, Command{Argv: append(argv, "--", name)})
 		return err
 	}}
 }
 
 func (m User) validate() error {
-	for _, name := range append([]string{m.Name}, m.Groups...) {
+	for _, name := range slices.Concat([]string{m.Name}, m.Groups, []string{cmp.Or(m.Group, m.Name)}) {
 		if err := checkAccountName(name); err != nil {
-			return err
-		}
-	}
-	if m.Group != "" {
-		if err := checkAccountName(m.Group); err != nil {
 			return err
 		}
 	}
@@ -148,4 +146,103 @@ func checkAccountName(name string) error {
 		return fmt.Errorf("%q is not a valid name of a user or group", name)
 	}
 	return nil
+}
+
+// Group is a system group.
+type Group struct {
+	Name   string
+	System bool
+}
+
+func (m Group) String() string { return "group " + m.Name }
+
+// Check looks in /etc/group.
+func (m Group) Check(ctx context.Context, r Reader) (*Change, error) {
+	if err := checkAccountName(m.Name); err != nil {
+		return nil, err
+	}
+	groups, err := AccountGroups(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if slices.ContainsFunc(groups, func(g AccountGroup) bool { return g.Name == m.Name }) {
+		return nil, nil
+	}
+	argv := []string{"groupadd"}
+	if m.System {
+		argv = append(argv, "--system")
+	}
+	return accountChange("absent", argv, m.Name), nil
+}
+
+// Account is a line of /etc/passwd.
+type Account struct {
+	Name     string
+	UID, GID int
+	Home     string
+	Shell    string
+}
+
+// AccountGroup is a line of /etc/group.
+type AccountGroup struct {
+	Name    string
+	GID     int
+	Members []string
+}
+
+// Accounts reads /etc/passwd and leaves out malformed lines.
+func Accounts(ctx context.Context, r Reader) ([]Account, error) {
+	text, err := r.ReadFile(ctx, "/etc/passwd", MaxFile)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePasswd(text), nil
+}
+
+// AccountGroups reads /etc/group.
+func AccountGroups(ctx context.Context, r Reader) ([]AccountGroup, error) {
+	text, err := r.ReadFile(ctx, "/etc/group", MaxFile)
+	if err != nil {
+		return nil, err
+	}
+	return ParseGroup(text), nil
+}
+
+// ParsePasswd parses the text of /etc/passwd.
+func ParsePasswd(text []byte) []Account {
+	var list []Account
+	for line := range strings.Lines(string(text)) {
+		f := strings.Split(strings.TrimSpace(line), ":")
+		if len(f) != 7 {
+			continue
+		}
+		uid, uidErr := strconv.Atoi(f[2])
+		gid, gidErr := strconv.Atoi(f[3])
+		if uidErr != nil || gidErr != nil {
+			continue
+		}
+		list = append(list, Account{Name: f[0], UID: uid, GID: gid, Home: f[5], Shell: f[6]})
+	}
+	return list
+}
+
+// ParseGroup parses the text of /etc/group.
+func ParseGroup(text []byte) []AccountGroup {
+	var list []AccountGroup
+	for line := range strings.Lines(string(text)) {
+		f := strings.Split(strings.TrimSpace(line), ":")
+		if len(f) != 4 {
+			continue
+		}
+		gid, err := strconv.Atoi(f[2])
+		if err != nil {
+			continue
+		}
+		g := AccountGroup{Name: f[0], GID: gid}
+		if f[3] != "" {
+			g.Members = strings.Split(f[3], ",")
+		}
+		list = append(list, g)
+	}
+	return list
 }

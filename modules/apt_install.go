@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,7 +48,8 @@ func (m Packages) verify(ctx context.Context, r Reader) error {
 		return err
 	}
 	return Hint(fmt.Errorf("apt-get reported success, but %s", strings.Join(p.reasons(), ", ")),
-		"the name may be one that other packages provide: see apt-cache policy; the whole output is in %s on the host", aptLog)
+		"the name may be one that other packages provide: see apt-cache policy; the whole output is in %s on the host",
+		aptLog)
 }
 
 func (m Packages) preseed(ctx context.Context, h Host) error {
@@ -61,11 +61,7 @@ func (m Packages) preseed(ctx context.Context, h Host) error {
 		if there != nil { // a service may already run with it
 			continue
 		}
-		if err := MakeMissingDir(ctx, h, path.Dir(name)); err != nil {
-			return err
-		}
-		content := Content{Path: name, Data: []byte(m.Preseed[name]), Attributes: Root(0o644)}
-		if err := h.WriteFile(ctx, content); err != nil {
+		if err := writeRoot(ctx, h, name, []byte(m.Preseed[name]), 0o644); err != nil {
 			return err
 		}
 	}
@@ -99,7 +95,7 @@ func (m Packages) runApt(ctx context.Context, h Host, p *plan) error {
 	if m.Fetch {
 		return run()
 	}
-	return withoutStarts(ctx, h, m.Services, run)
+	return withPolicy(ctx, h, policyText(m.Services), run)
 }
 
 // freshen fetches the package lists when they are missing or old, or lack a name. A
@@ -169,3 +165,94 @@ func staleLists(err error) bool {
 	}
 	return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(exit.Stderr, sign) })
 }
+
+// aptPartial has the packages that are being downloaded.
+const aptPartial = "/var/cache/apt/archives/partial"
+
+// follow tells the operator how far apt is, until stop is called. It reads apt's
+// output, since systemd-run cannot open the file that the option APT::Status-Fd
+// needs.
+func follow(ctx context.Context, r Reader) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		for Pause(ctx, time.Second) == nil {
+			if text, err := r.ReadFile(ctx, aptLog, MaxFile); err == nil {
+				Status(ctx, "%s", progress(string(text), arriving(ctx, r)))
+			}
+		}
+	}()
+	return func() {
+		cancel()
+		<-ended
+	}
+}
+
+// arriving returns how much is there of the packages that are being downloaded.
+func arriving(ctx context.Context, r Reader) float64 {
+	names, err := r.ReadDir(ctx, aptPartial)
+	if err != nil {
+		return 0
+	}
+	sum := 0.0
+	for _, name := range names {
+		if stat, err := r.Lstat(ctx, aptPartial+"/"+name); err == nil {
+			sum += float64(stat.Size)
+		}
+	}
+	return sum
+}
+
+// progress returns how much is downloaded or installed, in steps of 10 % so that hosts
+// that are nearly equal share a line; "" when apt has not begun.
+func progress(log string, arriving float64) string {
+	var need, got, last float64 // bytes
+	packages, done := 0, 0
+	for line := range strings.Lines(log) {
+		first, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+		switch {
+		case strings.HasPrefix(rest, "upgraded, "):
+			var upgraded, added int
+			if n, _ := fmt.Sscanf(line, "%d upgraded, %d newly installed", &upgraded, &added); n == 2 {
+				packages = upgraded + added
+			}
+		case first == "Need":
+			size, _, _ := strings.Cut(strings.TrimPrefix(rest, "to get "), "/") // "1 MB/2 MB" is what is missing, and all
+			need = bytesOf(size)
+		case strings.HasPrefix(first, "Get:"):
+			got += last // apt writes the line when a download begins
+			last = bytesOf(rest[strings.LastIndexByte(rest, '[')+1:])
+		case first == "Unpacking", first == "Setting" && strings.HasPrefix(rest, "up "):
+			done++
+		}
+	}
+	switch {
+	case done > 0 && packages > 0:
+		return fmt.Sprintf("%d %% installed", tens(float64(done), float64(2*packages)))
+	case last > 0 && need > 0:
+		return fmt.Sprintf("%d %% downloaded", tens(got+min(arriving, last), need))
+	}
+	return ""
+}
+
+// bytesOf reads a size as apt writes it: "13.8 MB".
+func bytesOf(size string) float64 {
+	number, unit, _ := strings.Cut(size, " ")
+	n, err := strconv.ParseFloat(number, 64)
+	if err != nil {
+		return 0
+	}
+	switch unit[:min(1, len(unit))] {
+	case "k":
+		return n * 1e3
+	case "M":
+		return n * 1e6
+	case "G":
+		return n * 1e9
+	}
+	return n
+}
+
+// tens returns a part of a whole in per cent, rounded down to tens.
+func tens(part, whole float64) int { return min(int(part/whole*10), 10) * 10 }
