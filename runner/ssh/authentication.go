@@ -49,22 +49,18 @@ func (d *Dialer) offer(t *openssh.Target) (*offer, error) {
 			return nil, err
 		}
 	}
-	configured := func() error {
-		for _, path := range t.Keys.Configured {
-			if err := d.offerFile(o, path, held, false); err != nil {
-				return err
-			}
-		}
-		return nil
+	switch {
+	case !t.Keys.Only:
+		o.add("the agent's", held...)
+	case len(t.Keys.Named) > 0:
+		return o, nil
 	}
-	if t.Keys.Only {
-		if len(t.Keys.Named) > 0 {
-			return o, nil
+	for _, path := range t.Keys.Configured {
+		if err := d.offerFile(o, path, held, false); err != nil {
+			return nil, err
 		}
-		return o, configured()
 	}
-	o.add("the agent's", held...)
-	return o, configured()
+	return o, nil
 }
 
 // offerFile adds a key file, or the agent's signer if the file is encrypted.

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/crypto/ssh"
 
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
@@ -26,12 +27,8 @@ func (d *Dialer) connect(ctx context.Context, t *openssh.Target) (*ssh.Client, e
 		if err == nil || !d.again(t, try, cut, err) {
 			return client, err
 		}
-		timer := time.NewTimer(wait/2 + rand.N(wait))
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return nil, context.Cause(ctx)
+		if err := modules.Pause(ctx, wait/2+rand.N(wait)); err != nil {
+			return nil, err
 		}
 		wait = min(2*wait, d.limits.retryMost)
 	}
@@ -131,4 +128,42 @@ func unconnected(t *openssh.Target, err error, limit time.Duration) *runner.Fail
 // connection.
 func cutOff(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+}
+
+// keepAlive asks the other side for a sign of life until the connection ends.
+// It closes a connection that has been silent for too long. Any answer counts.
+func keepAlive(client *ssh.Client, l limits) {
+	ended := make(chan struct{})
+	go func() {
+		_ = client.Wait() // readers and writers get the same error
+		close(ended)
+	}()
+	timer := time.NewTimer(l.keepalive)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ended:
+			return
+		case <-timer.C:
+		}
+		answered := make(chan error, 1)
+		go func() {
+			_, _, err := client.SendRequest("keepalive@openssh.com", true, nil)
+			answered <- err
+		}()
+		timer.Reset(l.silence)
+		select {
+		case <-ended:
+			return
+		case err := <-answered:
+			if err != nil {
+				client.Close()
+				return
+			}
+		case <-timer.C:
+			client.Close()
+			return
+		}
+		timer.Reset(l.keepalive)
+	}
 }

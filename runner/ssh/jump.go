@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 
@@ -128,10 +130,7 @@ func (p *jumpHosts) isClosed() bool {
 func (p *jumpHosts) close() {
 	p.mu.Lock()
 	p.closed = true
-	var list []*jump
-	for _, j := range p.open {
-		list = append(list, j)
-	}
+	list := slices.Collect(maps.Values(p.open))
 	p.mu.Unlock()
 	for _, j := range list {
 		select {

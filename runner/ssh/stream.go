@@ -2,10 +2,13 @@ package ssh
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/crypto/ssh"
 )
@@ -115,4 +118,36 @@ func (n *noise) String() string {
 		return "it wrote nothing"
 	}
 	return fmt.Sprintf("it wrote %d bytes, at the end: %s", n.read, printable(last))
+}
+
+// tail keeps the end of what is written to it.
+type tail struct {
+	limit int
+	mu    sync.Mutex
+	text  []byte
+}
+
+func (t *tail) Write(p []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.text = append(t.text, p[max(0, len(p)-t.limit):]...)
+	t.text = slices.Delete(t.text, 0, max(0, len(t.text)-t.limit))
+	return len(p), nil
+}
+
+// dropThrough forgets a marker and all before it. It reports whether there was one.
+func (t *tail) dropThrough(marker string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, after, found := bytes.Cut(t.text, []byte(marker))
+	if found {
+		t.text = after
+	}
+	return found
+}
+
+func (t *tail) String() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return string(t.text)
 }
