@@ -8,11 +8,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/urfave/cli/v2"
+
 	"github.com/pgrun/pgrun/command/internal/ansiblecfg"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/vault"
-	"github.com/urfave/cli/v2"
-	"golang.org/x/term"
 )
 
 // settings are what a command takes from ansible.cfg and the ANSIBLE_* variables, and its vault passwords.
@@ -36,7 +36,7 @@ func withSettings(verb *cli.Command) {
 	}
 	verb.Before = useSettings
 	if !hasFlag(verb, "vault-id") {
-		verb.Flags = append(verb.Flags, vaultIDFlag(), vaultFileFlag(), askVaultFlag())
+		verb.Flags = append(verb.Flags, flagsOf(vaultFlags)...)
 	}
 	if !strings.Contains(verb.Description, "--vault-id") {
 		const inventoryHelp = "(default: inventory.yml)\n"
@@ -114,9 +114,6 @@ func flagDefaults(c *cli.Context) []flagDefault {
 		{"ask-become-pass", become, "become_ask_pass", "ANSIBLE_BECOME_ASK_PASS", ask},
 	}
 }
-
-// attended reports whether somebody can answer a prompt. A setting must not make cron or CI wait for one.
-func attended() bool { return term.IsTerminal(int(os.Stdin.Fd())) }
 
 func presentFile(s ansiblecfg.Setting) (string, error) {
 	file, err := os.Open(s.Path())

@@ -6,10 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/roles"
-	"github.com/pgrun/pgrun/runner/worker"
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/urfave/cli/v2"
+
+	"github.com/pgrun/pgrun/roles"
+	"github.com/pgrun/pgrun/runner/worker"
 )
 
 // TestMain lets the scripts run the real command line, in processes of their own.
@@ -80,7 +81,8 @@ func TestHelpIsComplete(t *testing.T) {
 }
 
 func TestArrange(t *testing.T) {
-	app := &cli.App{Flags: runFlags(), Commands: []*cli.Command{{Name: "inventory", Flags: []cli.Flag{inventoryFlag(), &cli.BoolFlag{Name: "graph"}, &cli.StringFlag{Name: "host"}}}}}
+	app := &cli.App{Flags: runFlags(), Commands: []*cli.Command{{Name: "inventory",
+		Flags: flagsOf("inventory", &cli.BoolFlag{Name: "graph"}, &cli.StringFlag{Name: "host"})}}}
 	for _, c := range []struct{ args, want string }{
 		{"", "-- "},
 		{"site.yml", "-- site.yml"},

@@ -1,28 +1,44 @@
 package command
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/pgrun/pgrun/config"
 )
 
-func inventoryFlag() cli.Flag {
-	return &cli.StringSliceFlag{Name: "inventory", Aliases: []string{"i"}}
+// flagsOf returns those of a verb: the named ones of a playbook's run, and its own.
+func flagsOf(shared string, own ...cli.Flag) []cli.Flag {
+	var flags []cli.Flag
+	all := runFlags()
+	for name := range strings.FieldsSeq(shared) {
+		flags = append(flags, all[slices.IndexFunc(all, func(f cli.Flag) bool { return f.Names()[0] == name })])
+	}
+	return append(flags, own...)
 }
 
-func extraFlag() cli.Flag {
-	return &cli.StringSliceFlag{Name: "extra-vars", Aliases: []string{"e"}}
+// checkOutput refuses an unknown format.
+func checkOutput(c *cli.Context) error {
+	if output := c.String("output"); output != "text" && output != "json" {
+		return usagef("--output %s: text or json", output)
+	}
+	return nil
 }
 
 func runFlags() []cli.Flag {
 	return append(becomeFlags(),
-		inventoryFlag(), extraFlag(),
+		&cli.StringSliceFlag{Name: "inventory", Aliases: []string{"i"}},
+		&cli.StringSliceFlag{Name: "extra-vars", Aliases: []string{"e"}},
 		&cli.StringFlag{Name: "limit", Aliases: []string{"l"}},
 		&cli.StringSliceFlag{Name: "tags", Aliases: []string{"t"}},
 		&cli.StringSliceFlag{Name: "skip-tags"},
 		&cli.BoolFlag{Name: trustFlag},
-		vaultIDFlag(), vaultFileFlag(), askVaultFlag(),
+		&cli.StringSliceFlag{Name: "vault-id"},
+		&cli.StringSliceFlag{Name: "vault-password-file", Aliases: []string{"vault-pass-file"}},
+		&cli.BoolFlag{Name: "ask-vault-pass", Aliases: []string{"ask-vault-password", "J"}},
 
 		&cli.BoolFlag{Name: "check", Aliases: []string{"C"}},
 		&cli.BoolFlag{Name: "no-restart"},
@@ -72,4 +88,191 @@ func refusedFlag(name string) string {
 		}
 	}
 	return ""
+}
+
+// arrange puts the verb first, then the flags, then the arguments, since cli
+// takes no flags after the first argument. Letters may be joined (-CD), and a
+// value may follow its letter directly (-f5); each flag becomes --name or
+// --name=value.
+func arrange(app *cli.App, args []string) ([]string, error) {
+	if len(args) == 0 {
+		return args, nil
+	}
+	flags, arranged := app.Flags, args[:1:1]
+	verb := verbIn(app, args[1:])
+	if verb != nil {
+		flags = verb.Flags
+		arranged = append(arranged, verb.Name)
+	}
+	a := arrangement{known: names(flags)}
+	if err := a.take(args[1:]); err != nil {
+		return nil, err
+	}
+	if verb != nil {
+		a.arguments = a.arguments[1:]
+	}
+	if slices.Contains(a.flags, "--help") {
+		return append(arranged, "--help"), nil
+	}
+	if slices.Contains(a.flags, "--version") {
+		return []string{args[0], "version", "--"}, nil
+	}
+	arranged = append(arranged, a.flags...)
+	return append(append(arranged, "--"), a.arguments...), nil
+}
+
+// verbIn finds the verb: the first argument that is neither a flag nor the
+// value of one.
+func verbIn(app *cli.App, args []string) *cli.Command {
+	known := names(app.Flags)
+	for _, c := range app.Commands {
+		maps.Copy(known, names(c.Flags))
+	}
+	a := arrangement{known: known, lenient: true}
+	_ = a.take(args)
+	if len(a.arguments) == 0 {
+		return nil
+	}
+	return app.Command(a.arguments[0])
+}
+
+// flag is what arrange has to know about a flag.
+type flag struct {
+	name  string // the long one
+	value bool   // takes a value
+	many  bool   // may be repeated: all values count
+}
+
+func names(flags []cli.Flag) map[string]flag {
+	known := map[string]flag{"help": {name: "help"}, "h": {name: "help"}, "version": {name: "version"}}
+	for _, f := range flags {
+		_, boolean := f.(*cli.BoolFlag)
+		_, list := f.(*cli.StringSliceFlag)
+		for _, name := range f.Names() {
+			known[name] = flag{name: f.Names()[0], value: !boolean, many: list}
+		}
+	}
+	return known
+}
+
+type arrangement struct {
+	known            map[string]flag
+	lenient          bool // unknown flags are skipped
+	flags, arguments []string
+}
+
+func (a *arrangement) take(args []string) error {
+	for len(args) > 0 {
+		arg := args[0]
+		args = args[1:]
+		var err error
+		switch {
+		case arg == "--":
+			a.arguments = append(a.arguments, args...)
+			return nil
+		case strings.HasPrefix(arg, "--"):
+			args, err = a.long(arg[2:], args)
+		case strings.HasPrefix(arg, "-") && arg != "-":
+			args, err = a.letters(arg[1:], args)
+		default:
+			a.arguments = append(a.arguments, arg)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// long takes --name, --name=value or --name value, and returns the remaining
+// arguments.
+func (a *arrangement) long(text string, rest []string) ([]string, error) {
+	name, value, has := strings.Cut(text, "=")
+	f, ok := a.known[name]
+	switch {
+	case !ok || len(name) == 1:
+		return rest, a.unknown("--"+name, name)
+	case f.value && !has:
+		return a.next(f, "--"+name, rest)
+	}
+	return rest, a.add(f, value, has)
+}
+
+// next takes a flag's value from the arguments that follow. Another flag is not
+// accepted as a value: if the value was forgotten, --check would become the
+// name of a log file.
+func (a *arrangement) next(f flag, shown string, rest []string) ([]string, error) {
+	switch {
+	case len(rest) == 0:
+		return rest, a.wrong("%s needs a value", shown)
+	case len(rest[0]) > 1 && rest[0][0] == '-':
+		return rest, a.wrong("%s needs a value; %s is a flag (one that begins with a dash is written %s=%s)",
+			shown, rest[0], shown, rest[0])
+	}
+	return rest[1:], a.add(f, rest[0], true)
+}
+
+// letters takes -x, -xyz, -xvalue or -x value.
+func (a *arrangement) letters(text string, rest []string) ([]string, error) {
+	for i, letter := range text {
+		name := string(letter)
+		f, ok := a.known[name]
+		if !ok {
+			return rest, a.unknown("-"+text, name)
+		}
+		if !f.value {
+			_ = a.add(f, "", false)
+			continue
+		}
+		value := text[i+len(name):]
+		if value == "" {
+			return a.next(f, "-"+name, rest)
+		}
+		return rest, a.add(f, strings.TrimPrefix(value, "="), true)
+	}
+	return rest, nil
+}
+
+// add adds a flag. It refuses an empty value, since an unset shell variable (-l
+// "$HOST") must not mean all hosts, and a second value of a flag that takes
+// one.
+func (a *arrangement) add(f flag, value string, has bool) error {
+	text := "--" + f.name
+	if f.value {
+		switch given := func(other string) bool { return strings.HasPrefix(other, text+"=") }; {
+		case strings.Trim(value, " \t\n,") == "" && f.name != "extra-vars":
+			return a.wrong("%s needs a value; this one is empty", text)
+		case !f.many && slices.ContainsFunc(a.flags, given):
+			return a.wrong("%s is given twice, and only one value counts: write them as one", text)
+		}
+	}
+	if has {
+		text += "=" + value
+	}
+	a.flags = append(a.flags, text)
+	return nil
+}
+
+func (a *arrangement) unknown(shown, name string) error {
+	if why := refusedFlag(name); why != "" {
+		return a.wrong("%s: %s", shown, why)
+	}
+	var all []string
+	for name := range a.known {
+		if len(name) > 1 {
+			all = append(all, name)
+		}
+	}
+	if near := config.Nearest(name, all); near != "" && len(name) > 1 {
+		return a.wrong("unknown flag %s (did you mean --%s?)", shown, near)
+	}
+	return a.wrong("unknown flag %s (pgrun --help lists them)", shown)
+}
+
+// wrong returns an error, unless only the verb is looked for.
+func (a *arrangement) wrong(format string, args ...any) error {
+	if a.lenient {
+		return nil
+	}
+	return usagef(format, args...)
 }

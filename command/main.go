@@ -1,3 +1,14 @@
+// Package command is pgrun's command line: cmd_VERB.go for each verb.
+//
+//	pgrun PLAYBOOK [flags]     run a playbook, a file or a built-in one
+//	pgrun init                 write an inventory, with what it needs
+//	pgrun inventory            show what the inventory says
+//	pgrun version
+//
+// Flags have Ansible's letters where Ansible has them, and stand before or
+// after the playbook. Results go to stdout, diagnostics to stderr. Exit codes
+// are those of report.ExitCode; what is wrong with flags, inventory or playbook
+// is 4, and no host was contacted then.
 package command
 
 import (
@@ -9,11 +20,13 @@ import (
 	"regexp"
 	"runtime/debug"
 
+	"github.com/urfave/cli/v2"
+
+	"github.com/pgrun/pgrun/command/internal/scaffold"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/report"
 	"github.com/pgrun/pgrun/runner/worker"
-	"github.com/urfave/cli/v2"
 )
 
 // Main runs the command line and returns the exit code. self and registry come
@@ -65,6 +78,7 @@ func (p *program) main(args []string) (code int) {
 func tell(stderr io.Writer, err error) int {
 	var code exitCode
 	var usage usageError
+	var unmade scaffold.UsageError
 	var problems *config.Error
 	switch {
 	case err == nil:
@@ -74,7 +88,7 @@ func tell(stderr io.Writer, err error) int {
 	case errors.As(err, &problems):
 		fmt.Fprintf(stderr, "%v\npgrun: %s; no host was contacted\n", problems, report.Count(len(problems.Problems), "problem"))
 		return report.ExitInvalid
-	case errors.As(err, &usage):
+	case errors.As(err, &usage), errors.As(err, &unmade):
 		fmt.Fprintf(stderr, "pgrun: %v\n", err)
 		return report.ExitInvalid
 	}

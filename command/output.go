@@ -1,14 +1,19 @@
 package command
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"strings"
 
-	"github.com/pgrun/pgrun/runner/control"
-	"github.com/pgrun/pgrun/runner/report"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/tasks/taskload"
+	"github.com/pgrun/pgrun/playbooks"
+	"github.com/pgrun/pgrun/runner/control"
+	"github.com/pgrun/pgrun/runner/report"
 )
 
 // reporter returns the reporters that the flags ask for. next is for people: what to do after
@@ -55,10 +60,140 @@ func colored(f *os.File) bool {
 
 func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 
+// attended reports whether somebody can answer a prompt. A setting must not make cron or CI wait for one.
+func attended() bool { return isTerminal(os.Stdin) }
+
 func size(f *os.File) (columns, rows int) {
 	columns, rows, err := term.GetSize(int(f.Fd()))
 	if err != nil || columns < 1 || rows < 1 {
 		return 80, 24
 	}
 	return columns, rows
+}
+
+// list writes what --list-hosts, --list-tasks and --syntax-check ask for.
+func (p *program) list(c *cli.Context, plan *control.Plan, book *playbooks.Playbook) error {
+	if c.String("output") == "json" {
+		return p.listJSON(c, plan, book)
+	}
+	if !c.Bool("list-hosts") && !c.Bool("list-tasks") {
+		_, err := fmt.Fprintf(p.stdout, "%s: no problems in %s on %s; secrets were not read\n",
+			title(book), report.Count(len(plan.Plays), "play"), report.Count(len(plan.Hosts), "host"))
+		return err
+	}
+	known := control.Catalog(p.registry)
+	var b strings.Builder
+	fmt.Fprintf(&b, "playbook: %s\n", title(book))
+	for i, planned := range plan.Plays {
+		fmt.Fprintf(&b, "\nplay %d (%s): %s%s\n", i+1, planned.Play.Hosts, planned.Play.Name, tagList(planned.Play.Tags))
+		if c.Bool("list-hosts") {
+			listHosts(&b, planned.Hosts)
+		}
+		if c.Bool("list-tasks") {
+			listRoles(&b, planned.Play, known)
+			listTasks(&b, tasksOf(c, planned.Play))
+		}
+	}
+	_, err := fmt.Fprint(p.stdout, b.String())
+	return err
+}
+
+func listHosts(b *strings.Builder, hosts []string) {
+	fmt.Fprintf(b, "  hosts (%d):\n", len(hosts))
+	for _, host := range hosts {
+		fmt.Fprintf(b, "    %s\n", host)
+	}
+}
+
+func listRoles(b *strings.Builder, play playbooks.Play, known playbooks.Catalog) {
+	if len(play.Roles) > 0 {
+		b.WriteString("  roles:\n")
+	}
+	for _, entry := range play.Roles {
+		text := entry.String()
+		if action, ok := known.Action(entry); ok && action.OneByOne {
+			text += ", one host at a time"
+		}
+		if len(entry.With) > 0 {
+			text += ", takes -e " + strings.Join(entry.With, ", -e ")
+		}
+		fmt.Fprintf(b, "    %s%s\n", text, tagList(entry.Tags))
+	}
+}
+
+func tasksOf(c *cli.Context, play playbooks.Play) []taskload.Listed {
+	if play.Tasks == nil || !c.Bool("list-tasks") {
+		return nil
+	}
+	return play.Tasks.List(splitTags(c, "tags"), splitTags(c, "skip-tags"))
+}
+
+func listTasks(b *strings.Builder, tasks []taskload.Listed) {
+	if len(tasks) > 0 {
+		b.WriteString("  tasks:\n")
+	}
+	for _, task := range tasks {
+		if task.Role != "" {
+			task.Name = task.Role + ": " + task.Name
+		}
+		fmt.Fprintf(b, "    %s%s\n", config.Printable(task.Name), tagList(task.Tags))
+	}
+}
+
+func tagList(tags []string) string {
+	if len(tags) == 0 {
+		return ""
+	}
+	return "  [" + strings.Join(tags, ", ") + "]"
+}
+
+func title(book *playbooks.Playbook) string {
+	if book.BuiltIn {
+		return book.Path + " (built in)"
+	}
+	return book.Path
+}
+
+// listed is what --list-hosts and --list-tasks write with --output json.
+type listed struct {
+	Playbook string       `json:"playbook"`
+	BuiltIn  bool         `json:"built_in"`
+	Plays    []listedPlay `json:"plays"`
+}
+
+type listedPlay struct {
+	Name    string            `json:"name"`
+	Pattern string            `json:"pattern"`
+	Tags    []string          `json:"tags,omitempty"`
+	Hosts   []string          `json:"hosts,omitempty"` // with --list-hosts
+	Roles   []listedRole      `json:"roles,omitempty"` // with --list-tasks
+	Tasks   []taskload.Listed `json:"tasks,omitempty"` // likewise
+}
+
+type listedRole struct {
+	Role     string   `json:"role"`
+	Action   string   `json:"action,omitempty"`
+	OneByOne bool     `json:"one_by_one,omitempty"`
+	Takes    []string `json:"takes,omitempty"` // variables of -e
+	Tags     []string `json:"tags,omitempty"`
+}
+
+func (p *program) listJSON(c *cli.Context, plan *control.Plan, book *playbooks.Playbook) error {
+	list, known := listed{Playbook: book.Path, BuiltIn: book.BuiltIn, Plays: []listedPlay{}}, control.Catalog(p.registry)
+	for _, planned := range plan.Plays {
+		play := listedPlay{Name: planned.Play.Name, Pattern: planned.Play.Hosts, Tags: planned.Play.Tags}
+		play.Tasks = tasksOf(c, planned.Play)
+		if c.Bool("list-hosts") {
+			play.Hosts = planned.Hosts
+		}
+		for _, entry := range planned.Play.Roles {
+			if action, _ := known.Action(entry); c.Bool("list-tasks") {
+				play.Roles = append(play.Roles, listedRole{
+					Role: entry.Role, Action: entry.Action, OneByOne: action.OneByOne, Takes: entry.With, Tags: entry.Tags,
+				})
+			}
+		}
+		list.Plays = append(list.Plays, play)
+	}
+	return json.NewEncoder(p.stdout).Encode(list)
 }

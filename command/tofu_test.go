@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/hcl/v2/hclsyntax"
+
+	"github.com/pgrun/pgrun/command/internal/scaffold"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/roles"
@@ -18,27 +20,22 @@ import (
 const threeRegions = "eu-west-1,eu-central-1,eu-north-1"
 
 // awsFolder returns a folder as docs/aws.md has it before tofu apply.
-func awsFolder(t *testing.T, regions string) (string, awsCluster) {
+func awsFolder(t *testing.T, regions string) (string, scaffold.AWSCluster) {
 	t.Helper()
 	folder := t.TempDir()
 	if err := os.CopyFS(folder, os.DirFS("../examples/aws")); err != nil {
 		t.Fatal(err)
 	}
-	cluster, err := newAWSCluster("orders", regions)
+	cluster, err := scaffold.NewAWSCluster("orders", regions)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := makeAuthority(t.Output(), folder); err != nil {
+	if err := cluster.Write(t.Output(), folder); err != nil {
 		t.Fatal(err)
-	}
-	for _, name := range awsFiles() {
-		if err := cluster.write(folder, name); err != nil {
-			t.Fatal(err)
-		}
 	}
 	replaceIn(t, folder, "cluster.auto.tfvars", "# ssh_keys", "github_repository = \"acme/db\"\n\nssh_keys")
 	userData := "#cloud-config\nwrite_files: [{path: /etc/pgrun/x, content: x}]\nruncmd: [start]\n"
-	if err := create(filepath.Join(folder, "user-data.yml"), []byte(userData), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(folder, "user-data.yml"), []byte(userData), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	return folder, cluster
@@ -111,7 +108,9 @@ func TestOpenTofuRefusesAnInventoryThatDisagrees(t *testing.T) {
 }
 
 // staticHosts loads the inventory of init with hosts of a file in place of those of EC2.
-func staticHosts(t *testing.T, folder string, cluster awsCluster, problems *config.Problems) *inventory.Inventory {
+func staticHosts(
+	t *testing.T, folder string, cluster scaffold.AWSCluster, problems *config.Problems,
+) *inventory.Inventory {
 	t.Helper()
 	text := "poolers: {children: {balancers: {}}}\n"
 	for _, group := range []string{"etcd", "postgres", "balancers"} {
@@ -127,7 +126,7 @@ func staticHosts(t *testing.T, folder string, cluster awsCluster, problems *conf
 	if err := os.Remove(filepath.Join(folder, "inventory", "aws_ec2.yml")); err != nil {
 		t.Fatal(err)
 	}
-	if err := create(filepath.Join(folder, "inventory", "hosts.yml"), []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(folder, "inventory", "hosts.yml"), []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	return inventory.LoadBeside(folder, []string{filepath.Join(folder, "inventory")}, nil, problems)

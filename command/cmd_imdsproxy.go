@@ -1,0 +1,35 @@
+package command
+
+import (
+	"fmt"
+	"net"
+	"os"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pgrun/pgrun/internal/aws"
+	"github.com/pgrun/pgrun/internal/imdsproxy"
+	"github.com/pgrun/pgrun/roles/imds"
+)
+
+// imdsVerb is what the role imds has systemd start, with a socket: ROLE CACHE.
+func (p *program) imdsVerb() *cli.Command {
+	return &cli.Command{Name: imds.Verb, Hidden: true, Action: p.serveIMDS}
+}
+
+func (p *program) serveIMDS(c *cli.Context) error {
+	if c.NArg() != 2 || os.Getenv("LISTEN_FDS") != "1" {
+		return usagef("pgrun %s is started by systemd, on hosts with imds.user_role", imds.Verb)
+	}
+	const firstPassed = 3 // sd_listen_fds(3)
+	listener, err := net.FileListener(os.NewFile(firstPassed, "socket"))
+	if err != nil {
+		return fmt.Errorf("take the socket from systemd: %w", err)
+	}
+	session, err := aws.Open(c.Context, aws.Options{})
+	if err != nil {
+		return err
+	}
+	proxy := imdsproxy.Proxy{Role: c.Args().Get(0), Cache: c.Args().Get(1), Assume: session.AssumeHere, Log: p.stderr}
+	return proxy.Serve(listener, imdsproxy.Idle)
+}

@@ -1,0 +1,140 @@
+package command
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	_ "embed"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pgrun/pgrun/command/internal/scaffold"
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/inventory"
+	"github.com/pgrun/pgrun/roles/pki"
+)
+
+//go:embed starter.yml
+var starter []byte
+
+const initHelp = `FILE is inventory.yml by default. The authority's certificate is in ca.crt
+beside it, and its key and the passwords are in secrets/. No file that exists is
+overwritten. On a terminal, and without flags, init asks for what it needs.
+For the topology aws, init writes inventory/ and the rest into the folder DIR.
+
+      --topology NAME      bare-minimum, simple, reference, production,
+                           nine-node or aws
+      --regions REGIONS    for aws: one to three, the leader's first
+      --hosts HOSTS        their addresses, in the topology's order and with
+                           commas; NAME=ADDRESS names a host too
+  -u, --user USER          log in as this user (default: admin)
+      --address ADDRESS    a free address for the balancers to share
+      --networks NETWORKS  from where clients may connect (default: the hosts'
+                           own networks, a /24 or /64 each)
+      --name NAME          the cluster's name (default: main)
+      --next               make only an authority that replaces the one beside
+                           FILE, for rotate-ca.yml`
+
+func (p *program) initVerb() *cli.Command {
+	return &cli.Command{
+		Name: "init", Usage: "Writes an inventory, and makes its passwords and an authority for TLS",
+		UsageText: "pgrun init [FILE] [--topology NAME --hosts HOSTS [flags]]\n" +
+			"pgrun init [DIR] --topology aws --regions REGIONS [--name NAME]",
+		Description: initHelp,
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "topology"}, &cli.StringFlag{Name: "hosts"}, &cli.StringFlag{Name: "user", Aliases: []string{"u"}},
+			&cli.StringFlag{Name: "address"}, &cli.StringFlag{Name: "networks"}, &cli.StringFlag{Name: "name"},
+			&cli.StringFlag{Name: "regions"}, &cli.BoolFlag{Name: "next"},
+		},
+		Action: p.init,
+	}
+}
+
+func (p *program) init(c *cli.Context) error {
+	if c.NArg() > 1 {
+		return usagef("init takes one file")
+	}
+	path := c.Args().First()
+	if path == "" {
+		path = defaultInventory
+	}
+	if c.Bool("next") && c.NumFlags() > 1 {
+		return usagef("--next makes only an authority: leave the other flags out")
+	}
+	if c.Bool("next") {
+		return scaffold.NextAuthority(p.stdout, filepath.Dir(path))
+	}
+	if c.String("topology") == scaffold.AWSTopology {
+		return p.initAWS(c)
+	}
+	if c.IsSet("regions") {
+		return usagef("--regions is for --topology aws only")
+	}
+	return p.initFile(c, path)
+}
+
+// initFile writes an inventory that lists its hosts.
+func (p *program) initFile(c *cli.Context, path string) error {
+	if _, err := os.Lstat(path); err == nil { // before any question
+		return scaffold.ExistsAlready(path)
+	}
+	text, err := p.describe(c, path)
+	if err != nil {
+		return err
+	}
+	return scaffold.Write(p.stdout, path, text)
+}
+
+// describe returns the text of the new inventory. It is the starter if nobody says what
+// the cluster is like.
+func (p *program) describe(c *cli.Context, path string) ([]byte, error) {
+	wanted := scaffold.Cluster{
+		Topology: c.String("topology"), Hosts: c.String("hosts"), User: c.String("user"),
+		Address: c.String("address"), Networks: c.String("networks"), Name: c.String("name"),
+	}
+	if wanted == (scaffold.Cluster{}) {
+		if !isTerminal(os.Stdin) || !isTerminal(p.stdout) {
+			return starter, nil
+		}
+		var err error
+		if wanted, err = scaffold.Ask(os.Stdin, p.stdout); err != nil {
+			return nil, err
+		}
+	}
+	text, err := wanted.Inventory(path)
+	if err != nil {
+		return nil, err
+	}
+	return text, p.try(c.Context, path, text)
+}
+
+// try finds what site.yml would refuse, before there is any file. So it has an authority of
+// its own for this.
+func (p *program) try(ctx context.Context, path string, text []byte) error {
+	certificate, _, err := pki.NewAuthority("a trial")
+	if err != nil {
+		return fmt.Errorf("make an authority: %w", err)
+	}
+	text = bytes.Replace(text, []byte("!file ca.crt"), strconv.AppendQuote(nil, string(certificate)), 1)
+	problems := &config.Problems{}
+	return p.trySite(ctx, inventory.Parse(path, text, problems), problems, false)
+}
+
+// initAWS writes the inventory of a cluster on EC2, and its secrets. It does not contact AWS.
+func (p *program) initAWS(c *cli.Context) error {
+	for _, flag := range []string{"hosts", "user", "address", "networks"} {
+		if c.IsSet(flag) {
+			return usagef("--%s: the topology aws takes only --regions and --name: "+
+				"leave the flag out, and edit the files that init writes", flag)
+		}
+	}
+	cluster, err := scaffold.NewAWSCluster(cmp.Or(c.String("name"), "main"), c.String("regions"))
+	if err != nil {
+		return err
+	}
+	return cluster.Write(p.stdout, cmp.Or(c.Args().First(), "."))
+}

@@ -1,0 +1,168 @@
+package command
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/inventory"
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/control"
+)
+
+const inventoryHelp = `One of:
+  --graph [GROUP]  groups and the hosts in them, all or those of one
+  --host HOST      what is in force for a host, all levels merged
+  --explain HOST   the same, with the line that set each value, and those that
+                   it replaced
+  --list           as JSON, like ansible-inventory --list: the values as
+                   Ansible merges them, where a mapping replaces the one before;
+                   in pgrun mappings merge, as --host and --explain show
+  --ports          the ports that services listen on, and which groups of the
+                   cluster and which networks have to reach them: what a firewall
+                   lets through, besides SSH from where pgrun runs
+
+  -i, --inventory FILE     inventory file or folder, may be repeated
+                           (default: inventory.yml)
+  -e, --extra-vars VARS    variables that override all others
+
+Secrets are not shown, but --list shows those that stand in plain text, as
+ansible-inventory does. No value of an encrypted file is shown.`
+
+func (p *program) inventoryVerb() *cli.Command {
+	return withTrust(&cli.Command{
+		Name: "inventory", Usage: "Shows what the inventory says",
+		UsageText: "pgrun inventory --graph [GROUP] | --host HOST | --explain HOST | --list | --ports", Description: inventoryHelp,
+		Flags: flagsOf("inventory extra-vars",
+			&cli.BoolFlag{Name: "graph"}, &cli.BoolFlag{Name: "list"}, &cli.BoolFlag{Name: "ports"},
+			&cli.StringFlag{Name: "host"}, &cli.StringFlag{Name: "explain"},
+		),
+		Action: p.inventory,
+	})
+}
+
+func (p *program) inventory(c *cli.Context) error {
+	if !oneView(c) {
+		return usagef("inventory takes one of --graph, --host HOST, --explain HOST, --list and --ports (pgrun inventory --help)")
+	}
+	paths, err := sources(c)
+	if err != nil {
+		return err
+	}
+	problems := &config.Problems{}
+	// Ansible, too, takes the working folder for the playbook's here.
+	options := inventory.Options{Playbook: ".", Paths: paths, Extra: c.StringSlice("extra-vars"), Vault: vaultOf(c)}
+	if c.Bool("list") {
+		options.Listing = inventory.Current
+	}
+	inv := loadInventory(c, options, problems)
+	inv.Groups, inv.Sections = p.registry.Groups(), p.registry.Names()
+	inv.WarnStrays(problems)
+	p.warn(problems)
+	if err := problems.Err(); err != nil {
+		return err
+	}
+	return p.show(c, inv)
+}
+
+// listHosts loads the inventory for a verb that prints no other warnings than those of a cloud's list: that it is
+// old, or lacks an instance.
+func (p *program) listHosts(c *cli.Context, paths []string, problems *config.Problems) *inventory.Inventory {
+	options := inventory.Options{Playbook: ".", Paths: paths, Extra: c.StringSlice("extra-vars"), Vault: vaultOf(c)}
+	inv := loadInventory(c, options, problems)
+	if inv.Dynamic() {
+		p.warn(problems)
+	}
+	return inv
+}
+
+func (p *program) show(c *cli.Context, inv *inventory.Inventory) error {
+	switch {
+	case c.IsSet("host"):
+		return p.showHost(inv, c.String("host"), inv.WriteHost)
+	case c.IsSet("explain"):
+		return p.showHost(inv, c.String("explain"), inv.Explain)
+	case c.Bool("list"):
+		return inv.List(p.stdout)
+	case c.Bool("ports"):
+		return p.showPorts(p.stdout, inv)
+	}
+	return p.showGraph(inv, c.Args().First())
+}
+
+// oneView reports whether the command line asks for one view. Only the graph
+// takes an argument.
+func oneView(c *cli.Context) bool {
+	chosen := 0
+	for _, name := range []string{"graph", "list", "host", "explain", "ports"} {
+		if c.IsSet(name) {
+			chosen++
+		}
+	}
+	return chosen == 1 && (c.NArg() == 0 || c.NArg() == 1 && c.Bool("graph"))
+}
+
+// showGraph shows all groups, or one and those below it.
+func (p *program) showGraph(inv *inventory.Inventory, group string) error {
+	if group == "" {
+		return inv.Graph(p.stdout)
+	}
+	if err := inv.GraphOf(p.stdout, group); err != nil {
+		return usageError{err}
+	}
+	return nil
+}
+
+// showHost shows one host, whose name must be exact.
+func (p *program) showHost(inv *inventory.Inventory, name string, show func(io.Writer, *inventory.Host) error) error {
+	if host := inv.Host(name); host != nil {
+		return show(p.stdout, host)
+	}
+	var names []string
+	for _, host := range inv.Hosts {
+		names = append(names, host.Name)
+	}
+	return usagef("the inventory has no host %q%s", name, config.DidYouMean(name, names))
+}
+
+// showPorts prints a table of the ports that services listen on, and who has to
+// reach them.
+func (p *program) showPorts(w io.Writer, inv *inventory.Inventory) error {
+	problems := &config.Problems{}
+	ports := control.Ports(inv, p.registry, problems)
+	if err := problems.Err(); err != nil {
+		return err
+	}
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "CLUSTER\tPORT\tSERVICE\tOPEN TO\tON")
+	for _, port := range ports {
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", port.Cluster, number(port.Port), port.What, openTo(port.Port),
+			strings.Join(port.Hosts, " "))
+	}
+	return table.Flush()
+}
+
+// number is as in 5432, 8125/udp or vrrp.
+func number(port runner.Port) string {
+	switch {
+	case port.Portless():
+		return port.Protocol
+	case port.Protocol != "":
+		return strconv.Itoa(port.Number) + "/" + port.Protocol
+	}
+	return strconv.Itoa(port.Number)
+}
+
+// openTo names the groups and networks that have to reach a port.
+func openTo(port runner.Port) string {
+	from := append([]string(nil), port.Groups...)
+	for _, network := range port.Networks {
+		from = append(from, network.String())
+	}
+	return strings.Join(from, ", ")
+}

@@ -1,0 +1,28 @@
+package command
+
+import (
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pgrun/pgrun/command/internal/manual"
+)
+
+func (p *program) manVerb() *cli.Command {
+	return &cli.Command{
+		Name: "man", Usage: "Prints the man page", UsageText: "pgrun man > pgrun.1",
+		Description: "man reads it from ~/.local/share/man/man1/pgrun.1, among other places.",
+		Action: func(c *cli.Context) error {
+			if c.Args().Present() {
+				return usagef("man takes no argument: pgrun VERB --help explains one verb")
+			}
+			return manual.Write(p.stdout, p.app(), commitDate())
+		},
+	}
+}
+
+// commitDate is not today's, so that each build of a commit writes the same page.
+func commitDate() string {
+	date, _, _ := strings.Cut(buildSetting(buildInfo(), "vcs.time"), "T")
+	return date
+}

@@ -1,0 +1,72 @@
+package command
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/docs"
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/control"
+)
+
+func (p *program) roleVerb() *cli.Command {
+	return &cli.Command{
+		Name: "role", Usage: "Prints the keys of a role, their defaults and reasons",
+		UsageText: "pgrun role [NAME]", Description: "Without a name: the roles and their actions.",
+		Action: p.role,
+	}
+}
+
+func (p *program) role(c *cli.Context) error {
+	switch c.NArg() {
+	case 0:
+		_, err := fmt.Fprint(p.stdout, p.roleList())
+		return err
+	case 1:
+	default:
+		return usagef("role takes one name")
+	}
+	name := c.Args().First()
+	entry, ok := p.registry.Find(name)
+	if !ok {
+		return usagef("there is no role %q%s", name, config.DidYouMean(name, p.registry.Names()))
+	}
+	text, ok := docs.Role(name)
+	if !ok {
+		return printDefaults(p.stdout, entry)
+	}
+	_, err := fmt.Fprintln(p.stdout, strings.TrimSpace(text))
+	return err
+}
+
+// printDefaults describes a program's own role, whose comments are not in the binary.
+func printDefaults(out io.Writer, entry runner.Entry) error {
+	fmt.Fprintln(out, "# The keys of this program's own role, with their defaults.")
+	encoder := yaml.NewEncoder(out)
+	encoder.SetIndent(2)
+	if err := encoder.Encode(map[string]runner.Role{entry.Name: entry.New()}); err != nil {
+		return fmt.Errorf("print the keys of %s: %w", entry.Name, err)
+	}
+	return encoder.Close()
+}
+
+// roleList returns each role with its actions.
+func (p *program) roleList() string {
+	var b strings.Builder
+	for _, role := range control.Catalog(p.registry) {
+		fmt.Fprintf(&b, "%s\n", role.Name)
+		for _, action := range role.Actions {
+			fmt.Fprintf(&b, "  %s", action.Name)
+			if action.OneByOne {
+				b.WriteString(", one host at a time")
+			}
+			b.WriteString("\n")
+		}
+	}
+	return b.String()
+}

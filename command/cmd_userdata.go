@@ -1,0 +1,208 @@
+package command
+
+import (
+	"bytes"
+	"compress/gzip"
+	"crypto/sha256"
+	_ "embed"
+	"encoding/base64"
+	"fmt"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+	"text/template"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pgrun/pgrun/command/internal/archive"
+	"github.com/pgrun/pgrun/internal/aws"
+)
+
+// mostUserData is what EC2 takes.
+const mostUserData = 16 << 10
+
+const userDataHelp = `Every instance of the cluster gets the same user data. It has the inventory in
+it, and loads pgrun from an address of yours, whose content it checks. Then the
+instances build the cluster by themselves, in any order. With an inventory from
+EC2, or with --updates, a timer keeps them up to date. AWS is not contacted.
+
+  -i, --inventory FILE     inventory file or folder, may be repeated
+                           (default: inventory.yml)
+      --binary URL         where instances load this pgrun from: https://... or
+                           s3://BUCKET/KEY; {arch} in it is amd64 or arm64
+      --arch ARCH          without {arch}: amd64 or arm64 (default: amd64)
+      --updates URL        s3://BUCKET/KEY, where instances look for a newer
+                           inventory
+      --archive FILE       also write the inventory to this file, as instances
+                           expect it at --updates`
+
+//go:embed user-data.tmpl
+var userDataText string
+
+// userData is what the template is filled with.
+type userData struct {
+	Binaries []binary
+	Bucket   string // that has the binaries; "" if they come by http
+	// Inventory is one file of static hosts, and Archive any other inventory; both in base64. Without
+	// either, it is at Updates only.
+	Inventory, Archive string
+	Updates            string
+	Timer              bool
+}
+
+func (p *program) userDataVerb() *cli.Command {
+	return &cli.Command{
+		Name: "user-data", Usage: "Prints cloud-init user data that builds the cluster when instances boot",
+		UsageText: "pgrun user-data --binary URL [flags] > user-data.yml", Description: userDataHelp,
+		Flags: flagsOf("inventory",
+			&cli.StringFlag{Name: "binary"}, &cli.StringFlag{Name: "arch", Value: "amd64"},
+			&cli.StringFlag{Name: "updates"}, &cli.StringFlag{Name: "archive"},
+		),
+		Action: p.userData,
+	}
+}
+
+func (p *program) userData(c *cli.Context) (err error) {
+	if c.NArg() > 0 {
+		return usagef("user-data takes no argument: -i names the inventory")
+	}
+	data := userData{Updates: c.String("updates")}
+	if data.Updates != "" {
+		if _, err := aws.ParseObject(data.Updates); err != nil {
+			return usagef("--updates: %v", err)
+		}
+	}
+	if data.Binaries, data.Bucket, err = p.binaries(c); err != nil {
+		return err
+	}
+	inv, err := p.portable(c)
+	if err != nil {
+		return err
+	}
+	whole, err := inv.Pack()
+	if err != nil {
+		return err
+	}
+	if data.Timer = inv.dynamic || data.Updates != ""; data.Timer || inv.single == nil {
+		data.Archive = base64.StdEncoding.EncodeToString(whole)
+	} else {
+		data.Inventory = packed(inv.single)
+	}
+	text, err := p.render(data)
+	if err != nil {
+		return err
+	}
+	return p.deliver(text, whole, c.String("archive"))
+}
+
+func (p *program) render(data userData) ([]byte, error) {
+	page, err := template.New("user data").Parse(userDataText)
+	if err != nil {
+		return nil, err
+	}
+	var out bytes.Buffer
+	if err := page.Execute(&out, data); err != nil {
+		return nil, err
+	}
+	switch {
+	case out.Len() <= mostUserData:
+	case data.Archive != "" && data.Updates != "":
+		fmt.Fprintf(p.stderr, "note: the inventory does not fit into the %d bytes that EC2 takes: "+
+			"instances boot only once --archive is at %s\n", mostUserData, data.Updates)
+		data.Archive = ""
+		return p.render(data)
+	case data.Archive != "":
+		return nil, usagef("the user data would have %d bytes, %d of them the packed inventory, and EC2 takes %d: "+
+			"leave comments and other clusters out, or have instances load it from S3 with --updates",
+			out.Len(), len(data.Archive), mostUserData)
+	default: // other clouds take more
+		fmt.Fprintf(p.stderr, "warning: this has %d bytes, and EC2 takes %d: "+
+			"compress it (gzip), which cloud-init understands\n", out.Len(), mostUserData)
+	}
+	return out.Bytes(), nil
+}
+
+func (p *program) deliver(text, packed []byte, archivePath string) error {
+	if archivePath != "" {
+		if present, _ := os.ReadFile(archivePath); len(present) > 0 { // mostly there is none
+			if _, err := archive.Read(present); err != nil {
+				return usagef("--archive: %s is not overwritten: %v", archivePath, err)
+			}
+		}
+		if err := os.WriteFile(archivePath, packed, 0o644); err != nil {
+			return usagef("--archive: %v", err)
+		}
+	}
+	_, err := p.stdout.Write(text)
+	return err
+}
+
+func packed(text []byte) string {
+	var out bytes.Buffer
+	w := gzip.NewWriter(&out)
+	_, _ = w.Write(text) // to memory
+	_ = w.Close()
+	return base64.StdEncoding.EncodeToString(out.Bytes())
+}
+
+// anyArch stands for the instance's processor in --binary.
+const anyArch = "{arch}"
+
+// binary is where instances of one processor load pgrun from.
+type binary struct{ Arch, URL, Sum string }
+
+// binaries returns those of --binary and --arch, and their bucket if they are in S3.
+func (p *program) binaries(c *cli.Context) (list []binary, bucket string, err error) {
+	arches := []string{c.String("arch")}
+	if strings.Contains(c.String("binary"), anyArch) && !c.IsSet("arch") {
+		arches = []string{"amd64", "arm64"}
+	}
+	var lacking error
+	for _, arch := range arches {
+		address := strings.ReplaceAll(c.String("binary"), anyArch, arch)
+		if bucket, err = bucketOf(address); err != nil {
+			return nil, "", err
+		}
+		program, err := p.self.For("linux", arch)
+		if err != nil {
+			lacking = fmt.Errorf("--arch %s: %w", arch, err)
+			continue
+		}
+		content, err := os.ReadFile(program)
+		if err != nil {
+			return nil, "", fmt.Errorf("read this program: %w", err)
+		}
+		list = append(list, binary{Arch: arch, URL: address, Sum: fmt.Sprintf("%x", sha256.Sum256(content))})
+	}
+	if len(list) == 0 {
+		return nil, "", usageError{lacking}
+	}
+	if lacking != nil {
+		fmt.Fprintf(p.stderr, "note: this user data is for %s instances only: %v\n", list[0].Arch, lacking)
+	}
+	return list, bucket, nil
+}
+
+// bucketOf checks the address of a binary, and returns its bucket if it is in S3.
+func bucketOf(text string) (string, error) {
+	const wanted = "--binary URL: where instances load pgrun from, " +
+		"such as https://files.example.net/pgrun-linux-amd64 or s3://BUCKET/pgrun-linux-{arch}"
+	address, err := url.Parse(text)
+	if err != nil {
+		return "", usagef(wanted)
+	}
+	switch {
+	case address.User != nil:
+		return "", usagef("--binary URL: every process of an instance can read its user data, so no password may be in it")
+	case address.Scheme == "s3":
+		object, err := aws.ParseObject(text)
+		if err != nil {
+			return "", usagef("--binary: %v", err)
+		}
+		return object.Bucket, nil
+	case !slices.Contains([]string{"https", "http", "file"}, address.Scheme) || strings.ContainsAny(text, "'\n"):
+		return "", usagef(wanted)
+	}
+	return "", nil
+}

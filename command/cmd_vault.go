@@ -1,0 +1,336 @@
+package command
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pgrun/pgrun/command/internal/ansiblecfg"
+	"github.com/pgrun/pgrun/command/internal/shell"
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/atomicfile"
+	"github.com/pgrun/pgrun/internal/vault"
+)
+
+const vaultHelp = `The files and values are those of ansible-vault. ACTION is one of:
+  encrypt [FILE...]        encrypt files in place; - or none is stdin
+  decrypt [FILE...]        decrypt files in place; - or none is stdin
+  view FILE...             print the decrypted text
+  edit FILE                change an encrypted file with $EDITOR
+  create FILE              write a new one with $EDITOR
+  rekey FILE...            encrypt files with another password
+  encrypt_string [TEXT...]
+                           print !vault values; - or none is stdin
+
+` + vaultFlagsHelp + `      --encrypt-vault-id ID
+                           which of several passwords encrypts
+      --output FILE        write the result there; - is stdout
+  -n, --name NAME          encrypt_string: the variable of a TEXT; repeatable
+      --stdin-name NAME    encrypt_string: the variable of stdin
+      --new-vault-password-file FILE
+                           rekey: the new password
+      --new-vault-id ID@SOURCE
+                           rekey: the new password, with a vault id
+
+Without a password from these flags or from ansible.cfg, pgrun asks for one.`
+
+func (p *program) vaultVerb() *cli.Command {
+	return &cli.Command{
+		Name: "vault", Usage: "Encrypts and decrypts files and values",
+		UsageText: "pgrun vault ACTION [flags] [FILE...]", Description: vaultHelp,
+		Flags: flagsOf(vaultFlags,
+			&cli.StringFlag{Name: "encrypt-vault-id"}, &cli.StringFlag{Name: "output"},
+			&cli.StringFlag{Name: "stdin-name"}, &cli.StringSliceFlag{Name: "name", Aliases: []string{"n"}},
+			&cli.StringFlag{Name: "new-vault-password-file"}, &cli.StringFlag{Name: "new-vault-id"},
+		),
+		Before: useSettings,
+		Action: func(c *cli.Context) error {
+			if err := p.vault(c); err != nil {
+				return usageError{err}
+			}
+			return nil
+		},
+	}
+}
+
+// vaultAction is what pgrun vault can do.
+type vaultAction struct {
+	name  string
+	flags string // that it takes, besides those for passwords
+	do    func(v vaultCall, args []string) error
+}
+
+func vaultActions() []vaultAction {
+	return []vaultAction{
+		{"encrypt", "encrypt-vault-id output", vaultCall.encrypt},
+		{"decrypt", "output", vaultCall.decrypt},
+		{"view", "", vaultCall.view},
+		{"edit", "encrypt-vault-id", vaultCall.edit},
+		{"create", "encrypt-vault-id", vaultCall.create},
+		{"rekey", "encrypt-vault-id new-vault-password-file new-vault-id", vaultCall.rekey},
+		{"encrypt_string", "encrypt-vault-id output name stdin-name", vaultCall.encryptStrings},
+	}
+}
+
+func vaultActionNames() []string {
+	var names []string
+	for _, action := range vaultActions() {
+		names = append(names, action.name)
+	}
+	return names
+}
+
+// vaultArgument completes the action, and the files after it.
+func vaultArgument(place int, word string) []shell.Choice {
+	if place == 1 {
+		return offer(word, "", vaultActionNames()...)
+	}
+	return fileNames(word, anyFile)
+}
+
+// encrypts reports whether the passwords of a command have nothing to decrypt, which would prove them right.
+func encrypts(c *cli.Context) bool {
+	return c.Command.Name == "vault" && slices.Contains([]string{"encrypt", "encrypt_string", "create"}, c.Args().First())
+}
+
+// vaultCall is one call of pgrun vault.
+type vaultCall struct {
+	*program
+	c    *cli.Context
+	keys vault.Keyring
+}
+
+func (p *program) vault(c *cli.Context) error {
+	at := slices.Index(vaultActionNames(), c.Args().First())
+	if at < 0 {
+		return fmt.Errorf("vault takes one of %s (pgrun vault --help)", strings.Join(vaultActionNames(), ", "))
+	}
+	action := vaultActions()[at]
+	for _, other := range vaultActions() {
+		for flag := range strings.FieldsSeq(other.flags) {
+			if c.IsSet(flag) && !slices.Contains(strings.Fields(action.flags), flag) {
+				return fmt.Errorf("vault %s takes no --%s (pgrun vault --help)", action.name, flag)
+			}
+		}
+	}
+	s := settingsOf(c)
+	keys := slices.Concat(s.given, s.configured)
+	if len(keys) == 0 {
+		keys = vault.Keyring{promptKey("", encrypts(c))}
+	}
+	return action.do(vaultCall{program: p, c: c, keys: keys}, c.Args().Tail())
+}
+
+// encryptionKey returns the one password that encrypts. That of a flag beats those of the settings.
+func (v vaultCall) encryptionKey() (*vault.Key, error) {
+	s := settingsOf(v.c)
+	keys, wanted := v.keys, v.c.String("encrypt-vault-id")
+	if wanted == "" && len(s.given) > 0 {
+		keys = s.given
+	}
+	if len(keys) > 1 {
+		wanted = cmp.Or(wanted, s.Get("defaults", "vault_encrypt_identity", "ANSIBLE_VAULT_ENCRYPT_IDENTITY").Value)
+	}
+	var labels []string
+	for _, key := range keys {
+		if key.Label == wanted || wanted == "" && len(keys) == 1 {
+			return key, nil
+		}
+		labels = append(labels, key.Label)
+	}
+	return nil, fmt.Errorf("which password encrypts? Name one of the vault ids %s with --encrypt-vault-id",
+		strings.Join(labels, ", "))
+}
+
+func (v vaultCall) encrypt(paths []string) error {
+	key, err := v.encryptionKey()
+	if err != nil {
+		return err
+	}
+	return v.convert(paths, v.c.String("output"), func(text []byte) ([]byte, error) {
+		if vault.IsEncrypted(text) {
+			return nil, errors.New("it is encrypted already: pgrun vault rekey changes its password")
+		}
+		return key.Encrypt(text)
+	})
+}
+
+var errNotEncrypted = errors.New("it is not encrypted: it does not begin with $ANSIBLE_VAULT")
+
+func (v vaultCall) plain(text []byte) ([]byte, error) {
+	if !vault.IsEncrypted(text) {
+		return nil, errNotEncrypted
+	}
+	return v.keys.Decrypt(text)
+}
+
+func (v vaultCall) decrypt(paths []string) error {
+	return v.convert(paths, v.c.String("output"), v.plain)
+}
+
+func (v vaultCall) view(paths []string) error { return v.convert(paths, stream, v.plain) }
+
+func (v vaultCall) rekey(paths []string) error {
+	key, err := v.newKey()
+	if err != nil {
+		return err
+	}
+	return v.convert(paths, "", func(text []byte) ([]byte, error) {
+		plain, err := v.plain(text)
+		if err != nil {
+			return nil, err
+		}
+		return key.Encrypt(plain)
+	})
+}
+
+// newKey returns the password that rekey encrypts with.
+func (v vaultCall) newKey() (*vault.Key, error) {
+	id, file := v.c.String("new-vault-id"), v.c.String("new-vault-password-file")
+	switch {
+	case id != "" && file != "":
+		return nil, errors.New("--new-vault-id and --new-vault-password-file both name the new password: give one")
+	case id == "" && file == "" && v.c.IsSet("encrypt-vault-id"):
+		return v.encryptionKey()
+	}
+	key := keyOf(v.c, ansiblecfg.Setting{Value: cmp.Or(id, file, prompt)}, true)
+	if wanted := v.c.String("encrypt-vault-id"); wanted != "" && wanted != key.Label {
+		return nil, fmt.Errorf("the new password has the vault id %s: write --new-vault-id %s@FILE", key.Label, wanted)
+	}
+	return key, nil
+}
+
+// encryptStrings prints values as YAML, indented as ansible-vault does.
+func (v vaultCall) encryptStrings(texts []string) error {
+	key, err := v.encryptionKey()
+	if err != nil {
+		return err
+	}
+	values, err := v.namedValues(texts)
+	if err != nil {
+		return err
+	}
+	var out strings.Builder
+	for _, value := range values {
+		if len(value.text) == 0 {
+			return errors.New("the text to encrypt is empty")
+		}
+		encrypted, err := key.Encrypt(value.text)
+		if err != nil {
+			return err
+		}
+		if value.name != "" {
+			out.WriteString(value.name + ": ")
+		}
+		out.WriteString("!vault |\n")
+		for line := range strings.Lines(string(encrypted)) {
+			out.WriteString("          " + line)
+		}
+	}
+	return v.write(cmp.Or(v.c.String("output"), stream), []byte(out.String()))
+}
+
+type namedValue struct {
+	name string
+	text []byte
+}
+
+// namedValues returns the value from stdin, if there is one, and then those of the arguments.
+func (v vaultCall) namedValues(args []string) ([]namedValue, error) {
+	var values []namedValue
+	names := v.c.StringSlice("name")
+	texts := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == stream })
+	if len(texts) == 0 || len(texts) < len(args) || v.c.IsSet("stdin-name") {
+		text, err := v.read(stream)
+		if err != nil {
+			return nil, err
+		}
+		name := v.c.String("stdin-name")
+		if name == "" && len(texts) == 0 && len(names) > 0 {
+			name, names = names[0], names[1:]
+		}
+		values = append(values, namedValue{name, text})
+	}
+	if len(names) > len(texts) {
+		return nil, errors.New("there are more names than texts: give one text for each --name")
+	}
+	names = append(names, make([]string, len(texts)-len(names))...)
+	for i, text := range texts {
+		values = append(values, namedValue{names[i], []byte(text)})
+	}
+	return values, nil
+}
+
+// stream is the name of stdin and stdout.
+const stream = "-"
+
+// convert writes what a function makes of each file to the output, or to the file itself. It writes nothing
+// before all are converted, so that a wrong password does not leave files of both kinds.
+func (v vaultCall) convert(paths []string, output string, change func([]byte) ([]byte, error)) error {
+	if len(paths) == 0 {
+		paths = []string{stream}
+	}
+	if len(paths) > 1 && output != "" && output != stream {
+		return errors.New("--output takes the result of one file: name only one, or leave it out")
+	}
+	results := make([][]byte, len(paths))
+	for i, path := range paths {
+		text, err := v.read(path)
+		if err != nil {
+			return err
+		}
+		if results[i], err = change(text); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	for i, path := range paths {
+		if err := v.write(cmp.Or(output, path), results[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (v vaultCall) read(path string) ([]byte, error) {
+	if path == stream {
+		if attended() {
+			fmt.Fprintln(v.stderr, "Type the text, and end it with ^D (twice, if it is to have no line end).")
+		}
+		return io.ReadAll(os.Stdin)
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, config.Reason(err))
+	}
+	return text, nil
+}
+
+func (v vaultCall) write(path string, content []byte) error {
+	if path == stream || path == "/dev/stdout" {
+		_, err := v.stdout.Write(content)
+		return err
+	}
+	if err := replaceFile(path, content); err != nil {
+		return fmt.Errorf("%s is not written: %w", path, config.Reason(err))
+	}
+	return nil
+}
+
+// replaceFile gives a file another content at once. Its mode, its owner and links to it stay; a new one is private.
+func replaceFile(path string, content []byte) error {
+	before, _ := os.Stat(path) // nil for a new file
+	if before != nil && !before.Mode().IsRegular() {
+		return os.WriteFile(path, content, 0o600) // a pipe or a device
+	}
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target
+	}
+	return atomicfile.Write(path, content, before)
+}

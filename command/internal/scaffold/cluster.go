@@ -1,0 +1,176 @@
+// Package scaffold writes what pgrun init makes: an inventory from a topology, its passwords and its authority.
+package scaffold
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/playbooks"
+)
+
+// UsageError says that what the user has asked for cannot be made.
+type UsageError struct{ error }
+
+func usagef(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
+
+// Cluster is what a user says of a cluster that is to be built.
+type Cluster struct {
+	Topology string
+	Hosts    string // ADDRESS or NAME=ADDRESS, with commas between them
+	User     string
+	Address  string // that the balancers share
+	Networks string // with commas between them
+	Name     string
+}
+
+// newHost is a host of the new cluster.
+type newHost struct {
+	name    string
+	address netip.Addr
+}
+
+// initLine is the line of an example that says how to get this inventory.
+var initLine = regexp.MustCompile(`(?m)^#   pgrun init .*\n`)
+
+// Inventory returns the example of the topology, with the user's values in place of its own.
+func (n Cluster) Inventory(path string) ([]byte, error) {
+	example, err := openTopology(n.Topology)
+	if err != nil {
+		return nil, err
+	}
+	hosts, err := example.assign(n.Hosts)
+	if err != nil {
+		return nil, err
+	}
+	if err := example.checkShared(n.Address); err != nil {
+		return nil, err
+	}
+	networks := cmp.Or(n.Networks, networksOf(hosts))
+	if networks == "" {
+		return nil, usagef("--networks is missing: the hosts have public addresses, so name the networks of your clients")
+	}
+	values := []string{
+		"-i " + example.name + ".yml", "-i " + path,
+		"ansible_user: admin\n", "ansible_user: " + cmp.Or(n.User, "admin") + "\n",
+		"name: " + example.cluster + "\n", "name: " + cmp.Or(n.Name, "main") + "\n",
+		"networks: [10.0.0.0/24]", "networks: [" + networks + "]",
+	}
+	if example.shared != "" {
+		values = append(values, example.shared, n.Address)
+	}
+	for i, h := range hosts {
+		old := example.hosts[i]
+		values = append(values,
+			old.name+": {ansible_host: "+old.address.String()+"}", h.name+": {ansible_host: "+h.address.String()+"}",
+			old.name+": {}", h.name+": {}")
+	}
+	text := initLine.ReplaceAllString(example.text, "")
+	return []byte(strings.NewReplacer(values...).Replace(text)), nil
+}
+
+// networksOf returns the networks that the hosts are in. It leaves out public ones, where
+// the neighbours may be strangers.
+func networksOf(hosts []newHost) string {
+	var networks []string
+	for _, h := range hosts {
+		length := 24
+		if h.address.Is6() {
+			length = 64
+		}
+		network := netip.PrefixFrom(h.address, length).Masked().String()
+		if h.address.IsPrivate() && !slices.Contains(networks, network) {
+			networks = append(networks, network)
+		}
+	}
+	return strings.Join(networks, ", ")
+}
+
+// Write makes an inventory file and its secrets, and says what to do next.
+func Write(out io.Writer, path string, text []byte) error {
+	if err := create(path, text, 0o644); err != nil {
+		return err
+	}
+	if err := MakeAuthority(out, filepath.Dir(path)); err != nil {
+		return errors.Join(err, os.Remove(path)) // which names the authority
+	}
+	if err := makeSecrets(filepath.Dir(path), passwordFile, text); err != nil {
+		return err
+	}
+	if bytes.Contains(text, []byte("i_accept_split_brain: true")) {
+		fmt.Fprintf(out, "This inventory has no fencing: if a balancer hangs, "+
+			"two balancers may hold the shared address at once. To prevent that, set pacemaker.fencing in %s.\n\n", path)
+	}
+	_, err := fmt.Fprintf(out, "wrote %s, and what it needs: passwords in secrets/, and an authority for TLS, "+
+		"whose certificate is ca.crt.\n"+
+		"Make sure that it has your hosts, then see what would happen:\n\n  pgrun site.yml -i %s --check\n", path, path)
+	return err
+}
+
+// questions are put to a person, one a line.
+type questions struct {
+	in  *bufio.Reader
+	out io.Writer
+	err error // the first; no question follows it
+}
+
+// ask returns the answer, or the usual one for an empty line.
+func (q *questions) ask(question, usual string) string {
+	if q.err != nil {
+		return ""
+	}
+	if usual != "" {
+		question += " [" + usual + "]"
+	}
+	fmt.Fprintf(q.out, "%s: ", question)
+	answer, err := q.in.ReadString('\n')
+	if err != nil {
+		q.err = usagef("nothing was written: %v", err)
+	}
+	if answer = strings.TrimSpace(answer); answer == "" {
+		return usual
+	}
+	return answer
+}
+
+// Ask asks for what init needs to know. If all answers are empty, the result is the
+// example of the default topology.
+func Ask(in io.Reader, out io.Writer) (Cluster, error) {
+	q := &questions{in: bufio.NewReader(in), out: out}
+	for _, name := range playbooks.Examples() {
+		t, err := openTopology(name)
+		if err != nil {
+			return Cluster{}, err
+		}
+		fmt.Fprintf(out, "  %-13s %d hosts  %s\n", name, len(t.hosts), t.purpose())
+	}
+	wanted := Cluster{Topology: q.ask("Topology", "reference")}
+	t, err := openTopology(wanted.Topology)
+	if err != nil {
+		return Cluster{}, err
+	}
+	wanted.Hosts = q.ask("Addresses of "+t.names(), t.addresses())
+	hosts, err := t.assign(wanted.Hosts)
+	if err != nil && q.err == nil {
+		return Cluster{}, err
+	}
+	if t.shared != "" {
+		free := t.shared
+		if wanted.Hosts != t.addresses() {
+			free = "" // nobody here knows one
+		}
+		wanted.Address = q.ask("A free address, for the balancers to share", free)
+	}
+	wanted.Networks = q.ask("Networks of your clients", networksOf(hosts))
+	wanted.User = q.ask("User to log in as", "admin")
+	return wanted, q.err
+}

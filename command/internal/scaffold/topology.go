@@ -1,0 +1,118 @@
+package scaffold
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/inventory"
+	"github.com/pgrun/pgrun/playbooks"
+)
+
+// topology is an example inventory, of which a new one is made.
+type topology struct {
+	name, text string
+	cluster    string
+	hosts      []newHost  // in the order of the text
+	groups     [][]string // of each host
+	shared     string     // the address that the balancers share, or ""
+}
+
+var sharedAddress = regexp.MustCompile(`virtual_ips: \[([0-9.]+)\]`)
+
+func openTopology(name string) (*topology, error) {
+	text, err := playbooks.Example(name)
+	if err != nil {
+		return nil, usagef("--topology must be one of: %s, %s",
+			strings.Join(playbooks.Examples(), ", "), AWSTopology)
+	}
+	t := &topology{name: name, text: string(text)}
+	problems := &config.Problems{}
+	for _, h := range inventory.Parse(name+".yml", text, problems).Hosts {
+		_, address := config.Get(h.Vars, "ansible_host")
+		_, cluster := config.Get(h.Section("cluster"), "name")
+		t.cluster = cluster.Value
+		t.hosts = append(t.hosts, newHost{h.Name, netip.MustParseAddr(address.Value)})
+		t.groups = append(t.groups, h.Groups)
+	}
+	if found := sharedAddress.FindStringSubmatch(t.text); found != nil {
+		t.shared = found[1]
+	}
+	return t, problems.Err()
+}
+
+// assign gives the topology's hosts the addresses that a user lists, and the names, if
+// there are any.
+func (t *topology) assign(list string) ([]newHost, error) {
+	entries := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+	if len(entries) != len(t.hosts) {
+		return nil, usagef("--hosts: the topology %s needs %d hosts, not %d, in this order: %s", t.name, len(t.hosts), len(entries), t.roles())
+	}
+	hosts := slices.Clone(t.hosts)
+	for i, entry := range entries {
+		name, address, named := strings.Cut(entry, "=")
+		if named {
+			hosts[i].name = name
+		} else {
+			address = entry
+		}
+		var err error
+		if hosts[i].address, err = netip.ParseAddr(address); err != nil {
+			return nil, usagef("--hosts: %q is not an IP address, and the hosts need one to reach each other: write the address, such as %s=%s", address, hosts[i].name, t.hosts[i].address)
+		}
+	}
+	return hosts, nil
+}
+
+// checkShared refuses an address that is missing, or that no balancer would have.
+func (t *topology) checkShared(address string) error {
+	switch {
+	case t.shared == "" && address != "":
+		return usagef("--address: no hosts of the topology %s share an address: leave the flag out", t.name)
+	case t.shared != "" && address == "":
+		return usagef("--address is missing: the balancers of the topology %s share one, so name a free address of their network", t.name)
+	}
+	return nil
+}
+
+// purpose returns how the example's comment begins, up to the colon.
+func (t *topology) purpose() string {
+	text, _, _ := strings.Cut(strings.TrimPrefix(t.text, "# "), ":")
+	return text
+}
+
+func (t *topology) names() string {
+	var names []string
+	for _, h := range t.hosts {
+		names = append(names, h.name)
+	}
+	return strings.Join(names, " ")
+}
+
+func (t *topology) addresses() string {
+	var addresses []string
+	for _, h := range t.hosts {
+		addresses = append(addresses, h.address.String())
+	}
+	return strings.Join(addresses, ",")
+}
+
+// roles returns the hosts' names with their groups: "db1 db2 (etcd, postgres), lb1 (balancers)".
+func (t *topology) roles() string {
+	var b strings.Builder
+	for i, h := range t.hosts {
+		b.WriteString(h.name)
+		switch {
+		case i+1 < len(t.hosts) && slices.Equal(t.groups[i], t.groups[i+1]):
+			b.WriteString(" ")
+		case i+1 < len(t.hosts):
+			fmt.Fprintf(&b, " (%s), ", strings.Join(t.groups[i], ", "))
+		default:
+			fmt.Fprintf(&b, " (%s)", strings.Join(t.groups[i], ", "))
+		}
+	}
+	return b.String()
+}

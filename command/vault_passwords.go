@@ -1,0 +1,134 @@
+package command
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/pgrun/pgrun/command/internal/ansiblecfg"
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/vault"
+)
+
+const vaultFlagsHelp = `  -J, --ask-vault-pass     ask for the vault password (--ask-vault-password)
+      --vault-password-file FILE
+                           read it from a file or a script (--vault-pass-file)
+      --vault-id ID@SOURCE
+                           one of several: from a file, a script or "prompt"
+`
+
+// prompt is the source of a password that is asked for.
+const prompt = "prompt"
+
+const vaultFlags = "vault-id vault-password-file ask-vault-pass"
+
+// vaultOf returns what decrypts with all passwords of a command.
+func vaultOf(c *cli.Context) config.Vault {
+	s := settingsOf(c)
+	return slices.Concat(s.given, s.configured).Decrypt
+}
+
+// vaultWords returns the flags of the vault as they were given, for a command line that pgrun suggests.
+func vaultWords(c *cli.Context) []string {
+	var words []string
+	for _, flag := range []string{"vault-id", "vault-password-file"} {
+		for _, source := range c.StringSlice(flag) {
+			words = append(words, "--"+flag, shellWord(source))
+		}
+	}
+	if c.Bool("ask-vault-pass") {
+		words = append(words, "-J")
+	}
+	return words
+}
+
+func givenKeys(c *cli.Context) vault.Keyring {
+	var ring vault.Keyring
+	for _, id := range slices.Concat(c.StringSlice("vault-id"), c.StringSlice("vault-password-file")) {
+		ring = append(ring, keyOf(c, ansiblecfg.Setting{Value: id}, encrypts(c)))
+	}
+	if c.Bool("ask-vault-pass") {
+		ring = append(ring, promptKey("", encrypts(c)))
+	}
+	return ring
+}
+
+func configuredKeys(c *cli.Context, cfg ansiblecfg.Config) vault.Keyring {
+	var ring vault.Keyring
+	for _, id := range cfg.Get("defaults", "vault_identity_list", "ANSIBLE_VAULT_IDENTITY_LIST").Split(",") {
+		if _, source := splitVaultID(id.Value); source != prompt || attended() {
+			ring = append(ring, keyOf(c, id, encrypts(c)))
+		}
+	}
+	if file := cfg.Get("defaults", "vault_password_file", "ANSIBLE_VAULT_PASSWORD_FILE"); file.Value != "" {
+		ring = append(ring, fileKey(c, "", file))
+	}
+	if cfg.Get("defaults", "ask_vault_pass", "ANSIBLE_ASK_VAULT_PASS").True() && attended() && !c.Bool("ask-vault-pass") {
+		ring = append(ring, promptKey("", encrypts(c)))
+	}
+	return ring
+}
+
+// splitVaultID takes LABEL@SOURCE apart. A source may stand alone, and be a path with an @ in a folder's name.
+func splitVaultID(id string) (label, source string) {
+	if label, source, ok := strings.Cut(id, "@"); ok && !strings.Contains(label, "/") {
+		return label, source
+	}
+	return "", id
+}
+
+func keyOf(c *cli.Context, id ansiblecfg.Setting, isNew bool) *vault.Key {
+	label, source := splitVaultID(id.Value)
+	if source == prompt {
+		return promptKey(label, isNew)
+	}
+	id.Value = source
+	return fileKey(c, label, id)
+}
+
+func fileKey(c *cli.Context, label string, file ansiblecfg.Setting) *vault.Key {
+	from := file.Path()
+	if file.From != "" {
+		from += " (" + file.From + ")"
+	}
+	return vault.NewKey(label, from, func() (string, error) {
+		if err := checkScript(c, file); err != nil {
+			return "", err
+		}
+		return vault.ReadPassword(c.Context, file.Path(), label)
+	})
+}
+
+// promptKey asks twice for a new password: what a typo has encrypted is lost.
+func promptKey(label string, isNew bool) *vault.Key {
+	which := ""
+	if label != "" {
+		which = " (" + label + ")"
+	}
+	return vault.NewKey(label, "the prompt", func() (string, error) {
+		if !isNew {
+			return vault.Ask("Vault password" + which)
+		}
+		password, err := vault.Ask("New vault password" + which)
+		if err != nil {
+			return "", err
+		}
+		if again, err := vault.Ask("Confirm new vault password" + which); again != password {
+			return "", cmp.Or(err, errors.New("the two passwords differ"))
+		}
+		return password, nil
+	})
+}
+
+// checkScript refuses a password script that ansible.cfg names, if others could change either.
+func checkScript(c *cli.Context, file ansiblecfg.Setting) error {
+	if file.File == "" || trustsAll(c) || !vault.IsScript(file.Path()) {
+		return nil
+	}
+	trust := config.NewTrust()
+	trust.Consent = "set " + trustVariable + "=1 if you trust all who can change it"
+	return trust.CheckScript(file.Path(), file.File)
+}
