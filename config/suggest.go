@@ -1,0 +1,128 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Nearest returns the known name that a mistyped one probably means, or "" when
+// none is near.
+func Nearest(name string, known []string) string {
+	best, least := "", min(len([]rune(name))/3+1, 3)
+	for _, candidate := range slices.Sorted(slices.Values(known)) {
+		if strings.EqualFold(strings.ReplaceAll(name, "-", "_"), candidate) {
+			return candidate
+		}
+		written, right := strings.ToLower(name), strings.ToLower(candidate)
+		if d := Distance(written, right); d <= least && (best == "" || d < least) && !otherWord(written, right, d) {
+			best, least = candidate, d
+		}
+	}
+	return best
+}
+
+// otherWord reports whether two names at a distance differ by a word and not by a slip, as wal_dir and
+// data_dir do. The words that they share do not make them nearer.
+func otherWord(name, candidate string, distance int) bool {
+	a, b := strings.Split(name, "_"), strings.Split(candidate, "_")
+	for len(a) > 0 && len(b) > 0 && a[0] == b[0] {
+		a, b = a[1:], b[1:]
+	}
+	for len(a) > 0 && len(b) > 0 && a[len(a)-1] == b[len(b)-1] {
+		a, b = a[:len(a)-1], b[:len(b)-1]
+	}
+	// A word that is only added or left out is a slip: ttl_s for ttl.
+	return len(a) > 0 && len(b) > 0 && distance > max(1, len(strings.Join(a, "_"))/2, len(strings.Join(b, "_"))/2)
+}
+
+// abbreviated returns the one known name that a shorter name abbreviates, word
+// by word: statistics_password for stats_password.
+func abbreviated(name string, known []string) string {
+	found := ""
+	words := strings.Split(name, "_")
+	for _, candidate := range known {
+		full := strings.Split(candidate, "_")
+		if len(words) < 2 || len(full) != len(words) {
+			continue
+		}
+		same := 0
+		for i, word := range words {
+			if word != "" && full[i] != "" && word[0] == full[i][0] && subsequence(word, full[i]) {
+				same++
+			}
+		}
+		switch {
+		case same < len(words):
+		case found != "":
+			return ""
+		default:
+			found = candidate
+		}
+	}
+	return found
+}
+
+// subsequence reports whether a word has the letters of another, in order.
+func subsequence(letters, word string) bool {
+	for _, letter := range letters {
+		at := strings.IndexRune(word, letter)
+		if at < 0 {
+			return false
+		}
+		word = word[at+1:]
+	}
+	return true
+}
+
+// Suggest returns ` (did you mean "ttl"?)`; "" when no known name is near.
+func Suggest(name string, known []string) string {
+	if near := Nearest(name, known); near != "" {
+		return fmt.Sprintf(" (did you mean %q?)", near)
+	}
+	return ""
+}
+
+// DidYouMean returns Suggest's text, or ` (known: a, b)` where no name is near
+// and the list is short.
+func DidYouMean(name string, known []string) string {
+	if near := Suggest(name, known); near != "" {
+		return near
+	}
+	list := strings.Join(slices.Sorted(slices.Values(known)), ", ")
+	if list != "" && len(list) <= 120 {
+		return " (known: " + list + ")"
+	}
+	return ""
+}
+
+// Distance is that of Damerau and Levenshtein: insertions, deletions,
+// substitutions and swaps of neighbours.
+func Distance(from, to string) int {
+	a, b := []rune(from), []rune(to)
+	const most = 64
+	if len(a) > most || len(b) > most {
+		return most
+	}
+	var two, one, row []int
+	one = make([]int, len(b)+1)
+	for j := range one {
+		one[j] = j
+	}
+	for i := 1; i <= len(a); i++ {
+		row = make([]int, len(b)+1)
+		row[0] = i
+		for j := 1; j <= len(b); j++ {
+			cost := 1
+			if a[i-1] == b[j-1] {
+				cost = 0
+			}
+			row[j] = min(row[j-1]+1, one[j]+1, one[j-1]+cost)
+			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
+				row[j] = min(row[j], two[j-2]+1)
+			}
+		}
+		two, one = one, row
+	}
+	return one[len(b)]
+}

@@ -1,0 +1,98 @@
+package inventory
+
+import (
+	"encoding/json"
+	"strings"
+	"unicode/utf8"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/config"
+)
+
+// extras reads the variables of -e.
+func (l *loader) extras(extra []string) {
+	for _, text := range extra {
+		text = strings.TrimSpace(text)
+		var n *yaml.Node
+		switch {
+		case text == "":
+			continue
+		case !utf8.ValidString(text):
+			l.inv.Files.Parse("-e", []byte(text), l.problems) // reports the place
+		case text[0] == '@':
+			n = l.inv.Files.LoadVars(text[1:], l.problems)
+		case text[0] == '{' || text[0] == '[':
+			n = l.inv.Files.Parse("-e", []byte(text), l.problems)
+		default:
+			n = l.pairs(text)
+		}
+		switch {
+		case n == nil:
+			l.broken()
+		case n.Kind != yaml.MappingNode:
+			l.problem(n, "", "-e takes variables: name=value, {name: value} or @file")
+		default:
+			l.inv.extra = append(l.inv.extra, layer{"-e", n})
+		}
+	}
+}
+
+// pairs reads name=value ..., where quotes protect blanks. The values are texts.
+func (l *loader) pairs(text string) *yaml.Node {
+	words, err := config.Assignments(text)
+	if err != nil {
+		l.problems.Add(config.Pos{File: "-e"}, "", "%v", err)
+		return nil
+	}
+	var written []string
+	for i, word := range words {
+		name, value, ok := strings.Cut(word, "=")
+		if !ok || name == "" {
+			l.noVariable(i, word)
+			return nil
+		}
+		if section, key, ok := strings.Cut(name, "."); ok {
+			l.problems.Add(config.Pos{File: "-e"}, "", "%q cannot name a variable: write -e '{%s: {%s: ...}}'", name, section, key)
+			return nil
+		}
+		quotedName, _ := json.Marshal(name)
+		quotedValue, _ := json.Marshal(value)
+		written = append(written, string(quotedName)+": "+string(quotedValue))
+	}
+	return l.inv.Files.Parse("-e", []byte("{"+strings.Join(written, ", ")+"}"), l.problems)
+}
+
+// noVariable reports a word of -e that is not an assignment. A word after an
+// assignment may be the rest of a secret, and is not shown.
+func (l *loader) noVariable(at int, word string) {
+	pos := config.Pos{File: "-e"}
+	if at > 0 {
+		l.problems.Add(pos, "", "word %d is not a variable: write name=value, with quotes around a value that has spaces", at+1)
+		return
+	}
+	l.problems.Add(pos, "", "%q is not a variable: write name=value, {name: value} or @file", word)
+}
+
+// TakeExtra removes a variable of -e from the hosts and returns its text. Such
+// a variable is for an action and not a section of a role. given says whether
+// it is there; the last of several counts.
+func (i *Inventory) TakeExtra(name string, p *config.Problems) (value string, given bool) {
+	for _, l := range i.extra {
+		var kept []*yaml.Node
+		for at := 0; at+1 < len(l.node.Content); at += 2 {
+			key, node := l.node.Content[at], l.node.Content[at+1]
+			if key.Value != name {
+				kept = append(kept, key, node)
+				continue
+			}
+			if node.Kind != yaml.ScalarNode {
+				p.Add(i.Files.Pos(node), name, "must be text: write -e %s=TEXT", name)
+				continue
+			}
+			value, given = node.Value, true
+		}
+		l.node.Content = kept
+	}
+	return value, given
+}
