@@ -114,22 +114,17 @@ type Action struct {
 	// run is refused before the first host acts. With --local there is nothing to
 	// compare with.
 	Alike func(ctx context.Context, o *Observer) (map[string]string, error)
-	// Together marks an action in which all hosts of the cluster take part. pgrun refuses it
-	// with --limit and --local.
+	// Deprecated: declare a Procedure with the scope AllHosts.
 	Together bool
-	// Watchers marks an action for the monitor hosts that watch a cluster of the run from another
-	// one. pgrun refuses a --limit without them. It needs a play of its own.
+	// Deprecated: declare a Procedure with the scope OnWatchers.
 	Watchers bool
-	// Shared marks a step of an upgrade that all clusters on a machine must take in one run (see
-	// Peer.GuestOf). Alike compares the hosts of all those clusters.
+	// Deprecated: declare a Procedure with the scope SharedMachines.
 	Shared bool
-	// Single marks an action that interrupts a cluster, or replaces its data, because the operator
-	// asks for it. pgrun refuses it for several clusters at once.
+	// Deprecated: declare a Procedure with the scope OneCluster.
 	Single bool
-	// Signs marks an action for which the controller signs certificates.
+	// Deprecated: declare a Procedure with the scope MaySign.
 	Signs bool
-	// Strikes marks an action that calls Target.Strike. A host that asks for that in any
-	// other run is refused.
+	// Deprecated: declare a Procedure with the scope MayStrike.
 	Strikes bool
 	// Needs, if set, reports what the section lacks for this action. It sees no machine,
 	// and is called for every host of the play before any is contacted.

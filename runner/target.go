@@ -32,6 +32,8 @@ type Observer struct {
 	Facts Facts
 	// Given has the variables of -e for the actions of this run.
 	Given map[string]string
+	// Operator is who runs pgrun, and where.
+	Operator string
 	// LeftOut names the hosts of the cluster that --limit excludes from this run.
 	LeftOut []string
 	// WithoutOwner is true on a guest if the run applies no role to the owner of its machine.

@@ -35,7 +35,7 @@ func (r *Role) Actions() []runner.Action {
 func (r *Role) reread() runner.Action {
 	actions := service.Actions(r.service)
 	action := actions[slices.IndexFunc(actions, func(a runner.Action) bool { return a.Restarts })]
-	action.Name, action.Restarts, action.Together = "reread", false, true
+	action.Name, action.Restarts = "reread", false
 	return action
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/etcd/founding"
+	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/roles/etcd/turn"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
@@ -155,12 +156,32 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	return newMember(r, t.View).apply(ctx, t)
 }
 
-// TakeTurn waits until this host holds the cluster's turn. It asks the host's own
-// member first.
+// TakeTurn waits until this host holds the cluster's turn.
 func (r *Role) TakeTurn(ctx context.Context, t *runner.Target, h modules.Host, what string, rank int) (context.Context, runner.Turn, error) {
-	members := membersOf(t.View)
+	return turn.Take(ctx, t, clientOf(h.Send, nearestFirst(t.View)), what, rank)
+}
+
+// journalWithin is how long a run waits for the journal: for one member that hangs, and for the next.
+const journalWithin = api.ShortDeadline + time.Second
+
+// Journal returns the procedure that is open in the cluster, nil for none.
+func (r *Role) Journal(ctx context.Context, o *runner.Observer, quorum bool) (*runner.Journal, error) {
+	ctx, cancel := context.WithTimeout(ctx, journalWithin)
+	defer cancel()
+	now, _ := modules.Now(o.Reader) // check mode would take a member that is slow once for silent from then on
+	etcd := clientOf(now.Get, nearestFirst(o.View))
+	if quorum {
+		etcd.Deadline = api.ShortDeadline
+		return journal.Read(ctx, etcd, o.View)
+	}
+	return journal.Glance(ctx, etcd, o.View)
+}
+
+// nearestFirst returns the members, that of this host first.
+func nearestFirst(v *runner.View) []founding.Member {
+	members := membersOf(v)
 	slices.SortStableFunc(members, func(a, b founding.Member) int {
-		switch t.Host.Name {
+		switch v.Host.Name {
 		case a.Name:
 			return -1
 		case b.Name:
@@ -168,10 +189,11 @@ func (r *Role) TakeTurn(ctx context.Context, t *runner.Target, h modules.Host, w
 		}
 		return 0
 	})
-	return turn.Take(ctx, t, clientOf(h.Send, members), what, rank)
+	return members
 }
 
 var (
-	_ runner.Publisher  = (*Role)(nil)
-	_ runner.TurnKeeper = (*Role)(nil)
+	_ runner.Publisher     = (*Role)(nil)
+	_ runner.TurnKeeper    = (*Role)(nil)
+	_ runner.JournalKeeper = (*Role)(nil)
 )

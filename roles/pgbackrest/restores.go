@@ -1,9 +1,21 @@
 package pgbackrest
 
 import (
+	plans "github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
 	"github.com/pgrun/pgrun/runner"
 )
+
+// Procedures are the restore, its copy, and the upgrade: a machine has one version of pgBackRest.
+func (*Role) Procedures() []runner.Procedure {
+	return []runner.Procedure{plans.Procedure(), {
+		Name: "restore-copy", Playbook: "restore-copy.yml", Scope: runner.OneCluster | runner.AllHosts,
+		Steps: []runner.Step{{Role: Name, Action: "copy"}},
+	}, {
+		Name: "upgrade of pgBackRest", Playbook: "rolling-upgrade.yml", Scope: runner.SharedMachines,
+		Steps: []runner.Step{{Role: Name, Action: "download"}},
+	}}
+}
 
 // restores are the actions of restore.yml, in their order, and those of restore-undo.yml and
 // restore-copy.yml.
@@ -11,21 +23,18 @@ func (r *Role) restores() []runner.Action {
 	member := func(v *runner.View) bool { return v.Host.In("postgres") && r.Wanted(v) }
 	return []runner.Action{
 		{Name: "archive-stopped", Wanted: member, Do: restore.ArchiveStopped},
-		{Name: "restorable", Wanted: member, Single: true, Unanimous: true, Together: true, Takes: restore.Variables(), Do: restore.Restorable},
+		{Name: "restorable", Wanted: member, Unanimous: true, Takes: restore.Variables(), Do: restore.Restorable},
 		{Name: "prepare", Wanted: member, Unanimous: true, Do: restore.Prepare},
 		{Name: "halt", Wanted: member, OneByOne: true, Due: restore.HaltDue, Rank: restore.HaltRank, Do: restore.Halt},
 		{Name: "restore", Wanted: member, Unanimous: true, Do: restore.Replace},
 		{Name: "follow", Wanted: member, Unanimous: true, Do: restore.Follow},
 		{Name: "finish", Wanted: member, Unanimous: true, Do: restore.Finish},
 		{Name: "complete", Wanted: member, Proof: true, Do: restore.Complete}, // not after a failure, so that the same command can continue
-		{Name: "undo", Wanted: member, Unanimous: true, Together: true, Takes: restore.UndoVariables(), Do: restore.Undo},
+		{Name: "undo", Wanted: member, Unanimous: true, Takes: restore.UndoVariables(), Do: restore.Undo},
 		{Name: "lead-again", Wanted: member, Unanimous: true, Do: restore.LeadAgain},
 		{Name: "rejoin", Wanted: member, Unanimous: true, Do: restore.Rejoin},
 		{Name: "forget-restore", Wanted: member, Unanimous: true, Do: restore.Forget},
 		{Name: "copyable", Wanted: member, Unanimous: true, Needs: needsHost, Do: restore.Copyable},
-		{
-			Name: "copy", Wanted: isBackupHost, Single: true, Together: true, Takes: restore.CopyVariables(),
-			Do: withLocales(r.copy),
-		},
+		{Name: "copy", Wanted: isBackupHost, Takes: restore.CopyVariables(), Do: withLocales(r.copy)},
 	}
 }

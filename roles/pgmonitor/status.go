@@ -21,8 +21,8 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "upgrade", Wanted: r.Wanted, Do: r.upgrade},
 		// For rotate-ca.yml. The exporters read new certificates by themselves.
 		{Name: "reload", Wanted: r.Wanted, Do: func(ctx context.Context, t *runner.Target) error { return t.Ensure(ctx, certificates(t.View)) }},
-		{Name: "introduce", Watchers: true, Wanted: watchesRotation, Do: knowOthers},
-		{Name: "forget", Watchers: true, Wanted: watchesRotation, Do: forgetOld},
+		{Name: "introduce", Wanted: watchesRotation, Do: knowOthers},
+		{Name: "forget", Wanted: watchesRotation, Do: forgetOld},
 	}
 }
 

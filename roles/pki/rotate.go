@@ -13,14 +13,37 @@ import (
 // With it a host finds out whether a service shows its new certificate.
 const NextPath = folder + "/next.crt"
 
+// Procedures has the rotation. It keeps no journal: each host's certificates tell how far it is, and the
+// cluster serves at every step.
+func (*Role) Procedures() []runner.Procedure {
+	return []runner.Procedure{{Name: "rotate-ca", Playbook: "rotate-ca.yml", Scope: runner.AllHosts, Steps: []runner.Step{
+		{Role: Name, Action: "replaceable"}, {Role: "pgmonitor", Action: "introduce", Scope: runner.OnWatchers},
+		{Role: Name, Action: "introduce"}, {Role: "etcd", Action: "reread"},
+		{Role: Name, Action: "sign", Scope: runner.MaySign},
+		{Role: Name, Action: "forget"}, {Role: "pgmonitor", Action: "forget", Scope: runner.OnWatchers},
+	}}}
+}
+
 // rotation returns the actions of rotate-ca.yml. Each does nothing where it is already done,
 // so the next run continues one that was interrupted.
 func (r *Role) rotation() []runner.Action {
+	type do = func(context.Context, *runner.Target) error
+	step := func(act do) do {
+		return func(ctx context.Context, t *runner.Target) error {
+			if len(t.Host.Certificates()) == 0 {
+				return nil
+			}
+			if err := r.complete(ctx, t); err != nil {
+				return err
+			}
+			return act(ctx, t)
+		}
+	}
 	return []runner.Action{
-		{Name: "replaceable", Unanimous: true, Together: true, Needs: r.needsNext, Do: r.complete},
-		{Name: "introduce", Unanimous: true, Together: true, Do: r.introduce},
-		{Name: "sign", Unanimous: true, Together: true, Signs: true, Do: r.signAnew},
-		{Name: "forget", Unanimous: true, Together: true, Do: r.forget},
+		{Name: "replaceable", Unanimous: true, Needs: r.needsNext, Do: r.complete},
+		{Name: "introduce", Unanimous: true, Do: step(r.introduce)},
+		{Name: "sign", Unanimous: true, Do: step(r.signAnew)},
+		{Name: "forget", Unanimous: true, Do: step(r.forget)},
 	}
 }
 
@@ -56,8 +79,9 @@ func (r *Role) needsNext(v *runner.View) {
 // next authority.
 func (r *Role) complete(ctx context.Context, t *runner.Target) error {
 	if missing := absent(t.Observer); len(missing) > 0 {
-		return runner.Refuse("pki: the authority is being replaced, and %s cannot be reached: the other hosts would later refuse its certificates. "+
-			"Bring it back, or take it out of the cluster (remove-node.yml), then run rotate-ca.yml again", strings.Join(missing, ", "))
+		return runner.Refusing("pki: the authority is being replaced, and %s cannot be reached", strings.Join(missing, ", ")).
+			Because("the other hosts would later refuse its certificates").
+			Next("bring it back, or take it out of the cluster (remove-node.yml)").Next("run rotate-ca.yml again")
 	}
 	return r.refuseNewcomer(ctx, t)
 }
@@ -65,12 +89,6 @@ func (r *Role) complete(ctx context.Context, t *runner.Target) error {
 // introduce makes the next authority known to this host. No service shows a certificate of it
 // yet.
 func (r *Role) introduce(ctx context.Context, t *runner.Target) error {
-	if len(t.Host.Certificates()) == 0 {
-		return nil
-	}
-	if err := r.complete(ctx, t); err != nil {
-		return err
-	}
 	next, err := r.next()
 	if err != nil {
 		return err
@@ -87,12 +105,6 @@ func (r *Role) introduce(ctx context.Context, t *runner.Target) error {
 
 // signAnew has the next authority sign the certificates of this host.
 func (r *Role) signAnew(ctx context.Context, t *runner.Target) error {
-	if len(t.Host.Certificates()) == 0 {
-		return nil
-	}
-	if err := r.complete(ctx, t); err != nil {
-		return err
-	}
 	next, err := r.next()
 	if err != nil {
 		return err
@@ -114,12 +126,6 @@ func (r *Role) signAnew(ctx context.Context, t *runner.Target) error {
 
 // forget removes the old authority. By now all services show certificates of the next one.
 func (r *Role) forget(ctx context.Context, t *runner.Target) error {
-	if len(t.Host.Certificates()) == 0 {
-		return nil
-	}
-	if err := r.complete(ctx, t); err != nil {
-		return err
-	}
 	err := t.Ensure(ctx, known(t.View, string(r.NextCertificate)), modules.File{Path: FolderOf(t.View).Certificate("next"), Absent: true})
 	if err == nil && !t.Check {
 		t.Warn("the next authority has replaced the old one. Now put its certificate and key (or sign_command) in the place of ca_certificate and ca_key (pki), " +

@@ -46,7 +46,7 @@ func (p *Plan) distribute(plays []PlannedPlay) {
 		play := planned.Play
 		p.Plays = append(p.Plays, planned)
 		for _, entry := range play.Roles {
-			action, _ := findAction(p.options.Registry, entry)
+			signs := entry.Action == "" || p.demands(entry, runner.MaySign)
 			for _, host := range planned.Hosts {
 				p.rolesOf[host] = append(p.rolesOf[host], entry.Role)
 				if entry.Action == "" {
@@ -55,7 +55,7 @@ func (p *Plan) distribute(plays []PlannedPlay) {
 				if entry.Action == runner.ActionComplete {
 					p.completes[host] = true
 				}
-				p.signs[host] = p.signs[host] || entry.Action == "" || action.Signs
+				p.signs[host] = p.signs[host] || signs
 			}
 		}
 	}

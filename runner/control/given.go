@@ -63,28 +63,26 @@ func (p *Plan) Agree(value string) error {
 // plays. A problem that several hosts have is reported once. It returns whether there is none.
 func (p *Plan) validateGiven() bool {
 	told := map[string]bool{}
-	for _, planned := range p.Plays {
-		for _, entry := range planned.Play.Roles {
-			action, _ := findAction(p.options.Registry, entry)
-			for _, v := range action.Takes {
-				value, given := p.given[v.Name]
-				if !given || v.Valid == nil {
-					continue
+	for entry, hosts := range p.entries() {
+		action, _ := findAction(p.options.Registry, entry)
+		for _, v := range action.Takes {
+			value, given := p.given[v.Name]
+			if !given || v.Valid == nil {
+				continue
+			}
+			var suits []string
+			wrong := map[string]error{}
+			for _, host := range hosts {
+				if err := v.Valid(p.fleet.view(p.fleet.byName[host], entry.Role), value); err != nil {
+					wrong[err.Error()] = err
+				} else {
+					suits = append(suits, host)
 				}
-				var suits []string
-				wrong := map[string]error{}
-				for _, host := range planned.Hosts {
-					if err := v.Valid(p.fleet.view(p.fleet.byName[host], entry.Role), value); err != nil {
-						wrong[err.Error()] = err
-					} else {
-						suits = append(suits, host)
-					}
-				}
-				for _, text := range slices.Sorted(maps.Keys(wrong)) {
-					if !told[text] {
-						told[text] = true
-						p.options.Problems.Add(config.Pos{File: "-e"}, v.Name, "%v%s", wrong[text], p.meant(suits))
-					}
+			}
+			for _, text := range slices.Sorted(maps.Keys(wrong)) {
+				if !told[text] {
+					told[text] = true
+					p.options.Problems.Add(config.Pos{File: "-e"}, v.Name, "%v%s", wrong[text], p.meant(suits))
 				}
 			}
 		}
@@ -104,21 +102,18 @@ func (p *Plan) meant(suits []string) string {
 // validateActions reports what the actions of the playbook lack.
 func (p *Plan) validateActions() {
 	together := false
-	for _, planned := range p.Plays {
-		for _, entry := range planned.Play.Roles {
-			action, _ := findAction(p.options.Registry, entry)
-			together = together || action.Together
-			if action.Shared {
-				p.validateShared(entry.Role, entry.Action, planned.Hosts)
-			}
-			if action.Needs == nil {
-				continue
-			}
-			for _, host := range planned.Hosts {
-				m := p.fleet.byName[host]
-				own, _ := runner.ActionOf(m.roles[entry.Role], entry.Action)
-				own.Needs(p.fleet.view(m, entry.Role))
-			}
+	for entry, hosts := range p.entries() {
+		together = together || p.demands(entry, runner.AllHosts)
+		if p.demands(entry, runner.SharedMachines) {
+			p.validateShared(entry.Role, entry.Action, hosts)
+		}
+		if action, _ := findAction(p.options.Registry, entry); action.Needs == nil {
+			continue
+		}
+		for _, host := range hosts {
+			m := p.fleet.byName[host]
+			own, _ := runner.ActionOf(m.roles[entry.Role], entry.Action)
+			own.Needs(p.fleet.view(m, entry.Role))
 		}
 	}
 	for flag, wrong := range map[string]bool{"--limit": together && p.tears(), "--local": together && p.options.Local} {

@@ -6,13 +6,13 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/playbooks"
+	"github.com/pgrun/pgrun/runner"
 )
 
 // forWatchers reports whether a play is for the monitor hosts of other clusters.
 func (p *Plan) forWatchers(planned PlannedPlay) bool {
 	return slices.ContainsFunc(planned.Play.Roles, func(entry playbooks.RoleEntry) bool {
-		action, _ := findAction(p.options.Registry, entry)
-		return action.Watchers
+		return p.demands(entry, runner.OnWatchers)
 	})
 }
 

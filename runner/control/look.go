@@ -11,18 +11,15 @@ import (
 // look asks each host at once, and only once, for all that the plays show of it. So a host
 // that is slow holds up no other, and one that is far away takes one round trip.
 func (r *run) look(ctx context.Context) {
-	plays := r.plan.Plays
+	readers := r.journalReaders()
 	r.each(r.present(r.plan.Hosts), func(l *link) {
-		var asked []wire.Action
-		for _, planned := range plays {
-			if !slices.Contains(planned.Hosts, l.host) {
-				continue
-			}
-			for _, entry := range planned.Play.Roles {
-				asked = append(asked, wire.Action{Role: entry.Role, Name: entry.Action})
+		request := wire.Request{Journal: slices.Contains(readers, l)}
+		for entry, hosts := range r.plan.entries() {
+			if slices.Contains(hosts, l.host) {
+				request.Show = append(request.Show, wire.Action{Role: entry.Role, Name: entry.Action})
 			}
 		}
-		_, _ = r.work(ctx, l, plays[0].Play, wire.Request{Show: asked}) // it reports the error itself
+		_, _ = r.work(ctx, l, r.plan.Plays[0].Play, request) // it reports the error itself
 	})
 	r.compareVersions()
 }
@@ -30,11 +27,9 @@ func (r *run) look(ctx context.Context) {
 // sameVersion returns the roles whose hosts must all have the same version.
 func (p *Plan) sameVersion() map[string]bool {
 	same := map[string]bool{}
-	for _, planned := range p.Plays {
-		for _, entry := range planned.Play.Roles {
-			action, _ := findAction(p.options.Registry, entry)
-			same[entry.Role] = same[entry.Role] || action.SameVersion
-		}
+	for entry := range p.entries() {
+		action, _ := findAction(p.options.Registry, entry)
+		same[entry.Role] = same[entry.Role] || action.SameVersion
 	}
 	return same
 }

@@ -85,7 +85,8 @@ func (r *run) parts(play playbooks.Play) []part {
 			}
 			list = append(list, part{
 				action:   &wire.Action{Role: entry.Role, Name: entry.Action},
-				oneByOne: action.OneByOne, once: action.Once, alike: action.Alike != nil, shared: action.Shared, unanimous: action.Unanimous, restarts: action.Restarts,
+				oneByOne: action.OneByOne, once: action.Once, alike: action.Alike != nil, unanimous: action.Unanimous,
+				restarts: action.Restarts, shared: r.plan.demands(entry, runner.SharedMachines),
 			})
 			continue
 		}

@@ -230,7 +230,7 @@ func (p *Plan) remoteUser(host string) (user string) {
 }
 
 // sectionsFor names the sections that a host gets: of its roles, of what they
-// read, of the one that names the cluster, and of the role that keeps its turn.
+// read, of the one that names the cluster, and of those that keep its turn and its journal.
 func (p *Plan) sectionsFor(m *member) []string {
 	if len(p.rolesOf[m.host.Name]) == 0 {
 		return nil
@@ -245,7 +245,8 @@ func (p *Plan) sectionsFor(m *member) []string {
 		add(role)
 	}
 	for _, entry := range p.options.Registry {
-		if _, ok := m.roles[entry.Name].(runner.TurnKeeper); ok || entry.Name == clusterRole {
+		_, journal := m.roles[entry.Name].(runner.JournalKeeper)
+		if _, turn := m.roles[entry.Name].(runner.TurnKeeper); turn || journal || entry.Name == clusterRole {
 			add(entry.Name)
 		}
 	}

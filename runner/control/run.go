@@ -74,6 +74,7 @@ func (r *run) carryOut(ctx context.Context) {
 		r.each(r.present(r.plan.Hosts), (*link).end)
 		return
 	}
+	r.guardProcedures(ctx)
 	plays := slices.DeleteFunc(slices.Clone(r.plan.Plays), func(p PlannedPlay) bool { return len(p.Hosts) == 0 || len(r.parts(p.Play)) == 0 })
 	for i, planned := range plays {
 		if r.isStopped() {

@@ -115,7 +115,7 @@ func (s *section) Actions() []runner.Action {
 			return nil
 		},
 	}, {
-		Name: "join", Together: true,
+		Name: "join", Together: true, //nolint:staticcheck // the deprecated flags keep working
 		Do: func(_ context.Context, t *runner.Target) error {
 			s.lab().note(t.Host.Name + " joins")
 			return nil

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/runner"
 )
 
 // validateSingle reports a run of several clusters with an action that is for one at a time.
@@ -13,11 +14,11 @@ func (p *Plan) validateSingle() {
 	if p.options.ListOnly {
 		return
 	}
-	for _, planned := range p.Plays {
-		for _, entry := range planned.Play.Roles {
-			if action, _ := findAction(p.options.Registry, entry); action.Single && len(p.clusters(planned.Hosts)) > 1 {
-				p.options.Problems.Add(config.Pos{File: "--limit"}, "", "%s is for one cluster at a time, so name the one that is meant: %s", p.options.Playbook.Path, p.choices(planned.Hosts))
-			}
+	for entry, hosts := range p.entries() {
+		if len(p.clusters(hosts)) > 1 && p.demands(entry, runner.OneCluster) {
+			p.options.Problems.Add(config.Pos{File: "--limit"}, "",
+				"%s is for one cluster at a time, so name the one that is meant: %s", p.options.Playbook.Path, p.choices(hosts))
+			return
 		}
 	}
 }

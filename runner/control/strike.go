@@ -25,11 +25,9 @@ func (h *holder) takeStrike() (response, error) {
 
 // strikes reports whether an action of the playbook may kill a service of another host.
 func (p *Plan) strikes() bool {
-	for _, planned := range p.Plays {
-		for _, entry := range planned.Play.Roles {
-			if action, _ := findAction(p.options.Registry, entry); action.Strikes && !p.options.Check {
-				return true
-			}
+	for entry := range p.entries() {
+		if p.demands(entry, runner.MayStrike) {
+			return !p.options.Check
 		}
 	}
 	return false

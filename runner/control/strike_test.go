@@ -35,6 +35,7 @@ func (o *observer) Actions() []runner.Action {
 			return nil
 		}}))
 	}
+	//nolint:staticcheck // the deprecated flags keep working
 	return []runner.Action{{Name: "drill", Strikes: true, Do: do}, {Name: "harmless", Do: do}}
 }
 

@@ -6,7 +6,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Request is a frame from the controller. One field is set, besides Body.
+// Request is a frame from the controller. One field is set, besides Body and Journal.
 type Request struct {
 	Setup  *Setup        `json:"setup,omitempty"`
 	Peers  []runner.Peer `json:"peers,omitempty"` // in one or more frames before Setup
@@ -17,6 +17,9 @@ type Request struct {
 	Stop   bool          `json:"stop,omitempty"` // begin no new step
 	Ping   bool          `json:"ping,omitempty"`
 	Tasks  bool          `json:"tasks,omitempty"` // the body has them; Done answers
+
+	Admit   *Intent `json:"admit,omitempty"`   // may the run begin? Done answers
+	Journal bool    `json:"journal,omitempty"` // with Show: tell of an open procedure too
 
 	Answer *Answer `json:"answer,omitempty"` // to Ask
 	Body   []byte  `json:"body,omitempty"`
@@ -67,6 +70,12 @@ type Apply struct {
 	// Failed names the hosts of the cluster that have failed in this run, so that
 	// nobody waits for them.
 	Failed []string `json:"failed,omitempty"`
+}
+
+// Intent is what a run may change in a cluster.
+type Intent struct {
+	Actions []Action `json:"actions"` // one without a name applies its role
+	Hosts   []string `json:"hosts"`
 }
 
 // Action names an action of a role.

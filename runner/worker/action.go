@@ -139,7 +139,7 @@ func (s *session) turn(ctx context.Context, a wire.Action) *runner.Failure {
 		if !action.OneByOne || target.Check {
 			return s.act(ctx, a, action, target)
 		}
-		keeper := s.keeper()
+		keeper, _ := keeperOf[runner.TurnKeeper](s)
 		if keeper == nil {
 			return runner.Refuse("%s %s interrupts a service, so hosts must take turns, and this cluster has no role for that: the role etcd is one", a.Role, a.Name)
 		}
@@ -161,15 +161,6 @@ func (s *session) turn(ctx context.Context, a wire.Action) *runner.Failure {
 	}
 	if s.engine.Ended == ended { // an action without steps is still one line of the output
 		s.unchanged(a, "")
-	}
-	return nil
-}
-
-func (s *session) keeper() runner.TurnKeeper {
-	for _, entry := range s.worker.Registry {
-		if keeper, ok := s.roles[entry.Name].(runner.TurnKeeper); ok {
-			return keeper
-		}
 	}
 	return nil
 }

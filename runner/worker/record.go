@@ -37,7 +37,7 @@ func (s *session) record() {
 	if s.setup == nil || s.setup.Check || s.setup.Shows || s.setup.TasksOnly {
 		return
 	}
-	if s.refused && !s.undone && s.engine.Changed == 0 {
+	if !s.worked || s.refused && !s.undone && s.engine.Changed == 0 {
 		return // what the run before left is still so
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), recordLimit)

@@ -32,6 +32,7 @@ type session struct {
 	began  time.Time
 
 	failed  []string // of the last wire.Apply or wire.Action
+	worked  bool     // the controller has asked for work
 	undone  bool     // work was left undone here
 	refused bool     // work was refused here
 }
@@ -62,8 +63,10 @@ func (s *session) handle(ctx context.Context, r wire.Request) {
 		s.box.send(wire.Reply{Ready: &wire.Ready{Failure: s.engine.Failure(s.prepare(ctx, r.Setup))}})
 	case s.setup == nil:
 		s.box.send(wire.Reply{Done: &wire.Done{Failure: s.engine.Failure(fmt.Errorf("work before the set-up"))}})
+	case r.Admit != nil:
+		s.do(ctx, func() *runner.Failure { return s.engine.Failure(s.admit(ctx, *r.Admit)) })
 	case r.Apply != nil:
-		s.busy(ctx, func() wire.Reply { return wire.Reply{Done: &wire.Done{Failure: s.apply(ctx, *r.Apply)}} })
+		s.do(ctx, func() *runner.Failure { return s.apply(ctx, *r.Apply) })
 	case r.Tasks:
 		s.busy(ctx, func() wire.Reply { return s.runTasks(ctx, r.Body) })
 	case r.Survey != nil:
@@ -72,7 +75,7 @@ func (s *session) handle(ctx context.Context, r wire.Request) {
 			return wire.Reply{Surveyed: &surveyed}
 		})
 	case r.Show != nil:
-		s.busy(ctx, func() wire.Reply { return wire.Reply{Done: &wire.Done{Failure: s.shows(ctx, r.Show)}} })
+		s.do(ctx, func() *runner.Failure { return s.shows(ctx, r) })
 	case r.Turn != nil:
 		if r.Turn.Ends {
 			ctx = context.WithoutCancel(ctx)
@@ -85,9 +88,15 @@ func (s *session) handle(ctx context.Context, r wire.Request) {
 	}
 }
 
+// do is busy for work that Done answers.
+func (s *session) do(ctx context.Context, work func() *runner.Failure) {
+	s.busy(ctx, func() wire.Reply { return wire.Reply{Done: &wire.Done{Failure: work()}} })
+}
+
 // busy does the work of a request and sends the reply.
 func (s *session) busy(ctx context.Context, work func() wire.Reply) {
 	s.box.doing.begin(between)
+	s.worked = true
 	reply := work()
 	s.note(ctx, reply)
 	s.box.doing.rest()
@@ -160,7 +169,7 @@ func (s *session) observer(name string) *runner.Observer {
 	return &runner.Observer{
 		View: s.view(name), Reader: s.engine.Reader(), Facts: s.facts, Given: s.setup.Given, LeftOut: s.setup.LeftOut, Tagged: s.setup.Tagged, Failed: s.failed,
 		WithoutOwner: s.setup.WithoutOwner, Completes: s.setup.Completes, NoRestart: s.setup.NoRestart,
-		Unattended: s.setup.Unattended,
+		Unattended: s.setup.Unattended, Operator: s.setup.User,
 		Installations: func(ctx context.Context) ([]modules.Module, error) {
 			return s.worker.Registry.Installations(ctx, s.roles, s.setup.Applies, s.observer)
 		},

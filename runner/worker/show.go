@@ -9,8 +9,11 @@ import (
 )
 
 // shows tells the status of several roles.
-func (s *session) shows(ctx context.Context, actions []wire.Action) *runner.Failure {
-	for _, a := range actions {
+func (s *session) shows(ctx context.Context, r wire.Request) *runner.Failure {
+	if r.Journal {
+		s.showJournal(ctx)
+	}
+	for _, a := range r.Show {
 		if failure := s.turn(ctx, a); failure != nil {
 			return failure
 		}

@@ -98,28 +98,63 @@ func (c Client) Delete(ctx context.Context, key []byte) error {
 // Create writes a key if it does not exist, and says whether the lease has it
 // now. That is so too when an earlier call wrote it and its answer was lost.
 func (c Client) Create(ctx context.Context, key, value []byte, lease Lease) (bool, error) {
-	in := map[string]any{
-		"compare": []any{map[string]any{"key": key, "target": "CREATE", "create_revision": "0", "result": "EQUAL"}},
-		"success": []any{map[string]any{"request_put": put{key, value, lease}}},
-		"failure": []any{map[string]any{"request_range": query{Key: key}}},
+	now, done, err := c.ifUnchanged(ctx, key, 0, operation{Put: &put{key, value, lease}})
+	return done || lease != 0 && now.Lease == lease, err
+}
+
+// Swap writes a key, or deletes it for nil, if its last change has that revision; 0 is for a key that does not
+// exist. It returns the new revision. A key that is as wanted counts as swapped: an answer may have been lost.
+func (c Client) Swap(ctx context.Context, key []byte, revision int64, value []byte) (int64, bool, error) {
+	change := operation{Put: &put{Key: key, Value: value}}
+	if value == nil {
+		change = operation{Delete: &query{Key: key}}
 	}
+	now, done, err := c.ifUnchanged(ctx, key, revision, change)
+	if err != nil {
+		return 0, false, err
+	}
+	return now.Revision, done || bytes.Equal(now.Value, value), nil
+}
+
+// operation is a part of a transaction. One field is set.
+type operation struct {
+	Put    *put   `json:"request_put,omitempty"`
+	Delete *query `json:"request_delete_range,omitempty"`
+	Range  *query `json:"request_range,omitempty"`
+}
+
+// ifUnchanged makes a change if the key has a revision, and returns the new one. Otherwise it returns the key.
+func (c Client) ifUnchanged(ctx context.Context, key []byte, revision int64, change operation) (KeyValue, bool, error) {
+	type compare struct {
+		Key      []byte `json:"key"`
+		Target   string `json:"target"`
+		Result   string `json:"result"`
+		Revision int64  `json:"mod_revision,string"`
+	}
+	in := struct {
+		Compare []compare   `json:"compare"`
+		Success []operation `json:"success"`
+		Failure []operation `json:"failure"`
+	}{[]compare{{key, "MOD", "EQUAL", revision}}, []operation{change}, []operation{{Range: &query{Key: key}}}}
 	var answer struct {
+		Header    header
 		Succeeded bool
 		Responses []struct {
 			Range found `json:"response_range"`
 		}
 	}
-	if err := c.call(ctx, "/v3/kv/txn", in, &answer); err != nil || answer.Succeeded {
-		return answer.Succeeded, err
+	if err := c.call(ctx, "/v3/kv/txn", in, &answer); err != nil {
+		return KeyValue{}, false, err
+	}
+	if answer.Succeeded {
+		return KeyValue{Revision: answer.Header.Revision}, true, nil
 	}
 	for _, response := range answer.Responses {
-		for _, kv := range response.Range.KVs {
-			if lease != 0 && kv.Lease == lease {
-				return true, nil
-			}
+		if kvs := response.Range.KVs; len(kvs) > 0 {
+			return kvs[0], false, nil
 		}
 	}
-	return false, nil
+	return KeyValue{}, false, nil
 }
 
 // Lease is the ID of a lease. Its keys vanish when it is not kept alive.

@@ -7,15 +7,17 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/etcd/journal"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Plan is a restore that has begun.
+// Plan is a restore that has begun: the data of its journal.
 type Plan struct {
 	Host   string    `json:"host"`   // which restores; the others copy its data
 	Target string    `json:"target"` // as the operator named it
@@ -33,6 +35,8 @@ type Plan struct {
 	Replaced bool `json:"replaced,omitempty"`
 	// Followed is set when all members have the restored data. Only a backup of it is missing then.
 	Followed bool `json:"followed,omitempty"`
+
+	journal *runner.Journal // as this host has last read or written it
 }
 
 // Former names the folder to which the data in a folder is moved.
@@ -60,32 +64,62 @@ func (p Plan) Keeper(v *runner.View) string {
 	return members[0].Name
 }
 
-func key(v *runner.View) []byte { return []byte("/pgrun/" + v.Cluster + "/restore") }
-
 // Read returns the plan in etcd, nil for none. The restore may lack only its backup (Followed).
 func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
-	return parse(api.Of(v, send).Get(ctx, key(v)))
+	return planOf(journal.Read(ctx, api.Of(v, send), v))
 }
 
-func parse(kv api.KeyValue, there bool, err error) (*Plan, error) {
-	if err != nil || !there {
+func planOf(j *runner.Journal, err error) (*Plan, error) {
+	if err != nil {
 		return nil, err
 	}
-	var p Plan
-	if err := json.Unmarshal(kv.Value, &p); err != nil {
-		return nil, fmt.Errorf("the plan of a restore in etcd (%s): %w", kv.Key, err)
+	if j == nil || j.Procedure != name {
+		return nil, nil
 	}
-	return &p, nil
+	p := &Plan{journal: j}
+	if err := json.Unmarshal(j.Data, p); err != nil {
+		return nil, fmt.Errorf("the plan of a restore in etcd: %w", err)
+	}
+	return p, nil
 }
 
-// Write keeps the plan.
-func (p Plan) Write(ctx context.Context, h modules.Host, v *runner.View) error {
-	text, err := json.Marshal(p)
+// Begin opens the journal with the plan. It takes the place of a restore that lacks only its backup.
+func (p *Plan) Begin(ctx context.Context, h modules.Host, o *runner.Observer) error {
+	former, err := Read(ctx, h.Send, o.View)
 	if err != nil {
 		return err
 	}
-	_, err = api.Of(v, h.Send).Put(ctx, key(v), text, 0)
-	return err
+	p.journal = &runner.Journal{Procedure: name, Owner: o.Operator, Given: maps.Clone(o.Given)}
+	delete(p.journal.Given, runner.Consent().Name) // the operator gives that anew
+	if former != nil && (former.Followed || former.Began.Equal(p.Began)) {
+		p.journal.Revision = former.journal.Revision
+	}
+	return p.Write(ctx, h, o.View)
+}
+
+// Write keeps the plan. It refuses if another run has changed the journal since the plan was read.
+func (p Plan) Write(ctx context.Context, h modules.Host, v *runner.View) (err error) {
+	if p.journal == nil {
+		return p.Begin(ctx, h, &runner.Observer{View: v})
+	}
+	if p.journal.Data, err = json.Marshal(p); err != nil {
+		return err
+	}
+	p.journal.Step, p.journal.What = p.step(), "the cluster is being restored ("+p.Target+")"
+	return journal.Write(ctx, h, v, p.journal)
+}
+
+// step is the last one that has taken effect. An undo can go back behind it.
+func (p Plan) step() string {
+	switch {
+	case p.Followed:
+		return followed
+	case p.Replaced:
+		return replaced
+	case p.Halted || p.Last != "":
+		return halted
+	}
+	return prepared
 }
 
 // Done forgets the plan.
@@ -93,41 +127,9 @@ func Done(ctx context.Context, h modules.Host, v *runner.View) error {
 	if err := forgetEnds(ctx, h, v); err != nil {
 		return err
 	}
-	return api.Of(v, h.Send).Delete(ctx, key(v))
-}
-
-// Refuse refuses a run while a restore has not ended.
-func Refuse(ctx context.Context, send api.Sender, v *runner.View) error {
-	plan, err := Read(ctx, send, v)
-	if err != nil || plan == nil {
+	p, err := Read(ctx, h.Send, v)
+	if p == nil {
 		return err
 	}
-	return plan.refuse(v)
-}
-
-// Look is like Refuse, for runs that change nothing. It also works while etcd has no quorum, and
-// does not wait long if etcd does not answer.
-func Look(ctx context.Context, send api.Sender, v *runner.View) error {
-	client := api.Of(v, send)
-	client.Deadline = api.ShortDeadline
-	plan, err := parse(client.Glance(ctx, key(v)))
-	if err != nil || plan == nil {
-		return err
-	}
-	return plan.refuse(v)
-}
-
-func (p Plan) refuse(v *runner.View) error {
-	if p.Followed {
-		return nil
-	}
-	if p.Orphaned(v) {
-		return runner.Refuse("the cluster is being restored (%s), and %s, which did that, is no longer in the inventory: if a member leads with the restored data, run restore.yml again with the same variables; "+
-			"otherwise go back to the former data: `pgrun restore-undo.yml`", p.Target, p.Host)
-	}
-	back := "; or go back to the former data: `pgrun restore-undo.yml`"
-	if p.Replaced {
-		back = ""
-	}
-	return runner.Refuse("the cluster is being restored (%s), and that has not ended: run restore.yml again with the same variables, which goes on with it%s", p.Target, back)
+	return journal.Close(ctx, h, v, p.journal)
 }

@@ -71,7 +71,7 @@ func (j *job) begin() modules.Module {
 		plan := restoring.Plan{Host: j.Host.Name, Target: j.target.text, Began: time.Now(), To: j.target.surely(j.from), Led: Leader(ctx, r, j.View) == j.Host.Name}
 		return &modules.Change{Summary: "restore to " + plan.Target + ": " + j.lost(plan.Began), Apply: func(ctx context.Context, h modules.Host) error {
 			j.plan = &plan
-			return plan.Write(ctx, h, j.View)
+			return plan.Begin(ctx, h, j.Observer)
 		}}, nil
 	}}
 }

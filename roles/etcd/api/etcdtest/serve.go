@@ -25,9 +25,10 @@ type request struct {
 	Value    []byte    `json:"value"`
 	Lease    api.Lease `json:"lease,string"`
 	// Serializable is set for a question that one member answers alone.
-	Serializable bool `json:"serializable"`
+	Serializable bool           `json:"serializable"`
+	Compare      []api.KeyValue `json:"compare"`
 	Success      []struct {
-		Put api.KeyValue `json:"request_put"`
+		Put *api.KeyValue `json:"request_put"` // nil: the key is deleted
 	} `json:"success"`
 }
 
@@ -121,7 +122,7 @@ func (c *Cluster) call(m *Member, path string, in request) (map[string]any, erro
 		delete(c.keys, string(in.Key))
 		return nil, nil
 	case "/v3/kv/txn":
-		return c.create(in.Success[0].Put), nil
+		return c.swap(in.Compare[0], in.Success[0].Put), nil
 	case "/v3/lease/grant":
 		return map[string]any{"ID": text(uint64(c.grant(time.Duration(in.TTL) * time.Second))), "TTL": strconv.FormatInt(in.TTL, 10)}, nil
 	case "/v3/lease/keepalive":
@@ -134,11 +135,15 @@ func (c *Cluster) call(m *Member, path string, in request) (map[string]any, erro
 	return c.member(m, path, in)
 }
 
-func (c *Cluster) create(kv api.KeyValue) map[string]any {
-	if there := c.between(kv.Key, nil); len(there) > 0 {
+func (c *Cluster) swap(known api.KeyValue, kv *api.KeyValue) map[string]any {
+	switch there := c.between(known.Key, nil); {
+	case c.keys[string(known.Key)].Revision != known.Revision:
 		return map[string]any{"responses": []any{map[string]any{"response_range": map[string]any{"kvs": there}}}}
+	case kv == nil:
+		delete(c.keys, string(known.Key))
+	default:
+		c.put(*kv)
 	}
-	c.put(kv)
 	return map[string]any{"succeeded": true}
 }
 

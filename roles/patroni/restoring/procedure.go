@@ -1,0 +1,83 @@
+package restoring
+
+import (
+	"context"
+
+	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/etcd/journal"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// The procedure, the role that has its actions, and the steps that write its journal.
+const (
+	name, role                           = "restore", "pgbackrest"
+	prepared, halted, replaced, followed = "prepare", "halt", "restore", "finish"
+)
+
+// Procedure is a restore. The actions that end its playbook are those of site.yml, and so no steps.
+func Procedure() runner.Procedure {
+	return runner.Procedure{
+		Name: name, Playbook: "restore.yml", UndoPlaybook: "restore-undo.yml",
+		Scope: runner.OneCluster | runner.AllHosts, Occupies: "postgres", Stuck: orphaned,
+		Steps: []runner.Step{
+			{Role: role, Action: "archive-stopped"}, {Role: role, Action: "restorable"},
+			{Role: role, Action: prepared}, {Role: role, Action: halted},
+			{Role: role, Action: replaced, NoReturn: true}, {Role: role, Action: "follow"},
+			{Role: role, Action: followed, Whole: true},
+		},
+		Undo: []runner.Step{
+			{Role: role, Action: "undo"}, {Role: role, Action: "lead-again"},
+			{Role: role, Action: "rejoin"}, {Role: role, Action: "forget-restore"},
+		},
+		Allows: []runner.Step{
+			// Another member has taken over, Patroni is paused, or a member cannot follow.
+			{Role: "pgbouncer", Action: runner.ActionRelease}, {Role: "patroni", Action: "switchover"},
+			{Role: "patroni", Action: "resume"}, {Role: "patroni", Action: "reinit"},
+			// The archive has a gap, or the operator looks for a better target.
+			{Role: role, Action: "backup"}, {Role: role, Action: "try"},
+			{Role: role, Action: "copyable"}, {Role: role, Action: "copy"},
+			// A member of etcd is lost: remove-node.yml -t etcd.
+			{Role: "etcd", Action: "removable"}, {Role: "etcd", Action: "remove"}, {Role: "etcd", Action: "leave"},
+		},
+	}
+}
+
+// orphaned advises on a restore whose host is gone: then there is a way back even after the data was replaced.
+func orphaned(v *runner.View, j runner.Journal) *runner.Refusal {
+	p, _ := planOf(&j, nil) // the steps report data that cannot be read
+	if p == nil || !p.Orphaned(v) {
+		return nil
+	}
+	return runner.Refusing("%s, and %s, which did that, is no longer in the inventory", j.What, p.Host).
+		Next("if a member leads with the restored data, run restore.yml again with the same variables").
+		Next("or go back to the former data: `pgrun restore-undo.yml`")
+}
+
+// Refuse refuses a run while a restore has not ended.
+func Refuse(ctx context.Context, send api.Sender, v *runner.View) error {
+	j, err := journal.Read(ctx, api.Of(v, send), v)
+	if err != nil {
+		return err
+	}
+	return refuse(v, j)
+}
+
+// Look is like Refuse, for runs that change nothing. It also works while etcd has no quorum, and
+// does not wait long if etcd does not answer.
+func Look(ctx context.Context, send api.Sender, v *runner.View) error {
+	j, err := journal.Glance(ctx, api.Of(v, send), v)
+	if err != nil {
+		return err
+	}
+	return refuse(v, j)
+}
+
+func refuse(v *runner.View, j *runner.Journal) error {
+	if j == nil || j.Procedure != name {
+		return nil
+	}
+	if refusal := Procedure().Refusal(v, *j); refusal != nil {
+		return refusal
+	}
+	return nil
+}

@@ -1,0 +1,81 @@
+package control
+
+import (
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/pgrun/pgrun/playbooks"
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/wire"
+)
+
+// entries returns the roles and actions of the plays, each with the hosts of its play.
+func (p *Plan) entries() iter.Seq2[playbooks.RoleEntry, []string] {
+	return func(yield func(playbooks.RoleEntry, []string) bool) {
+		for _, planned := range p.Plays {
+			for _, entry := range planned.Play.Roles {
+				if !yield(entry, planned.Hosts) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// demands reports whether an action has a scope.
+func (p *Plan) demands(entry playbooks.RoleEntry, scope runner.Scope) bool {
+	action, known := findAction(p.options.Registry, entry)
+	return known && p.options.Registry.Scope(entry.Role, action)&scope != 0
+}
+
+// intent returns what the run may change in a cluster. Tasks do not count.
+func (p *Plan) intent(cluster string) (run wire.Intent) {
+	for entry, hosts := range p.entries() {
+		hosts = slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return p.Cluster(host) != cluster })
+		if action, _ := findAction(p.options.Registry, entry); len(hosts) > 0 && action.Show == nil {
+			run.Actions = append(run.Actions, wire.Action{Role: entry.Role, Name: entry.Action})
+			run.Hosts = append(run.Hosts, hosts...)
+		}
+	}
+	slices.Sort(run.Hosts)
+	run.Hosts = slices.Compact(run.Hosts)
+	return run
+}
+
+// journalReaders returns one host of each cluster that is to read its journal: if possible one that has a
+// part of the store, since that answers soonest. A guest has no way of its own to the store.
+func (r *run) journalReaders() []*link {
+	registry := r.options.Registry
+	i := slices.IndexFunc(registry, func(entry runner.Entry) bool {
+		_, keeps := entry.New().(runner.JournalKeeper)
+		return keeps
+	})
+	if i < 0 {
+		return nil
+	}
+	var readers []*link
+	for _, hosts := range r.byCluster(r.plan.Hosts) {
+		links := slices.DeleteFunc(r.present(hosts), func(l *link) bool {
+			return r.plan.setups[l.host].TasksOnly || r.plan.isInvited(l.host) || r.plan.fleet.byName[l.host].peer.Guest()
+		})
+		near := slices.IndexFunc(links, func(l *link) bool { return registry[i].On(r.plan.fleet.byName[l.host].peer) })
+		if len(links) > 0 {
+			readers = append(readers, links[max(near, 0)])
+		}
+	}
+	return readers
+}
+
+// guardProcedures ends the run before its first play if a procedure that is open does not admit it.
+func (r *run) guardProcedures(ctx context.Context) {
+	r.each(r.journalReaders(), func(l *link) {
+		intent := r.plan.intent(r.plan.Cluster(l.host))
+		if len(intent.Actions) == 0 || r.isStopped() {
+			return
+		}
+		if _, err := r.work(ctx, l, playbooks.Play{}, wire.Request{Admit: &intent}); err != nil {
+			r.stop()
+		}
+	})
+}
