@@ -13,10 +13,11 @@ import (
 
 // killer kills controllers, each at a moment at which it killed none before. Workers end the step that goes on.
 type killer struct {
-	hit  map[string]bool
-	only string      // a part of the moments' names; "" is all
-	most int         // runs that are killed in a row
-	seen func(event) // gets every event
+	hit   map[string]bool
+	only  string           // a part of the moments' names; "" is all
+	most  int              // runs that are killed in a row
+	seen  func(event)      // gets every event
+	after func(*testing.T) // is called between a kill and the run that goes on
 }
 
 // run runs pgrun to its end, or kills it. It returns where; "" is nowhere.
@@ -110,5 +111,8 @@ func (k *killer) goesOn(t *testing.T, c *cluster, args ...string) result {
 		}
 		t.Logf("killed after %3.0f s: %s", r.took.Seconds(), at)
 		c.unlocked(t)
+		if k.after != nil {
+			k.after(t)
+		}
 	}
 }

@@ -3,7 +3,10 @@
 package integration
 
 import (
+	"encoding/json"
 	"fmt"
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,9 +28,89 @@ func TestRestoreKilledAtEveryStep(t *testing.T) {
 func TestUndoKilledAtEveryStep(t *testing.T) {
 	t.Parallel()
 	c := withBackups(t, "undo-steps")
-	if t.Run("given up", c.killedUndos) && t.Run("given up, and not", c.killedUndoRestored) {
+	if t.Run("given up", c.killedUndos) && t.Run("given up, and not", c.killedUndoRestored) &&
+		t.Run("left by a former release", c.formerRestores) {
 		c.site(t).unchanged(t, len(c.Hosts))
 	}
+}
+
+// procedure is what the tests need to know of one.
+type procedure struct {
+	name, playbook string
+	whole          string // the step from which other runs go on
+}
+
+func restoreProcedure() procedure { return procedure{"restore", "restore.yml", "finish"} }
+
+// killerOf returns a killer for the runs of a procedure, which spares them at some moments. After a kill it checks
+// that other runs are refused, once for each step at which the journal is found.
+func (c *cluster) killerOf(p procedure, spares ...string) *killer {
+	k := &killer{hit: map[string]bool{}, most: 10} // a client writes for a quarter of an hour at most
+	for _, moment := range spares {
+		k.hit[moment] = true
+	}
+	checked := map[string]bool{"": true, p.whole: true}
+	k.after = func(t *testing.T) {
+		var stored struct{ Journal struct{ Step string } }
+		if text := c.journal(t, "get", "--print-value-only"); strings.TrimSpace(text) != "" {
+			must(t, json.Unmarshal([]byte(text), &stored))
+		}
+		if step := stored.Journal.Step; !checked[step] {
+			checked[step] = true
+			c.refusesOthers(t, p)
+		}
+	}
+	return k
+}
+
+// journal runs etcdctl with the key of the journal.
+func (c *cluster) journal(t *testing.T, verb string, args ...string) string {
+	t.Helper()
+	return on(t, c.Host("vote1"), append([]string{
+		"etcdctl", "--endpoints=https://127.0.0.1:2379", "--cacert=/etc/ssl/pgrun/ca.crt",
+		"--cert=/etc/ssl/pgrun/pgrun.crt", "--key=/etc/ssl/pgrun/pgrun.key", verb, "/pgrun/minimum/restore",
+	}, args...)...)
+}
+
+// refusesOthers holds when the runs that would disturb an open procedure are refused, and the status shows it.
+func (c *cluster) refusesOthers(t *testing.T, p procedure) {
+	t.Helper()
+	for _, args := range [][]string{
+		{"rolling-upgrade.yml"}, {"remove-node.yml", "-e", "host=db2"},
+		{"rotate-ca.yml", "-i", filepath.Join(c.Dir, "next.yml")}, {"site.yml", "--check", "-l", "db2"},
+	} {
+		args = append([]string{args[0], "-i", c.Inventory()}, args[1:]...)
+		pgrun(t, args...).want(t, gateRefused).says(t, "run "+p.playbook+" again")
+	}
+	pgrun(t, "status", "-i", c.Inventory()).says(t, p.name+" is open at its step")
+}
+
+// formerRestores gives up one restore and continues another, of which etcd has only what a former release wrote.
+func (c *cluster) formerRestores(t *testing.T) {
+	left := func(table string) *restore {
+		r := c.beginsRestore(t, table, toTime)
+		k := &killer{hit: map[string]bool{}, only: "members stop ends"}
+		if _, killed := k.run(t, true, r.args...); killed == "" {
+			t.Fatal("the restore has ended")
+		}
+		c.unlocked(t)
+		var stored map[string]json.RawMessage
+		must(t, json.Unmarshal([]byte(c.journal(t, "get", "--print-value-only")), &stored))
+		delete(stored, "journal")
+		plan, err := json.Marshal(stored)
+		must(t, err)
+		c.journal(t, "put", string(plan))
+		c.refusesOthers(t, restoreProcedure())
+		return r
+	}
+	r := left("former_undone")
+	pgrun(t, "restore-undo.yml", "-i", c.Inventory()).want(t, 0)
+	r.flows(t, time.Minute)
+	r.end(t, "restore given up", 10*time.Minute)
+	c.well(t)
+
+	r = left("former_continued")
+	r.restored(t, (&killer{seen: r.saw}).goesOn(t, c, r.args...))
 }
 
 // withBackups builds the example bare-minimum, with backups on the host that only votes.
@@ -38,13 +121,15 @@ func withBackups(t *testing.T, name string) *cluster {
 	must(t, c.Describe(t.Context(), binary(t), text))
 	write(t, c.Dir+"/group_vars/etcd.yml", "pgbackrest: {cipher_pass: a password of many characters}\n")
 	c.site(t).want(t, 0)
+	pgrun(t, "init", "--next", c.Dir+"/starter.yml").want(t, 0) // for a rotate-ca.yml that gets as far as the hosts
+	write(t, c.Dir+"/next.yml",
+		"all: {vars: {pki: {next_certificate: !file next.crt, next_key: !file secrets/next.key}}}\n")
 	return c
 }
 
 func (c *cluster) killedRestores(t *testing.T) {
 	// In the end the plan is gone: then the same command is another restore.
-	over := map[string]bool{"it is over: plan in etcd ends": true, "it is over ends": true}
-	k := &killer{hit: over, most: 10} // a client writes for a quarter of an hour at most
+	k := c.killerOf(restoreProcedure(), "it is over: plan in etcd ends", "it is over ends")
 	for _, x := range []struct {
 		table  string
 		target func(*testing.T, *cluster) []string
@@ -63,7 +148,7 @@ func (c *cluster) killedRestores(t *testing.T) {
 
 // killedUndos gives restores up that were killed at different moments, and kills the runs that do so.
 func (c *cluster) killedUndos(t *testing.T) {
-	undo := &killer{hit: map[string]bool{}, most: 10}
+	undo := c.killerOf(restoreProcedure())
 	for i, at := range []string{"copy of the backup", "members stop ends", "the restored data leads begins", "end of the recovery ends"} {
 		if !t.Run(at, func(t *testing.T) {
 			r := c.beginsRestore(t, fmt.Sprintf("undone_%d", i+1), toTime)
