@@ -13,9 +13,9 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestRestoreKilledAtEveryStep kills the controller at each step of a restore, and the run that goes on with it at the next. In the
-// end the cluster has the data of the target, or all that it had, and never anything between. Each round restores to another kind
-// of target.
+// TestRestoreKilledAtEveryStep kills the controller at each step of a restore, and the run that goes on with it at the
+// next. In the end the cluster has the data of the target, or all that it had, and never anything between. Each round
+// restores to another kind of target.
 func TestRestoreKilledAtEveryStep(t *testing.T) {
 	t.Parallel()
 	c := withBackups(t, "restore-steps")
@@ -134,7 +134,8 @@ func (c *cluster) killedRestores(t *testing.T) {
 		table  string
 		target func(*testing.T, *cluster) []string
 	}{
-		{"to_time", toTime}, {"to_xid", toTransaction}, {"to_lsn", toPosition}, {"to_name", toPoint}, {"to_set", toBackup}, {"to_time_again", toTime},
+		{"to_time", toTime}, {"to_xid", toTransaction}, {"to_lsn", toPosition},
+		{"to_name", toPoint}, {"to_set", toBackup}, {"to_time_again", toTime},
 	} {
 		if !t.Run(x.table, func(t *testing.T) {
 			r := c.beginsRestore(t, x.table, x.target)
@@ -149,7 +150,9 @@ func (c *cluster) killedRestores(t *testing.T) {
 // killedUndos gives restores up that were killed at different moments, and kills the runs that do so.
 func (c *cluster) killedUndos(t *testing.T) {
 	undo := c.killerOf(restoreProcedure())
-	for i, at := range []string{"copy of the backup", "members stop ends", "the restored data leads begins", "end of the recovery ends"} {
+	for i, at := range []string{
+		"copy of the backup", "members stop ends", "the restored data leads begins", "end of the recovery ends",
+	} {
 		if !t.Run(at, func(t *testing.T) {
 			r := c.beginsRestore(t, fmt.Sprintf("undone_%d", i+1), toTime)
 			k := &killer{hit: map[string]bool{}, only: at, seen: r.saw}
@@ -178,7 +181,10 @@ func (c *cluster) killedUndoRestored(t *testing.T) {
 	for _, x := range []struct {
 		at   string
 		args []string
-	}{{"the restored data leads begins", r.args}, {"the first member starts ends", []string{"restore-undo.yml", "-i", c.Inventory()}}} {
+	}{
+		{"the restored data leads begins", r.args},
+		{"the first member starts ends", []string{"restore-undo.yml", "-i", c.Inventory()}},
+	} {
 		k := &killer{hit: map[string]bool{}, only: x.at}
 		if _, killed := k.run(t, true, x.args...); killed == "" {
 			t.Fatalf("not killed: %s", x.at)

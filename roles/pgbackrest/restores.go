@@ -29,7 +29,8 @@ func (r *Role) restores() []runner.Action {
 		{Name: "restore", Wanted: member, Unanimous: true, Do: restore.Replace},
 		{Name: "follow", Wanted: member, Unanimous: true, Do: restore.Follow},
 		{Name: "finish", Wanted: member, Unanimous: true, Do: restore.Finish},
-		{Name: "complete", Wanted: member, Proof: true, Do: restore.Complete}, // not after a failure, so that the same command can continue
+		// Not after a failure, so that the same command can continue.
+		{Name: "complete", Wanted: member, Proof: true, Do: restore.Complete},
 		{Name: "undo", Wanted: member, Unanimous: true, Takes: restore.UndoVariables(), Do: restore.Undo},
 		{Name: "lead-again", Wanted: member, Unanimous: true, Do: restore.LeadAgain},
 		{Name: "rejoin", Wanted: member, Unanimous: true, Do: restore.Rejoin},
