@@ -12,7 +12,8 @@ import (
 // begins returns the backup from which the data is made.
 func (t target) begins(has repo.Stanza) (repo.Backup, error) {
 	if len(has.Backups) == 0 {
-		return repo.Backup{}, runner.Refuse("there is no backup to restore; if there should be one, see whether the disk of the repository is mounted")
+		return repo.Backup{}, runner.Refusing("there is no backup to restore").
+			Next("if there should be one, see whether the disk of the repository is mounted")
 	}
 	if t.at.After(time.Now()) {
 		return repo.Backup{}, runner.Refuse("%s is in the future", t.text)
@@ -25,7 +26,8 @@ func (t target) begins(has repo.Stanza) (repo.Backup, error) {
 			return b, nil
 		}
 	}
-	return repo.Backup{}, runner.Refuse("the oldest backup ended at %s, and none leads to %s: no data of that moment is left", has.Backups[0].End().UTC().Format(time.RFC3339), t.text)
+	return repo.Backup{}, runner.Refusing("the oldest backup ended at %s, and none leads to %s",
+		has.Backups[0].End().UTC().Format(time.RFC3339), t.text).Because("no data of that moment is left")
 }
 
 // named returns the backup that the operator has chosen.
@@ -35,10 +37,12 @@ func (t target) named(has repo.Stanza) (repo.Backup, error) {
 		return repo.Backup{}, runner.Refuse("there is no backup %s: %s", t.set, repo.Lists)
 	}
 	if t.kind != "immediate" && !t.leads(has.Backups[i]) {
-		return repo.Backup{}, runner.Refuse("the cluster was restored since the backup %s to a moment before it, so that it does not lead to %s: leave set out, or write it without another target", t.set, t.text)
+		return repo.Backup{}, runner.Refusing("the cluster was restored since the backup %s to a moment before it, so "+
+			"that it does not lead to %s", t.set, t.text).Next("leave set out, or write it without another target")
 	}
 	if !t.follows(has.Backups[i]) {
-		return repo.Backup{}, runner.Refuse("the backup %s ended after that moment: name an older one, or leave set out", t.set)
+		return repo.Backup{}, runner.Refusing("the backup %s ended after that moment", t.set).
+			Next("name an older one, or leave set out")
 	}
 	return has.Backups[i], nil
 }

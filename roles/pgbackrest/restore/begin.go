@@ -59,7 +59,8 @@ func load(ctx context.Context, t *runner.Target) (*job, error) {
 	case j.plan.Followed: // an earlier one, which lacks only its backup
 		j.plan = nil
 	default:
-		return nil, runner.Refuse("a restore to another target has not ended: run restore.yml for %s first, or go back with restore-undo.yml", j.plan.Target)
+		return nil, runner.Refusing("a restore to another target has not ended").
+			Next("run restore.yml for %s first, or go back with restore-undo.yml", j.plan.Target)
 	}
 	return j, nil
 }
@@ -80,7 +81,9 @@ func Restorable(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if missing := t.Unreached(t.Group("postgres")); len(missing) > 0 {
-		return runner.Refuse("%s cannot be reached: with its old data it could lead again later. Bring it back, or switch it off and take it out of the inventory; then run this again", strings.Join(missing, ", "))
+		return runner.Refusing("%s cannot be reached", strings.Join(missing, ", ")).
+			Because("with its old data it could lead again later").
+			Next("bring it back, or switch it off and take it out of the inventory").Next("then run this again")
 	}
 	if err := j.refuseOrphaned(ctx); err != nil || j.plan != nil && j.plan.Replaced {
 		return err
@@ -177,7 +180,7 @@ func (j *job) host(ctx context.Context) (string, error) {
 	for _, p := range members {
 		switch delayed := rest.Delay(p) > 0; {
 		case delayed && p.Name == name:
-			return "", runner.Refuse("%s is a delayed replica, which never leads: name another host", name)
+			return "", runner.Refusing("%s is a delayed replica, which never leads", name).Next("name another host")
 		case !delayed && (name == "" || p.Name == name):
 			return p.Name, nil
 		}

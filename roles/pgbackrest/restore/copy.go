@@ -66,7 +66,8 @@ func (j *job) refuseUnknown(ctx context.Context) error {
 	if j.target.timeline != "" {
 		way = " -e timeline=" + j.target.timeline + way
 	}
-	return runner.Refuse("the cluster was restored to an earlier moment since then, and the backup host does not know the way to %s: run this again with%s added", j.target.text, way)
+	return runner.Refusing("the cluster was restored to an earlier moment since then, and the backup host does not "+
+		"know the way to %s", j.target.text).Next("run this again with%s added", way)
 }
 
 // CopyOf chooses the backup that leads to the target.
@@ -97,5 +98,6 @@ func (c Copy) RefuseFull(ctx context.Context, r modules.Reader, folder string) e
 	if err != nil || free >= need {
 		return err
 	}
-	return runner.Refuse("the copy and the next backup need %s, and %s are free in %s: make room, or attach a bigger disk", repo.Size(need), repo.Size(free), folder)
+	return runner.Refusing("the copy and the next backup need %s, and %s are free in %s",
+		repo.Size(need), repo.Size(free), folder).Next("make room, or attach a bigger disk")
 }

@@ -103,7 +103,10 @@ func (j *job) elect(ctx context.Context) error {
 	}
 	switch {
 	case len(away) > 0:
-		return runner.Refuse("no member can take over: %s may have what was written last, and cannot be reached. Bring it back, or, if it is lost for good, take it out of the inventory; then run restore-undo.yml again", strings.Join(away, ", "))
+		return runner.Refusing("no member can take over").
+			Because("%s may have what was written last, and cannot be reached", strings.Join(away, ", ")).
+			Next("bring it back, or, if it is lost for good, take it out of the inventory").
+			Next("then run restore-undo.yml again")
 	case !j.plan.Orphaned(j.View):
 		j.Warn("all members run, and none leads: see `pgrun status`")
 		return nil

@@ -53,14 +53,18 @@ func (t target) refuseGap(ctx context.Context, r modules.Reader, c repo.Client, 
 	}
 	if t.kind == "time" {
 		if until.IsZero() {
-			return runner.Refuse("the archive lacks the segment %s, the first that the backup %s needs. "+
-				"Begin with another backup: add -e set=LABEL (%s)", gap, from.Label, repo.Lists)
+			return runner.Refusing("the archive lacks the segment %s, the first that the backup %s needs", gap, from.Label).
+				Next("begin with another backup: add -e set=LABEL (%s)", repo.Lists)
 		}
-		return runner.Refuse("the archive lacks the segment %s, so the backup %s can be brought only to a moment before %s. Name an earlier moment, or one after the end of a later backup",
-			gap, from.Label, until.UTC().Format(time.RFC3339))
+		return runner.Refusing("the archive lacks the segment %s, so the backup %s can be brought only to a moment "+
+			"before %s", gap, from.Label, until.UTC().Format(time.RFC3339)).
+			Next("name an earlier moment, or one after the end of a later backup")
 	}
-	return runner.Refuse("the archive lacks the segment %s, but has later ones: the restored data would end there, and everything since would be lost. If the cluster works, run backup.yml and then this again. "+
-		"If a member is down, it may have that WAL: start it, and it archives that. To go only as far as the WAL has no gap, write -e latest=incomplete in place of latest=true", gap)
+	return runner.Refusing("the archive lacks the segment %s, but has later ones", gap).
+		Because("the restored data would end there, and everything since would be lost").
+		Next("if the cluster works, run backup.yml and then this again").
+		Next("if a member is down, it may have that WAL: start it, and it archives that").
+		Next("to go only as far as the WAL has no gap, write -e latest=incomplete in place of latest=true")
 }
 
 // gap returns the first missing segment if the target is behind it, and when the one before that was archived.

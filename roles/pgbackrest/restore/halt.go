@@ -52,10 +52,14 @@ func refuseOtherLeader(ctx context.Context, o *runner.Observer, plan *restoring.
 	case leader == plan.Host, leader == "" && (!plan.Led || plan.Halted):
 		return nil
 	case leader == "":
-		return runner.Refuse("%s, which restores, does not lead any more, and no other member has taken over yet. Look at `pgrun status` in a minute. If a member leads then, run restore.yml again. If none does, run restore-undo.yml, which starts all members", plan.Host)
+		return runner.Refusing("%s, which restores, does not lead any more, and no other member has taken over yet",
+			plan.Host).Next("look at `pgrun status` in a minute").Next("if a member leads then, run restore.yml again").
+			Next("if none does, run restore-undo.yml, which starts all members")
 	}
-	return runner.Refuse("%s has taken over since the restore began. To go on with the copy on %s, run `pgrun switchover.yml -e to=%[2]s` and then restore.yml again. "+
-		"If %[2]s cannot lead any more, run restore-undo.yml and then restore.yml again, which copies the backup to %[1]s", leader, plan.Host)
+	return runner.Refusing("%s has taken over since the restore began", leader).
+		Next("to go on with the copy on %s, run `pgrun switchover.yml -e to=%[1]s` and then restore.yml again", plan.Host).
+		Next("or, if %s cannot lead any more, run restore-undo.yml and then restore.yml again, "+
+			"which copies the backup to %s", plan.Host, leader)
 }
 
 // HaltRank puts the member that restores last, which leads if any does: so no replica takes

@@ -33,7 +33,8 @@ func refusePaused(ctx context.Context, o *runner.Observer) error {
 		return err
 	}
 	if _, paused := resumed(kv.Value); paused {
-		return runner.Refuse("Patroni is paused, and would leave PostgreSQL running when it stops: find out who did it and why, run resume.yml, and then this again")
+		return runner.Refusing("Patroni is paused, and would leave PostgreSQL running when it stops").
+			Next("find out who did it and why, run resume.yml, and then this again")
 	}
 	return nil
 }

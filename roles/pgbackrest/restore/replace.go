@@ -68,7 +68,8 @@ func (j *job) refuseMissing(ctx context.Context, r modules.Reader) error {
 	if err != nil || former != nil {
 		return err
 	}
-	return runner.Refuse("the restored data is no longer in %s: run restore-undo.yml, and then this again", j.restored())
+	return runner.Refusing("the restored data is no longer in %s", j.restored()).
+		Next("run restore-undo.yml, and then this again")
 }
 
 // private is who may read the data.

@@ -23,7 +23,8 @@ func (j *job) refuseMount(ctx context.Context) error {
 	if err != nil || disk == "" {
 		return err
 	}
-	return runner.Refuse("a disk is mounted at %s itself, so that the data cannot be moved aside: mount it at a folder above, or use `pgbackrest restore` by hand", j.server.Data)
+	return runner.Refusing("a disk is mounted at %s itself, so that the data cannot be moved aside", j.server.Data).
+		Next("mount it at a folder above, or use `pgbackrest restore` by hand")
 }
 
 // refuseOutside refuses folders of the WAL and of tablespaces that cannot be made, or moved aside.
@@ -49,8 +50,8 @@ func (j *job) refuseOutside(ctx context.Context) error {
 			return err
 		}
 		if why != "" {
-			return runner.Refuse("%s on %s cannot be restored (%s): correct that, or use `pgbackrest restore` by hand, "+
-				"with --tablespace-map", folder, j.Host.Name, why)
+			return runner.Refusing("%s on %s cannot be restored (%s)", folder, j.Host.Name, why).
+				Next("correct that, or use `pgbackrest restore` by hand, with --tablespace-map")
 		}
 	}
 	return nil
@@ -83,7 +84,8 @@ func (j *job) refuseDeletion(ctx context.Context) error {
 	if j.Given["keep"] != "leader" || j.plan != nil || Leader(ctx, j, j.View) != "" {
 		return nil
 	}
-	return runner.Refuse("nobody leads, so any replica may have the newest data, and keep=leader would delete it. Leave keep=leader out, and make room or attach bigger disks")
+	return runner.Refusing("nobody leads, so any replica may have the newest data, and keep=leader would delete it").
+		Next("leave keep=leader out, and make room or attach bigger disks")
 }
 
 // refuseFull refuses while the disk has no room for the former data and the restored.

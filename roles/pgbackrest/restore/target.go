@@ -105,9 +105,11 @@ func targetOf(given map[string]string) (target, error) {
 	}
 	switch {
 	case len(named) > 1:
-		return t, runner.Refuse("%s are given, and a restore has one target: leave all but one of them out", strings.Join(named, " and "))
+		return t, runner.Refusing("%s are given, and a restore has one target", strings.Join(named, " and ")).
+			Next("leave all but one of them out")
 	case len(named) == 0 && t.set == "":
-		return t, runner.Refuse("nothing says to which moment: write -e time=2026-11-21T14:05Z, or -e latest=true, lsn, xid, name or set")
+		return t, runner.Refusing("nothing says to which moment").
+			Next("write -e time=2026-11-21T14:05Z, or -e latest=true, lsn, xid, name or set")
 	case len(named) == 0:
 		t.timeline = "" // that of the backup
 		t.kind, t.text = "immediate", "the end of the backup "+t.set

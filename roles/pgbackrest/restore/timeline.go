@@ -45,8 +45,9 @@ func (t target) along(past []restoring.Past) (target, error) {
 		return t, nil
 	case t.kind != "time":
 		last := lacking[len(lacking)-1]
-		return t, runner.Refuse("the cluster was restored at %s, and %s can mean something else before that than after it: write -e timeline=%d for what there was before, or -e timeline=latest",
-			last.At.UTC().Format(time.RFC3339), t.text, last.Timeline)
+		return t, runner.Refusing("the cluster was restored at %s, and %s can mean something else before that than "+
+			"after it", last.At.UTC().Format(time.RFC3339), t.text).
+			Next("write -e timeline=%d for what there was before, or -e timeline=latest", last.Timeline)
 	}
 	if slices.ContainsFunc(lacking, func(p restoring.Past) bool { return t.at.After(p.To) && t.at.Before(p.At) }) {
 		then := past[slices.IndexFunc(past, func(p restoring.Past) bool { return t.at.Before(p.At) })]

@@ -118,7 +118,8 @@ func (j *job) refuseMissingMembers(ctx context.Context) error {
 			return err
 		}
 	}
-	return runner.Refuse("%s cannot be reached, and may have what was written last: bring it back, or, if it is lost for good, take it out of the inventory; then run this again", strings.Join(missing, ", "))
+	return runner.Refusing("%s cannot be reached, and may have what was written last", strings.Join(missing, ", ")).
+		Next("bring it back, or, if it is lost for good, take it out of the inventory").Next("then run this again")
 }
 
 // refuseWithoutArchive refuses to go on while no repository can be read, unless the operator says so.
