@@ -9,11 +9,15 @@
 package restore
 
 import (
+	"context"
 	"fmt"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/runner"
@@ -171,4 +175,132 @@ func (t target) unreached(again string) string {
 	}
 	return "the target is not in the archive, or it is older than the backup from which the restore started. " +
 		again + " with another target, or add an older backup with -e set=LABEL (" + repo.Lists + ")"
+}
+
+// latest is the timeline that PostgreSQL follows by default.
+const latest = "latest"
+
+// earlier returns the restores before this one that backups go back to.
+func (j *job) earlier(past []restoring.Past, has repo.Stanza) []restoring.Past {
+	return slices.DeleteFunc(slices.Clone(past), func(p restoring.Past) bool {
+		return j.plan != nil && p.Began.Equal(j.plan.Began) || len(has.Backups) > 0 && p.At.Before(has.Backups[0].End())
+	})
+}
+
+// along chooses the timeline that leads to the target. Each restore began one that lacks what was
+// written between the moment it went back to and the restore itself.
+func (t target) along(past []restoring.Past) (target, error) {
+	t.past = past
+	if t.timeline == latest || t.kind == "immediate" {
+		return t, nil
+	}
+	if t.timeline != "" {
+		number, err := strconv.Atoi(t.timeline)
+		if i := slices.IndexFunc(past, func(p restoring.Past) bool { return number <= p.Timeline }); i >= 0 {
+			t.until = past[i].At
+		}
+		return t, err
+	}
+	lacking := slices.DeleteFunc(slices.Clone(past), func(p restoring.Past) bool { return !p.To.Before(p.At) })
+	switch {
+	case t.kind == "default" || len(lacking) == 0:
+		return t, nil
+	case t.kind != "time":
+		last := lacking[len(lacking)-1]
+		return t, runner.Refusing("the cluster was restored at %s, and %s can mean something else before that than "+
+			"after it", last.At.UTC().Format(time.RFC3339), t.text).
+			Next("write -e timeline=%d for what there was before, or -e timeline=latest", last.Timeline)
+	}
+	if slices.ContainsFunc(lacking, func(p restoring.Past) bool { return t.at.After(p.To) && t.at.Before(p.At) }) {
+		then := past[slices.IndexFunc(past, func(p restoring.Past) bool { return t.at.Before(p.At) })]
+		t.timeline, t.until = strconv.Itoa(then.Timeline), then.At
+	}
+	return t, nil
+}
+
+// leads reports whether a backup is in the history of the target. It does not know all of them for
+// sure, and leaves out those of which it is not: an older one has the same data, with more WAL.
+func (t target) leads(b repo.Backup) bool {
+	if !t.until.IsZero() && !b.End().Before(t.until) {
+		return false
+	}
+	return !slices.ContainsFunc(t.past, func(p restoring.Past) bool {
+		return (t.until.IsZero() || p.At.Before(t.until)) && b.End().After(p.To) && b.End().Before(p.At)
+	})
+}
+
+// surely returns until when the restored data is certainly that of the timeline before it; zero is
+// all of it.
+func (t target) surely(from repo.Backup) time.Time {
+	usual := t.timeline == "" || t.timeline == latest
+	switch {
+	case usual && t.kind == "time":
+		return t.at
+	case usual && t.kind == "default" && !t.incomplete:
+		return time.Time{}
+	}
+	return from.End()
+}
+
+var timelineOf = regexp.MustCompile(`(?m)^Latest checkpoint's TimeLineID: +([0-9]+)$`)
+
+// remember keeps when this restore was made, and which timeline the cluster had before: the restored
+// server began the next one.
+func (j *job) remember(ctx context.Context, h modules.Host) error {
+	text, err := j.control(ctx, h, j.server.Data)
+	if err != nil {
+		return err
+	}
+	found := timelineOf.FindSubmatch(text)
+	if found == nil {
+		return fmt.Errorf("pg_controldata of %s prints no timeline: %.200q", j.server.Data, strings.TrimSpace(string(text)))
+	}
+	number, err := strconv.Atoi(string(found[1]))
+	if err != nil {
+		return err
+	}
+	done := restoring.Past{Began: j.plan.Began, To: j.plan.To, At: time.Now(), Timeline: number - 1}
+	if done.To.IsZero() {
+		done.To = done.At
+	}
+	return j.plan.Remember(ctx, h, j.View, &done)
+}
+
+// refuseAhead refuses a position that the leader has not reached: the recovery would fail after the
+// whole copy. The archive is no measure, since it gets the newest WAL when the restore begins.
+func (j *job) refuseAhead(ctx context.Context) error {
+	if j.newcomer { // whose WAL is that of another cluster
+		return nil
+	}
+	j.written = j.current(ctx)
+	usual := j.target.timeline == "" || j.target.timeline == latest
+	if j.target.kind != "lsn" || !usual || j.written == "" || repo.Position(j.target.value) <= repo.Position(j.written) {
+		return nil
+	}
+	return runner.Refuse("%s is in the future: the leader has written WAL only up to %s", j.target.text, j.written)
+}
+
+// current returns up to where the server here has written WAL, "" if it does not lead or answer.
+func (j *job) current(ctx context.Context) string {
+	var written string
+	if pid, err := modules.Lookup(ctx, j, j.server.Data+"/postmaster.pid"); err != nil || pid == nil {
+		return ""
+	}
+	const query = "SELECT pg_catalog.to_json(CASE WHEN pg_catalog.pg_is_in_recovery() THEN '' ELSE " +
+		"pg_catalog.pg_current_wal_lsn()::pg_catalog.text END);\n"
+	if err := j.server.Query(ctx, j, "postgres", query, nil, &written); err != nil {
+		return ""
+	}
+	return written
+}
+
+// doubt says in which case the restore fails after the copy, as far as nobody can tell before.
+func (j *job) doubt() string {
+	switch kind := j.target.kind; {
+	case (kind == "xid" || kind == "name") && j.target.set == "":
+		return "; the restore fails if the target is older than this backup: then name an older one (-e set=LABEL)"
+	case (kind == "time" || kind == "lsn") && j.written == "":
+		return "; the restore fails if the archive does not reach that moment: then -e latest=true brings all that it has"
+	}
+	return ""
 }

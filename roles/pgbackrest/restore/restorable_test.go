@@ -27,7 +27,8 @@ func TestLost(t *testing.T) {
 			fields[name] = value
 		}
 		_, newcomer := fields["newcomer"]
-		j := &job{Target: &runner.Target{Observer: &runner.Observer{View: &runner.View{Cluster: "orders"}}}, newcomer: newcomer}
+		j := &job{Target: &runner.Target{Observer: &runner.Observer{View: &runner.View{Cluster: "orders"}}},
+			newcomer: newcomer}
 		var err error
 		if j.target, err = targetOf(fields); err != nil {
 			t.Fatal(err)

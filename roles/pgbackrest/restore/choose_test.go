@@ -25,8 +25,10 @@ func TestRefuseGap(t *testing.T) {
 		looks         int
 		want          string
 	}{
-		{"latest", "true", 0, ""}, {"latest", "true", 2, ""}, {"latest", "true", 9, "000000010000000000000005"}, {"latest", "incomplete", 9, ""},
-		{"time", "2026-11-20T10:00:30Z", 9, ""}, {"time", "2026-11-20T10:05:00Z", 0, ""}, {"time", "2026-11-20T10:05:00Z", 9, "before 2026-11-20T10:00:00Z"},
+		{"latest", "true", 0, ""}, {"latest", "true", 2, ""}, {"latest", "true", 9, "000000010000000000000005"},
+		{"latest", "incomplete", 9, ""},
+		{"time", "2026-11-20T10:00:30Z", 9, ""}, {"time", "2026-11-20T10:05:00Z", 0, ""},
+		{"time", "2026-11-20T10:05:00Z", 9, "before 2026-11-20T10:00:00Z"},
 		{"lsn", "0/7000000", 9, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -49,7 +51,8 @@ func TestRefuseGap(t *testing.T) {
 			if err == nil {
 				err = target.refuseGap(t.Context(), h, repo.Client{Stanza: "orders"}, has, has.Backups[0])
 			}
-			if (err == nil) != (x.want == "") || err != nil && (!runner.IsRefused(err) || !strings.Contains(err.Error(), x.want)) {
+			if (err == nil) != (x.want == "") ||
+				err != nil && (!runner.IsRefused(err) || !strings.Contains(err.Error(), x.want)) {
 				t.Errorf("%+v: %v", x, err)
 			}
 		})
