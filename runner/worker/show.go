@@ -10,10 +10,10 @@ import (
 )
 
 // shows tells the status of several roles. They all look at once, and are told in their order.
-func (s *session) shows(ctx context.Context, actions []wire.Action) *runner.Failure {
+func (s *session) shows(ctx context.Context, r wire.Request) *runner.Failure {
 	s.looks = map[actionName]*look{}
 	defer func() { s.looks = nil }()
-	for _, a := range actions {
+	for _, a := range r.Show {
 		_ = engine.Guard(func() error { // turn meets the same error, and reports it
 			action, target, err := s.action(a)
 			if err == nil && action.Show != nil && s.wants(a) {
@@ -22,7 +22,10 @@ func (s *session) shows(ctx context.Context, actions []wire.Action) *runner.Fail
 			return err
 		})
 	}
-	for _, a := range actions {
+	if r.Journal {
+		s.showJournal(ctx)
+	}
+	for _, a := range r.Show {
 		if failure := s.turn(ctx, a); failure != nil {
 			return failure
 		}

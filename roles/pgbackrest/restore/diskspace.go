@@ -10,8 +10,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -23,7 +26,8 @@ func (j *job) refuseMount(ctx context.Context) error {
 	if err != nil || disk == "" {
 		return err
 	}
-	return runner.Refuse("a disk is mounted at %s itself, so that the data cannot be moved aside: mount it at a folder above, or use `pgbackrest restore` by hand", j.server.Data)
+	return runner.Refusing("a disk is mounted at %s itself, so that the data cannot be moved aside", j.server.Data).
+		Next("mount it at a folder above, or use `pgbackrest restore` by hand")
 }
 
 // refuseOutside refuses folders of the WAL and of tablespaces that cannot be made, or moved aside.
@@ -49,8 +53,8 @@ func (j *job) refuseOutside(ctx context.Context) error {
 			return err
 		}
 		if why != "" {
-			return runner.Refuse("%s on %s cannot be restored (%s): correct that, or use `pgbackrest restore` by hand, "+
-				"with --tablespace-map", folder, j.Host.Name, why)
+			return runner.Refusing("%s on %s cannot be restored (%s)", folder, j.Host.Name, why).
+				Next("correct that, or use `pgbackrest restore` by hand, with --tablespace-map")
 		}
 	}
 	return nil
@@ -83,7 +87,8 @@ func (j *job) refuseDeletion(ctx context.Context) error {
 	if j.Given["keep"] != "leader" || j.plan != nil || Leader(ctx, j, j.View) != "" {
 		return nil
 	}
-	return runner.Refuse("nobody leads, so any replica may have the newest data, and keep=leader would delete it. Leave keep=leader out, and make room or attach bigger disks")
+	return runner.Refusing("nobody leads, so any replica may have the newest data, and keep=leader would delete it").
+		Next("leave keep=leader out, and make room or attach bigger disks")
 }
 
 // refuseFull refuses while the disk has no room for the former data and the restored.
@@ -215,4 +220,50 @@ func freeAt(ctx context.Context, r modules.Reader, folder string) (int64, error)
 		return 0, fmt.Errorf("df printed %q", result.Stdout)
 	}
 	return free, nil
+}
+
+// formerIsOld is when somebody may have forgotten the data that a restore has moved aside.
+const formerIsOld = 7 * 24 * time.Hour
+
+// Leftovers names folders of this host that restores have left, and that fill its disk.
+func Leftovers(ctx context.Context, o *runner.Observer) (faults []string, err error) {
+	pg, major := runner.Section[*postgres.Role](o.View), runner.Section[*cluster.Role](o.View).PostgresVersion
+	paths := pg.Paths(major, o.Cluster)
+	used, err := postgres.TablespacesOf(ctx, o, paths.Data)
+	if err != nil {
+		return nil, err
+	}
+	folders := slices.Concat([]string{paths.Data, paths.WAL}, pg.Locations(), used)
+	slices.Sort(folders)
+	for _, folder := range slices.DeleteFunc(slices.Compact(folders), func(folder string) bool { return folder == "" }) {
+		found, err := leftBeside(ctx, o, folder)
+		if err != nil {
+			return nil, err
+		}
+		faults = append(faults, found...)
+	}
+	return faults, nil
+}
+
+func leftBeside(ctx context.Context, o *runner.Observer, data string) (faults []string, err error) {
+	names, err := o.ReadDir(ctx, path.Dir(data))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		began, former := strings.CutPrefix(name, path.Base(data)+".before-")
+		at, err := time.Parse("20060102-150405", began)
+		switch folder := path.Join(path.Dir(data), name); {
+		case former && err == nil && time.Since(at) > formerIsOld:
+			faults = append(faults, fmt.Sprintf("%s has the data from before the restore of %s: when nobody needs it any "+
+				"more, delete it", folder, at.Format(time.DateOnly)))
+		// Without etcd, a restore may go on with it.
+		case folder == data+".restored" && restoring.Look(ctx, o.Get, o.View) == nil:
+			faults = append(faults, folder+" is left over from a restore that was given up: restore-undo.yml deletes it")
+		}
+	}
+	return faults, nil
 }
