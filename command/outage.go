@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/runner"
@@ -20,11 +21,12 @@ func (p *program) bearable(ctx context.Context, plan *control.Plan, summary *con
 		switch {
 		case e.Event == runner.EventPlan && outage > most:
 			refused = true
-			show(runner.Event{Event: runner.EventHost, Host: e.Host, Play: e.Play, State: runner.Failed, Failure: &runner.Failure{
-				Kind:  runner.KindRefused,
-				Error: fmt.Sprintf("%s: clients could not write for about %s, and --max-outage allows %s; nothing was changed", e.Why, outage.Round(100*time.Millisecond), most),
-				Hint:  "allow more, or change what needs no restart now with --no-restart and restart later (pgrun restart.yml)",
-			}})
+			what := fmt.Sprintf("%s: clients could not write for about %s, and --max-outage allows %s; nothing was changed",
+				e.Why, outage.Round(100*time.Millisecond), most)
+			next := []string{"allow more",
+				"or change what needs no restart now with --no-restart and restart later (pgrun restart.yml)"}
+			f := &runner.Failure{Kind: runner.KindRefused, Error: what, Hint: strings.Join(next, ", "), What: what, Next: next}
+			show(runner.Event{Event: runner.EventHost, Host: e.Host, Play: e.Play, State: runner.Failed, Failure: f})
 		case e.State == runner.Failed, e.Event == runner.EventHost:
 			show(e)
 		}

@@ -2,7 +2,9 @@ package runner_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/pgrun/pgrun/runner"
@@ -34,6 +36,47 @@ func TestAddressesOfNoService(t *testing.T) {
 	} {
 		if a, err := runner.ParseAddress(text); err == nil {
 			t.Errorf("%s: %v", text, a)
+		}
+	}
+}
+
+// Who changed nothing is told nothing: the role that comes later in the registry
+// has to give way.
+func TestCheckPorts(t *testing.T) {
+	host := runner.Peer{Claims: []runner.Claims{
+		{Role: "etcd", Ports: []runner.Port{
+			{Number: 2379, Key: "client_port", What: "etcd"},
+			{Number: 2379, Key: "peer_port", What: "etcd for members"},
+		}},
+		{Role: "haproxy", Ports: []runner.Port{
+			{Number: 2379, Key: "writes_port", What: "HAProxy"},
+			{Number: 5001, Key: "replicas_port"},
+			{Number: 70000, Key: "statistics_port"},
+		}},
+		{Role: "patroni", Ports: []runner.Port{{Number: 0, Key: "rest_port"}}},
+		{Role: "metrics", Ports: []runner.Port{
+			{Number: 2379, Protocol: "udp", Key: "port", What: "statsd"},
+			{Number: 65536, Protocol: "udp", Key: "other"},
+			{Number: 2379, Protocol: "udp", Key: "third"},
+		}},
+		{Role: "keepalived", Ports: []runner.Port{{Number: 112, Protocol: "vrrp"}, {Number: 112, Protocol: "vrrp"}}},
+	}}
+	for role, want := range map[string]string{
+		"etcd": "peer_port: 2379 is the port of etcd (etcd.client_port) on this host too",
+		"haproxy": "writes_port: 2379 is the port of etcd (etcd.client_port) on this host too\n" +
+			"statistics_port: 70000 is not a TCP port; write one between 1 and 65535",
+		"patroni": "rest_port: 0 is not a TCP port; write one between 1 and 65535",
+		"metrics": "other: 65536 is not a UDP port; write one between 1 and 65535\n" +
+			"third: 2379 is the port of statsd (metrics.port) on this host too",
+		"keepalived": "",
+		"os":         "",
+	} {
+		var told []string
+		runner.CheckPorts(runner.NewView("main", host, nil, nil, func(key, message string, _ bool) {
+			told = append(told, fmt.Sprintf("%s: %s", key, message))
+		}), role)
+		if got := strings.Join(told, "\n"); got != want {
+			t.Errorf("%s: %q, want %q", role, got, want)
 		}
 	}
 }

@@ -86,6 +86,11 @@ type Failure struct {
 	Code   int      `json:"code,omitempty"`
 	Output string   `json:"output,omitempty"` // the last 20 lines
 	Hint   string   `json:"hint,omitempty"`   // what to do
+
+	// Only a refusal has these: Error and Hint once more, in parts.
+	What string   `json:"what,omitempty"`
+	Why  string   `json:"why,omitempty"`
+	Next []string `json:"next,omitempty"` // steps in order; an alternative begins with "or"
 }
 
 // Counts is a host's line of the recap.

@@ -20,6 +20,7 @@ const (
 	mostAlike   = 100
 	mostAgain   = 20 // times that a host wants another turn, per run
 	mostFigures = 20 // of a report
+	mostNext    = 20 // steps of a refusal
 )
 
 // intake checks and counts what a worker sends.
@@ -47,7 +48,7 @@ func (s *intake) admit(play *string, r *wire.Reply) error {
 		return foreign("more than %d frames or %d MiB in one play", mostFrames, mostBytes>>20)
 	}
 	for _, f := range failures(r) {
-		if !slices.Contains(kinds(), f.Kind) {
+		if !fromWorker(f.Kind) && f.Kind != runner.KindUnreachable && f.Kind != runner.KindInterrupted {
 			return foreign("a failure of the kind %.20q", f.Kind)
 		}
 	}
@@ -96,24 +97,11 @@ func foreign(format string, args ...any) error {
 	return fmt.Errorf("%w: %s, which no worker of pgrun sends: check whether the host is compromised", wire.ErrFrame, fmt.Sprintf(format, args...))
 }
 
-func kinds() []string {
-	return []string{
-		runner.KindFailed, runner.KindUnreachable, runner.KindLocked,
-		runner.KindRefused, runner.KindInterrupted, runner.KindInternal,
-	}
-}
-
 // failures returns the failures in a reply.
 func failures(r *wire.Reply) []*runner.Failure {
-	var list []*runner.Failure
-	for _, f := range []*runner.Failure{
+	return slices.DeleteFunc([]*runner.Failure{
 		value(r.Ready).Failure, value(r.Done).Failure, value(r.Surveyed).Failure, value(r.Event).Failure,
-	} {
-		if f != nil {
-			list = append(list, f)
-		}
-	}
-	return list
+	}, func(f *runner.Failure) bool { return f == nil })
 }
 
 func value[T any](p *T) (v T) {
@@ -131,6 +119,12 @@ func shorten(r *wire.Reply) int {
 			*text = strings.ToValidUTF8((*text)[:most], "")
 		}
 		size += len(*text)
+	}
+	limitAll := func(texts []string, room int) {
+		for i := range texts {
+			limit(&texts[i], max(room, 0))
+			room -= len(texts[i]) + 1
+		}
 	}
 	if e := r.Event; e != nil {
 		for _, name := range []*string{&e.Host, &e.Cluster, &e.Play, &e.Role, &e.Action, &e.Step} {
@@ -152,11 +146,11 @@ func shorten(r *wire.Reply) int {
 		limit(&f.Error, wire.MaxError)
 		limit(&f.Output, wire.MaxOutput)
 		limit(&f.Hint, wire.MaxWhy)
-		room := wire.MaxArgv
-		for i := range f.Argv {
-			limit(&f.Argv[i], max(room, 0))
-			room -= len(f.Argv[i]) + 1
-		}
+		limit(&f.What, wire.MaxError)
+		limit(&f.Why, wire.MaxWhy)
+		f.Next = f.Next[:min(len(f.Next), mostNext)]
+		limitAll(f.Next, wire.MaxWhy)
+		limitAll(f.Argv, wire.MaxArgv)
 	}
 	return size
 }

@@ -4,10 +4,12 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/wire"
 )
 
 // The controller must know every kind of event that a worker sends. Otherwise
@@ -50,5 +52,29 @@ func TestEveryEventOfAWorkerIsAdmitted(t *testing.T) {
 	}
 	if len(told) < 5 {
 		t.Errorf("a worker tells only %v", told)
+	}
+}
+
+func TestPartsOfARefusalAreLimited(t *testing.T) {
+	long := strings.Repeat("x", 2*wire.MaxError)
+	f := &runner.Failure{Kind: runner.KindRefused, What: long, Why: long, Next: slices.Repeat([]string{long}, 1000)}
+	size := shorten(&wire.Reply{Event: &runner.Event{Failure: f}})
+	kept := len(f.What + f.Why + strings.Join(f.Next, ""))
+	if len(f.Next) != mostNext || size != kept || kept > wire.MaxError+2*wire.MaxWhy+(2+mostNext)*len(wire.CutMark) {
+		t.Errorf("%d steps, %d bytes, of which %d are counted", len(f.Next), kept, size)
+	}
+}
+
+func TestRefusalsHavePartsAndNothingElse(t *testing.T) {
+	for want, f := range map[string]runner.Failure{
+		"a|b|c":        {Kind: runner.KindRefused, Error: "a: b: c", What: "a", Why: "b", Next: []string{"c"}},
+		"unlike||wait": {Kind: runner.KindRefused, Error: "unlike", Hint: "wait"},
+		"unlike|":      {Kind: runner.KindRefused, Error: "unlike"},
+		"|":            {Kind: runner.KindFailed, Error: "full", What: "a", Why: "b", Next: []string{"c"}},
+	} {
+		known := believed(&f)
+		if got := strings.Join(append([]string{known.What, known.Why}, known.Next...), "|"); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

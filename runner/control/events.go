@@ -3,6 +3,7 @@ package control
 import (
 	"maps"
 	"regexp"
+	"slices"
 
 	"github.com/pgrun/pgrun/runner"
 )
@@ -59,23 +60,28 @@ func (r *run) count(host string, e runner.Event) {
 }
 
 // believed returns a worker's failure. A kind that only the controller can know
-// becomes KindFailed.
+// becomes KindFailed. Every refusal has parts, the controller's own too, and nothing else has.
 func believed(f *runner.Failure) *runner.Failure {
-	if f == nil || fromWorker(f.Kind) {
-		return f
+	if f == nil {
+		return nil
 	}
 	known := *f
-	known.Kind = runner.KindFailed
+	if !fromWorker(f.Kind) {
+		known.Kind = runner.KindFailed
+	}
+	switch {
+	case f.Kind != runner.KindRefused:
+		known.What, known.Why, known.Next = "", "", nil
+	case f.What == "" && f.Hint == "":
+		known.What = f.Error
+	case f.What == "":
+		known.What, known.Next = f.Error, []string{f.Hint}
+	}
 	return &known
 }
 
 func fromWorker(kind string) bool {
-	switch kind {
-	case runner.KindFailed, runner.KindRefused, runner.KindLocked, runner.KindInternal:
-		return true
-	default:
-		return false
-	}
+	return slices.Contains([]string{runner.KindFailed, runner.KindRefused, runner.KindLocked, runner.KindInternal}, kind)
 }
 
 func (r *run) emit(e runner.Event) {

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
@@ -30,18 +31,49 @@ func (e *Engine) Failure(err error) *runner.Failure {
 	if errors.As(err, &exit) {
 		f.Code = exit.Code
 		f.Output = tail(e.Masked(exit.Stderr), wire.MaxOutput)
-		f.Argv = e.argv(exit.Argv)
+		f.Argv = e.texts(exit.Argv, wire.MaxArgv)
 	}
-	var hint *modules.HintError
-	if errors.As(err, &hint) {
-		f.Hint = head(e.Masked(hint.Hint), wire.MaxWhy)
+	what, why, next := partsOf(err)
+	if hint, ok := errors.AsType[*modules.HintError](err); ok {
+		f.Hint, next = head(e.Masked(hint.Hint), wire.MaxWhy), append(next, hint.Hint)
+	}
+	if f.Kind == runner.KindRefused {
+		f.What, f.Why = head(e.Masked(what), wire.MaxError), head(e.Masked(why), wire.MaxWhy)
+		f.Next = e.texts(next, wire.MaxWhy)
 	}
 	return f
 }
 
-func (e *Engine) argv(words []string) []string {
+// partsOf divides the text of an error as the runner.Refusal in it does. What other errors
+// have put before that begins the first part, and what they have put after it ends the last.
+func partsOf(err error) (what, why string, next []string) {
+	refusal, ok := errors.AsType[*runner.Refusal](err)
+	if !ok {
+		return err.Error(), "", nil
+	}
+	before, after, found := strings.Cut(err.Error(), refusal.Error())
+	if !found || strings.Contains(after, "\n") { // errors.Join: the next error is no part of a step
+		return err.Error(), "", nil
+	}
+	what, why, next = partsOf(refusal.What)
+	if why != "" && refusal.Why != "" {
+		why += ": "
+	}
+	what, why, next = before+what, why+refusal.Why, append(next, refusal.Steps...)
+	switch {
+	case len(next) > 0:
+		next[len(next)-1] += after
+	case why != "":
+		why += after
+	default:
+		what += after
+	}
+	return what, why, next
+}
+
+// texts masks a list, and cuts it where it has filled the room.
+func (e *Engine) texts(words []string, room int) []string {
 	var list []string
-	room := wire.MaxArgv
 	for _, word := range words {
 		if room <= 0 {
 			return append(list, wire.CutMark)

@@ -142,10 +142,7 @@ func (a *answers) Close() error {
 	for _, c := range a.choruses() {
 		block := a.view.paint(c.color, allNames(c.hosts)+" | "+c.word) + "\n"
 		block += c.text + strings.Join(slices.Compact(c.errors), "")
-		if c.hint != "" {
-			block += a.view.labelled("what to do: ", bold, c.hint, "")
-		}
-		blocks = append(blocks, block)
+		blocks = append(blocks, block+a.view.labelled("what to do: ", bold, c.hint, ""))
 	}
 	clear(a.last)
 	if _, err := io.WriteString(a.w, strings.Join(blocks, "\n")); err != nil {

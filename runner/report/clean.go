@@ -17,16 +17,17 @@ func Clean(e runner.Event) runner.Event {
 	if e.Failure != nil {
 		f := *e.Failure
 		f.Kind, f.Error, f.Output, f.Hint = line(f.Kind), text(f.Error), text(f.Output), text(f.Hint)
-		f.Argv = make([]string, len(e.Failure.Argv))
-		for i, arg := range e.Failure.Argv {
-			f.Argv[i] = text(arg)
-		}
-		if len(f.Argv) == 0 {
-			f.Argv = nil
-		}
+		f.What, f.Why, f.Next, f.Argv = text(f.What), text(f.Why), texts(f.Next), texts(f.Argv)
 		e.Failure = &f
 	}
 	return e
+}
+
+func texts(list []string) (cleaned []string) {
+	for _, s := range list {
+		cleaned = append(cleaned, text(s))
+	}
+	return cleaned
 }
 
 // line cleans a text and makes it one line.

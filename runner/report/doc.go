@@ -10,8 +10,9 @@
 //
 // Terminal and Plain show changes, failures and notes. Equal lines of several hosts
 // are one line, which waits a few seconds for all of them; failures are shown at
-// once. Unchanged steps are summed up in one line for each play, unless Verbose is
-// set. Each section at the end has about 20 lines; the rest is only counted. Text
+// once. Unless Verbose is set, unchanged steps are summed up in one line for each
+// play, and a play with nothing else to show prints nothing.
+// Each section at the end has about 20 lines; the rest is only counted. Text
 // from hosts is cleaned of control bytes and indented, so that no host can write a
 // line that looks like pgrun's own.
 package report

@@ -1,6 +1,10 @@
 package report
 
-import "github.com/pgrun/pgrun/runner"
+import (
+	"cmp"
+
+	"github.com/pgrun/pgrun/runner"
+)
 
 // The exit codes of a run, as documented in docs/playbooks.md and `pgrun --help`.
 const (
@@ -19,30 +23,20 @@ const (
 // 1, 2, 6, 5, 3. An unknown kind counts as a failed host. Without a failure the
 // code is ExitWouldChange or ExitOK.
 func ExitCode(kinds map[string]bool, wouldChange bool) int {
-	code, gravest := ExitOK, 0
-	if wouldChange {
-		code = ExitWouldChange
+	codes := map[string]int{
+		runner.KindInterrupted: ExitInterrupted, runner.KindInternal: ExitInternal, runner.KindRefused: ExitRefused,
+		runner.KindLocked: ExitLocked, runner.KindUnreachable: ExitUnreachable,
 	}
+	met := map[int]bool{ExitWouldChange: wouldChange}
 	for kind := range kinds {
-		if c, gravity := exitOf(kind); gravity > gravest {
-			code, gravest = c, gravity
+		met[cmp.Or(codes[kind], ExitFailed)] = true
+	}
+	for _, code := range []int{
+		ExitInterrupted, ExitInternal, ExitFailed, ExitRefused, ExitLocked, ExitUnreachable, ExitWouldChange,
+	} {
+		if met[code] {
+			return code
 		}
 	}
-	return code
-}
-
-func exitOf(kind string) (code, gravity int) {
-	switch kind {
-	case runner.KindInterrupted:
-		return ExitInterrupted, 6
-	case runner.KindInternal:
-		return ExitInternal, 5
-	case runner.KindRefused:
-		return ExitRefused, 3
-	case runner.KindLocked:
-		return ExitLocked, 2
-	case runner.KindUnreachable:
-		return ExitUnreachable, 1
-	}
-	return ExitFailed, 4
+	return ExitOK
 }

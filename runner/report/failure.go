@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -9,7 +10,7 @@ import (
 )
 
 // failure describes a failure: the host, the step, the command with the end of
-// its output, and what to do.
+// its output, and what to do. A refusal has its parts on lines of their own.
 //
 //	failed     db2  etcd: start etcd.service  91 s
 //	           the unit did not come up within 90 s
@@ -33,35 +34,46 @@ func (v *view) failure(e runner.Event) string {
 	if brief := v.failures.briefly(e); brief != "" {
 		return v.hold(e, said{state: word, color: c, text: strings.TrimLeft(what+brief, ", "), below: output})
 	}
-	const under = belowStep
-	var b strings.Builder
-	b.WriteString(v.flush())
+	text, wrong := v.flush()+v.heading(), cmp.Or(f.What, f.Error)
 	if what == "" {
-		b.WriteString(v.row(word, c, e.Host, f.Error, took(e.MS)))
+		text += v.row(word, c, e.Host, wrong, took(e.MS))
 	} else {
-		b.WriteString(v.row(word, c, e.Host, what, took(e.MS)) + v.indented(f.Error, under))
+		text += v.row(word, c, e.Host, what, took(e.MS)) + v.indented(wrong, belowStep)
 	}
-	b.WriteString(output)
-	if play := e.Play; play != "" {
-		b.WriteString(v.labelled("play:       ", plain, play, under))
-	}
-	if len(f.Argv) > 0 {
-		b.WriteString(v.labelled("command:    ", plain, quoted(f.Argv), under))
-	}
-	if len(f.Argv) > 0 || f.Code != 0 {
-		b.WriteString(under + fmt.Sprintf("exit code:  %d\n", f.Code))
-	}
-	if out := modules.LastLines(f.Output, 20); !strings.Contains(f.Error, strings.TrimSpace(out)) {
-		b.WriteString(under + "output:\n" + v.indented(out, under+"| "))
-	}
-	if f.Hint != "" {
-		b.WriteString(v.labelled("what to do: ", bold, f.Hint, under))
-	}
-	return b.String()
+	return text + v.labelled("why:        ", plain, f.Why, belowStep) + output +
+		v.labelled("play:       ", plain, e.Play, belowStep) + v.command(f) + v.advice(f)
 }
 
-// labelled writes a text after a label and aligns its lines.
+// command describes the command that failed, if one did.
+func (v *view) command(f *runner.Failure) string {
+	text := v.labelled("command:    ", plain, quoted(f.Argv), belowStep)
+	if len(f.Argv) > 0 || f.Code != 0 {
+		text += belowStep + fmt.Sprintf("exit code:  %d\n", f.Code)
+	}
+	if out := modules.LastLines(f.Output, 20); !strings.Contains(f.Error, strings.TrimSpace(out)) {
+		text += belowStep + "output:\n" + v.indented(out, belowStep+"| ")
+	}
+	return text
+}
+
+// advice says what to do. Several steps are numbered.
+func (v *view) advice(f *runner.Failure) string {
+	label, text := "what to do: ", ""
+	if len(f.Next) < 2 {
+		return v.labelled(label, bold, cmp.Or(strings.Join(f.Next, ""), f.Hint), belowStep)
+	}
+	for i, step := range f.Next {
+		text += v.labelled(fmt.Sprintf("%s%d. ", label, i+1), bold, step, belowStep)
+		label = strings.Repeat(" ", len(label))
+	}
+	return text
+}
+
+// labelled writes a text after a label and aligns its lines. Without a text there is no label.
 func (v *view) labelled(label string, c color, text, under string) string {
+	if text == "" {
+		return ""
+	}
 	blank := under + strings.Repeat(" ", len(label))
 	return under + v.paint(c, label) + strings.TrimPrefix(v.indented(text, blank), blank)
 }
@@ -81,14 +93,52 @@ func quoted(argv []string) string {
 // kindWord returns the word with which a failure begins, and its color.
 func kindWord(kind string) (string, color) {
 	switch kind {
-	case runner.KindUnreachable:
-		return "unreachable", bright
-	case runner.KindRefused:
-		return "refused", bright
+	case runner.KindUnreachable, runner.KindRefused:
+		return kind, bright
 	case runner.KindLocked:
-		return "locked", red
+		return kind, red
 	case runner.KindInterrupted:
 		return "stopped", red
 	}
 	return "failed", red
+}
+
+const (
+	// mostAlike is how many failures of one step are shown in full.
+	mostAlike = 10
+	// mostFailures is how many are shown in full at all.
+	mostFailures = 100
+	// mostFailuresOfHost is how many are shown in full of one host. An honest host
+	// leaves the run with its first.
+	mostFailuresOfHost = 3
+)
+
+// failures knows which failures were shown in full. Hosts that fail for the same
+// reason, or in great number, share a line after that.
+type failures struct {
+	first map[string]string // the first host that failed for each reason
+	steps map[string]int    // how many were shown of each step
+	hosts map[string]int    // and of each host
+	shown int
+}
+
+// briefly returns what is said of a failure that is not shown in full; "" for one
+// that must be.
+func (f *failures) briefly(e runner.Event) string {
+	reason, step := reasonOf(e.Failure), e.Failure.Kind+"\n"+title(e)
+	if host, known := f.first[reason]; known {
+		return ", for the same reason as " + host
+	}
+	if f.steps[step] == mostAlike || f.hosts[e.Host] == mostFailuresOfHost || f.shown == mostFailures {
+		return " (--log-file and --output json say why)"
+	}
+	f.first[reason] = e.Host
+	f.steps[step]++
+	f.hosts[e.Host]++
+	f.shown++
+	return ""
+}
+
+func reasonOf(f *runner.Failure) string {
+	return fmt.Sprintf("%q %q %q %d", []string{f.Error, f.Hint, f.Output, f.What, f.Why}, f.Next, f.Argv, f.Code)
 }

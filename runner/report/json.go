@@ -14,9 +14,7 @@ import (
 )
 
 // JSON writes each event as a line.
-func JSON(w io.Writer) Reporter {
-	return &lines{encode: encoder(w), form: func(e runner.Event) any { return e }}
-}
+func JSON(w io.Writer) Reporter { return newLines(w) }
 
 // Log appends each event with its time to a file. Only the owner can read the
 // file, because it has all diffs.
@@ -25,17 +23,15 @@ func Log(path string) (Reporter, error) {
 	if err != nil {
 		return nil, fmt.Errorf("log file: %w", err)
 	}
-	stamped := func(e runner.Event) any {
-		return stampedEvent{Time: time.Now().UTC().Format("2006-01-02T15:04:05.000Z"), Event: e}
-	}
-	return &lines{encode: encoder(f), form: stamped, end: f.Close}, nil
+	l := newLines(f)
+	l.log = f
+	return l, nil
 }
 
-// encoder writes JSON in which people can search: "->" stays as it is.
-func encoder(w io.Writer) func(any) error {
-	e := json.NewEncoder(w)
-	e.SetEscapeHTML(false)
-	return e.Encode
+func newLines(w io.Writer) *lines {
+	l := &lines{encoder: json.NewEncoder(w)}
+	l.encoder.SetEscapeHTML(false) // so that people can search: "->" stays as it is
+	return l
 }
 
 // openLog opens the log file. It makes an existing file unreadable for others,
@@ -61,24 +57,27 @@ func openLog(path string) (*os.File, error) {
 }
 
 type stampedEvent struct {
-	Time string `json:"time"`
+	Time string `json:"time,omitempty"`
 	runner.Event
 }
 
 // lines writes events. It keeps the first error for Close: a full disk must not
 // stop a run, but the operator must learn that events are missing.
 type lines struct {
-	mu     sync.Mutex
-	encode func(any) error
-	form   func(runner.Event) any
-	end    func() error
-	err    error
+	mu      sync.Mutex
+	encoder *json.Encoder
+	log     *os.File // of Log, whose events have their time
+	err     error
 }
 
 func (l *lines) Event(e runner.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.encode(l.form(Clean(e))); err != nil && l.err == nil {
+	stamped := stampedEvent{Event: Clean(e)}
+	if l.log != nil {
+		stamped.Time = time.Now().UTC().Format("2006-01-02T15:04:05.000Z")
+	}
+	if err := l.encoder.Encode(stamped); err != nil && l.err == nil {
 		l.err = fmt.Errorf("write events: %w", err)
 	}
 }
@@ -86,8 +85,8 @@ func (l *lines) Event(e runner.Event) {
 func (l *lines) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.end != nil {
-		if err := l.end(); err != nil && l.err == nil {
+	if l.log != nil {
+		if err := l.log.Close(); err != nil && l.err == nil {
 			l.err = fmt.Errorf("close the log file: %w", err)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/pgrun/pgrun/runner"
 )
@@ -127,16 +128,9 @@ func (v *view) closing(e runner.Event, check bool) string {
 	case check:
 		return v.paint(green, "nothing would change") + end
 	case changed > 0:
-		return v.paint(green, "done") + fmt.Sprintf(": %s changed", Count(changed, "step")) + end + v.next()
+		return strings.TrimSuffix(v.paint(green, "done")+": "+Count(changed, "step")+" changed"+end+"\n"+v.Next, "\n")
 	}
 	return v.paint(green, "done: nothing to change") + end
-}
-
-func (v *view) next() string {
-	if v.Next == "" {
-		return ""
-	}
-	return "\n" + v.Next
 }
 
 // gravity orders hosts for the recap.

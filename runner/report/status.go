@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/pgrun/pgrun/runner"
 )
@@ -64,20 +65,13 @@ func (s *statusView) Event(e runner.Event) {
 func (s *statusView) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var text strings.Builder
-	var clusters []string
+	var clusters, texts []string
 	for _, host := range s.hosts {
 		if cluster := s.clusterOf(host); !slices.Contains(clusters, cluster) {
-			clusters = append(clusters, cluster)
+			clusters, texts = append(clusters, cluster), append(texts, s.form(cluster))
 		}
 	}
-	for i, cluster := range clusters {
-		if i > 0 {
-			text.WriteString(s.between)
-		}
-		text.WriteString(s.form(cluster))
-	}
-	if _, err := io.WriteString(s.w, text.String()); err != nil {
+	if _, err := io.WriteString(s.w, strings.Join(texts, s.between)); err != nil {
 		return fmt.Errorf("write the status: %w", err)
 	}
 	return nil
@@ -146,4 +140,121 @@ func (s *statusView) table(role string, in func(runner.Event) bool) string {
 		out.WriteString(text + "\n")
 	}
 	return out.String()
+}
+
+// faultsOf returns the faults, each once with all hosts that say it. Causes come first.
+func (s *statusView) faultsOf(in func(runner.Event) bool) []remark {
+	var list []remark
+	known := map[string]int{}
+	for _, e := range slices.Concat(s.inOrder(s.causes), s.inOrder(s.faults)) {
+		if !in(e) {
+			continue
+		}
+		text := fault(e)
+		if prefix := e.Role + ": "; e.Role != "" && !strings.HasPrefix(text, prefix) { // a refusal has it
+			text = prefix + text
+		}
+		i, ok := known[text]
+		if !ok {
+			i, list = len(list), append(list, remark{text: text})
+			known[text] = i
+		}
+		list[i].hosts = append(list[i].hosts, e.Host)
+	}
+	return list
+}
+
+// inOrder sorts events by their hosts, which answer in any order.
+func (s *statusView) inOrder(events []runner.Event) []runner.Event {
+	places := map[string]int{}
+	for i, host := range s.hosts {
+		places[line(host)] = i
+	}
+	byHost := func(a, b runner.Event) int { return cmp.Compare(places[a.Host], places[b.Host]) }
+	return slices.SortedStableFunc(slices.Values(events), byHost)
+}
+
+// remarks are the faults as lines.
+func (s *statusView) remarks(in func(runner.Event) bool) string {
+	list := s.faultsOf(in)
+	var out string
+	for _, f := range list {
+		s.view.align(names(f.hosts))
+	}
+	for _, f := range list {
+		out += s.view.remarkLine(red, names(f.hosts), f.text, s.view.indent)
+	}
+	return out
+}
+
+// notesOf returns the notes on a cluster, each once, whichever hosts tell it.
+func (s *statusView) notesOf(cluster string) []runner.Event {
+	var list []runner.Event
+	for _, e := range s.inOrder(s.notes) {
+		same := func(other runner.Event) bool { return other.Why == e.Why }
+		if s.about(e) == cluster && !slices.ContainsFunc(list, same) {
+			list = append(list, e)
+		}
+	}
+	return list
+}
+
+// noted are those notes as a paragraph.
+func (s *statusView) noted(cluster string) string {
+	var text string
+	for _, e := range s.notesOf(cluster) {
+		text += "  " + strings.Join(wrap(e.Why, s.view.room(4)), "\n    ") + "\n"
+	}
+	if text == "" {
+		return ""
+	}
+	return "\n" + text
+}
+
+// StatusJSON returns a reporter like Status for programs. For each cluster it writes a line that
+// says whether all is well, then a line for each fault, then one for each fact and note.
+func StatusJSON(w io.Writer, hosts []string, clusterOf func(host string) string) Reporter {
+	s := newStatusView(w, Options{}, hosts, clusterOf)
+	s.form = func(cluster string) string {
+		events := slices.Concat(s.inOrder(s.causes), s.inOrder(s.faults), s.inOrder(s.facts), s.notesOf(cluster))
+		events = slices.DeleteFunc(events, func(e runner.Event) bool { return s.about(e) != cluster })
+		well := !slices.ContainsFunc(events, Faulty)
+		var text strings.Builder
+		out := JSON(&text) // which cannot fail
+		for _, e := range append([]runner.Event{{Event: runner.EventCluster, OK: &well}}, events...) {
+			if e.Failure != nil { // a host that cannot be asked
+				e = runner.Event{Event: runner.EventStatus, Host: e.Host, Role: e.Role, State: runner.Failed, Why: fault(e)}
+			}
+			e.Play, e.Cluster = "", cluster
+			out.Event(e)
+		}
+		return text.String()
+	}
+	return s
+}
+
+// fault returns what is not well, and what to do.
+func fault(e runner.Event) string {
+	if e.Failure == nil {
+		return e.Why
+	}
+	return strings.TrimSuffix(e.Failure.Error+": "+e.Failure.Hint, ": ")
+}
+
+// StatusLines returns a reporter like Status for logs. It writes the time and a line for each
+// cluster that is well, and one for each fault.
+func StatusLines(w io.Writer, o Options, hosts []string, clusterOf func(host string) string) Reporter {
+	s := newStatusView(w, o, hosts, clusterOf)
+	s.form = func(cluster string) string {
+		prefix := s.view.Now().Format(time.TimeOnly) + "  " + line(cluster) + ": "
+		var text strings.Builder
+		for _, f := range s.faultsOf(func(e runner.Event) bool { return s.about(e) == cluster }) {
+			fmt.Fprintf(&text, "%snot well: %s: %s\n", prefix, names(f.hosts), line(f.text))
+		}
+		if text.Len() == 0 {
+			return prefix + "well\n"
+		}
+		return text.String()
+	}
+	return s
 }

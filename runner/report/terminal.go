@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/pgrun/pgrun/runner"
@@ -18,17 +17,7 @@ const redraw = 100 * time.Millisecond
 // columns and rows.
 func Terminal(w io.Writer, size func() (columns, rows int), o Options) Reporter {
 	t := newTerminal(w, size, o)
-	t.ticker = time.NewTicker(redraw)
-	go func() {
-		for {
-			select {
-			case <-t.ticker.C:
-				t.tick()
-			case <-t.done:
-				return
-			}
-		}
-	}()
+	go t.every(redraw, t.tick)
 	return t
 }
 
@@ -37,19 +26,12 @@ func newTerminal(w io.Writer, size func() (int, int), o Options) *terminal {
 		columns, _ := size()
 		return columns
 	}
-	return &terminal{view: newView(o), size: size, w: w, done: make(chan struct{})}
+	return &terminal{screen: screen{view: newView(o), w: w, done: make(chan struct{})}, size: size}
 }
 
 type terminal struct {
-	mu     sync.Mutex
-	view   *view
-	size   func() (columns, rows int)
-	w      io.Writer
-	err    error
-	ticker *time.Ticker
-	done   chan struct{}
-	closed bool
-
+	screen
+	size    func() (columns, rows int)
 	pending strings.Builder // permanent text that is not drawn yet
 	dirty   bool
 	drawn   int       // lines at the bottom
@@ -88,9 +70,7 @@ func (t *terminal) draw(bottom []string) {
 	if len(bottom) > 0 {
 		b.WriteString("\x1b[?7l" + strings.Join(bottom, "\n") + "\n\x1b[?7h")
 	}
-	if _, err := io.WriteString(t.w, b.String()); err != nil && t.err == nil {
-		t.err = fmt.Errorf("write the report: %w", err)
-	}
+	t.write(b.String())
 	t.pending.Reset()
 	t.drawn, t.dirty, t.at = len(bottom), false, t.view.Now()
 }
@@ -98,15 +78,49 @@ func (t *terminal) draw(bottom []string) {
 func (t *terminal) Close() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.closed {
-		return t.err
-	}
 	t.pending.WriteString(t.view.flush())
 	t.draw(nil)
-	if t.ticker != nil {
-		t.ticker.Stop()
-		close(t.done)
+	return t.end()
+}
+
+// bottom returns how far the run is, and a line for each step that hosts are at,
+// with running ones first. The lines fill at most half of the screen.
+func (t *terminal) bottom(columns, rows int) []string {
+	now := t.view.Now()
+	list := t.view.live.activities()
+	var lines []string
+	if progress := t.view.live.progress(); progress != "" {
+		lines = append(lines, t.liveLine("  ", progress, seconds(now.Sub(t.view.began)), columns))
 	}
-	t.closed = true
-	return t.err
+	shown := len(list)
+	if limit := max(1, rows/2-len(lines)); shown > limit {
+		shown = limit - 1
+	}
+	most := min(mostColumns, columns/2)
+	for _, a := range list[:shown] {
+		left, clock := "  "+pad(cut(names(a.hosts), most), min(t.view.indent, most))+"  ", ""
+		if !a.since.IsZero() {
+			clock = seconds(now.Sub(a.since))
+		}
+		lines = append(lines, t.liveLine(left, a.text(), clock, columns))
+	}
+	more := 0
+	for _, a := range list[shown:] {
+		more += len(a.hosts)
+	}
+	if more > 0 {
+		lines = append(lines, t.view.paint(dim, "  ... and "+Count(more, "more host")))
+	}
+	return lines
+}
+
+// liveLine returns a line of the bottom. It shortens the text so that the clock is
+// always visible. A line without a clock is dim.
+func (t *terminal) liveLine(left, text, clock string, columns int) string {
+	room := columns - width(left) - 1
+	if clock == "" {
+		return t.view.paint(dim, left+cut(text, room))
+	}
+	room -= len(clock) + 2
+	return t.view.paint(bold, left) + pad(cut(text, room), room) + "  " + clock
 }

@@ -22,7 +22,7 @@ func TestTerminalRedraws(t *testing.T) {
 	term.Event(runner.Event{Event: runner.EventPlay, Play: "etcd"})
 	term.Event(runner.Event{Event: runner.EventStart, Host: "db1", Role: "etcd", Step: "wait for a quorum of members that is long"})
 	c.advance(3 * time.Second)
-	want := "\r\x1b[J\nPLAY etcd\n\x1b[?7l  db1  etcd: wait for a quorum ~  3.0 s\n\x1b[?7h"
+	want := "\r\x1b[J\x1b[?7l  db1  etcd: wait for a quorum ~  3.0 s\n\x1b[?7h"
 	if got := drawn(); got != want {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
@@ -38,7 +38,7 @@ func TestTerminalRedraws(t *testing.T) {
 	if err := term.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := out.String(), "\x1b[1A\r\x1b[J  changed    db1  etcd: file x\n"; got != want {
+	if got, want := out.String(), "\x1b[1A\r\x1b[J\nPLAY etcd\n  changed    db1  etcd: file x\n"; got != want {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
 }

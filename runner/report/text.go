@@ -1,137 +1,162 @@
 package report
 
 import (
+	"fmt"
+	"math"
+	"strings"
 	"time"
+	"unicode"
+
+	eastasian "golang.org/x/text/width"
 
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Options are the options of Plain and Terminal.
-type Options struct {
-	Verbose bool // show unchanged and skipped steps too
-	Check   bool // the run is in check mode
-	Diff    bool // show the changes in files
-	Color   bool
-	Next    string   // what to do after a run that has changed something; "": nothing
-	Last    []string // roles whose tables come last in the status
-	// Now returns the time; nil is time.Now.
-	Now func() time.Time
-
-	columns func() int // where to wrap lines; nil: nowhere
-}
-
-// view turns events into permanent text. It must not be used by several
-// goroutines at once; Plain and Terminal have a lock.
-type view struct {
-	Options
-	live     live
-	held     holder
-	began    time.Time // of the run
-	head     string    // the title of the play, until it is shown
-	since    time.Time // when the play began
-	steps    map[runner.State]int
-	hosts    map[string]bool // hosts with a step in this play, and whether one was unchanged or skipped
-	indent   int             // width of the column of hosts
-	failures failures
-
-	// These are shown before the recap.
-	reports  remarks
-	warnings remarks
-	plans    remarks
-	dues     remarks // postponed restarts
-}
-
-func newView(o Options) *view {
-	if o.Now == nil {
-		o.Now = time.Now
+// width returns how many columns of a terminal a text takes.
+func width(s string) int {
+	sum := 0
+	for _, r := range s {
+		sum += columnsOf(r)
 	}
-	return &view{Options: o, began: o.Now()}
+	return sum
 }
 
-// event returns the lines for an event that are shown at once. Most events have
-// none.
-func (v *view) event(e runner.Event) string {
-	v.alignFor(e)
-	v.live.event(e, v.Now())
-	switch e.Event {
-	case runner.EventPlay:
-		end := v.flush() + v.endPlay()
-		v.beginPlay(e)
-		return end
-	case runner.EventStart:
-		return v.begun()
-	case runner.EventStep:
-		v.tally(e)
-		return v.begun() + v.step(e)
-	case runner.EventHost:
-		return v.host(e)
-	case runner.EventNote:
-		return v.remark(e, "note", dim)
-	case runner.EventWarning:
-		if e.Role == "" {
-			return v.remark(e, "warning", yellow)
-		}
-		v.warnings.add(e) // shown at the end, where it is not lost among the steps
-	case runner.EventReport:
-		v.reports.add(e)
-	case runner.EventPlan:
-		v.plans.add(e)
-	case runner.EventDue:
-		v.dues.add(e)
-	case runner.EventRecap:
-		return v.flush() + v.endPlay() + v.report() + v.plan() + v.due() + v.warned() + v.recap(e)
+func columnsOf(r rune) int {
+	switch {
+	case r < 0x300:
+		return 1
+	case unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf):
+		return 0
 	}
-	return ""
+	switch eastasian.LookupRune(r).Kind() {
+	case eastasian.EastAsianWide, eastasian.EastAsianFullwidth:
+		return 2
+	default:
+		return 1
+	}
 }
 
-func (v *view) step(e runner.Event) string {
-	text, output := title(e)+because(e.Why), v.output(e.Output)
-	switch e.State {
-	case runner.Failed:
-		return v.failure(e)
-	case runner.Changed:
-		word := "changed"
-		if v.Check {
-			word = "to change"
-		}
-		return v.hold(e, said{state: word, color: yellow, text: text, below: output + v.diff(e.Diff)})
-	case runner.Skipped:
-		if v.Verbose || v.Check || output != "" {
-			return v.hold(e, said{state: "skipped", color: cyan, text: text, below: output})
-		}
-	case runner.Unchanged:
-		if output != "" {
-			return v.hold(e, said{state: "unchanged", color: green, text: text, below: output})
-		}
-		if v.Verbose {
-			return v.hold(e, said{state: "unchanged", color: green, text: title(e)})
+// fitting returns how many bytes of a text fit into a width.
+func fitting(s string, room int) int {
+	for at, r := range s {
+		if room -= columnsOf(r); room < 0 {
+			return at
 		}
 	}
-	return ""
+	return len(s)
 }
 
-// belowStep is the indentation of the lines that belong to a step.
-const belowStep = "             "
-
-// output returns what a task has to show, as lines below its step.
-func (v *view) output(text string) string {
-	if text == "" {
+// cut shortens a text to a width.
+func cut(s string, to int) string {
+	if fitting(s, to) == len(s) {
+		return s
+	}
+	if to < 1 {
 		return ""
 	}
-	return v.indented(text, belowStep)
+	return s[:fitting(s, to-1)] + "~"
 }
 
-func (v *view) host(e runner.Event) string {
-	switch {
-	case e.Failure != nil:
-		return v.failure(e)
-	case v.Verbose && e.Why != "":
-		return v.hold(e, said{state: "host", color: dim, text: e.Why})
+func pad(s string, to int) string { return s + strings.Repeat(" ", max(0, to-width(s))) }
+
+// narrow is the smallest room in which a text is wrapped.
+const narrow = 20
+
+// room returns how many columns are left after those that are used. Without a
+// limit on the length of lines that is a very large number.
+func (v *view) room(used int) int {
+	if v.columns == nil {
+		return math.MaxInt32
 	}
-	return ""
+	return v.columns() - used
 }
 
-// remark returns a note or a warning, after the lines that came before it.
-func (v *view) remark(e runner.Event, word string, c color) string {
-	return v.flush() + v.row(word, c, e.Host, e.Why, "")
+// wrap splits a text into lines and breaks those that do not fit into the room.
+func wrap(text string, room int) []string {
+	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
+	if room < narrow {
+		return lines
+	}
+	var wrapped []string
+	for _, l := range lines {
+		for {
+			head, tail := split(l, room)
+			wrapped = append(wrapped, head)
+			if tail == "" {
+				break
+			}
+			l = tail
+		}
+	}
+	return wrapped
+}
+
+// split breaks a line at the last space that fits, or in a word if there is
+// none.
+func split(line string, room int) (head, tail string) {
+	end := fitting(line, room)
+	if end == len(line) {
+		return line, ""
+	}
+	if at := strings.LastIndexByte(line[:end+1], ' '); at > end/2 {
+		return line[:at], line[at+1:]
+	}
+	return line[:end], line[end:]
+}
+
+// indented puts a prefix before each line of a text.
+func (v *view) indented(text, prefix string) string {
+	var b strings.Builder
+	for _, l := range wrap(text, v.room(len(prefix))) {
+		b.WriteString(strings.TrimRight(prefix+l, " ") + "\n")
+	}
+	return b.String()
+}
+
+// title returns "role: step" or "role action: step".
+func title(e runner.Event) string {
+	name := e.Role
+	if e.Action != "" {
+		name += " " + e.Action
+	}
+	switch {
+	case name == "":
+		return e.Step
+	case e.Step == "":
+		return name
+	}
+	return name + ": " + e.Step
+}
+
+func because(why string) string {
+	if why == "" {
+		return ""
+	}
+	return " (" + why + ")"
+}
+
+// took returns how long a step took, or "" if it was less than a second.
+func took(ms int64) string {
+	if ms < 1000 {
+		return ""
+	}
+	return seconds(milliseconds(ms))
+}
+
+func seconds(d time.Duration) string {
+	switch {
+	case d < 10*time.Second:
+		return fmt.Sprintf("%.1f s", d.Seconds())
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%d s", int(d.Seconds()))
+	}
+	return fmt.Sprintf("%d min %02d s", int(d.Minutes()), int(d.Seconds())%60)
+}
+
+// Count writes a number of things: 1 host, 2 hosts.
+func Count(n int, what string) string {
+	if n == 1 {
+		return "1 " + what
+	}
+	return fmt.Sprintf("%d %ss", n, what)
 }

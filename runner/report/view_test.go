@@ -222,8 +222,69 @@ func TestWarningsOfHosts(t *testing.T) {
 	warning := runner.Event{Event: runner.EventWarning, Host: "db1", Role: "patroni", Why: "db3 leads and is not in this run"}
 	other := warning
 	other.Host = "db2"
-	shown := show(t, Options{}, []runner.Event{{Event: runner.EventPlay, Play: "etcd"}, warning, other, warning, step("db1", "etcd", "hosts", runner.Unchanged), {Event: runner.EventRecap}})
-	if strings.Count(shown, "  db1 db2  db3 leads") != 1 || strings.Index(shown, "db3 leads") < strings.Index(shown, "1 step unchanged") || strings.Index(shown, "RECAP") < strings.Index(shown, "db3 leads") {
+	shown := show(t, Options{}, []runner.Event{
+		{Event: runner.EventPlay, Play: "etcd"}, warning, other, warning,
+		step("db1", "etcd", "hosts", runner.Unchanged), step("db1", "etcd", "file", runner.Changed),
+		{Event: runner.EventRecap},
+	})
+	want := "  1 step unchanged on 1 host  (6.0 s)\n\nWARNINGS\n  db1 db2  db3 leads and is not in this run\n\nRECAP\n"
+	if strings.Count(shown, "db3 leads") != 1 || !strings.Contains(shown, want) {
 		t.Error(shown)
+	}
+}
+
+// quietPlay has a slow step, a skipped one and further events.
+func quietPlay(name string, more ...runner.Event) []runner.Event {
+	return append([]runner.Event{
+		{Event: runner.EventPlay, Play: name},
+		{Event: runner.EventStart, Host: "db1", Role: "etcd", Step: "packages"},
+		step("db1", "etcd", "packages", runner.Unchanged),
+		step("db1", "etcd", "clock of "+name, runner.Skipped),
+	}, more...)
+}
+
+func TestASecondRunIsItsRecap(t *testing.T) {
+	events := slices.Concat(quietPlay("a"), quietPlay("b"), []runner.Event{{Event: runner.EventRecap}})
+	for _, o := range []Options{{}, {Check: true, Diff: true}} {
+		if got := show(t, o, events); !strings.HasPrefix(got, "\nRECAP\n") {
+			t.Errorf("%+v:\n%s", o, got)
+		}
+	}
+	if got := show(t, Options{Verbose: true}, events); !strings.Contains(got, "\nPLAY b\n  unchanged  db1") {
+		t.Errorf("verbose:\n%s", got)
+	}
+}
+
+func TestEveryLineHasTheHeadingOfItsPlay(t *testing.T) {
+	debug := step("db1", "", "debug", runner.Unchanged)
+	debug.Output = "hello"
+	for word, e := range map[string]runner.Event{
+		"changed":     step("db1", "etcd", "file", runner.Changed),
+		"failed":      step("db1", "etcd", "file", runner.Failed),
+		"unchanged":   debug,
+		"note":        {Event: runner.EventNote, Play: "b", Why: "stopped at db1"},
+		"warning":     {Event: runner.EventWarning, Play: "b", Why: "no host matches"},
+		"unreachable": {Event: runner.EventHost, Host: "db1", Failure: &runner.Failure{Kind: runner.KindUnreachable}},
+	} {
+		got := show(t, Options{}, slices.Concat(quietPlay("a"), quietPlay("b", e), quietPlay("c")))
+		if !strings.HasPrefix(got, "\nPLAY b\n  "+word) || strings.Count(got, "PLAY") != 1 {
+			t.Errorf("%s:\n%s", word, got)
+		}
+	}
+	l := newLog(Options{})
+	for _, e := range quietPlay("a")[:2] {
+		l.Event(e)
+	}
+	if got, want := l.after(heartbeat), "\nPLAY a\n  running    db1  etcd: packages  10 s\n"; got != want {
+		t.Errorf("a long step:\n%s", got)
+	}
+}
+
+func TestCheckShowsSkippedStepsOnceSomethingWouldChange(t *testing.T) {
+	changed := step("db1", "etcd", "file", runner.Changed)
+	got := show(t, Options{Check: true}, slices.Concat(quietPlay("a"), quietPlay("b", changed), quietPlay("c")))
+	if !strings.HasPrefix(got, "\nPLAY b\n  skipped    db1  etcd: clock of b\n  to change  db1  etcd: file\n") ||
+		!strings.HasSuffix(got, "\nPLAY c\n  skipped    db1  etcd: clock of c\n") {
+		t.Error(got)
 	}
 }

@@ -38,3 +38,21 @@ func (t *Target) Hold(ctx context.Context) (release func(context.Context) error,
 func (p Peer) Holds() bool {
 	return slices.ContainsFunc(p.Claims, func(c Claims) bool { return c.Holds })
 }
+
+// ActionStrike kills a service of its host, as a crash would. The host starts it again by
+// itself. Only an action that Strikes asks for it.
+const ActionStrike = "strike"
+
+// Strike has another host of the cluster carry out ActionStrike: of those on which it is due,
+// the first by rank. It is called only by a step's change. The error says why nothing was
+// killed.
+func (t *Target) Strike(ctx context.Context) error { return t.engine.Hold(ctx, ActionStrike) }
+
+// ErrNobodyOutside is the error of Target.Reach where the run is controlled from the host
+// itself (--local), so that nobody can tell whether others still reach it.
+var ErrNobodyOutside = errors.New("this run is controlled from the host itself")
+
+// Reach asks the controller to connect to this host anew, and returns nil when it could.
+// The connection over which the host asks proves nothing: a firewall lets go on what has
+// begun. It is called only by a step's change.
+func (t *Target) Reach(ctx context.Context) error { return t.engine.Reach(ctx) }

@@ -76,3 +76,37 @@ failed on 312 hosts in 5 min 13 s
 		t.Errorf("got\n%s\nwant at the end\n%s", got, want)
 	}
 }
+
+func TestARefusalIsShownInParts(t *testing.T) {
+	refused := func(host string, next ...string) runner.Event {
+		e := step(host, "etcd", "check", runner.Failed)
+		e.Failure = &runner.Failure{
+			Kind: runner.KindRefused, Error: "all in one line", Hint: next[0],
+			What: "db4 is \x1b[2Ja member", Why: "it counts\rfor the quorum", Next: next,
+		}
+		return e
+	}
+	two := []string{"bring it back", "or remove\nit\x07"}
+	want := `  refused    db1  etcd: check
+             db4 is a member
+             why:        it counts
+                         for the quorum
+             play:       etcd
+             what to do: 1. bring it back
+                         2. or remove
+                            it
+  refused    db2 db3  etcd: check, for the same reason as db1
+  refused    db5      etcd: check
+             db4 is a member
+             why:        it counts
+                         for the quorum
+             play:       etcd
+             what to do: bring it back
+`
+	got := show(t, Options{}, []runner.Event{
+		refused("db1", two...), refused("db2", two...), refused("db3", two...), refused("db5", two[0]),
+	})
+	if got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
+	}
+}
