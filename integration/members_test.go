@@ -135,7 +135,8 @@ func (m *membership) renamed(t *testing.T) {
 func (m *membership) stranger(t *testing.T) {
 	inventory := m.without(t, m.goes)
 	for _, playbook := range []string{"site.yml", "rolling-upgrade.yml"} {
-		m.untouched(t, playbook, inventory, m.goes.Name+" (http://"+m.goes.Address.String()+":2380) is a member", "Bring it back into the inventory", "pgrun remove-node.yml -e host="+m.goes.Name)
+		m.untouched(t, playbook, inventory, m.goes.Name+" (http://"+m.goes.Address.String()+":2380) is a member",
+			"bring "+m.goes.Name+" back into the inventory", "pgrun remove-node.yml -e host="+m.goes.Name)
 	}
 	m.play(t, "remove-node.yml", inventory).want(t, wrongInput).says(t, "-e host=NAME")
 }

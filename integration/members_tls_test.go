@@ -138,7 +138,7 @@ func (c *cluster) keepsPlainText(t *testing.T, overlay string) {
 	members := filepath.Join(t.TempDir(), "members.yml")
 	write(t, members, "all: {vars: {pki: {members: true}}}\n")
 	r := c.site(t, "-i", overlay, "-i", members).want(t, gateRefused)
-	r.says(t, "Leave pki.members out")
+	r.says(t, "leave pki.members out")
 	if changes := r.changes(); len(changes) > 0 {
 		t.Errorf("changed %q", changes)
 	}

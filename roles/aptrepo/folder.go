@@ -40,7 +40,9 @@ func (r *Role) checkFolder(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	return runner.Refuse("apt_repo: %s has no index of its packages: run `dpkg-scanpackages . > Packages` in it, where dpkg-dev is installed, and copy it to the host with the packages", r.Path)
+	return runner.Refusing("apt_repo: %s has no index of its packages", r.Path).
+		Next("run `dpkg-scanpackages . > Packages` in it, where dpkg-dev is installed").
+		Next("copy it to the host with the packages")
 }
 
 // walk looks for what others than root could change.

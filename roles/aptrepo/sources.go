@@ -36,8 +36,10 @@ func refuseConflict(ctx context.Context, t *runner.Target, ours apt.Repository) 
 		}
 		for _, s := range parse(file, string(text)) {
 			if uri, suite := s.common(ours); uri != "" && s.signedBy != "" && s.signedBy != ownKey {
-				return runner.Refuse("apt_repo: %s on %s has %s %s too, with another key, and apt reads no source at all then: "+
-					"remove it there, since pgrun brings it, or leave the packages to it (apt_repo: {source: distribution})", file, t.Host.Name, uri, suite)
+				return runner.Refusing("apt_repo: %s on %s has %s %s too, with another key", file, t.Host.Name, uri, suite).
+					Because("apt reads no source at all then").
+					Next("remove it there, since pgrun brings it").
+					Next("or leave the packages to it (apt_repo: {source: distribution})")
 			}
 		}
 	}

@@ -19,12 +19,16 @@ func TestGate(t *testing.T) {
 		break_ func(*simulator)
 		want   string
 	}{
-		"all healthy":     {func(*simulator) {}, ""},
-		"one is down":     {func(s *simulator) { s.Member("db2").Up = false }, "db2 is not healthy: http://10.0.0.2:2379: connection refused"},
-		"no quorum":       {func(s *simulator) { s.Member("db2").Up, s.Member("db3").Up = false, false }, "no leader"},
-		"one lags":        {func(s *simulator) { s.Member("db2").Applied = 400 }, "db2 has applied entry 400 of the leader's 1000"},
-		"a learner":       {func(s *simulator) { s.Member("db2").Learner = true }, "db2 is still a learner"},
-		"one is not ours": {func(s *simulator) { s.Members[1] = old() }, "the inventory does not have it in the group etcd: it counts for the quorum. Bring it back into the inventory, or take it out of the cluster: `pgrun remove-node.yml -e host=old`"},
+		"all healthy": {func(*simulator) {}, ""},
+		"one is down": {func(s *simulator) { s.Member("db2").Up = false },
+			"db2 is not healthy: http://10.0.0.2:2379: connection refused"},
+		"no quorum": {func(s *simulator) { s.Member("db2").Up, s.Member("db3").Up = false, false }, "no leader"},
+		"one lags": {func(s *simulator) { s.Member("db2").Applied = 400 },
+			"db2 has applied entry 400 of the leader's 1000"},
+		"a learner": {func(s *simulator) { s.Member("db2").Learner = true }, "db2 is still a learner"},
+		"one is not ours": {func(s *simulator) { s.Members[1] = old() },
+			"the inventory does not have it in the group etcd: it counts for the quorum: " +
+				"bring old back into the inventory; or take it out of the cluster: `pgrun remove-node.yml -e host=old`"},
 		"nobody leads":    {func(s *simulator) { s.Leader = 0 }, "db1 knows no leader"},
 		"one never began": {func(s *simulator) { s.Member("db3").ClientURLs = nil }, "db3 is not healthy: never started"},
 	} {

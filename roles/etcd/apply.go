@@ -105,7 +105,9 @@ func (m *member) refuseToTake(ctx context.Context, r modules.Reader) error {
 	if err != nil || owner == "" {
 		return err
 	}
-	return runner.Refuse("etcd: %s on %s belongs to %s and is not empty, so it is not given to etcd: set etcd.data_dir to a folder that holds nothing else", m.data, m.me.Name, owner)
+	return runner.Refusing("etcd: %s on %s belongs to %s and is not empty, so it is not given to etcd",
+		m.data, m.me.Name, owner).
+		Next("set etcd.data_dir to a folder that holds nothing else")
 }
 
 func (m *member) decideStart(ctx context.Context, t *runner.Target) (founding.Decision, error) {

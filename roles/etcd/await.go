@@ -109,6 +109,8 @@ func (m *member) refuseOtherRecord(ctx context.Context, r modules.Reader, id str
 	if err != nil || record.ClusterID == "" || record.ClusterID == id {
 		return err
 	}
-	return runner.Refuse("etcd: %s was a member of cluster %s by its own record, and this is cluster %s. If this one counts, remove %s there; if not, stop etcd and move its data away",
-		m.me.Name, record.ClusterID, id, founding.RecordPath(m.view.Cluster))
+	return runner.Refusing("etcd: %s was a member of cluster %s by its own record, and this is cluster %s",
+		m.me.Name, record.ClusterID, id).
+		Next("if this one counts, remove %s there", founding.RecordPath(m.view.Cluster)).
+		Next("if not, stop etcd and move its data away")
 }

@@ -124,7 +124,10 @@ func (m *member) refuseOtherName(ctx context.Context, r modules.Reader) error {
 	if data, err := hasData(ctx, r, c.DataDir); err != nil || !data {
 		return err
 	}
-	return runner.Refuse("etcd of %s is a member of the cluster %q (%s), with data in %s, and the inventory says %q: cluster.name cannot be changed once the cluster exists. "+
-		"Put %q back. To move this host to another cluster, take it out of that one first (`pgrun remove-node.yml -e host=%s` with that cluster's inventory) and move %s away",
-		m.me.Name, c.Token, configPath, c.DataDir, m.view.Cluster, c.Token, m.me.Name, c.DataDir)
+	return runner.Refusing("etcd of %s is a member of the cluster %q (%s), with data in %s, and the inventory says %q",
+		m.me.Name, c.Token, configPath, c.DataDir, m.view.Cluster).
+		Because("cluster.name cannot be changed once the cluster exists").
+		Next("put %q back", c.Token).
+		Next("or, to move this host to another cluster, take it out of that one first "+
+			"(`pgrun remove-node.yml -e host=%s` with that cluster's inventory) and move %s away", m.me.Name, c.DataDir)
 }

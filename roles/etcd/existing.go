@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -23,8 +24,8 @@ type existing struct {
 	runs     bool
 	evidence map[string]founding.Evidence
 
-	data, recordPath string                 // for the operator
-	move             func(id uint64) string // the steps to another address
+	data, recordPath string // for the operator
+	move             mover
 }
 
 // refuseWrongData refuses to go on where the data is not what the inventory says it
@@ -51,64 +52,60 @@ func (m *member) refuseWrongData(ctx context.Context, t *runner.Target) error {
 		evidence: founding.Gather(ctx, t.Get, t.Cluster, m.others()), data: m.data, recordPath: founding.RecordPath(t.Cluster),
 		move: m.move,
 	}
-	if why := h.problem(); why != "" {
-		return runner.Refuse("etcd: %s", why)
+	if err := cmp.Or(h.otherCluster(), h.otherMember(), h.elsewhere(h.me, h.runs, h.id.member, h.move)); err != nil {
+		return err
 	}
 	return m.refuseExtraMembers(listedBy(h.evidence), t.Given[naming.Departing])
 }
 
-// problem says why etcd must not run with the data here, "" if it may. The data
-// alone cannot tell, since it does not change when the cluster removes its member.
-func (h existing) problem() string {
-	if why := h.otherCluster(); why != "" {
-		return why
-	}
-	if why := h.otherMember(); why != "" {
-		return why
-	}
-	return h.elsewhere(h.me, h.runs, h.move(h.id.member))
-}
-
-func (h existing) otherCluster() string {
+// otherCluster compares the data's cluster with the host's record and with the other members.
+func (h existing) otherCluster() error {
 	mine := h.record
 	if h.id.cluster != 0 {
 		mine = api.Hex(h.id.cluster)
 	}
 	if h.record != "" && h.record != mine {
-		return fmt.Sprintf("the data in %s is of etcd cluster %s, but %s was a member of cluster %s by its own record: another cluster's data, or a snapshot that was restored. If it is the right data, remove %s there; if not, stop etcd and move the data away",
-			h.data, mine, h.me.Name, h.record, h.recordPath)
+		return runner.Refusing("etcd: the data in %s is of etcd cluster %s, but %s was a member of cluster %s "+
+			"by its own record", h.data, mine, h.me.Name, h.record).
+			Because("another cluster's data, or a snapshot that was restored").
+			Next("if it is the right data, remove %s there", h.recordPath).
+			Next("if not, stop etcd and move the data away")
 	}
 	for _, m := range h.others {
 		if other := h.evidence[m.Name].ClusterID; mine != "" && other != "" && other != mine {
-			return fmt.Sprintf("%s has data of cluster %s and %s of cluster %s: there are two etcd clusters; decide which one counts, and on the hosts of the other stop etcd and move its data and %s away",
-				h.me.Name, mine, m.Name, other, h.recordPath)
+			return runner.Refusing("etcd: %s has data of cluster %s and %s of cluster %s", h.me.Name, mine, m.Name, other).
+				Because("there are two etcd clusters").Next("decide which one counts").
+				Next("on the hosts of the other stop etcd and move its data and %s away", h.recordPath)
 		}
 	}
-	return ""
+	return nil
 }
 
-// otherMember looks for the data's member in the lists of the others. A member that
-// was removed can never come back, and one that runs at another address than the list
-// says cannot be reached by the others.
-func (h existing) otherMember() string {
+// otherMember looks for the data's member in the lists of the others: the data does not change
+// when the cluster removes it. A member that was removed can never come back, and one that runs
+// at another address than the list says cannot be reached by the others.
+func (h existing) otherMember() error {
 	listed, quorum, asked := h.listed()
 	switch {
 	case listed != nil && listed.At(h.me.Peer):
-		return ""
+		return nil
 	case listed != nil:
 		return h.moved(*listed, quorum)
 	case quorum && h.id.member != 0:
-		first := "Move"
+		first := "move"
 		if h.runs {
-			first = "Stop etcd on " + h.me.Name + ", move"
+			first = "stop etcd on " + h.me.Name + ", move"
 		}
-		return fmt.Sprintf("the data in %s is of member %x, which the cluster removed, so it cannot be used any more. %s the data away, and run pgrun again, which adds %s again; or take %s out of the inventory's groups etcd and postgres",
-			h.data, h.id.member, first, h.me.Name, h.me.Name)
+		return runner.Refusing("etcd: the data in %s is of member %x, which the cluster removed, "+
+			"so it cannot be used any more", h.data, h.id.member).
+			Next("%s the data away, and run pgrun again, which adds %s again", first, h.me.Name).
+			Next("or take %s out of the inventory's groups etcd and postgres", h.me.Name)
 	case !asked && len(h.others) > 0 && h.PeerURL != "" && h.PeerURL != h.me.Peer.String():
-		return fmt.Sprintf("%s has data as the member at %s, and the inventory says %s, which no running member knows. Start the others first, or put the old address back",
-			h.me.Name, h.PeerURL, h.me.Peer)
+		return runner.Refusing("etcd: %s has data as the member at %s, and the inventory says %s, "+
+			"which no running member knows", h.me.Name, h.PeerURL, h.me.Peer).
+			Next("start the others first").Next("or put the old address back")
 	}
-	return ""
+	return nil
 }
 
 // listed returns this member as the others list it, whether one of the others has a
@@ -131,16 +128,20 @@ func (h existing) listed() (mine *api.Member, quorum, asked bool) {
 	return nil, quorum, asked
 }
 
-func (h existing) moved(l api.Member, quorum bool) string {
+func (h existing) moved(l api.Member, quorum bool) error {
 	for _, m := range h.others {
 		if l.At(m.Peer) {
-			return fmt.Sprintf("the data in %s of %s is a copy of %s's, and two members must never run with the same: stop etcd on %s, move the data away, and run pgrun again, which adds %s as a member of its own",
-				h.data, h.me.Name, m.Name, h.me.Name, h.me.Name)
+			return runner.Refusing("etcd: the data in %s of %s is a copy of %s's", h.data, h.me.Name, m.Name).
+				Because("two members must never run with the same").
+				Next("stop etcd on %s, move the data away", h.me.Name).
+				Next("run pgrun again, which adds %s as a member of its own", h.me.Name)
 		}
 	}
-	why := fmt.Sprintf("the cluster knows %s at %s, and the inventory says %s. ", h.me.Name, l.PeerURLs, h.me.Peer)
+	moved := runner.Refusing("etcd: the cluster knows %s at %s, and the inventory says %s",
+		h.me.Name, l.PeerURLs, h.me.Peer)
 	if !quorum {
-		return why + "There is no quorum to change that: put the old address back, or start the members that are missing"
+		return moved.Because("there is no quorum to change that").
+			Next("put the old address back").Next("or start the members that are missing")
 	}
-	return why + h.move(l.ID)
+	return h.move(moved, l.ID)
 }

@@ -80,42 +80,55 @@ func (m *member) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Targ
 // refuseExtraMembers refuses a list of members that contradicts the inventory. The
 // member that is being removed may be on it.
 func (m *member) refuseExtraMembers(listed []api.Member, departing string) error {
-	var refusals []string
+	var refusals []*runner.Refusal
 	for _, l := range listed {
 		if departing != "" && m.is(l, departing) || m.terminated(l) {
 			continue
 		}
-		if why := m.contradicts(l, len(listed) == 1); why != "" {
-			refusals = append(refusals, why)
+		if r := m.contradicts(l, len(listed) == 1); r != nil {
+			refusals = append(refusals, r)
 		}
 	}
 	if len(refusals) == 0 {
 		return nil
 	}
-	slices.Sort(refusals)
-	return runner.Refuse("etcd: %s", strings.Join(refusals, "; "))
+	slices.SortFunc(refusals, func(a, b *runner.Refusal) int { return strings.Compare(a.Error(), b.Error()) })
+	all := refusals[0]
+	for _, r := range refusals[1:] {
+		all.What = fmt.Errorf("%w; %w", all.What, r.What)
+		if !strings.Contains(all.Why, r.Why) {
+			all.Why += "; " + r.Why
+		}
+		known := func(step string) bool { return slices.Contains(all.Steps, step) }
+		all.Steps = append(all.Steps, slices.DeleteFunc(r.Steps, known)...)
+	}
+	return fmt.Errorf("etcd: %w", all)
 }
 
-// contradicts says how a member contradicts the inventory, "" if it does not. A host
+// contradicts says how a member contradicts the inventory, nil if it does not. A host
 // at a new address, or with a member that has never started, is no contradiction: its
 // own run deals with that.
-func (m *member) contradicts(l api.Member, alone bool) string {
+func (m *member) contradicts(l api.Member, alone bool) *runner.Refusal {
 	for _, known := range m.members {
 		if !l.At(known.Peer) || l.Name == "" || l.Name == known.Name {
 			continue
 		}
-		return fmt.Sprintf("the member at %s is %s, and the inventory calls the host there %s: two hosts have swapped their addresses, or one was renamed. "+
-			"Give each host in the inventory its old address or its old name", known.Peer, nameOf(l), known.Name)
+		return runner.Refusing("the member at %s is %s, and the inventory calls the host there %s",
+			known.Peer, nameOf(l), known.Name).
+			Because("two hosts have swapped their addresses, or one was renamed").
+			Next("give each host in the inventory its old address or its old name")
 	}
 	if m.inventoryHas(l) || alone || slices.ContainsFunc(m.members, func(known founding.Member) bool { return known.Name == l.Name }) {
-		return ""
+		return nil
 	}
 	removal := naming.Removal(handle(l))
 	if slices.ContainsFunc(m.view.Peers(), func(p runner.Peer) bool { return p.Name == l.Name }) {
 		removal = "`pgrun remove-node.yml -t etcd -e host=" + handle(l) + "` and then `systemctl disable --now etcd` on it, which leaves its PostgreSQL alone"
 	}
-	return fmt.Sprintf("%s (%s) is a member, and the inventory does not have it in the group etcd: it counts for the quorum. "+
-		"Bring it back into the inventory, or take it out of the cluster: %s", nameOf(l), shownURLs(l), removal)
+	return runner.Refusing("%s (%s) is a member, and the inventory does not have it in the group etcd",
+		nameOf(l), shownURLs(l)).
+		Because("it counts for the quorum").
+		Next("bring %s back into the inventory", nameOf(l)).Next("or take it out of the cluster: %s", removal)
 }
 
 // handle returns what an operator calls a member in a command: its name, or its

@@ -36,8 +36,11 @@ func TestMembersThatContradictTheInventory(t *testing.T) {
 		"an extra member that is down":        {arrange: func(s *simulator) { s.Members[1] = old() }, want: "`pgrun remove-node.yml -e host=old`"},
 		"a database host that left the group": {arrange: func(s *simulator) { s.Members[1] = old(); s.Members[1].Name = "pg1" }, want: "`pgrun remove-node.yml -t etcd -e host=pg1` and then"},
 		"an extra member without a name":      {arrange: func(s *simulator) { s.Members[1] = old(); s.Members[1].Name = "" }, want: "-e host=10.0.0.7`"},
-		"an extra member with an odd name": {arrange: func(s *simulator) { s.Members[1] = old(); s.Members[1].Name = "x; reboot" }, want: `"x; reboot" (http://10.0.0.7:2380) is a member, and the inventory does not have it in the group etcd: it counts for the quorum. ` +
-			"Bring it back into the inventory, or take it out of the cluster: `pgrun remove-node.yml -e host=name:55743a8413250385`"},
+		"an extra member with an odd name": {
+			arrange: func(s *simulator) { s.Members[1] = old(); s.Members[1].Name = "x; reboot" },
+			want: `"x; reboot" (http://10.0.0.7:2380) is a member, and the inventory does not have it in the group etcd: ` +
+				`it counts for the quorum: bring "x; reboot" back into the inventory; ` +
+				"or take it out of the cluster: `pgrun remove-node.yml -e host=name:55743a8413250385`"},
 		"it is removed by its handle": {arrange: func(s *simulator) { s.Members[1] = old(); s.Members[1].Name = "x; reboot" }, given: naming.Handle("x; reboot")},
 		"an extra member with odd URLs": {arrange: func(s *simulator) {
 			s.Members[1] = old()

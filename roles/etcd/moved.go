@@ -26,15 +26,14 @@ func (m *member) refuseMoved(ctx context.Context, r modules.Reader) error {
 		return err
 	}
 	id, _ := m.identity(ctx, r) // without it the advice says where to find the ID
-	if why := c.elsewhere(m.me, runs(u), m.move(id.member)); why != "" {
-		return runner.Refuse("etcd: %s", why)
-	}
-	return nil
+	return c.elsewhere(m.me, runs(u), id.member, m.move)
 }
 
-// move returns all steps that take this host to the address of the inventory. id is its member's, 0 if
-// that is not known.
-func (m *member) move(id uint64) string {
+// mover adds to a refusal all steps that take this host to the address of the inventory. id is its
+// member's, 0 if that is not known.
+type mover func(moved *runner.Refusal, id uint64) error
+
+func (m *member) move(moved *runner.Refusal, id uint64) error {
 	name, note := api.Hex(id), ""
 	if id == 0 {
 		name, note = "ID", " (`member list` shows the ID)"
@@ -48,19 +47,20 @@ func (m *member) move(id uint64) string {
 	if m.view.Host.In("postgres") { // Patroni's check would refuse next
 		stop = "`systemctl stop patroni etcd` on " + m.me.Name + " (if it leads, a replica takes over)"
 	}
-	return fmt.Sprintf("Put the old address back; or, one host after the other, run %s as root on %s, "+
-		"then %s, and pgrun again", update, where, stop)
+	return moved.Next("put the old address back").
+		Next("or, one host after the other, run %s as root on %s, then %s, and pgrun again", update, where, stop)
 }
 
-// elsewhere says that etcd runs at another address than the inventory has, "" if it does
-// not. move says how to get there.
-func (c configured) elsewhere(me founding.Member, runs bool, move string) string {
+// elsewhere refuses an etcd that runs at another address than the inventory has.
+func (c configured) elsewhere(me founding.Member, runs bool, id uint64, move mover) error {
 	if !runs || c.ClientURL == "" || c.ClientURL == me.Client.String() {
-		return ""
+		return nil
 	}
 	if known, err := runner.ParseAddress(c.ClientURL); err == nil && known.Host.Addr() == me.Client.Host.Addr() && known.Port() != me.Client.Port() {
-		return fmt.Sprintf("it runs on %s with the client port %d, and the inventory says %d: the members of a cluster that runs keep their port, so write etcd.client_port: %[2]d", me.Name, known.Port(), me.Client.Port())
+		return runner.Refusing("etcd: it runs on %s with the client port %d, and the inventory says %d",
+			me.Name, known.Port(), me.Client.Port()).
+			Because("the members of a cluster that runs keep their port").Next("write etcd.client_port: %d", known.Port())
 	}
-	return fmt.Sprintf("it runs on %s with the client address %s, and the inventory says %s. %s",
-		me.Name, c.ClientURL, me.Client, move)
+	return move(runner.Refusing("etcd: it runs on %s with the client address %s, and the inventory says %s",
+		me.Name, c.ClientURL, me.Client), id)
 }

@@ -122,7 +122,9 @@ func (m *member) add() modules.Module {
 		}
 		for _, l := range c.listed {
 			if l.Learner {
-				return nil, runner.Refuse("etcd: %s is still a learner, and etcd takes one at a time: run pgrun for it first, or, if it is gone for good, `%s member remove %x`", nameOf(l), api.Ctl(m.me.Client), l.ID)
+				return nil, runner.Refusing("etcd: %s is still a learner, and etcd takes one at a time", nameOf(l)).
+					Next("run pgrun for it first").
+					Next("or, if it is gone for good, `%s member remove %x`", api.Ctl(m.me.Client), l.ID)
 			}
 		}
 		return &modules.Change{Summary: "not a member", Apply: func(ctx context.Context, h modules.Host) error {

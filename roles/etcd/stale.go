@@ -25,7 +25,7 @@ func (m *member) removeStale(ctx context.Context, t *runner.Target, c *cluster) 
 			continue
 		}
 		if t.Unattended && !here && !m.terminated(l) {
-			return runner.Refuse("etcd: %s", m.mayStillRun(l))
+			return runner.Refuse("etcd: %w", m.mayStillRun(l))
 		}
 		if err := t.Ensure(ctx, m.remove(l, here)); err != nil {
 			return err

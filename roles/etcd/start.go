@@ -84,5 +84,8 @@ func (m *member) refuseOtherData(ctx context.Context, t *runner.Target) error {
 	if !runs(u) {
 		return nil
 	}
-	return runner.Refuse("etcd runs on %s, but not with the data in %s: an etcd that pgrun did not set up, or data that was removed under it. If nobody needs it, run `systemctl disable --now etcd` there and pgrun again, which adds it again; else set etcd.data_dir to where its data is", m.me.Name, m.data)
+	return runner.Refusing("etcd runs on %s, but not with the data in %s", m.me.Name, m.data).
+		Because("an etcd that pgrun did not set up, or data that was removed under it").
+		Next("if nobody needs it, run `systemctl disable --now etcd` there and pgrun again, which adds it again").
+		Next("or set etcd.data_dir to where its data is")
 }

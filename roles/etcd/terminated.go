@@ -83,7 +83,7 @@ func (m *member) awaitPredecessor(ctx context.Context, t *runner.Target) error {
 		_, listed, err := m.peers(r.Get).Members(ctx)
 		for _, l := range listed {
 			if l.Name == m.me.Name && !l.At(m.me.Peer) && !m.terminated(l) {
-				return m.mayStillRun(l), nil
+				return m.mayStillRun(l).Error(), nil
 			}
 		}
 		return "", err
@@ -91,8 +91,9 @@ func (m *member) awaitPredecessor(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Until{Name: "no other instance is " + m.me.Name, Met: met})
 }
 
-func (m *member) mayStillRun(l api.Member) string {
-	return fmt.Sprintf("the member %s is at %s. The other members remove it once EC2 reports its instance as terminated; "+
-		"if that is so and they do not, see `journalctl -u pgrun-converge` there, or run `%s member remove %x` on one",
-		m.me.Name, shownURLs(l), api.Ctl(m.others()[0].Client), l.ID)
+func (m *member) mayStillRun(l api.Member) error {
+	return runner.Refusing("the member %s is at %s", m.me.Name, shownURLs(l)).
+		Because("the other members remove it once EC2 reports its instance as terminated").
+		Next("if that is so and they do not, see `journalctl -u pgrun-converge` there").
+		Next("or run `%s member remove %x` on one", api.Ctl(m.others()[0].Client), l.ID)
 }

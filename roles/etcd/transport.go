@@ -21,12 +21,17 @@ func (m *member) refuseOtherTransport(ctx context.Context, r modules.Reader) err
 	if data, err := hasData(ctx, r, c.DataDir); err != nil || !data {
 		return err
 	}
+	const why = "a cluster that exists cannot change this, since its members would lose each other"
 	if m.secured() {
-		return runner.Refuse("etcd of %s speaks plain text (%s), with data in %s, and pki.members is true: a cluster that exists cannot change this, since its members would lose each other. "+
-			"Leave pki.members out. A new cluster has TLS between its members from the beginning", m.me.Name, configPath, c.DataDir)
+		return runner.Refusing("etcd of %s speaks plain text (%s), with data in %s, and pki.members is true",
+			m.me.Name, configPath, c.DataDir).
+			Because(why).
+			Next("leave pki.members out. A new cluster has TLS between its members from the beginning")
 	}
-	return runner.Refuse("etcd of %s speaks TLS with the other members (%s), with data in %s, and pki.members is not true: a cluster that exists cannot change this, since its members would lose each other. "+
-		"Write members: true into the section pki again, with its authority", m.me.Name, configPath, c.DataDir)
+	return runner.Refusing("etcd of %s speaks TLS with the other members (%s), with data in %s, "+
+		"and pki.members is not true", m.me.Name, configPath, c.DataDir).
+		Because(why).
+		Next("write members: true into the section pki again, with its authority")
 }
 
 // refuseNewAuthority refuses certificates that the running members would not believe:
@@ -43,13 +48,19 @@ func (m *member) refuseNewAuthority(ctx context.Context, r modules.Reader) error
 		return err
 	}
 	if !known {
-		return runner.Refuse("etcd of %s does not know the authority that comes first in pki.ca_certificate, and with its certificates the members would lose each other. "+
-			"Have pki.ca_certificate and pki.ca_key name the authority that it knows (%s), and rotate-ca.yml replace that. "+
-			"If %s was down while all others took the new one, stop etcd there, move its etcd data away (%s) and run site.yml on all hosts, which adds it again", m.me.Name, pki.AuthorityPath, m.me.Name, m.data)
+		return runner.Refusing("etcd of %s does not know the authority that comes first in pki.ca_certificate", m.me.Name).
+			Because("with its certificates the members would lose each other").
+			Next("have pki.ca_certificate and pki.ca_key name the authority that it knows (%s), "+
+				"and rotate-ca.yml replace that", pki.AuthorityPath).
+			Next("or, if %s was down while all others took the new one, stop etcd there, move its etcd data away (%s) "+
+				"and run site.yml on all hosts, which adds it again", m.me.Name, m.data)
 	}
 	_, stale, err := m.service().Running().Stale(ctx, r)
 	if err == nil && slices.Contains(stale, pki.AuthorityPath) {
-		err = runner.Refuse("etcd of %s has not restarted since pki.ca_certificate changed, and it changes again: run `pgrun restart.yml` before, or the members may lose each other", m.me.Name)
+		err = runner.Refusing("etcd of %s has not restarted since pki.ca_certificate changed, and it changes again",
+			m.me.Name).
+			Because("the members may lose each other").
+			Next("run `pgrun restart.yml` before")
 	}
 	return err
 }

@@ -92,8 +92,8 @@ func TestTransportOfAnExistingMemberStays(t *testing.T) {
 		data   bool
 		want   string
 	}{
-		"plain text, and TLS is wanted":  {secured(t), "http", true, "Leave pki.members out"},
-		"TLS, and plain text is wanted":  {plain, "https", true, "Write members: true"},
+		"plain text, and TLS is wanted":  {secured(t), "http", true, "leave pki.members out"},
+		"TLS, and plain text is wanted":  {plain, "https", true, "write members: true"},
 		"plain text stays":               {plain, "http", true, ""},
 		"without data":                   {secured(t), "http", false, ""},
 		"without data, it had TLS":       {plain, "https", false, ""},

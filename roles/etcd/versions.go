@@ -35,10 +35,12 @@ func (r release) compare(other release) int {
 func (r release) known() bool { return r != release{} }
 
 // newerEtcd says how to get an etcd that will do.
-const newerEtcd = "pgrun needs 3.4 or later, and apt.postgresql.org has no etcd. " +
-	"Give the group etcd hosts with Debian 12 or 13 or Ubuntu 24.04; the other groups may stay where they are. " +
-	"Or set apt_repo to a mirror or a folder with a newer etcd-server and etcd-client; " +
-	"if a source of the host has them already, run `apt-get update` there"
+func newerEtcd(tooOld *runner.Refusal) *runner.Refusal {
+	return tooOld.Because("pgrun needs 3.4 or later, and apt.postgresql.org has no etcd").
+		Next("give the group etcd hosts with Debian 12 or 13 or Ubuntu 24.04; the other groups may stay where they are").
+		Next("or set apt_repo to a mirror or a folder with a newer etcd-server and etcd-client").
+		Next("or, if a source of the host has them already, run `apt-get update` there")
+}
 
 // refuseOldVersion refuses versions without learners and without the JSON gateway under
 // /v3: the one that is installed, or else the one that would be.
@@ -48,15 +50,16 @@ func refuseOldVersion(ctx context.Context, o *runner.Observer) error {
 	case err != nil:
 		return err
 	case tooOld(version):
-		return runner.Refuse("etcd %s is too old on %s: %s. If this host stays in the group, remove that etcd first: "+
-			"`apt-get remove --allow-change-held-packages etcd-server etcd-client`", version, o.Host.Name, newerEtcd)
+		return newerEtcd(runner.Refusing("etcd %s is too old on %s", version, o.Host.Name)).
+			Next("if this host stays in the group, remove that etcd first: " +
+				"`apt-get remove --allow-change-held-packages etcd-server etcd-client`")
 	case version != "":
 		return nil
 	}
 	if version, err = coming(ctx, o); err != nil || !tooOld(version) {
 		return err
 	}
-	return runner.Refuse("etcd %s is too old, and apt has no newer one for %s: %s", version, o.Host.Name, newerEtcd)
+	return newerEtcd(runner.Refusing("etcd %s is too old, and apt has no newer one for %s", version, o.Host.Name))
 }
 
 // coming returns the version that apt would install, "" if that is not known yet.
@@ -121,18 +124,21 @@ func (c *cluster) refuseVersion(host, version string) error {
 		return nil
 	}
 	who, oldest := c.oldest()
+	runs := fmt.Sprintf("%d.%d.%d", oldest.major, oldest.minor, oldest.patch)
+	beside := runner.Refusing("etcd: %s on %s cannot run beside %s on %s", version, host, runs, who)
+	const offers = "(`apt-cache madison " + serverPackage + "` lists what there is)"
 	switch {
 	case !oldest.known():
 		return nil
 	case next.major != oldest.major || next.minor > oldest.minor+1:
-		return runner.Refuse("etcd: %s on %s cannot run beside %d.%d.%d on %s: etcd goes up one minor version at a time. Let apt_repo offer %d.%d first (`apt-cache madison %s` lists what there is)",
-			version, host, oldest.major, oldest.minor, oldest.patch, who, oldest.major, oldest.minor+1, serverPackage)
+		return beside.Because("etcd goes up one minor version at a time").
+			Next("let apt_repo offer %d.%d first %s", oldest.major, oldest.minor+1, offers)
 	case next.minor < oldest.minor:
-		return runner.Refuse("etcd: %s on %s cannot run beside %d.%d.%d on %s: etcd does not go back. Let apt_repo offer %d.%d there",
-			version, host, oldest.major, oldest.minor, oldest.patch, who, oldest.major, oldest.minor)
+		return beside.Because("etcd does not go back").Next("let apt_repo offer %d.%d there", oldest.major, oldest.minor)
 	case next.minor == 6 && oldest.minor == 5 && oldest.patch < 26:
-		return runner.Refuse("etcd: %s on %s has to wait: 3.6 brings removed members back to life from data of a 3.5 before 3.5.26, and %s runs %d.%d.%d. Let apt_repo offer 3.5.26 or later first (`apt-cache madison %s` lists what there is)",
-			version, host, who, oldest.major, oldest.minor, oldest.patch, serverPackage)
+		return runner.Refusing("etcd: %s on %s has to wait", version, host).
+			Because("3.6 brings removed members back to life from data of a 3.5 before 3.5.26, and %s runs %s", who, runs).
+			Next("let apt_repo offer 3.5.26 or later first %s", offers)
 	}
 	return nil
 }

@@ -31,12 +31,13 @@ func TestUpgradeRefusesVersions(t *testing.T) {
 		installed, candidate, others string
 		want                         string
 	}{
-		"a patch":                    {"3.5.16-4", "3.5.33-1.pgdg13+1", "3.5.16", ""},
-		"a minor version":            {"3.4.23-4", "3.5.33-1", "3.4.23", ""},
-		"the others are done":        {"3.4.23-4", "3.5.33-1", "3.5.33", ""},
-		"two minor versions":         {"3.4.23-4", "3.6.4-1", "3.4.23", "one minor version at a time. Let apt_repo offer 3.5 first"},
+		"a patch":             {"3.5.16-4", "3.5.33-1.pgdg13+1", "3.5.16", ""},
+		"a minor version":     {"3.4.23-4", "3.5.33-1", "3.4.23", ""},
+		"the others are done": {"3.4.23-4", "3.5.33-1", "3.5.33", ""},
+		"two minor versions": {"3.4.23-4", "3.6.4-1", "3.4.23",
+			"one minor version at a time: let apt_repo offer 3.5 first"},
 		"the others are behind":      {"3.5.33-1", "3.6.4-1", "3.4.23", "cannot run beside 3.4.23 on db2"},
-		"a 3.5 that is too old":      {"3.5.16-4", "3.6.4-1", "3.5.16", "Let apt_repo offer 3.5.26 or later first"},
+		"a 3.5 that is too old":      {"3.5.16-4", "3.6.4-1", "3.5.16", "let apt_repo offer 3.5.26 or later first"},
 		"from the last 3.5":          {"3.5.26-1", "3.6.4-1", "3.5.26", ""},
 		"back":                       {"3.5.16-4", "3.4.23-4", "3.5.16", "apt offers 3.4.23-4 on db1, where 3.5.16-4 is installed, and etcd does not go back"},
 		"back by a patch":            {"3.5.16-4", "1:3.5.9-1", "3.5.16", "etcd does not go back"},
@@ -80,7 +81,9 @@ func TestInstalledVersionThatDoesNotFit(t *testing.T) {
 	if !runner.IsRefused(err) || strings.Contains(h.Log(), "job restart") {
 		t.Errorf("%v", err)
 	}
-	for version, want := range map[string]string{"3.7.1-1": "one minor version at a time", "3.4.23-4": "etcd does not go back. Let apt_repo offer 3.5 there"} {
+	for version, want := range map[string]string{
+		"3.7.1-1": "one minor version at a time", "3.4.23-4": "etcd does not go back: let apt_repo offer 3.5 there",
+	} {
 		s := threeHealthy("db1")
 		s.Member("db1").Up = false
 		h := bare(version)

@@ -35,7 +35,9 @@ func listing(ctx context.Context, r modules.Reader) (string, error) {
 
 // refused explains why the kernel takes no rules.
 func refused(err error) error {
-	return runner.Refuse("the kernel does not let this host have a firewall: %w. A container needs the capability NET_ADMIN for that; else leave out firewall.enabled", err)
+	return runner.Refusing("the kernel does not let this host have a firewall: %w", err).
+		Next("a container needs the capability NET_ADMIN for that").
+		Next("or leave out firewall.enabled")
 }
 
 // load gives rules to the kernel, all or none.

@@ -102,7 +102,8 @@ func refuseForgotten(ctx context.Context, o *runner.Observer) error {
 	case err != nil:
 		return err
 	}
-	return runner.Refuse("%s has pgrun's firewall, and the inventory does not mention it any more: write firewall.enabled: true to keep it, or false to remove it", o.Host.Name)
+	return runner.Refusing("%s has pgrun's firewall, and the inventory does not mention it any more", o.Host.Name).
+		Next("write firewall.enabled: true to keep it, or false to remove it")
 }
 
 // Actions are the check before anything is changed, and what closes old ports.

@@ -34,8 +34,9 @@ func (r *Role) ruleset(ctx context.Context, o *runner.Observer) (rules, access, 
 	}
 	inside := func(n netip.Prefix) bool { return n.Contains(ssh.from) }
 	if ssh.from.IsValid() && len(r.SSHNetworks) > 0 && !slices.ContainsFunc(r.SSHNetworks, inside) {
-		return nil, ssh, runner.Refuse("firewall.ssh_networks would close the port of your own connection: %s sees you come from %s, which is in none of them. Add that address, or its network",
-			o.Host.Name, ssh.from)
+		return nil, ssh, runner.Refusing("firewall.ssh_networks would close the port of your own connection").
+			Because("%s sees you come from %s, which is in none of them", o.Host.Name, ssh.from).
+			Next("add that address, or its network")
 	}
 	return r.rulesOf(o.View, ssh), ssh, nil
 }

@@ -31,8 +31,11 @@ func (r *Role) refuseMoved(ctx context.Context, t *runner.Target) error {
 	if err != nil || found == nil || string(found[1]) == strconv.Itoa(r.Port) {
 		return err
 	}
-	return runner.Refuse("PgBouncer on %s listens on port %s, and pgbouncer.port is %d: clients behind the balancers would find no server while that changes. Write port: %[2]s. "+
-		"To move it, plan an outage: `systemctl stop 'pgbouncer*'` on all hosts of the group poolers, and then run site.yml on all hosts", t.Host.Name, found[1], r.Port)
+	return runner.Refusing("PgBouncer on %s listens on port %s, and pgbouncer.port is %d", t.Host.Name, found[1], r.Port).
+		Because("clients behind the balancers would find no server while that changes").
+		Next("write port: %s", found[1]).
+		Next("or, to move it, plan an outage: `systemctl stop 'pgbouncer*'` on all hosts of the group poolers, " +
+			"and then run site.yml on all hosts")
 }
 
 // refuseLostTLS refuses to turn TLS off because the section pki is missing: it may be in a file
@@ -48,5 +51,8 @@ func refuseLostTLS(ctx context.Context, t *runner.Target) error {
 	if set, _ := runner.Section[*postgres.Role](t.View).Settings(); rest.Meaning(set["ssl"]) == "off" {
 		return nil
 	}
-	return runner.Refuse("PgBouncer would lose TLS: it uses a certificate of the section pki, and the inventory no longer has that section. Restore it as it was. To turn TLS off, write ssl: off in postgres.parameters")
+	return runner.Refusing("PgBouncer would lose TLS").
+		Because("it uses a certificate of the section pki, and the inventory no longer has that section").
+		Next("restore it as it was").
+		Next("or, to turn TLS off, write ssl: off in postgres.parameters")
 }

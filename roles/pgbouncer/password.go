@@ -45,8 +45,10 @@ func (r *Role) refusePassword(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	return runner.Refuse("pgbouncer.password is another one than PgBouncer on %s has, and --limit leaves out %s: new clients would be turned away until all have it. "+
-		"Run on all hosts, without --limit", t.Host.Name, strings.Join(left, ", "))
+	return runner.Refusing("pgbouncer.password is another one than PgBouncer on %s has, and --limit leaves out %s",
+		t.Host.Name, strings.Join(left, ", ")).
+		Because("new clients would be turned away until all have it").
+		Next("run on all hosts, without --limit")
 }
 
 // users are those that the pooler knows by itself: people at its console, and its own role.

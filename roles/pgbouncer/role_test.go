@@ -132,7 +132,7 @@ func TestThePortStaysWhileBalancersLeadToIt(t *testing.T) {
 		c.Hosts[0].Sections["pgbouncer"] = x.section
 		target, _ := c.Target(t, "db1", "pgbouncer", h, false)
 		err := c.Action(t, "db1", "pgbouncer", "check").Do(t.Context(), target)
-		if runner.IsRefused(err) != x.refused || x.refused && !strings.Contains(err.Error(), "Write port: 6432.") {
+		if runner.IsRefused(err) != x.refused || x.refused && !strings.Contains(err.Error(), "write port: 6432;") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -10,6 +10,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
+const nameTheKnown = "have ca_certificate and ca_key name the authority that it knows (%s), " +
+	"and rotate-ca.yml replace that"
+
 // Replaced compares the authorities that this host knows with those that it should know:
 // whether they differ, and whether the host knows the one that signs now. Before its first
 // certificate a host knows none, and they do not differ.
@@ -57,8 +60,10 @@ func (r *Role) check(ctx context.Context, t *runner.Target) error {
 	// A host that knows none of the section's authorities was away while they were replaced.
 	// It has nothing to lose. If the others were not away, their etcd refuses.
 	if missing := absent(t.Observer); len(missing) > 0 {
-		return runner.Refuse("pki: the authority changes, and this run is without %s: the hosts would refuse each other's certificates. "+
-			"Run site.yml on all hosts of the cluster, without --limit. If a host is gone for good, take it out of the cluster first", strings.Join(missing, ", "))
+		return runner.Refusing("pki: the authority changes, and this run is without %s", strings.Join(missing, ", ")).
+			Because("the hosts would refuse each other's certificates").
+			Next("if a host is gone for good, take it out of the cluster first").
+			Next("run site.yml on all hosts of the cluster, without --limit")
 	}
 	return nil
 }
@@ -68,15 +73,17 @@ func (r *Role) check(ctx context.Context, t *runner.Target) error {
 func (r *Role) refuseUnknown(ctx context.Context, t *runner.Target, before, now, kept []*x509.Certificate) error {
 	switch {
 	case len(kept) > 0 && !contains(before, now[0]):
-		return runner.Refuse("pki: %s does not know the authority that comes first in ca_certificate. "+
-			"Have ca_certificate and ca_key name the authority that it knows (%s), and rotate-ca.yml replace that", t.Host.Name, FolderOf(t.View).Authority())
+		return runner.Refusing("pki: %s does not know the authority that comes first in ca_certificate", t.Host.Name).
+			Next(nameTheKnown, FolderOf(t.View).Authority())
 	case len(kept) > 0:
 		return r.refuseHalfway(ctx, t, kept)
 	case !r.Members:
-		return runner.Refuse("pki: %s knows none of the authorities in ca_certificate, so clients that verify the server would refuse its next certificate. "+
-			"Have ca_certificate and ca_key name the authority that it knows (%s), and rotate-ca.yml replace that. If only this host was away while the authority was replaced, delete that file on it and run again. "+
-			"If the key of the old authority is lost, give the clients both certificates, delete the file on all hosts, and run site.yml on all of them",
-			t.Host.Name, FolderOf(t.View).Authority())
+		return runner.Refusing("pki: %s knows none of the authorities in ca_certificate", t.Host.Name).
+			Because("clients that verify the server would refuse its next certificate").
+			Next(nameTheKnown, FolderOf(t.View).Authority()).
+			Next("or, if only this host was away while the authority was replaced, delete that file on it and run again").
+			Next("or, if the key of the old authority is lost, give the clients both certificates, " +
+				"delete the file on all hosts, and run site.yml on all of them")
 	}
 	return nil
 }
@@ -90,8 +97,10 @@ func (r *Role) refuseHalfway(ctx context.Context, t *runner.Target, kept []*x509
 	}
 	for _, c := range own {
 		if !slices.ContainsFunc(kept, func(a *x509.Certificate) bool { return signer{authority: a}.signed(c) }) {
-			return runner.Refuse("pki: %s still shows a certificate of an authority that is no longer in the inventory. "+
-				"Write ca_certificate, ca_key, next_certificate and next_key as they were, and run rotate-ca.yml again until it succeeds", t.Host.Name)
+			return runner.Refusing("pki: %s still shows a certificate of an authority that is no longer in the inventory",
+				t.Host.Name).
+				Next("write ca_certificate, ca_key, next_certificate and next_key as they were").
+				Next("run rotate-ca.yml again until it succeeds")
 		}
 	}
 	return nil
@@ -110,8 +119,10 @@ func (r *Role) refuseNewcomer(ctx context.Context, t *runner.Target) error {
 	if own, err := shown(ctx, t.View, t); err != nil || len(own) > 0 {
 		return err
 	}
-	return runner.Refuse("pki: %s has no certificate yet, and next_certificate is to replace the authority. Leave this host out of the inventory until rotate-ca.yml is through; "+
-		"for a new cluster, take next_certificate and next_key out", t.Host.Name)
+	return runner.Refusing("pki: %s has no certificate yet, and next_certificate is to replace the authority",
+		t.Host.Name).
+		Next("leave this host out of the inventory until rotate-ca.yml is through").
+		Next("or, for a new cluster, take next_certificate and next_key out")
 }
 
 // absent names the hosts with certificates that this run does not reach.

@@ -34,9 +34,9 @@ func (r *Role) nearlyFull(f filesystem) string {
 func (r *Role) fullDisk(ctx context.Context, o *runner.Observer) (string, error) {
 	wrong, err := short(ctx, o, r.full)
 	if wrong != "" {
-		wrong += ". " + wayOut(o.View) + ". Then run again"
+		return "", wayOut(o.View, wrong).Next("then run again")
 	}
-	return wrong, err
+	return "", err
 }
 
 // status tells of disks only. Other services may be down because of them.
@@ -47,18 +47,24 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 	}
 	wrong, err := short(ctx, o, tell)
 	if wrong != "" {
-		status.Causes = []string{wrong + ". " + wayOut(o.View)}
+		status.Causes = []string{wayOut(o.View, wrong).Error()}
 	}
 	return status, err
 }
 
 // wayOut says what a full disk leads to, and how to make room.
-func wayOut(v *runner.View) string {
+func wayOut(v *runner.View, wrong string) *runner.Refusal {
+	full := runner.Refusing("%s", wrong).
+		Next("make room: `du -xah MOUNTPOINT | sort -h | tail -n 20` shows what fills it")
 	if v.Host.In("backup") {
-		return fmt.Sprintf("When the disk of the repository is full, no WAL can be archived, and the disks of the database hosts fill up. `du -xah MOUNTPOINT | sort -h | tail -n 20` shows what fills this one. If it is the repository, make the disk bigger, or delete the oldest full backup and those that depend on it: "+
-			"`pgbackrest expire --stanza=%[1]s --set=LABEL` as postgres "+
-			"(`pgbackrest info --stanza=%[1]s` lists them)", v.Cluster)
+		return full.Because("when the disk of the repository is full, no WAL can be archived, "+
+			"and the disks of the database hosts fill up").
+			Next("if it is the repository, make the disk bigger").
+			Next("or delete the oldest full backup and those that depend on it: "+
+				"`pgbackrest expire --stanza=%[1]s --set=LABEL` as postgres "+
+				"(`pgbackrest info --stanza=%[1]s` lists them)", v.Cluster)
 	}
-	return "A full disk stops PostgreSQL and etcd. Make room: `du -xah MOUNTPOINT | sort -h | tail -n 20` shows what fills it; " +
-		"WAL is kept by slots that nobody reads (pg_replication_slots) and by an archive_command that fails (pg_stat_archiver): repair those, and remove nothing in pg_wal by hand"
+	return full.Because("a full disk stops PostgreSQL and etcd").
+		Next("WAL is kept by slots that nobody reads (pg_replication_slots) and by an archive_command " +
+			"that fails (pg_stat_archiver): repair those, and remove nothing in pg_wal by hand")
 }

@@ -38,8 +38,9 @@ func ownAddress(_ context.Context, o *runner.Observer) (string, error) {
 			have = append(have, a.String())
 		}
 	}
-	return fmt.Sprintf("the inventory says that %s is at %s, but it has %s: set `address` to the one where cluster members reach it",
-		o.Host.Name, o.Host.Address, strings.Join(have, ", ")), nil
+	return "", runner.Refusing("the inventory says that %s is at %s, but it has %s",
+		o.Host.Name, o.Host.Address, strings.Join(have, ", ")).
+		Next("set `address` to the one where cluster members reach it")
 }
 
 func locale(ctx context.Context, o *runner.Observer) (string, error) {

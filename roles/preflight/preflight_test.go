@@ -186,11 +186,11 @@ func TestAFullDataDiskIsNamed(t *testing.T) {
 
 // The status says of a disk what site.yml would refuse, and what an alert tells of.
 func TestStatusOfTheDisks(t *testing.T) {
-	const makeRoom = "A full disk stops PostgreSQL and etcd. Make room: `du -xah MOUNTPOINT"
+	const makeRoom = "a full disk stops PostgreSQL and etcd: make room: `du -xah MOUNTPOINT"
 	for free, want := range map[int64]string{
-		0:             "/ on db1 has 0 MiB free, so it is full. " + makeRoom,
-		255 << 20:     "/ on db1 has 255 MiB free, so it is full. " + makeRoom,
-		7_000_000_000: "/ on db1 is 93 % full. " + makeRoom,
+		0:             "/ on db1 has 0 MiB free, so it is full: " + makeRoom,
+		255 << 20:     "/ on db1 has 255 MiB free, so it is full: " + makeRoom,
+		7_000_000_000: "/ on db1 is 93 % full: " + makeRoom,
 		8_000_000_000: "",
 		roomy:         "",
 	} {

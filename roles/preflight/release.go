@@ -2,7 +2,6 @@ package preflight
 
 import (
 	"context"
-	"fmt"
 	"regexp"
 	"slices"
 
@@ -31,8 +30,9 @@ func (r *Role) release(_ context.Context, o *runner.Observer) (string, error) {
 	if slices.Contains(supported(), have) || slices.Contains(r.UntestedReleases, have) {
 		return "", nil
 	}
-	return fmt.Sprintf("%s is %s: pgrun supports Debian 12 and 13, Ubuntu 22.04 and 24.04; to try it where no data can be lost, set `preflight: {untested_releases: [%s]}`",
-		o.Host.Name, have, have), nil
+	return "", runner.Refusing("%s is %s", o.Host.Name, have).
+		Because("pgrun supports Debian 12 and 13, Ubuntu 22.04 and 24.04").
+		Next("to try it where no data can be lost, set `preflight: {untested_releases: [%s]}`", have)
 }
 
 // noteRelease keeps in sight what the inventory let in.

@@ -53,7 +53,7 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateReleases(v)
 }
 
-// check is one thing that must be so: it returns what is wrong, or "".
+// check is one thing that must be so: it returns what is wrong, or "". A refusal in parts is its error.
 type check struct {
 	name string
 	look func(ctx context.Context, o *runner.Observer) (wrong string, err error)

@@ -86,8 +86,9 @@ func (s Service) ready(ctx context.Context, t *runner.Target) error {
 }
 
 func (s Service) unfit(t *runner.Target, err error) error {
-	return runner.Refuse("%s on %s is not fit for an upgrade: %w; see `systemctl status %s` there, or run site.yml to repair it",
-		s.Title, t.Host.Name, err, strings.TrimSuffix(s.Unit.Name, ".service"))
+	return runner.Refusing("%s on %s is not fit for an upgrade: %w", s.Title, t.Host.Name, err).
+		Next("see `systemctl status %s` there", strings.TrimSuffix(s.Unit.Name, ".service")).
+		Next("or run site.yml to repair it")
 }
 
 // onOffer is what the hosts compare before an upgrade: all must get the same

@@ -30,7 +30,7 @@ func RefuseForeign(ctx context.Context, o *runner.Observer, name, path, ours str
 	if err != nil || pristine {
 		return err
 	}
-	return runner.Refuse("%s on %s was written by somebody else, and pgrun would replace all of it: "+
-		"if nothing there is needed any more, move it away (mv %s %s.before) and run again; otherwise choose another host",
-		path, o.Host.Name, path, path)
+	return runner.Refusing("%s on %s was written by somebody else, and pgrun would replace all of it", path, o.Host.Name).
+		Next("if nothing there is needed any more, move it away (mv %s %s.before) and run again", path, path).
+		Next("or choose another host")
 }

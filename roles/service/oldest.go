@@ -20,9 +20,9 @@ func (s Service) RefuseOld(ctx context.Context, o *runner.Observer) error {
 	case err != nil:
 		return err
 	case apt.Older(version, s.Oldest): // site.yml upgrades nothing, whatever the source has
-		return runner.Refuse("%s on %s is %s, and pgrun needs %s or later: remove it there with "+
-			"`apt-get remove --allow-change-held-packages %s`, and see that apt_repo is a source that has "+
-			"a newer one, such as pgdg", s.Title, o.Host.Name, version, s.Oldest, name)
+		return runner.Refusing("%s on %s is %s, and pgrun needs %s or later", s.Title, o.Host.Name, version, s.Oldest).
+			Next("remove it there with `apt-get remove --allow-change-held-packages %s`", name).
+			Next("see that apt_repo is a source that has a newer one, such as pgdg")
 	case version != "":
 		return nil
 	}
@@ -32,7 +32,7 @@ func (s Service) RefuseOld(ctx context.Context, o *runner.Observer) error {
 	if !apt.Older(version, s.Oldest) {
 		return nil
 	}
-	return runner.Refuse("apt offers %s %s on %s, and pgrun needs %s or later: set apt_repo to a source that has it, "+
-		"such as pgdg. If a source of the host has it already, run `apt-get update` there",
-		s.Title, version, o.Host.Name, s.Oldest)
+	return runner.Refusing("apt offers %s %s on %s, and pgrun needs %s or later", s.Title, version, o.Host.Name, s.Oldest).
+		Next("set apt_repo to a source that has it, such as pgdg").
+		Next("or, if a source of the host has it already, run `apt-get update` there")
 }

@@ -5,12 +5,12 @@
 package founding
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/naming"
+	"github.com/pgrun/pgrun/runner"
 )
 
 // Verdict is what a member without data may do.
@@ -45,6 +45,8 @@ type Decision struct {
 	Verdict        Verdict
 	InitialCluster string // Found, Join
 	Why            string
+
+	refusal *runner.Refusal // Why in parts
 }
 
 // decide is the whole rule. In doubt it refuses: a member that waits loses
@@ -61,8 +63,10 @@ func decide(q Question) Decision {
 	}
 	if missing := q.missing(); len(missing) > 0 {
 		q.last = q.last || slices.ContainsFunc(q.others(), q.gone)
-		return q.waitOrRefuse("%s. Start them, or repair what they run. A member that is gone for good and holds no data that is needed can be left out with etcd.bootstrap_without: [name]",
-			strings.Join(missing, "; "))
+		return q.waitOrRefuse(runner.Refusing("%s", strings.Join(missing, "; ")).
+			Next("start them, or repair what they run").
+			Next("a member that is gone for good and holds no data that is needed can be left out " +
+				"with etcd.bootstrap_without: [name]"))
 	}
 	return q.found()
 }
@@ -80,9 +84,9 @@ func (q Question) twoClusters() (Decision, bool) {
 			continue
 		}
 		if id != "" && id != e.ClusterID {
-			return Decision{Verdict: refuse, Why: fmt.Sprintf(
-				"%s belongs to cluster %s and %s to cluster %s: there are two etcd clusters; decide which one counts, and on the hosts of the other stop etcd and move its data and %s away",
-				first, id, m.Name, e.ClusterID, q.RecordPath)}, true
+			return refused(runner.Refusing("%s belongs to cluster %s and %s to cluster %s", first, id, m.Name, e.ClusterID).
+				Because("there are two etcd clusters").Next("decide which one counts").
+				Next("on the hosts of the other stop etcd and move its data and %s away", q.RecordPath)), true
 		}
 		id, first = e.ClusterID, m.Name
 	}
@@ -105,7 +109,7 @@ func (q Question) runningCluster() (Decision, bool) {
 		}
 		cluster, err := InitialClusterOf(e.Listed, q.Members)
 		if err != nil {
-			return Decision{Verdict: refuse, Why: err.Error()}, true
+			return refused(runner.Refusing("%w", err)), true
 		}
 		return Decision{Verdict: Join, InitialCluster: cluster, Why: "the cluster has a quorum and waits for " + q.Me.Name}, true
 	}
@@ -128,11 +132,13 @@ func (q Question) formingCluster() (Decision, bool) {
 		case q.Record != "":
 			return q.refuseRecord(q.Me.Name, q.Record), true
 		case err != nil:
-			return Decision{Verdict: refuse, Why: err.Error()}, true
+			return refused(runner.Refusing("%w", err)), true
 		case q.stranger(e.Listed) != "":
-			return Decision{Verdict: refuse, Why: fmt.Sprintf("%s founds a cluster with a member at %s, which the inventory does not have", m.Name, q.stranger(e.Listed))}, true
+			return refused(runner.Refusing("%s founds a cluster with a member at %s, which the inventory does not have",
+				m.Name, q.stranger(e.Listed))), true
 		case !slices.ContainsFunc(e.Listed, func(l api.Member) bool { return l.Name == q.Me.Name || l.At(q.Me.Peer) }):
-			return q.waitOrRefuse("%s founds a cluster without %s and has no quorum yet", m.Name, q.Me.Name), true
+			return q.waitOrRefuse(runner.Refusing("%s founds a cluster without %s and has no quorum yet",
+				m.Name, q.Me.Name)), true
 		}
 		return Decision{Verdict: Found, InitialCluster: cluster, Why: m.Name + " founds the cluster and waits for " + q.Me.Name}, true
 	}
@@ -191,15 +197,19 @@ func (q Question) found() Decision {
 }
 
 func (q Question) refuseRecord(host, id string) Decision {
-	return Decision{Verdict: refuse, Why: fmt.Sprintf(
-		"%s was a member of etcd cluster %s and its data is gone: a new cluster would forget who leads PostgreSQL. Bring back the members that have the data, or restore a snapshot; if the old cluster is gone for good, remove %s on every host that has it",
-		host, id, q.RecordPath)}
+	return refused(runner.Refusing("%s was a member of etcd cluster %s and its data is gone", host, id).
+		Because("a new cluster would forget who leads PostgreSQL").
+		Next("bring back the members that have the data, or restore a snapshot").
+		Next("or, if the old cluster is gone for good, remove %s on every host that has it", q.RecordPath))
 }
 
-func (q Question) waitOrRefuse(format string, args ...any) Decision {
-	verdict := wait
+func refused(r *runner.Refusal) Decision {
+	return Decision{Verdict: refuse, Why: r.Error(), refusal: r}
+}
+
+func (q Question) waitOrRefuse(r *runner.Refusal) Decision {
 	if q.last {
-		verdict = refuse
+		return refused(r)
 	}
-	return Decision{Verdict: verdict, Why: fmt.Sprintf(format, args...)}
+	return Decision{Verdict: wait, Why: r.Error()}
 }

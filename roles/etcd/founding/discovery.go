@@ -35,7 +35,7 @@ func Discover(ctx context.Context, t *runner.Target, q Question) (Decision, erro
 		return Decision{}, err
 	}
 	if d.decision.Verdict == refuse {
-		return Decision{}, runner.Refuse("etcd: %s", d.decision.Why)
+		return Decision{}, fmt.Errorf("etcd: %w", d.decision.refusal)
 	}
 	return d.decision, nil
 }
