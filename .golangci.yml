@@ -129,6 +129,7 @@ linters:
           allow:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/tasks
+            - github.com/pgrun/pgrun/internal/verbs
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/engine$
@@ -162,6 +163,7 @@ linters:
           files: ["${base-path}/roles/**", "!$test"]
           allow:
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/internal/verbs
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/modules/apt$
             - github.com/pgrun/pgrun/roles
@@ -172,10 +174,16 @@ linters:
           files: ["${base-path}/roles/**/*_test.go"]
           allow:
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/internal/verbs
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/roles
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/roletest$
+          deny: *ours
+        verbs:
+          list-mode: lax
+          files: ["${base-path}/internal/verbs/**", "!$test"]
+          allow: [github.com/pgrun/pgrun/internal]
           deny: *ours
         integration:
           list-mode: lax

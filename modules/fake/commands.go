@@ -128,6 +128,7 @@ func (h *Host) builtin(c modules.Command) Answer {
 		"apt-mark":                        h.aptMark,
 		"apt-cache":                       h.aptCache,
 		"dpkg":                            h.dpkg,
+		"cmp":                             h.cmp,
 		"head":                            h.head,
 		"tail":                            h.tail,
 		"groupadd":                        h.groupadd,
@@ -136,6 +137,14 @@ func (h *Host) builtin(c modules.Command) Answer {
 		"/usr/lib/systemd/systemd-sysctl": h.sysctl,
 	}
 	return tools[strings.TrimPrefix(c.Argv[0], "/usr/bin/")]
+}
+
+// cmp supports --silent FILE FILE.
+func (h *Host) cmp(c modules.Command) (string, error) {
+	if len(c.Argv) != 4 || h.Content(c.Argv[2]) != h.Content(c.Argv[3]) {
+		return "", Exit(1, "")
+	}
+	return "", nil
 }
 
 // head supports -c NUMBER FILE.

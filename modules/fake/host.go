@@ -53,6 +53,8 @@ func New() *Host {
 	h.Put("/etc/passwd", "root:x:0:0:root:/root:/bin/bash\n")
 	h.Put("/etc/group", "root:x:0:\n")
 	h.Put("/var/lib/dpkg/status", "")
+	h.Put("/usr/bin/pgrun", "the program", modules.Root(0o755))
+	h.PutLink("/proc/self/exe", "/usr/bin/pgrun")
 	return h
 }
 

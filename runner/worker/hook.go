@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"syscall"
 
+	"github.com/pgrun/pgrun/internal/verbs"
+	"github.com/pgrun/pgrun/internal/verbs/verb"
 	"github.com/pgrun/pgrun/modules/local"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -22,12 +24,15 @@ const Verb = "worker"
 type Self struct{ executable string }
 
 // Hook must be the first line of main. In a process that was started as a
-// worker it serves the controller and exits. Otherwise it returns the binary's
-// Self.
+// worker it serves the controller and exits; so it does with the small programs
+// that the services of a host call. Otherwise it returns the binary's Self.
 //
 // It also protects the memory of the process, which will hold all secrets of
 // the run, from core dumps and from other processes of the same user.
 func Hook(registry runner.Registry) Self {
+	if len(os.Args) > 1 && os.Args[1] == verb.Prefix {
+		os.Exit(verbs.Main(context.Background(), os.Args[2:], verb.Stdio{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
+	}
 	if err := harden(); err != nil {
 		fmt.Fprintln(os.Stderr, "pgrun:", err)
 		os.Exit(1)

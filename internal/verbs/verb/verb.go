@@ -1,0 +1,26 @@
+// Package verb is what a verb of package verbs is made of. It imports nothing
+// of pgrun's, so that both the verbs and the roles that call them can use it.
+package verb
+
+import (
+	"context"
+	"io"
+)
+
+// Prefix is the first argument that makes the binary run a verb.
+const Prefix = "__host"
+
+// Verb is a small program within pgrun's binary.
+type Verb struct {
+	Name string
+	// Run gets the arguments after the name and returns the exit code. An error is
+	// printed as a line on standard error, and turns the code 0 into 1. Signals have
+	// their default effect unless Run asks for them.
+	Run func(ctx context.Context, args []string, std Stdio) (int, error)
+}
+
+// Stdio is the standard streams of a verb.
+type Stdio struct {
+	In       io.Reader
+	Out, Err io.Writer
+}
