@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"strings"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
-	"gopkg.in/yaml.v3"
 )
 
 const (
@@ -219,4 +220,45 @@ func listen(host runner.Peer) string {
 		address = "[" + address + "]"
 	}
 	return address + ",127.0.0.1"
+}
+
+// promoted returns the command of the shell that Patroni runs when its member's role has changed. As its
+// first argument it gets the new role. On a leader it waits until the server has replayed everything, for an
+// hour at most, and then begins the next WAL segment.
+//
+// A leader whose disk is full dies at the end of a segment, in the middle of a record. PostgreSQL lets the
+// other members ask for the segment after it, and wait until the new leader has got there: for hours, if
+// little is written. Patroni calls them streaming meanwhile.
+func promoted(p postgres.Paths, port int, archive *runner.Archive) string {
+	then := "break"
+	if archive != nil {
+		then = archive.Inherit + "; break"
+	}
+	return fmt.Sprintf(`case "$1" in primary|master) for try in $(seq 18000); do `+
+		`if %s/psql -XAtqw -h %s -p %d -d postgres -c "select pg_switch_wal()"; then %s; fi; sleep 0.2; done >/dev/null 2>&1;; esac`,
+		p.Bin, p.Socket, port, then)
+}
+
+// roomToLead is the free space in bytes without which no member can become the leader: a new timeline
+// begins with a segment of its own, which has 16 MiB, and a file with its history.
+const roomToLead = 17 << 20
+
+// hasRoom returns the command that Patroni runs before a member becomes the leader. If it fails,
+// Patroni gives up the leader's key, and this member does not try again for a while (ttl). Without it,
+// a leader whose disk is full could keep the key for ever: it starts as a replica, since that needs no
+// space, and stops as soon as it leads.
+//
+// In quorum mode another member takes over. In the other modes Patroni lets nobody lead who may lack
+// commits of this member, so that an operator has to choose (see the alert NoLeader).
+func hasRoom(data string) string {
+	return fmt.Sprintf(`/bin/sh -c 'test $(($(stat --file-system --format=%%a*%%S "%s/pg_wal"))) -ge %d'`, data, roomToLead)
+}
+
+// beforeStop returns the command that Patroni runs before it stops the server itself. Patroni looks
+// only once a second whether the server has stopped, and clients wait meanwhile for the next leader.
+// pg_ctl looks ten times a second. Whatever has not stopped after a second, Patroni stops as it would
+// without this, also where it stops a server that has lost the leader's key. Patroni 3.0 does not
+// know the setting.
+func beforeStop(p postgres.Paths) string {
+	return fmt.Sprintf("%s/pg_ctl stop --silent --mode=fast --timeout=1 --pgdata=%s", p.Bin, p.Data)
 }

@@ -2,7 +2,9 @@ package patroni
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -134,5 +136,160 @@ func (r *Role) nonePending(t *runner.Target) modules.Module {
 			return "", err
 		}
 		return "PostgreSQL still needs a restart for " + strings.Join(sortedNames(n.Reason), ", "), nil
+	}}
+}
+
+func (r *Role) restartMember(ctx context.Context, t *runner.Target, out *outage, all bool, choice health.Successor) error {
+	leads, all, err := r.handOverFirst(ctx, t, out, all, choice)
+	if err != nil {
+		return err
+	}
+	// A server that is down cannot be asked, and this restart may repair it.
+	n, err := rest.Of(t.Host).Node(ctx, t)
+	if err != nil {
+		return err
+	}
+	if n.State == "running" {
+		if err := r.beforeStop(ctx, t, leads); err != nil {
+			return err
+		}
+	}
+	restart := r.restartPostgres(t)
+	if all {
+		restart = modules.Restart{Service: patientService(), Why: "Patroni itself must be restarted"}
+	}
+	if leads {
+		restart = holding(t, restart)
+	}
+	return t.Ensure(ctx, out.During(restart), r.running(t))
+}
+
+func (r *Role) beforeStop(ctx context.Context, t *runner.Target, leads bool) error {
+	if !leads && !r.delayed() {
+		if err := r.waitForLowered(ctx, t); err != nil {
+			return err
+		}
+	}
+	return t.Ensure(ctx, r.checkpoint(t))
+}
+
+// alone reports whether no other member may lead: there is none, or all are tagged
+// nofailover. Such a leader restarts in place.
+func alone(o *runner.Observer, c rest.Cluster) bool {
+	return !slices.ContainsFunc(o.Group("postgres"), func(p runner.Peer) bool {
+		m, known := c.Member(p.Name)
+		return p.Name != o.Host.Name && (!known || !rest.On(m.Tags["nofailover"]))
+	})
+}
+
+// handOverFirst makes a leader hand over, unless it is alone or must restart in
+// place. It returns whether this host leads afterwards, and whether all of Patroni
+// may restart.
+func (r *Role) handOverFirst(ctx context.Context, t *runner.Target, out *outage, all bool, choice health.Successor) (leads, allowed bool, err error) {
+	c, err := told(ctx, t.Observer)
+	if leads = c.Leader() == t.Host.Name; err != nil || !leads || alone(t.Observer, c) {
+		return leads, all, err
+	}
+	lowers, err := r.leaderFirst(ctx, t.Observer)
+	switch {
+	case err != nil:
+		return leads, all, err
+	case lowers && all:
+		// A replica may take over only when it runs with the lower settings. So
+		// PostgreSQL restarts now, and all of Patroni after the replicas.
+		if !t.Check {
+			t.Again()
+		}
+		return leads, false, nil
+	case lowers:
+		return leads, all, nil
+	}
+	if err := r.switchover(ctx, t, out, choice); err != nil || t.Check {
+		return leads, all, err
+	}
+	leads, err = leading(ctx, t.Observer)
+	return leads, all, err
+}
+
+func leading(ctx context.Context, o *runner.Observer) (bool, error) {
+	c, err := told(ctx, o)
+	return c.Leader() == o.Host.Name, err
+}
+
+// told returns what this host's Patroni tells of the cluster.
+func told(ctx context.Context, o *runner.Observer) (c rest.Cluster, err error) {
+	err = rest.Insist(func() (err error) {
+		c, err = rest.Of(o.Host).Cluster(ctx, o)
+		return err
+	})
+	return c, err
+}
+
+// patientService gives Patroni the time to stop PostgreSQL.
+func patientService() modules.Service {
+	s := conf.Service()
+	s.Deadline = rest.RestartDeadline + time.Minute
+	return s
+}
+
+// checkpoint makes the checkpoint of the stop short. It changes nothing.
+func (r *Role) checkpoint(t *runner.Target) modules.Module {
+	return modules.Always("checkpoint", modules.Change{Summary: "so that the server stops soon", Waits: true, Deadline: rest.RestartDeadline, Apply: func(ctx context.Context, h modules.Host) error {
+		command := server(t.Observer).Script(ctx, h, "postgres", "CHECKPOINT;\n", nil).Command()
+		command.Deadline = rest.RestartDeadline
+		_, err := h.Exec(ctx, command)
+		return err
+	}})
+}
+
+// restartPostgres restarts PostgreSQL through Patroni, so that there is no
+// failover.
+func (r *Role) restartPostgres(t *runner.Target) modules.Module {
+	return modules.Always("restart PostgreSQL", modules.Change{Summary: "through Patroni", Deadline: rest.RestartDeadline + time.Minute, Apply: func(ctx context.Context, h modules.Host) error {
+		before, err := rest.Of(t.Host).Node(ctx, h)
+		if err != nil {
+			return err
+		}
+		err = r.api(t.Host).Restart(ctx, h)
+		var refused *rest.Refusal
+		if !errors.As(err, &refused) {
+			return err
+		}
+		if refused.Undecided() && r.started(ctx, h, t, before) == nil {
+			return nil
+		}
+		return withServerLog(ctx, h, t.View, err)
+	}})
+}
+
+// started waits for a server that takes longer to start than Patroni waits, or
+// that Patroni starts in its next loop. It fails as soon as that has failed too.
+func (r *Role) started(ctx context.Context, h modules.Host, t *runner.Target, before rest.Node) error {
+	failed := r.watchStart(t.View)
+	return modules.Wait(ctx, h, modules.Until{Name: "PostgreSQL has started", Deadline: rest.RestartDeadline, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+		if err := failed.hopeless(ctx, reader); err != nil {
+			return "", err
+		}
+		now, err := rest.Of(t.Host).Node(ctx, reader)
+		switch {
+		case err != nil:
+			return "", err
+		case now.State != "running":
+			return "PostgreSQL is " + now.State, nil
+		case now.Started == before.Started:
+			return "", modules.Hopeless(errors.New("PostgreSQL was not stopped"))
+		}
+		return "", nil
+	}})
+}
+
+func (r *Role) running(t *runner.Target) modules.Module {
+	failed := r.watchStart(t.View)
+	return modules.Until{Name: "this host is a member again", Deadline: settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+		if err := failed.hopeless(ctx, reader); err != nil {
+			return "", err
+		}
+		missing, _, err := membership(ctx, reader, t.View)
+		return missing, err
 	}}
 }

@@ -2,6 +2,7 @@ package patroni
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -139,4 +140,131 @@ func (r *Role) wholeQuorum(t *runner.Target, choice health.Successor) modules.Mo
 		}
 		return "commits do not wait for " + strings.Join(missing, ", ") + " yet", nil
 	}}
+}
+
+// leadersSlots returns the slots of clients on this host: those that the dynamic configuration has as permanent,
+// and those that it has not. Patroni drops the latter as soon as their client is disconnected.
+func leadersSlots(ctx context.Context, o *runner.Observer) (permanent, others []liveSlot, err error) {
+	live, err := readSlots(ctx, o, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	slots := slices.DeleteFunc(live.Slots, func(s liveSlot) bool { return s.Lost || isMembersSlot(o.View, s.Name) })
+	if len(slots) == 0 {
+		return nil, nil, nil
+	}
+	shared, err := rest.Of(o.Host).Config(ctx, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	declared, _ := shared[slotsKey].(map[string]any)
+	for _, s := range slots {
+		if _, is := declared[s.Name]; is {
+			permanent = append(permanent, s)
+		} else {
+			others = append(others, s)
+		}
+	}
+	return permanent, others, nil
+}
+
+// refuseLosingSlots refuses planned work on a leader that would lose a logical slot.
+func (r *Role) refuseLosingSlots(ctx context.Context, o *runner.Observer) error {
+	_, others, err := leadersSlots(ctx, o)
+	if err != nil {
+		return err
+	}
+	var names, declarations []string
+	for _, s := range others {
+		if s.Type == slotLogical && !slices.Contains(r.LoseSlots, s.Name) && r.Slots[s.Name].State != slotAbsent {
+			names = append(names, s.Name)
+			declarations = append(declarations, fmt.Sprintf("%s: %s", s.Name, s.declaration()))
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return runner.Refuse("%s leads and has logical slots that are not permanent: %s. They would be lost, and their "+
+		"clients would miss changes. To keep them, write `patroni: {slots: {%s}}` and run site.yml; "+
+		"to give them up, add -e '{patroni: {lose_slots: [%[2]s]}}'",
+		o.Host.Name, strings.Join(names, ", "), strings.Join(declarations, ", "))
+}
+
+// keepSlots comes before a switchover. It names the slots that end with this leader, and waits until its
+// successor has the others.
+func (r *Role) keepSlots(ctx context.Context, t *runner.Target, successor string) error {
+	permanent, others, err := leadersSlots(ctx, t.Observer)
+	if err != nil {
+		return err
+	}
+	for _, s := range others {
+		t.Warn("the %s slot %s on %s is not permanent, so a switchover loses it: patroni.slots keeps a slot",
+			s.Type, s.Name, t.Host.Name)
+	}
+	if len(permanent) == 0 {
+		return nil
+	}
+	return t.Ensure(ctx, r.slotsCopied(t, successor, true))
+}
+
+// slotsCopied waits until the replicas that could take over have the leader's permanent logical slots, or only the
+// named one. A replica gets a new one some loops later, by a restart. Unless all are needed, those that do not
+// stream are left out: they copy the slots when they are back.
+func (r *Role) slotsCopied(t *runner.Target, named string, all bool) modules.Module {
+	const name = "the replicas have the logical slots"
+	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+		permanent, _, err := leadersSlots(ctx, t.Observer)
+		if err != nil {
+			return nil, err
+		}
+		permanent = slices.DeleteFunc(permanent, func(s liveSlot) bool { return s.Type != slotLogical })
+		if len(permanent) == 0 {
+			return nil, nil
+		}
+		replicas, err := successors(ctx, reader, t.View, named, all)
+		if err != nil {
+			return nil, err
+		}
+		within := t.Patience + 4*time.Duration(r.timing().LoopWait)*time.Second
+		wait := func(ctx context.Context, h modules.Host) error {
+			met := func(ctx context.Context, _ modules.Reader) (string, error) {
+				return r.lackingSlot(ctx, h, t, replicas, permanent)
+			}
+			return modules.Wait(ctx, h, modules.Until{Name: name, Deadline: within, Met: met})
+		}
+		return &modules.Change{Summary: "asked", Waits: true, Deadline: within + time.Minute, Apply: wait}, nil
+	}
+	return modules.Func{Name: name, Find: find}
+}
+
+// successors returns the replicas that may take over from this host.
+func successors(ctx context.Context, r modules.Reader, v *runner.View, named string, all bool) ([]runner.Peer, error) {
+	c, err := rest.Of(v.Host).Cluster(ctx, r)
+	return slices.DeleteFunc(v.Group("postgres"), func(p runner.Peer) bool {
+		m, known := c.Member(p.Name)
+		runs := m.State == "streaming" || m.State == "running"
+		return !known || m.HoldsLock() || rest.On(m.Tags["nofailover"]) || named != "" && p.Name != named || !all && !runs
+	}), err
+}
+
+func (r *Role) lackingSlot(
+	ctx context.Context, h modules.Host, t *runner.Target, replicas []runner.Peer, slots []liveSlot,
+) (string, error) {
+	p := r.probe(t)
+	snapshot := rest.TakeSnapshot(ctx, h, t.Group("postgres"))
+	for _, replica := range replicas {
+		has, err := p.Slots(ctx, h, replica)
+		if err != nil {
+			return "", fmt.Errorf("the slots of %s: %w", replica.Name, err)
+		}
+		for _, s := range slots {
+			if !slices.Contains(has, s.Name) {
+				return replica.Name + " has not copied the slot " + s.Name + "; see `journalctl -u patroni` there", nil
+			}
+		}
+		if !slices.Contains(snapshot.Senders(), rest.Sender{Name: replica.Name, State: "streaming"}) {
+			return replica.Name + " does not stream yet", nil
+		}
+	}
+	return "", nil
 }

@@ -5,17 +5,22 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/haproxy"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
+	"github.com/pgrun/pgrun/roles/patroni/watchdog"
+	"github.com/pgrun/pgrun/roles/pgbouncer"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -167,4 +172,126 @@ func groupNames(v *runner.View) []string {
 		names = append(names, p.Name)
 	}
 	return names
+}
+
+func (r *Role) fence() watchdog.Asked {
+	return watchdog.Asked{Mode: r.Watchdog, Device: r.WatchdogDevice}
+}
+
+// refuseWithoutWatchdog refuses a required watchdog that would cost the cluster its
+// leader.
+func (r *Role) refuseWithoutWatchdog(ctx context.Context, t *runner.Target) error {
+	return r.fence().Refuse(ctx, t.Observer, func() bool {
+		c, err := rest.Of(t.Host).Cluster(ctx, t)
+		return err == nil && c.Leader() == t.Host.Name
+	})
+}
+
+// verifyWatchdog looks whether the leader really has its watchdog. A paused one has none.
+func (r *Role) verifyWatchdog(ctx context.Context, t *runner.Target) error {
+	c, err := rest.Of(t.Host).Cluster(ctx, t)
+	if err != nil || c.Pause || c.Leader() != t.Host.Name {
+		return nil // what is wrong with the cluster is said elsewhere
+	}
+	return r.fence().Verify(ctx, t, time.Duration(2*r.timing().LoopWait)*time.Second)
+}
+
+// readPassword returns the verifier of a role, "" for none.
+const readPassword = `SELECT pg_catalog.to_json(coalesce((SELECT rolpassword FROM pg_catalog.pg_authid WHERE rolname OPERATOR(pg_catalog.=) :'role'), ''));
+`
+
+// refusePoolerPassword refuses another password of the poolers' role while --limit leaves
+// out a pooler that logs in with it. New clients of that pooler would be turned away.
+func (r *Role) refusePoolerPassword(ctx context.Context, o *runner.Observer) error {
+	left := pgbouncer.LeftOut(o)
+	if len(left) == 0 {
+		return nil
+	}
+	c, err := rest.Of(o.Host).Cluster(ctx, o)
+	if err != nil || c.Leader() != o.Host.Name {
+		return nil // only the leader changes it
+	}
+	var stored string
+	if err := server(o).Query(ctx, o, "postgres", readPassword, map[string]string{"role": pgbouncer.Name}, &stored); err != nil {
+		return err
+	}
+	if stored == "" || postgres.Verifies(stored, runner.Section[*pgbouncer.Role](o.View).Password.Reveal()) {
+		return nil
+	}
+	return runner.Refuse("pgbouncer.password is another one than the cluster has, and --limit leaves out %s: new clients of PgBouncer there would be turned away. "+
+		"Run on all hosts, without --limit", strings.Join(left, ", "))
+}
+
+// refuseFormerProxies refuses to lock out a balancer or a pooler that still serves, and that
+// the inventory no longer has at its address: its clients would get errors.
+func refuseFormerProxies(ctx context.Context, t *runner.Target) error {
+	own, err := conf.Read(ctx, t)
+	if err != nil { // Apply reports why
+		return nil
+	}
+	lines := hba(t.View, postgresSection(t.View), clusterSection(t.View))
+	for _, proxy := range []struct {
+		unit, who, group, end string
+		port                  func() int
+	}{
+		{"haproxy", "postgres " + postgres.Probe, "balancers", "systemctl disable --now haproxy", func() int { return writesPort(t.View) }},
+		{"pgbouncer", "postgres " + pgbouncer.Name, "poolers", "systemctl disable --now pgbouncer; systemctl stop 'pgbouncer*'", func() int { return runner.Section[*pgbouncer.Role](t.View).Port }},
+	} {
+		now := networks(lines, proxy.who)
+		if proxy.unit == "haproxy" { // its clients log in as themselves
+			now = networks(lines, "all all")
+		}
+		for _, former := range networks(own.PostgreSQL.HBA, proxy.who) {
+			address := former.Addr()
+			if address.IsLoopback() || slices.ContainsFunc(now, func(n netip.Prefix) bool { return n.Contains(address) }) {
+				continue
+			}
+			serves, err := answers(ctx, t, server(t.Observer), netip.AddrPortFrom(address, uint16(proxy.port())))
+			if err != nil {
+				return err
+			}
+			if serves {
+				return runner.Refuse("%s on %s still takes clients, and the group %s no longer has a host with this address: PostgreSQL would turn these clients away. "+
+					"Correct the inventory; or, when no client uses it any more, run `%s` there first", proxy.unit, address, proxy.group, proxy.end)
+			}
+		}
+	}
+	return nil
+}
+
+// networks returns those from which lines of pg_hba.conf let somebody in.
+func networks(lines []string, who string) []netip.Prefix {
+	var all []netip.Prefix
+	for _, line := range lines {
+		fields := strings.Fields(line)
+		if len(fields) != 5 || fields[1]+" "+fields[2] != who || fields[4] != "scram-sha-256" {
+			continue
+		}
+		if network, err := netip.ParsePrefix(fields[3]); err == nil {
+			all = append(all, network)
+		}
+	}
+	return all
+}
+
+// writesPort is the port for writes of the balancers that there are.
+func writesPort(v *runner.View) int {
+	for _, p := range v.Group("balancers") {
+		for _, door := range p.Doors(runner.DoorWrites) {
+			if door.Rank == 0 {
+				return door.Port
+			}
+		}
+	}
+	return haproxy.New().(*haproxy.Role).WritesPort
+}
+
+// answers reports whether something that speaks PostgreSQL's protocol answers.
+func answers(ctx context.Context, r modules.Reader, with postgres.Server, at netip.AddrPort) (bool, error) {
+	_, err := r.Query(ctx, modules.Command{Argv: []string{with.Bin + "/pg_isready", "--timeout=3", fmt.Sprintf("--host=%s", at.Addr()), fmt.Sprintf("--port=%d", at.Port())}})
+	var exit *modules.ExitError
+	if errors.As(err, &exit) {
+		return exit.Code == 1, nil // a server that is starting
+	}
+	return err == nil, err
 }
