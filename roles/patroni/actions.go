@@ -3,21 +3,16 @@ package patroni
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/roles/naming"
+	"github.com/pgrun/pgrun/roles/patroni/internal/drill"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/postgres"
-	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
-
-// settle is how long the cluster may take to be complete again after a member was
-// out: to restart, and to catch up.
-const settle = 5 * time.Minute
 
 // leaderRank puts the leader behind all replicas.
 const leaderRank = 2
@@ -32,56 +27,54 @@ const sickRank = -2
 // cluster. open-drill, drill, close-drill and strike are a drill. The others act on one member
 // at a time.
 func (r *Role) Actions() []runner.Action {
-	return []runner.Action{
+	drills := drill.Drill{Member: r.member(), Watchdog: r.fence(), Unused: r.unused, Result: &r.drilled}
+	return slices.Concat([]runner.Action{
 		{Name: "check", Unanimous: true, Do: r.check},
 		{Name: "locales", Unanimous: true, Do: r.serverLocales},
 		{Name: "status", Show: r.statusWithSites},
 		{Name: "ready", Do: r.ready},
-		{Name: "healthy", Do: func(ctx context.Context, t *runner.Target) error { return r.healthy(ctx, t.Observer) }},
-		{Name: "recovered", Do: r.recovered},
+		{Name: "healthy", Do: func(ctx context.Context, t *runner.Target) error { return r.member().Healthy(ctx, t.Observer) }},
+		{Name: "recovered", Do: r.member().Recovered},
 		{Name: "verify", Do: r.verifyWithSites},
 		{Name: "admit", Wanted: archives, Unanimous: true, Do: r.admit},
 		{Name: runner.ActionComplete, Do: r.complete},
 		{Name: "reload", Do: r.reload},
-		{Name: "download", Due: r.upgradable, Alike: r.onOffer, Do: r.download},
+		{Name: "download", Due: upgradable, Alike: onOffer, Do: download},
 		{
-			Name: "restart", OneByOne: true, Restarts: true, Due: r.restartDue, Rank: r.restartRank,
-			Early: r.unused, Before: r.restartable, Gate: r.healthy, Settle: settle, Do: r.watched(r.restart),
+			Name: "restart", OneByOne: true, Restarts: true, Due: r.restartDue, Rank: restartRank,
+			Early: r.unused, Before: r.restartable, Gate: r.member().Healthy, Settle: member.Settle, Do: r.watched(r.restart),
 			Takes: []runner.Variable{
 				{Name: "force", What: "true, to restart PostgreSQL although nothing is due", GoesOn: "since", Valid: validTrue},
 				{Name: "since", What: "a time such as 2026-11-21T14:05Z, to restart PostgreSQL where it has not started since", Valid: validTime},
 			},
 		},
 		{
-			Name: "switchover", Single: true, OneByOne: true, Once: true, Due: r.switchoverDue, Early: r.unused, Before: r.quiet, Gate: r.healthy, Settle: settle, Do: r.watched(r.handOver),
+			Name: "switchover", Single: true, OneByOne: true, Once: true, Due: switchoverDue, Early: r.unused, Before: r.quiet, Gate: r.member().Healthy, Settle: member.Settle, Do: r.watched(r.handOver),
 			Takes: []runner.Variable{{Name: "to", What: "the replica that takes over; by default the best one", Valid: validMember}},
 		},
-		{Name: "upgrade", OneByOne: true, Due: r.upgradeDue, Rank: r.rank, Before: r.quiet, Gate: r.healthy, Settle: settle, Do: r.watched(r.upgrade)},
+		{Name: "upgrade", OneByOne: true, Due: upgradeDue, Rank: rank, Before: r.quiet, Gate: r.member().Healthy, Settle: member.Settle, Do: r.watched(r.upgrade)},
 		{Name: "close", Do: r.closing},
 		{Name: "prove", Proof: true, Do: r.prove},
-		{Name: "pause", OneByOne: true, Once: true, Due: paused(false), Before: r.healthy, Do: r.setPause(true)},
+		{Name: "pause", OneByOne: true, Once: true, Due: paused(false), Before: r.member().Healthy, Do: r.setPause(true)},
 		{
 			Name: "resume", OneByOne: true, Once: true, Due: paused(true), Before: r.resumable, Do: r.setPause(false),
 			Takes: []runner.Variable{{Name: "force", What: "true, to resume although the leader is down: a replica then takes over at once", Valid: validTrue}},
 		},
 		{
-			Name: "reinit", OneByOne: true, Once: true, Due: r.reinitDue, Before: r.reinitable, Do: r.reinit,
+			Name: "reinit", OneByOne: true, Once: true, Due: reinitDue, Before: r.reinitable, Do: r.reinit,
 			Takes: []runner.Variable{{Name: "host", What: "the replica whose data is deleted and copied from the leader", Required: true, Valid: validMember}},
 		},
-		{Name: "open-drill", Single: true, Together: true, Takes: service.DrillVariables(), Due: leaderOnly, Do: r.openDrill},
-		{Name: "drill", Takes: service.DrillVariables(), OneByOne: true, Once: true, Strikes: true, Due: r.drillDue, Gate: r.healthy, Settle: settle, Do: r.drill},
-		{Name: "close-drill", Takes: service.DrillVariables(), Do: r.closeDrill},
-		{Name: runner.ActionStrike, Takes: service.DrillVariables(), Due: r.strikeDue, Rank: strikeRank, Early: r.unused, Do: r.strike},
+	}, drills.Actions(), []runner.Action{
 		{Name: "removable", Takes: naming.Departs(), Unanimous: true, Do: r.removable},
-		{Name: "yield", Takes: naming.Departs(), OneByOne: true, Once: true, Due: r.yieldDue, Gate: r.removeGate, Settle: settle, Do: r.watched(r.yield)},
-		{Name: "leave", Takes: naming.Departs(), OneByOne: true, Due: r.leaveDue, Gate: r.removeGate, Settle: settle, Do: r.leave},
+		{Name: "yield", Takes: naming.Departs(), OneByOne: true, Once: true, Due: r.yieldDue, Gate: r.removeGate, Settle: member.Settle, Do: r.watched(r.yield)},
+		{Name: "leave", Takes: naming.Departs(), OneByOne: true, Due: r.leaveDue, Gate: r.removeGate, Settle: member.Settle, Do: r.leave},
 		{Name: "forget", Takes: naming.Departs(), Unanimous: true, Do: r.forget},
-	}
+	})
 }
 
 // rank orders the members: asynchronous replicas, synchronous ones, the leader
 // last. It is asked again before every turn.
-func (r *Role) rank(ctx context.Context, o *runner.Observer) (int, error) {
+func rank(ctx context.Context, o *runner.Observer) (int, error) {
 	c, err := rest.Of(o.Host).Cluster(ctx, o)
 	if err != nil {
 		return 0, err
@@ -96,20 +89,11 @@ func (r *Role) rank(ctx context.Context, o *runner.Observer) (int, error) {
 	return 0, nil
 }
 
-func server(o *runner.Observer) postgres.Server {
-	pg := postgresSection(o.View)
-	major := clusterSection(o.View).PostgresVersion
-	paths := pg.Paths(major, o.Cluster)
-	return postgres.Server{Bin: paths.Bin, Data: paths.Data, Socket: paths.Socket, Port: pg.Port, Major: major}
-}
-
-func sortedNames[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
-
 // shownNames returns names that others chose, safe to show in a message.
-func shownNames(keys map[string]memberKey) []string {
+func shownNames(keys map[string]member.Key) []string {
 	var shown []string
-	for _, name := range sortedNames(keys) {
-		if shown = append(shown, naming.Shown(name)); len(shown) == mostShown {
+	for _, name := range member.SortedNames(keys) {
+		if shown = append(shown, naming.Shown(name)); len(shown) == member.MostShown {
 			return append(shown, "...")
 		}
 	}
@@ -117,7 +101,7 @@ func shownNames(keys map[string]memberKey) []string {
 }
 
 func validMember(v *runner.View, name string) error {
-	names := groupNames(v)
+	names := member.Names(v)
 	if slices.Contains(names, name) {
 		return nil
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/drift"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
@@ -95,7 +96,7 @@ func (r *Role) configure(ctx context.Context, t *runner.Target, pg *postgres.Rol
 	r.identity = r.fence().Identity(ctx, t)
 	own, err := conf.Read(ctx, t)
 	if err == nil { // otherwise there is none, or Patroni cannot read it either
-		r.before = sortedNames(own.PostgreSQL.Parameters)
+		r.before = member.SortedNames(own.PostgreSQL.Parameters)
 	}
 	// A new member verifies from the beginning. One that runs begins when all have certificates.
 	r.verifies = certified(t.View) && (err != nil || own.Verifies())
@@ -144,14 +145,8 @@ func (r *Role) configuration(ctx context.Context, t *runner.Target, pg *postgres
 
 // Installation returns Patroni's packages, unless the host is another member.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	paths := postgresSection(o.View).Paths(clusterSection(o.View).PostgresVersion, o.Cluster)
-	return packages(), r.refuseOtherMember(ctx, o, paths)
-}
-
-// packages returns Patroni's packages, held. Patroni depends on the client of any
-// one store, so etcd's is named.
-func packages() apt.Packages {
-	return apt.Packages{Names: []string{"patroni", "python3-etcd"}, Hold: true, Services: []string{"patroni", "postgresql"}}
+	paths := member.Paths(o.View)
+	return member.Packages(), r.refuseOtherMember(ctx, o, paths)
 }
 
 // refuseOldPatroni refuses a mode that the installed Patroni does not know: it
@@ -220,7 +215,7 @@ func (r *Role) createObjects(ctx context.Context, t *runner.Target, pg *postgres
 	if pgbouncer.InFront(t.View) {
 		own = append(own, postgres.DatabaseRole{Name: pgbouncer.Name, Password: runner.Section[*pgbouncer.Role](t.View).Password})
 	}
-	if err := pg.Objects(ctx, t, server(t.Observer), own, r.Unmanaged != "ignore", r.admission.ask); err != nil {
+	if err := pg.Objects(ctx, t, member.Server(t.View), own, r.Unmanaged != "ignore", r.admission.ask); err != nil {
 		return err
 	}
 	return r.shareSlots(ctx, t)
@@ -259,7 +254,7 @@ func priorityIgnored(version, mode string) string {
 
 func (r *Role) converge(ctx context.Context, t *runner.Target, loading, again bool) error {
 	asked := drift.Asked{
-		Server: server(t.Observer), Rules: hba(t.View, postgresSection(t.View), clusterSection(t.View)),
+		Server: member.Server(t.View), Rules: hba(t.View, postgresSection(t.View), clusterSection(t.View)),
 		Tags: r.allTags(t.View), Unmanaged: r.Unmanaged, Before: r.before,
 	}
 	return asked.Converge(ctx, t, func() bool { return loading || wouldShare(ctx, t) }, again)
@@ -274,7 +269,7 @@ func (r *Role) verify(ctx context.Context, t *runner.Target) error {
 	if t.Check {
 		return nil // Apply has reported what differs
 	}
-	if _, copying, err := membership(ctx, t, t.View); err == nil && copying {
+	if _, copying, err := member.Missing(ctx, t, t.View); err == nil && copying {
 		t.Skip(ctx, drift.Step, "this host still copies the data from the leader, and has no server yet")
 		return nil
 	}
@@ -297,7 +292,7 @@ func (r *Role) leadAfterAll(ctx context.Context, t *runner.Target) error {
 	if r.led && !r.undecided {
 		return nil
 	}
-	leads, err := leading(ctx, t.Observer)
+	leads, err := member.HoldsLock(ctx, t.Observer)
 	if err != nil || !leads {
 		return err
 	}
@@ -354,7 +349,7 @@ func wouldRestart(ctx context.Context, o *runner.Observer) ([]string, error) {
 	}
 	both := maps.Clone(before)
 	maps.Copy(both, after)
-	changed := slices.DeleteFunc(sortedNames(both), func(name string) bool { return rest.Meaning(before[name]) == rest.Meaning(after[name]) })
+	changed := slices.DeleteFunc(member.SortedNames(both), func(name string) bool { return rest.Meaning(before[name]) == rest.Meaning(after[name]) })
 	if len(changed) == 0 {
 		return nil, nil
 	}
@@ -371,7 +366,7 @@ func ofPostmaster(ctx context.Context, o *runner.Observer, names []string) ([]st
   AND name OPERATOR(pg_catalog.=) ANY (SELECT pg_catalog.json_array_elements_text(:'names'::pg_catalog.json));
 `
 	var restart []string
-	err = server(o).Query(ctx, o, "postgres", read, map[string]string{"names": string(text)}, &restart)
+	err = member.Server(o.View).Query(ctx, o, "postgres", read, map[string]string{"names": string(text)}, &restart)
 	return restart, err
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -134,7 +135,7 @@ func refuseLostArchive(ctx context.Context, o *runner.Observer) error {
 // archive_command does not: PostgreSQL would keep all WAL until the disk is full.
 func decidesOnArchive(pg *postgres.Role) bool {
 	set, _ := pg.Settings()
-	written := slices.ContainsFunc(sortedNames(pg.Parameters), func(name string) bool { return strings.EqualFold(name, "archive_command") })
+	written := slices.ContainsFunc(member.SortedNames(pg.Parameters), func(name string) bool { return strings.EqualFold(name, "archive_command") })
 	return written && set["archive_command"] != "" || set["archive_library"] != "" || rest.Meaning(set["archive_mode"]) == "off"
 }
 
@@ -151,7 +152,7 @@ func unarchived(ctx context.Context, o *runner.Observer, node rest.Node) ([]stri
 		Segment string
 		At      int64
 	}
-	if err := server(o).Query(ctx, o, "postgres", read, nil, &failed); err != nil {
+	if err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &failed); err != nil {
 		return nil, fmt.Errorf("whether PostgreSQL archives its WAL: %w", err)
 	}
 	if failed == nil {
@@ -171,7 +172,7 @@ func diverted(ctx context.Context, o *runner.Observer, node rest.Node) (faults [
   WHERE name OPERATOR(pg_catalog.=) ANY ('{archive_command,archive_library}') AND sourcefile OPERATOR(pg_catalog.~~) '%/postgresql.auto.conf';
 `
 	var names []string
-	if err := server(o).Query(ctx, o, "postgres", read, nil, &names); err != nil {
+	if err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &names); err != nil {
 		return nil, fmt.Errorf("how PostgreSQL archives its WAL: %w", err)
 	}
 	for _, name := range names {

@@ -2,13 +2,11 @@ package patroni
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -17,6 +15,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/patroni/watchdog"
@@ -24,38 +23,6 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
-
-const (
-	mostExtra = 5  // named in one message
-	mostShown = 20 // names in a list
-)
-
-// memberKey is what a member writes about itself in etcd, in each of its loops.
-// The key ends with its lease, ttl seconds after Patroni does.
-type memberKey struct {
-	Lease api.Lease `json:"-"` // 0: none, the key was left by hand, or by another version
-	State string    `json:"state"`
-	Role  string    `json:"role"`
-	API   string    `json:"api_url"` // its REST API
-}
-
-func (r *Role) memberKeys(ctx context.Context, send api.Sender, v *runner.View) (map[string]memberKey, error) {
-	prefix := r.prefix(v) + "members/"
-	list, err := api.Of(v, send).List(ctx, []byte(prefix))
-	if err != nil {
-		return nil, fmt.Errorf("read Patroni's members in etcd: %w", err)
-	}
-	keys := map[string]memberKey{}
-	for _, kv := range list {
-		key := memberKey{}
-		_ = json.Unmarshal(kv.Value, &key) // this part is only shown to the operator
-		key.Lease = kv.Lease
-		keys[strings.TrimPrefix(string(kv.Key), prefix)] = key
-	}
-	return keys, nil
-}
-
-func (r *Role) prefix(v *runner.View) string { return r.Namespace + "/" + v.Cluster + "/" }
 
 // members is the action check. It refuses a run before anything is changed if
 // Patroni has a member that the inventory does not have or has at another address, or
@@ -71,9 +38,9 @@ func (r *Role) members(ctx context.Context, t *runner.Target) error {
 	if wishes != nil {
 		return wishes
 	}
-	var keys map[string]memberKey
+	var keys map[string]member.Key
 	known, err := api.Known(ctx, t, "members of Patroni", conf.Unit, func(ctx context.Context, now modules.Reader) (err error) {
-		keys, err = r.memberKeys(ctx, now.Get, t.View)
+		keys, err = r.member().Keys(ctx, now.Get, t.View)
 		return err
 	})
 	if err != nil || !known {
@@ -103,7 +70,7 @@ func (r *Role) refuseHost(ctx context.Context, t *runner.Target) error {
 	if err := r.refuseWithoutWatchdog(ctx, t); err != nil {
 		return err
 	}
-	if err := r.refusePoolerPassword(ctx, t.Observer); err != nil {
+	if err := refusePoolerPassword(ctx, t.Observer); err != nil {
 		return err
 	}
 	if err := refuseLostTLS(ctx, t.Observer); err != nil {
@@ -121,9 +88,9 @@ func (r *Role) refuseHost(ctx context.Context, t *runner.Target) error {
 // refuseExtraMembersOnceKnown waits for etcd: as long as the members cannot be
 // read, there may be an extra one.
 func (r *Role) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target) error {
-	var keys map[string]memberKey
+	var keys map[string]member.Key
 	if err := t.Ensure(ctx, modules.Until{Name: "Patroni's members are known", Met: func(ctx context.Context, reader modules.Reader) (_ string, err error) {
-		keys, err = r.memberKeys(ctx, reader.Get, t.View)
+		keys, err = r.member().Keys(ctx, reader.Get, t.View)
 		return "", err
 	}}); err != nil {
 		return err
@@ -142,9 +109,12 @@ func (r *Role) refuseForeign(ctx context.Context, t *runner.Target, paths postgr
 	return r.yieldBootstrap(ctx, t) // only now has this host announced that it holds no data
 }
 
-func refuseExtraMembers(o *runner.Observer, keys map[string]memberKey) error {
-	known, extra := append(groupNames(o.View), named(o.Given[naming.Departing], sortedNames(keys))), []string(nil)
-	for _, name := range sortedNames(keys) {
+// mostExtra is how many extra members one message names.
+const mostExtra = 5
+
+func refuseExtraMembers(o *runner.Observer, keys map[string]member.Key) error {
+	known, extra := append(member.Names(o.View), member.Named(o.Given[naming.Departing], member.SortedNames(keys))), []string(nil)
+	for _, name := range member.SortedNames(keys) {
 		if !slices.Contains(known, name) {
 			extra = append(extra, health.ExtraMember(name))
 		}
@@ -154,24 +124,6 @@ func refuseExtraMembers(o *runner.Observer, keys map[string]memberKey) error {
 		extra = append(extra[:mostExtra], fmt.Sprintf("and there are %d more", more))
 	}
 	return health.Refuse(extra)
-}
-
-// named returns the member that the operator means by its name or its handle.
-func named(given string, names []string) string {
-	for _, name := range names {
-		if naming.Handle(name) == given {
-			return name
-		}
-	}
-	return given
-}
-
-func groupNames(v *runner.View) []string {
-	var names []string
-	for _, p := range v.Group("postgres") {
-		names = append(names, p.Name)
-	}
-	return names
 }
 
 func (r *Role) fence() watchdog.Asked {
@@ -193,7 +145,7 @@ func (r *Role) verifyWatchdog(ctx context.Context, t *runner.Target) error {
 	if err != nil || c.Pause || c.Leader() != t.Host.Name {
 		return nil // what is wrong with the cluster is said elsewhere
 	}
-	return r.fence().Verify(ctx, t, time.Duration(2*r.timing().LoopWait)*time.Second)
+	return r.fence().Verify(ctx, t, r.timing().Loops(2))
 }
 
 // readPassword returns the verifier of a role, "" for none.
@@ -202,7 +154,7 @@ const readPassword = `SELECT pg_catalog.to_json(coalesce((SELECT rolpassword FRO
 
 // refusePoolerPassword refuses another password of the poolers' role while --limit leaves
 // out a pooler that logs in with it. New clients of that pooler would be turned away.
-func (r *Role) refusePoolerPassword(ctx context.Context, o *runner.Observer) error {
+func refusePoolerPassword(ctx context.Context, o *runner.Observer) error {
 	left := pgbouncer.LeftOut(o)
 	if len(left) == 0 {
 		return nil
@@ -212,7 +164,7 @@ func (r *Role) refusePoolerPassword(ctx context.Context, o *runner.Observer) err
 		return nil // only the leader changes it
 	}
 	var stored string
-	if err := server(o).Query(ctx, o, "postgres", readPassword, map[string]string{"role": pgbouncer.Name}, &stored); err != nil {
+	if err := member.Server(o.View).Query(ctx, o, "postgres", readPassword, map[string]string{"role": pgbouncer.Name}, &stored); err != nil {
 		return err
 	}
 	if stored == "" || postgres.Verifies(stored, runner.Section[*pgbouncer.Role](o.View).Password.Reveal()) {
@@ -246,7 +198,7 @@ func refuseFormerProxies(ctx context.Context, t *runner.Target) error {
 			if address.IsLoopback() || slices.ContainsFunc(now, func(n netip.Prefix) bool { return n.Contains(address) }) {
 				continue
 			}
-			serves, err := answers(ctx, t, server(t.Observer), netip.AddrPortFrom(address, uint16(proxy.port())))
+			serves, err := answers(ctx, t, member.Server(t.View), netip.AddrPortFrom(address, uint16(proxy.port())))
 			if err != nil {
 				return err
 			}

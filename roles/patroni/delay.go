@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -81,41 +82,6 @@ func (r *Role) refuseDelayedLeader(ctx context.Context, o *runner.Observer) erro
 		o.Host.Name, delayKey)
 }
 
-// replay is what the recovery of this host's server does.
-type replay struct {
-	Delay   int64  `json:"delay"` // in milliseconds
-	Paused  bool   `json:"paused"`
-	Starved bool   `json:"starved"` // it has replayed all WAL that it has
-	Until   string `json:"until"`   // the time of the last commit that it has replayed, "" for none
-}
-
-func readReplay(ctx context.Context, reader modules.Reader, v *runner.View) (replay, error) {
-	const read = `SELECT pg_catalog.json_build_object(
-'delay', (SELECT setting::pg_catalog.int8 FROM pg_catalog.pg_settings
-  WHERE name OPERATOR(pg_catalog.=) 'recovery_min_apply_delay'),
-'paused', CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_is_wal_replay_paused() END,
-'starved', EXISTS (SELECT FROM pg_catalog.pg_stat_activity WHERE backend_type OPERATOR(pg_catalog.=) 'startup'
-  AND wait_event OPERATOR(pg_catalog.=) ANY ('{RecoveryRetrieveRetryInterval,RecoveryWalStream}')),
-'until', pg_catalog.to_char(pg_catalog.timezone('UTC', pg_catalog.pg_last_xact_replay_timestamp()),
-  'YYYY-MM-DD HH24:MI:SS"Z"'));
-`
-	var is replay
-	if err := server(&runner.Observer{View: v}).Query(ctx, reader, "postgres", read, nil, &is); err != nil {
-		return is, fmt.Errorf("what the delayed replica replays: %w", err)
-	}
-	return is, nil
-}
-
-// unstreamed says what is missing on this host, a replica to which no member streams; "" means nothing.
-func unstreamed(ctx context.Context, reader modules.Reader, v *runner.View) (string, error) {
-	if rest.Delay(v.Host) > 0 {
-		if is, err := readReplay(ctx, reader, v); err != nil || !is.Starved {
-			return "", err
-		}
-	}
-	return "no member streams to it", nil
-}
-
 // delayStatus adds what only a delayed replica knows of itself. It reports whether the replica has a good reason
 // not to stream.
 func (r *Role) delayStatus(
@@ -129,17 +95,17 @@ func (r *Role) delayStatus(
 			o.Host.Name+" leads, and the inventory makes it a delayed replica: run switchover.yml, and then site.yml")
 		return false, nil
 	}
-	is, err := readReplay(ctx, o, o.View)
+	is, err := member.ReadReplay(ctx, o, o.View)
 	if err != nil {
 		return false, err
 	}
 	status.Add("delay", shownDelay(time.Duration(is.Delay)*time.Millisecond))
 	status.Add("replayed until", is.Until)
-	status.Faults = append(status.Faults, is.faults(o.Host.Name, r.RecoveryMinApplyDelay, streams)...)
+	status.Faults = append(status.Faults, replayFaults(is, o.Host.Name, r.RecoveryMinApplyDelay, streams)...)
 	return !is.Starved, nil
 }
 
-func (p replay) faults(host string, wanted time.Duration, streams bool) []string {
+func replayFaults(p member.Replay, host string, wanted time.Duration, streams bool) []string {
 	var faults []string
 	if p.Delay != wanted.Milliseconds() {
 		faults = append(faults, fmt.Sprintf("%s runs with a delay of %s, and the inventory says %s: run site.yml",
@@ -180,7 +146,7 @@ func (r *Role) onlyAwaitsReplay(ctx context.Context, o *runner.Observer, n rest.
 	if slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(lower, name) }) {
 		return false, nil
 	}
-	s := server(o)
+	s := member.Server(o.View)
 	result, err := o.Query(ctx, modules.Command{
 		Argv: []string{s.Bin + "/pg_controldata", s.Data}, Env: []string{"LC_ALL=C"}, User: postgres.Superuser,
 	})

@@ -1,6 +1,7 @@
 package patroni
 
 import (
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -9,7 +10,7 @@ import (
 func (r *Role) Render(o *runner.Observer, m postgres.Machine) ([]byte, error) { return r.render(o, m) }
 
 // Server returns how this host's PostgreSQL is asked.
-func Server(o *runner.Observer) postgres.Server { return server(o) }
+func Server(o *runner.Observer) postgres.Server { return member.Server(o.View) }
 
 // WhereToLook returns the hint for a proof that failed.
 func WhereToLook(why string) string { return whereToLook(why) }

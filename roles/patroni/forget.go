@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"net/url"
 	"slices"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/naming"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -23,11 +23,11 @@ func (r *Role) forget(ctx context.Context, t *runner.Target) error {
 	if !stays(t.Observer) {
 		return nil
 	}
-	keys, err := r.memberKeys(ctx, t.Get, t.View)
+	keys, err := r.member().Keys(ctx, t.Get, t.View)
 	if err != nil {
 		return err
 	}
-	departing := named(t.Given[naming.Departing], sortedNames(keys))
+	departing := member.Named(t.Given[naming.Departing], member.SortedNames(keys))
 	noHost, err := r.waitForExpiry(ctx, t, departing)
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (r *Role) anotherLeads(ctx context.Context, t *runner.Target, departing str
 		t.Skip(ctx, step, naming.Shown(departing)+" would hand over first")
 		return departing, nil
 	}
-	err = t.Ensure(ctx, modules.Until{Name: step, Deadline: settle, Met: func(ctx context.Context, _ modules.Reader) (string, error) {
+	err = t.Ensure(ctx, modules.Until{Name: step, Deadline: member.Settle, Met: func(ctx context.Context, _ modules.Reader) (string, error) {
 		d := r.removal(ctx, t.Observer)
 		leader = d.Leader()
 		switch {
@@ -89,13 +89,13 @@ func (r *Role) anotherLeads(ctx context.Context, t *runner.Target, departing str
 func (r *Role) waitForExpiry(ctx context.Context, t *runner.Target, departing string) (noHost string, err error) {
 	lives := time.Duration(r.timing().TTL)*time.Second + 10*time.Second
 	for end := time.Now().Add(lives); ; {
-		keys, err := r.memberKeys(ctx, t.Get, t.View)
+		keys, err := r.member().Keys(ctx, t.Get, t.View)
 		if err != nil {
 			return "", err
 		}
 		key, there := keys[departing]
 		switch {
-		case !there || !key.leased():
+		case !there || key.Lease == 0:
 			return "", nil
 		case t.Check:
 			t.Skip(ctx, "the key of "+naming.Shown(departing)+" in etcd", "would wait until it runs out")
@@ -112,19 +112,17 @@ func (r *Role) waitForExpiry(ctx context.Context, t *runner.Target, departing st
 	}
 }
 
-func stillRuns(departing string, key memberKey) error {
+func stillRuns(departing string, key member.Key) error {
 	return runner.Refuse("Patroni runs on %s and renews its key in etcd (%s, %s), and this run cannot stop it there. "+
 		"If the host can be reached, bring it back into the inventory and run this again, or run `systemctl disable --now patroni etcd` on it; if it cannot, switch it off",
 		naming.Shown(departing), naming.Shown(key.Role), naming.Shown(key.State))
 }
 
-func (k memberKey) leased() bool { return k.Lease != 0 }
-
 // dropKey deletes the key of a member whose Patroni was stopped, or a key without
 // a lease.
 func (r *Role) dropKey(t *runner.Target, name, why string) modules.Module {
 	return modules.Func{Name: "key of " + naming.Shown(name) + " in etcd", Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
-		keys, err := r.memberKeys(ctx, reader.Get, t.View)
+		keys, err := r.member().Keys(ctx, reader.Get, t.View)
 		if err != nil {
 			return nil, err
 		}
@@ -132,7 +130,7 @@ func (r *Role) dropKey(t *runner.Target, name, why string) modules.Module {
 			return nil, nil
 		}
 		return &modules.Change{Summary: why, Apply: func(ctx context.Context, h modules.Host) error {
-			return api.Of(t.View, h.Send).Delete(ctx, []byte(r.prefix(t.View)+"members/"+name))
+			return api.Of(t.View, h.Send).Delete(ctx, []byte(r.member().Prefix(t.View)+"members/"+name))
 		}}, nil
 	}}
 }
@@ -140,14 +138,14 @@ func (r *Role) dropKey(t *runner.Target, name, why string) modules.Module {
 // noHostBehind says how it is known that no host answers for a member whose key in
 // etcd is renewed; "" means that one does. Anybody who reaches etcd can write such
 // a key, with any name and any address, and it would stop every run.
-func (r *Role) noHostBehind(ctx context.Context, t *runner.Target, departing string, key memberKey) string {
+func (r *Role) noHostBehind(ctx context.Context, t *runner.Target, departing string, key member.Key) string {
 	ip, why := keeper(t.View, departing, key.API)
 	if why != "" {
 		return why
 	}
 	// The URL in the key is not used: this request comes from inside the network,
 	// and whoever wrote the key could point it anywhere.
-	at := r.address(t.View, ip)
+	at := r.member().Address(t.View, ip)
 	node, err := rest.API{Member: departing, Address: at}.Node(ctx, t)
 	if err != nil {
 		return "no Patroni answers at " + at.String()
@@ -169,24 +167,11 @@ func keeper(v *runner.View, departing, api string) (ip netip.Addr, why string) {
 			return p.Address, ""
 		}
 	}
-	if ip, why = hostIn(api); why != "" {
+	if ip, why = member.HostIn(api); why != "" {
 		return ip, why
 	}
 	if i := slices.IndexFunc(v.Peers(), func(p runner.Peer) bool { return p.Address == ip }); i >= 0 {
 		return ip, fmt.Sprintf("its key has the address of %s, a member with another name", v.Peers()[i].Name)
-	}
-	return ip, ""
-}
-
-// hostIn returns the address in a key's URL. why says why it cannot be a host's.
-func hostIn(api string) (ip netip.Addr, why string) {
-	u, err := url.Parse(api)
-	if err != nil || api == "" {
-		return ip, "its key has no address"
-	}
-	ip, err = netip.ParseAddr(u.Hostname())
-	if err != nil || ip.Zone() != "" || ip.IsLoopback() || ip.IsLinkLocalUnicast() || ip.IsMulticast() || ip.IsUnspecified() {
-		return ip, "its key has the address " + naming.Shown(u.Hostname()) + ", which cannot be a host's"
 	}
 	return ip, ""
 }
@@ -198,8 +183,8 @@ func (r *Role) dropInvented(ctx context.Context, t *runner.Target, departing, no
 	if err := t.Ensure(ctx, r.dropKey(t, departing, noHost)); err != nil || t.Check {
 		return err
 	}
-	for end := time.Now().Add(time.Duration(r.timing().LoopWait)*time.Second + 5*time.Second); time.Now().Before(end); {
-		keys, err := r.memberKeys(ctx, t.Get, t.View)
+	for end := time.Now().Add(r.timing().Loops(1) + 5*time.Second); time.Now().Before(end); {
+		keys, err := r.member().Keys(ctx, t.Get, t.View)
 		if err != nil {
 			return err
 		}

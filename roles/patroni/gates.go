@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -22,55 +23,15 @@ import (
 // must be healthy.
 func (r *Role) gate(v *runner.View) health.Gate {
 	return health.Gate{
-		Members: groupNames(v), Delayed: rest.Delayed(v), Synchronous: r.waitsForStandby(v),
+		Members: member.Names(v), Delayed: rest.Delayed(v), Synchronous: r.waitsForStandby(v),
 		Tags: map[string]map[string]any{v.Host.Name: r.tags().wanted()}, Sites: r.confirmingSites(v),
 	}
-}
-
-// inspect asks all members, and returns the gate that judges what they say. Where a
-// synchronous standby is missing, the gate knows whether the mode is off.
-func (r *Role) inspect(ctx context.Context, reader modules.Reader, v *runner.View) (health.Gate, rest.Snapshot) {
-	g, snapshot := r.gate(v), rest.TakeSnapshot(ctx, reader, v.Group("postgres"))
-	cluster, answers := snapshot.Clusters[v.Host.Name]
-	if !answers || !g.LacksStandby(cluster) {
-		return g, snapshot
-	}
-	now, check := modules.Now(reader)
-	g.ModeOff = modeIsOff(ctx, now, v.Host)
-	if g.ModeOff && check && !modeIsOff(ctx, reader, v.Host) {
-		g.Synchronous = false // the run turns it on first, and a standby comes with that
-	}
-	return g, snapshot
-}
-
-// reloadTakes is how long Patroni's port may be closed while it reloads its certificates.
-const reloadTakes = 4 * time.Second
-
-// inspectForGate is inspect, but gives a member whose port is closed the time of a reload. Patroni reloads in its
-// next loop, which may come after the run that asked for it has ended.
-func (r *Role) inspectForGate(ctx context.Context, o *runner.Observer) (health.Gate, rest.Snapshot) {
-	for end := time.Now().Add(reloadTakes); ; {
-		g, snapshot := r.inspect(ctx, o.Reader, o.View)
-		if !snapshot.PortClosed() || time.Now().After(end) {
-			return g, snapshot
-		}
-		if err := modules.Pause(ctx, reloadTakes/8); err != nil {
-			return g, snapshot
-		}
-	}
-}
-
-// healthy is the gate of every action that takes a member out for a moment, and an action
-// of its own before work on all members at once.
-func (r *Role) healthy(ctx context.Context, o *runner.Observer) error {
-	g, snapshot := r.inspectForGate(ctx, o)
-	return g.Refuse(snapshot)
 }
 
 // restartable is the gate before a restart. A replica that is not healthy may be
 // restarted: that may repair it.
 func (r *Role) restartable(ctx context.Context, o *runner.Observer) error {
-	g, snapshot := r.inspectForGate(ctx, o)
+	g, snapshot := r.member().InspectForGate(ctx, o)
 	g.Spared = o.Host.Name
 	if err := g.Refuse(snapshot); err != nil {
 		return err
@@ -81,7 +42,7 @@ func (r *Role) restartable(ctx context.Context, o *runner.Observer) error {
 // quiet is the gate before a switchover or an upgrade. Long transactions may have begun since
 // the first gate.
 func (r *Role) quiet(ctx context.Context, o *runner.Observer) error {
-	if err := r.healthy(ctx, o); err != nil {
+	if err := r.member().Healthy(ctx, o); err != nil {
 		return err
 	}
 	return r.unused(ctx, o)
@@ -105,10 +66,10 @@ func (r *Role) unused(ctx context.Context, o *runner.Observer) error {
 // ready is the action ready. It refuses an upgrade of a cluster that is not
 // healthy, and changes nothing.
 func (r *Role) ready(ctx context.Context, t *runner.Target) error {
-	if err := r.healthy(ctx, t.Observer); err != nil {
+	if err := r.member().Healthy(ctx, t.Observer); err != nil {
 		return err
 	}
-	if err := r.refuseLowered(ctx, t.Observer); err != nil {
+	if err := refuseLowered(ctx, t.Observer); err != nil {
 		return err
 	}
 	if err := r.shortTransactions(ctx, t.Observer); err != nil {
@@ -122,7 +83,7 @@ func (r *Role) writes(ctx context.Context, t *runner.Target) error {
 	if err != nil || c.Leader() != t.Host.Name {
 		return err
 	}
-	return t.Ensure(ctx, r.probe(t).Everywhere(0, func(failed []string) error {
+	return t.Ensure(ctx, r.member().Probe(t).Everywhere(0, func(failed []string) error {
 		return modules.Hint(health.Refuse(failed),
 			"run site.yml: it starts HAProxy, makes the role %s and lets it in; if that does not help, see the statistics page of HAProxy and `patronictl list`", postgres.Probe)
 	}))
@@ -146,7 +107,7 @@ func (r *Role) shortTransactions(ctx context.Context, o *runner.Observer) error 
   ORDER BY xact_start LIMIT 1), 'null'::pg_catalog.json);
 `
 	var oldest *transaction
-	if err := server(o).Query(ctx, o, "postgres", read, nil, &oldest); err != nil {
+	if err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &oldest); err != nil {
 		return err
 	}
 	return oldest.refused(o.Host.Name, r.LongestTransaction)
@@ -165,7 +126,7 @@ func (x *transaction) refused(host string, longest int) error {
 // leader, all members run the same version, which is the installed one, and
 // nothing is pending.
 func (r *Role) closing(ctx context.Context, t *runner.Target) error {
-	g, snapshot := r.inspectForGate(ctx, t.Observer)
+	g, snapshot := r.member().InspectForGate(ctx, t.Observer)
 	refusals := g.Refusals(snapshot)
 	refusals = append(refusals, health.Unequal(snapshot, g.Delayed...)...)
 	versions, err := apt.Offers(ctx, t, packageNames(t.View)...)
@@ -223,7 +184,7 @@ func (r *Role) prove(ctx context.Context, t *runner.Target) error {
 	if err != nil || c.Leader() != t.Host.Name {
 		return err
 	}
-	p := r.probe(t)
+	p := r.member().Probe(t)
 	p.Endpoints = probe.Endpoints(t.View, t.LeftOut...)
 	if len(p.Endpoints) == 0 {
 		return nil
@@ -301,13 +262,13 @@ func (r *Role) setPause(wanted bool) func(context.Context, *runner.Target) error
 				Summary: "for all members",
 				Before:  fmt.Appendf(nil, "pause: %v\n", c.Pause), After: fmt.Appendf(nil, "pause: %v\n", wanted),
 				Apply: func(ctx context.Context, h modules.Host) error {
-					return r.api(t.Host).PatchConfig(ctx, h, map[string]any{"pause": wanted})
+					return r.member().API(t.Host).PatchConfig(ctx, h, map[string]any{"pause": wanted})
 				},
 			}, nil
 		}}, modules.Until{Name: until, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
-			silent = sortedNames(snapshot.Silent)
-			for _, name := range sortedNames(snapshot.Nodes) {
+			silent = member.SortedNames(snapshot.Silent)
+			for _, name := range member.SortedNames(snapshot.Nodes) {
 				if snapshot.Nodes[name].Pause != wanted {
 					return name + " has not read it yet", nil
 				}

@@ -3,12 +3,12 @@ package patroni
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/memberwatch"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -16,9 +16,9 @@ import (
 // join waits until there is a leader and this host is a running member. It does
 // not wait for the copy of a big database, which goes on by itself.
 func (r *Role) join(ctx context.Context, t *runner.Target) (copying bool, err error) {
-	watch := r.watchStart(t.View)
+	watch := r.member().WatchStart(t.View)
 	watch.Grace = t.Patience / 2
-	founder := founding.Watch{Guard: founding.Guard{Namespace: r.Namespace}, View: t.View, Data: server(t.Observer).Data}
+	founder := founding.Watch{Guard: founding.Guard{Namespace: r.Namespace}, View: t.View, Data: member.Server(t.View).Data}
 	if err := t.Ensure(ctx,
 		modules.Until{Name: "there is a leader", Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			c, err := rest.Of(t.Host).Cluster(ctx, reader)
@@ -44,7 +44,7 @@ func (r *Role) join(ctx context.Context, t *runner.Target) (copying bool, err er
 
 // awaitMember waits until this host is a running member, or has copied the leader's data
 // for most of the time that there is. first, if set, says what else is missing before that.
-func awaitMember(ctx context.Context, t *runner.Target, name string, watch *startWatch,
+func awaitMember(ctx context.Context, t *runner.Target, name string, watch *memberwatch.Watch,
 	first func(context.Context, modules.Reader) string,
 ) (copying bool, err error) {
 	begin := time.Now()
@@ -54,7 +54,7 @@ func awaitMember(ctx context.Context, t *runner.Target, name string, watch *star
 				return missing, nil
 			}
 		}
-		missing, copies, err := membership(ctx, reader, t.View)
+		missing, copies, err := member.Missing(ctx, reader, t.View)
 		if !copies || time.Since(begin) <= t.Patience*3/4 {
 			return missing, err
 		}
@@ -97,59 +97,4 @@ func leads(ctx context.Context, r modules.Reader, v *runner.View, name string) (
 		}
 	}
 	return "", nil
-}
-
-// membership says why this host is not a running member yet, and whether the only
-// reason is that its data is being copied.
-func membership(ctx context.Context, r modules.Reader, v *runner.View) (missing string, copying bool, err error) {
-	c, err := rest.Of(v.Host).Cluster(ctx, r)
-	if err != nil {
-		return "", false, err
-	}
-	m, ok := c.Member(v.Host.Name)
-	switch {
-	case !ok:
-		return "it has not registered in etcd", false, nil
-	case m.HoldsLock() && m.State != "running":
-		return "it leads and is " + m.State, false, nil
-	case m.Copies():
-		return "it copies the data from the leader", true, nil
-	}
-	// After a restart, etcd may still have the state from before. The member's own
-	// answer counts.
-	now, err := rest.Of(v.Host).Node(ctx, r)
-	if err != nil {
-		return "", false, err
-	}
-	switch {
-	case now.State != "running":
-		return "PostgreSQL is " + now.State, false, nil
-	case m.HoldsLock():
-		return "", false, nil
-	}
-	// When its leader was restarted, a replica connects to it seconds later. What etcd
-	// has may be from before: the senders count.
-	if slices.Contains(rest.TakeSnapshot(ctx, r, v.Group("postgres")).Senders(), rest.Sender{Name: m.Name, State: "streaming"}) {
-		return "", false, nil
-	}
-	missing, err = unstreamed(ctx, r, v)
-	return missing, false, err
-}
-
-// startWatch ends a wait for this host's member when that has failed.
-type startWatch struct{ memberwatch.Watch }
-
-func (r *Role) watchStart(v *runner.View) *startWatch {
-	return &startWatch{memberwatch.Watch{Member: ownMember(v), Loop: time.Duration(r.timing().LoopWait) * time.Second}}
-}
-
-func (s *startWatch) hopeless(ctx context.Context, r modules.Reader) error { return s.Hopeless(ctx, r) }
-
-func ownMember(v *runner.View) memberwatch.Member {
-	return memberwatch.Member{View: v, Data: postgresSection(v).Paths(clusterSection(v).PostgresVersion, v.Cluster).Data}
-}
-
-// withServerLog adds to an error what has ended this host's server during the run.
-func withServerLog(ctx context.Context, r modules.Reader, v *runner.View, err error) error {
-	return ownMember(v).WithLog(ctx, r, runner.Began(ctx), err)
 }

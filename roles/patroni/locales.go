@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/locales"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -47,9 +48,9 @@ func (r *Role) refuseLocales(ctx context.Context, t *runner.Target) error {
 	if len(r.namedLocales(pg)) == 0 {
 		return nil
 	}
-	use, known := server(t.Observer).LocaleUse(ctx, t)
+	use, known := member.Server(t.View).LocaleUse(ctx, t)
 	_, runs := rest.UsedLocales(ctx, t, t.Group("postgres"))
-	data, err := modules.Lookup(ctx, t, server(t.Observer).Data+"/PG_VERSION")
+	data, err := modules.Lookup(ctx, t, member.Server(t.View).Data+"/PG_VERSION")
 	if err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func refuseLocale(ctx context.Context, r modules.Reader, l postgres.NamedLocale,
 // and that server uses, and the leader notes the latter for hosts without a server. site.yml has it
 // in a play of its own, so that all members have a locale before the leader uses it.
 func (r *Role) serverLocales(ctx context.Context, t *runner.Target) error {
-	s, named := server(t.Observer), r.namedLocales(postgresSection(t.View))
+	s, named := member.Server(t.View), r.namedLocales(postgresSection(t.View))
 	use, known := s.LocaleUse(ctx, t)
 	if !known {
 		return nil
@@ -104,7 +105,7 @@ func (r *Role) serverLocales(ctx context.Context, t *runner.Target) error {
 
 // noteLocales tells hosts without a server of locales that the inventory does not name, if this host leads.
 func (r *Role) noteLocales(ctx context.Context, t *runner.Target, used []string) error {
-	api := r.api(t.Host)
+	api := r.member().API(t.Host)
 	live, _ := api.Config(ctx, t) // without an answer nothing is kept
 	noted, kept := rest.NotedLocales(live)
 	if !kept || slices.Equal(noted, used) || !api.TakesWrites(ctx, t) {
@@ -131,7 +132,7 @@ func lackingLocales(ctx context.Context, o *runner.Observer, node rest.Node) ([]
 	if !node.Up() {
 		return nil, nil
 	}
-	s := server(o)
+	s := member.Server(o.View)
 	use, _ := s.LocaleUse(ctx, o) // that a server does not answer is a fault of its own
 	if use.Shut {
 		return []string{fmt.Sprintf("PostgreSQL on %s lacks the cluster's locale, so the database postgres does not open: "+

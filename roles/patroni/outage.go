@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -28,22 +29,13 @@ type outage struct {
 // is reported too if clients noticed it.
 func (r *Role) watched(work func(context.Context, *runner.Target, *outage) error) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
-		out := &outage{Watch: &probe.Watch{Probe: r.probe(t)}}
+		out := &outage{Watch: &probe.Watch{Probe: r.member().Probe(t)}}
 		err := work(ctx, t, out)
 		if err != nil && !out.reported && (out.Longest > 0 || out.successor != "") {
 			out.report(t, "stopped before the end")
 		}
 		return err
 	}
-}
-
-func (r *Role) probe(t *runner.Target) *probe.Probe {
-	p := &probe.Probe{
-		Server: server(t.Observer), Endpoints: probe.Endpoints(t.View),
-		Password: probe.Password(r.SuperuserPassword, t.Cluster), File: probe.File(t.Cluster),
-	}
-	t.Hide(p.Password.Reveal())
-	return p
 }
 
 // report reports what was done, and how long clients could not write.
@@ -100,7 +92,7 @@ func (r *Role) expectedOutage(ctx context.Context, o *runner.Observer, kind stri
 			return time.Duration(ms) * time.Millisecond
 		}
 	}
-	return map[string]time.Duration{"fast": 5 * time.Second, "norm": 8 * time.Second, "safe": 12 * time.Second, "wide": 20 * time.Second}[r.RTO]
+	return r.timing().Switchover()
 }
 
 // remember keeps the outage in etcd for the next plan. If that fails, the next
@@ -138,7 +130,7 @@ func sessionsEnded(ctx context.Context, o *runner.Observer) (string, error) {
 			Seconds                  float64
 		}
 	}
-	if err := server(o).Query(ctx, o, "postgres", read, nil, &busy); err != nil {
+	if err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &busy); err != nil {
 		return "", err
 	}
 	text := fmt.Sprintf("sessions of clients that end: %d", busy.Sessions)

@@ -14,12 +14,13 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
-func (r *Role) reinitDue(_ context.Context, o *runner.Observer) (string, error) {
+func reinitDue(_ context.Context, o *runner.Observer) (string, error) {
 	name := o.Given["host"]
 	switch {
 	case slices.Contains(o.LeftOut, name):
@@ -77,7 +78,7 @@ func (r *Role) reinit(ctx context.Context, t *runner.Target) error {
 		}
 		return ""
 	}
-	watch := r.watchStart(t.View)
+	watch := r.member().WatchStart(t.View)
 	watch.Grace = t.Patience / 8 // this run changes nothing on the leader, but that may restart
 	copying, err := awaitMember(ctx, t, "this host is a member again", watch, begun)
 	if err != nil {
@@ -111,7 +112,7 @@ const copyStep = "copy the data from the leader"
 
 func (r *Role) copyFromLeader(t *runner.Target) modules.Module {
 	return modules.Always(copyStep, modules.Change{Summary: "asked for", Apply: func(ctx context.Context, h modules.Host) error {
-		return r.api(t.Host).Reinitialize(ctx, h)
+		return r.member().API(t.Host).Reinitialize(ctx, h)
 	}, Deadline: rest.RestartDeadline})
 }
 
@@ -181,7 +182,7 @@ func (r *Role) replaceHalfRewound(t *runner.Target) modules.Module {
 		if err != nil || n.TakesWrites() || !slices.Contains([]string{"starting", "start failed", "stopped", "crashed"}, n.State) {
 			return nil, nil // the wait for this member reports an error
 		}
-		if half, err := halfRewound(ctx, reader, server(t.Observer).Data); err != nil || !half {
+		if half, err := halfRewound(ctx, reader, member.Server(t.View).Data); err != nil || !half {
 			return nil, err
 		}
 		if err := r.reinitable(ctx, t.Observer); err != nil {

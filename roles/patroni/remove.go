@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -27,7 +28,7 @@ func (r *Role) removal(ctx context.Context, o *runner.Observer) health.Removal {
 	}
 	d.Snapshot = rest.TakeSnapshot(ctx, o, d.Stay)
 	for _, cluster := range d.Snapshot.Clusters {
-		d.Departing = named(d.Departing, cluster.Names())
+		d.Departing = member.Named(d.Departing, cluster.Names())
 	}
 	r.askDeparting(ctx, o, d)
 	if r.SynchronousModeStrict {
@@ -49,7 +50,7 @@ func (r *Role) askDeparting(ctx context.Context, o *runner.Observer, d health.Re
 	if why != "" {
 		return
 	}
-	api := rest.API{Member: d.Departing, Address: r.address(o.View, ip)}
+	api := rest.API{Member: d.Departing, Address: r.member().Address(o.View, ip)}
 	if n, err := api.Node(ctx, o); err == nil {
 		d.Snapshot.Nodes[d.Departing] = n
 	}
@@ -65,12 +66,12 @@ func (r *Role) removable(ctx context.Context, t *runner.Target) error {
 	if !stays(t.Observer) {
 		return r.unusedThere(ctx, t.Observer)
 	}
-	keys, err := r.memberKeys(ctx, t.Get, t.View)
+	keys, err := r.member().Keys(ctx, t.Get, t.View)
 	if err != nil {
 		return runner.Refuse("%w", err)
 	}
-	departing := named(t.Given[naming.Departing], sortedNames(keys))
-	if _, member := keys[departing]; !member {
+	departing := member.Named(t.Given[naming.Departing], member.SortedNames(keys))
+	if _, known := keys[departing]; !known {
 		return refuseOther(ctx, t, departing, strings.Join(shownNames(keys), ", "))
 	}
 	return health.Refuse(r.removal(ctx, t.Observer).Refusals())
@@ -152,7 +153,7 @@ func (r *Role) yield(ctx context.Context, t *runner.Target, out *outage) error {
 			Summary: "from " + shown + " to " + newLeader, Deadline: 5 * time.Minute,
 			Before: []byte("leader: " + shown + "\n"), After: []byte("leader: " + newLeader + "\n"),
 			Apply: func(ctx context.Context, h modules.Host) error {
-				return r.api(t.Host).Switchover(ctx, h, departing, candidates)
+				return r.member().API(t.Host).Switchover(ctx, h, departing, candidates)
 			},
 		}, nil
 	}}, departing))); err != nil || newLeader == "" {
@@ -243,7 +244,7 @@ func (r *Role) resign(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	return t.Ensure(ctx, conf.File(resigned), conf.Service(), modules.Until{Name: "the cluster does not count on this host", Deadline: settle,
+	return t.Ensure(ctx, conf.File(resigned), conf.Service(), modules.Until{Name: "the cluster does not count on this host", Deadline: member.Settle,
 		Met: func(ctx context.Context, _ modules.Reader) (string, error) {
 			d := r.removal(ctx, t.Observer)
 			c, ok := d.Cluster()

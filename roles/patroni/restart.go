@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -39,7 +40,7 @@ func (r *Role) restartDue(ctx context.Context, o *runner.Observer) (string, erro
 
 // settingsDue says for which settings PostgreSQL needs a restart.
 func (r *Role) settingsDue(ctx context.Context, o *runner.Observer, n rest.Node) (why string, err error) {
-	names := sortedNames(n.Reason)
+	names := member.SortedNames(n.Reason)
 	if !n.PendingRestart {
 		if names, err = wouldRestart(ctx, o); err != nil || len(names) == 0 {
 			return "", err
@@ -89,12 +90,12 @@ func (r *Role) restart(ctx context.Context, t *runner.Target, out *outage) error
 	if err != nil {
 		return err
 	}
-	leads, err := leading(ctx, t.Observer)
+	leads, err := member.HoldsLock(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
 	choice := health.Successor{Due: r.dueThen(ctx, t), Then: beforeLeader(t)}
-	if later, err := r.comesLater(ctx, t, leads, choice); err != nil || later {
+	if later, err := comesLater(ctx, t, leads, choice); err != nil || later {
 		return err
 	}
 	if err := r.restartMember(ctx, t, out, len(stale) > 0, choice); err != nil {
@@ -123,7 +124,7 @@ func (r *Role) restart(ctx context.Context, t *runner.Target, out *outage) error
 }
 
 func (r *Role) nonePending(t *runner.Target) modules.Module {
-	return modules.Until{Name: "no restart is pending", Deadline: settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+	return modules.Until{Name: "no restart is pending", Deadline: member.Settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 		n, err := rest.Of(t.Host).Node(ctx, reader)
 		if err != nil {
 			return "", err
@@ -132,10 +133,10 @@ func (r *Role) nonePending(t *runner.Target) modules.Module {
 			return "", nil
 		}
 		now := &runner.Observer{View: t.View, Reader: reader, Facts: t.Facts}
-		if later, err := r.onlyAwaitsReplay(ctx, now, n, sortedNames(n.Reason)); err != nil || later {
+		if later, err := r.onlyAwaitsReplay(ctx, now, n, member.SortedNames(n.Reason)); err != nil || later {
 			return "", err
 		}
-		return "PostgreSQL still needs a restart for " + strings.Join(sortedNames(n.Reason), ", "), nil
+		return "PostgreSQL still needs a restart for " + strings.Join(member.SortedNames(n.Reason), ", "), nil
 	}}
 }
 
@@ -166,11 +167,11 @@ func (r *Role) restartMember(ctx context.Context, t *runner.Target, out *outage,
 
 func (r *Role) beforeStop(ctx context.Context, t *runner.Target, leads bool) error {
 	if !leads && !r.delayed() {
-		if err := r.waitForLowered(ctx, t); err != nil {
+		if err := waitForLowered(ctx, t); err != nil {
 			return err
 		}
 	}
-	return t.Ensure(ctx, r.checkpoint(t))
+	return t.Ensure(ctx, checkpoint(t))
 }
 
 // alone reports whether no other member may lead: there is none, or all are tagged
@@ -186,11 +187,11 @@ func alone(o *runner.Observer, c rest.Cluster) bool {
 // place. It returns whether this host leads afterwards, and whether all of Patroni
 // may restart.
 func (r *Role) handOverFirst(ctx context.Context, t *runner.Target, out *outage, all bool, choice health.Successor) (leads, allowed bool, err error) {
-	c, err := told(ctx, t.Observer)
+	c, err := member.Cluster(ctx, t.Observer)
 	if leads = c.Leader() == t.Host.Name; err != nil || !leads || alone(t.Observer, c) {
 		return leads, all, err
 	}
-	lowers, err := r.leaderFirst(ctx, t.Observer)
+	lowers, err := leaderFirst(ctx, t.Observer)
 	switch {
 	case err != nil:
 		return leads, all, err
@@ -207,22 +208,8 @@ func (r *Role) handOverFirst(ctx context.Context, t *runner.Target, out *outage,
 	if err := r.switchover(ctx, t, out, choice); err != nil || t.Check {
 		return leads, all, err
 	}
-	leads, err = leading(ctx, t.Observer)
+	leads, err = member.HoldsLock(ctx, t.Observer)
 	return leads, all, err
-}
-
-func leading(ctx context.Context, o *runner.Observer) (bool, error) {
-	c, err := told(ctx, o)
-	return c.Leader() == o.Host.Name, err
-}
-
-// told returns what this host's Patroni tells of the cluster.
-func told(ctx context.Context, o *runner.Observer) (c rest.Cluster, err error) {
-	err = rest.Insist(func() (err error) {
-		c, err = rest.Of(o.Host).Cluster(ctx, o)
-		return err
-	})
-	return c, err
 }
 
 // patientService gives Patroni the time to stop PostgreSQL.
@@ -233,9 +220,9 @@ func patientService() modules.Service {
 }
 
 // checkpoint makes the checkpoint of the stop short. It changes nothing.
-func (r *Role) checkpoint(t *runner.Target) modules.Module {
+func checkpoint(t *runner.Target) modules.Module {
 	return modules.Always("checkpoint", modules.Change{Summary: "so that the server stops soon", Waits: true, Deadline: rest.RestartDeadline, Apply: func(ctx context.Context, h modules.Host) error {
-		command := server(t.Observer).Script(ctx, h, "postgres", "CHECKPOINT;\n", nil).Command()
+		command := member.Server(t.View).Script(ctx, h, "postgres", "CHECKPOINT;\n", nil).Command()
 		command.Deadline = rest.RestartDeadline
 		_, err := h.Exec(ctx, command)
 		return err
@@ -250,7 +237,7 @@ func (r *Role) restartPostgres(t *runner.Target) modules.Module {
 		if err != nil {
 			return err
 		}
-		err = r.api(t.Host).Restart(ctx, h)
+		err = r.member().API(t.Host).Restart(ctx, h)
 		var refused *rest.Refusal
 		if !errors.As(err, &refused) {
 			return err
@@ -258,16 +245,16 @@ func (r *Role) restartPostgres(t *runner.Target) modules.Module {
 		if refused.Undecided() && r.started(ctx, h, t, before) == nil {
 			return nil
 		}
-		return withServerLog(ctx, h, t.View, err)
+		return member.Logs(t.View).WithLog(ctx, h, runner.Began(ctx), err)
 	}})
 }
 
 // started waits for a server that takes longer to start than Patroni waits, or
 // that Patroni starts in its next loop. It fails as soon as that has failed too.
 func (r *Role) started(ctx context.Context, h modules.Host, t *runner.Target, before rest.Node) error {
-	failed := r.watchStart(t.View)
+	failed := r.member().WatchStart(t.View)
 	return modules.Wait(ctx, h, modules.Until{Name: "PostgreSQL has started", Deadline: rest.RestartDeadline, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		if err := failed.hopeless(ctx, reader); err != nil {
+		if err := failed.Hopeless(ctx, reader); err != nil {
 			return "", err
 		}
 		now, err := rest.Of(t.Host).Node(ctx, reader)
@@ -284,12 +271,12 @@ func (r *Role) started(ctx context.Context, h modules.Host, t *runner.Target, be
 }
 
 func (r *Role) running(t *runner.Target) modules.Module {
-	failed := r.watchStart(t.View)
-	return modules.Until{Name: "this host is a member again", Deadline: settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		if err := failed.hopeless(ctx, reader); err != nil {
+	failed := r.member().WatchStart(t.View)
+	return modules.Until{Name: "this host is a member again", Deadline: member.Settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+		if err := failed.Hopeless(ctx, reader); err != nil {
 			return "", err
 		}
-		missing, _, err := membership(ctx, reader, t.View)
+		missing, _, err := member.Missing(ctx, reader, t.View)
 		return missing, err
 	}}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -18,8 +19,8 @@ import (
 // restartRank returns the usual rank, except that the leader comes first if a
 // setting of shared memory gets lower: a replica cannot run with less than its
 // leader.
-func (r *Role) restartRank(ctx context.Context, o *runner.Observer) (int, error) {
-	rank, err := r.rank(ctx, o)
+func restartRank(ctx context.Context, o *runner.Observer) (int, error) {
+	rank, err := rank(ctx, o)
 	if err != nil {
 		return 0, err
 	}
@@ -31,7 +32,7 @@ func (r *Role) restartRank(ctx context.Context, o *runner.Observer) (int, error)
 		}
 		return rank, nil
 	}
-	first, err := r.leaderFirst(ctx, o)
+	first, err := leaderFirst(ctx, o)
 	if err != nil || !first {
 		return rank, err
 	}
@@ -40,7 +41,7 @@ func (r *Role) restartRank(ctx context.Context, o *runner.Observer) (int, error)
 
 // leaderFirst reports whether the pending restart lowers a setting that must not
 // be lower on a replica than on the leader.
-func (r *Role) leaderFirst(ctx context.Context, o *runner.Observer) (bool, error) {
+func leaderFirst(ctx context.Context, o *runner.Observer) (bool, error) {
 	_, lower, higher, err := memoryChanges(ctx, o)
 	if err != nil {
 		return false, err
@@ -84,13 +85,13 @@ func sharedMemory(ctx context.Context, o *runner.Observer) (map[string]int, erro
 	const read = `SELECT pg_catalog.json_object_agg(name, setting::pg_catalog.int4) FROM pg_catalog.pg_settings WHERE name OPERATOR(pg_catalog.=)
   ANY ('{max_connections,max_worker_processes,max_wal_senders,max_prepared_transactions,max_locks_per_transaction}'::pg_catalog.text[]);
 `
-	err := server(o).Query(ctx, o, "postgres", read, nil, &running)
+	err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &running)
 	return running, err
 }
 
 func compare(running map[string]int, live map[string]any) (lower, higher []string) {
 	parameters := rest.Parameters(live)
-	for _, name := range sortedNames(running) {
+	for _, name := range member.SortedNames(running) {
 		wanted, err := strconv.Atoi(rest.Meaning(parameters[name]))
 		if err != nil {
 			continue
@@ -128,11 +129,11 @@ func warnOfRestarts(ctx context.Context, t *runner.Target) {
 // replica that could take over needs a restart too, the new leader would soon be out
 // again. And a replica that still has lower settings could not follow one that has
 // restarted. In a run of all hosts the replicas have restarted before.
-func (r *Role) comesLater(ctx context.Context, t *runner.Target, leads bool, choice health.Successor) (bool, error) {
+func comesLater(ctx context.Context, t *runner.Target, leads bool, choice health.Successor) (bool, error) {
 	if !leads || len(t.Group("postgres")) < 2 {
 		return false, nil
 	}
-	lowers, err := r.leaderFirst(ctx, t.Observer)
+	lowers, err := leaderFirst(ctx, t.Observer)
 	if err != nil || lowers {
 		return false, err
 	}
@@ -159,7 +160,7 @@ func (r *Role) comesLater(ctx context.Context, t *runner.Target, leads bool, cho
 // replica has replayed the leader's restart with the lower value. Before that,
 // pg_control has the old value, Patroni would start the replica with it, and the
 // restart would be in vain.
-func (r *Role) waitForLowered(ctx context.Context, t *runner.Target) error {
+func waitForLowered(ctx context.Context, t *runner.Target) error {
 	running, lower, _, err := memoryChanges(ctx, t.Observer)
 	if err != nil || len(lower) == 0 {
 		return err
@@ -170,12 +171,12 @@ func (r *Role) waitForLowered(ctx context.Context, t *runner.Target) error {
 		t.Skip(ctx, step, leader+" would be restarted before")
 		return nil
 	}
-	return t.Ensure(ctx, modules.Until{Name: step, Deadline: settle,
+	return t.Ensure(ctx, modules.Until{Name: step, Deadline: member.Settle,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			if err := health.RefuseBeforeLeader(lower, rest.TakeSnapshot(ctx, reader, t.Group("postgres"))); err != nil {
 				return "", err
 			}
-			paths := postgresSection(t.View).Paths(clusterSection(t.View).PostgresVersion, t.Cluster)
+			paths := member.Paths(t.View)
 			result, err := reader.Query(ctx, modules.Command{Argv: []string{paths.Bin + "/pg_controldata", paths.Data}, Env: []string{"LC_ALL=C"}, User: postgres.Superuser})
 			if err != nil {
 				return "", err
@@ -186,8 +187,8 @@ func (r *Role) waitForLowered(ctx context.Context, t *runner.Target) error {
 
 // refuseLowered refuses an upgrade while the leader waits for a restart with lower
 // settings, since an upgrade restarts the replicas first.
-func (r *Role) refuseLowered(ctx context.Context, o *runner.Observer) error {
-	leads, err := leading(ctx, o)
+func refuseLowered(ctx context.Context, o *runner.Observer) error {
+	leads, err := member.HoldsLock(ctx, o)
 	if err != nil || !leads || len(o.Group("postgres")) < 2 {
 		return err
 	}

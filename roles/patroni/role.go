@@ -7,6 +7,7 @@
 package patroni
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,15 +16,15 @@ import (
 	"strings"
 	"time"
 
-	"gopkg.in/yaml.v3"
-
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/drill"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
+	"gopkg.in/yaml.v3"
 )
 
 // Name is the role's name in the registry.
@@ -159,13 +160,13 @@ type Role struct {
 	// take the host out of the inventory. Remove the names when the cluster runs.
 	BootstrapWithout []string `yaml:"bootstrap_without"`
 
-	identity  string   // of the watchdog that Patroni may use, "" for none
-	verifies  bool     // this member verifies the server from which it copies
-	led       bool     // this host has done the leader's part in this run
-	restarted bool     // this run has restarted PostgreSQL here
-	undecided bool     // a member did not answer when synchronous_mode: auto was decided
-	before    []string // this member's own settings, in lower case, when the run began
-	drilled   *drilled // what this host has measured in a drill
+	identity  string       // of the watchdog that Patroni may use, "" for none
+	verifies  bool         // this member verifies the server from which it copies
+	led       bool         // this host has done the leader's part in this run
+	restarted bool         // this run has restarted PostgreSQL here
+	undecided bool         // a member did not answer when synchronous_mode: auto was decided
+	before    []string     // this member's own settings, in lower case, when the run began
+	drilled   drill.Result // what this host has measured in a drill
 	admission admission
 
 	// digests has what shared returned for a section of postgres. On the
@@ -202,25 +203,12 @@ func New() runner.Role {
 	}
 }
 
-// api returns a member's REST API with the password for calls that change
-// something.
-func (r *Role) api(p runner.Peer) rest.API {
-	api := rest.Of(p)
-	api.Password = r.RestapiPassword
-	return api
-}
-
-// address is where the REST API of a host answers.
-func (r *Role) address(v *runner.View, host netip.Addr) runner.Address {
-	return runner.Section[*pki.Role](v).Address(host, r.RestPort)
-}
-
 // Publish tells the other hosts where Patroni and PostgreSQL listen here, and what
 // all members must have alike.
 func (r *Role) Publish(v *runner.View) any {
 	postgres := postgresSection(v)
 	return rest.Published{
-		REST: r.address(v, v.Host.Address), PostgresPort: postgres.Port, RTO: r.RTO, Shared: r.sharedAtSite(v),
+		REST: r.member().Address(v, v.Host.Address), PostgresPort: postgres.Port, RTO: r.RTO, Shared: r.sharedAtSite(v),
 		RESTPort: r.RestPort, Synchronous: r.publishedMode(v), DataDir: postgres.DataDir,
 		Delay: r.RecoveryMinApplyDelay, Auto: r.SynchronousMode == synchronousAuto,
 		Locales:    strings.Join(r.namedLocales(postgres), " "),
@@ -237,7 +225,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	var metrics []runner.Endpoint
 	if v.Monitored() {
 		clients = append(clients, runner.Monitors)
-		metrics = []runner.Endpoint{{Job: Name, Address: r.address(v, v.Host.Address)}}
+		metrics = []runner.Endpoint{{Job: Name, Address: r.member().Address(v, v.Host.Address)}}
 	}
 	return runner.Claims{
 		Ports: []runner.Port{{
@@ -245,7 +233,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 		}},
 		Metrics:  metrics,
 		Units:    []string{conf.Unit},
-		Packages: packages().Names,
+		Packages: member.Packages().Names,
 
 		AsksToHold:   true,
 		Certificates: certificates(v),
@@ -299,4 +287,20 @@ func configuredAPI(ctx context.Context, r modules.Reader) (rest.API, error) {
 	}
 	api.Address.Host, _ = netip.ParseAddrPort(own.RestAPI.Address) // the API reports one that is not valid
 	return api, nil
+}
+
+// timing returns the preset, with the keys that are given in place of the preset's.
+func (r *Role) timing() member.Timing {
+	t := member.Presets()[r.RTO]
+	t.TTL, t.LoopWait = cmp.Or(r.TTL, t.TTL), cmp.Or(r.LoopWait, t.LoopWait)
+	t.RetryTimeout = cmp.Or(r.RetryTimeout, t.RetryTimeout)
+	t.PrimaryStartTimeout = cmp.Or(r.PrimaryStartTimeout, t.PrimaryStartTimeout)
+	return t
+}
+
+func (r *Role) member() member.Member {
+	return member.Member{
+		Timing: r.timing(), Namespace: r.Namespace, RestPort: r.RestPort, Gate: r.gate,
+		RestapiPassword: r.RestapiPassword, SuperuserPassword: r.SuperuserPassword,
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -189,7 +190,7 @@ func sharedBefore(live map[string]any) []string {
 }
 
 func record(parameters settings) settings {
-	names := slices.DeleteFunc(sortedNames(parameters), func(name string) bool { return parameters[name] == nil })
+	names := slices.DeleteFunc(member.SortedNames(parameters), func(name string) bool { return parameters[name] == nil })
 	return settings{"parameters": strings.Join(names, " ")}
 }
 
@@ -203,7 +204,7 @@ func without[M ~map[string]any](m M, key string) M {
 // describe, sorted. A pause is not a setting.
 func (s settings) unmanagedKeys(live map[string]any) [][]string {
 	var paths [][]string
-	for _, key := range sortedNames(live) {
+	for _, key := range member.SortedNames(live) {
 		wanted, described := s[key]
 		below, isMap := live[key].(map[string]any)
 		sub, isSettings := wanted.(settings)
@@ -245,10 +246,10 @@ func (r *Role) warnOfUnmanagedKeys(t *runner.Target, wanted settings, live map[s
 		return
 	}
 	wanted = maps.Clone(wanted)
-	wanted[slotsKey] = slotSettings(r.Slots)
+	wanted[member.SlotsKey] = slotSettings(r.Slots)
 	unmanaged := wanted.unmanagedKeys(live)
 	for i, path := range unmanaged {
-		if i == mostShown {
+		if i == member.MostShown {
 			t.Warn("the settings in etcd have %d more keys that the inventory does not describe", len(unmanaged)-i)
 			return
 		}
@@ -256,7 +257,7 @@ func (r *Role) warnOfUnmanagedKeys(t *runner.Target, wanted settings, live map[s
 		if strings.HasPrefix(name, "postgresql.parameters.") {
 			advice = "write it to postgres.parameters, or remove it with `patronictl edit-config`"
 		}
-		if path[0] == slotsKey {
+		if path[0] == member.SlotsKey {
 			advice = "write it to patroni.slots, or drop it there with state: absent"
 		}
 		t.Warn("the settings in etcd have %s, which the inventory does not describe: %s (patroni.unmanaged)", name, advice)
@@ -287,7 +288,7 @@ func (r *Role) shared(pg *postgres.Role) rest.Shared {
 	delete(all, "postgresql")
 	delete(all, recordKey)
 	if len(r.Slots) > 0 {
-		all[slotsKey] = slotSettings(r.Slots)
+		all[member.SlotsKey] = slotSettings(r.Slots)
 	}
 	if r.digests == nil {
 		r.digests = map[*postgres.Role]rest.Shared{}

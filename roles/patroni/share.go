@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"gopkg.in/yaml.v3"
-
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
+	"gopkg.in/yaml.v3"
 )
 
 // share makes the settings in etcd those of the inventory, by one PATCH of the
@@ -54,7 +54,7 @@ func (r *Role) share(ctx context.Context, t *runner.Target, pg *postgres.Role) e
 		change.Apply = func(ctx context.Context, h modules.Host) error {
 			sent, loop = differ, rest.LoopWait(live)
 			before = rest.TakeSnapshot(ctx, h, t.Group("postgres"))
-			return r.api(t.Host).UpdateConfig(ctx, h, func(live map[string]any) map[string]any { return patch(wanted, live) })
+			return r.member().API(t.Host).UpdateConfig(ctx, h, func(live map[string]any) map[string]any { return patch(wanted, live) })
 		}
 		return change, nil
 	}}); err != nil || sent == nil {
@@ -113,7 +113,7 @@ func refuseUnknownSettings(ctx context.Context, t *runner.Target, pg *postgres.R
   WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_settings WHERE pg_catalog.lower(name) OPERATOR(pg_catalog.=) n);
 `
 	var unknown []string
-	if err := server(t.Observer).Query(ctx, t, "postgres", read, map[string]string{"names": string(list)}, &unknown); err != nil || len(unknown) == 0 {
+	if err := member.Server(t.View).Query(ctx, t, "postgres", read, map[string]string{"names": string(list)}, &unknown); err != nil || len(unknown) == 0 {
 		return err
 	}
 	return runner.Refuse("PostgreSQL %d has no setting %s (postgres.parameters): correct the name, or remove it if only another version has it",
@@ -128,7 +128,7 @@ func waitForPropagation(ctx context.Context, t *runner.Target, before rest.Snaps
 	if len(parameters) == 0 {
 		return nil // Patroni's own settings need no restart
 	}
-	restart, err := ofPostmaster(ctx, t.Observer, sortedNames(parameters))
+	restart, err := ofPostmaster(ctx, t.Observer, member.SortedNames(parameters))
 	if err != nil || len(restart) == 0 {
 		return err
 	}
@@ -162,14 +162,14 @@ func newPropagation(members []runner.Peer, before rest.Snapshot, loop time.Durat
 func (p *propagation) met(ctx context.Context, reader modules.Reader) (missing string, err error) {
 	seen, now := rest.TakeSnapshot(ctx, reader, p.members), time.Now()
 	p.silent = nil
-	for _, name := range sortedNames(seen.Silent) {
+	for _, name := range member.SortedNames(seen.Silent) {
 		p.silent = append(p.silent, name)
 		if now.Before(p.round) {
 			missing = name + " does not answer"
 			p.later[name] = now.Add(p.loop)
 		}
 	}
-	for _, name := range sortedNames(seen.Nodes) {
+	for _, name := range member.SortedNames(seen.Nodes) {
 		end := p.round
 		if later, ok := p.later[name]; ok {
 			end = later

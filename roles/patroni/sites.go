@@ -108,7 +108,7 @@ func (r *Role) verifyWithSites(ctx context.Context, t *runner.Target) error {
 	}
 	return t.Ensure(ctx, modules.Until{
 		Name: "a standby at another site is synchronous", Optional: true,
-		Deadline: 6 * time.Duration(r.timing().LoopWait) * time.Second,
+		Deadline: r.timing().Loops(6),
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
 			return of.Unconfirmed(snapshot.Clusters[t.Host.Name], snapshot), nil

@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -30,10 +31,7 @@ type Slot struct {
 }
 
 const (
-	slotsKey     = "slots" // in Patroni's dynamic configuration
-	slotLogical  = "logical"
-	slotPhysical = "physical"
-	slotAbsent   = "absent"
+	slotAbsent = "absent"
 
 	defaultPlugin = "pgoutput"
 )
@@ -41,19 +39,16 @@ const (
 // complete returns the slot with its defaults.
 func (s Slot) complete() Slot {
 	if s.Type == "" && s.Database == "" && s.Plugin == "" {
-		s.Type = slotPhysical
+		s.Type = member.Physical
 	}
-	if s.Type = cmp.Or(s.Type, slotLogical); s.Type == slotLogical {
+	if s.Type = cmp.Or(s.Type, member.Logical); s.Type == member.Logical {
 		s.Plugin = cmp.Or(s.Plugin, defaultPlugin)
 	}
 	return s
 }
 
 func (s Slot) String() string {
-	if s.Type == slotPhysical {
-		return "{type: physical}"
-	}
-	return "{database: " + s.Database + ", plugin: " + s.Plugin + "}"
+	return member.LiveSlot{Type: s.Type, Database: s.Database, Plugin: s.Plugin}.Declaration()
 }
 
 var slotForm = regexp.MustCompile(`^[a-z0-9_]{1,63}$`)
@@ -63,12 +58,12 @@ func (r *Role) validateSlots(v *runner.View) {
 		return
 	}
 	parameters, _ := postgresSection(v).Settings()
-	for _, name := range sortedNames(r.Slots) {
+	for _, name := range member.SortedNames(r.Slots) {
 		s, key := r.Slots[name].complete(), "slots."+name
 		switch {
 		case !slotForm.MatchString(name):
 			v.Problem("slots", "%q cannot name a slot: PostgreSQL takes up to 63 lower-case letters, digits and _", name)
-		case isMembersSlot(v, name):
+		case member.OwnsSlot(v, name):
 			v.Problem(key, "is the slot of a member, which Patroni keeps by itself: choose another name")
 		case s.State != slotAbsent:
 			s.validate(v, key, parameters["wal_level"])
@@ -80,21 +75,17 @@ func (s Slot) validate(v *runner.View, key, walLevel string) {
 	switch {
 	case s.State != "" && s.State != "present":
 		v.Problem(key+".state", "%q is not a state; write present or absent", s.State)
-	case s.Type == slotPhysical:
+	case s.Type == member.Physical:
 		if s.Database+s.Plugin != "" {
 			v.Problem(key, "a physical slot has no database and no plugin: remove them, or write type: logical")
 		}
-	case s.Type != slotLogical:
+	case s.Type != member.Logical:
 		v.Problem(key+".type", "%q is not a type of slot; write physical or logical", s.Type)
 	case s.Database == "":
 		v.Problem(key, "a logical slot belongs to one database: write database: NAME")
-	case !strings.EqualFold(walLevel, slotLogical):
+	case !strings.EqualFold(walLevel, member.Logical):
 		v.Problem(key, "a logical slot needs wal_level: logical in postgres.parameters")
 	}
-}
-
-func isMembersSlot(v *runner.View, name string) bool {
-	return slotOwners(v)[name] != ""
 }
 
 // slotSettings returns the slots as the dynamic configuration has them.
@@ -104,7 +95,7 @@ func slotSettings(slots map[string]Slot) settings {
 		switch s := slot.complete(); {
 		case s.State == slotAbsent:
 			all[name] = nil
-		case s.Type == slotPhysical:
+		case s.Type == member.Physical:
 			all[name] = settings{"type": s.Type, "database": nil, "plugin": nil}
 		default:
 			all[name] = settings{"type": s.Type, "database": s.Database, "plugin": s.Plugin}
@@ -113,45 +104,13 @@ func slotSettings(slots map[string]Slot) settings {
 	return all
 }
 
-// liveSlot is a row of pg_replication_slots.
-type liveSlot struct {
-	Name     string `json:"name"`
-	Type     string `json:"type"`
-	Database string `json:"database"`
-	Plugin   string `json:"plugin"`
-	Lost     bool   `json:"lost"` // its WAL is gone
-}
-
-func (s liveSlot) declaration() Slot {
-	return Slot{Type: s.Type, Database: s.Database, Plugin: s.Plugin}
-}
-
-// liveSlots is what a server has of replication slots.
-type liveSlots struct {
-	Slots     []liveSlot `json:"slots"`
-	Logical   bool       `json:"logical"` // wal_level
-	Databases []string   `json:"databases"`
-}
-
-func readSlots(ctx context.Context, reader modules.Reader, o *runner.Observer) (liveSlots, error) {
-	const read = `SELECT pg_catalog.json_build_object(
-'slots', (SELECT pg_catalog.json_agg(s ORDER BY name) FROM (SELECT slot_name AS name, slot_type AS type, database,
-  plugin, wal_status OPERATOR(pg_catalog.=) 'lost' AS lost FROM pg_catalog.pg_replication_slots WHERE NOT temporary) s),
-'logical', pg_catalog.current_setting('wal_level') OPERATOR(pg_catalog.=) 'logical',
-'databases', (SELECT pg_catalog.json_agg(datname) FROM pg_catalog.pg_database));
-`
-	var live liveSlots
-	err := server(o).Query(ctx, reader, "postgres", read, nil, &live)
-	return live, err
-}
-
 // shareSlots declares the permanent slots to Patroni, and waits until the members have them. It comes after the
 // databases, without which Patroni could not create them.
 func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
 	if len(r.Slots) == 0 {
 		return nil
 	}
-	live, err := readSlots(ctx, t, t.Observer)
+	live, err := member.ReadSlots(ctx, t, t.Observer)
 	if err != nil {
 		return err
 	}
@@ -165,9 +124,9 @@ func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
 	if err := r.weighCopies(ctx, t, possible); err != nil {
 		return err
 	}
-	wanted := settings{slotsKey: slotSettings(possible)}
+	wanted := settings{member.SlotsKey: slotSettings(possible)}
 	var names []string
-	for _, name := range sortedNames(possible) {
+	for _, name := range member.SortedNames(possible) {
 		if possible[name].State != slotAbsent {
 			names = append(names, name)
 		}
@@ -177,24 +136,24 @@ func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
 
 // refuseOtherSlot refuses a slot that exists with another database or plugin: Patroni would drop it, and its
 // client would miss changes.
-func (r *Role) refuseOtherSlot(live liveSlots) error {
+func (r *Role) refuseOtherSlot(live member.LiveSlots) error {
 	for _, has := range live.Slots {
 		s, declared := r.Slots[has.Name]
-		if declared && s.State != slotAbsent && s.complete().String() != has.declaration().String() {
+		if declared && s.State != slotAbsent && s.complete().String() != has.Declaration() {
 			return runner.Refuse("patroni.slots.%s is %s, and the slot that exists is %s: Patroni would drop it. "+
-				"Declare it as it is, or drop it first with state: absent", has.Name, s.complete(), has.declaration())
+				"Declare it as it is, or drop it first with state: absent", has.Name, s.complete(), has.Declaration())
 		}
 	}
 	return nil
 }
 
 // possibleSlots returns the slots that Patroni can keep now.
-func (r *Role) possibleSlots(ctx context.Context, t *runner.Target, live liveSlots) map[string]Slot {
+func (r *Role) possibleSlots(ctx context.Context, t *runner.Target, live member.LiveSlots) map[string]Slot {
 	possible := map[string]Slot{}
-	for _, name := range sortedNames(r.Slots) {
+	for _, name := range member.SortedNames(r.Slots) {
 		s := r.Slots[name].complete()
 		switch {
-		case s.State == slotAbsent || s.Type == slotPhysical:
+		case s.State == slotAbsent || s.Type == member.Physical:
 			possible[name] = s
 		case !live.Logical:
 			t.AfterRestart(ctx, "slot "+name,
@@ -218,10 +177,10 @@ func (r *Role) weighCopies(ctx context.Context, t *runner.Target, possible map[s
 	if err != nil {
 		return err
 	}
-	declared, _ := live[slotsKey].(map[string]any)
-	for _, name := range sortedNames(r.Slots) {
+	declared, _ := live[member.SlotsKey].(map[string]any)
+	for _, name := range member.SortedNames(r.Slots) {
 		switch s := r.Slots[name].complete(); {
-		case s.Type != slotLogical || s.State == slotAbsent || declared[name] != nil:
+		case s.Type != member.Logical || s.State == slotAbsent || declared[name] != nil:
 		case postponed:
 			delete(possible, name)
 			t.Warn("the slot %s is not permanent yet: Patroni restarts the replicas to copy it, and restarts are "+
@@ -248,7 +207,7 @@ func (r *Role) declareSlots(t *runner.Target, wanted settings) modules.Module {
 			return nil, err
 		}
 		change.Apply = func(ctx context.Context, h modules.Host) error {
-			return r.api(t.Host).UpdateConfig(ctx, h, func(live map[string]any) map[string]any { return patch(wanted, live) })
+			return r.member().API(t.Host).UpdateConfig(ctx, h, func(live map[string]any) map[string]any { return patch(wanted, live) })
 		}
 		change.Foresees, err = rest.Of(t.Host).ForeseeConfig(patched(live, differ))
 		return change, err
@@ -258,12 +217,12 @@ func (r *Role) declareSlots(t *runner.Target, wanted settings) modules.Module {
 
 func slotsExist(t *runner.Target, names []string) modules.Module {
 	met := func(ctx context.Context, reader modules.Reader) (string, error) {
-		live, err := readSlots(ctx, reader, t.Observer)
+		live, err := member.ReadSlots(ctx, reader, t.Observer)
 		if err != nil {
 			return "", err
 		}
 		for _, name := range names {
-			if !slices.ContainsFunc(live.Slots, func(s liveSlot) bool { return s.Name == name }) {
+			if !slices.ContainsFunc(live.Slots, func(s member.LiveSlot) bool { return s.Name == name }) {
 				return "Patroni has not created the slot " + name + " yet: that waits for open transactions", nil
 			}
 		}
@@ -278,13 +237,13 @@ func (r *Role) refuseObjects(ctx context.Context, t *runner.Target) error {
 	if n, _ := rest.Of(t.Host).Node(ctx, t); !n.TakesWrites() || !n.Up() {
 		return nil
 	}
-	if err := pg.RefuseUncreatable(ctx, t, server(t.Observer)); err != nil {
+	if err := pg.RefuseUncreatable(ctx, t, member.Server(t.View)); err != nil {
 		return err
 	}
 	if len(r.Slots) == 0 {
 		return nil
 	}
-	live, err := readSlots(ctx, t, t.Observer)
+	live, err := member.ReadSlots(ctx, t, t.Observer)
 	if err != nil {
 		return err
 	}
@@ -292,12 +251,12 @@ func (r *Role) refuseObjects(ctx context.Context, t *runner.Target) error {
 }
 
 // refuseSlots refuses the slots that Patroni would drop, or try to create for ever.
-func (r *Role) refuseSlots(ctx context.Context, t *runner.Target, live liveSlots) error {
+func (r *Role) refuseSlots(ctx context.Context, t *runner.Target, live member.LiveSlots) error {
 	refusals := []error{r.refuseOtherSlot(live)}
 	pg := postgresSection(t.View)
 	for _, name := range r.missingSlots(live) {
 		s := r.Slots[name].complete()
-		if s.Type != slotLogical {
+		if s.Type != member.Logical {
 			continue
 		}
 		if !slices.Contains(slices.Concat(live.Databases, pg.DatabaseNames()), s.Database) {
@@ -307,7 +266,7 @@ func (r *Role) refuseSlots(ctx context.Context, t *runner.Target, live liveSlots
 		if s.Plugin == defaultPlugin {
 			continue
 		}
-		lacks, err := pg.PluginLacks(ctx, t, server(t.Observer), s.Plugin)
+		lacks, err := pg.PluginLacks(ctx, t, member.Server(t.View), s.Plugin)
 		if err != nil {
 			return err
 		}
@@ -320,10 +279,10 @@ func (r *Role) refuseSlots(ctx context.Context, t *runner.Target, live liveSlots
 }
 
 // missingSlots names the slots of the inventory that a server does not have.
-func (r *Role) missingSlots(live liveSlots) []string {
-	return slices.DeleteFunc(sortedNames(r.Slots), func(name string) bool {
+func (r *Role) missingSlots(live member.LiveSlots) []string {
+	return slices.DeleteFunc(member.SortedNames(r.Slots), func(name string) bool {
 		return r.Slots[name].State == slotAbsent ||
-			slices.ContainsFunc(live.Slots, func(s liveSlot) bool { return s.Name == name })
+			slices.ContainsFunc(live.Slots, func(s member.LiveSlot) bool { return s.Name == name })
 	})
 }
 
@@ -332,7 +291,7 @@ func (r *Role) slotFaults(ctx context.Context, o *runner.Observer, node rest.Nod
 	if len(r.Slots) == 0 || !node.TakesWrites() || !node.Up() {
 		return nil, nil
 	}
-	live, err := readSlots(ctx, o, o)
+	live, err := member.ReadSlots(ctx, o, o)
 	if err != nil {
 		return nil, err
 	}
@@ -347,26 +306,26 @@ func (r *Role) slotFaults(ctx context.Context, o *runner.Observer, node rest.Nod
 // awaitOwnSlots waits on a new replica for the logical slots, which Patroni copies by one more restart. If they do
 // not come, a switchover says why.
 func (r *Role) awaitOwnSlots(ctx context.Context, t *runner.Target) error {
-	logical := func(name string) bool { return r.Slots[name].complete().Type == slotLogical }
-	if r.tags().NoFailover || !slices.ContainsFunc(r.missingSlots(liveSlots{}), logical) {
+	logical := func(name string) bool { return r.Slots[name].complete().Type == member.Logical }
+	if r.tags().NoFailover || !slices.ContainsFunc(r.missingSlots(member.LiveSlots{}), logical) {
 		return nil
 	}
 	met := func(ctx context.Context, reader modules.Reader) (string, error) {
-		live, err := readSlots(ctx, reader, t.Observer)
+		live, err := member.ReadSlots(ctx, reader, t.Observer)
 		if err != nil {
 			return "", err
 		}
 		if slices.ContainsFunc(r.missingSlots(live), logical) {
 			return "Patroni has not copied them yet", nil
 		}
-		missing, _, err := membership(ctx, reader, t.View)
+		missing, _, err := member.Missing(ctx, reader, t.View)
 		return missing, err
 	}
 	return t.Ensure(ctx, modules.Until{Name: "this host has the logical slots", Met: met, Optional: true})
 }
 
 // lostSlots says what to do about each permanent slot whose WAL is gone.
-func (r *Role) lostSlots(live liveSlots) []string {
+func (r *Role) lostSlots(live member.LiveSlots) []string {
 	var list []string
 	for _, has := range live.Slots {
 		if s, declared := r.Slots[has.Name]; declared && s.State != slotAbsent && has.Lost {

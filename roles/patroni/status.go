@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/service"
@@ -26,33 +27,33 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 		if len(unfinished) > 0 { // site.yml, by which Patroni would start, refuses to run
 			status.Faults = unfinished
 		}
-		status.Causes = causes(ownMember(o.View).WhySilent(ctx, o))
+		status.Causes = causes(member.Logs(o.View).WhySilent(ctx, o))
 		return status, err
 	}
 	status.Faults = unfinished
 	node, err := rest.Of(o.Host).Node(ctx, o)
 	if err != nil {
-		status.Causes = causes(ownMember(o.View).WhySilent(ctx, o))
+		status.Causes = causes(member.Logs(o.View).WhySilent(ctx, o))
 		return status, fmt.Errorf("%w: look at `journalctl -u patroni`", err)
 	}
-	gate, snapshot := r.inspect(ctx, o.Reader, o.View)
+	gate, snapshot := r.member().Inspect(ctx, o.Reader, o.View)
 	snapshot.FreshenLags()
-	member, known := snapshot.Clusters[o.Host.Name].Member(o.Host.Name)
-	status.Add("role", shownRole(node, member))
-	status.Add("state", stateOf(node, member))
-	status.Add("lag", shownLag(node, member, known))
+	own, known := snapshot.Clusters[o.Host.Name].Member(o.Host.Name)
+	status.Add("role", shownRole(node, own))
+	status.Add("state", stateOf(node, own))
+	status.Add("lag", shownLag(node, own, known))
 	if node.Timeline > 0 {
 		status.Add("timeline", strconv.Itoa(node.Timeline))
 	}
 	status.Add("PostgreSQL", rest.VersionText(node.ServerVersion))
 	status.Add("Patroni", node.Patroni.Version)
 	if node.PendingRestart {
-		status.Add("restart due", strings.Join(append([]string{"yes"}, sortedNames(node.Reason)...), " "))
+		status.Add("restart due", strings.Join(append([]string{"yes"}, member.SortedNames(node.Reason)...), " "))
 	}
 	status.Add("tags", strings.Join(tagsOn(node), " "))
 	status.Notes = misplaced(o.View, snapshot.Clusters[o.Host.Name])
 	status.Faults = slices.Concat(status.Faults, gate.Faults(snapshot), health.Versions(snapshot))
-	excused, err := r.delayStatus(ctx, o, node, member.Streams(snapshot.Senders()), &status)
+	excused, err := r.delayStatus(ctx, o, node, own.Streams(snapshot.Senders()), &status)
 	if err != nil {
 		return status, err
 	}
@@ -88,7 +89,7 @@ func restore(ctx context.Context, o *runner.Observer) []string {
 
 // tagsOn names the tags that keep a member from something.
 func tagsOn(n rest.Node) []string {
-	return slices.DeleteFunc(sortedNames(n.Tags), func(name string) bool { return !rest.On(n.Tags[name]) })
+	return slices.DeleteFunc(member.SortedNames(n.Tags), func(name string) bool { return !rest.On(n.Tags[name]) })
 }
 
 // unread says what this host's Patroni and PostgreSQL do not run yet although it is there: files
@@ -153,14 +154,14 @@ func stateOf(n rest.Node, m rest.Member) string {
 // explain adds why this member does not run or stream. All members see that; only this one has the logs.
 func explain(ctx context.Context, o *runner.Observer, node rest.Node, snapshot rest.Snapshot, status *runner.Status) {
 	cluster := snapshot.Clusters[o.Host.Name]
-	member, known := cluster.Member(o.Host.Name)
+	own, known := cluster.Member(o.Host.Name)
 	var said []string
 	var cause error
 	switch {
 	case !node.Up():
-		cause = ownMember(o.View).WhyDown(ctx, o, node)
-	case known && !node.TakesWrites() && !member.Streams(snapshot.Senders()):
-		said, cause = ownMember(o.View).WhyNoStream(ctx, o)
+		cause = member.Logs(o.View).WhyDown(ctx, o, node)
+	case known && !node.TakesWrites() && !own.Streams(snapshot.Senders()):
+		said, cause = member.Logs(o.View).WhyNoStream(ctx, o)
 	default:
 		return
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -121,7 +122,7 @@ func ensureLocations(ctx context.Context, t *runner.Target, locations []string) 
 	if wanted, err = notPrepared(ctx, t, wanted); err != nil {
 		return err
 	}
-	if err := postgres.RefuseLocations(ctx, t.Observer, server(t.Observer).Data, wanted); err != nil {
+	if err := postgres.RefuseLocations(ctx, t.Observer, member.Server(t.View).Data, wanted); err != nil {
 		return fmt.Errorf("the leader has a tablespace that this host could not copy: %w", err)
 	}
 	return postgres.EnsureLocations(ctx, t, wanted)
@@ -199,7 +200,7 @@ func (r *Role) askLocations(ctx context.Context, h modules.Host, o *runner.Obser
 	}
 	defer func() { _ = h.Remove(context.WithoutCancel(ctx), askPassfile) }()
 	script := modules.Script{
-		Bin: server(o).Bin + "/psql",
+		Bin: member.Server(o.View).Bin + "/psql",
 		Remote: fmt.Sprintf("host=%s port=%d user=%s passfile=%s connect_timeout=5 application_name=pgrun",
 			door.Address, door.Port, postgres.RewindUser, askPassfile),
 		Text: "SELECT pg_catalog.pg_tablespace_location(oid) FROM pg_catalog.pg_tablespace ORDER BY 1;",

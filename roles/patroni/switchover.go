@@ -9,12 +9,13 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/runner"
 )
 
-func (r *Role) switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
+func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 	if to := o.Given["to"]; slices.Contains(rest.Delayed(o.View), to) {
 		return "", runner.Refuse("%s cannot take over: it is a delayed replica. Name another host, or remove "+
 			"patroni.%s from it and run site.yml first", to, delayKey)
@@ -93,7 +94,7 @@ func (r *Role) switchover(ctx context.Context, t *runner.Target, out *outage, ch
 			Summary: "from " + t.Host.Name + " to " + to + choice.Warning(candidates[0], snapshot), Deadline: 5 * time.Minute,
 			Before: []byte("leader: " + t.Host.Name + "\n"), After: []byte("leader: " + to + "\n"),
 			Apply: func(ctx context.Context, h modules.Host) error {
-				return r.api(t.Host).Switchover(ctx, h, t.Host.Name, candidates)
+				return r.member().API(t.Host).Switchover(ctx, h, t.Host.Name, candidates)
 			},
 		}, nil
 	}}, t.Host.Name))); err != nil || candidates == nil {
@@ -103,10 +104,10 @@ func (r *Role) switchover(ctx context.Context, t *runner.Target, out *outage, ch
 	if t.Check {
 		return nil
 	}
-	failed := r.watchStart(t.View)
-	return t.Ensure(ctx, modules.Until{Name: "the new leader leads and this host follows", Deadline: settle,
+	failed := r.member().WatchStart(t.View)
+	return t.Ensure(ctx, modules.Until{Name: "the new leader leads and this host follows", Deadline: member.Settle,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-			if err := failed.hopeless(ctx, reader); err != nil {
+			if err := failed.Hopeless(ctx, reader); err != nil {
 				return "", err
 			}
 			snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
@@ -123,7 +124,7 @@ func (r *Role) beforeSwitchover(ctx context.Context, t *runner.Target, choice he
 		return err
 	}
 	// Patroni makes a checkpoint before it stops the server.
-	if err := t.Ensure(ctx, r.wholeQuorum(t, choice), r.checkpoint(t)); err != nil || t.Check {
+	if err := t.Ensure(ctx, r.wholeQuorum(t, choice), checkpoint(t)); err != nil || t.Check {
 		return err
 	}
 	return r.unused(ctx, t.Observer) // long transactions may have begun meanwhile
@@ -132,7 +133,7 @@ func (r *Role) beforeSwitchover(ctx context.Context, t *runner.Target, choice he
 // wholeQuorum waits until any replica can take over. A switchover works without that, but takes
 // 2 s longer (see health.Successor).
 func (r *Role) wholeQuorum(t *runner.Target, choice health.Successor) modules.Module {
-	return modules.Until{Name: "any replica can take over", Deadline: 4 * time.Duration(r.timing().LoopWait) * time.Second, Optional: true, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+	return modules.Until{Name: "any replica can take over", Deadline: r.timing().Loops(4), Optional: true, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 		snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
 		missing := choice.OutOfQuorum(snapshot.Clusters[t.Host.Name], snapshot)
 		if len(missing) == 0 || choice.Named != "" {
@@ -144,12 +145,12 @@ func (r *Role) wholeQuorum(t *runner.Target, choice health.Successor) modules.Mo
 
 // leadersSlots returns the slots of clients on this host: those that the dynamic configuration has as permanent,
 // and those that it has not. Patroni drops the latter as soon as their client is disconnected.
-func leadersSlots(ctx context.Context, o *runner.Observer) (permanent, others []liveSlot, err error) {
-	live, err := readSlots(ctx, o, o)
+func leadersSlots(ctx context.Context, o *runner.Observer) (permanent, others []member.LiveSlot, err error) {
+	live, err := member.ReadSlots(ctx, o, o)
 	if err != nil {
 		return nil, nil, err
 	}
-	slots := slices.DeleteFunc(live.Slots, func(s liveSlot) bool { return s.Lost || isMembersSlot(o.View, s.Name) })
+	slots := slices.DeleteFunc(live.Slots, func(s member.LiveSlot) bool { return s.Lost || member.OwnsSlot(o.View, s.Name) })
 	if len(slots) == 0 {
 		return nil, nil, nil
 	}
@@ -157,7 +158,7 @@ func leadersSlots(ctx context.Context, o *runner.Observer) (permanent, others []
 	if err != nil {
 		return nil, nil, err
 	}
-	declared, _ := shared[slotsKey].(map[string]any)
+	declared, _ := shared[member.SlotsKey].(map[string]any)
 	for _, s := range slots {
 		if _, is := declared[s.Name]; is {
 			permanent = append(permanent, s)
@@ -176,9 +177,9 @@ func (r *Role) refuseLosingSlots(ctx context.Context, o *runner.Observer) error 
 	}
 	var names, declarations []string
 	for _, s := range others {
-		if s.Type == slotLogical && !slices.Contains(r.LoseSlots, s.Name) && r.Slots[s.Name].State != slotAbsent {
+		if s.Type == member.Logical && !slices.Contains(r.LoseSlots, s.Name) && r.Slots[s.Name].State != slotAbsent {
 			names = append(names, s.Name)
-			declarations = append(declarations, fmt.Sprintf("%s: %s", s.Name, s.declaration()))
+			declarations = append(declarations, fmt.Sprintf("%s: %s", s.Name, s.Declaration()))
 		}
 	}
 	if len(names) == 0 {
@@ -217,7 +218,7 @@ func (r *Role) slotsCopied(t *runner.Target, named string, all bool) modules.Mod
 		if err != nil {
 			return nil, err
 		}
-		permanent = slices.DeleteFunc(permanent, func(s liveSlot) bool { return s.Type != slotLogical })
+		permanent = slices.DeleteFunc(permanent, func(s member.LiveSlot) bool { return s.Type != member.Logical })
 		if len(permanent) == 0 {
 			return nil, nil
 		}
@@ -225,7 +226,7 @@ func (r *Role) slotsCopied(t *runner.Target, named string, all bool) modules.Mod
 		if err != nil {
 			return nil, err
 		}
-		within := t.Patience + 4*time.Duration(r.timing().LoopWait)*time.Second
+		within := t.Patience + r.timing().Loops(4)
 		wait := func(ctx context.Context, h modules.Host) error {
 			met := func(ctx context.Context, _ modules.Reader) (string, error) {
 				return r.lackingSlot(ctx, h, t, replicas, permanent)
@@ -248,9 +249,9 @@ func successors(ctx context.Context, r modules.Reader, v *runner.View, named str
 }
 
 func (r *Role) lackingSlot(
-	ctx context.Context, h modules.Host, t *runner.Target, replicas []runner.Peer, slots []liveSlot,
+	ctx context.Context, h modules.Host, t *runner.Target, replicas []runner.Peer, slots []member.LiveSlot,
 ) (string, error) {
-	p := r.probe(t)
+	p := r.member().Probe(t)
 	snapshot := rest.TakeSnapshot(ctx, h, t.Group("postgres"))
 	for _, replica := range replicas {
 		has, err := p.Slots(ctx, h, replica)

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -37,14 +36,6 @@ func (r *Role) publishedMode(v *runner.View) string {
 		return synchronousOn
 	}
 	return synchronousOff
-}
-
-// modeIsOff reports whether the dynamic configuration has synchronous_mode off, or not at all.
-// It is false if the member does not tell.
-func modeIsOff(ctx context.Context, reader modules.Reader, member runner.Peer) bool {
-	live, err := rest.Of(member).Config(ctx, reader)
-	mode := live["synchronous_mode"]
-	return err == nil && (mode == nil || rest.Meaning(mode) == synchronousOff)
 }
 
 // besideDelayed explains a number of standbys that leaves out delayed replicas.

@@ -5,12 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/runner"
 )
 
 func TestPresetsKeepPatronisRule(t *testing.T) {
-	for name := range presets() {
-		if key, message := (&Role{RTO: name}).timing().problem(); key != "" {
+	for name := range member.Presets() {
+		if key, message := (&Role{RTO: name}).timing().Problem(); key != "" {
 			t.Errorf("%s: %s: %s", name, key, message)
 		}
 	}
@@ -28,7 +29,7 @@ func TestTimingProblems(t *testing.T) {
 		{Role{RTO: "norm", RetryTimeout: 2}, "retry_timeout"},
 		{Role{RTO: "norm", LoopWait: -1}, "loop_wait"},
 	} {
-		if key, message := c.role.timing().problem(); key != c.key {
+		if key, message := c.role.timing().Problem(); key != c.key {
 			t.Errorf("%+v: %s: %s, want %q", c.role.timing(), key, message, c.key)
 		}
 	}

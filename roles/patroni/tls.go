@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -141,7 +142,7 @@ func (r *Role) verifyServers(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	for _, p := range t.Group("postgres") {
-		shows, err := proves(ctx, t, server(t.Observer), p, pki.AuthorityPath)
+		shows, err := proves(ctx, t, member.Server(t.View), p, pki.AuthorityPath)
 		switch {
 		case err != nil:
 			return err
@@ -197,7 +198,7 @@ func (r *Role) reload(ctx context.Context, t *runner.Target) error {
 
 // showsOld names what of this host does not show a certificate of the next authority.
 func (r *Role) showsOld(ctx context.Context, reader modules.Reader, o *runner.Observer) (string, error) {
-	if api := r.address(o.View, o.Host.Address); api.Scheme == "https" {
+	if api := r.member().Address(o.View, o.Host.Address); api.Scheme == "https" {
 		known := pki.TLS(api)
 		known.Authority = pki.NextPath
 		if _, err := reader.Get(ctx, modules.Request{URL: api.URL("/liveness"), Deadline: rest.Deadline, TLS: known}); err != nil {
@@ -207,7 +208,7 @@ func (r *Role) showsOld(ctx context.Context, reader modules.Reader, o *runner.Ob
 	if !shown(o.View) {
 		return "", nil
 	}
-	if shows, err := proves(ctx, reader, server(o), o.Host, pki.NextPath); err != nil || shows {
+	if shows, err := proves(ctx, reader, member.Server(o.View), o.Host, pki.NextPath); err != nil || shows {
 		return "", err
 	}
 	return "PostgreSQL still shows the old one, or does not answer", nil

@@ -9,12 +9,13 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
-func (r *Role) upgradable(ctx context.Context, o *runner.Observer) (string, error) {
+func upgradable(ctx context.Context, o *runner.Observer) (string, error) {
 	versions, err := apt.Offers(ctx, o, packageNames(o.View)...)
 	if err != nil {
 		return "", err
@@ -22,7 +23,7 @@ func (r *Role) upgradable(ctx context.Context, o *runner.Observer) (string, erro
 	return strings.Join(software{packages: versions}.outdated(), ", "), nil
 }
 
-func (r *Role) upgradeDue(ctx context.Context, o *runner.Observer) (string, error) {
+func upgradeDue(ctx context.Context, o *runner.Observer) (string, error) {
 	s, err := observe(ctx, o)
 	if err != nil {
 		return "", err
@@ -36,13 +37,13 @@ func (r *Role) upgradeDue(ctx context.Context, o *runner.Observer) (string, erro
 
 // onOffer returns the available versions. The members compare them before an
 // upgrade: all must get the same.
-func (r *Role) onOffer(ctx context.Context, o *runner.Observer) (map[string]string, error) {
+func onOffer(ctx context.Context, o *runner.Observer) (map[string]string, error) {
 	return apt.UpstreamCandidates(ctx, o, packageNames(o.View)...)
 }
 
 // download is the action download. It fetches the packages, so that a mirror
 // cannot stop an upgrade midway.
-func (r *Role) download(ctx context.Context, t *runner.Target) error {
+func download(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, apt.Packages{Names: packageNames(t.View), Latest: true, Fetch: true})
 }
 
@@ -69,7 +70,7 @@ func (r *Role) upgrade(ctx context.Context, t *runner.Target, out *outage) error
 		}
 	}
 	install := postgresSection(t.View).Install(clusterSection(t.View).PostgresVersion)
-	install.Names, install.Services, install.Latest = packageNames(t.View), packages().Services, true
+	install.Names, install.Services, install.Latest = packageNames(t.View), member.Packages().Services, true
 	if err := t.Ensure(ctx, install); err != nil {
 		return err
 	}
@@ -93,7 +94,7 @@ func (r *Role) tellUpgrade(ctx context.Context, t *runner.Target, out *outage, b
 	if !t.Check || out.successor == "" && before.upgraded()(before.node) {
 		return nil
 	}
-	why, err := r.upgradeDue(ctx, t.Observer)
+	why, err := upgradeDue(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
@@ -136,7 +137,7 @@ func (r *Role) runInstalled(ctx context.Context, t *runner.Target, out *outage) 
 }
 
 func upToDate(t *runner.Target) modules.Module {
-	return modules.Until{Name: "the installed versions run", Deadline: settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+	return modules.Until{Name: "the installed versions run", Deadline: member.Settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 		s, err := observe(ctx, &runner.Observer{View: t.View, Reader: reader, Facts: t.Facts})
 		if err != nil {
 			return "", err
@@ -155,7 +156,7 @@ type software struct {
 }
 
 func packageNames(v *runner.View) []string {
-	return append(postgresSection(v).PackageNames(clusterSection(v).PostgresVersion), packages().Names...)
+	return append(postgresSection(v).PackageNames(clusterSection(v).PostgresVersion), member.Packages().Names...)
 }
 
 func observe(ctx context.Context, o *runner.Observer) (software, error) {
@@ -170,7 +171,7 @@ func observe(ctx context.Context, o *runner.Observer) (software, error) {
 
 func (s software) outdated() []string {
 	var list []string
-	for _, name := range sortedNames(s.packages) {
+	for _, name := range member.SortedNames(s.packages) {
 		if v := s.packages[name]; v.Upgradable() {
 			list = append(list, fmt.Sprintf("%s %s -> %s", name, v.Installed, v.Candidate))
 		}

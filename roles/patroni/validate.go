@@ -1,16 +1,14 @@
 package patroni
 
 import (
-	"fmt"
 	"path"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
-	"time"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -34,9 +32,9 @@ func (r *Role) Validate(v *runner.View) {
 	}
 	r.validateSecrets(v)
 	validateTLS(v)
-	if _, ok := presets()[r.RTO]; !ok {
+	if _, ok := member.Presets()[r.RTO]; !ok {
 		v.Problem("rto", "%q is not a preset; write fast, norm, safe or wide", r.RTO)
-	} else if key, message := r.timing().problem(); key != "" {
+	} else if key, message := r.timing().Problem(); key != "" {
 		v.Problem(r.given(key), "%s", message)
 	} else {
 		r.validateElection(v)
@@ -81,13 +79,13 @@ func (r *Role) validateModes(v *runner.View) {
 // validateMargin refuses a watchdog that would restart a leader which is well.
 func (r *Role) validateMargin(v *runner.View) {
 	times, margin := r.timing(), r.margin()
-	if wrong, _ := times.problem(); wrong != "" || r.Watchdog == "off" {
+	if wrong, _ := times.Problem(); wrong != "" || r.Watchdog == "off" {
 		return
 	}
 	if margin == -1 { // half of ttl
 		margin = times.TTL - times.TTL/2
 	}
-	if most := times.mostMargin(); margin < 0 || margin > most {
+	if most := times.MostMargin(); margin < 0 || margin > most {
 		v.Problem("watchdog_safety_margin", "%d would let the watchdog restart a leader that is well, since a round of Patroni's loop may take %d s; write 0 to %d",
 			r.WatchdogSafetyMargin, times.LoopWait+times.RetryTimeout, most)
 	}
@@ -204,15 +202,6 @@ func (r *Role) validateWithout(v *runner.View) {
 	}
 }
 
-// longestName is what PostgreSQL keeps of an application_name and of a slot's name.
-const longestName = 63
-
-// slotOf returns the name that Patroni gives a member's replication slot.
-func slotOf(member string) string {
-	name := strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(member), "-", "_"), ".", "_")
-	return name[:min(len(name), longestName)]
-}
-
 // validateName checks the host's name as PostgreSQL and Patroni will use it. A single member never streams.
 func validateName(v *runner.View) {
 	members := v.Size("postgres")
@@ -220,109 +209,29 @@ func validateName(v *runner.View) {
 		return
 	}
 	const advice = "; give the host another name in the inventory, and its DNS name or address as ansible_host"
-	if len(v.Host.Name) > longestName {
+	if len(v.Host.Name) > member.LongestName {
 		v.Problem("", "the name %s has %d characters, and PostgreSQL cuts a replica's application_name at %d, "+
-			"so Patroni would never see it stream"+advice, v.Host.Name, len(v.Host.Name), longestName)
+			"so Patroni would never see it stream"+advice, v.Host.Name, len(v.Host.Name), member.LongestName)
 		return
 	}
 	report := v.Problem
 	if members == 2 { // only one of them streams at a time
 		report = v.Warning
 	}
-	slot := slotOf(v.Host.Name)
-	if first := slotOwners(v)[slot]; first != v.Host.Name { // the later of two reports it
+	slot := member.SlotOf(v.Host.Name)
+	if first := member.SlotOwners(v)[slot]; first != v.Host.Name { // the later of two reports it
 		report("", "%s and %s would share the replication slot %s, from which only one replica can stream"+advice,
 			first, v.Host.Name, slot)
 	}
 }
 
-// slotOwners returns, by slot, the first member whose name gives it.
-func slotOwners(v *runner.View) map[string]string {
-	type owners struct{}
-	return runner.PerCluster(v, owners{}, func() map[string]string {
-		first := map[string]string{}
-		for p := range v.Each("postgres") {
-			if slot := slotOf(p.Name); first[slot] == "" {
-				first[slot] = p.Name
-			}
-		}
-		return first
-	})
-}
-
-// timing is how long Patroni waits for what, in seconds.
-type timing struct{ TTL, LoopWait, RetryTimeout, PrimaryStartTimeout int }
-
-// presets are chosen so that loop_wait + 2*retry_timeout fits into ttl, and that a
-// leader that cannot start is given up about as soon as a lost one.
-func presets() map[string]timing {
-	return map[string]timing{
-		"fast": {20, 5, 5, 15},
-		"norm": {30, 5, 10, 25},
-		"safe": {60, 10, 20, 45},
-		"wide": {120, 20, 30, 95},
-	}
-}
-
-// promise is how long clients may be without a leader, at worst, when one is lost. Times of the
-// section's own make it longer or shorter than the preset's.
-func (r *Role) promise() time.Duration {
-	times, preset := r.timing(), presets()[r.RTO]
-	seconds := map[string]int{"fast": 29, "norm": 41, "safe": 83, "wide": 150}[r.RTO]
-	return time.Duration(seconds+times.TTL-preset.TTL+times.LoopWait-preset.LoopWait) * time.Second
-}
-
-// absence is how long a drill keeps a member down: a replica must have taken over by then.
-func (r *Role) absence() time.Duration {
-	times := r.timing()
-	return time.Duration(times.TTL+2*times.LoopWait) * time.Second
-}
-
 // safetyMargin is Patroni's own default.
 const safetyMargin = 5
-
-// mostMargin is how long before the end of ttl the watchdog may restart the host: Patroni
-// answers it once in a round of its loop, which takes loop_wait and retry_timeout at most.
-func (t timing) mostMargin() int { return t.TTL - t.LoopWait - t.RetryTimeout }
 
 // margin returns the margin as it was written, or the default where that fits.
 func (r *Role) margin() int {
 	if r.WatchdogSafetyMargin == safetyMargin {
-		return min(safetyMargin, r.timing().mostMargin())
+		return min(safetyMargin, r.timing().MostMargin())
 	}
 	return r.WatchdogSafetyMargin
-}
-
-// timing returns the preset, with the keys that are given in place of the
-// preset's.
-func (r *Role) timing() timing {
-	t := presets()[r.RTO]
-	for key, value := range map[*int]int{
-		&t.TTL: r.TTL, &t.LoopWait: r.LoopWait, &t.RetryTimeout: r.RetryTimeout, &t.PrimaryStartTimeout: r.PrimaryStartTimeout,
-	} {
-		if value != 0 {
-			*key = value
-		}
-	}
-	return t
-}
-
-// problem returns a key that breaks one of Patroni's rules, and how; "" means
-// none.
-func (t timing) problem() (key, message string) {
-	switch {
-	case t.TTL < 20:
-		return "ttl", fmt.Sprintf("%d s is too short: Patroni takes 20 or more", t.TTL)
-	case t.LoopWait < 1:
-		return "loop_wait", fmt.Sprintf("%d s is too short: Patroni takes 1 or more", t.LoopWait)
-	case t.RetryTimeout < 3:
-		return "retry_timeout", fmt.Sprintf("%d s is too short: Patroni takes 3 or more", t.RetryTimeout)
-	case t.PrimaryStartTimeout < 0:
-		return "primary_start_timeout", "cannot be negative"
-	case t.LoopWait+2*t.RetryTimeout > t.TTL:
-		return "ttl", fmt.Sprintf("loop_wait + 2 * retry_timeout = %d + 2 * %d = %d s does not fit into ttl = %d s: "+
-			"the leader would lose its key while it still tries; raise ttl to %d or lower the others",
-			t.LoopWait, t.RetryTimeout, t.LoopWait+2*t.RetryTimeout, t.TTL, t.LoopWait+2*t.RetryTimeout)
-	}
-	return "", ""
 }

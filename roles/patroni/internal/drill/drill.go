@@ -1,4 +1,5 @@
-package patroni
+// Package drill kills a part of the cluster while a client writes, and compares the outage with the promise.
+package drill
 
 import (
 	"context"
@@ -10,32 +11,59 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/patroni/watchdog"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// drilled is what a drill has measured.
-type drilled struct {
-	began  time.Time
-	broken string // promise, "" for none
+// Drill is what a drill needs of the section patroni.
+type Drill struct {
+	member.Member
+	Watchdog watchdog.Asked
+	// Unused refuses while the loss of this host's server would end a long transaction or a slot.
+	Unused func(context.Context, *runner.Observer) error
+	Result *Result
+}
+
+// Result is what this host has measured. It lasts from one action to the next.
+type Result struct {
+	began  time.Time // zero if it has measured nothing
+	broken string    // promise, "" for none
+}
+
+// Actions returns the steps of a drill.
+func (d Drill) Actions() []runner.Action {
+	takes := service.DrillVariables()
+	return []runner.Action{
+		{Name: "open-drill", Single: true, Together: true, Takes: takes, Due: leaderOnly, Do: d.openDrill},
+		{Name: "drill", Takes: takes, OneByOne: true, Once: true, Strikes: true, Due: drillDue, Gate: d.Healthy, Settle: member.Settle, Do: d.drill},
+		{Name: "close-drill", Takes: takes, Do: d.closeDrill},
+		{Name: runner.ActionStrike, Takes: takes, Due: strikeDue, Rank: strikeRank, Early: d.Unused, Do: d.strike},
+	}
+}
+
+// absence is how long a member is kept down: a replica must have taken over by then.
+func (d Drill) absence() time.Duration {
+	return time.Duration(d.Timing.TTL)*time.Second + d.Timing.Loops(2)
 }
 
 // openDrill makes the table to which a drill writes.
-func (r *Role) openDrill(ctx context.Context, t *runner.Target) error {
+func (d Drill) openDrill(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Always("table pgrun_drill.written", modules.Change{Summary: "for the rows that the drill writes and counts", Apply: func(ctx context.Context, h modules.Host) error {
-		_, err := h.Exec(ctx, server(t.Observer).Script(ctx, h, "postgres", probe.MakeRows, nil).Command())
+		_, err := h.Exec(ctx, member.Server(t.View).Script(ctx, h, "postgres", probe.MakeRows, nil).Command())
 		return err
 	}}))
 }
 
 // drillDue leaves out what may be killed: this host writes meanwhile, and asks another to act.
-func (r *Role) drillDue(ctx context.Context, o *runner.Observer) (string, error) {
+func drillDue(ctx context.Context, o *runner.Observer) (string, error) {
 	killed, err := false, error(nil)
 	switch what := service.Killed(o); what {
 	case service.Leader, service.Replica:
-		killed, err = leading(ctx, o)
+		killed, err = member.HoldsLock(ctx, o)
 		killed = killed == (what == service.Leader)
 	case service.Balancer:
 		killed = o.Host.In("balancers")
@@ -52,40 +80,40 @@ func (r *Role) drillDue(ctx context.Context, o *runner.Observer) (string, error)
 }
 
 func leadsEtcd(ctx context.Context, o *runner.Observer) (bool, error) {
-	member, runs := api.PublishedBy(o.Host)
+	known, runs := api.PublishedBy(o.Host)
 	if !runs {
 		return false, nil
 	}
-	s, err := api.New(o.Get, member.Client).Status(ctx)
+	s, err := api.New(o.Get, known.Client).Status(ctx)
 	return s.Leads(), err
 }
 
 // drill writes through the balancers, as an application does, while another host kills what the
 // operator has named. It ends when all members are back.
-func (r *Role) drill(ctx context.Context, t *runner.Target) error {
+func (d Drill) drill(ctx context.Context, t *runner.Target) error {
 	what := service.Killed(t.Observer)
-	promised, _ := r.promised(what)
+	promised, _ := d.promised(what)
 	way := probe.Application(t.View)
 	t.Plan(promised, "%s is killed as a crash would, while this host writes through %s", described(what, t.View), way.Name)
 
-	watch := &probe.Watch{Probe: r.probe(t)}
+	watch := &probe.Watch{Probe: d.Probe(t)}
 	watch.Endpoints, watch.Rows = []probe.Endpoint{way}, &probe.Rows{}
-	r.drilled = nil
+	*d.Result = Result{}
 	began, lost := time.Now(), 0
 	if err := t.Ensure(ctx, watch.During(modules.Always("kill "+described(what, t.View), modules.Change{
-		Summary: "while this host writes through " + way.Name, Deadline: r.away(what) + settle + time.Minute,
-		Apply: func(ctx context.Context, h modules.Host) error { return r.kill(ctx, h, t, watch) },
+		Summary: "while this host writes through " + way.Name, Deadline: d.away(what) + member.Settle + time.Minute,
+		Apply: func(ctx context.Context, h modules.Host) error { return d.kill(ctx, h, t, watch) },
 	})), modules.Always("count the rows", modules.Change{Waits: true, Summary: "and drop their table", Apply: func(ctx context.Context, h modules.Host) (err error) {
 		lost, err = watch.Lost(ctx, h)
 		return err
 	}})); err != nil || t.Check {
 		if watch.Longest > 0 {
-			t.Report("the drill ended too early; until then "+r.judged(what, watch.Longest), 0)
+			t.Report("the drill ended too early; until then "+d.judged(what, watch.Longest), 0)
 		}
 		return err
 	}
-	r.drilled = &drilled{began: began, broken: r.broken(what, watch.Longest, lost, t.View)}
-	t.Measured(fmt.Sprintf("%s; %d rows were acknowledged, and %s", r.judged(what, watch.Longest), watch.Rows.Acknowledged(), rowsLost(lost)), map[string]int64{
+	*d.Result = Result{began: began, broken: d.broken(what, watch.Longest, lost, t.View)}
+	t.Measured(fmt.Sprintf("%s; %d rows were acknowledged, and %s", d.judged(what, watch.Longest), watch.Rows.Acknowledged(), rowsLost(lost)), map[string]int64{
 		"outage_ms": watch.Longest.Milliseconds(), "promised_ms": promised.Milliseconds(), "acknowledged": int64(watch.Rows.Acknowledged()), "lost": int64(lost),
 	})
 	return nil
@@ -93,7 +121,7 @@ func (r *Role) drill(ctx context.Context, t *runner.Target) error {
 
 // kill asks for the kill, and waits until everything that it took down had the time to come
 // back. Writes go on meanwhile, since a cluster can stumble later too.
-func (r *Role) kill(ctx context.Context, h modules.Host, t *runner.Target, watch *probe.Watch) error {
+func (d Drill) kill(ctx context.Context, h modules.Host, t *runner.Target, watch *probe.Watch) error {
 	if len(watch.Unwatched) > 0 {
 		return errors.Join(runner.Refuse("nothing was killed, since clients cannot write through %s", strings.Join(watch.Unwatched, ", ")), watch.Drop(ctx, h))
 	}
@@ -101,31 +129,19 @@ func (r *Role) kill(ctx context.Context, h modules.Host, t *runner.Target, watch
 		return errors.Join(runner.Refuse("the drill has ended before anything was measured: %w", err), watch.Drop(ctx, h))
 	}
 	what := service.Killed(t.Observer)
-	modules.Status(ctx, "%s is down; it starts again after %s", described(what, t.View), r.away(what))
-	if err := modules.Pause(ctx, r.away(what)); err != nil {
+	modules.Status(ctx, "%s is down; it starts again after %s", described(what, t.View), d.away(what))
+	if err := modules.Pause(ctx, d.away(what)); err != nil {
 		return err
 	}
-	return modules.Wait(ctx, h, r.whole(t))
+	return modules.Wait(ctx, h, d.Whole(t))
 }
 
 // away is how long something is down in a drill, and a moment longer.
-func (r *Role) away(what string) time.Duration {
+func (d Drill) away(what string) time.Duration {
 	if what == service.Leader || what == service.Replica {
-		return r.absence() + 2*time.Second
+		return d.absence() + 2*time.Second
 	}
 	return service.Absence + 2*time.Second
-}
-
-// whole waits until all members are healthy.
-func (r *Role) whole(t *runner.Target) modules.Until {
-	return modules.Until{Name: "all members are healthy", Deadline: settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		g, snapshot := r.inspect(ctx, reader, t.View)
-		return strings.Join(g.Refusals(snapshot), "; "), nil
-	}}
-}
-
-func (r *Role) recovered(ctx context.Context, t *runner.Target) error {
-	return t.Ensure(ctx, r.whole(t))
 }
 
 // described names what is killed.
@@ -143,19 +159,19 @@ func described(what string, v *runner.View) string {
 
 // leaderOnly is the Due of what only the leader does.
 func leaderOnly(ctx context.Context, o *runner.Observer) (string, error) {
-	is, err := leading(ctx, o)
+	is, err := member.HoldsLock(ctx, o)
 	if err != nil || !is {
 		return "", err
 	}
 	return "it leads", nil
 }
 
-func (r *Role) strikeDue(ctx context.Context, o *runner.Observer) (string, error) {
+func strikeDue(ctx context.Context, o *runner.Observer) (string, error) {
 	what := service.Killed(o)
 	if what != service.Leader && what != service.Replica {
 		return "", nil
 	}
-	is, err := leading(ctx, o)
+	is, err := member.HoldsLock(ctx, o)
 	if err != nil || is != (what == service.Leader) {
 		return "", err
 	}
@@ -176,18 +192,18 @@ func strikeRank(ctx context.Context, o *runner.Observer) (int, error) {
 
 // strike kills Patroni and PostgreSQL together. The watchdog would restart the host then, as it
 // should; but a drill must not end what else runs there.
-func (r *Role) strike(ctx context.Context, t *runner.Target) error {
-	armed, err := r.fence().Armed(ctx, t)
+func (d Drill) strike(ctx context.Context, t *runner.Target) error {
+	armed, err := d.Watchdog.Armed(ctx, t)
 	if err != nil {
 		return err
 	}
-	if err := t.Ensure(ctx, service.Crash("Patroni and PostgreSQL", conf.Unit, r.absence())); err != nil || !armed || t.Check {
+	if err := t.Ensure(ctx, service.Crash("Patroni and PostgreSQL", conf.Unit, d.absence())); err != nil || !armed || t.Check {
 		return err
 	}
 	return t.Ensure(ctx, modules.Always("turn the watchdog off", modules.Change{Summary: "nobody answers it", Apply: func(ctx context.Context, h modules.Host) error {
 		// This letter says that the end of the program is no failure.
-		if _, err := h.Exec(ctx, modules.Command{Argv: []string{"tee", r.WatchdogDevice}, Stdin: []byte("V")}); err != nil {
-			return fmt.Errorf("the host may restart within %d s: %w", r.timing().TTL, err)
+		if _, err := h.Exec(ctx, modules.Command{Argv: []string{"tee", d.Watchdog.Device}, Stdin: []byte("V")}); err != nil {
+			return fmt.Errorf("the host may restart within %d s: %w", d.Timing.TTL, err)
 		}
 		return nil
 	}}))
@@ -203,44 +219,44 @@ const (
 )
 
 // promised returns how long clients may be unable to write, and by what.
-func (r *Role) promised(what string) (time.Duration, string) {
+func (d Drill) promised(what string) (time.Duration, string) {
 	switch what {
 	case service.Balancer:
 		return balancerPromise, "when a balancer is lost"
 	case service.Etcd:
 		return etcdPromise, "when etcd elects another leader"
 	}
-	return r.promise(), "by patroni.rto: " + r.RTO
+	return d.Timing.Failover(), "by patroni.rto: " + d.Timing.RTO
 }
 
 // judged says how long clients could not write, beside what is promised.
-func (r *Role) judged(what string, outage time.Duration) string {
-	promised, by := r.promised(what)
+func (d Drill) judged(what string, outage time.Duration) string {
+	promised, by := d.promised(what)
 	return fmt.Sprintf("clients could not write for %s (the promise is at most %s, %s)", shortly(outage), seconds(promised), by)
 }
 
 // broken says which promise did not hold. Without a standby that confirms commits, the loss of
 // a leader may cost the last of them.
-func (r *Role) broken(what string, outage time.Duration, lost int, v *runner.View) string {
+func (d Drill) broken(what string, outage time.Duration, lost int, v *runner.View) string {
 	var list []string
-	if promised, _ := r.promised(what); outage > promised {
-		list = append(list, r.judged(what, outage))
+	if promised, _ := d.promised(what); outage > promised {
+		list = append(list, d.judged(what, outage))
 	}
-	if lost > 0 && (what != service.Leader || r.waitsForStandby(v)) {
+	if lost > 0 && (what != service.Leader || d.Gate(v).Synchronous) {
 		list = append(list, fmt.Sprintf("%d acknowledged rows are lost", lost))
 	}
 	return strings.Join(list, "; ")
 }
 
 // closeDrill says whether the promise held, when everything is back.
-func (r *Role) closeDrill(_ context.Context, t *runner.Target) error {
+func (d Drill) closeDrill(_ context.Context, t *runner.Target) error {
 	switch {
-	case r.drilled == nil:
+	case d.Result.began.IsZero():
 		return nil
-	case r.drilled.broken != "":
-		return modules.Hint(fmt.Errorf("the promise did not hold: %s", r.drilled.broken), "`journalctl -u patroni` on the members has what took so long")
+	case d.Result.broken != "":
+		return modules.Hint(fmt.Errorf("the promise did not hold: %s", d.Result.broken), "`journalctl -u patroni` on the members has what took so long")
 	}
-	back := time.Since(r.drilled.began)
+	back := time.Since(d.Result.began)
 	t.Measured("everything is back and well, "+shortly(back)+" after the drill began", map[string]int64{"back_ms": back.Milliseconds()})
 	return nil
 }

@@ -1,0 +1,176 @@
+package member
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/memberwatch"
+	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// Settle is how long the cluster may take to be complete again after a member was
+// out: to restart, and to catch up.
+const Settle = 5 * time.Minute
+
+// Cluster returns what this host's Patroni tells of the cluster.
+func Cluster(ctx context.Context, o *runner.Observer) (c rest.Cluster, err error) {
+	err = rest.Insist(func() (err error) {
+		c, err = rest.Of(o.Host).Cluster(ctx, o)
+		return err
+	})
+	return c, err
+}
+
+// HoldsLock reports whether this host has the leader lock.
+func HoldsLock(ctx context.Context, o *runner.Observer) (bool, error) {
+	c, err := Cluster(ctx, o)
+	return c.Leader() == o.Host.Name, err
+}
+
+// Inspect asks all members, and returns the gate that judges what they say. Where a
+// synchronous standby is missing, the gate knows whether the mode is off.
+func (m Member) Inspect(ctx context.Context, reader modules.Reader, v *runner.View) (health.Gate, rest.Snapshot) {
+	g, snapshot := m.Gate(v), rest.TakeSnapshot(ctx, reader, v.Group("postgres"))
+	cluster, answers := snapshot.Clusters[v.Host.Name]
+	if !answers || !g.LacksStandby(cluster) {
+		return g, snapshot
+	}
+	now, check := modules.Now(reader)
+	g.ModeOff = modeIsOff(ctx, now, v.Host)
+	if g.ModeOff && check && !modeIsOff(ctx, reader, v.Host) {
+		g.Synchronous = false // the run turns it on first, and a standby comes with that
+	}
+	return g, snapshot
+}
+
+// modeIsOff reports whether the dynamic configuration has synchronous_mode off, or not at all.
+// It is false if the member does not tell.
+func modeIsOff(ctx context.Context, reader modules.Reader, p runner.Peer) bool {
+	live, err := rest.Of(p).Config(ctx, reader)
+	mode := live["synchronous_mode"]
+	return err == nil && (mode == nil || rest.Meaning(mode) == "off")
+}
+
+// reloadTakes is how long Patroni's port may be closed while it reloads its certificates.
+const reloadTakes = 4 * time.Second
+
+// InspectForGate is Inspect, but gives a member whose port is closed the time of a reload. Patroni reloads in its
+// next loop, which may come after the run that asked for it has ended.
+func (m Member) InspectForGate(ctx context.Context, o *runner.Observer) (health.Gate, rest.Snapshot) {
+	for end := time.Now().Add(reloadTakes); ; {
+		g, snapshot := m.Inspect(ctx, o.Reader, o.View)
+		if !snapshot.PortClosed() || time.Now().After(end) {
+			return g, snapshot
+		}
+		if err := modules.Pause(ctx, reloadTakes/8); err != nil {
+			return g, snapshot
+		}
+	}
+}
+
+// Healthy is the gate of every action that takes a member out for a moment, and an action
+// of its own before work on all members at once.
+func (m Member) Healthy(ctx context.Context, o *runner.Observer) error {
+	g, snapshot := m.InspectForGate(ctx, o)
+	return g.Refuse(snapshot)
+}
+
+// Whole waits until all members are healthy.
+func (m Member) Whole(t *runner.Target) modules.Until {
+	return modules.Until{Name: "all members are healthy", Deadline: Settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+		g, snapshot := m.Inspect(ctx, reader, t.View)
+		return strings.Join(g.Refusals(snapshot), "; "), nil
+	}}
+}
+
+// Recovered is the action recovered.
+func (m Member) Recovered(ctx context.Context, t *runner.Target) error {
+	return t.Ensure(ctx, m.Whole(t))
+}
+
+// Missing says why this host is not a running member yet, and whether the only
+// reason is that its data is being copied.
+func Missing(ctx context.Context, r modules.Reader, v *runner.View) (missing string, copying bool, err error) {
+	c, err := rest.Of(v.Host).Cluster(ctx, r)
+	if err != nil {
+		return "", false, err
+	}
+	m, ok := c.Member(v.Host.Name)
+	switch {
+	case !ok:
+		return "it has not registered in etcd", false, nil
+	case m.HoldsLock() && m.State != "running":
+		return "it leads and is " + m.State, false, nil
+	case m.Copies():
+		return "it copies the data from the leader", true, nil
+	}
+	// After a restart, etcd may still have the state from before. The member's own
+	// answer counts.
+	now, err := rest.Of(v.Host).Node(ctx, r)
+	if err != nil {
+		return "", false, err
+	}
+	switch {
+	case now.State != "running":
+		return "PostgreSQL is " + now.State, false, nil
+	case m.HoldsLock():
+		return "", false, nil
+	}
+	// When its leader was restarted, a replica connects to it seconds later. What etcd
+	// has may be from before: the senders count.
+	if slices.Contains(rest.TakeSnapshot(ctx, r, v.Group("postgres")).Senders(), rest.Sender{Name: m.Name, State: "streaming"}) {
+		return "", false, nil
+	}
+	missing, err = unstreamed(ctx, r, v)
+	return missing, false, err
+}
+
+// Replay is what the recovery of this host's server does.
+type Replay struct {
+	Delay   int64  `json:"delay"` // in milliseconds
+	Paused  bool   `json:"paused"`
+	Starved bool   `json:"starved"` // it has replayed all WAL that it has
+	Until   string `json:"until"`   // the time of the last commit that it has replayed, "" for none
+}
+
+// ReadReplay asks this host's server about its recovery.
+func ReadReplay(ctx context.Context, reader modules.Reader, v *runner.View) (Replay, error) {
+	const read = `SELECT pg_catalog.json_build_object(
+'delay', (SELECT setting::pg_catalog.int8 FROM pg_catalog.pg_settings
+  WHERE name OPERATOR(pg_catalog.=) 'recovery_min_apply_delay'),
+'paused', CASE WHEN pg_catalog.pg_is_in_recovery() THEN pg_catalog.pg_is_wal_replay_paused() END,
+'starved', EXISTS (SELECT FROM pg_catalog.pg_stat_activity WHERE backend_type OPERATOR(pg_catalog.=) 'startup'
+  AND wait_event OPERATOR(pg_catalog.=) ANY ('{RecoveryRetrieveRetryInterval,RecoveryWalStream}')),
+'until', pg_catalog.to_char(pg_catalog.timezone('UTC', pg_catalog.pg_last_xact_replay_timestamp()),
+  'YYYY-MM-DD HH24:MI:SS"Z"'));
+`
+	var is Replay
+	if err := Server(v).Query(ctx, reader, "postgres", read, nil, &is); err != nil {
+		return is, fmt.Errorf("what the delayed replica replays: %w", err)
+	}
+	return is, nil
+}
+
+// unstreamed says what is missing on this host, a replica to which no member streams; "" means nothing.
+func unstreamed(ctx context.Context, reader modules.Reader, v *runner.View) (string, error) {
+	if rest.Delay(v.Host) > 0 {
+		if is, err := ReadReplay(ctx, reader, v); err != nil || !is.Starved {
+			return "", err
+		}
+	}
+	return "no member streams to it", nil
+}
+
+// Logs returns what tells why this host's member has failed.
+func Logs(v *runner.View) memberwatch.Member { return memberwatch.Member{View: v, Data: Paths(v).Data} }
+
+// WatchStart returns what ends a wait for this host's member when that has failed.
+func (m Member) WatchStart(v *runner.View) *memberwatch.Watch {
+	return &memberwatch.Watch{Member: Logs(v), Loop: m.Timing.Loops(1)}
+}

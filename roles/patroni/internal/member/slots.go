@@ -1,0 +1,83 @@
+package member
+
+import (
+	"context"
+	"strings"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// The types of replication slots.
+const (
+	Logical  = "logical"
+	Physical = "physical"
+)
+
+// SlotsKey is the key of the permanent slots in Patroni's dynamic configuration.
+const SlotsKey = "slots"
+
+// LongestName is what PostgreSQL keeps of an application_name and of a slot's name.
+const LongestName = 63
+
+// SlotOf returns the name that Patroni gives a member's replication slot.
+func SlotOf(member string) string {
+	name := strings.ReplaceAll(strings.ReplaceAll(strings.ToLower(member), "-", "_"), ".", "_")
+	return name[:min(len(name), LongestName)]
+}
+
+// SlotOwners returns, by slot, the first member whose name gives it.
+func SlotOwners(v *runner.View) map[string]string {
+	type owners struct{}
+	return runner.PerCluster(v, owners{}, func() map[string]string {
+		first := map[string]string{}
+		for p := range v.Each("postgres") {
+			if slot := SlotOf(p.Name); first[slot] == "" {
+				first[slot] = p.Name
+			}
+		}
+		return first
+	})
+}
+
+// OwnsSlot reports whether a slot is a member's.
+func OwnsSlot(v *runner.View, name string) bool {
+	return SlotOwners(v)[name] != ""
+}
+
+// LiveSlot is a row of pg_replication_slots.
+type LiveSlot struct {
+	Name     string `json:"name"`
+	Type     string `json:"type"`
+	Database string `json:"database"`
+	Plugin   string `json:"plugin"`
+	Lost     bool   `json:"lost"` // its WAL is gone
+}
+
+// LiveSlots is what a server has of replication slots.
+type LiveSlots struct {
+	Slots     []LiveSlot `json:"slots"`
+	Logical   bool       `json:"logical"` // wal_level
+	Databases []string   `json:"databases"`
+}
+
+// ReadSlots asks this host's server for its slots.
+func ReadSlots(ctx context.Context, reader modules.Reader, o *runner.Observer) (LiveSlots, error) {
+	const read = `SELECT pg_catalog.json_build_object(
+'slots', (SELECT pg_catalog.json_agg(s ORDER BY name) FROM (SELECT slot_name AS name, slot_type AS type, database,
+  plugin, wal_status OPERATOR(pg_catalog.=) 'lost' AS lost FROM pg_catalog.pg_replication_slots WHERE NOT temporary) s),
+'logical', pg_catalog.current_setting('wal_level') OPERATOR(pg_catalog.=) 'logical',
+'databases', (SELECT pg_catalog.json_agg(datname) FROM pg_catalog.pg_database));
+`
+	var live LiveSlots
+	err := Server(o.View).Query(ctx, reader, "postgres", read, nil, &live)
+	return live, err
+}
+
+// Declaration returns the slot as the inventory would have it.
+func (s LiveSlot) Declaration() string {
+	if s.Type == Physical {
+		return "{type: physical}"
+	}
+	return "{database: " + s.Database + ", plugin: " + s.Plugin + "}"
+}
