@@ -7,9 +7,10 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/internal/drill"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
+	"github.com/pgrun/pgrun/roles/patroni/internal/removal"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -28,6 +29,10 @@ const sickRank = -2
 // at a time.
 func (r *Role) Actions() []runner.Action {
 	drills := drill.Drill{Member: r.member(), Watchdog: r.fence(), Unused: r.unused, Result: &r.drilled}
+	removals := removal.Removal{Member: r.member(), Unused: r.unused}
+	if r.SynchronousModeStrict {
+		removals.Strict = max(r.SynchronousNodeCount, 1)
+	}
 	return slices.Concat([]runner.Action{
 		{Name: "check", Unanimous: true, Do: r.check},
 		{Name: "locales", Unanimous: true, Do: r.serverLocales},
@@ -42,17 +47,17 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "download", Due: upgradable, Alike: onOffer, Do: download},
 		{
 			Name: "restart", OneByOne: true, Restarts: true, Due: r.restartDue, Rank: restartRank,
-			Early: r.unused, Before: r.restartable, Gate: r.member().Healthy, Settle: member.Settle, Do: r.watched(r.restart),
+			Early: r.unused, Before: r.restartable, Gate: r.member().Healthy, Settle: member.Settle, Do: outage.Watched(r.member(), r.restart),
 			Takes: []runner.Variable{
 				{Name: "force", What: "true, to restart PostgreSQL although nothing is due", GoesOn: "since", Valid: validTrue},
 				{Name: "since", What: "a time such as 2026-11-21T14:05Z, to restart PostgreSQL where it has not started since", Valid: validTime},
 			},
 		},
 		{
-			Name: "switchover", Single: true, OneByOne: true, Once: true, Due: switchoverDue, Early: r.unused, Before: r.quiet, Gate: r.member().Healthy, Settle: member.Settle, Do: r.watched(r.handOver),
+			Name: "switchover", Single: true, OneByOne: true, Once: true, Due: switchoverDue, Early: r.unused, Before: r.quiet, Gate: r.member().Healthy, Settle: member.Settle, Do: outage.Watched(r.member(), r.handOver),
 			Takes: []runner.Variable{{Name: "to", What: "the replica that takes over; by default the best one", Valid: validMember}},
 		},
-		{Name: "upgrade", OneByOne: true, Due: upgradeDue, Rank: rank, Before: r.quiet, Gate: r.member().Healthy, Settle: member.Settle, Do: r.watched(r.upgrade)},
+		{Name: "upgrade", OneByOne: true, Due: upgradeDue, Rank: rank, Before: r.quiet, Gate: r.member().Healthy, Settle: member.Settle, Do: outage.Watched(r.member(), r.upgrade)},
 		{Name: "close", Do: r.closing},
 		{Name: "prove", Proof: true, Do: r.prove},
 		{Name: "pause", OneByOne: true, Once: true, Due: paused(false), Before: r.member().Healthy, Do: r.setPause(true)},
@@ -64,12 +69,7 @@ func (r *Role) Actions() []runner.Action {
 			Name: "reinit", OneByOne: true, Once: true, Due: reinitDue, Before: r.reinitable, Do: r.reinit,
 			Takes: []runner.Variable{{Name: "host", What: "the replica whose data is deleted and copied from the leader", Required: true, Valid: validMember}},
 		},
-	}, drills.Actions(), []runner.Action{
-		{Name: "removable", Takes: naming.Departs(), Unanimous: true, Do: r.removable},
-		{Name: "yield", Takes: naming.Departs(), OneByOne: true, Once: true, Due: r.yieldDue, Gate: r.removeGate, Settle: member.Settle, Do: r.watched(r.yield)},
-		{Name: "leave", Takes: naming.Departs(), OneByOne: true, Due: r.leaveDue, Gate: r.removeGate, Settle: member.Settle, Do: r.leave},
-		{Name: "forget", Takes: naming.Departs(), Unanimous: true, Do: r.forget},
-	})
+	}, drills.Actions(), removals.Actions())
 }
 
 // rank orders the members: asynchronous replicas, synchronous ones, the leader
@@ -87,17 +87,6 @@ func rank(ctx context.Context, o *runner.Observer) (int, error) {
 		return 1, nil
 	}
 	return 0, nil
-}
-
-// shownNames returns names that others chose, safe to show in a message.
-func shownNames(keys map[string]member.Key) []string {
-	var shown []string
-	for _, name := range member.SortedNames(keys) {
-		if shown = append(shown, naming.Shown(name)); len(shown) == member.MostShown {
-			return append(shown, "...")
-		}
-	}
-	return shown
 }
 
 func validMember(v *runner.View, name string) error {

@@ -2,9 +2,7 @@ package patroni
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"net/netip"
 	"slices"
@@ -24,7 +22,7 @@ import (
 // there, beside the leader that it left, and a leader with another data folder
 // would start without its data.
 func (r *Role) refuseOtherMember(ctx context.Context, t *runner.Observer, paths postgres.Paths) error {
-	before, err := readIdentity(ctx, t)
+	before, err := member.Configured(ctx, t)
 	if err != nil || before.Scope == "" {
 		return err
 	}
@@ -44,15 +42,6 @@ func (r *Role) refuseOtherMember(ctx context.Context, t *runner.Observer, paths 
 			strings.Join(changes, "; "))
 	}
 	return refuseDataElsewhere(ctx, t, before.PostgreSQL.DataDir, paths.Data)
-}
-
-// readIdentity reads the configuration on the host. Without one, it is empty.
-func readIdentity(ctx context.Context, r modules.Reader) (conf.Own, error) {
-	own, err := conf.Read(ctx, r)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
-	return own, err
 }
 
 func (r *Role) changesOf(before conf.Own, v *runner.View, paths postgres.Paths) []string {

@@ -12,6 +12,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -85,7 +86,7 @@ func askedFor(given map[string]string, n rest.Node) (string, error) {
 
 // restart is the action restart. The leader hands over first, unless it is alone
 // or must restart before the replicas.
-func (r *Role) restart(ctx context.Context, t *runner.Target, out *outage) error {
+func (r *Role) restart(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	_, stale, err := conf.Service().Stale(ctx, t)
 	if err != nil {
 		return err
@@ -94,7 +95,7 @@ func (r *Role) restart(ctx context.Context, t *runner.Target, out *outage) error
 	if err != nil {
 		return err
 	}
-	choice := health.Successor{Due: r.dueThen(ctx, t), Then: beforeLeader(t)}
+	choice := health.Successor{Due: dueThen(ctx, t), Then: beforeLeader(t)}
 	if later, err := comesLater(ctx, t, leads, choice); err != nil || later {
 		return err
 	}
@@ -105,18 +106,18 @@ func (r *Role) restart(ctx context.Context, t *runner.Target, out *outage) error
 	if len(stale) > 0 {
 		done = "Patroni and PostgreSQL restarted"
 	}
-	out.report(t, done)
+	out.Report(t, done)
 	if t.Check {
 		why, err := r.restartDue(ctx, t.Observer)
 		if err != nil {
 			return err
 		}
-		return r.tellPlan(ctx, t, out, done, why, leads)
+		return out.TellPlan(ctx, t, done, why, leads)
 	}
 	r.restarted = true
 	warnOfRestarts(ctx, t)
 	if leads {
-		if err := t.Ensure(ctx, remember(t.View, out)); err != nil {
+		if err := t.Ensure(ctx, out.Remember(t.View)); err != nil {
 			return err
 		}
 	}
@@ -140,7 +141,7 @@ func (r *Role) nonePending(t *runner.Target) modules.Module {
 	}}
 }
 
-func (r *Role) restartMember(ctx context.Context, t *runner.Target, out *outage, all bool, choice health.Successor) error {
+func (r *Role) restartMember(ctx context.Context, t *runner.Target, out *outage.Outage, all bool, choice health.Successor) error {
 	leads, all, err := r.handOverFirst(ctx, t, out, all, choice)
 	if err != nil {
 		return err
@@ -160,7 +161,7 @@ func (r *Role) restartMember(ctx context.Context, t *runner.Target, out *outage,
 		restart = modules.Restart{Service: patientService(), Why: "Patroni itself must be restarted"}
 	}
 	if leads {
-		restart = holding(t, restart)
+		restart = outage.Holding(t, restart)
 	}
 	return t.Ensure(ctx, out.During(restart), r.running(t))
 }
@@ -186,7 +187,7 @@ func alone(o *runner.Observer, c rest.Cluster) bool {
 // handOverFirst makes a leader hand over, unless it is alone or must restart in
 // place. It returns whether this host leads afterwards, and whether all of Patroni
 // may restart.
-func (r *Role) handOverFirst(ctx context.Context, t *runner.Target, out *outage, all bool, choice health.Successor) (leads, allowed bool, err error) {
+func (r *Role) handOverFirst(ctx context.Context, t *runner.Target, out *outage.Outage, all bool, choice health.Successor) (leads, allowed bool, err error) {
 	c, err := member.Cluster(ctx, t.Observer)
 	if leads = c.Leader() == t.Host.Name; err != nil || !leads || alone(t.Observer, c) {
 		return leads, all, err
@@ -279,4 +280,26 @@ func (r *Role) running(t *runner.Target) modules.Module {
 		missing, _, err := member.Missing(ctx, reader, t.View)
 		return missing, err
 	}}
+}
+
+// dueThen says in check mode on which replicas a restart is still due when the
+// leader hands over: those of the run have restarted by then.
+func dueThen(ctx context.Context, t *runner.Target) func(name string) bool {
+	if !t.Check {
+		return nil
+	}
+	names, err := wouldRestart(ctx, t.Observer)
+	snapshot := rest.TakeSnapshot(ctx, t, t.Group("postgres"))
+	return func(name string) bool {
+		return slices.Contains(t.LeftOut, name) && (err != nil || len(names) > 0 || snapshot.Nodes[name].PendingRestart)
+	}
+}
+
+// beforeLeader says, in check mode, which replicas the run would have restarted when
+// the leader's turn comes.
+func beforeLeader(t *runner.Target) func(name string) bool {
+	if !t.Check {
+		return nil
+	}
+	return func(name string) bool { return !slices.Contains(t.LeftOut, name) }
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/runner"
@@ -44,28 +45,28 @@ func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 }
 
 // handOver is the action switchover: this host leads, and another takes over.
-func (r *Role) handOver(ctx context.Context, t *runner.Target, out *outage) error {
+func (r *Role) handOver(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	if err := r.switchover(ctx, t, out, health.Successor{Named: t.Given["to"], Level: true}); err != nil {
 		return err
 	}
-	if successor := out.successor; successor != "" {
+	if successor := out.Successor; successor != "" {
 		if t.Check {
-			ended, err := sessionsEnded(ctx, t.Observer)
-			t.Plan(r.expectedOutage(ctx, t.Observer, out.kind()), "switchover to %s; %s", successor, ended)
+			ended, err := outage.SessionsEnded(ctx, t.Observer)
+			t.Plan(out.Expected(ctx, t.Observer, "switchover"), "switchover to %s; %s", successor, ended)
 			return err
 		}
-		if err := t.Ensure(ctx, remember(t.View, out)); err != nil {
+		if err := t.Ensure(ctx, out.Remember(t.View)); err != nil {
 			return err
 		}
-		out.successor = ""
-		out.report(t, "handed over to "+successor)
+		out.Successor = ""
+		out.Report(t, "handed over to "+successor)
 	}
 	return nil
 }
 
 // switchover makes the best suitable replica the leader, and waits until this host
 // streams from it.
-func (r *Role) switchover(ctx context.Context, t *runner.Target, out *outage, choice health.Successor) error {
+func (r *Role) switchover(ctx context.Context, t *runner.Target, out *outage.Outage, choice health.Successor) error {
 	choice.Delayed = rest.Delayed(t.View)
 	if err := r.beforeSwitchover(ctx, t, choice); err != nil {
 		return err
@@ -73,7 +74,7 @@ func (r *Role) switchover(ctx context.Context, t *runner.Target, out *outage, ch
 	var candidates []string
 	var foretold string
 	var timeline int
-	if err := t.Ensure(ctx, out.During(holdingDuring(t, modules.Func{Name: "switchover", Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 		snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
 		c, ok := snapshot.Clusters[t.Host.Name]
 		if !ok {
@@ -89,18 +90,15 @@ func (r *Role) switchover(ctx context.Context, t *runner.Target, out *outage, ch
 			return nil, err
 		}
 		foretold = choice.Foretold(candidates, c, snapshot)
-		to := strings.Join(candidates, " or ")
-		return &modules.Change{
-			Summary: "from " + t.Host.Name + " to " + to + choice.Warning(candidates[0], snapshot), Deadline: 5 * time.Minute,
-			Before: []byte("leader: " + t.Host.Name + "\n"), After: []byte("leader: " + to + "\n"),
-			Apply: func(ctx context.Context, h modules.Host) error {
-				return r.member().API(t.Host).Switchover(ctx, h, t.Host.Name, candidates)
-			},
-		}, nil
-	}}, t.Host.Name))); err != nil || candidates == nil {
+		change := r.member().Switchover(t.Host, t.Host.Name, t.Host.Name, candidates)
+		change.Summary += choice.Warning(candidates[0], snapshot)
+		return change, nil
+	}
+	step := outage.HoldingDuring(t, modules.Func{Name: "switchover", Find: find}, t.Host.Name)
+	if err := t.Ensure(ctx, out.During(step)); err != nil || candidates == nil {
 		return err
 	}
-	out.successor = foretold
+	out.Successor = foretold
 	if t.Check {
 		return nil
 	}
@@ -112,7 +110,7 @@ func (r *Role) switchover(ctx context.Context, t *runner.Target, out *outage, ch
 			}
 			snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
 			if leader := snapshot.Clusters[t.Host.Name].Leader(); leader != "" && leader != t.Host.Name {
-				out.successor = leader
+				out.Successor = leader
 			}
 			return health.Followed(snapshot, t.Host.Name, timeline), nil
 		}})

@@ -10,6 +10,7 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -49,7 +50,7 @@ func download(ctx context.Context, t *runner.Target) error {
 
 // upgrade is the action upgrade. It installs the newer packages, which changes
 // nothing that runs, and then restarts what has a new version.
-func (r *Role) upgrade(ctx context.Context, t *runner.Target, out *outage) error {
+func (r *Role) upgrade(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	c, err := rest.Of(t.Host).Cluster(ctx, t)
 	if err != nil {
 		return err
@@ -84,21 +85,21 @@ func (r *Role) upgrade(ctx context.Context, t *runner.Target, out *outage) error
 	if err != nil {
 		return err
 	}
-	out.report(t, progress(before.node, after))
+	out.Report(t, progress(before.node, after))
 	return nil
 }
 
 // tellUpgrade says in check mode what clients would notice. New packages of
 // programs that do not run end no session.
-func (r *Role) tellUpgrade(ctx context.Context, t *runner.Target, out *outage, before software, leads bool) error {
-	if !t.Check || out.successor == "" && before.upgraded()(before.node) {
+func (r *Role) tellUpgrade(ctx context.Context, t *runner.Target, out *outage.Outage, before software, leads bool) error {
+	if !t.Check || out.Successor == "" && before.upgraded()(before.node) {
 		return nil
 	}
 	why, err := upgradeDue(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
-	return r.tellPlan(ctx, t, out, "upgraded", why, leads)
+	return out.TellPlan(ctx, t, "upgraded", why, leads)
 }
 
 func progress(before, after rest.Node) string {
@@ -115,7 +116,7 @@ func progress(before, after rest.Node) string {
 	return strings.Join(done, ", ")
 }
 
-func (r *Role) runInstalled(ctx context.Context, t *runner.Target, out *outage) error {
+func (r *Role) runInstalled(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	var after software
 	known, err := t.Known(ctx, "what is installed and what runs", func(ctx context.Context) (err error) {
 		after, err = observe(ctx, t.Observer)

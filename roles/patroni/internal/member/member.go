@@ -3,13 +3,20 @@
 package member
 
 import (
+	"context"
+	"errors"
+	"io/fs"
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -83,3 +90,24 @@ func Names(v *runner.View) []string {
 
 // SortedNames returns the keys of a map in order.
 func SortedNames[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+// Switchover returns the change by which a leader hands over to one of the candidates. shown is its name in messages.
+func (m Member) Switchover(through runner.Peer, leader, shown string, candidates []string) *modules.Change {
+	to := strings.Join(candidates, " or ")
+	return &modules.Change{
+		Summary: "from " + shown + " to " + to, Deadline: 5 * time.Minute,
+		Before: []byte("leader: " + shown + "\n"), After: []byte("leader: " + to + "\n"),
+		Apply: func(ctx context.Context, h modules.Host) error {
+			return m.API(through).Switchover(ctx, h, leader, candidates)
+		},
+	}
+}
+
+// Configured reads the configuration on the host. Without one, it is empty.
+func Configured(ctx context.Context, r modules.Reader) (conf.Own, error) {
+	own, err := conf.Read(ctx, r)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return own, err
+}

@@ -1,4 +1,4 @@
-package patroni
+package removal
 
 import (
 	"context"
@@ -19,11 +19,11 @@ import (
 // leader removes its key from etcd. Patroni drops the slot by itself: Patroni 3 at
 // once, Patroni 4 after member_slots_ttl (30 minutes). Until then Patroni 4 would
 // create a dropped slot again.
-func (r *Role) forget(ctx context.Context, t *runner.Target) error {
+func (r Removal) forget(ctx context.Context, t *runner.Target) error {
 	if !stays(t.Observer) {
 		return nil
 	}
-	keys, err := r.member().Keys(ctx, t.Get, t.View)
+	keys, err := r.Keys(ctx, t.Get, t.View)
 	if err != nil {
 		return err
 	}
@@ -63,14 +63,14 @@ func warnOfInventory(t *runner.Target, departing string) {
 }
 
 // anotherLeads waits until a host that stays leads.
-func (r *Role) anotherLeads(ctx context.Context, t *runner.Target, departing string) (leader string, err error) {
+func (r Removal) anotherLeads(ctx context.Context, t *runner.Target, departing string) (leader string, err error) {
 	const step = "another leads"
-	if wouldYield(t) && r.removal(ctx, t.Observer).Leader() == departing {
+	if wouldYield(t) && r.observe(ctx, t.Observer).Leader() == departing {
 		t.Skip(ctx, step, naming.Shown(departing)+" would hand over first")
 		return departing, nil
 	}
 	err = t.Ensure(ctx, modules.Until{Name: step, Deadline: member.Settle, Met: func(ctx context.Context, _ modules.Reader) (string, error) {
-		d := r.removal(ctx, t.Observer)
+		d := r.observe(ctx, t.Observer)
 		leader = d.Leader()
 		switch {
 		case leader == "" || leader == departing:
@@ -86,10 +86,10 @@ func (r *Role) anotherLeads(ctx context.Context, t *runner.Target, departing str
 // waitForExpiry waits until the departing member's key has expired. If a host
 // still renews the key, it refuses: Patroni runs there and was not stopped. If no
 // host answers for the key, noHost says how that is known.
-func (r *Role) waitForExpiry(ctx context.Context, t *runner.Target, departing string) (noHost string, err error) {
-	lives := time.Duration(r.timing().TTL)*time.Second + 10*time.Second
+func (r Removal) waitForExpiry(ctx context.Context, t *runner.Target, departing string) (noHost string, err error) {
+	lives := time.Duration(r.Timing.TTL)*time.Second + 10*time.Second
 	for end := time.Now().Add(lives); ; {
-		keys, err := r.member().Keys(ctx, t.Get, t.View)
+		keys, err := r.Keys(ctx, t.Get, t.View)
 		if err != nil {
 			return "", err
 		}
@@ -120,9 +120,9 @@ func stillRuns(departing string, key member.Key) error {
 
 // dropKey deletes the key of a member whose Patroni was stopped, or a key without
 // a lease.
-func (r *Role) dropKey(t *runner.Target, name, why string) modules.Module {
+func (r Removal) dropKey(t *runner.Target, name, why string) modules.Module {
 	return modules.Func{Name: "key of " + naming.Shown(name) + " in etcd", Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
-		keys, err := r.member().Keys(ctx, reader.Get, t.View)
+		keys, err := r.Keys(ctx, reader.Get, t.View)
 		if err != nil {
 			return nil, err
 		}
@@ -130,7 +130,7 @@ func (r *Role) dropKey(t *runner.Target, name, why string) modules.Module {
 			return nil, nil
 		}
 		return &modules.Change{Summary: why, Apply: func(ctx context.Context, h modules.Host) error {
-			return api.Of(t.View, h.Send).Delete(ctx, []byte(r.member().Prefix(t.View)+"members/"+name))
+			return api.Of(t.View, h.Send).Delete(ctx, []byte(r.Prefix(t.View)+"members/"+name))
 		}}, nil
 	}}
 }
@@ -138,14 +138,14 @@ func (r *Role) dropKey(t *runner.Target, name, why string) modules.Module {
 // noHostBehind says how it is known that no host answers for a member whose key in
 // etcd is renewed; "" means that one does. Anybody who reaches etcd can write such
 // a key, with any name and any address, and it would stop every run.
-func (r *Role) noHostBehind(ctx context.Context, t *runner.Target, departing string, key member.Key) string {
-	ip, why := keeper(t.View, departing, key.API)
+func (r Removal) noHostBehind(ctx context.Context, t *runner.Target, departing string, key member.Key) string {
+	ip, why := hostOf(t.View, departing, key.API)
 	if why != "" {
 		return why
 	}
 	// The URL in the key is not used: this request comes from inside the network,
 	// and whoever wrote the key could point it anywhere.
-	at := r.member().Address(t.View, ip)
+	at := r.Address(t.View, ip)
 	node, err := rest.API{Member: departing, Address: at}.Node(ctx, t)
 	if err != nil {
 		return "no Patroni answers at " + at.String()
@@ -159,9 +159,9 @@ func (r *Role) noHostBehind(ctx context.Context, t *runner.Target, departing str
 	return ""
 }
 
-// keeper returns the address of the host that a member's key belongs to, according
-// to the REST API in the key. why says why that cannot be a host.
-func keeper(v *runner.View, departing, api string) (ip netip.Addr, why string) {
+// hostOf returns the address of the host that a member's key belongs to. If the key's API URL names no usable host,
+// why says so.
+func hostOf(v *runner.View, departing, api string) (ip netip.Addr, why string) {
 	for _, p := range v.Peers() {
 		if p.Name == departing {
 			return p.Address, ""
@@ -179,12 +179,12 @@ func keeper(v *runner.View, departing, api string) (ip netip.Addr, why string) {
 // dropInvented deletes the key of a member for which no host answers, and checks
 // that it does not come back: a Patroni that pgrun cannot reach would write it
 // again in its next loop.
-func (r *Role) dropInvented(ctx context.Context, t *runner.Target, departing, noHost string) error {
+func (r Removal) dropInvented(ctx context.Context, t *runner.Target, departing, noHost string) error {
 	if err := t.Ensure(ctx, r.dropKey(t, departing, noHost)); err != nil || t.Check {
 		return err
 	}
-	for end := time.Now().Add(r.timing().Loops(1) + 5*time.Second); time.Now().Before(end); {
-		keys, err := r.member().Keys(ctx, t.Get, t.View)
+	for end := time.Now().Add(r.Timing.Loops(1) + 5*time.Second); time.Now().Before(end); {
+		keys, err := r.Keys(ctx, t.Get, t.View)
 		if err != nil {
 			return err
 		}

@@ -1,4 +1,5 @@
-package patroni
+// Package removal takes a host out of a cluster of Patroni, whether it runs, is lost, or was only a key in etcd.
+package removal
 
 import (
 	"context"
@@ -7,7 +8,6 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
@@ -15,12 +15,32 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
 
-func (r *Role) removal(ctx context.Context, o *runner.Observer) health.Removal {
-	d := health.Removal{Departing: o.Given[naming.Departing]}
+// Removal is what the removal of a host needs of the section patroni.
+type Removal struct {
+	member.Member
+	Strict int // how many standbys a commit cannot do without
+	// Unused refuses while the end of this host's server would end a long transaction or a slot.
+	Unused func(context.Context, *runner.Observer) error
+}
+
+// Actions returns the steps of a removal.
+func (r Removal) Actions() []runner.Action {
+	takes := naming.Departs()
+	return []runner.Action{
+		{Name: "removable", Takes: takes, Unanimous: true, Do: r.removable},
+		{Name: "yield", Takes: takes, OneByOne: true, Once: true, Due: r.yieldDue, Gate: r.removeGate, Settle: member.Settle, Do: outage.Watched(r.Member, r.yield)},
+		{Name: "leave", Takes: takes, OneByOne: true, Due: r.leaveDue, Gate: r.removeGate, Settle: member.Settle, Do: r.leave},
+		{Name: "forget", Takes: takes, Unanimous: true, Do: r.forget},
+	}
+}
+
+func (r Removal) observe(ctx context.Context, o *runner.Observer) health.Removal {
+	d := health.Removal{Departing: o.Given[naming.Departing], Strict: r.Strict}
 	for _, p := range o.Group("postgres") {
 		if p.Name != d.Departing {
 			d.Stay = append(d.Stay, p)
@@ -31,26 +51,23 @@ func (r *Role) removal(ctx context.Context, o *runner.Observer) health.Removal {
 		d.Departing = member.Named(d.Departing, cluster.Names())
 	}
 	r.askDeparting(ctx, o, d)
-	if r.SynchronousModeStrict {
-		d.Strict = max(r.SynchronousNodeCount, 1)
-	}
 	return d
 }
 
 // askDeparting asks the departing member for its replicas, if it leads: before
 // Patroni 3.0.4 only the leader knows which of them stream. The inventory may no
 // longer have the member, so the address is the one that it registered.
-func (r *Role) askDeparting(ctx context.Context, o *runner.Observer, d health.Removal) {
+func (r Removal) askDeparting(ctx context.Context, o *runner.Observer, d health.Removal) {
 	if d.Leader() != d.Departing {
 		return
 	}
 	c, _ := d.Cluster()
 	m, _ := c.Member(d.Departing)
-	ip, why := keeper(o.View, d.Departing, m.API)
+	ip, why := hostOf(o.View, d.Departing, m.API)
 	if why != "" {
 		return
 	}
-	api := rest.API{Member: d.Departing, Address: r.member().Address(o.View, ip)}
+	api := rest.API{Member: d.Departing, Address: r.Address(o.View, ip)}
 	if n, err := api.Node(ctx, o); err == nil {
 		d.Snapshot.Nodes[d.Departing] = n
 	}
@@ -62,11 +79,11 @@ func stays(o *runner.Observer) bool {
 
 // removable is the action removable. It refuses a removal before anything is
 // changed.
-func (r *Role) removable(ctx context.Context, t *runner.Target) error {
+func (r Removal) removable(ctx context.Context, t *runner.Target) error {
 	if !stays(t.Observer) {
 		return r.unusedThere(ctx, t.Observer)
 	}
-	keys, err := r.member().Keys(ctx, t.Get, t.View)
+	keys, err := r.Keys(ctx, t.Get, t.View)
 	if err != nil {
 		return runner.Refuse("%w", err)
 	}
@@ -74,12 +91,12 @@ func (r *Role) removable(ctx context.Context, t *runner.Target) error {
 	if _, known := keys[departing]; !known {
 		return refuseOther(ctx, t, departing, strings.Join(shownNames(keys), ", "))
 	}
-	return health.Refuse(r.removal(ctx, t.Observer).Refusals())
+	return health.Refuse(r.observe(ctx, t.Observer).Refusals())
 }
 
 // unusedThere refuses while the removal would end a long transaction on the departing
 // host. One that is not well is asked nothing: it is removed for that.
-func (r *Role) unusedThere(ctx context.Context, o *runner.Observer) error {
+func (r Removal) unusedThere(ctx context.Context, o *runner.Observer) error {
 	unit, err := o.Unit(ctx, conf.Unit)
 	if err != nil || !conf.Runs(unit) {
 		return err
@@ -87,7 +104,7 @@ func (r *Role) unusedThere(ctx context.Context, o *runner.Observer) error {
 	if _, err := rest.Of(o.Host).Node(ctx, o); err != nil {
 		return nil
 	}
-	return r.unused(ctx, o)
+	return r.Unused(ctx, o)
 }
 
 // refuseOther refuses a host that Patroni does not have as a member, unless etcd
@@ -117,17 +134,17 @@ func refuseOther(ctx context.Context, t *runner.Target, name, members string) er
 	return runner.Refuse("%s is in neither of the groups etcd and postgres, and neither etcd nor Patroni has such a member; members are %s", name, members)
 }
 
-func (r *Role) removeGate(ctx context.Context, o *runner.Observer) error {
-	return health.Refuse(r.removal(ctx, o).Refusals())
+func (r Removal) removeGate(ctx context.Context, o *runner.Observer) error {
+	return health.Refuse(r.observe(ctx, o).Refusals())
 }
 
 // yieldDue makes the action due on the members that stay, while the departing host
 // leads.
-func (r *Role) yieldDue(ctx context.Context, o *runner.Observer) (string, error) {
+func (r Removal) yieldDue(ctx context.Context, o *runner.Observer) (string, error) {
 	if !stays(o) {
 		return "", nil
 	}
-	d := r.removal(ctx, o)
+	d := r.observe(ctx, o)
 	if d.Leader() != d.Departing {
 		return "", nil
 	}
@@ -136,11 +153,11 @@ func (r *Role) yieldDue(ctx context.Context, o *runner.Observer) (string, error)
 
 // yield is the action yield. It makes a replica the leader in place of the
 // departing host. Any member can ask for that.
-func (r *Role) yield(ctx context.Context, t *runner.Target, out *outage) error {
-	departing, newLeader := r.removal(ctx, t.Observer).Departing, ""
+func (r Removal) yield(ctx context.Context, t *runner.Target, out *outage.Outage) error {
+	departing, newLeader := r.observe(ctx, t.Observer).Departing, ""
 	shown := naming.Shown(departing)
-	if err := t.Ensure(ctx, out.During(holdingDuring(t, modules.Func{Name: "switchover", Find: func(ctx context.Context, _ modules.Reader) (*modules.Change, error) {
-		d := r.removal(ctx, t.Observer)
+	find := func(ctx context.Context, _ modules.Reader) (*modules.Change, error) {
+		d := r.observe(ctx, t.Observer)
 		if d.Leader() != departing {
 			return nil, nil
 		}
@@ -149,23 +166,19 @@ func (r *Role) yield(ctx context.Context, t *runner.Target, out *outage) error {
 			return nil, err
 		}
 		newLeader = strings.Join(candidates, " or ")
-		return &modules.Change{
-			Summary: "from " + shown + " to " + newLeader, Deadline: 5 * time.Minute,
-			Before: []byte("leader: " + shown + "\n"), After: []byte("leader: " + newLeader + "\n"),
-			Apply: func(ctx context.Context, h modules.Host) error {
-				return r.member().API(t.Host).Switchover(ctx, h, departing, candidates)
-			},
-		}, nil
-	}}, departing))); err != nil || newLeader == "" {
+		return r.Switchover(t.Host, departing, shown, candidates), nil
+	}
+	step := outage.HoldingDuring(t, modules.Func{Name: "switchover", Find: find}, departing)
+	if err := t.Ensure(ctx, out.During(step)); err != nil || newLeader == "" {
 		return err
 	}
 	if t.Check {
-		t.Plan(r.expectedOutage(ctx, t.Observer, "switchover"), "%s hands over to %s; all sessions on %s end", shown, newLeader, shown)
+		t.Plan(out.Expected(ctx, t.Observer, "switchover"), "%s hands over to %s; all sessions on %s end", shown, newLeader, shown)
 		return nil
 	}
 	leader, err := r.anotherLeads(ctx, t, departing)
 	if err == nil {
-		out.report(t, shown+" handed over to "+leader)
+		out.Report(t, shown+" handed over to "+leader)
 	}
 	return err
 }
@@ -176,11 +189,11 @@ func leaves(ctx context.Context, o *runner.Observer) (is conf.Own, leaves bool, 
 	if o.Host.Name != o.Given[naming.Departing] {
 		return is, false, nil
 	}
-	is, err = readIdentity(ctx, o)
+	is, err = member.Configured(ctx, o)
 	return is, err == nil && is.Scope == o.Cluster && is.Name == o.Host.Name, err
 }
 
-func (r *Role) leaveDue(ctx context.Context, o *runner.Observer) (string, error) {
+func (r Removal) leaveDue(ctx context.Context, o *runner.Observer) (string, error) {
 	_, mine, err := leaves(ctx, o)
 	if err != nil || !mine {
 		return "", err
@@ -199,7 +212,7 @@ func stopped() modules.Service {
 // leave is the action leave. It stops Patroni for good on the departing host, and
 // PostgreSQL with it. By then the host can no longer become the leader, and no
 // commit waits for it.
-func (r *Role) leave(ctx context.Context, t *runner.Target) error {
+func (r Removal) leave(ctx context.Context, t *runner.Target) error {
 	is, mine, err := leaves(ctx, t.Observer)
 	if err != nil || !mine {
 		return err
@@ -217,7 +230,7 @@ func (r *Role) leave(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if t.Check {
-		if ended, err := sessionsEnded(ctx, t.Observer); err == nil { // else it is not well, and goes for that
+		if ended, err := outage.SessionsEnded(ctx, t.Observer); err == nil { // else it is not well, and goes for that
 			t.Plan(0, "Patroni and PostgreSQL are stopped for good; %s", ended)
 		}
 		return nil
@@ -228,9 +241,9 @@ func (r *Role) leave(ctx context.Context, t *runner.Target) error {
 
 // resign tags the member so that the cluster no longer counts on it. It refuses a
 // leader, whose tags stay as they are.
-func (r *Role) resign(ctx context.Context, t *runner.Target) error {
+func (r Removal) resign(ctx context.Context, t *runner.Target) error {
 	yields := wouldYield(t)
-	if r.removal(ctx, t.Observer).Leader() == t.Host.Name && !yields {
+	if r.observe(ctx, t.Observer).Leader() == t.Host.Name && !yields {
 		return leadsStill(t.Host.Name)
 	}
 	text, err := t.ReadFile(ctx, conf.Path, 0)
@@ -246,7 +259,7 @@ func (r *Role) resign(ctx context.Context, t *runner.Target) error {
 	}
 	return t.Ensure(ctx, conf.File(resigned), conf.Service(), modules.Until{Name: "the cluster does not count on this host", Deadline: member.Settle,
 		Met: func(ctx context.Context, _ modules.Reader) (string, error) {
-			d := r.removal(ctx, t.Observer)
+			d := r.observe(ctx, t.Observer)
 			c, ok := d.Cluster()
 			if !ok {
 				return "no member that stays answers", nil
@@ -284,4 +297,15 @@ func wouldYield(t *runner.Target) bool {
 
 func leadsStill(name string) error {
 	return runner.Refuse("%s leads, and only a replica can leave: run remove-node.yml again, which lets another lead first", name)
+}
+
+// shownNames returns names that others chose, safe to show in a message.
+func shownNames(keys map[string]member.Key) []string {
+	var shown []string
+	for _, name := range member.SortedNames(keys) {
+		if shown = append(shown, naming.Shown(name)); len(shown) == member.MostShown {
+			return append(shown, "...")
+		}
+	}
+	return shown
 }

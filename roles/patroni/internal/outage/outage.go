@@ -1,9 +1,10 @@
-package patroni
+// Package outage measures what clients notice of planned work, foretells it in check mode, and has poolers hold
+// their clients meanwhile.
+package outage
 
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,35 +18,38 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// outage is what clients notice while a member is restarted or upgraded, or hands
-// over.
-type outage struct {
+// Outage is what clients notice while a member is restarted or upgraded, or hands over.
+type Outage struct {
 	*probe.Watch
-	successor string // the member that took over
+	Successor string // the member that took over
 	reported  bool
+	allowed   time.Duration // by the preset, for a switchover
 }
 
-// watched gives work that interrupts service the watch over it. Work that fails
+// Work is an action that interrupts service.
+type Work func(context.Context, *runner.Target, *Outage) error
+
+// Watched gives work that interrupts service the watch over it. Work that fails
 // is reported too if clients noticed it.
-func (r *Role) watched(work func(context.Context, *runner.Target, *outage) error) func(context.Context, *runner.Target) error {
+func Watched(m member.Member, work Work) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
-		out := &outage{Watch: &probe.Watch{Probe: r.member().Probe(t)}}
+		out := &Outage{Watch: &probe.Watch{Probe: m.Probe(t)}, allowed: m.Timing.Switchover()}
 		err := work(ctx, t, out)
-		if err != nil && !out.reported && (out.Longest > 0 || out.successor != "") {
-			out.report(t, "stopped before the end")
+		if err != nil && !out.reported && (out.Longest > 0 || out.Successor != "") {
+			out.Report(t, "stopped before the end")
 		}
 		return err
 	}
 }
 
-// report reports what was done, and how long clients could not write.
-func (out *outage) report(t *runner.Target, done string) {
+// Report reports what was done, and how long clients could not write.
+func (out *Outage) Report(t *runner.Target, done string) {
 	if t.Check {
 		return
 	}
 	out.reported = true
-	if out.successor != "" {
-		done += ", after a switchover to " + out.successor
+	if out.Successor != "" {
+		done += ", after a switchover to " + out.Successor
 	}
 	if len(out.Unwatched) > 0 {
 		done += " (writes were not watched through " + strings.Join(out.Unwatched, ", ") + ")"
@@ -53,27 +57,27 @@ func (out *outage) report(t *runner.Target, done string) {
 	t.Report(done, out.Longest)
 }
 
-// tellPlan says in check mode what clients would notice, including those that read
+// TellPlan says in check mode what clients would notice, including those that read
 // from a replica.
-func (r *Role) tellPlan(ctx context.Context, t *runner.Target, out *outage, done, why string, leads bool) error {
-	ended, err := sessionsEnded(ctx, t.Observer)
+func (out *Outage) TellPlan(ctx context.Context, t *runner.Target, done, why string, leads bool) error {
+	ended, err := SessionsEnded(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
-	if out.successor != "" {
-		done += ", after a switchover to " + out.successor
+	if out.Successor != "" {
+		done += ", after a switchover to " + out.Successor
 	}
 	var expected time.Duration
 	if leads {
-		expected = r.expectedOutage(ctx, t.Observer, out.kind())
+		expected = out.Expected(ctx, t.Observer, out.kind())
 	}
 	t.Plan(expected, "%s: %s; %s", done, why, ended)
 	return nil
 }
 
 // kind is the cause of the outage: a switchover or a restart.
-func (out *outage) kind() string {
-	if out.successor != "" {
+func (out *Outage) kind() string {
+	if out.Successor != "" {
 		return "switchover"
 	}
 	return "restart"
@@ -83,21 +87,21 @@ func outageKey(v *runner.View, kind string) []byte {
 	return []byte("/pgrun/" + v.Cluster + "/outage/" + kind)
 }
 
-// expectedOutage returns the outage that was measured last time, or else what the
+// Expected returns the outage that was measured last time, or else what the
 // preset allows for a planned switchover.
-func (r *Role) expectedOutage(ctx context.Context, o *runner.Observer, kind string) time.Duration {
+func (out *Outage) Expected(ctx context.Context, o *runner.Observer, kind string) time.Duration {
 	kv, known, err := api.Of(o.View, o.Get).Get(ctx, outageKey(o.View, kind))
 	if err == nil && known {
 		if ms, err := strconv.Atoi(string(kv.Value)); err == nil && ms > 0 {
 			return time.Duration(ms) * time.Millisecond
 		}
 	}
-	return r.timing().Switchover()
+	return out.allowed
 }
 
-// remember keeps the outage in etcd for the next plan. If that fails, the next
+// Remember keeps the outage in etcd for the next plan. If that fails, the next
 // plan uses the preset's.
-func remember(v *runner.View, out *outage) modules.Module {
+func (out *Outage) Remember(v *runner.View) modules.Module {
 	return modules.Func{Name: "remember how long writes were out", Find: func(context.Context, modules.Reader) (*modules.Change, error) {
 		if out.Longest == 0 {
 			return nil, nil
@@ -109,7 +113,8 @@ func remember(v *runner.View, out *outage) modules.Module {
 	}}
 }
 
-func sessionsEnded(ctx context.Context, o *runner.Observer) (string, error) {
+// SessionsEnded tells which sessions end with this host's server.
+func SessionsEnded(ctx context.Context, o *runner.Observer) (string, error) {
 	if n, err := rest.Of(o.Host).Node(ctx, o); err != nil || !n.Up() {
 		return "no sessions: PostgreSQL is " + n.State, err
 	}
@@ -140,35 +145,13 @@ func sessionsEnded(ctx context.Context, o *runner.Observer) (string, error) {
 	return text, nil
 }
 
-// dueThen says in check mode on which replicas a restart is still due when the
-// leader hands over: those of the run have restarted by then.
-func (r *Role) dueThen(ctx context.Context, t *runner.Target) func(name string) bool {
-	if !t.Check {
-		return nil
-	}
-	names, err := wouldRestart(ctx, t.Observer)
-	snapshot := rest.TakeSnapshot(ctx, t, t.Group("postgres"))
-	return func(name string) bool {
-		return slices.Contains(t.LeftOut, name) && (err != nil || len(names) > 0 || snapshot.Nodes[name].PendingRestart)
-	}
-}
-
-// beforeLeader says, in check mode, which replicas the run would have restarted when
-// the leader's turn comes.
-func beforeLeader(t *runner.Target) func(name string) bool {
-	if !t.Check {
-		return nil
-	}
-	return func(name string) bool { return !slices.Contains(t.LeftOut, name) }
-}
-
-// holding returns a module that makes the clients of poolers wait during its change, since that
+// Holding returns a module that makes the clients of poolers wait during its change, since that
 // takes the leader away.
-func holding(t *runner.Target, m modules.Module) modules.Module { return held{m, t, ""} }
+func Holding(t *runner.Target, m modules.Module) modules.Module { return held{m, t, ""} }
 
-// holdingDuring does so for a switchover from a leader. Clients go on as soon as another member
+// HoldingDuring does so for a switchover from a leader. Clients go on as soon as another member
 // leads, while Patroni says so up to a second later.
-func holdingDuring(t *runner.Target, m modules.Module, from string) modules.Module {
+func HoldingDuring(t *runner.Target, m modules.Module, from string) modules.Module {
 	return held{m, t, from}
 }
 
