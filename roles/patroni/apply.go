@@ -3,12 +3,8 @@ package patroni
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"maps"
 	"path"
-	"reflect"
-	"slices"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -188,7 +184,7 @@ func (r *Role) lead(ctx context.Context, t *runner.Target, pg *postgres.Role) er
 		t.Warn("%s, and until then pgrun neither restarts nor switches over anything; "+health.Unschedule+" cancels it", what)
 	}
 	if leader := c.Leader(); leader != t.Host.Name {
-		r.foreseeSettings(ctx, t, pg, leader)
+		r.foreseeSettings(ctx, t, leader)
 		why := leader + " leads and does it"
 		t.Skip(ctx, "settings of all members", why)
 		t.Skip(ctx, "roles and databases", why)
@@ -196,11 +192,14 @@ func (r *Role) lead(ctx context.Context, t *runner.Target, pg *postgres.Role) er
 		return nil
 	}
 	r.led = true
-	decided, err := r.withCommonMode(ctx, t.Observer)
+	wanted, err := r.wantedSettings(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
-	if err := decided.share(ctx, t, pg); err != nil {
+	if err := refuseUnknownSettings(ctx, t, pg); err != nil {
+		return err
+	}
+	if err := wanted.Share(ctx, t); err != nil {
 		return err
 	}
 	return r.createObjects(ctx, t, pg)
@@ -297,77 +296,6 @@ func (r *Role) leadAfterAll(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return r.lead(ctx, t, postgresSection(t.View))
-}
-
-// foreseeSettings shows a replica in check mode what the leader would change for
-// all members, if the leader is in the run.
-func (r *Role) foreseeSettings(ctx context.Context, t *runner.Target, pg *postgres.Role, leader string) {
-	if !t.Check || slices.Contains(t.LeftOut, leader) {
-		return
-	}
-	live, err := rest.Of(t.Host).Config(ctx, t)
-	if err != nil {
-		return // the leader reports the error
-	}
-	decided, err := r.withCommonMode(ctx, t.Observer)
-	if err != nil {
-		return
-	}
-	if differ := patch(decided.asked(pg, live), live); len(differ) > 0 {
-		if f, err := rest.Of(t.Host).ForeseeConfig(patched(live, differ)); err == nil {
-			t.Foresee(f)
-		}
-	}
-}
-
-// wouldShare says in check mode whether the settings in etcd would change, and
-// with them what runs.
-func wouldShare(ctx context.Context, t *runner.Target) bool {
-	now, _ := modules.Now(t.Reader)
-	before, err := rest.Of(t.Host).Config(ctx, now)
-	if err != nil {
-		return false
-	}
-	after, err := rest.Of(t.Host).Config(ctx, t)
-	return err == nil && !reflect.DeepEqual(before, after)
-}
-
-// wouldRestart returns the settings for which PostgreSQL would need a restart
-// after the changes that check mode leaves out.
-func wouldRestart(ctx context.Context, o *runner.Observer) ([]string, error) {
-	now, check := modules.Now(o.Reader)
-	if !check {
-		return nil, nil
-	}
-	_, before, err := drift.Settings(ctx, now, o)
-	if err != nil {
-		return nil, err
-	}
-	_, after, err := drift.Settings(ctx, o, o)
-	if err != nil {
-		return nil, err
-	}
-	both := maps.Clone(before)
-	maps.Copy(both, after)
-	changed := slices.DeleteFunc(member.SortedNames(both), func(name string) bool { return rest.Meaning(before[name]) == rest.Meaning(after[name]) })
-	if len(changed) == 0 {
-		return nil, nil
-	}
-	return ofPostmaster(ctx, o, changed)
-}
-
-// ofPostmaster returns the settings that take effect only after a restart.
-func ofPostmaster(ctx context.Context, o *runner.Observer, names []string) ([]string, error) {
-	text, err := json.Marshal(names)
-	if err != nil {
-		return nil, err
-	}
-	const read = `SELECT coalesce(pg_catalog.json_agg(name ORDER BY name), '[]') FROM pg_catalog.pg_settings WHERE context OPERATOR(pg_catalog.=) 'postmaster'
-  AND name OPERATOR(pg_catalog.=) ANY (SELECT pg_catalog.json_array_elements_text(:'names'::pg_catalog.json));
-`
-	var restart []string
-	err = member.Server(o.View).Query(ctx, o, "postgres", read, map[string]string{"names": string(text)}, &restart)
-	return restart, err
 }
 
 // complete is the action complete. It creates the extensions and logical slots that had to wait for a restart.

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"strings"
 
-	"gopkg.in/yaml.v3"
-
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
+	"gopkg.in/yaml.v3"
 )
 
 const (
@@ -89,8 +89,8 @@ func etcdOf(v *runner.View) etcd3 {
 // bootstrap counts only when the cluster is made. Later its settings are in etcd,
 // where the leader keeps them as the inventory describes them.
 type bootstrap struct {
-	DCS    settings `yaml:"dcs"`
-	InitDB []any    `yaml:"initdb"`
+	DCS    settings.Map `yaml:"dcs"`
+	InitDB []any        `yaml:"initdb"`
 }
 
 type postgresql struct {
@@ -137,7 +137,7 @@ func (r *Role) render(o *runner.Observer, machine postgres.Machine) ([]byte, err
 		},
 		Etcd3: etcdOf(o.View),
 		Bootstrap: bootstrap{
-			DCS: r.settings(pg).withoutRemoved(),
+			DCS: r.settings(pg).WithoutRemoved(),
 			InitDB: append([]any{
 				"data-checksums",
 				map[string]string{"encoding": "UTF8"},

@@ -9,10 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -139,19 +138,13 @@ func (r *Role) onlyAwaitsReplay(ctx context.Context, o *runner.Observer, n rest.
 	if !r.delayed() || !n.Up() || n.TakesWrites() {
 		return false, nil
 	}
-	running, lower, higher, err := memoryChanges(ctx, o)
-	if err != nil || len(lower) == 0 || len(higher) > 0 {
+	memory, err := settings.PendingMemory(ctx, o)
+	if err != nil || len(memory.Lower) == 0 || len(memory.Higher) > 0 {
 		return false, err
 	}
-	if slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(lower, name) }) {
+	if slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(memory.Lower, name) }) {
 		return false, nil
 	}
-	s := member.Server(o.View)
-	result, err := o.Query(ctx, modules.Command{
-		Argv: []string{s.Bin + "/pg_controldata", s.Data}, Env: []string{"LC_ALL=C"}, User: postgres.Superuser,
-	})
-	if err != nil {
-		return false, err
-	}
-	return stillHigher(lower, running, controlSettings(result.Stdout)) != "", nil
+	still, err := memory.StillHigher(ctx, o, o.View)
+	return still != "", err
 }

@@ -161,12 +161,11 @@ func (r *Role) reportSiteDue(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	decided, err := r.withCommonMode(ctx, t.Observer)
+	wanted, err := r.wantedSettings(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
-	differ := patch(decided.asked(postgresSection(t.View), live), live)
-	if names := strings.Join(without(differ, recordKey).leaves(), ", "); names != "" {
+	if names := strings.Join(wanted.Differences(live), ", "); names != "" {
 		t.Report("a run of site.yml is due: it would change "+names+" in Patroni's dynamic configuration", 0)
 	}
 	return nil

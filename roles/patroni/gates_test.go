@@ -1,7 +1,6 @@
 package patroni
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -9,27 +8,6 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
-
-func TestCompareSharedMemory(t *testing.T) {
-	running := map[string]int{"max_connections": 200, "max_wal_senders": 10, "max_worker_processes": 16}
-	live := func(values map[string]any) map[string]any {
-		return map[string]any{"postgresql": map[string]any{"parameters": values}}
-	}
-	for _, c := range []struct {
-		live          map[string]any
-		lower, higher string
-	}{
-		{live(map[string]any{"max_connections": "200"}), "[]", "[]"},
-		{live(map[string]any{"max_connections": 100}), "[max_connections]", "[]"},
-		{live(map[string]any{"max_connections": "300", "max_wal_senders": 5}), "[max_wal_senders]", "[max_connections]"},
-		{nil, "[]", "[]"},
-	} {
-		lower, higher := compare(running, c.live)
-		if fmt.Sprint(lower) != c.lower || fmt.Sprint(higher) != c.higher {
-			t.Errorf("%v: lower %v, higher %v", c.live, lower, higher)
-		}
-	}
-}
 
 func TestSoftware(t *testing.T) {
 	s := software{server: "postgresql-17", packages: map[string]apt.Offer{

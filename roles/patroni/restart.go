@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
+	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -43,7 +44,7 @@ func (r *Role) restartDue(ctx context.Context, o *runner.Observer) (string, erro
 func (r *Role) settingsDue(ctx context.Context, o *runner.Observer, n rest.Node) (why string, err error) {
 	names := member.SortedNames(n.Reason)
 	if !n.PendingRestart {
-		if names, err = wouldRestart(ctx, o); err != nil || len(names) == 0 {
+		if names, err = settings.WouldRestart(ctx, o); err != nil || len(names) == 0 {
 			return "", err
 		}
 	}
@@ -288,7 +289,7 @@ func dueThen(ctx context.Context, t *runner.Target) func(name string) bool {
 	if !t.Check {
 		return nil
 	}
-	names, err := wouldRestart(ctx, t.Observer)
+	names, err := settings.WouldRestart(ctx, t.Observer)
 	snapshot := rest.TakeSnapshot(ctx, t, t.Group("postgres"))
 	return func(name string) bool {
 		return slices.Contains(t.LeftOut, name) && (err != nil || len(names) > 0 || snapshot.Nodes[name].PendingRestart)

@@ -2,17 +2,13 @@ package patroni
 
 import (
 	"context"
-	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -42,68 +38,11 @@ func restartRank(ctx context.Context, o *runner.Observer) (int, error) {
 // leaderFirst reports whether the pending restart lowers a setting that must not
 // be lower on a replica than on the leader.
 func leaderFirst(ctx context.Context, o *runner.Observer) (bool, error) {
-	_, lower, higher, err := memoryChanges(ctx, o)
+	memory, err := settings.PendingMemory(ctx, o)
 	if err != nil {
 		return false, err
 	}
-	return len(lower) > 0, mixed(lower, higher)
-}
-
-// memoryChanges returns the settings of shared memory that run, and what a restart would
-// change of them.
-func memoryChanges(ctx context.Context, o *runner.Observer) (running map[string]int, lower, higher []string, err error) {
-	live, err := rest.Of(o.Host).Config(ctx, o)
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	running, err = sharedMemory(ctx, o)
-	lower, higher = compare(running, live)
-	return running, lower, higher, err
-}
-
-// refuseMixed refuses settings for which no order of restarts works.
-func refuseMixed(ctx context.Context, o *runner.Observer, live map[string]any) error {
-	running, err := sharedMemory(ctx, o)
-	if err != nil {
-		return err
-	}
-	return mixed(compare(running, live))
-}
-
-func mixed(lower, higher []string) error {
-	if len(lower) == 0 || len(higher) == 0 {
-		return nil
-	}
-	return runner.Refuse("%s would get higher and %s lower at the same time. PostgreSQL needs the replicas to restart first for the one, and the leader for the other: "+
-		"raise first, run site.yml, then lower", strings.Join(higher, ", "), strings.Join(lower, ", "))
-}
-
-// sharedMemory returns the settings that must not be lower on a replica than on
-// the leader, as this server runs with them.
-func sharedMemory(ctx context.Context, o *runner.Observer) (map[string]int, error) {
-	var running map[string]int
-	const read = `SELECT pg_catalog.json_object_agg(name, setting::pg_catalog.int4) FROM pg_catalog.pg_settings WHERE name OPERATOR(pg_catalog.=)
-  ANY ('{max_connections,max_worker_processes,max_wal_senders,max_prepared_transactions,max_locks_per_transaction}'::pg_catalog.text[]);
-`
-	err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &running)
-	return running, err
-}
-
-func compare(running map[string]int, live map[string]any) (lower, higher []string) {
-	parameters := rest.Parameters(live)
-	for _, name := range member.SortedNames(running) {
-		wanted, err := strconv.Atoi(rest.Meaning(parameters[name]))
-		if err != nil {
-			continue
-		}
-		switch {
-		case wanted < running[name]:
-			lower = append(lower, name)
-		case wanted > running[name]:
-			higher = append(higher, name)
-		}
-	}
-	return lower, higher
+	return len(memory.Lower) > 0, memory.RefuseMixed()
 }
 
 // warnWithoutLeader says what a run leaves undone when --limit excludes the
@@ -161,27 +100,22 @@ func comesLater(ctx context.Context, t *runner.Target, leads bool, choice health
 // pg_control has the old value, Patroni would start the replica with it, and the
 // restart would be in vain.
 func waitForLowered(ctx context.Context, t *runner.Target) error {
-	running, lower, _, err := memoryChanges(ctx, t.Observer)
-	if err != nil || len(lower) == 0 {
+	memory, err := settings.PendingMemory(ctx, t.Observer)
+	if err != nil || len(memory.Lower) == 0 {
 		return err
 	}
 	const step = "the leader's lower settings have arrived"
-	leader := health.WaitingLeader(lower, rest.TakeSnapshot(ctx, t, t.Group("postgres")))
+	leader := health.WaitingLeader(memory.Lower, rest.TakeSnapshot(ctx, t, t.Group("postgres")))
 	if t.Check && leader != "" && !slices.Contains(t.LeftOut, leader) {
 		t.Skip(ctx, step, leader+" would be restarted before")
 		return nil
 	}
 	return t.Ensure(ctx, modules.Until{Name: step, Deadline: member.Settle,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-			if err := health.RefuseBeforeLeader(lower, rest.TakeSnapshot(ctx, reader, t.Group("postgres"))); err != nil {
+			if err := health.RefuseBeforeLeader(memory.Lower, rest.TakeSnapshot(ctx, reader, t.Group("postgres"))); err != nil {
 				return "", err
 			}
-			paths := member.Paths(t.View)
-			result, err := reader.Query(ctx, modules.Command{Argv: []string{paths.Bin + "/pg_controldata", paths.Data}, Env: []string{"LC_ALL=C"}, User: postgres.Superuser})
-			if err != nil {
-				return "", err
-			}
-			return stillHigher(lower, running, controlSettings(result.Stdout)), nil
+			return memory.StillHigher(ctx, reader, t.View)
 		}})
 }
 
@@ -192,36 +126,9 @@ func refuseLowered(ctx context.Context, o *runner.Observer) error {
 	if err != nil || !leads || len(o.Group("postgres")) < 2 {
 		return err
 	}
-	_, lower, _, err := memoryChanges(ctx, o)
-	if err != nil || len(lower) == 0 {
+	memory, err := settings.PendingMemory(ctx, o)
+	if err != nil || len(memory.Lower) == 0 {
 		return err
 	}
-	return health.LeaderComesFirst(o.Host.Name, lower)
-}
-
-// stillHigher names a setting of which pg_control still has the value that runs.
-func stillHigher(lower []string, running, control map[string]int) string {
-	i := slices.IndexFunc(lower, func(name string) bool { return control[name] >= running[name] })
-	if i < 0 {
-		return ""
-	}
-	return fmt.Sprintf("%s is still %d in pg_control", lower[i], control[lower[i]])
-}
-
-var controlSetting = regexp.MustCompile(`(?m)^(\w+) setting: +(\d+)$`)
-
-// controlSettings returns the settings that pg_controldata prints, by their names
-// in postgresql.conf.
-func controlSettings(text []byte) map[string]int {
-	names := map[string]string{
-		"max_connections": "max_connections", "max_worker_processes": "max_worker_processes", "max_wal_senders": "max_wal_senders",
-		"max_prepared_xacts": "max_prepared_transactions", "max_locks_per_xact": "max_locks_per_transaction",
-	}
-	found := map[string]int{}
-	for _, m := range controlSetting.FindAllSubmatch(text, -1) {
-		if name, ok := names[string(m[1])]; ok {
-			found[name], _ = strconv.Atoi(string(m[2])) // can only be out of range
-		}
-	}
-	return found
+	return health.LeaderComesFirst(o.Host.Name, memory.Lower)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -89,16 +90,16 @@ func (s Slot) validate(v *runner.View, key, walLevel string) {
 }
 
 // slotSettings returns the slots as the dynamic configuration has them.
-func slotSettings(slots map[string]Slot) settings {
-	all := settings{}
+func slotSettings(slots map[string]Slot) settings.Map {
+	all := settings.Map{}
 	for name, slot := range slots {
 		switch s := slot.complete(); {
 		case s.State == slotAbsent:
 			all[name] = nil
 		case s.Type == member.Physical:
-			all[name] = settings{"type": s.Type, "database": nil, "plugin": nil}
+			all[name] = settings.Map{"type": s.Type, "database": nil, "plugin": nil}
 		default:
-			all[name] = settings{"type": s.Type, "database": s.Database, "plugin": s.Plugin}
+			all[name] = settings.Map{"type": s.Type, "database": s.Database, "plugin": s.Plugin}
 		}
 	}
 	return all
@@ -124,7 +125,7 @@ func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
 	if err := r.weighCopies(ctx, t, possible); err != nil {
 		return err
 	}
-	wanted := settings{member.SlotsKey: slotSettings(possible)}
+	wanted := settings.Map{member.SlotsKey: slotSettings(possible)}
 	var names []string
 	for _, name := range member.SortedNames(possible) {
 		if possible[name].State != slotAbsent {
@@ -192,25 +193,13 @@ func (r *Role) weighCopies(ctx context.Context, t *runner.Target, possible map[s
 	return nil
 }
 
-func (r *Role) declareSlots(t *runner.Target, wanted settings) modules.Module {
+func (r *Role) declareSlots(t *runner.Target, wanted settings.Map) modules.Module {
 	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 		live, err := rest.Of(t.Host).Config(ctx, reader)
 		if err != nil {
 			return nil, err
 		}
-		differ := patch(wanted, live)
-		if len(differ) == 0 {
-			return nil, nil
-		}
-		change, err := describe(live, differ)
-		if err != nil {
-			return nil, err
-		}
-		change.Apply = func(ctx context.Context, h modules.Host) error {
-			return r.member().API(t.Host).UpdateConfig(ctx, h, func(live map[string]any) map[string]any { return patch(wanted, live) })
-		}
-		change.Foresees, err = rest.Of(t.Host).ForeseeConfig(patched(live, differ))
-		return change, err
+		return settings.Update(r.member().API(t.Host), wanted, live)
 	}
 	return modules.Func{Name: "permanent slots", Find: find}
 }

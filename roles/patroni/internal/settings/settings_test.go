@@ -1,4 +1,4 @@
-package patroni
+package settings
 
 import (
 	"encoding/json"
@@ -17,17 +17,17 @@ func TestPatch(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name   string
-		wanted settings
-		want   settings
+		wanted Map
+		want   Map
 	}{
-		{"same in meaning", settings{"ttl": 30, "synchronous_mode": false, "postgresql": settings{"use_slots": true, "parameters": settings{
-			"max_connections": "200", "wal_log_hints": true, "jit": "on", "random_page_cost": "1.1", "shared_preload_libraries": "pg_stat_statements, auto_explain"}}}, settings{}},
-		{"one differs", settings{"ttl": 20, "loop_wait": 5}, settings{"ttl": 20, "loop_wait": 5}},
-		{"a parameter", settings{"postgresql": settings{"parameters": settings{"work_mem": "8MB"}}},
-			settings{"postgresql": settings{"parameters": settings{"work_mem": "8MB"}}}},
-		{"taken away", settings{"postgresql": settings{"parameters": settings{"work_mem": nil, "absent": nil}}},
-			settings{"postgresql": settings{"parameters": settings{"work_mem": nil}}}},
-		{"mode", settings{"synchronous_mode": "quorum"}, settings{"synchronous_mode": "quorum"}},
+		{"same in meaning", Map{"ttl": 30, "synchronous_mode": false, "postgresql": Map{"use_slots": true, "parameters": Map{
+			"max_connections": "200", "wal_log_hints": true, "jit": "on", "random_page_cost": "1.1", "shared_preload_libraries": "pg_stat_statements, auto_explain"}}}, Map{}},
+		{"one differs", Map{"ttl": 20, "loop_wait": 5}, Map{"ttl": 20, "loop_wait": 5}},
+		{"a parameter", Map{"postgresql": Map{"parameters": Map{"work_mem": "8MB"}}},
+			Map{"postgresql": Map{"parameters": Map{"work_mem": "8MB"}}}},
+		{"taken away", Map{"postgresql": Map{"parameters": Map{"work_mem": nil, "absent": nil}}},
+			Map{"postgresql": Map{"parameters": Map{"work_mem": nil}}}},
+		{"mode", Map{"synchronous_mode": "quorum"}, Map{"synchronous_mode": "quorum"}},
 	} {
 		got := patch(c.wanted, live)
 		if !reflect.DeepEqual(got, c.want) {
@@ -47,7 +47,7 @@ func TestPatch(t *testing.T) {
 }
 
 func TestPatchOfNothing(t *testing.T) {
-	wanted := settings{"postgresql": settings{"parameters": settings{"jit": "off"}}}
+	wanted := Map{"postgresql": Map{"parameters": Map{"jit": "off"}}}
 	if got := patch(wanted, nil); !reflect.DeepEqual(got, wanted) {
 		t.Errorf("got %v", got)
 	}

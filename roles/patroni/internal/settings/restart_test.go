@@ -1,6 +1,7 @@
-package patroni
+package settings
 
 import (
+	"fmt"
 	"testing"
 )
 
@@ -15,5 +16,26 @@ func TestLoweredSettingsArrive(t *testing.T) {
 	}
 	if got := controlSettings([]byte(before))["max_locks_per_transaction"]; got != 128 {
 		t.Errorf("max_locks_per_xact is %d", got)
+	}
+}
+
+func TestCompareSharedMemory(t *testing.T) {
+	running := map[string]int{"max_connections": 200, "max_wal_senders": 10, "max_worker_processes": 16}
+	live := func(values map[string]any) map[string]any {
+		return map[string]any{"postgresql": map[string]any{"parameters": values}}
+	}
+	for _, c := range []struct {
+		live          map[string]any
+		lower, higher string
+	}{
+		{live(map[string]any{"max_connections": "200"}), "[]", "[]"},
+		{live(map[string]any{"max_connections": 100}), "[max_connections]", "[]"},
+		{live(map[string]any{"max_connections": "300", "max_wal_senders": 5}), "[max_wal_senders]", "[max_connections]"},
+		{nil, "[]", "[]"},
+	} {
+		lower, higher := compare(running, c.live)
+		if fmt.Sprint(lower) != c.lower || fmt.Sprint(higher) != c.higher {
+			t.Errorf("%v: lower %v, higher %v", c.live, lower, higher)
+		}
 	}
 }

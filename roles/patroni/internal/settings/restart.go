@@ -1,0 +1,147 @@
+package settings
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/drift"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// WouldRestart returns the settings for which PostgreSQL would need a restart
+// after the changes that check mode leaves out.
+func WouldRestart(ctx context.Context, o *runner.Observer) ([]string, error) {
+	now, check := modules.Now(o.Reader)
+	if !check {
+		return nil, nil
+	}
+	_, before, err := drift.Settings(ctx, now, o)
+	if err != nil {
+		return nil, err
+	}
+	_, after, err := drift.Settings(ctx, o, o)
+	if err != nil {
+		return nil, err
+	}
+	both := maps.Clone(before)
+	maps.Copy(both, after)
+	changed := slices.DeleteFunc(member.SortedNames(both), func(name string) bool { return rest.Meaning(before[name]) == rest.Meaning(after[name]) })
+	if len(changed) == 0 {
+		return nil, nil
+	}
+	return ofPostmaster(ctx, o, changed)
+}
+
+// ofPostmaster returns the settings that take effect only after a restart.
+func ofPostmaster(ctx context.Context, o *runner.Observer, names []string) ([]string, error) {
+	text, err := json.Marshal(names)
+	if err != nil {
+		return nil, err
+	}
+	const read = `SELECT coalesce(pg_catalog.json_agg(name ORDER BY name), '[]') FROM pg_catalog.pg_settings WHERE context OPERATOR(pg_catalog.=) 'postmaster'
+  AND name OPERATOR(pg_catalog.=) ANY (SELECT pg_catalog.json_array_elements_text(:'names'::pg_catalog.json));
+`
+	var restart []string
+	err = member.Server(o.View).Query(ctx, o, "postgres", read, map[string]string{"names": string(text)}, &restart)
+	return restart, err
+}
+
+// Memory is what a restart would change of the settings that must not be lower on a replica than on the leader.
+type Memory struct {
+	Lower, Higher []string
+	running       map[string]int
+}
+
+// PendingMemory compares this host's server with the dynamic configuration.
+func PendingMemory(ctx context.Context, o *runner.Observer) (Memory, error) {
+	live, err := rest.Of(o.Host).Config(ctx, o)
+	if err != nil {
+		return Memory{}, err
+	}
+	return memoryFor(ctx, o, live)
+}
+
+// RefuseMixed refuses settings for which no order of restarts works.
+func (m Memory) RefuseMixed() error {
+	if len(m.Lower) == 0 || len(m.Higher) == 0 {
+		return nil
+	}
+	return runner.Refuse("%s would get higher and %s lower at the same time. PostgreSQL needs the replicas to restart first for the one, and the leader for the other: "+
+		"raise first, run site.yml, then lower", strings.Join(m.Higher, ", "), strings.Join(m.Lower, ", "))
+}
+
+// memoryFor compares this host's server with a dynamic configuration.
+func memoryFor(ctx context.Context, o *runner.Observer, live map[string]any) (Memory, error) {
+	var running map[string]int
+	const read = `SELECT pg_catalog.json_object_agg(name, setting::pg_catalog.int4) FROM pg_catalog.pg_settings WHERE name OPERATOR(pg_catalog.=)
+  ANY ('{max_connections,max_worker_processes,max_wal_senders,max_prepared_transactions,max_locks_per_transaction}'::pg_catalog.text[]);
+`
+	err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &running)
+	lower, higher := compare(running, live)
+	return Memory{Lower: lower, Higher: higher, running: running}, err
+}
+
+func compare(running map[string]int, live map[string]any) (lower, higher []string) {
+	parameters := rest.Parameters(live)
+	for _, name := range member.SortedNames(running) {
+		wanted, err := strconv.Atoi(rest.Meaning(parameters[name]))
+		if err != nil {
+			continue
+		}
+		switch {
+		case wanted < running[name]:
+			lower = append(lower, name)
+		case wanted > running[name]:
+			higher = append(higher, name)
+		}
+	}
+	return lower, higher
+}
+
+var controlSetting = regexp.MustCompile(`(?m)^(\w+) setting: +(\d+)$`)
+
+// controlSettings returns the settings that pg_controldata prints, by their names
+// in postgresql.conf.
+func controlSettings(text []byte) map[string]int {
+	names := map[string]string{
+		"max_connections": "max_connections", "max_worker_processes": "max_worker_processes", "max_wal_senders": "max_wal_senders",
+		"max_prepared_xacts": "max_prepared_transactions", "max_locks_per_xact": "max_locks_per_transaction",
+	}
+	found := map[string]int{}
+	for _, m := range controlSetting.FindAllSubmatch(text, -1) {
+		if name, ok := names[string(m[1])]; ok {
+			found[name], _ = strconv.Atoi(string(m[2])) // can only be out of range
+		}
+	}
+	return found
+}
+
+// StillHigher names a setting of those that get lower, of which pg_control still has the value that runs.
+func (m Memory) StillHigher(ctx context.Context, r modules.Reader, v *runner.View) (string, error) {
+	paths := member.Paths(v)
+	result, err := r.Query(ctx, modules.Command{
+		Argv: []string{paths.Bin + "/pg_controldata", paths.Data}, Env: []string{"LC_ALL=C"}, User: postgres.Superuser,
+	})
+	if err != nil {
+		return "", err
+	}
+	return stillHigher(m.Lower, m.running, controlSettings(result.Stdout)), nil
+}
+
+func stillHigher(lower []string, running, control map[string]int) string {
+	i := slices.IndexFunc(lower, func(name string) bool { return control[name] >= running[name] })
+	if i < 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s is still %d in pg_control", lower[i], control[lower[i]])
+}
