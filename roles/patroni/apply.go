@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"path"
+	"slices"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
-	"github.com/pgrun/pgrun/roles/patroni/drift"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
@@ -251,76 +251,10 @@ func priorityIgnored(version, mode string) string {
 	return ""
 }
 
-func (r *Role) converge(ctx context.Context, t *runner.Target, loading, again bool) error {
-	asked := drift.Asked{
-		Server: member.Server(t.View), Rules: hba(t.View, postgresSection(t.View), clusterSection(t.View)),
-		Tags: r.allTags(t.View), Unmanaged: r.Unmanaged, Before: r.before,
+// warnWithoutLeader says what a run leaves undone when --limit excludes the
+// leader.
+func warnWithoutLeader(t *runner.Target, leader string) {
+	if slices.Contains(t.LeftOut, leader) {
+		t.Warn("%s leads and is not in this run (--limit): settings of the whole cluster, roles and databases were left as they are", leader)
 	}
-	return asked.Converge(ctx, t, func() bool { return loading || wouldShare(ctx, t) }, again)
-}
-
-// verify is the action verify. When all members have been changed, it compares
-// once more what each of them runs with.
-func (r *Role) verify(ctx context.Context, t *runner.Target) error {
-	if err := r.verifyServers(ctx, t); err != nil {
-		return err
-	}
-	if t.Check {
-		return nil // Apply has reported what differs
-	}
-	if _, copying, err := member.Missing(ctx, t, t.View); err == nil && copying {
-		t.Skip(ctx, drift.Step, "this host still copies the data from the leader, and has no server yet")
-		return nil
-	}
-	if err := r.leadAfterAll(ctx, t); err != nil {
-		return err
-	}
-	if err := r.serverLocales(ctx, t); err != nil { // of a server that has only just started
-		return err
-	}
-	if err := r.verifyWatchdog(ctx, t); err != nil {
-		return err
-	}
-	return r.converge(ctx, t, false, true)
-}
-
-// leadAfterAll does the leader's part if the leader changed during the run: each
-// of two hosts may have seen the other lead, and left it to that one. A leader that
-// did its part before all members ran decides the synchronous mode again.
-func (r *Role) leadAfterAll(ctx context.Context, t *runner.Target) error {
-	if r.led && !r.undecided {
-		return nil
-	}
-	leads, err := member.HoldsLock(ctx, t.Observer)
-	if err != nil || !leads {
-		return err
-	}
-	return r.lead(ctx, t, postgresSection(t.View))
-}
-
-// complete is the action complete. It creates the extensions and logical slots that had to wait for a restart.
-// The restarts move the leader, so the host that does it need not be the one that left them out.
-func (r *Role) complete(ctx context.Context, t *runner.Target) error {
-	pg := postgresSection(t.View)
-	if t.Check || len(r.Slots) == 0 && !hasExtensions(pg) {
-		return nil
-	}
-	n, err := rest.Of(t.Host).Node(ctx, t)
-	if err != nil {
-		return err
-	}
-	// With a restart still pending, this only warns of what is missing.
-	if !n.TakesWrites() || !r.restarted && !n.PendingRestart {
-		return nil
-	}
-	return r.createObjects(ctx, t, pg)
-}
-
-func hasExtensions(pg *postgres.Role) bool {
-	for _, db := range pg.Databases {
-		if len(db.Extensions) > 0 {
-			return true
-		}
-	}
-	return len(pg.Extensions) > 0
 }

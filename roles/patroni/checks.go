@@ -139,15 +139,6 @@ func (r *Role) refuseWithoutWatchdog(ctx context.Context, t *runner.Target) erro
 	})
 }
 
-// verifyWatchdog looks whether the leader really has its watchdog. A paused one has none.
-func (r *Role) verifyWatchdog(ctx context.Context, t *runner.Target) error {
-	c, err := rest.Of(t.Host).Cluster(ctx, t)
-	if err != nil || c.Pause || c.Leader() != t.Host.Name {
-		return nil // what is wrong with the cluster is said elsewhere
-	}
-	return r.fence().Verify(ctx, t, r.timing().Loops(2))
-}
-
 // readPassword returns the verifier of a role, "" for none.
 const readPassword = `SELECT pg_catalog.to_json(coalesce((SELECT rolpassword FROM pg_catalog.pg_authid WHERE rolname OPERATOR(pg_catalog.=) :'role'), ''));
 `

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
-	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -130,21 +129,4 @@ func shownDelay(d time.Duration) string {
 		}
 	}
 	return text
-}
-
-// onlyAwaitsReplay reports whether a restart of this host would apply none of the settings named: they get lower,
-// and a delayed replica has to keep them until it has replayed the leader's restart. Patroni 3 names none.
-func (r *Role) onlyAwaitsReplay(ctx context.Context, o *runner.Observer, n rest.Node, names []string) (bool, error) {
-	if !r.delayed() || !n.Up() || n.TakesWrites() {
-		return false, nil
-	}
-	memory, err := settings.PendingMemory(ctx, o)
-	if err != nil || len(memory.Lower) == 0 || len(memory.Higher) > 0 {
-		return false, err
-	}
-	if slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(memory.Lower, name) }) {
-		return false, nil
-	}
-	still, err := memory.StillHigher(ctx, o, o.View)
-	return still != "", err
 }

@@ -12,8 +12,5 @@ func (r *Role) Render(o *runner.Observer, m postgres.Machine) ([]byte, error) { 
 // Server returns how this host's PostgreSQL is asked.
 func Server(o *runner.Observer) postgres.Server { return member.Server(o.View) }
 
-// WhereToLook returns the hint for a proof that failed.
-func WhereToLook(why string) string { return whereToLook(why) }
-
 // HasRoom is what Patroni runs before a member leads.
 func HasRoom(data string) string { return hasRoom(data) }

@@ -8,6 +8,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/memberwatch"
 	"github.com/pgrun/pgrun/roles/patroni/founding"
+	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -79,7 +80,7 @@ func endedByPause(c rest.Cluster, missing string) (string, error) {
 		return missing, nil
 	}
 	return "", modules.Hopeless(modules.Hint(fmt.Errorf("nobody leads, and Patroni is paused: %s", missing),
-		"start PostgreSQL on the leader, or let a replica take over: %s", resumeByForce))
+		"start PostgreSQL on the leader, or let a replica take over: %s", maintenance.ResumeByForce))
 }
 
 // leads says why the member that etcd names as the leader does not lead; "" means

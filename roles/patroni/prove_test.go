@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/haproxy"
-	"github.com/pgrun/pgrun/roles/patroni"
+	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/roletest"
 )
@@ -29,7 +29,7 @@ func TestWhereToLookWhenNobodyCanWrite(t *testing.T) {
 		through + "server closed the connection unexpectedly":                                    "statistics page",
 		through + "Connection refused; " + through + `FATAL:  role "pgrun_probe" does not exist`: "firewall",
 	} {
-		got := patroni.WhereToLook(said)
+		got := maintenance.WhereToLook(said)
 		if !strings.Contains(got, want) || strings.Contains(got, "firewall") != (want == "firewall") {
 			t.Errorf("%s: %q", said, got)
 		}

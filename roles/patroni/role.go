@@ -297,10 +297,3 @@ func (r *Role) timing() member.Timing {
 	t.PrimaryStartTimeout = cmp.Or(r.PrimaryStartTimeout, t.PrimaryStartTimeout)
 	return t
 }
-
-func (r *Role) member() member.Member {
-	return member.Member{
-		Timing: r.timing(), Namespace: r.Namespace, RestPort: r.RestPort, Gate: r.gate,
-		RestapiPassword: r.RestapiPassword, SuperuserPassword: r.SuperuserPassword,
-	}
-}

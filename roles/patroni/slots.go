@@ -132,7 +132,7 @@ func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
 			names = append(names, name)
 		}
 	}
-	return t.Ensure(ctx, r.declareSlots(t, wanted), slotsExist(t, names), r.slotsCopied(t, "", false))
+	return t.Ensure(ctx, r.declareSlots(t, wanted), slotsExist(t, names), r.maintenance().SlotsCopied(t, "", false))
 }
 
 // refuseOtherSlot refuses a slot that exists with another database or plugin: Patroni would drop it, and its

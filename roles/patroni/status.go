@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
@@ -109,21 +109,8 @@ func unread(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, 
 	if !node.Up() {
 		return faults, nil
 	}
-	installed, err := apt.InstalledPackages(ctx, o)
-	if err != nil {
-		return faults, err
-	}
-	s := software{packages: map[string]apt.Offer{}, server: packageNames(o.View)[0], node: node}
-	for _, name := range packageNames(o.View) {
-		s.packages[name] = apt.Offer{Installed: installed[name].Version}
-	}
-	patroni, server, err := s.behind()
-	for _, text := range []string{patroni, server} {
-		if text != "" {
-			faults = append(faults, text+": run rolling-upgrade.yml")
-		}
-	}
-	return faults, err
+	behind, err := maintenance.Behind(ctx, o, node)
+	return append(faults, behind...), err
 }
 
 func shownLag(n rest.Node, m rest.Member, known bool) string {

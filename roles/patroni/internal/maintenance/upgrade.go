@@ -1,4 +1,4 @@
-package patroni
+package maintenance
 
 import (
 	"cmp"
@@ -50,7 +50,7 @@ func download(ctx context.Context, t *runner.Target) error {
 
 // upgrade is the action upgrade. It installs the newer packages, which changes
 // nothing that runs, and then restarts what has a new version.
-func (r *Role) upgrade(ctx context.Context, t *runner.Target, out *outage.Outage) error {
+func (w Work) upgrade(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	c, err := rest.Of(t.Host).Cluster(ctx, t)
 	if err != nil {
 		return err
@@ -66,19 +66,19 @@ func (r *Role) upgrade(ctx context.Context, t *runner.Target, out *outage.Outage
 		if t.Check {
 			choice.Suitable = nil // the others would be upgraded by then
 		}
-		if err := r.switchover(ctx, t, out, choice); err != nil {
+		if err := w.switchover(ctx, t, out, choice); err != nil {
 			return err
 		}
 	}
-	install := postgresSection(t.View).Install(clusterSection(t.View).PostgresVersion)
+	install := runner.Section[*postgres.Role](t.View).Install(member.Major(t.View))
 	install.Names, install.Services, install.Latest = packageNames(t.View), member.Packages().Services, true
 	if err := t.Ensure(ctx, install); err != nil {
 		return err
 	}
-	if err := r.tellUpgrade(ctx, t, out, before, c.Leader() == t.Host.Name); err != nil {
+	if err := w.tellUpgrade(ctx, t, out, before, c.Leader() == t.Host.Name); err != nil {
 		return err
 	}
-	if err := r.runInstalled(ctx, t, out); err != nil || t.Check {
+	if err := w.runInstalled(ctx, t, out); err != nil || t.Check {
 		return err
 	}
 	after, err := rest.Of(t.Host).Node(ctx, t)
@@ -91,7 +91,7 @@ func (r *Role) upgrade(ctx context.Context, t *runner.Target, out *outage.Outage
 
 // tellUpgrade says in check mode what clients would notice. New packages of
 // programs that do not run end no session.
-func (r *Role) tellUpgrade(ctx context.Context, t *runner.Target, out *outage.Outage, before software, leads bool) error {
+func (w Work) tellUpgrade(ctx context.Context, t *runner.Target, out *outage.Outage, before software, leads bool) error {
 	if !t.Check || out.Successor == "" && before.upgraded()(before.node) {
 		return nil
 	}
@@ -116,7 +116,7 @@ func progress(before, after rest.Node) string {
 	return strings.Join(done, ", ")
 }
 
-func (r *Role) runInstalled(ctx context.Context, t *runner.Target, out *outage.Outage) error {
+func (w Work) runInstalled(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	var after software
 	known, err := t.Known(ctx, "what is installed and what runs", func(ctx context.Context) (err error) {
 		after, err = observe(ctx, t.Observer)
@@ -130,7 +130,7 @@ func (r *Role) runInstalled(ctx context.Context, t *runner.Target, out *outage.O
 		return err
 	}
 	if patroni != "" || server != "" {
-		if err := r.restartMember(ctx, t, out, patroni != "", health.Successor{Suitable: after.upgraded()}); err != nil {
+		if err := w.restartMember(ctx, t, out, patroni != "", health.Successor{Suitable: after.upgraded()}); err != nil {
 			return err
 		}
 	}
@@ -157,7 +157,7 @@ type software struct {
 }
 
 func packageNames(v *runner.View) []string {
-	return append(postgresSection(v).PackageNames(clusterSection(v).PostgresVersion), member.Packages().Names...)
+	return append(runner.Section[*postgres.Role](v).PackageNames(member.Major(v)), member.Packages().Names...)
 }
 
 func observe(ctx context.Context, o *runner.Observer) (software, error) {
@@ -205,4 +205,28 @@ func (s software) upgraded() func(rest.Node) bool {
 	return func(n rest.Node) bool {
 		return err == nil && n.ServerVersion >= version && n.Patroni.Version == apt.Upstream(newest("patroni"))
 	}
+}
+
+// Behind returns a fault for each program of this host that runs in another version than the installed one.
+func Behind(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, error) {
+	installed, err := apt.InstalledPackages(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	s := software{packages: map[string]apt.Offer{}, server: packageNames(o.View)[0], node: node}
+	for _, name := range packageNames(o.View) {
+		s.packages[name] = apt.Offer{Installed: installed[name].Version}
+	}
+	return s.faults("run rolling-upgrade.yml")
+}
+
+// faults is behind, with advice.
+func (s software) faults(advice string) (faults []string, err error) {
+	patroni, server, err := s.behind()
+	for _, text := range []string{patroni, server} {
+		if text != "" {
+			faults = append(faults, text+": "+advice)
+		}
+	}
+	return faults, err
 }

@@ -1,4 +1,4 @@
-package patroni
+package maintenance
 
 import (
 	"context"
@@ -43,14 +43,6 @@ func leaderFirst(ctx context.Context, o *runner.Observer) (bool, error) {
 		return false, err
 	}
 	return len(memory.Lower) > 0, memory.RefuseMixed()
-}
-
-// warnWithoutLeader says what a run leaves undone when --limit excludes the
-// leader.
-func warnWithoutLeader(t *runner.Target, leader string) {
-	if slices.Contains(t.LeftOut, leader) {
-		t.Warn("%s leads and is not in this run (--limit): settings of the whole cluster, roles and databases were left as they are", leader)
-	}
 }
 
 // warnOfRestarts names hosts outside the run that need a restart too: one of them
@@ -131,4 +123,45 @@ func refuseLowered(ctx context.Context, o *runner.Observer) error {
 		return err
 	}
 	return health.LeaderComesFirst(o.Host.Name, memory.Lower)
+}
+
+// leaderRank puts the leader behind all replicas.
+const leaderRank = 2
+
+// sickRank puts a replica that does not run before all others, even before a
+// leader that must restart first.
+const sickRank = -2
+
+// rank orders the members: asynchronous replicas, synchronous ones, the leader
+// last. It is asked again before every turn.
+func rank(ctx context.Context, o *runner.Observer) (int, error) {
+	c, err := rest.Of(o.Host).Cluster(ctx, o)
+	if err != nil {
+		return 0, err
+	}
+	m, _ := c.Member(o.Host.Name)
+	switch {
+	case m.HoldsLock():
+		return leaderRank, nil
+	case m.Synchronous():
+		return 1, nil
+	}
+	return 0, nil
+}
+
+// onlyAwaitsReplay reports whether a restart of this host would apply none of the settings named: they get lower,
+// and a delayed replica has to keep them until it has replayed the leader's restart. Patroni 3 names none.
+func (w Work) onlyAwaitsReplay(ctx context.Context, o *runner.Observer, n rest.Node, names []string) (bool, error) {
+	if !w.Delayed || !n.Up() || n.TakesWrites() {
+		return false, nil
+	}
+	memory, err := settings.PendingMemory(ctx, o)
+	if err != nil || len(memory.Lower) == 0 || len(memory.Higher) > 0 {
+		return false, err
+	}
+	if slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(memory.Lower, name) }) {
+		return false, nil
+	}
+	still, err := memory.StillHigher(ctx, o, o.View)
+	return still != "", err
 }

@@ -1,4 +1,4 @@
-package patroni
+package maintenance
 
 import (
 	"strings"
@@ -6,7 +6,6 @@ import (
 
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/runner"
 )
 
 func TestSoftware(t *testing.T) {
@@ -26,17 +25,6 @@ func TestSoftware(t *testing.T) {
 	s.packages["postgresql-17"] = apt.Offer{Installed: "17.12-0+deb13u1", Candidate: "17.12-0+deb13u1"}
 	if _, server, _ := s.behind(); server != "PostgreSQL 17.12 is installed and 17.11 runs" {
 		t.Errorf("behind: %q", server)
-	}
-}
-
-func TestTransactions(t *testing.T) {
-	for _, c := range []struct {
-		x       *transaction
-		refused bool
-	}{{nil, false}, {&transaction{Seconds: 14}, false}, {&transaction{Seconds: 16, User: "app"}, true}} {
-		if err := c.x.refused("db1", 15); runner.IsRefused(err) != c.refused {
-			t.Errorf("%+v: %v", c.x, err)
-		}
 	}
 }
 

@@ -1,4 +1,4 @@
-package patroni
+package maintenance
 
 import (
 	"context"
@@ -18,7 +18,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func (r *Role) restartDue(ctx context.Context, o *runner.Observer) (string, error) {
+func (w Work) restartDue(ctx context.Context, o *runner.Observer) (string, error) {
 	unit, err := o.Unit(ctx, conf.Unit)
 	if err != nil || unit.ActiveState == "inactive" {
 		return "", err // what does not run needs no restart
@@ -37,18 +37,18 @@ func (r *Role) restartDue(ctx context.Context, o *runner.Observer) (string, erro
 	if why, err := askedFor(o.Given, n); err != nil || why != "" {
 		return why, err
 	}
-	return r.settingsDue(ctx, o, n)
+	return w.settingsDue(ctx, o, n)
 }
 
 // settingsDue says for which settings PostgreSQL needs a restart.
-func (r *Role) settingsDue(ctx context.Context, o *runner.Observer, n rest.Node) (why string, err error) {
+func (w Work) settingsDue(ctx context.Context, o *runner.Observer, n rest.Node) (why string, err error) {
 	names := member.SortedNames(n.Reason)
 	if !n.PendingRestart {
 		if names, err = settings.WouldRestart(ctx, o); err != nil || len(names) == 0 {
 			return "", err
 		}
 	}
-	if later, err := r.onlyAwaitsReplay(ctx, o, n, names); err != nil || later {
+	if later, err := w.onlyAwaitsReplay(ctx, o, n, names); err != nil || later {
 		return "", err
 	}
 	if len(names) == 0 {
@@ -87,7 +87,7 @@ func askedFor(given map[string]string, n rest.Node) (string, error) {
 
 // restart is the action restart. The leader hands over first, unless it is alone
 // or must restart before the replicas.
-func (r *Role) restart(ctx context.Context, t *runner.Target, out *outage.Outage) error {
+func (w Work) restart(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	_, stale, err := conf.Service().Stale(ctx, t)
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (r *Role) restart(ctx context.Context, t *runner.Target, out *outage.Outage
 	if later, err := comesLater(ctx, t, leads, choice); err != nil || later {
 		return err
 	}
-	if err := r.restartMember(ctx, t, out, len(stale) > 0, choice); err != nil {
+	if err := w.restartMember(ctx, t, out, len(stale) > 0, choice); err != nil {
 		return err
 	}
 	done := "PostgreSQL restarted"
@@ -109,23 +109,23 @@ func (r *Role) restart(ctx context.Context, t *runner.Target, out *outage.Outage
 	}
 	out.Report(t, done)
 	if t.Check {
-		why, err := r.restartDue(ctx, t.Observer)
+		why, err := w.restartDue(ctx, t.Observer)
 		if err != nil {
 			return err
 		}
 		return out.TellPlan(ctx, t, done, why, leads)
 	}
-	r.restarted = true
+	*w.Restarted = true
 	warnOfRestarts(ctx, t)
 	if leads {
 		if err := t.Ensure(ctx, out.Remember(t.View)); err != nil {
 			return err
 		}
 	}
-	return t.Ensure(ctx, r.nonePending(t))
+	return t.Ensure(ctx, w.nonePending(t))
 }
 
-func (r *Role) nonePending(t *runner.Target) modules.Module {
+func (w Work) nonePending(t *runner.Target) modules.Module {
 	return modules.Until{Name: "no restart is pending", Deadline: member.Settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 		n, err := rest.Of(t.Host).Node(ctx, reader)
 		if err != nil {
@@ -135,15 +135,15 @@ func (r *Role) nonePending(t *runner.Target) modules.Module {
 			return "", nil
 		}
 		now := &runner.Observer{View: t.View, Reader: reader, Facts: t.Facts}
-		if later, err := r.onlyAwaitsReplay(ctx, now, n, member.SortedNames(n.Reason)); err != nil || later {
+		if later, err := w.onlyAwaitsReplay(ctx, now, n, member.SortedNames(n.Reason)); err != nil || later {
 			return "", err
 		}
 		return "PostgreSQL still needs a restart for " + strings.Join(member.SortedNames(n.Reason), ", "), nil
 	}}
 }
 
-func (r *Role) restartMember(ctx context.Context, t *runner.Target, out *outage.Outage, all bool, choice health.Successor) error {
-	leads, all, err := r.handOverFirst(ctx, t, out, all, choice)
+func (w Work) restartMember(ctx context.Context, t *runner.Target, out *outage.Outage, all bool, choice health.Successor) error {
+	leads, all, err := w.handOverFirst(ctx, t, out, all, choice)
 	if err != nil {
 		return err
 	}
@@ -153,22 +153,22 @@ func (r *Role) restartMember(ctx context.Context, t *runner.Target, out *outage.
 		return err
 	}
 	if n.State == "running" {
-		if err := r.beforeStop(ctx, t, leads); err != nil {
+		if err := w.beforeStop(ctx, t, leads); err != nil {
 			return err
 		}
 	}
-	restart := r.restartPostgres(t)
+	restart := w.restartPostgres(t)
 	if all {
 		restart = modules.Restart{Service: patientService(), Why: "Patroni itself must be restarted"}
 	}
 	if leads {
 		restart = outage.Holding(t, restart)
 	}
-	return t.Ensure(ctx, out.During(restart), r.running(t))
+	return t.Ensure(ctx, out.During(restart), w.running(t))
 }
 
-func (r *Role) beforeStop(ctx context.Context, t *runner.Target, leads bool) error {
-	if !leads && !r.delayed() {
+func (w Work) beforeStop(ctx context.Context, t *runner.Target, leads bool) error {
+	if !leads && !w.Delayed {
 		if err := waitForLowered(ctx, t); err != nil {
 			return err
 		}
@@ -188,7 +188,7 @@ func alone(o *runner.Observer, c rest.Cluster) bool {
 // handOverFirst makes a leader hand over, unless it is alone or must restart in
 // place. It returns whether this host leads afterwards, and whether all of Patroni
 // may restart.
-func (r *Role) handOverFirst(ctx context.Context, t *runner.Target, out *outage.Outage, all bool, choice health.Successor) (leads, allowed bool, err error) {
+func (w Work) handOverFirst(ctx context.Context, t *runner.Target, out *outage.Outage, all bool, choice health.Successor) (leads, allowed bool, err error) {
 	c, err := member.Cluster(ctx, t.Observer)
 	if leads = c.Leader() == t.Host.Name; err != nil || !leads || alone(t.Observer, c) {
 		return leads, all, err
@@ -207,7 +207,7 @@ func (r *Role) handOverFirst(ctx context.Context, t *runner.Target, out *outage.
 	case lowers:
 		return leads, all, nil
 	}
-	if err := r.switchover(ctx, t, out, choice); err != nil || t.Check {
+	if err := w.switchover(ctx, t, out, choice); err != nil || t.Check {
 		return leads, all, err
 	}
 	leads, err = member.HoldsLock(ctx, t.Observer)
@@ -233,18 +233,18 @@ func checkpoint(t *runner.Target) modules.Module {
 
 // restartPostgres restarts PostgreSQL through Patroni, so that there is no
 // failover.
-func (r *Role) restartPostgres(t *runner.Target) modules.Module {
+func (w Work) restartPostgres(t *runner.Target) modules.Module {
 	return modules.Always("restart PostgreSQL", modules.Change{Summary: "through Patroni", Deadline: rest.RestartDeadline + time.Minute, Apply: func(ctx context.Context, h modules.Host) error {
 		before, err := rest.Of(t.Host).Node(ctx, h)
 		if err != nil {
 			return err
 		}
-		err = r.member().API(t.Host).Restart(ctx, h)
+		err = w.API(t.Host).Restart(ctx, h)
 		var refused *rest.Refusal
 		if !errors.As(err, &refused) {
 			return err
 		}
-		if refused.Undecided() && r.started(ctx, h, t, before) == nil {
+		if refused.Undecided() && w.started(ctx, h, t, before) == nil {
 			return nil
 		}
 		return member.Logs(t.View).WithLog(ctx, h, runner.Began(ctx), err)
@@ -253,8 +253,8 @@ func (r *Role) restartPostgres(t *runner.Target) modules.Module {
 
 // started waits for a server that takes longer to start than Patroni waits, or
 // that Patroni starts in its next loop. It fails as soon as that has failed too.
-func (r *Role) started(ctx context.Context, h modules.Host, t *runner.Target, before rest.Node) error {
-	failed := r.member().WatchStart(t.View)
+func (w Work) started(ctx context.Context, h modules.Host, t *runner.Target, before rest.Node) error {
+	failed := w.WatchStart(t.View)
 	return modules.Wait(ctx, h, modules.Until{Name: "PostgreSQL has started", Deadline: rest.RestartDeadline, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 		if err := failed.Hopeless(ctx, reader); err != nil {
 			return "", err
@@ -272,8 +272,8 @@ func (r *Role) started(ctx context.Context, h modules.Host, t *runner.Target, be
 	}})
 }
 
-func (r *Role) running(t *runner.Target) modules.Module {
-	failed := r.member().WatchStart(t.View)
+func (w Work) running(t *runner.Target) modules.Module {
+	failed := w.WatchStart(t.View)
 	return modules.Until{Name: "this host is a member again", Deadline: member.Settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 		if err := failed.Hopeless(ctx, reader); err != nil {
 			return "", err
