@@ -141,8 +141,7 @@ func (r *Role) configuration(ctx context.Context, t *runner.Target, pg *postgres
 
 // Installation returns Patroni's packages, unless the host is another member.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	paths := member.Paths(o.View)
-	return member.Packages(), r.refuseOtherMember(ctx, o, paths)
+	return member.Packages(), r.refuseOtherMember(ctx, o)
 }
 
 // refuseOldPatroni refuses a mode that the installed Patroni does not know: it

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/internal/identity"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -22,8 +23,7 @@ func RefuseMoved(ctx context.Context, r modules.Reader, v *runner.View) error {
 		}
 		api.Address.Scheme = map[string]string{"http": "https", "https": "http"}[api.Address.Scheme]
 		if _, err := api.Cluster(ctx, r); err == nil {
-			return runner.Refuse("Patroni of %s answers at %s, and pki.members says otherwise: a cluster that exists cannot change how its members speak with each other. "+
-				"Take the change back, on all hosts of the cluster", p.Name, api.Address)
+			return identity.Compare(identity.Identity{Rest: api.Address}, identity.Identity{Name: p.Name, Rest: Of(p).Address})
 		}
 	}
 	return nil
@@ -33,11 +33,9 @@ func (c Cluster) refuseMovedPort(v *runner.View) error {
 	for _, p := range v.Group("postgres") {
 		known, ok := PublishedBy(p)
 		m, _ := c.Member(p.Name)
-		if now := m.Port; ok && now != 0 && now != known.PostgresPort {
-			return runner.Refuse("PostgreSQL of %s listens on port %d, and postgres.port is %d: members would take the new port one after the other, "+
-				"and clients behind the balancers would not be able to write until the last has it. Write port: %d. "+
-				"To move it, plan an outage: `systemctl stop patroni` on all hosts of the group postgres, the leader last, and then run site.yml on all hosts",
-				p.Name, now, known.PostgresPort, now)
+		refusal := identity.Compare(identity.Identity{Port: m.Port}, identity.Identity{Name: p.Name, Port: known.PostgresPort})
+		if ok && refusal != nil {
+			return refusal
 		}
 	}
 	return nil
