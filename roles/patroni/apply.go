@@ -1,7 +1,6 @@
 package patroni
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"path"
@@ -32,7 +31,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, packages); err != nil {
 		return err
 	}
-	if err := r.refuse(ctx, t, paths); err != nil {
+	if err := r.refuse(ctx, t); err != nil {
 		return err
 	}
 	if err := r.warnOfIgnoredPriority(ctx, t); err != nil {
@@ -58,23 +57,6 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 		}
 	}
 	return r.synchronized(ctx, t)
-}
-
-// refuse returns why the host must not be configured as a member.
-func (r *Role) refuse(ctx context.Context, t *runner.Target, paths postgres.Paths) error {
-	if err := r.refuseOldPatroni(ctx, t); err != nil {
-		return err
-	}
-	if err := r.refuseForeign(ctx, t, paths); err != nil {
-		return err
-	}
-	if err := rest.RefuseMoved(ctx, t, t.View); err != nil {
-		return err
-	}
-	if err := refuseLostArchive(ctx, t.Observer); err != nil {
-		return err
-	}
-	return refuseNoArchive(ctx, t)
 }
 
 // configure writes Patroni's files and starts it. loading says whether Patroni has
@@ -142,26 +124,6 @@ func (r *Role) configuration(ctx context.Context, t *runner.Target, pg *postgres
 // Installation returns Patroni's packages, unless the host is another member.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
 	return member.Packages(), r.refuseOtherMember(ctx, o)
-}
-
-// refuseOldPatroni refuses a mode that the installed Patroni does not know: it
-// would take quorum for off.
-func (r *Role) refuseOldPatroni(ctx context.Context, t *runner.Target) error {
-	if r.SynchronousMode == synchronousAuto {
-		return r.refuseLiveQuorum(ctx, t)
-	}
-	if r.SynchronousMode != synchronousQuorum {
-		return nil
-	}
-	versions, err := apt.Offers(ctx, t, "patroni")
-	if err != nil {
-		return err
-	}
-	version := cmp.Or(versions["patroni"].Installed, versions["patroni"].Candidate) // in check mode it may not be installed yet
-	if apt.Upstream(version) != "" && modeOf(version) != synchronousQuorum {
-		return runner.Refuse("synchronous_mode: quorum needs Patroni 4, and this host has %s: write synchronous_mode: on, or take packages from apt.postgresql.org (apt_repo)", version)
-	}
-	return nil
 }
 
 // lead does what one host does for all, if this host leads now.

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -119,12 +118,12 @@ func refuseNoArchive(ctx context.Context, t *runner.Target) error {
 
 // refuseLostArchive refuses an inventory that no longer has a repository: somebody may have forgotten to pass
 // a file with -i. The run would discard new WAL, and remove the alerts about backups too.
-func refuseLostArchive(ctx context.Context, o *runner.Observer) error {
-	if archives(o.View) || decidesOnArchive(postgresSection(o.View)) {
+func (own installed) refuseLostArchive(_ context.Context, t *runner.Target) error {
+	if archives(t.View) || decidesOnArchive(postgresSection(t.View)) {
 		return nil
 	}
-	if own, err := conf.Read(ctx, o); err != nil || !slices.Contains(own.PostgreSQL.CreateReplica, fromBackup) {
-		return nil // without a configuration, Apply reports why
+	if !slices.Contains(own.PostgreSQL.CreateReplica, fromBackup) {
+		return nil
 	}
 	return runner.Refuse("PostgreSQL would stop archiving its WAL: the inventory no longer has a repository for backups. Put the repository back, or add another one. "+
 		"To go on without backups, write archive_command: %s in postgres.parameters, "+

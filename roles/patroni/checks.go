@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
@@ -16,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/founding"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/patroni/watchdog"
@@ -24,20 +26,100 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// members is the action check. It refuses a run before anything is changed if
-// Patroni has a member that the inventory does not have or has at another address, or
-// if this host would become another member.
-func (r *Role) members(ctx context.Context, t *runner.Target) error {
+// A check returns why a run must not go on.
+type check func(context.Context, *runner.Target) error
+
+// inOrder stops at the first check that refuses.
+func inOrder(checks ...check) check {
+	return func(ctx context.Context, t *runner.Target) error {
+		for _, c := range checks {
+			if err := c(ctx, t); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// atOnce has the result of inOrder, sooner. It is for checks that only look, and report no step.
+func atOnce(checks ...check) check {
+	return func(ctx context.Context, t *runner.Target) error {
+		var asks []func() error
+		for _, c := range checks {
+			asks = append(asks, func() error { return c(ctx, t) })
+		}
+		return parallel.Do(asks...)
+	}
+}
+
+// check is the action check. It refuses a run before anything is changed.
+func (r *Role) check(ctx context.Context, t *runner.Target) error {
+	r.tellLosses(t)
 	if !t.Host.In("postgres") {
 		return nil
 	}
-	if err := r.refuseHost(ctx, t); err != nil {
-		return err
+	own := readInstalled(ctx, t)
+	return inOrder(atOnce(
+		refuseOtherMajor,
+		func(ctx context.Context, t *runner.Target) error { return r.refuseOtherMember(ctx, t.Observer) },
+		refuseMovedPort,
+		r.refuseWithoutWatchdog,
+		inOrder( // these use PostgreSQL, and a full server may have only one connection left
+			refusePoolerPassword,
+			own.refuseLostTLS,
+			own.refuseLostArchive,
+			own.refuseUncertified,
+			own.refuseFormerProxies,
+			r.refuseImpossible,
+		),
+	), r.refuseOtherMembers)(ctx, t)
+}
+
+// refuse returns why Apply must not configure the host as a member.
+func (r *Role) refuse(ctx context.Context, t *runner.Target) error {
+	return inOrder(
+		r.refuseOldPatroni,
+		r.refuseExtraMembersOnceKnown,
+		r.refuseForeignData,
+		r.yieldBootstrap, // only now has this host announced that it holds no data
+		refuseMovedPort,
+		readInstalled(ctx, t).refuseLostArchive,
+		refuseNoArchive,
+	)(ctx, t)
+}
+
+// installed is the configuration that Patroni has on the host.
+type installed struct{ conf.Own }
+
+// readInstalled returns an empty one if there is none to read. Apply reports why.
+func readInstalled(ctx context.Context, r modules.Reader) installed {
+	own, err := conf.Read(ctx, r)
+	if err != nil {
+		return installed{}
 	}
-	wishes := errors.Join(r.refuseDelayedLeader(ctx, t.Observer), r.refuseLocales(ctx, t), r.refuseObjects(ctx, t))
-	if wishes != nil {
-		return wishes
-	}
+	return installed{own}
+}
+
+func refuseOtherMajor(ctx context.Context, t *runner.Target) error {
+	return postgresSection(t.View).RefuseOtherMajor(ctx, t, member.Major(t.View), t.Cluster)
+}
+
+func refuseMovedPort(ctx context.Context, t *runner.Target) error {
+	return rest.RefuseMoved(ctx, t, t.View)
+}
+
+func (r *Role) refuseForeignData(ctx context.Context, t *runner.Target) error {
+	guard := founding.Guard{Namespace: r.Namespace, Without: r.BootstrapWithout}
+	return guard.RefuseForeignData(ctx, t, member.Paths(t.View))
+}
+
+// refuseImpossible names all that the inventory asks for and the cluster cannot have.
+func (r *Role) refuseImpossible(ctx context.Context, t *runner.Target) error {
+	return errors.Join(r.refuseDelayedLeader(ctx, t.Observer), r.refuseLocales(ctx, t), r.refuseObjects(ctx, t))
+}
+
+// refuseOtherMembers refuses a member that the inventory does not have, or has at another address.
+func (r *Role) refuseOtherMembers(ctx context.Context, t *runner.Target) error {
 	var keys map[string]member.Key
 	known, err := api.Known(ctx, t, "members of Patroni", conf.Unit, func(ctx context.Context, now modules.Reader) (err error) {
 		keys, err = r.member().Keys(ctx, now.Get, t.View)
@@ -55,36 +137,6 @@ func (r *Role) members(ctx context.Context, t *runner.Target) error {
 	return r.refuseMoved(ctx, t.Observer, keys)
 }
 
-// refuseHost returns what of the host itself is against the run.
-func (r *Role) refuseHost(ctx context.Context, t *runner.Target) error {
-	pg, c := postgresSection(t.View), clusterSection(t.View)
-	if err := pg.RefuseOtherMajor(ctx, t, c.PostgresVersion, t.Cluster); err != nil {
-		return err
-	}
-	if err := r.refuseOtherMember(ctx, t.Observer, pg.Paths(c.PostgresVersion, t.Cluster)); err != nil {
-		return err
-	}
-	if err := rest.RefuseMoved(ctx, t, t.View); err != nil {
-		return err
-	}
-	if err := r.refuseWithoutWatchdog(ctx, t); err != nil {
-		return err
-	}
-	if err := refusePoolerPassword(ctx, t.Observer); err != nil {
-		return err
-	}
-	if err := refuseLostTLS(ctx, t.Observer); err != nil {
-		return err
-	}
-	if err := refuseLostArchive(ctx, t.Observer); err != nil {
-		return err
-	}
-	if err := refuseUncertified(ctx, t.Observer); err != nil {
-		return err
-	}
-	return refuseFormerProxies(ctx, t)
-}
-
 // refuseExtraMembersOnceKnown waits for etcd: as long as the members cannot be
 // read, there may be an extra one.
 func (r *Role) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target) error {
@@ -96,17 +148,6 @@ func (r *Role) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target
 		return err
 	}
 	return refuseExtraMembers(t.Observer, keys)
-}
-
-func (r *Role) refuseForeign(ctx context.Context, t *runner.Target, paths postgres.Paths) error {
-	if err := r.refuseExtraMembersOnceKnown(ctx, t); err != nil {
-		return err
-	}
-	guard := founding.Guard{Namespace: r.Namespace, Without: r.BootstrapWithout}
-	if err := guard.RefuseForeignData(ctx, t, paths); err != nil {
-		return err
-	}
-	return r.yieldBootstrap(ctx, t) // only now has this host announced that it holds no data
 }
 
 // mostExtra is how many extra members one message names.
@@ -145,20 +186,20 @@ const readPassword = `SELECT pg_catalog.to_json(coalesce((SELECT rolpassword FRO
 
 // refusePoolerPassword refuses another password of the poolers' role while --limit leaves
 // out a pooler that logs in with it. New clients of that pooler would be turned away.
-func refusePoolerPassword(ctx context.Context, o *runner.Observer) error {
-	left := pgbouncer.LeftOut(o)
+func refusePoolerPassword(ctx context.Context, t *runner.Target) error {
+	left := pgbouncer.LeftOut(t.Observer)
 	if len(left) == 0 {
 		return nil
 	}
-	c, err := rest.Of(o.Host).Cluster(ctx, o)
-	if err != nil || c.Leader() != o.Host.Name {
+	c, err := rest.Of(t.Host).Cluster(ctx, t)
+	if err != nil || c.Leader() != t.Host.Name {
 		return nil // only the leader changes it
 	}
 	var stored string
-	if err := member.Server(o.View).Query(ctx, o, "postgres", readPassword, map[string]string{"role": pgbouncer.Name}, &stored); err != nil {
+	if err := member.Server(t.View).Query(ctx, t, "postgres", readPassword, map[string]string{"role": pgbouncer.Name}, &stored); err != nil {
 		return err
 	}
-	if stored == "" || postgres.Verifies(stored, runner.Section[*pgbouncer.Role](o.View).Password.Reveal()) {
+	if stored == "" || postgres.Verifies(stored, runner.Section[*pgbouncer.Role](t.View).Password.Reveal()) {
 		return nil
 	}
 	return runner.Refuse("pgbouncer.password is another one than the cluster has, and --limit leaves out %s: new clients of PgBouncer there would be turned away. "+
@@ -167,11 +208,7 @@ func refusePoolerPassword(ctx context.Context, o *runner.Observer) error {
 
 // refuseFormerProxies refuses to lock out a balancer or a pooler that still serves, and that
 // the inventory no longer has at its address: its clients would get errors.
-func refuseFormerProxies(ctx context.Context, t *runner.Target) error {
-	own, err := conf.Read(ctx, t)
-	if err != nil { // Apply reports why
-		return nil
-	}
+func (own installed) refuseFormerProxies(ctx context.Context, t *runner.Target) error {
 	lines := hba(t.View, postgresSection(t.View), clusterSection(t.View))
 	for _, proxy := range []struct {
 		unit, who, group, end string
@@ -189,7 +226,7 @@ func refuseFormerProxies(ctx context.Context, t *runner.Target) error {
 			if address.IsLoopback() || slices.ContainsFunc(now, func(n netip.Prefix) bool { return n.Contains(address) }) {
 				continue
 			}
-			serves, err := answers(ctx, t, member.Server(t.View), netip.AddrPortFrom(address, uint16(proxy.port())))
+			serves, err := answers(ctx, t, member.Server(t.View), "--host="+address.String(), "--port="+strconv.Itoa(proxy.port()))
 			if err != nil {
 				return err
 			}
@@ -229,9 +266,9 @@ func writesPort(v *runner.View) int {
 	return haproxy.New().(*haproxy.Role).WritesPort
 }
 
-// answers reports whether something that speaks PostgreSQL's protocol answers.
-func answers(ctx context.Context, r modules.Reader, with postgres.Server, at netip.AddrPort) (bool, error) {
-	_, err := r.Query(ctx, modules.Command{Argv: []string{with.Bin + "/pg_isready", "--timeout=3", fmt.Sprintf("--host=%s", at.Addr()), fmt.Sprintf("--port=%d", at.Port())}})
+// answers reports whether something that speaks PostgreSQL's protocol answers there. It does not log in.
+func answers(ctx context.Context, r modules.Reader, with postgres.Server, where ...string) (bool, error) {
+	_, err := r.Query(ctx, modules.Command{Argv: append([]string{with.Bin + "/pg_isready", "--timeout=3"}, where...)})
 	var exit *modules.ExitError
 	if errors.As(err, &exit) {
 		return exit.Code == 1, nil // a server that is starting

@@ -135,8 +135,8 @@ func (r *Role) statusWithSites(ctx context.Context, o *runner.Observer) (runner.
 	return status, err
 }
 
-// check is the action check. In check mode the first member of the run also tells of the sites.
-func (r *Role) check(ctx context.Context, t *runner.Target) error {
+// tellLosses has the first member of a run in check mode tell of the sites.
+func (r *Role) tellLosses(t *runner.Target) {
 	members := t.Group("postgres")
 	absent := t.Unreached(members)
 	first := slices.IndexFunc(members, func(p runner.Peer) bool { return !slices.Contains(absent, p.Name) })
@@ -145,7 +145,6 @@ func (r *Role) check(ctx context.Context, t *runner.Target) error {
 			t.Measured(loss.Text, loss.Figures)
 		}
 	}
-	return r.members(ctx, t)
 }
 
 // preferredPriority is the failover_priority at the preferred site; Patroni's default is 1.

@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/service"
@@ -22,21 +23,46 @@ import (
 // status tells what this member is at the moment. Every member judges the whole cluster,
 // so that the operator learns of a fault whichever host cannot be reached.
 func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
-	unfinished := restore(ctx, o)
-	if status, err = service.Down(ctx, o, "Patroni", conf.Unit); err != nil || len(status.Faults) > 0 {
-		if len(unfinished) > 0 { // site.yml, by which Patroni would start, refuses to run
-			status.Faults = unfinished
+	var unfinished []string
+	var down bool
+	err = parallel.Do(func() error {
+		unfinished = restore(ctx, o)
+		return nil
+	}, func() (err error) {
+		status, err = service.Down(ctx, o, "Patroni", conf.Unit)
+		if down = err != nil || len(status.Faults) > 0; down {
+			status.Causes = causes(member.Logs(o.View).WhySilent(ctx, o))
+			return err
 		}
-		status.Causes = causes(member.Logs(o.View).WhySilent(ctx, o))
-		return status, err
+		return r.runningStatus(ctx, o, &status)
+	})
+	if down && len(unfinished) > 0 { // site.yml, by which Patroni would start, refuses to run
+		status.Faults = nil
 	}
-	status.Faults = unfinished
+	status.Faults = append(unfinished, status.Faults...)
+	return status, err
+}
+
+// runningStatus adds what a Patroni that runs tells, and what its server does.
+func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *runner.Status) error {
 	node, err := rest.Of(o.Host).Node(ctx, o)
 	if err != nil {
 		status.Causes = causes(member.Logs(o.View).WhySilent(ctx, o))
-		return status, fmt.Errorf("%w: look at `journalctl -u patroni`", err)
+		return fmt.Errorf("%w: look at `journalctl -u patroni`", err)
 	}
-	gate, snapshot := r.member().Inspect(ctx, o.Reader, o.View)
+	var gate health.Gate
+	var snapshot rest.Snapshot
+	var ofFiles, ofServer []string
+	unanswered := parallel.Do(func() error {
+		gate, snapshot = r.member().Inspect(ctx, o.Reader, o.View)
+		return nil
+	}, func() (err error) {
+		ofFiles, err = unread(ctx, o, node)
+		return err
+	}, func() (err error) {
+		ofServer, err = r.serverFaults(ctx, o, node)
+		return err
+	})
 	snapshot.FreshenLags()
 	own, known := snapshot.Clusters[o.Host.Name].Member(o.Host.Name)
 	status.Add("role", shownRole(node, own))
@@ -53,22 +79,21 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 	status.Add("tags", strings.Join(tagsOn(node), " "))
 	status.Notes = misplaced(o.View, snapshot.Clusters[o.Host.Name])
 	status.Faults = slices.Concat(status.Faults, gate.Faults(snapshot), health.Versions(snapshot))
-	excused, err := r.delayStatus(ctx, o, node, own.Streams(snapshot.Senders()), &status)
+	excused, err := r.delayStatus(ctx, o, node, own.Streams(snapshot.Senders()), status)
 	if err != nil {
-		return status, err
+		return err
 	}
 	if !excused {
-		explain(ctx, o, node, snapshot, &status)
+		explain(ctx, o, node, snapshot, status)
 	}
-	faults, err := r.ownFaults(ctx, o, node)
-	status.Faults = append(status.Faults, faults...)
-	return status, err
+	status.Faults = slices.Concat(status.Faults, ofFiles, ofServer)
+	return unanswered
 }
 
-// ownFaults returns what only this host can know.
-func (r *Role) ownFaults(ctx context.Context, o *runner.Observer, node rest.Node) (all []string, err error) {
+// serverFaults asks one question after the other: a full server may have only one connection left.
+func (r *Role) serverFaults(ctx context.Context, o *runner.Observer, node rest.Node) (all []string, err error) {
 	for _, look := range []func(context.Context, *runner.Observer, rest.Node) ([]string, error){
-		unread, unarchived, diverted, lackingLocales, r.slotFaults,
+		unarchived, diverted, lackingLocales, r.slotFaults,
 	} {
 		faults, err := look(ctx, o, node)
 		all = append(all, faults...)

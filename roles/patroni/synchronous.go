@@ -1,6 +1,7 @@
 package patroni
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
@@ -127,6 +128,26 @@ func (r *Role) refuseLiveQuorum(ctx context.Context, t *runner.Target) error {
 			return runner.Refuse("the cluster runs synchronous_mode quorum, and this host has Patroni %s, which does not know it: "+
 				"write synchronous_mode: on and run this for the other hosts first, or take packages from apt.postgresql.org (apt_repo)", packages["patroni"].Version)
 		}
+	}
+	return nil
+}
+
+// refuseOldPatroni refuses a mode that the installed Patroni does not know: it
+// would take quorum for off.
+func (r *Role) refuseOldPatroni(ctx context.Context, t *runner.Target) error {
+	if r.SynchronousMode == synchronousAuto {
+		return r.refuseLiveQuorum(ctx, t)
+	}
+	if r.SynchronousMode != synchronousQuorum {
+		return nil
+	}
+	versions, err := apt.Offers(ctx, t, "patroni")
+	if err != nil {
+		return err
+	}
+	version := cmp.Or(versions["patroni"].Installed, versions["patroni"].Candidate) // in check mode it may not be installed yet
+	if apt.Upstream(version) != "" && modeOf(version) != synchronousQuorum {
+		return runner.Refuse("synchronous_mode: quorum needs Patroni 4, and this host has %s: write synchronous_mode: on, or take packages from apt.postgresql.org (apt_repo)", version)
 	}
 	return nil
 }

@@ -63,12 +63,11 @@ func validateTLS(v *runner.View) {
 // refuseLostTLS refuses to turn TLS off because the section pki is missing: it may be in a file
 // that somebody forgot to name. Clients that insist on TLS would no longer get in, and others
 // would go on unencrypted.
-func refuseLostTLS(ctx context.Context, o *runner.Observer) error {
-	own, err := conf.Read(ctx, o)
-	if err != nil || own.PostgreSQL.Parameters["ssl_cert_file"] != pki.CertificatePath(conf.Certificate) || shown(o.View) {
-		return nil // without a configuration, Apply reports why
+func (own installed) refuseLostTLS(_ context.Context, t *runner.Target) error {
+	if own.PostgreSQL.Parameters["ssl_cert_file"] != pki.CertificatePath(conf.Certificate) || shown(t.View) {
+		return nil
 	}
-	if set, _ := postgresSection(o.View).Settings(); set["ssl"] != "" {
+	if set, _ := postgresSection(t.View).Settings(); set["ssl"] != "" {
 		return nil
 	}
 	return runner.Refuse("PostgreSQL would lose TLS: it uses a certificate of the section pki, and the inventory no longer turns TLS on. Restore the section pki as it was. " +
@@ -120,12 +119,11 @@ func certified(v *runner.View) bool {
 
 // refuseUncertified refuses to take certificates away while a member is not in the run. It
 // would go on verifying the server from which it copies, and could no longer connect to it.
-func refuseUncertified(ctx context.Context, o *runner.Observer) error {
-	own, err := conf.Read(ctx, o)
-	if err != nil || !own.Verifies() || certified(o.View) { // without a configuration, Apply reports why
+func (own installed) refuseUncertified(_ context.Context, t *runner.Target) error {
+	if !own.Verifies() || certified(t.View) {
 		return nil
 	}
-	missing := o.Unreached(o.Group("postgres"))
+	missing := t.Unreached(t.Group("postgres"))
 	if len(missing) == 0 {
 		return nil
 	}
@@ -170,12 +168,7 @@ func proves(ctx context.Context, r modules.Reader, with postgres.Server, p runne
 		return false, fmt.Errorf("%s publishes nothing about its PostgreSQL", p.Name)
 	}
 	where := fmt.Sprintf("host=%s port=%d user=%s dbname=postgres sslmode=%s sslrootcert=%s", p.Address, known.PostgresPort, postgres.Probe, conf.Verify, authorities)
-	_, err := r.Query(ctx, modules.Command{Argv: []string{with.Bin + "/pg_isready", "--timeout=3", "--dbname=" + where}})
-	var exit *modules.ExitError
-	if errors.As(err, &exit) {
-		return exit.Code == 1, nil // it is known, and still starting
-	}
-	return err == nil, err
+	return answers(ctx, r, with, "--dbname="+where)
 }
 
 // reload has Patroni and PostgreSQL read their certificates again. While one authority

@@ -27,11 +27,12 @@ func (r *Role) verify(ctx context.Context, t *runner.Target) error {
 	if t.Check {
 		return nil // Apply has reported what differs
 	}
-	if _, copying, err := member.Missing(ctx, t, t.View); err == nil && copying {
+	c, silent := member.Cluster(ctx, t.Observer)
+	if m, _ := c.Member(t.Host.Name); silent == nil && m.Copies() && !m.HoldsLock() {
 		t.Skip(ctx, drift.Step, "this host still copies the data from the leader, and has no server yet")
 		return nil
 	}
-	if err := r.leadAfterAll(ctx, t); err != nil {
+	if err := r.leadAfterAll(ctx, t, c, silent); err != nil {
 		return err
 	}
 	if err := r.serverLocales(ctx, t); err != nil { // of a server that has only just started
@@ -45,14 +46,13 @@ func (r *Role) verify(ctx context.Context, t *runner.Target) error {
 
 // leadAfterAll does the leader's part if the leader changed during the run: each
 // of two hosts may have seen the other lead, and left it to that one. A leader that
-// did its part before all members ran decides the synchronous mode again.
-func (r *Role) leadAfterAll(ctx context.Context, t *runner.Target) error {
+// did its part before all members ran decides the synchronous mode again. silent is the error of asking for c.
+func (r *Role) leadAfterAll(ctx context.Context, t *runner.Target, c rest.Cluster, silent error) error {
 	if r.led && !r.undecided {
 		return nil
 	}
-	leads, err := member.HoldsLock(ctx, t.Observer)
-	if err != nil || !leads {
-		return err
+	if silent != nil || c.Leader() != t.Host.Name {
+		return silent
 	}
 	return r.lead(ctx, t, postgresSection(t.View))
 }
