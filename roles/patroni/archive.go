@@ -52,9 +52,9 @@ func (r *Role) admit(ctx context.Context, t *runner.Target) error {
 	case runner.IsRefused(r.admission.withheld):
 		return r.admission.withheld
 	default: // a firewall, a newer version and a disk that is not mounted are all likely after a disaster
-		return runner.Refuse("the cluster is empty, and stays closed to applications until it is known whether there are backups of its data: %w. "+
-			"Correct that, and run site.yml on all hosts. To begin without that repository, take it out of the inventory; "+
-			"if it is the only one, see \"Stop taking backups\" in docs/backups.md", err)
+		return runner.Refusing("the cluster is empty, and stays closed to applications until it is known whether there are backups of its data: %w", err).
+			Next("correct that, and run site.yml on all hosts").
+			Next("or, to begin without that repository, take it out of the inventory; if it is the only one, see \"Stop taking backups\" in docs/backups.md")
 	}
 	r.admission = admission{granted: true}
 	return r.lead(ctx, t, postgresSection(t.View))
@@ -90,7 +90,8 @@ func vacant(ctx context.Context, t *runner.Target) error {
 	}
 	said := strings.TrimSpace(exit.Stderr)
 	if exit.Code == runner.ArchiveTaken {
-		return runner.Refuse("the cluster is empty, and stays closed to applications: %s", said)
+		return runner.Refusing("the cluster is empty, and stays closed to applications").
+			Because("%s", said)
 	}
 	return errors.New(said)
 }
@@ -110,7 +111,8 @@ func refuseNoArchive(ctx context.Context, t *runner.Target) error {
 		if stat, err := modules.Lookup(ctx, t, program); err != nil {
 			return err
 		} else if stat == nil {
-			return runner.Refuse("PostgreSQL is to archive its WAL, and %s is not on %s yet: run site.yml without --tags, or with pgbackrest among them", program, t.Host.Name)
+			return runner.Refusing("PostgreSQL is to archive its WAL, and %s is not on %s yet", program, t.Host.Name).
+				Next("run site.yml without --tags, or with pgbackrest among them")
 		}
 	}
 	return nil
@@ -125,9 +127,10 @@ func (own installed) refuseLostArchive(_ context.Context, t *runner.Target) erro
 	if !slices.Contains(own.PostgreSQL.CreateReplica, fromBackup) {
 		return nil
 	}
-	return runner.Refuse("PostgreSQL would stop archiving its WAL: the inventory no longer has a repository for backups. Put the repository back, or add another one. "+
-		"To go on without backups, write archive_command: %s in postgres.parameters, "+
-		"and see \"Stop taking backups\" in docs/backups.md", postgres.NoArchive)
+	return runner.Refusing("PostgreSQL would stop archiving its WAL").
+		Because("the inventory no longer has a repository for backups").
+		Next("put the repository back, or add another one").
+		Next("or, to go on without backups, write archive_command: %s in postgres.parameters, and see \"Stop taking backups\" in docs/backups.md", postgres.NoArchive)
 }
 
 // decidesOnArchive reports whether postgres.parameters says what becomes of the WAL. An empty

@@ -202,8 +202,9 @@ func refusePoolerPassword(ctx context.Context, t *runner.Target) error {
 	if stored == "" || postgres.Verifies(stored, runner.Section[*pgbouncer.Role](t.View).Password.Reveal()) {
 		return nil
 	}
-	return runner.Refuse("pgbouncer.password is another one than the cluster has, and --limit leaves out %s: new clients of PgBouncer there would be turned away. "+
-		"Run on all hosts, without --limit", strings.Join(left, ", "))
+	return runner.Refusing("pgbouncer.password is another one than the cluster has, and --limit leaves out %s", strings.Join(left, ", ")).
+		Because("new clients of PgBouncer there would be turned away").
+		Next("run on all hosts, without --limit")
 }
 
 // refuseFormerProxies refuses to lock out a balancer or a pooler that still serves, and that
@@ -231,8 +232,10 @@ func (own installed) refuseFormerProxies(ctx context.Context, t *runner.Target) 
 				return err
 			}
 			if serves {
-				return runner.Refuse("%s on %s still takes clients, and the group %s no longer has a host with this address: PostgreSQL would turn these clients away. "+
-					"Correct the inventory; or, when no client uses it any more, run `%s` there first", proxy.unit, address, proxy.group, proxy.end)
+				return runner.Refusing("%s on %s still takes clients, and the group %s no longer has a host with this address", proxy.unit, address, proxy.group).
+					Because("PostgreSQL would turn these clients away").
+					Next("correct the inventory").
+					Next("or, when no client uses it any more, run `%s` there first", proxy.end)
 			}
 		}
 	}

@@ -76,8 +76,8 @@ func (r *Role) refuseDelayedLeader(ctx context.Context, o *runner.Observer) erro
 	if !r.delayed() || !rest.Of(o.Host).TakesWrites(ctx, o) {
 		return nil
 	}
-	return runner.Refuse("%s leads, and patroni.%s makes it a delayed replica: run switchover.yml, and then this again",
-		o.Host.Name, delayKey)
+	return runner.Refusing("%s leads, and patroni.%s makes it a delayed replica", o.Host.Name, delayKey).
+		Next("run switchover.yml, and then this again")
 }
 
 // delayStatus adds what only a delayed replica knows of itself. It reports whether the replica has a good reason

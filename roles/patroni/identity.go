@@ -60,8 +60,9 @@ func refuseDataElsewhere(ctx context.Context, r modules.Reader, previous, now st
 	if err != nil || is {
 		return err
 	}
-	return runner.Refuse("this member's data is in %s, and the inventory now says %s, where there is none (postgres.data_dir, cluster.name, cluster.postgres_version). "+
-		"Move it there, or take the change back; a new major version needs pg_upgrade. If the data is not needed, move %s away and run again", previous, now, previous)
+	return runner.Refusing("this member's data is in %s, and the inventory now says %s, where there is none (postgres.data_dir, cluster.name, cluster.postgres_version)", previous, now).
+		Next("move it there, or take the change back; a new major version needs pg_upgrade").
+		Next("or, if the data is not needed, move %s away and run again", previous)
 }
 
 // refuseMoved refuses another address for a member that runs at its old one. The others

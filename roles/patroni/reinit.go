@@ -42,11 +42,13 @@ func (r *Role) reinitable(ctx context.Context, o *runner.Observer) error {
 	case err != nil:
 		return err
 	case c.Leader() == o.Host.Name:
-		return runner.Refuse("%s leads, so its data is not deleted: switch over first", o.Host.Name)
+		return runner.Refusing("%s leads, so its data is not deleted", o.Host.Name).
+			Next("switch over first")
 	case refused != "":
 		return runner.Refuse("%s", refused)
 	case snapshot.Clusters[name].Pause:
-		return runner.Refuse("Patroni is paused: find out who did it and why, then run resume.yml")
+		return runner.Refusing("Patroni is paused").
+			Next("find out who did it and why, then run resume.yml")
 	}
 	return nil
 }

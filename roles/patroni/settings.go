@@ -143,8 +143,8 @@ func refuseUnknownSettings(ctx context.Context, t *runner.Target, pg *postgres.R
 	if err := member.Server(t.View).Query(ctx, t, "postgres", read, map[string]string{"names": string(list)}, &unknown); err != nil || len(unknown) == 0 {
 		return err
 	}
-	return runner.Refuse("PostgreSQL %d has no setting %s (postgres.parameters): correct the name, or remove it if only another version has it",
-		clusterSection(t.View).PostgresVersion, strings.Join(unknown, ", "))
+	return runner.Refusing("PostgreSQL %d has no setting %s (postgres.parameters)", clusterSection(t.View).PostgresVersion, strings.Join(unknown, ", ")).
+		Next("correct the name, or remove it if only another version has it")
 }
 
 // foreseeSettings shows a replica in check mode what the leader would change for

@@ -70,8 +70,11 @@ func (own installed) refuseLostTLS(_ context.Context, t *runner.Target) error {
 	if set, _ := postgresSection(t.View).Settings(); set["ssl"] != "" {
 		return nil
 	}
-	return runner.Refuse("PostgreSQL would lose TLS: it uses a certificate of the section pki, and the inventory no longer turns TLS on. Restore the section pki as it was. " +
-		"To use a certificate of your own, add ssl: on to postgres.parameters. To turn TLS off, write ssl: off there")
+	return runner.Refusing("PostgreSQL would lose TLS").
+		Because("it uses a certificate of the section pki, and the inventory no longer turns TLS on").
+		Next("restore the section pki as it was").
+		Next("or, to use a certificate of your own, add ssl: on to postgres.parameters").
+		Next("or, to turn TLS off, write ssl: off there")
 }
 
 // between sets how Patroni shows who it is, to etcd and to those who ask its REST API,
@@ -127,8 +130,9 @@ func (own installed) refuseUncertified(_ context.Context, t *runner.Target) erro
 	if len(missing) == 0 {
 		return nil
 	}
-	return runner.Refuse("replicas verify the server from which they copy, and with this inventory some server has no certificate of the cluster's authority (pki, or ssl_cert_file in postgres.parameters). "+
-		"This run does not reach %s, which would stop replicating: run site.yml on all hosts at once", strings.Join(missing, ", "))
+	return runner.Refusing("replicas verify the server from which they copy, and with this inventory some server has no certificate of the cluster's authority (pki, or ssl_cert_file in postgres.parameters)").
+		Because("this run does not reach %s, which would stop replicating", strings.Join(missing, ", ")).
+		Next("run site.yml on all hosts at once")
 }
 
 // verifyServers has a running member verify the servers from which it copies, once all of them

@@ -47,8 +47,9 @@ func (w *Watch) Abandoned(ctx context.Context, r modules.Reader) error {
 		return err
 	}
 	known, _ := api.PublishedBy(w.View.Group("etcd")[0])
-	return runner.Refuse("a host began to make the cluster %s and was interrupted, and now every member waits for it. No member has any data yet. To begin anew, %srun `%s del %s` on %s, and run pgrun again",
-		w.View.Cluster, first, api.Ctl(known.Client), w.key(w.View), w.View.Group("etcd")[0].Name)
+	return runner.Refusing("a host began to make the cluster %s and was interrupted, and now every member waits for it", w.View.Cluster).
+		Because("no member has any data yet").
+		Next("to begin anew, %srun `%s del %s` on %s, and run pgrun again", first, api.Ctl(known.Client), w.key(w.View), w.View.Group("etcd")[0].Name)
 }
 
 // working reports whether a member may be making the cluster. One that does not answer may.

@@ -102,7 +102,8 @@ func (f founder) announceNone(ctx context.Context, h modules.Host, own *announce
 		return err
 	}
 	if there {
-		return runner.Refuse("%s was without data when this run began, and holds some now: run again", f.data)
+		return runner.Refusing("%s was without data when this run began, and holds some now", f.data).
+			Next("run again")
 	}
 	if !own.last.IsZero() && time.Since(own.last) < noneEvery {
 		return nil
@@ -141,14 +142,15 @@ func (f founder) refuseHolders(e evidence, hosts []string) error {
 	for _, name := range hosts {
 		list = append(list, fmt.Sprintf("%s does (system identifier %s)", name, e.announced[name].data))
 	}
-	return runner.Refuse("this host holds no data, %s, and etcd knows nothing of a cluster %s: Patroni would make a new, empty one here. %s there, and run again",
-		strings.Join(list, ", "), f.view.Cluster, lostEtcd)
+	return lostEtcd(runner.Refusing("this host holds no data, %s, and etcd knows nothing of a cluster %s",
+		strings.Join(list, ", "), f.view.Cluster).
+		Because("Patroni would make a new, empty one here"), " there,")
 }
 
 func (f founder) refuseUnanswered(hosts []string) error {
 	names := strings.Join(hosts, ", ")
-	return runner.Refuse("this host holds no data, etcd knows nothing of a cluster %s, and within %s these hosts did not say whether they hold data: %s. "+
-		"If they do, Patroni would make a new, empty cluster here beside it. Run on all hosts of the group postgres at the same time. "+
-		"Hosts that are gone for good, or hold no data that is needed, can be left out with patroni.bootstrap_without: [%s]",
-		f.view.Cluster, f.patience, names, names)
+	return runner.Refusing("this host holds no data, etcd knows nothing of a cluster %s, and within %s these hosts did not say whether they hold data: %s", f.view.Cluster, f.patience, names).
+		Because("if they do, Patroni would make a new, empty cluster here beside it").
+		Next("run on all hosts of the group postgres at the same time").
+		Next("or leave out hosts that are gone for good, or hold no data that is needed, with patroni.bootstrap_without: [%s]", names)
 }

@@ -49,9 +49,10 @@ func (g Guard) RefuseForeignData(ctx context.Context, t *runner.Target, paths po
 		return g.refuseUnknownData(ctx, t, here, made, paths)
 	}
 	if here != there {
-		return runner.Refuse("the data in %s has the system identifier %s, and the cluster %s in etcd has %s: they are two clusters. "+
-			"If this host's data is not needed, move %s away and run again; if etcd's entry is left over, give the cluster another name",
-			paths.Data, here, t.Cluster, there, paths.Data)
+		return runner.Refusing("the data in %s has the system identifier %s, and the cluster %s in etcd has %s", paths.Data, here, t.Cluster, there).
+			Because("they are two clusters").
+			Next("if this host's data is not needed, move %s away and run again", paths.Data).
+			Next("or, if etcd's entry is left over, give the cluster another name")
 	}
 	return nil
 }
@@ -65,21 +66,23 @@ func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here str
 		return err
 	}
 	if beingMade {
-		return runner.Refuse("%s holds data (system identifier %s), and the cluster %s is being made on another host, or that was interrupted. "+
-			"If this data is not needed, move it away and run again; if it is the cluster's, stop Patroni on the other hosts, run `systemctl start patroni` here, see that it leads, and run again",
-			paths.Data, here, t.Cluster)
+		return runner.Refusing("%s holds data (system identifier %s), and the cluster %s is being made on another host, or that was interrupted", paths.Data, here, t.Cluster).
+			Next("if this data is not needed, move it away and run again").
+			Next("or, if it is the cluster's, stop Patroni on the other hosts, run `systemctl start patroni` here, see that it leads, and run again")
 	}
 	if !t.Check && len(t.Group("postgres")) > 1 {
 		if err := t.Ensure(ctx, g.announceData(here, t.View)); err != nil {
 			return err
 		}
 	}
-	return runner.Refuse("%s holds data (system identifier %s), and etcd knows nothing of a cluster %s. %s and run again", paths.Data, here, t.Cluster, lostEtcd)
+	return lostEtcd(runner.Refusing("%s holds data (system identifier %s), and etcd knows nothing of a cluster %s", paths.Data, here, t.Cluster), "")
 }
 
-// lostEtcd is what to do where there is data that etcd does not know.
-const lostEtcd = "If etcd's data was lost: find the host with the newest data, run `systemctl start patroni` there, see that it leads, and run again. " +
-	"If this data is not needed, move it away"
+// lostEtcd adds the ways out for data that etcd knows nothing of. where says on which hosts it is.
+func lostEtcd(r *runner.Refusal, where string) error {
+	return r.Next("if etcd's data was lost: find the host with the newest data, run `systemctl start patroni` there, see that it leads, and run again").
+		Next("or, if this data is not needed, move it away%s and run again", where)
+}
 
 // refuseToFound lets a host without data go on when the cluster exists, is being
 // made, or may be made because no other host holds data. A Patroni that runs has

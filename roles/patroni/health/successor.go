@@ -38,8 +38,9 @@ func (s Successor) Choose(c rest.Cluster, snapshot rest.Snapshot) ([]string, err
 	}
 	for _, name := range names {
 		if why := Outruns(name, snapshot); s.Level && why != "" {
-			return nil, runner.Refuse("%s cannot take over: %s. A replica with less than its leader stops its replay: "+
-				"run `pgrun restart.yml` on all database hosts first", name, why)
+			return nil, runner.Refusing("%s cannot take over: %s", name, why).
+				Because("a replica with less than its leader stops its replay").
+				Next("run `pgrun restart.yml` on all database hosts first")
 		}
 	}
 	return names, nil
@@ -68,7 +69,8 @@ func (s Successor) choose(c rest.Cluster, snapshot rest.Snapshot) ([]string, err
 		return s.judge(fit, snapshot)
 	}
 	if len(fit) == 0 {
-		return nil, runner.Refuse("there is no replica that could take over (%s): see `patronictl list`", strings.Join(reasons, "; "))
+		return nil, runner.Refusing("there is no replica that could take over (%s)", strings.Join(reasons, "; ")).
+			Next("see `patronictl list`")
 	}
 	return s.best(fit, snapshot, open), nil
 }
@@ -129,19 +131,25 @@ func (s Successor) unfit(m rest.Member, snapshot rest.Snapshot) string {
 func (s Successor) judge(fit []rest.Member, snapshot rest.Snapshot) ([]string, error) {
 	i := slices.IndexFunc(fit, func(m rest.Member) bool { return m.Name == s.Named })
 	if i < 0 {
-		return nil, runner.Refuse("%s cannot take over: it is not a member in etcd; run site.yml", s.Named)
+		return nil, runner.Refusing("%s cannot take over", s.Named).
+			Because("it is not a member in etcd").
+			Next("run site.yml")
 	}
 	m := fit[i]
 	if m.Lag > mostLag {
-		return nil, runner.Refuse("%s cannot take over: it has a lag %s, and %d are allowed: wait until it has caught up", m.Name, m.Lag, mostLag)
+		return nil, runner.Refusing("%s cannot take over", m.Name).
+			Because("it has a lag %s, and %d are allowed", m.Lag, mostLag).
+			Next("wait until it has caught up")
 	}
 	for _, other := range fit {
 		switch {
 		case other.Synchronous() && !m.Synchronous():
-			return nil, runner.Refuse("%s cannot take over: commits wait for %s and not for it; name %s, or wait until Patroni has made %s a synchronous standby",
-				m.Name, other.Name, other.Name, m.Name)
+			return nil, runner.Refusing("%s cannot take over", m.Name).
+				Because("commits wait for %s and not for it", other.Name).
+				Next("name %s, or wait until Patroni has made %s a synchronous standby", other.Name, m.Name)
 		case s.RestartDue(m, snapshot) && !s.RestartDue(other, snapshot):
-			return nil, runner.Refuse("%s has a restart due, so it would be out again soon, and %s has none: run restart.yml first, or name %s", m.Name, other.Name, other.Name)
+			return nil, runner.Refusing("%s has a restart due, so it would be out again soon, and %s has none", m.Name, other.Name).
+				Next("run restart.yml first, or name %s", other.Name)
 		}
 	}
 	return []string{m.Name}, nil

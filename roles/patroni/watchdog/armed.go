@@ -23,7 +23,9 @@ func (a Asked) Refuse(ctx context.Context, o *runner.Observer, leads func() bool
 		return err
 	}
 	if from == none {
-		return runner.Refuse("patroni.watchdog is required, and %s would never lead: %s. Write automatic", o.Host.Name, why)
+		return runner.Refusing("patroni.watchdog is required, and %s would never lead", o.Host.Name).
+			Because("%s", why).
+			Next("write automatic")
 	}
 	u, err := o.Unit(ctx, conf.Unit)
 	if err != nil || !u.Running() {
@@ -32,8 +34,10 @@ func (a Asked) Refuse(ctx context.Context, o *runner.Observer, leads func() bool
 	if armed, err := a.Armed(ctx, o); err != nil || armed || !leads() {
 		return err
 	}
-	return runner.Refuse("patroni.watchdog is required, and %s leads without one: Patroni would step down at once. Write automatic and run site.yml; when that no longer warns of the watchdog, write required",
-		o.Host.Name)
+	return runner.Refusing("patroni.watchdog is required, and %s leads without one", o.Host.Name).
+		Because("Patroni would step down at once").
+		Next("write automatic and run site.yml").
+		Next("when that no longer warns of the watchdog, write required")
 }
 
 // Verify warns of a leader that has a watchdog and does not use it. patience is how long

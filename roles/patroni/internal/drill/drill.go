@@ -70,7 +70,8 @@ func drillDue(ctx context.Context, o *runner.Observer) (string, error) {
 	case service.Etcd:
 		killed, err = leadsEtcd(ctx, o)
 		if err == nil && killed && len(o.Group("postgres")) == 1 {
-			err = runner.Refuse("%s leads etcd and has the only database: no other host could write meanwhile", o.Host.Name)
+			err = runner.Refusing("%s leads etcd and has the only database", o.Host.Name).
+				Because("no other host could write meanwhile")
 		}
 	}
 	if err != nil || killed {

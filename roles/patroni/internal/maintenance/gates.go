@@ -106,9 +106,8 @@ func (x *transaction) refused(host string, longest int) error {
 	if x == nil || x.Seconds <= float64(longest) {
 		return nil
 	}
-	return runner.Refuse("on %s a transaction of %s in %s (pid %d, %s) has been open for %.0f s, and %d s are allowed: "+
-		"wait for it, end it, or let this run end it with -e '{patroni: {longest_transaction: %.0f}}'",
-		host, x.User, x.Database, x.PID, x.State, x.Seconds, longest, x.Seconds+600)
+	return runner.Refusing("on %s a transaction of %s in %s (pid %d, %s) has been open for %.0f s, and %d s are allowed", host, x.User, x.Database, x.PID, x.State, x.Seconds, longest).
+		Next("wait for it, end it, or let this run end it with -e '{patroni: {longest_transaction: %.0f}}'", x.Seconds+600)
 }
 
 // closing is the action close. It checks the result of an upgrade: there is one

@@ -92,7 +92,9 @@ func (w Work) resumable(ctx context.Context, o *runner.Observer) error {
 	if refused == "" {
 		return nil
 	}
-	return runner.Refuse("%s; Patroni would fail over as soon as it is resumed: start the leader first, or let a replica take over: %s", refused, ResumeByForce)
+	return runner.Refusing("%s", refused).
+		Because("Patroni would fail over as soon as it is resumed").
+		Next("start the leader first, or let a replica take over: %s", ResumeByForce)
 }
 
 // ResumeByForce is the command that ends a pause in which the leader was lost.

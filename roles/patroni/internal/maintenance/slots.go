@@ -55,10 +55,10 @@ func (w Work) refuseLosingSlots(ctx context.Context, o *runner.Observer) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return runner.Refuse("%s leads and has logical slots that are not permanent: %s. They would be lost, and their "+
-		"clients would miss changes. To keep them, write `patroni: {slots: {%s}}` and run site.yml; "+
-		"to give them up, add -e '{patroni: {lose_slots: [%[2]s]}}'",
-		o.Host.Name, strings.Join(names, ", "), strings.Join(declarations, ", "))
+	return runner.Refusing("%s leads and has logical slots that are not permanent: %s", o.Host.Name, strings.Join(names, ", ")).
+		Because("they would be lost, and their clients would miss changes").
+		Next("to keep them, write `patroni: {slots: {%s}}` and run site.yml", strings.Join(declarations, ", ")).
+		Next("or, to give them up, add -e '{patroni: {lose_slots: [%s]}}'", strings.Join(names, ", "))
 }
 
 // keepSlots comes before a switchover. It names the slots that end with this leader, and waits until its

@@ -16,8 +16,9 @@ import (
 
 func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 	if to := o.Given["to"]; slices.Contains(rest.Delayed(o.View), to) {
-		return "", runner.Refuse("%s cannot take over: it is a delayed replica. Name another host, or remove "+
-			"patroni.recovery_min_apply_delay from it and run site.yml first", to)
+		return "", runner.Refusing("%s cannot take over", to).
+			Because("it is a delayed replica").
+			Next("name another host, or remove patroni.recovery_min_apply_delay from it and run site.yml first")
 	}
 	c, err := rest.Of(o.Host).Cluster(ctx, o)
 	leader := c.Leader()
@@ -35,7 +36,8 @@ func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 	case leader == o.Host.Name:
 		return "it leads", nil
 	case leader == "":
-		return "", runner.Refuse("there is no leader that could hand over: see `patronictl list`")
+		return "", runner.Refusing("there is no leader that could hand over").
+			Next("see `patronictl list`")
 	case slices.Contains(o.LeftOut, leader):
 		return "", runner.Refuse("%s leads and is not in this run (--limit), and only the leader can hand over", leader)
 	}

@@ -113,9 +113,9 @@ func (r Removal) waitForExpiry(ctx context.Context, t *runner.Target, departing 
 }
 
 func stillRuns(departing string, key member.Key) error {
-	return runner.Refuse("Patroni runs on %s and renews its key in etcd (%s, %s), and this run cannot stop it there. "+
-		"If the host can be reached, bring it back into the inventory and run this again, or run `systemctl disable --now patroni etcd` on it; if it cannot, switch it off",
-		naming.Shown(departing), naming.Shown(key.Role), naming.Shown(key.State))
+	return runner.Refusing("Patroni runs on %s and renews its key in etcd (%s, %s), and this run cannot stop it there", naming.Shown(departing), naming.Shown(key.Role), naming.Shown(key.State)).
+		Next("if the host can be reached, bring it back into the inventory and run this again, or run `systemctl disable --now patroni etcd` on it").
+		Next("or, if it cannot, switch it off")
 }
 
 // dropKey deletes the key of a member whose Patroni was stopped, or a key without

@@ -296,7 +296,8 @@ func wouldYield(t *runner.Target) bool {
 }
 
 func leadsStill(name string) error {
-	return runner.Refuse("%s leads, and only a replica can leave: run remove-node.yml again, which lets another lead first", name)
+	return runner.Refusing("%s leads, and only a replica can leave", name).
+		Next("run remove-node.yml again, which lets another lead first")
 }
 
 // shownNames returns names that others chose, safe to show in a message.

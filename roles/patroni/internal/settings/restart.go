@@ -76,8 +76,9 @@ func (m Memory) RefuseMixed() error {
 	if len(m.Lower) == 0 || len(m.Higher) == 0 {
 		return nil
 	}
-	return runner.Refuse("%s would get higher and %s lower at the same time. PostgreSQL needs the replicas to restart first for the one, and the leader for the other: "+
-		"raise first, run site.yml, then lower", strings.Join(m.Higher, ", "), strings.Join(m.Lower, ", "))
+	return runner.Refusing("%s would get higher and %s lower at the same time", strings.Join(m.Higher, ", "), strings.Join(m.Lower, ", ")).
+		Because("PostgreSQL needs the replicas to restart first for the one, and the leader for the other").
+		Next("raise first, run site.yml, then lower")
 }
 
 // memoryFor compares this host's server with a dynamic configuration.
