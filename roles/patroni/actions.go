@@ -26,11 +26,11 @@ func (r *Role) Actions() []runner.Action {
 	return slices.Concat([]runner.Action{
 		{Name: "check", Unanimous: true, Do: r.check},
 		{Name: "locales", Unanimous: true, Do: r.serverLocales},
-		{Name: "status", Show: r.statusWithSites},
+		{Name: "status", Show: r.status},
 		{Name: "ready", Do: work.Ready},
 		{Name: "healthy", Do: func(ctx context.Context, t *runner.Target) error { return work.Healthy(ctx, t.Observer) }},
 		{Name: "recovered", Do: work.Recovered},
-		{Name: "verify", Do: r.verifyWithSites},
+		{Name: "verify", Do: inOrder(r.verifyServers, r.verify, r.awaitOtherSite)},
 		{Name: "admit", Wanted: archives, Unanimous: true, Do: r.admit},
 		{Name: runner.ActionComplete, Do: r.complete},
 		{Name: "reload", Do: r.reload},

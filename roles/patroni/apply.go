@@ -22,8 +22,6 @@ import (
 // Apply makes the host a running member. It never restarts Patroni or PostgreSQL.
 // Only the leader changes what all members share.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
-	pg, c := postgresSection(t.View), clusterSection(t.View)
-	paths := pg.Paths(c.PostgresVersion, t.Cluster)
 	packages, err := r.Installation(ctx, t.Observer)
 	if err != nil {
 		return err
@@ -31,16 +29,13 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, packages); err != nil {
 		return err
 	}
-	if err := r.refuse(ctx, t); err != nil {
-		return err
-	}
-	if err := r.warnOfIgnoredPriority(ctx, t); err != nil {
+	if err := inOrder(r.refuse, r.warnOfIgnoredPriority)(ctx, t); err != nil {
 		return err
 	}
 	if err := pki.Ensure(ctx, t, Name); err != nil {
 		return err
 	}
-	loading, err := r.configure(ctx, t, pg, paths)
+	loading, err := r.configure(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -48,7 +43,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if err := r.lead(ctx, t, pg); err != nil {
+	if err := r.lead(ctx, t); err != nil {
 		return err
 	}
 	if !copying {
@@ -61,14 +56,8 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 
 // configure writes Patroni's files and starts it. loading says whether Patroni has
 // something new to load.
-func (r *Role) configure(ctx context.Context, t *runner.Target, pg *postgres.Role, paths postgres.Paths) (loading bool, err error) {
-	if err := r.ensureLocales(ctx, t); err != nil {
-		return false, err
-	}
-	if err := r.fence().Ensure(ctx, t); err != nil {
-		return false, err
-	}
-	if err := r.ensureStorage(ctx, t, paths); err != nil {
+func (r *Role) configure(ctx context.Context, t *runner.Target) (loading bool, err error) {
+	if err := inOrder(r.ensureLocales, r.fence().Ensure, r.ensureStorage)(ctx, t); err != nil {
 		return false, err
 	}
 	r.identity = r.fence().Identity(ctx, t)
@@ -78,7 +67,7 @@ func (r *Role) configure(ctx context.Context, t *runner.Target, pg *postgres.Rol
 	}
 	// A new member verifies from the beginning. One that runs begins when all have certificates.
 	r.verifies = certified(t.View) && (err != nil || own.Verifies())
-	content, err := r.configuration(ctx, t, pg, paths)
+	content, err := r.configuration(ctx, t)
 	if err != nil {
 		return false, err
 	}
@@ -90,7 +79,7 @@ func (r *Role) configure(ctx context.Context, t *runner.Target, pg *postgres.Rol
 		modules.File{Path: probe.File(t.Cluster), Absent: true},
 		modules.Directory{Path: path.Dir(conf.Path), Attributes: modules.Root(0o755)},
 		modules.Directory{Path: "/etc/systemd/system/patroni.service.d", Attributes: modules.Root(0o755)},
-		conf.DropIn(paths.Data, t.Facts.Container),
+		conf.DropIn(member.Paths(t.View).Data, t.Facts.Container),
 		conf.Step(content),
 		conf.Service(),
 	)
@@ -109,8 +98,8 @@ func (r *Role) synchronized(ctx context.Context, t *runner.Target) error {
 	}})
 }
 
-func (r *Role) configuration(ctx context.Context, t *runner.Target, pg *postgres.Role, paths postgres.Paths) ([]byte, error) {
-	machine, err := pg.Machine(ctx, t.Observer, paths.Data)
+func (r *Role) configuration(ctx context.Context, t *runner.Target) ([]byte, error) {
+	machine, err := postgresSection(t.View).Machine(ctx, t.Observer, member.Paths(t.View).Data)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +116,7 @@ func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Mo
 }
 
 // lead does what one host does for all, if this host leads now.
-func (r *Role) lead(ctx context.Context, t *runner.Target, pg *postgres.Role) error {
+func (r *Role) lead(ctx context.Context, t *runner.Target) error {
 	var c rest.Cluster
 	known, err := t.Known(ctx, "who leads", func(ctx context.Context) (err error) {
 		if c, err = rest.Of(t.Host).Cluster(ctx, t); err == nil && c.Leader() == "" {
@@ -157,17 +146,17 @@ func (r *Role) lead(ctx context.Context, t *runner.Target, pg *postgres.Role) er
 	if err != nil {
 		return err
 	}
-	if err := refuseUnknownSettings(ctx, t, pg); err != nil {
+	if err := refuseUnknownSettings(ctx, t, postgresSection(t.View)); err != nil {
 		return err
 	}
 	if err := wanted.Share(ctx, t); err != nil {
 		return err
 	}
-	return r.createObjects(ctx, t, pg)
+	return r.createObjects(ctx, t)
 }
 
 // createObjects creates roles, databases, extensions and slots, on the leader.
-func (r *Role) createObjects(ctx context.Context, t *runner.Target, pg *postgres.Role) error {
+func (r *Role) createObjects(ctx context.Context, t *runner.Target) error {
 	password := probe.Password(r.SuperuserPassword, t.Cluster)
 	t.Hide(password.Reveal())
 	own := append(postgres.Own(r.SuperuserPassword, r.ReplicationPassword, r.RewindPassword),
@@ -175,6 +164,7 @@ func (r *Role) createObjects(ctx context.Context, t *runner.Target, pg *postgres
 	if pgbouncer.InFront(t.View) {
 		own = append(own, postgres.DatabaseRole{Name: pgbouncer.Name, Password: runner.Section[*pgbouncer.Role](t.View).Password})
 	}
+	pg := postgresSection(t.View)
 	if err := pg.Objects(ctx, t, member.Server(t.View), own, r.Unmanaged != "ignore", r.admission.ask); err != nil {
 		return err
 	}

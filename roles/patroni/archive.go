@@ -57,7 +57,7 @@ func (r *Role) admit(ctx context.Context, t *runner.Target) error {
 			Next("or, to begin without that repository, take it out of the inventory; if it is the only one, see \"Stop taking backups\" in docs/backups.md")
 	}
 	r.admission = admission{granted: true}
-	return r.lead(ctx, t, postgresSection(t.View))
+	return r.lead(ctx, t)
 }
 
 // awaitVacant is vacant, and waits for backup hosts that may still answer: with --local, they may be set up later.

@@ -26,7 +26,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// A check returns why a run must not go on.
+// A check returns why a run must not go on. The steps of Apply and of actions have the same shape.
 type check func(context.Context, *runner.Target) error
 
 // inOrder stops at the first check that refuses.
@@ -154,7 +154,8 @@ func (r *Role) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target
 const mostExtra = 5
 
 func refuseExtraMembers(o *runner.Observer, keys map[string]member.Key) error {
-	known, extra := append(member.Names(o.View), member.Named(o.Given[naming.Departing], member.SortedNames(keys))), []string(nil)
+	known := append(member.Names(o.View), member.Named(o.Given[naming.Departing], member.SortedNames(keys)))
+	var extra []string
 	for _, name := range member.SortedNames(keys) {
 		if !slices.Contains(known, name) {
 			extra = append(extra, health.ExtraMember(name))
@@ -210,7 +211,7 @@ func refusePoolerPassword(ctx context.Context, t *runner.Target) error {
 // refuseFormerProxies refuses to lock out a balancer or a pooler that still serves, and that
 // the inventory no longer has at its address: its clients would get errors.
 func (own installed) refuseFormerProxies(ctx context.Context, t *runner.Target) error {
-	lines := hba(t.View, postgresSection(t.View), clusterSection(t.View))
+	lines := hba(t.View)
 	for _, proxy := range []struct {
 		unit, who, group, end string
 		port                  func() int

@@ -13,9 +13,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-const (
-	pgpassPath = "/var/lib/postgresql/patroni.pgpass"
-)
+const pgpassPath = "/var/lib/postgresql/patroni.pgpass"
 
 // file is Patroni's configuration. It is marshalled and not made from a template,
 // since a password may contain YAML syntax.
@@ -159,7 +157,7 @@ func (r *Role) render(o *runner.Observer, machine postgres.Machine) ([]byte, err
 				"rewind":      r.leader(postgres.RewindUser, r.RewindPassword),
 			},
 			Parameters:    local,
-			HBA:           hba(o.View, pg, c),
+			HBA:           hba(o.View),
 			CreateReplica: []string{"basebackup"},
 			BaseBackup:    []any{map[string]string{"checkpoint": "fast"}},
 			// Patroni runs no other programs, whatever etcd says.
@@ -235,7 +233,8 @@ func promoted(p postgres.Paths, port int, archive *runner.Archive) string {
 		then = archive.Inherit + "; break"
 	}
 	return fmt.Sprintf(`case "$1" in primary|master) for try in $(seq 18000); do `+
-		`if %s/psql -XAtqw -h %s -p %d -d postgres -c "select pg_switch_wal()"; then %s; fi; sleep 0.2; done >/dev/null 2>&1;; esac`,
+		`if %s/psql -XAtqw -h %s -p %d -d postgres -c "select pg_switch_wal()"; then %s; fi; `+
+		`sleep 0.2; done >/dev/null 2>&1;; esac`,
 		p.Bin, p.Socket, port, then)
 }
 

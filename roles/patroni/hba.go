@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -14,10 +13,10 @@ import (
 // hba returns the lines of pg_hba.conf, of which the first that matches counts.
 // Nobody is trusted, and the superuser is let in through the socket only, unless a
 // rule of the section says otherwise.
-func hba(v *runner.View, pg *postgres.Role, c *cluster.Role) []string {
+func hba(v *runner.View) []string {
 	lines := append(append([]string{"local all " + postgres.Superuser + " peer"}, claimed(v)...), ours(v)...)
 	reserved := []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser, postgres.Probe}
-	for _, r := range pg.HBA {
+	for _, r := range postgresSection(v).HBA {
 		// A rule lets in a reserved role only if it names that role.
 		if unnamed := r.Unnamed(slices.Clone(reserved)...); len(unnamed) > 0 {
 			lines = append(lines, r.Refusing(unnamed...).Line())
@@ -36,7 +35,7 @@ func hba(v *runner.View, pg *postgres.Role, c *cluster.Role) []string {
 	for _, p := range postgres.Inside(v) {
 		lines = append(lines, kind+" all all "+postgres.Single(p)+" scram-sha-256")
 	}
-	for _, network := range c.Networks {
+	for _, network := range clusterSection(v).Networks {
 		lines = append(lines, kind+" all all "+network.Masked().String()+" scram-sha-256")
 	}
 	return append(lines, "host replication all all reject", "host all all all reject")

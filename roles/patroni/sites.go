@@ -96,12 +96,9 @@ func (r *Role) confirmingSites(v *runner.View) health.Sites {
 	return of
 }
 
-// verifyWithSites is the action verify. Patroni takes a new replica for a standby a loop or two after it
-// streams, and the gates of the next run ask for one at another site.
-func (r *Role) verifyWithSites(ctx context.Context, t *runner.Target) error {
-	if err := r.verify(ctx, t); err != nil {
-		return err
-	}
+// awaitOtherSite waits for a synchronous standby at another site, which the gates of the next run ask for.
+// Patroni takes a new replica for one a loop or two after it streams.
+func (r *Role) awaitOtherSite(ctx context.Context, t *runner.Target) error {
 	of := r.confirmingSites(t.View)
 	if of == nil || t.Check {
 		return nil
@@ -123,16 +120,6 @@ func (r *Role) losses(v *runner.View) []runner.Note {
 		commits = sites.Commits{Standbys: r.nodeCount(v), Strict: r.SynchronousModeStrict}
 	}
 	return sites.Of(v).Losses(commits)
-}
-
-// statusWithSites is the action status. Every member tells of the sites, since any may be out of reach.
-func (r *Role) statusWithSites(ctx context.Context, o *runner.Observer) (runner.Status, error) {
-	status, err := r.status(ctx, o)
-	if sites.Of(o.View).Several() {
-		status.Add("site", o.Host.Site)
-	}
-	status.Notes = append(r.losses(o.View), status.Notes...)
-	return status, err
 }
 
 // tellLosses has the first member of a run in check mode tell of the sites.

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
+	"github.com/pgrun/pgrun/roles/patroni/internal/sites"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/service"
@@ -40,6 +41,10 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 		status.Faults = nil
 	}
 	status.Faults = append(unfinished, status.Faults...)
+	if sites.Of(o.View).Several() {
+		status.Add("site", o.Host.Site)
+	}
+	status.Notes = append(r.losses(o.View), status.Notes...)
 	return status, err
 }
 

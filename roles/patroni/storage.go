@@ -45,8 +45,8 @@ func (f *file) keepsWAL(folder string) {
 
 // ensureStorage makes the folders of the section's tablespaces. A member that does not run gets those
 // of the leader's other tablespaces too: it may be new, or have stopped for want of one.
-func (r *Role) ensureStorage(ctx context.Context, t *runner.Target, paths postgres.Paths) error {
-	declared := postgresSection(t.View).Locations()
+func (r *Role) ensureStorage(ctx context.Context, t *runner.Target) error {
+	paths, declared := member.Paths(t.View), postgresSection(t.View).Locations()
 	if err := postgres.RefuseLocations(ctx, t.Observer, paths.Data, declared); err != nil {
 		return err
 	}
@@ -62,7 +62,11 @@ func (r *Role) ensureStorage(ctx context.Context, t *runner.Target, paths postgr
 	if n, err := rest.Of(t.Host).Node(ctx, t); err == nil && n.Up() {
 		return nil
 	}
-	err := r.leadersFolders(ctx, t, t.Patience/4)
+	// If the leader cannot be asked, neither can it be copied, and the wait for the copy says why.
+	locations, err := r.leadersLocations(ctx, t, t.Patience/4)
+	if err == nil {
+		err = ensureLocations(ctx, t, locations)
+	}
 	if runner.IsRefused(err) { // a copy may work all the same, and the wait for it tells if not
 		t.Warn("%v", err)
 		return nil
@@ -98,16 +102,7 @@ func requireDisks(ctx context.Context, t *runner.Target, folders []string) error
 		modules.Func{Name: file.String(), Find: find})
 }
 
-// leadersFolders makes the folders of all tablespaces of the leader, or refuses if one cannot be here.
-// If the leader cannot be asked, neither can it be copied, and the wait for the copy says why.
-func (r *Role) leadersFolders(ctx context.Context, t *runner.Target, patience time.Duration) error {
-	locations, err := r.leadersLocations(ctx, t, patience)
-	if err != nil {
-		return err
-	}
-	return ensureLocations(ctx, t, locations)
-}
-
+// ensureLocations makes the folders of the leader's tablespaces, or refuses if one cannot be here.
 func ensureLocations(ctx context.Context, t *runner.Target, locations []string) (err error) {
 	var wanted []string
 	for _, folder := range locations {

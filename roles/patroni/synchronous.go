@@ -24,9 +24,7 @@ const (
 const quorumSince = 4
 
 // waitsForStandby reports whether commits wait for a standby.
-func (r *Role) waitsForStandby(v *runner.View) bool {
-	return r.SynchronousMode != synchronousOff && (r.SynchronousMode != synchronousAuto || rest.SurvivesLoss(v))
-}
+func (r *Role) waitsForStandby(v *runner.View) bool { return r.publishedMode(v) != synchronousOff }
 
 // publishedMode decides auto as far as the inventory can: whether commits wait for a standby.
 func (r *Role) publishedMode(v *runner.View) string {
@@ -57,11 +55,8 @@ func (r *Role) with(v *runner.View, mode string) *Role {
 
 // withOwnMode decides auto for a new cluster, by the Patroni of this host.
 func (r *Role) withOwnMode(ctx context.Context, o *runner.Observer) (*Role, error) {
-	if r.SynchronousMode != synchronousAuto {
-		return r.with(o.View, r.SynchronousMode), nil
-	}
-	if !rest.SurvivesLoss(o.View) {
-		return r.with(o.View, synchronousOff), nil
+	if r.SynchronousMode != synchronousAuto || !r.waitsForStandby(o.View) {
+		return r.with(o.View, r.publishedMode(o.View)), nil
 	}
 	packages, err := apt.InstalledPackages(ctx, o)
 	if err != nil {
@@ -74,11 +69,8 @@ func (r *Role) withOwnMode(ctx context.Context, o *runner.Observer) (*Role, erro
 // does not answer may run an older Patroni, so the mode stays as it is then, and is
 // decided once more when all hosts have applied their part.
 func (r *Role) withCommonMode(ctx context.Context, o *runner.Observer) (*Role, error) {
-	if r.SynchronousMode != synchronousAuto {
-		return r.with(o.View, r.SynchronousMode), nil
-	}
-	if !rest.SurvivesLoss(o.View) {
-		return r.with(o.View, synchronousOff), nil
+	if r.SynchronousMode != synchronousAuto || !r.waitsForStandby(o.View) {
+		return r.with(o.View, r.publishedMode(o.View)), nil
 	}
 	seen := rest.TakeSnapshot(ctx, o, o.Group("postgres"))
 	if len(seen.Silent) == 0 {

@@ -156,8 +156,7 @@ func (r *Role) verifyServers(ctx context.Context, t *runner.Target) error {
 		}
 	}
 	r.verifies, r.identity = true, r.fence().Identity(ctx, t)
-	pg := postgresSection(t.View)
-	content, err := r.configuration(ctx, t, pg, pg.Paths(clusterSection(t.View).PostgresVersion, t.Cluster))
+	content, err := r.configuration(ctx, t)
 	if err != nil {
 		return err
 	}

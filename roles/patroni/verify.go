@@ -2,6 +2,7 @@ package patroni
 
 import (
 	"context"
+	"slices"
 
 	"github.com/pgrun/pgrun/roles/patroni/drift"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
@@ -12,18 +13,14 @@ import (
 
 func (r *Role) converge(ctx context.Context, t *runner.Target, loading, again bool) error {
 	asked := drift.Asked{
-		Server: member.Server(t.View), Rules: hba(t.View, postgresSection(t.View), clusterSection(t.View)),
+		Server: member.Server(t.View), Rules: hba(t.View),
 		Tags: r.allTags(t.View), Unmanaged: r.Unmanaged, Before: r.before,
 	}
 	return asked.Converge(ctx, t, func() bool { return loading || wouldShare(ctx, t) }, again)
 }
 
-// verify is the action verify. When all members have been changed, it compares
-// once more what each of them runs with.
+// verify compares once more what this member runs with, when all members have been changed.
 func (r *Role) verify(ctx context.Context, t *runner.Target) error {
-	if err := r.verifyServers(ctx, t); err != nil {
-		return err
-	}
 	if t.Check {
 		return nil // Apply has reported what differs
 	}
@@ -54,7 +51,7 @@ func (r *Role) leadAfterAll(ctx context.Context, t *runner.Target, c rest.Cluste
 	if silent != nil || c.Leader() != t.Host.Name {
 		return silent
 	}
-	return r.lead(ctx, t, postgresSection(t.View))
+	return r.lead(ctx, t)
 }
 
 // verifyWatchdog looks whether the leader really has its watchdog. A paused one has none.
@@ -70,7 +67,8 @@ func (r *Role) verifyWatchdog(ctx context.Context, t *runner.Target) error {
 // The restarts move the leader, so the host that does it need not be the one that left them out.
 func (r *Role) complete(ctx context.Context, t *runner.Target) error {
 	pg := postgresSection(t.View)
-	if t.Check || len(r.Slots) == 0 && !hasExtensions(pg) {
+	extended := func(db postgres.Database) bool { return len(db.Extensions) > 0 }
+	if t.Check || len(r.Slots)+len(pg.Extensions) == 0 && !slices.ContainsFunc(pg.Databases, extended) {
 		return nil
 	}
 	n, err := rest.Of(t.Host).Node(ctx, t)
@@ -81,14 +79,5 @@ func (r *Role) complete(ctx context.Context, t *runner.Target) error {
 	if !n.TakesWrites() || !r.restarted && !n.PendingRestart {
 		return nil
 	}
-	return r.createObjects(ctx, t, pg)
-}
-
-func hasExtensions(pg *postgres.Role) bool {
-	for _, db := range pg.Databases {
-		if len(db.Extensions) > 0 {
-			return true
-		}
-	}
-	return len(pg.Extensions) > 0
+	return r.createObjects(ctx, t)
 }

@@ -198,7 +198,8 @@ func (d Drill) strike(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if err := t.Ensure(ctx, service.Crash("Patroni and PostgreSQL", conf.Unit, d.absence())); err != nil || !armed || t.Check {
+	crash := service.Crash("Patroni and PostgreSQL", conf.Unit, d.absence())
+	if err := t.Ensure(ctx, crash); err != nil || !armed || t.Check {
 		return err
 	}
 	return t.Ensure(ctx, modules.Always("turn the watchdog off", modules.Change{Summary: "nobody answers it", Apply: func(ctx context.Context, h modules.Host) error {

@@ -88,8 +88,8 @@ type transaction struct {
 }
 
 func (w Work) shortTransactions(ctx context.Context, o *runner.Observer) error {
-	const read = `SELECT coalesce((SELECT pg_catalog.json_build_object('pid', pid, 'user', usename, 'database', datname, 'state', state,
-  'seconds', extract(epoch FROM pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) xact_start))
+	const read = `SELECT coalesce((SELECT pg_catalog.json_build_object('pid', pid, 'user', usename, 'database', datname,
+  'state', state, 'seconds', extract(epoch FROM pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) xact_start))
   FROM pg_catalog.pg_stat_activity
   WHERE backend_type OPERATOR(pg_catalog.=) 'client backend' AND xact_start IS NOT NULL
     AND pid OPERATOR(pg_catalog.<>) pg_catalog.pg_backend_pid()
@@ -180,8 +180,10 @@ func (w Work) prove(ctx context.Context, t *runner.Target) error {
 // denied matches the answer of a server that was reached. unreached matches the
 // errors of a connection that did not get there.
 var (
-	denied    = regexp.MustCompile(`pg_hba\.conf|authentication failed|no password supplied|role .* does not exist|not permitted to log in`)
-	unreached = regexp.MustCompile(`Connection refused|timeout expired|timed out|did not end within|No route to host|unreachable`)
+	denied = regexp.MustCompile(`pg_hba\.conf|authentication failed|no password supplied|` +
+		`role .* does not exist|not permitted to log in`)
+	unreached = regexp.MustCompile(`Connection refused|timeout expired|timed out|did not end within|` +
+		`No route to host|unreachable`)
 )
 
 // WhereToLook returns the advice for a proof that failed.

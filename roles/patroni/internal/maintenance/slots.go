@@ -20,7 +20,8 @@ func leadersSlots(ctx context.Context, o *runner.Observer) (permanent, others []
 	if err != nil {
 		return nil, nil, err
 	}
-	slots := slices.DeleteFunc(live.Slots, func(s member.LiveSlot) bool { return s.Lost || member.OwnsSlot(o.View, s.Name) })
+	noClients := func(s member.LiveSlot) bool { return s.Lost || member.OwnsSlot(o.View, s.Name) }
+	slots := slices.DeleteFunc(live.Slots, noClients)
 	if len(slots) == 0 {
 		return nil, nil, nil
 	}

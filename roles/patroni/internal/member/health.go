@@ -124,7 +124,8 @@ func Missing(ctx context.Context, r modules.Reader, v *runner.View) (missing str
 	}
 	// When its leader was restarted, a replica connects to it seconds later. What etcd
 	// has may be from before: the senders count.
-	if slices.Contains(rest.TakeSnapshot(ctx, r, v.Group("postgres")).Senders(), rest.Sender{Name: m.Name, State: "streaming"}) {
+	senders := rest.TakeSnapshot(ctx, r, v.Group("postgres")).Senders()
+	if slices.Contains(senders, rest.Sender{Name: m.Name, State: "streaming"}) {
 		return "", false, nil
 	}
 	missing, err = unstreamed(ctx, r, v)

@@ -84,8 +84,9 @@ func (m Memory) RefuseMixed() error {
 // memoryFor compares this host's server with a dynamic configuration.
 func memoryFor(ctx context.Context, o *runner.Observer, live map[string]any) (Memory, error) {
 	var running map[string]int
-	const read = `SELECT pg_catalog.json_object_agg(name, setting::pg_catalog.int4) FROM pg_catalog.pg_settings WHERE name OPERATOR(pg_catalog.=)
-  ANY ('{max_connections,max_worker_processes,max_wal_senders,max_prepared_transactions,max_locks_per_transaction}'::pg_catalog.text[]);
+	const read = `SELECT pg_catalog.json_object_agg(name, setting::pg_catalog.int4) FROM pg_catalog.pg_settings
+  WHERE name OPERATOR(pg_catalog.=) ANY ('{max_connections,max_worker_processes,max_wal_senders,` +
+		`max_prepared_transactions,max_locks_per_transaction}'::pg_catalog.text[]);
 `
 	err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &running)
 	lower, higher := compare(running, live)
