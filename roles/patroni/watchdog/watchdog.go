@@ -10,6 +10,9 @@ import (
 	"errors"
 	"io/fs"
 	"path"
+	"strconv"
+	"strings"
+	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
@@ -118,4 +121,105 @@ func (a Asked) Armed(ctx context.Context, r modules.Reader) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// source is where a host has its watchdog from.
+type source int
+
+const (
+	none     source = iota
+	hardware        // or whatever else made the device
+	softdog         // the kernel's, which pgrun loads
+)
+
+// find looks for a watchdog, and says why there is none.
+func (a Asked) find(ctx context.Context, o *runner.Observer) (from source, why string, err error) {
+	loaded, err := modules.Lookup(ctx, o, unitPath)
+	if err != nil {
+		return none, "", err
+	}
+	device, err := modules.Lookup(ctx, o, a.Device)
+	switch {
+	case err != nil:
+		return none, "", err
+	case device != nil && a.about(ctx, o, "nowayout") == "1":
+		return none, "its watchdog cannot be turned off (nowayout), so the host would restart whenever Patroni is stopped", nil
+	case device != nil && loaded == nil:
+		return hardware, "", nil
+	case o.Facts.Container:
+		return none, "a container has none", nil
+	}
+	if _, err := o.Query(ctx, modules.Command{Argv: []string{"modinfo", "softdog"}}); err != nil {
+		return none, "there is no " + a.Device + ", and no module softdog for its kernel", nil
+	}
+	return softdog, "", nil
+}
+
+// about returns what the kernel says about the device, "" for nothing.
+func (a Asked) about(ctx context.Context, r modules.Reader, what string) string {
+	name := path.Base(a.Device)
+	if name == "watchdog" { // the first one has two names
+		name = "watchdog0"
+	}
+	text, err := r.ReadFile(ctx, "/sys/class/watchdog/"+name+"/"+what, 0)
+	if err != nil {
+		return ""
+	}
+	return strings.TrimSpace(string(text))
+}
+
+func pid(number int) string { return strconv.Itoa(number) }
+
+// Refuse refuses a required watchdog that the host cannot have, or whose absence would
+// make the present leader step down. Nothing has been changed at that moment.
+func (a Asked) Refuse(ctx context.Context, o *runner.Observer, leads func() bool) error {
+	if a.Mode != Required {
+		return nil
+	}
+	from, why, err := a.find(ctx, o)
+	if err != nil {
+		return err
+	}
+	if from == none {
+		return runner.Refusing("patroni.watchdog is required, and %s would never lead", o.Host.Name).
+			Because("%s", why).
+			Next("write automatic")
+	}
+	u, err := o.Unit(ctx, conf.Unit)
+	if err != nil || !u.Running() {
+		return err
+	}
+	if armed, err := a.Armed(ctx, o); err != nil || armed || !leads() {
+		return err
+	}
+	return runner.Refusing("patroni.watchdog is required, and %s leads without one", o.Host.Name).
+		Because("Patroni would step down at once").
+		Next("write automatic and run site.yml").
+		Next("when that no longer warns of the watchdog, write required")
+}
+
+// Verify warns of a leader that has a watchdog and does not use it. patience is how long
+// Patroni may take to notice a new one.
+func (a Asked) Verify(ctx context.Context, t *runner.Target, patience time.Duration) error {
+	if a.Mode == Off || a.Identity(ctx, t) == "" {
+		return nil // Ensure has said so
+	}
+	armed := false
+	for end := time.Now().Add(patience); ; {
+		var err error
+		if armed, err = a.Armed(ctx, t); err != nil {
+			return err
+		}
+		if armed || time.Now().After(end) {
+			break
+		}
+		if err := modules.Pause(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+	if !armed {
+		t.Warn("%s leads without its watchdog: Patroni has not opened %s. Another program may use it (RuntimeWatchdogSec of systemd, for example); "+
+			"`journalctl -u patroni` has Patroni's reason. It tries again when the next member leads", t.Host.Name, a.Device)
+	}
+	return nil
 }
