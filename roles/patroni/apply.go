@@ -207,7 +207,8 @@ func priorityIgnored(version, mode string) string {
 // leader.
 func warnWithoutLeader(t *runner.Target, leader string) {
 	if slices.Contains(t.LeftOut, leader) {
-		t.Warn("%s leads and is not in this run (--limit): settings of the whole cluster, roles and databases were left as they are", leader)
+		t.Warn("%s leads and is not in this run (--limit): settings of the whole cluster, "+
+			"roles and databases were left as they are", leader)
 	}
 }
 

@@ -34,7 +34,8 @@ func (a *admission) ask(ctx context.Context, t *runner.Target) bool {
 		a.withheld = nil
 	}
 	if a.withheld != nil {
-		t.Skip(ctx, "roles and databases of applications", "the archive may have the data of this cluster; site.yml asks it again when all hosts are set up")
+		t.Skip(ctx, "roles and databases of applications",
+			"the archive may have the data of this cluster; site.yml asks it again when all hosts are set up")
 	}
 	return a.withheld == nil
 }
@@ -52,9 +53,11 @@ func (r *Role) admit(ctx context.Context, t *runner.Target) error {
 	case runner.IsRefused(r.admission.withheld):
 		return r.admission.withheld
 	default: // a firewall, a newer version and a disk that is not mounted are all likely after a disaster
-		return runner.Refusing("the cluster is empty, and stays closed to applications until it is known whether there are backups of its data: %w", err).
+		return runner.Refusing("the cluster is empty, and stays closed to applications until it is known whether there are "+
+			"backups of its data: %w", err).
 			Next("correct that, and run site.yml on all hosts").
-			Next("or, to begin without that repository, take it out of the inventory; if it is the only one, see \"Stop taking backups\" in docs/backups.md")
+			Next("or, to begin without that repository, take it out of the inventory; if it is the only one, " +
+				"see \"Stop taking backups\" in docs/backups.md")
 	}
 	r.admission = admission{granted: true}
 	return r.lead(ctx, t)
@@ -67,12 +70,13 @@ func awaitVacant(ctx context.Context, t *runner.Target) error {
 	}
 	var answer error
 	end := time.Now().Add(t.Patience)
-	err := t.Ensure(ctx, modules.Until{Name: "the archive is asked for backups", Every: 2 * time.Second, Deadline: t.Patience + 2*vacantDeadline, Met: func(ctx context.Context, _ modules.Reader) (string, error) {
-		if answer = vacant(ctx, t); answer == nil || runner.IsRefused(answer) || time.Now().After(end) {
-			return "", nil
-		}
-		return answer.Error(), nil
-	}})
+	err := t.Ensure(ctx, modules.Until{Name: "the archive is asked for backups", Every: 2 * time.Second,
+		Deadline: t.Patience + 2*vacantDeadline, Met: func(ctx context.Context, _ modules.Reader) (string, error) {
+			if answer = vacant(ctx, t); answer == nil || runner.IsRefused(answer) || time.Now().After(end) {
+				return "", nil
+			}
+			return answer.Error(), nil
+		}})
 	return cmp.Or(err, answer)
 }
 
@@ -83,7 +87,8 @@ func archives(v *runner.View) bool { return v.Host.Archive() != nil }
 
 // vacant refuses an archive that is another cluster's. Other errors say why that is not known.
 func vacant(ctx context.Context, t *runner.Target) error {
-	_, err := t.Query(ctx, modules.Command{Argv: []string{t.Host.Archive().Vacant}, User: postgres.Superuser, Deadline: vacantDeadline})
+	_, err := t.Query(ctx, modules.Command{Argv: []string{t.Host.Archive().Vacant}, User: postgres.Superuser,
+		Deadline: vacantDeadline})
 	var exit *modules.ExitError
 	if !errors.As(err, &exit) {
 		return err
@@ -130,15 +135,18 @@ func (own installed) refuseLostArchive(_ context.Context, t *runner.Target) erro
 	return runner.Refusing("PostgreSQL would stop archiving its WAL").
 		Because("the inventory no longer has a repository for backups").
 		Next("put the repository back, or add another one").
-		Next("or, to go on without backups, write archive_command: %s in postgres.parameters, and see \"Stop taking backups\" in docs/backups.md", postgres.NoArchive)
+		Next("or, to go on without backups, write archive_command: %s in postgres.parameters, "+
+			"and see \"Stop taking backups\" in docs/backups.md", postgres.NoArchive)
 }
 
 // decidesOnArchive reports whether postgres.parameters says what becomes of the WAL. An empty
 // archive_command does not: PostgreSQL would keep all WAL until the disk is full.
 func decidesOnArchive(pg *postgres.Role) bool {
 	set, _ := pg.Settings()
-	written := slices.ContainsFunc(member.SortedNames(pg.Parameters), func(name string) bool { return strings.EqualFold(name, "archive_command") })
-	return written && set["archive_command"] != "" || set["archive_library"] != "" || rest.Meaning(set["archive_mode"]) == "off"
+	written := slices.ContainsFunc(member.SortedNames(pg.Parameters),
+		func(name string) bool { return strings.EqualFold(name, "archive_command") })
+	return written && set["archive_command"] != "" || set["archive_library"] != "" ||
+		rest.Meaning(set["archive_mode"]) == "off"
 }
 
 // unarchived says that the leader cannot archive its WAL. The other members archive none.
@@ -146,7 +154,8 @@ func unarchived(ctx context.Context, o *runner.Observer, node rest.Node) ([]stri
 	if !node.TakesWrites() || !node.Up() {
 		return nil, nil
 	}
-	const read = `SELECT coalesce((SELECT pg_catalog.json_build_object('segment', last_failed_wal, 'at', extract(epoch FROM last_failed_time)::pg_catalog.int8)
+	const read = `SELECT coalesce((SELECT pg_catalog.json_build_object('segment', last_failed_wal,
+  'at', extract(epoch FROM last_failed_time)::pg_catalog.int8)
   FROM pg_catalog.pg_stat_archiver
   WHERE last_failed_time OPERATOR(pg_catalog.>) coalesce(last_archived_time, '-infinity')), 'null'::pg_catalog.json);
 `
@@ -160,7 +169,8 @@ func unarchived(ctx context.Context, o *runner.Observer, node rest.Node) ([]stri
 	if failed == nil {
 		return nil, nil
 	}
-	return []string{fmt.Sprintf("PostgreSQL on %s could not archive its WAL at %s (%s): the backups lack everything written since then, and the waiting WAL fills the disk. See the output of archive_command in PostgreSQL's log",
+	return []string{fmt.Sprintf("PostgreSQL on %s could not archive its WAL at %s (%s): the backups lack everything "+
+		"written since then, and the waiting WAL fills the disk. See the output of archive_command in PostgreSQL's log",
 		o.Host.Name, time.Unix(failed.At, 0).UTC().Format("2006-01-02 15:04Z"), failed.Segment)}, nil
 }
 
@@ -171,14 +181,16 @@ func diverted(ctx context.Context, o *runner.Observer, node rest.Node) (faults [
 		return nil, nil
 	}
 	const read = `SELECT coalesce(pg_catalog.json_agg(name), '[]') FROM pg_catalog.pg_settings
-  WHERE name OPERATOR(pg_catalog.=) ANY ('{archive_command,archive_library}') AND sourcefile OPERATOR(pg_catalog.~~) '%/postgresql.auto.conf';
+  WHERE name OPERATOR(pg_catalog.=) ANY ('{archive_command,archive_library}')
+  AND sourcefile OPERATOR(pg_catalog.~~) '%/postgresql.auto.conf';
 `
 	var names []string
 	if err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &names); err != nil {
 		return nil, fmt.Errorf("how PostgreSQL archives its WAL: %w", err)
 	}
 	for _, name := range names {
-		faults = append(faults, fmt.Sprintf("somebody has set %s by ALTER SYSTEM, so the backups may lack WAL: reset it on %s and reload PostgreSQL, and then take a backup", name, o.Host.Name))
+		faults = append(faults, fmt.Sprintf("somebody has set %s by ALTER SYSTEM, so the backups may lack WAL: "+
+			"reset it on %s and reload PostgreSQL, and then take a backup", name, o.Host.Name))
 	}
 	return faults, nil
 }

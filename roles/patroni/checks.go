@@ -122,10 +122,11 @@ func (r *Role) refuseImpossible(ctx context.Context, t *runner.Target) error {
 // refuseOtherMembers refuses a member that the inventory does not have, or has at another address.
 func (r *Role) refuseOtherMembers(ctx context.Context, t *runner.Target) error {
 	var keys map[string]member.Key
-	known, err := api.Known(ctx, t, "members of Patroni", conf.Unit, func(ctx context.Context, now modules.Reader) (err error) {
-		keys, err = r.member().Keys(ctx, now.Get, t.View)
-		return err
-	})
+	known, err := api.Known(ctx, t, "members of Patroni", conf.Unit,
+		func(ctx context.Context, now modules.Reader) (err error) {
+			keys, err = r.member().Keys(ctx, now.Get, t.View)
+			return err
+		})
 	if err != nil || !known {
 		return err
 	}
@@ -142,10 +143,11 @@ func (r *Role) refuseOtherMembers(ctx context.Context, t *runner.Target) error {
 // read, there may be an extra one.
 func (r *Role) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target) error {
 	var keys map[string]member.Key
-	if err := t.Ensure(ctx, modules.Until{Name: "Patroni's members are known", Met: func(ctx context.Context, reader modules.Reader) (_ string, err error) {
-		keys, err = r.member().Keys(ctx, reader.Get, t.View)
-		return "", err
-	}}); err != nil {
+	if err := t.Ensure(ctx, modules.Until{Name: "Patroni's members are known",
+		Met: func(ctx context.Context, reader modules.Reader) (_ string, err error) {
+			keys, err = r.member().Keys(ctx, reader.Get, t.View)
+			return "", err
+		}}); err != nil {
 		return err
 	}
 	return refuseExtraMembers(t.Observer, keys)
@@ -183,7 +185,8 @@ func (r *Role) refuseWithoutWatchdog(ctx context.Context, t *runner.Target) erro
 }
 
 // readPassword returns the verifier of a role, "" for none.
-const readPassword = `SELECT pg_catalog.to_json(coalesce((SELECT rolpassword FROM pg_catalog.pg_authid WHERE rolname OPERATOR(pg_catalog.=) :'role'), ''));
+const readPassword = `SELECT pg_catalog.to_json(coalesce((SELECT rolpassword FROM pg_catalog.pg_authid
+  WHERE rolname OPERATOR(pg_catalog.=) :'role'), ''));
 `
 
 // refusePoolerPassword refuses another password of the poolers' role while --limit leaves
@@ -198,13 +201,15 @@ func refusePoolerPassword(ctx context.Context, t *runner.Target) error {
 		return nil // only the leader changes it
 	}
 	var stored string
-	if err := member.Server(t.View).Query(ctx, t, "postgres", readPassword, map[string]string{"role": pgbouncer.Name}, &stored); err != nil {
+	if err := member.Server(t.View).Query(ctx, t, "postgres", readPassword, map[string]string{"role": pgbouncer.Name},
+		&stored); err != nil {
 		return err
 	}
 	if stored == "" || postgres.Verifies(stored, runner.Section[*pgbouncer.Role](t.View).Password.Reveal()) {
 		return nil
 	}
-	return runner.Refusing("pgbouncer.password is another one than the cluster has, and --limit leaves out %s", strings.Join(left, ", ")).
+	return runner.Refusing("pgbouncer.password is another one than the cluster has, and --limit leaves out %s",
+		strings.Join(left, ", ")).
 		Because("new clients of PgBouncer there would be turned away").
 		Next("run on all hosts, without --limit")
 }
@@ -217,8 +222,10 @@ func (own installed) refuseFormerProxies(ctx context.Context, t *runner.Target) 
 		unit, who, group, end string
 		port                  func() int
 	}{
-		{"haproxy", "postgres " + postgres.Probe, "balancers", "systemctl disable --now haproxy", func() int { return writesPort(t.View) }},
-		{"pgbouncer", "postgres " + pgbouncer.Name, "poolers", "systemctl disable --now pgbouncer; systemctl stop 'pgbouncer*'", func() int { return runner.Section[*pgbouncer.Role](t.View).Port }},
+		{"haproxy", "postgres " + postgres.Probe, "balancers", "systemctl disable --now haproxy",
+			func() int { return writesPort(t.View) }},
+		{"pgbouncer", "postgres " + pgbouncer.Name, "poolers", "systemctl disable --now pgbouncer; " +
+			"systemctl stop 'pgbouncer*'", func() int { return runner.Section[*pgbouncer.Role](t.View).Port }},
 	} {
 		now := networks(lines, proxy.who)
 		if proxy.unit == "haproxy" { // its clients log in as themselves
@@ -229,12 +236,14 @@ func (own installed) refuseFormerProxies(ctx context.Context, t *runner.Target) 
 			if address.IsLoopback() || slices.ContainsFunc(now, func(n netip.Prefix) bool { return n.Contains(address) }) {
 				continue
 			}
-			serves, err := answers(ctx, t, member.Server(t.View), "--host="+address.String(), "--port="+strconv.Itoa(proxy.port()))
+			serves, err := answers(ctx, t, member.Server(t.View), "--host="+address.String(),
+				"--port="+strconv.Itoa(proxy.port()))
 			if err != nil {
 				return err
 			}
 			if serves {
-				return runner.Refusing("%s on %s still takes clients, and the group %s no longer has a host with this address", proxy.unit, address, proxy.group).
+				return runner.Refusing("%s on %s still takes clients, and the group %s no longer has a host with this address",
+					proxy.unit, address, proxy.group).
 					Because("PostgreSQL would turn these clients away").
 					Next("correct the inventory").
 					Next("or, when no client uses it any more, run `%s` there first", proxy.end)
@@ -327,7 +336,8 @@ func refuseDataElsewhere(ctx context.Context, r modules.Reader, previous, now st
 	if err != nil || is {
 		return err
 	}
-	return runner.Refusing("this member's data is in %s, and the inventory now says %s, where there is none (postgres.data_dir, cluster.name, cluster.postgres_version)", previous, now).
+	return runner.Refusing("this member's data is in %s, and the inventory now says %s, "+
+		"where there is none (postgres.data_dir, cluster.name, cluster.postgres_version)", previous, now).
 		Next("move it there, or take the change back; a new major version needs pg_upgrade").
 		Next("or, if the data is not needed, move %s away and run again", previous)
 }

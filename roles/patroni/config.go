@@ -250,7 +250,8 @@ const roomToLead = 17 << 20
 // In quorum mode another member takes over. In the other modes Patroni lets nobody lead who may lack
 // commits of this member, so that an operator has to choose (see the alert NoLeader).
 func hasRoom(data string) string {
-	return fmt.Sprintf(`/bin/sh -c 'test $(($(stat --file-system --format=%%a*%%S "%s/pg_wal"))) -ge %d'`, data, roomToLead)
+	return fmt.Sprintf(`/bin/sh -c 'test $(($(stat --file-system --format=%%a*%%S "%s/pg_wal"))) -ge %d'`, data,
+		roomToLead)
 }
 
 // beforeStop returns the command that Patroni runs before it stops the server itself. Patroni looks

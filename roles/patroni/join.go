@@ -28,7 +28,8 @@ import (
 func (r *Role) join(ctx context.Context, t *runner.Target) (copying bool, err error) {
 	watch := r.member().WatchStart(t.View)
 	watch.Grace = t.Patience / 2
-	founder := founding.Watch{Guard: founding.Guard{Namespace: r.Namespace}, View: t.View, Data: member.Server(t.View).Data}
+	founder := founding.Watch{Guard: founding.Guard{Namespace: r.Namespace}, View: t.View,
+		Data: member.Server(t.View).Data}
 	if err := t.Ensure(ctx,
 		modules.Until{Name: "there is a leader", Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			c, err := rest.Of(t.Host).Cluster(ctx, reader)
@@ -202,9 +203,10 @@ func (r *Role) foldersForCopy(ctx context.Context, t *runner.Target, now rest.No
 const copyStep = "copy the data from the leader"
 
 func (r *Role) copyFromLeader(t *runner.Target) modules.Module {
-	return modules.Always(copyStep, modules.Change{Summary: "asked for", Apply: func(ctx context.Context, h modules.Host) error {
-		return r.member().API(t.Host).Reinitialize(ctx, h)
-	}, Deadline: rest.RestartDeadline})
+	return modules.Always(copyStep,
+		modules.Change{Summary: "asked for", Apply: func(ctx context.Context, h modules.Host) error {
+			return r.member().API(t.Host).Reinitialize(ctx, h)
+		}, Deadline: rest.RestartDeadline})
 }
 
 // clearHalfCopy deletes, for reinit.yml, the WAL and the tablespaces of a member without whole data. Patroni finds
@@ -268,23 +270,25 @@ func entriesOf(ctx context.Context, r modules.Reader, folders []string, prefix s
 // pg_rewind cannot repair it. Nothing is lost: what only this host had was to be
 // removed by pg_rewind.
 func (r *Role) replaceHalfRewound(t *runner.Target) modules.Module {
-	return modules.Func{Name: "data that pg_rewind left half written", Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
-		n, err := rest.Of(t.Host).Node(ctx, reader)
-		if err != nil || n.TakesWrites() || !slices.Contains([]string{"starting", "start failed", "stopped", "crashed"}, n.State) {
-			return nil, nil // the wait for this member reports an error
-		}
-		if half, err := halfRewound(ctx, reader, member.Server(t.View).Data); err != nil || !half {
-			return nil, err
-		}
-		if err := r.reinitable(ctx, t.Observer); err != nil {
-			return nil, err
-		}
-		change, err := r.copyFromLeader(t).Check(ctx, reader)
-		if err == nil {
-			change.Summary = "it ran out of space, so the data is copied from the leader"
-		}
-		return change, err
-	}}
+	return modules.Func{Name: "data that pg_rewind left half written",
+		Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+			n, err := rest.Of(t.Host).Node(ctx, reader)
+			if err != nil || n.TakesWrites() || !slices.Contains([]string{"starting", "start failed", "stopped", "crashed"},
+				n.State) {
+				return nil, nil // the wait for this member reports an error
+			}
+			if half, err := halfRewound(ctx, reader, member.Server(t.View).Data); err != nil || !half {
+				return nil, err
+			}
+			if err := r.reinitable(ctx, t.Observer); err != nil {
+				return nil, err
+			}
+			change, err := r.copyFromLeader(t).Check(ctx, reader)
+			if err == nil {
+				change.Summary = "it ran out of space, so the data is copied from the leader"
+			}
+			return change, err
+		}}
 }
 
 // rewindOrCopy matches the lines of Patroni's journal that tell what became of the
@@ -305,7 +309,8 @@ func halfRewound(ctx context.Context, r modules.Reader, data string) (bool, erro
 	}
 	// Without --reverse, systemd before 252 looks for the text only in the last line.
 	last, err := r.Query(ctx, modules.Command{Argv: []string{
-		"journalctl", "--no-pager", "--quiet", "--output=cat", "--unit=" + conf.Unit, fmt.Sprintf("--since=@%d", version.Changed.Unix()),
+		"journalctl", "--no-pager", "--quiet", "--output=cat", "--unit=" + conf.Unit,
+		fmt.Sprintf("--since=@%d", version.Changed.Unix()),
 		"--reverse", "--lines=1", "--grep=" + rewindOrCopy,
 	}})
 	return err == nil && noSpace.Match(last.Stdout), nil // it is an error that nothing matches

@@ -327,7 +327,8 @@ func (r *Role) Actions() []runner.Action {
 	}, work.Actions(), []runner.Action{
 		{
 			Name: "reinit", OneByOne: true, Once: true, Due: reinitDue, Before: r.reinitable, Do: r.reinit,
-			Takes: []runner.Variable{{Name: "host", What: "the replica whose data is deleted and copied from the leader", Required: true, Valid: maintenance.ValidMember}},
+			Takes: []runner.Variable{{Name: "host", What: "the replica whose data is deleted and copied from the leader",
+				Required: true, Valid: maintenance.ValidMember}},
 		},
 	}, drills.Actions(), removals.Actions())
 }

@@ -112,7 +112,8 @@ func (r *Role) validateAlike(v *runner.View) {
 		{"postgres.databases and postgres.extensions", here.Databases, there.Shared.Databases},
 	} {
 		if c.here != c.there {
-			v.Problem("", "%s differ from those of %s. All members share them, so every new leader would set its own. Write them where they apply to all hosts of the cluster", c.what, first.Name)
+			v.Problem("", "%s differ from those of %s. All members share them, so every new leader would set its own. Write "+
+				"them where they apply to all hosts of the cluster", c.what, first.Name)
 		}
 	}
 }
@@ -136,14 +137,17 @@ func refuseUnknownSettings(ctx context.Context, t *runner.Target, pg *postgres.R
 	if err != nil {
 		return err
 	}
-	const read = `SELECT coalesce(pg_catalog.json_agg(n), '[]'::pg_catalog.json) FROM pg_catalog.json_array_elements_text(:'names'::pg_catalog.json) n
+	const read = `SELECT coalesce(pg_catalog.json_agg(n), '[]'::pg_catalog.json)
+  FROM pg_catalog.json_array_elements_text(:'names'::pg_catalog.json) n
   WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_settings WHERE pg_catalog.lower(name) OPERATOR(pg_catalog.=) n);
 `
 	var unknown []string
-	if err := member.Server(t.View).Query(ctx, t, "postgres", read, map[string]string{"names": string(list)}, &unknown); err != nil || len(unknown) == 0 {
+	if err := member.Server(t.View).Query(ctx, t, "postgres", read, map[string]string{"names": string(list)},
+		&unknown); err != nil || len(unknown) == 0 {
 		return err
 	}
-	return runner.Refusing("PostgreSQL %d has no setting %s (postgres.parameters)", clusterSection(t.View).PostgresVersion, strings.Join(unknown, ", ")).
+	return runner.Refusing("PostgreSQL %d has no setting %s (postgres.parameters)", clusterSection(t.View).PostgresVersion,
+		strings.Join(unknown, ", ")).
 		Next("correct the name, or remove it if only another version has it")
 }
 

@@ -141,7 +141,8 @@ func (r *Role) refuseOtherSlot(live member.LiveSlots) error {
 	for _, has := range live.Slots {
 		s, declared := r.Slots[has.Name]
 		if declared && s.State != slotAbsent && s.complete().String() != has.Declaration() {
-			return runner.Refusing("patroni.slots.%s is %s, and the slot that exists is %s", has.Name, s.complete(), has.Declaration()).
+			return runner.Refusing("patroni.slots.%s is %s, and the slot that exists is %s", has.Name, s.complete(),
+				has.Declaration()).
 				Because("Patroni would drop it").
 				Next("declare it as it is, or drop it first with state: absent")
 		}
@@ -250,7 +251,8 @@ func (r *Role) refuseSlots(ctx context.Context, t *runner.Target, live member.Li
 			continue
 		}
 		if !slices.Contains(slices.Concat(live.Databases, pg.DatabaseNames()), s.Database) {
-			refusals = append(refusals, runner.Refusing("patroni.slots.%s names the database %s, which neither the inventory nor the cluster has", name, s.Database).
+			refusals = append(refusals, runner.Refusing("patroni.slots.%s names the database %s, "+
+				"which neither the inventory nor the cluster has", name, s.Database).
 				Next("write it in postgres.databases, or correct the name"))
 		}
 		if s.Plugin == defaultPlugin {

@@ -117,8 +117,10 @@ func (r *Role) refuseLiveQuorum(ctx context.Context, t *runner.Target) error {
 	for _, p := range t.Group("postgres") {
 		live, err := rest.Of(p).Config(ctx, t)
 		if err == nil && rest.Meaning(live["synchronous_mode"]) == synchronousQuorum {
-			return runner.Refusing("the cluster runs synchronous_mode quorum, and this host has Patroni %s, which does not know it", packages["patroni"].Version).
-				Next("write synchronous_mode: on and run this for the other hosts first, or take packages from apt.postgresql.org (apt_repo)")
+			return runner.Refusing("the cluster runs synchronous_mode quorum, and this host has Patroni %s, "+
+				"which does not know it", packages["patroni"].Version).
+				Next("write synchronous_mode: on and run this for the other hosts first, " +
+					"or take packages from apt.postgresql.org (apt_repo)")
 		}
 	}
 	return nil
@@ -137,7 +139,8 @@ func (r *Role) refuseOldPatroni(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	version := cmp.Or(versions["patroni"].Installed, versions["patroni"].Candidate) // in check mode it may not be installed yet
+	version := cmp.Or(versions["patroni"].Installed,
+		versions["patroni"].Candidate) // in check mode it may not be installed yet
 	if apt.Upstream(version) != "" && modeOf(version) != synchronousQuorum {
 		return runner.Refusing("synchronous_mode: quorum needs Patroni 4, and this host has %s", version).
 			Next("write synchronous_mode: on, or take packages from apt.postgresql.org (apt_repo)")

@@ -116,7 +116,8 @@ func (r *Role) leader(user string, password config.Secret) credentials {
 // cluster's authority. Who signed one that the section postgres names is not known.
 func certified(v *runner.View) bool {
 	return runner.Section[*pki.Role](v).On() && !slices.ContainsFunc(v.Group("postgres"), func(p runner.Peer) bool {
-		return !slices.ContainsFunc(p.Certificates(), func(c runner.Certificate) bool { return c.Purpose == conf.Certificate })
+		return !slices.ContainsFunc(p.Certificates(),
+			func(c runner.Certificate) bool { return c.Purpose == conf.Certificate })
 	})
 }
 
@@ -130,7 +131,8 @@ func (own installed) refuseUncertified(_ context.Context, t *runner.Target) erro
 	if len(missing) == 0 {
 		return nil
 	}
-	return runner.Refusing("replicas verify the server from which they copy, and with this inventory some server has no certificate of the cluster's authority (pki, or ssl_cert_file in postgres.parameters)").
+	return runner.Refusing("replicas verify the server from which they copy, and with this inventory some server has no "+
+		"certificate of the cluster's authority (pki, or ssl_cert_file in postgres.parameters)").
 		Because("this run does not reach %s, which would stop replicating", strings.Join(missing, ", ")).
 		Next("run site.yml on all hosts at once")
 }
@@ -149,7 +151,8 @@ func (r *Role) verifyServers(ctx context.Context, t *runner.Target) error {
 		case err != nil:
 			return err
 		case !shows && !t.Check:
-			t.Warn("PostgreSQL of %s does not show its certificate yet, so replicas do not verify the server from which they copy: run site.yml again when it does", p.Name)
+			t.Warn("PostgreSQL of %s does not show its certificate yet, so replicas do not verify the server from which they "+
+				"copy: run site.yml again when it does", p.Name)
 		}
 		if !shows {
 			return nil
@@ -165,12 +168,15 @@ func (r *Role) verifyServers(ctx context.Context, t *runner.Target) error {
 
 // proves reports whether the server of a host shows a certificate that has its address,
 // and that an authority of the file has signed. It does not log in.
-func proves(ctx context.Context, r modules.Reader, with postgres.Server, p runner.Peer, authorities string) (bool, error) {
+func proves(
+	ctx context.Context, r modules.Reader, with postgres.Server, p runner.Peer, authorities string,
+) (bool, error) {
 	known, ok := rest.PublishedBy(p)
 	if !ok {
 		return false, fmt.Errorf("%s publishes nothing about its PostgreSQL", p.Name)
 	}
-	where := fmt.Sprintf("host=%s port=%d user=%s dbname=postgres sslmode=%s sslrootcert=%s", p.Address, known.PostgresPort, postgres.Probe, conf.Verify, authorities)
+	where := fmt.Sprintf("host=%s port=%d user=%s dbname=postgres sslmode=%s sslrootcert=%s", p.Address,
+		known.PostgresPort, postgres.Probe, conf.Verify, authorities)
 	return answers(ctx, r, with, "--dbname="+where)
 }
 
@@ -187,9 +193,10 @@ func (r *Role) reload(ctx context.Context, t *runner.Target) error {
 		}
 		return err
 	}
-	return t.Ensure(ctx, modules.Until{Name: "the new certificates are shown", Deadline: 2 * time.Minute, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		return r.showsOld(ctx, reader, t.Observer)
-	}})
+	return t.Ensure(ctx, modules.Until{Name: "the new certificates are shown", Deadline: 2 * time.Minute,
+		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+			return r.showsOld(ctx, reader, t.Observer)
+		}})
 }
 
 // showsOld names what of this host does not show a certificate of the next authority.
@@ -197,7 +204,8 @@ func (r *Role) showsOld(ctx context.Context, reader modules.Reader, o *runner.Ob
 	if api := r.member().Address(o.View, o.Host.Address); api.Scheme == "https" {
 		known := pki.TLS(api)
 		known.Authority = pki.NextPath
-		if _, err := reader.Get(ctx, modules.Request{URL: api.URL("/liveness"), Deadline: rest.Deadline, TLS: known}); err != nil {
+		if _, err := reader.Get(ctx, modules.Request{URL: api.URL("/liveness"), Deadline: rest.Deadline,
+			TLS: known}); err != nil {
 			return fmt.Sprintf("Patroni's REST API: %v", err), nil
 		}
 	}

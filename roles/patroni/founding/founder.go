@@ -151,10 +151,12 @@ func (f founder) refuseHolders(e evidence, hosts []string) error {
 
 func (f founder) refuseUnanswered(hosts []string) error {
 	names := strings.Join(hosts, ", ")
-	return runner.Refusing("this host holds no data, etcd knows nothing of a cluster %s, and within %s these hosts did not say whether they hold data: %s", f.view.Cluster, f.patience, names).
+	return runner.Refusing("this host holds no data, etcd knows nothing of a cluster %s, "+
+		"and within %s these hosts did not say whether they hold data: %s", f.view.Cluster, f.patience, names).
 		Because("if they do, Patroni would make a new, empty cluster here beside it").
 		Next("run on all hosts of the group postgres at the same time").
-		Next("or leave out hosts that are gone for good, or hold no data that is needed, with patroni.bootstrap_without: [%s]", names)
+		Next("or leave out hosts that are gone for good, or hold no data that is needed, "+
+			"with patroni.bootstrap_without: [%s]", names)
 }
 
 // noData is the announcement of a host without data. Any other is the system
@@ -213,10 +215,11 @@ func (g Guard) announcements(ctx context.Context, r modules.Reader, v *runner.Vi
 // announceData comes before the refusal of a host with data, so that hosts without
 // data do not wait for it. If etcd does not take it, they refuse later.
 func (g Guard) announceData(id string, v *runner.View) modules.Module {
-	return modules.Always("tell hosts without data of the data here", modules.Change{Summary: id, Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
-		_, _ = g.announce(ctx, h, v, id)
-		return nil
-	}})
+	return modules.Always("tell hosts without data of the data here",
+		modules.Change{Summary: id, Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
+			_, _ = g.announce(ctx, h, v, id)
+			return nil
+		}})
 }
 
 var systemID = regexp.MustCompile(`(?m)^Database system identifier:\s*(\d+)\s*$`)
@@ -227,7 +230,8 @@ func dataID(ctx context.Context, r modules.Reader, paths postgres.Paths) (string
 	if err != nil || !there {
 		return "", err
 	}
-	result, err := r.Query(ctx, modules.Command{Argv: []string{paths.Bin + "/pg_controldata", paths.Data}, Env: []string{"LC_ALL=C"}, User: postgres.Superuser})
+	result, err := r.Query(ctx, modules.Command{Argv: []string{paths.Bin + "/pg_controldata", paths.Data},
+		Env: []string{"LC_ALL=C"}, User: postgres.Superuser})
 	if err != nil {
 		return "", err
 	}

@@ -53,7 +53,8 @@ func (g Guard) RefuseForeignData(ctx context.Context, t *runner.Target, paths po
 		return g.refuseUnknownData(ctx, t, here, made, paths)
 	}
 	if here != there {
-		return runner.Refusing("the data in %s has the system identifier %s, and the cluster %s in etcd has %s", paths.Data, here, t.Cluster, there).
+		return runner.Refusing("the data in %s has the system identifier %s, and the cluster %s in etcd has %s", paths.Data,
+			here, t.Cluster, there).
 			Because("they are two clusters").
 			Next("if this host's data is not needed, move %s away and run again", paths.Data).
 			Next("or, if etcd's entry is left over, give the cluster another name")
@@ -70,21 +71,25 @@ func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here str
 		return err
 	}
 	if beingMade {
-		return runner.Refusing("%s holds data (system identifier %s), and the cluster %s is being made on another host, or that was interrupted", paths.Data, here, t.Cluster).
+		return runner.Refusing("%s holds data (system identifier %s), and the cluster %s is being made on another host, "+
+			"or that was interrupted", paths.Data, here, t.Cluster).
 			Next("if this data is not needed, move it away and run again").
-			Next("or, if it is the cluster's, stop Patroni on the other hosts, run `systemctl start patroni` here, see that it leads, and run again")
+			Next("or, if it is the cluster's, stop Patroni on the other hosts, run `systemctl start patroni` here, " +
+				"see that it leads, and run again")
 	}
 	if !t.Check && len(t.Group("postgres")) > 1 {
 		if err := t.Ensure(ctx, g.announceData(here, t.View)); err != nil {
 			return err
 		}
 	}
-	return lostEtcd(runner.Refusing("%s holds data (system identifier %s), and etcd knows nothing of a cluster %s", paths.Data, here, t.Cluster), "")
+	return lostEtcd(runner.Refusing("%s holds data (system identifier %s), and etcd knows nothing of a cluster %s",
+		paths.Data, here, t.Cluster), "")
 }
 
 // lostEtcd adds the ways out for data that etcd knows nothing of. where says on which hosts it is.
 func lostEtcd(r *runner.Refusal, where string) error {
-	return r.Next("if etcd's data was lost: find the host with the newest data, run `systemctl start patroni` there, see that it leads, and run again").
+	return r.Next("if etcd's data was lost: find the host with the newest data, run `systemctl start patroni` there, "+
+		"see that it leads, and run again").
 		Next("or, if this data is not needed, move it away%s and run again", where)
 }
 
@@ -150,9 +155,11 @@ func (w *Watch) Abandoned(ctx context.Context, r modules.Reader) error {
 		return err
 	}
 	known, _ := api.PublishedBy(w.View.Group("etcd")[0])
-	return runner.Refusing("a host began to make the cluster %s and was interrupted, and now every member waits for it", w.View.Cluster).
+	return runner.Refusing("a host began to make the cluster %s and was interrupted, and now every member waits for it",
+		w.View.Cluster).
 		Because("no member has any data yet").
-		Next("to begin anew, %srun `%s del %s` on %s, and run pgrun again", first, api.Ctl(known.Client), w.key(w.View), w.View.Group("etcd")[0].Name)
+		Next("to begin anew, %srun `%s del %s` on %s, and run pgrun again", first, api.Ctl(known.Client), w.key(w.View),
+			w.View.Group("etcd")[0].Name)
 }
 
 // working reports whether a member may be making the cluster. One that does not answer may.

@@ -235,10 +235,12 @@ func silence(snapshot rest.Snapshot) []string {
 		}
 	}
 	if len(silent) > 0 {
-		refusals = append(refusals, fmt.Sprintf("the REST API of %s does not answer (%v): look at `journalctl -u patroni` there", strings.Join(silent, ", "), snapshot.Silent[silent[0]]))
+		refusals = append(refusals, fmt.Sprintf("the REST API of %s does not answer (%v): "+
+			"look at `journalctl -u patroni` there", strings.Join(silent, ", "), snapshot.Silent[silent[0]]))
 	}
 	if len(apart) > 0 {
-		refusals = append(refusals, fmt.Sprintf("Patroni on %s cannot read etcd: look at `journalctl -u etcd` on etcd's hosts, and at the network to them", strings.Join(apart, ", ")))
+		refusals = append(refusals, fmt.Sprintf("Patroni on %s cannot read etcd: "+
+			"look at `journalctl -u etcd` on etcd's hosts, and at the network to them", strings.Join(apart, ", ")))
 	}
 	return refusals
 }

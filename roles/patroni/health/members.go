@@ -110,7 +110,8 @@ func WaitingLeader(lower []string, snapshot rest.Snapshot) string {
 
 // LeaderComesFirst refuses what would restart a replica before its leader.
 func LeaderComesFirst(leader string, lower []string) error {
-	return runner.Refusing("%s leads and still runs with more than what etcd says for %s", leader, strings.Join(lower, ", ")).
+	return runner.Refusing("%s leads and still runs with more than what etcd says for %s", leader,
+		strings.Join(lower, ", ")).
 		Because("a replica cannot have less than its leader").
 		Next("run `pgrun restart.yml` on all database hosts first, which restarts the leader before the replicas")
 }

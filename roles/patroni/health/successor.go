@@ -148,7 +148,8 @@ func (s Successor) judge(fit []rest.Member, snapshot rest.Snapshot) ([]string, e
 				Because("commits wait for %s and not for it", other.Name).
 				Next("name %s, or wait until Patroni has made %s a synchronous standby", other.Name, m.Name)
 		case s.RestartDue(m, snapshot) && !s.RestartDue(other, snapshot):
-			return nil, runner.Refusing("%s has a restart due, so it would be out again soon, and %s has none", m.Name, other.Name).
+			return nil, runner.Refusing("%s has a restart due, so it would be out again soon, and %s has none", m.Name,
+				other.Name).
 				Next("run restart.yml first, or name %s", other.Name)
 		}
 	}

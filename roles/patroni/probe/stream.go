@@ -185,7 +185,8 @@ func (p *Probe) writeOn(ctx context.Context, h modules.Host, e Endpoint) []float
 func moments(result *modules.Result) []float64 {
 	var list []float64
 	for line := range strings.Lines(string(result.Stdout)) {
-		if at, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, '|')+1:]), 64); err == nil { // the others have the record's place
+		if at, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, '|')+1:]),
+			64); err == nil { // the others have the record's place
 			list = append(list, at)
 		}
 	}

@@ -70,7 +70,8 @@ func (a API) Leads(ctx context.Context, r modules.Reader) bool { return a.TakesW
 func (a API) TakesWrites(ctx context.Context, r modules.Reader) bool {
 	response, err := a.ask(ctx, r, "/primary")
 	var n Node
-	return err == nil && response.Status == statusOK && json.Unmarshal(response.Body, &n) == nil && n.TakesWrites() && n.Up()
+	return err == nil && response.Status == statusOK && json.Unmarshal(response.Body, &n) == nil && n.TakesWrites() &&
+		n.Up()
 }
 
 // MemberOf asks whether the Patroni at this address is that member of a cluster.

@@ -177,7 +177,8 @@ func (c Cluster) refuseMovedPort(v *runner.View) error {
 	for _, p := range v.Group("postgres") {
 		known, ok := PublishedBy(p)
 		m, _ := c.Member(p.Name)
-		refusal := identity.Compare(identity.Identity{Port: m.Port}, identity.Identity{Name: p.Name, Port: known.PostgresPort})
+		refusal := identity.Compare(identity.Identity{Port: m.Port},
+			identity.Identity{Name: p.Name, Port: known.PostgresPort})
 		if ok && refusal != nil {
 			return refusal
 		}

@@ -143,7 +143,8 @@ func (a Asked) find(ctx context.Context, o *runner.Observer) (from source, why s
 	case err != nil:
 		return none, "", err
 	case device != nil && a.about(ctx, o, "nowayout") == "1":
-		return none, "its watchdog cannot be turned off (nowayout), so the host would restart whenever Patroni is stopped", nil
+		return none, "its watchdog cannot be turned off (nowayout), so the host would restart whenever Patroni is stopped",
+			nil
 	case device != nil && loaded == nil:
 		return hardware, "", nil
 	case o.Facts.Container:
@@ -218,7 +219,8 @@ func (a Asked) Verify(ctx context.Context, t *runner.Target, patience time.Durat
 		}
 	}
 	if !armed {
-		t.Warn("%s leads without its watchdog: Patroni has not opened %s. Another program may use it (RuntimeWatchdogSec of systemd, for example); "+
+		t.Warn("%s leads without its watchdog: Patroni has not opened %s. Another program may use it (RuntimeWatchdogSec "+
+			"of systemd, for example); "+
 			"`journalctl -u patroni` has Patroni's reason. It tries again when the next member leads", t.Host.Name, a.Device)
 	}
 	return nil

@@ -39,7 +39,8 @@ func (d Drill) Actions() []runner.Action {
 	takes := service.DrillVariables()
 	return []runner.Action{
 		{Name: "open-drill", Single: true, Together: true, Takes: takes, Due: leaderOnly, Do: d.openDrill},
-		{Name: "drill", Takes: takes, OneByOne: true, Once: true, Strikes: true, Due: drillDue, Gate: d.Healthy, Settle: member.Settle, Do: d.drill},
+		{Name: "drill", Takes: takes, OneByOne: true, Once: true, Strikes: true, Due: drillDue, Gate: d.Healthy,
+			Settle: member.Settle, Do: d.drill},
 		{Name: "close-drill", Takes: takes, Do: d.closeDrill},
 		{Name: runner.ActionStrike, Takes: takes, Due: strikeDue, Rank: strikeRank, Early: d.Unused, Do: d.strike},
 	}
@@ -52,10 +53,12 @@ func (d Drill) absence() time.Duration {
 
 // openDrill makes the table to which a drill writes.
 func (d Drill) openDrill(ctx context.Context, t *runner.Target) error {
-	return t.Ensure(ctx, modules.Always("table pgrun_drill.written", modules.Change{Summary: "for the rows that the drill writes and counts", Apply: func(ctx context.Context, h modules.Host) error {
-		_, err := h.Exec(ctx, member.Server(t.View).Script(ctx, h, "postgres", probe.MakeRows, nil).Command())
-		return err
-	}}))
+	return t.Ensure(ctx, modules.Always("table pgrun_drill.written",
+		modules.Change{Summary: "for the rows that the drill writes and counts",
+			Apply: func(ctx context.Context, h modules.Host) error {
+				_, err := h.Exec(ctx, member.Server(t.View).Script(ctx, h, "postgres", probe.MakeRows, nil).Command())
+				return err
+			}}))
 }
 
 // drillDue leaves out what may be killed: this host writes meanwhile, and asks another to act.
@@ -104,18 +107,21 @@ func (d Drill) drill(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, watch.During(modules.Always("kill "+described(what, t.View), modules.Change{
 		Summary: "while this host writes through " + way.Name, Deadline: d.away(what) + member.Settle + time.Minute,
 		Apply: func(ctx context.Context, h modules.Host) error { return d.kill(ctx, h, t, watch) },
-	})), modules.Always("count the rows", modules.Change{Waits: true, Summary: "and drop their table", Apply: func(ctx context.Context, h modules.Host) (err error) {
-		lost, err = watch.Lost(ctx, h)
-		return err
-	}})); err != nil || t.Check {
+	})), modules.Always("count the rows", modules.Change{Waits: true, Summary: "and drop their table",
+		Apply: func(ctx context.Context, h modules.Host) (err error) {
+			lost, err = watch.Lost(ctx, h)
+			return err
+		}})); err != nil || t.Check {
 		if watch.Longest > 0 {
 			t.Report("the drill ended too early; until then "+d.judged(what, watch.Longest), 0)
 		}
 		return err
 	}
 	*d.Result = Result{began: began, broken: d.broken(what, watch.Longest, lost, t.View)}
-	t.Measured(fmt.Sprintf("%s; %d rows were acknowledged, and %s", d.judged(what, watch.Longest), watch.Rows.Acknowledged(), rowsLost(lost)), map[string]int64{
-		"outage_ms": watch.Longest.Milliseconds(), "promised_ms": promised.Milliseconds(), "acknowledged": int64(watch.Rows.Acknowledged()), "lost": int64(lost),
+	t.Measured(fmt.Sprintf("%s; %d rows were acknowledged, and %s", d.judged(what, watch.Longest),
+		watch.Rows.Acknowledged(), rowsLost(lost)), map[string]int64{
+		"outage_ms": watch.Longest.Milliseconds(), "promised_ms": promised.Milliseconds(),
+		"acknowledged": int64(watch.Rows.Acknowledged()), "lost": int64(lost),
 	})
 	return nil
 }
@@ -124,7 +130,8 @@ func (d Drill) drill(ctx context.Context, t *runner.Target) error {
 // back. Writes go on meanwhile, since a cluster can stumble later too.
 func (d Drill) kill(ctx context.Context, h modules.Host, t *runner.Target, watch *probe.Watch) error {
 	if len(watch.Unwatched) > 0 {
-		return errors.Join(runner.Refuse("nothing was killed, since clients cannot write through %s", strings.Join(watch.Unwatched, ", ")), watch.Drop(ctx, h))
+		return errors.Join(runner.Refuse("nothing was killed, since clients cannot write through %s",
+			strings.Join(watch.Unwatched, ", ")), watch.Drop(ctx, h))
 	}
 	if err := t.Strike(ctx); err != nil {
 		return errors.Join(runner.Refuse("the drill has ended before anything was measured: %w", err), watch.Drop(ctx, h))
@@ -202,13 +209,14 @@ func (d Drill) strike(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, crash); err != nil || !armed || t.Check {
 		return err
 	}
-	return t.Ensure(ctx, modules.Always("turn the watchdog off", modules.Change{Summary: "nobody answers it", Apply: func(ctx context.Context, h modules.Host) error {
-		// This letter says that the end of the program is no failure.
-		if _, err := h.Exec(ctx, modules.Command{Argv: []string{"tee", d.Watchdog.Device}, Stdin: []byte("V")}); err != nil {
-			return fmt.Errorf("the host may restart within %d s: %w", d.Timing.TTL, err)
-		}
-		return nil
-	}}))
+	return t.Ensure(ctx, modules.Always("turn the watchdog off",
+		modules.Change{Summary: "nobody answers it", Apply: func(ctx context.Context, h modules.Host) error {
+			// This letter says that the end of the program is no failure.
+			if _, err := h.Exec(ctx, modules.Command{Argv: []string{"tee", d.Watchdog.Device}, Stdin: []byte("V")}); err != nil {
+				return fmt.Errorf("the host may restart within %d s: %w", d.Timing.TTL, err)
+			}
+			return nil
+		}}))
 }
 
 // How long clients may be unable to write when something else than the leader is lost.
@@ -234,7 +242,8 @@ func (d Drill) promised(what string) (time.Duration, string) {
 // judged says how long clients could not write, beside what is promised.
 func (d Drill) judged(what string, outage time.Duration) string {
 	promised, by := d.promised(what)
-	return fmt.Sprintf("clients could not write for %s (the promise is at most %s, %s)", shortly(outage), seconds(promised), by)
+	return fmt.Sprintf("clients could not write for %s (the promise is at most %s, %s)", shortly(outage),
+		seconds(promised), by)
 }
 
 // broken says which promise did not hold. Without a standby that confirms commits, the loss of
@@ -256,10 +265,12 @@ func (d Drill) closeDrill(_ context.Context, t *runner.Target) error {
 	case d.Result.began.IsZero():
 		return nil
 	case d.Result.broken != "":
-		return modules.Hint(fmt.Errorf("the promise did not hold: %s", d.Result.broken), "`journalctl -u patroni` on the members has what took so long")
+		return modules.Hint(fmt.Errorf("the promise did not hold: %s", d.Result.broken),
+			"`journalctl -u patroni` on the members has what took so long")
 	}
 	back := time.Since(d.Result.began)
-	t.Measured("everything is back and well, "+shortly(back)+" after the drill began", map[string]int64{"back_ms": back.Milliseconds()})
+	t.Measured("everything is back and well, "+shortly(back)+" after the drill began",
+		map[string]int64{"back_ms": back.Milliseconds()})
 	return nil
 }
 

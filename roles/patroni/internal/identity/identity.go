@@ -36,19 +36,23 @@ func Compare(observed, wanted Identity) error {
 		return runner.Refusing("Patroni runs here with another identity than the inventory now says: %s", changes).
 			Because("at its next start it would be another member, or without its data").
 			Next("take the change back").
-			Next("or, if it is meant, switch over if this host leads, run `systemctl stop patroni` here, move what has to move, and run again")
+			Next("or, if it is meant, switch over if this host leads, run `systemctl stop patroni` here, " +
+				"move what has to move, and run again")
 	case len(observed.EtcdHosts) > 0 && !shareAddress(observed.EtcdHosts, wanted.EtcdHosts):
-		return runner.Refusing("Patroni runs here with the etcd of %s, and none of them is left in the group etcd", strings.Join(observed.EtcdHosts, ", ")).
+		return runner.Refusing("Patroni runs here with the etcd of %s, and none of them is left in the group etcd",
+			strings.Join(observed.EtcdHosts, ", ")).
 			Because("another etcd knows no leader, so a member that restarts would lead beside the present one").
 			Next("put these hosts back into the group, beside the new ones, and run site.yml").
 			Next("take them out of etcd one after the other: `pgrun remove-node.yml -t etcd -e host=NAME`").
 			Next("or, if it is the same etcd at another address, run " + stopAll + "site.yml on all hosts")
 	case differs(observed.RestPort, wanted.RestPort):
-		return runner.Refusing("Patroni's REST API answers here on port %d, and patroni.rest_port is %d", observed.RestPort, wanted.RestPort).
+		return runner.Refusing("Patroni's REST API answers here on port %d, and patroni.rest_port is %d", observed.RestPort,
+			wanted.RestPort).
 			Because("until the balancers have the new port, they would find no server").
 			Next("write rest_port: %d", observed.RestPort).Next(moveAll)
 	case differs(observed.Address.Unmap(), wanted.Address.Unmap()):
-		return runner.Refusing("Patroni of %s runs at %s, and the inventory says %s", wanted.Name, observed.Address, wanted.Address).
+		return runner.Refusing("Patroni of %s runs at %s, and the inventory says %s", wanted.Name, observed.Address,
+			wanted.Address).
 			Because("the other members would no longer accept connections from %s", observed.Address).
 			Next("put the old address back").
 			Next("or, to move the host, run `systemctl stop patroni` on it first")
@@ -57,8 +61,10 @@ func Compare(observed, wanted Identity) error {
 			Because("a cluster that exists cannot change how its members speak with each other").
 			Next("take the change back, on all hosts of the cluster")
 	case differs(observed.Port, wanted.Port):
-		return runner.Refusing("PostgreSQL of %s listens on port %d, and postgres.port is %d", wanted.Name, observed.Port, wanted.Port).
-			Because("members would take the new port one after the other, and clients behind the balancers would not be able to write until the last has it").
+		return runner.Refusing("PostgreSQL of %s listens on port %d, and postgres.port is %d", wanted.Name, observed.Port,
+			wanted.Port).
+			Because("members would take the new port one after the other, and clients behind the balancers would not be able "+
+				"to write until the last has it").
 			Next("write port: %d", observed.Port).Next(moveAll)
 	}
 	return nil

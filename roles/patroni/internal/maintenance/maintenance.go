@@ -42,23 +42,29 @@ func (w Work) Actions() []runner.Action {
 		{Name: "download", Due: upgradable, Alike: onOffer, Do: download},
 		{
 			Name: "restart", OneByOne: true, Restarts: true, Due: w.restartDue, Rank: restartRank,
-			Early: w.Unused, Before: w.restartable, Gate: w.Healthy, Settle: member.Settle, Do: outage.Watched(w.Member, w.restart),
+			Early: w.Unused, Before: w.restartable, Gate: w.Healthy, Settle: member.Settle,
+			Do: outage.Watched(w.Member, w.restart),
 			Takes: []runner.Variable{
 				{Name: "force", What: "true, to restart PostgreSQL although nothing is due", GoesOn: "since", Valid: validTrue},
-				{Name: "since", What: "a time such as 2026-11-21T14:05Z, to restart PostgreSQL where it has not started since", Valid: validTime},
+				{Name: "since", What: "a time such as 2026-11-21T14:05Z, to restart PostgreSQL where it has not started since",
+					Valid: validTime},
 			},
 		},
 		{
-			Name: "switchover", Single: true, OneByOne: true, Once: true, Due: switchoverDue, Early: w.Unused, Before: w.quiet, Gate: w.Healthy, Settle: member.Settle, Do: outage.Watched(w.Member, w.handOver),
-			Takes: []runner.Variable{{Name: "to", What: "the replica that takes over; by default the best one", Valid: ValidMember}},
+			Name: "switchover", Single: true, OneByOne: true, Once: true, Due: switchoverDue, Early: w.Unused, Before: w.quiet,
+			Gate: w.Healthy, Settle: member.Settle, Do: outage.Watched(w.Member, w.handOver),
+			Takes: []runner.Variable{{Name: "to", What: "the replica that takes over; by default the best one",
+				Valid: ValidMember}},
 		},
-		{Name: "upgrade", OneByOne: true, Due: upgradeDue, Rank: rank, Before: w.quiet, Gate: w.Healthy, Settle: member.Settle, Do: outage.Watched(w.Member, w.upgrade)},
+		{Name: "upgrade", OneByOne: true, Due: upgradeDue, Rank: rank, Before: w.quiet, Gate: w.Healthy,
+			Settle: member.Settle, Do: outage.Watched(w.Member, w.upgrade)},
 		{Name: "close", Do: w.closing},
 		{Name: "prove", Proof: true, Do: w.prove},
 		{Name: "pause", OneByOne: true, Once: true, Due: paused(false), Before: w.Healthy, Do: w.setPause(true)},
 		{
 			Name: "resume", OneByOne: true, Once: true, Due: paused(true), Before: w.resumable, Do: w.setPause(false),
-			Takes: []runner.Variable{{Name: "force", What: "true, to resume although the leader is down: a replica then takes over at once", Valid: validTrue}},
+			Takes: []runner.Variable{{Name: "force",
+				What: "true, to resume although the leader is down: a replica then takes over at once", Valid: validTrue}},
 		},
 	}
 }
@@ -84,7 +90,8 @@ func parseTime(value string) (time.Time, error) {
 			return at, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("%q is not a time with a zone: write it as 2026-11-21T14:05Z or 2026-11-21T15:05+01:00", value)
+	return time.Time{}, fmt.Errorf("%q is not a time with a zone: write it as 2026-11-21T14:05Z or 2026-11-21T15:05+01:00",
+		value)
 }
 
 func validTrue(_ *runner.View, value string) error {
@@ -151,7 +158,8 @@ func (w Work) writes(ctx context.Context, t *runner.Target) error {
 	}
 	return t.Ensure(ctx, w.Probe(t).Everywhere(0, func(failed []string) error {
 		return modules.Hint(health.Refuse(failed),
-			"run site.yml: it starts HAProxy, makes the role %s and lets it in; if that does not help, see the statistics page of HAProxy and `patronictl list`", postgres.Probe)
+			"run site.yml: it starts HAProxy, makes the role %s and lets it in; if that does not help, "+
+				"see the statistics page of HAProxy and `patronictl list`", postgres.Probe)
 	}))
 }
 
@@ -183,7 +191,8 @@ func (x *transaction) refused(host string, longest int) error {
 	if x == nil || x.Seconds <= float64(longest) {
 		return nil
 	}
-	return runner.Refusing("on %s a transaction of %s in %s (pid %d, %s) has been open for %.0f s, and %d s are allowed", host, x.User, x.Database, x.PID, x.State, x.Seconds, longest).
+	return runner.Refusing("on %s a transaction of %s in %s (pid %d, %s) has been open for %.0f s, and %d s are allowed",
+		host, x.User, x.Database, x.PID, x.State, x.Seconds, longest).
 		Next("wait for it, end it, or let this run end it with -e '{patroni: {longest_transaction: %.0f}}'", x.Seconds+600)
 }
 
@@ -267,7 +276,8 @@ var (
 func WhereToLook(why string) string {
 	var list []string
 	if denied.MatchString(why) {
-		list = append(list, "see pg_hba.conf and the role "+postgres.Probe+" on the leader: the server was reached and did not let it in")
+		list = append(list, "see pg_hba.conf and the role "+postgres.Probe+" on the leader: "+
+			"the server was reached and did not let it in")
 	}
 	if unreached.MatchString(why) {
 		list = append(list, "see what lies between the balancer and the members (a firewall), and the balancer itself")

@@ -126,23 +126,26 @@ func (w Work) restart(ctx context.Context, t *runner.Target, out *outage.Outage)
 }
 
 func (w Work) nonePending(t *runner.Target) modules.Module {
-	return modules.Until{Name: "no restart is pending", Deadline: member.Settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		n, err := rest.Of(t.Host).Node(ctx, reader)
-		if err != nil {
-			return "", err
-		}
-		if !n.PendingRestart {
-			return "", nil
-		}
-		now := &runner.Observer{View: t.View, Reader: reader, Facts: t.Facts}
-		if later, err := w.onlyAwaitsReplay(ctx, now, n, member.SortedNames(n.Reason)); err != nil || later {
-			return "", err
-		}
-		return "PostgreSQL still needs a restart for " + strings.Join(member.SortedNames(n.Reason), ", "), nil
-	}}
+	return modules.Until{Name: "no restart is pending", Deadline: member.Settle,
+		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+			n, err := rest.Of(t.Host).Node(ctx, reader)
+			if err != nil {
+				return "", err
+			}
+			if !n.PendingRestart {
+				return "", nil
+			}
+			now := &runner.Observer{View: t.View, Reader: reader, Facts: t.Facts}
+			if later, err := w.onlyAwaitsReplay(ctx, now, n, member.SortedNames(n.Reason)); err != nil || later {
+				return "", err
+			}
+			return "PostgreSQL still needs a restart for " + strings.Join(member.SortedNames(n.Reason), ", "), nil
+		}}
 }
 
-func (w Work) restartMember(ctx context.Context, t *runner.Target, out *outage.Outage, all bool, choice health.Successor) error {
+func (w Work) restartMember(
+	ctx context.Context, t *runner.Target, out *outage.Outage, all bool, choice health.Successor,
+) error {
 	leads, all, err := w.handOverFirst(ctx, t, out, all, choice)
 	if err != nil {
 		return err
@@ -188,7 +191,9 @@ func alone(o *runner.Observer, c rest.Cluster) bool {
 // handOverFirst makes a leader hand over, unless it is alone or must restart in
 // place. It returns whether this host leads afterwards, and whether all of Patroni
 // may restart.
-func (w Work) handOverFirst(ctx context.Context, t *runner.Target, out *outage.Outage, all bool, choice health.Successor) (leads, allowed bool, err error) {
+func (w Work) handOverFirst(
+	ctx context.Context, t *runner.Target, out *outage.Outage, all bool, choice health.Successor,
+) (leads, allowed bool, err error) {
 	c, err := member.Cluster(ctx, t.Observer)
 	if leads = c.Leader() == t.Host.Name; err != nil || !leads || alone(t.Observer, c) {
 		return leads, all, err
@@ -223,64 +228,68 @@ func patientService() modules.Service {
 
 // checkpoint makes the checkpoint of the stop short. It changes nothing.
 func checkpoint(t *runner.Target) modules.Module {
-	return modules.Always("checkpoint", modules.Change{Summary: "so that the server stops soon", Waits: true, Deadline: rest.RestartDeadline, Apply: func(ctx context.Context, h modules.Host) error {
-		command := member.Server(t.View).Script(ctx, h, "postgres", "CHECKPOINT;\n", nil).Command()
-		command.Deadline = rest.RestartDeadline
-		_, err := h.Exec(ctx, command)
-		return err
-	}})
+	return modules.Always("checkpoint", modules.Change{Summary: "so that the server stops soon", Waits: true,
+		Deadline: rest.RestartDeadline, Apply: func(ctx context.Context, h modules.Host) error {
+			command := member.Server(t.View).Script(ctx, h, "postgres", "CHECKPOINT;\n", nil).Command()
+			command.Deadline = rest.RestartDeadline
+			_, err := h.Exec(ctx, command)
+			return err
+		}})
 }
 
 // restartPostgres restarts PostgreSQL through Patroni, so that there is no
 // failover.
 func (w Work) restartPostgres(t *runner.Target) modules.Module {
-	return modules.Always("restart PostgreSQL", modules.Change{Summary: "through Patroni", Deadline: rest.RestartDeadline + time.Minute, Apply: func(ctx context.Context, h modules.Host) error {
-		before, err := rest.Of(t.Host).Node(ctx, h)
-		if err != nil {
-			return err
-		}
-		err = w.API(t.Host).Restart(ctx, h)
-		var refused *rest.Refusal
-		if !errors.As(err, &refused) {
-			return err
-		}
-		if refused.Undecided() && w.started(ctx, h, t, before) == nil {
-			return nil
-		}
-		return member.Logs(t.View).WithLog(ctx, h, runner.Began(ctx), err)
-	}})
+	return modules.Always("restart PostgreSQL", modules.Change{Summary: "through Patroni",
+		Deadline: rest.RestartDeadline + time.Minute, Apply: func(ctx context.Context, h modules.Host) error {
+			before, err := rest.Of(t.Host).Node(ctx, h)
+			if err != nil {
+				return err
+			}
+			err = w.API(t.Host).Restart(ctx, h)
+			var refused *rest.Refusal
+			if !errors.As(err, &refused) {
+				return err
+			}
+			if refused.Undecided() && w.started(ctx, h, t, before) == nil {
+				return nil
+			}
+			return member.Logs(t.View).WithLog(ctx, h, runner.Began(ctx), err)
+		}})
 }
 
 // started waits for a server that takes longer to start than Patroni waits, or
 // that Patroni starts in its next loop. It fails as soon as that has failed too.
 func (w Work) started(ctx context.Context, h modules.Host, t *runner.Target, before rest.Node) error {
 	failed := w.WatchStart(t.View)
-	return modules.Wait(ctx, h, modules.Until{Name: "PostgreSQL has started", Deadline: rest.RestartDeadline, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		if err := failed.Hopeless(ctx, reader); err != nil {
-			return "", err
-		}
-		now, err := rest.Of(t.Host).Node(ctx, reader)
-		switch {
-		case err != nil:
-			return "", err
-		case now.State != "running":
-			return "PostgreSQL is " + now.State, nil
-		case now.Started == before.Started:
-			return "", modules.Hopeless(errors.New("PostgreSQL was not stopped"))
-		}
-		return "", nil
-	}})
+	return modules.Wait(ctx, h, modules.Until{Name: "PostgreSQL has started", Deadline: rest.RestartDeadline,
+		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+			if err := failed.Hopeless(ctx, reader); err != nil {
+				return "", err
+			}
+			now, err := rest.Of(t.Host).Node(ctx, reader)
+			switch {
+			case err != nil:
+				return "", err
+			case now.State != "running":
+				return "PostgreSQL is " + now.State, nil
+			case now.Started == before.Started:
+				return "", modules.Hopeless(errors.New("PostgreSQL was not stopped"))
+			}
+			return "", nil
+		}})
 }
 
 func (w Work) running(t *runner.Target) modules.Module {
 	failed := w.WatchStart(t.View)
-	return modules.Until{Name: "this host is a member again", Deadline: member.Settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		if err := failed.Hopeless(ctx, reader); err != nil {
-			return "", err
-		}
-		missing, _, err := member.Missing(ctx, reader, t.View)
-		return missing, err
-	}}
+	return modules.Until{Name: "this host is a member again", Deadline: member.Settle,
+		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+			if err := failed.Hopeless(ctx, reader); err != nil {
+				return "", err
+			}
+			missing, _, err := member.Missing(ctx, reader, t.View)
+			return missing, err
+		}}
 }
 
 // dueThen says in check mode on which replicas a restart is still due when the

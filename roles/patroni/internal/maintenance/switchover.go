@@ -133,14 +133,15 @@ func (w Work) beforeSwitchover(ctx context.Context, t *runner.Target, choice hea
 // wholeQuorum waits until any replica can take over. A switchover works without that, but takes
 // 2 s longer (see health.Successor).
 func (w Work) wholeQuorum(t *runner.Target, choice health.Successor) modules.Module {
-	return modules.Until{Name: "any replica can take over", Deadline: w.Timing.Loops(4), Optional: true, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
-		missing := choice.OutOfQuorum(snapshot.Clusters[t.Host.Name], snapshot)
-		if len(missing) == 0 || choice.Named != "" {
-			return "", nil
-		}
-		return "commits do not wait for " + strings.Join(missing, ", ") + " yet", nil
-	}}
+	return modules.Until{Name: "any replica can take over", Deadline: w.Timing.Loops(4), Optional: true,
+		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+			snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
+			missing := choice.OutOfQuorum(snapshot.Clusters[t.Host.Name], snapshot)
+			if len(missing) == 0 || choice.Named != "" {
+				return "", nil
+			}
+			return "commits do not wait for " + strings.Join(missing, ", ") + " yet", nil
+		}}
 }
 
 // leadersSlots returns the slots of clients on this host: those that the dynamic configuration has as permanent,
@@ -186,7 +187,8 @@ func (w Work) refuseLosingSlots(ctx context.Context, o *runner.Observer) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return runner.Refusing("%s leads and has logical slots that are not permanent: %s", o.Host.Name, strings.Join(names, ", ")).
+	return runner.Refusing("%s leads and has logical slots that are not permanent: %s", o.Host.Name,
+		strings.Join(names, ", ")).
 		Because("they would be lost, and their clients would miss changes").
 		Next("to keep them, write `patroni: {slots: {%s}}` and run site.yml", strings.Join(declarations, ", ")).
 		Next("or, to give them up, add -e '{patroni: {lose_slots: [%s]}}'", strings.Join(names, ", "))

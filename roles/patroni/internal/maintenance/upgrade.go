@@ -91,7 +91,9 @@ func (w Work) upgrade(ctx context.Context, t *runner.Target, out *outage.Outage)
 
 // tellUpgrade says in check mode what clients would notice. New packages of
 // programs that do not run end no session.
-func (w Work) tellUpgrade(ctx context.Context, t *runner.Target, out *outage.Outage, before software, leads bool) error {
+func (w Work) tellUpgrade(
+	ctx context.Context, t *runner.Target, out *outage.Outage, before software, leads bool,
+) error {
 	if !t.Check || out.Successor == "" && before.upgraded()(before.node) {
 		return nil
 	}
@@ -138,14 +140,15 @@ func (w Work) runInstalled(ctx context.Context, t *runner.Target, out *outage.Ou
 }
 
 func upToDate(t *runner.Target) modules.Module {
-	return modules.Until{Name: "the installed versions run", Deadline: member.Settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		s, err := observe(ctx, &runner.Observer{View: t.View, Reader: reader, Facts: t.Facts})
-		if err != nil {
-			return "", err
-		}
-		patroni, server, err := s.behind()
-		return cmp.Or(patroni, server), err
-	}}
+	return modules.Until{Name: "the installed versions run", Deadline: member.Settle,
+		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+			s, err := observe(ctx, &runner.Observer{View: t.View, Reader: reader, Facts: t.Facts})
+			if err != nil {
+				return "", err
+			}
+			patroni, server, err := s.behind()
+			return cmp.Or(patroni, server), err
+		}}
 }
 
 // software is which versions of a member's programs are installed, available and
@@ -191,7 +194,8 @@ func (s software) behind() (patroni, server string, err error) {
 		return "", "", err
 	}
 	if s.node.ServerVersion != installed {
-		server = fmt.Sprintf("PostgreSQL %s is installed and %s runs", rest.VersionText(installed), rest.VersionText(s.node.ServerVersion))
+		server = fmt.Sprintf("PostgreSQL %s is installed and %s runs", rest.VersionText(installed),
+			rest.VersionText(s.node.ServerVersion))
 	}
 	return patroni, server, nil
 }

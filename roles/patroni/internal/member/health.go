@@ -83,10 +83,11 @@ func (m Member) Healthy(ctx context.Context, o *runner.Observer) error {
 
 // Whole waits until all members are healthy.
 func (m Member) Whole(t *runner.Target) modules.Until {
-	return modules.Until{Name: "all members are healthy", Deadline: Settle, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		g, snapshot := m.Inspect(ctx, reader, t.View)
-		return strings.Join(g.Refusals(snapshot), "; "), nil
-	}}
+	return modules.Until{Name: "all members are healthy", Deadline: Settle,
+		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+			g, snapshot := m.Inspect(ctx, reader, t.View)
+			return strings.Join(g.Refusals(snapshot), "; "), nil
+		}}
 }
 
 // Recovered is the action recovered.

@@ -81,7 +81,8 @@ func (m Member) Probe(t *runner.Target) *probe.Probe {
 // Packages returns Patroni's packages, held. Patroni depends on the client of any
 // one store, so etcd's is named.
 func Packages() apt.Packages {
-	return apt.Packages{Names: []string{"patroni", "python3-etcd"}, Hold: true, Services: []string{"patroni", "postgresql"}}
+	return apt.Packages{Names: []string{"patroni", "python3-etcd"}, Hold: true,
+		Services: []string{"patroni", "postgresql"}}
 }
 
 // Names returns those of the group postgres.
@@ -166,7 +167,8 @@ func HostIn(api string) (ip netip.Addr, why string) {
 		return ip, "its key has no address"
 	}
 	ip, err = netip.ParseAddr(u.Hostname())
-	if err != nil || ip.Zone() != "" || ip.IsLoopback() || ip.IsLinkLocalUnicast() || ip.IsMulticast() || ip.IsUnspecified() {
+	if err != nil || ip.Zone() != "" || ip.IsLoopback() || ip.IsLinkLocalUnicast() || ip.IsMulticast() ||
+		ip.IsUnspecified() {
 		return ip, "its key has the address " + naming.Shown(u.Hostname()) + ", which cannot be a host's"
 	}
 	return ip, ""

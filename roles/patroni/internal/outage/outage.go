@@ -102,15 +102,18 @@ func (out *Outage) Expected(ctx context.Context, o *runner.Observer, kind string
 // Remember keeps the outage in etcd for the next plan. If that fails, the next
 // plan uses the preset's.
 func (out *Outage) Remember(v *runner.View) modules.Module {
-	return modules.Func{Name: "remember how long writes were out", Find: func(context.Context, modules.Reader) (*modules.Change, error) {
-		if out.Longest == 0 {
-			return nil, nil
-		}
-		return &modules.Change{Summary: out.Longest.Round(time.Millisecond).String(), Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
-			_, _ = api.Of(v, h.Send).Put(ctx, outageKey(v, out.kind()), []byte(strconv.FormatInt(out.Longest.Milliseconds(), 10)), 0)
-			return nil
-		}}, nil
-	}}
+	return modules.Func{Name: "remember how long writes were out",
+		Find: func(context.Context, modules.Reader) (*modules.Change, error) {
+			if out.Longest == 0 {
+				return nil, nil
+			}
+			return &modules.Change{Summary: out.Longest.Round(time.Millisecond).String(), Waits: true,
+				Apply: func(ctx context.Context, h modules.Host) error {
+					_, _ = api.Of(v, h.Send).Put(ctx, outageKey(v, out.kind()),
+						[]byte(strconv.FormatInt(out.Longest.Milliseconds(), 10)), 0)
+					return nil
+				}}, nil
+		}}
 }
 
 // SessionsEnded tells which sessions end with this host's server.
@@ -140,7 +143,8 @@ func SessionsEnded(ctx context.Context, o *runner.Observer) (string, error) {
 	}
 	text := fmt.Sprintf("sessions of clients that end: %d", busy.Sessions)
 	if x := busy.Oldest; x != nil {
-		text += fmt.Sprintf(", the oldest transaction open for %.0f s (%s, %q, %s)", x.Seconds, x.User, x.Application, x.State)
+		text += fmt.Sprintf(", the oldest transaction open for %.0f s (%s, %q, %s)", x.Seconds, x.User, x.Application,
+			x.State)
 	}
 	return text, nil
 }

@@ -56,9 +56,11 @@ func warnOfInventory(t *runner.Target, departing string) {
 		}
 		next := "site.yml would bring it back in"
 		if known, ok := api.PublishedBy(p); ok {
-			next = fmt.Sprintf("site.yml refuses, since its etcd data is of a member that was removed. To bring the host back in, move %s on it away and run site.yml", known.DataDir)
+			next = fmt.Sprintf("site.yml refuses, since its etcd data is of a member that was removed. To bring the host back "+
+				"in, move %s on it away and run site.yml", known.DataDir)
 		}
-		t.Warn("%s is out of the cluster and still in the inventory: take it out of the groups etcd and postgres there. Until then %s", departing, next)
+		t.Warn("%s is out of the cluster and still in the inventory: take it out of the groups etcd and postgres there. "+
+			"Until then %s", departing, next)
 	}
 }
 
@@ -69,17 +71,18 @@ func (r Removal) anotherLeads(ctx context.Context, t *runner.Target, departing s
 		t.Skip(ctx, step, naming.Shown(departing)+" would hand over first")
 		return departing, nil
 	}
-	err = t.Ensure(ctx, modules.Until{Name: step, Deadline: member.Settle, Met: func(ctx context.Context, _ modules.Reader) (string, error) {
-		d := r.observe(ctx, t.Observer)
-		leader = d.Leader()
-		switch {
-		case leader == "" || leader == departing:
-			return "a failover is under way", nil
-		case !d.Snapshot.Nodes[leader].TakesWrites():
-			return leader + " is not up as the leader yet", nil
-		}
-		return "", nil
-	}})
+	err = t.Ensure(ctx, modules.Until{Name: step, Deadline: member.Settle,
+		Met: func(ctx context.Context, _ modules.Reader) (string, error) {
+			d := r.observe(ctx, t.Observer)
+			leader = d.Leader()
+			switch {
+			case leader == "" || leader == departing:
+				return "a failover is under way", nil
+			case !d.Snapshot.Nodes[leader].TakesWrites():
+				return leader + " is not up as the leader yet", nil
+			}
+			return "", nil
+		}})
 	return leader, err
 }
 
@@ -113,26 +116,29 @@ func (r Removal) waitForExpiry(ctx context.Context, t *runner.Target, departing 
 }
 
 func stillRuns(departing string, key member.Key) error {
-	return runner.Refusing("Patroni runs on %s and renews its key in etcd (%s, %s), and this run cannot stop it there", naming.Shown(departing), naming.Shown(key.Role), naming.Shown(key.State)).
-		Next("if the host can be reached, bring it back into the inventory and run this again, or run `systemctl disable --now patroni etcd` on it").
+	return runner.Refusing("Patroni runs on %s and renews its key in etcd (%s, %s), and this run cannot stop it there",
+		naming.Shown(departing), naming.Shown(key.Role), naming.Shown(key.State)).
+		Next("if the host can be reached, bring it back into the inventory and run this again, " +
+			"or run `systemctl disable --now patroni etcd` on it").
 		Next("or, if it cannot, switch it off")
 }
 
 // dropKey deletes the key of a member whose Patroni was stopped, or a key without
 // a lease.
 func (r Removal) dropKey(t *runner.Target, name, why string) modules.Module {
-	return modules.Func{Name: "key of " + naming.Shown(name) + " in etcd", Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
-		keys, err := r.Keys(ctx, reader.Get, t.View)
-		if err != nil {
-			return nil, err
-		}
-		if _, there := keys[name]; !there {
-			return nil, nil
-		}
-		return &modules.Change{Summary: why, Apply: func(ctx context.Context, h modules.Host) error {
-			return api.Of(t.View, h.Send).Delete(ctx, []byte(r.Prefix(t.View)+"members/"+name))
-		}}, nil
-	}}
+	return modules.Func{Name: "key of " + naming.Shown(name) + " in etcd",
+		Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+			keys, err := r.Keys(ctx, reader.Get, t.View)
+			if err != nil {
+				return nil, err
+			}
+			if _, there := keys[name]; !there {
+				return nil, nil
+			}
+			return &modules.Change{Summary: why, Apply: func(ctx context.Context, h modules.Host) error {
+				return api.Of(t.View, h.Send).Delete(ctx, []byte(r.Prefix(t.View)+"members/"+name))
+			}}, nil
+		}}
 }
 
 // noHostBehind says how it is known that no host answers for a member whose key in
@@ -195,6 +201,7 @@ func (r Removal) dropInvented(ctx context.Context, t *runner.Target, departing, 
 			return err
 		}
 	}
-	t.Warn("the key of %s in etcd was renewed, and no host answered for it (%s): it was deleted. Find out who wrote it: whoever reaches etcd can write one", naming.Shown(departing), noHost)
+	t.Warn("the key of %s in etcd was renewed, and no host answered for it (%s): it was deleted. Find out who wrote it: "+
+		"whoever reaches etcd can write one", naming.Shown(departing), noHost)
 	return nil
 }

@@ -33,8 +33,10 @@ func (r Removal) Actions() []runner.Action {
 	takes := naming.Departs()
 	return []runner.Action{
 		{Name: "removable", Takes: takes, Unanimous: true, Do: r.removable},
-		{Name: "yield", Takes: takes, OneByOne: true, Once: true, Due: r.yieldDue, Gate: r.removeGate, Settle: member.Settle, Do: outage.Watched(r.Member, r.yield)},
-		{Name: "leave", Takes: takes, OneByOne: true, Due: r.leaveDue, Gate: r.removeGate, Settle: member.Settle, Do: r.leave},
+		{Name: "yield", Takes: takes, OneByOne: true, Once: true, Due: r.yieldDue, Gate: r.removeGate, Settle: member.Settle,
+			Do: outage.Watched(r.Member, r.yield)},
+		{Name: "leave", Takes: takes, OneByOne: true, Due: r.leaveDue, Gate: r.removeGate, Settle: member.Settle,
+			Do: r.leave},
 		{Name: "forget", Takes: takes, Unanimous: true, Do: r.forget},
 	}
 }
@@ -128,10 +130,12 @@ func refuseOther(ctx context.Context, t *runner.Target, name, members string) er
 		}
 	}
 	if slices.ContainsFunc(t.Peers()[i].Certificates(), func(c runner.Certificate) bool { return c.Client }) {
-		t.Warn("%s is no member of Patroni or etcd: it loses its key to etcd, and its services run on until you stop them", name)
+		t.Warn("%s is no member of Patroni or etcd: it loses its key to etcd, and its services run on until you stop them",
+			name)
 		return nil
 	}
-	return runner.Refuse("%s is in neither of the groups etcd and postgres, and neither etcd nor Patroni has such a member; members are %s", name, members)
+	return runner.Refuse("%s is in neither of the groups etcd and postgres, "+
+		"and neither etcd nor Patroni has such a member; members are %s", name, members)
 }
 
 func (r Removal) removeGate(ctx context.Context, o *runner.Observer) error {
@@ -173,7 +177,8 @@ func (r Removal) yield(ctx context.Context, t *runner.Target, out *outage.Outage
 		return err
 	}
 	if t.Check {
-		t.Plan(out.Expected(ctx, t.Observer, "switchover"), "%s hands over to %s; all sessions on %s end", shown, newLeader, shown)
+		t.Plan(out.Expected(ctx, t.Observer, "switchover"), "%s hands over to %s; all sessions on %s end", shown, newLeader,
+			shown)
 		return nil
 	}
 	leader, err := r.anotherLeads(ctx, t, departing)
@@ -235,7 +240,8 @@ func (r Removal) leave(ctx context.Context, t *runner.Target) error {
 		}
 		return nil
 	}
-	t.Report(fmt.Sprintf("Patroni and PostgreSQL are stopped and do not start at boot; the data stays in %s", is.PostgreSQL.DataDir), 0)
+	t.Report(fmt.Sprintf("Patroni and PostgreSQL are stopped and do not start at boot; the data stays in %s",
+		is.PostgreSQL.DataDir), 0)
 	return nil
 }
 
@@ -253,19 +259,21 @@ func (r Removal) resign(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	resigned, err := conf.Set(text, map[string]any{"nofailover": true, "nosync": true, "noloadbalance": true, "failover_priority": nil}, "tags")
+	resigned, err := conf.Set(text, map[string]any{"nofailover": true, "nosync": true, "noloadbalance": true,
+		"failover_priority": nil}, "tags")
 	if err != nil {
 		return err
 	}
-	return t.Ensure(ctx, conf.File(resigned), conf.Service(), modules.Until{Name: "the cluster does not count on this host", Deadline: member.Settle,
-		Met: func(ctx context.Context, _ modules.Reader) (string, error) {
-			d := r.observe(ctx, t.Observer)
-			c, ok := d.Cluster()
-			if !ok {
-				return "no member that stays answers", nil
-			}
-			return countsOn(c, t.Host.Name, yields)
-		}})
+	return t.Ensure(ctx, conf.File(resigned), conf.Service(),
+		modules.Until{Name: "the cluster does not count on this host", Deadline: member.Settle,
+			Met: func(ctx context.Context, _ modules.Reader) (string, error) {
+				d := r.observe(ctx, t.Observer)
+				c, ok := d.Cluster()
+				if !ok {
+					return "no member that stays answers", nil
+				}
+				return countsOn(c, t.Host.Name, yields)
+			}})
 }
 
 // countsOn says what the cluster still needs the member for; "" means nothing.

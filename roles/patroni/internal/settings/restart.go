@@ -35,7 +35,8 @@ func WouldRestart(ctx context.Context, o *runner.Observer) ([]string, error) {
 	}
 	both := maps.Clone(before)
 	maps.Copy(both, after)
-	changed := slices.DeleteFunc(member.SortedNames(both), func(name string) bool { return rest.Meaning(before[name]) == rest.Meaning(after[name]) })
+	changed := slices.DeleteFunc(member.SortedNames(both),
+		func(name string) bool { return rest.Meaning(before[name]) == rest.Meaning(after[name]) })
 	if len(changed) == 0 {
 		return nil, nil
 	}
@@ -48,7 +49,8 @@ func ofPostmaster(ctx context.Context, o *runner.Observer, names []string) ([]st
 	if err != nil {
 		return nil, err
 	}
-	const read = `SELECT coalesce(pg_catalog.json_agg(name ORDER BY name), '[]') FROM pg_catalog.pg_settings WHERE context OPERATOR(pg_catalog.=) 'postmaster'
+	const read = `SELECT coalesce(pg_catalog.json_agg(name ORDER BY name), '[]') FROM pg_catalog.pg_settings
+  WHERE context OPERATOR(pg_catalog.=) 'postmaster'
   AND name OPERATOR(pg_catalog.=) ANY (SELECT pg_catalog.json_array_elements_text(:'names'::pg_catalog.json));
 `
 	var restart []string
@@ -76,7 +78,8 @@ func (m Memory) RefuseMixed() error {
 	if len(m.Lower) == 0 || len(m.Higher) == 0 {
 		return nil
 	}
-	return runner.Refusing("%s would get higher and %s lower at the same time", strings.Join(m.Higher, ", "), strings.Join(m.Lower, ", ")).
+	return runner.Refusing("%s would get higher and %s lower at the same time", strings.Join(m.Higher, ", "),
+		strings.Join(m.Lower, ", ")).
 		Because("PostgreSQL needs the replicas to restart first for the one, and the leader for the other").
 		Next("raise first, run site.yml, then lower")
 }
@@ -116,7 +119,8 @@ var controlSetting = regexp.MustCompile(`(?m)^(\w+) setting: +(\d+)$`)
 // in postgresql.conf.
 func controlSettings(text []byte) map[string]int {
 	names := map[string]string{
-		"max_connections": "max_connections", "max_worker_processes": "max_worker_processes", "max_wal_senders": "max_wal_senders",
+		"max_connections": "max_connections", "max_worker_processes": "max_worker_processes",
+		"max_wal_senders":    "max_wal_senders",
 		"max_prepared_xacts": "max_prepared_transactions", "max_locks_per_xact": "max_locks_per_transaction",
 	}
 	found := map[string]int{}

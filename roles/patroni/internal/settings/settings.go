@@ -152,7 +152,8 @@ func (s Map) withRemovals(live map[string]any) Map {
 func sharedBefore(live map[string]any) []string {
 	var names []string
 	parameters := rest.Parameters(live)
-	for name, value := range map[string]string{"max_wal_size": "4GB", "min_wal_size": "512MB", "max_slot_wal_keep_size": "16GB"} {
+	for name, value := range map[string]string{"max_wal_size": "4GB", "min_wal_size": "512MB",
+		"max_slot_wal_keep_size": "16GB"} {
 		if there, is := parameters[name]; is && rest.Meaning(there) == value {
 			names = append(names, name)
 		}
@@ -225,7 +226,8 @@ func (w Wanted) warnOfUnmanagedKeys(t *runner.Target, wanted Map, live map[strin
 			t.Warn("the settings in etcd have %d more keys that the inventory does not describe", len(unmanaged)-i)
 			return
 		}
-		name, advice := strings.Join(path, "."), "pgrun has no key for that, and leaves it; `patronictl edit-config` removes it"
+		name, advice := strings.Join(path, "."),
+			"pgrun has no key for that, and leaves it; `patronictl edit-config` removes it"
 		if strings.HasPrefix(name, "postgresql.parameters.") {
 			advice = "write it to postgres.parameters, or remove it with `patronictl edit-config`"
 		}

@@ -21,7 +21,8 @@ func TestPatch(t *testing.T) {
 		want   Map
 	}{
 		{"same in meaning", Map{"ttl": 30, "synchronous_mode": false, "postgresql": Map{"use_slots": true, "parameters": Map{
-			"max_connections": "200", "wal_log_hints": true, "jit": "on", "random_page_cost": "1.1", "shared_preload_libraries": "pg_stat_statements, auto_explain"}}}, Map{}},
+			"max_connections": "200", "wal_log_hints": true, "jit": "on", "random_page_cost": "1.1",
+			"shared_preload_libraries": "pg_stat_statements, auto_explain"}}}, Map{}},
 		{"one differs", Map{"ttl": 20, "loop_wait": 5}, Map{"ttl": 20, "loop_wait": 5}},
 		{"a parameter", Map{"postgresql": Map{"parameters": Map{"work_mem": "8MB"}}},
 			Map{"postgresql": Map{"parameters": Map{"work_mem": "8MB"}}}},

@@ -120,7 +120,9 @@ func inYAML(live map[string]any) ([]byte, error) {
 
 // waitForPropagation waits until every member knows whether the new settings need
 // a restart, so that a later play sees it.
-func waitForPropagation(ctx context.Context, t *runner.Target, before rest.Snapshot, sent Map, loop time.Duration) error {
+func waitForPropagation(
+	ctx context.Context, t *runner.Target, before rest.Snapshot, sent Map, loop time.Duration,
+) error {
 	below, _ := sent["postgresql"].(Map)
 	parameters, _ := below["parameters"].(Map)
 	if len(parameters) == 0 {
@@ -131,11 +133,13 @@ func waitForPropagation(ctx context.Context, t *runner.Target, before rest.Snaps
 		return err
 	}
 	p := newPropagation(t.Group("postgres"), before, loop)
-	if err := t.Ensure(ctx, modules.Until{Name: "the members have read the settings", Deadline: 2*p.loop + time.Minute, Met: p.met}); err != nil {
+	if err := t.Ensure(ctx, modules.Until{Name: "the members have read the settings", Deadline: 2*p.loop + time.Minute,
+		Met: p.met}); err != nil {
 		return err
 	}
 	for _, name := range p.silent {
-		t.Warn("the REST API of %s does not answer: whether it needs a restart for %s is not known; see `patronictl list` when it answers", name, strings.Join(restart, ", "))
+		t.Warn("the REST API of %s does not answer: whether it needs a restart for %s is not known; "+
+			"see `patronictl list` when it answers", name, strings.Join(restart, ", "))
 	}
 	return nil
 }
@@ -154,7 +158,8 @@ type propagation struct {
 
 func newPropagation(members []runner.Peer, before rest.Snapshot, loop time.Duration) *propagation {
 	loop += 2 * time.Second
-	return &propagation{members: members, before: before, loop: loop, round: time.Now().Add(loop), later: map[string]time.Time{}}
+	return &propagation{members: members, before: before, loop: loop, round: time.Now().Add(loop),
+		later: map[string]time.Time{}}
 }
 
 func (p *propagation) met(ctx context.Context, reader modules.Reader) (missing string, err error) {
