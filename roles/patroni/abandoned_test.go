@@ -17,7 +17,8 @@ func TestAClusterThatWasBegunAndAbandoned(t *testing.T) {
 		key, state, leftover string
 		wants                []string
 	}{
-		"nobody works on it":  {"", "stopped", "", []string{"To begin anew, run `etcdctl del /service/orders/initialize` on db1, and run pgrun again"}},
+		"nobody works on it": {"", "stopped", "",
+			[]string{"to begin anew, run `etcdctl del /service/orders/initialize` on db1, and run pgrun again"}},
 		"a beginning is here": {"", "stopped", "/var/lib/postgresql/17/orders/PG_VERSION", []string{"move /var/lib/postgresql/17/orders on this host away", "`etcdctl del"}},
 		"one works on it":     {"", "initializing new cluster", "", nil},
 		"the cluster exists":  {oldID, "stopped", "", nil},

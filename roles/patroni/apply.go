@@ -139,7 +139,10 @@ func (r *Role) lead(ctx context.Context, t *runner.Target) error {
 		why := leader + " leads and does it"
 		t.Skip(ctx, "settings of all members", why)
 		t.Skip(ctx, "roles and databases", why)
-		warnWithoutLeader(t, leader)
+		if slices.Contains(t.LeftOut, leader) {
+			t.Warn("%s leads and is not in this run (--limit): settings of the whole cluster, "+
+				"roles and databases were left as they are", leader)
+		}
 		return nil
 	}
 	r.led = true
@@ -201,15 +204,6 @@ func priorityIgnored(version, mode string) string {
 			"write synchronous_mode: on, or nofailover: true for a host that must not lead"
 	}
 	return ""
-}
-
-// warnWithoutLeader says what a run leaves undone when --limit excludes the
-// leader.
-func warnWithoutLeader(t *runner.Target, leader string) {
-	if slices.Contains(t.LeftOut, leader) {
-		t.Warn("%s leads and is not in this run (--limit): settings of the whole cluster, "+
-			"roles and databases were left as they are", leader)
-	}
 }
 
 func (r *Role) converge(ctx context.Context, t *runner.Target, loading, again bool) error {

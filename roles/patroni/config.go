@@ -262,3 +262,17 @@ func hasRoom(data string) string {
 func beforeStop(p postgres.Paths) string {
 	return fmt.Sprintf("%s/pg_ctl stop --silent --mode=fast --timeout=1 --pgdata=%s", p.Bin, p.Data)
 }
+
+// allTags returns the section's tags, with the priority of the preferred site unless the section decides, and the tag
+// that tells the leader of this member's folders. These are made before Patroni's configuration is written.
+func (r *Role) allTags(v *runner.View) map[string]any {
+	own := r.tags()
+	if preferredSite(v) != "" && !elsewhere(v) && !own.NoFailover && own.FailoverPriority == 0 {
+		own.FailoverPriority = preferredPriority
+	}
+	tags := own.wanted()
+	if locations := postgresSection(v).Locations(); len(locations) > 0 {
+		tags[postgres.FoldersTag] = strings.Join(locations, " ")
+	}
+	return tags
+}

@@ -95,7 +95,8 @@ func TestAllMembersLoseTheirCertificatesAtOnce(t *testing.T) {
 		with.LeftOut = c.leftOut
 		target, _ := with.Target(t, "db1", "patroni", m, false)
 		err := with.Action(t, "db1", "patroni", "check").Do(t.Context(), target)
-		if runner.IsRefused(err) != c.refused || err != nil && !strings.Contains(err.Error(), "This run does not reach db3, which would stop replicating") {
+		const want = "this run does not reach db3, which would stop replicating"
+		if runner.IsRefused(err) != c.refused || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

@@ -319,7 +319,9 @@ func (r *Role) Actions() []runner.Action {
 		{Name: "status", Show: r.status},
 		{Name: "ready", Do: work.Ready},
 		{Name: "healthy", Do: func(ctx context.Context, t *runner.Target) error { return work.Healthy(ctx, t.Observer) }},
-		{Name: "recovered", Do: work.Recovered},
+		{Name: "recovered", Do: func(ctx context.Context, t *runner.Target) error {
+			return t.Ensure(ctx, work.Whole(t))
+		}},
 		{Name: "verify", Do: inOrder(r.verifyServers, r.verify, r.awaitOtherSite)},
 		{Name: "admit", Wanted: archives, Unanimous: true, Do: r.admit},
 		{Name: runner.ActionComplete, Do: r.complete},

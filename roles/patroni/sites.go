@@ -153,21 +153,12 @@ func preferredSite(v *runner.View) string {
 // elsewhere reports whether there is a preferred site, and this host is not at it.
 func elsewhere(v *runner.View) bool { return preferredSite(v) != "" && preferredSite(v) != v.Host.Site }
 
-// tagsAtSite returns the tags with the priority of the preferred site, unless the section decides.
-func (r *Role) tagsAtSite(v *runner.View) Tags {
-	tags := r.tags()
-	if preferredSite(v) != "" && !elsewhere(v) && !tags.NoFailover && tags.FailoverPriority == 0 {
-		tags.FailoverPriority = preferredPriority
-	}
-	return tags
-}
-
 // yieldBootstrap lets a host at the preferred site win the race for a new cluster.
 func (r *Role) yieldBootstrap(ctx context.Context, t *runner.Target) error {
 	if t.Check || !elsewhere(t.View) {
 		return nil
 	}
-	key := []byte(r.Namespace + "/" + t.Cluster + "/initialize")
+	key := []byte(r.member().Prefix(t.View) + "initialize")
 	return t.Ensure(ctx, modules.Until{
 		Name: "the preferred site may bootstrap first", Deadline: headStart, Optional: true,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {

@@ -25,16 +25,6 @@ const (
 	askPassfile = "/run/pgrun-tablespaces.pgpass"
 )
 
-// allTags returns the section's tags, and the one that tells the leader of this member's folders.
-// They are made before Patroni's configuration is written.
-func (r *Role) allTags(v *runner.View) map[string]any {
-	tags := r.tagsAtSite(v).wanted()
-	if locations := postgresSection(v).Locations(); len(locations) > 0 {
-		tags[postgres.FoldersTag] = strings.Join(locations, " ")
-	}
-	return tags
-}
-
 // keepsWAL has initdb and pg_basebackup put the WAL in a folder of its own, if there is one.
 func (f *file) keepsWAL(folder string) {
 	if folder != "" {

@@ -92,8 +92,7 @@ func (w Work) resumable(ctx context.Context, o *runner.Observer) error {
 	if refused == "" {
 		return nil
 	}
-	return runner.Refusing("%s", refused).
-		Because("Patroni would fail over as soon as it is resumed").
+	return runner.Refusing("%s; Patroni would fail over as soon as it is resumed", refused).
 		Next("start the leader first, or let a replica take over: %s", ResumeByForce)
 }
 

@@ -165,7 +165,7 @@ func (w Work) restartMember(
 		restart = modules.Restart{Service: patientService(), Why: "Patroni itself must be restarted"}
 	}
 	if leads {
-		restart = outage.Holding(t, restart)
+		restart = outage.Holding(t, restart, "")
 	}
 	return t.Ensure(ctx, out.During(restart), w.running(t))
 }

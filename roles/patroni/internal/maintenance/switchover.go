@@ -96,7 +96,7 @@ func (w Work) switchover(ctx context.Context, t *runner.Target, out *outage.Outa
 		change.Summary += choice.Warning(candidates[0], snapshot)
 		return change, nil
 	}
-	step := outage.HoldingDuring(t, modules.Func{Name: "switchover", Find: find}, t.Host.Name)
+	step := outage.Holding(t, modules.Func{Name: "switchover", Find: find}, t.Host.Name)
 	if err := t.Ensure(ctx, out.During(step)); err != nil || candidates == nil {
 		return err
 	}

@@ -90,11 +90,6 @@ func (m Member) Whole(t *runner.Target) modules.Until {
 		}}
 }
 
-// Recovered is the action recovered.
-func (m Member) Recovered(ctx context.Context, t *runner.Target) error {
-	return t.Ensure(ctx, m.Whole(t))
-}
-
 // Missing says why this host is not a running member yet, and whether the only
 // reason is that its data is being copied.
 func Missing(ctx context.Context, r modules.Reader, v *runner.View) (missing string, copying bool, err error) {

@@ -178,8 +178,8 @@ func HostIn(api string) (ip netip.Addr, why string) {
 type Timing struct {
 	RTO                                              string // the preset
 	TTL, LoopWait, RetryTimeout, PrimaryStartTimeout int
-	// Clients are without a leader for so long: at worst when one is lost, and when one hands over.
-	failover, switchover int
+	failover                                         int // how long clients may be without a leader that is lost
+	Switchover                                       int // and without one that hands over
 }
 
 // Presets are chosen so that loop_wait + 2*retry_timeout fits into ttl, and that a
@@ -202,9 +202,6 @@ func (t Timing) Failover() time.Duration {
 	preset := Presets()[t.RTO]
 	return time.Duration(t.failover+t.TTL-preset.TTL+t.LoopWait-preset.LoopWait) * time.Second
 }
-
-// Switchover is what the preset allows for a planned switchover.
-func (t Timing) Switchover() time.Duration { return time.Duration(t.switchover) * time.Second }
 
 // MostMargin is how long before the end of ttl the watchdog may restart the host: Patroni
 // answers it once in a round of its loop, which takes loop_wait and retry_timeout at most.

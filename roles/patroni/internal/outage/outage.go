@@ -23,7 +23,7 @@ type Outage struct {
 	*probe.Watch
 	Successor string // the member that took over
 	reported  bool
-	allowed   time.Duration // by the preset, for a switchover
+	allowed   int // seconds, by the preset, for a switchover
 }
 
 // Work is an action that interrupts service.
@@ -33,7 +33,7 @@ type Work func(context.Context, *runner.Target, *Outage) error
 // is reported too if clients noticed it.
 func Watched(m member.Member, work Work) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
-		out := &Outage{Watch: &probe.Watch{Probe: m.Probe(t)}, allowed: m.Timing.Switchover()}
+		out := &Outage{Watch: &probe.Watch{Probe: m.Probe(t)}, allowed: m.Timing.Switchover}
 		err := work(ctx, t, out)
 		if err != nil && !out.reported && (out.Longest > 0 || out.Successor != "") {
 			out.Report(t, "stopped before the end")
@@ -96,7 +96,7 @@ func (out *Outage) Expected(ctx context.Context, o *runner.Observer, kind string
 			return time.Duration(ms) * time.Millisecond
 		}
 	}
-	return out.allowed
+	return time.Duration(out.allowed) * time.Second
 }
 
 // Remember keeps the outage in etcd for the next plan. If that fails, the next
@@ -149,15 +149,10 @@ func SessionsEnded(ctx context.Context, o *runner.Observer) (string, error) {
 	return text, nil
 }
 
-// Holding returns a module that makes the clients of poolers wait during its change, since that
-// takes the leader away.
-func Holding(t *runner.Target, m modules.Module) modules.Module { return held{m, t, ""} }
-
-// HoldingDuring does so for a switchover from a leader. Clients go on as soon as another member
-// leads, while Patroni says so up to a second later.
-func HoldingDuring(t *runner.Target, m modules.Module, from string) modules.Module {
-	return held{m, t, from}
-}
+// Holding returns a module that makes the clients of poolers wait during its change, since that takes the leader
+// away. from is a leader that hands over, or "" for one that restarts. Clients go on as soon as another member leads,
+// while Patroni says so up to a second later.
+func Holding(t *runner.Target, m modules.Module, from string) modules.Module { return held{m, t, from} }
 
 type held struct {
 	modules.Module

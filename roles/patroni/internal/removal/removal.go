@@ -43,11 +43,8 @@ func (r Removal) Actions() []runner.Action {
 
 func (r Removal) observe(ctx context.Context, o *runner.Observer) health.Removal {
 	d := health.Removal{Departing: o.Given[naming.Departing], Strict: r.Strict}
-	for _, p := range o.Group("postgres") {
-		if p.Name != d.Departing {
-			d.Stay = append(d.Stay, p)
-		}
-	}
+	departs := func(p runner.Peer) bool { return p.Name == d.Departing }
+	d.Stay = slices.DeleteFunc(slices.Clone(o.Group("postgres")), departs)
 	d.Snapshot = rest.TakeSnapshot(ctx, o, d.Stay)
 	for _, cluster := range d.Snapshot.Clusters {
 		d.Departing = member.Named(d.Departing, cluster.Names())
@@ -124,10 +121,8 @@ func refuseOther(ctx context.Context, t *runner.Target, name, members string) er
 	if err != nil {
 		return runner.Refuse("the members of etcd: %w", err)
 	}
-	for _, m := range list {
-		if m.Name == name {
-			return nil
-		}
+	if slices.ContainsFunc(list, func(m api.Member) bool { return m.Name == name }) {
+		return nil
 	}
 	if slices.ContainsFunc(t.Peers()[i].Certificates(), func(c runner.Certificate) bool { return c.Client }) {
 		t.Warn("%s is no member of Patroni or etcd: it loses its key to etcd, and its services run on until you stop them",
@@ -172,7 +167,7 @@ func (r Removal) yield(ctx context.Context, t *runner.Target, out *outage.Outage
 		newLeader = strings.Join(candidates, " or ")
 		return r.Switchover(t.Host, departing, shown, candidates), nil
 	}
-	step := outage.HoldingDuring(t, modules.Func{Name: "switchover", Find: find}, departing)
+	step := outage.Holding(t, modules.Func{Name: "switchover", Find: find}, departing)
 	if err := t.Ensure(ctx, out.During(step)); err != nil || newLeader == "" {
 		return err
 	}

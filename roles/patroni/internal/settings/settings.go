@@ -123,18 +123,14 @@ func (s Map) leaves() []string {
 // ignores them.
 const RecordKey = "pgrun"
 
-func recorded(live map[string]any) []string {
-	below, _ := live[RecordKey].(map[string]any)
-	names, _ := below["parameters"].(string)
-	return strings.Fields(names)
-}
-
 // withRemovals sets those settings to nil that earlier runs made and the inventory
 // no longer has.
 func (s Map) withRemovals(live map[string]any) Map {
 	server, _ := s["postgresql"].(Map)
 	parameters, _ := server["parameters"].(Map)
-	made := recorded(live)
+	record, _ := live[RecordKey].(map[string]any)
+	names, _ := record["parameters"].(string)
+	made := strings.Fields(names)
 	if live[RecordKey] == nil {
 		made = sharedBefore(live)
 	}

@@ -132,7 +132,10 @@ func waitForPropagation(
 	if err != nil || len(restart) == 0 {
 		return err
 	}
-	p := newPropagation(t.Group("postgres"), before, loop)
+	loop += 2 * time.Second
+	p := &propagation{
+		members: t.Group("postgres"), before: before, loop: loop, round: time.Now().Add(loop), later: map[string]time.Time{},
+	}
 	if err := t.Ensure(ctx, modules.Until{Name: "the members have read the settings", Deadline: 2*p.loop + time.Minute,
 		Met: p.met}); err != nil {
 		return err
@@ -154,12 +157,6 @@ type propagation struct {
 	round   time.Time            // when every member has had its loop
 	later   map[string]time.Time // the same for members that did not answer until then
 	silent  []string             // members that never answered
-}
-
-func newPropagation(members []runner.Peer, before rest.Snapshot, loop time.Duration) *propagation {
-	loop += 2 * time.Second
-	return &propagation{members: members, before: before, loop: loop, round: time.Now().Add(loop),
-		later: map[string]time.Time{}}
 }
 
 func (p *propagation) met(ctx context.Context, reader modules.Reader) (missing string, err error) {
