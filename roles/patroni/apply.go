@@ -1,15 +1,17 @@
 package patroni
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"path"
+	"slices"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/drift"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
@@ -21,8 +23,6 @@ import (
 // Apply makes the host a running member. It never restarts Patroni or PostgreSQL.
 // Only the leader changes what all members share.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
-	pg, c := postgresSection(t.View), clusterSection(t.View)
-	paths := pg.Paths(c.PostgresVersion, t.Cluster)
 	packages, err := r.Installation(ctx, t.Observer)
 	if err != nil {
 		return err
@@ -30,16 +30,13 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, packages); err != nil {
 		return err
 	}
-	if err := r.refuse(ctx, t, paths); err != nil {
-		return err
-	}
-	if err := r.warnOfIgnoredPriority(ctx, t); err != nil {
+	if err := inOrder(r.refuse, r.warnOfIgnoredPriority)(ctx, t); err != nil {
 		return err
 	}
 	if err := pki.Ensure(ctx, t, Name); err != nil {
 		return err
 	}
-	loading, err := r.configure(ctx, t, pg, paths)
+	loading, err := r.configure(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -47,7 +44,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if err := r.lead(ctx, t, pg); err != nil {
+	if err := r.lead(ctx, t); err != nil {
 		return err
 	}
 	if !copying {
@@ -58,43 +55,20 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	return r.synchronized(ctx, t)
 }
 
-// refuse returns why the host must not be configured as a member.
-func (r *Role) refuse(ctx context.Context, t *runner.Target, paths postgres.Paths) error {
-	if err := r.refuseOldPatroni(ctx, t); err != nil {
-		return err
-	}
-	if err := r.refuseForeign(ctx, t, paths); err != nil {
-		return err
-	}
-	if err := rest.RefuseMoved(ctx, t, t.View); err != nil {
-		return err
-	}
-	if err := refuseLostArchive(ctx, t.Observer); err != nil {
-		return err
-	}
-	return refuseNoArchive(ctx, t)
-}
-
 // configure writes Patroni's files and starts it. loading says whether Patroni has
 // something new to load.
-func (r *Role) configure(ctx context.Context, t *runner.Target, pg *postgres.Role, paths postgres.Paths) (loading bool, err error) {
-	if err := r.ensureLocales(ctx, t); err != nil {
-		return false, err
-	}
-	if err := r.fence().Ensure(ctx, t); err != nil {
-		return false, err
-	}
-	if err := r.ensureStorage(ctx, t, paths); err != nil {
+func (r *Role) configure(ctx context.Context, t *runner.Target) (loading bool, err error) {
+	if err := inOrder(r.ensureLocales, r.fence().Ensure, r.ensureStorage)(ctx, t); err != nil {
 		return false, err
 	}
 	r.identity = r.fence().Identity(ctx, t)
 	own, err := conf.Read(ctx, t)
 	if err == nil { // otherwise there is none, or Patroni cannot read it either
-		r.before = sortedNames(own.PostgreSQL.Parameters)
+		r.before = member.SortedNames(own.PostgreSQL.Parameters)
 	}
 	// A new member verifies from the beginning. One that runs begins when all have certificates.
 	r.verifies = certified(t.View) && (err != nil || own.Verifies())
-	content, err := r.configuration(ctx, t, pg, paths)
+	content, err := r.configuration(ctx, t)
 	if err != nil {
 		return false, err
 	}
@@ -106,7 +80,7 @@ func (r *Role) configure(ctx context.Context, t *runner.Target, pg *postgres.Rol
 		modules.File{Path: probe.File(t.Cluster), Absent: true},
 		modules.Directory{Path: path.Dir(conf.Path), Attributes: modules.Root(0o755)},
 		modules.Directory{Path: "/etc/systemd/system/patroni.service.d", Attributes: modules.Root(0o755)},
-		conf.DropIn(paths.Data, t.Facts.Container),
+		conf.DropIn(member.Paths(t.View).Data, t.Facts.Container),
 		conf.Step(content),
 		conf.Service(),
 	)
@@ -125,8 +99,8 @@ func (r *Role) synchronized(ctx context.Context, t *runner.Target) error {
 	}})
 }
 
-func (r *Role) configuration(ctx context.Context, t *runner.Target, pg *postgres.Role, paths postgres.Paths) ([]byte, error) {
-	machine, err := pg.Machine(ctx, t.Observer, paths.Data)
+func (r *Role) configuration(ctx context.Context, t *runner.Target) ([]byte, error) {
+	machine, err := postgresSection(t.View).Machine(ctx, t.Observer, member.Paths(t.View).Data)
 	if err != nil {
 		return nil, err
 	}
@@ -139,38 +113,11 @@ func (r *Role) configuration(ctx context.Context, t *runner.Target, pg *postgres
 
 // Installation returns Patroni's packages, unless the host is another member.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	paths := postgresSection(o.View).Paths(clusterSection(o.View).PostgresVersion, o.Cluster)
-	return packages(), r.refuseOtherMember(ctx, o, paths)
-}
-
-// packages returns Patroni's packages, held. Patroni depends on the client of any
-// one store, so etcd's is named.
-func packages() apt.Packages {
-	return apt.Packages{Names: []string{"patroni", "python3-etcd"}, Hold: true, Services: []string{"patroni", "postgresql"}}
-}
-
-// refuseOldPatroni refuses a mode that the installed Patroni does not know: it
-// would take quorum for off.
-func (r *Role) refuseOldPatroni(ctx context.Context, t *runner.Target) error {
-	if r.SynchronousMode == synchronousAuto {
-		return r.refuseLiveQuorum(ctx, t)
-	}
-	if r.SynchronousMode != synchronousQuorum {
-		return nil
-	}
-	versions, err := apt.Offers(ctx, t, "patroni")
-	if err != nil {
-		return err
-	}
-	version := cmp.Or(versions["patroni"].Installed, versions["patroni"].Candidate) // in check mode it may not be installed yet
-	if apt.Upstream(version) != "" && modeOf(version) != synchronousQuorum {
-		return runner.Refuse("synchronous_mode: quorum needs Patroni 4, and this host has %s: write synchronous_mode: on, or take packages from apt.postgresql.org (apt_repo)", version)
-	}
-	return nil
+	return member.Packages(), r.refuseOtherMember(ctx, o)
 }
 
 // lead does what one host does for all, if this host leads now.
-func (r *Role) lead(ctx context.Context, t *runner.Target, pg *postgres.Role) error {
+func (r *Role) lead(ctx context.Context, t *runner.Target) error {
 	var c rest.Cluster
 	known, err := t.Known(ctx, "who leads", func(ctx context.Context) (err error) {
 		if c, err = rest.Of(t.Host).Cluster(ctx, t); err == nil && c.Leader() == "" {
@@ -188,26 +135,32 @@ func (r *Role) lead(ctx context.Context, t *runner.Target, pg *postgres.Role) er
 		t.Warn("%s, and until then pgrun neither restarts nor switches over anything; "+health.Unschedule+" cancels it", what)
 	}
 	if leader := c.Leader(); leader != t.Host.Name {
-		r.foreseeSettings(ctx, t, pg, leader)
+		r.foreseeSettings(ctx, t, leader)
 		why := leader + " leads and does it"
 		t.Skip(ctx, "settings of all members", why)
 		t.Skip(ctx, "roles and databases", why)
-		warnWithoutLeader(t, leader)
+		if slices.Contains(t.LeftOut, leader) {
+			t.Warn("%s leads and is not in this run (--limit): settings of the whole cluster, "+
+				"roles and databases were left as they are", leader)
+		}
 		return nil
 	}
 	r.led = true
-	decided, err := r.withCommonMode(ctx, t.Observer)
+	wanted, err := r.wantedSettings(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
-	if err := decided.share(ctx, t, pg); err != nil {
+	if err := refuseUnknownSettings(ctx, t, postgresSection(t.View)); err != nil {
 		return err
 	}
-	return r.createObjects(ctx, t, pg)
+	if err := wanted.Share(ctx, t); err != nil {
+		return err
+	}
+	return r.createObjects(ctx, t)
 }
 
 // createObjects creates roles, databases, extensions and slots, on the leader.
-func (r *Role) createObjects(ctx context.Context, t *runner.Target, pg *postgres.Role) error {
+func (r *Role) createObjects(ctx context.Context, t *runner.Target) error {
 	password := probe.Password(r.SuperuserPassword, t.Cluster)
 	t.Hide(password.Reveal())
 	own := append(postgres.Own(r.SuperuserPassword, r.ReplicationPassword, r.RewindPassword),
@@ -215,8 +168,111 @@ func (r *Role) createObjects(ctx context.Context, t *runner.Target, pg *postgres
 	if pgbouncer.InFront(t.View) {
 		own = append(own, postgres.DatabaseRole{Name: pgbouncer.Name, Password: runner.Section[*pgbouncer.Role](t.View).Password})
 	}
-	if err := pg.Objects(ctx, t, server(t.Observer), own, r.Unmanaged != "ignore", r.admission.ask); err != nil {
+	pg := postgresSection(t.View)
+	if err := pg.Objects(ctx, t, member.Server(t.View), own, r.Unmanaged != "ignore", r.admission.ask); err != nil {
 		return err
 	}
 	return r.shareSlots(ctx, t)
+}
+
+// warnOfIgnoredPriority warns where failover_priority does not decide a failover.
+func (r *Role) warnOfIgnoredPriority(ctx context.Context, t *runner.Target) error {
+	if r.Tags.FailoverPriority == 0 {
+		return nil
+	}
+	packages, err := apt.InstalledPackages(ctx, t)
+	if err != nil {
+		return err
+	}
+	decided, err := r.withOwnMode(ctx, t.Observer)
+	if err != nil {
+		return err
+	}
+	if why := priorityIgnored(apt.Upstream(packages["patroni"].Version), decided.SynchronousMode); why != "" {
+		t.Warn("patroni.tags.failover_priority has no effect on a failover: %s", why)
+	}
+	return nil
+}
+
+// priorityIgnored says why a version of Patroni ignores failover_priority in a mode, or "".
+func priorityIgnored(version, mode string) string {
+	switch {
+	case apt.Older(version, "3.2"):
+		return "Patroni " + version + " does not know it; it needs 3.2 or later (apt_repo)"
+	case mode == synchronousQuorum:
+		return "Patroni ignores it with synchronous_mode quorum, which auto means here too; " +
+			"write synchronous_mode: on, or nofailover: true for a host that must not lead"
+	}
+	return ""
+}
+
+func (r *Role) converge(ctx context.Context, t *runner.Target, loading, again bool) error {
+	asked := drift.Asked{
+		Server: member.Server(t.View), Rules: hba(t.View),
+		Tags: r.allTags(t.View), Unmanaged: r.Unmanaged, Before: r.before,
+	}
+	return asked.Converge(ctx, t, func() bool { return loading || wouldShare(ctx, t) }, again)
+}
+
+// verify compares once more what this member runs with, when all members have been changed.
+func (r *Role) verify(ctx context.Context, t *runner.Target) error {
+	if t.Check {
+		return nil // Apply has reported what differs
+	}
+	c, silent := member.Cluster(ctx, t.Observer)
+	if m, _ := c.Member(t.Host.Name); silent == nil && m.Copies() && !m.HoldsLock() {
+		t.Skip(ctx, drift.Step, "this host still copies the data from the leader, and has no server yet")
+		return nil
+	}
+	if err := r.leadAfterAll(ctx, t, c, silent); err != nil {
+		return err
+	}
+	if err := r.serverLocales(ctx, t); err != nil { // of a server that has only just started
+		return err
+	}
+	if err := r.verifyWatchdog(ctx, t); err != nil {
+		return err
+	}
+	return r.converge(ctx, t, false, true)
+}
+
+// leadAfterAll does the leader's part if the leader changed during the run: each
+// of two hosts may have seen the other lead, and left it to that one. A leader that
+// did its part before all members ran decides the synchronous mode again. silent is the error of asking for c.
+func (r *Role) leadAfterAll(ctx context.Context, t *runner.Target, c rest.Cluster, silent error) error {
+	if r.led && !r.undecided {
+		return nil
+	}
+	if silent != nil || c.Leader() != t.Host.Name {
+		return silent
+	}
+	return r.lead(ctx, t)
+}
+
+// verifyWatchdog looks whether the leader really has its watchdog. A paused one has none.
+func (r *Role) verifyWatchdog(ctx context.Context, t *runner.Target) error {
+	c, err := rest.Of(t.Host).Cluster(ctx, t)
+	if err != nil || c.Pause || c.Leader() != t.Host.Name {
+		return nil // what is wrong with the cluster is said elsewhere
+	}
+	return r.fence().Verify(ctx, t, r.timing().Loops(2))
+}
+
+// complete is the action complete. It creates the extensions and logical slots that had to wait for a restart.
+// The restarts move the leader, so the host that does it need not be the one that left them out.
+func (r *Role) complete(ctx context.Context, t *runner.Target) error {
+	pg := postgresSection(t.View)
+	extended := func(db postgres.Database) bool { return len(db.Extensions) > 0 }
+	if t.Check || len(r.Slots)+len(pg.Extensions) == 0 && !slices.ContainsFunc(pg.Databases, extended) {
+		return nil
+	}
+	n, err := rest.Of(t.Host).Node(ctx, t)
+	if err != nil {
+		return err
+	}
+	// With a restart still pending, this only warns of what is missing.
+	if !n.TakesWrites() || !r.restarted && !n.PendingRestart {
+		return nil
+	}
+	return r.createObjects(ctx, t)
 }

@@ -7,14 +7,27 @@
 package patroni
 
 import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
+	"gopkg.in/yaml.v3"
+
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/drill"
+	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/removal"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -152,13 +165,13 @@ type Role struct {
 	// take the host out of the inventory. Remove the names when the cluster runs.
 	BootstrapWithout []string `yaml:"bootstrap_without"`
 
-	identity  string   // of the watchdog that Patroni may use, "" for none
-	verifies  bool     // this member verifies the server from which it copies
-	led       bool     // this host has done the leader's part in this run
-	restarted bool     // this run has restarted PostgreSQL here
-	undecided bool     // a member did not answer when synchronous_mode: auto was decided
-	before    []string // this member's own settings, in lower case, when the run began
-	drilled   *drilled // what this host has measured in a drill
+	identity  string       // of the watchdog that Patroni may use, "" for none
+	verifies  bool         // this member verifies the server from which it copies
+	led       bool         // this host has done the leader's part in this run
+	restarted bool         // this run has restarted PostgreSQL here
+	undecided bool         // a member did not answer when synchronous_mode: auto was decided
+	before    []string     // this member's own settings, in lower case, when the run began
+	drilled   drill.Result // what this host has measured in a drill
 	admission admission
 
 	// digests has what shared returned for a section of postgres. On the
@@ -195,25 +208,12 @@ func New() runner.Role {
 	}
 }
 
-// api returns a member's REST API with the password for calls that change
-// something.
-func (r *Role) api(p runner.Peer) rest.API {
-	api := rest.Of(p)
-	api.Password = r.RestapiPassword
-	return api
-}
-
-// address is where the REST API of a host answers.
-func (r *Role) address(v *runner.View, host netip.Addr) runner.Address {
-	return runner.Section[*pki.Role](v).Address(host, r.RestPort)
-}
-
 // Publish tells the other hosts where Patroni and PostgreSQL listen here, and what
 // all members must have alike.
 func (r *Role) Publish(v *runner.View) any {
 	postgres := postgresSection(v)
 	return rest.Published{
-		REST: r.address(v, v.Host.Address), PostgresPort: postgres.Port, RTO: r.RTO, Shared: r.sharedAtSite(v),
+		REST: r.member().Address(v, v.Host.Address), PostgresPort: postgres.Port, RTO: r.RTO, Shared: r.sharedAtSite(v),
 		RESTPort: r.RestPort, Synchronous: r.publishedMode(v), DataDir: postgres.DataDir,
 		Delay: r.RecoveryMinApplyDelay, Auto: r.SynchronousMode == synchronousAuto,
 		Locales:    strings.Join(r.namedLocales(postgres), " "),
@@ -230,7 +230,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	var metrics []runner.Endpoint
 	if v.Monitored() {
 		clients = append(clients, runner.Monitors)
-		metrics = []runner.Endpoint{{Job: Name, Address: r.address(v, v.Host.Address)}}
+		metrics = []runner.Endpoint{{Job: Name, Address: r.member().Address(v, v.Host.Address)}}
 	}
 	return runner.Claims{
 		Ports: []runner.Port{{
@@ -238,9 +238,128 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 		}},
 		Metrics:  metrics,
 		Units:    []string{conf.Unit},
-		Packages: packages().Names,
+		Packages: member.Packages().Names,
 
 		AsksToHold:   true,
 		Certificates: certificates(v),
+	}
+}
+
+var _ runner.Elector = (*Role)(nil)
+
+// Leads implements runner.Elector: it reports whether this host is the primary that takes writes.
+func (*Role) Leads(ctx context.Context, r modules.Reader) (bool, error) {
+	api, err := configuredAPI(ctx, r)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	var node rest.Node
+	silent := rest.Insist(func() (err error) {
+		node, err = api.Node(ctx, r)
+		return err
+	})
+	if silent == nil {
+		return node.TakesWrites() && api.TakesWrites(ctx, r), nil
+	}
+	if unit, err := r.Unit(ctx, conf.Unit); err == nil && !unit.Running() {
+		return false, nil
+	}
+	return false, modules.Hint(fmt.Errorf("cannot tell whether this host is the leader: %w", silent),
+		"see why Patroni does not answer: journalctl -u "+conf.Unit)
+}
+
+// configuredAPI returns the REST API that the configuration file on the host names.
+func configuredAPI(ctx context.Context, r modules.Reader) (rest.API, error) {
+	text, err := r.ReadFile(ctx, conf.Path, 0)
+	if err != nil {
+		return rest.API{}, err
+	}
+	var own struct {
+		RestAPI struct {
+			Address     string `yaml:"connect_address"`
+			Certificate string `yaml:"certfile"`
+		} `yaml:"restapi"`
+	}
+	if yaml.Unmarshal(text, &own) != nil {
+		return rest.API{}, errors.New(conf.Path + " cannot be read as YAML") // the error may show a secret
+	}
+	api := rest.API{Member: "this host", Address: runner.Address{Scheme: "http"}}
+	if own.RestAPI.Certificate != "" {
+		api.Address.Scheme = "https"
+	}
+	api.Address.Host, _ = netip.ParseAddrPort(own.RestAPI.Address) // the API reports one that is not valid
+	return api, nil
+}
+
+// timing returns the preset, with the keys that are given in place of the preset's.
+func (r *Role) timing() member.Timing {
+	t := member.Presets()[r.RTO]
+	t.TTL, t.LoopWait = cmp.Or(r.TTL, t.TTL), cmp.Or(r.LoopWait, t.LoopWait)
+	t.RetryTimeout = cmp.Or(r.RetryTimeout, t.RetryTimeout)
+	t.PrimaryStartTimeout = cmp.Or(r.PrimaryStartTimeout, t.PrimaryStartTimeout)
+	return t
+}
+
+// Actions returns what playbooks can ask of a member. check, status, ready, healthy and verify only look or prepare.
+// admit lets applications into a new cluster, complete creates what waited for a restart, and reload reads new
+// certificates.
+func (r *Role) Actions() []runner.Action {
+	work := r.maintenance()
+	drills := drill.Drill{Member: work.Member, Watchdog: r.fence(), Unused: work.Unused, Result: &r.drilled}
+	removals := removal.Removal{Member: work.Member, Unused: work.Unused}
+	if r.SynchronousModeStrict {
+		removals.Strict = max(r.SynchronousNodeCount, 1)
+	}
+	return slices.Concat([]runner.Action{
+		{Name: "check", Unanimous: true, Do: r.check},
+		{Name: "locales", Unanimous: true, Do: r.serverLocales},
+		{Name: "status", Show: r.status},
+		{Name: "ready", Do: work.Ready},
+		{Name: "healthy", Do: func(ctx context.Context, t *runner.Target) error { return work.Healthy(ctx, t.Observer) }},
+		{Name: "recovered", Do: func(ctx context.Context, t *runner.Target) error {
+			return t.Ensure(ctx, work.Whole(t))
+		}},
+		{Name: "verify", Do: inOrder(r.verifyServers, r.verify, r.awaitOtherSite)},
+		{Name: "admit", Wanted: archives, Unanimous: true, Do: r.admit},
+		{Name: runner.ActionComplete, Do: r.complete},
+		{Name: "reload", Do: r.reload},
+	}, work.Actions(), []runner.Action{
+		{
+			Name: "reinit", OneByOne: true, Once: true, Due: reinitDue, Before: r.reinitable, Do: r.reinit,
+			Takes: []runner.Variable{{Name: "host", What: "the replica whose data is deleted and copied from the leader",
+				Required: true, Valid: maintenance.ValidMember}},
+		},
+	}, drills.Actions(), removals.Actions())
+}
+
+func (r *Role) maintenance() maintenance.Work {
+	lose := slices.Clone(r.LoseSlots)
+	for name, slot := range r.Slots {
+		if slot.State == slotAbsent {
+			lose = append(lose, name)
+		}
+	}
+	return maintenance.Work{
+		Member: r.member(), LongestTransaction: r.LongestTransaction, LoseSlots: lose, Delayed: r.delayed(),
+		Settings: r.wantedSettings, Restarted: &r.restarted,
+	}
+}
+
+func (r *Role) member() member.Member {
+	return member.Member{
+		Timing: r.timing(), Namespace: r.Namespace, RestPort: r.RestPort, Gate: r.gate,
+		RestapiPassword: r.RestapiPassword, SuperuserPassword: r.SuperuserPassword,
+	}
+}
+
+// gate returns the conditions for taking a member out: the rest of the cluster
+// must be healthy.
+func (r *Role) gate(v *runner.View) health.Gate {
+	return health.Gate{
+		Members: member.Names(v), Delayed: rest.Delayed(v), Synchronous: r.waitsForStandby(v),
+		Tags: map[string]map[string]any{v.Host.Name: r.tags().wanted()}, Sites: r.confirmingSites(v),
 	}
 }

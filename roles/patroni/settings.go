@@ -2,21 +2,25 @@ package patroni
 
 import (
 	"cmp"
-	"maps"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"reflect"
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
 )
 
-// settings are those that all members share, as they are in etcd. nil removes a
-// key.
-type settings map[string]any
-
-func (r *Role) settings(pg *postgres.Role) settings {
+func (r *Role) settings(pg *postgres.Role) settings.Map {
 	t := r.timing()
-	parameters := settings{}
+	parameters := settings.Map{}
 	set, removed := pg.Settings()
 	for name, value := range set {
 		parameters[name] = value
@@ -24,7 +28,7 @@ func (r *Role) settings(pg *postgres.Role) settings {
 	for _, name := range removed {
 		parameters[name] = nil
 	}
-	return settings{
+	return settings.Map{
 		"ttl":                     t.TTL,
 		"loop_wait":               t.LoopWait,
 		"retry_timeout":           t.RetryTimeout,
@@ -36,12 +40,12 @@ func (r *Role) settings(pg *postgres.Role) settings {
 		"synchronous_mode":        r.synchronous(),
 		"synchronous_mode_strict": r.SynchronousModeStrict,
 		"synchronous_node_count":  cmp.Or(r.SynchronousNodeCount, 1),
-		"postgresql": settings{
+		"postgresql": settings.Map{
 			"use_pg_rewind": true,
 			"use_slots":     true,
 			"parameters":    parameters,
 		},
-		recordKey: record(parameters),
+		settings.RecordKey: settings.Record(parameters),
 	}
 }
 
@@ -57,87 +61,131 @@ func (r *Role) synchronous() any {
 	return false
 }
 
-// withoutRemoved leaves out the keys to remove: a new cluster has none.
-func (s settings) withoutRemoved() settings {
-	kept := settings{}
-	for key, value := range s {
-		switch v := value.(type) {
-		case nil:
-		case settings:
-			kept[key] = v.withoutRemoved()
-		default:
-			kept[key] = v
+// shared returns digests of the settings that the leader applies for all. If they
+// differed between the hosts' sections, every failover would change the cluster.
+func (r *Role) shared(pg *postgres.Role) rest.Shared {
+	if known, ok := r.digests[pg]; ok {
+		return known
+	}
+	all := r.settings(pg)
+	parameters := all["postgresql"]
+	// The role postgres refuses this one and names the right key. Advice to write it for all would mislead.
+	below, _ := parameters.(settings.Map)
+	each, _ := below["parameters"].(settings.Map)
+	delete(each, delayKey)
+	delete(all, "postgresql")
+	delete(all, settings.RecordKey)
+	if len(r.Slots) > 0 {
+		all[member.SlotsKey] = slotSettings(r.Slots)
+	}
+	if r.digests == nil {
+		r.digests = map[*postgres.Role]rest.Shared{}
+	}
+	r.digests[pg] = rest.Shared{
+		Settings: digest(all), Parameters: digest(parameters), Roles: digest(pg.Roles),
+		Databases: digest([]any{pg.Databases, pg.Extensions}),
+	}
+	return r.digests[pg]
+}
+
+func digest(value any) string {
+	text, err := json.Marshal(value)
+	if err != nil {
+		return "" // Validate reports what JSON cannot represent
+	}
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:8])
+}
+
+func (r *Role) validateAlike(v *runner.View) {
+	first := v.First("postgres")
+	there, ok := rest.PublishedBy(first)
+	own, told := rest.PublishedBy(v.Host)
+	if !ok || !told {
+		return
+	}
+	here := own.Shared
+	for _, c := range []struct{ what, here, there string }{
+		{"the timing, lag, slots and synchronous mode", here.Settings, there.Shared.Settings},
+		{"postgres.parameters", here.Parameters, there.Shared.Parameters},
+		{"postgres.roles", here.Roles, there.Shared.Roles},
+		{"postgres.databases and postgres.extensions", here.Databases, there.Shared.Databases},
+	} {
+		if c.here != c.there {
+			v.Problem("", "%s differ from those of %s. All members share them, so every new leader would set its own. Write "+
+				"them where they apply to all hosts of the cluster", c.what, first.Name)
 		}
 	}
-	return kept
 }
 
-// patch returns what to send so that live becomes as wanted: the keys that differ
-// in meaning. Keys that only live has are left alone.
-func patch(wanted settings, live map[string]any) settings {
-	differ := settings{}
-	for key, value := range wanted {
-		there, is := live[key]
-		switch v := value.(type) {
-		case nil:
-			if is && there != nil {
-				differ[key] = nil
-			}
-		case settings:
-			below, _ := there.(map[string]any)
-			if sub := patch(v, below); len(sub) > 0 {
-				differ[key] = sub
-			}
-		default:
-			if !is || !alike(key, rest.Meaning(v), rest.Meaning(there)) {
-				differ[key] = v
-			}
-		}
-	}
-	return differ
-}
-
-// alike reports whether two values of a key have the same meaning. Another spacing of
-// the libraries to preload would cost a restart.
-func alike(key, a, b string) bool {
-	if key == "shared_preload_libraries" {
-		a, b = strings.ReplaceAll(a, " ", ""), strings.ReplaceAll(b, " ", "")
-	}
-	return a == b
-}
-
-// patched returns what a patch makes of live.
-func patched(live map[string]any, p settings) map[string]any {
-	after := maps.Clone(live)
-	if after == nil {
-		after = map[string]any{}
-	}
-	for key, value := range p {
-		switch v := value.(type) {
-		case nil:
-			delete(after, key)
-		case settings:
-			below, _ := after[key].(map[string]any)
-			after[key] = patched(below, v)
-		default:
-			after[key] = v
-		}
-	}
-	return after
-}
-
-// leaves returns the dotted names of what a patch sets, sorted.
-func (s settings) leaves() []string {
+// refuseUnknownSettings refuses settings that the server does not know: misspelt
+// ones, or those of another version. Patroni would leave them out, and only its
+// log would say so. PostgreSQL accepts any setting of an extension, which has a
+// dot in its name.
+func refuseUnknownSettings(ctx context.Context, t *runner.Target, pg *postgres.Role) error {
 	var names []string
-	for key, value := range s {
-		if below, ok := value.(settings); ok {
-			for _, name := range below.leaves() {
-				names = append(names, key+"."+name)
-			}
-			continue
+	for name, value := range pg.Parameters {
+		if value != nil && !strings.Contains(name, ".") {
+			names = append(names, strings.ToLower(name))
 		}
-		names = append(names, key)
+	}
+	if len(names) == 0 {
+		return nil
 	}
 	slices.Sort(names)
-	return names
+	list, err := json.Marshal(names)
+	if err != nil {
+		return err
+	}
+	const read = `SELECT coalesce(pg_catalog.json_agg(n), '[]'::pg_catalog.json)
+  FROM pg_catalog.json_array_elements_text(:'names'::pg_catalog.json) n
+  WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_settings WHERE pg_catalog.lower(name) OPERATOR(pg_catalog.=) n);
+`
+	var unknown []string
+	if err := member.Server(t.View).Query(ctx, t, "postgres", read, map[string]string{"names": string(list)},
+		&unknown); err != nil || len(unknown) == 0 {
+		return err
+	}
+	return runner.Refusing("PostgreSQL %d has no setting %s (postgres.parameters)", clusterSection(t.View).PostgresVersion,
+		strings.Join(unknown, ", ")).
+		Next("correct the name, or remove it if only another version has it")
+}
+
+// foreseeSettings shows a replica in check mode what the leader would change for
+// all members, if the leader is in the run.
+func (r *Role) foreseeSettings(ctx context.Context, t *runner.Target, leader string) {
+	if !t.Check || slices.Contains(t.LeftOut, leader) {
+		return
+	}
+	live, err := rest.Of(t.Host).Config(ctx, t)
+	if err != nil {
+		return // the leader reports the error
+	}
+	if wanted, err := r.wantedSettings(ctx, t.Observer); err == nil {
+		wanted.Foresee(t, live)
+	}
+}
+
+// wouldShare says in check mode whether the settings in etcd would change, and
+// with them what runs.
+func wouldShare(ctx context.Context, t *runner.Target) bool {
+	now, _ := modules.Now(t.Reader)
+	before, err := rest.Of(t.Host).Config(ctx, now)
+	if err != nil {
+		return false
+	}
+	after, err := rest.Of(t.Host).Config(ctx, t)
+	return err == nil && !reflect.DeepEqual(before, after)
+}
+
+// wantedSettings returns the dynamic configuration, with the synchronous mode that all members know.
+func (r *Role) wantedSettings(ctx context.Context, o *runner.Observer) (settings.Wanted, error) {
+	decided, err := r.withCommonMode(ctx, o)
+	if err != nil {
+		return settings.Wanted{}, err
+	}
+	return settings.Wanted{
+		Settings: decided.settings(postgresSection(o.View)), Slots: slotSettings(r.Slots),
+		Unmanaged: r.Unmanaged, API: r.member().API(o.Host),
+	}, nil
 }

@@ -2,14 +2,19 @@ package patroni
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
+	"github.com/pgrun/pgrun/roles/patroni/internal/sites"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/service"
@@ -19,53 +24,81 @@ import (
 // status tells what this member is at the moment. Every member judges the whole cluster,
 // so that the operator learns of a fault whichever host cannot be reached.
 func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
-	unfinished := restore(ctx, o)
-	if status, err = service.Down(ctx, o, "Patroni", conf.Unit); err != nil || len(status.Faults) > 0 {
-		if len(unfinished) > 0 { // site.yml, by which Patroni would start, refuses to run
-			status.Faults = unfinished
+	var unfinished []string
+	var down bool
+	err = parallel.Do(func() error {
+		unfinished = restore(ctx, o)
+		return nil
+	}, func() (err error) {
+		status, err = service.Down(ctx, o, "Patroni", conf.Unit)
+		if down = err != nil || len(status.Faults) > 0; down {
+			status.Causes = causes(member.Logs(o.View).WhySilent(ctx, o))
+			return err
 		}
-		status.Causes = causes(ownMember(o.View).WhySilent(ctx, o))
-		return status, err
+		return r.runningStatus(ctx, o, &status)
+	})
+	if down && len(unfinished) > 0 { // site.yml, by which Patroni would start, refuses to run
+		status.Faults = nil
 	}
-	status.Faults = unfinished
+	status.Faults = append(unfinished, status.Faults...)
+	if sites.Of(o.View).Several() {
+		status.Add("site", o.Host.Site)
+	}
+	status.Notes = append(r.losses(o.View), status.Notes...)
+	return status, err
+}
+
+// runningStatus adds what a Patroni that runs tells, and what its server does.
+func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *runner.Status) error {
 	node, err := rest.Of(o.Host).Node(ctx, o)
 	if err != nil {
-		status.Causes = causes(ownMember(o.View).WhySilent(ctx, o))
-		return status, fmt.Errorf("%w: look at `journalctl -u patroni`", err)
+		status.Causes = causes(member.Logs(o.View).WhySilent(ctx, o))
+		return fmt.Errorf("%w: look at `journalctl -u patroni`", err)
 	}
-	gate, snapshot := r.inspect(ctx, o.Reader, o.View)
+	var gate health.Gate
+	var snapshot rest.Snapshot
+	var ofFiles, ofServer []string
+	unanswered := parallel.Do(func() error {
+		gate, snapshot = r.member().Inspect(ctx, o.Reader, o.View)
+		return nil
+	}, func() (err error) {
+		ofFiles, err = unread(ctx, o, node)
+		return err
+	}, func() (err error) {
+		ofServer, err = r.serverFaults(ctx, o, node)
+		return err
+	})
 	snapshot.FreshenLags()
-	member, known := snapshot.Clusters[o.Host.Name].Member(o.Host.Name)
-	status.Add("role", shownRole(node, member))
-	status.Add("state", stateOf(node, member))
-	status.Add("lag", shownLag(node, member, known))
+	own, known := snapshot.Clusters[o.Host.Name].Member(o.Host.Name)
+	status.Add("role", shownRole(node, own))
+	status.Add("state", stateOf(node, own))
+	status.Add("lag", shownLag(node, own, known))
 	if node.Timeline > 0 {
 		status.Add("timeline", strconv.Itoa(node.Timeline))
 	}
 	status.Add("PostgreSQL", rest.VersionText(node.ServerVersion))
 	status.Add("Patroni", node.Patroni.Version)
 	if node.PendingRestart {
-		status.Add("restart due", strings.Join(append([]string{"yes"}, sortedNames(node.Reason)...), " "))
+		status.Add("restart due", strings.Join(append([]string{"yes"}, member.SortedNames(node.Reason)...), " "))
 	}
 	status.Add("tags", strings.Join(tagsOn(node), " "))
 	status.Notes = misplaced(o.View, snapshot.Clusters[o.Host.Name])
 	status.Faults = slices.Concat(status.Faults, gate.Faults(snapshot), health.Versions(snapshot))
-	excused, err := r.delayStatus(ctx, o, node, member.Streams(snapshot.Senders()), &status)
+	excused, err := r.delayStatus(ctx, o, node, own.Streams(snapshot.Senders()), status)
 	if err != nil {
-		return status, err
+		return err
 	}
 	if !excused {
-		explain(ctx, o, node, snapshot, &status)
+		explain(ctx, o, node, snapshot, status)
 	}
-	faults, err := r.ownFaults(ctx, o, node)
-	status.Faults = append(status.Faults, faults...)
-	return status, err
+	status.Faults = slices.Concat(status.Faults, ofFiles, ofServer)
+	return unanswered
 }
 
-// ownFaults returns what only this host can know.
-func (r *Role) ownFaults(ctx context.Context, o *runner.Observer, node rest.Node) (all []string, err error) {
+// serverFaults asks one question after the other: a full server may have only one connection left.
+func (r *Role) serverFaults(ctx context.Context, o *runner.Observer, node rest.Node) (all []string, err error) {
 	for _, look := range []func(context.Context, *runner.Observer, rest.Node) ([]string, error){
-		unread, unarchived, diverted, lackingLocales, r.slotFaults,
+		unarchived, diverted, lackingLocales, r.slotFaults,
 	} {
 		faults, err := look(ctx, o, node)
 		all = append(all, faults...)
@@ -86,7 +119,7 @@ func restore(ctx context.Context, o *runner.Observer) []string {
 
 // tagsOn names the tags that keep a member from something.
 func tagsOn(n rest.Node) []string {
-	return slices.DeleteFunc(sortedNames(n.Tags), func(name string) bool { return !rest.On(n.Tags[name]) })
+	return slices.DeleteFunc(member.SortedNames(n.Tags), func(name string) bool { return !rest.On(n.Tags[name]) })
 }
 
 // unread says what this host's Patroni and PostgreSQL do not run yet although it is there: files
@@ -106,21 +139,8 @@ func unread(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, 
 	if !node.Up() {
 		return faults, nil
 	}
-	installed, err := apt.InstalledPackages(ctx, o)
-	if err != nil {
-		return faults, err
-	}
-	s := software{packages: map[string]apt.Offer{}, server: packageNames(o.View)[0], node: node}
-	for _, name := range packageNames(o.View) {
-		s.packages[name] = apt.Offer{Installed: installed[name].Version}
-	}
-	patroni, server, err := s.behind()
-	for _, text := range []string{patroni, server} {
-		if text != "" {
-			faults = append(faults, text+": run rolling-upgrade.yml")
-		}
-	}
-	return faults, err
+	behind, err := maintenance.Behind(ctx, o, node)
+	return append(faults, behind...), err
 }
 
 func shownLag(n rest.Node, m rest.Member, known bool) string {
@@ -146,4 +166,41 @@ func stateOf(n rest.Node, m rest.Member) string {
 		return m.State
 	}
 	return n.State
+}
+
+// explain adds why this member does not run or stream. All members see that; only this one has the logs.
+func explain(ctx context.Context, o *runner.Observer, node rest.Node, snapshot rest.Snapshot, status *runner.Status) {
+	cluster := snapshot.Clusters[o.Host.Name]
+	own, known := cluster.Member(o.Host.Name)
+	var said []string
+	var cause error
+	switch {
+	case !node.Up():
+		cause = member.Logs(o.View).WhyDown(ctx, o, node)
+	case known && !node.TakesWrites() && !own.Streams(snapshot.Senders()):
+		said, cause = member.Logs(o.View).WhyNoStream(ctx, o)
+	default:
+		return
+	}
+	switch {
+	case cause != nil:
+		status.Causes = append(status.Causes, causes(cause)...)
+	case len(said) > 0:
+		status.Faults = append(status.Faults,
+			"PostgreSQL of "+o.Host.Name+" has just said: "+strings.Join(said, "; ")+": if this lasts, remove the cause")
+	case cluster.Leader() != "":
+		status.Faults = append(status.Faults,
+			o.Host.Name+" has logged no lasting failure: wait, or look at `journalctl -u patroni` and the server's log there")
+	}
+}
+
+// causes returns an error, if there is one, with its advice.
+func causes(err error) []string {
+	if err == nil {
+		return nil
+	}
+	if hint := (*modules.HintError)(nil); errors.As(err, &hint) {
+		return []string{err.Error() + ": " + hint.Hint}
+	}
+	return []string{err.Error()}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -24,16 +25,6 @@ const (
 	askPassfile = "/run/pgrun-tablespaces.pgpass"
 )
 
-// allTags returns the section's tags, and the one that tells the leader of this member's folders.
-// They are made before Patroni's configuration is written.
-func (r *Role) allTags(v *runner.View) map[string]any {
-	tags := r.tagsAtSite(v).wanted()
-	if locations := postgresSection(v).Locations(); len(locations) > 0 {
-		tags[postgres.FoldersTag] = strings.Join(locations, " ")
-	}
-	return tags
-}
-
 // keepsWAL has initdb and pg_basebackup put the WAL in a folder of its own, if there is one.
 func (f *file) keepsWAL(folder string) {
 	if folder != "" {
@@ -44,8 +35,8 @@ func (f *file) keepsWAL(folder string) {
 
 // ensureStorage makes the folders of the section's tablespaces. A member that does not run gets those
 // of the leader's other tablespaces too: it may be new, or have stopped for want of one.
-func (r *Role) ensureStorage(ctx context.Context, t *runner.Target, paths postgres.Paths) error {
-	declared := postgresSection(t.View).Locations()
+func (r *Role) ensureStorage(ctx context.Context, t *runner.Target) error {
+	paths, declared := member.Paths(t.View), postgresSection(t.View).Locations()
 	if err := postgres.RefuseLocations(ctx, t.Observer, paths.Data, declared); err != nil {
 		return err
 	}
@@ -61,7 +52,11 @@ func (r *Role) ensureStorage(ctx context.Context, t *runner.Target, paths postgr
 	if n, err := rest.Of(t.Host).Node(ctx, t); err == nil && n.Up() {
 		return nil
 	}
-	err := r.leadersFolders(ctx, t, t.Patience/4)
+	// If the leader cannot be asked, neither can it be copied, and the wait for the copy says why.
+	locations, err := r.leadersLocations(ctx, t, t.Patience/4)
+	if err == nil {
+		err = ensureLocations(ctx, t, locations)
+	}
 	if runner.IsRefused(err) { // a copy may work all the same, and the wait for it tells if not
 		t.Warn("%v", err)
 		return nil
@@ -97,16 +92,7 @@ func requireDisks(ctx context.Context, t *runner.Target, folders []string) error
 		modules.Func{Name: file.String(), Find: find})
 }
 
-// leadersFolders makes the folders of all tablespaces of the leader, or refuses if one cannot be here.
-// If the leader cannot be asked, neither can it be copied, and the wait for the copy says why.
-func (r *Role) leadersFolders(ctx context.Context, t *runner.Target, patience time.Duration) error {
-	locations, err := r.leadersLocations(ctx, t, patience)
-	if err != nil {
-		return err
-	}
-	return ensureLocations(ctx, t, locations)
-}
-
+// ensureLocations makes the folders of the leader's tablespaces, or refuses if one cannot be here.
 func ensureLocations(ctx context.Context, t *runner.Target, locations []string) (err error) {
 	var wanted []string
 	for _, folder := range locations {
@@ -121,7 +107,7 @@ func ensureLocations(ctx context.Context, t *runner.Target, locations []string) 
 	if wanted, err = notPrepared(ctx, t, wanted); err != nil {
 		return err
 	}
-	if err := postgres.RefuseLocations(ctx, t.Observer, server(t.Observer).Data, wanted); err != nil {
+	if err := postgres.RefuseLocations(ctx, t.Observer, member.Server(t.View).Data, wanted); err != nil {
 		return fmt.Errorf("the leader has a tablespace that this host could not copy: %w", err)
 	}
 	return postgres.EnsureLocations(ctx, t, wanted)
@@ -199,7 +185,7 @@ func (r *Role) askLocations(ctx context.Context, h modules.Host, o *runner.Obser
 	}
 	defer func() { _ = h.Remove(context.WithoutCancel(ctx), askPassfile) }()
 	script := modules.Script{
-		Bin: server(o).Bin + "/psql",
+		Bin: member.Server(o.View).Bin + "/psql",
 		Remote: fmt.Sprintf("host=%s port=%d user=%s passfile=%s connect_timeout=5 application_name=pgrun",
 			door.Address, door.Port, postgres.RewindUser, askPassfile),
 		Text: "SELECT pg_catalog.pg_tablespace_location(oid) FROM pg_catalog.pg_tablespace ORDER BY 1;",

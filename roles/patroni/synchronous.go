@@ -1,11 +1,11 @@
 package patroni
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"strings"
 
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -24,9 +24,7 @@ const (
 const quorumSince = 4
 
 // waitsForStandby reports whether commits wait for a standby.
-func (r *Role) waitsForStandby(v *runner.View) bool {
-	return r.SynchronousMode != synchronousOff && (r.SynchronousMode != synchronousAuto || rest.SurvivesLoss(v))
-}
+func (r *Role) waitsForStandby(v *runner.View) bool { return r.publishedMode(v) != synchronousOff }
 
 // publishedMode decides auto as far as the inventory can: whether commits wait for a standby.
 func (r *Role) publishedMode(v *runner.View) string {
@@ -37,14 +35,6 @@ func (r *Role) publishedMode(v *runner.View) string {
 		return synchronousOn
 	}
 	return synchronousOff
-}
-
-// modeIsOff reports whether the dynamic configuration has synchronous_mode off, or not at all.
-// It is false if the member does not tell.
-func modeIsOff(ctx context.Context, reader modules.Reader, member runner.Peer) bool {
-	live, err := rest.Of(member).Config(ctx, reader)
-	mode := live["synchronous_mode"]
-	return err == nil && (mode == nil || rest.Meaning(mode) == synchronousOff)
 }
 
 // besideDelayed explains a number of standbys that leaves out delayed replicas.
@@ -65,11 +55,8 @@ func (r *Role) with(v *runner.View, mode string) *Role {
 
 // withOwnMode decides auto for a new cluster, by the Patroni of this host.
 func (r *Role) withOwnMode(ctx context.Context, o *runner.Observer) (*Role, error) {
-	if r.SynchronousMode != synchronousAuto {
-		return r.with(o.View, r.SynchronousMode), nil
-	}
-	if !rest.SurvivesLoss(o.View) {
-		return r.with(o.View, synchronousOff), nil
+	if r.SynchronousMode != synchronousAuto || !r.waitsForStandby(o.View) {
+		return r.with(o.View, r.publishedMode(o.View)), nil
 	}
 	packages, err := apt.InstalledPackages(ctx, o)
 	if err != nil {
@@ -82,11 +69,8 @@ func (r *Role) withOwnMode(ctx context.Context, o *runner.Observer) (*Role, erro
 // does not answer may run an older Patroni, so the mode stays as it is then, and is
 // decided once more when all hosts have applied their part.
 func (r *Role) withCommonMode(ctx context.Context, o *runner.Observer) (*Role, error) {
-	if r.SynchronousMode != synchronousAuto {
-		return r.with(o.View, r.SynchronousMode), nil
-	}
-	if !rest.SurvivesLoss(o.View) {
-		return r.with(o.View, synchronousOff), nil
+	if r.SynchronousMode != synchronousAuto || !r.waitsForStandby(o.View) {
+		return r.with(o.View, r.publishedMode(o.View)), nil
 	}
 	seen := rest.TakeSnapshot(ctx, o, o.Group("postgres"))
 	if len(seen.Silent) == 0 {
@@ -133,9 +117,33 @@ func (r *Role) refuseLiveQuorum(ctx context.Context, t *runner.Target) error {
 	for _, p := range t.Group("postgres") {
 		live, err := rest.Of(p).Config(ctx, t)
 		if err == nil && rest.Meaning(live["synchronous_mode"]) == synchronousQuorum {
-			return runner.Refuse("the cluster runs synchronous_mode quorum, and this host has Patroni %s, which does not know it: "+
-				"write synchronous_mode: on and run this for the other hosts first, or take packages from apt.postgresql.org (apt_repo)", packages["patroni"].Version)
+			return runner.Refusing("the cluster runs synchronous_mode quorum, and this host has Patroni %s, "+
+				"which does not know it", packages["patroni"].Version).
+				Next("write synchronous_mode: on and run this for the other hosts first, " +
+					"or take packages from apt.postgresql.org (apt_repo)")
 		}
+	}
+	return nil
+}
+
+// refuseOldPatroni refuses a mode that the installed Patroni does not know: it
+// would take quorum for off.
+func (r *Role) refuseOldPatroni(ctx context.Context, t *runner.Target) error {
+	if r.SynchronousMode == synchronousAuto {
+		return r.refuseLiveQuorum(ctx, t)
+	}
+	if r.SynchronousMode != synchronousQuorum {
+		return nil
+	}
+	versions, err := apt.Offers(ctx, t, "patroni")
+	if err != nil {
+		return err
+	}
+	version := cmp.Or(versions["patroni"].Installed,
+		versions["patroni"].Candidate) // in check mode it may not be installed yet
+	if apt.Upstream(version) != "" && modeOf(version) != synchronousQuorum {
+		return runner.Refusing("synchronous_mode: quorum needs Patroni 4, and this host has %s", version).
+			Next("write synchronous_mode: on, or take packages from apt.postgresql.org (apt_repo)")
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -31,9 +32,9 @@ func (r *Role) Validate(v *runner.View) {
 	}
 	r.validateSecrets(v)
 	validateTLS(v)
-	if _, ok := presets()[r.RTO]; !ok {
+	if _, ok := member.Presets()[r.RTO]; !ok {
 		v.Problem("rto", "%q is not a preset; write fast, norm, safe or wide", r.RTO)
-	} else if key, message := r.timing().problem(); key != "" {
+	} else if key, message := r.timing().Problem(); key != "" {
 		v.Problem(r.given(key), "%s", message)
 	} else {
 		r.validateElection(v)
@@ -78,13 +79,13 @@ func (r *Role) validateModes(v *runner.View) {
 // validateMargin refuses a watchdog that would restart a leader which is well.
 func (r *Role) validateMargin(v *runner.View) {
 	times, margin := r.timing(), r.margin()
-	if wrong, _ := times.problem(); wrong != "" || r.Watchdog == "off" {
+	if wrong, _ := times.Problem(); wrong != "" || r.Watchdog == "off" {
 		return
 	}
 	if margin == -1 { // half of ttl
 		margin = times.TTL - times.TTL/2
 	}
-	if most := times.mostMargin(); margin < 0 || margin > most {
+	if most := times.MostMargin(); margin < 0 || margin > most {
 		v.Problem("watchdog_safety_margin", "%d would let the watchdog restart a leader that is well, since a round of Patroni's loop may take %d s; write 0 to %d",
 			r.WatchdogSafetyMargin, times.LoopWait+times.RetryTimeout, most)
 	}
@@ -199,4 +200,38 @@ func (r *Role) validateWithout(v *runner.View) {
 	if n := len(r.BootstrapWithout); n > 0 && n >= v.Size("postgres") {
 		v.Problem("bootstrap_without", "names all members, and one of them must found the cluster")
 	}
+}
+
+// validateName checks the host's name as PostgreSQL and Patroni will use it. A single member never streams.
+func validateName(v *runner.View) {
+	members := v.Size("postgres")
+	if members < 2 {
+		return
+	}
+	const advice = "; give the host another name in the inventory, and its DNS name or address as ansible_host"
+	if len(v.Host.Name) > member.LongestName {
+		v.Problem("", "the name %s has %d characters, and PostgreSQL cuts a replica's application_name at %d, "+
+			"so Patroni would never see it stream"+advice, v.Host.Name, len(v.Host.Name), member.LongestName)
+		return
+	}
+	report := v.Problem
+	if members == 2 { // only one of them streams at a time
+		report = v.Warning
+	}
+	slot := member.SlotOf(v.Host.Name)
+	if first := member.SlotOwners(v)[slot]; first != v.Host.Name { // the later of two reports it
+		report("", "%s and %s would share the replication slot %s, from which only one replica can stream"+advice,
+			first, v.Host.Name, slot)
+	}
+}
+
+// safetyMargin is Patroni's own default.
+const safetyMargin = 5
+
+// margin returns the margin as it was written, or the default where that fits.
+func (r *Role) margin() int {
+	if r.WatchdogSafetyMargin == safetyMargin {
+		return min(safetyMargin, r.timing().MostMargin())
+	}
+	return r.WatchdogSafetyMargin
 }

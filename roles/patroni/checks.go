@@ -1,0 +1,364 @@
+package patroni
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/haproxy"
+	"github.com/pgrun/pgrun/roles/naming"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/founding"
+	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/identity"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/patroni/restoring"
+	"github.com/pgrun/pgrun/roles/patroni/watchdog"
+	"github.com/pgrun/pgrun/roles/pgbouncer"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// A check returns why a run must not go on. The steps of Apply and of actions have the same shape.
+type check func(context.Context, *runner.Target) error
+
+// inOrder stops at the first check that refuses.
+func inOrder(checks ...check) check {
+	return func(ctx context.Context, t *runner.Target) error {
+		for _, c := range checks {
+			if err := c(ctx, t); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// atOnce has the result of inOrder, sooner. It is for checks that only look, and report no step.
+func atOnce(checks ...check) check {
+	return func(ctx context.Context, t *runner.Target) error {
+		var asks []func() error
+		for _, c := range checks {
+			asks = append(asks, func() error { return c(ctx, t) })
+		}
+		return parallel.Do(asks...)
+	}
+}
+
+// check is the action check. It refuses a run before anything is changed.
+func (r *Role) check(ctx context.Context, t *runner.Target) error {
+	r.tellLosses(t)
+	if !t.Host.In("postgres") {
+		return nil
+	}
+	own := readInstalled(ctx, t)
+	return inOrder(atOnce(
+		refuseOtherMajor,
+		func(ctx context.Context, t *runner.Target) error { return r.refuseOtherMember(ctx, t.Observer) },
+		refuseMovedPort,
+		r.refuseWithoutWatchdog,
+		inOrder( // these use PostgreSQL, and a full server may have only one connection left
+			refusePoolerPassword,
+			own.refuseLostTLS,
+			own.refuseLostArchive,
+			own.refuseUncertified,
+			own.refuseFormerProxies,
+			r.refuseImpossible,
+		),
+	), r.refuseOtherMembers)(ctx, t)
+}
+
+// refuse returns why Apply must not configure the host as a member.
+func (r *Role) refuse(ctx context.Context, t *runner.Target) error {
+	return inOrder(
+		r.refuseOldPatroni,
+		r.refuseExtraMembersOnceKnown,
+		r.refuseForeignData,
+		r.yieldBootstrap, // only now has this host announced that it holds no data
+		refuseMovedPort,
+		readInstalled(ctx, t).refuseLostArchive,
+		refuseNoArchive,
+	)(ctx, t)
+}
+
+// installed is the configuration that Patroni has on the host.
+type installed struct{ conf.Own }
+
+// readInstalled returns an empty one if there is none to read. Apply reports why.
+func readInstalled(ctx context.Context, r modules.Reader) installed {
+	own, err := conf.Read(ctx, r)
+	if err != nil {
+		return installed{}
+	}
+	return installed{own}
+}
+
+func refuseOtherMajor(ctx context.Context, t *runner.Target) error {
+	return postgresSection(t.View).RefuseOtherMajor(ctx, t, member.Major(t.View), t.Cluster)
+}
+
+func refuseMovedPort(ctx context.Context, t *runner.Target) error {
+	return rest.RefuseMoved(ctx, t, t.View)
+}
+
+func (r *Role) refuseForeignData(ctx context.Context, t *runner.Target) error {
+	guard := founding.Guard{Namespace: r.Namespace, Without: r.BootstrapWithout}
+	return guard.RefuseForeignData(ctx, t, member.Paths(t.View))
+}
+
+// refuseImpossible names all that the inventory asks for and the cluster cannot have.
+func (r *Role) refuseImpossible(ctx context.Context, t *runner.Target) error {
+	return errors.Join(r.refuseDelayedLeader(ctx, t.Observer), r.refuseLocales(ctx, t), r.refuseObjects(ctx, t))
+}
+
+// refuseOtherMembers refuses a member that the inventory does not have, or has at another address.
+func (r *Role) refuseOtherMembers(ctx context.Context, t *runner.Target) error {
+	var keys map[string]member.Key
+	known, err := api.Known(ctx, t, "members of Patroni", conf.Unit,
+		func(ctx context.Context, now modules.Reader) (err error) {
+			keys, err = r.member().Keys(ctx, now.Get, t.View)
+			return err
+		})
+	if err != nil || !known {
+		return err
+	}
+	if err := restoring.Refuse(ctx, t.Get, t.View); err != nil {
+		return err
+	}
+	if err := refuseExtraMembers(t.Observer, keys); err != nil {
+		return err
+	}
+	return r.refuseMoved(ctx, t.Observer, keys)
+}
+
+// refuseExtraMembersOnceKnown waits for etcd: as long as the members cannot be
+// read, there may be an extra one.
+func (r *Role) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target) error {
+	var keys map[string]member.Key
+	if err := t.Ensure(ctx, modules.Until{Name: "Patroni's members are known",
+		Met: func(ctx context.Context, reader modules.Reader) (_ string, err error) {
+			keys, err = r.member().Keys(ctx, reader.Get, t.View)
+			return "", err
+		}}); err != nil {
+		return err
+	}
+	return refuseExtraMembers(t.Observer, keys)
+}
+
+// mostExtra is how many extra members one message names.
+const mostExtra = 5
+
+func refuseExtraMembers(o *runner.Observer, keys map[string]member.Key) error {
+	known := append(member.Names(o.View), member.Named(o.Given[naming.Departing], member.SortedNames(keys)))
+	var extra []string
+	for _, name := range member.SortedNames(keys) {
+		if !slices.Contains(known, name) {
+			extra = append(extra, health.ExtraMember(name))
+		}
+	}
+	// Anybody who can write to etcd can invent any number of them.
+	if more := len(extra) - mostExtra; more > 0 {
+		extra = append(extra[:mostExtra], fmt.Sprintf("and there are %d more", more))
+	}
+	return health.Refuse(extra)
+}
+
+func (r *Role) fence() watchdog.Asked {
+	return watchdog.Asked{Mode: r.Watchdog, Device: r.WatchdogDevice}
+}
+
+// refuseWithoutWatchdog refuses a required watchdog that would cost the cluster its
+// leader.
+func (r *Role) refuseWithoutWatchdog(ctx context.Context, t *runner.Target) error {
+	return r.fence().Refuse(ctx, t.Observer, func() bool {
+		c, err := rest.Of(t.Host).Cluster(ctx, t)
+		return err == nil && c.Leader() == t.Host.Name
+	})
+}
+
+// readPassword returns the verifier of a role, "" for none.
+const readPassword = `SELECT pg_catalog.to_json(coalesce((SELECT rolpassword FROM pg_catalog.pg_authid
+  WHERE rolname OPERATOR(pg_catalog.=) :'role'), ''));
+`
+
+// refusePoolerPassword refuses another password of the poolers' role while --limit leaves
+// out a pooler that logs in with it. New clients of that pooler would be turned away.
+func refusePoolerPassword(ctx context.Context, t *runner.Target) error {
+	left := pgbouncer.LeftOut(t.Observer)
+	if len(left) == 0 {
+		return nil
+	}
+	c, err := rest.Of(t.Host).Cluster(ctx, t)
+	if err != nil || c.Leader() != t.Host.Name {
+		return nil // only the leader changes it
+	}
+	var stored string
+	if err := member.Server(t.View).Query(ctx, t, "postgres", readPassword, map[string]string{"role": pgbouncer.Name},
+		&stored); err != nil {
+		return err
+	}
+	if stored == "" || postgres.Verifies(stored, runner.Section[*pgbouncer.Role](t.View).Password.Reveal()) {
+		return nil
+	}
+	return runner.Refusing("pgbouncer.password is another one than the cluster has, and --limit leaves out %s",
+		strings.Join(left, ", ")).
+		Because("new clients of PgBouncer there would be turned away").
+		Next("run on all hosts, without --limit")
+}
+
+// refuseFormerProxies refuses to lock out a balancer or a pooler that still serves, and that
+// the inventory no longer has at its address: its clients would get errors.
+func (own installed) refuseFormerProxies(ctx context.Context, t *runner.Target) error {
+	lines := hba(t.View)
+	for _, proxy := range []struct {
+		unit, who, group, end string
+		port                  func() int
+	}{
+		{"haproxy", "postgres " + postgres.Probe, "balancers", "systemctl disable --now haproxy",
+			func() int { return writesPort(t.View) }},
+		{"pgbouncer", "postgres " + pgbouncer.Name, "poolers", "systemctl disable --now pgbouncer; " +
+			"systemctl stop 'pgbouncer*'", func() int { return runner.Section[*pgbouncer.Role](t.View).Port }},
+	} {
+		now := networks(lines, proxy.who)
+		if proxy.unit == "haproxy" { // its clients log in as themselves
+			now = networks(lines, "all all")
+		}
+		for _, former := range networks(own.PostgreSQL.HBA, proxy.who) {
+			address := former.Addr()
+			if address.IsLoopback() || slices.ContainsFunc(now, func(n netip.Prefix) bool { return n.Contains(address) }) {
+				continue
+			}
+			serves, err := answers(ctx, t, member.Server(t.View), "--host="+address.String(),
+				"--port="+strconv.Itoa(proxy.port()))
+			if err != nil {
+				return err
+			}
+			if serves {
+				return runner.Refusing("%s on %s still takes clients, and the group %s no longer has a host with this address",
+					proxy.unit, address, proxy.group).
+					Because("PostgreSQL would turn these clients away").
+					Next("correct the inventory").
+					Next("or, when no client uses it any more, run `%s` there first", proxy.end)
+			}
+		}
+	}
+	return nil
+}
+
+// networks returns those from which lines of pg_hba.conf let somebody in.
+func networks(lines []string, who string) []netip.Prefix {
+	var all []netip.Prefix
+	for _, line := range lines {
+		fields := strings.Fields(line)
+		if len(fields) != 5 || fields[1]+" "+fields[2] != who || fields[4] != "scram-sha-256" {
+			continue
+		}
+		if network, err := netip.ParsePrefix(fields[3]); err == nil {
+			all = append(all, network)
+		}
+	}
+	return all
+}
+
+// writesPort is the port for writes of the balancers that there are.
+func writesPort(v *runner.View) int {
+	for _, p := range v.Group("balancers") {
+		for _, door := range p.Doors(runner.DoorWrites) {
+			if door.Rank == 0 {
+				return door.Port
+			}
+		}
+	}
+	return haproxy.New().(*haproxy.Role).WritesPort
+}
+
+// answers reports whether something that speaks PostgreSQL's protocol answers there. It does not log in.
+func answers(ctx context.Context, r modules.Reader, with postgres.Server, where ...string) (bool, error) {
+	_, err := r.Query(ctx, modules.Command{Argv: append([]string{with.Bin + "/pg_isready", "--timeout=3"}, where...)})
+	var exit *modules.ExitError
+	if errors.As(err, &exit) {
+		return exit.Code == 1, nil // a server that is starting
+	}
+	return err == nil, err
+}
+
+// refuseOtherMember refuses a configuration that would make the host another
+// member. Patroni ignores such a change at a reload and applies it at its next
+// start, whoever causes that. A replica under another namespace would then lead
+// there, beside the leader that it left, and a leader with another data folder
+// would start without its data.
+func (r *Role) refuseOtherMember(ctx context.Context, o *runner.Observer) error {
+	before, err := member.Configured(ctx, o)
+	if err != nil || before.Scope == "" {
+		return err
+	}
+	listens, _ := netip.ParseAddrPort(before.RestAPI.Address) // without one, the port is not compared
+	data, store := member.Paths(o.View).Data, etcdOf(o.View)
+	refusal := identity.Compare(identity.Identity{
+		Cluster: before.Scope, Namespace: before.Namespace, Name: before.Name, DataDir: before.PostgreSQL.DataDir,
+		EtcdScheme: before.Etcd.Protocol, EtcdHosts: before.Etcd.Hosts, RestPort: int(listens.Port()),
+	}, identity.Identity{
+		Cluster: o.Cluster, Namespace: r.Namespace, Name: o.Host.Name, DataDir: data,
+		EtcdScheme: store.Protocol, EtcdHosts: store.Hosts, RestPort: r.RestPort,
+	})
+	if refusal == nil {
+		return nil
+	}
+	unit, err := o.Unit(ctx, conf.Unit)
+	if err != nil {
+		return err
+	}
+	if !slices.Contains([]string{"inactive", "failed"}, unit.ActiveState) {
+		return refusal
+	}
+	return refuseDataElsewhere(ctx, o, before.PostgreSQL.DataDir, data)
+}
+
+// refuseDataElsewhere refuses an empty data folder when the member has its data in
+// another.
+func refuseDataElsewhere(ctx context.Context, r modules.Reader, previous, now string) error {
+	if previous == "" || previous == now {
+		return nil
+	}
+	was, err := postgres.HoldsData(ctx, r, previous)
+	if err != nil || !was {
+		return err
+	}
+	is, err := postgres.HoldsData(ctx, r, now)
+	if err != nil || is {
+		return err
+	}
+	return runner.Refusing("this member's data is in %s, and the inventory now says %s, "+
+		"where there is none (postgres.data_dir, cluster.name, cluster.postgres_version)", previous, now).
+		Next("move it there, or take the change back; a new major version needs pg_upgrade").
+		Next("or, if the data is not needed, move %s away and run again", previous)
+}
+
+// refuseMoved refuses another address for a member that runs at its old one. The others
+// would no longer accept the old address, and after a failover the member could not
+// follow the new leader.
+func (r *Role) refuseMoved(ctx context.Context, o *runner.Observer, keys map[string]member.Key) error {
+	for _, p := range o.Group("postgres") {
+		old, why := member.HostIn(keys[p.Name].API)
+		refusal := identity.Compare(identity.Identity{Address: old}, identity.Identity{Name: p.Name, Address: p.Address})
+		if why != "" || refusal == nil {
+			continue
+		}
+		if _, both := rest.Of(p).MemberOf(ctx, o, o.Cluster); both {
+			continue
+		}
+		before := rest.API{Member: p.Name, Address: r.member().Address(o.View, old)}
+		if _, runs := before.MemberOf(ctx, o, o.Cluster); runs {
+			return refusal
+		}
+	}
+	return nil
+}

@@ -1,0 +1,274 @@
+package maintenance
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/health"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/outage"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/patroni/restoring"
+	"github.com/pgrun/pgrun/runner"
+)
+
+func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
+	if to := o.Given["to"]; slices.Contains(rest.Delayed(o.View), to) {
+		return "", runner.Refusing("%s cannot take over", to).
+			Because("it is a delayed replica").
+			Next("name another host, or remove patroni.recovery_min_apply_delay from it and run site.yml first")
+	}
+	c, err := rest.Of(o.Host).Cluster(ctx, o)
+	leader := c.Leader()
+	if leader == "" {
+		if restore := restoring.Look(ctx, o.Get, o.View); runner.IsRefused(restore) { // then the members may have stopped
+			return "", restore
+		}
+	}
+	if err != nil {
+		return "", err
+	}
+	switch {
+	case leader != "" && leader == o.Given["to"]:
+		return "", nil
+	case leader == o.Host.Name:
+		return "it leads", nil
+	case leader == "":
+		return "", runner.Refusing("there is no leader that could hand over").
+			Next("see `patronictl list`")
+	case slices.Contains(o.LeftOut, leader):
+		return "", runner.Refuse("%s leads and is not in this run (--limit), and only the leader can hand over", leader)
+	}
+	return "", nil
+}
+
+// handOver is the action switchover: this host leads, and another takes over.
+func (w Work) handOver(ctx context.Context, t *runner.Target, out *outage.Outage) error {
+	if err := w.switchover(ctx, t, out, health.Successor{Named: t.Given["to"], Level: true}); err != nil {
+		return err
+	}
+	if successor := out.Successor; successor != "" {
+		if t.Check {
+			ended, err := outage.SessionsEnded(ctx, t.Observer)
+			t.Plan(out.Expected(ctx, t.Observer, "switchover"), "switchover to %s; %s", successor, ended)
+			return err
+		}
+		if err := t.Ensure(ctx, out.Remember(t.View)); err != nil {
+			return err
+		}
+		out.Successor = ""
+		out.Report(t, "handed over to "+successor)
+	}
+	return nil
+}
+
+// switchover makes the best suitable replica the leader, and waits until this host
+// streams from it.
+func (w Work) switchover(ctx context.Context, t *runner.Target, out *outage.Outage, choice health.Successor) error {
+	choice.Delayed = rest.Delayed(t.View)
+	if err := w.beforeSwitchover(ctx, t, choice); err != nil {
+		return err
+	}
+	var candidates []string
+	var foretold string
+	var timeline int
+	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+		snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
+		c, ok := snapshot.Clusters[t.Host.Name]
+		if !ok {
+			return nil, snapshot.Silent[t.Host.Name]
+		}
+		if c.Leader() != t.Host.Name {
+			return nil, nil // another leads already
+		}
+		leader, _ := c.Member(t.Host.Name)
+		timeline = leader.Timeline
+		var err error
+		if candidates, err = choice.Choose(c, snapshot); err != nil {
+			return nil, err
+		}
+		foretold = choice.Foretold(candidates, c, snapshot)
+		change := w.Switchover(t.Host, t.Host.Name, t.Host.Name, candidates)
+		change.Summary += choice.Warning(candidates[0], snapshot)
+		return change, nil
+	}
+	step := outage.Holding(t, modules.Func{Name: "switchover", Find: find}, t.Host.Name)
+	if err := t.Ensure(ctx, out.During(step)); err != nil || candidates == nil {
+		return err
+	}
+	out.Successor = foretold
+	if t.Check {
+		return nil
+	}
+	failed := w.WatchStart(t.View)
+	return t.Ensure(ctx, modules.Until{Name: "the new leader leads and this host follows", Deadline: member.Settle,
+		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+			if err := failed.Hopeless(ctx, reader); err != nil {
+				return "", err
+			}
+			snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
+			if leader := snapshot.Clusters[t.Host.Name].Leader(); leader != "" && leader != t.Host.Name {
+				out.Successor = leader
+			}
+			return health.Followed(snapshot, t.Host.Name, timeline), nil
+		}})
+}
+
+// beforeSwitchover does what clients would have to wait for otherwise.
+func (w Work) beforeSwitchover(ctx context.Context, t *runner.Target, choice health.Successor) error {
+	if err := w.keepSlots(ctx, t, choice.Named); err != nil {
+		return err
+	}
+	// Patroni makes a checkpoint before it stops the server.
+	if err := t.Ensure(ctx, w.wholeQuorum(t, choice), checkpoint(t)); err != nil || t.Check {
+		return err
+	}
+	return w.Unused(ctx, t.Observer) // long transactions may have begun meanwhile
+}
+
+// wholeQuorum waits until any replica can take over. A switchover works without that, but takes
+// 2 s longer (see health.Successor).
+func (w Work) wholeQuorum(t *runner.Target, choice health.Successor) modules.Module {
+	return modules.Until{Name: "any replica can take over", Deadline: w.Timing.Loops(4), Optional: true,
+		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+			snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
+			missing := choice.OutOfQuorum(snapshot.Clusters[t.Host.Name], snapshot)
+			if len(missing) == 0 || choice.Named != "" {
+				return "", nil
+			}
+			return "commits do not wait for " + strings.Join(missing, ", ") + " yet", nil
+		}}
+}
+
+// leadersSlots returns the slots of clients on this host: those that the dynamic configuration has as permanent,
+// and those that it has not. Patroni drops the latter as soon as their client is disconnected.
+func leadersSlots(ctx context.Context, o *runner.Observer) (permanent, others []member.LiveSlot, err error) {
+	live, err := member.ReadSlots(ctx, o, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	noClients := func(s member.LiveSlot) bool { return s.Lost || member.OwnsSlot(o.View, s.Name) }
+	slots := slices.DeleteFunc(live.Slots, noClients)
+	if len(slots) == 0 {
+		return nil, nil, nil
+	}
+	shared, err := rest.Of(o.Host).Config(ctx, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	declared, _ := shared[member.SlotsKey].(map[string]any)
+	for _, s := range slots {
+		if _, is := declared[s.Name]; is {
+			permanent = append(permanent, s)
+		} else {
+			others = append(others, s)
+		}
+	}
+	return permanent, others, nil
+}
+
+// refuseLosingSlots refuses planned work on a leader that would lose a logical slot.
+func (w Work) refuseLosingSlots(ctx context.Context, o *runner.Observer) error {
+	_, others, err := leadersSlots(ctx, o)
+	if err != nil {
+		return err
+	}
+	var names, declarations []string
+	for _, s := range others {
+		if s.Type == member.Logical && !slices.Contains(w.LoseSlots, s.Name) {
+			names = append(names, s.Name)
+			declarations = append(declarations, fmt.Sprintf("%s: %s", s.Name, s.Declaration()))
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return runner.Refusing("%s leads and has logical slots that are not permanent: %s", o.Host.Name,
+		strings.Join(names, ", ")).
+		Because("they would be lost, and their clients would miss changes").
+		Next("to keep them, write `patroni: {slots: {%s}}` and run site.yml", strings.Join(declarations, ", ")).
+		Next("or, to give them up, add -e '{patroni: {lose_slots: [%s]}}'", strings.Join(names, ", "))
+}
+
+// keepSlots comes before a switchover. It names the slots that end with this leader, and waits until its
+// successor has the others.
+func (w Work) keepSlots(ctx context.Context, t *runner.Target, successor string) error {
+	permanent, others, err := leadersSlots(ctx, t.Observer)
+	if err != nil {
+		return err
+	}
+	for _, s := range others {
+		t.Warn("the %s slot %s on %s is not permanent, so a switchover loses it: patroni.slots keeps a slot",
+			s.Type, s.Name, t.Host.Name)
+	}
+	if len(permanent) == 0 {
+		return nil
+	}
+	return t.Ensure(ctx, w.SlotsCopied(t, successor, true))
+}
+
+// SlotsCopied waits until the replicas that could take over have the leader's permanent logical slots, or only the
+// named one. A replica gets a new one some loops later, by a restart. Unless all are needed, those that do not
+// stream are left out: they copy the slots when they are back.
+func (w Work) SlotsCopied(t *runner.Target, named string, all bool) modules.Module {
+	const name = "the replicas have the logical slots"
+	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+		permanent, _, err := leadersSlots(ctx, t.Observer)
+		if err != nil {
+			return nil, err
+		}
+		permanent = slices.DeleteFunc(permanent, func(s member.LiveSlot) bool { return s.Type != member.Logical })
+		if len(permanent) == 0 {
+			return nil, nil
+		}
+		replicas, err := successors(ctx, reader, t.View, named, all)
+		if err != nil {
+			return nil, err
+		}
+		within := t.Patience + w.Timing.Loops(4)
+		wait := func(ctx context.Context, h modules.Host) error {
+			met := func(ctx context.Context, _ modules.Reader) (string, error) {
+				return w.lackingSlot(ctx, h, t, replicas, permanent)
+			}
+			return modules.Wait(ctx, h, modules.Until{Name: name, Deadline: within, Met: met})
+		}
+		return &modules.Change{Summary: "asked", Waits: true, Deadline: within + time.Minute, Apply: wait}, nil
+	}
+	return modules.Func{Name: name, Find: find}
+}
+
+// successors returns the replicas that may take over from this host.
+func successors(ctx context.Context, r modules.Reader, v *runner.View, named string, all bool) ([]runner.Peer, error) {
+	c, err := rest.Of(v.Host).Cluster(ctx, r)
+	return slices.DeleteFunc(v.Group("postgres"), func(p runner.Peer) bool {
+		m, known := c.Member(p.Name)
+		runs := m.State == "streaming" || m.State == "running"
+		return !known || m.HoldsLock() || rest.On(m.Tags["nofailover"]) || named != "" && p.Name != named || !all && !runs
+	}), err
+}
+
+func (w Work) lackingSlot(
+	ctx context.Context, h modules.Host, t *runner.Target, replicas []runner.Peer, slots []member.LiveSlot,
+) (string, error) {
+	p := w.Probe(t)
+	snapshot := rest.TakeSnapshot(ctx, h, t.Group("postgres"))
+	for _, replica := range replicas {
+		has, err := p.Slots(ctx, h, replica)
+		if err != nil {
+			return "", fmt.Errorf("the slots of %s: %w", replica.Name, err)
+		}
+		for _, s := range slots {
+			if !slices.Contains(has, s.Name) {
+				return replica.Name + " has not copied the slot " + s.Name + "; see `journalctl -u patroni` there", nil
+			}
+		}
+		if !slices.Contains(snapshot.Senders(), rest.Sender{Name: replica.Name, State: "streaming"}) {
+			return replica.Name + " does not stream yet", nil
+		}
+	}
+	return "", nil
+}
