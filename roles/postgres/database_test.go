@@ -38,3 +38,27 @@ func TestExistingDatabaseKeepsItsLocaleAndTablespace(t *testing.T) {
 		}
 	}
 }
+
+func TestDatabasePlan(t *testing.T) {
+	live := &liveDatabase{Owner: "postgres", Encoding: "UTF8", Locale: "C.UTF-8"}
+	for _, c := range []struct {
+		name, summary, text string
+		db                  Database
+		live                *liveDatabase
+		fails               bool
+	}{
+		{"not there", "is not there", `CREATE DATABASE :"name";`, Database{Name: "d"}, nil, false},
+		{"with all", "is not there",
+			`CREATE DATABASE :"name" OWNER :"owner" LOCALE :'locale' LOCALE_PROVIDER :'locale_provider' TEMPLATE template0;`,
+			Database{Name: "d", Owner: "o", Locale: "C"}, nil, false},
+		{"as wanted", "", "", Database{Name: "d", Encoding: "UTF8"}, &liveDatabase{Owner: "postgres", Encoding: "UTF8", SameEncoding: true}, false},
+		{"owner", "another owner", `ALTER DATABASE :"name" OWNER TO :"owner";`, Database{Name: "d", Owner: "app"}, live, false},
+		{"encoding", "", "", Database{Name: "d", Encoding: "LATIN1"}, live, true},
+		{"encoding by another name", "", "", Database{Name: "d", Encoding: "utf-8"}, &liveDatabase{Owner: "postgres", Encoding: "UTF8", SameEncoding: true}, false},
+	} {
+		text, summary, err := c.db.plan(c.live)
+		if strings.TrimSpace(text) != c.text || summary != c.summary || (err != nil) != c.fails {
+			t.Errorf("%s: %q, %q, %v", c.name, text, summary, err)
+		}
+	}
+}

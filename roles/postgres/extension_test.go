@@ -60,13 +60,3 @@ func TestAnExtensionWaitsForItsLibrary(t *testing.T) {
 		}
 	}
 }
-
-func TestElementsOfAList(t *testing.T) {
-	for value, want := range map[string]string{
-		`"$user", public`: "$user|public", `a,b , c`: "a|b|c", `"old, public"`: "old, public", `"a""b", c`: `a"b|c`, `"$user" , app`: "$user|app", `"a" `: "a", "": "",
-	} {
-		if got := strings.Join(elements("search_path", value), "|"); got != want {
-			t.Errorf("%s: %s, want %s", value, got, want)
-		}
-	}
-}

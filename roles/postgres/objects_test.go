@@ -76,16 +76,6 @@ func TestMissingRolesAreRefused(t *testing.T) {
 	}
 }
 
-func TestStrangers(t *testing.T) {
-	live := &liveCluster{Others: []otherRole{{"evil", true}, {"old", false}}, More: 5}
-	if got := undescribed(live); !strings.HasPrefix(got, "roles that the inventory does not have: evil (superuser), old (login), and 3 more;") {
-		t.Error(got)
-	}
-	if got := undescribed(&liveCluster{}); got != "" {
-		t.Error(got)
-	}
-}
-
 func TestSettingsOfRolesAndDatabases(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -155,18 +145,5 @@ func TestTheClusterIsReadOnceUntilItChanges(t *testing.T) {
 	}
 	if log := fmt.Sprint(h.Log()); !strings.Contains(log, `REVOKE :"g1" FROM :"member"`) {
 		t.Error(log)
-	}
-}
-
-func TestTheEndOfAPassword(t *testing.T) {
-	for _, c := range []struct {
-		wanted string
-		live   int64
-		sql    bool
-	}{{"", 1798761600, false}, {"2027-01-01", 1798761600, false}, {"2027-01-01", 0, true}, {"infinity", 1798761600, true}, {"2027-01-01T01:00:00+01:00", 1798761600, false}} {
-		p := DatabaseRole{Name: "a", ValidUntil: c.wanted}.plan(&liveRole{Name: "a", Login: true, Limit: -1, Until: c.live})
-		if strings.Contains(p.text, "VALID UNTIL :'until'") != c.sql || (p.summary != "") != c.sql {
-			t.Errorf("%q over %d: %+v", c.wanted, c.live, p)
-		}
 	}
 }

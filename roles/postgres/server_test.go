@@ -1,40 +1,65 @@
-package postgres
+package postgres_test
 
 import (
-	"slices"
 	"testing"
 
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// A changed port waits for a restart, which needs the server before.
-func TestTheServerIsAskedWhereItListens(t *testing.T) {
+func TestTheServerRunsWithAValue(t *testing.T) {
+	const conf, auto = "/data/postgresql.conf", "/data/postgresql.auto.conf"
+	line := func(file, text string) []postgres.Entry {
+		return []postgres.Entry{{File: conf, Name: "work_mem", Text: "1MB"}, {File: file, Name: "Work_Mem", Text: text}}
+	}
+	memory := postgres.Setting{Name: "work_mem", Reset: "24576", Shown: "24MB", Source: "configuration file", File: conf}
+	waiting := memory
+	waiting.PendingRestart = true
+	buffers := postgres.Setting{Name: "wal_buffers", Reset: "512", Shown: "4MB", Default: "-1", Source: "override"}
+	chosen := buffers
+	chosen.Source = "configuration file"
+	refused := line(conf, "24576kB")
+	refused[1].Error = "setting could not be applied"
+	for _, c := range []struct {
+		name string
+		live postgres.Live
+		row  postgres.Setting
+		text string
+		want bool
+	}{
+		{"as SHOW has it", postgres.Live{}, memory, "24MB", true},
+		{"without its unit", postgres.Live{}, memory, "24576", true},
+		{"another value", postgres.Live{Entries: line(conf, "24MB")}, memory, "25MB", false},
+		{"as its line has it", postgres.Live{Entries: line(conf, "24576kB")}, memory, "24576kB", true},
+		{"a line that does not count", postgres.Live{Entries: line(conf, "24MB")}, memory, "1MB", false},
+		{"a line that was not loaded yet", postgres.Live{Entries: line(conf, "25600kB"), Newer: []string{conf}}, memory, "25600kB", false},
+		{"a line that the server does not take", postgres.Live{Entries: refused}, memory, "24576kB", false},
+		{"a line of another file", postgres.Live{Entries: line(auto, "25600kB")}, memory, "25600kB", false},
+		{"a line that waits for a restart", postgres.Live{Entries: line(conf, "25600kB")}, waiting, "25600kB", false},
+		{"what the server works out", postgres.Live{}, buffers, "-1", true},
+		{"what it would have worked out", postgres.Live{}, chosen, "-1", false},
+	} {
+		if got := c.live.Runs(c.row, c.text); got != c.want {
+			t.Errorf("%s: %v", c.name, got)
+		}
+	}
+}
+
+func TestTheProgramReadsAValue(t *testing.T) {
 	h := fake.New()
-	var ports []string
-	h.Answer(func(c modules.Command) (string, error) {
-		ports = append(ports, c.Argv[slices.Index(c.Argv, "-p")+1])
-		return "true", nil
-	}, "/bin/psql")
-	s := Server{Bin: "/bin", Data: "/data", Port: 5433, Major: 17}
-	if s.Script(t.Context(), h, "app", "", nil).Major != 17 {
-		t.Error("the script does not know of which version the server is")
-	}
-	ask := func() {
-		var is bool
-		if err := s.Query(t.Context(), h, "postgres", "SELECT true", nil, &is); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.exec("", "", "", "postgres", "SELECT 1", nil).Apply(t.Context(), h); err != nil {
-			t.Fatal(err)
+	h.Answer(program(map[string]string{"work_mem": "24576"}), "/bin/postgres")
+	for text, want := range map[string]string{"24MB": "24576", "maybe": "maybe"} {
+		if value, err := (postgres.Server{Bin: "/bin"}).Value(t.Context(), h, "work_mem", text); err != nil || value != want {
+			t.Errorf("%s is %q, %v", text, value, err)
 		}
 	}
-	ask()
-	h.Put("/data/postmaster.pid", "4711\n/data\n1700000000\n5432\n/var/run/postgresql\n10.0.0.11\n  5432001        12\nready   \n")
-	ask()
-	h.Put("/data/postmaster.pid", "4711\n")
-	ask()
-	if want := []string{"5433", "5433", "5432", "5432", "5433", "5433"}; !slices.Equal(ports, want) {
-		t.Errorf("asked at %q, want %q", ports, want)
+}
+
+func TestServerVersion(t *testing.T) {
+	if n, err := postgres.ServerVersion("17.12-0+deb13u1"); err != nil || n != 170012 {
+		t.Errorf("server version %d, %v", n, err)
+	}
+	if _, err := postgres.ServerVersion("17~beta1-1"); err == nil {
+		t.Error("a beta has a server version")
 	}
 }

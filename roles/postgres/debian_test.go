@@ -1,0 +1,49 @@
+package postgres
+
+import (
+	"testing"
+
+	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/runner"
+)
+
+func TestForeignCluster(t *testing.T) {
+	const conf = "data_directory = '/var/lib/postgresql/17/main/'\nport = 5433\t\t# comment\n"
+	for _, c := range []struct {
+		name          string
+		running, boot bool
+		port          int
+		data          string
+		refused       bool
+	}{
+		{"elsewhere", true, true, 5432, "/var/lib/postgresql/17/orders", false},
+		{"same folder", false, false, 5432, "/var/lib/postgresql/17/main", true},
+		{"same port", true, false, 5433, "/data/17/orders", true},
+		{"same port after the next boot", false, true, 5433, "/data/17/orders", true},
+		{"same port, never again", false, false, 5433, "/data/17/orders", false},
+	} {
+		f := foreign{version: "17", name: "main", conf: conf, running: c.running, boot: c.boot}
+		if err := f.refused(c.port, c.data); runner.IsRefused(err) != c.refused {
+			t.Errorf("%s: %v", c.name, err)
+		}
+	}
+}
+
+// /etc/postgresql belongs to postgres, and the refusal has commands for root.
+func TestOnlyWhatDebiansToolsCallAClusterIsOne(t *testing.T) {
+	for name, refused := range map[string]bool{"main": true, "a; reboot": false, "$(reboot)": false, "-x": false} {
+		h := fake.New()
+		h.Put("/etc/postgresql/17/"+name+"/postgresql.conf", "data_directory = '/data'\n")
+		if err := refuseForeign(t.Context(), h, 5432, "/data"); runner.IsRefused(err) != refused {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestStartsAtBoot(t *testing.T) {
+	for text, want := range map[string]bool{"": true, "# a comment\nauto # or not\n": true, "manual\n": false, "disabled\n": false} {
+		if got := startsAtBoot(text); got != want {
+			t.Errorf("%q: %v", text, got)
+		}
+	}
+}
