@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -104,11 +103,9 @@ func (r *Role) consoles(ctx context.Context, o *runner.Observer) ([]modules.Comm
 
 // askDigest calls the function of [settings] on the pooler's server, as the pooler logs in there.
 func (r *Role) askDigest(ctx context.Context, h modules.Host, v *runner.View) (string, error) {
-	major := runner.Section[*cluster.Role](v).PostgresVersion
-	pg := runner.Section[*postgres.Role](v)
-	paths := pg.Paths(major, v.Cluster)
+	pg := postgres.Wanted(v)
 	script := modules.Script{
-		Bin: paths.Bin + "/psql", Socket: paths.Socket, Port: pg.Port, Major: major, User: Name,
+		Bin: pg.Bin + "/psql", Socket: pg.Socket, Port: pg.Port, Major: pg.Major, User: Name,
 		Text: "SELECT pgbouncer.settings();",
 	}
 	if front(v) {

@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -112,27 +111,6 @@ func madeWith(ctx context.Context, r modules.Reader, data string) fs.FileMode {
 		return 0o750
 	}
 	return 0o700
-}
-
-// RefuseOtherMajor refuses a host whose cluster has data of another major
-// version and none of this one. It runs before any package is installed.
-func (r *Role) RefuseOtherMajor(ctx context.Context, o modules.Reader, version int, name string) error {
-	there, err := HoldsData(ctx, o, r.Paths(version, name).Data)
-	if err != nil || there {
-		return err
-	}
-	for other := cluster.OldestPostgres; other <= cluster.NewestPostgres; other++ {
-		data := r.Paths(other, name).Data
-		there, err := HoldsData(ctx, o, data)
-		if err != nil {
-			return err
-		}
-		if there {
-			return runner.Refuse("cluster.postgres_version is %d, and this host's data in %s is of PostgreSQL %d: pgrun does not upgrade a cluster to another major version. "+
-				"Write postgres_version: %d; if that data is not needed, move it away and run again", version, data, other, other)
-		}
-	}
-	return nil
 }
 
 // HoldsData says whether there is a database cluster in a folder.

@@ -2,11 +2,12 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"path"
-	"strconv"
+	"regexp"
+	"strings"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -81,25 +82,6 @@ type Role struct {
 // New returns the section with its defaults.
 func New() runner.Role { return &Role{DataDir: packagedDataDir, Port: 5432} }
 
-// Paths are where things of one cluster lie on a host.
-type Paths struct {
-	Data   string // PGDATA
-	Bin    string // folder of the server's programs
-	Socket string // folder of the Unix socket
-	WAL    string // to which pg_wal is a link; "" if the WAL is with the data
-}
-
-// Paths returns where the cluster of a version lies.
-func (r *Role) Paths(version int, name string) Paths {
-	v := strconv.Itoa(version)
-	return Paths{
-		Data:   path.Join(r.DataDir, v, name),
-		Bin:    "/usr/lib/postgresql/" + v + "/bin",
-		Socket: "/var/run/postgresql",
-		WAL:    r.walFolder(v, name),
-	}
-}
-
 // Told is what the database hosts publish for poolers, which share the connections.
 type Told struct {
 	MaxConnections int      `json:"max_connections"`
@@ -111,26 +93,24 @@ func (r *Role) Publish(*runner.View) any { return Told{r.MaxConnections(), r.Dat
 
 // Claims are what the server has on its host. Patroni runs it.
 func (r *Role) Claims(v *runner.View) runner.Claims {
-	c := runner.Section[*cluster.Role](v)
-	data := r.Paths(c.PostgresVersion, v.Cluster).Data
+	c, wanted := runner.Section[*cluster.Role](v), r.wanted(v)
 	return runner.Claims{
 		Ports: []runner.Port{{
 			Number: r.Port, Key: "port", What: "PostgreSQL", Unit: "patroni.service", Process: "postgres",
 			Groups: []string{"postgres", "balancers"}, Networks: r.Sources(c.Networks),
 		}},
-		Folders:  append([]string{data, r.walPlace(data)}, r.Locations()...), // the WAL may lie on a disk of its own
+		Folders:  append([]string{wanted.Data, r.walPlace(wanted.Data)}, r.Locations()...),
 		Logs:     r.logs(),
 		LogGroup: "postgres",
 		Units:    []string{"postgresql"},
-		Packages: append(r.PackageNames(c.PostgresVersion), "postgresql-common"),
+		Packages: append(wanted.Packages, "postgresql-common"),
 		Doors:    []runner.Door{{Purpose: runner.DoorServer, Address: v.Host.Address, Port: r.Port}},
 	}
 }
 
 // Apply installs the packages and makes the folders; Patroni starts the server.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
-	c := runner.Section[*cluster.Role](t.View)
-	paths := r.Paths(c.PostgresVersion, t.Cluster)
+	wanted := r.wanted(t.View)
 	packages, err := r.Installation(ctx, t.Observer)
 	if err != nil {
 		return err
@@ -144,48 +124,68 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.check(ctx, t); err != nil {
 		return err
 	}
-	if err := r.refuseMissingLibraries(ctx, t, c.PostgresVersion); err != nil {
+	if err := r.refuseMissingLibraries(ctx, t, wanted.Major); err != nil {
 		return err
 	}
-	if err := r.ensureFolders(ctx, t, paths); err != nil {
+	if err := r.ensureFolders(ctx, t, wanted.Paths); err != nil {
 		return err
 	}
-	return r.reserveHugePages(ctx, t, Server{Bin: paths.Bin, Data: paths.Data, Socket: paths.Socket, Port: r.Port, Major: c.PostgresVersion})
+	return r.reserveHugePages(ctx, t, wanted.Server())
 }
 
-// Installation returns the server's packages, unless data or another server on the host
-// is in the way.
-func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	version := runner.Section[*cluster.Role](o.View).PostgresVersion
-	data := r.Paths(version, o.Cluster).Data
-	if err := r.RefuseOtherMajor(ctx, o, version, o.Cluster); err != nil {
-		return nil, err
+var (
+	folderName  = regexp.MustCompile(`^(/[A-Za-z0-9._-]+)+$`)
+	packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+$`)
+)
+
+// Validate reports what is wrong with the section.
+func (r *Role) Validate(v *runner.View) {
+	if !v.Host.In("postgres") {
+		return
 	}
-	if err := refuseForeign(ctx, o, r.Port, data); err != nil {
-		return nil, err
+	if !folderName.MatchString(r.DataDir) || path.Clean(r.DataDir) != r.DataDir {
+		v.Problem("data_dir", "%q must be an absolute folder of letters, digits, . _ and -, without . or .. in it", r.DataDir)
+	} else if why := modules.SystemFolder(r.DataDir); why != "" {
+		v.Problem("data_dir", "%s", why)
 	}
-	switch why, err := modules.Unmounted(ctx, o, data); {
-	case err != nil:
-		return nil, err
-	case why != "":
-		return nil, runner.Refuse("%s", why)
+	r.Volume.validate(v)
+	r.validateStorage(v)
+	for i, name := range r.Packages {
+		if !packageName.MatchString(name) {
+			v.Problem(fmt.Sprintf("packages[%d]", i), "%q is not the name of a package", name)
+		}
 	}
-	return r.Install(version), nil
+	r.validateParameters(v)
+	r.validateRoles(v)
+	r.validateDatabases(v)
+	r.validateGoing(v)
+	for i, rule := range r.HBA {
+		rule.validate(v, fmt.Sprintf("hba[%d]", i))
+	}
 }
 
-// Install are the server's packages, held. Debian's packages make and start a cluster
-// of their own, unless postgresql-common is told not to before it comes.
-func (r *Role) Install(version int) apt.Packages {
-	return apt.Packages{
-		Names:    r.PackageNames(version),
-		Hold:     true,
-		Services: []string{"postgresql"},
-		Preseed:  map[string]string{"/etc/postgresql-common/createcluster.d/pgrun.conf": "create_main_cluster = off\n"},
+// ValidateSecrets reports passwords that are too short, or that cannot be stored
+// or written.
+func (r *Role) ValidateSecrets(v *runner.View) {
+	if !v.Host.In("postgres") {
+		return
 	}
-}
-
-// PackageNames are the packages that are upgraded together on a database host.
-func (r *Role) PackageNames(version int) []string {
-	v := strconv.Itoa(version)
-	return append([]string{"postgresql-" + v, "postgresql-client-" + v}, r.Packages...)
+	for i, role := range r.Roles {
+		key := fmt.Sprintf("roles[%d].password", i)
+		if !Encodable(role.Password.Reveal()) {
+			v.Problem(key, "%v", errPasswordCharacters)
+		} else if short := role.Password.Short(); short != "" {
+			v.Problem(key, "%s", short)
+		}
+	}
+	for i, rule := range r.HBA {
+		for name, secret := range rule.Options.secrets() {
+			key := fmt.Sprintf("hba[%d].options.%s", i, name)
+			if strings.ContainsAny(secret.Reveal(), "\"\n\r") {
+				v.Problem(key, "has a quote or a line break, and cannot be written to pg_hba.conf")
+			} else if short := secret.Short(); short != "" {
+				v.Problem(key, "%s", short)
+			}
+		}
+	}
 }

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -100,7 +99,7 @@ func unfit(folder string) string {
 }
 
 func (r *Role) validateStorage(v *runner.View) {
-	paths := r.Paths(runner.Section[*cluster.Role](v).PostgresVersion, v.Cluster)
+	paths := r.wanted(v).Paths
 	switch {
 	case r.WALDir == "":
 	case unfit(r.WALDir) != "":
@@ -114,7 +113,7 @@ func (r *Role) validateStorage(v *runner.View) {
 
 // checkStorage refuses a host on which the WAL or a tablespace cannot be where the section says.
 func (r *Role) checkStorage(ctx context.Context, o *runner.Observer) error {
-	paths := r.Paths(runner.Section[*cluster.Role](o.View).PostgresVersion, o.Cluster)
+	paths := r.wanted(o.View).Paths
 	var wal error
 	if paths.WAL != "" {
 		wal = r.checkWAL(ctx, o, paths)

@@ -2,72 +2,12 @@ package postgres
 
 import (
 	"fmt"
-	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
-
-var (
-	folderName  = regexp.MustCompile(`^(/[A-Za-z0-9._-]+)+$`)
-	packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+$`)
-)
-
-// Validate reports what is wrong with the section.
-func (r *Role) Validate(v *runner.View) {
-	if !v.Host.In("postgres") {
-		return
-	}
-	if !folderName.MatchString(r.DataDir) || path.Clean(r.DataDir) != r.DataDir {
-		v.Problem("data_dir", "%q must be an absolute folder of letters, digits, . _ and -, without . or .. in it", r.DataDir)
-	} else if why := modules.SystemFolder(r.DataDir); why != "" {
-		v.Problem("data_dir", "%s", why)
-	}
-	r.Volume.validate(v)
-	r.validateStorage(v)
-	for i, name := range r.Packages {
-		if !packageName.MatchString(name) {
-			v.Problem(fmt.Sprintf("packages[%d]", i), "%q is not the name of a package", name)
-		}
-	}
-	r.validateParameters(v)
-	r.validateRoles(v)
-	r.validateDatabases(v)
-	r.validateGoing(v)
-	for i, rule := range r.HBA {
-		rule.validate(v, fmt.Sprintf("hba[%d]", i))
-	}
-}
-
-// ValidateSecrets reports passwords that are too short, or that cannot be stored
-// or written.
-func (r *Role) ValidateSecrets(v *runner.View) {
-	if !v.Host.In("postgres") {
-		return
-	}
-	for i, role := range r.Roles {
-		key := fmt.Sprintf("roles[%d].password", i)
-		if !Encodable(role.Password.Reveal()) {
-			v.Problem(key, "%v", errPasswordCharacters)
-		} else if short := role.Password.Short(); short != "" {
-			v.Problem(key, "%s", short)
-		}
-	}
-	for i, rule := range r.HBA {
-		for name, secret := range rule.Options.secrets() {
-			key := fmt.Sprintf("hba[%d].options.%s", i, name)
-			if strings.ContainsAny(secret.Reveal(), "\"\n\r") {
-				v.Problem(key, "has a quote or a line break, and cannot be written to pg_hba.conf")
-			} else if short := secret.Short(); short != "" {
-				v.Problem(key, "%s", short)
-			}
-		}
-	}
-}
 
 // reserved says why a role cannot be named so; "" is that it can.
 func reserved(name string) string {
