@@ -15,7 +15,7 @@ import (
 //
 // The owner of a database may be hostile, and can create functions and operators in
 // it and change the settings of new sessions. So each session sets its own (see
-// pins), and the text must qualify every function, operator and type with pg_catalog.
+// SessionOptions), and the text must qualify every function, operator and type with pg_catalog.
 type Script struct {
 	Bin      string // path of psql; "" is psql on the PATH
 	Socket   string // folder of the socket; "" is /var/run/postgresql
@@ -36,7 +36,7 @@ func (s Script) Command() Command {
 	user := cmp.Or(s.User, "postgres")
 	argv := []string{cmp.Or(s.Bin, "psql"), "-X", "-q", "-A", "-t", "-w", "-v", "ON_ERROR_STOP=1"}
 	database := conninfo(cmp.Or(s.Database, "postgres"))
-	env := []string{"PGCLIENTENCODING=UTF8", sessionOptions(s.Major)}
+	env := []string{"PGCLIENTENCODING=UTF8", "PGOPTIONS=" + SessionOptions(s.Major)}
 	if s.Remote != "" {
 		// A pooler on the way refuses settings that it cannot keep apart. The text
 		// has to do without them: in the database postgres nobody else creates anything.
@@ -62,7 +62,7 @@ func (s Script) Command() Command {
 // session with a setting that it does not know.
 func pins(major int) []string {
 	list := []string{
-		"search_path=pg_catalog",         // otherwise the owner's functions and operators could be called
+		SafeSearchPath,                   // otherwise the owner's functions and operators could be called
 		"role=none",                      // the role that logged in
 		"local_preload_libraries=",       // otherwise the owner could choose what is loaded
 		"standard_conforming_strings=on", // no escapes in literals
@@ -80,15 +80,26 @@ func pins(major int) []string {
 	return list
 }
 
+// SafeSearchPath is the setting with which SQL finds nothing that the owner of a database has created.
+const SafeSearchPath = "search_path=pg_catalog"
+
 // Settings that let a session write, or not.
 const (
 	sessionWrites = "default_transaction_read_only=off"
 	sessionReads  = "default_transaction_read_only=on"
 )
 
-// sessionOptions returns the variable with all pins. There must be only one: the last
-// would replace the others.
-func sessionOptions(major int) string { return "PGOPTIONS=-c " + strings.Join(pins(major), " -c ") }
+// SessionOptions returns the value of PGOPTIONS for a session in a database whose owner may be hostile.
+// major is the server's version, 0 if it is not known. Each of others, such as "lock_timeout=2s",
+// takes the place of the setting of its name, or is added.
+func SessionOptions(major int, others ...string) string {
+	list := pins(major)
+	for _, other := range others {
+		name, _, _ := strings.Cut(other, "=")
+		list = append(slices.DeleteFunc(list, func(pin string) bool { return strings.HasPrefix(pin, name+"=") }), other)
+	}
+	return "-c " + strings.Join(list, " -c ")
+}
 
 // ReadOnlySession is a variable of psql's environment that makes its session read-only.
 //

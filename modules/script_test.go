@@ -96,3 +96,15 @@ func TestScriptPinsItsSession(t *testing.T) {
 		}
 	}
 }
+
+func TestSessionOptionsTakeOthers(t *testing.T) {
+	got := modules.SessionOptions(17, "lock_timeout=2s", "session_replication_role=replica")
+	for _, setting := range []string{
+		"-c search_path=pg_catalog ", "-c role=none ", "-c transaction_timeout=0",
+		"-c lock_timeout=", "-c lock_timeout=2s", "-c session_replication_role=replica",
+	} {
+		if strings.Count(got, setting) != 1 {
+			t.Errorf("%q is not once in %s", setting, got)
+		}
+	}
+}

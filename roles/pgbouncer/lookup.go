@@ -1,6 +1,9 @@
 package pgbouncer
 
-import "github.com/pgrun/pgrun/runner"
+import (
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+)
 
 // body returns the verifier of a role that may come in through the pooler. Roles
 // that could harm the cluster may not, nor those whose password has ended: the
@@ -18,7 +21,7 @@ func lookup() runner.Object {
 		Is: `SELECT pg_catalog.to_json(EXISTS (SELECT FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid OPERATOR(pg_catalog.=) p.pronamespace
   WHERE n.nspname OPERATOR(pg_catalog.=) 'pgbouncer' AND p.proname OPERATOR(pg_catalog.=) 'login' AND p.prosecdef AND p.proretset
     AND pg_catalog.pg_get_userbyid(p.proowner) OPERATOR(pg_catalog.=) 'postgres'
-    AND pg_catalog.array_to_string(p.proconfig, ',') OPERATOR(pg_catalog.=) 'search_path=pg_catalog'
+    AND pg_catalog.array_to_string(p.proconfig, ',') OPERATOR(pg_catalog.=) '` + modules.SafeSearchPath + `'
     AND pg_catalog.array_to_string(p.proacl, ',') OPERATOR(pg_catalog.=) 'postgres=X/postgres,pgbouncer=X/postgres'
     AND p.prosrc OPERATOR(pg_catalog.=) $body$` + body + `$body$));
 `,

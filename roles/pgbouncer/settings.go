@@ -1,6 +1,9 @@
 package pgbouncer
 
-import "github.com/pgrun/pgrun/runner"
+import (
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+)
 
 // digestBody returns a digest of the settings that do not reach a pooler's clients by themselves:
 // those of roles and databases, and those of the server that count only when a session begins or
@@ -26,7 +29,7 @@ func settings() runner.Object {
 		Is: `SELECT pg_catalog.to_json(EXISTS (SELECT FROM pg_catalog.pg_proc p
   WHERE p.oid OPERATOR(pg_catalog.=) pg_catalog.to_regprocedure('pgbouncer.settings()')::pg_catalog.oid AND p.prosecdef
     AND pg_catalog.pg_get_userbyid(p.proowner) OPERATOR(pg_catalog.=) 'postgres'
-    AND pg_catalog.array_to_string(p.proconfig, ',') OPERATOR(pg_catalog.=) 'search_path=pg_catalog'
+    AND pg_catalog.array_to_string(p.proconfig, ',') OPERATOR(pg_catalog.=) '` + modules.SafeSearchPath + `'
     AND pg_catalog.array_to_string(p.proacl, ',') OPERATOR(pg_catalog.=) 'postgres=X/postgres,pgbouncer=X/postgres'
     AND p.prosrc OPERATOR(pg_catalog.=) $body$` + digestBody + `$body$));
 `,

@@ -39,7 +39,8 @@ func countsStatements(v *runner.View) bool {
 // takes nothing from the database's schemas, writes nothing and waits for nobody.
 func dataSource(port int) string {
 	return fmt.Sprintf("DATA_SOURCE_NAME=host=/var/run/postgresql port=%d user=%s dbname=postgres sslmode=disable application_name=%[2]s "+
-		"search_path=pg_catalog default_transaction_read_only=on statement_timeout=10000 lock_timeout=2000", port, user)
+		"%[3]s default_transaction_read_only=on statement_timeout=10000 lock_timeout=2000",
+		port, user, modules.SafeSearchPath)
 }
 
 // collector matches what the exporter's help says of its own queries, which differ between
