@@ -29,12 +29,11 @@ func (r *Role) check(ctx context.Context, t *runner.Target) error {
 	if _, err := t.Installations(ctx); err != nil { // Debian's own cluster, or what another role finds in its way
 		return err
 	}
-	if r.Volume != nil {
-		if _, err := r.findVolume(ctx, t); err != nil {
-			return err
-		}
+	wanted := r.wanted(t.View)
+	if err := r.layout(wanted.Paths).Check(ctx, t.Observer); err != nil {
+		return err
 	}
-	if err := r.checkStorage(ctx, t.Observer); err != nil {
+	if err := r.refuseUnprepared(ctx, t.Observer, wanted.Data); err != nil {
 		return err
 	}
 	c := runner.Section[*cluster.Role](t.View)

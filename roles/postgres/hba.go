@@ -290,17 +290,12 @@ func (r Rule) readable() string {
 
 // misplaced says why a method does not go with the type of the line.
 func (r Rule) misplaced() string {
-	for _, c := range []struct {
-		method, kind string
-		with         bool
-	}{{"peer", "local", true}, {"cert", "hostssl", true}, {"gss", "local", false}} {
-		if r.method() != c.method || (r.kind() == c.kind) == c.with {
-			continue
-		}
-		if c.with {
-			return fmt.Sprintf("%s works with type %s only", c.method, c.kind)
-		}
-		return fmt.Sprintf("%s does not work with type %s", c.method, c.kind)
+	only := map[string]string{"peer": "local", "cert": "hostssl"}[r.method()]
+	switch {
+	case only != "" && only != r.kind():
+		return fmt.Sprintf("%s works with type %s only", r.method(), only)
+	case r.method() == "gss" && r.kind() == "local":
+		return "gss does not work with type local"
 	}
 	return ""
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -22,12 +23,13 @@ type Paths struct {
 // Paths returns where the cluster of a version lies.
 func (r *Role) Paths(version int, name string) Paths {
 	v := strconv.Itoa(version)
-	return Paths{
-		Data:   path.Join(r.DataDir, v, name),
-		Bin:    "/usr/lib/postgresql/" + v + "/bin",
-		Socket: "/var/run/postgresql",
-		WAL:    r.walFolder(v, name),
+	p := Paths{
+		Data: path.Join(r.DataDir, v, name), Bin: "/usr/lib/postgresql/" + v + "/bin", Socket: "/var/run/postgresql",
 	}
+	if r.WALDir != "" {
+		p.WAL = path.Join(r.WALDir, v, name)
+	}
+	return p
 }
 
 // Installation is one major version of PostgreSQL on a host, with the cluster's data of that version.
@@ -68,7 +70,7 @@ func (r *Role) running(ctx context.Context, reader modules.Reader, wanted int, n
 		list = append(list, other)
 	}
 	for _, i := range list {
-		switch there, err := HoldsData(ctx, reader, i.Data); {
+		switch there, err := storage.HoldsData(ctx, reader, i.Data); {
 		case err != nil:
 			return Installation{}, err
 		case there:
@@ -102,7 +104,7 @@ func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Mo
 	if err := r.RefuseOtherMajor(ctx, o, wanted.Major, o.Cluster); err != nil {
 		return nil, err
 	}
-	if err := refuseForeign(ctx, o, r.Port, wanted.Data); err != nil {
+	if err := storage.RefuseDebianCluster(ctx, o, r.Port, wanted.Data); err != nil {
 		return nil, err
 	}
 	switch why, err := modules.Unmounted(ctx, o, wanted.Data); {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
 )
 
 // Settings are the cluster's settings: the defaults below what the section
@@ -108,7 +110,7 @@ func logDefaults() []Default {
 }
 
 // LogDirectory is where Debian's packages make room for PostgreSQL's log.
-const LogDirectory = "/var/log/postgresql"
+const LogDirectory = storage.LogDirectory
 
 // logs returns the files of the server's log, if it writes JSON: that has a message in each
 // line, whatever is in the message. Only postgres can read a folder within the data, and a
@@ -119,7 +121,7 @@ func (r *Role) logs() []string {
 	if !collects || !strings.Contains(strings.ToLower(set["log_destination"]), "jsonlog") {
 		return nil
 	}
-	if !folderName.MatchString(set["log_directory"]) {
+	if !storage.FolderName.MatchString(set["log_directory"]) {
 		return nil
 	}
 	return []string{set["log_directory"] + "/*.json"}

@@ -3,12 +3,11 @@ package postgres
 import (
 	"context"
 	"fmt"
-	"path"
 	"regexp"
 	"strings"
 
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -80,7 +79,7 @@ type Role struct {
 }
 
 // New returns the section with its defaults.
-func New() runner.Role { return &Role{DataDir: packagedDataDir, Port: 5432} }
+func New() runner.Role { return &Role{DataDir: storage.PackagedRoot, Port: 5432} }
 
 // Told is what the database hosts publish for poolers, which share the connections.
 type Told struct {
@@ -111,6 +110,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 // Apply installs the packages and makes the folders; Patroni starts the server.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	wanted := r.wanted(t.View)
+	layout := r.layout(wanted.Paths)
 	packages, err := r.Installation(ctx, t.Observer)
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, packages); err != nil {
 		return err
 	}
-	if err := r.ensureVolume(ctx, t); err != nil {
+	if err := layout.EnsureVolume(ctx, t); err != nil {
 		return err
 	}
 	if err := r.check(ctx, t); err != nil {
@@ -127,25 +127,20 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.refuseMissingLibraries(ctx, t, wanted.Major); err != nil {
 		return err
 	}
-	if err := r.ensureFolders(ctx, t, wanted.Paths); err != nil {
+	if err := layout.EnsureFolders(ctx, t); err != nil {
 		return err
 	}
 	return r.reserveHugePages(ctx, t, wanted.Server())
 }
 
-var (
-	folderName  = regexp.MustCompile(`^(/[A-Za-z0-9._-]+)+$`)
-	packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+$`)
-)
+var packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+$`)
 
 // Validate reports what is wrong with the section.
 func (r *Role) Validate(v *runner.View) {
 	if !v.Host.In("postgres") {
 		return
 	}
-	if !folderName.MatchString(r.DataDir) || path.Clean(r.DataDir) != r.DataDir {
-		v.Problem("data_dir", "%q must be an absolute folder of letters, digits, . _ and -, without . or .. in it", r.DataDir)
-	} else if why := modules.SystemFolder(r.DataDir); why != "" {
+	if why := storage.Unfit(r.DataDir); why != "" {
 		v.Problem("data_dir", "%s", why)
 	}
 	r.Volume.validate(v)

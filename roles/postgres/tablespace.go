@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -76,18 +77,20 @@ func (s Tablespace) misnamed(before []Tablespace) string {
 }
 
 func (s Tablespace) misplaced(taken []string) string {
-	if why := unfit(s.Location); why != "" {
+	if why := storage.Unfit(s.Location); why != "" {
 		return why
 	}
-	if path.Dir(s.Location) == "/" || s.Location == packagedDataDir {
+	if path.Dir(s.Location) == "/" || s.Location == storage.PackagedRoot {
 		return fmt.Sprintf("%s is not for one tablespace alone: name a folder below it, as in %s",
 			s.Location, path.Join(s.Location, s.Name))
 	}
 	if strings.Contains(s.Location, ".restored") || strings.Contains(s.Location, ".before-") {
 		return s.Location + " is named like the folders that a restore makes and deletes: choose another name"
 	}
-	if i := slices.IndexFunc(taken, func(other string) bool { return overlap(s.Location, other) }); i >= 0 {
-		return fmt.Sprintf("%s overlaps %s, which has other data: name a folder beside that one", s.Location, taken[i])
+	for _, other := range taken {
+		if storage.Overlap(s.Location, other) {
+			return fmt.Sprintf("%s overlaps %s, which has other data: name a folder beside that one", s.Location, other)
+		}
 	}
 	return ""
 }

@@ -85,7 +85,7 @@ func TestOtherDisksAreRefused(t *testing.T) {
 		"/var/lib (owner postgres, mode 0755)": func(h *fake.Host) {
 			h.PutDir("/var/lib", modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o755})
 		},
-		"has xfs, and not ext4. pgrun": func(h *fake.Host) { // and is mounted already
+		"has xfs, and not ext4: pgrun": func(h *fake.Host) { // and is mounted already
 			h.Say("UUID=1\nTYPE=xfs\nUSAGE=filesystem\n", "blkid")
 			h.Put("/proc/self/mountinfo", mounts+"30 22 8:16 / /var/lib/postgresql rw - xfs /dev/sdb rw\n")
 		},

@@ -1,4 +1,4 @@
-package postgres
+package storage
 
 import (
 	"context"
@@ -25,18 +25,18 @@ var (
 	clusterName = regexp.MustCompile(`^[A-Za-z0-9_.][A-Za-z0-9_.-]*$`)
 )
 
-// foreign is a cluster that Debian's tools manage.
-type foreign struct {
+// debianCluster is a cluster that Debian's tools manage.
+type debianCluster struct {
 	version, name string
 	conf          string // postgresql.conf
 	running       bool
 	boot          bool // starts with the host
 }
 
-// refuseForeign refuses where a cluster that Debian's tools manage has our
+// RefuseDebianCluster refuses where a cluster that Debian's tools manage has our
 // data folder, or takes our port. It may hold someone's data: pgrun neither
 // takes it over nor stops it.
-func refuseForeign(ctx context.Context, r modules.Reader, port int, data string) error {
+func RefuseDebianCluster(ctx context.Context, r modules.Reader, port int, data string) error {
 	versions, err := clusterNames(ctx, r, "/etc/postgresql")
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func refuseForeign(ctx context.Context, r modules.Reader, port int, data string)
 			return err
 		}
 		for _, name := range clusters {
-			f := foreign{version: v, name: name}
+			f := debianCluster{version: v, name: name}
 			there, err := f.read(ctx, r)
 			if err != nil {
 				return err
@@ -64,7 +64,7 @@ func refuseForeign(ctx context.Context, r modules.Reader, port int, data string)
 }
 
 // read looks at the cluster; without a configuration it is not a cluster.
-func (f *foreign) read(ctx context.Context, r modules.Reader) (bool, error) {
+func (f *debianCluster) read(ctx context.Context, r modules.Reader) (bool, error) {
 	folder := "/etc/postgresql/" + f.version + "/" + f.name
 	conf, err := r.ReadFile(ctx, folder+"/postgresql.conf", 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -95,7 +95,7 @@ func startsAtBoot(text string) bool {
 }
 
 // refused says why the cluster is in the way.
-func (f *foreign) refused(port int, data string) error {
+func (f *debianCluster) refused(port int, data string) error {
 	theirs, at := 5432, "/var/lib/postgresql/"+f.version+"/"+f.name
 	if value := lastValue(confPort, f.conf); value != "" {
 		theirs, _ = strconv.Atoi(value)
@@ -105,12 +105,20 @@ func (f *foreign) refused(port int, data string) error {
 	}
 	switch {
 	case at == data:
-		return runner.Refuse("the cluster %s/%s of Debian's own has the data folder %s, which pgrun would use: give pgrun another postgres.data_dir or cluster.name, "+
-			"or, where its data is not needed, remove it with pg_dropcluster --stop %s %s", f.version, f.name, data, f.version, f.name)
+		return runner.Refusing("the cluster %s/%s of Debian's own has the data folder %s, which pgrun would use",
+			f.version, f.name, data).
+			Next("give pgrun another postgres.data_dir or cluster.name").
+			Next("or, where its data is not needed, remove it with pg_dropcluster --stop %s %s", f.version, f.name)
 	case (f.running || f.boot) && theirs == port:
-		return runner.Refuse("the cluster %s/%s of Debian's own has port %d, which pgrun would use, and %s: give pgrun another postgres.port, "+
-			"or stop it for good: `systemctl stop postgresql@%s-%s`, and the word manual in /etc/postgresql/%s/%s/start.conf",
-			f.version, f.name, port, f.when(), f.version, f.name, f.version, f.name)
+		when := "it starts at the next boot"
+		if f.running {
+			when = "it runs"
+		}
+		return runner.Refusing("the cluster %s/%s of Debian's own has port %d, which pgrun would use, and %s",
+			f.version, f.name, port, when).
+			Next("give pgrun another postgres.port").
+			Next("or stop it for good: `systemctl stop postgresql@%[1]s-%[2]s`, "+
+				"and the word manual in /etc/postgresql/%[1]s/%[2]s/start.conf", f.version, f.name)
 	}
 	return nil
 }
@@ -124,19 +132,9 @@ func lastValue(setting *regexp.Regexp, conf string) string {
 	return found[len(found)-1][1]
 }
 
-func (f *foreign) when() string {
-	if f.running {
-		return "it runs"
-	}
-	return "it starts at the next boot"
-}
-
 // clusterNames lists what can be a version or a cluster in a folder; one that is
 // not there is empty.
 func clusterNames(ctx context.Context, r modules.Reader, folder string) ([]string, error) {
-	list, err := r.ReadDir(ctx, folder)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
+	list, err := entries(ctx, r, folder)
 	return slices.DeleteFunc(list, func(name string) bool { return !clusterName.MatchString(name) }), err
 }

@@ -1,4 +1,4 @@
-package postgres
+package storage
 
 import (
 	"testing"
@@ -22,7 +22,7 @@ func TestForeignCluster(t *testing.T) {
 		{"same port after the next boot", false, true, 5433, "/data/17/orders", true},
 		{"same port, never again", false, false, 5433, "/data/17/orders", false},
 	} {
-		f := foreign{version: "17", name: "main", conf: conf, running: c.running, boot: c.boot}
+		f := debianCluster{version: "17", name: "main", conf: conf, running: c.running, boot: c.boot}
 		if err := f.refused(c.port, c.data); runner.IsRefused(err) != c.refused {
 			t.Errorf("%s: %v", c.name, err)
 		}
@@ -34,14 +34,16 @@ func TestOnlyWhatDebiansToolsCallAClusterIsOne(t *testing.T) {
 	for name, refused := range map[string]bool{"main": true, "a; reboot": false, "$(reboot)": false, "-x": false} {
 		h := fake.New()
 		h.Put("/etc/postgresql/17/"+name+"/postgresql.conf", "data_directory = '/data'\n")
-		if err := refuseForeign(t.Context(), h, 5432, "/data"); runner.IsRefused(err) != refused {
+		if err := RefuseDebianCluster(t.Context(), h, 5432, "/data"); runner.IsRefused(err) != refused {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
 func TestStartsAtBoot(t *testing.T) {
-	for text, want := range map[string]bool{"": true, "# a comment\nauto # or not\n": true, "manual\n": false, "disabled\n": false} {
+	for text, want := range map[string]bool{
+		"": true, "# a comment\nauto # or not\n": true, "manual\n": false, "disabled\n": false,
+	} {
 		if got := startsAtBoot(text); got != want {
 			t.Errorf("%q: %v", text, got)
 		}

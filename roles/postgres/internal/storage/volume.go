@@ -1,4 +1,4 @@
-package postgres
+package storage
 
 import (
 	"bytes"
@@ -18,84 +18,60 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Volume is a disk for the data.
-type Volume struct {
-	// The disk or partition, as in /dev/disk/by-id/scsi-0DO_Volume_data. Names like
-	// /dev/sdb can belong to another disk after a boot.
-	Device string `yaml:"device"`
-	// The file system: ext4 or xfs.
-	Filesystem string `yaml:"filesystem"`
-}
+// Volume is a disk, its file system, and the folder at which it is mounted.
+type Volume struct{ Device, Filesystem, At string }
 
-const fstab = "/etc/fstab"
-
-// toolsOf are the packages that make and repair a file system.
-func toolsOf(filesystem string) string {
-	return map[string]string{"ext4": "e2fsprogs", "xfs": "xfsprogs"}[filesystem]
-}
-
-var deviceName = regexp.MustCompile(`^/dev(/[A-Za-z0-9._:+=@-]+)+$`)
-
-func (d *Volume) validate(v *runner.View) {
-	if d == nil {
-		return
-	}
-	switch {
-	case !deviceName.MatchString(d.Device) || path.Clean(d.Device) != d.Device:
-		v.Problem("volume.device", "%q is not a disk: write its path, as in /dev/disk/by-id/NAME", d.Device)
-	case !strings.HasPrefix(d.Device, "/dev/disk/by-") && !strings.HasPrefix(d.Device, "/dev/mapper/"):
-		v.Warning("volume.device", "%s can be another disk after a boot: write the link that leads to it below /dev/disk/by-id", d.Device)
-	}
-	if toolsOf(d.Filesystem) == "" {
-		v.Problem("volume.filesystem", "%q is not a choice: ext4 or xfs", d.Filesystem)
-	}
-}
-
-// ensureVolume has the disk of the data mounted, now and at boot.
-func (r *Role) ensureVolume(ctx context.Context, t *runner.Target) error {
-	if r.Volume == nil {
+// EnsureVolume has the disk of the data mounted, now and at boot.
+func (l Layout) EnsureVolume(ctx context.Context, t *runner.Target) error {
+	if l.Volume == nil {
 		return nil
 	}
 	return t.Ensure(ctx,
-		apt.Packages{Names: []string{toolsOf(r.Volume.Filesystem)}},
-		modules.Func{Name: fmt.Sprintf("%s on %s", r.Volume.Device, r.DataDir), Find: r.findVolume},
+		apt.Packages{Names: []string{ToolsOf(l.Volume.Filesystem)}},
+		modules.Func{Name: l.Volume.Device + " on " + l.Volume.At, Find: l.Volume.find},
 	)
 }
 
-// findVolume compares what is mounted with the section. A disk without a file system gets
+// ToolsOf are the packages that make and repair a file system.
+func ToolsOf(filesystem string) string {
+	return map[string]string{"ext4": "e2fsprogs", "xfs": "xfsprogs"}[filesystem]
+}
+
+// find compares what is mounted with the section. A disk without a file system gets
 // one if it is empty in every way.
-func (r *Role) findVolume(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
-	disk, err := inspect(ctx, reader, r.Volume.Device)
+func (v *Volume) find(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+	disk, err := inspect(ctx, reader, v.Device)
 	if err != nil {
 		return nil, err
 	}
-	mounted, err := MountedAt(ctx, reader, r.DataDir)
+	mounted, err := MountedAt(ctx, reader, v.At)
 	if err != nil {
 		return nil, err
 	}
 	switch mounted {
 	case disk.Number:
-		if disk.Filesystem != r.Volume.Filesystem { // the host would not boot
-			return nil, r.refuseOther(disk)
+		if disk.Filesystem != v.Filesystem { // the host would not boot
+			return nil, v.refuseOther(disk)
 		}
-		return r.atBoot(ctx, reader, disk.UUID)
+		return v.atBoot(ctx, reader, disk.UUID)
 	case "":
 	default:
-		return nil, runner.Refuse("postgres.volume.device is %s, and another disk is mounted at %s: name that one, or move the data first (findmnt %s)",
-			r.Volume.Device, r.DataDir, r.DataDir)
+		return nil, runner.Refusing("postgres.volume.device is %s, and another disk is mounted at %s", v.Device, v.At).
+			Next("name that one (findmnt %s)", v.At).Next("or move the data first")
 	}
-	if err := r.mountable(ctx, reader, disk); err != nil {
+	if err := v.mountable(ctx, reader, disk); err != nil {
 		return nil, err
 	}
-	change := &modules.Change{Summary: "not mounted", Apply: r.mount}
+	change := &modules.Change{Summary: "not mounted", Apply: v.mount}
 	if disk.Filesystem == "" {
-		change.Summary = "an empty disk: it gets " + r.Volume.Filesystem
+		change.Summary = "an empty disk: it gets " + v.Filesystem
 		change.Deadline = makeDeadline + mountDeadline
 		change.Apply = func(ctx context.Context, h modules.Host) error {
-			if _, err := h.Exec(ctx, modules.Command{Argv: []string{"mkfs." + r.Volume.Filesystem, "-q", r.Volume.Device}, Deadline: makeDeadline}); err != nil {
+			argv := []string{"mkfs." + v.Filesystem, "-q", v.Device}
+			if _, err := h.Exec(ctx, modules.Command{Argv: argv, Deadline: makeDeadline}); err != nil {
 				return err
 			}
-			return r.mount(ctx, h)
+			return v.mount(ctx, h)
 		}
 	}
 	return change, nil
@@ -103,30 +79,33 @@ func (r *Role) findVolume(ctx context.Context, reader modules.Reader) (*modules.
 
 // mountable refuses a disk that has something else on it, and a folder whose files the
 // disk would hide.
-func (r *Role) mountable(ctx context.Context, reader modules.Reader, disk device) error {
+func (v *Volume) mountable(ctx context.Context, reader modules.Reader, disk device) error {
 	switch {
 	case disk.Filesystem == "":
-		if err := disk.empty(ctx, reader, r.Volume.Device); err != nil {
+		if err := disk.empty(ctx, reader, v.Device); err != nil {
 			return err
 		}
 	case len(disk.mounts()) > 0:
-		return runner.Refuse("postgres.volume.device: %s is mounted at %s: pgrun mounts it at %s only if it is free", r.Volume.Device, strings.Join(disk.mounts(), ", "), r.DataDir)
-	case disk.Filesystem != r.Volume.Filesystem:
-		return r.refuseOther(disk)
+		return runner.Refusing("postgres.volume.device: %s is mounted at %s", v.Device, strings.Join(disk.mounts(), ", ")).
+			Because("pgrun mounts it at %s only if it is free", v.At)
+	case disk.Filesystem != v.Filesystem:
+		return v.refuseOther(disk)
 	}
-	if err := movable(ctx, reader, r.DataDir); err != nil {
+	if err := movable(ctx, reader, v.At); err != nil {
 		return err
 	}
-	hidden, err := holds(ctx, reader, r.DataDir)
+	hidden, err := holds(ctx, reader, v.At)
 	if err == nil && hidden != "" {
-		return runner.Refuse("postgres.volume: %s is there already, and the disk would hide it: move it away, or onto the disk, and run again", hidden)
+		return runner.Refusing("postgres.volume: %s is there already, and the disk would hide it", hidden).
+			Next("move it away, or onto the disk, and run again")
 	}
 	return err
 }
 
-func (r *Role) refuseOther(disk device) error {
-	return runner.Refuse("postgres.volume: %s has %s, and not %s. pgrun makes a file system only on an empty disk: name another, or correct volume.filesystem",
-		r.Volume.Device, disk.Filesystem, r.Volume.Filesystem)
+func (v *Volume) refuseOther(disk device) error {
+	return runner.Refusing("postgres.volume: %s has %s, and not %s", v.Device, disk.Filesystem, v.Filesystem).
+		Because("pgrun makes a file system only on an empty disk").
+		Next("name another").Next("or correct volume.filesystem")
 }
 
 // movable refuses a folder that others than root could replace by a link: the disk would be
@@ -138,7 +117,9 @@ func movable(ctx context.Context, reader modules.Reader, folder string) error {
 			return err
 		}
 		if stat != nil && (stat.UID != 0 || stat.Mode.IsDir() && stat.Mode.Perm()&0o022 != 0) {
-			return runner.Refuse("postgres.volume: others than root can change %s (owner %s, mode %#o), and so where the disk is mounted: write a data_dir in a folder of root's", above, stat.Owner, stat.Mode.Perm())
+			return runner.Refusing("postgres.volume: others than root can change %s (owner %s, mode %#o), "+
+				"and so where the disk is mounted", above, stat.Owner, stat.Mode.Perm()).
+				Next("write a data_dir in a folder of root's")
 		}
 	}
 	return nil
@@ -166,6 +147,7 @@ func holds(ctx context.Context, r modules.Reader, folder string) (string, error)
 }
 
 const (
+	fstab         = "/etc/fstab"
 	makeDeadline  = 10 * time.Minute
 	mountDeadline = time.Minute
 	// A database needs no programs that run as their owner, and no devices.
@@ -189,9 +171,11 @@ func (d device) mounts() []string {
 // inspect reads the disk itself: udev may not have seen it yet.
 func inspect(ctx context.Context, r modules.Reader, name string) (device, error) {
 	if stat, err := modules.Lookup(ctx, r, name); err != nil || stat == nil {
-		return device{}, errors.Join(err, runner.Refuse("postgres.volume.device: there is no %s: attach the disk, or correct its name (`ls -l /dev/disk/by-id`)", name))
+		return device{}, errors.Join(err, runner.Refusing("postgres.volume.device: there is no %s", name).
+			Next("attach the disk").Next("or correct its name (`ls -l /dev/disk/by-id`)"))
 	}
-	result, err := r.Query(ctx, modules.Command{Argv: []string{"lsblk", "--json", "--output", "MAJ:MIN,MOUNTPOINTS", name}})
+	argv := []string{"lsblk", "--json", "--output", "MAJ:MIN,MOUNTPOINTS", name}
+	result, err := r.Query(ctx, modules.Command{Argv: argv})
 	if err != nil {
 		return device{}, err
 	}
@@ -248,7 +232,10 @@ func (d device) empty(ctx context.Context, r modules.Reader, name string) error 
 	if why == "" {
 		return nil
 	}
-	return runner.Refuse("postgres.volume: %s has no file system and is not empty: %s. pgrun overwrites nothing: name another disk, or, if nothing on this one is needed, clear it yourself (`wipefs --all`, and zeros over its first and last MiB)", name, why)
+	return runner.Refusing("postgres.volume: %s has no file system and is not empty: %s", name, why).
+		Because("pgrun overwrites nothing").Next("name another disk").
+		Next("or, if nothing on this one is needed, clear it yourself " +
+			"(`wipefs --all`, and zeros over its first and last MiB)")
 }
 
 // MountedAt returns the number of the device that is mounted at a folder, "" for none.
@@ -269,19 +256,19 @@ func MountedAt(ctx context.Context, r modules.Reader, folder string) (string, er
 // mount mounts the disk, and then writes it to fstab. In the other order, a run that is cut
 // short between the two would leave a disk in fstab that is not mounted, and the next run
 // refuses that.
-func (r *Role) mount(ctx context.Context, h modules.Host) error {
-	if err := modules.MakeMissingDir(ctx, h, r.DataDir); err != nil {
+func (v *Volume) mount(ctx context.Context, h modules.Host) error {
+	if err := modules.MakeMissingDir(ctx, h, v.At); err != nil {
 		return err
 	}
-	argv := []string{"mount", "--types", r.Volume.Filesystem, "--options", mountOptions, r.Volume.Device, r.DataDir}
+	argv := []string{"mount", "--types", v.Filesystem, "--options", mountOptions, v.Device, v.At}
 	if _, err := h.Exec(ctx, modules.Command{Argv: argv, Deadline: mountDeadline}); err != nil {
 		return err
 	}
-	disk, err := inspect(ctx, h, r.Volume.Device)
+	disk, err := inspect(ctx, h, v.Device)
 	if err != nil {
 		return err
 	}
-	change, err := r.atBoot(ctx, h, disk.UUID)
+	change, err := v.atBoot(ctx, h, disk.UUID)
 	if err != nil || change == nil {
 		return err
 	}
@@ -291,20 +278,21 @@ func (r *Role) mount(ctx context.Context, h modules.Host) error {
 // atBoot is the change that has the disk mounted at boot. If an administrator's line names
 // the disk in another way, it stays. The line has no nofail: if the disk is missing, the host
 // does not boot, so no service takes the empty folder for the data.
-func (r *Role) atBoot(ctx context.Context, reader modules.Reader, uuid string) (*modules.Change, error) {
+func (v *Volume) atBoot(ctx context.Context, reader modules.Reader, uuid string) (*modules.Change, error) {
 	text, err := reader.ReadFile(ctx, fstab, 0)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	for line := range strings.Lines(string(text)) {
 		fields := strings.Fields(line)
-		if len(fields) > 1 && fields[1] == r.DataDir && (fields[0] == "UUID="+uuid || !strings.HasPrefix(fields[0], "UUID=") && fields[0][0] != '#') {
+		if len(fields) > 1 && fields[1] == v.At &&
+			(fields[0] == "UUID="+uuid || !strings.HasPrefix(fields[0], "UUID=") && fields[0][0] != '#') {
 			return nil, nil
 		}
 	}
 	change, err := modules.LineInFile{
-		Path: fstab, Line: fmt.Sprintf("UUID=%s %s %s %s 0 2", uuid, r.DataDir, r.Volume.Filesystem, mountOptions),
-		Regexp: `^UUID=\S+\s+` + regexp.QuoteMeta(r.DataDir) + `\s`, Attributes: modules.Root(0o644),
+		Path: fstab, Line: fmt.Sprintf("UUID=%s %s %s %s 0 2", uuid, v.At, v.Filesystem, mountOptions),
+		Regexp: `^UUID=\S+\s+` + regexp.QuoteMeta(v.At) + `\s`, Attributes: modules.Root(0o644),
 	}.Check(ctx, reader)
 	if err != nil || change == nil {
 		return nil, err
