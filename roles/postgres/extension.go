@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/postgres/internal/tuning"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -226,4 +228,16 @@ func (e Extension) explain(err error) error {
 	}
 	return modules.Hint(err, "where the server does not have it, name the package that does in postgres.packages, for instance postgresql-17-%s",
 		strings.ReplaceAll(e.Name, "_", "-"))
+}
+
+// waits reports whether an extension is to be preloaded, and the server has not restarted
+// with it: many can be created only after that.
+func (r *Role) waits(ctx context.Context, reader modules.Reader, s Server, e Extension) (bool, error) {
+	const name = "shared_preload_libraries"
+	if set, _ := tuning.Parameters(r.Parameters).Settings(); !slices.Contains(tuning.Elements(name, set[name]), e.Name) {
+		return false, nil
+	}
+	var now string
+	err := s.Query(ctx, reader, "postgres", "SELECT pg_catalog.to_json(pg_catalog.current_setting('"+name+"'));\n", nil, &now)
+	return err == nil && !slices.Contains(tuning.Elements(name, now), e.Name), err
 }

@@ -98,12 +98,6 @@ func (s Server) UnseenLocales(ctx context.Context, r modules.Reader, names []str
 	})
 }
 
-// withoutLocales leaves out the settings whose values PostgreSQL takes only when pgrun has generated them.
-func withoutLocales(values map[string]string) map[string]string {
-	maps.DeleteFunc(values, func(name, _ string) bool { return locales.IsSetting(name) })
-	return values
-}
-
 // Misfit says why a database cannot be created with its locale, which has this character set. "" is
 // that it can, as far as pgrun knows.
 func (l NamedLocale) Misfit(charmap string) string {

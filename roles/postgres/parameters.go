@@ -1,59 +1,37 @@
 package postgres
 
 import (
-	"errors"
-	"fmt"
-	"maps"
-	"math"
-	"regexp"
+	"context"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
+	"github.com/pgrun/pgrun/roles/postgres/internal/tuning"
+	"github.com/pgrun/pgrun/runner"
 )
 
-// Settings are the cluster's settings: the defaults below what the section
-// says, and those that the section takes back. What follows from the size of a
-// host (Local) is not among them, unless the section sets it.
-func (r *Role) Settings() (set map[string]string, removed []string) {
-	set = defaults()
-	for _, name := range slices.Sorted(maps.Keys(r.Parameters)) {
-		value := r.Parameters[name]
-		name = strings.ToLower(name)
-		if value == nil {
-			delete(set, name)
-			removed = append(removed, name)
-			continue
-		}
-		// Validate has reported what cannot be one.
-		set[name], _ = valueText(name, value)
-	}
-	return set, removed
+const (
+	// NoArchive is an archive_command that succeeds and keeps nothing.
+	NoArchive = tuning.NoArchive
+	// LogDirectory is where Debian's packages make room for PostgreSQL's log.
+	LogDirectory = storage.LogDirectory
+)
+
+func (r *Role) parameters() tuning.Parameters { return r.Parameters }
+
+func (r *Role) tuned(i Installation) tuning.Server {
+	return tuning.Server{Major: i.Major, Bin: i.Bin, Data: i.Data, WAL: r.walPlace(i.Data), Query: i.Server().Query}
 }
 
-// settingText is a setting's value as PostgreSQL reads it.
-func settingText(value any) (string, error) {
-	switch v := value.(type) {
-	case nil:
-		return "", nil
-	case string:
-		if strings.ContainsAny(v, "\n\r\x00") {
-			return "", fmt.Errorf("the value has a line break, which postgresql.conf cannot hold")
-		}
-		return v, nil
-	case bool:
-		return map[bool]string{true: "on", false: "off"}[v], nil
-	case int, int64, uint64:
-		return fmt.Sprint(v), nil
-	case float64:
-		if math.IsNaN(v) || math.IsInf(v, 0) {
-			return "", fmt.Errorf("%v cannot be the value of a setting", v)
-		}
-		return strconv.FormatFloat(v, 'f', -1, 64), nil
-	}
-	return "", fmt.Errorf("a setting is one value (text, number or true/false), not a %T", value)
-}
+// Settings are the cluster's settings: the defaults below what the section says, and those that
+// the section takes back. What follows from the size of a host is in Local.
+func (r *Role) Settings() (set map[string]string, removed []string) { return r.parameters().Settings() }
+
+// MaxConnections is the server's limit.
+func (r *Role) MaxConnections() int { return r.parameters().MaxConnections() }
 
 // Default is why pgrun gives settings a value.
 type Default struct {
@@ -62,130 +40,70 @@ type Default struct {
 }
 
 // Defaults are the settings that all members share unless the section gives them
-// other values. What follows from the size of a host is in Local. The reference
-// shows them.
+// other values. The reference shows them.
 func (*Role) Defaults() []Default {
-	return append([]Default{
-		{"room for pools on several hosts; a pooler belongs in front of more", []string{"max_connections = 200"}},
-		{"room for parallel queries, many partitions and replicas; a replica cannot have less than its leader, so these do not follow from the host's size",
-			[]string{"max_worker_processes = 16", "max_locks_per_transaction = 128", "max_wal_senders = 10", "max_replication_slots = 10"}},
-		{"a prepared transaction that nobody ends holds its locks for ever; applications that need some raise it", []string{"max_prepared_transactions = 0"}},
-		{"replicas need the first, and pg_rewind needs the second where checksums are off", []string{"wal_level = replica", "wal_log_hints = on"}},
-		// It cannot follow a host's disk: Patroni takes it from what all members
-		// share, and ignores it in a member's own configuration.
-		{"slots keep the WAL that replicas need; this is for a replica that has no slot for a moment", []string{"wal_keep_size = 128MB"}},
-		{"a replica that has just lost its leader can be promoted only after this time; with PostgreSQL's 5 s, some failovers take as much longer",
-			[]string{"wal_retrieve_retry_interval = 1s"}},
-		{"PostgreSQL's own defaults, here so that an ALTER SYSTEM that endangers the data does not outlive the next run", []string{"fsync = on", "full_page_writes = on"}},
-		{"less WAL to write and to send", []string{"wal_compression = lz4"}},
-		{"switching archive_mode on later would restart every member; /bin/true archives nothing, until pgbackrest or you replace it",
-			[]string{"archive_mode = on", "archive_command = " + NoArchive}},
-		{"fewer full-page images, no bursts of writes", []string{"checkpoint_timeout = 15min"}},
-		{"PostgreSQL's defaults are for spinning disks", []string{"random_page_cost = 1.1", "effective_io_concurrency = 200"}},
-		{"nobody can log in with a stolen verifier", []string{"password_encryption = scram-sha-256"}},
-		{"a dead client is found in two minutes, not in two hours, and in one minute where data is on its way to it",
-			[]string{"tcp_keepalives_idle = 60", "tcp_keepalives_interval = 10", "tcp_keepalives_count = 6", "tcp_user_timeout = 60000"}},
-		{"a forgotten transaction keeps vacuum from removing dead rows", []string{"idle_in_transaction_session_timeout = 10min"}},
-		{"the default cost limit is for spinning disks; the default scale factors leave too many dead rows in a big table",
-			[]string{"autovacuum_vacuum_cost_limit = 2000", "autovacuum_vacuum_scale_factor = 0.1", "autovacuum_analyze_scale_factor = 0.05"}},
-		{"shows which statements take the time", []string{"track_io_timing = on", "shared_preload_libraries = pg_stat_statements"}},
-	}, logDefaults()...)
+	return each(tuning.Defaults(), func(d tuning.Default) Default { return Default(d) })
 }
 
-// NoArchive is an archive_command that succeeds and keeps nothing.
-const NoArchive = "/bin/true"
-
-func logDefaults() []Default {
-	return []Default{
-		{"PostgreSQL itself writes its log to files: if it wrote to a journal that hangs, no client could connect",
-			[]string{"logging_collector = on", "log_destination = jsonlog", "log_directory = " + LogDirectory, "log_file_mode = 0640", "log_timezone = UTC"}},
-		{"a file for each day of the week, which the next week overwrites: no job has to remove old ones",
-			[]string{"log_filename = postgresql-%a.log", "log_rotation_age = 1d", "log_rotation_size = 0", "log_truncate_on_rotation = on"}},
-		{"for what is logged before the collector runs", []string{"log_line_prefix = %m [%p] %q%u@%d %h %a "}},
-		{"what everybody looks for after an incident",
-			[]string{"log_checkpoints = on", "log_connections = on", "log_disconnections = on", "log_lock_waits = on", "log_temp_files = 10MB"}},
-		{"users notice a statement that takes a second; a vacuum of ten seconds is worth a line",
-			[]string{"log_min_duration_statement = 1s", "log_autovacuum_min_duration = 10s"}},
-	}
+// Machine is the size of a host, as far as settings follow from it.
+type Machine struct {
+	CPUs         int
+	Memory, Disk int64 // bytes; Disk is the file system that holds the WAL
 }
 
-// LogDirectory is where Debian's packages make room for PostgreSQL's log.
-const LogDirectory = storage.LogDirectory
-
-// logs returns the files of the server's log, if it writes JSON: that has a message in each
-// line, whatever is in the message. Only postgres can read a folder within the data, and a
-// name with other characters would mean something else to the program that reads the files.
-func (r *Role) logs() []string {
-	set, _ := r.Settings()
-	collects := slices.Contains([]string{"on", "true", "yes", "1"}, strings.ToLower(set["logging_collector"]))
-	if !collects || !strings.Contains(strings.ToLower(set["log_destination"]), "jsonlog") {
-		return nil
-	}
-	if !storage.FolderName.MatchString(set["log_directory"]) {
-		return nil
-	}
-	return []string{set["log_directory"] + "/*.json"}
+// Machine measures the host. A container counts as a small one.
+func (r *Role) Machine(ctx context.Context, o *runner.Observer, data string) (Machine, error) {
+	m, err := tuning.Measure(ctx, o, r.walPlace(data))
+	return Machine(m), err
 }
 
-func defaults() map[string]string {
-	set := map[string]string{}
-	for _, d := range (*Role)(nil).Defaults() {
-		for _, setting := range d.Settings {
-			name, value, _ := strings.Cut(setting, " = ")
-			set[name] = value
+// Local are the settings that follow from a host's size, without those that the section gives.
+func (r *Role) Local(m Machine) map[string]string { return r.parameters().Local(tuning.Machine(m)) }
+
+// Shown reports whether a setting's value may stand in messages, in diffs and in logs.
+// vartype is what pg_settings says, "" for a setting that the server does not know.
+func Shown(name, vartype string) bool { return tuning.Shown(name, vartype) }
+
+// PluginLacks says what the section lacks for an output plugin of logical decoding, on a host whose server runs.
+func (r *Role) PluginLacks(ctx context.Context, reader modules.Reader, s Server, plugin string) ([]string, error) {
+	var lacks []string
+	missing, err := r.withoutLibrary(ctx, reader, s.Major, plugin)
+	if err != nil {
+		return nil, err
+	}
+	if missing {
+		lacks = append(lacks, "name its package in postgres.packages, such as postgresql-"+strconv.Itoa(s.Major)+"-"+plugin)
+	}
+	var now *string // nil where the server has no such setting
+	const read = "SELECT coalesce(pg_catalog.to_json(pg_catalog.current_setting('" + tuning.ApprovedPlugins +
+		"', true)), 'null');"
+	if err := s.Query(ctx, reader, "postgres", read, nil, &now); err != nil {
+		return nil, err
+	}
+	if now == nil {
+		return lacks, nil
+	}
+	if set, _ := r.Settings(); set[tuning.ApprovedPlugins] != "" {
+		*now = set[tuning.ApprovedPlugins]
+	}
+	if approved := tuning.Elements(tuning.ApprovedPlugins, *now); !slices.Contains(approved, plugin) {
+		lacks = append(lacks,
+			"write "+tuning.ApprovedPlugins+": ["+strings.Join(append(approved, plugin), ", ")+"] in postgres.parameters")
+	}
+	return lacks, nil
+}
+
+// withoutLibrary reports whether a library is missing that no package still to be installed could bring.
+func (r *Role) withoutLibrary(ctx context.Context, reader modules.Reader, major int, name string) (bool, error) {
+	if set, _ := r.Settings(); set["dynamic_library_path"] != "" {
+		return false, nil
+	}
+	for _, pack := range r.Packages {
+		version, err := apt.InstalledVersion(ctx, reader, pack)
+		if version == "" {
+			return false, err
 		}
 	}
-	return set
-}
-
-// quotesElements reports whether a setting is a list of names, which PostgreSQL quotes one by one.
-func quotesElements(name string) bool {
-	return slices.Contains([]string{
-		"search_path", "temp_tablespaces", "session_preload_libraries", "local_preload_libraries",
-		"shared_preload_libraries", "oauth_validator_libraries", approvedPlugins,
-	}, name)
-}
-
-// takesList reports whether a setting's value is a list with commas. Only an extension knows that of its own.
-func takesList(name string) bool {
-	return quotesElements(name) || strings.Contains(name, ".") || slices.Contains([]string{
-		"createrole_self_grant", "datestyle", "debug_io_direct", "log_connections", "log_destination",
-		"restrict_nonsystem_relation_kind", "synchronized_standby_slots", "wal_consistency_checking",
-	}, name)
-}
-
-// valueText is a setting's value as PostgreSQL reads it, also where the inventory has a list.
-func valueText(name string, value any) (string, error) {
-	list, isList := value.([]any)
-	if !isList {
-		return settingText(value)
-	}
-	if name = strings.ToLower(name); !takesList(name) {
-		return "", errors.New("a setting is one value (text, number or true/false), unless PostgreSQL takes a list for it")
-	}
-	var texts []string
-	for _, element := range list {
-		text, err := settingText(element)
-		if err != nil {
-			return "", err
-		}
-		if text == "" {
-			return "", errors.New("the list has an empty element: remove it")
-		}
-		if quotesElements(name) {
-			text = quotedElement(text)
-		}
-		texts = append(texts, text)
-	}
-	return strings.Join(texts, ","), nil
-}
-
-// bareElement needs no quotes, or has them. Without them PostgreSQL folds capitals.
-var bareElement = regexp.MustCompile(`^([a-z0-9_]+|"([^"]|"")+")$`)
-
-func quotedElement(text string) string {
-	if bareElement.MatchString(text) {
-		return text
-	}
-	return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
+	there, err := tuning.HasLibrary(ctx, reader, major, name)
+	return !there, err
 }

@@ -1,8 +1,11 @@
 package postgres
 
 import (
-	"strings"
 	"testing"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/runner"
 )
 
 func TestListsAreWrittenAsPostgreSQLReadsThem(t *testing.T) {
@@ -38,12 +41,27 @@ func TestSettings(t *testing.T) {
 	}
 }
 
-func TestElementsOfAList(t *testing.T) {
-	for value, want := range map[string]string{
-		`"$user", public`: "$user|public", `a,b , c`: "a|b|c", `"old, public"`: "old, public", `"a""b", c`: `a"b|c`, `"$user" , app`: "$user|app", `"a" `: "a", "": "",
-	} {
-		if got := strings.Join(elements("search_path", value), "|"); got != want {
-			t.Errorf("%s: %s, want %s", value, got, want)
-		}
+const gigabyte = 1 << 30
+
+func TestMachine(t *testing.T) {
+	h := fake.New()
+	h.PutDir("/data", modules.Attributes{})
+	asked := ""
+	h.Answer(func(c modules.Command) (string, error) {
+		asked = c.Argv[len(c.Argv)-1]
+		return "   1B-blocks\n270000000000\n", nil
+	}, "df")
+	o := &runner.Observer{Reader: h, Facts: runner.Facts{CPUs: 4, Memory: 24 * gigabyte}}
+	m, err := (&Role{}).Machine(t.Context(), o, "/data/17/main")
+	if err != nil || m != (Machine{CPUs: 4, Memory: 24 * gigabyte, Disk: 270000000000}) || asked != "/data" {
+		t.Errorf("%+v, %v, asked for %s", m, err, asked)
+	}
+	h.PutLink("/data/17/main/pg_wal", "/wal") // its disk is what WAL can fill
+	if _, err = (&Role{}).Machine(t.Context(), o, "/data/17/main"); err != nil || asked != "/data/17/main/pg_wal" {
+		t.Errorf("%v, asked for %s", err, asked)
+	}
+	o.Facts.Container = true
+	if m, err = (&Role{}).Machine(t.Context(), o, "/data/17/main"); err != nil || m.Memory != 2*gigabyte || m.Disk != 20*gigabyte {
+		t.Errorf("in a container: %+v, %v", m, err)
 	}
 }

@@ -2,7 +2,9 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"regexp"
 	"strings"
 
@@ -99,7 +101,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 			Groups: []string{"postgres", "balancers"}, Networks: r.Sources(c.Networks),
 		}},
 		Folders:  append([]string{wanted.Data, r.walPlace(wanted.Data)}, r.Locations()...),
-		Logs:     r.logs(),
+		Logs:     r.parameters().Logs(),
 		LogGroup: "postgres",
 		Units:    []string{"postgresql"},
 		Packages: append(wanted.Packages, "postgresql-common"),
@@ -124,13 +126,13 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.check(ctx, t); err != nil {
 		return err
 	}
-	if err := r.refuseMissingLibraries(ctx, t, wanted.Major); err != nil {
+	if err := r.parameters().RefuseMissingLibraries(ctx, t, wanted.Major); err != nil {
 		return err
 	}
 	if err := layout.EnsureFolders(ctx, t); err != nil {
 		return err
 	}
-	return r.reserveHugePages(ctx, t, wanted.Server())
+	return r.parameters().ReserveHugePages(ctx, t, r.tuned(wanted))
 }
 
 var packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+$`)
@@ -150,7 +152,7 @@ func (r *Role) Validate(v *runner.View) {
 			v.Problem(fmt.Sprintf("packages[%d]", i), "%q is not the name of a package", name)
 		}
 	}
-	r.validateParameters(v)
+	r.parameters().Validate(v)
 	r.validateRoles(v)
 	r.validateDatabases(v)
 	r.validateGoing(v)
@@ -183,4 +185,39 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 			}
 		}
 	}
+}
+
+// Actions are limited to check, which tries the server settings before anything
+// is changed.
+func (r *Role) Actions() []runner.Action {
+	return []runner.Action{{Name: "check", Unanimous: true, Do: r.check}}
+}
+
+// check refuses settings that this host could not run with, before any host is
+// changed. Where the server's program is not installed yet, Apply does it
+// afterwards.
+func (r *Role) check(ctx context.Context, t *runner.Target) error {
+	if _, err := t.Installations(ctx); err != nil { // Debian's own cluster, or what another role finds in its way
+		return err
+	}
+	wanted := r.wanted(t.View)
+	if err := r.layout(wanted.Paths).Check(ctx, t.Observer); err != nil {
+		return err
+	}
+	if err := r.refuseUnprepared(ctx, t.Observer, wanted.Data); err != nil {
+		return err
+	}
+	if _, err := t.Lstat(ctx, wanted.Bin+"/postgres"); errors.Is(err, fs.ErrNotExist) {
+		t.Skip(ctx, "settings that PostgreSQL takes", fmt.Sprintf("PostgreSQL %d is not installed yet", wanted.Major))
+		return nil
+	}
+	return r.parameters().Check(ctx, t, r.tuned(wanted))
+}
+
+func each[A, B any](list []A, convert func(A) B) []B {
+	var converted []B
+	for _, a := range list {
+		converted = append(converted, convert(a))
+	}
+	return converted
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/postgres/internal/tuning"
 )
 
 // Server is how to reach the local server over its socket.
@@ -146,26 +147,5 @@ func (l Live) Entry(name string) (Entry, bool) {
 // Value returns a setting's value in the spelling of Reset: 24576 for 24MB. The
 // server's own program converts it; a value that it refuses stays as it is.
 func (s Server) Value(ctx context.Context, r modules.Reader, name, text string) (string, error) {
-	value, refused, err := ask(ctx, r, s.Bin+"/postgres", name, map[string]string{name: text})
-	if len(refused) > 0 {
-		return text, nil
-	}
-	return value, err
-}
-
-// Shown reports whether a setting's value may stand in messages, in diffs and in logs.
-// vartype is what pg_settings says, "" for a setting that the server does not know. A
-// text can hold a secret: a key in a command, a password in a connection string,
-// anything in an extension's setting. So only texts that are names, paths and formats
-// are shown.
-func Shown(name, vartype string) bool {
-	return vartype != "" && vartype != "string" || slices.Contains([]string{
-		"archive_library", "client_encoding", "cluster_name", "createrole_self_grant", "datestyle",
-		"default_table_access_method", "default_tablespace", "default_text_search_config", "dynamic_library_path",
-		"hba_file", "jit_provider", "lc_messages", "lc_monetary", "lc_numeric", "lc_time", "listen_addresses",
-		"local_preload_libraries", "log_destination", "log_directory", "log_filename", "log_line_prefix", "log_timezone",
-		"primary_slot_name", "search_path", "session_preload_libraries", "shared_preload_libraries",
-		"ssl_ca_file", "ssl_cert_file", "ssl_ciphers", "ssl_key_file", "synchronous_standby_names", "syslog_ident",
-		"temp_tablespaces", "timezone", "timezone_abbreviations", "unix_socket_directories", "wal_consistency_checking",
-	}, strings.ToLower(name))
+	return tuning.Normal(ctx, r, s.Bin+"/postgres", name, text)
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/postgres/internal/tuning"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -80,7 +81,7 @@ func (c scope) step(v *survey) modules.Module {
 func (c scope) texts() map[string]string {
 	texts := map[string]string{}
 	for name, value := range c.wanted {
-		text, _ := valueText(name, value) // Validate has reported invalid values
+		text, _ := tuning.ValueText(name, value) // Validate has reported invalid values
 		texts[strings.ToLower(name)] = text
 	}
 	return texts
@@ -90,7 +91,7 @@ func (c scope) texts() map[string]string {
 func (c scope) differing(live map[string]string) (set, reset []string) {
 	wanted := c.texts()
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
-		if has, is := live[name]; !is || !slices.Equal(elements(name, has), elements(name, wanted[name])) {
+		if has, is := live[name]; !is || !slices.Equal(tuning.Elements(name, has), tuning.Elements(name, wanted[name])) {
 			set = append(set, name)
 		}
 	}
@@ -115,7 +116,7 @@ func (c scope) plan(live map[string]string) (text string, values map[string]stri
 	set, reset := c.differing(live)
 	for i, name := range set {
 		var list []string
-		for j, value := range elements(name, c.texts()[name]) {
+		for j, value := range tuning.Elements(name, c.texts()[name]) {
 			key := fmt.Sprintf("v%d_%d", i, j)
 			values[key] = value
 			list = append(list, ":'"+key+"'")
@@ -147,7 +148,7 @@ func (c scope) summary(live map[string]string) string {
 // shownName is a setting's name in a message: a database's owner may have made
 // it up.
 func shownName(name string) string {
-	if parameterName.MatchString(name) {
+	if tuning.ParameterName.MatchString(name) {
 		return name
 	}
 	return strconv.Quote(name)
@@ -162,26 +163,6 @@ func identifier(values map[string]string, key, name string) string {
 		parts = append(parts, fmt.Sprintf(`:"%s_%d"`, key, i))
 	}
 	return strings.Join(parts, ".")
-}
-
-// elements are a list's, which PostgreSQL quotes one by one.
-func elements(name, value string) []string {
-	if !quotesElements(name) {
-		return []string{value}
-	}
-	quoted := false
-	list := strings.FieldsFunc(value, func(c rune) bool {
-		quoted = quoted != (c == '"')
-		return c == ',' && !quoted
-	})
-	for i, element := range list {
-		element = strings.TrimSpace(element)
-		if inner, ok := strings.CutPrefix(element, `"`); ok {
-			element = strings.ReplaceAll(strings.TrimSuffix(inner, `"`), `""`, `"`)
-		}
-		list[i] = element
-	}
-	return list
 }
 
 // settingLines are what a diff shows. A setting of an application's own may
@@ -200,9 +181,9 @@ func settingLines(values map[string]string) string {
 
 func validateSettings(v *runner.View, key string, settings map[string]any) {
 	for name, value := range settings {
-		text, err := valueText(name, value)
+		text, err := tuning.ValueText(name, value)
 		switch {
-		case !parameterName.MatchString(name):
+		case !tuning.ParameterName.MatchString(name):
 			v.Problem(key, "%q cannot name a setting", name)
 		case err != nil:
 			v.Problem(key+"."+name, "%v", err)

@@ -1,17 +1,14 @@
-package postgres
+package tuning
 
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pgrun/pgrun/runner"
 )
-
-var parameterName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)?$`)
 
 // managed are the settings that belong to Patroni or to other keys.
 func managed() map[string]string {
@@ -36,15 +33,16 @@ func managed() map[string]string {
 	}
 }
 
-func (r *Role) validateParameters(v *runner.View) {
-	for name, value := range r.Parameters {
+// Validate reports settings that cannot be given, and warns of those that endanger data.
+func (p Parameters) Validate(v *runner.View) {
+	for name, value := range p {
 		key := "parameters." + name
-		if !parameterName.MatchString(name) {
+		if !ParameterName.MatchString(name) {
 			v.Problem("parameters", "%q cannot name a setting", name)
 			continue
 		}
 		lower := strings.ToLower(name)
-		text, err := valueText(name, value)
+		text, err := ValueText(name, value)
 		instead, managed := managed()[lower]
 		switch {
 		case managed:
@@ -62,15 +60,15 @@ func (r *Role) validateParameters(v *runner.View) {
 			v.Warning(key, "%s", unwise(lower, strings.ToLower(text), v.Size("postgres")))
 		}
 	}
-	r.validateReserved(v)
-	r.validateCron(v)
+	p.validateReserved(v)
+	p.validateCron(v)
 }
 
 // validateCron warns of pg_cron's default, which is to connect over TCP without a password.
-func (r *Role) validateCron(v *runner.View) {
+func (p Parameters) validateCron(v *runner.View) {
 	const key = "shared_preload_libraries"
-	written := r.written()
-	loaded := slices.Contains(elements(key, written[key]), "pg_cron")
+	written := p.written()
+	loaded := slices.Contains(Elements(key, written[key]), "pg_cron")
 	if loaded && written["cron.use_background_workers"] == "" && written["cron.host"] == "" {
 		v.Warning("parameters."+key, "pg_cron connects to localhost without a password, so its jobs would fail: "+
 			"add cron.use_background_workers: on")
@@ -79,16 +77,16 @@ func (r *Role) validateCron(v *runner.View) {
 
 // validateReserved reports connections that are kept for superusers, and from
 // PostgreSQL 16 on for others, where they leave none.
-func (r *Role) validateReserved(v *runner.View) {
+func (p Parameters) validateReserved(v *runner.View) {
 	var kept int
 	var key string
-	for _, name := range slices.Sorted(maps.Keys(r.Parameters)) {
+	for _, name := range slices.Sorted(maps.Keys(p)) {
 		if slices.Contains([]string{"superuser_reserved_connections", "reserved_connections"}, strings.ToLower(name)) {
-			n, _ := strconv.Atoi(r.written()[strings.ToLower(name)]) // PostgreSQL's program reports what is no number
+			n, _ := strconv.Atoi(p.written()[strings.ToLower(name)]) // PostgreSQL's program reports what is no number
 			kept, key = kept+n, "parameters."+name
 		}
 	}
-	if most := r.MaxConnections(); kept >= most {
+	if most := p.MaxConnections(); kept >= most {
 		v.Problem(key, "%d of %d connections (max_connections) would be kept for some roles, and PostgreSQL does not start without any for others", kept, most)
 	}
 }

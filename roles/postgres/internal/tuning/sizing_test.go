@@ -1,12 +1,8 @@
-package postgres
+package tuning
 
 import (
 	"maps"
 	"testing"
-
-	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/modules/fake"
-	"github.com/pgrun/pgrun/runner"
 )
 
 func TestLocal(t *testing.T) {
@@ -31,46 +27,24 @@ func TestLocal(t *testing.T) {
 			"autovacuum_max_workers": "3", "max_parallel_workers": "2",
 		}},
 	} {
-		if got := (&Role{}).Local(c.machine); !maps.Equal(got, c.want) {
+		if got := (Parameters{}).Local(c.machine); !maps.Equal(got, c.want) {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}
 	// Patroni takes these from the settings of all members only.
 	for _, name := range []string{"wal_keep_size", "wal_level", "max_connections", "max_wal_senders", "max_worker_processes", "max_replication_slots"} {
-		if value, is := (&Role{}).Local(Machine{CPUs: 64, Memory: gigabyte, Disk: gigabyte})[name]; is {
+		if value, is := (Parameters{}).Local(Machine{CPUs: 64, Memory: gigabyte, Disk: gigabyte})[name]; is {
 			t.Errorf("%s = %s of one member would not run", name, value)
 		}
 	}
 	// Another kernel leaves some megabytes more or less: no reason to restart.
-	more, less := (&Role{}).Local(Machine{Memory: 3899 * megabyte}), (&Role{}).Local(Machine{Memory: 3891 * megabyte})
+	more := (Parameters{}).Local(Machine{Memory: 3899 * megabyte})
+	less := (Parameters{}).Local(Machine{Memory: 3891 * megabyte})
 	if !maps.Equal(more, less) || more["shared_buffers"] != "960MB" {
 		t.Errorf("%v\n%v", more, less)
 	}
-	set := (&Role{Parameters: map[string]any{"Shared_Buffers": "1GB", "max_connections": 1000}}).Local(Machine{Memory: 64 * gigabyte})
+	set := Parameters{"Shared_Buffers": "1GB", "max_connections": 1000}.Local(Machine{Memory: 64 * gigabyte})
 	if set["shared_buffers"] != "" || set["work_mem"] != "16MB" {
 		t.Errorf("the section's own settings do not count: %v", set)
-	}
-}
-
-func TestMachine(t *testing.T) {
-	h := fake.New()
-	h.PutDir("/data", modules.Attributes{})
-	asked := ""
-	h.Answer(func(c modules.Command) (string, error) {
-		asked = c.Argv[len(c.Argv)-1]
-		return "   1B-blocks\n270000000000\n", nil
-	}, "df")
-	o := &runner.Observer{Reader: h, Facts: runner.Facts{CPUs: 4, Memory: 24 * gigabyte}}
-	m, err := (&Role{}).Machine(t.Context(), o, "/data/17/main")
-	if err != nil || m != (Machine{CPUs: 4, Memory: 24 * gigabyte, Disk: 270000000000}) || asked != "/data" {
-		t.Errorf("%+v, %v, asked for %s", m, err, asked)
-	}
-	h.PutLink("/data/17/main/pg_wal", "/wal") // its disk is what WAL can fill
-	if _, err = (&Role{}).Machine(t.Context(), o, "/data/17/main"); err != nil || asked != "/data/17/main/pg_wal" {
-		t.Errorf("%v, asked for %s", err, asked)
-	}
-	o.Facts.Container = true
-	if m, err = (&Role{}).Machine(t.Context(), o, "/data/17/main"); err != nil || m.Memory != 2*gigabyte || m.Disk != 20*gigabyte {
-		t.Errorf("in a container: %+v, %v", m, err)
 	}
 }

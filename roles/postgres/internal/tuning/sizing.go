@@ -1,4 +1,4 @@
-package postgres
+package tuning
 
 import (
 	"context"
@@ -23,16 +23,16 @@ type Machine struct {
 	Memory, Disk int64 // bytes; Disk is the file system that holds the WAL
 }
 
-// Machine measures the host. A container sees the machine below it, which it
-// shares with others: there the size is that of a small host.
-func (r *Role) Machine(ctx context.Context, o *runner.Observer, data string) (Machine, error) {
-	disk, err := diskOf(ctx, o, r.walPlace(data))
+// Measure returns the size of the host whose WAL lies or will lie in a folder.
+func Measure(ctx context.Context, o *runner.Observer, wal string) (Machine, error) {
+	disk, err := diskOf(ctx, o, wal)
 	if err != nil {
 		return Machine{}, err
 	}
 	return sized(o.Facts, disk), nil
 }
 
+// sized takes a container for a small host: it sees the machine below it, which it shares with others.
 func sized(facts runner.Facts, disk int64) Machine {
 	m := Machine{CPUs: facts.CPUs, Memory: facts.Memory, Disk: disk}
 	if facts.Container {
@@ -66,21 +66,21 @@ func diskOf(ctx context.Context, o *runner.Observer, folder string) (int64, erro
 
 // Local are the settings that follow from a host's size. The section's own
 // values override them.
-func (r *Role) Local(m Machine) map[string]string {
-	set := memory(m.Memory, int64(r.MaxConnections()))
+func (p Parameters) Local(m Machine) map[string]string {
+	set := memory(m.Memory, int64(p.MaxConnections()))
 	maps.Copy(set, wal(m.Disk))
 	// A third of the processors may vacuum; the rest is for queries.
 	set["autovacuum_max_workers"] = strconv.Itoa(min(max(m.CPUs/3, 3), 8))
 	set["max_parallel_workers"] = strconv.Itoa(min(max(m.CPUs, 2), 16))
-	for name := range r.Parameters {
+	for name := range p {
 		delete(set, strings.ToLower(name))
 	}
 	return set
 }
 
 // MaxConnections is the server's limit.
-func (r *Role) MaxConnections() int {
-	set, _ := r.Settings()
+func (p Parameters) MaxConnections() int {
+	set, _ := p.Settings()
 	n, err := strconv.Atoi(set["max_connections"])
 	if err != nil || n < 1 {
 		return 200 // Validate reports it

@@ -1,10 +1,9 @@
-package postgres
+package tuning
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"path"
 	"slices"
@@ -12,82 +11,55 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
-	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/locales"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Actions are limited to check, which tries the server settings before anything
-// is changed.
-func (r *Role) Actions() []runner.Action {
-	return []runner.Action{{Name: "check", Unanimous: true, Do: r.check}}
+// Server is the installation that is to run with the parameters.
+type Server struct {
+	Major     int
+	Bin, Data string
+	WAL       string // where it lies or will lie
+	// Query runs a script that prints one JSON value.
+	Query func(ctx context.Context, r modules.Reader, database, text string, values map[string]string, into any) error
 }
 
-// check refuses settings that this host could not run with, before any host is
-// changed. Where the server's program is not installed yet, Apply does it
-// afterwards.
-func (r *Role) check(ctx context.Context, t *runner.Target) error {
-	if _, err := t.Installations(ctx); err != nil { // Debian's own cluster, or what another role finds in its way
-		return err
-	}
-	wanted := r.wanted(t.View)
-	if err := r.layout(wanted.Paths).Check(ctx, t.Observer); err != nil {
-		return err
-	}
-	if err := r.refuseUnprepared(ctx, t.Observer, wanted.Data); err != nil {
-		return err
-	}
-	c := runner.Section[*cluster.Role](t.View)
-	if _, err := t.Lstat(ctx, serverProgram(r, c)); errors.Is(err, fs.ErrNotExist) {
-		t.Skip(ctx, "settings that PostgreSQL takes", fmt.Sprintf("PostgreSQL %d is not installed yet", c.PostgresVersion))
-		return nil
-	}
-	return r.refuseValues(ctx, t)
+// trial collects what is wrong with the parameters on a host.
+type trial struct {
+	*runner.Target
+	parameters Parameters
+	server     Server
+	program    string            // the server's
+	values     map[string]string // of the parameters
+	wrong      []string
 }
 
-func serverProgram(r *Role, c *cluster.Role) string {
-	return r.Paths(c.PostgresVersion, "").Bin + "/postgres"
+func (s *trial) add(format string, args ...any) {
+	s.wrong = append(s.wrong, fmt.Sprintf(format, args...))
 }
 
-// refuseValues lets the server's own program read the section's parameters,
-// and compares what they ask for with the machine. Patroni would drop a value
-// that is not valid, and only its log would say so; one that is too big would
-// keep every member from starting again.
-func (r *Role) refuseValues(ctx context.Context, t *runner.Target) error {
-	c := runner.Section[*cluster.Role](t.View)
-	values := withoutLocales(r.written())
-	wrong, err := invalid(ctx, t, serverProgram(r, c), values)
-	if err != nil {
-		return err
-	}
-	for _, find := range []func(context.Context, *runner.Target, *cluster.Role, map[string]string) ([]string, error){r.misfits, r.unstartable} {
-		if len(wrong) > 0 {
-			break
-		}
-		if wrong, err = find(ctx, t, c, values); err != nil {
+// Check lets the server's own program read the parameters, and compares what they ask for with the
+// machine. Patroni would drop a value that is not valid, and only its log would say so; one that is
+// too big would keep every member from starting again.
+func (p Parameters) Check(ctx context.Context, t *runner.Target, server Server) error {
+	s := &trial{Target: t, parameters: p, server: server, program: server.Bin + "/postgres", values: p.written()}
+	// PostgreSQL takes a locale only when pgrun has generated it.
+	maps.DeleteFunc(s.values, func(name, _ string) bool { return locales.IsSetting(name) })
+	for _, find := range []func(context.Context) error{s.invalid, s.oversized, s.unstartable} {
+		if err := find(ctx); err != nil {
 			return err
 		}
-	}
-	if len(wrong) > 0 {
-		return runner.Refuse("PostgreSQL %d could not run with these settings (postgres.parameters): %s", c.PostgresVersion, strings.Join(wrong, "; "))
+		if len(s.wrong) > 0 {
+			return runner.Refusing("PostgreSQL %d could not run with these settings (postgres.parameters)", server.Major).
+				Because("%s", strings.Join(s.wrong, "; "))
+		}
 	}
 	return nil
 }
 
-// written are the section's parameters as PostgreSQL reads them.
-func (r *Role) written() map[string]string {
-	set := map[string]string{}
-	for name, value := range r.Parameters {
-		if value != nil {
-			set[strings.ToLower(name)], _ = valueText(name, value) // Validate has reported what cannot be one
-		}
-	}
-	return set
-}
-
-// misfits compares what is asked for with the host's memory and disk, and with the
+// oversized compares what is asked for with the host's memory and disk, and with the
 // two segments of WAL that a server needs.
-func (r *Role) misfits(ctx context.Context, t *runner.Target, c *cluster.Role, values map[string]string) ([]string, error) {
-	var wrong []string
+func (s *trial) oversized(ctx context.Context) error {
 	limits := []struct {
 		name  string
 		unit  int64 // of what the program prints
@@ -99,75 +71,75 @@ func (r *Role) misfits(ctx context.Context, t *runner.Target, c *cluster.Role, v
 		{"wal_keep_size", megabyte, true, 0}, {"max_slot_wal_keep_size", megabyte, true, -1},
 	}
 	for _, limit := range limits {
-		if values[limit.name] == "" {
+		if s.values[limit.name] == "" {
 			continue
 		}
-		number, err := askNumber(ctx, t, serverProgram(r, c), limit.name, values)
+		number, err := askNumber(ctx, s, s.program, limit.name, s.values)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if number < limit.least {
-			wrong = append(wrong, fmt.Sprintf("%s = %s: PostgreSQL needs %d MB at least, two segments of WAL", limit.name, values[limit.name], limit.least))
+			s.add("%s = %s: PostgreSQL needs %d MB at least, two segments of WAL",
+				limit.name, s.values[limit.name], limit.least)
 		}
-		have, what := t.Facts.Memory, "of memory"
+		have, what := s.Facts.Memory, "of memory"
 		if limit.disk {
-			place := r.walPlace(r.Paths(c.PostgresVersion, t.Cluster).Data)
-			if have, err = diskOf(ctx, t.Observer, place); err != nil {
-				return nil, err
+			if have, err = diskOf(ctx, s.Observer, s.server.WAL); err != nil {
+				return err
 			}
-			what = "on the disk of " + place
+			what = "on the disk of " + s.server.WAL
 		}
 		if number*limit.unit > have/10*9 {
-			wrong = append(wrong, fmt.Sprintf("%s = %s: %s has %d MB %s", limit.name, values[limit.name], t.Host.Name, have/megabyte, what))
+			s.add("%s = %s: %s has %d MB %s", limit.name, s.values[limit.name], s.Host.Name, have/megabyte, what)
 		}
 	}
-	return wrong, nil
+	return nil
 }
 
-// invalid are the settings that the server's program refuses, with its reasons.
+// invalid finds the settings that the server's program refuses, with its reasons.
 // It does not name all of them at once: pgrun leaves out those that were named and
 // asks again.
-func invalid(ctx context.Context, r modules.Reader, program string, values map[string]string) ([]string, error) {
-	var wrong []string
+func (s *trial) invalid(ctx context.Context) error {
 	var types map[string]string
-	left := maps.Clone(values)
+	left := maps.Clone(s.values)
 	for len(left) > 0 {
-		_, refused, err := ask(ctx, r, program, "max_connections", left)
+		_, refused, err := ask(ctx, s, s.program, "max_connections", left)
 		if err != nil || len(refused) == 0 {
-			return wrong, err
+			return err
 		}
 		if types == nil {
-			if types, err = valueTypes(ctx, r, program); err != nil {
-				return nil, err
+			if types, err = valueTypes(ctx, s, s.program); err != nil {
+				return err
 			}
 		}
 		before := len(left)
 		for _, c := range refused {
 			if name := c.blamed(left); name != "" {
-				wrong = append(wrong, c.of(name, left[name], types[name]))
+				s.wrong = append(s.wrong, c.format(name, left[name], types[name]))
 				delete(left, name)
 			}
 		}
 		if len(left) == before {
 			// The message may quote any of the values, so it is not shown.
-			return nil, errors.New("postgres -C refuses the settings, and names none that it was given")
+			return errors.New("postgres -C refuses the settings, and names none that it was given")
 		}
 	}
-	return wrong, nil
+	return nil
 }
 
 // ask starts the server's program just to print one setting. The values are
 // its configuration file, which it reads from stdin: a command line is shown to
 // every account of the machine, and archive_command may hold a key.
-func ask(ctx context.Context, r modules.Reader, program, name string, values map[string]string) (setting string, refused []settingError, err error) {
+func ask(ctx context.Context, r modules.Reader, program, name string, values map[string]string,
+) (setting string, refused []settingError, err error) {
 	// The program always reads postgresql.auto.conf from its data folder, so that
 	// is a folder in which nobody else can create one.
 	argv := []string{program, "-C", name, "-D", path.Dir(program), "--config-file=/dev/stdin"}
 	// Settings that shape messages must not hide what is wrong with the values.
-	for _, plain := range []string{"log_line_prefix=", "log_min_messages=warning", "log_error_verbosity=default", "lc_messages=C"} {
-		argv = append(argv, "-c", plain)
-	}
-	result, err := r.Query(ctx, modules.Command{Argv: argv, User: "postgres", Stdin: []byte(configuration(values)), Fixed: true})
+	argv = append(argv, "-c", "log_line_prefix=", "-c", "log_min_messages=warning", "-c", "log_error_verbosity=default",
+		"-c", "lc_messages=C")
+	stdin := []byte(configuration(values))
+	result, err := r.Query(ctx, modules.Command{Argv: argv, User: "postgres", Stdin: stdin, Fixed: true})
 	if exit := (*modules.ExitError)(nil); errors.As(err, &exit) {
 		if refused = settingErrors(exit.Stderr); len(refused) == 0 {
 			return "", nil, fmt.Errorf("postgres -C ended with code %d and no reason", exit.Code)
@@ -178,6 +150,15 @@ func ask(ctx context.Context, r modules.Reader, program, name string, values map
 		return "", nil, err
 	}
 	return strings.TrimSpace(string(result.Stdout)), nil, nil
+}
+
+// Normal returns a value as the server's program prints it; one that it refuses stays as it is.
+func Normal(ctx context.Context, r modules.Reader, program, name, text string) (string, error) {
+	value, refused, err := ask(ctx, r, program, name, map[string]string{name: text})
+	if len(refused) > 0 {
+		return text, nil
+	}
+	return value, err
 }
 
 // askNumber asks for a number, in the setting's own unit.
@@ -207,7 +188,8 @@ func configuration(values map[string]string) string {
 // valueTypes are the types of the server's settings, as pg_settings spells
 // them. Settings of extensions are not among them.
 func valueTypes(ctx context.Context, r modules.Reader, program string) (map[string]string, error) {
-	result, err := r.Query(ctx, modules.Command{Argv: []string{program, "--describe-config"}, User: "postgres", Fixed: true})
+	argv := []string{program, "--describe-config"}
+	result, err := r.Query(ctx, modules.Command{Argv: argv, User: "postgres", Fixed: true})
 	if err != nil {
 		return nil, err
 	}
@@ -260,9 +242,9 @@ func (c settingError) blamed(values map[string]string) string {
 	return ""
 }
 
-// of is the reason as the operator reads it. Where the value may be secret
+// format renders the error for the operator. Where the value may be secret
 // neither it nor the details are shown, since PostgreSQL quotes it in both.
-func (c settingError) of(name, value, vartype string) string {
+func (c settingError) format(name, value, vartype string) string {
 	if !Shown(name, vartype) {
 		message, _, _ := strings.Cut(c.message, `": `)
 		if message != c.message {

@@ -1,0 +1,241 @@
+// Package tuning works out the server's settings from pgrun's defaults, the size of a host and
+// postgres.parameters, and refuses those with which no server would run.
+package tuning
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
+)
+
+// Parameters are postgres.parameters: values as YAML has them, by the names of their settings.
+type Parameters map[string]any
+
+// Settings are the cluster's settings: the defaults below what the section
+// says, and those that the section takes back. What follows from the size of a
+// host (Local) is not among them, unless the section sets it.
+func (p Parameters) Settings() (set map[string]string, removed []string) {
+	set = map[string]string{}
+	for _, d := range Defaults() {
+		for _, setting := range d.Settings {
+			name, value, _ := strings.Cut(setting, " = ")
+			set[name] = value
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(p)) {
+		value := p[name]
+		name = strings.ToLower(name)
+		if value == nil {
+			delete(set, name)
+			removed = append(removed, name)
+			continue
+		}
+		// Validate has reported what cannot be one.
+		set[name], _ = ValueText(name, value)
+	}
+	return set, removed
+}
+
+// settingText is a setting's value as PostgreSQL reads it.
+func settingText(value any) (string, error) {
+	switch v := value.(type) {
+	case nil:
+		return "", nil
+	case string:
+		if strings.ContainsAny(v, "\n\r\x00") {
+			return "", fmt.Errorf("the value has a line break, which postgresql.conf cannot hold")
+		}
+		return v, nil
+	case bool:
+		return map[bool]string{true: "on", false: "off"}[v], nil
+	case int, int64, uint64:
+		return fmt.Sprint(v), nil
+	case float64:
+		if math.IsNaN(v) || math.IsInf(v, 0) {
+			return "", fmt.Errorf("%v cannot be the value of a setting", v)
+		}
+		return strconv.FormatFloat(v, 'f', -1, 64), nil
+	}
+	return "", fmt.Errorf("a setting is one value (text, number or true/false), not a %T", value)
+}
+
+// Default is why pgrun gives settings a value.
+type Default struct {
+	Why      string
+	Settings []string // max_connections = 200
+}
+
+// Defaults are the settings that all members share unless the section gives them other values.
+func Defaults() []Default {
+	return append([]Default{
+		{"room for pools on several hosts; a pooler belongs in front of more", []string{"max_connections = 200"}},
+		{"room for parallel queries, many partitions and replicas; a replica cannot have less than its leader, so these do not follow from the host's size",
+			[]string{"max_worker_processes = 16", "max_locks_per_transaction = 128", "max_wal_senders = 10", "max_replication_slots = 10"}},
+		{"a prepared transaction that nobody ends holds its locks for ever; applications that need some raise it", []string{"max_prepared_transactions = 0"}},
+		{"replicas need the first, and pg_rewind needs the second where checksums are off", []string{"wal_level = replica", "wal_log_hints = on"}},
+		// It cannot follow a host's disk: Patroni takes it from what all members
+		// share, and ignores it in a member's own configuration.
+		{"slots keep the WAL that replicas need; this is for a replica that has no slot for a moment", []string{"wal_keep_size = 128MB"}},
+		{"a replica that has just lost its leader can be promoted only after this time; with PostgreSQL's 5 s, some failovers take as much longer",
+			[]string{"wal_retrieve_retry_interval = 1s"}},
+		{"PostgreSQL's own defaults, here so that an ALTER SYSTEM that endangers the data does not outlive the next run", []string{"fsync = on", "full_page_writes = on"}},
+		{"less WAL to write and to send", []string{"wal_compression = lz4"}},
+		{"switching archive_mode on later would restart every member; /bin/true archives nothing, until pgbackrest or you replace it",
+			[]string{"archive_mode = on", "archive_command = " + NoArchive}},
+		{"fewer full-page images, no bursts of writes", []string{"checkpoint_timeout = 15min"}},
+		{"PostgreSQL's defaults are for spinning disks", []string{"random_page_cost = 1.1", "effective_io_concurrency = 200"}},
+		{"nobody can log in with a stolen verifier", []string{"password_encryption = scram-sha-256"}},
+		{"a dead client is found in two minutes, not in two hours, and in one minute where data is on its way to it",
+			[]string{"tcp_keepalives_idle = 60", "tcp_keepalives_interval = 10", "tcp_keepalives_count = 6", "tcp_user_timeout = 60000"}},
+		{"a forgotten transaction keeps vacuum from removing dead rows", []string{"idle_in_transaction_session_timeout = 10min"}},
+		{"the default cost limit is for spinning disks; the default scale factors leave too many dead rows in a big table",
+			[]string{"autovacuum_vacuum_cost_limit = 2000", "autovacuum_vacuum_scale_factor = 0.1", "autovacuum_analyze_scale_factor = 0.05"}},
+		{"shows which statements take the time", []string{"track_io_timing = on", "shared_preload_libraries = pg_stat_statements"}},
+	}, logDefaults()...)
+}
+
+// NoArchive is an archive_command that succeeds and keeps nothing.
+const NoArchive = "/bin/true"
+
+func logDefaults() []Default {
+	return []Default{
+		{"PostgreSQL itself writes its log to files: if it wrote to a journal that hangs, no client could connect",
+			[]string{"logging_collector = on", "log_destination = jsonlog", "log_directory = " + storage.LogDirectory,
+				"log_file_mode = 0640", "log_timezone = UTC"}},
+		{"a file for each day of the week, which the next week overwrites: no job has to remove old ones",
+			[]string{"log_filename = postgresql-%a.log", "log_rotation_age = 1d", "log_rotation_size = 0", "log_truncate_on_rotation = on"}},
+		{"for what is logged before the collector runs", []string{"log_line_prefix = %m [%p] %q%u@%d %h %a "}},
+		{"what everybody looks for after an incident",
+			[]string{"log_checkpoints = on", "log_connections = on", "log_disconnections = on", "log_lock_waits = on", "log_temp_files = 10MB"}},
+		{"users notice a statement that takes a second; a vacuum of ten seconds is worth a line",
+			[]string{"log_min_duration_statement = 1s", "log_autovacuum_min_duration = 10s"}},
+	}
+}
+
+// Logs returns the files of the server's log, if it writes JSON: that has a message in each
+// line, whatever is in the message. Only postgres can read a folder within the data, and a
+// name with other characters would mean something else to the program that reads the files.
+func (p Parameters) Logs() []string {
+	set, _ := p.Settings()
+	collects := slices.Contains([]string{"on", "true", "yes", "1"}, strings.ToLower(set["logging_collector"]))
+	if !collects || !strings.Contains(strings.ToLower(set["log_destination"]), "jsonlog") {
+		return nil
+	}
+	if !storage.FolderName.MatchString(set["log_directory"]) {
+		return nil
+	}
+	return []string{set["log_directory"] + "/*.json"}
+}
+
+// quotesElements reports whether a setting is a list of names, which PostgreSQL quotes one by one.
+func quotesElements(name string) bool {
+	return slices.Contains([]string{
+		"search_path", "temp_tablespaces", "session_preload_libraries", "local_preload_libraries",
+		"shared_preload_libraries", "oauth_validator_libraries", ApprovedPlugins,
+	}, name)
+}
+
+// takesList reports whether a setting's value is a list with commas. Only an extension knows that of its own.
+func takesList(name string) bool {
+	return quotesElements(name) || strings.Contains(name, ".") || slices.Contains([]string{
+		"createrole_self_grant", "datestyle", "debug_io_direct", "log_connections", "log_destination",
+		"restrict_nonsystem_relation_kind", "synchronized_standby_slots", "wal_consistency_checking",
+	}, name)
+}
+
+// ValueText is a setting's value as PostgreSQL reads it, also where the inventory has a list.
+func ValueText(name string, value any) (string, error) {
+	list, isList := value.([]any)
+	if !isList {
+		return settingText(value)
+	}
+	if name = strings.ToLower(name); !takesList(name) {
+		return "", errors.New("a setting is one value (text, number or true/false), unless PostgreSQL takes a list for it")
+	}
+	var texts []string
+	for _, element := range list {
+		text, err := settingText(element)
+		if err != nil {
+			return "", err
+		}
+		if text == "" {
+			return "", errors.New("the list has an empty element: remove it")
+		}
+		if quotesElements(name) {
+			text = quotedElement(text)
+		}
+		texts = append(texts, text)
+	}
+	return strings.Join(texts, ","), nil
+}
+
+// bareElement needs no quotes, or has them. Without them PostgreSQL folds capitals.
+var bareElement = regexp.MustCompile(`^([a-z0-9_]+|"([^"]|"")+")$`)
+
+func quotedElement(text string) string {
+	if bareElement.MatchString(text) {
+		return text
+	}
+	return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
+}
+
+// Elements are a list's, which PostgreSQL quotes one by one.
+func Elements(name, value string) []string {
+	if !quotesElements(name) {
+		return []string{value}
+	}
+	quoted := false
+	list := strings.FieldsFunc(value, func(c rune) bool {
+		quoted = quoted != (c == '"')
+		return c == ',' && !quoted
+	})
+	for i, element := range list {
+		element = strings.TrimSpace(element)
+		if inner, ok := strings.CutPrefix(element, `"`); ok {
+			element = strings.ReplaceAll(strings.TrimSuffix(inner, `"`), `""`, `"`)
+		}
+		list[i] = element
+	}
+	return list
+}
+
+// written are the section's parameters as PostgreSQL reads them.
+func (p Parameters) written() map[string]string {
+	set := map[string]string{}
+	for name, value := range p {
+		if value != nil {
+			set[strings.ToLower(name)], _ = ValueText(name, value) // Validate has reported what cannot be one
+		}
+	}
+	return set
+}
+
+// Shown reports whether a setting's value may stand in messages, in diffs and in logs.
+// vartype is what pg_settings says, "" for a setting that the server does not know. A
+// text can hold a secret: a key in a command, a password in a connection string,
+// anything in an extension's setting. So only texts that are names, paths and formats
+// are shown.
+func Shown(name, vartype string) bool {
+	return vartype != "" && vartype != "string" || slices.Contains([]string{
+		"archive_library", "client_encoding", "cluster_name", "createrole_self_grant", "datestyle",
+		"default_table_access_method", "default_tablespace", "default_text_search_config", "dynamic_library_path",
+		"hba_file", "jit_provider", "lc_messages", "lc_monetary", "lc_numeric", "lc_time", "listen_addresses",
+		"local_preload_libraries", "log_destination", "log_directory", "log_filename", "log_line_prefix", "log_timezone",
+		"primary_slot_name", "search_path", "session_preload_libraries", "shared_preload_libraries",
+		"ssl_ca_file", "ssl_cert_file", "ssl_ciphers", "ssl_key_file", "synchronous_standby_names", "syslog_ident",
+		"temp_tablespaces", "timezone", "timezone_abbreviations", "unix_socket_directories", "wal_consistency_checking",
+	}, strings.ToLower(name))
+}
+
+// ParameterName matches what can name a setting.
+var ParameterName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)?$`)
+
+// ApprovedPlugins is a setting of the newer minor releases.
+const ApprovedPlugins = "output_plugin_libraries"
