@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/postgres/internal/objects"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -88,7 +89,8 @@ func (r Rule) validate(v *runner.View, key string) {
 	r.validateMethod(v, key)
 	for name, value := range map[string]string{"database": r.Database, "user": r.User} {
 		for word := range strings.SplitSeq(value, ",") {
-			if value != "" && !validName(strings.TrimPrefix(strings.TrimSpace(word), "+")) || strings.Contains(word, `"`) || strings.HasPrefix(word, "@") {
+			if value != "" && !objects.ValidName(strings.TrimPrefix(strings.TrimSpace(word), "+")) ||
+				strings.Contains(word, `"`) || strings.HasPrefix(word, "@") {
 				v.Problem(key+"."+name, "%q cannot be written to pg_hba.conf", value)
 			}
 		}
@@ -223,8 +225,8 @@ func onlyOf(option string) []string {
 		return []string{"gss"}
 	case option == "pamservice", option == "pam_use_hostname":
 		return []string{"pam"}
-	case slices.Contains([]string{"ldapserver", "ldapport", "ldapscheme", "ldaptls", "ldapprefix", "ldapsuffix", "ldapbasedn", "ldapbinddn",
-		"ldapbindpasswd", "ldapsearchattribute", "ldapsearchfilter", "ldapurl"}, option):
+	case slices.Contains([]string{"ldapserver", "ldapport", "ldapscheme", "ldaptls", "ldapprefix", "ldapsuffix",
+		"ldapbasedn", "ldapbinddn", "ldapbindpasswd", "ldapsearchattribute", "ldapsearchfilter", "ldapurl"}, option):
 		return []string{"ldap"}
 	case slices.Contains([]string{"radiusservers", "radiussecrets", "radiusports", "radiusidentifiers"}, option):
 		return []string{"radius"}
@@ -278,11 +280,13 @@ func (r Rule) readable() string {
 	network, err := parseNetwork(r.Address)
 	here := r.kind() == "local" || err == nil && network.Addr().IsLoopback()
 	if !here && !slices.Contains([]string{"hostssl", "hostgssenc"}, r.kind()) {
-		return fmt.Sprintf("%s makes clients send their passwords in clear text, and type %s does not encrypt the connection: write type hostssl", r.method(), r.kind())
+		return fmt.Sprintf("%s makes clients send their passwords in clear text, "+
+			"and type %s does not encrypt the connection: write type hostssl", r.method(), r.kind())
 	}
 	o := r.Options.Others
 	server := o["ldapserver"]
-	if r.method() != "ldap" || o["ldaptls"] == "1" || o["ldapscheme"] == "ldaps" || strings.HasPrefix(o["ldapurl"], "ldaps://") || server == "localhost" || server == "127.0.0.1" {
+	if r.method() != "ldap" || o["ldaptls"] == "1" || o["ldapscheme"] == "ldaps" ||
+		strings.HasPrefix(o["ldapurl"], "ldaps://") || server == "localhost" || server == "127.0.0.1" {
 		return ""
 	}
 	return "PostgreSQL sends the passwords to the LDAP server in clear text: write ldaptls: 1, or ldapscheme: ldaps"

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/locales"
+	"github.com/pgrun/pgrun/roles/postgres/internal/objects"
 )
 
 // NamedLocale is a locale of the C library that the section names.
@@ -25,8 +26,8 @@ type NamedLocale struct {
 // Locales returns those of the databases, and of the settings lc_* of server, databases and roles.
 func (r *Role) Locales() []NamedLocale {
 	var list []NamedLocale
-	for _, db := range present(r.Databases) {
-		if db.Locale != "" {
+	for _, db := range r.Databases {
+		if db.Locale != "" && db.State != objects.Absent {
 			list = append(list, NamedLocale{db.Locale, "the locale of the database " + db.Name, &db})
 		}
 	}
@@ -38,9 +39,7 @@ func (r *Role) Locales() []NamedLocale {
 		}
 	}
 	add(r.Parameters, "postgres.parameters")
-	for _, c := range r.scopes() {
-		add(c.wanted, "the "+c.String())
-	}
+	r.objects().EachScope(add)
 	return list
 }
 

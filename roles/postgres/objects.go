@@ -1,297 +1,235 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/postgres/internal/objects"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// mute keeps statements that carry verifiers out of the server's log and
-// statistics, whatever auditing is on, for the session that they run in. What
-// is decided when a transaction begins is set before that.
-const mute = `SET log_statement = 'none';
-SET log_min_duration_statement = -1;
-SET log_min_duration_sample = -1;
-SET log_transaction_sample_rate = 0;
-SET log_min_error_statement = 'panic';
-SET pg_stat_statements.track_utility = 'off';
-SET pgaudit.log = 'none';
-BEGIN;
-`
+// The database roles that Patroni and pgrun use.
+const (
+	Superuser  = objects.Superuser
+	Replicator = objects.Replicator
+	RewindUser = objects.RewindUser
+	Probe      = objects.Probe
+	Monitor    = "pgrun_monitor"
+)
 
-// Objects returns the steps that bring roles, databases and extensions to the
-// state that the section describes. They run on the leader only. own are the
-// roles that Patroni and pgrun use. What cannot be done is refused before
-// anything is. report says whether settings that the inventory does not
-// describe are named. admits is asked only while no application can use the cluster.
-func (r *Role) Objects(ctx context.Context, t *runner.Target, s Server, own []DatabaseRole, report bool, admits Admission) error {
-	roles, objects := Claimed(t.View)
-	for _, role := range roles {
-		if !slices.ContainsFunc(own, func(r DatabaseRole) bool { return r.Name == role.Name }) {
-			own = append(own, role)
-		}
-	}
-	v := r.survey(s, own)
-	live, err := v.read(ctx, t)
-	if err != nil {
-		return err
-	}
-	if err := r.refuseMissing(live, own); err != nil {
-		return err
-	}
-	if err := cmp.Or(r.refuseClosed(live), r.RefuseUncreatable(ctx, t, s)); err != nil {
-		return err
-	}
-	if err := r.refuseGoing(ctx, t, v, live); err != nil {
-		return err
-	}
-	r.warn(t, live, own, report)
-	wanted := r
-	if r.opens(live) && !admits(ctx, t) {
-		wanted = &Role{}
-	}
-	if err := t.Ensure(ctx, wanted.steps(t, v, own)...); err != nil {
-		return err
-	}
-	for _, object := range objects {
-		if err := t.Ensure(ctx, claimed(v, object)); err != nil {
-			return err
-		}
-	}
+// DatabaseRole is a role inside the database server.
+type DatabaseRole struct {
+	// The role's name.
+	Name string `yaml:"name"`
+	// The password: printable ASCII, of 8 bytes or more. The host computes a
+	// SCRAM-SHA-256 verifier from it, so neither the server nor its log sees the
+	// password. A role without one cannot log in over TCP. An existing password
+	// stays when none is given.
+	Password config.Secret `yaml:"password"`
+	// Makes a role that cannot log in and only groups others.
+	NoLogin bool `yaml:"nologin"`
+	// Makes the role a superuser, which bypasses all permission checks.
+	Superuser bool `yaml:"superuser"`
+	// Lets the role create databases.
+	CreateDB bool `yaml:"createdb"`
+	// Lets the role create roles.
+	CreateRole bool `yaml:"createrole"`
+	// Lets the role stream the WAL.
+	Replication bool `yaml:"replication"`
+	// Lets the role bypass row-level security.
+	BypassRLS bool `yaml:"bypassrls"`
+	// The most connections that the role may have at once; 0, the default, and -1
+	// are no limit.
+	ConnectionLimit int `yaml:"connection_limit"`
+	// Roles whose privileges this one has. Other memberships are left alone,
+	// unless member_of_exact is true.
+	MemberOf []string `yaml:"member_of"`
+	// Revokes memberships that member_of does not list. It is false by default,
+	// since applications may grant some themselves.
+	MemberOfExact bool `yaml:"member_of_exact"`
+	// When the password expires: 2026-12-31 (the beginning of that day, in UTC),
+	// 2026-12-31T18:00:00+01:00, or infinity. Without it the date stays as it
+	// is, so that a lost line does not let an expired role in again.
+	ValidUntil string `yaml:"valid_until"`
+	// Settings that the role's sessions begin with. Where they are given, the
+	// role's other settings are reset; {} resets all.
+	Settings map[string]any `yaml:"settings"`
+	// The same for sessions in one database, by its name.
+	SettingsIn map[string]map[string]any `yaml:"settings_in"`
+	// Whether there is such a role: present, the default, or absent. If the role
+	// owns something, has privileges or is connected, the run ends before anything
+	// is changed and says what is in the way. Keep the line: without it the role
+	// stays.
+	State string `yaml:"state"`
+}
+
+// Database is a database of the cluster.
+type Database struct {
+	// The database's name.
+	Name string `yaml:"name"`
+	// The role that owns the database; the default is postgres. An existing
+	// database is given to this role. The database postgres stays with postgres:
+	// Patroni and pgrun work there.
+	Owner string `yaml:"owner"`
+	// Extensions to create in this database, in addition to those of all
+	// databases.
+	Extensions []Extension `yaml:"extensions"`
+	// What roles other than the owner may do in the database.
+	Grants []Grant `yaml:"grants"`
+	// The encoding of a new database. The default is the cluster's, UTF8.
+	Encoding string `yaml:"encoding"`
+	// The C library's locale of a new database, such as sv_SE.UTF-8. pgrun generates it
+	// on every host. The default is the cluster's, patroni.locale.
+	Locale string `yaml:"locale" elsewhere:"lc_collate lc_ctype"`
+	// Who sorts and classifies text in a new database: libc, icu or builtin. It follows
+	// from icu_locale, builtin_locale or locale; without any of them it is the cluster's.
+	LocaleProvider string `yaml:"locale_provider" config:"lower"`
+	// ICU's locale of a new database, as a language tag: sv-SE, de-u-co-phonebk.
+	ICULocale string `yaml:"icu_locale"`
+	// Rules that change the order of icu_locale, such as "&V << w". They need PostgreSQL 16.
+	ICURules string `yaml:"icu_rules"`
+	// PostgreSQL's own locale of a new database: C or C.UTF-8, which need version 17, or
+	// PG_UNICODE_FAST, which needs 18.
+	BuiltinLocale string `yaml:"builtin_locale"`
+	// The default tablespace of a new database. pgrun does not move an existing one.
+	Tablespace string `yaml:"tablespace"`
+	// Settings that sessions in the database begin with. Where they are given, the
+	// database's other settings are reset; {} resets all.
+	Settings map[string]any `yaml:"settings"`
+	// Whether there is such a database: present, the default, or absent. Keep the
+	// line: without it the database stays.
+	State string `yaml:"state"`
+	// The database's name once more, which confirms that its data may be lost.
+	// Without it, state: absent drops no database. A database with open sessions
+	// is not dropped at all.
+	DropData string `yaml:"drop_data"`
+}
+
+// Grant is what a role may do in a database. Privileges that no line names stay
+// as they are.
+type Grant struct {
+	// The role that gets the privileges; public is everybody.
+	To string `yaml:"to"`
+	// Privileges on the database itself: connect, create or temporary. PostgreSQL
+	// gives connect and temporary to public by itself.
+	Database []string `yaml:"database"`
+	// The schema of the objects below; the default is public. The role may use the
+	// schema too. While the schema is missing, nothing is granted in it, and a
+	// warning says so.
+	Schema string `yaml:"schema"`
+	// Lets the role create objects in the schema.
+	Create bool `yaml:"create"`
+	// Privileges on all tables and views of the schema: select, insert, update,
+	// delete, truncate, references or trigger.
+	Tables []string `yaml:"tables"`
+	// Privileges on all sequences of the schema: usage, select or update.
+	Sequences []string `yaml:"sequences"`
+	// The privilege execute, on all functions and procedures of the schema except
+	// those that an extension withholds from public: a role that may execute
+	// dblink's dblink_connect_u can become the superuser. PostgreSQL gives it to public
+	// by itself. With state: absent, public does not get it on later functions either. That
+	// holds in all schemas of the database, since PostgreSQL cannot limit it to one.
+	Functions []string `yaml:"functions"`
+	// The roles whose later tables, sequences and functions come with the same
+	// privileges (default privileges). The default is the database's owner; [] is
+	// nobody. Functions of a superuser get them in the next run.
+	CreatedBy *[]string `yaml:"created_by"`
+	// Whether the role has these privileges: present, the default, or absent,
+	// which revokes them, whoever granted them. Keep the line: without it they stay.
+	State string `yaml:"state"`
+}
+
+// Extension is an extension of a database; its name alone will do.
+type Extension struct {
+	// The extension's name.
+	Name string `yaml:"name"`
+	// The schema for the extension's objects, which is created if it is missing.
+	// The default is public, or what the extension itself demands. The extension's
+	// script runs as a superuser. An extension that PostgreSQL does not trust is
+	// therefore not created where others may put functions in its way: it needs a
+	// schema that belongs to postgres, such as extensions.
+	Schema string `yaml:"schema"`
+	// Whether there is such an extension: present, the default, or absent. It is
+	// not dropped while other objects of the database need it.
+	State string `yaml:"state"`
+}
+
+// UnmarshalText reads the short form, the name.
+func (e *Extension) UnmarshalText(text []byte) error {
+	e.Name = string(text)
 	return nil
 }
 
-// warn names what stays as it is, and is not as described.
-func (r *Role) warn(t *runner.Target, live *liveCluster, own []DatabaseRole, report bool) {
-	list := append([]string{undescribed(live)}, r.unusable(live, own)...)
-	if report {
-		list = append(list, r.undescribedSettings(live, own))
-	}
-	for _, what := range list {
-		if what != "" {
-			t.Warn("%s", what)
-		}
+// objects returns what the section wants in the cluster.
+func (r *Role) objects() *objects.Wanted {
+	return &objects.Wanted{
+		Roles: each(r.Roles, DatabaseRole.object), Databases: each(r.Databases, Database.object),
+		Tablespaces: each(r.Tablespaces, func(s Tablespace) objects.Tablespace { return objects.Tablespace(s) }),
+		Extensions:  each(r.Extensions, Extension.object), Parameters: r.Parameters,
 	}
 }
 
-func (r *Role) steps(t *runner.Target, v *survey, own []DatabaseRole) []modules.Module {
-	var steps []modules.Module
-	for _, role := range slices.Concat(own, present(r.Roles)) {
-		steps = append(steps, role.step(t, v))
-	}
-	steps = append(steps, rewinds(v.Server, RewindUser), connects(v.Server, guests(own)))
-	for _, role := range present(r.Roles) {
-		for _, group := range role.MemberOf {
-			steps = append(steps, membership(v, role.Name, group))
-		}
-		if role.MemberOfExact {
-			steps = append(steps, role.noOthers(v))
-		}
-	}
-	steps = append(steps, r.tablespaceSteps(t, v.Server)...)
-	for _, db := range present(r.Databases) {
-		steps = append(steps, db.step(v))
-	}
-	for _, c := range r.scopes() {
-		steps = append(steps, c.step(v))
-	}
-	for _, db := range r.Databases {
-		for _, e := range r.extensionsOf(db) {
-			steps = append(steps, r.extension(t, v, e, db.Name))
-		}
-	}
-	for _, db := range present(r.Databases) {
-		for _, g := range db.Grants {
-			steps = append(steps, g.step(t, v, db))
-		}
-	}
-	return append(steps, r.going(v)...)
-}
+func (d DatabaseRole) object() objects.Role { return objects.Role(d) }
 
-// DatabaseNames are the databases of the section that are not to go.
-func (r *Role) DatabaseNames() []string {
-	var names []string
-	for _, db := range present(r.Databases) {
-		names = append(names, db.Name)
-	}
-	return names
-}
+func (e Extension) object() objects.Extension { return objects.Extension(e) }
 
-// Claimed are the database roles and objects that roles of the cluster's hosts
-// need for themselves, each once.
-func Claimed(v *runner.View) (roles []DatabaseRole, objects []runner.Object) {
-	for _, p := range v.Peers() {
-		for _, c := range p.Claims {
-			for _, name := range c.Roles {
-				if !slices.ContainsFunc(roles, func(r DatabaseRole) bool { return r.Name == name }) {
-					roles = append(roles, DatabaseRole{Name: name})
-				}
-			}
-			for _, object := range c.Objects {
-				if !slices.ContainsFunc(objects, func(o runner.Object) bool { return o.Name == object.Name }) {
-					objects = append(objects, object)
-				}
-			}
-		}
+func (d Database) object() objects.Database {
+	return objects.Database{
+		Name: d.Name, Owner: d.Owner, Tablespace: d.Tablespace, State: d.State, DropData: d.DropData,
+		Encoding: d.Encoding, Locale: d.Locale, LocaleProvider: d.LocaleProvider, ICULocale: d.ICULocale,
+		ICURules: d.ICURules, BuiltinLocale: d.BuiltinLocale, Settings: d.Settings,
+		Extensions: each(d.Extensions, Extension.object),
+		Grants:     each(d.Grants, func(g Grant) objects.Grant { return objects.Grant(g) }),
 	}
-	return roles, objects
-}
-
-// claimed makes an object that a role of pgrun needs.
-func claimed(v *survey, object runner.Object) modules.Module {
-	return modules.Func{Name: object.Name, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		var is bool
-		if err := v.Query(ctx, r, "postgres", object.Is, nil, &is); err != nil || is {
-			return nil, err
-		}
-		return v.exec("is not there, or differs", "", object.Name+"\n", object.Make, nil), nil
-	}}
-}
-
-// refuseMissing refuses roles that are named and nowhere made.
-func (r *Role) refuseMissing(live *liveCluster, own []DatabaseRole) error {
-	known := map[string]bool{}
-	for name := range live.Roles {
-		known[name] = true
-	}
-	for _, role := range slices.Concat(own, present(r.Roles)) {
-		known[role.Name] = true
-	}
-	refuse := func(name, use string) error {
-		if known[name] {
-			return nil
-		}
-		return runner.Refuse("%s %s, and neither the inventory nor the cluster has such a role: write it in postgres.roles, or correct the name", use, name)
-	}
-	var missing []error
-	for _, db := range r.Databases {
-		if db.absent() {
-			continue
-		}
-		if db.Owner != "" {
-			missing = append(missing, refuse(db.Owner, "the database "+db.Name+" is to belong to"))
-		}
-		for _, name := range db.roles() {
-			missing = append(missing, refuse(name, "the grants of the database "+db.Name+" name the role"))
-		}
-	}
-	for _, role := range present(r.Roles) {
-		for _, group := range role.MemberOf {
-			missing = append(missing, refuse(group, "the role "+role.Name+" is to be a member of"))
-		}
-	}
-	return cmp.Or(missing...)
-}
-
-// extensionsOf are those of all databases and those of this one, which say
-// more than those.
-func (r *Role) extensionsOf(db Database) []Extension {
-	if db.absent() {
-		return nil
-	}
-	list := slices.Concat(db.Extensions, r.Extensions)
-	byName := func(a, b Extension) int { return strings.Compare(a.Name, b.Name) }
-	slices.SortStableFunc(list, byName)
-	return slices.CompactFunc(list, func(a, b Extension) bool { return a.Name == b.Name })
-}
-
-// lines joins what a diff shows of an object.
-func lines(list ...string) string { return strings.Join(list, "\n") + "\n" }
-
-// Own are the roles that Patroni makes with a new cluster, as it makes them:
-// in a cluster that it took over they may be missing.
-func Own(superuser, replication, rewind config.Secret) []DatabaseRole {
-	return []DatabaseRole{
-		{Name: Superuser, Password: superuser, Superuser: true, CreateDB: true, CreateRole: true, Replication: true, BypassRLS: true},
-		{Name: Replicator, Password: replication, Replication: true},
-		{Name: RewindUser, Password: rewind},
-	}
-}
-
-// Admitted are the steps after which the roles of Patroni have these passwords. They are for a server that has the data of
-// another time, and runs alone.
-func Admitted(t *runner.Target, s Server, own []DatabaseRole) []modules.Module {
-	v := (&Role{}).survey(s, own)
-	steps := make([]modules.Module, 0, len(own)+1)
-	for _, role := range own {
-		steps = append(steps, role.step(t, v))
-	}
-	return append(steps, rewinds(s, RewindUser))
-}
-
-// rewinds lets a role read the files that pg_rewind copies.
-func rewinds(s Server, role string) modules.Module {
-	functions := []string{
-		"pg_catalog.pg_ls_dir(text, boolean, boolean)", "pg_catalog.pg_stat_file(text, boolean)",
-		"pg_catalog.pg_read_binary_file(text)", "pg_catalog.pg_read_binary_file(text, bigint, bigint, boolean)",
-	}
-	// In check mode the role may only be about to be made.
-	const read = `SELECT pg_catalog.to_json(CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname OPERATOR(pg_catalog.=) :'name') THEN NOT EXISTS (
-  SELECT FROM pg_catalog.json_array_elements_text(:'functions'::pg_catalog.json) f WHERE NOT pg_catalog.has_function_privilege(:'name', f, 'execute'))
-  ELSE false END);
-`
-	return modules.Func{Name: "role " + role + " may run pg_rewind", Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		var may bool
-		values := map[string]string{"name": role, "functions": inJSON(functions)}
-		if err := s.Query(ctx, r, "postgres", read, values, &may); err != nil || may {
-			return nil, err
-		}
-		return s.exec("it may not", "", lines(functions...), "postgres",
-			"GRANT EXECUTE ON FUNCTION "+strings.Join(functions, ", ")+" TO :\"name\";\n", values), nil
-	}}
-}
-
-// guests are the roles of Patroni, pgrun and the poolers that work in the database postgres,
-// and need a privilege for that.
-func guests(own []DatabaseRole) []string {
-	var names []string
-	for _, role := range own {
-		if role.Name != Superuser && role.Name != Replicator {
-			names = append(names, role.Name)
-		}
-	}
-	return names
-}
-
-// connects lets roles into the database postgres, also where public may not connect to it.
-// Without that Patroni could not bring a former leader back, pgrun could not see whether
-// clients can write, and poolers could not look up passwords.
-func connects(s Server, roles []string) modules.Module {
-	const read = `SELECT pg_catalog.to_json(NOT EXISTS (SELECT FROM pg_catalog.json_array_elements_text(:'roles'::pg_catalog.json) n WHERE NOT EXISTS (
-  SELECT FROM pg_catalog.pg_roles r, pg_catalog.pg_database d, pg_catalog.aclexplode(d.datacl) a
-  WHERE r.rolname::pg_catalog.text OPERATOR(pg_catalog.=) n AND d.datname OPERATOR(pg_catalog.=) 'postgres'
-    AND a.grantee OPERATOR(pg_catalog.=) r.oid AND a.privilege_type OPERATOR(pg_catalog.=) 'CONNECT')));
-`
-	return modules.Func{Name: strings.Join(roles, ", ") + " may connect to the database postgres", Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		var may bool
-		if err := s.Query(ctx, r, "postgres", read, map[string]string{"roles": inJSON(roles)}, &may); err != nil || may {
-			return nil, err
-		}
-		values, names := map[string]string{}, make([]string, len(roles))
-		for i, role := range roles {
-			key := fmt.Sprint("role", i)
-			values[key], names[i] = role, `:"`+key+`"`
-		}
-		return s.exec("they may not, or only as public", "", lines(roles...), "postgres", "GRANT CONNECT ON DATABASE postgres TO "+strings.Join(names, ", ")+";\n", values), nil
-	}}
 }
 
 // Admission reports whether a cluster may get its first roles and databases for applications.
 type Admission func(context.Context, *runner.Target) bool
 
-// opens reports whether the section has something for applications, and the cluster has nothing yet.
-func (r *Role) opens(live *liveCluster) bool {
-	roles := present(r.Roles)
-	databases := slices.DeleteFunc(r.DatabaseNames(), func(name string) bool { return name == "postgres" || name == "template1" })
-	return len(roles)+len(databases) > 0 && live.More == 0 &&
-		!slices.ContainsFunc(roles, func(role DatabaseRole) bool { return live.Roles[role.Name] != nil }) &&
-		!slices.ContainsFunc(databases, func(name string) bool { return live.Databases[name] != nil })
+// Objects brings roles, databases and extensions to the state that the section describes. It runs
+// on the leader only. own are the roles that Patroni and pgrun use. What cannot be done is refused
+// before anything is. report says whether settings that the inventory does not describe are named.
+// admits is asked only while no application can use the cluster.
+func (r *Role) Objects(ctx context.Context, t *runner.Target, s Server, own []DatabaseRole, report bool,
+	admits Admission,
+) error {
+	return r.objects().Ensure(ctx, t, s, each(own, DatabaseRole.object), report, admits)
+}
+
+// RefuseUncreatable refuses new databases whose tablespace or ICU locale the leader does not have.
+func (r *Role) RefuseUncreatable(ctx context.Context, reader modules.Reader, leader Server) error {
+	return r.objects().RefuseUncreatable(ctx, reader, leader)
+}
+
+// Admitted are the steps after which the roles of Patroni have these passwords. They are for a
+// server that has the data of another time, and runs alone.
+func Admitted(t *runner.Target, s Server, own []DatabaseRole) []modules.Module {
+	return objects.Admitted(t, s, each(own, DatabaseRole.object))
+}
+
+// Claimed are the database roles and objects that roles of the cluster's hosts need for themselves.
+func Claimed(v *runner.View) ([]DatabaseRole, []runner.Object) {
+	roles, claimed := objects.Claimed(v)
+	return each(roles, func(role objects.Role) DatabaseRole { return DatabaseRole(role) }), claimed
+}
+
+// Encodable reports whether a password is printable ASCII.
+func Encodable(password string) bool { return objects.Encodable(password) }
+
+// Verifies reports whether a stored verifier is of this password.
+func Verifies(stored, password string) bool { return objects.Verifies(stored, password) }
+
+// Own are the roles that Patroni makes with a new cluster, as it makes them:
+// in a cluster that it took over they may be missing.
+func Own(superuser, replication, rewind config.Secret) []DatabaseRole {
+	return []DatabaseRole{
+		{Name: Superuser, Password: superuser, Superuser: true,
+			CreateDB: true, CreateRole: true, Replication: true, BypassRLS: true},
+		{Name: Replicator, Password: replication, Replication: true},
+		{Name: RewindUser, Password: rewind},
+	}
 }
 
 // Logins returns the roles of the inventory that can log in with a password, owners of
@@ -299,10 +237,12 @@ func (r *Role) opens(live *liveCluster) bool {
 func (r *Role) Logins() []runner.Login {
 	var owners, others []runner.Login
 	for _, role := range r.Roles {
-		if role.NoLogin || role.State == stateAbsent || !role.Password.IsSet() {
+		if role.NoLogin || role.State == objects.Absent || !role.Password.IsSet() {
 			continue
 		}
-		i := slices.IndexFunc(r.Databases, func(d Database) bool { return d.Owner == role.Name && d.State != stateAbsent })
+		i := slices.IndexFunc(r.Databases, func(d Database) bool {
+			return d.Owner == role.Name && d.State != objects.Absent
+		})
 		if i < 0 {
 			others = append(others, runner.Login{Role: role.Name, Database: "postgres", Password: role.Password})
 			continue
@@ -310,4 +250,15 @@ func (r *Role) Logins() []runner.Login {
 		owners = append(owners, runner.Login{Role: role.Name, Database: r.Databases[i].Name, Password: role.Password})
 	}
 	return append(owners, others...)
+}
+
+// DatabaseNames are the databases of the section that are not to go.
+func (r *Role) DatabaseNames() []string {
+	var names []string
+	for _, db := range r.Databases {
+		if db.State != objects.Absent {
+			names = append(names, db.Name)
+		}
+	}
+	return names
 }

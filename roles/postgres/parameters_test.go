@@ -29,9 +29,11 @@ func TestListsAreWrittenAsPostgreSQLReadsThem(t *testing.T) {
 }
 
 func TestSettings(t *testing.T) {
-	role := &Role{Parameters: map[string]any{"Work_Mem": "64MB", "jit": false, "max_connections": 300, "wal_compression": nil}}
+	role := &Role{Parameters: map[string]any{"Work_Mem": "64MB", "jit": false, "max_connections": 300,
+		"wal_compression": nil}}
 	set, removed := role.Settings()
-	for name, want := range map[string]string{"work_mem": "64MB", "jit": "off", "max_connections": "300", "wal_log_hints": "on"} {
+	for name, want := range map[string]string{"work_mem": "64MB", "jit": "off", "max_connections": "300",
+		"wal_log_hints": "on"} {
 		if set[name] != want {
 			t.Errorf("%s is %q, want %q", name, set[name], want)
 		}
@@ -61,7 +63,8 @@ func TestMachine(t *testing.T) {
 		t.Errorf("%v, asked for %s", err, asked)
 	}
 	o.Facts.Container = true
-	if m, err = (&Role{}).Machine(t.Context(), o, "/data/17/main"); err != nil || m.Memory != 2*gigabyte || m.Disk != 20*gigabyte {
+	if m, err = (&Role{}).Machine(t.Context(), o, "/data/17/main"); err != nil || m.Memory != 2*gigabyte ||
+		m.Disk != 20*gigabyte {
 		t.Errorf("in a container: %+v, %v", m, err)
 	}
 }

@@ -11,7 +11,8 @@ import (
 )
 
 // Script returns a script for a database of the server.
-func (s Server) Script(ctx context.Context, r modules.Reader, database, text string, values map[string]string) modules.Script {
+func (s Server) Script(ctx context.Context, r modules.Reader, database, text string, values map[string]string,
+) modules.Script {
 	return modules.Script{
 		Bin: s.Bin + "/psql", Socket: s.Socket, Port: s.port(ctx, r), Major: s.Major,
 		Account: s.Account, Database: database, Text: text, Values: values,
@@ -34,7 +35,8 @@ func (s Server) port(ctx context.Context, r modules.Reader) int {
 }
 
 // Query runs a script that prints one JSON value and reads that.
-func (s Server) Query(ctx context.Context, r modules.Reader, database, text string, values map[string]string, into any) error {
+func (s Server) Query(ctx context.Context, r modules.Reader, database, text string, values map[string]string, into any,
+) error {
 	result, err := r.Query(ctx, s.Script(ctx, r, database, text, values).Command())
 	if err != nil {
 		return err
@@ -44,15 +46,4 @@ func (s Server) Query(ctx context.Context, r modules.Reader, database, text stri
 		return fmt.Errorf("psql printed no JSON: %w", err)
 	}
 	return nil
-}
-
-// exec is a change that runs a script.
-func (s Server) exec(summary, before, after, database, text string, values map[string]string) *modules.Change {
-	return &modules.Change{
-		Summary: summary, Before: []byte(before), After: []byte(after),
-		Apply: func(ctx context.Context, h modules.Host) error {
-			_, err := h.Exec(ctx, s.Script(ctx, h, database, text, values).Command())
-			return err
-		},
-	}
 }

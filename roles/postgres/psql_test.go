@@ -25,12 +25,13 @@ func TestTheServerIsAskedWhereItListens(t *testing.T) {
 		if err := s.Query(t.Context(), h, "postgres", "SELECT true", nil, &is); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.exec("", "", "", "postgres", "SELECT 1", nil).Apply(t.Context(), h); err != nil {
+		if _, err := h.Exec(t.Context(), s.Script(t.Context(), h, "postgres", "SELECT 1", nil).Command()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	ask()
-	h.Put("/data/postmaster.pid", "4711\n/data\n1700000000\n5432\n/var/run/postgresql\n10.0.0.11\n  5432001        12\nready   \n")
+	h.Put("/data/postmaster.pid",
+		"4711\n/data\n1700000000\n5432\n/var/run/postgresql\n10.0.0.11\n  5432001        12\nready   \n")
 	ask()
 	h.Put("/data/postmaster.pid", "4711\n")
 	ask()

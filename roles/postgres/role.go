@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/postgres/internal/objects"
 	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -153,9 +154,7 @@ func (r *Role) Validate(v *runner.View) {
 		}
 	}
 	r.parameters().Validate(v)
-	r.validateRoles(v)
-	r.validateDatabases(v)
-	r.validateGoing(v)
+	r.objects().Validate(v)
 	for i, rule := range r.HBA {
 		rule.validate(v, fmt.Sprintf("hba[%d]", i))
 	}
@@ -170,7 +169,7 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 	for i, role := range r.Roles {
 		key := fmt.Sprintf("roles[%d].password", i)
 		if !Encodable(role.Password.Reveal()) {
-			v.Problem(key, "%v", errPasswordCharacters)
+			v.Problem(key, "%v", objects.ErrPasswordCharacters)
 		} else if short := role.Password.Short(); short != "" {
 			v.Problem(key, "%s", short)
 		}

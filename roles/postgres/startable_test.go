@@ -82,9 +82,11 @@ func TestCertificatesThatTheUserBrings(t *testing.T) {
 		}{
 			{"good", own, key, "", 0, "", ""},
 			{"both in one file", key + own, key + own, "", 0, "", ""},
-			{"another's key", own, otherKey, "", 0, "the certificate in postgres.parameters.ssl_cert_file cannot be used: the key in ssl_key_file is that of another certificate", ""},
+			{"another's key", own, otherKey, "", 0, "the certificate in postgres.parameters.ssl_cert_file cannot be used: " +
+				"the key in ssl_key_file is that of another certificate", ""},
 			{"a key with a passphrase", own, encrypted, "", 0, "", ""},
-			{"another name", other, otherKey, "", 0, "", "the certificate in postgres.parameters.ssl_cert_file is for none of the names db1, 10.0.0.11, "},
+			{"another name", other, otherKey, "", 0, "",
+				"the certificate in postgres.parameters.ssl_cert_file is for none of the names db1, 10.0.0.11, "},
 			{"a balancer's name", other, otherKey, "{names: [other]}", 0, "", ""},
 			{"expired", own, key, "", 11 * 365 * 24 * time.Hour, "", "expired on 2010-01-01"},
 		} {
@@ -99,7 +101,8 @@ func TestCertificatesThatTheUserBrings(t *testing.T) {
 			if runner.IsRefused(err) != (c.refused != "") || err != nil && !strings.Contains(err.Error(), c.refused) {
 				t.Errorf("%s: %v, want %q", c.name, err, c.refused)
 			}
-			if warnings := strings.Join(steps.Warnings(), "\n"); !strings.Contains(warnings, c.warned) || (c.warned == "") != (warnings == "") {
+			if warnings := strings.Join(steps.Warnings(), "\n"); !strings.Contains(warnings, c.warned) ||
+				(c.warned == "") != (warnings == "") {
 				t.Errorf("%s: warned %q, want %q", c.name, warnings, c.warned)
 			}
 		}

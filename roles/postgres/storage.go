@@ -2,11 +2,15 @@ package postgres
 
 import (
 	"context"
+	"fmt"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres/internal/objects"
 	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -30,7 +34,8 @@ func (d *Volume) validate(v *runner.View) {
 	case !deviceName.MatchString(d.Device) || path.Clean(d.Device) != d.Device:
 		v.Problem("volume.device", "%q is not a disk: write its path, as in /dev/disk/by-id/NAME", d.Device)
 	case !strings.HasPrefix(d.Device, "/dev/disk/by-") && !strings.HasPrefix(d.Device, "/dev/mapper/"):
-		v.Warning("volume.device", "%s can be another disk after a boot: write the link that leads to it below /dev/disk/by-id", d.Device)
+		v.Warning("volume.device",
+			"%s can be another disk after a boot: write the link that leads to it below /dev/disk/by-id", d.Device)
 	}
 	if storage.ToolsOf(d.Filesystem) == "" {
 		v.Problem("volume.filesystem", "%q is not a choice: ext4 or xfs", d.Filesystem)
@@ -112,4 +117,103 @@ func RefuseLocations(ctx context.Context, o *runner.Observer, data string, locat
 // EnsureLocations makes the folders of tablespaces. [RefuseLocations] comes first.
 func EnsureLocations(ctx context.Context, t *runner.Target, locations []string) error {
 	return storage.EnsureLocations(ctx, t, locations)
+}
+
+// FoldersTag is the tag in Patroni by which a member tells the leader for which tablespaces it
+// has made the folders.
+const FoldersTag = objects.FoldersTag
+
+// Tablespace is a folder outside the data folder in which databases and tables can be kept.
+type Tablespace struct {
+	// The tablespace's name.
+	Name string `yaml:"name"`
+	// Its folder, the same on all database hosts; pgrun makes it. It must be for this
+	// tablespace alone, and lie below the mount point of its disk, as in
+	// /mnt/fast/orders: a restore renames it. pgrun does not move a tablespace.
+	Location string `yaml:"location" config:"folder"`
+	// The role that owns the tablespace, and so may create tables in it; the default is
+	// postgres. An existing tablespace is given to this role.
+	Owner string `yaml:"owner"`
+}
+
+func (r *Role) validateTablespaces(v *runner.View, paths Paths) {
+	taken := []string{path.Dir(paths.Data)}
+	if paths.WAL != "" {
+		taken = append(taken, path.Dir(paths.WAL))
+	}
+	for _, c := range v.Host.Claims {
+		if c.Role != Name {
+			taken = append(taken, c.Folders...)
+		}
+	}
+	for i, s := range r.Tablespaces {
+		key := fmt.Sprintf("tablespaces[%d]", i)
+		if why := s.misnamed(r.Tablespaces[:i]); why != "" {
+			v.Problem(key+".name", "%s", why)
+		}
+		if why := s.misplaced(taken); why != "" {
+			v.Problem(key+".location", "%s", why)
+		} else {
+			taken = append(taken, s.Location)
+		}
+		switch {
+		case s.Owner != "" && !objects.ValidName(s.Owner):
+			v.Problem(key+".owner", "%q cannot name a role", s.Owner)
+		case slices.ContainsFunc(r.Roles, func(role DatabaseRole) bool {
+			return role.Name == s.Owner && role.State == objects.Absent
+		}):
+			v.Problem(key+".owner", "%s has state: absent", s.Owner)
+		default:
+			r.objects().ValidateNamed(v, key+".owner", s.Owner)
+		}
+	}
+}
+
+func (s Tablespace) misnamed(before []Tablespace) string {
+	switch {
+	case !objects.ValidName(s.Name) || strings.Contains(s.Name, "/") || strings.Trim(s.Name, ".") == "":
+		// The trial of a backup names a folder after it.
+		return fmt.Sprintf("%q cannot name a tablespace; it has 1 to 63 bytes, and no / or control characters", s.Name)
+	case strings.HasPrefix(s.Name, "pg_"):
+		return s.Name + " begins with pg_, and those names belong to PostgreSQL"
+	case slices.ContainsFunc(before, func(other Tablespace) bool { return other.Name == s.Name }):
+		return fmt.Sprintf("%q is listed twice", s.Name)
+	}
+	return ""
+}
+
+func (s Tablespace) misplaced(taken []string) string {
+	if why := storage.Unfit(s.Location); why != "" {
+		return why
+	}
+	if path.Dir(s.Location) == "/" || s.Location == storage.PackagedRoot {
+		return fmt.Sprintf("%s is not for one tablespace alone: name a folder below it, as in %s",
+			s.Location, path.Join(s.Location, s.Name))
+	}
+	if strings.Contains(s.Location, ".restored") || strings.Contains(s.Location, ".before-") {
+		return s.Location + " is named like the folders that a restore makes and deletes: choose another name"
+	}
+	for _, other := range taken {
+		if storage.Overlap(s.Location, other) {
+			return fmt.Sprintf("%s overlaps %s, which has other data: name a folder beside that one", s.Location, other)
+		}
+	}
+	return ""
+}
+
+// refuseUnprepared refuses on the leader, before anything is changed, a tablespace that could not be created.
+func (r *Role) refuseUnprepared(ctx context.Context, o *runner.Observer, data string) error {
+	if len(r.Tablespaces) == 0 || len(o.Unreached(o.Group("postgres"))) == 0 {
+		return nil
+	}
+	if n, err := rest.Of(o.Host).Node(ctx, o); err != nil || !n.TakesWrites() {
+		return ctx.Err()
+	}
+	has, err := TablespacesOf(ctx, o, data)
+	for _, location := range r.Locations() {
+		if err == nil && !slices.Contains(has, location) {
+			err = objects.RefuseUnreached(ctx, o, o, location)
+		}
+	}
+	return err
 }

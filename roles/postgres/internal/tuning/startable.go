@@ -39,7 +39,8 @@ func (s *trial) certificates(ctx context.Context) error {
 	}
 	texts := map[string]string{}
 	for _, file := range []struct{ name, packaged string }{
-		{"ssl_cert_file", "server.crt"}, {"ssl_key_file", "server.key"}, {"ssl_ca_file", ""}, {"ssl_crl_file", ""}, {"ssl_dh_params_file", ""},
+		{"ssl_cert_file", "server.crt"}, {"ssl_key_file", "server.key"}, {"ssl_ca_file", ""}, {"ssl_crl_file", ""},
+		{"ssl_dh_params_file", ""},
 	} {
 		place, given := s.values[file.name]
 		if !given {
@@ -88,7 +89,8 @@ func (s *trial) key(ctx context.Context, place string) error {
 	}
 	most := map[string]fs.FileMode{storage.Account: 0o700, "root": 0o740}[stat.Owner]
 	if mode := stat.Mode.Perm(); mode&^most != 0 {
-		s.add("ssl_key_file = %s: PostgreSQL takes a key of postgres with mode 0600, or of root with 0640 at most, and this one is %s's with %04o", place, stat.Owner, mode)
+		s.add("ssl_key_file = %s: PostgreSQL takes a key of postgres with mode 0600, or of root with 0640 at most, "+
+			"and this one is %s's with %04o", place, stat.Owner, mode)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"fmt"
@@ -8,6 +8,13 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/runner"
 )
+
+// Validate reports what is wrong with the roles, databases and extensions.
+func (w *Wanted) Validate(v *runner.View) {
+	w.validateRoles(v)
+	w.validateDatabases(v)
+	w.validateGoing(v)
+}
 
 // reserved says why a role cannot be named so; "" is that it can.
 func reserved(name string) string {
@@ -28,22 +35,22 @@ func reserved(name string) string {
 // taken says why a role of this cluster cannot be named so; "" is that it can.
 func taken(v *runner.View, name string) string {
 	type claimedRoles struct{}
-	claimed := runner.PerCluster(v, claimedRoles{}, func() []DatabaseRole {
+	claimed := runner.PerCluster(v, claimedRoles{}, func() []Role {
 		roles, _ := Claimed(v)
 		return roles
 	})
-	if slices.ContainsFunc(claimed, func(own DatabaseRole) bool { return own.Name == name }) {
+	if has(claimed, name) {
 		return "is a role that pgrun makes for its own use"
 	}
 	return reserved(name)
 }
 
-func (r *Role) validateRoles(v *runner.View) {
+func (w *Wanted) validateRoles(v *runner.View) {
 	var seen []string
-	for i, role := range r.Roles {
+	for i, role := range w.Roles {
 		key := fmt.Sprintf("roles[%d]", i)
 		switch {
-		case !validName(role.Name):
+		case !ValidName(role.Name):
 			v.Problem(key+".name", "%q cannot name a role; it has 1 to 63 bytes and no control characters", role.Name)
 		case taken(v, role.Name) != "":
 			v.Problem(key+".name", "%s %s", role.Name, taken(v, role.Name))
@@ -52,10 +59,10 @@ func (r *Role) validateRoles(v *runner.View) {
 		}
 		seen = append(seen, role.Name)
 		for j, group := range role.MemberOf {
-			if !validName(group) {
+			if !ValidName(group) {
 				v.Problem(fmt.Sprintf("%s.member_of[%d]", key, j), "%q cannot name a role", group)
 			}
-			r.validateNamed(v, fmt.Sprintf("%s.member_of[%d]", key, j), group)
+			w.ValidateNamed(v, fmt.Sprintf("%s.member_of[%d]", key, j), group)
 		}
 		if role.ConnectionLimit < -1 {
 			v.Problem(key+".connection_limit", "%d is too low; -1 means no limit", role.ConnectionLimit)
@@ -67,7 +74,7 @@ func (r *Role) validateRoles(v *runner.View) {
 		validateSettings(v, key+".settings", role.Settings)
 		for name, settings := range role.SettingsIn {
 			validateSettings(v, key+".settings_in."+name, settings)
-			if !slices.ContainsFunc(r.Databases, func(d Database) bool { return d.Name == name && !d.absent() }) {
+			if !slices.ContainsFunc(w.Databases, func(d Database) bool { return d.Name == name && !d.absent() }) {
 				v.Problem(key+".settings_in."+name, "is not in postgres.databases")
 			}
 		}
@@ -75,25 +82,25 @@ func (r *Role) validateRoles(v *runner.View) {
 }
 
 func validateState(v *runner.View, key, state string) {
-	if state != "" && state != statePresent && state != stateAbsent {
+	if state != "" && state != Present && state != Absent {
 		v.Problem(key+".state", "%q is not a state; write present or absent", state)
 	}
 }
 
 // validateGoing reports what uses an object whose state is absent.
-func (r *Role) validateGoing(v *runner.View) {
+func (w *Wanted) validateGoing(v *runner.View) {
 	going := map[string]bool{}
-	for _, role := range r.Roles {
+	for _, role := range w.Roles {
 		going[role.Name] = role.absent()
 	}
-	for i, db := range r.Databases {
+	for i, db := range w.Databases {
 		key := fmt.Sprintf("databases[%d]", i)
 		if going[db.Owner] && !db.absent() {
 			v.Problem(key+".owner", "%s has state: absent", db.Owner)
 		}
 		db.validateGoing(v, key)
 	}
-	for i, role := range r.Roles {
+	for i, role := range w.Roles {
 		for _, group := range role.MemberOf {
 			if going[group] {
 				v.Problem(fmt.Sprintf("roles[%d].member_of", i), "%s has state: absent", group)
@@ -113,12 +120,12 @@ func (d Database) validateGoing(v *runner.View, key string) {
 	}
 }
 
-func (r *Role) validateDatabases(v *runner.View) {
+func (w *Wanted) validateDatabases(v *runner.View) {
 	var seen []string
-	for i, db := range r.Databases {
+	for i, db := range w.Databases {
 		key := fmt.Sprintf("databases[%d]", i)
 		switch {
-		case !validName(db.Name):
+		case !ValidName(db.Name):
 			v.Problem(key+".name", "%q cannot name a database; it has 1 to 63 bytes and no control characters", db.Name)
 		case db.Name == "template0" || db.Name == "template1":
 			v.Problem(key+".name", "%s belongs to PostgreSQL", db.Name)
@@ -127,27 +134,27 @@ func (r *Role) validateDatabases(v *runner.View) {
 		}
 		seen = append(seen, db.Name)
 		switch {
-		case db.Owner != "" && !validName(db.Owner):
+		case db.Owner != "" && !ValidName(db.Owner):
 			v.Problem(key+".owner", "%q cannot name a role", db.Owner)
 		case db.Name == Superuser && db.Owner != "" && db.Owner != Superuser:
 			v.Problem(key+".owner", "the database postgres stays with postgres: Patroni and pgrun work there as superusers; make a database of its own for %s", db.Owner)
 		default:
-			r.validateNamed(v, key+".owner", db.Owner)
+			w.ValidateNamed(v, key+".owner", db.Owner)
 		}
 		db.validateCreation(v, key)
 		validateState(v, key, db.State)
 		validateSettings(v, key+".settings", db.Settings)
 		validateExtensions(v, key+".extensions", db.Extensions)
-		r.validateGrants(v, key+".grants", db)
+		w.validateGrants(v, key+".grants", db)
 	}
-	validateExtensions(v, "extensions", r.Extensions)
+	validateExtensions(v, "extensions", w.Extensions)
 }
 
-// validateNamed warns of a role that is named nearly as one of the section. It
+// ValidateNamed warns of a role that is named nearly as one of the section. It
 // may be one that only the cluster has; where it is not, Objects refuses it.
-func (r *Role) validateNamed(v *runner.View, key, name string) {
+func (w *Wanted) ValidateNamed(v *runner.View, key, name string) {
 	var names []string
-	for _, role := range r.Roles {
+	for _, role := range w.Roles {
 		names = append(names, role.Name)
 	}
 	if near := config.Nearest(name, names); name != "" && name != Superuser && near != "" && !slices.Contains(names, name) {
@@ -158,18 +165,18 @@ func (r *Role) validateNamed(v *runner.View, key, name string) {
 func validateExtensions(v *runner.View, key string, list []Extension) {
 	for i, e := range list {
 		at := fmt.Sprintf("%s[%d]", key, i)
-		if !validName(e.Name) {
+		if !ValidName(e.Name) {
 			v.Problem(at, "%q cannot name an extension", e.Name)
 		}
 		validateState(v, at, e.State)
-		if e.Schema != "" && !validName(e.Schema) {
+		if e.Schema != "" && !ValidName(e.Schema) {
 			v.Problem(at+".schema", "%q cannot name a schema", e.Schema)
 		}
 	}
 }
 
-// validName reports whether PostgreSQL keeps a name as it is: longer ones are
+// ValidName reports whether PostgreSQL keeps a name as it is: longer ones are
 // cut.
-func validName(name string) bool {
+func ValidName(name string) bool {
 	return name != "" && len(name) <= 63 && !strings.ContainsFunc(name, func(c rune) bool { return c < ' ' || c == 127 })
 }

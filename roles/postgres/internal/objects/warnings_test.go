@@ -1,11 +1,10 @@
-package postgres
+package objects
 
 import (
 	"fmt"
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -22,27 +21,39 @@ func TestSettingsThatTheInventoryDoesNotDescribe(t *testing.T) {
 		want          string // "" is no warning
 	}{
 		{"none", plain, liveCluster{}, ""},
-		{"of a database", plain, liveCluster{Settings: []liveSettings{one("", "app", "work_mem=5GB", "synchronous_commit=off")}}, "database app: synchronous_commit, work_mem"},
-		{"of a role", plain, liveCluster{Settings: []liveSettings{one("app", "", "statement_timeout=1s")}}, "role app: statement_timeout"},
-		{"of all, and of a role in a database", plain, liveCluster{Settings: []liveSettings{one("app", "app", "jit=off"), one("", "", "TimeZone=UTC")}},
+		{"of a database", plain, liveCluster{Settings: []liveSettings{one("", "app", "work_mem=5GB",
+			"synchronous_commit=off")}}, "database app: synchronous_commit, work_mem"},
+		{"of a role", plain, liveCluster{Settings: []liveSettings{one("app", "", "statement_timeout=1s")}},
+			"role app: statement_timeout"},
+		{"of all, and of a role in a database", plain,
+			liveCluster{Settings: []liveSettings{one("app", "app", "jit=off"), one("", "", "TimeZone=UTC")}},
 			"all roles: TimeZone; role app in database app: jit"},
-		{"what takes a promise away comes first", plain, liveCluster{Settings: []liveSettings{one("", "", "jit=off"), one("app", "", "synchronous_commit=off")}},
+		{"what takes a promise away comes first", plain,
+			liveCluster{Settings: []liveSettings{one("", "", "jit=off"), one("app", "", "synchronous_commit=off")}},
 			"role app: synchronous_commit; all roles: jit"},
-		{"of a role of pgrun's", plain, liveCluster{Settings: []liveSettings{one("postgres", "", "jit=off")}}, "role postgres: jit"},
-		{"described", "{roles: [{name: app, settings: {jit: off}, settings_in: {app: {}}}], databases: [{name: app, settings: {}}]}",
-			liveCluster{Settings: []liveSettings{one("app", "", "jit=off"), one("app", "app", "jit=off"), one("", "app", "synchronous_commit=off")}}, ""},
-		{"in another database than described", "{roles: [{name: app, settings_in: {app: {}}}], databases: [{name: app}, {name: b}]}",
+		{"of a role of pgrun's", plain, liveCluster{Settings: []liveSettings{one("postgres", "", "jit=off")}},
+			"role postgres: jit"},
+		{"described", "{roles: [{name: app, settings: {jit: off}, settings_in: {app: {}}}], databases: [{name: app, " +
+			"settings: {}}]}",
+			liveCluster{Settings: []liveSettings{one("app", "", "jit=off"), one("app", "app", "jit=off"),
+				one("", "app", "synchronous_commit=off")}}, ""},
+		{"in another database than described",
+			"{roles: [{name: app, settings_in: {app: {}}}], databases: [{name: app}, {name: b}]}",
 			liveCluster{Settings: []liveSettings{one("app", "b", "jit=off")}}, "role app in database b: jit"},
 		{"of what goes", "{roles: [{name: app, state: absent}], databases: [{name: app, state: absent}]}",
 			liveCluster{Settings: []liveSettings{one("app", "", "jit=off"), one("", "app", "jit=off")}}, ""},
-		{"of a role that the inventory only names", plain, liveCluster{Settings: []liveSettings{one("boss", "", "jit=off", "default_transaction_read_only=on")}}, "role boss: default_transaction_read_only"},
-		{"of others", plain, liveCluster{Promises: []liveSettings{one("old", "app", "synchronous_commit")}, MorePromises: 4}, "role old in database app: synchronous_commit; and 3 more"},
+		{"of a role that the inventory only names", plain, liveCluster{Settings: []liveSettings{one("boss", "", "jit=off",
+			"default_transaction_read_only=on")}}, "role boss: default_transaction_read_only"},
+		{"of others", plain, liveCluster{Promises: []liveSettings{one("old", "app", "synchronous_commit")}, MorePromises: 4},
+			"role old in database app: synchronous_commit; and 3 more"},
 		{"an odd name", plain, liveCluster{Settings: []liveSettings{one("", "app", "a b=c")}}, `database app: "a b"`},
 	} {
-		got := section(t, c.section).undescribedSettings(&c.live, Own(config.Secret{}, config.Secret{}, config.Secret{}))
+		got := section(t, c.section).undescribedSettings(&c.live, patronisRoles())
 		want := ""
 		if c.want != "" {
-			want = "settings that the inventory does not describe: " + c.want + "; write them in settings of the database or role (settings: {} resets), or take them back by ALTER ROLE or ALTER DATABASE ... RESET (patroni.unmanaged)"
+			want = "settings that the inventory does not describe: " + c.want +
+				"; write them in settings of the database or role (settings: {} resets), " +
+				"or take them back by ALTER ROLE or ALTER DATABASE ... RESET (patroni.unmanaged)"
 			if strings.Contains(c.want, "synchronous_commit") {
 				want += ". Without synchronous_commit, a failover can lose commits that were acknowledged"
 			}
@@ -58,9 +69,11 @@ func TestTwentyUndescribedSettingsAreNamed(t *testing.T) {
 	for i := range 25 {
 		list = append(list, fmt.Sprintf("x.s%02d=secret", i))
 	}
-	live := &liveCluster{Settings: []liveSettings{{Database: "app", List: list}}, Promises: []liveSettings{{Role: "old", List: []string{"synchronous_commit"}}}, MorePromises: 2}
+	live := &liveCluster{Settings: []liveSettings{{Database: "app", List: list}},
+		Promises: []liveSettings{{Role: "old", List: []string{"synchronous_commit"}}}, MorePromises: 2}
 	got := section(t, "databases: [{name: app}]").undescribedSettings(live, nil)
-	if !strings.Contains(got, ": role old: synchronous_commit; database app: x.s00, ") || !strings.Contains(got, "x.s18; and 7 more; write") || strings.Contains(got, "secret") {
+	if !strings.Contains(got, ": role old: synchronous_commit; database app: x.s00, ") ||
+		!strings.Contains(got, "x.s18; and 7 more; write") || strings.Contains(got, "secret") {
 		t.Error(got)
 	}
 }
@@ -100,7 +113,7 @@ func TestWhatNobodyCanUseIsNamed(t *testing.T) {
 // Without it no replica streams.
 func TestTheEndOfPgrunsPasswordsIsNamed(t *testing.T) {
 	live := &liveCluster{Roles: map[string]*liveRole{Replicator: {Ended: true}}}
-	got := section(t, "{}").unusable(live, Own(config.Secret{}, config.Secret{}, config.Secret{}))
+	got := section(t, "{}").unusable(live, patronisRoles())
 	if len(got) != 1 || got[0] != "the password of the role replicator, which Patroni or pgrun uses, has expired: ALTER ROLE replicator VALID UNTIL 'infinity'" {
 		t.Errorf("%q", got)
 	}
@@ -140,7 +153,8 @@ func TestNamesInStatements(t *testing.T) {
 
 func TestStrangers(t *testing.T) {
 	live := &liveCluster{Others: []otherRole{{"evil", true}, {"old", false}}, More: 5}
-	if got := undescribed(live); !strings.HasPrefix(got, "roles that the inventory does not have: evil (superuser), old (login), and 3 more;") {
+	if got := undescribed(live); !strings.HasPrefix(got,
+		"roles that the inventory does not have: evil (superuser), old (login), and 3 more;") {
 		t.Error(got)
 	}
 	if got := undescribed(&liveCluster{}); got != "" {

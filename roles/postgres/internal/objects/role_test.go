@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"strings"
@@ -14,7 +14,7 @@ func applied(t *testing.T, live *liveCluster, step func(*survey) modules.Module)
 	t.Helper()
 	h := fake.New()
 	h.Say("", "/bin/psql")
-	change, err := step(&survey{Server: Server{Bin: "/bin", Data: "/data"}, live: live}).Check(t.Context(), h)
+	change, err := step(&survey{Server: Fixtures.Server, live: live}).Check(t.Context(), h)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,10 +34,11 @@ func TestMemberships(t *testing.T) {
 		live liveCluster
 		want string
 	}{
-		"none":                   {liveCluster{Options: true}, full},
-		"complete":               {liveCluster{Options: true, Members: []liveMember{{Group: "g", Member: "a"}}}, ""},
-		"without its privileges": {liveCluster{Options: true, Members: []liveMember{{Group: "g", Member: "a", Partial: true}}}, full},
-		"in PostgreSQL 15":       {liveCluster{}, `GRANT :"group" TO :"member";`},
+		"none":     {liveCluster{Options: true}, full},
+		"complete": {liveCluster{Options: true, Members: []liveMember{{Group: "g", Member: "a"}}}, ""},
+		"without its privileges": {liveCluster{Options: true,
+			Members: []liveMember{{Group: "g", Member: "a", Partial: true}}}, full},
+		"in PostgreSQL 15": {liveCluster{}, `GRANT :"group" TO :"member";`},
 	} {
 		got := applied(t, &c.live, func(v *survey) modules.Module { return membership(v, "a", "g") })
 		if c.want == "" && got != "" || !strings.Contains(got, c.want) {
@@ -48,9 +49,11 @@ func TestMemberships(t *testing.T) {
 
 // Each of those who granted a membership has to take it back.
 func TestMembershipsThatOthersGranted(t *testing.T) {
-	live := &liveCluster{Members: []liveMember{{Group: "g", Member: "a", Grantors: []string{"postgres", "boss"}}, {Group: "g", Member: "b", Grantors: []string{"boss"}}}}
-	got := applied(t, live, DatabaseRole{Name: "a"}.noOthers)
-	for _, want := range []string{`REVOKE :"g0" FROM :"member" GRANTED BY :"g0by0";`, `REVOKE :"g0" FROM :"member" GRANTED BY :"g0by1";`, `\set g0by1 'boss'`} {
+	live := &liveCluster{Members: []liveMember{{Group: "g", Member: "a", Grantors: []string{"postgres", "boss"}},
+		{Group: "g", Member: "b", Grantors: []string{"boss"}}}}
+	got := applied(t, live, Role{Name: "a"}.noOthers)
+	for _, want := range []string{`REVOKE :"g0" FROM :"member" GRANTED BY :"g0by0";`,
+		`REVOKE :"g0" FROM :"member" GRANTED BY :"g0by1";`, `\set g0by1 'boss'`} {
 		if !strings.Contains(got, want) || strings.Contains(got, "g1") {
 			t.Errorf("no %s in\n%s", want, got)
 		}
@@ -69,22 +72,24 @@ func TestRolePlan(t *testing.T) {
 	other.Password = strings.Replace(stored, "$4096:", "$4095:", 1)
 	both := super
 	both.Password = other.Password
-	app := DatabaseRole{Name: "app", Password: config.NewSecret("s3cret")}
+	app := Role{Name: "app", Password: config.NewSecret("s3cret")}
 	for _, c := range []struct {
 		name    string
-		role    DatabaseRole
+		role    Role
 		live    *liveRole
 		summary string
 		sql     []string
 	}{
 		{"as wanted", app, &plain, "", nil},
 		{"not there", app, nil, "is not there", []string{"CREATE ROLE", "LOGIN NOSUPERUSER", "PASSWORD :'verifier'"}},
-		{"group", DatabaseRole{Name: "g", NoLogin: true}, nil, "is not there", []string{"CREATE ROLE"}},
+		{"group", Role{Name: "g", NoLogin: true}, nil, "is not there", []string{"CREATE ROLE"}},
 		{"too much", app, &super, "other attributes: superuser", []string{"NOSUPERUSER"}},
 		{"password", app, &other, "another password", []string{"PASSWORD :'verifier'"}},
-		{"both", app, &both, "other attributes: superuser, another password", []string{"NOSUPERUSER", "PASSWORD :'verifier'"}},
-		{"several", DatabaseRole{Name: "app", NoLogin: true, ConnectionLimit: 5}, &plain, "other attributes: login, connection limit", []string{"NOLOGIN"}},
-		{"no password given", DatabaseRole{Name: "app"}, &other, "", nil},
+		{"both", app, &both, "other attributes: superuser, another password",
+			[]string{"NOSUPERUSER", "PASSWORD :'verifier'"}},
+		{"several", Role{Name: "app", NoLogin: true, ConnectionLimit: 5}, &plain, "other attributes: login, connection limit",
+			[]string{"NOLOGIN"}},
+		{"no password given", Role{Name: "app"}, &other, "", nil},
 	} {
 		p := c.role.plan(c.live)
 		if p.summary != c.summary {
@@ -106,8 +111,9 @@ func TestTheEndOfAPassword(t *testing.T) {
 		wanted string
 		live   int64
 		sql    bool
-	}{{"", 1798761600, false}, {"2027-01-01", 1798761600, false}, {"2027-01-01", 0, true}, {"infinity", 1798761600, true}, {"2027-01-01T01:00:00+01:00", 1798761600, false}} {
-		p := DatabaseRole{Name: "a", ValidUntil: c.wanted}.plan(&liveRole{Name: "a", Login: true, Limit: -1, Until: c.live})
+	}{{"", 1798761600, false}, {"2027-01-01", 1798761600, false}, {"2027-01-01", 0, true}, {"infinity", 1798761600, true},
+		{"2027-01-01T01:00:00+01:00", 1798761600, false}} {
+		p := Role{Name: "a", ValidUntil: c.wanted}.plan(&liveRole{Name: "a", Login: true, Limit: -1, Until: c.live})
 		if strings.Contains(p.text, "VALID UNTIL :'until'") != c.sql || (p.summary != "") != c.sql {
 			t.Errorf("%q over %d: %+v", c.wanted, c.live, p)
 		}

@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"context"
@@ -104,15 +104,15 @@ type survey struct {
 	live   *liveCluster
 }
 
-func (r *Role) survey(s Server, own []DatabaseRole) *survey {
+func (w *Wanted) survey(s Server, own []Role) *survey {
 	roles, databases := []string{}, []map[string]string{}
 	for _, role := range own {
 		roles = append(roles, role.Name)
 	}
-	for _, role := range r.Roles {
+	for _, role := range w.Roles {
 		roles = append(append(roles, role.Name), role.MemberOf...)
 	}
-	for _, db := range r.Databases {
+	for _, db := range w.Databases {
 		databases = append(databases, map[string]string{"name": db.Name, "encoding": db.Encoding})
 		roles = append(roles, db.roles()...)
 		if db.Owner != "" {
@@ -154,11 +154,11 @@ func (v *survey) read(ctx context.Context, r modules.Reader) (*liveCluster, erro
 
 // exec is a change that runs a script, after which the cluster is read again.
 func (v *survey) exec(summary, before, after, text string, values map[string]string) *modules.Change {
-	change := v.Server.exec(summary, before, after, "postgres", text, values)
-	apply := change.Apply
-	change.Apply = func(ctx context.Context, h modules.Host) error {
+	run := change(v.Server, summary, before, after, "postgres", text, values)
+	apply := run.Apply
+	run.Apply = func(ctx context.Context, h modules.Host) error {
 		v.live = nil
 		return apply(ctx, h)
 	}
-	return change
+	return run
 }

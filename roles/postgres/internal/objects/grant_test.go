@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"encoding/json"
@@ -21,7 +21,7 @@ func grantChange(t *testing.T, grant string, live []held) (text, before, after s
 	}
 	h.Say(string(answer), "/bin/psql")
 	target := &runner.Target{Observer: &runner.Observer{Reader: h}}
-	v := &survey{Server: Server{Bin: "/bin", Data: "/data"}, live: &liveCluster{
+	v := &survey{Server: Fixtures.Server, live: &liveCluster{
 		Roles: map[string]*liveRole{"reader": {}, "app": {}}, Databases: map[string]*liveDatabase{"app": {}},
 	}}
 	db := r.Databases[0]

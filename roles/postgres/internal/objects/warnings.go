@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"cmp"
@@ -27,7 +27,8 @@ func undescribed(live *liveCluster) string {
 	if n := live.More - len(list); n > 0 {
 		list = append(list, fmt.Sprintf("and %d more", n))
 	}
-	return "roles that the inventory does not have: " + strings.Join(list, ", ") + "; write them in postgres.roles, with state: absent where a role should be dropped"
+	return "roles that the inventory does not have: " + strings.Join(list, ", ") +
+		"; write them in postgres.roles, with state: absent where a role should be dropped"
 }
 
 // strangeSetting is a setting of a role or a database that the inventory does
@@ -42,9 +43,9 @@ func takesPromise(name string) bool {
 
 // undescribedSettings names the settings of roles and databases that nothing
 // describes. They count before the server's. Their values may be secret.
-func (r *Role) undescribedSettings(live *liveCluster, own []DatabaseRole) string {
+func (w *Wanted) undescribedSettings(live *liveCluster, own []Role) string {
 	const most = 20
-	list := r.strangeSettings(live, own)
+	list := w.strangeSettings(live, own)
 	if len(list) == 0 {
 		return ""
 	}
@@ -66,13 +67,14 @@ func (r *Role) undescribedSettings(live *liveCluster, own []DatabaseRole) string
 		risk = ". Without synchronous_commit, a failover can lose commits that were acknowledged"
 	}
 	return "settings that the inventory does not describe: " + strings.Join(texts, "; ") +
-		"; write them in settings of the database or role (settings: {} resets), or take them back by ALTER ROLE or ALTER DATABASE ... RESET (patroni.unmanaged)" + risk
+		"; write them in settings of the database or role (settings: {} resets), " +
+		"or take them back by ALTER ROLE or ALTER DATABASE ... RESET (patroni.unmanaged)" + risk
 }
 
 // strangeSettings are those that nothing describes, and first what takes a
 // promise away: no number of others hides that.
-func (r *Role) strangeSettings(live *liveCluster, own []DatabaseRole) []strangeSetting {
-	described := r.described(own)
+func (w *Wanted) strangeSettings(live *liveCluster, own []Role) []strangeSetting {
+	described := w.described(own)
 	var promises, others []strangeSetting
 	for _, s := range slices.Concat(live.Settings, live.Promises) {
 		all, is := described(s.Role, s.Database)
@@ -99,18 +101,18 @@ func (r *Role) strangeSettings(live *liveCluster, own []DatabaseRole) []strangeS
 // described returns what says whether the inventory describes the settings of a scope,
 // or they go with it; and whether it should describe all: it has the role and the
 // database. Both names are "" for all roles.
-func (r *Role) described(own []DatabaseRole) func(role, database string) (all, is bool) {
-	roles, databases := map[string]string{"": statePresent}, map[string]string{"": statePresent}
-	for _, role := range slices.Concat(own, r.Roles) {
-		roles[role.Name] = cmp.Or(role.State, statePresent)
+func (w *Wanted) described(own []Role) func(role, database string) (all, is bool) {
+	roles, databases := map[string]string{"": Present}, map[string]string{"": Present}
+	for _, role := range slices.Concat(own, w.Roles) {
+		roles[role.Name] = cmp.Or(role.State, Present)
 	}
-	for _, db := range r.Databases {
-		databases[db.Name] = cmp.Or(db.State, statePresent)
+	for _, db := range w.Databases {
+		databases[db.Name] = cmp.Or(db.State, Present)
 	}
-	scopes := r.scopes()
+	scopes := w.scopes()
 	return func(role, database string) (all, is bool) {
 		of, in := roles[role], databases[database]
-		is = of == stateAbsent || in == stateAbsent ||
+		is = of == Absent || in == Absent ||
 			slices.ContainsFunc(scopes, func(c scope) bool { return c.role == role && c.database == database })
 		return of != "" && in != "", is
 	}
@@ -119,19 +121,21 @@ func (r *Role) described(own []DatabaseRole) func(role, database string) (all, i
 // unusable names what the inventory asks for and nobody can use, though it is
 // there as described. Somebody may have closed it to keep clients out for a
 // while, so pgrun does not open it.
-func (r *Role) unusable(live *liveCluster, own []DatabaseRole) []string {
+func (w *Wanted) unusable(live *liveCluster, own []Role) []string {
 	var list []string
 	for _, role := range own {
 		if there := live.Roles[role.Name]; there != nil && there.Ended {
-			list = append(list, fmt.Sprintf("the password of the role %s, which Patroni or pgrun uses, has expired: ALTER ROLE %s VALID UNTIL 'infinity'", role.Name, inSQL(role.Name)))
+			list = append(list, fmt.Sprintf("the password of the role %s, which Patroni or pgrun uses, has expired: "+
+				"ALTER ROLE %s VALID UNTIL 'infinity'", role.Name, inSQL(role.Name)))
 		}
 	}
-	for _, role := range present(r.Roles) {
+	for _, role := range present(w.Roles) {
 		if there := live.Roles[role.Name]; there != nil && there.Ended && !role.NoLogin && role.ValidUntil == "" {
-			list = append(list, fmt.Sprintf("the password of the role %s has expired: write valid_until (infinity is for ever), or nologin: true", role.Name))
+			list = append(list, fmt.Sprintf("the password of the role %s has expired: "+
+				"write valid_until (infinity is for ever), or nologin: true", role.Name))
 		}
 	}
-	for _, db := range r.Databases {
+	for _, db := range w.Databases {
 		if there := live.Databases[db.Name]; there != nil && !db.absent() {
 			list = append(list, db.unusable(there)...)
 		}
@@ -145,10 +149,12 @@ func (d Database) unusable(live *liveDatabase) []string {
 		list = append(list, why)
 	}
 	if live.Limit != nil && *live.Limit == 0 {
-		list = append(list, fmt.Sprintf("only superusers can connect to the database %s: its connection limit is 0; ALTER DATABASE %s CONNECTION LIMIT -1 takes that back", d.Name, inSQL(d.Name)))
+		list = append(list, fmt.Sprintf("only superusers can connect to the database %s: its connection limit is 0; "+
+			"ALTER DATABASE %s CONNECTION LIMIT -1 takes that back", d.Name, inSQL(d.Name)))
 	}
 	if live.Barred && (d.Owner == "" || d.Owner == live.Owner) && !d.decidesConnect(live.Owner) {
-		list = append(list, fmt.Sprintf("%s owns the database %s and cannot connect to it: GRANT CONNECT ON DATABASE %s TO %s, or write a grant of connect in its grants", live.Owner, d.Name, inSQL(d.Name), inSQL(live.Owner)))
+		list = append(list, fmt.Sprintf("%s owns the database %s and cannot connect to it: GRANT CONNECT ON DATABASE %s "+
+			"TO %s, or write a grant of connect in its grants", live.Owner, d.Name, inSQL(d.Name), inSQL(live.Owner)))
 	}
 	return list
 }
@@ -166,9 +172,11 @@ func (d Database) decidesConnect(owner string) bool {
 func (l *liveDatabase) closed(name string) string {
 	switch {
 	case l.Limit != nil && *l.Limit == -2: // PostgreSQL's mark
-		return fmt.Sprintf("nobody can connect to the database %s: DROP DATABASE broke off in it; drop it, and a run of site.yml makes an empty one", name)
+		return fmt.Sprintf("nobody can connect to the database %s: DROP DATABASE broke off in it; drop it, "+
+			"and a run of site.yml makes an empty one", name)
 	case l.Closed:
-		return fmt.Sprintf("nobody can connect to the database %s: it allows no connections; ALTER DATABASE %s ALLOW_CONNECTIONS true takes that back", name, inSQL(name))
+		return fmt.Sprintf("nobody can connect to the database %s: it allows no connections; "+
+			"ALTER DATABASE %s ALLOW_CONNECTIONS true takes that back", name, inSQL(name))
 	}
 	return ""
 }
@@ -185,14 +193,15 @@ func inSQL(name string) string {
 
 // refuseClosed refuses databases in which the section wants something and to
 // which nobody can connect.
-func (r *Role) refuseClosed(live *liveCluster) error {
-	for _, db := range r.Databases {
+func (w *Wanted) refuseClosed(live *liveCluster) error {
+	for _, db := range w.Databases {
 		there := live.Databases[db.Name]
-		if there == nil || db.absent() || len(r.extensionsOf(db))+len(db.Grants) == 0 {
+		if there == nil || db.absent() || len(w.extensionsOf(db))+len(db.Grants) == 0 {
 			continue
 		}
 		if why := there.closed(db.Name); why != "" {
-			return runner.Refuse("the extensions and grants of the database %s cannot be looked at: %s", db.Name, why)
+			return runner.Refusing("the extensions and grants of the database %s cannot be looked at", db.Name).
+				Because("%s", why)
 		}
 	}
 	return nil

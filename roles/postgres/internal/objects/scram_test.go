@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"encoding/base64"

@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"cmp"
@@ -15,46 +15,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Database is a database of the cluster.
+// Database is postgres.Database.
 type Database struct {
-	// The database's name.
-	Name string `yaml:"name"`
-	// The role that owns the database; the default is postgres. An existing
-	// database is given to this role. The database postgres stays with postgres:
-	// Patroni and pgrun work there.
-	Owner string `yaml:"owner"`
-	// Extensions to create in this database, in addition to those of all
-	// databases.
-	Extensions []Extension `yaml:"extensions"`
-	// What roles other than the owner may do in the database.
-	Grants []Grant `yaml:"grants"`
-	// The encoding of a new database. The default is the cluster's, UTF8.
-	Encoding string `yaml:"encoding"`
-	// The C library's locale of a new database, such as sv_SE.UTF-8. pgrun generates it
-	// on every host. The default is the cluster's, patroni.locale.
-	Locale string `yaml:"locale" elsewhere:"lc_collate lc_ctype"`
-	// Who sorts and classifies text in a new database: libc, icu or builtin. It follows
-	// from icu_locale, builtin_locale or locale; without any of them it is the cluster's.
-	LocaleProvider string `yaml:"locale_provider" config:"lower"`
-	// ICU's locale of a new database, as a language tag: sv-SE, de-u-co-phonebk.
-	ICULocale string `yaml:"icu_locale"`
-	// Rules that change the order of icu_locale, such as "&V << w". They need PostgreSQL 16.
-	ICURules string `yaml:"icu_rules"`
-	// PostgreSQL's own locale of a new database: C or C.UTF-8, which need version 17, or
-	// PG_UNICODE_FAST, which needs 18.
-	BuiltinLocale string `yaml:"builtin_locale"`
-	// The default tablespace of a new database. pgrun does not move an existing one.
-	Tablespace string `yaml:"tablespace"`
-	// Settings that sessions in the database begin with. Where they are given, the
-	// database's other settings are reset; {} resets all.
-	Settings map[string]any `yaml:"settings"`
-	// Whether there is such a database: present, the default, or absent. Keep the
-	// line: without it the database stays.
-	State string `yaml:"state"`
-	// The database's name once more, which confirms that its data may be lost.
-	// Without it, state: absent drops no database. A database with open sessions
-	// is not dropped at all.
-	DropData string `yaml:"drop_data"`
+	Name, Owner, Tablespace, State, DropData                             string
+	Encoding, Locale, LocaleProvider, ICULocale, ICURules, BuiltinLocale string
+	Extensions                                                           []Extension
+	Grants                                                               []Grant
+	Settings                                                             map[string]any
 }
 
 type liveDatabase struct {
@@ -138,7 +105,7 @@ func (d Database) choice() locales.Choice {
 // validateCreation reports what CREATE DATABASE would not take.
 func (d Database) validateCreation(v *runner.View, key string) {
 	d.choice().Validate(v, key+".", runner.Section[*cluster.Role](v).PostgresVersion)
-	if d.Tablespace != "" && (!validName(d.Tablespace) || d.Tablespace == "pg_global") {
+	if d.Tablespace != "" && (!ValidName(d.Tablespace) || d.Tablespace == "pg_global") {
 		v.Problem(key+".tablespace", "%q cannot name the tablespace of a database", d.Tablespace)
 	}
 }
@@ -195,19 +162,19 @@ const readOffered = `SELECT pg_catalog.json_build_object(
 
 // RefuseUncreatable refuses new databases whose tablespace or ICU locale the leader does not have. PostgreSQL
 // takes any language, and sorts by ICU's root order for one that it does not know.
-func (r *Role) RefuseUncreatable(ctx context.Context, reader modules.Reader, leader Server) error {
-	if !slices.ContainsFunc(r.Databases, func(d Database) bool { return d.Tablespace+d.ICULocale != "" }) {
+func (w *Wanted) RefuseUncreatable(ctx context.Context, reader modules.Reader, leader Server) error {
+	if !slices.ContainsFunc(w.Databases, func(d Database) bool { return d.Tablespace+d.ICULocale != "" }) {
 		return nil
 	}
 	var has offered
 	if err := leader.Query(ctx, reader, "postgres", readOffered, nil, &has); err != nil {
 		return err
 	}
-	for _, s := range r.Tablespaces {
+	for _, s := range w.Tablespaces {
 		has.Tablespaces = append(has.Tablespaces, s.Name)
 	}
 	var refusals []error
-	for _, d := range present(r.Databases) {
+	for _, d := range present(w.Databases) {
 		if !slices.Contains(has.Databases, d.Name) {
 			refusals = append(refusals, has.refuse(d))
 		}
@@ -222,8 +189,9 @@ func (has offered) refuse(d Database) error {
 	}
 	language, _, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(d.ICULocale, "_", "-")), "-")
 	if language != "" && language != "root" && !slices.Contains(has.Languages, language) {
-		return runner.Refuse("the database %s has the icu_locale %s, and ICU has no language %s: write the code of "+
-			"the language and not of the country, as in cs-CZ or ja-JP", d.Name, d.ICULocale, language)
+		return runner.Refusing("the database %s has the icu_locale %s, and ICU has no language %s",
+			d.Name, d.ICULocale, language).
+			Next("write the code of the language and not of the country, as in cs-CZ or ja-JP")
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"cmp"
@@ -9,41 +9,18 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Grant is what a role may do in a database. Privileges that no line names stay
-// as they are.
+// Grant is postgres.Grant.
 type Grant struct {
-	// The role that gets the privileges; public is everybody.
-	To string `yaml:"to"`
-	// Privileges on the database itself: connect, create or temporary. PostgreSQL
-	// gives connect and temporary to public by itself.
-	Database []string `yaml:"database"`
-	// The schema of the objects below; the default is public. The role may use the
-	// schema too. While the schema is missing, nothing is granted in it, and a
-	// warning says so.
-	Schema string `yaml:"schema"`
-	// Lets the role create objects in the schema.
-	Create bool `yaml:"create"`
-	// Privileges on all tables and views of the schema: select, insert, update,
-	// delete, truncate, references or trigger.
-	Tables []string `yaml:"tables"`
-	// Privileges on all sequences of the schema: usage, select or update.
-	Sequences []string `yaml:"sequences"`
-	// The privilege execute, on all functions and procedures of the schema except
-	// those that an extension withholds from public: a role that may execute
-	// dblink's dblink_connect_u can become the superuser. PostgreSQL gives it to public
-	// by itself. With state: absent, public does not get it on later functions either. That
-	// holds in all schemas of the database, since PostgreSQL cannot limit it to one.
-	Functions []string `yaml:"functions"`
-	// The roles whose later tables, sequences and functions come with the same
-	// privileges (default privileges). The default is the database's owner; [] is
-	// nobody. Functions of a superuser get them in the next run.
-	CreatedBy *[]string `yaml:"created_by"`
-	// Whether the role has these privileges: present, the default, or absent,
-	// which revokes them, whoever granted them. Keep the line: without it they stay.
-	State string `yaml:"state"`
+	To                           string
+	Database                     []string
+	Schema                       string
+	Create                       bool
+	Tables, Sequences, Functions []string
+	CreatedBy                    *[]string
+	State                        string
 }
 
-func (g Grant) absent() bool { return g.State == stateAbsent }
+func (g Grant) absent() bool { return g.State == Absent }
 
 func (g Grant) schema() string { return cmp.Or(g.Schema, "public") }
 
@@ -162,20 +139,20 @@ func grantable() map[string][]string {
 	}
 }
 
-func (r *Role) validateGrants(v *runner.View, key string, db Database) {
+func (w *Wanted) validateGrants(v *runner.View, key string, db Database) {
 	for i, g := range db.Grants {
 		at := fmt.Sprintf("%s[%d]", key, i)
-		if !validName(g.To) {
+		if !ValidName(g.To) {
 			v.Problem(at+".to", "%q cannot name a role", g.To)
 		}
-		if !validName(g.schema()) || strings.HasPrefix(g.schema(), "pg_") {
+		if !ValidName(g.schema()) || strings.HasPrefix(g.schema(), "pg_") {
 			v.Problem(at+".schema", "%q cannot name a schema of yours", g.Schema)
 		}
 		if !g.inSchema() && len(g.Database) == 0 {
 			v.Problem(at, "grants nothing; write database, create, tables, sequences or functions")
 		}
 		g.validatePrivileges(v, at)
-		for _, role := range r.Roles {
+		for _, role := range w.Roles {
 			if role.absent() && slices.Contains(g.roles(db), role.Name) {
 				v.Problem(at, "%s has state: absent: run first with state: absent for this grant and not for the role, then without the grant and with state: absent for the role", role.Name)
 			}

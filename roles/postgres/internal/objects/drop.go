@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"cmp"
@@ -11,18 +11,19 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
+// The states of an object.
 const (
-	statePresent = "present"
-	stateAbsent  = "absent"
+	Present = "present"
+	Absent  = "absent"
 )
 
 func present[T interface{ absent() bool }](list []T) []T {
 	return slices.DeleteFunc(slices.Clone(list), T.absent)
 }
 
-func (d DatabaseRole) absent() bool { return d.State == stateAbsent }
+func (d Role) absent() bool { return d.State == Absent }
 
-func (d Database) absent() bool { return d.State == stateAbsent }
+func (d Database) absent() bool { return d.State == Absent }
 
 // holding is what keeps a role from being dropped.
 type holding struct {
@@ -77,9 +78,9 @@ func (h holding) describe(names []string) string {
 
 // refuseGoing refuses what cannot go, or should not, before anything is
 // changed. What a role owns is not dropped with it: that is data.
-func (r *Role) refuseGoing(ctx context.Context, reader modules.Reader, v *survey, live *liveCluster) error {
+func (w *Wanted) refuseGoing(ctx context.Context, reader modules.Reader, v *survey, live *liveCluster) error {
 	databases := []string{}
-	for _, db := range r.Databases {
+	for _, db := range w.Databases {
 		if there := live.Databases[db.Name]; db.absent() && there != nil {
 			if err := db.mayGo(there); err != nil {
 				return err
@@ -88,10 +89,11 @@ func (r *Role) refuseGoing(ctx context.Context, reader modules.Reader, v *survey
 		}
 	}
 	roles := []string{}
-	for _, role := range r.Roles {
+	for _, role := range w.Roles {
 		if there := live.Roles[role.Name]; role.absent() && there != nil {
 			if there.Sessions > 0 {
-				return runner.Refuse("the role %s has %d open sessions and cannot go: write nologin: true first, which keeps it out, and end them by pg_terminate_backend", role.Name, there.Sessions)
+				return runner.Refusing("the role %s has %d open sessions and cannot go", role.Name, there.Sessions).
+					Next("write nologin: true first, which keeps it out").Next("end them by pg_terminate_backend")
 			}
 			roles = append(roles, role.Name)
 		}
@@ -120,8 +122,10 @@ func refuseHolding(ctx context.Context, reader modules.Reader, v *survey, roles,
 	if len(list) == 0 {
 		return nil
 	}
-	return runner.Refuse("roles with state: absent cannot go: %s. In each of these databases: REASSIGN OWNED BY the role TO another, then DROP OWNED BY it, "+
-		"which then takes privileges back only; or write nologin: true instead of state: absent", strings.Join(list, "; "))
+	return runner.Refusing("roles with state: absent cannot go").Because("%s", strings.Join(list, "; ")).
+		Next("in each of these databases, REASSIGN OWNED BY the role TO another, " +
+			"then DROP OWNED BY it, which then takes privileges back only").
+		Next("or write nologin: true instead of state: absent")
 }
 
 // mayGo asks for the name twice: a wrong line of the inventory is no reason to
@@ -129,15 +133,17 @@ func refuseHolding(ctx context.Context, reader modules.Reader, v *survey, roles,
 func (d Database) mayGo(live *liveDatabase) error {
 	switch {
 	case d.DropData != d.Name:
-		return runner.Refuse("the database %s has state: absent, and dropping it deletes its data: write drop_data: %s too, if that is meant", d.Name, d.Name)
+		return runner.Refusing("the database %s has state: absent, and dropping it deletes its data", d.Name).
+			Next("write drop_data: %s too, if that is meant", d.Name)
 	case live.Sessions > 0:
-		return runner.Refuse("the database %s has %d open sessions and is not dropped: stop what uses it first", d.Name, live.Sessions)
+		return runner.Refusing("the database %s has %d open sessions and is not dropped", d.Name, live.Sessions).
+			Next("stop what uses it first")
 	}
 	return nil
 }
 
 // going drops databases, then roles.
-func (r *Role) going(v *survey) []modules.Module {
+func (w *Wanted) going(v *survey) []modules.Module {
 	var steps []modules.Module
 	drop := func(what, name, text string, there func(*liveCluster) bool) {
 		steps = append(steps, v.step("no "+what+" "+name, func(live *liveCluster) (*modules.Change, error) {
@@ -147,12 +153,12 @@ func (r *Role) going(v *survey) []modules.Module {
 			return v.exec("is there", name+"\n", "", text, map[string]string{"name": name}), nil
 		}))
 	}
-	for _, db := range r.Databases {
+	for _, db := range w.Databases {
 		if db.absent() {
 			drop("database", db.Name, "DROP DATABASE :\"name\";\n", func(l *liveCluster) bool { return l.Databases[db.Name] != nil })
 		}
 	}
-	for _, role := range r.Roles {
+	for _, role := range w.Roles {
 		if role.absent() {
 			drop("role", role.Name, "DROP ROLE :\"name\";\n", func(l *liveCluster) bool { return l.Roles[role.Name] != nil })
 		}

@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"cmp"
@@ -12,59 +12,26 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The database roles that Patroni and pgrun use.
+// The roles that Patroni and pgrun use.
 const (
 	Superuser  = "postgres"
 	Replicator = "replicator"
 	RewindUser = "rewind_user"
 	Probe      = "pgrun_probe"
-	Monitor    = "pgrun_monitor"
 )
 
-// DatabaseRole is a role inside the database server.
-type DatabaseRole struct {
-	// The role's name.
-	Name string `yaml:"name"`
-	// The password: printable ASCII, of 8 bytes or more. The host computes a
-	// SCRAM-SHA-256 verifier from it, so neither the server nor its log sees the
-	// password. A role without one cannot log in over TCP. An existing password
-	// stays when none is given.
-	Password config.Secret `yaml:"password"`
-	// Makes a role that cannot log in and only groups others.
-	NoLogin bool `yaml:"nologin"`
-	// Makes the role a superuser, which bypasses all permission checks.
-	Superuser bool `yaml:"superuser"`
-	// Lets the role create databases.
-	CreateDB bool `yaml:"createdb"`
-	// Lets the role create roles.
-	CreateRole bool `yaml:"createrole"`
-	// Lets the role stream the WAL.
-	Replication bool `yaml:"replication"`
-	// Lets the role bypass row-level security.
-	BypassRLS bool `yaml:"bypassrls"`
-	// The most connections that the role may have at once; 0, the default, and -1
-	// are no limit.
-	ConnectionLimit int `yaml:"connection_limit"`
-	// Roles whose privileges this one has. Other memberships are left alone,
-	// unless member_of_exact is true.
-	MemberOf []string `yaml:"member_of"`
-	// Revokes memberships that member_of does not list. It is false by default,
-	// since applications may grant some themselves.
-	MemberOfExact bool `yaml:"member_of_exact"`
-	// When the password expires: 2026-12-31 (the beginning of that day, in UTC),
-	// 2026-12-31T18:00:00+01:00, or infinity. Without it the date stays as it
-	// is, so that a lost line does not let an expired role in again.
-	ValidUntil string `yaml:"valid_until"`
-	// Settings that the role's sessions begin with. Where they are given, the
-	// role's other settings are reset; {} resets all.
-	Settings map[string]any `yaml:"settings"`
-	// The same for sessions in one database, by its name.
-	SettingsIn map[string]map[string]any `yaml:"settings_in"`
-	// Whether there is such a role: present, the default, or absent. If the role
-	// owns something, has privileges or is connected, the run ends before anything
-	// is changed and says what is in the way. Keep the line: without it the role
-	// stays.
-	State string `yaml:"state"`
+// Role is postgres.DatabaseRole.
+type Role struct {
+	Name                                                             string
+	Password                                                         config.Secret
+	NoLogin, Superuser, CreateDB, CreateRole, Replication, BypassRLS bool
+	ConnectionLimit                                                  int
+	MemberOf                                                         []string
+	MemberOfExact                                                    bool
+	ValidUntil                                                       string
+	Settings                                                         map[string]any
+	SettingsIn                                                       map[string]map[string]any
+	State                                                            string
 }
 
 // liveRole is a row of pg_authid.
@@ -83,7 +50,7 @@ type liveRole struct {
 	Sessions    int    `json:"sessions"`
 }
 
-func (d DatabaseRole) step(t *runner.Target, v *survey) modules.Module {
+func (d Role) step(t *runner.Target, v *survey) modules.Module {
 	return v.step("role "+d.Name, func(cluster *liveCluster) (*modules.Change, error) {
 		plan := d.plan(cluster.Roles[d.Name])
 		if plan.summary == "" {
@@ -110,7 +77,7 @@ type rolePlan struct {
 }
 
 // plan compares the wanted with the live role; nil is one that is not there.
-func (d DatabaseRole) plan(live *liveRole) rolePlan {
+func (d Role) plan(live *liveRole) rolePlan {
 	sql, before := mute, ""
 	missing := live == nil
 	if missing {
@@ -146,7 +113,7 @@ func (d DatabaseRole) plan(live *liveRole) rolePlan {
 	return p
 }
 
-func (d DatabaseRole) attributes() string {
+func (d Role) attributes() string {
 	return liveRole{
 		Login: !d.NoLogin, Superuser: d.Superuser, CreateDB: d.CreateDB, CreateRole: d.CreateRole,
 		Replication: d.Replication, BypassRLS: d.BypassRLS, Limit: cmp.Or(d.ConnectionLimit, -1),
@@ -196,7 +163,7 @@ func password(has bool) string {
 }
 
 // until is valid_until as PostgreSQL takes it.
-func (d DatabaseRole) until() string {
+func (d Role) until() string {
 	if end := ends(d.ValidUntil); end != 0 {
 		return time.Unix(end, 0).UTC().Format(time.RFC3339)
 	}
@@ -220,7 +187,8 @@ func ends(text string) int64 {
 func membership(v *survey, member, group string) modules.Module {
 	return v.step("role "+member+" in "+group, func(live *liveCluster) (*modules.Change, error) {
 		why, before, text := "is no member", "", `GRANT :"group" TO :"member"`
-		if i := slices.IndexFunc(live.Members, func(m liveMember) bool { return m.Group == group && m.Member == member }); i >= 0 {
+		same := func(m liveMember) bool { return m.Group == group && m.Member == member }
+		if i := slices.IndexFunc(live.Members, same); i >= 0 {
 			if !live.Members[i].Partial {
 				return nil, nil
 			}
@@ -229,12 +197,13 @@ func membership(v *survey, member, group string) modules.Module {
 		if live.Options {
 			text += " WITH INHERIT TRUE, SET TRUE"
 		}
-		return v.exec(why, before, member+" in "+group+"\n", text+";\n", map[string]string{"member": member, "group": group}), nil
+		values := map[string]string{"member": member, "group": group}
+		return v.exec(why, before, member+" in "+group+"\n", text+";\n", values), nil
 	})
 }
 
 // noOthers takes back memberships that are not named.
-func (d DatabaseRole) noOthers(v *survey) modules.Module {
+func (d Role) noOthers(v *survey) modules.Module {
 	return v.step("role "+d.Name+" in no other", func(live *liveCluster) (*modules.Change, error) {
 		text, before, values := "BEGIN;\n", "", map[string]string{"member": d.Name}
 		for i, m := range live.Members {

@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"strconv"
@@ -55,7 +55,7 @@ func TestAnExtensionWaitsForItsLibrary(t *testing.T) {
 	}{{"pgaudit", "pg_stat_statements", true}, {"pgaudit", "pg_stat_statements, pgaudit", false}, {"pg_trgm", "pg_stat_statements", false}} {
 		h := fake.New()
 		h.Say(strconv.Quote(c.preloaded), "/bin/psql")
-		if got, err := r.waits(t.Context(), h, Server{Bin: "/bin", Data: "/data"}, Extension{Name: c.name}); err != nil || got != c.waits {
+		if got, err := r.waits(t.Context(), h, Fixtures.Server, Extension{Name: c.name}); err != nil || got != c.waits {
 			t.Errorf("%+v: %t, %v", c, got, err)
 		}
 	}

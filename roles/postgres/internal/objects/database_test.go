@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"fmt"
@@ -51,10 +51,13 @@ func TestDatabasePlan(t *testing.T) {
 		{"with all", "is not there",
 			`CREATE DATABASE :"name" OWNER :"owner" LOCALE :'locale' LOCALE_PROVIDER :'locale_provider' TEMPLATE template0;`,
 			Database{Name: "d", Owner: "o", Locale: "C"}, nil, false},
-		{"as wanted", "", "", Database{Name: "d", Encoding: "UTF8"}, &liveDatabase{Owner: "postgres", Encoding: "UTF8", SameEncoding: true}, false},
-		{"owner", "another owner", `ALTER DATABASE :"name" OWNER TO :"owner";`, Database{Name: "d", Owner: "app"}, live, false},
+		{"as wanted", "", "", Database{Name: "d", Encoding: "UTF8"}, &liveDatabase{Owner: "postgres", Encoding: "UTF8",
+			SameEncoding: true}, false},
+		{"owner", "another owner", `ALTER DATABASE :"name" OWNER TO :"owner";`, Database{Name: "d", Owner: "app"}, live,
+			false},
 		{"encoding", "", "", Database{Name: "d", Encoding: "LATIN1"}, live, true},
-		{"encoding by another name", "", "", Database{Name: "d", Encoding: "utf-8"}, &liveDatabase{Owner: "postgres", Encoding: "UTF8", SameEncoding: true}, false},
+		{"encoding by another name", "", "", Database{Name: "d", Encoding: "utf-8"},
+			&liveDatabase{Owner: "postgres", Encoding: "UTF8", SameEncoding: true}, false},
 	} {
 		text, summary, err := c.db.plan(c.live)
 		if strings.TrimSpace(text) != c.text || summary != c.summary || (err != nil) != c.fails {

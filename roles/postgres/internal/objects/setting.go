@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"fmt"
@@ -28,14 +28,14 @@ type scope struct {
 
 // scopes are those whose settings the inventory names. These are all then: others of
 // the same scope are reset.
-func (r *Role) scopes() []scope {
+func (w *Wanted) scopes() []scope {
 	var list []scope
-	for _, db := range r.Databases {
+	for _, db := range w.Databases {
 		if db.Settings != nil && !db.absent() {
 			list = append(list, scope{database: db.Name, wanted: db.Settings})
 		}
 	}
-	for _, role := range present(r.Roles) {
+	for _, role := range present(w.Roles) {
 		if role.Settings != nil {
 			list = append(list, scope{role: role.Name, wanted: role.Settings})
 		}
@@ -44,6 +44,13 @@ func (r *Role) scopes() []scope {
 		}
 	}
 	return list
+}
+
+// EachScope visits the settings of each role and database, with words for whose they are.
+func (w *Wanted) EachScope(visit func(settings map[string]any, of string)) {
+	for _, c := range w.scopes() {
+		visit(c.wanted, "the "+c.String())
+	}
 }
 
 func (c scope) String() string {

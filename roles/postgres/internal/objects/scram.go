@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"crypto/hmac"
@@ -16,7 +16,9 @@ import (
 // scramIterations is PostgreSQL's default (scram_iterations).
 const scramIterations = 4096
 
-var errPasswordCharacters = errors.New("the password has other characters than printable ASCII, which clients do not all encode alike")
+// ErrPasswordCharacters is the error for a password that is not [Encodable].
+var ErrPasswordCharacters = errors.New("the password has other characters than printable ASCII, " +
+	"which clients do not all encode alike")
 
 // verifier computes what PostgreSQL stores for a password (RFC 5802, RFC
 // 7677), so that the password itself never goes to the server or its log.
@@ -35,7 +37,7 @@ func Encodable(password string) bool {
 
 func verifierWith(password string, salt []byte, iterations int) (string, error) {
 	if password == "" || !Encodable(password) {
-		return "", errPasswordCharacters
+		return "", ErrPasswordCharacters
 	}
 	salted, err := pbkdf2.Key(sha256.New, password, salt, iterations, sha256.Size)
 	if err != nil {

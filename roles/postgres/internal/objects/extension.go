@@ -1,4 +1,4 @@
-package postgres
+package objects
 
 import (
 	"cmp"
@@ -12,26 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Extension is an extension of a database; its name alone will do.
-type Extension struct {
-	// The extension's name.
-	Name string `yaml:"name"`
-	// The schema for the extension's objects, which is created if it is missing.
-	// The default is public, or what the extension itself demands. The extension's
-	// script runs as a superuser. An extension that PostgreSQL does not trust is
-	// therefore not created where others may put functions in its way: it needs a
-	// schema that belongs to postgres, such as extensions.
-	Schema string `yaml:"schema"`
-	// Whether there is such an extension: present, the default, or absent. It is
-	// not dropped while other objects of the database need it.
-	State string `yaml:"state"`
-}
-
-// UnmarshalText reads the short form, the name.
-func (e *Extension) UnmarshalText(text []byte) error {
-	e.Name = string(text)
-	return nil
-}
+// Extension is postgres.Extension.
+type Extension struct{ Name, Schema, State string }
 
 // liveExtension is what a database knows about an extension.
 type liveExtension struct {
@@ -82,7 +64,7 @@ LEFT JOIN schema w ON w.nspname OPERATOR(pg_catalog.=) :'schema'
 LEFT JOIN schema f ON f.nspname OPERATOR(pg_catalog.=) v.schema;
 `
 
-func (r *Role) extension(t *runner.Target, v *survey, e Extension, database string) modules.Module {
+func (w *Wanted) extension(t *runner.Target, v *survey, e Extension, database string) modules.Module {
 	s := v.Server
 	values := map[string]string{"name": e.Name, "schema": e.schema()}
 	return modules.Func{Name: "extension " + e.Name + " in " + database, Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
@@ -96,7 +78,7 @@ func (r *Role) extension(t *runner.Target, v *survey, e Extension, database stri
 			if err := s.Query(ctx, reader, database, readExtension, values, &live); err != nil {
 				return nil, err
 			}
-			if e.State == stateAbsent {
+			if e.State == Absent {
 				return e.drop(s, database, live, values), nil
 			}
 			if live.There {
@@ -106,10 +88,10 @@ func (r *Role) extension(t *runner.Target, v *survey, e Extension, database stri
 				return nil, err
 			}
 		}
-		if e.State == stateAbsent {
+		if e.State == Absent {
 			return nil, nil
 		}
-		if waits, err := r.waits(ctx, reader, s, e); err != nil || waits {
+		if waits, err := w.waits(ctx, reader, s, e); err != nil || waits {
 			if waits {
 				t.AfterRestart(ctx, "extension "+e.Name+" in "+database, "the extension "+e.Name+
 					" comes into the database "+database+" only when PostgreSQL has restarted with its library")
@@ -126,7 +108,7 @@ func (e Extension) drop(s Server, database string, live liveExtension, values ma
 	if !live.There {
 		return nil
 	}
-	return s.exec("is there", e.Name+"\n", "", database, "DROP EXTENSION :\"name\";\n", values)
+	return change(s, "is there", e.Name+"\n", "", database, "DROP EXTENSION :\"name\";\n", values)
 }
 
 // make looks once more, since the database may have been made just now.
@@ -152,8 +134,9 @@ func (e Extension) elsewhere(database string, live liveExtension) error {
 	if e.Schema == "" || e.Schema == live.Lies {
 		return nil
 	}
-	return runner.Refuse("the extension %s of the database %s lies in the schema %s, and the inventory says %s: write that, "+
-		"or move it by ALTER EXTENSION ... SET SCHEMA where what uses it allows that", e.Name, database, live.Lies, e.Schema)
+	return runner.Refusing("the extension %s of the database %s lies in the schema %s, and the inventory says %s",
+		e.Name, database, live.Lies, e.Schema).
+		Next("write that").Next("or move it by ALTER EXTENSION ... SET SCHEMA where what uses it allows that")
 }
 
 const (
@@ -178,9 +161,10 @@ func (e Extension) create(database string, live liveExtension) (string, error) {
 	case live.Trusted && !live.Super:
 		return e.byOwner(live), nil
 	case live.Beside != "":
-		return "", runner.Refuse("the script of the extension %s runs as a superuser, and in the database %s it would look for functions in the schema %s, "+
-			"where an extension lies that it requires and others may create functions: give that one a schema of postgres first, "+
-			"such as extensions, or make %s by hand", e.Name, database, live.Beside, e.Name)
+		return "", runner.Refusing("the script of the extension %s runs as a superuser, and in the database %s "+
+			"it would look for functions in the schema %s", e.Name, database, live.Beside).
+			Because("an extension that it requires lies there, and others may create functions there").
+			Next("give that one a schema of postgres first, such as extensions").Next("or make %s by hand", e.Name)
 	case live.Fixed != "" && live.FixedOpen:
 		return "", e.open(database, live.Fixed, "which it demands")
 	case live.Fixed != "" || !live.Open:
@@ -218,26 +202,30 @@ func (e Extension) inPlace(live liveExtension) string {
 
 // open refuses, since a superuser would run what others wrote.
 func (e Extension) open(database, schema, which string) error {
-	return runner.Refuse("the script of the extension %s runs as a superuser, and in the database %s others may create functions in the schema %s, %s: "+
-		"write extensions: [{name: %s, schema: extensions}], which pgrun makes for postgres alone, or make the extension by hand", e.Name, database, schema, which, e.Name)
+	return runner.Refusing("the script of the extension %s runs as a superuser, and in the database %s "+
+		"others may create functions in the schema %s, %s", e.Name, database, schema, which).
+		Next("write extensions: [{name: %s, schema: extensions}], which pgrun makes for postgres alone", e.Name).
+		Next("or make the extension by hand")
 }
 
 func (e Extension) explain(err error) error {
 	if err == nil {
 		return nil
 	}
-	return modules.Hint(err, "where the server does not have it, name the package that does in postgres.packages, for instance postgresql-17-%s",
+	return modules.Hint(err,
+		"where the server does not have it, name the package that does in postgres.packages, for instance postgresql-17-%s",
 		strings.ReplaceAll(e.Name, "_", "-"))
 }
 
 // waits reports whether an extension is to be preloaded, and the server has not restarted
 // with it: many can be created only after that.
-func (r *Role) waits(ctx context.Context, reader modules.Reader, s Server, e Extension) (bool, error) {
+func (w *Wanted) waits(ctx context.Context, reader modules.Reader, s Server, e Extension) (bool, error) {
 	const name = "shared_preload_libraries"
-	if set, _ := tuning.Parameters(r.Parameters).Settings(); !slices.Contains(tuning.Elements(name, set[name]), e.Name) {
+	if set, _ := w.Parameters.Settings(); !slices.Contains(tuning.Elements(name, set[name]), e.Name) {
 		return false, nil
 	}
 	var now string
-	err := s.Query(ctx, reader, "postgres", "SELECT pg_catalog.to_json(pg_catalog.current_setting('"+name+"'));\n", nil, &now)
+	const read = "SELECT pg_catalog.to_json(pg_catalog.current_setting('" + name + "'));\n"
+	err := s.Query(ctx, reader, "postgres", read, nil, &now)
 	return err == nil && !slices.Contains(tuning.Elements(name, now), e.Name), err
 }
