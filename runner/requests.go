@@ -40,7 +40,7 @@ func (p Peer) Holds() bool {
 }
 
 // ActionStrike kills a service of its host, as a crash would. The host starts it again by
-// itself. Only an action that Strikes asks for it.
+// itself. Only a step with MayStrike asks for it.
 const ActionStrike = "strike"
 
 // Strike has another host of the cluster carry out ActionStrike: of those on which it is due,

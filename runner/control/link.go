@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -233,4 +234,102 @@ func (l *link) unreachable(err error) error {
 		Kind: runner.KindUnreachable, Err: err,
 		Hint: "the host finishes the running step by itself; run pgrun again to continue from there",
 	}
+}
+
+// errSlow is the error for a worker that does not start in time.
+var errSlow = fmt.Errorf("the worker did not answer within %s", answer)
+
+// set tells the worker about its host and cluster. The worker answers only the
+// last frame.
+func (l *link) set(ctx context.Context, peers [][]runner.Peer, setup wire.Setup) error {
+	bounded, cancel := context.WithTimeoutCause(ctx, answer, errSlow)
+	defer cancel()
+	hello, err := l.next(bounded)
+	if err != nil {
+		return err
+	}
+	if hello.Hello == nil {
+		return l.unreachable(fmt.Errorf("%w: the worker does not begin with hello", wire.ErrFrame))
+	}
+	for _, some := range peers {
+		if err := l.send(wire.Request{Peers: some}); err != nil {
+			return l.unreachable(l.explain(err))
+		}
+	}
+	if setup.Wait { // the lock may be held for long
+		bounded = ctx
+	}
+	if err := l.send(wire.Request{Setup: &setup}); err != nil {
+		return l.unreachable(l.explain(err))
+	}
+	reply, err := l.next(bounded)
+	switch {
+	case err != nil:
+		return err
+	case reply.Ready == nil:
+		return l.unreachable(fmt.Errorf("%w: the worker does not answer the set-up", wire.ErrFrame))
+	case reply.Ready.Failure != nil:
+		return &workerFailure{reply.Ready.Failure}
+	}
+	return nil
+}
+
+// workerFailure is a failure that a worker reported.
+type workerFailure struct{ failure *runner.Failure }
+
+func (e *workerFailure) Error() string { return e.failure.Error }
+
+// fits reports whether a set-up fits into a frame. A short one is not encoded
+// to find out: JSON turns one byte into six at most.
+func fits(setup *wire.Setup) bool {
+	sum := 0
+	for _, text := range setup.Sections {
+		sum += len(text)
+	}
+	if sum < wire.MaxFrame/8 && len(setup.Watch.Clusters) == 0 {
+		return true
+	}
+	text, err := json.Marshal(wire.Request{Setup: setup})
+	return err == nil && len(text) < wire.MaxFrame
+}
+
+// peersFrame is roughly how many bytes of peers one frame holds.
+const peersFrame = wire.MaxFrame / 8
+
+// peers returns the hosts of a host's cluster, parted into frames.
+func (p *Plan) peers(host string) [][]runner.Peer {
+	if p.setups[host].TasksOnly {
+		return nil
+	}
+	var frames [][]runner.Peer
+	room := 0
+	for _, peer := range p.fleet.clusters[p.fleet.byName[host].cluster][""] {
+		size := weight(peer)
+		if room < size {
+			frames, room = append(frames, nil), peersFrame
+		}
+		last := len(frames) - 1
+		frames[last] = append(frames[last], peer)
+		room -= size
+	}
+	return frames
+}
+
+// weight estimates the length of a peer as JSON.
+func weight(p runner.Peer) int {
+	size := 200 // names, address, groups
+	for _, text := range p.Told {
+		size += len(text)
+	}
+	for _, c := range p.Claims {
+		size += 100 + 200*(len(c.Ports)+len(c.Doors)) +
+			50*(len(c.Folders)+len(c.Units)+len(c.Packages)+2*len(c.Certificates)+3*len(c.Metrics))
+		for _, o := range c.Objects {
+			size += len(o.Name) + len(o.Is) + len(o.Make) + 50
+		}
+		for _, line := range c.Rules {
+			size += len(line) + 5
+		}
+	}
+	return size
 }
