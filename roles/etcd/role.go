@@ -114,7 +114,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 // metricsApart reports whether the monitor hosts are kept from the client port, where they could
 // change who leads.
 func metricsApart(v *runner.View) bool {
-	return runner.Section[*pki.Role](v).Between() || len(v.Watch.By) > 0
+	return runner.Section[*pki.Role](v).Between() || v.Related(runner.Watches) != nil
 }
 
 // metrics is where the monitor hosts read the member's metrics.

@@ -63,8 +63,8 @@ func members(v *runner.View, groups []string) []netip.Prefix {
 		}
 	}
 	if slices.Contains(groups, runner.Monitors) {
-		for _, address := range v.Watch.By {
-			list = append(list, alone(address))
+		for _, watcher := range v.RelatedHosts(runner.Watches) {
+			list = append(list, alone(watcher.Address))
 		}
 	}
 	return list

@@ -40,7 +40,7 @@ func (r *Role) metrics(v *runner.View, at netip.Addr) []runner.Endpoint {
 // visitors are the groups that have to reach a port. Monitor hosts of another cluster are not
 // among all, and get only to the statistics.
 func (r *Role) visitors(v *runner.View, port int) []string {
-	if port == r.StatisticsPort && len(v.Watch.By) > 0 {
+	if port == r.StatisticsPort && v.Related(runner.Watches) != nil {
 		return []string{"all", runner.Monitors}
 	}
 	return []string{"all"}

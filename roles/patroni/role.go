@@ -303,6 +303,17 @@ func (r *Role) timing() member.Timing {
 	return t
 }
 
+// Procedures need no journal: the cluster is whole after each of their steps.
+func (*Role) Procedures() []runner.Procedure {
+	return []runner.Procedure{{
+		Name: "switchover", Playbook: "switchover.yml", Scope: runner.OneCluster,
+		Steps: []runner.Step{{Role: Name, Action: "switchover"}},
+	}, {
+		Name: "drill", Playbook: "drill.yml", Scope: runner.OneCluster | runner.AllHosts,
+		Steps: []runner.Step{{Role: Name, Action: "open-drill"}, {Role: Name, Action: "drill", Scope: runner.MayStrike}},
+	}}
+}
+
 // Actions returns what playbooks can ask of a member. check, status, ready, healthy and verify only look or prepare.
 // admit lets applications into a new cluster, complete creates what waited for a restart, and reload reads new
 // certificates.

@@ -81,7 +81,7 @@ func (r *Role) configuration(v *runner.View) modules.Module {
 	data := map[string]any{
 		"ScrapeInterval": r.ScrapeInterval, "EvaluationInterval": r.EvaluationInterval, "Alerts": alertsPath, "Rules": rulesFolder, "Cluster": v.Cluster, "Host": v.Host.Name,
 		"Alertmanager": r.AlertmanagerPort, "Prometheus": r.PrometheusPort, "Scraper": scraper, "Password": passwordPath,
-		"Jobs": jobs(v), "Several": len(v.Watch.Clusters) > 0,
+		"Jobs": jobs(v), "Several": len(v.Related(runner.IsWatched)) > 0,
 	}
 	return modules.Template{
 		Path: prometheusPath, Text: prometheusText, Data: data, Attributes: modules.Root(0o644), Validate: []string{"promtool", "check", "config", "{}"},

@@ -30,7 +30,7 @@ func (r *Role) collected(ctx context.Context, o *runner.Observer, status *runner
 
 	var others []string
 	status.Others = map[string][]string{}
-	for _, c := range o.Watch.Clusters {
+	for _, c := range o.Related(runner.IsWatched) {
 		count, faults = answering(c.Name, targets[c.Name])
 		if len(targets[c.Name]) == 0 {
 			faults = []string{fmt.Sprintf("Prometheus does not watch %s yet: run `pgrun site.yml -l %s`", c.Name, o.Host.Name)}
@@ -86,7 +86,9 @@ func answering(cluster string, targets []sample) (count string, faults []string)
 // whose returns the cluster for which a target or an alert is told. What belongs to no other one
 // is told for that of the monitor host: an alert of the operator's may have no cluster.
 func whose(v *runner.View, labels map[string]string) string {
-	if slices.ContainsFunc(v.Watch.Clusters, func(c runner.Watched) bool { return c.Name == labels["cluster"] }) {
+	if slices.ContainsFunc(v.Related(runner.IsWatched), func(c runner.Watched) bool {
+		return c.Name == labels["cluster"]
+	}) {
 		return labels["cluster"]
 	}
 	return v.Cluster

@@ -19,17 +19,17 @@ func authorityOf(cluster string) string { return othersFolder + "/" + cluster + 
 
 // watched returns the clusters that a monitor host watches, its own first.
 func watched(v *runner.View) []runner.Watched {
-	return append([]runner.Watched{{Name: v.Cluster, Hosts: v.Peers()}}, v.Watch.Clusters...)
+	return append([]runner.Watched{{Name: v.Cluster, Hosts: v.Peers()}}, v.Related(runner.IsWatched)...)
 }
 
 // knowOthers writes the authorities of other clusters. While one replaces another, Prometheus
 // knows both, until rotate-ca.yml has had it forget the old one.
 func knowOthers(ctx context.Context, t *runner.Target) error {
-	if len(t.Watch.Clusters) == 0 {
+	if len(t.Related(runner.IsWatched)) == 0 {
 		return nil
 	}
 	steps := []modules.Module{modules.Directory{Path: othersFolder, Attributes: modules.Root(0o755)}}
-	for _, c := range t.Watch.Clusters {
+	for _, c := range t.Related(runner.IsWatched) {
 		before, err := t.ReadFile(ctx, authorityOf(c.Name), 0)
 		switch {
 		case err != nil && !errors.Is(err, fs.ErrNotExist):
@@ -51,12 +51,12 @@ func known(cluster, certificates string) modules.Module {
 // rotating reports whether this run of rotate-ca.yml replaces the authority of a cluster.
 func rotating(c runner.Watched) bool { return c.InRun && c.Next != "" }
 
-func watchesRotation(v *runner.View) bool { return slices.ContainsFunc(v.Watch.Clusters, rotating) }
+func watchesRotation(v *runner.View) bool { return slices.ContainsFunc(v.Related(runner.IsWatched), rotating) }
 
 // forgetOld removes the authorities that this run has replaced.
 func forgetOld(ctx context.Context, t *runner.Target) error {
 	var steps []modules.Module
-	for _, c := range t.Watch.Clusters {
+	for _, c := range t.Related(runner.IsWatched) {
 		if rotating(c) {
 			steps = append(steps, known(c.Name, c.Next))
 		}

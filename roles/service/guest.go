@@ -20,7 +20,7 @@ func Install(v *runner.View, packages apt.Packages) modules.Module {
 			return nil, err
 		}
 		refuse := func(context.Context, modules.Host) error { return onlyTheOwner(v, name) }
-		return &modules.Change{Summary: v.Host.GuestOf + " installs them", Brings: true, Apply: refuse}, nil
+		return &modules.Change{Summary: v.Machine() + " installs them", Brings: true, Apply: refuse}, nil
 	}}
 }
 
@@ -52,7 +52,7 @@ func missing(ctx context.Context, r modules.Reader, packages apt.Packages) (stri
 
 func onlyTheOwner(v *runner.View, name string) error {
 	return runner.Refuse("%s is not installed, and only %s installs packages on this machine: "+
-		"run site.yml with that host too", name, v.Host.GuestOf)
+		"run site.yml with that host too", name, v.Machine())
 }
 
 // guestUnit takes the place of the package's unit, which is the owner's. The drop-in has the user and the command.

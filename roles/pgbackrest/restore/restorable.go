@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
@@ -36,10 +35,8 @@ type job struct {
 }
 
 func newJob(t *runner.Target, plan *restoring.Plan) *job {
-	pg, major := runner.Section[*postgres.Role](t.View), runner.Section[*cluster.Role](t.View).PostgresVersion
-	return &job{
-		Target: t, plan: plan, server: serverOf(t.View), wal: pg.Paths(major, t.Cluster).WAL, locations: pg.Locations(),
-	}
+	pg, locations := postgres.Wanted(t.View), runner.Section[*postgres.Role](t.View).Locations()
+	return &job{Target: t, plan: plan, server: pg.Server(), wal: pg.WAL, locations: locations}
 }
 
 // restored is where the data is restored, beside the present data.
@@ -65,12 +62,6 @@ func load(ctx context.Context, t *runner.Target) (*job, error) {
 			Next("run restore.yml for %s first, or go back with restore-undo.yml", j.plan.Target)
 	}
 	return j, nil
-}
-
-func serverOf(v *runner.View) postgres.Server {
-	pg, major := runner.Section[*postgres.Role](v), runner.Section[*cluster.Role](v).PostgresVersion
-	paths := pg.Paths(major, v.Cluster)
-	return postgres.Server{Bin: paths.Bin, Data: paths.Data, Socket: paths.Socket, Port: pg.Port, Major: major}
 }
 
 // Restorable refuses, before anything is changed, what could not be restored.

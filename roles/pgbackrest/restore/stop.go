@@ -16,6 +16,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
+	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -35,7 +36,7 @@ func HaltDue(ctx context.Context, o *runner.Observer) (string, error) {
 		return "", err
 	}
 	if change == nil {
-		runs, err := serves(ctx, o, serverOf(o.View).Data)
+		runs, err := serves(ctx, o, postgres.Wanted(o.View).Data)
 		if err != nil || !runs {
 			return "", err
 		}
@@ -108,7 +109,7 @@ func Halt(ctx context.Context, t *runner.Target) error {
 		}
 		steps = append(steps, modules.Always("plan in etcd", modules.Change{Summary: "this host stops next", Apply: apply}))
 	}
-	return t.Ensure(ctx, append(steps, stopped(), ended(serverOf(t.View).Data))...)
+	return t.Ensure(ctx, append(steps, stopped(), ended(postgres.Wanted(t.View).Data))...)
 }
 
 // note brings the plan up to date before this host stops, and reports whether that changed it.

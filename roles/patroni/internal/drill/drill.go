@@ -38,8 +38,8 @@ type Result struct {
 func (d Drill) Actions() []runner.Action {
 	takes := service.DrillVariables()
 	return []runner.Action{
-		{Name: "open-drill", Single: true, Together: true, Takes: takes, Due: leaderOnly, Do: d.openDrill},
-		{Name: "drill", Takes: takes, OneByOne: true, Once: true, Strikes: true, Due: drillDue, Gate: d.Healthy,
+		{Name: "open-drill", Takes: takes, Due: leaderOnly, Do: d.openDrill},
+		{Name: "drill", Takes: takes, OneByOne: true, Once: true, Due: drillDue, Gate: d.Healthy,
 			Settle: member.Settle, Do: d.drill},
 		{Name: "close-drill", Takes: takes, Do: d.closeDrill},
 		{Name: runner.ActionStrike, Takes: takes, Due: strikeDue, Rank: strikeRank, Early: d.Unused, Do: d.strike},

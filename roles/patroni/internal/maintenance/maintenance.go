@@ -51,7 +51,7 @@ func (w Work) Actions() []runner.Action {
 			},
 		},
 		{
-			Name: "switchover", Single: true, OneByOne: true, Once: true, Due: switchoverDue, Early: w.Unused, Before: w.quiet,
+			Name: "switchover", OneByOne: true, Once: true, Due: switchoverDue, Early: w.Unused, Before: w.quiet,
 			Gate: w.Healthy, Settle: member.Settle, Do: outage.Watched(w.Member, w.handOver),
 			Takes: []runner.Variable{{Name: "to", What: "the replica that takes over; by default the best one",
 				Valid: ValidMember}},

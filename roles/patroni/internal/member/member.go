@@ -50,10 +50,7 @@ func Paths(v *runner.View) postgres.Paths {
 func Major(v *runner.View) int { return runner.Section[*cluster.Role](v).PostgresVersion }
 
 // Server returns how this host's PostgreSQL is asked.
-func Server(v *runner.View) postgres.Server {
-	paths, port := Paths(v), runner.Section[*postgres.Role](v).Port
-	return postgres.Server{Bin: paths.Bin, Data: paths.Data, Socket: paths.Socket, Port: port, Major: Major(v)}
-}
+func Server(v *runner.View) postgres.Server { return postgres.Wanted(v).Server() }
 
 // API returns a member's REST API with the password for calls that change
 // something.
