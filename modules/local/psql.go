@@ -48,11 +48,12 @@ func (h *Host) queryScript(ctx context.Context, c modules.Command) (*modules.Res
 		k := &keptPsql{}
 		return k, k.end
 	})
-	if !kept || ctx.Err() != nil || !oneQuery.Match(c.Stdin) || !k.mu.TryLock() {
+	if !kept || ctx.Err() != nil || !k.mu.TryLock() {
 		return h.exec(ctx, c)
 	}
 	defer k.mu.Unlock()
-	if k.over {
+	if k.over || !oneQuery.Match(c.Stdin) {
+		k.drop() // a full server may have only one reserved connection
 		return h.exec(ctx, c)
 	}
 	bare := c
