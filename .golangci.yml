@@ -183,7 +183,10 @@ linters:
         verbs:
           list-mode: lax
           files: ["${base-path}/internal/verbs/**", "!$test"]
-          allow: [github.com/pgrun/pgrun/internal]
+          allow:
+            - github.com/pgrun/pgrun/internal
+            - github.com/pgrun/pgrun/modules$
+            - github.com/pgrun/pgrun/roles/pgbackrest/repo$
           deny: *ours
         integration:
           list-mode: lax

@@ -22,8 +22,7 @@ func (r *Role) Actions() []runner.Action {
 		case "ready":
 			actions[i].Do = r.idle(actions[i].Do)
 		case "status":
-			show := r.strayToo(r.droppedToo(r.trialToo(r.copyToo(leftToo(r.alone(actions[i].Show))))))
-			actions[i].Show, actions[i].SameVersion = askingOnce(show), true
+			actions[i].Show, actions[i].SameVersion = r.status, true
 		}
 		actions[i].Wanted, actions[i].Shared = wanted, actions[i].Name == "download"
 	}
@@ -50,7 +49,8 @@ func (r *Role) idle(ready func(context.Context, *runner.Target) error) func(cont
 		}
 		has, err := repo.Read(ctx, t, repo.Of(t.View))
 		if err == nil && has.Status.Lock.Backup.Held {
-			err = runner.Refuse("a backup of %s is being taken, and the upgrade would end it: run again when `pgrun status` shows it", t.Cluster)
+			err = runner.Refusing("a backup of %s is being taken, and the upgrade would end it", t.Cluster).
+				Next("run again when `pgrun status` shows it")
 		}
 		return err
 	}

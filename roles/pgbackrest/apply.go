@@ -11,10 +11,8 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/cluster"
-	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
-	"github.com/pgrun/pgrun/roles/pgmonitor"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/roles/service"
@@ -37,12 +35,6 @@ var (
 	walText string
 	//go:embed archive-inherited.pl
 	inheritedText string
-	//go:embed take-backup.sh
-	takeText string
-	//go:embed try-backup.pl
-	tryText string
-	//go:embed tell-metrics.pl
-	tellText string
 )
 
 func (r *Role) service(v *runner.View) service.Service {
@@ -56,7 +48,7 @@ func (r *Role) service(v *runner.View) service.Service {
 			RestartAtOnce: true, // whoever archives tries again
 		},
 		DropIn: l.dropIn(), Shield: r.shield(v),
-		Facts: r.facts, Well: r.well, Left: r.neglected,
+		Well: r.observed(v).Well,
 	}
 }
 
@@ -138,20 +130,12 @@ func (r *Role) install(ctx context.Context, t *runner.Target) error {
 
 // programs are those that Patroni and the timers run.
 func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
-	l, major := layoutOf(v), runner.Section[*cluster.Role](v).PostgresVersion
-	var numbers []int
-	names := map[int]string{}
-	for _, p := range r.filled(v) {
-		numbers, names[p.number] = append(numbers, p.number), p.name()
-	}
+	l := layoutOf(v)
 	data := map[string]any{
-		"Tried": r.Schedule.Trial != "", "Places": r.places(v), "Pushes": r.pushes(v), "Push": pushPath, "QueueMB": queueMB, "Locks": lockDir, "Metrics": pgmonitor.TextFilesOf(v), "Looked": missingFolder(v), "Scheduled": len(r.Schedule.backups()) > 0,
-		"Stanza": v.Cluster, "Member": v.Host.Name, "Repositories": numbers, "Names": names, "Take": l.takePath(), "Leads": v.Host.In("postgres"), "Socket": told(v.Host).Socket, "Port": told(v.Host).Port,
-		"Replicas": r.answers(v) && rest.Undelayed(v) > 1, "WAL": told(v.Host).WAL,
-		"Folder": r.trialFolder(), "Report": r.reportPath(), "Config": l.trialConfig(), "Get": l.getPath(),
-		"Major": major, "User": l.User(), "Incr": l.backupUnit("incr"), "Trial": l.trial(), "Data": told(v.Host).Data, "Bin": (&postgres.Role{}).Paths(major, "").Bin,
+		"Places": r.places(v), "Pushes": r.pushes(v), "Push": pushPath, "QueueMB": queueMB, "Locks": lockDir,
+		"Stanza": v.Cluster, "Member": v.Host.Name, "WAL": told(v.Host).WAL, "Data": told(v.Host).Data,
 	}
-	var files []modules.Module
+	files := append([]modules.Module{program.Install()}, r.backupPrograms(v)...)
 	add := func(wanted bool, path, text string) {
 		if wanted {
 			files = append(files, modules.Template{Path: path, Text: text, Data: data, Attributes: modules.Root(0o755)})
@@ -162,10 +146,6 @@ func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
 	add(v.Host.In("postgres"), walPath, walText)
 	add(v.Host.In("postgres"), inheritedPath, inheritedText)
 	add(v.Host.In("postgres"), vacantPath, vacantText)
-	add(r.fills(v), l.takePath(), takeText)
-	add(r.fills(v), l.tellPath(), tellText)
-	add(r.fills(v), l.missingPath(), missingText)
-	add(v.Host.In(group), l.tryPath(), tryText)
 	add(v.Host.In(group), l.getPath(), restore.GetWAL)
 	return files
 }

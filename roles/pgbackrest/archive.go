@@ -2,16 +2,19 @@ package pgbackrest
 
 import (
 	"context"
+	"crypto/sha256"
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
-	"github.com/pgrun/pgrun/roles/pgmonitor"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -107,9 +110,10 @@ func (r *Role) stanza(t *runner.Target, p repository, made *bool) modules.Module
 				return nil, modules.Hint(fmt.Errorf("%s: %s", p, state.Status.Message),
 					"see `pgbackrest info --stanza=%s` as postgres on %s", t.Cluster, t.Host.Name)
 			}
-			return nil, foreign(t.View, askMembers(ctx, reader, t.View), p, has.Current(p.number))
+			members := status.Members(ctx, reader, t.View)
+			return nil, status.RefuseOtherCluster(t.View, members, p, has.Current(p.number))
 		}
-		if err := p.refuseGone(ctx, reader, r.place(p), t.Host.Name); err != nil {
+		if err := r.refuseGone(ctx, reader, p, t.Host.Name); err != nil {
 			return nil, err
 		}
 		return &modules.Change{Summary: "has nothing of this cluster yet", Deadline: t.Patience + 2*time.Minute, Apply: func(ctx context.Context, h modules.Host) error {
@@ -117,22 +121,6 @@ func (r *Role) stanza(t *runner.Target, p repository, made *bool) modules.Module
 			return whenReady(ctx, h, t, 2*time.Minute, "stanza-create")
 		}}, nil
 	}}
-}
-
-// foreign refuses a repository that has the backups of another cluster under this name. Until
-// that is settled, PostgreSQL keeps its WAL.
-func foreign(v *runner.View, members rest.Snapshot, p repository, archived string) error {
-	for _, n := range members.Nodes {
-		if n.System != "" && archived != "" && n.System != archived {
-			return runner.Refuse("%s has backups of another cluster under the name %s (its data is %s, and this cluster's is %s). If this cluster is to have the data of those backups, run `pgrun restore.yml -e latest=true`; "+
-				"if nobody needs them, move the folders archive/%[2]s and backup/%[2]s of the repository away", p, v.Cluster, archived, n.System)
-		}
-	}
-	return nil
-}
-
-func askMembers(ctx context.Context, r modules.Reader, v *runner.View) rest.Snapshot {
-	return rest.TakeSnapshot(ctx, pki.FolderOf(v).Reader(r), v.Group("postgres"))
 }
 
 // whenReady runs a command of pgBackRest that needs the leader. It waits for one: with --local, this
@@ -164,18 +152,105 @@ func (r *Role) first(ctx context.Context, t *runner.Target, p repository) error 
 	return r.take(ctx, t, "full", false)
 }
 
-// metrics tells Prometheus of the backups that there were before it came. Later ones do so
-// themselves.
-func metrics(v *runner.View) modules.Module {
-	l := layoutOf(v)
-	return modules.Run{Name: "metrics of the backups", Command: modules.Command{Argv: []string{l.tellPath(), "backup"}, Env: l.Env()}, Needed: func(ctx context.Context, r modules.Reader) (string, error) {
-		monitored, err := modules.Lookup(ctx, r, pgmonitor.TextFilesOf(v))
-		if err != nil || monitored == nil {
-			return "", err
+// fillsOneOfSeveral reports whether this host fills a repository, and the cluster has more than one.
+func (r *Role) fillsOneOfSeveral(v *runner.View) bool {
+	return r.fills(v) && (v.Size(group) > 1 || len(r.repositories(v)) > 1)
+}
+
+// archivable is the action archivable. It ends the run if a repository has another cluster's backups.
+// After the database hosts are replaced, a new repository would otherwise get a backup of the empty
+// cluster, and a restore would prefer that backup.
+func (r *Role) archivable(ctx context.Context, t *runner.Target) error {
+	// The error is left to the action archive, which reports it without ending the run for other hosts.
+	has, _ := repo.Read(ctx, t, repo.Of(t.View))
+	for _, p := range r.filled(t.View) {
+		var err error
+		if system := has.Current(p.number); system != "" {
+			err = status.RefuseOtherCluster(t.View, status.Members(ctx, t, t.View), p, system)
+		} else if has.Of(p.number).Empty() {
+			err = refuseUnasked(ctx, t, p)
 		}
-		if known, err := modules.Lookup(ctx, r, pgmonitor.TextFilesOf(v)+"/pgrun_backup.prom"); err != nil || known != nil {
-			return "", err
+		if err != nil {
+			return modules.Hint(err, runner.EndsForAll)
 		}
-		return "there are none yet", nil
+	}
+	return nil
+}
+
+// refuseUnasked refuses a new repository if another backup host is missing from the run, unless the
+// leader has had its part. Either of them would end the run if the cluster had to be restored first.
+func refuseUnasked(ctx context.Context, t *runner.Target, p repository) error {
+	others := t.Unreached(t.Group(group))
+	if len(others) == 0 || !t.Tagged && reachesLeader(ctx, t.Observer) {
+		return nil
+	}
+	return runner.Refusing("%s is new, and the cluster may have to be restored from %s first", p,
+		strings.Join(others, ", ")).
+		Because("only a complete run on the leader can tell").
+		Next("run site.yml without --tags and --skip-tags, and include the database hosts")
+}
+
+// reachesLeader reports whether the leader is certain to be in this run.
+func reachesLeader(ctx context.Context, o *runner.Observer) bool {
+	missing := o.Unreached(o.Group("postgres"))
+	if len(missing) == 0 {
+		return true
+	}
+	leader, _ := status.Leader(status.Members(ctx, o, o.View))
+	return leader != "" && !slices.Contains(missing, leader)
+}
+
+const (
+	// pushDeadline is how long a segment may take to reach the repositories, as pgBackRest's
+	// own check waits (archive-timeout).
+	pushDeadline = 90 * time.Second
+	arrival      = "WAL arrives in the repositories"
+)
+
+// arrives has the leader finish a segment of WAL, and waits until it is in all repositories. Once
+// that has succeeded, it is done again when a repository is new or the configuration has changed.
+func arrives(t *runner.Target, made bool) modules.Module {
+	triedPath := layoutOf(t.View).triedPath()
+	return modules.Func{Name: arrival, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+		now, err := configured(ctx, r, t.View)
+		if err != nil {
+			return nil, err
+		}
+		tried, err := r.ReadFile(ctx, triedPath, modules.MaxFile)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) || !made && string(tried) == now {
+			return nil, err
+		}
+		apply := func(ctx context.Context, h modules.Host) error {
+			if err := checkArchive(ctx, h, t, made); err != nil {
+				return modules.Hint(err, "see PostgreSQL's log on the leader, which has pgBackRest's error messages. "+
+					"If a lot of WAL was waiting to be archived, run this again once it has been archived")
+			}
+			return h.WriteFile(ctx, modules.Content{Path: triedPath, Data: []byte(now), Attributes: modules.Root(0o600)})
+		}
+		return &modules.Change{Summary: "tried out", Waits: true, Deadline: t.Patience + 2*pushDeadline, Apply: apply}, nil
 	}}
+}
+
+// checkArchive runs pgBackRest's check. A new repository gets a second one after a timeout: a push from before
+// it existed can occupy PostgreSQL's archiver for as long as the check waits.
+func checkArchive(ctx context.Context, h modules.Host, t *runner.Target, made bool) error {
+	err := whenReady(ctx, h, t, pushDeadline, "check")
+	if made && repo.ArchiveTimeout(err) {
+		return whenReady(ctx, h, t, pushDeadline, "check")
+	}
+	return err
+}
+
+// configured returns a digest of the files on which the archive depends.
+func configured(ctx context.Context, r modules.Reader, v *runner.View) (string, error) {
+	l, tls := layoutOf(v), pki.FolderOf(v).TLS(Name)
+	sum := sha256.New()
+	for _, path := range []string{l.Config(), l.s3Authority(), tls.Authority, tls.Certificate} {
+		text, err := r.ReadFile(ctx, path, modules.MaxFile)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return "", err
+		}
+		fmt.Fprintf(sum, "%s %d\n%s", path, len(text), text)
+	}
+	return fmt.Sprintf("%x", sum.Sum(nil)), nil
 }

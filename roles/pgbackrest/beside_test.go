@@ -2,10 +2,7 @@ package pgbackrest_test
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -186,40 +183,6 @@ func TestStatusOfTheCopy(t *testing.T) {
 		}
 		if got := strings.Join(s.Faults, "\n"); !strings.Contains(got, x.fault) || (got == "") != (x.fault == "") {
 			t.Errorf("%s for %s: %q", x.state, x.age, got)
-		}
-	}
-}
-
-// The program of the trial makes the copy too. It leaves the server running, and nothing if it fails.
-func TestProgramThatCopies(t *testing.T) {
-	b := newBackupHost(t)
-	b.write("psql", "#!/bin/sh\necho f\n")
-	b.write("df", "#!/bin/sh\nprintf 'Avail\\n100000000000\\n'\n")
-	b.write("pg_ctl", "#!/bin/sh\necho \"pg_ctl $*\" >>calls\n")
-	for _, failed := range []int{0, 1} {
-		b.write("pgbackrest", `#!/bin/sh
-[ "$1" = restore ] && { echo "$*" >>calls; exit `+strconv.Itoa(failed)+`; }
-echo '[{"backup": [{"label": "20261220-010003F", "database": {"id": 1, "repo-key": 2}, "info": {"size": 1}}, {"label": "20261221-010003F", "database": {"id": 1, "repo-key": 1}, "info": {"size": 1}}],
-  "db": [{"id": 1, "repo-key": 1, "system-id": 7}, {"id": 1, "repo-key": 2, "system-id": 7}], "archive": []}]'
-`)
-		b.write("calls", "")
-		folder := filepath.Join(b.dir, "copy")
-		out, err := b.try("try-backup", folder, "--type=time", "--set=20261220-010003F", "--repo=2", "--target=2026-12-20 14:05:00+00", "--target-action=promote")
-		_, left := os.Stat(folder)
-		if (err != nil) != (failed == 1) || (left != nil) != (failed == 1) {
-			t.Errorf("%d: %v, %v\n%s", failed, err, left, out)
-		}
-		calls, err := os.ReadFile(filepath.Join(b.dir, "calls"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		for part, want := range map[string]bool{
-			"--pg1-path=" + folder + "/data --type=time --set=20261220-010003F --repo=2 --target=2026-12-20 14:05:00+00 --target-action=promote --tablespace-map-all=": true,
-			"pg_ctl start": failed == 0, "pg_ctl stop": false, "--repo=1": false,
-		} {
-			if strings.Contains(string(calls), part) != want {
-				t.Errorf("%d: %q: %t\n%s", failed, part, !want, calls)
-			}
 		}
 	}
 }

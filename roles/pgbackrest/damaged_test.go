@@ -2,8 +2,6 @@ package pgbackrest_test
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -119,48 +117,5 @@ func TestDamagedBackupBesideAnotherTimeline(t *testing.T) {
 	err := c.Action(t, "db1", "pgbackrest", "restorable").Do(t.Context(), target)
 	if !strings.Contains(fmt.Sprint(err), newerBackup+" does not lead to timeline 2") {
 		t.Error(err)
-	}
-}
-
-func TestTrialOfDamagedBackups(t *testing.T) {
-	b := newBackupHost(t)
-	trialOf(b, "0")
-	for _, x := range []struct {
-		older, version, want string
-		copies, fails        bool
-	}{
-		{"sound", "2.60.0", olderBackup, false, true},
-		{"foreign", "2.55.1", newerBackup, false, false},
-		{"damaged", "2.45", newerBackup, false, false},
-		{"damaged", "2.60.0", newerBackup + " " + despite, false, false},
-		{"sound", "2.60.0", newerBackup + " " + despite, true, false},
-		{"sound", "2.59.3", newerBackup, true, false},
-	} {
-		b.write("pgbackrest", `#!/bin/sh
-case $1 in
-version) echo pgBackRest `+x.version+` ;;
-info) echo '`+twoBackups(x.older)+`' ;;
-restore) echo "$*" >calls ;;
-esac
-`)
-		var arguments []string
-		if x.copies {
-			arguments = []string{filepath.Join(b.dir, "copy"), "--set=" + newerBackup}
-		}
-		out, err := b.try("try-backup", arguments...)
-		if (err != nil) != x.fails {
-			t.Errorf("%+v: %v\n%s", x, err, out)
-		}
-		if !strings.Contains(out, newerBackup+" has page checksum errors") ||
-			strings.Contains(out, olderBackup+" can be restored, but") != x.fails {
-			t.Errorf("%+v: %s", x, out)
-		}
-		calls, err := os.ReadFile(filepath.Join(b.dir, "calls"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !strings.Contains(string(calls), "--set="+x.want+" --tablespace-map-all") {
-			t.Errorf("%+v: %s", x, calls)
-		}
 	}
 }

@@ -2,6 +2,8 @@ package pgbackrest
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"path"
 
 	"github.com/pgrun/pgrun/modules"
@@ -37,10 +39,10 @@ func (r *Role) refuseToTake(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if owner != "" {
-		return runner.Refuse("pgbackrest: %s on %s belongs to %s and is not empty, "+
-			"so it is not given to pgBackRest: "+
-			"write another folder, or, if a repository of pgBackRest is in it, run `chown -R %[4]s:%[4]s %[1]s`",
-			r.Folder, t.Host.Name, owner, l.User())
+		return runner.Refusing("pgbackrest: %s on %s belongs to %s and is not empty, so it is not given to pgBackRest",
+			r.Folder, t.Host.Name, owner).
+			Next("write another folder").
+			Next("or, if a repository of pgBackRest is in it, run `chown -R %s:%[1]s %s`", l.User(), r.Folder)
 	}
 	return nil
 }
@@ -53,10 +55,14 @@ func (r *Role) refuseOpenParents(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 		if there != nil && there.Target != "" {
-			return runner.Refuse("pgbackrest: %s is a link to %s, which another cluster may be able to replace: write the real path in pgbackrest.folder", folder, there.Target)
+			return runner.Refusing("pgbackrest: %s is a link to %s, which another cluster may be able to replace",
+				folder, there.Target).Next("write the real path in pgbackrest.folder")
 		}
 		if there != nil && (there.Owner != "root" || there.Mode&0o022 != 0) {
-			return runner.Refuse("pgbackrest: users other than root can write to %[1]s, and could replace the repository %[2]s: choose another pgbackrest.folder, or, if no other repository is there, run `chown root %[1]s && chmod go-w %[1]s`", folder, r.Folder)
+			return runner.Refusing("pgbackrest: users other than root can write to %s, and could replace the repository %s",
+				folder, r.Folder).
+				Next("choose another pgbackrest.folder").
+				Next("or, if no other repository is there, run `chown root %s && chmod go-w %[1]s`", folder)
 		}
 	}
 	return nil
@@ -79,7 +85,7 @@ func (r *Role) firstFolders(ctx context.Context, t *runner.Target) ([]string, er
 	if len(missing) == 0 {
 		return nil, nil
 	}
-	return missing, r.filled(t.View)[0].refuseGone(ctx, t, r.Folder, t.Host.Name)
+	return missing, r.refuseGone(ctx, t, r.filled(t.View)[0], t.Host.Name)
 }
 
 // refuseUnmounted refuses a repository whose disk is in fstab and is not mounted: it would seem to have no backups.
@@ -99,4 +105,43 @@ func (r *Role) refuseUnmounted(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return runner.Refuse("the repository cannot be used: %s", why)
+}
+
+// place says where a repository is.
+func (r *Role) place(p repository) string {
+	switch {
+	case p.host.Name != "":
+		return r.Folder
+	case p.s3:
+		return r.S3.String()
+	}
+	return r.SharedFolder
+}
+
+// markPath is outside the repository: it is there when the repository's disk is not.
+func (p repository) markPath() string { return p.dir + "/repository-" + p.name() }
+
+// mark notes that the repository has been made.
+func (p repository) mark(place string) modules.Module {
+	return modules.File{Path: p.markPath(), Content: place + "\n", Attributes: modules.Root(0o644)}
+}
+
+// made reports whether the repository has been made in this place.
+func (p repository) made(ctx context.Context, r modules.Reader, place string) (bool, error) {
+	marked, err := r.ReadFile(ctx, p.markPath(), modules.MaxFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return string(marked) == place+"\n", err
+}
+
+// refuseGone refuses to make a repository anew where there has been one. Its disk may not be
+// mounted: then all backups would seem lost, and new ones would fill the wrong disk.
+func (r *Role) refuseGone(ctx context.Context, reader modules.Reader, p repository, host string) error {
+	if made, err := p.made(ctx, reader, r.place(p)); err != nil || !made {
+		return err
+	}
+	return runner.Refusing("%s has been made before, and now there is nothing in %s", p, r.place(p)).
+		Next("see whether its disk is mounted").
+		Next("or, if the backups are gone for good, remove %s on %s, and run again", p.markPath(), host)
 }

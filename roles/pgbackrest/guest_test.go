@@ -31,7 +31,8 @@ func TestGuestLeavesTheOwnerAlone(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
-	owners := regexp.MustCompile(`.*(/(etc|lib|log|spool)/pgbackrest/|/ssl/pgrun/|/run/postgresql/|User=postgres|'-u', 'postgres'|pgrun-backup@).*`)
+	owners := regexp.MustCompile(`.*(/(etc|lib|log|spool)/pgbackrest/|/ssl/pgrun/|/run/postgresql/|` +
+		`User=postgres|"user": "postgres"|pgrun-backup@).*`)
 	if found := owners.FindAllString(steps.String(), -1); found != nil {
 		t.Errorf("the guest uses what is the owner's: %q", found)
 	}

@@ -11,12 +11,8 @@ type layout struct{ repo.Client }
 
 func layoutOf(v *runner.View) layout { return layout{repo.Of(v)} }
 
-// The programs that units run.
-func (l layout) takePath() string    { return l.Dir() + "/take-backup" }
-func (l layout) tryPath() string     { return l.Dir() + "/try-backup" }
-func (l layout) getPath() string     { return l.Dir() + "/get-wal" }
-func (l layout) tellPath() string    { return l.Dir() + "/tell-metrics" }
-func (l layout) missingPath() string { return l.Dir() + "/tell-missing" }
+// getPath is the program by which a trial reads the archive.
+func (l layout) getPath() string { return l.Dir() + "/get-wal" }
 
 func (l layout) trialConfig() string { return l.Dir() + "/trial.conf" }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/verbs/backup"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -22,10 +23,10 @@ After=network-online.target
 Type=oneshot
 ` + l.runsAs()
 	if v.Host.In("postgres") {
-		text += "ExecCondition=" + l.takePath() + " leads\n"
+		text += "ExecCondition=" + l.program(backup.Take()) + " leads\n"
 	}
-	return text + `ExecStart=` + l.takePath() + ` %i
-ExecStopPost=+-` + l.tellPath() + ` backup
+	return text + `ExecStart=` + l.program(backup.Take()) + ` %i
+ExecStopPost=+-` + l.program(backup.Metrics()) + ` backup
 TimeoutStartSec=infinity
 Nice=10
 IOSchedulingClass=best-effort

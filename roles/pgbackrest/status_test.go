@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 // A backup is too old when the schedule has had a later one.
@@ -129,4 +130,77 @@ func TestStatusAsksOnce(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Without a monitor host, the status tells of dropped WAL until there is a later backup.
+func TestStatusOfDroppedWAL(t *testing.T) {
+	const before, after = "1797814819", "1797814821" // the end of the backup
+	for _, x := range []struct {
+		name, noted, info string
+		monitored, told   bool
+	}{
+		{"not looked yet", "", full, false, false},
+		{"never", "0", full, false, false},
+		{"since the backup", after, full, false, true},
+		{"before the backup", before, full, false, false},
+		{"an alert says it", after, full, true, false},
+	} {
+		c, h := inventory(t, password), machine()
+		if x.monitored {
+			c.Hosts = append(c.Hosts, roletest.Host{Name: "mon1", Address: "10.0.0.41", Groups: []string{"monitor"}})
+		}
+		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+		h.Say(x.info, "pgbackrest", "info")
+		if x.noted != "" {
+			h.Put("/etc/pgbackrest/dropped", "# HELP\n# TYPE\npgrun_wal_dropped_timestamp_seconds "+x.noted+"\n")
+		}
+		s, err := c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "db1", "pgbackrest", h))
+		told := strings.Contains(strings.Join(s.Faults, "\n"), "no later backup in the repository on backup1")
+		if err != nil || told != x.told {
+			t.Errorf("%s: %v, %s, want it told: %t", x.name, err, s.Faults, x.told)
+		}
+	}
+}
+
+// A repository that does not answer may have a later backup. It is told once: a host that takes the
+// backups says it anyway.
+func TestStatusOfDroppedWALWithoutAnswer(t *testing.T) {
+	const unseen = "whether the repository on backup1 has a later backup cannot be seen: the repository cannot " +
+		"be read: timeout"
+	for section, want := range map[string]string{password: unseen, password + storage: ""} {
+		c, h := inventory(t, section), machine()
+		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+		h.Say(noAnswer(), "pgbackrest", "info")
+		h.Put("/etc/pgbackrest/dropped", "# HELP\n# TYPE\npgrun_wal_dropped_timestamp_seconds 1797814821\n")
+		s, err := c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "db1", "pgbackrest", h))
+		told := strings.Join(s.Faults, "\n")
+		if (told == "") != (want == "") || !strings.Contains(told, want) || strings.Contains(told, "no later backup") ||
+			(err != nil) != (want == "") {
+			t.Errorf("%s: %q, %v", section, told, err)
+		}
+	}
+}
+
+// The status said that all is well, with the timers stopped and the only backup deleted.
+func TestStatusOfNeglectedBackups(t *testing.T) {
+	for _, x := range []struct{ timer, folders, reference, want string }{
+		{"active", "20261221-010003F\nbackup.info\n", "null", "[]"},
+		{"inactive", "20261221-010003F\n", "null", "[pgrun-backup-trial.timer is stopped"},
+		{"active", "backup.info\n", "null", "[the files of the backup 20261221-010003F are gone"},
+		{"active", "20261221-010003F\n", `["20261214-010003F"]`, "[the files of the backup 20261214-010003F are gone"},
+	} {
+		c, h := inventory(t, password+"\nschedule: {full: '', diff: ''}"), machine()
+		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
+		h.SetUnit(modules.Unit{Name: "pgrun-backup-trial.timer", ActiveState: x.timer})
+		h.Say(strings.Replace(full, `"label":`, `"reference":`+x.reference+`,"label":`, 1), "pgbackrest", "info")
+		h.Say(x.folders, listsBackups()...)
+		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
+		if err != nil || !strings.HasPrefix(fmt.Sprint(s.Faults), x.want) {
+			t.Errorf("%q, %v; want %s", s.Faults, err, x.want)
+		}
+	}
+}
+
+func listsBackups() []string {
+	return []string{"pgbackrest", "repo-ls", "--stanza=orders", "--repo=1", "--io-timeout=3", "backup/orders"}
 }

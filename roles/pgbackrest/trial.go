@@ -2,14 +2,15 @@ package pgbackrest
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/verbs/backup"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/locales"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -49,8 +50,8 @@ func (r *Role) trialService(l layout) string {
 Description=Trial of the newest backup of PostgreSQL
 [Service]
 Type=oneshot
-ExecStart=` + l.tryPath() + `
-ExecStopPost=+-` + l.tellPath() + ` trial
+ExecStart=` + l.program(backup.Try()) + `
+ExecStopPost=+-` + l.program(backup.Metrics()) + ` trial
 TimeoutStartSec=24h
 ` + r.confined(l)
 }
@@ -73,33 +74,6 @@ func (r *Role) trialConfiguration(v *runner.View, s size) string {
 	return f.String()
 }
 
-// report is what a trial has found.
-type report struct {
-	Label   string `json:"label"`
-	Ended   int64  `json:"ended"`
-	Seconds int64  `json:"seconds"` // until the restored server was up
-	Newest  int64  `json:"newest"`  // the last transaction in it, 0 if none came after the backup
-	Age     int64  `json:"age"`     // of the newest data, in seconds, when it had all WAL; 0 in reports of earlier programs
-	Behind  int64  `json:"behind"`  // 1 if the leader could not archive its last WAL before
-	Tables  int64  `json:"tables"`
-	Rows    int64  `json:"rows"`
-	// Before are the rows of the trial before, nil for the first.
-	Before *int64 `json:"before"`
-	// Shrunk names the tables that have lost more than half of their rows since then.
-	Shrunk []string `json:"shrunk"`
-}
-
-func (r *Role) lastTrial(ctx context.Context, reader modules.Reader) (last report, err error) {
-	text, err := reader.ReadFile(ctx, r.reportPath(), 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return last, nil
-	}
-	if err != nil {
-		return last, err
-	}
-	return last, json.Unmarshal(text, &last)
-}
-
 // try is the action try: it restores the newest backup to a folder of its own, starts it and
 // checks it. A timer does the same.
 func (r *Role) try(ctx context.Context, t *runner.Target) error {
@@ -109,7 +83,7 @@ func (r *Role) try(ctx context.Context, t *runner.Target) error {
 	}})); err != nil || t.Check {
 		return err
 	}
-	last, err := r.lastTrial(ctx, t)
+	last, err := status.LastTrial(ctx, t, r.reportPath())
 	if err != nil {
 		return err
 	}
@@ -117,8 +91,8 @@ func (r *Role) try(ctx context.Context, t *runner.Target) error {
 	if last.Newest > 0 {
 		newest = time.Unix(last.Newest, 0).UTC().Format(time.RFC3339)
 	}
-	if last.Age > 0 {
-		newest += fmt.Sprintf("; age of the newest data: %s", time.Duration(last.Age)*time.Second)
+	if last.Age != nil && *last.Age > 0 {
+		newest += fmt.Sprintf("; age of the newest data: %s", time.Duration(*last.Age)*time.Second)
 	}
 	if last.Behind > 0 {
 		newest += " (the leader could not archive its last WAL before)"
@@ -133,4 +107,28 @@ func (r *Role) try(ctx context.Context, t *runner.Target) error {
 		t.Warn("tables have lost more than half of their rows since the trial before: %s. If that is a mistake, restore-copy.yml brings them back", strings.Join(last.Shrunk, ", "))
 	}
 	return nil
+}
+
+type act = func(context.Context, *runner.Target) error
+
+func isBackupHost(v *runner.View) bool { return v.Host.In(group) }
+
+// withLocales first gives a backup host the cluster's locales: its trials and copies open every database.
+func withLocales(do act) act {
+	return func(ctx context.Context, t *runner.Target) error {
+		members := t.Group("postgres")
+		if !isBackupHost(t.View) || len(members) == 0 || t.Given["end"] != "" {
+			return do(ctx, t)
+		}
+		var wanted locales.Wanted
+		for _, p := range members {
+			told, _ := rest.PublishedBy(p)
+			wanted.Named = append(wanted.Named, strings.Fields(told.Locales)...)
+		}
+		wanted.Used, _ = rest.UsedLocales(ctx, t, members)
+		if err := wanted.Ensure(ctx, t); err != nil {
+			t.Warn("a trial or copy of a backup may fail here, since a locale was not generated: %v", err)
+		}
+		return do(ctx, t)
+	}
 }

@@ -122,7 +122,24 @@ func (a *archive) follow(ctx context.Context, from Backup, timeline int) error {
 	if text == "" && err != nil {
 		return err
 	}
-	for _, line := range parent.FindAllStringSubmatch(text, -1) {
+	if err := a.trace(text, timeline); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(a.path, func(s span) bool {
+		return s.timeline == begun &&
+			a.count(from.Archive.Start) <= s.next
+	}) {
+		return runner.Refusing("the backup %s does not lead to timeline %d, which branched off before that backup",
+			from.Label, timeline).
+			Next("to stay on the backup's own timeline, write -e timeline=%d", begun).
+			Next("or, to begin with an older backup, write -e set=LABEL (%s)", Lists)
+	}
+	return nil
+}
+
+// trace reads the path to a timeline from its history.
+func (a *archive) trace(history string, timeline int) error {
+	for _, line := range parent.FindAllStringSubmatch(history, -1) {
 		number, err := strconv.Atoi(line[1])
 		if err != nil {
 			return err
@@ -130,10 +147,41 @@ func (a *archive) follow(ctx context.Context, from Backup, timeline int) error {
 		a.path = append(a.path, span{number, Position(line[2]) >> a.bits})
 	}
 	a.path = append(a.path, span{timeline, math.MaxUint64})
-	if !slices.ContainsFunc(a.path, func(s span) bool { return s.timeline == begun && a.count(from.Archive.Start) <= s.next }) {
-		return runner.Refuse("the backup %s does not lead to timeline %d, which branched off before that backup. "+
-			"To stay on the backup's own timeline, write -e timeline=%d. "+
-			"To begin with an older backup, write -e set=LABEL (%s)", from.Label, timeline, begun, Lists)
-	}
 	return nil
+}
+
+// RefuseLostHistory refuses an archive that has files of a timeline which PostgreSQL would not find, because
+// a history is missing. Whatever its target, a restored server would give that number to its own timeline, and
+// the members would mix the WAL of the two. timeline is the one that the restore follows, 0 for the newest.
+func (s Stanza) RefuseLostHistory(ctx context.Context, r modules.Reader, c Client, from Backup, timeline int) error {
+	if len(from.Archive.Start) < 8 {
+		return nil // pgBackRest refuses such a backup
+	}
+	a := s.archive(r, c, s.system(from.Database))
+	if err := a.list(ctx, ""); err != nil {
+		return err
+	}
+	_, err := a.newest(max(timeline, int(field(from.Archive.Start, 0))))
+	return err
+}
+
+// newest returns the timeline that a restore follows from another one: PostgreSQL looks for the next one until there is
+// none.
+func (a *archive) newest(timeline int) (int, error) {
+	for slices.Contains(a.names, history(timeline+1)) {
+		timeline++
+	}
+	later := slices.IndexFunc(a.names, func(name string) bool {
+		return (historyFile.MatchString(name) || folder.MatchString(name)) && int(field(name, 0)) > timeline
+	})
+	if later < 0 {
+		return timeline, nil
+	}
+	lost, found := history(timeline+1), field(a.names[later], 0)
+	return 0, runner.Refusing("the archive lacks %s, but has files of timeline %d", lost, found).
+		Because("a restore could not get past timeline %d, and would use the next number a second time", timeline).
+		Next("find a database host that has the missing file in pg_wal, and run there "+
+			"as postgres: `pgbackrest --stanza=%s archive-push --no-archive-async DATA/pg_wal/%s`", a.client.Stanza, lost).
+		Next("or, if no host has it, move the files and folders of all timelines after %d (%08X* and others) out of "+
+			"archive/%s/* in the repository: what was written on them is lost", timeline, found, a.client.Stanza)
 }

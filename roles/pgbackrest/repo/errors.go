@@ -56,14 +56,17 @@ func Explain(err error) error {
 func explain(code int, said string) error {
 	switch {
 	case code == codeMismatch:
-		return runner.Refuse("the repository has backups of another cluster under this name: %s. If this cluster replaces that one, bring its data back with `pgrun restore.yml`; "+
-			"if its backups are not needed any more, move them away; or give this cluster another name", said)
+		return runner.Refusing("the repository has backups of another cluster under this name").Because("%s", said).
+			Next("if this cluster replaces that one, bring its data back with `pgrun restore.yml`").
+			Next("or, if its backups are not needed any more, move them away").
+			Next("or give this cluster another name")
 	case strings.Contains(said, "certificate"):
 		return explained(said)
 	case code == codeCrypto || strings.Contains(said, "cipher") || strings.Contains(said, unopened):
 		return refusePassword(said)
 	case code == codeNotEmpty:
-		return runner.Refuse("the folder of the repository has something else in it: write another folder, or move that away. pgBackRest said: %s", said)
+		return runner.Refusing("the folder of the repository has something else in it").Because("pgBackRest said: %s", said).
+			Next("write another folder, or move that away")
 	}
 	return nil
 }
@@ -101,7 +104,9 @@ func explained(said string) error {
 
 func refusePassword(said string) error {
 	said, _, _ = strings.Cut(said, " at line 1: ") // then comes what is encrypted
-	return runner.Refuse("the repository cannot be read with pgbackrest.cipher_pass: write the password with which it was made. pgBackRest said: %s", said)
+	return runner.Refusing("the repository cannot be read with pgbackrest.cipher_pass").
+		Because("pgBackRest said: %s", said).
+		Next("write the password with which it was made")
 }
 
 // Readable refuses repositories of which one does not answer or cannot be read: it may have what no other has.
@@ -110,7 +115,9 @@ func (s Stanza) Readable() error {
 	if err == nil || runner.IsRefused(err) {
 		return err
 	}
-	return runner.Refuse("%w. This repository may have WAL that no other has, so bring it back. If it is lost for good: run restore-undo.yml if a restore has begun, take the repository out of the inventory, run site.yml, and then run restore.yml again", err)
+	return runner.Refusing("%w. This repository may have WAL that no other has, so bring it back", err).
+		Next("if it is lost for good, run restore-undo.yml if a restore has begun, " +
+			"take the repository out of the inventory, run site.yml, and then run restore.yml again")
 }
 
 // Failure returns why the first repository that cannot be read cannot, nil if there is none.

@@ -1,6 +1,7 @@
 package repo
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -12,16 +13,19 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
+// nameLength is that of the name of a segment.
+const nameLength = 24
+
 // Gap returns the first segment of WAL that no repository has, though there are later ones; "" for no gap.
 // PostgreSQL takes a gap for the end of the archive, so a restore of all WAL from this backup would silently
 // end there. timeline is the one that the restore follows, 0 for the newest. until is when the segment before
 // the gap was archived.
 func (s Stanza) Gap(ctx context.Context, r modules.Reader, c Client, from Backup, timeline int) (missing string, until time.Time, err error) {
-	if len(from.Archive.Start) != len("000000010000000000000001") {
+	if len(from.Archive.Start) != nameLength {
 		return "", until, fmt.Errorf("pgbackrest info has no WAL for the backup %s", from.Label)
 	}
 	a := s.archive(r, c, s.system(from.Database))
-	a.bits = s.segmentBits(from)
+	a.bits = cmp.Or(s.segmentBits(from.Database), 24)
 	if err := a.list(ctx, ""); err != nil {
 		return "", until, err
 	}
@@ -122,10 +126,10 @@ func (s Stanza) system(at Place) string {
 }
 
 // segmentBits returns the size of a cluster's segments as a power of two: 0/5000028 is in segment 5 if it is
-// 24, the default. The first segment of 4 GB does not tell it, so all backups are asked.
-func (s Stanza) segmentBits(of Backup) int {
+// 24, the default. The first segment of 4 GB does not tell it, so all backups are asked. It is 0 if none tells.
+func (s Stanza) segmentBits(of Place) int {
 	for _, b := range s.Backups {
-		if b.Database != of.Database || len(b.Archive.Start) != len(of.Archive.Start) || field(b.Archive.Start, 2) == 0 {
+		if b.Database != of || len(b.Archive.Start) != nameLength || field(b.Archive.Start, 2) == 0 {
 			continue
 		}
 		for bits := 20; bits <= 30; bits++ {
@@ -134,7 +138,7 @@ func (s Stanza) segmentBits(of Backup) int {
 			}
 		}
 	}
-	return 24
+	return 0
 }
 
 // Position returns a position in the WAL as a number, 0 if it is not known.

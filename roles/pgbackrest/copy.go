@@ -3,13 +3,16 @@ package pgbackrest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/verbs/backup"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -20,13 +23,20 @@ import (
 const (
 	// copyDeadline is for the copy of a big database, and for days of WAL.
 	copyDeadline = 48 * time.Hour
-	endsCopy     = "`pgrun restore-copy.yml -e end=true` stops it and deletes it"
+	// deleteDeadline is for its files.
+	deleteDeadline = time.Hour
 )
 
 func (r *Role) copyFolder() string { return r.Folder + "/copy" }
 
+func (r *Role) copyOn(v *runner.View) status.Copy {
+	unit := layoutOf(v).copyUnit()
+	return status.Copy{Folder: r.copyFolder(), Unit: unit, UnitFile: units + unit}
+}
+
 // copyService does not start at a boot. systemd forgets it when it has failed: nobody depends on it.
 func (r *Role) copyService(v *runner.View, c restore.Copy) string {
+	options := `"` + strings.Join(c.Options, `" "`) + `"`
 	return `# Written by pgrun.
 [Unit]
 Description=Copy of ` + v.Cluster + `: ` + c.Moment + `
@@ -34,7 +44,7 @@ CollectMode=inactive-or-failed
 [Service]
 Type=forking
 PIDFile=` + r.copyFolder() + `/data/postmaster.pid
-ExecStart=` + layoutOf(v).tryPath() + ` ` + r.copyFolder() + ` "` + strings.Join(c.Options, `" "`) + `"
+ExecStart=` + layoutOf(v).program(backup.Try()) + ` ` + r.copyFolder() + ` ` + options + `
 KillMode=mixed
 KillSignal=SIGQUIT
 TimeoutStartSec=infinity
@@ -75,12 +85,12 @@ func (r *Role) copy(ctx context.Context, t *runner.Target) error {
 
 // chooseCopy refuses a second copy, and one that has no room.
 func (r *Role) chooseCopy(ctx context.Context, o *runner.Observer) (restore.Copy, error) {
-	there, err := r.copied(ctx, o)
+	there, err := r.copyOn(o.View).Find(ctx, o)
 	if err != nil {
 		return restore.Copy{}, err
 	}
 	if there != nil {
-		return restore.Copy{}, runner.Refuse("%s: %s", there, endsCopy)
+		return restore.Copy{}, runner.Refusing("%s", there).Next(status.EndsCopy)
 	}
 	c, err := restore.CopyOf(ctx, o)
 	if err != nil {
@@ -136,7 +146,7 @@ func (r *Role) tellCopy(ctx context.Context, t *runner.Target, c restore.Copy) e
 	for _, line := range r.bringsBack(t, major, restore.Leader(ctx, pki.FolderOf(t.View).Reader(t), t.View)) {
 		t.Report(line, 0)
 	}
-	t.Report("then: "+endsCopy, 0)
+	t.Report("then: "+status.EndsCopy, 0)
 	return nil
 }
 
@@ -158,4 +168,26 @@ func (r *Role) bringsBack(t *runner.Target, major int, leader string) []string {
 		fmt.Sprintf("to bring a table back: ssh %s %s -Fc -h %s %s TABLE DATABASE | ssh %s 'umask 077; cat >TABLE.dump'", machine, dump, r.copyFolder(), table, leader),
 		fmt.Sprintf("and, with its owner's password: ssh -t %s pg_restore -1 -h %s -p %d -U OWNER -d DATABASE TABLE.dump", leader, server.Socket, server.Port),
 	}
+}
+
+// endCopy stops the copy and deletes it.
+func (r *Role) endCopy(ctx context.Context, t *runner.Target) error {
+	c := r.copyOn(t.View)
+	remove := func(ctx context.Context, h modules.Host) error {
+		rm := modules.Command{Argv: []string{"rm", "-rf", c.Folder}, Deadline: deleteDeadline}
+		if _, err := h.Exec(ctx, rm); err != nil {
+			return err
+		}
+		return errors.Join(h.Remove(ctx, c.UnitFile), h.Job(ctx, "", "daemon-reload"))
+	}
+	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+		folder, err := modules.Lookup(ctx, reader, c.Folder)
+		file, unread := modules.Lookup(ctx, reader, c.UnitFile)
+		if err != nil || unread != nil || folder == nil && file == nil {
+			return nil, errors.Join(err, unread)
+		}
+		return &modules.Change{Summary: "it is deleted", Deadline: deleteDeadline, Apply: remove}, nil
+	}
+	return t.Ensure(ctx,
+		modules.Service{Name: c.Unit, Stopped: true, Disabled: true}, modules.Func{Name: "copy in " + c.Folder, Find: find})
 }

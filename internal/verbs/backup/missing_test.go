@@ -1,4 +1,4 @@
-package pgbackrest_test
+package backup_test
 
 import (
 	"fmt"
@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/pgrun/pgrun/runner/roletest"
 )
 
 // asked answers like pgBackRest, from a repository in this folder.
@@ -17,7 +15,8 @@ const asked = `#!/bin/sh
 while [ "$1" != pgbackrest ]; do shift; done
 for last; do :; done
 case $2 in
-repo-ls) cd "$last" && printf '{".":{"type":"path"}' && find . -type f -printf ',"%P":{"type":"file","size":%s,"time":%Ts}' && echo '}' ;;
+repo-ls) cd "$last" && printf '{".":{"type":"path"}' &&
+  find . -type f -printf ',"%P":{"type":"file","size":%s,"time":%Ts}' && echo '}' ;;
 info) cat info ;;
 repo-get) cat "$last" ;;
 esac
@@ -64,7 +63,8 @@ func (b backupHost) lacks(has []span, backups ...string) string {
 	}
 	var values []string
 	for line := range strings.Lines(string(text)) {
-		if name, value, found := strings.Cut(line, `{cluster="orders",repository="backup1"} `); found && strings.Contains(name, "_missing_") {
+		if name, value, found := strings.Cut(line, `{cluster="orders",repository="backup1"} `); found &&
+			strings.Contains(name, "_missing_") {
 			values = append(values, strings.TrimSpace(value))
 		}
 	}
@@ -74,7 +74,8 @@ func (b backupHost) lacks(has []span, backups ...string) string {
 // begun returns a backup that ended long ago, in the segment in which it began.
 func begun(timeline, log, number int, lsn string) string {
 	name := segment(timeline, log, number)
-	return fmt.Sprintf(`{"archive":{"start":%q,"stop":%[1]q},"lsn":{"start":%[2]q},"database":{"id":1},"timestamp":{"stop":1000000000}}`, name, lsn)
+	return fmt.Sprintf(`{"archive":{"start":%q,"stop":%[1]q},"lsn":{"start":%[2]q},
+		"database":{"id":1},"timestamp":{"stop":1000000000}}`, name, lsn)
 }
 
 func TestMissingWAL(t *testing.T) {
@@ -88,7 +89,8 @@ func TestMissingWAL(t *testing.T) {
 	}{
 		{"no hole", []span{{1, 0, 4, 10}}, []string{first}, "0 0"},
 		{"a hole", []span{{1, 0, 4, 5}, {1, 0, 8, 10}}, []string{first}, "2 2"},
-		{"a hole before the last backup", []span{{1, 0, 4, 4}, {1, 0, 6, 10}}, []string{first, begun(1, 0, 8, "0/8000028")}, "1 0"},
+		{"a hole before the last backup", []span{{1, 0, 4, 4}, {1, 0, 6, 10}}, []string{first, begun(1, 0, 8,
+			"0/8000028")}, "1 0"},
 		{"the first segment of a backup", []span{{1, 0, 5, 10}}, []string{first}, "1 1"},
 		{"expired", []span{{1, 0, 1, 1}, {1, 0, 3, 10}}, []string{first}, "0 0"},
 		{"the next log", []span{{1, 0, 254, 255}, {1, 1, 0, 2}}, []string{begun(1, 0, 254, "0/FE000028")}, "0 0"},
@@ -105,7 +107,8 @@ func TestMissingWAL(t *testing.T) {
 				t.Errorf("%q, want %q", got, x.want)
 			}
 			since := strings.Fields(x.want + " 0 0")[1]
-			if started, _ := os.ReadFile(filepath.Join(b.dir, "started")); strings.Contains(string(started), "pgrun-backup@incr") != (since != "0") {
+			if started, _ := os.ReadFile(filepath.Join(b.dir, "started")); strings.Contains(string(started),
+				"pgrun-backup@incr") != (since != "0") {
 				t.Errorf("%s segments since the last backup: %q", since, started)
 			}
 		})
@@ -140,8 +143,10 @@ func TestMissingWALOfTimelines(t *testing.T) {
 		{"no hole", []span{{1, 0, 4, 7}, {2, 0, 8, 10}}, []string{first}, "0 0"},
 		{"the former leader went on", []span{{1, 0, 4, 12}, {2, 0, 8, 10}}, []string{first}, "0 0"},
 		{"the former leader had not archived all", []span{{1, 0, 4, 5}, {2, 0, 8, 10}}, []string{first}, "2 2"},
-		{"the former timeline has another segment 9", []span{{1, 0, 4, 12}, {2, 0, 8, 8}, {2, 0, 10, 10}}, []string{first}, "1 1"},
-		{"a backup of what a restore gave up", []span{{1, 0, 9, 12}, {2, 0, 14, 15}}, []string{begun(1, 0, 11, "0/B000028"), begun(2, 0, 14, "0/E000028")}, "0 0"},
+		{"the former timeline has another segment 9", []span{{1, 0, 4, 12}, {2, 0, 8, 8}, {2, 0, 10, 10}},
+			[]string{first}, "1 1"},
+		{"a backup of what a restore gave up", []span{{1, 0, 9, 12}, {2, 0, 14, 15}}, []string{begun(1, 0, 11,
+			"0/B000028"), begun(2, 0, 14, "0/E000028")}, "0 0"},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			b := newBackupHost(t)
@@ -216,37 +221,40 @@ func TestWALOfTheFuture(t *testing.T) {
 func TestUnreadableRepository(t *testing.T) {
 	b := newBackupHost(t)
 	b.lacks(nil)
-	b.write("info", `[{"archive":[],"backup":[],"repo":[{"key":1,"status":{"code":99,"message":"[FileMissingError] no archive.info"}}],"status":{"code":99,"message":"other"}}]`)
-	if out, err := b.try("tell-missing"); err == nil || !strings.Contains(out, "backup1: [FileMissingError] no archive.info") {
+	b.write("info", `[{"archive":[],"backup":[],
+		"repo":[{"key":1,"status":{"code":99,"message":"[FileMissingError] no archive.info"}}],
+		"status":{"code":99,"message":"other"}}]`)
+	if out, err := b.try("tell-missing"); err == nil || !strings.Contains(out,
+		"backup1: [FileMissingError] no archive.info") {
 		t.Errorf("%v\n%s", err, out)
-	}
-}
-
-// Only the host that takes the backups looks.
-func TestMissingWALIsWatched(t *testing.T) {
-	for host, want := range map[string]bool{"backup1": true, "db1": false} {
-		c, h := inventory(t, password), machine()
-		c.Hosts = append(c.Hosts, roletest.Host{Name: "mon1", Address: "10.0.0.41", Groups: []string{"monitor"}})
-		steps, err := c.Apply(t, host, "pgbackrest", h, false)
-		if err != nil || strings.Contains(steps.String(), "changed: service pgrun-missing-wal.timer (") != want {
-			t.Errorf("%s: %v\n%s", host, err, steps)
-		}
 	}
 }
 
 // Without backup hosts the leader looks. What another member has told as a leader is over.
 func TestMissingWALOfFormerLeader(t *testing.T) {
-	c, h := inventory(t, password+"\ns3: {bucket: orders, endpoint: s3.example.com, region: eu, key: k, key_secret: s}"), machine()
-	c.Hosts = append(c.Hosts, roletest.Host{Name: "mon1", Address: "10.0.0.41", Groups: []string{"monitor"}})
-	if steps, err := c.Apply(t, "db1", "pgbackrest", h, false); err != nil {
-		t.Fatalf("%v\n%s", err, steps)
+	b := newBackupHost(t)
+	b.settings.Socket, b.settings.Port = "/run/postgresql", 5432
+	for recovery, stays := range map[string]bool{"f": true, "t": false} {
+		b.write("pgrun_missing.prom", "")
+		b.write("runuser", `#!/bin/sh
+case "$*" in
+"-u postgres -- psql -XAtw -h /run/postgresql -p 5432 "*) echo `+recovery+` ;;
+*) echo '[{}]' ;;
+esac
+`)
+		b.run("tell-missing")
+		if _, err := os.Stat(filepath.Join(b.dir, "pgrun_missing.prom")); os.IsNotExist(err) == stays {
+			t.Errorf("in recovery: %s: %v", recovery, err)
+		}
 	}
-	b := backupHost{t, t.TempDir()}
-	b.write("tell-missing", strings.ReplaceAll(h.Content("/etc/pgbackrest/tell-missing"), "/var/lib/prometheus-pgrun/node-exporter", b.dir))
-	b.write("pgrun_missing.prom", "")
-	b.write("runuser", "#!/bin/sh\n[ \"$*\" != '-u postgres -- /etc/pgbackrest/take-backup leads' ]\n")
-	b.run("tell-missing")
-	if _, err := os.Stat(filepath.Join(b.dir, "pgrun_missing.prom")); !os.IsNotExist(err) {
-		t.Errorf("the file is still there: %v", err)
+}
+
+// Without a schedule, backups are the operator's matter.
+func TestMissingWALWithoutSchedule(t *testing.T) {
+	b := newBackupHost(t)
+	b.settings.CatchUp = ""
+	got := b.lacks([]span{{1, 0, 4, 5}, {1, 0, 8, 10}}, begun(1, 0, 4, "0/4000028"))
+	if started := b.read("started"); got != "2 2" || started != "" {
+		t.Errorf("%q, %q", got, started)
 	}
 }

@@ -1,0 +1,63 @@
+package backup_test
+
+import (
+	"bufio"
+	"strings"
+	"testing"
+)
+
+func TestTakeBackup(t *testing.T) {
+	const one, two = "--repo=1 --backup-standby\n", "--repo=2 --backup-standby\n"
+	const leaderOne, leaderTwo = "--repo=1 --no-backup-standby\n", "--repo=2 --no-backup-standby\n"
+	for _, x := range []struct {
+		standby     bool
+		fails, want string
+		code        int
+	}{
+		{true, "none", one + two, 0},
+		{false, "none", leaderOne + leaderTwo, 0},
+		{true, "1?--backup-standby", one + leaderOne + two, 0},
+		{true, "repo=1", one + leaderOne + two, 1},
+	} {
+		b := newBackupHost(t)
+		b.settings.Standby, b.settings.Repositories = x.standby, map[int]string{1: "backup1", 2: "s3"}
+		b.write("pgbackrest", "#!/bin/sh\necho \"$*\" >>calls\ncase \"$*\" in *"+x.fails+"*) exit 56 ;; esac\n")
+		c := b.command("take-backup", "diff")
+		out, _ := c.CombinedOutput()
+		calls := strings.ReplaceAll(b.read("calls"), "backup --stanza=orders --type=diff ", "")
+		if calls != x.want || c.ProcessState.ExitCode() != x.code {
+			t.Errorf("%+v: %v\n%s%s", x, c.ProcessState, calls, out)
+		}
+	}
+}
+
+// A lock is no reason to turn to the leader.
+func TestTakeBackupWaitsForAnother(t *testing.T) {
+	b := newBackupHost(t)
+	b.settings.Standby = true
+	b.write("pgbackrest", "#!/bin/sh\nexit 50\n")
+	c := b.command("take-backup", "full")
+	said, err := c.StderrPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer c.Wait()
+	defer c.Process.Kill()
+	if line, err := bufio.NewReader(said).ReadString('\n'); !strings.Contains(line, "this one waits for its end") {
+		t.Errorf("%q, %v", line, err)
+	}
+}
+
+func TestOnlyTheLeaderTakesBackups(t *testing.T) {
+	for psql, want := range map[string]int{"echo f": 0, "echo t": 1, "exit 2": 1} {
+		b := newBackupHost(t)
+		b.write("psql", "#!/bin/sh\n"+psql+"\n")
+		c := b.command("take-backup", "leads")
+		if out, _ := c.CombinedOutput(); c.ProcessState.ExitCode() != want {
+			t.Errorf("%s: %v\n%s", psql, c.ProcessState, out)
+		}
+	}
+}

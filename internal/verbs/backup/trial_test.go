@@ -1,0 +1,260 @@
+package backup_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// trialOf has a trial end well whose server has a last transaction of so many seconds ago, or none.
+func trialOf(b backupHost, newest string) {
+	b.Helper()
+	b.write("pgbackrest", fmt.Sprintf(`#!/bin/sh
+[ "$1" = info ] && echo '[{"backup": [{"label": "20261221-083639F", "database": {"id": 1, "repo-key": 1},
+  "info": {"size": 1}, "timestamp": {"stop": %d}}],
+  "db": [{"id": 1, "repo-key": 1, "system-id": 7}],
+  "archive": [{"max": "000000010000000000000005", "database": {"id": 1, "repo-key": 1}}]}]'
+exit 0
+`, time.Now().Unix()-7200))
+	b.write("psql", `#!/bin/sh
+case "$*" in
+*pg_is_in_recovery*) echo f ;;
+*pg_last_xact_replay_timestamp*) echo `+newest+` ;;
+*pg_walfile_name*) echo 000000010000000000000005 ;;
+*datname*) echo app ;;
+*count.sql*) cat counted || true ;;
+esac
+`)
+	b.write("runuser", "#!/bin/sh\nshift 3\nexec \"$@\"\n")
+	b.write("df", "#!/bin/sh\nprintf 'Avail\\n100000000000\\n'\n")
+	for _, program := range []string{"pg_ctl", "pg_amcheck", "pg_controldata"} {
+		b.write(program, "#!/bin/sh\n")
+	}
+	b.run("try-backup")
+}
+
+// Whoever reads the metric learns how much a loss of all database hosts would cost.
+func TestAgeOfWhatATrialRestores(t *testing.T) {
+	b := newBackupHost(t)
+	for _, x := range []struct {
+		name, newest string
+		want         int
+	}{
+		{"written until 45 s ago", strconv.FormatInt(time.Now().Unix()-45, 10), 45},
+		{"nothing written since the backup", "0", 7200},
+	} {
+		trialOf(b, x.newest)
+		age, err := strconv.Atoi(b.tells("trial", "pgrun_backup_trial.prom", "pgrun_backup_verified_age_seconds"))
+		if err != nil || age < x.want || age > x.want+60 {
+			t.Errorf("%s: %d, %v", x.name, age, err)
+		}
+	}
+}
+
+// A backup can be sound, and of data that somebody has deleted.
+func TestTrialComparesRows(t *testing.T) {
+	b := newBackupHost(t)
+	b.write("counted", "app.public.a\nCOPY 100\napp.public.b\nCOPY 10\napp.public.c\nCOPY 1\n")
+	trialOf(b, "0")
+	b.write("counted", "app.public.a\nCOPY 49\napp.public.b\nCOPY 5\n")
+	out, err := b.try("try-backup")
+	if err != nil || !strings.Contains(out, "app.public.a (100 to 49)") || !strings.Contains(out,
+		"app.public.c (1 to no table)") || strings.Contains(out, "app.public.b") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+// WAL that was dropped a moment ago is missing only when later WAL is there.
+func TestTrialAfterWALWasDropped(t *testing.T) {
+	b := newBackupHost(t)
+	trialOf(b, "0")
+	b.write("pgbackrest", `#!/bin/sh
+case $1 in
+check) touch checked ;;
+info) echo '[{"backup": [{"label": "20261221-083639F", "database": {"id": 1, "repo-key": 1},
+  "info": {"size": 1}, "timestamp": {"stop": 1}}], "db": [{"id": 1, "repo-key": 1, "system-id": 7}],
+  "archive": [{"max": "00000001000000000000000'$([ -e checked ] && echo 9 || echo 5)'",
+    "database": {"id": 1, "repo-key": 1}}]}]' ;;
+esac
+`)
+	if out, err := b.try("try-backup"); err == nil || !strings.Contains(out, "WAL is missing in the archive") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+const (
+	olderBackup = "20261220-010003F"
+	newerBackup = "20261221-010003F"
+	despite     = "--no-checksum-page-error"
+)
+
+// twoBackups is what pgBackRest tells of backups that begin in the segments 3 and 5. The newer has page checksum
+// errors. The older is sound, damaged, or foreign: of another cluster.
+func twoBackups(older string) string {
+	const backup = `{"label":%q,"error":%t,"database":{"id":%d,"repo-key":1},"info":{"size":1},"timestamp":{"stop":%[4]d},
+		"archive":{"start":"00000001000000000000000%[4]d"},"lsn":{"start":"0/%[4]d000028","stop":"0/%[4]d000100"}}`
+	of := 2
+	if older == "foreign" {
+		of = 1
+	}
+	return `[{"name":"orders","backup":[` + fmt.Sprintf(backup, olderBackup, older == "damaged", of, 3) + "," +
+		fmt.Sprintf(backup, newerBackup, true, 2, 5) + `],
+		"archive":[{"id":"17-2","database":{"id":2,"repo-key":1},"max":"000000010000000000000005"}],
+		"db":[{"id":1,"repo-key":1,"system-id":7},{"id":2,"repo-key":1,"system-id":8}],
+		"repo":[{"key":1,"status":{"code":0}}]}]`
+}
+
+func TestTrialOfDamagedBackups(t *testing.T) {
+	b := newBackupHost(t)
+	trialOf(b, "0")
+	for _, x := range []struct {
+		older, version, want string
+		copies, fails        bool
+	}{
+		{"sound", "2.60.0", olderBackup, false, true},
+		{"foreign", "2.55.1", newerBackup, false, false},
+		{"damaged", "2.45", newerBackup, false, false},
+		{"damaged", "2.60.0", newerBackup + " " + despite, false, false},
+		{"sound", "2.60.0", newerBackup + " " + despite, true, false},
+		{"sound", "2.59.3", newerBackup, true, false},
+	} {
+		b.write("pgbackrest", `#!/bin/sh
+case $1 in
+version) echo pgBackRest `+x.version+` ;;
+info) echo '`+twoBackups(x.older)+`' ;;
+restore) echo "$*" >calls ;;
+esac
+`)
+		var arguments []string
+		if x.copies {
+			arguments = []string{filepath.Join(b.dir, "copy"), "--set=" + newerBackup}
+		}
+		out, err := b.try("try-backup", arguments...)
+		if (err != nil) != x.fails {
+			t.Errorf("%+v: %v\n%s", x, err, out)
+		}
+		if !strings.Contains(out, newerBackup+" has page checksum errors") ||
+			strings.Contains(out, olderBackup+" can be restored, but") != x.fails {
+			t.Errorf("%+v: %s", x, out)
+		}
+		calls, err := os.ReadFile(filepath.Join(b.dir, "calls"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(string(calls), "--set="+x.want+" --tablespace-map-all") {
+			t.Errorf("%+v: %s", x, calls)
+		}
+	}
+}
+
+// The program of the trial makes the copy too. It leaves the server running, and nothing if it fails.
+func TestProgramThatCopies(t *testing.T) {
+	b := newBackupHost(t)
+	b.write("psql", "#!/bin/sh\necho f\n")
+	b.write("df", "#!/bin/sh\nprintf 'Avail\\n100000000000\\n'\n")
+	b.write("pg_ctl", "#!/bin/sh\necho \"pg_ctl $*\" >>calls\n")
+	for _, failed := range []int{0, 1} {
+		b.write("pgbackrest", `#!/bin/sh
+[ "$1" = restore ] && { echo "$*" >>calls; exit `+strconv.Itoa(failed)+`; }
+echo '[{"backup": [{"label": "20261220-010003F", "database": {"id": 1, "repo-key": 2}, "info": {"size": 1}},
+  {"label": "20261221-010003F", "database": {"id": 1, "repo-key": 1}, "info": {"size": 1}}],
+  "db": [{"id": 1, "repo-key": 1, "system-id": 7}, {"id": 1, "repo-key": 2, "system-id": 7}], "archive": []}]'
+`)
+		b.write("calls", "")
+		folder := filepath.Join(b.dir, "copy")
+		out, err := b.try("try-backup", folder, "--type=time", "--set=20261220-010003F", "--repo=2",
+			"--target=2026-12-20 14:05:00+00", "--target-action=promote")
+		_, left := os.Stat(folder)
+		if (err != nil) != (failed == 1) || (left != nil) != (failed == 1) {
+			t.Errorf("%d: %v, %v\n%s", failed, err, left, out)
+		}
+		calls, err := os.ReadFile(filepath.Join(b.dir, "calls"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for part, want := range map[string]bool{
+			"--pg1-path=" + folder + "/data --type=time --set=20261220-010003F --repo=2 --target=2026-12-20 " +
+				"14:05:00+00 --target-action=promote --tablespace-map-all=": true,
+			"pg_ctl start": failed == 0, "pg_ctl stop": false, "--repo=1": false,
+		} {
+			if strings.Contains(string(calls), part) != want {
+				t.Errorf("%d: %q: %t\n%s", failed, part, !want, calls)
+			}
+		}
+	}
+}
+
+// The files are those of earlier releases, which the first trial after an upgrade reads.
+func TestTrialKeepsItsFiles(t *testing.T) {
+	b := newBackupHost(t)
+	b.write("trial.json.rows", `{"app.public.é":"10","app.public.gone":"3"}`)
+	b.write("counted", "app.public.\xe9\nCOPY 12\n")
+	trialOf(b, "0")
+	const end = `"behind":0,"tables":1,"rows":12,"before":13,"shrunk":["app.public.gone (3 to no table)"]}`
+	report, rows := b.read("trial.json"), b.read("trial.json.rows")
+	if !strings.HasSuffix(report, end) || rows != `{"app.public.é":"12"}` {
+		t.Errorf("%s\n%s", report, rows)
+	}
+}
+
+// The data may be hostile: it reaches no other server, and chooses no setting of the sessions.
+func TestTrialIsIsolated(t *testing.T) {
+	b := newBackupHost(t)
+	trialOf(b, "0")
+	b.write("pg_ctl", "#!/bin/sh\necho \"$*\" >>calls\n")
+	b.write("pg_amcheck", "#!/bin/sh\necho \"$PGUSER $PGCLIENTENCODING $PGOPTIONS\" >>calls\n")
+	b.write("pg_controldata", "#!/bin/sh\necho 'Data page checksum version:           1'\n")
+	b.write("pg_checksums", "#!/bin/sh\nexit 1\n")
+	if out, err := b.try("try-backup"); err == nil || !strings.Contains(out, "pg_checksums failed") {
+		t.Errorf("%v\n%s", err, out)
+	}
+	for _, want := range []string{
+		"--options=-c listen_addresses='' ", "-c primary_conninfo=''", "-c archive_mode=off",
+		"-c max_logical_replication_workers=0", "-c hba_file='" + b.dir + "/trial/pg_hba.conf'",
+		"postgres SQL_ASCII -c search_path=pg_catalog", "-c role=none", "-c transaction_timeout=0",
+		"-c session_preload_libraries= -c session_replication_role=replica -c lock_timeout=0\n",
+	} {
+		if !strings.Contains(b.read("calls"), want) {
+			t.Errorf("no %s in\n%s", want, b.read("calls"))
+		}
+	}
+}
+
+func TestTrialFails(t *testing.T) {
+	for want, fakes := range map[string]map[string]string{
+		"need 1.0 GB, and 0.5 GB are free": {"df": `printf 'Avail\n  500000000\n'`},
+		"there is no backup yet":           {"pgbackrest": "echo '[{}]'"},
+		"FATAL\nPostgreSQL ended in its":   {"psql": "exit 2", "pg_ctl": `echo FATAL >trial/log; [ "$1" = start ]`},
+	} {
+		b := newBackupHost(t)
+		trialOf(b, "0")
+		before := b.read("trial.json")
+		for name, text := range fakes {
+			b.write(name, "#!/bin/sh\n"+text+"\n")
+		}
+		if out, err := b.try("try-backup"); err == nil || !strings.Contains(out, want) || b.read("trial.json") != before {
+			t.Errorf("%s: %v\n%s", want, err, out)
+		}
+	}
+}
+
+func TestCopyDoesNotWaitForATrial(t *testing.T) {
+	b := newBackupHost(t)
+	lock, err := os.Create(filepath.Join(b.dir, "trial.json.lock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Close()
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		t.Fatal(err)
+	}
+	out, err := b.try("try-backup", filepath.Join(b.dir, "copy"), "--type=default")
+	if err == nil || !strings.Contains(out, "`systemctl stop pgrun-backup-trial`") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
