@@ -22,7 +22,7 @@ func (l layout) program(v verb.Verb) string { return l.Dir() + "/" + v.Name }
 func (r *Role) backupPrograms(v *runner.View) (files []modules.Module) {
 	l := layoutOf(v)
 	add := func(of verb.Verb, args ...string) {
-		text := "#!/bin/sh\n" + written + "exec " + program.Line(of, append(args, `"$@"`)...) + "\n"
+		text := program.Script(of, append(args, `"$@"`)...)
 		files = append(files, modules.File{Path: l.program(of), Content: text, Attributes: modules.Root(0o755)})
 	}
 	if v.Host.In("postgres") {
