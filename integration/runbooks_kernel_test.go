@@ -3,7 +3,6 @@
 package integration
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -46,11 +45,11 @@ func overrideExporter(t *testing.T, h *lab.Host, settings string) {
 systemctl daemon-reload; systemctl restart prometheus-node-exporter`, "/run/systemd/system/prometheus-node-exporter.service.d", settings)
 }
 
-// bootOlderKernel puts a newer kernel into /boot, and runs the script that hosts other than containers run when they boot.
+// bootOlderKernel puts a newer kernel into /boot, and runs what hosts other than containers run at boot.
 func (c *troubled) bootOlderKernel(t *testing.T) (x trouble, bootNewest func()) {
 	h := c.Host("lb1")
-	text := strings.ReplaceAll(string(read(t, "../roles/pgmonitor/kernel.sh")), "{{ .TextFiles }}", textFiles)
-	boot := func(prelude string) { // the script counts whole seconds, so the boot is put into the next one
+	text := "/usr/libexec/pgrun/pgrun __host kernel-metrics " + textFiles + ` "$(uname -r)"`
+	boot := func(prelude string) { // the verb counts whole seconds, so the boot is put into the next one
 		on(t, h, "unshare", "--mount", "sh", "-ec", "echo -1.0 >/run/uptime; mount --bind /run/uptime /proc/uptime\n"+prelude+"\n"+text)
 	}
 	x = trouble{alert: "OlderKernel", label: instance(h), stated: time.Minute, runbook: "GRUB_DEFAULT"}.by(func() { boot("touch /boot/vmlinuz-99.1.0") })

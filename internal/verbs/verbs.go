@@ -16,15 +16,17 @@ import (
 
 	"github.com/pgrun/pgrun/internal/verbs/archive"
 	"github.com/pgrun/pgrun/internal/verbs/backup"
+	"github.com/pgrun/pgrun/internal/verbs/balancer"
+	"github.com/pgrun/pgrun/internal/verbs/metrics"
 	"github.com/pgrun/pgrun/internal/verbs/verb"
 )
 
-// unknown is the exit code for a verb that this release lacks. It is the shell's for a
-// missing program: PostgreSQL takes a lower one from restore_command for the end of the archive.
+// unknown is the exit code for a call that this release does not understand. It is the shell's
+// for a missing program: PostgreSQL takes a lower one from restore_command for the end of the archive.
 const unknown = 127
 
 func table() []verb.Verb {
-	return slices.Concat(archive.Verbs(), backup.Verbs())
+	return slices.Concat(archive.Verbs(), backup.Verbs(), balancer.Verbs(), metrics.Verbs())
 }
 
 // Main runs the verb that args begin with and returns its exit code.
@@ -37,6 +39,10 @@ func run(ctx context.Context, verbs []verb.Verb, args []string, std verb.Stdio) 
 	if at < 0 {
 		fmt.Fprintf(std.Err, "pgrun %s: no verb %q: another release of pgrun has set up the caller: "+
 			"run site.yml with the newest release\n", verb.Prefix, args[:min(1, len(args))])
+		return unknown
+	}
+	if v := verbs[at]; len(args) <= v.Needs {
+		fmt.Fprintf(std.Err, "pgrun %s %s: needs %d arguments\n", verb.Prefix, v.Name, v.Needs)
 		return unknown
 	}
 	code, err := verbs[at].Run(ctx, args[1:], std)

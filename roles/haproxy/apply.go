@@ -7,8 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/verbs/balancer"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/roles/virtual"
@@ -17,8 +19,8 @@ import (
 
 const (
 	unit      = "haproxy.service"
-	program   = "/usr/sbin/haproxy"
-	statePerl = "/etc/haproxy/save-state"
+	binary    = "/usr/sbin/haproxy"
+	saveState = "/etc/haproxy/save-state" // keeps what is known of the servers over a reload
 )
 
 //go:embed drop-in.conf
@@ -32,11 +34,6 @@ ProtectKernelTunables=yes
 ProtectKernelModules=yes
 ProtectControlGroups=yes
 `
-
-// saveState keeps what is known of the servers over a reload.
-//
-//go:embed save-state.pl
-var saveState string
 
 // Apply installs and configures HAProxy and waits until the writes port leads
 // to one server.
@@ -56,13 +53,15 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 		Text:       configText,
 		Data:       content,
 		Attributes: modules.Attributes{Owner: "root", Group: "haproxy", Mode: 0o640},
-		Validate:   []string{program, "-c", "-f", "{}"},
+		Validate:   []string{binary, "-c", "-f", "{}"},
 	}
 	if err := prepare(ctx, t, config); err != nil {
 		return err
 	}
 	s := r.service(t.View)
-	if err := s.Apply(ctx, t, modules.File{Path: statePerl, Content: saveState, Attributes: modules.Root(0o755)}, config, r.reopen(s, content)); err != nil {
+	script := program.Script(balancer.SaveState(), `"$@"`)
+	saver := modules.File{Path: saveState, Content: script, Attributes: modules.Root(0o755)}
+	if err := s.Apply(ctx, t, program.Install(), saver, config, r.reopen(s, content)); err != nil {
 		return err
 	}
 	if err := t.Ensure(ctx, r.open(content)); err != nil {
@@ -147,7 +146,7 @@ func (r *Role) service(*runner.View) service.Service {
 		DropIn:   dropInText,
 		Shield:   shield,
 		Versions: r.versions,
-		Trial:    []string{program, "-c", "-f", configPath},
+		Trial:    []string{binary, "-c", "-f", configPath},
 		Facts:    r.facts,
 		Well:     r.gate,
 		Left:     r.aside,

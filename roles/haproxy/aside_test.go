@@ -7,7 +7,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-const ready = `"set server writes/%s state ready\n"`
+const ready = `/usr/libexec/pgrun/pgrun __host haproxy-command /run/haproxy/admin.sock ` +
+	`"set server writes/%s state ready"`
 
 // A server in maintenance that does not lead is somebody's choice: it is named,
 // with what ends it. HAProxy does not check it, and the run does not wait for that.

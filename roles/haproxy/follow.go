@@ -7,21 +7,21 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/verbs/balancer"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/runner"
 )
 
 // following is how long to wait for a new leader to take writes.
 const following = 25 * time.Second
 
-// atSocket is a program that gives HAProxy commands at its socket. Perl is on every Debian.
-const atSocket = `my $s = IO::Socket::UNIX->new(shift) or die "$!\n"; print $s "@ARGV\n"; print while <$s>`
-
 // Follow has HAProxy send writes to the new leader as soon as that takes them. HAProxy's own
 // checks would find the leader a second or two later.
 func Follow(ctx context.Context, h modules.Host, v *runner.View) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, following, fmt.Errorf("no server takes writes after %s", following))
 	defer cancel()
+	atSocket := program.ArgvNow(ctx, h, balancer.Command(), socketPath)
 	leader, err := primary(ctx, h, v)
 	if err != nil {
 		return err
@@ -29,7 +29,7 @@ func Follow(ctx context.Context, h modules.Host, v *runner.View) error {
 	return modules.Wait(ctx, h, modules.Until{
 		Name: "HAProxy sends writes to the leader", Deadline: following, Every: 200 * time.Millisecond,
 		Met: func(ctx context.Context, _ modules.Reader) (string, error) {
-			result, err := h.Exec(ctx, modules.Command{Argv: []string{"perl", "-MIO::Socket::UNIX", "-e", atSocket, socketPath, lead(v, leader)}})
+			result, err := h.Exec(ctx, modules.Command{Argv: append(atSocket, lead(v, leader))})
 			if err != nil {
 				return "", err
 			}

@@ -23,7 +23,7 @@ func TestFollow(t *testing.T) {
 		}
 		former := map[bool]string{true: "2", false: "0"}[asked == 1]
 		return "\n\n1\n# be_id be_name srv_id srv_name srv_addr srv_op_state\n3 writes 1 db1 10.0.0.1 " + former + " 0\n3 writes 2 db2 10.0.0.2 2 0\n", nil
-	}, "perl")
+	}, "/usr/bin/pgrun", "__host", "haproxy-command", "/run/haproxy/admin.sock")
 	if err := haproxy.Follow(t.Context(), h, view); err != nil || asked != 2 {
 		t.Errorf("%v after %d questions", err, asked)
 	}

@@ -7,7 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/verbs/balancer"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
@@ -37,10 +39,12 @@ func refuseLeader(ctx context.Context, r modules.Reader, v *runner.View, states 
 		switch {
 		case err != nil || leader == "":
 		case slices.Contains(known, leader):
-			return refuseAside(states, leader, v.Host.Name)
+			return refuseAside(ctx, r, states, leader, v.Host.Name)
 		default:
-			return runner.Refuse("%s leads and is not in the inventory, so the writes port leads to no server. Bring %s back into the group postgres, "+
-				"or take it out of the cluster: %s", naming.Shown(leader), naming.Shown(leader), naming.Removal(naming.Handle(leader)))
+			return runner.Refusing("%s leads and is not in the inventory", naming.Shown(leader)).
+				Because("the writes port leads to no server").
+				Next("bring %s back into the group postgres", naming.Shown(leader)).
+				Next("or take it out of the cluster: %s", naming.Removal(naming.Handle(leader)))
 		}
 	}
 	return nil
@@ -81,26 +85,28 @@ func (r *Role) aside(ctx context.Context, o *runner.Observer) ([]string, error) 
 	if len(told) == 0 {
 		return nil, nil
 	}
-	return []string{fmt.Sprintf("on %s somebody took %s out of service at HAProxy's socket, so no client gets there. A reload does not change that. To end it, run there as root: `%s`",
-		o.Host.Name, strings.Join(told, ", "), giveBack(names...))}, nil
+	return []string{fmt.Sprintf("on %s somebody took %s out of service at HAProxy's socket, "+
+		"so no client gets there. A reload does not change that. To end it, run there as root: `%s`",
+		o.Host.Name, strings.Join(told, ", "), giveBack(ctx, o.Reader, names...))}, nil
 }
 
-func refuseAside(states []state, leader, balancer string) error {
+func refuseAside(ctx context.Context, r modules.Reader, states []state, leader, host string) error {
 	for _, s := range states {
 		if s.server == leader && s.aside() {
-			return runner.Refuse("%s leads, and somebody took it out of the writes port at HAProxy's socket on %s (%s): no client can write there. "+
-				"To end that, run there as root: `%s`", leader, balancer, s.status, giveBack(writes+"/"+leader))
+			return runner.Refusing("%s leads, and somebody took it out of the writes port at HAProxy's socket on %s (%s)",
+				leader, host, s.status).
+				Because("no client can write there").
+				Next("run there as root: `%s`", giveBack(ctx, r, writes+"/"+leader))
 		}
 	}
 	return nil
 }
 
-// giveBack is the command that ends MAINT and DRAIN. Perl is on every Debian;
-// socat is not.
-func giveBack(names ...string) string {
+// giveBack is the command that ends MAINT and DRAIN. Not every host has socat.
+func giveBack(ctx context.Context, r modules.Reader, names ...string) string {
 	var commands []string
 	for _, name := range names {
 		commands = append(commands, "set server "+name+" state ready")
 	}
-	return fmt.Sprintf(`perl -MIO::Socket::UNIX -e 'print {IO::Socket::UNIX->new("%s")} "%s\n"'`, socketPath, strings.Join(commands, "; "))
+	return strings.Join(program.ArgvNow(ctx, r, balancer.Command(), socketPath, `"`+strings.Join(commands, "; ")+`"`), " ")
 }

@@ -41,11 +41,14 @@ func refuseLostServers(ctx context.Context, r modules.Reader, v *runner.View) er
 		node, runs := before.MemberOf(ctx, r, v.Cluster)
 		switch {
 		case runs && i >= 0:
-			return runner.Refuse("Patroni of %s answers at %s, and not at %s, which the inventory says: clients of %s would lose that server. "+
-				"Put the old address back", before.Member, old, servers[i].Address, v.Host.Name)
+			return runner.Refusing("Patroni of %s answers at %s, and not at %s, which the inventory says",
+				before.Member, old, servers[i].Address).
+				Because("clients of %s would lose that server", v.Host.Name).Next("put the old address back")
 		case runs && node.TakesWrites():
-			return runner.Refuse("%s (%s) leads and is not in the inventory: clients of %s could not write any more. Bring it back into the group postgres, "+
-				"or take it out of the cluster: %s", before.Member, old, v.Host.Name, naming.Removal(naming.Handle(before.Member)))
+			return runner.Refusing("%s (%s) leads and is not in the inventory", before.Member, old).
+				Because("clients of %s could not write any more", v.Host.Name).
+				Next("bring it back into the group postgres").
+				Next("or take it out of the cluster: %s", naming.Removal(naming.Handle(before.Member)))
 		}
 	}
 	return nil

@@ -34,14 +34,20 @@ func TestAServerThatRunsIsNotLost(t *testing.T) {
 		want    string // "": it is reloaded
 	}{
 		"a typo in the leader's address": {move("", "10.0.0.222"), map[string]string{"10.0.0.1": "db1", "10.0.0.2": "db2", "10.0.0.3": "db3"}, mine, "Patroni of db2 answers at 10.0.0.2, and not at 10.0.0.222"},
-		"the others are down":            {move("", "10.0.0.222"), map[string]string{"10.0.0.2": "db2"}, mine, "Put the old address back"},
-		"the address of another member":  {move("", "10.0.0.222"), map[string]string{"10.0.0.2": "db2", "10.0.0.222": "db7"}, mine, "Put the old address back"},
 		"all have another address":       {move("10.9.0.1", "10.9.0.2", "10.9.0.3"), map[string]string{"10.0.0.1": "db1", "10.0.0.2": "db2"}, mine, "Patroni of db1 answers at 10.0.0.1"},
 		"all have moved":                 {move("10.9.0.1", "10.9.0.2", "10.9.0.3"), map[string]string{"10.9.0.2": "db2"}, mine, ""},
 		"it answers at both":             {move("", "10.9.0.2"), map[string]string{"10.0.0.2": "db2", "10.9.0.2": "db2"}, mine, ""},
 		"all are down":                   {move("", "10.9.0.2"), nil, mine, ""},
 		"the leader is left out":         {func(c *roletest.Cluster) { c.Hosts = append(c.Hosts[:2:2], c.Hosts[3]) }, map[string]string{"10.0.0.2": "db2"}, mine, "db2 (10.0.0.2) leads and is not in the inventory"},
 		"it led to another cluster":      {func(c *roletest.Cluster) { c.Hosts = append(c.Hosts[:2:2], c.Hosts[3]) }, map[string]string{"10.0.0.2": "db2"}, "another", ""},
+		"the others are down": {
+			move("", "10.0.0.222"), map[string]string{"10.0.0.2": "db2"},
+			mine, "put the old address back",
+		},
+		"the address of another member": {
+			move("", "10.0.0.222"), map[string]string{"10.0.0.2": "db2", "10.0.0.222": "db7"},
+			mine, "put the old address back",
+		},
 	} {
 		c, b := cluster("", "", "", ""), newBalancer()
 		apply(t, c, b, false)

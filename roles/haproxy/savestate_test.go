@@ -6,11 +6,13 @@ import (
 	"io"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	verbs "github.com/pgrun/pgrun/internal/verbs/balancer"
+	"github.com/pgrun/pgrun/internal/verbs/verb"
 )
 
 // A reload must not forget which server leads, whatever options the servers have.
@@ -30,8 +32,9 @@ func TestServersStateIsSaved(t *testing.T) {
 			state += fmt.Sprintf("3 writes 1 %s %s 2 0 1 1 7 15 3 4 6 0 0 0 - %s - 0 %s - - 0\n", s[1], s[2], s[3], s[4])
 		}
 		answer(t, socket, state+"\n")
-		if out, err := exec.Command("perl", "save-state.pl", socket, config, saved).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+		code, err := verbs.SaveState().Run(t.Context(), []string{socket, config, saved}, verb.Stdio{})
+		if err != nil || code != 0 {
+			t.Fatalf("exit %d: %v", code, err)
 		}
 		got, err := os.ReadFile(saved)
 		if err != nil || len(servers) == 0 || strings.Count(string(got), " writes ") != len(servers) || strings.Contains(string(got), "db9") {

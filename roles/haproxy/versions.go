@@ -16,7 +16,7 @@ func (r *Role) versions(ctx context.Context, o modules.Reader) (running, install
 	if running, err = runningVersion(text); err != nil {
 		return "", "", err
 	}
-	result, err := o.Query(ctx, modules.Command{Argv: []string{program, "-v"}})
+	result, err := o.Query(ctx, modules.Command{Argv: []string{binary, "-v"}})
 	if err != nil {
 		return "", "", err
 	}
@@ -39,7 +39,7 @@ var versionLine = regexp.MustCompile(`(?i)^HA-?Proxy version (\S+)`)
 func installedVersion(output []byte) (string, error) {
 	found := versionLine.FindSubmatch(output)
 	if found == nil {
-		return "", fmt.Errorf("%s -v does not tell its version", program)
+		return "", fmt.Errorf("%s -v does not tell its version", binary)
 	}
 	return string(found[1]), nil
 }

@@ -3,10 +3,9 @@ package imds
 import (
 	"context"
 	_ "embed"
-	"errors"
-	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
 )
 
 // Verb is the hidden verb of the command line that answers in place of the metadata service.
@@ -16,11 +15,10 @@ const (
 	proxyPort    = 169 // below 1024, so that no user can take it
 	proxySocket  = "pgrun-imds-proxy.socket"
 	proxyService = "pgrun-imds-proxy.service"
-	// A copy: the worker's binary is removed after later uploads, and that of --local may be anywhere.
+	// A script that runs pgrun. Another path would change the unit, and its socket would be closed for a moment.
 	programPath = "/usr/local/sbin/pgrun-imds-proxy"
 	cacheFolder = "/run/pgrun-imds"
 	cachePath   = cacheFolder + "/credentials"
-	mostProgram = 256 << 20
 )
 
 var (
@@ -37,6 +35,7 @@ func (r *Role) proxy() []modules.Module {
 		Port                                 int
 	}{programPath, Verb, r.UserRole, cachePath, r.Endpoint, proxyPort}
 	return []modules.Module{
+		program.Install(),
 		modules.Func{Name: "program " + programPath, Find: findProgram},
 		modules.Template{Path: units + proxyService, Text: serviceTemplate, Data: data, Attributes: modules.Root(0o644)},
 		modules.Template{Path: units + proxySocket, Text: socketTemplate, Data: data, Attributes: modules.Root(0o644)},
@@ -74,53 +73,30 @@ func findLeftovers(ctx context.Context, r modules.Reader) (*modules.Change, erro
 	}}, nil
 }
 
-// findProgram compares the copy with the program that runs this role.
+// findProgram is no File either: earlier releases have put their binary there. It also ends
+// a proxy of a former pgrun, which may never be idle. The next request starts the new one.
 func findProgram(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-	self, err := r.Lstat(ctx, "/proc/self/exe")
+	const script = "#!/bin/sh\nexec " + program.Path + ` "$@"` + "\n"
+	unit, err := r.Unit(ctx, proxyService)
 	if err != nil {
 		return nil, err
 	}
-	source := strings.TrimSuffix(self.Target, " (deleted)") // replaced since it was started
-	same, err := isCopy(ctx, r, source)
-	if err != nil {
-		return nil, err
-	}
-	if same {
+	// What cannot be read is written.
+	binary, _ := modules.Lookup(ctx, r, program.Path)
+	there, _ := modules.Lookup(ctx, r, programPath)
+	text, _ := r.ReadFile(ctx, programPath, int64(len(script)))
+	former := binary == nil || unit.Running() && unit.Started.Before(binary.Changed)
+	if !former && there != nil && there.UID == 0 && there.Mode == 0o755 && string(text) == script {
 		return nil, nil
 	}
 	return &modules.Change{Summary: "not this pgrun", Apply: func(ctx context.Context, h modules.Host) error {
-		return copyProgram(ctx, h, source)
+		content := modules.Content{Path: programPath, Data: []byte(script), Attributes: modules.Root(0o755)}
+		if err := h.WriteFile(ctx, content); err != nil {
+			return err
+		}
+		if !unit.Running() {
+			return nil
+		}
+		return h.Job(ctx, proxyService, "stop")
 	}}, nil
-}
-
-// copyProgram also ends the former program, which may never be idle. The next request starts the new one.
-func copyProgram(ctx context.Context, h modules.Host, source string) error {
-	program, err := h.ReadFile(ctx, source, mostProgram)
-	if err != nil {
-		return err
-	}
-	err = h.WriteFile(ctx, modules.Content{Path: programPath, Data: program, Attributes: modules.Root(0o755)})
-	if err != nil {
-		return err
-	}
-	unit, err := h.Unit(ctx, proxyService)
-	if err != nil {
-		return err
-	}
-	if !unit.Running() {
-		return nil
-	}
-	return h.Job(ctx, proxyService, "stop")
-}
-
-func isCopy(ctx context.Context, r modules.Reader, source string) (bool, error) {
-	there, err := modules.Lookup(ctx, r, programPath)
-	if there == nil || there.UID != 0 || there.Mode != 0o755 {
-		return false, err
-	}
-	_, err = r.Query(ctx, modules.Command{Argv: []string{"cmp", "--silent", programPath, source}})
-	if _, differs := errors.AsType[*modules.ExitError](err); differs {
-		return false, nil
-	}
-	return err == nil, err
 }

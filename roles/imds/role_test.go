@@ -15,7 +15,7 @@ import (
 const (
 	rejecting = "root_only: true"
 	proxying  = "{root_only: true, user_role: orders-backups, endpoint: 'http://10.0.0.2:1338'}"
-	program   = "/usr/local/sbin/pgrun-imds-proxy"
+	program   = "/usr/libexec/pgrun/pgrun"
 )
 
 func cluster(section string) roletest.Cluster {
@@ -34,8 +34,6 @@ type machine struct {
 func newMachine() *machine {
 	m := &machine{Host: fake.New()}
 	m.Offer(fake.Package{Name: "nftables", Version: "1.1.3-1", Units: []string{"nftables"}})
-	m.Put("/opt/pgrun", "the program")
-	m.PutLink("/proc/self/exe", "/opt/pgrun")
 	m.PutDir("/usr/local/sbin", modules.Root(0o755))
 	m.Answer(func(c modules.Command) (string, error) {
 		if c.Argv[1] == "--file" {
@@ -45,12 +43,6 @@ func newMachine() *machine {
 		}
 		return m.table, nil
 	}, "nft")
-	m.Answer(func(c modules.Command) (string, error) {
-		if m.Content(c.Argv[2]) != m.Content(c.Argv[3]) {
-			return "", fake.Exit(1, "")
-		}
-		return "", nil
-	}, "cmp")
 	return m
 }
 
@@ -82,9 +74,32 @@ func TestDriftIsRepaired(t *testing.T) {
 	m.converge(t, proxying)
 	whole := m.table
 	m.table = whole[:strings.Index(whole, "ip6 daddr")]
-	m.Put("/opt/pgrun", "a newer program")
+	m.Put("/usr/bin/pgrun", "a newer program")
 	if m.converge(t, proxying); m.table != whole || m.Content(program) != "a newer program" {
 		t.Errorf("the program is %q, the rules are\n%s", m.Content(program), m.table)
+	}
+}
+
+// An earlier release has put its binary where the unit names it. The socket stays open meanwhile.
+func TestAProxyOfAFormerProgramEnds(t *testing.T) {
+	const named = "/usr/local/sbin/pgrun-imds-proxy"
+	for _, path := range []string{named, "/usr/bin/pgrun"} {
+		m := newMachine()
+		m.converge(t, proxying)
+		script := m.Content(named)
+		if err := m.Job(t.Context(), "pgrun-imds-proxy.service", "start"); err != nil {
+			t.Fatal(err)
+		}
+		if changed := m.converge(t, proxying).Changed(); len(changed) > 0 {
+			t.Errorf("a proxy of this program runs, and this has changed: %q", changed)
+		}
+		m.Put(path, strings.Repeat("another binary", 100), modules.Root(0o755))
+		m.ClearLog()
+		m.converge(t, proxying)
+		if log := m.Log(); m.Content(named) != script || !strings.Contains(script, "exec "+program) ||
+			!strings.Contains(log, "job stop pgrun-imds-proxy.service") || strings.Contains(log, ".socket") {
+			t.Errorf("%s was another binary:\n%s", path, log)
+		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/roles/virtual"
 	"github.com/pgrun/pgrun/runner"
@@ -44,6 +45,7 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	}
 	return r.service(t.View).Apply(ctx, t,
 		modules.Directory{Path: "/etc/keepalived", Attributes: modules.Root(0o755)},
+		program.Install(),
 		modules.File{Path: virtual.Keepalived().Check, Content: virtual.CheckText(), Attributes: modules.Root(0o755)},
 		modules.Template{
 			Path: virtual.Keepalived().Config, Text: configText, Data: content, Attributes: modules.Root(0o644),

@@ -2,13 +2,14 @@ package keepalived
 
 import (
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"strconv"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/verbs/balancer"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/virtual"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -16,9 +17,6 @@ import (
 // hearing is how long the others may take to learn of a new balancer: they do so at the
 // same time, and by a reload.
 const hearing = 30 * time.Second
-
-//go:embed hear.pl
-var hearText string
 
 // heard waits, before keepalived starts, until the balancer that has the addresses tells
 // this one so. Else both would have them: messages go only to the balancers that the
@@ -34,17 +32,15 @@ func heard(v *runner.View) modules.Module {
 		if v.Host.Address.Is6() {
 			version = "6"
 		}
-		argv := []string{"perl", "-", strconv.Itoa(int(hearing.Seconds())), version}
+		argv := program.Argv(balancer.Hear(), strconv.Itoa(int(hearing.Seconds())), version)
 		for _, p := range virtual.Others(v) {
 			argv = append(argv, p.Address.Unmap().String())
 		}
 		return &modules.Change{
 			Summary: "another balancer has " + told.String(), Waits: true, Deadline: hearing + 20*time.Second,
 			Apply: func(ctx context.Context, h modules.Host) error {
-				_, err := h.Exec(ctx, modules.Command{
-					Argv: argv, Stdin: []byte(hearText), Deadline: hearing + 10*time.Second,
-				})
-				if exit := (*modules.ExitError)(nil); errors.As(err, &exit) && exit.Code == 1 {
+				_, err := h.Exec(ctx, modules.Command{Argv: argv, Deadline: hearing + 10*time.Second})
+				if exit := (*modules.ExitError)(nil); errors.As(err, &exit) && exit.Code == balancer.Silence {
 					return modules.Hint(fmt.Errorf("another balancer has %s and does not tell %s, which would take it too", told, v.Host.Name),
 						"run site.yml on all balancers, without --limit; if they have had it, let VRRP (IP protocol 112) through between them")
 				}

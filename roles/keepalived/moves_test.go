@@ -19,7 +19,7 @@ func TestANewBalancerHearsTheOthersFirst(t *testing.T) {
 				return "", nil
 			}
 			return "", fake.Exit(code, "")
-		}, "perl", "-")
+		}, "/usr/libexec/pgrun/pgrun", "__host", "vrrp-hear", "30", "4", "10.0.0.12")
 		steps, err := c.Apply(t, "lb1", "keepalived", h, false)
 		unit, _ := h.Unit(t.Context(), "keepalived")
 		if want == "" && err != nil || want != "" && (err == nil || !strings.HasPrefix(err.Error(), want)) || unit.Running() != (code == 0) {

@@ -62,8 +62,8 @@ func (r *Role) page(v *runner.View, interfaces []virtual.Interface) (page, error
 func home(v *runner.View, interfaces []virtual.Interface) (string, error) {
 	i := slices.IndexFunc(interfaces, func(i virtual.Interface) bool { return i.Has(v.Host.Address) })
 	if i < 0 {
-		return "", runner.Refuse("no network interface of %s has its address %s, by which the balancers know each other: set `address` of the host to one that it has",
-			v.Host.Name, v.Host.Address)
+		return "", runner.Refusing("no network interface of %s has its address %s, by which the balancers know each other",
+			v.Host.Name, v.Host.Address).Next("set `address` of the host to one that it has")
 	}
 	return interfaces[i].Name, nil
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/roles/virtual"
 	"github.com/pgrun/pgrun/runner"
@@ -47,9 +48,10 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 			Path: configPath, Text: configText, Data: render(t.View), Attributes: modules.Root(0o644),
 			Validate: []string{"/usr/sbin/corosync", "-t", "-c", "{}"},
 		},
+		program.Install(),
 		modules.File{Path: mover.Check, Content: virtual.CheckText(), Attributes: modules.Root(0o755)},
 		modules.Directory{Path: "/usr/lib/ocf/resource.d/pgrun", Attributes: modules.Root(0o755)},
-		modules.Template{Path: mover.Config, Text: agentText, Data: renderAgent(t.View), Attributes: modules.Root(0o755)},
+		modules.File{Path: mover.Config, Content: agent(t.View), Attributes: modules.Root(0o755)},
 	); err != nil {
 		return err
 	}

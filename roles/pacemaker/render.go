@@ -7,15 +7,14 @@ import (
 	"fmt"
 	"net/netip"
 
+	"github.com/pgrun/pgrun/internal/verbs/balancer"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/virtual"
 	"github.com/pgrun/pgrun/runner"
 )
 
 //go:embed corosync.conf.tmpl
 var configText string
-
-//go:embed haproxy.sh.tmpl
-var agentText string
 
 // page is what corosync's configuration is rendered from.
 type page struct {
@@ -45,18 +44,16 @@ func id(p runner.Peer) int {
 	return max(1, int(end[14])<<8+int(end[15]))
 }
 
-// agent is what the resource agent is rendered from.
-type agent struct {
-	Check string
-	Peers []string // where other balancers take writes
-}
-
-func renderAgent(v *runner.View) agent {
-	a := agent{Check: virtual.Pacemaker().Check}
+// agent returns the resource agent. It names the mover's Check, by which virtual.Former knows it for pgrun's.
+func agent(v *runner.View) string {
+	args := []string{`"$1"`, virtual.Socket}
 	for _, p := range virtual.Others(v) {
-		a.Peers = append(a.Peers, virtual.OwnDoors(p)...)
+		for _, door := range virtual.OwnDoors(p) {
+			args = append(args, "'"+door+"'") // an IPv6 address has brackets
+		}
 	}
-	return a
+	return program.Script(balancer.Agent(), args...) +
+		"# To ask HAProxy as this agent does: " + virtual.Pacemaker().Check + "\n"
 }
 
 // key is the text that corosync makes its keys from: it wants 128 bytes or more. Clusters

@@ -24,7 +24,8 @@ func (r *Role) refuseAnotherKey(ctx context.Context, o *runner.Observer) error {
 	if wanted, err := r.key(o.View); err != nil || wanted == string(now) {
 		return err
 	}
-	return runner.Refuse("pacemaker.secret has changed, and this run does not reach %s: balancers with different secrets take each other for lost. Run site.yml on all balancers at once", strings.Join(missing, ", "))
+	return runner.Refusing("pacemaker.secret has changed, and this run does not reach %s", strings.Join(missing, ", ")).
+		Because("balancers with different secrets take each other for lost").Next("run site.yml on all balancers at once")
 }
 
 // reread has corosync read its files again, if they have changed. It reads them on all
@@ -36,7 +37,9 @@ func (r *Role) reread(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if missing := t.Unreached(t.Group("balancers")); len(missing) > 0 {
-		return runner.Refuse("corosync keeps its former settings, since this run does not reach %s: balancers with different ones take each other for lost. Run site.yml on all balancers at once", strings.Join(missing, ", "))
+		return runner.Refusing("corosync keeps its former settings, since this run does not reach %s",
+			strings.Join(missing, ", ")).
+			Because("balancers with different ones take each other for lost").Next("run site.yml on all balancers at once")
 	}
 	return t.Ensure(ctx, unit)
 }

@@ -163,7 +163,7 @@ func TestClientsWait(t *testing.T) {
 		t.Errorf("due: %q, %v", why, err)
 	}
 	h.Serve("GET", "http://10.0.0.11:8008/primary", 200, `{"state":"running","role":"primary"}`)
-	h.Say("1\n# be_id be_name srv_id srv_name srv_addr srv_op_state\n3 writes 1 db1 10.0.0.11 2 0\n", "perl")
+	h.Say("1\n# be_id be_name srv_id srv_name srv_addr srv_op_state\n3 writes 1 db1 10.0.0.11 2 0\n", "/usr/bin/pgrun")
 	log = act(runner.ActionRelease)
 	if told, on := strings.Index(log, "health up"), strings.Index(log, "--signal=USR2"); told < 0 || on < told || !strings.Contains(log, "job stop pgrun-release-clients.timer") {
 		t.Errorf("%s", log)
@@ -188,7 +188,7 @@ func TestAnotherPauseIsKept(t *testing.T) {
 	}
 	h.SetUnit(modules.Unit{Name: "pgrun-release-clients.timer", LoadState: "not-found", ActiveState: "inactive"})
 	h.Serve("GET", "http://10.0.0.11:8008/primary", 200, `{"state":"running","role":"primary"}`)
-	h.Say("1\n# be_id be_name srv_id srv_name srv_addr srv_op_state\n3 writes 1 db1 10.0.0.11 2 0\n", "perl")
+	h.Say("1\n# be_id be_name srv_id srv_name srv_addr srv_op_state\n3 writes 1 db1 10.0.0.11 2 0\n", "/usr/bin/pgrun")
 	if err := c.Action(t, "lb1", "pgbouncer", runner.ActionRelease).Do(t.Context(), target); err != nil || strings.Contains(h.Log(), "exec systemctl kill") {
 		t.Errorf("%v\n%s", err, h.Log())
 	}

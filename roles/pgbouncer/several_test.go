@@ -44,7 +44,7 @@ func TestClientsWaitAtAllProcesses(t *testing.T) {
 		}, psql)
 		h.Say("", "systemctl")
 		h.Serve("GET", "http://10.0.0.11:8008/primary", 200, `{"state":"running","role":"primary"}`)
-		h.Say("1\n# be_id be_name srv_id srv_name srv_addr srv_op_state\n3 writes 1 db1 10.0.0.11 2 0\n", "perl")
+		h.Say("1\n# be_id be_name srv_id srv_name srv_addr srv_op_state\n3 writes 1 db1 10.0.0.11 2 0\n", "/usr/bin/pgrun")
 		act := func(action string) (string, error) {
 			h.ClearLog()
 			target, _ := c.Target(t, "lb1", "pgbouncer", h, false)

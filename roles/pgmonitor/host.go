@@ -4,8 +4,10 @@ import (
 	"context"
 	_ "embed"
 
+	"github.com/pgrun/pgrun/internal/verbs/metrics"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -16,14 +18,8 @@ const (
 	unitFolder    = "/etc/systemd/system/"
 )
 
-//go:embed kernel.sh
-var kernelScript string
-
 //go:embed kernel.service
 var kernelService string
-
-//go:embed databases.sh
-var databasesScript string
 
 //go:embed databases.sql
 var databasesSQL string
@@ -39,8 +35,10 @@ var databasesTimer string
 // database sees. An exporter would keep such sessions, and nobody could drop a database.
 func watchHost(ctx context.Context, t *runner.Target) error {
 	if !t.Facts.Container && !t.Host.Guest() { // these have the kernel of another host
+		script := program.Script(metrics.Kernel(), TextFiles, `"$(uname -r)"`)
 		if err := t.Ensure(ctx,
-			modules.Template{Path: folder + "/kernel.sh", Text: kernelScript, Data: map[string]any{"TextFiles": TextFiles}, Attributes: modules.Root(0o755)},
+			program.Install(),
+			modules.File{Path: folder + "/kernel.sh", Content: script, Attributes: modules.Root(0o755)},
 			modules.File{Path: unitFolder + kernelUnit, Content: kernelService, Attributes: modules.Root(0o644)},
 			modules.Service{Name: kernelUnit, RestartAtOnce: true, Restart: []string{folder + "/kernel.sh", unitFolder + kernelUnit}},
 		); err != nil {
@@ -53,8 +51,10 @@ func watchHost(ctx context.Context, t *runner.Target) error {
 	pg := runner.Section[*postgres.Role](t.View)
 	paths := pg.Paths(runner.Section[*cluster.Role](t.View).PostgresVersion, t.Cluster)
 	data := map[string]any{"Folder": folder, "TextFiles": TextFiles, "Bin": paths.Bin, "Socket": paths.Socket, "Port": pg.Port}
+	script := program.Script(metrics.Databases(), `"$PSQL"`, folder+"/databases.sql")
 	return t.Ensure(ctx,
-		modules.File{Path: folder + "/databases.sh", Content: databasesScript, Attributes: modules.Root(0o755)},
+		program.Install(),
+		modules.File{Path: folder + "/databases.sh", Content: script, Attributes: modules.Root(0o755)},
 		modules.File{Path: folder + "/databases.sql", Content: databasesSQL, Attributes: modules.Root(0o644)},
 		modules.Template{Path: unitFolder + databasesUnit + ".service", Text: databasesService, Data: data, Attributes: modules.Root(0o644)},
 		modules.File{Path: unitFolder + databasesUnit + ".timer", Content: databasesTimer, Attributes: modules.Root(0o644)},

@@ -2,13 +2,14 @@ package virtual
 
 import (
 	"context"
-	_ "embed"
 	"errors"
 	"io/fs"
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/verbs/balancer"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
 )
 
 // Socket is where HAProxy says over HTTP whether its port for writes leads to a
@@ -40,11 +41,9 @@ func Pacemaker() Mover {
 
 func movers() []Mover { return []Mover{Keepalived(), Pacemaker()} }
 
-//go:embed check.pl
-var checkText string
-
-// CheckText is the text of the program that asks HAProxy.
-func CheckText() string { return strings.Replace(checkText, "@SOCKET@", Socket, 1) }
+// CheckText is the text of the program that asks HAProxy. It calls the copy of pgrun
+// that the roles of the balancers install.
+func CheckText() string { return program.Script(balancer.Check(), Socket, `"$@"`) }
 
 // Former returns a mover of pgrun's that still runs here, and still asks HAProxy, although the
 // inventory no longer has a virtual address.

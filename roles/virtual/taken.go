@@ -21,12 +21,13 @@ func (w Wanted) Device(v *runner.View, interfaces []Interface, address netip.Add
 	i := slices.IndexFunc(interfaces, func(i Interface) bool { return i.Reaches(address) })
 	switch {
 	case i < 0:
-		return "", runner.Refuse("%s is in none of the networks of %s (%s), so nobody would reach it there: write an address of one of them into %s.virtual_ips",
-			address, v.Host.Name, networks(interfaces), w.By.Role)
+		return "", runner.Refusing("%s is in none of the networks of %s (%s)", address, v.Host.Name, networks(interfaces)).
+			Because("nobody would reach it there").Next("write an address of one of them into %s.virtual_ips", w.By.Role)
 	case w.Interface == "":
 		return interfaces[i].Name, nil
 	case !slices.ContainsFunc(interfaces, func(i Interface) bool { return i.Name == w.Interface }):
-		return "", runner.Refuse("%s has no network interface %s (%s.interface): leave it out, and %s goes to %s", v.Host.Name, w.Interface, w.By.Role, address, interfaces[i].Name)
+		return "", runner.Refusing("%s has no network interface %s (%s.interface)", v.Host.Name, w.Interface, w.By.Role).
+			Next("leave it out, and %s goes to %s", address, interfaces[i].Name)
 	}
 	return w.Interface, nil
 }
@@ -44,9 +45,11 @@ func (w Wanted) RefuseTaken(ctx context.Context, t *runner.Target, interfaces []
 		var err error
 		switch own := slices.ContainsFunc(interfaces, func(i Interface) bool { return i.Has(a.Addr) }); {
 		case own && !ours(a.Addr):
-			err = runner.Refuse("%s is an address of %s already, and not by %s: write another into %[3]s.virtual_ips, or take it off that host", a.Addr, t.Host.Name, w.By.Role)
+			err = runner.Refusing("%s is an address of %s already, and not by %s", a.Addr, t.Host.Name, w.By.Role).
+				Next("write another into %s.virtual_ips, or take it off that host", w.By.Role)
 		case slices.ContainsFunc(interfaces, func(i Interface) bool { return i.Broadcasts(a.Addr) }):
-			err = runner.Refuse("%s is the address of a whole network of %s: write a free one of that network into %s.virtual_ips", a.Addr, t.Host.Name, w.By.Role)
+			err = runner.Refusing("%s is the address of a whole network of %s", a.Addr, t.Host.Name).
+				Next("write a free one of that network into %s.virtual_ips", w.By.Role)
 		case !own:
 			err = w.refuseTaken(ctx, t, interfaces, a.Addr)
 		}
@@ -65,8 +68,9 @@ func (w Wanted) refuseOther(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 		if runs && m.Role != w.By.Role {
-			return runner.Refuse("%s still runs on %s and moves addresses, as %s would: run `systemctl disable --now %[1]s` on all balancers, then this again. "+
-				"Meanwhile nobody has the addresses", m.Role, t.Host.Name, w.By.Role)
+			return runner.Refusing("%s still runs on %s and moves addresses, as %s would", m.Role, t.Host.Name, w.By.Role).
+				Next("run `systemctl disable --now %s` on all balancers", m.Role).
+				Next("run this again; meanwhile nobody has the addresses")
 		}
 	}
 	return nil
@@ -81,7 +85,9 @@ func RefuseFormer(ctx context.Context, t *runner.Target, known []netip.Addr, uni
 			continue
 		}
 		if told.Serves(ctx, t, address) {
-			return runner.Refuse("a balancer at %s still runs, and the inventory has none there, so it would take %s too: correct the address in the inventory, or, if the balancer has left, run `systemctl disable --now %s haproxy` there first", address, told, units)
+			return runner.Refusing("a balancer at %s still runs, and the inventory has none there", address).
+				Because("it would take %s too", told).Next("correct the address in the inventory").
+				Next("or, if the balancer has left, run `systemctl disable --now %s haproxy` there first", units)
 		}
 	}
 	return nil
@@ -101,7 +107,8 @@ func (w Wanted) refuseTaken(ctx context.Context, t *runner.Target, interfaces []
 			return err
 		}
 	}
-	return runner.Refuse("%s is taken: a machine that is no balancer has it (%s). Write a free address into %s.virtual_ips, or take it off that machine", address, owner, w.By.Role)
+	return runner.Refusing("%s is taken", address).Because("a machine that is no balancer has it (%s)", owner).
+		Next("write a free address into %s.virtual_ips, or take it off that machine", w.By.Role)
 }
 
 // hardware returns the MAC address of the machine that has an address, "" when there is

@@ -7,7 +7,9 @@ package program
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"strings"
+	"time"
 
 	"github.com/pgrun/pgrun/internal/verbs/verb"
 	"github.com/pgrun/pgrun/modules"
@@ -35,6 +37,22 @@ func Line(v verb.Verb, args ...string) string {
 	return strings.Join(Argv(v, args...), " ")
 }
 
+// Script returns a shell script that only runs a verb, for callers that take a path, or whose
+// settings could not change without a restart. args are words of the shell.
+func Script(v verb.Verb, args ...string) string {
+	return "#!/bin/sh\n# Written by pgrun: a change made here is lost at its next run.\nexec " + Line(v, args...) + "\n"
+}
+
+// ArgvNow is Argv for a command that is run at once, also where this release has not
+// installed itself yet: there it names the binary that runs the role.
+func ArgvNow(ctx context.Context, r modules.Reader, v verb.Verb, args ...string) []string {
+	argv := Argv(v, args...)
+	if source, installed, _ := compare(ctx, r); source != "" && !installed {
+		argv[0] = source
+	}
+	return argv
+}
+
 // Install returns the step that makes Path the binary which runs the role. It must come
 // before whatever names Path. The file is replaced by a rename, so that
 // a verb that runs or starts meanwhile has the whole of one binary or of the other.
@@ -43,16 +61,11 @@ func Install() modules.Module {
 }
 
 func find(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-	self, err := r.Lstat(ctx, "/proc/self/exe")
+	source, installed, err := compare(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	source := strings.TrimSuffix(self.Target, " (deleted)") // replaced since it was started
-	same, err := isCopy(ctx, r, source)
-	if err != nil {
-		return nil, err
-	}
-	if same {
+	if installed {
 		return nil, nil
 	}
 	return &modules.Change{Summary: "not this pgrun", Apply: func(ctx context.Context, h modules.Host) error {
@@ -60,18 +73,27 @@ func find(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	}}, nil
 }
 
-func isCopy(ctx context.Context, r modules.Reader, source string) (bool, error) {
-	there, err := modules.Lookup(ctx, r, Path)
+// compare returns the binary that runs the role, and whether Path is a copy of it that only root can change.
+func compare(ctx context.Context, r modules.Reader) (source string, installed bool, err error) {
+	self, err := r.Lstat(ctx, "/proc/self/exe")
 	if err != nil {
-		return false, err
+		return "", false, err
 	}
-	if there == nil || there.UID != 0 || there.Mode != 0o755 {
-		return false, nil
+	source = strings.TrimSuffix(self.Target, " (deleted)") // replaced since it was started
+	var there *modules.Stat
+	for _, path := range []string{folder, Path} {
+		if there, err = modules.Lookup(ctx, r, path); err != nil {
+			return source, false, err
+		}
+		if there == nil || there.UID != 0 || there.Mode&^fs.ModeDir != 0o755 {
+			return source, false, nil
+		}
 	}
 	if untouched(ctx, r, source, there) {
-		return true, nil
+		return source, true, nil
 	}
-	return equal(ctx, r, source)
+	installed, err = equal(ctx, r, source)
+	return source, installed, err
 }
 
 // untouched reports whether the copy was made of source, and neither has changed since.
@@ -105,13 +127,24 @@ func install(ctx context.Context, h modules.Host, source string) error {
 	if err := h.MakeDir(ctx, folder, modules.Root(0o755)); err != nil {
 		return err
 	}
-	if err := h.WriteFile(ctx, modules.Content{Path: Path, Data: binary, Attributes: modules.Root(0o755)}); err != nil {
+	content := modules.Content{Path: Path, Data: binary, Attributes: modules.Root(0o755)}
+	err = h.WriteFile(ctx, content)
+	// The worker of another cluster on this machine does the same, and has taken the temporary file for
+	// a leftover. Whoever began last gets through, so the others wait for their turns.
+	for pause := time.Second; errors.Is(err, fs.ErrNotExist) && pause < 20*time.Second; pause *= 2 {
+		if err := modules.Pause(ctx, pause); err != nil {
+			return err
+		}
+		if same, _ := equal(ctx, h, source); same {
+			return nil
+		}
+		err = h.WriteFile(ctx, content)
+	}
+	if err != nil {
 		return err
 	}
-	if err := h.Link(ctx, originPath, source); err != nil {
-		return err
-	}
-	// The worker of another cluster on this machine may have put its own binary there meanwhile.
+	_ = h.Link(ctx, originPath, source) // without it the files are compared
+	// That worker may also have put another release there meanwhile.
 	if same, _ := equal(ctx, h, source); !same {
 		return h.Remove(ctx, originPath)
 	}
