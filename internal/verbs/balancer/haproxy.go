@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"regexp"
 	"strings"
 	"syscall"
 	"time"
@@ -79,9 +78,10 @@ func saveState(_ context.Context, args []string, _ verb.Stdio) (int, error) {
 func stillConfigured(state, config string) string {
 	const name, address, port, checkPort, agentPort, columns = 3, 4, 18, 21, 24, 25
 	configured := map[string]bool{}
-	servers := regexp.MustCompile(`(?m)^    server (\S+ \S+ check port \d+)\b`)
-	for _, server := range servers.FindAllStringSubmatch(config, -1) {
-		configured[server[1]] = true
+	for line := range strings.Lines(config) {
+		if f := strings.Fields(line); len(f) >= 6 && f[0] == "server" { // server NAME ADDRESS:PORT check port PORT
+			configured[strings.Join(f[1:6], " ")] = true
+		}
 	}
 	var kept strings.Builder
 	for line := range strings.Lines(state) {
