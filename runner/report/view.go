@@ -99,12 +99,7 @@ func (v *view) step(e runner.Event) string {
 		}
 		return v.firstChange() + v.hold(e, said{state: word, color: yellow, text: text, below: output + v.diff(e.Diff)})
 	case runner.Skipped:
-		if v.Verbose || v.Check && v.changes || output != "" {
-			return v.hold(e, said{state: "skipped", color: cyan, text: text, below: output})
-		}
-		if v.Check && len(v.skipped) < mostHeld {
-			v.skipped = append(v.skipped, e)
-		}
+		return v.skip(e)
 	case runner.Unchanged:
 		if output != "" {
 			return v.hold(e, said{state: "unchanged", color: green, text: text, below: output})
@@ -116,12 +111,23 @@ func (v *view) step(e runner.Event) string {
 	return ""
 }
 
-// firstChange returns the steps that the play has skipped so far. They show what --check
-// cannot foresee, which matters once something would change.
+// skip shows a skipped step. Under --check it tells what cannot be foreseen, which matters once
+// something would change.
+func (v *view) skip(e runner.Event) string {
+	if v.Verbose || v.Check && v.changes || e.Output != "" {
+		return v.hold(e, said{state: "skipped", color: cyan, text: title(e) + because(e.Why), below: v.output(e.Output)})
+	}
+	if v.Check && len(v.skipped) < mostHeld {
+		v.skipped = append(v.skipped, e)
+	}
+	return ""
+}
+
+// firstChange returns the steps that the play has skipped so far.
 func (v *view) firstChange() (text string) {
 	v.changes = true
 	for _, e := range v.skipped {
-		text += v.step(e)
+		text += v.skip(e)
 	}
 	v.skipped = nil
 	return text
