@@ -13,7 +13,6 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
-	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
 	"github.com/pgrun/pgrun/roles/pgmonitor"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -21,22 +20,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-const (
-	// copyPath is the program by which Patroni makes a replica's data from a backup.
-	copyPath = configDir + "/copy-replica"
-	// walPath is the program by which PostgreSQL archives WAL and gets it back.
-	walPath = configDir + "/wal"
-	// inheritedPath is the program that has a new leader archive what the former one had not.
-	inheritedPath = configDir + "/archive-inherited"
-)
-
 var (
-	//go:embed copy-replica.pl
-	copyText string
-	//go:embed wal.pl
-	walText string
-	//go:embed archive-inherited.pl
-	inheritedText string
 	//go:embed take-backup.sh
 	takeText string
 	//go:embed try-backup.pl
@@ -136,8 +120,8 @@ func (r *Role) install(ctx context.Context, t *runner.Target) error {
 	return r.S3.refuseInstalled(ctx, t.Observer) // apt may have had no lists before
 }
 
-// programs are those that Patroni and the timers run.
-func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
+// backupPrograms are those that the timers run.
+func (r *Role) backupPrograms(v *runner.View) []modules.Module {
 	l, major := layoutOf(v), runner.Section[*cluster.Role](v).PostgresVersion
 	var numbers []int
 	names := map[int]string{}
@@ -145,7 +129,8 @@ func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
 		numbers, names[p.number] = append(numbers, p.number), p.name()
 	}
 	data := map[string]any{
-		"Tried": r.Schedule.Trial != "", "Places": r.places(v), "Pushes": r.pushes(v), "Push": pushPath, "QueueMB": queueMB, "Locks": lockDir, "Metrics": pgmonitor.TextFilesOf(v), "Looked": missingFolder(v), "Scheduled": len(r.Schedule.backups()) > 0,
+		"Tried": r.Schedule.Trial != "", "Metrics": pgmonitor.TextFilesOf(v),
+		"Looked": missingFolder(v), "Scheduled": len(r.Schedule.backups()) > 0,
 		"Stanza": v.Cluster, "Member": v.Host.Name, "Repositories": numbers, "Names": names, "Take": l.takePath(), "Leads": v.Host.In("postgres"), "Socket": told(v.Host).Socket, "Port": told(v.Host).Port,
 		"Replicas": r.answers(v) && rest.Undelayed(v) > 1, "WAL": told(v.Host).WAL,
 		"Folder": r.trialFolder(), "Report": r.reportPath(), "Config": l.trialConfig(), "Get": l.getPath(),
@@ -157,16 +142,10 @@ func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
 			files = append(files, modules.Template{Path: path, Text: text, Data: data, Attributes: modules.Root(0o755)})
 		}
 	}
-	add(v.Host.In("postgres"), copyPath, copyText)
-	add(len(r.pushes(v)) > 0, pushPath, pushText)
-	add(v.Host.In("postgres"), walPath, walText)
-	add(v.Host.In("postgres"), inheritedPath, inheritedText)
-	add(v.Host.In("postgres"), vacantPath, vacantText)
 	add(r.fills(v), l.takePath(), takeText)
 	add(r.fills(v), l.tellPath(), tellText)
 	add(r.fills(v), l.missingPath(), missingText)
 	add(v.Host.In(group), l.tryPath(), tryText)
-	add(v.Host.In(group), l.getPath(), restore.GetWAL)
 	return files
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/verbs/archive"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -14,7 +15,7 @@ const (
 	// configDir and lockDir are those of database hosts. Code for backup hosts uses layout.
 	configDir = "/etc/pgbackrest"
 	written   = "# Written by pgrun: a change made here is lost at its next run.\n"
-	lockDir   = "/run/postgresql/pgbackrest"
+	lockDir   = archive.Locks
 )
 
 // file is a configuration of pgBackRest.

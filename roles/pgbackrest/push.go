@@ -2,49 +2,68 @@ package pgbackrest
 
 import (
 	"context"
-	_ "embed"
+	"encoding/json"
 	"errors"
 	"io/fs"
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/verbs/archive"
+	"github.com/pgrun/pgrun/internal/verbs/verb"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )
 
-// pushPath is the program that archives WAL in several repositories. pgBackRest's own way holds
-// up all of them while one is gone, and drops WAL for all when too much waits.
-const pushPath = configDir + "/push-all"
+// The programs that PostgreSQL and Patroni call. Their paths are in the settings of running servers.
+const (
+	walPath       = configDir + "/wal"
+	copyPath      = configDir + "/copy-replica"
+	inheritedPath = configDir + "/archive-inherited"
+	vacantPath    = configDir + "/vacant"
+	// settingsPath has what they know of the cluster.
+	settingsPath = configDir + "/archive.json"
+)
 
-//go:embed push-all.pl
-var pushText string
-
-// place is a repository as the programs take it.
-type place struct {
-	repository
-	Number int
-	Name   string // for as long as the repository exists, while its number may change
-	At     string // its address and port as Perl takes them; "" for a folder
-}
-
-// Hosted reports whether the repository is on a backup host.
-func (p place) Hosted() bool { return p.host.Name != "" }
-
-// config is where the configuration for archiving to this repository alone is.
-func (p place) config() string { return configDir + "/push-" + p.Name + ".conf" }
-
-func (r *Role) places(v *runner.View) (list []place) {
-	for _, p := range r.repositories(v) {
-		list = append(list, place{repository: p, Number: p.number, Name: p.name(), At: r.at(p)})
+// programs are pgrun's binary and the scripts that run its verbs. A server may call one at any moment, so each file
+// comes after those that it needs, and is replaced by a rename.
+func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
+	files := append([]modules.Module{program.Install()}, r.backupPrograms(v)...)
+	if v.Host.In(group) {
+		files = append(files, script(layoutOf(v).getPath(), restore.GetWAL))
 	}
-	return list
+	if !v.Host.In("postgres") {
+		return files
+	}
+	s := archive.Settings{
+		Stanza: v.Cluster, Member: v.Host.Name, Data: told(v.Host).Data, WAL: told(v.Host).WAL, QueueMB: queueMB,
+	}
+	for _, p := range r.repositories(v) {
+		s.Repositories = append(s.Repositories, r.forVerbs(p))
+	}
+	text, _ := json.MarshalIndent(s, "", "  ") // of strings and numbers
+	files = append(files, modules.File{Path: settingsPath, Content: string(text) + "\n", Attributes: modules.Root(0o644)})
+	verbs := []verb.Verb{archive.CopyReplica(), archive.WAL(), archive.Inherited(), archive.Vacant()}
+	if r.pushes(v) != nil {
+		verbs = slices.Insert(verbs, 1, archive.PushAll())
+	}
+	for _, called := range verbs {
+		line := "exec " + program.Line(called, settingsPath, `"$@"`)
+		files = append(files, script(configDir+"/"+called.Name, "#!/bin/sh\n"+written+line+"\n"))
+	}
+	return files
 }
 
-// pushes returns the repositories that a database host archives to one by one, none if there is
-// only one.
-func (r *Role) pushes(v *runner.View) []place {
-	if list := r.places(v); v.Host.In("postgres") && len(list) > 1 {
+func script(path, text string) modules.File {
+	return modules.File{Path: path, Content: text, Attributes: modules.Root(0o755)}
+}
+
+// pushes returns the repositories that a database host archives to one by one, none if there is only one. pgBackRest's
+// own way holds up all of them while one is gone, and drops WAL for all when too much waits.
+func (r *Role) pushes(v *runner.View) []repository {
+	if list := r.repositories(v); v.Host.In("postgres") && len(list) > 1 {
 		return list
 	}
 	return nil
@@ -57,8 +76,9 @@ func (r *Role) pushFiles(ctx context.Context, t *runner.Target, s size) ([]modul
 	var files []modules.Module
 	var wanted []string
 	for _, p := range r.pushes(t.View) {
-		wanted = append(wanted, p.config())
-		files = append(files, modules.File{Path: p.config(), Content: r.pushConfiguration(t.View, s, p), Attributes: private})
+		path := r.forVerbs(p).Config()
+		wanted = append(wanted, path)
+		files = append(files, modules.File{Path: path, Content: r.pushConfiguration(t.View, s, p), Attributes: private})
 	}
 	dir := layoutOf(t.View).Dir()
 	there, err := t.ReadDir(ctx, dir)
@@ -76,13 +96,13 @@ func (r *Role) pushFiles(ctx context.Context, t *runner.Target, s size) ([]modul
 
 // pushConfiguration is that of archive-push to one repository. It sets no limit to what waits:
 // pgBackRest would take dropped WAL for archived.
-func (r *Role) pushConfiguration(v *runner.View, s size, p place) string {
+func (r *Role) pushConfiguration(v *runner.View, s size, p repository) string {
 	f := &file{}
 	f.WriteString(written)
-	r.global(f, v, s, lockDir+"/"+p.Name)
+	r.global(f, v, s, lockDir+"/"+p.name())
 	f.set("archive-async", "y")
 	f.set("io-timeout", 10)
-	r.describe(f, v, p.repository)
+	r.describe(f, v, p)
 	f.section(v.Cluster)
 	r.servers(f, v)
 	return f.String()

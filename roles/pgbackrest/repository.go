@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/verbs/archive"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -76,14 +77,13 @@ func (r *Role) filled(v *runner.View) []repository {
 // lead.
 func (r *Role) fills(v *runner.View) bool { return v.Host.In(group) || len(r.filled(v)) > 0 }
 
-// at is where a repository answers, as Perl takes it; "" for a folder.
-func (r *Role) at(p repository) string {
-	switch {
-	case p.host.Name != "":
-		return fmt.Sprintf("'%s', %d", p.host.Address, told(p.host).Answers)
-	case p.s3:
-		host, port := r.S3.server()
-		return fmt.Sprintf("'%s', %s", host, port)
+// forVerbs describes a repository to the verbs that archive WAL.
+func (r *Role) forVerbs(p repository) archive.Repository {
+	at := archive.Repository{Number: p.number, Name: p.name(), Hosted: p.host.Name != ""}
+	if at.Hosted {
+		at.Host, at.Port = fmt.Sprint(p.host.Address), fmt.Sprint(told(p.host).Answers)
+	} else if p.s3 {
+		at.Host, at.Port = r.S3.server()
 	}
-	return ""
+	return at
 }

@@ -7,7 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/verbs/archive"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
 )
 
 const formerWAL = "/var/lib/postgresql/17/orders/pg_wal/"
@@ -26,7 +28,7 @@ func TestUndoKeepsArchivedHistories(t *testing.T) {
 		}
 		h.Put(c.Argv[len(c.Argv)-1], "real")
 		return "", nil
-	}, "/usr/bin/perl")
+	}, program.Argv(archive.GetWAL())...)
 	target, _ := c.Target(t, "db1", "pgbackrest", h, false)
 	err := c.Action(t, "db1", "pgbackrest", "lead-again").Do(t.Context(), target) // the recovery cannot begin here
 	if h.Content(formerWAL+"00000003.history") != "real" || !strings.Contains(h.Content(formerWAL+"00000004.history"), "given up") {

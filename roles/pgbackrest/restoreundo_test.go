@@ -7,7 +7,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/verbs/archive"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -46,7 +48,7 @@ func TestRestoreWithoutItsHost(t *testing.T) {
 		h.Put(data+"/global/pg_control", "")
 		h.Put(data+"/pg_wal/archive_status/x", "")
 		h.Say("Database system identifier:           "+archivedSystem+"\nDatabase cluster state:               shut down\nMin recovery ending loc's timeline:   20\n", "/usr/lib/postgresql/17/bin/pg_controldata")
-		h.Fail(1, "", "/usr/bin/perl")
+		h.Fail(1, "", program.Argv(archive.GetWAL())...)
 		h.Say("00000015.history 00000016.history 00000017.history 00000018.history 00000019.history 0000001A.history 0000001B.history 0000001C.history", "pgbackrest", "repo-ls")
 		admitted := 0 // roles that get the passwords of today
 		h.Answer(func(c modules.Command) (string, error) {

@@ -7,11 +7,24 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/verbs/archive"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
+
+// GetWAL is the program that reads the archive for a restored server. It needs pgrun's binary on the host.
+//
+//nolint:gochecknoglobals // the public API has it as a variable
+var GetWAL = "#!/bin/sh\n" + archive.Crash + " exec " + program.Line(archive.GetWAL(), `"$@"`) + "\n"
+
+// getsWAL is the command by which the restored server reads the archive, after program.Install. Patroni replaces it.
+// The copy of an earlier release names the script at mark("get-wal"), which stays until the restore is over.
+func (j *job) getsWAL() string {
+	return archive.Crash + " " + program.Line(archive.GetWAL(), `"`+j.Cluster+`"`, `"`+j.numbers()+`"`, "%f", `"%p"`)
+}
 
 // occupy gives a timeline that is skipped a history, and has that archived. It takes the real one where the archive has
 // it: pgBackRest would overwrite that, and the WAL of the timeline would be of no use any more.
@@ -34,7 +47,8 @@ func (j *job) fetch(ctx context.Context, h modules.Host, name, to string) (bool,
 		return false, nil
 	}
 	_, err := h.Exec(ctx, modules.Command{
-		Argv: []string{"/usr/bin/perl", j.mark("get-wal"), j.Cluster, j.numbers(), name, to}, User: postgres.Superuser, Dir: j.server.Data, Deadline: 5 * time.Minute,
+		Argv: program.Argv(archive.GetWAL(), j.Cluster, j.numbers(), name, to),
+		User: postgres.Superuser, Dir: j.server.Data, Deadline: 5 * time.Minute,
 	})
 	var exit *modules.ExitError
 	if errors.As(err, &exit) && exit.Code == 1 {

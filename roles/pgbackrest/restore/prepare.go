@@ -2,7 +2,6 @@ package restore
 
 import (
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -42,7 +42,7 @@ func Prepare(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if err := t.Ensure(ctx, append(steps, j.begin(), j.copy())...); err != nil || t.Check {
+	if err := t.Ensure(ctx, append(steps, program.Install(), j.begin(), j.copy())...); err != nil || t.Check {
 		return err
 	}
 	return j.replay(ctx)
@@ -138,9 +138,6 @@ func (j *job) copy() modules.Module {
 			if err := errors.Join(h.Remove(ctx, j.mark("replayed")), h.Remove(ctx, j.mark("promoted")), h.MakeDir(ctx, j.restored(), private())); err != nil {
 				return err
 			}
-			if err := h.WriteFile(ctx, modules.Content{Path: j.mark("get-wal"), Data: []byte(GetWAL), Attributes: modules.Root(0o755)}); err != nil {
-				return err
-			}
 			if err := refuseServing(ctx, h, j.restored()); err != nil {
 				return err
 			}
@@ -161,16 +158,6 @@ func (j *job) copy() modules.Module {
 			return h.WriteFile(ctx, modules.Content{Path: j.mark("copied"), Data: []byte(j.from.Label), Attributes: modules.Root(0o600)})
 		}}, nil
 	}}
-}
-
-// GetWAL is the program that reads the archive for a restored server.
-//
-//go:embed get-wal.pl
-var GetWAL string
-
-// getsWAL is the command by which the restored server reads the archive. Patroni replaces it.
-func (j *job) getsWAL() string {
-	return fmt.Sprintf(`/usr/bin/perl "%s" "%s" "%s" %%f "%%p"`, j.mark("get-wal"), j.Cluster, j.numbers())
 }
 
 // numbers are those of the repositories, as get-wal takes them.

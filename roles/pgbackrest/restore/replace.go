@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -23,7 +24,9 @@ func Replace(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if !j.plan.Replaced {
-		if err := t.Ensure(ctx, j.archiveLast(), j.promote(), j.refuseShort(), j.swap(), j.forget(true)); err != nil {
+		// An earlier release may have prepared the restore, without the program.
+		err := t.Ensure(ctx, program.Install(), j.archiveLast(), j.promote(), j.refuseShort(), j.swap(), j.forget(true))
+		if err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
@@ -40,7 +41,7 @@ func (j *job) revive(ctx context.Context) ([]modules.Module, error) {
 	}
 	return []modules.Module{
 		stopped(), ended(j.server.Data),
-		modules.File{Path: j.mark("get-wal"), Content: GetWAL, Attributes: modules.Root(0o755)},
+		program.Install(),
 		j.skip(on),
 		modules.File{Path: j.server.Data + "/standby.signal", Absent: true},
 		modules.File{Path: j.server.Data + "/recovery.signal", Attributes: modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}},

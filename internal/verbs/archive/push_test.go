@@ -1,0 +1,115 @@
+package archive
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+// PostgreSQL tries six times before it stops. With a full repository, a switchover kept clients from writing for two
+// minutes.
+func TestAServerThatStopsTriesOnce(t *testing.T) {
+	s := newServer(t, 1)
+	s.fake("pgbackrest", "echo >>tries; [ -e room ] || exit 104")
+	for _, x := range []struct {
+		name, state string
+		room        bool
+		tries       int
+	}{
+		{"it runs", "ready", false, 3},
+		{"it stops", "stopping", false, 1},
+		{"it stops again, and the repository has room by now", "stopping", true, 3},
+		{"it runs again", "ready", true, 3},
+	} {
+		earlier := time.Now().Add(-time.Minute)
+		_ = os.Chtimes(s.Locks+"-failed", earlier, earlier) // if it is there
+		s.write("postmaster.pid", "1\n/data\n"+x.state+"\n")
+		s.write("tries", "")
+		if x.room {
+			s.write("room", "")
+		}
+		for range 3 {
+			if out, code := s.try("wal", "push", "pg_wal/"+segment(1, 0, 7)); (code == 0) != x.room {
+				t.Errorf("%s: %v %s", x.name, code, out)
+			}
+		}
+		if got := len(s.text("tries")); got != x.tries {
+			t.Errorf("%s: %d tries, want %d", x.name, got, x.tries)
+		}
+	}
+}
+
+func TestAServerThatStopsEndsATryThatHangs(t *testing.T) {
+	s := newServer(t, 1)
+	s.Longest = 1
+	s.fake("pgbackrest", "echo stopping >postmaster.pid; exec sleep 900") // longer than go test waits
+	if out, code := s.try("wal", "push", "pg_wal/"+segment(1, 0, 7)); code != 1 {
+		t.Errorf("%d %s", code, out)
+	}
+}
+
+func TestAServerThatStopsDoesNotAskARepositoryThatIsGone(t *testing.T) {
+	s := newServer(t, 1)
+	s.Repositories[0].Port = closedPort(t)
+	s.fake("pgbackrest", "")
+	s.write("postmaster.pid", "1\n/data\nstopping\n")
+	if out, code := s.try("wal", "push", "pg_wal/x"); code != 1 || !strings.Contains(out, "does not take the WAL") {
+		t.Errorf("%d %s", code, out)
+	}
+}
+
+func TestExitCodeOfArchiveCommand(t *testing.T) {
+	s := newServer(t, 1)
+	for script, want := range map[string]int{"exit 0": 0, "exit 104": 104, "kill -9 $$": 1} {
+		s.fake("pgbackrest", script)
+		if out, code := s.try("wal", "push", "pg_wal/x"); code != want {
+			t.Errorf("%s: %d %s", script, code, out)
+		}
+	}
+	s.write("bin/pgbackrest", "#!/nowhere\n")
+	if out, code := s.try("wal", "push", "pg_wal/x"); code != 1 {
+		t.Errorf("pgBackRest cannot be run: %d %s", code, out)
+	}
+}
+
+// A backup host that is back takes what waits. pgBackRest would drop it all, above the limit.
+func TestQueueAfterAnOutage(t *testing.T) {
+	s := newServer(t, 1)
+	open := s.Repositories[0].Port
+	for _, x := range []struct {
+		name       string
+		segments   int
+		free, port string // MiB of 10000
+		longer     int64  // than so many seconds may WAL wait
+		want       string
+	}{
+		{"little waits", 2, "900", open, 600, ""},
+		{"the host is back", 5, "900", open, 600, "--archive-push-queue-max=128MiB"},
+		{"the disk is nearly full", 5, "150", open, 600, ""},
+		{"the disk is nearly full, and WAL waits for long", 5, "150", open, -1, "--archive-push-queue-max=1MiB"},
+		{"WAL waits for long", 5, "900", open, -1, "--archive-push-queue-max=128MiB"},
+		{"the host is gone", 5, "900", closedPort(t), 600, ""},
+	} {
+		s.waits(x.segments)
+		s.Repositories[0].Port, s.Overdue = x.port, x.longer
+		s.fake("df", "echo 'Avail 1M-blocks'; echo ' "+x.free+" 10000'")
+		s.fake("pgbackrest", "echo \"$@\"\ncase $* in *-timeout*) exit 1; esac")
+		out, code := s.try("wal", "push", "pg_wal/000000000000000000000001")
+		if code != 0 || strings.Contains(out, "queue-max") != (x.want != "") || !strings.Contains(out, x.want) {
+			t.Errorf("%s: %d %s", x.name, code, out)
+		}
+	}
+}
+
+func TestAFullDiskDropsNothingIfTheRepositoryIsBack(t *testing.T) {
+	s := newServer(t, 1)
+	s.Overdue = -1
+	s.waits(1)
+	s.fake("df", "echo 'Avail 1M-blocks'; echo 150 10000")
+	s.fake("pgbackrest", `echo "$@"`)
+	const want = "archive-push --stanza=orders --archive-timeout=15 pg_wal/x\n"
+	if out, code := s.try("wal", "push", "pg_wal/x"); code != 0 || out != want {
+		t.Errorf("%d %s", code, out)
+	}
+}

@@ -1,0 +1,75 @@
+package archive
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// copyReplica makes a replica's data from the newest backup. It fails where the replica could not follow the leader
+// from there, and Patroni then copies the leader.
+func (a *archiver) copyReplica(args []string) error {
+	const option = "--connstring="
+	i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, option) && arg != option })
+	if i < 0 {
+		return errors.New("there is no leader to compare with")
+	}
+	leader, err := answer("psql", "-XAtw", "-d", args[i][len(option):]+" replication=yes", "-c", "IDENTIFY_SYSTEM")
+	if err != nil {
+		return err
+	}
+	text, err := answer("pgbackrest", "info", "--stanza="+a.Stanza, "--output=json", "--io-timeout=10")
+	if err != nil {
+		return err
+	}
+	var stanzas []info
+	if err := json.Unmarshal(text, &stanzas); err != nil {
+		return fmt.Errorf("pgbackrest info: %w", err)
+	}
+	if len(stanzas) == 0 || len(stanzas[0].Backup) == 0 {
+		return errors.New("there is no backup yet")
+	}
+	if err := stanzas[0].refuseNewest(string(leader)); err != nil {
+		return err
+	}
+	newest := stanzas[0].Backup[len(stanzas[0].Backup)-1]
+	argv := []string{"pgbackrest", "restore", "--stanza=" + a.Stanza, fmt.Sprint("--repo=", newest.Database.Repository),
+		"--set=" + newest.Label, "--type=standby", "--delta"}
+	if a.WAL != "" {
+		argv = append(argv, "--link-map=pg_wal="+a.WAL)
+	}
+	return become(argv...)
+}
+
+// refuseNewest compares the newest backup with what the leader answers to IDENTIFY_SYSTEM.
+func (has info) refuseNewest(leader string) error {
+	system, rest, _ := strings.Cut(leader, "|")
+	timeline, _, _ := strings.Cut(rest, "|")
+	newest, same := has.Backup[len(has.Backup)-1], false
+	for _, db := range has.DB {
+		same = same || db.database == newest.Database && db.System.String() == system
+	}
+	switch {
+	case newest.Error:
+		return errors.New("the backup has pages with wrong checksums")
+	case !same:
+		return errors.New("the backup is of another cluster")
+	case strconv.FormatInt(hex(timelineOf(newest.Archive.Stop)), 10) != timeline:
+		return errors.New("the backup is of another timeline than the leader's")
+	}
+	return nil
+}
+
+// answer returns what a program prints if it succeeds. Its complaints go to Patroni's log.
+func answer(argv ...string) ([]byte, error) {
+	c := command(argv...)
+	c.Stdout = nil
+	out, err := c.Output()
+	if err != nil {
+		return nil, fmt.Errorf("%s failed: %w", argv[0], err)
+	}
+	return out, nil
+}

@@ -1,0 +1,16 @@
+package archive
+
+import (
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// dieOfSignals lets the signals of an immediate shutdown kill this process. Go would print its stacks to the server's
+// log and exit with 2, which PostgreSQL takes for an ordinary failure. os/signal cannot give them back to the kernel.
+func dieOfSignals() {
+	var byDefault [4]uint64 // a struct sigaction
+	for _, signal := range []unix.Signal{unix.SIGQUIT, unix.SIGABRT} {
+		_, _, _ = unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(signal), uintptr(unsafe.Pointer(&byDefault)), 0, 8, 0, 0)
+	}
+}

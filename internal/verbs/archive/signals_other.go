@@ -1,0 +1,6 @@
+//go:build !linux
+
+package archive
+
+// dieOfSignals has nothing to do: hosts run Linux.
+func dieOfSignals() {}
