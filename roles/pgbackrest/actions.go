@@ -24,7 +24,7 @@ func (r *Role) Actions() []runner.Action {
 		case "status":
 			actions[i].Show, actions[i].SameVersion = r.status, true
 		}
-		actions[i].Wanted, actions[i].Shared = wanted, actions[i].Name == "download"
+		actions[i].Wanted = wanted
 	}
 	return append(append(actions, service.Reload(r.service),
 		runner.Action{Name: "check", Wanted: func(v *runner.View) bool { return r.fills(v) || len(r.common(v)) > 0 }, Unanimous: true, Do: r.check},

@@ -2,7 +2,6 @@ package pgbackrest
 
 import (
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,30 +10,10 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
-	"github.com/pgrun/pgrun/roles/internal/program"
-	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
-)
-
-const (
-	// copyPath is the program by which Patroni makes a replica's data from a backup.
-	copyPath = configDir + "/copy-replica"
-	// walPath is the program by which PostgreSQL archives WAL and gets it back.
-	walPath = configDir + "/wal"
-	// inheritedPath is the program that has a new leader archive what the former one had not.
-	inheritedPath = configDir + "/archive-inherited"
-)
-
-var (
-	//go:embed copy-replica.pl
-	copyText string
-	//go:embed wal.pl
-	walText string
-	//go:embed archive-inherited.pl
-	inheritedText string
 )
 
 func (r *Role) service(v *runner.View) service.Service {
@@ -126,28 +105,6 @@ func (r *Role) install(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return r.S3.refuseInstalled(ctx, t.Observer) // apt may have had no lists before
-}
-
-// programs are those that Patroni and the timers run.
-func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
-	l := layoutOf(v)
-	data := map[string]any{
-		"Places": r.places(v), "Pushes": r.pushes(v), "Push": pushPath, "QueueMB": queueMB, "Locks": lockDir,
-		"Stanza": v.Cluster, "Member": v.Host.Name, "WAL": told(v.Host).WAL, "Data": told(v.Host).Data,
-	}
-	files := append([]modules.Module{program.Install()}, r.backupPrograms(v)...)
-	add := func(wanted bool, path, text string) {
-		if wanted {
-			files = append(files, modules.Template{Path: path, Text: text, Data: data, Attributes: modules.Root(0o755)})
-		}
-	}
-	add(v.Host.In("postgres"), copyPath, copyText)
-	add(len(r.pushes(v)) > 0, pushPath, pushText)
-	add(v.Host.In("postgres"), walPath, walText)
-	add(v.Host.In("postgres"), inheritedPath, inheritedText)
-	add(v.Host.In("postgres"), vacantPath, vacantText)
-	add(v.Host.In(group), l.getPath(), restore.GetWAL)
-	return files
 }
 
 // refuseForeign leaves a configuration alone that somebody else wrote: backups may depend on

@@ -156,7 +156,7 @@ func (r *Role) bringsBack(t *runner.Target, major int, leader string) []string {
 	members := t.Group("postgres")
 	server := told(members[max(0, slices.IndexFunc(members, func(p runner.Peer) bool { return p.Name == leader }))])
 	leader = cmp.Or(leader, "LEADER")
-	machine, dump := cmp.Or(t.Host.GuestOf, t.Host.Name), "sudo -u postgres pg_dump"
+	machine, dump := t.Machine(), "sudo -u postgres pg_dump"
 	if t.Host.Guest() || len(t.Host.GuestPackages(Name)) > 0 { // the machine may have several major versions
 		dump = "sudo -u " + layoutOf(t.View).User() + " " + (&postgres.Role{}).Paths(major, "").Bin + "/pg_dump -U postgres"
 	}
