@@ -51,7 +51,9 @@ func known(cluster, certificates string) modules.Module {
 // rotating reports whether this run of rotate-ca.yml replaces the authority of a cluster.
 func rotating(c runner.Watched) bool { return c.InRun && c.Next != "" }
 
-func watchesRotation(v *runner.View) bool { return slices.ContainsFunc(v.Related(runner.IsWatched), rotating) }
+func watchesRotation(v *runner.View) bool {
+	return slices.ContainsFunc(v.Related(runner.IsWatched), rotating)
+}
 
 // forgetOld removes the authorities that this run has replaced.
 func forgetOld(ctx context.Context, t *runner.Target) error {

@@ -80,11 +80,10 @@ func (h host) try(ctx context.Context, args []string) (int, error) {
 // session returns the environment of the sessions: the settings of pgrun's scripts against a hostile owner,
 // and more. Event triggers, such as pgaudit's, need libraries that are not here.
 func session(major int) []string {
-	env := modules.Script{Major: major}.Command().Env
-	options := slices.IndexFunc(env, func(v string) bool { return strings.HasPrefix(v, "PGOPTIONS=") })
-	env[options] += " -c session_preload_libraries= -c session_replication_role=replica -c lock_timeout=0"
+	options := modules.SessionOptions(major,
+		"session_preload_libraries=", "session_replication_role=replica", "lock_timeout=0")
 	// Names go to psql and back. Converted to another encoding, a character may come back as a backslash.
-	return append(env, "PGUSER=postgres", "PGCLIENTENCODING=SQL_ASCII")
+	return []string{"PGOPTIONS=" + options, "PGUSER=postgres", "PGCLIENTENCODING=SQL_ASCII"}
 }
 
 func inOrder(ctx context.Context, steps ...func(context.Context) error) error {

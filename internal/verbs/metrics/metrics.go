@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pgrun/pgrun/internal/verbs/verb"
+	"github.com/pgrun/pgrun/modules"
 )
 
 // Verbs lists the verbs of this package.
@@ -76,8 +77,7 @@ func Databases() verb.Verb { return verb.Verb{Name: "database-metrics", Needs: 2
 
 func databases(ctx context.Context, args []string, std verb.Stdio) (int, error) {
 	// A database belongs to its owner, who may be hostile: the session takes none of his settings and functions.
-	const options = "-c search_path=pg_catalog -c role=none -c local_preload_libraries= " +
-		"-c standard_conforming_strings=on -c default_transaction_read_only=on -c statement_timeout=30s -c lock_timeout=2s"
+	options := modules.SessionOptions(0, "default_transaction_read_only=on", "statement_timeout=30s", "lock_timeout=2s")
 	ask := func(database, what string) []string {
 		psql := exec.CommandContext(ctx, args[0],
 			"--no-psqlrc", "--quiet", "--no-align", "--tuples-only", "--no-password", what)
