@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -33,9 +34,17 @@ func TestSQLNamesWhatItCallsByPgCatalog(t *testing.T) {
 
 // Who runs psql otherwise runs it without the pins. `pgrun connect` starts it for a
 // person, who logs in as an application's role and needs none. PgBouncer's console has
-// no search path, and refuses the pins.
+// no search path, and refuses the pins. A replication connection has none either.
+// The verbs have no Host for a script, and take the pins from SessionOptions.
 func TestPsqlIsRunByScriptOnly(t *testing.T) {
 	for _, s := range literals(t) {
+		if file, _, _ := strings.Cut(s.place, ":"); s.text == "psql" && strings.HasPrefix(file, "internal/verbs/") {
+			source, _ := os.ReadFile(file)
+			if !regexp.MustCompile(`modules\.SessionOptions\(|replication=yes`).Match(source) {
+				t.Errorf("%s: set PGOPTIONS to modules.SessionOptions", s.place)
+			}
+			continue
+		}
 		if s.text == "psql" && !strings.HasPrefix(s.place, "modules/script.go:") && !strings.HasPrefix(s.place, "modules/readonly.go:") &&
 			!strings.HasPrefix(s.place, "command/") && !strings.HasPrefix(s.place, "roles/pgbouncer/hold.go:") {
 			t.Errorf("%s: write a modules.Script", s.place)

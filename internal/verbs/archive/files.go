@@ -82,9 +82,11 @@ func hex(digits string) int64 {
 // timelineOf returns the digits of the timeline in the name of a segment or a history.
 func timelineOf(name string) string { return name[:min(8, len(name))] }
 
+var switchLine = regexp.MustCompile(`(?m)^(\d+)\t([0-9A-F]+)/([0-9A-F]+)`)
+
 // switches returns the lines of a history, as the timeline and the two halves of the LSN at which it ends.
 func switches(history []byte) [][]string {
-	return regexp.MustCompile(`(?m)^(\d+)\t([0-9A-F]+)/([0-9A-F]+)`).FindAllStringSubmatch(string(history), -1)
+	return switchLine.FindAllStringSubmatch(string(history), -1)
 }
 
 // dataOf returns the data folder in the path of a WAL file from the root, as Patroni gives it for a former leader.

@@ -114,21 +114,27 @@ func (a *archiver) read(r Repository) (has info, code int, message string) {
 	return info{}, otherError, ""
 }
 
+var (
+	accessDenied = regexp.MustCompile(`\[AccessError\].*access denied`)
+	wrongCipher  = regexp.MustCompile(`\[(Crypto|Format)Error\].*unable to load info file|found outside of section`)
+	aboutTLS     = regexp.MustCompile(`certificate|TLS`)
+	s3Message    = regexp.MustCompile(`(?s)<Message>(.*?)</Message>`)
+	firstLine    = regexp.MustCompile(`.+`)
+)
+
 // unreadable explains pgBackRest's message, and reports whether it shows that the repository is another cluster's.
 func unreadable(message string) (why string, foreign bool) {
-	find := func(pattern string) []string { return regexp.MustCompile(pattern).FindStringSubmatch(message) }
-	if find(`\[AccessError\].*access denied`) != nil {
+	if accessDenied.MatchString(message) {
 		return "serves other database hosts, and may have their backups: run site.yml on the backup host too", true
 	}
-	if find(`\[(Crypto|Format)Error\].*unable to load info file|found outside of section`) != nil &&
-		find(`certificate|TLS`) == nil {
+	if wrongCipher.MatchString(message) && !aboutTLS.MatchString(message) {
 		return "cannot be read with pgbackrest.cipher_pass: write the password with which it was made", true
 	}
-	if s3 := find(`(?s)<Message>(.*?)</Message>`); s3 != nil { // below all headers
+	if s3 := s3Message.FindStringSubmatch(message); s3 != nil { // below all headers
 		message = s3[1]
 	}
-	if line := find(`.{1,300}`); line != nil {
-		return "cannot be read (" + line[0] + ")", false
+	if line := firstLine.FindString(message); line != "" {
+		return fmt.Sprintf("cannot be read (%.300s)", line), false
 	}
 	return "cannot be read: see that it runs, and that its firewall lets this host in", false
 }

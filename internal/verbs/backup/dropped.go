@@ -13,6 +13,8 @@ import (
 	"github.com/pgrun/pgrun/internal/verbs/verb"
 )
 
+var droppedLine = regexp.MustCompile(`^([\d-]+ [\d:]+)\.\d+ P\d+ +` + droppedWords)
+
 const (
 	// DroppedMetric is the time at which WAL was last dropped.
 	DroppedMetric = "pgrun_wal_dropped_timestamp_seconds"
@@ -48,12 +50,11 @@ func lastDropped(log string) (last int64) {
 	}
 	defer file.Close()
 	_, _ = file.Seek(-recentBytes, io.SeekEnd) // which fails for a shorter log: all of that is read
-	dropped := regexp.MustCompile(`^([\d-]+ [\d:]+)\.\d+ P\d+ +` + droppedWords)
 	for lines, line := bufio.NewReader(file), ""; err == nil; {
 		if line, err = lines.ReadString('\n'); !strings.Contains(line, droppedWords) {
 			continue
 		}
-		if found := dropped.FindStringSubmatch(line); found != nil {
+		if found := droppedLine.FindStringSubmatch(line); found != nil {
 			at, _ := time.ParseInLocation(time.DateTime, found[1], time.Local) // the zero time is before all
 			last = max(last, at.Unix())
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/verbs/verb"
+	"github.com/pgrun/pgrun/modules"
 )
 
 const (
@@ -47,6 +48,7 @@ func (h host) take(ctx context.Context, args []string) (code int, _ error) {
 
 // leads asks the server on this host. before is the command that changes the user, if any.
 func (h host) leads(ctx context.Context, before ...string) bool {
+	h.env = append([]string{"PGOPTIONS=" + modules.SessionOptions(0)}, h.env...) // those of a trial count
 	answer, _ := h.output(ctx, append(before,
 		"psql", "-XAtw", "-h", h.Socket, "-p", strconv.Itoa(h.Port), "-d", "postgres", "-c", inRecovery)...)
 	return answer == "f\n"

@@ -14,8 +14,12 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/internal/verbs/verb"
-	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
+)
+
+var (
+	majorMinor  = regexp.MustCompile(`(\d+)\.(\d+)`)
+	ofTheServer = regexp.MustCompile(`pg_ctl|PostgreSQL`)
 )
 
 // Try is `try-backup SETTINGS`. It restores the newest backup to a folder of its own, lets PostgreSQL replay
@@ -75,15 +79,6 @@ func (h host) try(ctx context.Context, args []string) (int, error) {
 	}
 	fmt.Fprintf(t.Out, "The backup %s is good.\n", t.backup.Label)
 	return 0, nil
-}
-
-// session returns the environment of the sessions: the settings of pgrun's scripts against a hostile owner,
-// and more. Event triggers, such as pgaudit's, need libraries that are not here.
-func session(major int) []string {
-	options := modules.SessionOptions(major,
-		"session_preload_libraries=", "session_replication_role=replica", "lock_timeout=0")
-	// Names go to psql and back. Converted to another encoding, a character may come back as a backslash.
-	return []string{"PGOPTIONS=" + options, "PGUSER=postgres", "PGCLIENTENCODING=SQL_ASCII"}
 }
 
 func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
@@ -172,7 +167,7 @@ func (t *trial) restore(ctx context.Context) error {
 	if t.backup.Error {
 		// From 2.60 on, pgBackRest stops a restore at a file with such errors. Earlier versions refuse the option.
 		text, _ := t.output(ctx, "pgbackrest", "version")
-		version := regexp.MustCompile(`(\d+)\.(\d+)`).FindStringSubmatch(text)
+		version := majorMinor.FindStringSubmatch(text)
 		if version == nil {
 			return errors.New("pgbackrest names no version")
 		}
@@ -232,7 +227,7 @@ func (t *trial) start(ctx context.Context) error {
 // clear removes the server and its data. It shows the server's log if that may explain a failure.
 func (t *trial) clear(ctx context.Context, failure error) {
 	log := t.folder + "/log"
-	if failure != nil && regexp.MustCompile(`pg_ctl|PostgreSQL`).MatchString(failure.Error()) && exists(log) {
+	if failure != nil && ofTheServer.MatchString(failure.Error()) && exists(log) {
 		_ = t.command(ctx, "tail", "-n", "20", log).Run()
 	}
 	if exists(t.data() + "/postmaster.pid") {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/pgrun/pgrun/modules"
 )
 
 // Report is what a trial has found.
@@ -32,13 +34,21 @@ type Report struct {
 // countRows copies one column of a built-in type from each table. For count(*), the planner would run functions
 // of the table's owner as the superuser, and would need the libraries of extensions, which are not installed here.
 const countRows = `SELECT DISTINCT ON (c.oid)
-    format('SELECT %L', translate(current_database() || '.' || c.oid::regclass, E'\n', ' ')),
-    format('COPY %s (%I) TO %L', c.oid::regclass, attname, '/dev/null')
-FROM pg_class c JOIN pg_attribute ON attrelid = c.oid
-WHERE c.oid >= 16384 AND relkind = 'r' AND relpersistence = 'p' AND relam < 16384
-    AND attnum > 0 AND NOT attisdropped AND attgenerated = '' AND atttypid < 16384
-ORDER BY c.oid, attlen < 0, attnum \gexec
+    pg_catalog.format('SELECT %L', pg_catalog.translate(
+        pg_catalog.concat(pg_catalog.current_database(), '.', c.oid::pg_catalog.regclass), E'\n', ' ')),
+    pg_catalog.format('COPY %s (%I) TO %L', c.oid::pg_catalog.regclass, attname, '/dev/null')
+FROM pg_catalog.pg_class c JOIN pg_catalog.pg_attribute ON attrelid OPERATOR(pg_catalog.=) c.oid
+WHERE c.oid OPERATOR(pg_catalog.>=) 16384 AND relam OPERATOR(pg_catalog.<) 16384
+    AND relkind OPERATOR(pg_catalog.=) 'r' AND relpersistence OPERATOR(pg_catalog.=) 'p'
+    AND attnum OPERATOR(pg_catalog.>) 0 AND NOT attisdropped
+    AND attgenerated OPERATOR(pg_catalog.=) '' AND atttypid OPERATOR(pg_catalog.<) 16384
+ORDER BY c.oid, attlen OPERATOR(pg_catalog.<) 0, attnum \gexec
 `
+
+var (
+	checksumsOn = regexp.MustCompile(`(?m)^Data page checksum version: +[1-9]`)
+	copiedTable = regexp.MustCompile(`(?m)^(.+)\nCOPY (\d+)$`)
+)
 
 // rows are decimal numbers by the names of tables, as they are stored beside the report.
 type rows map[string]string
@@ -48,6 +58,15 @@ func (r rows) sum() (sum int64) {
 		sum += number(count)
 	}
 	return sum
+}
+
+// session returns the environment of the sessions: the settings of pgrun's scripts against a hostile owner,
+// and more. Event triggers, such as pgaudit's, need libraries that are not here.
+func session(major int) []string {
+	options := modules.SessionOptions(major,
+		"session_preload_libraries=", "session_replication_role=replica", "lock_timeout=0")
+	// Names go to psql and back. Converted to another encoding, a character may come back as a backslash.
+	return []string{"PGOPTIONS=" + options, "PGUSER=postgres", "PGCLIENTENCODING=SQL_ASCII"}
 }
 
 func (t *trial) ask(ctx context.Context, database, option, question string) (string, error) {
@@ -61,13 +80,13 @@ func (t *trial) ask(ctx context.Context, database, option, question string) (str
 func (t *trial) checkReplay(ctx context.Context) error {
 	t.report.Seconds = time.Now().Unix() - t.began.Unix()
 	newest, err := t.ask(ctx, "postgres", "-c",
-		"SELECT coalesce(extract(epoch FROM pg_last_xact_replay_timestamp())::int8, 0)")
+		"SELECT coalesce(extract(epoch FROM pg_catalog.pg_last_xact_replay_timestamp())::pg_catalog.int8, 0)")
 	if err != nil {
 		return err
 	}
 	t.report.Newest = number(newest)
 	t.report.Age = new(time.Now().Unix() - cmp.Or(t.report.Newest, t.backup.Timestamp.Stop))
-	end, err := t.ask(ctx, "postgres", "-c", "SELECT pg_walfile_name(pg_last_wal_replay_lsn())")
+	end, err := t.ask(ctx, "postgres", "-c", "SELECT pg_catalog.pg_walfile_name(pg_catalog.pg_last_wal_replay_lsn())")
 	if err != nil {
 		return err
 	}
@@ -88,8 +107,8 @@ func (t *trial) checkReplay(ctx context.Context) error {
 // checkData counts the rows, checks tables, B-tree indexes and pages, and writes the report.
 func (t *trial) checkData(ctx context.Context) error {
 	// A limit of -2 marks a database whose DROP was interrupted. A name may have several lines.
-	names, err := t.ask(ctx, "postgres", "-0c",
-		"SELECT datname FROM pg_catalog.pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1")
+	names, err := t.ask(ctx, "postgres", "-0c", "SELECT datname FROM pg_catalog.pg_database "+
+		"WHERE datallowconn AND datconnlimit OPERATOR(pg_catalog.<>) '-2' ORDER BY 1")
 	if err != nil {
 		return err
 	}
@@ -126,7 +145,7 @@ func (t *trial) checkPages(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !regexp.MustCompile(`(?m)^Data page checksum version: +[1-9]`).MatchString(control) {
+	if !checksumsOn.MatchString(control) {
 		return nil
 	}
 	return t.run(ctx, []string{t.Trial.Bin + "/pg_checksums", "--check", "--pgdata=" + t.data()})
@@ -144,7 +163,7 @@ func (t *trial) count(ctx context.Context, database string, into rows) error {
 		}
 		answer = string(letters)
 	}
-	for _, table := range regexp.MustCompile(`(?m)^(.+)\nCOPY (\d+)$`).FindAllStringSubmatch(answer, -1) {
+	for _, table := range copiedTable.FindAllStringSubmatch(answer, -1) {
 		into[table[1]] = table[2]
 	}
 	return err
