@@ -13,23 +13,18 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestBenchArchive tells how fast a leader archives a backlog of WAL, and pgBackRest alone does, in turns.
-// The segments are nearly empty, so the start of the command counts most.
-func TestBenchArchive(t *testing.T) {
+// TestBenchProduction times a second run of that topology. Then it tells how fast the leader archives a backlog of
+// WAL, and pgBackRest alone does, in turns. The segments are nearly empty, so the command's start counts most.
+func TestBenchProduction(t *testing.T) {
 	f := figures{tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)}
 	defer f.Flush()
 	const segments, alone = 40, "pgbackrest archive-push --stanza=%s %%p"
 	names := []string{"db1", "db2", "db3", "lb1", "lb2", "backup1", "mon1"}
 	c := hosts(t, lab.Config{Name: "bench-archive", Ready: true, Hosts: names})
-	production, err := os.ReadFile("../playbooks/examples/production.yml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := c.Describe(t.Context(), binary(t), string(production)); err != nil {
-		t.Fatal(err)
-	}
+	c.describe(t, "production")
 	c.site(t).want(t, 0)
 	c.whole(t, time.Minute)
+	fanout(t, f, c, "3")
 	leader := c.leader(t)
 	ours := sql(t, leader, "SHOW archive_command")
 	stanza := sql(t, leader, "SHOW cluster_name")
