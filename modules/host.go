@@ -154,6 +154,8 @@ type Request struct {
 	Insecure bool          // accept any certificate of the server, where TLS is not set
 	Silence  time.Duration // how long the server may send nothing; 0 is until Deadline
 	MaxBody  int64         // a longer body is an error; 0 cuts it at 1 MiB
+	// Recall lets Get answer with what the same URL has just answered in this round (see the function Recall).
+	Recall bool
 }
 
 // TLS names the files on the host with which it speaks TLS to other hosts. Both sides

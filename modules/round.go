@@ -70,7 +70,8 @@ type recalled[T any] struct {
 }
 
 // Recall returns what ask has returned for the key within the last second of the round, and otherwise asks.
-// An error is not remembered. Callers share the answer, and must not change it.
+// An error is not remembered. Callers share the answer, and must not change it. It is for implementations of
+// Reader: above one, it would mix the answers of a Preview with those of the machine.
 func Recall[K comparable, T any](ctx context.Context, key K, ask func() (T, error)) (T, error) {
 	last, kept := Keep(ctx, key, func() (*recalled[T], func()) { return &recalled[T]{}, func() {} })
 	if !kept || ctx.Err() != nil {

@@ -31,7 +31,11 @@ func (h *Host) Get(ctx context.Context, r modules.Request) (*modules.Response, e
 	if err := modules.ReadOnlyRequest(r); err != nil {
 		return nil, err
 	}
-	return h.Send(ctx, r)
+	if !r.Recall {
+		return h.Send(ctx, r)
+	}
+	type url string
+	return modules.Recall(ctx, url(r.URL), func() (*modules.Response, error) { return h.Send(ctx, r) })
 }
 
 // Send implements modules.Host.

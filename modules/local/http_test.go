@@ -120,3 +120,25 @@ func TestReadsOfARoundShareAConnection(t *testing.T) {
 		t.Error("the connection outlives the round")
 	}
 }
+
+func TestARecalledAnswerHidesNoForeseenOne(t *testing.T) {
+	h, _ := rooted(t)
+	asked := 0
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		asked++
+		fmt.Fprint(w, asked)
+	}))
+	defer server.Close()
+	ctx, preview := modules.WithRound(t.Context()), modules.NewPreview(h)
+	defer modules.EndRound(ctx)
+	get := func(r modules.Reader, recall bool) string {
+		answer, err := r.Get(ctx, modules.Request{URL: server.URL, Recall: recall})
+		must(t, err)
+		return string(answer.Body)
+	}
+	got := get(preview, true)
+	preview.Foresee(modules.Foreseen{Answers: map[string][]byte{server.URL: []byte(" foreseen ")}})
+	if got += get(preview, true) + get(h, true) + get(h, false); got != "1 foreseen 12" {
+		t.Errorf("the answers are %q", got)
+	}
+}

@@ -117,10 +117,8 @@ func (a API) ask(ctx context.Context, r modules.Reader, path string) (*modules.R
 		return nil, err
 	}
 	request := modules.Request{URL: a.Address.URL(path), Deadline: cmp.Or(a.Deadline, Deadline), TLS: pki.TLS(a.Address)}
-	type url string
-	response, err := modules.Recall(ctx, url(request.URL), func() (*modules.Response, error) {
-		return r.Get(ctx, request)
-	})
+	request.Recall = true
+	response, err := r.Get(ctx, request)
 	if errors.Is(err, syscall.ECONNRESET) && modules.Pause(ctx, reopening) == nil {
 		response, err = r.Get(ctx, request)
 	}
