@@ -83,7 +83,7 @@ func TestClusterOfFormat2(t *testing.T) {
 	w.stop()
 	c.archives(t, sql(t, c.leader(t), "SELECT pg_walfile_name(pg_switch_wal())"))
 
-	c.takeOver(t, stored)
+	c.archivesThroughout(t, func() { c.takeOver(t, stored) })
 	pgrun(t, "backup-verify.yml", "-i", c.Inventory()).want(t, 0)
 	app(t, c.leader(t), "DROP TABLE stored")
 	pgrun(t, c.restore(at(moment))...).want(t, 0)
@@ -95,6 +95,28 @@ func TestClusterOfFormat2(t *testing.T) {
 		}
 	}
 	c.site(t).unchanged(t, len(c.Hosts))
+}
+
+// archivesThroughout expects that no segment fails while the Perl of that release is replaced.
+func (c *cluster) archivesThroughout(t *testing.T, takeOver func()) {
+	t.Helper()
+	const failed = "SELECT failed_count FROM pg_stat_archiver"
+	leader := c.leader(t)
+	before := sql(t, leader, failed)
+	on(t, leader, "systemd-run", "--unit=switching", "--uid=postgres", "sh", "-c",
+		"while sleep 2; do psql -Xc 'SELECT pg_switch_wal()'; done")
+	takeOver()
+	on(t, leader, "systemctl", "stop", "switching")
+	c.archives(t, sql(t, leader, "SELECT pg_walfile_name(pg_switch_wal())"))
+	if after := sql(t, leader, failed); after != before {
+		t.Errorf("the archiver had failed %s times, and now has %s", before, after)
+	}
+	for _, h := range c.Hosts {
+		left := on(t, h, "sh", "-c", "grep -rsl usr/bin/perl /etc/pgbackrest /etc/haproxy /etc/keepalived; :")
+		if left != "" {
+			t.Errorf("%s still has Perl in %s", h.Name, left)
+		}
+	}
 }
 
 const storedChecksum = "SELECT count(*), md5(string_agg(s::text, ',' ORDER BY n)) FROM stored s"
