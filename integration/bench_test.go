@@ -24,7 +24,7 @@ func TestBench(t *testing.T) {
 	f := figures{tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)}
 	defer f.Flush()
 	f.line("WHAT", "MEASURED", "BUDGET")
-	c := hosts(t, lab.Config{Name: "bench", Hosts: []string{"db1", "db2", "db3", "lb1", "lb2", "lb3", "lb4", "lb5", "lb6"}})
+	c := hosts(t, lab.Config{Name: "bench", Hosts: strings.Fields("db1 db2 db3 lb1 lb2 lb3 lb4 lb5 lb6")})
 	c.site(t).want(t, 0)
 	c.whole(t, time.Minute)
 	fanout(t, f, c, "1.5")
