@@ -107,7 +107,8 @@ func (c *cluster) archivesThroughout(t *testing.T, takeOver func()) {
 		"while sleep 2; do psql -Xc 'SELECT pg_switch_wal()'; done")
 	takeOver()
 	on(t, leader, "systemctl", "stop", "switching")
-	c.archives(t, sql(t, leader, "SELECT pg_walfile_name(pg_switch_wal())"))
+	sql(t, leader, "SELECT pg_current_xact_id()") // a segment without any record would not be switched
+	c.archives(t, sql(t, leader, "SELECT pg_walfile_name(pg_switch_wal() - 1)"))
 	if after := sql(t, leader, failed); after != before {
 		t.Errorf("the archiver had failed %s times, and now has %s", before, after)
 	}
