@@ -1,6 +1,13 @@
 package playbooks
 
-import "embed"
+import (
+	"embed"
+	"strings"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/tasks/taskload"
+	"github.com/pgrun/pgrun/internal/value"
+)
 
 //go:embed *.yml
 var builtIn embed.FS
@@ -20,3 +27,42 @@ func BuiltIns() []string {
 
 // BuiltIn returns the text of a built-in playbook.
 func BuiltIn(name string) ([]byte, error) { return builtIn.ReadFile(name) }
+
+//go:embed examples/*.yml
+var examples embed.FS
+
+// Examples returns the names of the example inventories, sorted: bare-minimum and so on.
+func Examples() []string {
+	entries, err := examples.ReadDir("examples")
+	if err != nil {
+		return nil
+	}
+	var names []string
+	for _, e := range entries {
+		names = append(names, strings.TrimSuffix(e.Name(), ".yml"))
+	}
+	return names
+}
+
+// Example returns the text of an example inventory.
+func Example(name string) ([]byte, error) { return examples.ReadFile("examples/" + name + ".yml") }
+
+// AdHoc returns a playbook of one task, whose result is the output of its step. args are key=value, free form or JSON.
+func AdHoc(pattern, module, args string, files *config.Files, p *config.Problems) *Playbook {
+	l := newLoader(Options{}, files, p)
+	arguments := value.Written(args)
+	if text := strings.TrimSpace(args); strings.HasPrefix(text, "{") && !strings.HasPrefix(text, "{{") {
+		if arguments = files.Parse("-a", []byte(text), p); arguments == nil {
+			arguments = value.Map()
+		}
+	}
+	tasks := l.library.Begin(value.Set(value.Map(), "gather_facts", value.Bool(false)), "exec")
+	tasks.AdHoc(value.Set(value.Map(), module, arguments))
+	return &Playbook{Path: "exec", Library: l.library, Plays: []Play{{Name: pattern, Hosts: pattern, Tasks: tasks}}}
+}
+
+func newLoader(o Options, files *config.Files, p *config.Problems) *loader {
+	library := taskload.NewLibrary(files, p)
+	library.RolesPath, library.Own, library.Given = o.RolesPath, o.Own, o.Vars
+	return &loader{files: files, problems: p, library: library}
+}

@@ -8,6 +8,9 @@
 package fake
 
 import (
+	"context"
+	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -80,4 +83,109 @@ func (h *Host) Now() time.Time {
 func (h *Host) tick() time.Time {
 	h.clock = h.clock.Add(time.Second)
 	return h.clock
+}
+
+// Log returns the changes since ClearLog, in order. Each has one line, followed by
+// the written text with "  | " before each line.
+func (h *Host) Log() string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return strings.Join(h.log, "")
+}
+
+// ClearLog empties the log.
+func (h *Host) ClearLog() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.log = nil
+}
+
+func (h *Host) record(format string, args ...any) {
+	h.log = append(h.log, fmt.Sprintf(format, args...)+"\n")
+}
+
+func (h *Host) recordBody(body []byte) {
+	if len(body) == 0 {
+		return
+	}
+	text, whole := strings.CutSuffix(string(body), "\n")
+	for line := range strings.SplitSeq(text, "\n") {
+		h.log = append(h.log, "  | "+line+"\n")
+	}
+	if !whole {
+		h.log = append(h.log, "  (no newline at the end)\n")
+	}
+}
+
+// words joins argv and quotes where needed, so that the arguments can be told apart.
+func words(argv []string) string {
+	quoted := make([]string, len(argv))
+	for i, word := range argv {
+		quoted[i] = word
+		if word == "" || strings.ContainsAny(word, " \t\n'\"\\$`|&;<>()*?#~") {
+			quoted[i] = fmt.Sprintf("%q", word)
+		}
+	}
+	return strings.Join(quoted, " ")
+}
+
+func (h *Host) recordCommand(c modules.Command) {
+	line := "exec " + words(c.Argv)
+	if c.User != "" {
+		line = "exec as " + c.User + " " + words(c.Argv)
+	}
+	h.record("%s", line)
+	for _, variable := range c.Env {
+		h.record("  env %s", variable)
+	}
+	h.recordBody(c.Stdin)
+}
+
+// Announced returns what the machine announces on an address and path, or "".
+func (h *Host) Announced(addr, path string) string {
+	h.mu.Lock()
+	body := h.announced[addr+path]
+	h.mu.Unlock()
+	if body == nil {
+		return ""
+	}
+	return string(body())
+}
+
+// Announce implements modules.Host. Nothing listens: Announced has the answer.
+func (h *Host) Announce(ctx context.Context, addr, path string, _ modules.TLS, body func() []byte) (func(), error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.announced[addr+path] = body
+	h.record("announce http://%s%s", addr, path)
+	var once sync.Once
+	stop := func() {
+		once.Do(func() {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			delete(h.announced, addr+path)
+			h.record("announce no more http://%s%s", addr, path)
+		})
+	}
+	context.AfterFunc(ctx, stop)
+	return stop, nil
+}
+
+// sysctl applies a file of /etc/sysctl.d. Like systemd's, it ignores keys that the
+// kernel does not have or that are read-only.
+func (h *Host) sysctl(c modules.Command) (string, error) {
+	for line := range strings.Lines(h.Content(c.Argv[len(c.Argv)-1])) {
+		key, value, ok := strings.Cut(line, "=")
+		if !ok || strings.HasPrefix(line, "#") {
+			continue
+		}
+		path := "/proc/sys/" + strings.ReplaceAll(strings.TrimSpace(key), ".", "/")
+		h.mu.Lock()
+		f := h.files[path]
+		h.mu.Unlock()
+		if f != nil && f.mode.Perm()&0o200 != 0 {
+			h.Put(path, strings.TrimSpace(value)+"\n")
+		}
+	}
+	return "", nil
 }

@@ -5,6 +5,10 @@ package aptrepo
 import (
 	"context"
 	_ "embed"
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -126,4 +130,80 @@ func (r *Role) repository(codename string) apt.Repository {
 		repository.Key, repository.Fingerprint = []byte(r.Key), fingerprint(r.Fingerprint)
 	}
 	return repository
+}
+
+// published tells roles that choose by apt's candidates where the packages will come from.
+type published struct {
+	Source string
+	URIs   []string // of a repository that the operator fills
+}
+
+// Publish tells of any source but apt.postgresql.org itself.
+func (r *Role) Publish(*runner.View) any {
+	switch {
+	case r.Source == Folder:
+		return published{Source: Folder, URIs: []string{r.folderURI()}}
+	case r.Source == Distribution || len(r.URIs) > 0:
+		return published{Source: r.Source, URIs: r.URIs}
+	}
+	return nil
+}
+
+func (r *Role) folderURI() string { return "file:" + strings.TrimRight(r.Path, "/") }
+
+// Adds reports whether the host gets a source beside those that it has.
+func Adds(v *runner.View) bool {
+	told, _ := runner.Published[published](v.Host, Name)
+	return told.Source != Distribution
+}
+
+// Awaited reports whether the inventory names a mirror or a folder that apt does not read yet.
+// Until it does, nobody knows which versions it will offer.
+func Awaited(ctx context.Context, o *runner.Observer) (bool, error) {
+	told, _ := runner.Published[published](o.Host, Name)
+	if len(told.URIs) == 0 {
+		return false, nil
+	}
+	there, err := reads(ctx, o, told.URIs)
+	return err == nil && !there, err
+}
+
+// pgdgURI is the repository of the source pgdg, unless the inventory names others.
+const pgdgURI = "https://apt.postgresql.org/pub/repos/apt"
+
+// Offered returns the version of a package that apt would install, "" while that is not known: apt
+// has no lists, or does not read the inventory's source yet. A guest leaves the question to its owner.
+func Offered(ctx context.Context, o *runner.Observer, name string) (string, error) {
+	if o.Host.Guest() {
+		return "", nil
+	}
+	if told, _ := runner.Published[published](o.Host, Name); told.Source != Distribution {
+		uris := told.URIs
+		if len(uris) == 0 {
+			uris = []string{pgdgURI}
+		}
+		there, err := reads(ctx, o, uris)
+		if err != nil {
+			return "", err
+		}
+		if !there {
+			return "", nil
+		}
+	}
+	candidates, err := apt.Candidates(ctx, o, name)
+	if err != nil { // the installation tells of apt's trouble, which apt_repo may still mend
+		return "", context.Cause(ctx)
+	}
+	return candidates[name], nil
+}
+
+// reads reports whether pgrun's source for apt has these URIs.
+func reads(ctx context.Context, r modules.Reader, uris []string) (bool, error) {
+	text, err := r.ReadFile(ctx, sourcesDir+"/"+ownSources, modules.MaxFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	return slices.ContainsFunc(parseStanzas(string(text)), func(s source) bool {
+		return slices.Equal(s.uris, uris)
+	}), nil
 }

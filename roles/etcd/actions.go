@@ -2,11 +2,14 @@ package etcd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
@@ -86,4 +89,126 @@ func (m *member) restart(ctx context.Context, t *runner.Target, unit modules.Res
 		return err
 	}
 	return t.Ensure(ctx, m.transferLeadership(), unit, m.serving("etcd is back", settle))
+}
+
+// facts tell whether this member leads, and how large its data is.
+func (m *member) facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
+	s, err := m.here(o.Get).Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	role := "follower"
+	if s.Leads() {
+		role = "leader"
+	}
+	return []runner.Fact{{Name: "role", Value: role},
+		{Name: "data", Value: fmt.Sprintf("%.1f of %.0f MB", float64(s.Size)/1e6, float64(m.quota())/1e6)}}, nil
+}
+
+// quota is the most that the database may hold, in bytes.
+func (m *member) quota() int64 { return int64(m.QuotaMB) << 20 }
+
+// full says that etcd takes no more writes, or soon will not.
+func (m *member) full(ctx context.Context, o *runner.Observer) ([]string, error) {
+	s, err := m.here(o.Get).Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	const advice = "find what fills it (`%s get --prefix --keys-only /`), delete that, then compact and defragment etcd"
+	switch ctl := api.Ctl(m.me.Client); {
+	case slices.ContainsFunc(s.Errors, func(text string) bool { return strings.Contains(text, "NOSPACE") }):
+		return []string{fmt.Sprintf("etcd is full and takes no writes, so no replica could take over: "+advice+", "+
+			"and end the alarm (`%s alarm disarm`)", ctl, ctl)}, nil
+	case s.Size > m.quota()/5*4:
+		return []string{fmt.Sprintf("etcd has used %d %% of its quota (etcd.quota_mb), and takes no writes when that is "+
+			"full: "+advice, s.Size*100/m.quota(), ctl)}, nil
+	}
+	return nil, nil
+}
+
+// strike is what `pgrun drill --kill etcd` does to the member that leads.
+func (r *Role) strike() runner.Action {
+	return runner.Action{
+		Name: runner.ActionStrike, Takes: service.DrillVariables(),
+		Due: func(ctx context.Context, o *runner.Observer) (string, error) {
+			if service.Killed(o) != service.Etcd {
+				return "", nil
+			}
+			s, err := newMember(r, o.View).here(o.Get).Status(ctx)
+			if err != nil || !s.Leads() {
+				return "", err
+			}
+			return "it leads etcd", nil
+		},
+		Do: func(ctx context.Context, t *runner.Target) error {
+			away := time.Duration(0)
+			if len(t.Group(Name)) > 2 { // otherwise the others have no quorum
+				away = service.Absence
+			}
+			return t.Ensure(ctx, service.Crash("etcd", unit, away))
+		},
+	}
+}
+
+const transferDeadline = 30 * time.Second
+
+// transferLeadership hands leadership to another member. If the leader just stopped,
+// the cluster would have none until the next election, and every lease would start
+// again with its whole time to live, Patroni's leader key among them.
+func (m *member) transferLeadership() modules.Module {
+	return modules.Func{Name: "hand etcd's leadership over",
+		Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+			s, err := m.here(r.Get).Status(ctx)
+			if err != nil {
+				return nil, err
+			}
+			if !s.Leads() {
+				return nil, nil
+			}
+			c, err := m.inspect(ctx, r.Get)
+			if err != nil {
+				return nil, err
+			}
+			successor, ok := c.successor(s.MemberID)
+			if !ok {
+				if len(c.voters()) == 1 {
+					return nil, nil // nobody to hand it to
+				}
+				return nil, errors.New("no other member is healthy")
+			}
+			return m.handOver(successor), nil
+		}}
+}
+
+func (m *member) handOver(successor api.Member) *modules.Change {
+	return &modules.Change{
+		Summary:  fmt.Sprintf("%s leads; %s takes over", m.me.Name, nameOf(successor)),
+		Deadline: transferDeadline,
+		Apply:    func(ctx context.Context, h modules.Host) error { return m.transferTo(ctx, h, successor) },
+	}
+}
+
+// successor returns the healthy voter that has applied most of the log.
+func (c *cluster) successor(leader uint64) (successor api.Member, ok bool) {
+	for _, l := range c.healthyVoters() {
+		if l.ID != leader && (!ok || c.status[l.ID].Applied > c.status[successor.ID].Applied) {
+			successor, ok = l, true
+		}
+	}
+	return successor, ok
+}
+
+func (m *member) transferTo(ctx context.Context, h modules.Host, successor api.Member) error {
+	if err := m.here(h.Send).TransferLeadership(ctx, successor.ID); err != nil {
+		return fmt.Errorf("hand leadership to %s: %w", nameOf(successor), err)
+	}
+	for {
+		s, err := m.here(h.Get).Status(ctx)
+		if err == nil && s.Leader != 0 && !s.Leads() {
+			return nil
+		}
+		if err := modules.Pause(ctx, pollEvery); err != nil {
+			return fmt.Errorf("%s still leads: %w", m.me.Name, err)
+		}
+	}
 }

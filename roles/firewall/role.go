@@ -18,7 +18,9 @@ package firewall
 
 import (
 	"context"
+	_ "embed"
 	"errors"
+	"fmt"
 	"io/fs"
 	"net/netip"
 	"strings"
@@ -147,4 +149,74 @@ func (r *Role) tighten(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return t.Ensure(ctx, loading{ruleset: ruleset, stays: needed, target: t})
+}
+
+// Validate reports what is wrong with the section.
+func (r *Role) Validate(v *runner.View) {
+	if r.Enabled == nil && (len(r.Allow) > 0 || len(r.SSHNetworks) > 0) {
+		v.Problem("enabled", "is not there, so the rest of the section has no effect: write enabled: true")
+	}
+	for i, o := range r.Allow {
+		key := fmt.Sprintf("allow[%d]", i)
+		if o.Port < 1 || o.Port > 65535 {
+			v.Problem(key+".port", "%d is not a port; write one between 1 and 65535", o.Port)
+		}
+		if o.Protocol != "" && o.Protocol != "tcp" && o.Protocol != "udp" {
+			v.Problem(key+".protocol", "%q is neither tcp nor udp", o.Protocol)
+		}
+		if len(o.Networks) == 0 {
+			v.Problem(key+".networks", "names nobody who may reach port %d: write networks: [10.0.0.0/16], or [0.0.0.0/0, "+
+				"\"::/0\"] for everybody", o.Port)
+		}
+		validateNetworks(v, key+".networks", o.Networks)
+	}
+	validateNetworks(v, "ssh_networks", r.SSHNetworks)
+}
+
+func validateNetworks(v *runner.View, key string, networks []netip.Prefix) {
+	for i, network := range networks {
+		switch {
+		case network.Addr().Is4In6():
+			v.Problem(fmt.Sprintf("%s[%d]", key, i), "%s is an IPv4 network in IPv6's form: write it as in 10.0.0.0/16", network)
+		case network != network.Masked():
+			v.Problem(fmt.Sprintf("%s[%d]", key, i), "%s has bits of a host: write %s, or %s/%d for that host alone",
+				network, network.Masked(), network.Addr(), network.Addr().BitLen())
+		}
+	}
+}
+
+const (
+	unit     = "pgrun-firewall.service"
+	unitPath = "/etc/systemd/system/" + unit
+)
+
+// unitText loads the confirmed rules at boot.
+//
+//go:embed pgrun-firewall.service
+var unitText string
+
+// remove takes away what an earlier run has brought. To stop the service removes the table.
+func remove(ctx context.Context, t *runner.Target) error {
+	return t.Ensure(ctx,
+		// Else its timer would bring rules back.
+		modules.Func{Name: "no rules on trial", Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+			timer, err := r.Unit(ctx, undo+".timer")
+			if err != nil || !timer.Running() {
+				return nil, err
+			}
+			return &modules.Change{Summary: "a run was killed", Apply: endFormer}, nil
+		}},
+		modules.Service{Name: unit, Stopped: true, Disabled: true},
+		modules.Func{Name: "no firewall of pgrun's",
+			Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+				now, err := listing(ctx, r)
+				if err != nil || now == "" {
+					return nil, err
+				}
+				return &modules.Change{Summary: "rules in effect",
+					Apply: func(ctx context.Context, h modules.Host) error { return load(ctx, h, forget) }}, nil
+			}},
+		modules.File{Path: unitPath, Absent: true},
+		modules.File{Path: rulesPath, Absent: true},
+	)
 }

@@ -4,13 +4,17 @@ import (
 	"context"
 	_ "embed"
 	"errors"
+	"fmt"
+	"regexp"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/verbs/balancer"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/roles/virtual"
@@ -173,4 +177,80 @@ func (r *Role) gate(ctx context.Context, o *runner.Observer) error {
 		return errors.New(missing)
 	}
 	return nil
+}
+
+// refuseForeign leaves the configuration of somebody else's HAProxy alone.
+func refuseForeign(ctx context.Context, o *runner.Observer) error {
+	return service.RefuseForeign(ctx, o, "haproxy", configPath, configText)
+}
+
+func (r *Role) versions(ctx context.Context, o modules.Reader) (running, installed string, err error) {
+	text, err := r.ask(ctx, o, "/metrics?scope=global")
+	if err != nil {
+		return "", "", err
+	}
+	if running, err = runningVersion(text); err != nil {
+		return "", "", err
+	}
+	result, err := o.Query(ctx, modules.Command{Argv: []string{binary, "-v"}})
+	if err != nil {
+		return "", "", err
+	}
+	installed, err = installedVersion(result.Stdout)
+	return running, installed, err
+}
+
+var buildInfo = regexp.MustCompile(`(?m)^haproxy_process_build_info\{version="([^"]+)"\}`)
+
+func runningVersion(metrics []byte) (string, error) {
+	found := buildInfo.FindSubmatch(metrics)
+	if found == nil {
+		return "", fmt.Errorf("the metrics of HAProxy do not tell its version")
+	}
+	return string(found[1]), nil
+}
+
+var versionLine = regexp.MustCompile(`(?i)^HA-?Proxy version (\S+)`)
+
+func installedVersion(output []byte) (string, error) {
+	found := versionLine.FindSubmatch(output)
+	if found == nil {
+		return "", fmt.Errorf("%s -v does not tell its version", binary)
+	}
+	return string(found[1]), nil
+}
+
+// listens passes when something accepts connections where the new configuration leads
+// to. A balancer that leads to a pooler which does not run is an outage, and one that
+// keeps its old configuration is not.
+func listens(ctx context.Context, t *runner.Target) error {
+	if err := rest.RefuseMoved(ctx, t, t.View); err != nil {
+		return err
+	}
+	if err := refuseLostServers(ctx, t, t.View); err != nil {
+		return err
+	}
+	pooled := slices.DeleteFunc(t.Group("postgres"), func(p runner.Peer) bool {
+		door, _ := p.Door(runner.DoorServer)
+		return door.Rank == 0 // Patroni says whether the server itself runs
+	})
+	if len(pooled) == 0 {
+		return nil
+	}
+	return t.Ensure(ctx,
+		modules.Until{Name: "the poolers listen", Met: func(ctx context.Context, r modules.Reader) (string, error) {
+			for _, p := range pooled {
+				door, _ := p.Door(runner.DoorServer)
+				if _, err := patroniOf(p).Node(ctx, r); err != nil {
+					continue // HAProxy leads nobody there
+				}
+				// It speaks no HTTP: any answer will do.
+				if _, err := r.Get(ctx, modules.Request{URL: runner.HTTP(door.Address, door.Port).URL("/")}); errors.Is(err,
+					syscall.ECONNREFUSED) {
+					return fmt.Sprintf("no pooler listens on port %d of %s: run site.yml for the group poolers too", door.Port,
+						p.Name), nil
+				}
+			}
+			return "", nil
+		}})
 }

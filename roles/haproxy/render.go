@@ -4,6 +4,7 @@ import (
 	_ "embed"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/pki"
@@ -135,4 +136,67 @@ func (r *Role) listens() []listen {
 		}
 	}
 	return offered
+}
+
+// own is for whom the certificate of the statistics is, on every balancer: no host can have a name
+// that ends like this (RFC 6761). Clients of PostgreSQL connect to HAProxy by all names and addresses
+// of its host, and whoever breaks into it could pass for the database with a certificate for these.
+const own = "haproxy.invalid"
+
+// certified reports whether the statistics speak TLS. Browsers and Prometheus read them, and
+// have no certificate to show, so it does not matter whether members know each other by theirs.
+func certified(v *runner.View) bool { return runner.Section[*pki.Role](v).On() }
+
+// certificates returns that of the statistics. HAProxy reads the key before it gives up root's
+// rights.
+func certificates(v *runner.View) []runner.Certificate {
+	if !certified(v) {
+		return nil
+	}
+	return []runner.Certificate{{Purpose: Name, Owner: "root", Name: own}}
+}
+
+// metrics is where Prometheus finds them.
+func (r *Role) metrics(v *runner.View, at netip.Addr) []runner.Endpoint {
+	if !v.Monitored() {
+		return nil
+	}
+	endpoint := runner.Endpoint{Job: Name, Address: runner.HTTP(at, r.StatisticsPort)}
+	if certified(v) {
+		endpoint.Address.Scheme, endpoint.Certificate = "https", own
+	}
+	return []runner.Endpoint{endpoint}
+}
+
+// visitors are the groups that have to reach a port. Monitor hosts of another cluster are not
+// among all, and get only to the statistics.
+func (r *Role) visitors(v *runner.View, port int) []string {
+	if port == r.StatisticsPort && v.Related(runner.Watches) != nil {
+		return []string{"all", runner.Monitors}
+	}
+	return []string{"all"}
+}
+
+// forClients returns the address at which * serves clients that are not in the members' network:
+// the one that pgrun logs in to, if that lies in their networks and the host's address does not.
+func (r *Role) forClients(v *runner.View) (netip.Addr, bool) {
+	if !slices.Contains(r.Bind, "*") {
+		return netip.Addr{}, false
+	}
+	return v.Host.SecondIn(r.Networks(v))
+}
+
+// otherDoors are those for writes at the addresses that HAProxy listens on beside its own.
+func (r *Role) otherDoors(v *runner.View, own netip.Addr) []runner.Door {
+	hosts := slices.Clone(r.Bind)
+	if second, ok := r.forClients(v); ok {
+		hosts = append(hosts, second.String())
+	}
+	var doors []runner.Door
+	for _, host := range hosts {
+		if other, err := netip.ParseAddr(host); err == nil && other != own {
+			doors = append(doors, runner.Door{Purpose: runner.DoorWrites, Address: other, Port: r.WritesPort, Rank: -1})
+		}
+	}
+	return doors
 }

@@ -3,7 +3,12 @@ package pacemaker
 import (
 	"context"
 	_ "embed"
+	"errors"
+	"io/fs"
+	"net/netip"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
@@ -118,4 +123,72 @@ func unneeded() []string { return []string{"pcsd", "pcsd-ruby", "logd"} }
 
 func refuseForeign(ctx context.Context, o *runner.Observer) error {
 	return service.RefuseForeign(ctx, o, "corosync", configPath, configText)
+}
+
+// formerNode matches a balancer in the configuration that is there.
+var formerNode = regexp.MustCompile(`(?m)^ +ring0_addr: (\S+)$`)
+
+// check is the action check: it refuses addresses that this host could not have, or that
+// another machine has, before any host is changed. It also refuses to forget a balancer that
+// still serves, since the others would take it for a lost one.
+func (r *Role) check(ctx context.Context, t *runner.Target) error {
+	if err := refuseForeign(ctx, t.Observer); err != nil {
+		return err
+	}
+	if err := r.refuseAnotherKey(ctx, t.Observer); err != nil {
+		return err
+	}
+	interfaces, err := virtual.Interfaces(ctx, t)
+	if err != nil {
+		return err
+	}
+	text, err := t.ReadFile(ctx, configPath, modules.MaxFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	var former []netip.Addr
+	for _, found := range formerNode.FindAllStringSubmatch(string(text), -1) {
+		if address, err := netip.ParseAddr(found[1]); err == nil && !address.IsLoopback() {
+			former = append(former, address)
+		}
+	}
+	if err := virtual.RefuseFormer(ctx, t, former, "pacemaker corosync"); err != nil {
+		return err
+	}
+	now, err := configuration(ctx, t)
+	return r.wanted(t.View).RefuseTaken(ctx, t, interfaces, func(a netip.Addr) bool { return err == nil && now.moves(a) })
+}
+
+// refuseAnotherKey refuses to change the key on some balancers only: the others could no
+// longer read their messages, take them for lost, and switch them off.
+func (r *Role) refuseAnotherKey(ctx context.Context, o *runner.Observer) error {
+	missing := o.Unreached(o.Group("balancers"))
+	now, err := o.ReadFile(ctx, keyPath, modules.MaxFile)
+	if len(missing) == 0 || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if wanted, err := r.key(o.View); err != nil || wanted == string(now) {
+		return err
+	}
+	return runner.Refusing("pacemaker.secret has changed, and this run does not reach %s", strings.Join(missing, ", ")).
+		Because("balancers with different secrets take each other for lost").Next("run site.yml on all balancers at once")
+}
+
+// reread has corosync read its files again, if they have changed. It reads them on all
+// balancers at once, so all must have the same.
+func (r *Role) reread(ctx context.Context, t *runner.Target) error {
+	unit := r.service(t.View).Unit
+	due, err := unit.Check(ctx, t)
+	if err != nil || due == nil {
+		return err
+	}
+	if missing := t.Unreached(t.Group("balancers")); len(missing) > 0 {
+		return runner.Refusing("corosync keeps its former settings, since this run does not reach %s",
+			strings.Join(missing, ", ")).
+			Because("balancers with different ones take each other for lost").Next("run site.yml on all balancers at once")
+	}
+	return t.Ensure(ctx, unit)
 }

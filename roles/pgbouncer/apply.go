@@ -3,11 +3,17 @@ package pgbouncer
 import (
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
+	"regexp"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/roles/service"
@@ -161,4 +167,120 @@ func monitor(v *runner.View) string {
 		return ""
 	}
 	return postgres.Monitor
+}
+
+var listenPort = regexp.MustCompile(`(?m)^listen_port = (\d+)$`)
+
+// refuseMoved refuses another port while balancers send clients to the one that is open: the
+// pooler opens the new one only when it restarts, and closes the old one then.
+func (r *Role) refuseMoved(ctx context.Context, t *runner.Target) error {
+	u, err := t.Unit(ctx, unit)
+	if err != nil || !u.Running() || len(t.Group("balancers")) == 0 {
+		return err
+	}
+	text, err := t.ReadFile(ctx, configPath, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	found := listenPort.FindSubmatch(text)
+	if err != nil || found == nil || string(found[1]) == strconv.Itoa(r.Port) {
+		return err
+	}
+	return runner.Refusing("PgBouncer on %s listens on port %s, and pgbouncer.port is %d", t.Host.Name, found[1], r.Port).
+		Because("clients behind the balancers would find no server while that changes").
+		Next("write port: %s", found[1]).
+		Next("or, to move it, plan an outage: `systemctl stop 'pgbouncer*'` on all hosts of the group poolers, " +
+			"and then run site.yml on all hosts")
+}
+
+// refuseLostTLS refuses to turn TLS off because the section pki is missing: it may be in a file
+// that somebody forgot to name. The way to end it is the same as for PostgreSQL.
+func refuseLostTLS(ctx context.Context, t *runner.Target) error {
+	text, err := t.ReadFile(ctx, configPath, 0)
+	if errors.Is(err, fs.ErrNotExist) || encrypts(t.View) || !strings.Contains(string(text), pki.CertificatePath(Name)) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if set, _ := runner.Section[*postgres.Role](t.View).Settings(); rest.Meaning(set["ssl"]) == "off" {
+		return nil
+	}
+	return runner.Refusing("PgBouncer would lose TLS").
+		Because("it uses a certificate of the section pki, and the inventory no longer has that section").
+		Next("restore it as it was").
+		Next("or, to turn TLS off, write ssl: off in postgres.parameters")
+}
+
+// draining is how long the restart of a process may take: systemd gives it 90 s to end its
+// transactions, and as long to start.
+const draining = 4 * time.Minute
+
+// restart restarts one process after the other, so that the port stays open. Those that are no
+// longer wanted end before: the first may want the port for itself.
+func (r *Role) restart(ctx context.Context, t *runner.Target, unit modules.Restart) error {
+	surplus, err := r.surplus(ctx, t)
+	if err != nil {
+		return err
+	}
+	if err := t.Ensure(ctx, surplus...); err != nil {
+		return err
+	}
+	unit.Deadline = draining
+	if front(t.View) {
+		err = virtual.Restart(ctx, t, unit)
+	} else {
+		err = t.Ensure(ctx, unit)
+	}
+	if err == nil && len(surplus) > 0 {
+		err = r.inherit(ctx, t)
+	}
+	if err != nil {
+		return err
+	}
+	for _, other := range r.others(t.View) {
+		other.RestartAtOnce, other.Deadline = true, draining
+		if err := t.Ensure(ctx, other); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// clearPort ends the processes that nobody wants any more if the first is down: it may want the port
+// for itself, and could not start.
+func (r *Role) clearPort(ctx context.Context, t *runner.Target) error {
+	u, err := t.Unit(ctx, unit)
+	if err != nil || u.LoadState != "loaded" || u.Running() {
+		return err
+	}
+	surplus, err := r.surplus(ctx, t)
+	if err != nil {
+		return err
+	}
+	return t.Ensure(ctx, surplus...)
+}
+
+// surplus are the processes that run, or crash again and again, and that nobody wants any more.
+func (r *Role) surplus(ctx context.Context, now modules.Reader) ([]modules.Module, error) {
+	var list []modules.Module
+	for p := process(r.Processes) + 1; p <= mostProcesses; p++ {
+		u, err := now.Unit(ctx, p.Unit())
+		if err != nil {
+			return nil, err
+		}
+		if u.Running() {
+			list = append(list, modules.Service{Name: p.Unit(), Stopped: true, Disabled: true, Deadline: draining})
+		}
+	}
+	return list, nil
+}
+
+// inherit gives the connections of processes that have ended to those that are left.
+func (r *Role) inherit(ctx context.Context, t *runner.Target) error {
+	files, surplus, err := r.processFiles(ctx, t)
+	if err != nil {
+		return err
+	}
+	return t.Ensure(ctx, append(append(files, surplus...), r.service(t.View).Running())...)
 }

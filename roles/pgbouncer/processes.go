@@ -2,13 +2,17 @@ package pgbouncer
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/service"
+	"github.com/pgrun/pgrun/runner"
 )
 
 // process is one of those that share the port, by its peer_id. The first is the package's
@@ -88,4 +92,117 @@ func (r *Role) reconnect() string {
 		return fmt.Sprintf(command, first.Sockets(), r.Port) + silent
 	}
 	return "for sockets in " + first.Sockets() + "*; do " + fmt.Sprintf(command, "$sockets", r.Port) + "; done" + silent
+}
+
+const siblingPath = "/etc/systemd/system/pgbouncer-process@.service"
+
+//go:embed process.service
+var siblingText string
+
+//go:embed process.ini.tmpl
+var processText string
+
+// begin is how the drop-in begins. The first of several processes gets a configuration of its
+// own too: what it needs must not come to it by a reload, before it restarts. Its clients would
+// not know of its peer_id, and their requests to cancel would get lost.
+func (r *Role) begin() string {
+	others := r.processes()[1:]
+	if len(others) == 0 {
+		return "# Written by pgrun.\n[Service]\n"
+	}
+	return "# Written by pgrun.\n[Unit]\nWants=" + strings.Join(units(others), " ") +
+		"\n\n[Service]\nExecStart=\nExecStart=/usr/sbin/pgbouncer " + first.Config() + "\n"
+}
+
+// processFiles are the files that only several processes have, and the surplus ones. A process
+// that is no longer wanted loses its own: it runs until the restart that is due then, and does
+// not start again. Until then the first stays one of several, and all keep their connections.
+func (r *Role) processFiles(ctx context.Context, t *runner.Target) (files, surplus []modules.Module, err error) {
+	configured, err := having(ctx, t, process.Config)
+	if err != nil || r.Processes == 1 && len(configured) == 0 {
+		return nil, nil, err
+	}
+	now, err := running(ctx, t)
+	if err != nil {
+		return nil, nil, err
+	}
+	n := max(r.Processes, len(now))
+	if n == 1 {
+		surplus = append(surplus, modules.File{Path: siblingPath, Absent: true})
+	}
+	for _, p := range configured {
+		if n == 1 || int(p) > r.Processes {
+			surplus = append(surplus, modules.File{Path: p.Config(), Absent: true})
+		}
+	}
+	if r.Processes > 1 {
+		files = r.shared(t.Observer, n)
+	}
+	return files, surplus, nil
+}
+
+// shared are the files of processes that share the connections of n.
+func (r *Role) shared(o *runner.Observer, n int) []modules.Module {
+	s := r.service(o.View)
+	s.DropIn = r.lines(o.View, siblingText, "pgbouncer-process-%i")
+	steps := []modules.Module{modules.File{Path: siblingPath, Content: s.DropInFile(o).Content,
+		Attributes: modules.Root(0o644)}}
+	for _, p := range r.processes() {
+		steps = append(steps,
+			modules.Template{Path: p.Config(), Text: processText, Attributes: private(), Data: map[string]any{
+				"Process": p, "Peers": r.processes(), "Port": r.Port, "Databases": names(o.View),
+				"Server": server(o.View), "PoolSize": r.poolSize(o.View, n),
+				"Unnamed": unnamed(o.View),
+			}})
+	}
+	return steps
+}
+
+// sibling is a process besides the first. It can have the port only if the first has started to
+// share it, so it waits for a restart that is due.
+type sibling struct {
+	modules.Service
+	first modules.Service
+}
+
+// Check is the service's.
+func (m sibling) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+	if _, due, err := m.first.Stale(ctx, r); err != nil || len(due) > 0 {
+		return nil, err
+	}
+	return m.Service.Check(ctx, r)
+}
+
+// others are the services of the processes besides the first that the host is to have.
+func (r *Role) others(v *runner.View) []modules.Service {
+	var list []modules.Service
+	for _, p := range r.processes()[1:] {
+		s := service.Service{Packages: packages(v), Unit: modules.Service{Name: p.Unit(), Restart: []string{siblingPath}}}
+		list = append(list, s.Running())
+	}
+	return list
+}
+
+func (r *Role) siblings(v *runner.View) []modules.Module {
+	var list []modules.Module
+	for _, other := range r.others(v) {
+		list = append(list, sibling{other, r.service(v).Running()})
+	}
+	return list
+}
+
+// away names the processes that should run and do not.
+func (r *Role) away(ctx context.Context, o *runner.Observer) ([]string, error) {
+	var faults []string
+	for _, m := range r.siblings(o.View) {
+		change, err := m.Check(ctx, o)
+		if err != nil {
+			return nil, err
+		}
+		if change != nil {
+			faults = append(faults, fmt.Sprintf("PgBouncer has fewer processes than it should: look at the %s (%s), "+
+				"or run site.yml", m, change.Summary))
+		}
+	}
+	return faults, nil
 }

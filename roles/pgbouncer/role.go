@@ -18,6 +18,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/haproxy"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -183,4 +184,122 @@ func packages(v *runner.View) apt.Packages {
 		names = append(names, fmt.Sprint("postgresql-client-", runner.Section[*cluster.Role](v).PostgresVersion))
 	}
 	return apt.Packages{Names: names, Hold: true, Services: []string{"pgbouncer"}}
+}
+
+// digestBody returns a digest of the settings that do not reach a pooler's clients by themselves:
+// those of roles and databases, and those of the server that count only when a session begins or
+// that PgBouncer remembers. xmin shows a setting that was changed by hand and then put back.
+const digestBody = `SELECT pg_catalog.encode(pg_catalog.sha256(pg_catalog.textsend(
+    coalesce(pg_catalog.string_agg(line, ' ' ORDER BY line), ''))), 'hex') FROM (
+  SELECT pg_catalog.concat_ws(' ', setdatabase, setrole, xmin, setconfig) AS line FROM pg_catalog.pg_db_role_setting
+  UNION ALL
+  SELECT pg_catalog.concat_ws(' ', s.name, (pg_catalog.array_agg(f.setting ORDER BY f.seqno DESC))[1])
+  FROM pg_catalog.pg_file_settings f
+  JOIN pg_catalog.pg_settings s ON pg_catalog.lower(s.name) OPERATOR(pg_catalog.=) pg_catalog.lower(f.name)
+  WHERE s.context OPERATOR(pg_catalog.=) ANY ('{backend,superuser-backend}'::pg_catalog.text[])
+    OR s.name OPERATOR(pg_catalog.=) ANY ('{application_name, client_encoding, DateStyle,
+      default_transaction_read_only, IntervalStyle, local_preload_libraries, scram_iterations, search_path,
+      session_preload_libraries, standard_conforming_strings, TimeZone}'::pg_catalog.text[])
+  GROUP BY s.name) lines`
+
+// settings is the function by which pgrun finds out, on a pooler's host, that the pooler has to
+// reconnect. Only a superuser can read the server's files.
+func settings() runner.Object {
+	return runner.Object{
+		Name: "function " + Name + ".settings",
+		Is: `SELECT pg_catalog.to_json(EXISTS (SELECT FROM pg_catalog.pg_proc p
+  WHERE p.oid OPERATOR(pg_catalog.=) pg_catalog.to_regprocedure('pgbouncer.settings()')::pg_catalog.oid AND p.prosecdef
+    AND pg_catalog.pg_get_userbyid(p.proowner) OPERATOR(pg_catalog.=) 'postgres'
+    AND pg_catalog.array_to_string(p.proconfig, ',') OPERATOR(pg_catalog.=) '` + modules.SafeSearchPath + `'
+    AND pg_catalog.array_to_string(p.proacl, ',') OPERATOR(pg_catalog.=) 'postgres=X/postgres,pgbouncer=X/postgres'
+    AND p.prosrc OPERATOR(pg_catalog.=) $body$` + digestBody + `$body$));
+`,
+		// The schema comes with the function login.
+		Make: `BEGIN;
+DROP FUNCTION IF EXISTS pgbouncer.settings();
+CREATE FUNCTION pgbouncer.settings() RETURNS pg_catalog.text LANGUAGE sql SECURITY DEFINER
+  SET search_path = pg_catalog AS $body$` + digestBody + `$body$;
+REVOKE ALL ON FUNCTION pgbouncer.settings() FROM PUBLIC;
+GRANT EXECUTE ON FUNCTION pgbouncer.settings() TO pgbouncer;
+COMMIT;
+`,
+	}
+}
+
+// refuse is the rule of pg_hba.conf after those that let the pooler's role in.
+const refuse = "host all " + Name + " all reject"
+
+// front reports whether the pooler is on a balancer, in front of HAProxy.
+func front(v *runner.View) bool { return !v.Host.In("postgres") }
+
+// InFront reports whether poolers of the cluster log in to the leader over the network,
+// and so need a password.
+func InFront(v *runner.View) bool {
+	return hasPooler(v, false)
+}
+
+// hasPooler reports whether the cluster has a pooler beside a server, or else one that is not.
+func hasPooler(v *runner.View, beside bool) bool {
+	type place bool
+	return runner.PerCluster(v, place(beside), func() bool {
+		return slices.ContainsFunc(v.Group("poolers"), func(p runner.Peer) bool { return p.In("postgres") == beside })
+	})
+}
+
+func (r *Role) validatePlace(v *runner.View) {
+	switch {
+	case !front(v):
+	case !v.Host.In("balancers"):
+		v.Problem("", "%s is in the group poolers, and neither in balancers nor in postgres: "+
+			"a pooler runs in front of HAProxy, or beside the server", v.Host.Name)
+	case hasPooler(v, true):
+		v.Problem("", "%s and database hosts are both in the group poolers: clients would go through two poolers, "+
+			"so take either the balancers or the database hosts out", v.Host.Name)
+	case !encrypts(v):
+		v.Problem("", "%s is a pooler in front of HAProxy, and gets from the leader what PostgreSQL keeps of passwords: "+
+			"that needs TLS, so write the section pki (`pgrun init` makes an authority)", v.Host.Name)
+	}
+}
+
+// ValidateSecrets reports a password that could be guessed, or that PostgreSQL cannot take.
+// With it, somebody in the network gets what PostgreSQL keeps of every password.
+func (r *Role) ValidateSecrets(v *runner.View) {
+	switch n := len(r.Password.Reveal()); {
+	case n == 0:
+	case n < 16:
+		v.Problem("password", "has %d bytes; write 16 or more, for example of `openssl rand -hex 24`", n)
+	case !postgres.Encodable(r.Password.Reveal()):
+		v.Problem("password",
+			"has a character that is not printable ASCII; write another, for example of `openssl rand -hex 24`")
+	}
+}
+
+// claimsInFront are those of a pooler on a balancer.
+func (r *Role) claimsInFront(v *runner.View) runner.Claims {
+	return runner.Claims{
+		Ports: []runner.Port{{
+			Number: r.Port, Key: "port", What: "PgBouncer", Unit: unit, Groups: []string{"all"},
+			Networks: runner.Section[*haproxy.Role](v).Networks(v),
+		}},
+		Units:    units(r.processes()),
+		Packages: packages(v).Names,
+		Roles:    []string{Name},
+		Rules:    []string{fmt.Sprintf("host postgres %s %s scram-sha-256", Name, postgres.Single(v.Host)), refuse},
+		Objects:  []runner.Object{lookup(), settings()},
+		Doors: []runner.Door{{Purpose: runner.DoorWrites, Address: v.Host.Address, Port: r.Port, Rank: 1,
+			Plain: !encrypts(v)}},
+		Certificates: certificates(v),
+		Holds:        true,
+	}
+}
+
+// server is how the pooler connects: to HAProxy on the same host, by the address that is in
+// the servers' certificates, or to the server's socket.
+func server(v *runner.View) string {
+	for _, door := range v.Host.Doors(runner.DoorWrites) {
+		if front(v) && door.Rank == 0 && !door.Shared {
+			return fmt.Sprintf("host=%s port=%d", door.Address, door.Port)
+		}
+	}
+	return fmt.Sprintf("host=/var/run/postgresql port=%d", runner.Section[*postgres.Role](v).Port)
 }

@@ -21,14 +21,18 @@
 package pki
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
+	"crypto/x509"
 	"fmt"
 	"net/netip"
 	"slices"
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -178,4 +182,123 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return r.narrow(ctx, t)
+}
+
+// folder has the certificates and keys of a host that is not a guest.
+const folder = "/etc/ssl/pgrun"
+
+// CertificatePath returns where the certificate for a purpose is. Its service reads it
+// again when it changes. Roles that run on guests use FolderOf.
+func CertificatePath(purpose string) string { return Folder(folder).Certificate(purpose) }
+
+// KeyPath returns where the private key for a purpose is.
+func KeyPath(purpose string) string { return Folder(folder).Key(purpose) }
+
+// Folder has the certificates and keys of a host.
+type Folder string
+
+// FolderOf returns the folder of this host. A guest has its own, since it has another authority.
+func FolderOf(v *runner.View) Folder { return Folder(folder + v.Suffix()) }
+
+// Authority returns the file with the authorities that the host knows.
+func (f Folder) Authority() string { return f.Certificate("ca") }
+
+// Certificate returns the file with the certificate for a purpose.
+func (f Folder) Certificate(purpose string) string { return string(f) + "/" + purpose + ".crt" }
+
+// Key returns the file with the private key for a purpose.
+func (f Folder) Key(purpose string) string { return string(f) + "/" + purpose + ".key" }
+
+// TLS returns the files for a request with the certificate for a purpose.
+func (f Folder) TLS(purpose string) modules.TLS {
+	return modules.TLS{Authority: f.Authority(), Certificate: f.Certificate(purpose), Key: f.Key(purpose)}
+}
+
+// Reader returns a reader that asks members with pgrun's certificate in this folder. The clients
+// of Patroni and etcd do not know whether they run on a guest.
+func (f Folder) Reader(r modules.Reader) modules.Reader { return reader{r, f} }
+
+type reader struct {
+	modules.Reader
+	folder Folder
+}
+
+func (r reader) Get(ctx context.Context, request modules.Request) (*modules.Response, error) {
+	if request.TLS.Key == KeyPath(own) {
+		request.TLS = r.folder.TLS(own)
+	}
+	return r.Reader.Get(ctx, request)
+}
+
+// AuthorityPath is the file with the certificates by which members of the cluster
+// verify each other.
+const AuthorityPath = folder + "/ca.crt"
+
+// own is the purpose of the certificate with which pgrun itself asks members.
+const own = "pgrun"
+
+// TLS returns how pgrun speaks with a service of a member: with the certificate of
+// this host, unless the service speaks plain text.
+func TLS(service runner.Address) modules.TLS {
+	if service.Scheme != "https" {
+		return modules.TLS{}
+	}
+	return Folder(folder).TLS(own)
+}
+
+// Own reports whether the authorities that the hosts know are the cluster's own. With the root of
+// a company they also know everybody else who has a certificate from there.
+func (r *Role) Own() bool { return roots(r.Authority()) }
+
+// WillBeOwn is Own after the replacement of the authority, where one is under way.
+func (r *Role) WillBeOwn() bool {
+	return roots(cmp.Or(string(r.NextCertificate), string(r.CACertificate)))
+}
+
+func roots(text string) bool {
+	list, _ := certificates(text) // Validate reports what cannot be read
+	return !slices.ContainsFunc(list, func(c *x509.Certificate) bool { return !root(c) })
+}
+
+// validatePeers compares with the other database hosts: clients know one authority,
+// whoever leads. Members that speak TLS with each other are hosts of all groups.
+func (r *Role) validatePeers(v *runner.View) {
+	if r.Between() {
+		validateMembers(v)
+		return
+	}
+	if _, serves := v.Host.Door(runner.DoorServer); !serves {
+		return
+	}
+	if others := v.ServersUnlike(Name); len(others) > 0 {
+		v.Problem("", "is not the same on %s: clients of one host would not get into the other when that leads. "+
+			"Write the section pki where it applies to all hosts of the cluster", others[0].Name)
+	}
+}
+
+func validateMembers(v *runner.View) {
+	type section string
+	own := v.Host.Told[Name]
+	others := runner.Unlike(v, section(own), func(p runner.Peer) bool { return !bytes.Equal(p.Told[Name], own) })
+	if len(others) > 0 {
+		v.Problem("members", "is true, and the section pki is not the same on %s: "+
+			"the hosts would not reach each other. Write the section where it applies to all hosts of the cluster",
+			others[0].Name)
+	}
+}
+
+// leave takes from the host that leaves the cluster the keys with which it gets into etcd.
+func leave(ctx context.Context, t *runner.Target) error {
+	if t.Host.Name != t.Given[naming.Departing] {
+		return nil
+	}
+	for _, c := range t.Host.Certificates() {
+		if !c.Client {
+			continue
+		}
+		if err := t.Ensure(ctx, modules.File{Path: FolderOf(t.View).Key(c.Purpose), Absent: true}); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -3,10 +3,13 @@ package preflight
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -79,4 +82,105 @@ func (r *Role) noteClock(ctx context.Context, t *runner.Target) error {
 		t.Warn("the clock is not synchronised, or not yet: install chrony or systemd-timesyncd, and see `timedatectl`; leases and logs of the cluster need clocks that agree")
 	}
 	return nil
+}
+
+// ports finds foreign processes on ports that the cluster needs.
+func ports(ctx context.Context, o *runner.Observer) (string, error) {
+	listening, err := service.Listening(ctx, o, "tcp")
+	if err != nil {
+		return "", err
+	}
+	var wrong []string
+	for _, p := range o.Host.Ports() {
+		socket, taken := listening[p.Number]
+		if !taken || p.Protocol != "" {
+			continue
+		}
+		unit, err := o.Unit(ctx, p.Unit)
+		if err != nil {
+			return "", err
+		}
+		if unit.Running() {
+			continue
+		}
+		owner, err := ownerOf(ctx, o, socket.Inode)
+		if err != nil {
+			return "", err
+		}
+		if p.Process == "" || !strings.HasPrefix(owner, p.Process+" ") {
+			wrong = append(wrong, fmt.Sprintf("port %d (%s) is taken by %s", p.Number, p.What, owner))
+		}
+	}
+	return strings.Join(wrong, "; "), nil
+}
+
+// ownerOf names the process that has a socket open, as in "nginx (pid 812)".
+func ownerOf(ctx context.Context, o *runner.Observer, inode string) (string, error) {
+	entries, err := o.ReadDir(ctx, "/proc")
+	if err != nil {
+		return "", err
+	}
+	for _, pid := range entries {
+		if _, err := strconv.Atoi(pid); err != nil {
+			continue
+		}
+		descriptors, err := o.ReadDir(ctx, "/proc/"+pid+"/fd")
+		if err != nil { // the process ended meanwhile
+			continue
+		}
+		for _, fd := range descriptors {
+			link, err := o.Lstat(ctx, "/proc/"+pid+"/fd/"+fd)
+			if err != nil || link.Target != "socket:["+inode+"]" {
+				continue
+			}
+			name, _ := o.ReadFile(ctx, "/proc/"+pid+"/comm", 0) // it may have ended by now
+			return fmt.Sprintf("%s (pid %s)", strings.TrimSpace(string(name)), pid), nil
+		}
+	}
+	return "another process", nil
+}
+
+// supported are the releases that pgrun is tested on or that its packages are
+// built for.
+func supported() []string {
+	return []string{"debian 12", "debian 13", "ubuntu 22.04", "ubuntu 24.04"}
+}
+
+// named is what os-release calls the system: debian 13, or debian forky while
+// a release is being made and has no version yet.
+func named(o *runner.Observer) string {
+	if o.Facts.Version == "" {
+		return o.Facts.OS + " " + o.Facts.Codename
+	}
+	return o.Facts.OS + " " + o.Facts.Version
+}
+
+// release refuses what nobody tried: versions of packages that pgrun does not
+// know would meet a database first.
+func (r *Role) release(_ context.Context, o *runner.Observer) (string, error) {
+	have := named(o)
+	if slices.Contains(supported(), have) || slices.Contains(r.UntestedReleases, have) {
+		return "", nil
+	}
+	return "", runner.Refusing("%s is %s", o.Host.Name, have).
+		Because("pgrun supports Debian 12 and 13, Ubuntu 22.04 and 24.04").
+		Next("to try it where no data can be lost, set `preflight: {untested_releases: [%s]}`", have)
+}
+
+// noteRelease keeps in sight what the inventory let in.
+func (r *Role) noteRelease(ctx context.Context, t *runner.Target) {
+	if have := named(t.Observer); !slices.Contains(supported(), have) && slices.Contains(r.UntestedReleases, have) {
+		t.Skip(ctx, "release is tested", have+" is not: preflight.untested_releases allows it")
+	}
+}
+
+var releaseName = regexp.MustCompile(`^(debian|ubuntu) [a-z0-9.]+$`)
+
+func (r *Role) validateReleases(v *runner.View) {
+	for _, name := range r.UntestedReleases {
+		if !releaseName.MatchString(name) {
+			v.Problem("untested_releases",
+				"%q is not a release: write it as in debian 14, or debian forky while it has no number", name)
+		}
+	}
 }

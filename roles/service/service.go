@@ -6,11 +6,19 @@ package service
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/aptrepo"
+	"github.com/pgrun/pgrun/roles/internal/journal"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -130,4 +138,144 @@ func (s Service) newest() apt.Packages {
 	packages := s.Packages
 	packages.Latest = true
 	return packages
+}
+
+// Recovery is how long a service may take to be well again after a crash.
+const Recovery = 5 * time.Minute
+
+// healthy refuses while the service does not run, or does not do its work.
+func (s Service) healthy(ctx context.Context, t *runner.Target) error {
+	if why := s.unwell(ctx, t.Observer); why != "" {
+		return runner.Refuse("%s on %s is not well: %s", s.Title, t.Host.Name, why)
+	}
+	return nil
+}
+
+// recovered waits until the service is well.
+func (s Service) recovered(ctx context.Context, t *runner.Target) error {
+	return t.Ensure(ctx, modules.Until{Name: s.Title + " is well", Deadline: Recovery,
+		Met: func(ctx context.Context, r modules.Reader) (string, error) {
+			now := *t.Observer
+			now.Reader = r
+			return s.unwell(ctx, &now), nil
+		}})
+}
+
+// unwell says what is wrong with the service, "" for nothing.
+func (s Service) unwell(ctx context.Context, o *runner.Observer) string {
+	status, err := Down(ctx, o, s.Title, s.Unit.Name)
+	if err == nil && len(status.Faults) == 0 && s.Well != nil {
+		err = s.Well(ctx, o)
+	}
+	if err != nil {
+		return fmt.Sprintf("%v (`systemctl status %s` there says more)", err, strings.TrimSuffix(s.Unit.Name, ".service"))
+	}
+	return strings.Join(status.Faults, "; ")
+}
+
+// other returns "" when the version that runs is the installed one.
+func (s Service) other(ctx context.Context, r modules.Reader) (string, error) {
+	running, installed, err := s.Versions(ctx, r)
+	if err != nil || running == installed {
+		return "", err
+	}
+	return running + " runs, " + installed + " is installed", nil
+}
+
+// RunInstalled reloads a service that runs another version than is installed: the
+// reloaded process is the new program, and no connection is lost.
+func (s Service) RunInstalled(ctx context.Context, t *runner.Target) error {
+	var other string
+	known, err := t.Known(ctx, "running version", func(ctx context.Context) (err error) {
+		other, err = s.other(ctx, t.Reader)
+		return err
+	})
+	if !known {
+		return err
+	}
+	return t.Ensure(ctx, modules.Func{
+		Name: "run the installed version",
+		Find: func(context.Context, modules.Reader) (*modules.Change, error) {
+			if other == "" {
+				return nil, nil
+			}
+			return &modules.Change{Summary: other, Apply: func(ctx context.Context, h modules.Host) error {
+				return h.Job(ctx, s.Unit.Name, "reload")
+			}}, nil
+		},
+	}, modules.Until{Name: "the installed version runs", Met: s.other, Failed: journal.CrashLoop(s.Unit.Name)})
+}
+
+// Socket is one that takes in what comes.
+type Socket struct {
+	Inode string
+	Local bool // only the host itself reaches it
+}
+
+// Listening returns the sockets for what comes by a protocol, by their ports. The protocol is
+// tcp, udp, or raw, which has the numbers of other protocols of IP in place of ports.
+func Listening(ctx context.Context, r modules.Reader, protocol string) (map[int]Socket, error) {
+	// The states of sockets, as the kernel writes them: TCP_LISTEN, and TCP_CLOSE for those
+	// without a peer.
+	state := map[string]string{"tcp": "0A", "udp": "07", "raw": "07"}[protocol]
+	listening := map[int]Socket{}
+	for _, table := range []string{"/proc/net/" + protocol, "/proc/net/" + protocol + "6"} {
+		text, err := r.ReadFile(ctx, table, 16<<20)
+		if errors.Is(err, fs.ErrNotExist) { // no IPv6
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("who listens: %w", err)
+		}
+		parseListening(string(text), state, listening)
+	}
+	return listening, nil
+}
+
+// loopback matches 127.0.0.0/8 and ::1 as the kernel writes them.
+var loopback = regexp.MustCompile(`^(0{24}01000000|(0{16}FFFF0000)?[0-9A-F]{6}7F)$`)
+
+// parseListening reads the kernel's table of sockets: the local address is hexadecimal.
+func parseListening(text, state string, into map[int]Socket) {
+	for line := range strings.Lines(text) {
+		fields := strings.Fields(line)
+		if len(fields) < 10 || fields[3] != state {
+			continue
+		}
+		address, hex, _ := strings.Cut(fields[1], ":")
+		port, err := strconv.ParseInt(hex, 16, 32)
+		if known, twice := into[int(port)]; err != nil || twice && !known.Local {
+			continue
+		}
+		into[int(port)] = Socket{Inode: fields[9], Local: loopback.MatchString(address)}
+	}
+}
+
+// RefuseOld refuses a version before Oldest: the one that is installed, or else the one that apt
+// would install. A role calls it in Installation, so that the checks refuse the host.
+func (s Service) RefuseOld(ctx context.Context, o *runner.Observer) error {
+	if s.Oldest == "" {
+		return nil
+	}
+	name := s.on(o.Facts).Packages.Names[0]
+	version, err := apt.InstalledVersion(ctx, o, name)
+	switch {
+	case err != nil:
+		return err
+	case apt.Older(version, s.Oldest): // site.yml upgrades nothing, whatever the source has
+		return runner.Refusing("%s on %s is %s, and pgrun needs %s or later", s.Title, o.Host.Name, version, s.Oldest).
+			Next("remove it there with `apt-get remove --allow-change-held-packages %s`", name).
+			Next("see that apt_repo is a source that has a newer one, such as pgdg")
+	case version != "":
+		return nil
+	}
+	if version, err = aptrepo.Offered(ctx, o, name); err != nil {
+		return err
+	}
+	if !apt.Older(version, s.Oldest) {
+		return nil
+	}
+	return runner.Refusing("apt offers %s %s on %s, and pgrun needs %s or later", s.Title, version, o.Host.Name, s.Oldest).
+		Next("set apt_repo to a source that has it, such as pgdg").
+		Next("or, if a source of the host has it already, run `apt-get update` there")
 }

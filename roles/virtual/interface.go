@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
 )
 
 // Interface is a network interface of a host.
@@ -72,4 +74,108 @@ func networks(interfaces []Interface) string {
 		}
 	}
 	return strings.Join(list, ", ")
+}
+
+// Wanted are the addresses that the section of a role asks for, and what the balancer's
+// HAProxy has to do with them.
+type Wanted struct {
+	By        Mover
+	Addresses []Address
+	Interface string   // "" is the one in whose network an address is
+	Bind      []string // where HAProxy listens
+	Page      int      // the port of its statistics
+}
+
+// Told is what all roles that move addresses publish.
+func (w Wanted) Told() Told {
+	told := Told{By: w.By.Role, Interface: w.Interface, Page: w.Page}
+	for _, a := range w.Addresses {
+		told.Addresses = append(told.Addresses, a.Addr)
+	}
+	return told
+}
+
+// Kernel lets HAProxy listen on an address that another balancer has at the moment. Where
+// it listens on all addresses, it need not.
+func (w Wanted) Kernel() modules.Module {
+	values := map[string]string{}
+	for _, bind := range w.Bind {
+		address, err := netip.ParseAddr(bind)
+		if err != nil || !slices.ContainsFunc(w.Addresses, func(a Address) bool { return a.Addr == address }) {
+			continue
+		}
+		if address.Is4() {
+			values["net.ipv4.ip_nonlocal_bind"] = "1"
+		} else {
+			values["net.ipv6.ip_nonlocal_bind"] = "1"
+		}
+	}
+	name := "90-pgrun-" + w.By.Role
+	if len(values) == 0 {
+		return modules.File{Path: "/etc/sysctl.d/" + name + ".conf", Absent: true}
+	}
+	return modules.Sysctl{Name: name, Values: values}
+}
+
+var interfaceName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.@-]{0,14}$`)
+
+// ValidateInterface reports what cannot be the name of one.
+func (w Wanted) ValidateInterface(v *runner.View) {
+	if w.Interface != "" && !interfaceName.MatchString(w.Interface) {
+		v.Problem("interface", "%q is not the name of a network interface: `ip address` lists them, like eth0", w.Interface)
+	}
+}
+
+// Validate reports addresses that cannot be had, or that the other balancers do not have.
+func (w Wanted) Validate(v *runner.View) {
+	seen := map[netip.Addr]bool{}
+	for i, a := range w.Addresses {
+		key, address := fmt.Sprintf("virtual_ips[%d]", i), a.Addr
+		if seen[address] {
+			v.Problem(key, "%s is there twice", address)
+		}
+		seen[address] = true
+		if address.IsUnspecified() || address.IsLoopback() || address.IsMulticast() {
+			v.Problem(key, "%s is no address that clients could reach: write a free one of the balancers' network", a)
+		}
+		for _, p := range v.Peers() {
+			if p.Address == address {
+				v.Problem(key, "%s is the address of %s itself: write one that no host has", address, p.Name)
+			}
+		}
+		if !w.bound(address) {
+			v.Problem(key, "HAProxy does not listen on %s: name it in haproxy.bind, after the host's own address", address)
+		}
+	}
+	w.validateOthers(v)
+}
+
+// bound reports whether HAProxy listens on an address.
+func (w Wanted) bound(address netip.Addr) bool {
+	return slices.ContainsFunc(w.Bind, func(bind string) bool {
+		known, err := netip.ParseAddr(bind)
+		return bind == "*" || err == nil && (known == address || known == netip.IPv6Unspecified() && address.Is6())
+	})
+}
+
+// validateOthers compares with the other balancers: with each of them once.
+func (w Wanted) validateOthers(v *runner.View) {
+	mine := w.Told()
+	before := true
+	for _, p := range v.Group("balancers") {
+		other, has := Of(p)
+		before = before && p.Name != v.Host.Name
+		switch {
+		case !has:
+			v.Problem("virtual_ips",
+				"%s has none of %s, which all balancers share: set them in the vars of the group balancers", p.Name, mine)
+		case !before:
+		case other.By != mine.By:
+			v.Problem("virtual_ips", "%s moves the addresses of %s, and %s those of %s: choose one for all balancers",
+				other.By, p.Name, mine.By, v.Host.Name)
+		case !slices.Equal(other.Addresses, mine.Addresses):
+			v.Problem("virtual_ips", "%s has %s, and %s has %s: set them once, in the vars of the group balancers",
+				v.Host.Name, mine, p.Name, other)
+		}
+	}
 }

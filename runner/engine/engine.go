@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/pgrun/pgrun/config"
@@ -107,3 +108,118 @@ func (e *Engine) begin(limit time.Duration) (end func()) {
 	}
 	return e.Begin(limit)
 }
+
+// announceAfter is when the operator is told that a step runs, and how often at most
+// what it does.
+const announceAfter = time.Second
+
+// running tells that a step runs, once it has taken a while, and then whenever it
+// does or waits for something else.
+type running struct {
+	tell  func(status string, ms int64)
+	began time.Time
+	timer *time.Timer
+
+	mu     sync.Mutex
+	status string
+	fresh  bool // the operator does not know the status
+	ended  bool
+}
+
+func watch(tell func(status string, ms int64)) *running {
+	r := &running{tell: tell, began: time.Now(), fresh: true}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.timer = time.AfterFunc(announceAfter, r.tick)
+	return r
+}
+
+func (r *running) tick() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ended {
+		return
+	}
+	if r.fresh {
+		r.fresh = false
+		r.tell(r.status, time.Since(r.began).Milliseconds())
+	}
+	r.timer.Reset(announceAfter)
+}
+
+// set takes what the step does now.
+func (r *running) set(status string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.fresh = r.fresh || status != r.status
+	r.status = status
+}
+
+// end is called before the end of the step is told. Nothing is told after that: the
+// operator would see a step that never ends.
+func (r *running) end() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ended = true
+	r.timer.Stop()
+}
+
+// renewal is how often a task without a deadline tells the controller that it is meant to take long.
+const renewal = time.Minute
+
+// Diff returns the difference between the texts of a change, with secrets masked.
+func (e *Engine) Diff(c *modules.Change) string { return e.diff(c) }
+
+// Unbounded is called before a task, which may take any time, and end after it.
+func (e *Engine) Unbounded() (end func()) {
+	ended, gone := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(gone)
+		tick := time.NewTicker(renewal)
+		defer tick.Stop()
+		for {
+			select {
+			case <-ended:
+				return
+			case <-tick.C:
+				e.begin(2 * renewal)()
+			}
+		}
+	}()
+	e.begin(2 * renewal)()
+	return func() {
+		close(ended)
+		<-gone
+	}
+}
+
+// Announce tells that a task runs once it has taken a while, and then its status whenever that changes.
+func (e *Engine) Announce(role, step string) (status func(string), end func()) {
+	r := watch(func(status string, ms int64) {
+		e.Tell(runner.Event{Event: runner.EventStart, Role: role, Step: step, Why: status, MS: ms})
+	})
+	return r.set, r.end
+}
+
+// unmade remembers the steps that check mode left out. They can be the reason
+// why a later read fails or a later wait is not over. Each of them was counted
+// as a change or follows from one, so that a fault they explain does not lead
+// to exit code 0.
+type unmade struct {
+	brings bool // a step would have installed, started or waited for something that other roles read
+	roles  map[string]bool
+}
+
+func (u *unmade) add(role string, change *modules.Change) {
+	if u.roles == nil {
+		u.roles = map[string]bool{}
+	}
+	u.roles[role] = true
+	u.brings = u.brings || change.Brings || change.Waits
+}
+
+// excuses reports whether a step that was left out may be the reason why a read
+// of a role fails: a step of the role itself, or one of any role that installs,
+// starts or waits for a service. A kernel setting that differs does not explain
+// an etcd that does not answer.
+func (u *unmade) excuses(role string) bool { return u.brings || u.roles[role] }

@@ -3,6 +3,8 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
+	"runtime/debug"
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
@@ -125,4 +127,25 @@ func (e *Engine) Fail(ctx context.Context, role, action, step string, err error)
 		e.Tell(runner.Event{Event: runner.EventStep, Role: role, Action: action, Step: step, State: runner.Failed, Failure: failure})
 	}
 	return failure
+}
+
+// Guard turns a panic of a role into an error, so that the operator learns of
+// it and the host is not left without an answer.
+func Guard(do func() error) (err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			stack := strings.Split(string(debug.Stack()), "\n")
+			err = &panicError{value: r, stack: stack[:min(len(stack), 30)]}
+		}
+	}()
+	return do()
+}
+
+type panicError struct {
+	value any
+	stack []string
+}
+
+func (e *panicError) Error() string {
+	return fmt.Sprintf("panic: %v\n%s", e.value, strings.Join(e.stack, "\n"))
 }

@@ -2,9 +2,11 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"sync"
 	"time"
 
 	"github.com/pgrun/pgrun/config"
@@ -194,4 +196,74 @@ func (s *session) peer(name string) runner.Peer {
 		}
 	}
 	return runner.Peer{}
+}
+
+var errAlone = errors.New("with --local a run reaches no other host")
+
+// runTasks carries out the tasks in the body of a request.
+func (s *session) runTasks(ctx context.Context, body []byte) wire.Reply {
+	if s.tasks == nil {
+		s.tasks = &run.Runner{
+			Engine: s.engine, Login: s.worker.Login, Check: s.setup.Check, Leads: s.leads, Umask: s.worker.umask,
+			Ask: func(ctx context.Context, kind string, body []byte) ([]byte, error) {
+				return s.ask(ctx, kind, body, errAlone)
+			},
+		}
+	}
+	ending, failure := s.tasks.Run(ctx, body)
+	return wire.Reply{Done: &wire.Done{Failure: failure}, Body: ending}
+}
+
+// leads reports whether a role says that this host is the leader.
+func (s *session) leads(ctx context.Context) (bool, error) {
+	for _, entry := range s.worker.Registry {
+		if elector, ok := entry.New().(runner.Elector); ok {
+			return elector.Leads(ctx, s.worker.Host)
+		}
+	}
+	return false, nil
+}
+
+const (
+	// between is how long a role may take between two steps.
+	between = 10 * time.Minute
+	// queue is how long a host may wait for the cluster's turn.
+	queue = 35 * time.Minute
+)
+
+// progress knows until when the current operation must have ended. Every reply
+// tells the controller, so that it can give up a worker that still answers
+// pings while its work hangs, for example because a disk does not answer.
+type progress struct {
+	mu    sync.Mutex
+	step  int64
+	until time.Time
+	idle  bool
+}
+
+// begin is called before an operation that may take as long as limit, and end
+// after it, when the role's own code goes on.
+func (p *progress) begin(limit time.Duration) (end func()) {
+	p.set(limit, false)
+	return func() { p.set(between, false) }
+}
+
+// rest is called when the worker has nothing to do.
+func (p *progress) rest() { p.set(0, true) }
+
+func (p *progress) set(limit time.Duration, idle bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.step++
+	p.until, p.idle = time.Now().Add(limit), idle
+}
+
+// stamp writes the progress into a reply.
+func (p *progress) stamp(r *wire.Reply) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.idle || p.step == 0 {
+		return
+	}
+	r.Step, r.Left = p.step, max(0, time.Until(p.until))
 }

@@ -1,3 +1,12 @@
+// Package worker is the part of pgrun that runs on a host. It receives requests
+// from a controller, runs the roles and sends back what happened. Over SSH it
+// is a process of its own (`pgrun worker`); with --local it runs inside the
+// controller.
+//
+// A worker begins no new step once it is told to stop, its input ends, or the
+// controller has been silent for Silence. It always finishes the step that is
+// running, then frees the lock and exits. A cut connection, a killed controller
+// and ^C therefore never leave half a step.
 package worker
 
 import (
@@ -6,9 +15,16 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/verbs"
+	"github.com/pgrun/pgrun/internal/verbs/verb"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/local"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/wire"
 )
@@ -115,4 +131,90 @@ func (w Worker) receive(conn *wire.Conn[wire.Reply, wire.Request], box *outbox, 
 			return fmt.Errorf("%w: more requests than a controller sends", wire.ErrFrame)
 		}
 	}
+}
+
+// Verb is the first argument that makes the binary a worker.
+const Verb = "worker"
+
+// Self stands for this binary as a worker. Only Hook returns one, and the
+// options of a controller need it: a program that forgets to call Hook does not
+// compile a controller that cannot work.
+type Self struct{ executable string }
+
+// Hook must be the first line of main. In a process that was started as a
+// worker it serves the controller and exits; so it does with the small programs
+// that the services of a host call. Otherwise it returns the binary's Self.
+//
+// It also protects the memory of the process, which will hold all secrets of
+// the run, from core dumps and from other processes of the same user.
+func Hook(registry runner.Registry) Self {
+	if len(os.Args) > 1 && os.Args[1] == verb.Prefix {
+		os.Exit(verbs.Main(context.Background(), os.Args[2:], verb.Stdio{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
+	}
+	if err := harden(); err != nil {
+		fmt.Fprintln(os.Stderr, "pgrun:", err)
+		os.Exit(1)
+	}
+	if len(os.Args) > 1 && os.Args[1] == Verb {
+		os.Exit(serveStdio(registry, os.Args[2:]))
+	}
+	executable, err := os.Executable()
+	if err != nil {
+		executable = os.Args[0]
+	}
+	if resolved, err := filepath.EvalSymlinks(executable); err == nil {
+		executable = resolved
+	}
+	return Self{executable: executable}
+}
+
+// For returns the path of the binary for a platform: this one, or the file
+// pgrun-<os>-<arch> beside it.
+func (s Self) For(goos, goarch string) (string, error) {
+	if goos == runtime.GOOS && goarch == runtime.GOARCH {
+		return s.executable, nil
+	}
+	path := filepath.Join(filepath.Dir(s.executable), fmt.Sprintf("pgrun-%s-%s", goos, goarch))
+	this := thisBuild()
+	if _, err := os.Stat(path); err != nil {
+		return "", fmt.Errorf("the host is %s/%s and this pgrun is %s/%s: put the binary of that platform at %s; "+
+			"take it from the same release, or build it: %s",
+			goos, goarch, runtime.GOOS, runtime.GOARCH, path, howToBuild(this, goos, goarch, path))
+	}
+	if err := owned(path); err != nil {
+		return "", err
+	}
+	if other := otherVersion(this, path); other != "" {
+		return "", fmt.Errorf("%s is %s and this pgrun is %s, and only the same versions understand each other: "+
+			"take it from the same release, or build it: %s",
+			path, other, versionOf(this), howToBuild(this, goos, goarch, path))
+	}
+	return path, nil
+}
+
+// serveStdio prints the controller's token and then serves it on stdin and
+// stdout. The token tells the controller where the output of the login ends.
+// args are the hash that this program must have, and the token.
+func serveStdio(registry runner.Registry, args []string) int {
+	if len(args) != 2 {
+		fmt.Fprintln(os.Stderr, "pgrun worker is started by pgrun itself, on the hosts of a run")
+		return 4
+	}
+	// The signals are received and dropped. Ignoring them would make children
+	// ignore them too.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM)
+	syscall.Umask(0o022) // whatever the login shell has set
+	if err := verify("/proc/self/exe", args[0]); err != nil {
+		fmt.Fprintln(os.Stderr, "pgrun worker:", err)
+		return 1
+	}
+	fmt.Printf("\n%s\n", args[1])
+	host := local.New(local.Options{})
+	defer host.Close()
+	w := Worker{Registry: registry, Host: host, LockPath: LockPath, Login: os.Getenv("SUDO_USER"), umask: syscall.Umask}
+	if err := w.Serve(context.Background(), os.Stdin, os.Stdout); err != nil {
+		fmt.Fprintln(os.Stderr, "pgrun worker:", err)
+		return 1
+	}
+	return 0
 }

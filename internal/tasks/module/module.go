@@ -2,8 +2,14 @@
 package module
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"io/fs"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/pgrun/pgrun/internal/jinja"
 	"github.com/pgrun/pgrun/modules"
@@ -114,4 +120,73 @@ func (c *Call) Make(ctx context.Context, r *Result, change *modules.Change) erro
 		r.Changed, r.Changes = true, append(r.Changes, change)
 	}
 	return nil
+}
+
+// Proxy returns the proxy that the task's environment or the login's names for an address, or "".
+func (c *Call) Proxy(at *url.URL) string {
+	var login []string
+	if machine, ok := c.Host.(modules.Machine); ok {
+		login, _ = machine.Session()
+	}
+	env := map[string]string{}
+	for _, pair := range slices.Concat(login, c.Env) {
+		name, text, _ := strings.Cut(pair, "=")
+		env[name] = text
+	}
+	either := func(name string) string { return cmp.Or(env[name], env[strings.ToUpper(name)]) }
+	for name := range strings.SplitSeq(strings.ToLower(either("no_proxy")), ",") {
+		name = strings.TrimLeft(strings.TrimSpace(name), ".")
+		if name == "*" || name == at.Host || strings.HasSuffix("."+strings.ToLower(at.Hostname()), "."+name) {
+			return ""
+		}
+	}
+	address := either(at.Scheme + "_proxy")
+	if address != "" && !strings.Contains(address, "://") {
+		return "http://" + address
+	}
+	return address
+}
+
+// Impersonator is a host that can act as another user.
+type Impersonator interface {
+	// As returns the host with the rights of a user, who is given by name or ID; "" is who runs this process.
+	// Files that it makes belong to that user, and commands run as that user.
+	As(ctx context.Context, user string) (modules.Host, modules.Account, error)
+}
+
+const quotedPart = `'[^']*'|"(?:[^"\\]|\\.)*"|\\.`
+
+var (
+	shellWord = regexp.MustCompile(`(?s)^(?:` + quotedPart + `|[^ \t\r\n'"\\])+`)
+	quoted    = regexp.MustCompile(`(?s)` + quotedPart)
+)
+
+// FirstWord cuts a word from a text as Python's shlex does.
+func FirstWord(text string) (word, rest string, err error) {
+	raw := shellWord.FindString(text)
+	if raw == "" {
+		return "", "", errors.New("the command has a quote that is not closed, or ends with a backslash")
+	}
+	return quoted.ReplaceAllStringFunc(raw, func(part string) string {
+		switch part[0] {
+		case '\\':
+			return part[1:]
+		case '"':
+			return strings.NewReplacer(`\\`, `\`, `\"`, `"`).Replace(part[1 : len(part)-1])
+		}
+		return part[1 : len(part)-1]
+	}), strings.TrimLeft(text[len(raw):], " \t\r\n"), nil
+}
+
+// Words splits a command line as Python's shlex does.
+func Words(text string) ([]string, error) {
+	var list []string
+	for text = strings.TrimLeft(text, " \t\r\n"); text != ""; {
+		word, rest, err := FirstWord(text)
+		if err != nil {
+			return nil, err
+		}
+		list, text = append(list, word), rest
+	}
+	return list, nil
 }

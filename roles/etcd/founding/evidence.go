@@ -2,8 +2,21 @@ package founding
 
 import (
 	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
 
+	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/pki"
+	"github.com/pgrun/pgrun/runner"
 )
 
 // Condition is the condition in which another member was seen.
@@ -56,3 +69,185 @@ func (e Evidence) String() string {
 }
 
 func (e Evidence) reason() string { return cmp.Or(e.why, "not asked yet") }
+
+// noDataPath is where a host without data answers, on its peer port. Etcd serves
+// nothing there, so an answer can only come from pgrun.
+const noDataPath = "/pgrun/etcd/no-data"
+
+// announcement is what a host without data tells the others. Hosts with other
+// versions of pgrun read it: the names in JSON stay.
+type announcement struct {
+	Cluster  string   `json:"cluster"`
+	Host     string   `json:"host"`
+	Founders string   `json:"founders"`         // the initial cluster that it would found
+	Record   string   `json:"marker,omitempty"` // the ID of the cluster that it was a member of
+	Seen     []string `json:"seen"`             // the members that hold no data of another cluster, as far as it saw
+}
+
+// Gather asks other members, all at the same time, and returns what was seen by
+// their names.
+func Gather(ctx context.Context, get api.Sender, cluster string, others []Member) map[string]Evidence {
+	var (
+		all   = make(map[string]Evidence, len(others))
+		lock  sync.Mutex
+		group sync.WaitGroup
+	)
+	for _, m := range others {
+		group.Go(func() {
+			e := ask(ctx, get, cluster, m)
+			lock.Lock()
+			defer lock.Unlock()
+			all[m.Name] = e
+		})
+	}
+	group.Wait()
+	return all
+}
+
+func ask(ctx context.Context, get api.Sender, cluster string, m Member) Evidence {
+	response, err := get(ctx,
+		modules.Request{URL: m.Peer.URL(noDataPath), Deadline: api.ShortDeadline, TLS: pki.TLS(m.Peer)})
+	if err != nil {
+		return Evidence{why: err.Error()}
+	}
+	if response.Status == 200 {
+		return readAnnouncement(response.Body, cluster, m)
+	}
+	// A member that has just started lists nobody until it has read its log. It has done
+	// that when it is healthy, so it is asked for its health first.
+	healthy := api.New(get, m.Client).Health(ctx) == nil
+	id, listed, err := api.PeerMembers(ctx, get, m.Peer)
+	if err == nil && !healthy && forms(listed) {
+		if err = modules.Pause(ctx, readsLog); err == nil {
+			id, listed, err = api.PeerMembers(ctx, get, m.Peer)
+		}
+	}
+	if refusal := (*api.Refusal)(nil); errors.As(err, &refusal) {
+		return Evidence{Condition: foreign, why: err.Error()}
+	}
+	if err != nil {
+		return Evidence{why: err.Error()}
+	}
+	e := Evidence{Condition: NoQuorum, ClusterID: api.Hex(id), Listed: listed}
+	switch {
+	case healthy:
+		e.Condition = Healthy
+	case forms(listed):
+		e.Condition = Forming
+	}
+	return e
+}
+
+// readsLog is longer than a member takes after its start until it lists the others.
+const readsLog = time.Second
+
+// forms reports whether the list is that of a cluster that has not had a quorum
+// yet.
+func forms(listed []api.Member) bool { return !slices.ContainsFunc(listed, api.Member.Started) }
+
+// An announcement appears in messages, next to commands that operators paste.
+var (
+	clusterID      = regexp.MustCompile(`^[0-9a-f]{0,16}$`)
+	initialCluster = regexp.MustCompile(`^[A-Za-z0-9._:/=,\[\]-]*$`)
+)
+
+func readAnnouncement(body []byte, cluster string, m Member) Evidence {
+	var a announcement
+	switch err := json.Unmarshal(body, &a); {
+	case err != nil:
+		return Evidence{Condition: foreign, why: "its answer is not pgrun's: " + err.Error()}
+	case !clusterID.MatchString(a.Record) || !initialCluster.MatchString(a.Founders):
+		return Evidence{Condition: foreign, why: "its answer is not pgrun's"}
+	case a.Cluster != cluster || a.Host != m.Name:
+		return Evidence{Condition: foreign, why: fmt.Sprintf("%s of cluster %s answers at %s", a.Host, a.Cluster, m.Peer)}
+	}
+	return Evidence{Condition: noData, announcement: a}
+}
+
+// Member is a host that the inventory has in the group etcd.
+type Member struct {
+	Name   string
+	Client runner.Address
+	Peer   runner.Address
+}
+
+// InitialCluster writes members as etcd's setting initial-cluster has them.
+func InitialCluster(members []Member) string {
+	parts := make([]string, len(members))
+	for i, m := range members {
+		parts[i] = m.Name + "=" + m.Peer.String()
+	}
+	slices.Sort(parts)
+	return strings.Join(parts, ",")
+}
+
+// InitialClusterOf writes the members of a running cluster. A member that has
+// never started has no name in etcd; it gets that of the inventory.
+func InitialClusterOf(listed []api.Member, inventory []Member) (string, error) {
+	var parts []string
+	for _, l := range listed {
+		if len(l.PeerURLs) == 0 {
+			return "", errors.New("the running cluster lists a member without an address")
+		}
+		name, client := l.Name, runner.Address{}
+		for _, m := range inventory {
+			client = m.Client
+			if l.At(m.Peer) {
+				name = m.Name
+			}
+		}
+		if name == "" {
+			return "", fmt.Errorf("the running cluster waits for a member at %s that the inventory does not name: "+
+				"remove it with `%s member remove %x`", l.PeerURLs[0], api.Ctl(client), l.ID)
+		}
+		for _, url := range l.PeerURLs {
+			parts = append(parts, name+"="+url)
+		}
+	}
+	slices.Sort(parts)
+	return strings.Join(parts, ","), nil
+}
+
+func without(members []Member, names ...string) []Member {
+	return slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return slices.Contains(names, m.Name) })
+}
+
+// RecordFolder holds the records of all clusters.
+const RecordFolder = "/var/lib/pgrun"
+
+// Record is a host's own record of the cluster that it has been a healthy member
+// of. It outlives etcd's data, so that a host that lost its data is not taken for
+// a new one.
+type Record struct {
+	ClusterID string `json:"cluster_id"`
+	Member    string `json:"member"`
+}
+
+// RecordPath returns where the record for a cluster of pgrun is.
+func RecordPath(cluster string) string { return RecordFolder + "/etcd-" + cluster + ".json" }
+
+// ReadRecord returns the record for a cluster, or an empty one.
+func ReadRecord(ctx context.Context, r modules.Reader, cluster string) (Record, error) {
+	text, err := r.ReadFile(ctx, RecordPath(cluster), 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Record{}, nil
+	}
+	if err != nil {
+		return Record{}, err
+	}
+	var k Record
+	if err := json.Unmarshal(text, &k); err != nil || k.ClusterID == "" {
+		return Record{}, fmt.Errorf("%s cannot be read (%v): it says which etcd cluster this host was a member of; "+
+			"repair it, or remove it if there was none", RecordPath(cluster), err)
+	}
+	return k, nil
+}
+
+// File returns the step that keeps the record.
+func (k Record) File(cluster string) modules.File {
+	text, err := json.Marshal(k)
+	if err != nil {
+		panic(err) // two strings always marshal
+	}
+	return modules.File{Path: RecordPath(cluster), Content: string(text) + "\n", Attributes: modules.Root(0o644)}
+}

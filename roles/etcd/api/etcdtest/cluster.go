@@ -3,10 +3,15 @@
 package etcdtest
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/runner"
@@ -137,4 +142,146 @@ func (c *Cluster) Start(name, peerURL string) {
 	if c.Leader == 0 {
 		c.Leader = c.Members[0].ID
 	}
+}
+
+type lease struct {
+	ttl time.Duration
+	end time.Time
+}
+
+// Put writes a key, which ends with the lease if that is not 0, and returns the
+// revision.
+func (c *Cluster) Put(key, value string, lease api.Lease) int64 {
+	c.lock.Lock()
+	defer c.lock.Unlock()
+	return c.put(api.KeyValue{Key: []byte(key), Value: []byte(value), Lease: lease})
+}
+
+func (c *Cluster) put(kv api.KeyValue) int64 {
+	c.revision++
+	kv.Revision = c.revision
+	c.keys[string(kv.Key)] = kv
+	return c.revision
+}
+
+// Value returns the value of a key, "" when there is none.
+func (c *Cluster) Value(key string) string {
+	c.lock.Lock()
+	defer c.lock.Unlock()
+	c.expire()
+	return string(c.keys[key].Value)
+}
+
+// Keys returns all keys in their order.
+func (c *Cluster) Keys() []string {
+	c.lock.Lock()
+	defer c.lock.Unlock()
+	c.expire()
+	return slices.Sorted(maps.Keys(c.keys))
+}
+
+// Grant returns a new lease.
+func (c *Cluster) Grant(ttl time.Duration) api.Lease {
+	c.lock.Lock()
+	defer c.lock.Unlock()
+	return c.grant(ttl)
+}
+
+func (c *Cluster) grant(ttl time.Duration) api.Lease {
+	c.granted++
+	c.leases[c.granted] = lease{ttl, time.Now().Add(ttl)}
+	return c.granted
+}
+
+// EndLeases ends all leases before their time.
+func (c *Cluster) EndLeases() {
+	c.lock.Lock()
+	defer c.lock.Unlock()
+	clear(c.leases)
+	c.expire()
+}
+
+// expire deletes the leases that have ended, and their keys.
+func (c *Cluster) expire() {
+	maps.DeleteFunc(c.leases, func(_ api.Lease, l lease) bool { return !time.Now().Before(l.end) })
+	maps.DeleteFunc(c.keys, func(_ string, kv api.KeyValue) bool {
+		_, lives := c.leases[kv.Lease]
+		return kv.Lease != 0 && !lives
+	})
+}
+
+// between returns the keys from one to before another, or the one alone.
+func (c *Cluster) between(from, to []byte) []api.KeyValue {
+	list := []api.KeyValue{}
+	for _, key := range slices.Sorted(maps.Keys(c.keys)) {
+		kv := c.keys[key]
+		if bytes.Equal(kv.Key, from) || bytes.Compare(kv.Key, from) > 0 && bytes.Compare(kv.Key, to) < 0 {
+			list = append(list, kv)
+		}
+	}
+	return list
+}
+
+func (c *Cluster) member(m *Member, path string, in request) (map[string]any, error) {
+	byID := c.find(func(m *Member) bool { return m.ID == in.ID })
+	switch path {
+	case "/v3/maintenance/status":
+		return map[string]any{
+			"version": m.Version, "leader": text(c.Leader), "isLearner": m.Learner,
+			"raftIndex": text(m.Applied), "raftAppliedIndex": text(m.Applied), "dbSize": strconv.FormatInt(m.Size,
+				10), "errors": m.Errors,
+		}, nil
+	case "/v3/maintenance/transfer-leadership":
+		c.Leader = in.Target
+		return nil, nil
+	case "/v3/cluster/member/list":
+		return map[string]any{"members": c.list(func(id uint64) any { return text(id) })}, nil
+	case "/v3/cluster/member/add":
+		return nil, c.add(in)
+	}
+	if byID == nil {
+		return nil, errors.New("member not found")
+	}
+	switch path {
+	case "/v3/cluster/member/remove":
+		c.Members = slices.DeleteFunc(c.Members, func(m *Member) bool { return m == byID })
+	case "/v3/cluster/member/update":
+		byID.PeerURLs = in.PeerURLs
+	case "/v3/cluster/member/promote":
+		return nil, byID.promote()
+	default:
+		return nil, errors.New("no such call: " + path)
+	}
+	return nil, nil
+}
+
+func (c *Cluster) add(in request) error {
+	if slices.ContainsFunc(c.Members, func(m *Member) bool { return m.Learner }) {
+		return errors.New("too many learner members in cluster")
+	}
+	c.Members = append(c.Members,
+		&Member{Member: api.Member{ID: 99, PeerURLs: in.PeerURLs, Learner: in.Learner}, Applied: 1000})
+	return nil
+}
+
+func (m *Member) promote() error {
+	switch {
+	case !m.Learner:
+		return errors.New("can only promote a learner member")
+	case !m.Up:
+		return errors.New("can only promote a learner member which is in sync with leader")
+	}
+	m.Learner = false
+	return nil
+}
+
+// list is the list of members in JSON, with their IDs as the caller writes them.
+func (c *Cluster) list(id func(uint64) any) []map[string]any {
+	list := []map[string]any{}
+	for _, m := range c.Members {
+		list = append(list, map[string]any{
+			"ID": id(m.ID), "name": m.Name, "peerURLs": m.PeerURLs, "clientURLs": m.ClientURLs, "isLearner": m.Learner,
+		})
+	}
+	return list
 }
