@@ -8,6 +8,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/drift"
 	"github.com/pgrun/pgrun/roles/patroni/health"
@@ -81,6 +82,7 @@ func (r *Role) configure(ctx context.Context, t *runner.Target) (loading bool, e
 		modules.Directory{Path: path.Dir(conf.Path), Attributes: modules.Root(0o755)},
 		modules.Directory{Path: "/etc/systemd/system/patroni.service.d", Attributes: modules.Root(0o755)},
 		conf.DropIn(member.Paths(t.View).Data, t.Facts.Container),
+		program.Install(),
 		conf.Step(content),
 		conf.Service(),
 	)

@@ -2,9 +2,12 @@ package patroni
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/verbs/archive"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -221,21 +224,13 @@ func listen(host runner.Peer) string {
 }
 
 // promoted returns the command of the shell that Patroni runs when its member's role has changed. As its
-// first argument it gets the new role. On a leader it waits until the server has replayed everything, for an
-// hour at most, and then begins the next WAL segment.
-//
-// A leader whose disk is full dies at the end of a segment, in the middle of a record. PostgreSQL lets the
-// other members ask for the segment after it, and wait until the new leader has got there: for hours, if
-// little is written. Patroni calls them streaming meanwhile.
-func promoted(p postgres.Paths, port int, archive *runner.Archive) string {
-	then := "break"
-	if archive != nil {
-		then = archive.Inherit + "; break"
+// first argument it gets the new role.
+func promoted(p postgres.Paths, port int, to *runner.Archive) string {
+	command := program.Line(archive.SwitchWAL(), `"$1"`, p.Bin+"/psql", p.Socket, strconv.Itoa(port))
+	if to != nil {
+		command += " && " + to.Inherit
 	}
-	return fmt.Sprintf(`case "$1" in primary|master) for try in $(seq 18000); do `+
-		`if %s/psql -XAtqw -h %s -p %d -d postgres -c "select pg_switch_wal()"; then %s; fi; `+
-		`sleep 0.2; done >/dev/null 2>&1;; esac`,
-		p.Bin, p.Socket, port, then)
+	return "{ " + command + "; } >/dev/null 2>&1"
 }
 
 // roomToLead is the free space in bytes without which no member can become the leader: a new timeline
@@ -246,6 +241,8 @@ const roomToLead = 17 << 20
 // Patroni gives up the leader's key, and this member does not try again for a while (ttl). Without it,
 // a leader whose disk is full could keep the key for ever: it starts as a replica, since that needs no
 // space, and stops as soon as it leads.
+//
+// It is no verb, so that no failover depends on pgrun's binary.
 //
 // In quorum mode another member takes over. In the other modes Patroni lets nobody lead who may lack
 // commits of this member, so that an operator has to choose (see the alert NoLeader).

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -163,7 +164,7 @@ func (r *Role) verifyServers(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	return t.Ensure(ctx, conf.Step(content), conf.Service())
+	return t.Ensure(ctx, program.Install(), conf.Step(content), conf.Service())
 }
 
 // proves reports whether the server of a host shows a certificate that has its address,

@@ -18,7 +18,8 @@ import (
 	"github.com/pgrun/pgrun/internal/verbs/verb"
 )
 
-// Settings are the JSON file that is the first argument of all verbs but GetWAL. They are a stored format.
+// Settings are the JSON file that is the first argument of all verbs but GetWAL and SwitchWAL.
+// They are a stored format.
 type Settings struct {
 	Stanza       string       `json:"stanza"`
 	Member       string       `json:"member"` // this host's name in Patroni
@@ -58,7 +59,7 @@ type archiver struct {
 
 // Verbs lists the verbs of this package.
 func Verbs() []verb.Verb {
-	return []verb.Verb{WAL(), PushAll(), Inherited(), Vacant(), CopyReplica(), GetWAL()}
+	return []verb.Verb{WAL(), PushAll(), Inherited(), Vacant(), CopyReplica(), GetWAL(), SwitchWAL()}
 }
 
 // WAL is archive_command with `push FILE`, and restore_command with `get NAME FILE`.
