@@ -69,7 +69,7 @@ linters:
         config:
           list-mode: lax
           files: ["${base-path}/config/**"]
-          allow: [github.com/pgrun/pgrun/config, github.com/pgrun/pgrun/internal/vault]
+          allow: [github.com/pgrun/pgrun/config, github.com/pgrun/pgrun/internal/lazy, github.com/pgrun/pgrun/internal/vault]
           deny: &ours
             - pkg: github.com/pgrun/pgrun
               desc: the arrows of the packages forbid it
@@ -95,6 +95,7 @@ linters:
           files: ["${base-path}/modules/**"]
           allow:
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/modules
           deny: *ours
         contract:
@@ -102,6 +103,7 @@ linters:
           files: ["${base-path}/runner/*.go", "!$test"]
           allow:
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/modules$
           deny: *ours
         wire:
@@ -119,6 +121,7 @@ linters:
           files: ["${base-path}/runner/engine/**"]
           allow:
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/wire$
@@ -128,6 +131,7 @@ linters:
           files: ["${base-path}/runner/worker/**"]
           allow:
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/internal/tasks
             - github.com/pgrun/pgrun/internal/verbs
             - github.com/pgrun/pgrun/modules
@@ -141,6 +145,7 @@ linters:
           files: ["${base-path}/runner/ssh/**"]
           allow:
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/inventory$
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/runner$
@@ -163,6 +168,7 @@ linters:
           files: ["${base-path}/roles/**", "!$test"]
           allow:
             - github.com/pgrun/pgrun/config$
+            - github.com/pgrun/pgrun/internal/lazy
             - github.com/pgrun/pgrun/internal/verbs
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/modules/apt$

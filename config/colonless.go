@@ -2,11 +2,12 @@ package config
 
 import (
 	"bytes"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // In braces, YAML takes a name without a colon for a key whose value is null: {search_path: a,b} has the

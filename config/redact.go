@@ -1,12 +1,12 @@
 package config
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/pgrun/pgrun/config/internal/syntax"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 var (

@@ -6,12 +6,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config/internal/trust"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // Trust says whose files pgrun may use. An inventory names commands that run as

@@ -7,11 +7,12 @@ import (
 	"math"
 	"net/netip"
 	"reflect"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 func (d *decoder) scalar(n *yaml.Node, out reflect.Value, path string) {

@@ -3,7 +3,6 @@ package inventory
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,8 @@ import (
 	"github.com/pgrun/pgrun/internal/value"
 	"github.com/pgrun/pgrun/inventory/internal/roster"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 var ec2Suffix = regexp.MustCompile(`aws_ec2\.ya?ml$`)

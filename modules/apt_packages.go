@@ -6,10 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // Packages are Debian packages. Installing them starts none of their Services, asks

@@ -121,6 +121,8 @@ type Command struct {
 	// Fixed is for questions whose answer only a change of the host can change, such as that of a
 	// program about itself. Query may answer them from memory until the next Exec.
 	Fixed bool
+	// Recall lets Query give the answer that the same command got within the last second of the round.
+	Recall bool
 	// Verbatim is for a command of the operator's: Env is its whole environment, the PATH there finds the
 	// program, and output is not shortened. More than 16 MiB on a stream is an error.
 	Verbatim bool

@@ -8,9 +8,10 @@ import (
 	"io/fs"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // Sysctl is a set of kernel parameters, in /etc/sysctl.d/<Name>.conf and live.

@@ -4,9 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // Procedure is work of several steps on several hosts, such as a restore. A playbook puts the steps in

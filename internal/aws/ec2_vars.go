@@ -3,13 +3,14 @@ package aws
 import (
 	"cmp"
 	"encoding/xml"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/jinja"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // element is any element of EC2's XML.

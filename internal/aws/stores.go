@@ -6,10 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // Defaults say as whom and where secrets are read.

@@ -12,7 +12,6 @@ import (
 	"hash"
 	"html"
 	"net/url"
-	"regexp"
 	"strings"
 	"time"
 	"unicode/utf16"
@@ -21,6 +20,8 @@ import (
 	"github.com/GehirnInc/crypt/sha512_crypt"
 	"github.com/pgrun/pgrun/internal/value"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 var (

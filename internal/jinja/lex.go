@@ -1,12 +1,13 @@
 package jinja
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 
 	gonja "github.com/nikolalohinski/gonja/v2/config"
 	"github.com/nikolalohinski/gonja/v2/tokens"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 const (

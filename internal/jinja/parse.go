@@ -1,7 +1,6 @@
 package jinja
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -9,6 +8,8 @@ import (
 	"github.com/nikolalohinski/gonja/v2/tokens"
 	"github.com/pgrun/pgrun/internal/value"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // kind says what a node is. The comments list its args; those that are left out in the source are nil.

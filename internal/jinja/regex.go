@@ -2,13 +2,14 @@ package jinja
 
 import (
 	"iter"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/dlclark/regexp2"
 	"github.com/pgrun/pgrun/internal/value"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 var (

@@ -1,13 +1,14 @@
 package jinja
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/value"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 var versionPart = regexp.MustCompile(`\d+|[a-z]+|[^\da-z.]+`)

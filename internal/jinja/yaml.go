@@ -1,13 +1,14 @@
 package jinja
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/pgrun/pgrun/internal/value"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 var (

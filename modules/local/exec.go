@@ -38,7 +38,7 @@ func (h *Host) Query(ctx context.Context, c modules.Command) (*modules.Result, e
 	if known != nil {
 		return known, nil
 	}
-	query := h.exec
+	query := h.queryProgram
 	if c.IsScript() {
 		c, query = c.ReadOnlySession(), h.queryScript
 	}
@@ -47,6 +47,15 @@ func (h *Host) Query(ctx context.Context, c modules.Command) (*modules.Result, e
 		h.answers.keep(c, result, changes)
 	}
 	return result, err
+}
+
+// queryProgram shares a program's answer within a round, if the command allows it.
+func (h *Host) queryProgram(ctx context.Context, c modules.Command) (*modules.Result, error) {
+	type asked string
+	if !c.Recall {
+		return h.exec(ctx, c)
+	}
+	return modules.Recall(ctx, asked(question(c)), func() (*modules.Result, error) { return h.exec(ctx, c) })
 }
 
 // Exec implements modules.Host.

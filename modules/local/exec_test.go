@@ -199,3 +199,21 @@ func TestQueryMakesAScriptsSessionReadOnly(t *testing.T) {
 		t.Errorf("%s, %v", result.Stdout, err)
 	}
 }
+
+func TestQueryRecallsWithinARoundOnly(t *testing.T) {
+	h, _ := rooted(t)
+	path := filepath.Join(t.TempDir(), "answer")
+	ctx := modules.WithRound(t.Context())
+	ask := func(now string, recall bool) string {
+		t.Helper()
+		must(t, os.WriteFile(path, []byte(now), 0o600))
+		result, err := h.Query(ctx, modules.Command{Argv: []string{"head", "-c", "256", path}, Recall: recall})
+		must(t, err)
+		return string(result.Stdout)
+	}
+	got := ask("a", true) + ask("b", true) + ask("c", false)
+	modules.EndRound(ctx)
+	if got += ask("d", true); got != "aacd" {
+		t.Errorf("the answers are %q", got)
+	}
+}

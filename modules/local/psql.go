@@ -10,10 +10,10 @@ import (
 	"crypto/rand"
 	"io"
 	"os"
-	"regexp"
 	"sync"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
 

@@ -3,6 +3,7 @@
 package local
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -102,14 +103,14 @@ func (h *Host) ReadFile(ctx context.Context, name string, limit int64) ([]byte, 
 	if !info.Mode().IsRegular() {
 		return nil, failed("read", name, fmt.Errorf("is not a regular file (%s)", info.Mode()))
 	}
-	data, err := io.ReadAll(io.LimitReader(file, limit+1))
-	if err != nil {
+	data := bytes.NewBuffer(make([]byte, 0, max(0, min(info.Size(), limit))+bytes.MinRead))
+	if _, err := data.ReadFrom(io.LimitReader(file, limit+1)); err != nil {
 		return nil, failed("read", name, errors.Unwrap(err))
 	}
-	if int64(len(data)) > limit {
+	if int64(data.Len()) > limit {
 		return nil, failed("read", name, fmt.Errorf("is larger than %d bytes", limit))
 	}
-	return data, nil
+	return data.Bytes(), nil
 }
 
 func (h *Host) openFile(name string, links int) (*os.File, error) {

@@ -174,7 +174,7 @@ func (m *member) identity(ctx context.Context, r modules.Reader) (identity, erro
 		return identity{}, nil
 	}
 	head, err := r.Query(ctx,
-		modules.Command{Argv: []string{"head", "-c", headBytes, m.walDir() + "/" + newest}, User: "etcd"})
+		modules.Command{Argv: []string{"head", "-c", headBytes, m.walDir() + "/" + newest}, User: "etcd", Recall: true})
 	if err != nil {
 		return identity{}, err
 	}

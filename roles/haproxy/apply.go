@@ -5,11 +5,11 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"syscall"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/verbs/balancer"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
@@ -192,7 +192,7 @@ func (r *Role) versions(ctx context.Context, o modules.Reader) (running, install
 	if running, err = runningVersion(text); err != nil {
 		return "", "", err
 	}
-	result, err := o.Query(ctx, modules.Command{Argv: []string{binary, "-v"}})
+	result, err := o.Query(ctx, modules.Command{Argv: []string{binary, "-v"}, Fixed: true})
 	if err != nil {
 		return "", "", err
 	}

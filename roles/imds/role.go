@@ -9,9 +9,9 @@ package imds
 import (
 	"context"
 	"net/netip"
-	"regexp"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/runner"
 )

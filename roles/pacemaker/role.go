@@ -16,10 +16,10 @@ package pacemaker
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/roles/haproxy"
 	"github.com/pgrun/pgrun/roles/virtual"
 	"github.com/pgrun/pgrun/runner"

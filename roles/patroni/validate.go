@@ -2,11 +2,11 @@ package patroni
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"

@@ -2,9 +2,9 @@ package pgbouncer
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
 )

@@ -39,7 +39,7 @@ func filesystems(ctx context.Context, o *runner.Observer) ([]filesystem, error) 
 		}
 		argv = append(argv, there)
 	}
-	result, err := o.Query(ctx, modules.Command{Argv: argv})
+	result, err := o.Query(ctx, modules.Command{Argv: argv, Recall: true})
 	if err != nil {
 		return nil, err
 	}

@@ -3,11 +3,11 @@ package preflight
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -47,7 +47,7 @@ func ownAddress(_ context.Context, o *runner.Observer) (string, error) {
 }
 
 func locale(ctx context.Context, o *runner.Observer) (string, error) {
-	result, err := o.Query(ctx, modules.Command{Argv: []string{"locale", "-a"}})
+	result, err := o.Query(ctx, modules.Command{Argv: []string{"locale", "-a"}, Fixed: true})
 	if err != nil {
 		return "", err
 	}

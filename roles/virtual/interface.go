@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -21,7 +21,7 @@ type Interface struct {
 
 // Interfaces returns those of the host, with the addresses that it has at the moment.
 func Interfaces(ctx context.Context, r modules.Reader) ([]Interface, error) {
-	result, err := r.Query(ctx, modules.Command{Argv: []string{"ip", "-json", "address"}})
+	result, err := r.Query(ctx, modules.Command{Argv: []string{"ip", "-json", "address"}, Recall: true})
 	if err != nil {
 		return nil, fmt.Errorf("addresses of the host: %w", err)
 	}

@@ -2,9 +2,9 @@ package control
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/runner"
 )
 

@@ -18,6 +18,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"syscall"
 	"time"
 
@@ -203,7 +204,8 @@ func serveStdio(registry runner.Registry, args []string) int {
 	// The signals are received and dropped. Ignoring them would make children
 	// ignore them too.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM)
-	syscall.Umask(0o022) // whatever the login shell has set
+	syscall.Umask(0o022)    // whatever the login shell has set
+	debug.SetGCPercent(300) // with a heap this small, collecting took a tenth of a quiet run
 	if err := verify("/proc/self/exe", args[0]); err != nil {
 		fmt.Fprintln(os.Stderr, "pgrun worker:", err)
 		return 1

@@ -3,8 +3,9 @@
 package helptext
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // Block is a paragraph, or an entry of a list: a flag, a verb, an exit code.

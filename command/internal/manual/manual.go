@@ -6,12 +6,13 @@ import (
 	_ "embed"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"text/template"
 
 	"github.com/pgrun/pgrun/command/internal/helptext"
 	"github.com/urfave/cli/v2"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 //go:embed pgrun.1.tmpl

@@ -2,8 +2,9 @@ package shell
 
 import (
 	"os"
-	"regexp"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // Line is a command line that is being typed, without the program's name.

@@ -11,10 +11,11 @@ import (
 	"embed"
 	"fmt"
 	"io"
-	"regexp"
 	"runtime"
 	"strings"
 	"unicode"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 //go:embed pgrun.bash pgrun.zsh pgrun.fish

@@ -2,9 +2,10 @@ package syntax
 
 import (
 	"bytes"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // construct reads the lines in which the parser found a mistake, as far as

@@ -3,8 +3,9 @@ package syntax
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"strings"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // aKey is a line with a key, withoutColon one of words without a colon that a

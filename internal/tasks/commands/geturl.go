@@ -13,10 +13,10 @@ import (
 	"io/fs"
 	"net/url"
 	"path"
-	"regexp"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/tasks/files"
 	"github.com/pgrun/pgrun/internal/tasks/module"
 	"github.com/pgrun/pgrun/modules"

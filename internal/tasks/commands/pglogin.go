@@ -19,11 +19,11 @@ import (
 	"io"
 	"net"
 	"path"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/tasks/module"
 )
 

@@ -3,7 +3,6 @@ package plan
 import (
 	"errors"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/jinja"
@@ -11,6 +10,8 @@ import (
 	"github.com/pgrun/pgrun/internal/value"
 	"github.com/pgrun/pgrun/internal/variables"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // tagUnknown marks a variable of a loop whose items only the host knows.

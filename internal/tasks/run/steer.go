@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/pgrun/pgrun/internal/jinja"
@@ -13,6 +12,8 @@ import (
 	"github.com/pgrun/pgrun/internal/value"
 	"github.com/pgrun/pgrun/internal/variables"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // deepest bounds includes that include themselves.

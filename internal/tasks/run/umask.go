@@ -2,10 +2,10 @@ package run
 
 import (
 	"context"
-	"regexp"
 	"slices"
 	"strconv"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 )
 

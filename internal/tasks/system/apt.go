@@ -3,11 +3,11 @@ package system
 import (
 	"context"
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/tasks/module"
 	"github.com/pgrun/pgrun/modules"
 )

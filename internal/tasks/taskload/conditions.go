@@ -1,7 +1,6 @@
 package taskload
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -9,6 +8,8 @@ import (
 	"github.com/pgrun/pgrun/internal/value"
 	"github.com/pgrun/pgrun/internal/variables"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 var (

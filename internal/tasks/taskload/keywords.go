@@ -1,7 +1,6 @@
 package taskload
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -11,6 +10,8 @@ import (
 	"github.com/pgrun/pgrun/internal/value"
 	"github.com/pgrun/pgrun/internal/variables"
 	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 var identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)

@@ -4,11 +4,12 @@ import (
 	"encoding/binary"
 	"fmt"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // Times are in whole seconds here, and paths are relative to the data folder, in which PostgreSQL runs its commands.

@@ -4,9 +4,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // taken is the reason why a repository is another cluster's.

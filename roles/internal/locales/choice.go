@@ -3,10 +3,10 @@
 package locales
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/runner"
 )
 

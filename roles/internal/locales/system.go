@@ -35,7 +35,7 @@ func (e *UnknownError) Error() string {
 
 // Has reports whether a program that starts now finds the locale.
 func Has(ctx context.Context, r modules.Reader, locale string) (bool, error) {
-	result, err := r.Query(ctx, modules.Command{Argv: []string{"locale", "-a"}})
+	result, err := r.Query(ctx, modules.Command{Argv: []string{"locale", "-a"}, Fixed: true})
 	if err != nil {
 		return false, err
 	}

@@ -7,10 +7,10 @@ import (
 	_ "embed"
 	"errors"
 	"io/fs"
-	"regexp"
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"

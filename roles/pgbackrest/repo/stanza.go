@@ -4,9 +4,10 @@ package repo
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // The codes of a repository's state that matter here.

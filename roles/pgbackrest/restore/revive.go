@@ -3,10 +3,10 @@ package restore
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strconv"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/postgres"

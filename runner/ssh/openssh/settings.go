@@ -4,11 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
 // settings has the keywords of ssh_config that pgrun knows. As in OpenSSH, the

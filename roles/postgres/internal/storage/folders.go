@@ -7,9 +7,9 @@ import (
 	"context"
 	"io/fs"
 	"path"
-	"regexp"
 	"slices"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )

@@ -49,7 +49,8 @@ func diskOf(ctx context.Context, o *runner.Observer, folder string) (int64, erro
 		}
 		folder = path.Dir(folder)
 	}
-	result, err := o.Query(ctx, modules.Command{Argv: []string{"df", "--block-size=1", "--output=size", folder}})
+	argv := []string{"df", "--block-size=1", "--output=size", folder}
+	result, err := o.Query(ctx, modules.Command{Argv: argv, Recall: true})
 	if err != nil {
 		return 0, err
 	}
