@@ -92,13 +92,36 @@ func (r *Role) synchronized(ctx context.Context, t *runner.Target) error {
 	if !r.waitsForStandby(t.View) {
 		return nil
 	}
-	return t.Ensure(ctx, modules.Until{Name: "a standby is synchronous", Met: func(ctx context.Context, reader modules.Reader) (string, error) {
+	var leader string
+	look := func(ctx context.Context, reader modules.Reader) (string, error) {
 		c, err := rest.Of(t.Host).Cluster(ctx, reader)
 		if err != nil {
 			return "", err
 		}
+		leader = c.Leader()
 		return health.Unsynchronized(c, rest.TakeSnapshot(ctx, reader, t.Group("postgres"))), nil
-	}})
+	}
+	wait := modules.Until{Name: "a standby is synchronous", Met: look, Deadline: t.Patience}
+	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+		change, err := wait.Check(ctx, reader)
+		if change == nil {
+			return nil, err
+		}
+		change.Apply = func(ctx context.Context, h modules.Host) error {
+			// The leader needs several rounds of its loop to choose one.
+			wait.Met = func(ctx context.Context, reader modules.Reader) (string, error) {
+				for _, p := range t.Group("postgres") {
+					if p.Name == leader {
+						_ = r.member().API(p).Wake(ctx, h) // otherwise it takes longer
+					}
+				}
+				return look(ctx, reader)
+			}
+			return modules.Wait(ctx, h, wait)
+		}
+		return change, nil
+	}
+	return t.Ensure(ctx, modules.Func{Name: wait.Name, Find: find})
 }
 
 func (r *Role) configuration(ctx context.Context, t *runner.Target) ([]byte, error) {

@@ -89,3 +89,20 @@ func TestAnUpgradeReportsThatSiteIsDue(t *testing.T) {
 		}
 	}
 }
+
+// Left alone, the leader chooses a standby only after several times loop_wait.
+func TestTheLeaderIsWokenToChooseAStandby(t *testing.T) {
+	m, c := asynchronous(t, "db2")
+	m.Handle("PATCH", "http://10.0.0.11:8008/config", func(r modules.Request) (*modules.Response, error) {
+		if r.Password != "rest-secret" || string(r.Body) != `{"pgrun_absent":null}` {
+			t.Errorf("sent %s", r.Body)
+		}
+		m.serve("db1")
+		return &modules.Response{Status: 200, Body: []byte("{}")}, nil
+	})
+	m.ClearLog()
+	apply(t, c, "db2", m, false)
+	if n := strings.Count(m.Log(), "PATCH"); n != 1 {
+		t.Errorf("woken %d times:\n%s", n, m.Log())
+	}
+}

@@ -44,6 +44,12 @@ func (a API) PatchConfig(ctx context.Context, h modules.Host, patch map[string]a
 	return refusal("changing the settings", response)
 }
 
+// Wake makes the member run its HA loop now, and not after loop_wait. Patroni does so after every patch, and writes
+// nothing for one that removes an absent key.
+func (a API) Wake(ctx context.Context, h modules.Host) error {
+	return a.PatchConfig(ctx, h, map[string]any{"pgrun_absent": nil})
+}
+
 // UpdateConfig sends the patch that differ makes of the current settings. It
 // reads them just before, since a person may change them at the same time, and
 // again when Patroni answers that somebody was faster.
