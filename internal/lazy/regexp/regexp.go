@@ -16,7 +16,13 @@ type Regexp struct{ compiled func() *regexp.Regexp }
 // MustCompile returns a pattern that panics at its first use if it is wrong. In a test binary it panics at once, so
 // that a wrong pattern is found even if no test uses it.
 func MustCompile(expression string) *Regexp {
-	r := &Regexp{sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expression) })}
+	r := &Regexp{sync.OnceValue(func() *regexp.Regexp {
+		compiled, err := regexp.Compile(expression)
+		if err != nil {
+			panic(err)
+		}
+		return compiled
+	})}
 	if len(os.Args) > 0 && strings.HasSuffix(os.Args[0], ".test") {
 		r.compiled()
 	}
@@ -25,6 +31,9 @@ func MustCompile(expression string) *Regexp {
 
 // QuoteMeta is the standard library's.
 func QuoteMeta(s string) string { return regexp.QuoteMeta(s) }
+
+// String returns the expression.
+func (r *Regexp) String() string { return r.compiled().String() }
 
 // Match is the standard library's.
 func (r *Regexp) Match(b []byte) bool { return r.compiled().Match(b) }
