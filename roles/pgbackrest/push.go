@@ -50,7 +50,7 @@ func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
 		verbs = slices.Insert(verbs, 1, archive.PushAll())
 	}
 	for _, called := range verbs {
-		line := "exec " + program.Line(called, settingsPath, `"$@"`)
+		line := program.Unless(1) + "exec " + program.Line(called, settingsPath, `"$@"`)
 		files = append(files, script(configDir+"/"+called.Name, "#!/bin/sh\n"+written+line+"\n"))
 	}
 	return files

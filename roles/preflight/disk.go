@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pgmonitor/alerts"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -226,7 +228,9 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 	if wrong != "" {
 		status.Causes = []string{wayOut(o.View, wrong).Error()}
 	}
-	return status, err
+	unusable, unread := program.Faults(ctx, o)
+	status.Causes = append(status.Causes, unusable...)
+	return status, errors.Join(err, unread)
 }
 
 // wayOut says what a full disk leads to, and how to make room.

@@ -153,7 +153,10 @@ func movers() []Mover { return []Mover{Keepalived(), Pacemaker()} }
 
 // CheckText is the text of the program that asks HAProxy. It calls the copy of pgrun
 // that the roles of the balancers install.
-func CheckText() string { return program.Script(balancer.Check(), Socket, `"$@"`) }
+func CheckText() string {
+	// Without the binary the check passes: otherwise no balancer might keep the addresses.
+	return strings.Replace(program.Script(balancer.Check(), Socket, `"$@"`), "\nexec ", "\n"+program.Unless(0)+"exec ", 1)
+}
 
 // Former returns a mover of pgrun's that still runs here, and still asks HAProxy, although the
 // inventory no longer has a virtual address.

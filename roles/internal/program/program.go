@@ -7,6 +7,7 @@ package program
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"strings"
 	"time"
@@ -41,6 +42,30 @@ func Line(v verb.Verb, args ...string) string {
 // settings could not change without a restart. args are words of the shell.
 func Script(v verb.Verb, args ...string) string {
 	return "#!/bin/sh\n# Written by pgrun: a change made here is lost at its next run.\nexec " + Line(v, args...) + "\n"
+}
+
+// Unless returns the line of a script that exits with a code if the binary cannot be run. The shell's own 126 or 127
+// would stop a service: PostgreSQL ends its recovery at those, and keepalived gives up its address at any but 0.
+func Unless(code int) string {
+	return fmt.Sprintf("[ -x %s ] || { echo '%s' >&2; exit %d; }\n", Path, cannotRun, code)
+}
+
+const cannotRun = Path + " cannot be run: site.yml of pgrun installs it again"
+
+// Faults says so if the binary was installed, and services cannot run it any more.
+func Faults(ctx context.Context, r modules.Reader) ([]string, error) {
+	above, err := modules.Lookup(ctx, r, folder)
+	if above == nil {
+		return nil, err
+	}
+	there, err := modules.Lookup(ctx, r, Path)
+	if err != nil {
+		return nil, err
+	}
+	if there != nil && there.Mode&above.Mode&0o001 != 0 {
+		return nil, nil
+	}
+	return []string{Path + " cannot be run, and archiving, backups and the balancers' checks need it: run site.yml"}, nil
 }
 
 // ArgvNow is Argv for a command that is run at once, also where this release has not
