@@ -64,6 +64,10 @@ const (
 	MaySign
 	// MayStrike lets the step call Target.Strike. A host that asks for that in any other run is refused.
 	MayStrike
+	// MayRelay lets the step call Target.Fetch. A host that asks for that in any other run is refused.
+	MayRelay
+	// Parks is for a step that changes Journal.Parked: the plays after it know of that.
+	Parks
 )
 
 // Conductor is a role that declares procedures. They do not depend on its section.
@@ -78,8 +82,11 @@ type Journal struct {
 	What      string            `json:"what"`            // for the operator: "the cluster is being restored"
 	Owner     string            `json:"owner,omitempty"` // who began it, and where
 	Given     map[string]string `json:"given,omitempty"` // the variables with which it began
-	Data      json.RawMessage   `json:"-"`               // the procedure's own: a JSON object
-	Revision  int64             `json:"-"`               // in the store when it was read; 0: it is new
+	// Parked are hosts that the procedure keeps out of service. The roles of the group that it occupies leave them
+	// alone, and the others see Peer.Parked.
+	Parked   []string        `json:"parked,omitempty"`
+	Data     json.RawMessage `json:"-"` // the procedure's own: a JSON object
+	Revision int64           `json:"-"` // in the store when it was read; 0: it is new
 }
 
 // JournalKeeper is the role that keeps a cluster's journal.

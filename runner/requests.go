@@ -56,3 +56,39 @@ var ErrNobodyOutside = errors.New("this run is controlled from the host itself")
 // The connection over which the host asks proves nothing: a firewall lets go on what has
 // begun. It is called only by a step's change.
 func (t *Target) Reach(ctx context.Context) error { return t.engine.Reach(ctx) }
+
+// Conducting is an Engine that has what steps of procedures need.
+type Conducting interface {
+	EndRun()
+	Offer(files []string)
+	Fetch(ctx context.Context, host string, number int) ([]byte, error)
+}
+
+// ErrNoRelay is the error of Target.Fetch where no other host can be asked.
+var ErrNoRelay = errors.New("this run relays nothing between hosts")
+
+// MostRelayed is the size in bytes of a file that Target.Offer takes.
+const MostRelayed = 4 << 20
+
+// EndRun leaves out the plays after this one, without a failure. It is for a step with the scope OneCluster.
+func (t *Target) EndRun() {
+	if engine, can := t.engine.(Conducting); can {
+		engine.EndRun()
+	}
+}
+
+// Offer lets the other hosts of the cluster fetch these files of this host, for the rest of the run.
+func (t *Target) Offer(files []string) {
+	if engine, can := t.engine.(Conducting); can {
+		engine.Offer(files)
+	}
+}
+
+// Fetch returns a file that another host has offered, by its place in the offer. It goes through the controller, so
+// hosts need no way to each other. It is called only by a step's change.
+func (t *Target) Fetch(ctx context.Context, host string, number int) ([]byte, error) {
+	if engine, can := t.engine.(Conducting); can {
+		return engine.Fetch(ctx, host, number)
+	}
+	return nil, ErrNoRelay
+}

@@ -152,6 +152,8 @@ type Variable struct {
 	Required bool
 	// Consent marks the variable that Consent() returns. A playbook need not name it in `with`.
 	Consent bool
+	// Unless names a variable with which the run needs no consent, since it interrupts nothing.
+	Unless string
 	// Departs marks the name of a host that leaves the cluster. The run does not
 	// fail if that host cannot be reached.
 	Departs bool

@@ -23,6 +23,8 @@ type Peer struct {
 	Instance string `json:"instance,omitempty"`
 	// Former has the addresses of earlier instances of that name, which EC2 has reported as terminated.
 	Former []netip.Addr `json:"former,omitempty"`
+	// Parked is set while a procedure keeps the host out of service (Journal.Parked). Only workers know it.
+	Parked bool `json:"-"`
 	// Told has what its roles publish, by role. Use Published to read it.
 	Told map[string]json.RawMessage `json:"told,omitempty"`
 	// Claims has the claims of its roles, in the registry's order.

@@ -137,7 +137,7 @@ func (r *run) aside(from, host string, request wire.Request) (wire.Reply, error)
 	}
 	ctx, cancel := context.WithTimeoutCause(context.Background(), runner.HoldLimit, errSilent)
 	defer cancel()
-	reply, err := l.ask(ctx, request)
+	reply, err := l.ask(ctx, r.withParked(host, request))
 	if err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
 		l.cut(err) // a late reply would answer the next request

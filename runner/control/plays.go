@@ -176,7 +176,7 @@ func (r *run) work(ctx context.Context, l *link, play playbooks.Play, request wi
 func (r *run) reply(ctx context.Context, l *link, play playbooks.Play, request wire.Request) (wire.Reply, error) {
 	name := play.Name
 	l.play.Store(&name)
-	reply, err := l.call(ctx, request)
+	reply, err := l.call(ctx, r.withParked(l.host, request))
 	switch {
 	case err != nil:
 	case reply.Done == nil:
@@ -184,6 +184,7 @@ func (r *run) reply(ctx context.Context, l *link, play playbooks.Play, request w
 	case reply.Done.Failure != nil:
 		err = &workerFailure{reply.Done.Failure}
 	default:
+		r.noteLast(request, reply.Done)
 		return reply, nil
 	}
 	r.fail(l, play, err)

@@ -2,6 +2,8 @@ package control
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -76,10 +78,86 @@ func (r *run) guardProcedures(ctx context.Context) {
 		if len(intent.Actions) == 0 || r.isStopped() {
 			return
 		}
-		if _, err := r.work(ctx, l, playbooks.Play{}, wire.Request{Admit: &intent}); err != nil {
+		if r.askJournal(ctx, l, intent) != nil {
 			r.stop()
 		}
 	})
+}
+
+// askJournal has a host read its cluster's journal, and notes which hosts are parked.
+func (r *run) askJournal(ctx context.Context, l *link, intent wire.Intent) error {
+	done, err := r.work(ctx, l, playbooks.Play{}, wire.Request{Admit: &intent})
+	if err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.parked[r.plan.Cluster(l.host)] = done.Parked
+	return nil
+}
+
+// afterPlay takes up what steps of procedures have changed for the run, and reports whether that goes on.
+func (r *run) afterPlay(ctx context.Context, play playbooks.Play) bool {
+	parks := func(entry playbooks.RoleEntry) bool { return r.plan.demands(entry, runner.Parks) }
+	if !r.isStopped() && slices.ContainsFunc(play.Roles, parks) {
+		r.each(r.journalReaders(), func(l *link) { _ = r.askJournal(ctx, l, wire.Intent{}) }) // it reports the error itself
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.last
+}
+
+// noteLast takes a host's wish to end the run. Only a step for one cluster may have it: no other cluster is cut short.
+func (r *run) noteLast(request wire.Request, done *wire.Done) {
+	if !done.Last || request.Turn == nil {
+		return
+	}
+	if r.plan.demands(playbooks.RoleEntry{Role: request.Turn.Role, Action: request.Turn.Name}, runner.OneCluster) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.last = true
+	}
+}
+
+// relay is the responder for a file that another host of the cluster has offered.
+func (r *run) relay(to string) responder {
+	return func(body []byte) (response, error) {
+		var asked wire.Relay
+		if err := json.Unmarshal(body, &asked); err != nil {
+			return nil, foreign("a request for a file of another host that cannot be read")
+		}
+		if !r.plan.relays() || asked.Host == to || !slices.Contains(r.plan.Hosts, asked.Host) {
+			return nil, foreign("a request for a file of %.40q, which this run does not relay", asked.Host)
+		}
+		return func() ([]byte, error) { return r.fetch(asked) }, nil
+	}
+}
+
+// relays reports whether the run is of one cluster, and has a step that may fetch files.
+func (p *Plan) relays() bool {
+	for entry := range p.entries() {
+		if p.demands(entry, runner.MayRelay) {
+			return len(p.clusters(p.Hosts)) == 1
+		}
+	}
+	return false
+}
+
+func (r *run) fetch(asked wire.Relay) ([]byte, error) {
+	links := r.present([]string{asked.Host})
+	if len(links) == 0 {
+		return nil, fmt.Errorf("%s has left the run", asked.Host)
+	}
+	reply, err := links[0].call(context.Background(), wire.Request{Relay: &asked})
+	switch {
+	case err != nil:
+		return nil, err
+	case reply.Done == nil:
+		return nil, wire.ErrFrame
+	case reply.Done.Failure != nil:
+		return nil, &workerFailure{reply.Done.Failure}
+	}
+	return reply.Body, nil
 }
 
 // validateSingle reports a run of several clusters with an action that is for one at a time.
@@ -122,4 +200,12 @@ func (p *Plan) limitTo(clusters ...string) string {
 	return "-l " + strings.Join(slices.DeleteFunc(slices.Clone(p.Hosts), func(host string) bool {
 		return !slices.Contains(clusters, p.Cluster(host))
 	}), ",")
+}
+
+// withParked tells a host with its work which hosts of its cluster are parked.
+func (r *run) withParked(host string, request wire.Request) wire.Request {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	request.Parked = r.parked[r.plan.Cluster(host)]
+	return request
 }

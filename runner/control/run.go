@@ -29,8 +29,10 @@ type run struct {
 	delegates map[string]*delegate // by host
 	counts    map[string]*runner.Counts
 	kinds     map[string]bool
-	acted     map[string]bool // clusters in which a host has had a turn
+	acted     map[string]bool        // clusters in which a host has had a turn
+	parked    map[string]wire.Parked // by cluster
 	stopped   bool
+	last      bool // a step has asked for the run to end after its play
 	gone      bool // the host that is removed from the cluster cannot be reached
 
 	same     map[string]bool              // roles that must have the same version on all hosts of a cluster
@@ -53,6 +55,7 @@ func Run(ctx context.Context, plan *Plan, operator Operator) Summary {
 		plan: plan, options: plan.options, operator: operator, began: time.Now(), reporting: make(chan struct{}, 1),
 		links: map[string]*link{}, counts: map[string]*runner.Counts{}, kinds: map[string]bool{}, acted: map[string]bool{},
 		same: plan.sameVersion(), versions: map[string]map[string]string{}, delegates: map[string]*delegate{},
+		parked: map[string]wire.Parked{},
 	}
 	r.connecting, r.giveUp = context.WithCancel(ctx)
 	defer r.giveUp()
@@ -86,6 +89,9 @@ func (r *run) carryOut(ctx context.Context) {
 		r.play(ctx, planned, runner.Event{Event: runner.EventPlay, Play: planned.Play.Name, Number: i + 1, Of: len(plays)})
 		r.tellLeaderless(planned.Play)
 		r.endIfNoneIsLeft(planned, left, plays[:i], plays[i+1:])
+		if !r.afterPlay(ctx, planned.Play) {
+			break
+		}
 	}
 	r.endDelegates()
 	r.each(r.present(r.plan.Hosts), (*link).end)
@@ -231,6 +237,7 @@ func (r *run) open(ctx context.Context, host string) (*link, error) {
 		again.open = func(ctx context.Context) (Stream, error) { return r.options.Transport.Open(ctx, connection, host) }
 	}
 	may := responders{wire.AskSign: r.plan.signers[host].take, wire.AskReach: again.take, wire.AskHold: poolers.take}
+	may[wire.AskRelay] = r.relay(host)
 	return r.start(ctx, connection, may, r.plan.peers(host), r.plan.setups[host])
 }
 

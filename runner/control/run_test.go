@@ -17,6 +17,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/worker"
@@ -41,6 +42,7 @@ type lab struct {
 	wait   bool          // for the lock
 	ctx    context.Context
 	more   runner.Registry // further roles
+	fakes  bool            // each host has a machine in memory
 }
 
 func newLab(t *testing.T) *lab {
@@ -216,6 +218,9 @@ func (l *lab) Open(ctx context.Context, _ inventory.Connection, host string) (St
 	w := worker.Worker{
 		Registry: l.registry(), LockPath: filepath.Join(l.lock, host),
 		Facts: func() runner.Facts { return runner.Facts{} },
+	}
+	if l.fakes {
+		w.Host = fake.New()
 	}
 	go func() {
 		defer close(done)

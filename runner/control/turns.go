@@ -196,7 +196,7 @@ func (r *run) ask(ctx context.Context, play playbooks.Play, p part, links []*lin
 	}
 	r.each(links, func(l *link) {
 		l.play.Store(&play.Name)
-		reply, err := l.call(ctx, wire.Request{Survey: &question})
+		reply, err := l.call(ctx, r.withParked(l.host, wire.Request{Survey: &question}))
 		switch {
 		case err != nil:
 		case reply.Surveyed == nil:

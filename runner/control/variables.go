@@ -36,7 +36,7 @@ func (p *Plan) take(v runner.Variable) {
 		p.given[v.Name] = value
 	case given:
 		o.Problems.Add(config.Pos{File: "-e"}, v.Name, "is empty: write %s", v.What)
-	case v.Consent && !o.Check && !o.ListOnly:
+	case p.needsConsent(v):
 		p.unagreed = v.Name
 	case v.Required && !o.ListOnly:
 		o.Problems.Add(config.Pos{File: "-e"}, v.Name, "is missing: write -e %s=NAME with %s", v.Name, v.What)
@@ -47,6 +47,10 @@ func (p *Plan) take(v runner.Variable) {
 			o.Problems.Add(config.Pos{File: "-e"}, v.Name, "removes a host from the cluster, and the other hosts take part in that: leave out --limit and --local")
 		}
 	}
+}
+
+func (p *Plan) needsConsent(v runner.Variable) bool {
+	return v.Consent && !p.options.Check && !p.options.ListOnly && p.given[v.Unless] == ""
 }
 
 // Unagreed returns the variable by which the operator has yet to consent, "" for none.

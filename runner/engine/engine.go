@@ -39,6 +39,8 @@ type Engine struct {
 	Reacher func(ctx context.Context) error
 	// Holder, if set, asks the controller for an action of the cluster's poolers.
 	Holder func(ctx context.Context, action string) error
+	// Fetcher, if set, asks the controller for a file that another host has offered.
+	Fetcher func(ctx context.Context, host string, number int) ([]byte, error)
 	// Confirm, if set, is called before every change. Its error keeps the change
 	// from being made.
 	Confirm func(ctx context.Context) error
@@ -47,6 +49,10 @@ type Engine struct {
 	Ended, Changed int
 	// Again is set when an action asks to act once more after the other hosts.
 	Again bool
+	// Last is set when an action asks for the run to end after its play.
+	Last bool
+	// Offered are the files that other hosts may fetch.
+	Offered []string
 
 	unmade unmade
 }

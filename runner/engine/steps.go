@@ -60,6 +60,17 @@ func (s *steps) Hold(ctx context.Context, action string) error {
 
 func (s *steps) Again() { s.Engine.Again = true }
 
+func (s *steps) EndRun() { s.Last = true }
+
+func (s *steps) Offer(files []string) { s.Offered = files }
+
+func (s *steps) Fetch(ctx context.Context, host string, number int) ([]byte, error) {
+	if s.Fetcher == nil {
+		return nil, runner.ErrNoRelay
+	}
+	return s.Fetcher(ctx, host, number)
+}
+
 func (s *steps) Plan(what string, outage time.Duration) {
 	s.tell(runner.Event{Event: runner.EventPlan, Why: what, MS: outage.Milliseconds()})
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Request is a frame from the controller. One field is set, besides Body and Journal.
+// Request is a frame from the controller. One field is set, besides Body, Journal and Parked.
 type Request struct {
 	Setup  *Setup        `json:"setup,omitempty"`
 	Peers  []runner.Peer `json:"peers,omitempty"` // in one or more frames before Setup
@@ -22,6 +22,9 @@ type Request struct {
 
 	Admit   *Intent `json:"admit,omitempty"`   // may the run begin? Done answers
 	Journal bool    `json:"journal,omitempty"` // with Show: tell of an open procedure too
+
+	Relay  *Relay `json:"relay,omitempty"` // Done answers, with the file as its body
+	Parked Parked `json:"parked,omitzero"` // with any work
 
 	Answer *Answer `json:"answer,omitempty"` // to Ask
 	Body   []byte  `json:"body,omitempty"`
@@ -78,6 +81,18 @@ type Apply struct {
 type Intent struct {
 	Actions []Action `json:"actions"` // one without a name applies its role
 	Hosts   []string `json:"hosts"`
+}
+
+// Parked are the hosts that an open procedure keeps out of service, and the group whose roles leave them alone.
+type Parked struct {
+	Hosts []string `json:"hosts,omitempty"`
+	Group string   `json:"group,omitempty"`
+}
+
+// Relay names a file that a host has offered.
+type Relay struct {
+	Host   string `json:"host"`
+	Number int    `json:"number"`
 }
 
 // Action names an action of a role.
@@ -168,6 +183,10 @@ type Done struct {
 	Failure *runner.Failure `json:"failure,omitempty"`
 	// Again is set when the host has to act once more after the others.
 	Again bool `json:"again,omitempty"`
+	// Last is set when the run is to end after this play.
+	Last bool `json:"last,omitempty"`
+	// Parked answers Admit.
+	Parked Parked `json:"parked,omitzero"`
 }
 
 // Surveyed reports whether an action is due.
@@ -188,6 +207,7 @@ const (
 	AskHold     = "hold"     // an action of the poolers; the body is its name
 	AskFile     = "file"     // a file that a task names; the body is its path
 	AskMeet     = "meet"     // a barrier between tasks
+	AskRelay    = "relay"    // a file of another host; the body is a Relay as JSON
 	AskDelegate = "delegate" // a task on another host
 )
 

@@ -32,7 +32,7 @@ func (s *session) action(a wire.Action) (runner.Action, *runner.Target, error) {
 // wants reports whether the action has anything to do on this host.
 func (s *session) wants(a wire.Action) bool {
 	role, known := s.roles[a.Role]
-	return !known || runner.WantsAction(role, a.Name, s.view(a.Role))
+	return !known || runner.WantsAction(role, a.Name, s.view(a.Role)) && !s.leftAlone(a.Role, a.Name)
 }
 
 // survey answers whether an action is due on this host, and with which rank.

@@ -75,3 +75,22 @@ func (s *session) hold(ctx context.Context, action string) error {
 	_, err := s.ask(ctx, wire.AskHold, []byte(action), runner.ErrNobodyHolds)
 	return err
 }
+
+// fetch asks for a file that another host has offered.
+func (s *session) fetch(ctx context.Context, host string, number int) ([]byte, error) {
+	body, err := json.Marshal(wire.Relay{Host: host, Number: number})
+	if err != nil {
+		return nil, err
+	}
+	return s.ask(ctx, wire.AskRelay, body, runner.ErrNoRelay)
+}
+
+// relay answers with a file that this host has offered. Other hosts cannot name any other.
+func (s *session) relay(ctx context.Context, number int) wire.Reply {
+	var body []byte
+	err := errors.New("it has not offered that file")
+	if number >= 0 && number < len(s.engine.Offered) {
+		body, err = s.worker.Host.ReadFile(ctx, s.engine.Offered[number], runner.MostRelayed)
+	}
+	return wire.Reply{Done: &wire.Done{Failure: s.engine.Failure(err)}, Body: body}
+}

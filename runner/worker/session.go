@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,6 +35,7 @@ type session struct {
 	suffix string // of a guest, which has its own lock
 	began  time.Time
 
+	parked  wire.Parked
 	failed  []string // of the last wire.Apply or wire.Action
 	worked  bool     // the controller has asked for work
 	undone  bool     // work was left undone here
@@ -46,7 +48,7 @@ func newSession(w Worker, box *outbox) *session {
 		Send:  func(e runner.Event) { box.send(wire.Reply{Event: &e}) },
 		Begin: box.doing.begin,
 	}}
-	s.engine.Signer, s.engine.Reacher, s.engine.Holder = s.sign, s.reach, s.hold
+	s.engine.Signer, s.engine.Reacher, s.engine.Holder, s.engine.Fetcher = s.sign, s.reach, s.hold, s.fetch
 	return s
 }
 
@@ -59,6 +61,7 @@ func (s *session) close() {
 
 func (s *session) handle(ctx context.Context, r wire.Request) {
 	ctx = runner.WithBegan(ctx, s.began)
+	s.park(r.Parked)
 	if !r.Tasks {
 		ctx = modules.WithRound(ctx)
 		defer modules.EndRound(ctx)
@@ -70,8 +73,18 @@ func (s *session) handle(ctx context.Context, r wire.Request) {
 		s.box.send(wire.Reply{Ready: &wire.Ready{Failure: s.engine.Failure(s.prepare(ctx, r.Setup))}})
 	case s.setup == nil:
 		s.box.send(wire.Reply{Done: &wire.Done{Failure: s.engine.Failure(fmt.Errorf("work before the set-up"))}})
+	default:
+		s.work(ctx, r)
+	}
+}
+
+// work carries out a request after the set-up.
+func (s *session) work(ctx context.Context, r wire.Request) {
+	switch {
 	case r.Admit != nil:
-		s.do(ctx, func() *runner.Failure { return s.engine.Failure(s.admit(ctx, *r.Admit)) })
+		s.admits(ctx, *r.Admit)
+	case r.Relay != nil:
+		s.busy(ctx, func() wire.Reply { return s.relay(ctx, r.Relay.Number) })
 	case r.Apply != nil:
 		s.do(ctx, func() *runner.Failure { return s.apply(ctx, *r.Apply) })
 	case r.Tasks:
@@ -90,7 +103,7 @@ func (s *session) handle(ctx context.Context, r wire.Request) {
 		s.busy(ctx, func() wire.Reply {
 			s.engine.Again = false
 			failure := s.turn(ctx, *r.Turn)
-			return wire.Reply{Done: &wire.Done{Failure: failure, Again: s.engine.Again}}
+			return wire.Reply{Done: &wire.Done{Failure: failure, Again: s.engine.Again, Last: s.engine.Last}}
 		})
 	}
 }
@@ -150,6 +163,10 @@ func (s *session) apply(ctx context.Context, request wire.Apply) *runner.Failure
 		s.engine.Preview.AskAgain()
 	}
 	for _, name := range request.Roles {
+		if s.leftAlone(name, "") {
+			s.engine.For(name, "").Skip(ctx, name, "an open procedure keeps this host out of service: see `pgrun status`")
+			continue
+		}
 		role, target, err := s.target(name, "")
 		if err == nil && runner.Wants(role, target.View) {
 			err = engine.Guard(func() error { return role.Apply(ctx, target) })
@@ -178,7 +195,8 @@ func (s *session) observer(name string) *runner.Observer {
 		WithoutOwner: s.setup.WithoutOwner, Completes: s.setup.Completes, NoRestart: s.setup.NoRestart,
 		Unattended: s.setup.Unattended, Operator: s.setup.User,
 		Installations: func(ctx context.Context) ([]modules.Module, error) {
-			return s.worker.Registry.Installations(ctx, s.roles, s.setup.Applies, s.observer)
+			applies := slices.DeleteFunc(slices.Clone(s.setup.Applies), func(role string) bool { return s.leftAlone(role, "") })
+			return s.worker.Registry.Installations(ctx, s.roles, applies, s.observer)
 		},
 	}
 }

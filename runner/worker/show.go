@@ -13,6 +13,11 @@ import (
 func (s *session) shows(ctx context.Context, r wire.Request) *runner.Failure {
 	s.looks = map[actionName]*look{}
 	defer func() { s.looks = nil }()
+	var j *runner.Journal
+	if !s.peer(s.setup.Host).Guest() { // each host reads it, so that none waits for another
+		j = s.journal(ctx, false)
+		s.park(s.parkedBy(j))
+	}
 	for _, a := range r.Show {
 		_ = engine.Guard(func() error { // turn meets the same error, and reports it
 			action, target, err := s.action(a)
@@ -23,7 +28,7 @@ func (s *session) shows(ctx context.Context, r wire.Request) *runner.Failure {
 		})
 	}
 	if r.Journal {
-		s.showJournal(ctx)
+		s.showJournal(j)
 	}
 	for _, a := range r.Show {
 		if failure := s.turn(ctx, a); failure != nil {
