@@ -18,6 +18,7 @@ import (
 	"github.com/pgrun/pgrun/internal/verbs/backup"
 	"github.com/pgrun/pgrun/internal/verbs/balancer"
 	"github.com/pgrun/pgrun/internal/verbs/metrics"
+	"github.com/pgrun/pgrun/internal/verbs/upgrade"
 	"github.com/pgrun/pgrun/internal/verbs/verb"
 )
 
@@ -26,7 +27,7 @@ import (
 const unknown = 127
 
 func table() []verb.Verb {
-	return slices.Concat(archive.Verbs(), backup.Verbs(), balancer.Verbs(), metrics.Verbs())
+	return slices.Concat(archive.Verbs(), backup.Verbs(), balancer.Verbs(), metrics.Verbs(), upgrade.Verbs())
 }
 
 // Main runs the verb that args begin with and returns its exit code.
