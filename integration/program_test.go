@@ -21,7 +21,7 @@ func TestMissingProgram(t *testing.T) {
 		on(t, h, "rm", program)
 	}
 	pgrun(t, "status", "-i", c.Inventory()).says(t, program+" cannot be run")
-	w := c.write(t, "without")
+	w := writeTo(t, c.shown(t), "without")
 	on(t, former, "systemctl", "stop", "patroni")
 	w.flows(t, time.Minute)
 	w.flows(t, time.Minute)
