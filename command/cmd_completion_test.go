@@ -62,7 +62,7 @@ func TestComplete(t *testing.T) {
 	inCompletedFolder(t)
 	for typed, want := range map[string]string{
 		"s":                                   "site.yml stage/ status switchover.yml",
-		"m":                                   "man mine.yml",
+		"m":                                   "major-upgrade-undo.yml major-upgrade.yml man mine.yml",
 		"inv":                                 "inventory",
 		"_":                                   "",
 		"stage/":                              "stage/hosts.yml",

@@ -31,13 +31,28 @@ func conventional() Catalog {
 	}
 }
 
+func withMajorUpgrade(catalog Catalog) Catalog {
+	actions := map[string]string{
+		"pgbackrest": "repoint stanza", "pgbouncer": "client",
+		"patroni": "rehearse begin detach stop convert link lead return rejoin returned follow serve analyze finish " +
+			"clean close undoable undo halt revive recopy",
+	}
+	for i, role := range catalog {
+		for name := range strings.FieldsSeq(actions[role.Name]) {
+			action := CatalogAction{Name: "major-" + name, Takes: []string{"rehearse", "finish"}}
+			catalog[i].Actions = append(catalog[i].Actions, action)
+		}
+	}
+	return catalog
+}
+
 func TestBuiltInPlaybooks(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, name := range BuiltIns() {
 		var problems config.Problems
 		book := Load(name, &config.Files{}, &problems)
 		pooler := CatalogRole{Name: "pgbouncer", Actions: []CatalogAction{{Name: "release"}, {Name: "reconnect"}}}
-		book.Validate(append(conventional(), pooler,
+		book.Validate(append(withMajorUpgrade(append(conventional(), pooler)),
 			CatalogRole{Name: "pgmonitor", Actions: []CatalogAction{{Name: "introduce"}, {Name: "forget"}}}), &problems)
 		if err := problems.Err(); err != nil || !book.BuiltIn || len(book.Plays) == 0 {
 			t.Errorf("%s: %v", name, err)

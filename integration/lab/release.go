@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+
+	"github.com/pgrun/pgrun/integration/image"
 )
 
 const (
@@ -73,4 +75,27 @@ func (l *Lab) Publish(ctx context.Context) error {
 func (h *Host) Publish(ctx context.Context) error {
 	_, err := h.Exec(ctx, "rm", "--force", pin)
 	return err
+}
+
+// OfferFormerPostgres lets apt know the former release, where that has what this one lacks: its major version of
+// PostgreSQL, which it returns.
+func (l *Lab) OfferFormerPostgres(ctx context.Context) (string, error) {
+	former := map[string]string{"trixie": "bookworm", "forky": "trixie"}[l.Release]
+	files := map[string]string{
+		pin: "Package: *\nPin: release n=" + former + "\nPin-Priority: 100\n",
+		sources: "Types: deb\nURIs: http://deb.debian.org/debian\nSuites: " + former + "\nComponents: main\n" +
+			"Signed-By: /usr/share/keyrings/debian-archive-keyring.gpg\n",
+	}
+	return image.Releases()[former], l.each(ctx, func(ctx context.Context, h *Host) error {
+		if strings.HasPrefix(h.Name, "mon") {
+			return nil
+		}
+		for path, text := range files {
+			if _, err := h.Feed(ctx, strings.NewReader(text), "tee", path); err != nil {
+				return err
+			}
+		}
+		_, err := h.Exec(ctx, "apt-get", "update", "-q")
+		return err
+	})
 }

@@ -28,7 +28,8 @@ type Role struct {
 	// folders. Hosts with the same name belong to one cluster. The name cannot
 	// change once the cluster exists.
 	Name string `yaml:"name"`
-	// The major version of PostgreSQL. The default is the version in Debian 13,
+	// The major version of PostgreSQL; major-upgrade.yml raises that of a cluster that exists.
+	// The default is the version in Debian 13,
 	// which has been in use for more than a year. A change does not upgrade an
 	// existing cluster.
 	PostgresVersion int `yaml:"postgres_version"`

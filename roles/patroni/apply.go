@@ -62,6 +62,20 @@ func (r *Role) configure(ctx context.Context, t *runner.Target) (loading bool, e
 	if err := inOrder(r.ensureLocales, r.fence().Ensure, r.ensureStorage)(ctx, t); err != nil {
 		return false, err
 	}
+	loading, err = r.writeFiles(ctx, t)
+	if err != nil {
+		return loading, err
+	}
+	return loading, t.Ensure(ctx, conf.Service())
+}
+
+// reconfigure writes Patroni's files for the wanted version of PostgreSQL, while Patroni is stopped.
+func (r *Role) reconfigure(ctx context.Context, t *runner.Target) error {
+	_, err := r.writeFiles(ctx, t)
+	return err
+}
+
+func (r *Role) writeFiles(ctx context.Context, t *runner.Target) (changed bool, err error) {
 	r.identity = r.fence().Identity(ctx, t)
 	own, err := conf.Read(ctx, t)
 	if err == nil { // otherwise there is none, or Patroni cannot read it either
@@ -84,7 +98,6 @@ func (r *Role) configure(ctx context.Context, t *runner.Target) (loading bool, e
 		conf.DropIn(member.Paths(t.View).Data, t.Facts.Container),
 		program.Install(),
 		conf.Step(content),
-		conf.Service(),
 	)
 }
 

@@ -338,7 +338,7 @@ func refuseDataElsewhere(ctx context.Context, r modules.Reader, previous, now st
 	}
 	return runner.Refusing("this member's data is in %s, and the inventory now says %s, "+
 		"where there is none (postgres.data_dir, cluster.name, cluster.postgres_version)", previous, now).
-		Next("move it there, or take the change back; a new major version needs pg_upgrade").
+		Next("move it there, or take the change back; a new major version needs major-upgrade.yml").
 		Next("or, if the data is not needed, move %s away and run again", previous)
 }
 

@@ -21,10 +21,12 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/drill"
 	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
+	"github.com/pgrun/pgrun/roles/patroni/internal/major"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/removal"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -172,6 +174,7 @@ type Role struct {
 	undecided bool         // a member did not answer when synchronous_mode: auto was decided
 	before    []string     // this member's own settings, in lower case, when the run began
 	drilled   drill.Result // what this host has measured in a drill
+	upgrade   major.Run
 	admission admission
 
 	// digests has what shared returned for a section of postgres. On the
@@ -303,9 +306,9 @@ func (r *Role) timing() member.Timing {
 	return t
 }
 
-// Procedures need no journal: the cluster is whole after each of their steps.
+// Procedures are the major upgrade, and two that need no journal: the cluster is whole after each of their steps.
 func (*Role) Procedures() []runner.Procedure {
-	return []runner.Procedure{{
+	return []runner.Procedure{upgrading.Procedure(), {
 		Name: "switchover", Playbook: "switchover.yml", Scope: runner.OneCluster,
 		Steps: []runner.Step{{Role: Name, Action: "switchover"}},
 	}, {
@@ -324,11 +327,15 @@ func (r *Role) Actions() []runner.Action {
 	if r.SynchronousModeStrict {
 		removals.Strict = max(r.SynchronousNodeCount, 1)
 	}
+	upgrade := major.Upgrade{
+		Member: work.Member, Strict: removals.Strict, LongestTransaction: r.LongestTransaction, Configure: r.reconfigure,
+		Slots: member.SortedNames(r.Slots), LoseSlots: work.LoseSlots, Run: &r.upgrade,
+	}
 	return slices.Concat([]runner.Action{
 		{Name: "check", Unanimous: true, Do: r.check},
 		{Name: "locales", Unanimous: true, Do: r.serverLocales},
 		{Name: "status", Show: r.status},
-		{Name: "ready", Do: work.Ready},
+		{Name: "ready", Do: inOrder(refuseOtherMajor, work.Ready)},
 		{Name: "healthy", Do: func(ctx context.Context, t *runner.Target) error { return work.Healthy(ctx, t.Observer) }},
 		{Name: "recovered", Do: func(ctx context.Context, t *runner.Target) error {
 			return t.Ensure(ctx, work.Whole(t))
@@ -343,7 +350,7 @@ func (r *Role) Actions() []runner.Action {
 			Takes: []runner.Variable{{Name: "host", What: "the replica whose data is deleted and copied from the leader",
 				Required: true, Valid: maintenance.ValidMember}},
 		},
-	}, drills.Actions(), removals.Actions())
+	}, drills.Actions(), removals.Actions(), upgrade.Actions())
 }
 
 func (r *Role) maintenance() maintenance.Work {
@@ -370,7 +377,7 @@ func (r *Role) member() member.Member {
 // must be healthy.
 func (r *Role) gate(v *runner.View) health.Gate {
 	return health.Gate{
-		Members: member.Names(v), Delayed: rest.Delayed(v), Synchronous: r.waitsForStandby(v),
+		Members: member.InService(v), Delayed: rest.Delayed(v), Synchronous: r.waitsForStandby(v),
 		Tags: map[string]map[string]any{v.Host.Name: r.tags().wanted()}, Sites: r.confirmingSites(v),
 	}
 }

@@ -55,6 +55,12 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 		status.Causes = causes(member.Logs(o.View).WhySilent(ctx, o))
 		return fmt.Errorf("%w: look at `journalctl -u patroni`", err)
 	}
+	if runs, wanted := node.ServerVersion/10000, member.Major(o.View); runs != 0 && runs < wanted {
+		status.Add("PostgreSQL", rest.VersionText(node.ServerVersion))
+		status.Causes = []string{fmt.Sprintf("PostgreSQL %d runs, and cluster.postgres_version is %d: run "+
+			"major-upgrade.yml, or write postgres_version: %[1]d, with which the status tells more", runs, wanted)}
+		return nil
+	}
 	var gate health.Gate
 	var snapshot rest.Snapshot
 	var ofFiles, ofServer []string

@@ -35,7 +35,7 @@ func (r *Role) Actions() []runner.Action {
 		}},
 		runner.Action{Name: "begin-backup", Wanted: r.fills, Do: r.backup(false)},
 		runner.Action{Name: "try", Wanted: isBackupHost, Do: withLocales(r.try)},
-	), r.restores()...)
+	), append(r.restores(), r.upgrades()...)...)
 }
 
 // idle refuses an upgrade that would end a backup, or the archive of a guest.

@@ -49,13 +49,24 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.refuseLoss(ctx, t); err != nil {
 		return err
 	}
-	s, l := r.service(t.View), layoutOf(t.View)
 	if err := r.install(ctx, t); err != nil {
 		return err
 	}
 	if err := pki.Ensure(ctx, t, Name); err != nil {
 		return err
 	}
+	if err := r.configure(ctx, t); err != nil {
+		return err
+	}
+	if err := r.refuseUnreadable(ctx, t); err != nil {
+		return err
+	}
+	return t.Ensure(ctx, append(r.schedule(t.View), r.watchArchive(t.View)...)...)
+}
+
+// configure writes pgBackRest's files, and has its service read them.
+func (r *Role) configure(ctx context.Context, t *runner.Target) error {
+	s, l := r.service(t.View), layoutOf(t.View)
 	queue, err := r.queue(ctx, t.Observer)
 	if err != nil {
 		return err
@@ -80,17 +91,9 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	}
 	files = slices.Concat(files, pushes, r.programs(t.View, queue), r.watchQueue(t.View))
 	if r.answers(t.View) {
-		err = s.Apply(ctx, t, files...)
-	} else {
-		err = t.Ensure(ctx, append(files, modules.Service{Name: l.unit(), Stopped: true, Disabled: true})...)
+		return s.Apply(ctx, t, files...)
 	}
-	if err != nil {
-		return err
-	}
-	if err := r.refuseUnreadable(ctx, t); err != nil {
-		return err
-	}
-	return t.Ensure(ctx, append(r.schedule(t.View), r.watchArchive(t.View)...)...)
+	return t.Ensure(ctx, append(files, modules.Service{Name: l.unit(), Stopped: true, Disabled: true})...)
 }
 
 // install brings the packages and the user, unless that version of pgBackRest would not take the bucket.

@@ -80,6 +80,9 @@ func (r *Role) fillsNow(ctx context.Context, t *runner.Target) (bool, error) {
 	if !r.fills(t.View) || t.Host.In(group) {
 		return r.fills(t.View), nil
 	}
+	if t.Host.Parked {
+		return false, nil
+	}
 	var leader string
 	known, err := t.Known(ctx, "who leads", func(ctx context.Context) error {
 		c, err := rest.Of(t.Host).Cluster(ctx, t)
@@ -146,7 +149,7 @@ func (r *Role) first(ctx context.Context, t *runner.Target, p repository) error 
 		has, err = repo.Read(ctx, t, repo.Of(t.View))
 		return err
 	})
-	if _, there := has.Last(p.number); err != nil || !known || there {
+	if err != nil || !known || has.BackedUp(p.number) {
 		return err
 	}
 	return r.take(ctx, t, "full", false)

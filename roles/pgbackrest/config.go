@@ -174,7 +174,8 @@ func (r *Role) servers(f *file, v *runner.View) {
 		return
 	}
 	for _, p := range v.Group("postgres") {
-		if p.Name != v.Host.Name && rest.Delay(p) == 0 { // a backup would wait for the replay of a delayed replica
+		// A backup would wait for the replay of a delayed replica.
+		if p.Name != v.Host.Name && rest.Delay(p) == 0 && !p.Parked {
 			add(p)
 			set("host", p.Address)
 			r.tls(f, v, fmt.Sprintf("pg%d-host", number), told(p).Answers)

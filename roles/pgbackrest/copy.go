@@ -132,7 +132,7 @@ func needsHost(v *runner.View) {
 
 // tellCopy says what to type.
 func (r *Role) tellCopy(ctx context.Context, t *runner.Target, c restore.Copy) error {
-	major := runner.Section[*cluster.Role](t.View).PostgresVersion
+	major := cmp.Or(c.Major, runner.Section[*cluster.Role](t.View).PostgresVersion)
 	server := postgres.Server{Bin: (&postgres.Role{}).Paths(major, "").Bin, Data: r.copyFolder() + "/data", Socket: r.copyFolder(), Port: 5432, Major: major, Account: layoutOf(t.View).User()}
 	var newest *time.Time
 	if err := server.Query(ctx, t, "postgres", "SELECT coalesce(pg_catalog.to_json(pg_catalog.pg_last_xact_replay_timestamp()), 'null');\n", nil, &newest); err != nil {

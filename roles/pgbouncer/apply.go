@@ -109,6 +109,10 @@ func (r *Role) Actions() []runner.Action {
 	return append(service.Actions(r.service), service.Reload(r.service),
 		runner.Action{Name: "check", Unanimous: true, Do: r.check},
 		runner.Action{Name: "reconnect", Do: r.renew},
+		// Clients are held by the psql of the wanted version.
+		runner.Action{Name: "major-client", Wanted: front, Do: func(ctx context.Context, t *runner.Target) error {
+			return t.Ensure(ctx, packages(t.View))
+		}},
 		runner.Action{Name: runner.ActionHold, Wanted: front, Do: r.hold},
 		runner.Action{Name: runner.ActionRelease, Wanted: front, Due: held, Do: r.release},
 	)

@@ -225,7 +225,7 @@ func (j job) targets() (string, error) {
 	list := []group{}
 	for _, p := range j.Cluster.Hosts {
 		for _, e := range p.Metrics() {
-			if jobOf(e) != j.Kind {
+			if jobOf(e) != j.Kind || p.Parked && (e.Job == "patroni" || e.Job == "postgres") {
 				continue
 			}
 			labels := map[string]string{"job": e.Job, "cluster": j.Cluster.Name, "instance": p.Name,

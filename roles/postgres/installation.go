@@ -90,11 +90,39 @@ func (r *Role) RefuseOtherMajor(ctx context.Context, o modules.Reader, version i
 	if running.Major == 0 || running.Major == version {
 		return nil
 	}
-	return runner.Refusing("cluster.postgres_version is %d, and this host's data in %s is of PostgreSQL %d",
-		version, running.Data, running.Major).
-		Because("pgrun does not upgrade a cluster to another major version").
-		Next("write postgres_version: %d", running.Major).
-		Next("or, if that data is not needed, move it away and run again")
+	refusal := runner.Refusing("cluster.postgres_version is %d, and this host's data in %s is of PostgreSQL %d",
+		version, running.Data, running.Major)
+	if version > running.Major {
+		refusal = refusal.Because("only major-upgrade.yml changes the major version").
+			Next("to upgrade, run `pgrun major-upgrade.yml -e rehearse=true`, and then with -e consent=%s", name).
+			Next("or write postgres_version: %d", running.Major)
+	} else {
+		refusal = refusal.Because("PostgreSQL cannot be downgraded").Next("write postgres_version: %d", running.Major)
+	}
+	return refusal.Next("or, if that data is not needed, move it away and run again")
+}
+
+// Of returns the installation of a major version.
+func Of(v *runner.View, major int) Installation {
+	return runner.Section[*Role](v).installation(major, v.Cluster)
+}
+
+// Prepare installs the wanted version beside the running one, and makes the folders above its data.
+func (r *Role) Prepare(ctx context.Context, t *runner.Target) error {
+	wanted := r.wanted(t.View)
+	if err := t.Ensure(ctx, r.Install(wanted.Major)); err != nil {
+		return err
+	}
+	return r.layout(wanted.Paths).EnsureFolders(ctx, t)
+}
+
+// RefuseSettings refuses postgres.parameters if the wanted version would not start with them.
+func (r *Role) RefuseSettings(ctx context.Context, t *runner.Target) error {
+	wanted := r.wanted(t.View)
+	if err := r.parameters().RefuseMissingLibraries(ctx, t, wanted.Major); err != nil {
+		return err
+	}
+	return r.parameters().Check(ctx, t, r.tuned(wanted))
 }
 
 // Installation returns the server's packages, unless data or another server on the host

@@ -59,7 +59,7 @@ func (h host) try(ctx context.Context, args []string) (int, error) {
 	if syscall.Flock(int(turn.Fd()), syscall.LOCK_EX|wait) != nil { // each takes most of the room
 		return 1, fmt.Errorf("a backup is being tried out: wait for its end, or run `systemctl stop %s` here", h.Trial.Unit)
 	}
-	if err := inOrder(ctx, t.choose, t.makeRoom); err != nil {
+	if err := inOrder(ctx, t.choose, t.ofItsVersion, t.makeRoom); err != nil {
 		return 1, err
 	}
 	err = inOrder(ctx, t.restore, t.start)
@@ -137,6 +137,20 @@ func (t *trial) choose(ctx context.Context) (err error) {
 		}
 	}
 	fmt.Fprintln(t.Err, warning+".")
+	return nil
+}
+
+// ofItsVersion takes the programs of the backup's own major version, if it is from before an upgrade.
+func (t *trial) ofItsVersion(context.Context) error {
+	major := t.has.Major(t.backup)
+	if major == 0 || major == t.Trial.Major {
+		return nil
+	}
+	t.Trial.Bin = strings.Replace(t.Trial.Bin, fmt.Sprintf("/%d/", t.Trial.Major), fmt.Sprintf("/%d/", major), 1)
+	t.Trial.Major, t.env = major, session(major)
+	if _, err := os.Stat(t.Trial.Bin + "/pg_ctl"); err != nil {
+		return fmt.Errorf("the backup %s is of PostgreSQL %d: install postgresql-%[2]d here: %w", t.backup.Label, major, err)
+	}
 	return nil
 }
 

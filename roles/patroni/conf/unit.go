@@ -111,6 +111,9 @@ Environment=PG_OOM_ADJUST_VALUE=0
 //go:embed validate.py
 var validation string
 
+// Files are those of Patroni that name the data and the programs of PostgreSQL.
+func Files() []string { return []string{Path, dropInPath} }
+
 // Service returns Patroni's unit. A changed configuration is reloaded at once, and with
 // it the certificates, where there are any; a changed unit waits for the action restart.
 func Service() modules.Service {

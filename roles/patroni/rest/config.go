@@ -44,6 +44,11 @@ func (a API) PatchConfig(ctx context.Context, h modules.Host, patch map[string]a
 	return refusal("changing the settings", response)
 }
 
+// SetPause pauses or resumes all members.
+func (a API) SetPause(ctx context.Context, h modules.Host, pause bool) error {
+	return a.PatchConfig(ctx, h, map[string]any{"pause": pause})
+}
+
 // Wake makes the member run its HA loop now, and not after loop_wait. Patroni does so after every patch, and writes
 // nothing for one that removes an absent key.
 func (a API) Wake(ctx context.Context, h modules.Host) error {

@@ -110,6 +110,7 @@ func TakeSnapshot(ctx context.Context, r modules.Reader, members []runner.Peer) 
 		node    Node
 		err     error
 	}
+	members = slices.DeleteFunc(slices.Clone(members), func(p runner.Peer) bool { return p.Parked })
 	answers := make(chan answer, len(members))
 	for _, p := range members {
 		go func() {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
@@ -152,4 +153,26 @@ func Size(bytes int64) string {
 		return fmt.Sprintf("%d MB", (bytes+999999)/1e6)
 	}
 	return fmt.Sprintf("%.1f GB", float64(bytes)/1e9)
+}
+
+// BackedUp reports whether a repository has a backup of the cluster that it archives now. After a major upgrade
+// it has only those of the former version.
+func (s Stanza) BackedUp(number int) bool {
+	last, there := s.Last(number)
+	for _, known := range slices.Backward(s.Systems) {
+		if known.Repository == number {
+			return there && last.Database == known.Place
+		}
+	}
+	return there
+}
+
+// Major returns the major version of PostgreSQL that a backup is of, 0 if that is not known.
+func (s Stanza) Major(b Backup) (major int) {
+	for _, known := range s.Systems {
+		if known.Place == b.Database {
+			major, _ = strconv.Atoi(known.Version)
+		}
+	}
+	return major
 }

@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/pgrun/pgrun/modules"
@@ -15,6 +16,7 @@ const promoted = "promote"
 // Copy is what a copy of the cluster beside it is made from.
 type Copy struct {
 	From    repo.Backup
+	Major   int      // of PostgreSQL in that backup; 0 if it is not known
 	Moment  string   // for people
 	Options []string // of pgBackRest
 	// Unreached says what to do when all WAL was replayed and the moment did not come.
@@ -39,7 +41,10 @@ func Copyable(ctx context.Context, t *runner.Target) error {
 	if j.target, err = targetOf(t.Given); err != nil {
 		return err
 	}
-	if err := j.choose(ctx); err != nil {
+	switch err := j.choose(ctx); {
+	case errors.Is(err, errOtherMajor): // its archive has ended, and the members know nothing of it
+		return nil
+	case err != nil:
 		return err
 	}
 	for _, refuse := range []func(context.Context) error{j.refuseAhead, j.refuseUnknown} {
@@ -85,7 +90,7 @@ func CopyOf(ctx context.Context, o *runner.Observer) (Copy, error) {
 		err = t.refuseGap(ctx, o, repo.Of(o.View), has, from)
 	}
 	return Copy{
-		From: from, Moment: t.text, Options: t.options(from, promoted),
+		From: from, Major: has.Major(from), Moment: t.text, Options: t.options(from, promoted),
 		Unreached: t.unreached("Run this again"), Damage: t.damage(has, from),
 	}, err
 }

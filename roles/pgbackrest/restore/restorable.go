@@ -3,6 +3,7 @@ package restore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -123,13 +124,10 @@ func (j *job) choose(ctx context.Context) error {
 	if j.target, err = j.target.along(j.earlier(past, has)); err != nil {
 		return err
 	}
-	system := ""
-	for _, n := range rest.TakeSnapshot(ctx, j, j.Group("postgres")).Nodes {
-		system = cmp.Or(system, n.System)
+	if err := j.refuseOtherMajor(has); err != nil {
+		return err
 	}
-	if system == "" { // no member runs
-		system, _ = j.says(ctx, j, j.server.Data, systemOf)
-	}
+	system := j.system(ctx)
 	has = has.Prefer(system)
 	if j.from, err = j.target.best(ctx, j, repo.Of(j.View), has); err != nil {
 		return err
@@ -143,6 +141,31 @@ func (j *job) choose(ctx context.Context) error {
 		return has.Readable()
 	}
 	return nil
+}
+
+// system returns the identifier of the cluster's present data, "" for none.
+func (j *job) system(ctx context.Context) (system string) {
+	for _, n := range rest.TakeSnapshot(ctx, j, j.Group("postgres")).Nodes {
+		system = cmp.Or(system, n.System)
+	}
+	if system == "" { // no member runs
+		system, _ = j.says(ctx, j, j.server.Data, systemOf)
+	}
+	return system
+}
+
+var errOtherMajor = errors.New("the target needs a backup of another major version")
+
+// refuseOtherMajor refuses a target on the other side of a major upgrade.
+func (j *job) refuseOtherMajor(has repo.Stanza) error {
+	from, _ := j.target.begins(has) // the choice reports that there is none
+	major := has.Major(from)
+	if major == 0 || major == j.server.Major {
+		return nil
+	}
+	return runner.Refusing("%w: %s is of PostgreSQL %d, and the cluster has %d", errOtherMajor, from.Label, major,
+		j.server.Major).Next("to take tables from it, run restore-copy.yml with the same target").
+		Next("or see \"Backups from before\" in docs/major-upgrade.md")
 }
 
 // refuseUnread refuses to go on without a repository if nobody could tell that the restored data ends too early.

@@ -58,7 +58,7 @@ func (w Work) setPause(wanted bool) func(context.Context, *runner.Target) error 
 				Summary: "for all members",
 				Before:  fmt.Appendf(nil, "pause: %v\n", c.Pause), After: fmt.Appendf(nil, "pause: %v\n", wanted),
 				Apply: func(ctx context.Context, h modules.Host) error {
-					return w.API(t.Host).PatchConfig(ctx, h, map[string]any{"pause": wanted})
+					return w.API(t.Host).SetPause(ctx, h, wanted)
 				},
 			}, nil
 		}}, modules.Until{Name: until, Met: func(ctx context.Context, reader modules.Reader) (string, error) {

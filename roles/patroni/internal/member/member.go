@@ -91,6 +91,17 @@ func Names(v *runner.View) []string {
 	return names
 }
 
+// InService returns the names of the members that are not parked.
+func InService(v *runner.View) []string {
+	var names []string
+	for p := range v.Each("postgres") {
+		if !p.Parked {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
 // SortedNames returns the keys of a map in order.
 func SortedNames[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 

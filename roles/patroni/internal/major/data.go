@@ -1,0 +1,179 @@
+package major
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/verbs/upgrade"
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/postgres"
+)
+
+// sparePort is that of the servers which pg_upgrade and the rehearsal start. They listen on a socket only.
+const sparePort = "50432"
+
+// work is the folder for the scratch server, the bundle and pg_upgrade's files. It is on the disk of the data.
+func (j *job) work() string { return j.new.Data + ".upgrade" }
+
+// saved is the archive of this host's configuration for the old version. It has passwords.
+func (j *job) saved() string { return "/var/lib/pgrun/" + j.Cluster + ".before-upgrade.tar" }
+
+func private() modules.Attributes {
+	return modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o700}
+}
+
+// run runs a program as postgres.
+func run(ctx context.Context, h modules.Host, argv ...string) error {
+	_, err := h.Exec(ctx, command(argv...))
+	return err
+}
+
+func command(argv ...string) modules.Command {
+	return modules.Command{Argv: argv, User: postgres.Superuser, Deadline: long}
+}
+
+// control is what pg_controldata says of the data.
+type control struct{ system, state, checkpoint string }
+
+func readControl(ctx context.Context, r modules.Reader, i postgres.Installation) (control, error) {
+	result, err := r.Query(ctx,
+		modules.Command{Argv: []string{i.Bin + "/pg_controldata", i.Data}, User: postgres.Superuser})
+	if err != nil {
+		return control{}, err
+	}
+	fields := map[string]string{}
+	for line := range strings.Lines(string(result.Stdout)) {
+		name, value, _ := strings.Cut(line, ":")
+		fields[name] = strings.TrimSpace(value)
+	}
+	c := control{
+		fields["Database system identifier"], fields["Database cluster state"], fields["Latest checkpoint location"],
+	}
+	if c.system == "" || c.checkpoint == "" {
+		return c, fmt.Errorf("pg_controldata tells no system identifier or checkpoint of %s", i.Data)
+	}
+	return c, nil
+}
+
+// listensOn returns the port of the server that runs with the data in a folder, "" if none does.
+func listensOn(ctx context.Context, r modules.Reader, data string) (string, error) {
+	text, err := r.ReadFile(ctx, data+"/postmaster.pid", 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	lines := append(strings.Split(string(text), "\n"), "", "", "")
+	pid, _ := strconv.Atoi(lines[0])
+	if name, _ := r.ReadFile(ctx, fmt.Sprintf("/proc/%d/comm", pid), 0); !strings.HasPrefix(string(name), "postgres") {
+		return "", nil // left by a crash
+	}
+	return lines[3], nil
+}
+
+// shutDown stops the server of an installation cleanly, if one runs.
+func shutDown(ctx context.Context, h modules.Host, i postgres.Installation) error {
+	port, err := listensOn(ctx, h, i.Data)
+	if port == "" {
+		return err
+	}
+	return run(ctx, h, i.Bin+"/pg_ctl", "stop", "--silent", "--mode=fast", "--timeout=300", "--pgdata="+i.Data)
+}
+
+// discard deletes the data of one version, and leaves that of the other: they share files only by hard links.
+func discard(ctx context.Context, h modules.Host, doomed, other postgres.Installation) error {
+	if err := shutDown(ctx, h, doomed); err != nil {
+		return err
+	}
+	argv := program.ArgvNow(ctx, h, upgrade.Discard(), strconv.Itoa(doomed.Major), doomed.Data, doomed.WAL, other.Data)
+	return run(ctx, h, argv...)
+}
+
+// tidy removes what only the upgrade needed.
+func (j *job) tidy(ctx context.Context, h modules.Host) error {
+	return errors.Join(run(ctx, h, "rm", "-rf", "--one-file-system", j.work()), h.Remove(ctx, j.saved()))
+}
+
+// rename renames a file of the old data, if it is there.
+func (j *job) rename(ctx context.Context, h modules.Host, from, to string) error {
+	there, err := modules.Lookup(ctx, h, j.old.Data+from)
+	if there == nil {
+		return err
+	}
+	if err := run(ctx, h, "mv", "--no-target-directory", j.old.Data+from, j.old.Data+to); err != nil {
+		return err
+	}
+	return run(ctx, h, "sync", j.old.Data+"/global")
+}
+
+// The control file of the old data is renamed once the new version may change their common files.
+const usable, retired = "/global/pg_control", "/global/pg_control.old"
+
+// carryOver gives the new data this member's own configuration files. Patroni writes the rest.
+func (j *job) carryOver(ctx context.Context, h modules.Host) error {
+	for from, to := range map[string]string{
+		"postgresql.base.conf": "postgresql.conf", "postgresql.auto.conf": "postgresql.auto.conf",
+		"pg_ident.conf": "pg_ident.conf",
+	} {
+		text, err := h.ReadFile(ctx, j.old.Data+"/"+from, 0)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		own := modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}
+		if err := h.WriteFile(ctx, modules.Content{Path: j.new.Data + "/" + to, Data: text, Attributes: own}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// save keeps the files that name the old version, so that a return needs no inventory of that version.
+func (j *job) save(ctx context.Context, h modules.Host) error {
+	if err := h.MakeDir(ctx, "/var/lib/pgrun", modules.Attributes{}); err != nil {
+		return err
+	}
+	partial := j.saved() + ".new"
+	if err := h.WriteFile(ctx, modules.Content{Path: partial, Attributes: modules.Root(0o600)}); err != nil {
+		return err
+	}
+	files := conf.Files()
+	if j.Host.Archive() != nil {
+		files = append(files, "/etc/pgbackrest")
+	}
+	for _, argv := range [][]string{
+		append([]string{"tar", "--create", "--absolute-names", "--file=" + partial}, files...),
+		{"sync", partial}, {"mv", partial, j.saved()},
+	} {
+		if _, err := h.Exec(ctx, modules.Command{Argv: argv}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// restoreSaved puts back those of the saved files, if one has changed: unpacking all would make a restart look due.
+func (j *job) restoreSaved(ctx context.Context, h modules.Host) error {
+	there, err := modules.Lookup(ctx, h, j.saved())
+	if there == nil {
+		return err
+	}
+	tar := func(operation string) error {
+		_, err := h.Exec(ctx, modules.Command{Argv: []string{"tar", operation, "--absolute-names", "--file=" + j.saved()}})
+		return err
+	}
+	if tar("--compare") == nil {
+		return nil
+	}
+	if err := tar("--extract"); err != nil {
+		return err
+	}
+	_, err = h.Exec(ctx, modules.Command{Argv: []string{"sync", "--file-system", conf.Path}})
+	return err
+}

@@ -1,0 +1,325 @@
+package major
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/etcd/journal"
+	"github.com/pgrun/pgrun/roles/internal/upgrading"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// rehearse finds what would make an upgrade fail, while clients write. It ends a run that is only a rehearsal.
+func (u Upgrade) rehearse(ctx context.Context, t *runner.Target) error {
+	if t.Check || t.Given["rehearse"] != "" {
+		t.EndRun()
+	}
+	open, err := journal.Read(ctx, api.Of(t.View, t.Get), t.View)
+	if err != nil {
+		return err
+	}
+	if open != nil {
+		return u.continues(ctx, t, open)
+	}
+	wanted := postgres.Wanted(t.View)
+	running, err := postgres.Running(ctx, t.Observer)
+	switch {
+	case err != nil:
+		return err
+	case running.Major == 0:
+		return runner.Refusing("%s has no data to upgrade", t.Host.Name).
+			Next("run site.yml with the cluster.postgres_version that the cluster has, and raise it then")
+	case running.Major == wanted.Major:
+		t.Warn("the cluster has PostgreSQL %d already: to upgrade it, raise cluster.postgres_version", wanted.Major)
+		return nil
+	case running.Major > wanted.Major:
+		return runner.Section[*postgres.Role](t.View).RefuseOtherMajor(ctx, t, wanted.Major, t.Cluster)
+	}
+	if err := u.Healthy(ctx, t.Observer); err != nil {
+		return err
+	}
+	c, err := member.Cluster(ctx, t.Observer)
+	if err != nil {
+		return err
+	}
+	j := u.job(t, &upgrading.Plan{From: running.Major, To: wanted.Major, Leader: c.Leader()})
+	j.plan.Kept = j.chooseKept()
+	return j.rehearse(ctx)
+}
+
+// continues refuses a run that cannot go on with what is open.
+func (u Upgrade) continues(ctx context.Context, t *runner.Target, open *runner.Journal) error {
+	plan, err := upgrading.Read(ctx, t.Get, t.View)
+	switch {
+	case err != nil:
+		return err
+	case plan == nil:
+		return runner.Refusing("%s is open: %s", open.Procedure, open.What).Next("end it first, by running it again")
+	case plan.Phase == upgrading.Undoing && !t.Has("postgres", plan.Kept) && plan.To == member.Major(t.View):
+		return u.job(t, plan).giveUpUndo(ctx)
+	case plan.Phase == upgrading.Undoing || plan.Phase == upgrading.Undone:
+		return upgrading.Procedure().Refusal(t.View, *open)
+	}
+	return goesOn(ctx, t, plan, open)
+}
+
+// goesOn tells what a run does with an upgrade that has begun.
+func goesOn(ctx context.Context, t *runner.Target, plan *upgrading.Plan, open *runner.Journal) error {
+	switch {
+	case plan.Returns():
+		t.Plan(0, "returns to PostgreSQL %d, since the upgrade was interrupted; then it begins anew", plan.From)
+	case plan.To != member.Major(t.View):
+		return runner.Refusing("cluster.postgres_version is %d, and the upgrade to %d has not ended", member.Major(t.View),
+			plan.To).Next("write postgres_version: %d, and end it with -e finish=true", plan.To).
+			Next("or go back with major-upgrade-undo.yml")
+	case t.Given["rehearse"] != "":
+		return runner.Refusing("there is nothing to rehearse").Because("%s", open.What)
+	case t.Given["finish"] != "":
+		t.Plan(0, "deletes the data of PostgreSQL %d, and there is no way back any more", plan.From)
+	default:
+		t.Plan(0, "goes on with the upgrade to PostgreSQL %d", plan.To)
+	}
+	return wouldChange(ctx, t)
+}
+
+// chooseKept returns the replica that stays on the old version: the last one that could lead.
+func (j *job) chooseKept() string {
+	if rest.Undelayed(j.View) < 3 || j.Given["finish"] != "" {
+		return ""
+	}
+	for _, p := range slices.Backward(j.Group("postgres")) {
+		if told, _ := rest.PublishedBy(p); p.Name != j.plan.Leader && !told.NoFailover {
+			return p.Name
+		}
+	}
+	return ""
+}
+
+// problems are all that a rehearsal has found.
+type problems []string
+
+func (p *problems) add(format string, args ...any) { *p = append(*p, fmt.Sprintf(format, args...)) }
+
+func (p *problems) note(err error) {
+	if err != nil {
+		p.add("%v", err)
+	}
+}
+
+func (j *job) rehearse(ctx context.Context) error {
+	s, err := j.readSource(ctx)
+	if err != nil {
+		return err
+	}
+	var found problems
+	j.lookAtCluster(s, &found)
+	found.note(j.lookAtPrograms(ctx, &found))
+	room, err := j.lookAtDisk(ctx, s, &found)
+	found.note(err)
+	if j.Check {
+		j.tellPlan()
+		return errors.Join(j.refusal(found), wouldChange(ctx, j.Target))
+	}
+	if room {
+		found.note(j.tryNewVersion(ctx, s, &found))
+	}
+	if len(found) > 0 || !j.leads() {
+		return j.refusal(found)
+	}
+	j.upgrade.Run.rehearsed = s
+	j.Measured(fmt.Sprintf("the rehearsal of PostgreSQL %d to %d has passed, and predicts %s without writes", j.plan.From,
+		j.plan.To, j.upgrade.Run.predicted), map[string]int64{"predicted_ms": j.upgrade.Run.predicted.Milliseconds()})
+	return nil
+}
+
+// wouldChange makes a plan count as a change in check mode, where no other step does.
+func wouldChange(ctx context.Context, t *runner.Target) error {
+	if !t.Check {
+		return nil
+	}
+	return t.Ensure(ctx, modules.Always("the major version", modules.Change{Summary: "see the plan"}))
+}
+
+func (j *job) refusal(found problems) error {
+	if len(found) == 0 {
+		return nil
+	}
+	return &runner.Refusal{
+		What:  fmt.Errorf("%s cannot be upgraded to PostgreSQL %d yet", j.Host.Name, j.plan.To),
+		Why:   "the rehearsal has found these problems, and clients have noticed nothing",
+		Steps: found,
+	}
+}
+
+func (j *job) tellPlan() {
+	switch {
+	case j.leads():
+		j.Plan(leastOutage, "install PostgreSQL %d, rehearse, stop all members, and run pg_upgrade --link; "+
+			"-e rehearse=true predicts how much longer clients cannot write", j.plan.To)
+	case j.kept():
+		j.Plan(0, "stays stopped on PostgreSQL %d as the way back, until -e finish=true", j.plan.From)
+	case rest.Delay(j.Host) > 0:
+		j.Plan(0, "is copied anew, since it is a delayed replica")
+	default:
+		j.Plan(0, "install PostgreSQL %d, and link its files as the leader does", j.plan.To)
+	}
+}
+
+// lookAtCluster finds what clients would lose.
+func (j *job) lookAtCluster(s *source, found *problems) {
+	if !j.leads() {
+		return
+	}
+	u := j.upgrade
+	j.lookAtSlots(s, found)
+	if s.Unarchived > time.Minute.Seconds() {
+		found.add("WAL has waited for the archive for %.0f s, and the new version would not archive it: "+
+			"see `pgrun status`, and repair archiving", s.Unarchived)
+	}
+	if s.Transaction > float64(u.LongestTransaction) {
+		found.add("a transaction has been open for %.0f s, and would be ended: wait for it, or raise "+
+			"patroni.longest_transaction", s.Transaction)
+	}
+	if j.plan.Kept != "" && u.Strict > rest.Undelayed(j.View)-2 {
+		found.add("commits wait for %d standbys (synchronous_mode_strict), so none can stay on the old version: "+
+			"add -e finish=true to upgrade all at once, without a way back", u.Strict)
+	}
+	if j.plan.Kept != "" && u.Strict == rest.Undelayed(j.View)-2 {
+		j.Warn("while %s stays on the old version, the loss of one more replica stops all commits "+
+			"(synchronous_mode_strict): -e finish=true keeps none", j.plan.Kept)
+	}
+	if s.Subscriptions > 0 {
+		j.Warn("pg_upgrade disables subscriptions: afterwards, run ALTER SUBSCRIPTION with ENABLE for each")
+	}
+}
+
+func (j *job) lookAtSlots(s *source, found *problems) {
+	for _, slot := range member.SortedNames(s.Slots) {
+		lose := fmt.Sprintf("add -e '{patroni: {lose_slots: [%s]}}'", slot)
+		switch {
+		case slices.Contains(j.upgrade.LoseSlots, slot):
+		case j.plan.From < 17 || !slices.Contains(j.upgrade.Slots, slot):
+			found.add("the logical slot %s would lose its position: pg_upgrade keeps only permanent ones, from "+
+				"PostgreSQL 17 on. Stop the writes that its client needs, let that catch up, and %s", slot, lose)
+		case !s.Slots[slot]:
+			found.add("no client reads the logical slot %s, and pg_upgrade keeps it only if that has read everything: "+
+				"start the client, or %s", slot, lose)
+		}
+	}
+}
+
+// lookAtPrograms finds versions of Patroni and pgBackRest that do not know the new PostgreSQL.
+func (j *job) lookAtPrograms(ctx context.Context, found *problems) error {
+	installed, err := apt.InstalledPackages(ctx, j)
+	for _, oldest := range []struct {
+		major         int
+		name, version string
+	}{
+		{16, "patroni", "3.0.3"}, {17, "patroni", "4.0.0"}, {18, "patroni", "4.0.7"},
+		{16, "pgbackrest", "2.46"}, {17, "pgbackrest", "2.53.1"}, {18, "pgbackrest", "2.55"},
+	} {
+		is := installed[oldest.name]
+		if oldest.major == j.plan.To && is.Installed() && apt.Older(apt.Upstream(is.Version), oldest.version) {
+			found.add("%s is %s, and PostgreSQL %d needs %s: run rolling-upgrade.yml first, with postgres_version: %d",
+				oldest.name, is.Version, j.plan.To, oldest.version, j.plan.From)
+		}
+	}
+	return err
+}
+
+// lookAtDisk reports whether the new data has its place and room. Its tables take none: they are linked.
+func (j *job) lookAtDisk(ctx context.Context, s *source, found *problems) (bool, error) {
+	before := len(*found)
+	for _, folder := range []string{j.new.Data, j.new.WAL} {
+		if names, _ := j.ReadDir(ctx, folder); folder != "" && len(names) > 0 {
+			found.add("%s is not empty: move it away", folder)
+		}
+	}
+	above := path.Dir(j.new.Data)
+	if there, _ := modules.Lookup(ctx, j, above); there == nil {
+		above = path.Dir(above)
+	}
+	argv := []string{"df", "--block-size=1M", "--output=avail,target", j.old.Data, above}
+	result, err := j.Query(ctx, modules.Command{Argv: argv})
+	if err != nil {
+		return false, err
+	}
+	lines := strings.Split(strings.TrimSpace(string(result.Stdout)), "\n")
+	free, mount, _ := strings.Cut(strings.TrimSpace(lines[len(lines)-1]), " ")
+	if len(lines) != 3 || !strings.HasSuffix(lines[1], " "+mount) {
+		found.add("pg_upgrade --link needs %s and %s on the same file system: mount the disk at postgres.data_dir",
+			j.old.Data, above)
+	}
+	need := 256 + 32*len(s.Databases)
+	if mib, _ := strconv.Atoi(free); mib < need {
+		found.add("%s has %d MiB free, and the new catalogs and their copies need %d: make room", mount, mib, need)
+	}
+	return len(*found) == before, nil
+}
+
+// tryNewVersion installs it, and shows it the settings, the extensions and, on the leader, the schema.
+func (j *job) tryNewVersion(ctx context.Context, s *source, found *problems) error {
+	section := runner.Section[*postgres.Role](j.View)
+	if err := section.Prepare(ctx, j.Target); err != nil {
+		return err
+	}
+	found.note(section.RefuseSettings(ctx, j.Target))
+	found.note(j.lookAtFiles(ctx, found))
+	found.note(j.lookAtExtensions(ctx, s, found))
+	if !j.leads() {
+		return nil
+	}
+	return j.Ensure(ctx, modules.Always("pg_upgrade --check, and the schema in a scratch server", modules.Change{
+		Summary: "tried out", Deadline: long,
+		Apply: func(ctx context.Context, h modules.Host) error { return j.tryScratch(ctx, h, s, found) },
+	}))
+}
+
+// lookAtFiles finds settings outside the inventory that the new version does not take.
+func (j *job) lookAtFiles(ctx context.Context, found *problems) error {
+	for _, file := range []string{j.old.Data + "/postgresql.base.conf", j.old.Data + "/postgresql.auto.conf"} {
+		if _, err := j.Lstat(ctx, file); errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		argv := []string{j.new.Bin + "/postgres", "-C", "port", "-D", path.Dir(j.new.Data), "--config-file=" + file}
+		_, err := j.Query(ctx, modules.Command{Argv: argv, User: postgres.Superuser})
+		exit, refused := errors.AsType[*modules.ExitError](err)
+		if refused {
+			found.add("remove from %s what PostgreSQL %d does not take: %s", file, j.plan.To, complaints(exit.Stderr, "LOG:"))
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (j *job) lookAtExtensions(ctx context.Context, s *source, found *problems) error {
+	const read = "SELECT pg_catalog.json_agg(extname) FROM pg_catalog.pg_extension;\n"
+	for _, database := range s.Databases {
+		var names []string
+		if err := j.old.Server().Query(ctx, j, database, read, nil, &names); err != nil {
+			return err
+		}
+		for _, name := range names {
+			file := fmt.Sprintf("/usr/share/postgresql/%d/extension/%s.control", j.plan.To, name)
+			if _, err := j.Lstat(ctx, file); err != nil {
+				found.add("the database %s has the extension %s, and PostgreSQL %d lacks it: name its package for that "+
+					"version in postgres.packages, or drop it", database, name, j.plan.To)
+			}
+		}
+	}
+	return nil
+}
