@@ -68,6 +68,8 @@ const (
 	MayRelay
 	// Parks is for a step that changes Journal.Parked: the plays after it know of that.
 	Parks
+	// BothSides of a cluster and its standby take part. pgrun refuses a --limit that leaves one out.
+	BothSides
 )
 
 // Conductor is a role that declares procedures. They do not depend on its section.

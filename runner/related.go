@@ -19,6 +19,9 @@ const (
 	OwnsMachine
 	// IsGuest on the machine of this host. The name of the guest and its claims are known.
 	IsGuest
+	// IsPartner of this cluster: one of the two is a standby of the other, and which one is recorded state. Its hosts
+	// are known as peers are, and its authority.
+	IsPartner
 )
 
 // Related is another cluster, as far as its relation lets a host know it.
@@ -32,6 +35,10 @@ func (v *View) Related(relation Relation) []Related {
 		return v.Watch.Clusters
 	case IsGuest:
 		return v.Host.guests()
+	case IsPartner:
+		if v.Watch.Partner != nil {
+			return []Related{*v.Watch.Partner}
+		}
 	case Watches:
 		for _, address := range v.Watch.By {
 			hosts = append(hosts, Peer{Address: address})
@@ -53,6 +60,29 @@ func (v *View) RelatedHosts(relation Relation) (hosts []Peer) {
 		hosts = append(hosts, cluster.Hosts...)
 	}
 	return hosts
+}
+
+// Partner returns the other side of a cluster that has a standby or is one; its Name is "" if there is none.
+func (v *View) Partner() Related { return append(v.Related(IsPartner), Related{})[0] }
+
+// Group returns the cluster's hosts in a group.
+func (c Watched) Group(name string) []Peer {
+	return slices.DeleteFunc(slices.Clone(c.Hosts), func(p Peer) bool { return !p.In(name) })
+}
+
+// Networks returns the addresses of the cluster's hosts in a group, each as a network of its own.
+func (c Watched) Networks(group string) (list []netip.Prefix) {
+	for _, p := range c.Group(group) {
+		address := p.Address.Unmap().WithZone("")
+		list = append(list, netip.PrefixFrom(address, address.BitLen()))
+	}
+	return list
+}
+
+// Replicator is a role with secrets that reach a standby cluster by replication: both sides must have the same.
+type Replicator interface {
+	// Replicated returns their keys in the section.
+	Replicated() []string
 }
 
 // Machine names the host that owns this one's machine: itself, unless it is a guest.
@@ -85,6 +115,8 @@ type Watch struct {
 	// Unread is a file of the inventory that could not be read, and that the run does without.
 	// Clusters may lack one for that reason.
 	Unread string `json:"unread,omitempty"`
+	// Partner is the standby of this cluster, or its source.
+	Partner *Related `json:"partner,omitempty"`
 }
 
 // Watched is a cluster as a monitor host knows it.

@@ -157,6 +157,9 @@ type Variable struct {
 	// Departs marks the name of a host that leaves the cluster. The run does not
 	// fail if that host cannot be reached.
 	Departs bool
+	// Survives marks the name of a cluster or a site that takes over. The run does not fail if hosts outside it
+	// cannot be reached.
+	Survives bool
 	// GoesOn names the variable that continues an interrupted run. The operator
 	// gives it instead of this one, with the time at which that run began.
 	GoesOn string

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/runner"
 )
@@ -65,6 +66,15 @@ type Role struct {
 	// before others that are equally fit. A healthy leader elsewhere stays, and `pgrun status`
 	// tells of it.
 	PreferredSite string `yaml:"preferred_site"`
+	// Makes a new cluster a standby cluster, which follows a source and takes no writes: the name of
+	// another cluster of the inventory, or postgresql://HOST:PORT for a server that pgrun does not
+	// manage. The URI may have several hosts, and ?sslmode=prefer, require or verify-full. The key only
+	// says how the two begin: after a switchover or failover the sides stay as that left them.
+	// See docs/regions.md.
+	StandbyOf string `yaml:"standby_of"`
+	// The authority that signed the certificate of the server in standby_of, in PEM, or !file with its
+	// path. It goes with sslmode=verify-full.
+	StandbyCACertificate config.Text `yaml:"standby_ca_certificate"`
 }
 
 // PostponesRestarts reports whether restarts wait for an operator.
@@ -76,6 +86,7 @@ type Published struct {
 	Networks        []netip.Prefix // sorted, each once
 	Expected        Counts         `json:",omitempty"`
 	PreferredSite   string         `json:",omitempty"`
+	StandbyOf       string         `json:",omitempty"`
 }
 
 // New returns the section with its defaults.
@@ -110,6 +121,7 @@ func (r *Role) Validate(v *runner.View) {
 	r.validatePreferredSite(v)
 	r.validatePeers(v)
 	r.validateExpected(v)
+	r.validateStandby(v)
 }
 
 func (r *Role) validateNetworks(v *runner.View) {
@@ -163,6 +175,7 @@ func (r *Role) networks() []netip.Prefix {
 func (r *Role) Publish(*runner.View) any {
 	return Published{
 		PostgresVersion: r.PostgresVersion, Networks: r.networks(), Expected: r.Expected, PreferredSite: r.PreferredSite,
+		StandbyOf: r.StandbyOf,
 	}
 }
 

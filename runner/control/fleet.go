@@ -27,6 +27,7 @@ type fleet struct {
 	sections  map[place]runner.Role
 	lastRoles map[string]runner.Role // of the host that was decoded last
 	watchers  map[string]string      // by cluster, the other one whose monitor hosts watch it
+	partners  map[string]string      // by cluster, its standby or its source
 }
 
 // place is where a section is written, nil for none. Hosts with the same section
@@ -64,9 +65,13 @@ func resolve(inv *inventory.Inventory, registry runner.Registry, involved []*inv
 	}
 	f.group()
 	f.tellWatchers()
+	f.partners = partners(inv)
+	f.tellPartners()
 	f.tell()
 	f.admitGuests()
 	f.group() // again, now that peers have what their roles publish
+	f.tellPartners()
+	f.checkPartners()
 	f.checkAuthorities()
 	f.checkWatchers()
 	f.tellUnwatched()
@@ -237,6 +242,11 @@ func involved(inv *inventory.Inventory, plays []PlannedPlay) []*inventory.Host {
 			if !chosen[name] {
 				chosen[name], clusters[shares.set(clusterName(inv.Host(name)))] = true, true
 			}
+		}
+	}
+	for cluster, other := range partners(inv) { // a mistake there would shut the other side out
+		if clusters[shares.set(cluster)] {
+			clusters[shares.set(other)] = true
 		}
 	}
 	var hosts []*inventory.Host

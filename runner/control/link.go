@@ -286,7 +286,7 @@ func fits(setup *wire.Setup) bool {
 	for _, text := range setup.Sections {
 		sum += len(text)
 	}
-	if sum < wire.MaxFrame/8 && len(setup.Watch.Clusters) == 0 {
+	if sum < wire.MaxFrame/8 && len(setup.Watch.Clusters) == 0 && setup.Watch.Partner == nil {
 		return true
 	}
 	text, err := json.Marshal(wire.Request{Setup: setup})

@@ -28,6 +28,7 @@ type Plan struct {
 	given    map[string]string // variables of -e, for actions
 	unagreed string            // the variable by which the operator has yet to consent; "": none
 	departs  string            // the host that leaves the cluster by this run; "": none
+	survivor string            // the cluster or site that takes over by this run; "": none
 	outside  []string          // hosts that built-in plays leave out, since no role knows their groups
 
 	planner     *plan.Planner // nil without tasks
@@ -82,6 +83,7 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 		p.validateSingle()
 	}
 	p.validateActions()
+	p.validatePartners()
 	p.checkConnections()
 	if err := o.Problems.Err(); err != nil {
 		return nil, err
@@ -97,6 +99,7 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 		p.setup(ctx, p.fleet.byName[name])
 	}
 	p.comparePasswords(ctx)
+	p.compareReplicated(ctx)
 	return p, o.Problems.Err()
 }
 

@@ -32,8 +32,8 @@ type run struct {
 	acted     map[string]bool        // clusters in which a host has had a turn
 	parked    map[string]wire.Parked // by cluster
 	stopped   bool
-	last      bool // a step has asked for the run to end after its play
-	gone      bool // the host that is removed from the cluster cannot be reached
+	last      bool     // a step has asked for the run to end after its play
+	gone      []string // hosts that cannot be reached, and that the run does without
 
 	same     map[string]bool              // roles that must have the same version on all hosts of a cluster
 	versions map[string]map[string]string // theirs, by host and role
@@ -154,7 +154,7 @@ func (r *run) drop(host, play string, err error) {
 	failure := failureOf(err)
 	r.mu.Lock()
 	l := r.links[host]
-	if failure.Kind == runner.KindUnreachable && host == r.plan.departs && l == nil {
+	if failure.Kind == runner.KindUnreachable && r.plan.mayBeLost(host) && l == nil {
 		r.mu.Unlock()
 		r.departed(host, failure)
 		return

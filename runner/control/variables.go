@@ -41,6 +41,9 @@ func (p *Plan) take(v runner.Variable) {
 	case v.Required && !o.ListOnly:
 		o.Problems.Add(config.Pos{File: "-e"}, v.Name, "is missing: write -e %s=NAME with %s", v.Name, v.What)
 	}
+	if v.Survives {
+		p.survivor = value
+	}
 	if v.Departs {
 		p.departs = value
 		if value != "" && (o.Limit != "" || o.Local) {
@@ -143,11 +146,11 @@ func (p *Plan) tears() bool {
 	})
 }
 
-// departed notes that the host which is removed from the cluster cannot be
-// reached. That is no failure: many hosts are removed for just that reason.
+// departed notes that a host which is removed from the cluster, or taken over from, cannot be
+// reached. That is no failure: it is often the reason for the run.
 func (r *run) departed(host string, failure *runner.Failure) {
 	r.mu.Lock()
-	r.gone = true
+	r.gone = append(r.gone, host)
 	r.mu.Unlock()
 	r.emit(runner.Event{
 		Event: runner.EventNote, Host: host,
@@ -156,7 +159,7 @@ func (r *run) departed(host string, failure *runner.Failure) {
 }
 
 // mayLack reports whether the run goes on without a host.
-func (r *run) mayLack(host string) bool { return r.gone && host == r.plan.departs }
+func (r *run) mayLack(host string) bool { return slices.Contains(r.gone, host) }
 
 // leftOut returns the hosts of a host's cluster that --limit excludes from the
 // run. With --local there are none, and hosts in no group of the roles do not count.

@@ -202,8 +202,8 @@ func (p *Plan) comparePasswords(ctx context.Context) {
 	for _, cluster := range slices.Sorted(maps.Keys(f.watchers)) {
 		for _, monitor := range f.watching(cluster) {
 			for _, m := range f.served(cluster) {
-				if (p.monitoring[m.host.Name] || p.monitoring[monitor.Name]) && f.passwordsDiffer(ctx, m.host,
-					f.byName[monitor.Name].host) {
+				if (p.monitoring[m.host.Name] || p.monitoring[monitor.Name]) && f.secretsDiffer(ctx, m.host,
+					f.byName[monitor.Name].host, monitorRole, "password") {
 					f.view(m, monitorRole).Problem("password", "is not the same in %s as on %s, which watches that cluster and "+
 						"would get no metrics: write one password below all, and no other", cluster, monitor.Name)
 				}
@@ -212,17 +212,17 @@ func (p *Plan) comparePasswords(ctx context.Context) {
 	}
 }
 
-// passwordsDiffer reads no other secret than the exporters' password, and that only if the hosts
+// secretsDiffer reads no other secret than that of the key, and that only if the hosts
 // have it from different places.
-func (f *fleet) passwordsDiffer(ctx context.Context, a, b *inventory.Host) bool {
-	_, one := config.Get(a.Section(monitorRole), "password")
-	_, other := config.Get(b.Section(monitorRole), "password")
+func (f *fleet) secretsDiffer(ctx context.Context, a, b *inventory.Host, role, key string) bool {
+	_, one := config.Get(a.Section(role), key)
+	_, other := config.Get(b.Section(role), key)
 	if one == other || one == nil || other == nil {
 		return one != other
 	}
-	one, err := f.inventory.Files.Resolve(ctx, one, monitorRole+".password")
+	one, err := f.inventory.Files.Resolve(ctx, one, role+"."+key)
 	if err == nil {
-		other, err = f.inventory.Files.Resolve(ctx, other, monitorRole+".password")
+		other, err = f.inventory.Files.Resolve(ctx, other, role+"."+key)
 	}
 	f.problems.Absorb(err)
 	return err == nil && one.Value != other.Value

@@ -1,0 +1,116 @@
+package cluster
+
+import (
+	"cmp"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// Source is a server that pgrun does not manage, and that a standby cluster follows.
+type Source struct {
+	Hosts   []string // names or addresses; the one that takes writes counts
+	Port    int
+	SSLMode string
+}
+
+// String names the source in messages.
+func (s Source) String() string { return strings.Join(s.Hosts, ",") }
+
+var sourceHost = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$`)
+
+// ParseSource reads postgresql://HOST[,HOST...][:PORT][?sslmode=MODE]. Its errors do not show the text, which may
+// have a password.
+func ParseSource(uri string) (Source, error) {
+	scheme, rest, _ := strings.Cut(uri, "://")
+	if scheme != "postgresql" && scheme != "postgres" {
+		return Source{}, errors.New("write the name of a cluster, or postgresql://HOST:PORT")
+	}
+	if strings.Contains(rest, "@") {
+		return Source{}, errors.New("leave out the user and the password: the standby logs in as replicator, with " +
+			"patroni.replication_password")
+	}
+	rest, query, _ := strings.Cut(rest, "?")
+	hosts, _, _ := strings.Cut(rest, "/") // all databases are copied
+	var s Source
+	for host := range strings.SplitSeq(hosts, ",") {
+		if err := s.add(host); err != nil {
+			return s, err
+		}
+	}
+	s.Port = cmp.Or(s.Port, 5432)
+	return s, s.setOptions(query)
+}
+
+func (s *Source) add(host string) error {
+	if i := strings.LastIndex(host, ":"); i > strings.LastIndex(host, "]") {
+		port, err := strconv.ParseUint(host[i+1:], 10, 16)
+		if err != nil {
+			return errors.New("the port is not a number up to 65535")
+		}
+		if s.Port != 0 && s.Port != int(port) {
+			return errors.New("all hosts must have the same port, since Patroni takes only one")
+		}
+		host, s.Port = host[:i], int(port)
+	}
+	if address, _ := netip.ParseAddr(strings.Trim(host, "[]")); address.Is6() && host[0] == '[' {
+		host = address.WithZone("").String()
+	} else if !sourceHost.MatchString(host) {
+		return errors.New("a host is neither a name nor an address; one of IPv6 needs brackets")
+	}
+	s.Hosts = append(s.Hosts, host)
+	return nil
+}
+
+func (s *Source) setOptions(query string) error {
+	options, err := url.ParseQuery(query)
+	s.SSLMode = cmp.Or(options.Get("sslmode"), "prefer")
+	options.Del("sslmode")
+	if err != nil {
+		return errors.New("the options after ? cannot be read: the only one is sslmode")
+	}
+	if len(options) > 0 {
+		return errors.New("the only option is sslmode")
+	}
+	if !slices.Contains([]string{"prefer", "require", "verify-full"}, s.SSLMode) {
+		return fmt.Errorf("sslmode %.20q is none of prefer, require and verify-full", s.SSLMode)
+	}
+	return nil
+}
+
+// Source returns the server of standby_of, and whether that names one and not a cluster of the inventory.
+func (r *Role) Source() (Source, bool) {
+	source, err := ParseSource(r.StandbyOf)
+	return source, err == nil
+}
+
+// Replicates reports whether the cluster is one of two sides: it has a standby cluster, or began as one.
+func Replicates(v *runner.View) bool {
+	if len(v.Related(runner.IsPartner)) > 0 {
+		return true
+	}
+	told, _ := runner.Published[Published](v.Host, Name)
+	return told.StandbyOf != ""
+}
+
+func (r *Role) validateStandby(v *runner.View) {
+	source, err := ParseSource(r.StandbyOf)
+	switch {
+	case err != nil && r.StandbyOf != "" && !clusterName.MatchString(r.StandbyOf):
+		v.Problem("standby_of", "%v", err)
+	case (source.SSLMode == "verify-full") != (r.StandbyCACertificate != ""):
+		v.Problem("standby_ca_certificate", "goes with ?sslmode=verify-full in the URI of standby_of: write both or neither")
+	case r.StandbyCACertificate != "":
+		if block, _ := pem.Decode([]byte(r.StandbyCACertificate)); block == nil || block.Type != "CERTIFICATE" {
+			v.Problem("standby_ca_certificate", "is no certificate in PEM: write it, or !file with its path")
+		}
+	}
+}
