@@ -13,6 +13,7 @@ import (
 
 var (
 	arrayToken = regexp.MustCompile(`(?s)"(?:[^"\\]|\\.)*"|[{}]|[^{},"]+`)
+	escaped    = regexp.MustCompile(`\\(.)`)
 	timestamp  = regexp.MustCompile(`^([\d-]{10}) ([\d:]{8})(\.\d+)?(?:([-+]\d\d)(:\d\d)?)?$`)
 	interval   = regexp.MustCompile(
 		`^(?:(\S+) years? ?)?(?:(\S+) mons? ?)?(?:(\S+) days? ?)?(?:([-+]?\d+):(\d+):([\d.]+))?$`)

@@ -11,6 +11,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/pgwire"
 	"github.com/pgrun/pgrun/internal/tasks/module"
 	"github.com/pgrun/pgrun/internal/value"
 )
@@ -75,8 +76,8 @@ func (m *query) Run(ctx context.Context, c *module.Call) (module.Outcome, error)
 			"add when: not ansible_check_mode")
 	}
 	r := &queryResult{}
-	return r, m.session(ctx, c, func(p *postgres) error {
-		if _, err := p.query(m.opening() + m.barToCommit(c)); err != nil {
+	return r, m.session(ctx, c, func(p *pgwire.Conn) error {
+		if _, err := p.Query(m.opening() + m.barToCommit(c)); err != nil {
 			return err
 		}
 		if err := m.executeAll(p, c.Check, r); err != nil {
@@ -85,7 +86,7 @@ func (m *query) Run(ctx context.Context, c *module.Call) (module.Outcome, error)
 		if m.Autocommit || c.Check { // the end of the session rolls back
 			return nil
 		}
-		_, err := p.query("COMMIT")
+		_, err := p.Query("COMMIT")
 		return err
 	})
 }
@@ -126,7 +127,7 @@ func (m *query) opening() (sql string) {
 	return sql
 }
 
-func (m *query) executeAll(p *postgres, check bool, r *queryResult) error {
+func (m *query) executeAll(p *pgwire.Conn, check bool, r *queryResult) error {
 	for _, sql := range items(m.Query) {
 		switch err := m.execute(p, sql.Value, r); {
 		case err == nil:
@@ -140,25 +141,41 @@ func (m *query) executeAll(p *postgres, check bool, r *queryResult) error {
 	return nil
 }
 
-func (m *query) execute(p *postgres, sql string, r *queryResult) (err error) {
+func (m *query) execute(p *pgwire.Conn, sql string, r *queryResult) (err error) {
 	if r.Query, err = m.bind(sql); err != nil {
 		return err
 	}
-	got, err := p.query(r.Query)
+	got, err := p.Query(r.Query)
 	if err != nil {
 		return err
 	}
-	if len(got.rows.Content) == 0 {
-		got.rows = value.Map() // as in Ansible
-	}
-	r.Status, r.Last = got.tag, value.Data{Node: got.rows}
+	r.Status, r.Last = got.Tag, value.Data{Node: rowsOf(got)}
 	r.List, r.All = append(r.List, sql), append(r.All, r.Last)
-	count, _ := strconv.Atoi(got.tag[strings.LastIndex(got.tag, " ")+1:]) // not every tag has one
-	r.Rows += max(count, len(got.rows.Content))
-	if !strings.HasPrefix(got.tag, "SELECT") && got.tag != "SHOW" && !noRows.MatchString(got.tag) {
+	count, _ := strconv.Atoi(got.Tag[strings.LastIndex(got.Tag, " ")+1:]) // not every tag has one
+	r.Rows += max(count, len(got.Rows))
+	if !strings.HasPrefix(got.Tag, "SELECT") && got.Tag != "SHOW" && !noRows.MatchString(got.Tag) {
 		r.Changed = true
 	}
 	return nil
+}
+
+func rowsOf(got pgwire.Reply) *yaml.Node {
+	if len(got.Rows) == 0 {
+		return value.Map() // as in Ansible
+	}
+	rows := value.List()
+	for _, texts := range got.Rows {
+		row := value.Map()
+		for at, c := range got.Columns {
+			cell := value.Null()
+			if texts[at] != nil {
+				cell = typed(c.Type, *texts[at])
+			}
+			value.Set(row, c.Name, cell)
+		}
+		rows.Content = append(rows.Content, row)
+	}
+	return rows
 }
 
 // bind puts the arguments in the places of %s and %(name)s. Without arguments, % is no more than a character.

@@ -3,40 +3,29 @@
 package commands
 
 import (
-	"bufio"
 	"net"
 	"os"
 	"strings"
 	"testing"
 
+	"github.com/pgrun/pgrun/internal/pgwire/pgwiretest"
 	"github.com/pgrun/pgrun/internal/value"
 )
 
 // serve answers SELECT with one row, fails on FAIL, and gives any other query itself as its tag.
 func serve(conn net.Conn, commits chan<- bool) {
-	defer conn.Close()
-	p := &postgres{conn, bufio.NewReader(conn)}
-	head, _ := p.in.Peek(4)
-	p.in.Discard(int(head[3]))
-	p.send("R", "\x00\x00\x00\x00")
-	for p.send("Z", "I") == nil {
-		kind, m, _ := p.receive()
-		if kind != 'Q' {
-			return
-		}
-		switch sql := m.text(); {
+	pgwiretest.Serve(conn, "", func(_, sql string) []string {
+		switch {
 		case sql == "FAIL":
-			p.send("E", "SERROR\x00Mno\x00Hwhy\x00\x00")
+			return []string{"ESERROR\x00Mno\x00Hwhy\x00\x00"}
 		case sql == "COMMIT":
 			commits <- true
+			return nil
 		case strings.HasPrefix(sql, "SELECT"):
-			p.send("T", "\x00\x01n\x00......\x00\x00\x00\x17........")
-			p.send("D", "\x00\x01\x00\x00\x00\x017")
-			p.send("C", "SELECT 1\x00")
-		default:
-			p.send("C", sql+"\x00")
+			return pgwiretest.Value("7")
 		}
-	}
+		return []string{"C" + sql + "\x00"}
+	})
 }
 
 func TestQuery(t *testing.T) {
@@ -97,12 +86,5 @@ func TestTyped(t *testing.T) {
 		if got := string(value.JSON(typed(c.kind, c.text))); got != c.want {
 			t.Errorf("%s: %s, want %s", c.text, got, c.want)
 		}
-	}
-}
-
-func TestStoredPassword(t *testing.T) {
-	got := storedPassword("#\n*:*:*:other:no\nlocalhost:*:a\\:b:app:p\\:w\n", has("localhost", "5432", "a:b", "app"))
-	if got != "p:w" {
-		t.Error(got)
 	}
 }

@@ -1,4 +1,6 @@
-package commands
+// Package pgwire is a small client of PostgreSQL. psql tells neither the types nor the tags of all statements, and a
+// driver would add a megabyte to what every host is sent.
+package pgwire
 
 import (
 	"bufio"
@@ -10,18 +12,21 @@ import (
 	"io"
 	"net"
 	"strings"
+)
 
-	"gopkg.in/yaml.v3"
-
-	"github.com/pgrun/pgrun/internal/value"
+// Callers add to these errors what their users can do.
+var (
+	ErrNoPassword  = errors.New("the server asks for a password")
+	ErrNoAuthority = errors.New("no certificate can be read")
+	ErrNoTLS       = errors.New("the server does not speak TLS")
+	ErrCopy        = errors.New("COPY cannot use STDIN or STDOUT here")
 )
 
 // mostRows bounds what a query returns, in bytes.
 const mostRows = 16 << 20
 
-// postgres speaks the simple query protocol. psql tells neither the types nor the tags of all statements, and a
-// driver would add a megabyte to what every host is sent.
-type postgres struct {
+// Conn is a session. It speaks the simple query protocol.
+type Conn struct {
 	conn net.Conn
 	in   *bufio.Reader
 }
@@ -43,13 +48,13 @@ func (m message) text() string {
 }
 
 // send writes a message. Those that begin a session have no kind.
-func (p *postgres) send(kind, body string) error {
+func (p *Conn) send(kind, body string) error {
 	_, err := p.conn.Write(append(binary.BigEndian.AppendUint32([]byte(kind), uint32(len(body)+4)), body...))
 	return err
 }
 
 // receive returns the next message, and the server's error as an error.
-func (p *postgres) receive() (byte, message, error) {
+func (p *Conn) receive() (byte, message, error) {
 	var head [5]byte
 	if _, err := io.ReadFull(p.in, head[:]); err != nil {
 		return 0, message{}, fmt.Errorf("the server closed the connection: %w", err)
@@ -74,27 +79,28 @@ func (p *postgres) receive() (byte, message, error) {
 	return 0, m, errors.New(strings.Join(said, "\n"))
 }
 
-type column struct {
-	name string
-	kind int // the OID of its type
+// Column describes a column of a reply.
+type Column struct {
+	Name string
+	Type int // an OID
 }
 
-// reply is what the last statement of a query has returned.
-type reply struct {
-	tag  string
-	rows *yaml.Node
+// Reply is what the last statement of a query has returned.
+type Reply struct {
+	Tag     string
+	Columns []Column
+	Rows    [][]*string // nil is NULL
 }
 
-// query runs SQL. After an error the session is of no more use.
-func (p *postgres) query(sql string) (reply, error) {
+// Query runs SQL. After an error the session is of no more use.
+func (p *Conn) Query(sql string) (Reply, error) {
 	if strings.Contains(sql, "\x00") {
-		return reply{}, errors.New("SQL cannot have a null byte in it")
+		return Reply{}, errors.New("SQL cannot have a null byte in it")
 	}
 	if err := p.send("Q", sql+"\x00"); err != nil {
-		return reply{}, err
+		return Reply{}, err
 	}
-	var columns []column
-	last, rows := reply{rows: value.List()}, value.List()
+	var last, next Reply
 	for size := 0; size <= mostRows; {
 		kind, m, err := p.receive()
 		if err != nil {
@@ -102,14 +108,14 @@ func (p *postgres) query(sql string) (reply, error) {
 		}
 		switch kind {
 		case 'T':
-			columns = m.columns()
+			next.Columns = m.columns()
 		case 'D':
 			size += m.Len()
-			rows.Content = append(rows.Content, m.row(columns))
+			next.Rows = append(next.Rows, m.row(len(next.Columns)))
 		case 'C':
-			last, rows = reply{m.text(), rows}, value.List()
+			last, next = Reply{m.text(), next.Columns, next.Rows}, Reply{}
 		case 'G', 'H':
-			return last, errors.New("COPY cannot use STDIN or STDOUT here: run psql with the module command")
+			return last, ErrCopy
 		case 'Z':
 			return last, nil
 		}
@@ -117,32 +123,31 @@ func (p *postgres) query(sql string) (reply, error) {
 	return last, errors.New("the query returns more than 16 MiB: select less")
 }
 
-func (m message) columns() []column {
-	list := make([]column, m.number(2))
+func (m message) columns() []Column {
+	list := make([]Column, m.number(2))
 	for at := range list {
-		list[at].name = m.text()
+		list[at].Name = m.text()
 		m.Next(6) // table and attribute
-		list[at].kind = m.number(4)
+		list[at].Type = m.number(4)
 		m.Next(8) // size, modifier and format
 	}
 	return list
 }
 
-func (m message) row(columns []column) *yaml.Node {
-	row := value.Map()
+func (m message) row(columns int) []*string {
+	row := make([]*string, columns)
 	m.Next(2)
-	for _, c := range columns {
-		cell := value.Null()
+	for at := range row {
 		if size := int32(m.number(4)); size >= 0 {
-			cell = typed(c.kind, string(m.Next(int(size))))
+			text := string(m.Next(int(size)))
+			row[at] = &text
 		}
-		value.Set(row, c.name, cell)
 	}
 	return row
 }
 
 // cancel asks, on this new connection, that the statement of the session with a key is stopped.
-func (p *postgres) cancel(ctx context.Context, key string) {
+func (p *Conn) cancel(ctx context.Context, key string) {
 	deadline, _ := ctx.Deadline()
 	_ = p.conn.SetDeadline(deadline)
 	if p.send("", "\x04\xd2\x16\x2e"+key) == nil {
