@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,10 +13,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/pgrun/pgrun/command/internal/adopt"
 	"github.com/pgrun/pgrun/command/internal/scaffold"
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/roles/pki"
+	"github.com/pgrun/pgrun/runner/report"
 )
 
 //go:embed starter.yml
@@ -36,19 +39,24 @@ For the topology aws, init writes inventory/ and the rest into the folder DIR.
       --networks NETWORKS  from where clients may connect (default: the hosts'
                            own networks, a /24 or /64 each)
       --name NAME          the cluster's name (default: main)
+      --from URI           fill the inventory from a running server, for a
+                           standby cluster that takes over from it. init only
+                           reads, as a superuser: postgresql://USER@HOST:PORT,
+                           with the password there, in PGPASSWORD or ~/.pgpass
       --next               make only an authority that replaces the one beside
                            FILE, for rotate-ca.yml`
 
 func (p *program) initVerb() *cli.Command {
 	return &cli.Command{
 		Name: "init", Usage: "Writes an inventory, and makes its passwords and an authority for TLS",
-		UsageText: "pgrun init [FILE] [--topology NAME --hosts HOSTS [flags]]\n" +
+		UsageText: "pgrun init [FILE] [--topology NAME --hosts HOSTS [flags]] [--from URI]\n" +
 			"pgrun init [DIR] --topology aws --regions REGIONS [--name NAME]",
 		Description: initHelp,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "topology"}, &cli.StringFlag{Name: "hosts"}, &cli.StringFlag{Name: "user", Aliases: []string{"u"}},
 			&cli.StringFlag{Name: "address"}, &cli.StringFlag{Name: "networks"}, &cli.StringFlag{Name: "name"},
-			&cli.StringFlag{Name: "regions"}, &cli.BoolFlag{Name: "next"},
+			&cli.StringFlag{Name: "regions"}, &cli.StringFlag{Name: "from"},
+			&cli.BoolFlag{Name: "next"},
 		},
 		Action: p.init,
 	}
@@ -82,11 +90,52 @@ func (p *program) initFile(c *cli.Context, path string) error {
 	if _, err := os.Lstat(path); err == nil { // before any question
 		return scaffold.ExistsAlready(path)
 	}
+	if c.IsSet("from") {
+		return p.initFrom(c, path)
+	}
 	text, err := p.describe(c, path)
 	if err != nil {
 		return err
 	}
+	if !bytes.Equal(text, starter) { // which has nothing of the user's
+		if err := p.try(c.Context, path, text); err != nil {
+			return err
+		}
+	}
 	return scaffold.Write(p.stdout, path, text)
+}
+
+// initFrom writes the inventory of a standby cluster of a running server. It reads that before any question.
+func (p *program) initFrom(c *cli.Context, path string) error {
+	address, err := adopt.Parse(c.String("from"))
+	if err != nil {
+		return usagef("--from: %v", err)
+	}
+	source, err := adopt.Read(c.Context, address)
+	if err != nil {
+		fmt.Fprintf(p.stderr, "pgrun: nothing was written: %v\n", err)
+		if errors.Is(err, adopt.ErrUnread) {
+			return exitCode(report.ExitUnreachable)
+		}
+		return exitCode(report.ExitRefused)
+	}
+	text, err := p.describe(c, path)
+	if err != nil {
+		return err
+	}
+	if text, err = source.Fill(text); err != nil {
+		return usagef("--from: %v", err)
+	}
+	if err := p.try(c.Context, path, text); err != nil {
+		fmt.Fprintf(p.stderr, "pgrun: nothing was written, since site.yml would refuse this inventory; "+
+			"mend the flags, or the source:\n")
+		return err
+	}
+	if err := scaffold.Write(p.stdout, path, text); err != nil {
+		return err
+	}
+	source.Tell(p.stdout, p.stderr, path, cmp.Or(c.String("name"), "main"))
+	return nil
 }
 
 // describe returns the text of the new inventory. It is the starter if nobody says what
@@ -105,11 +154,7 @@ func (p *program) describe(c *cli.Context, path string) ([]byte, error) {
 			return nil, err
 		}
 	}
-	text, err := wanted.Inventory(path)
-	if err != nil {
-		return nil, err
-	}
-	return text, p.try(c.Context, path, text)
+	return wanted.Inventory(path)
 }
 
 // try finds what site.yml would refuse, before there is any file. So it has an authority of
@@ -126,7 +171,7 @@ func (p *program) try(ctx context.Context, path string, text []byte) error {
 
 // initAWS writes the inventory of a cluster on EC2, and its secrets. It does not contact AWS.
 func (p *program) initAWS(c *cli.Context) error {
-	for _, flag := range []string{"hosts", "user", "address", "networks"} {
+	for _, flag := range []string{"hosts", "user", "address", "networks", "from"} {
 		if c.IsSet(flag) {
 			return usagef("--%s: the topology aws takes only --regions and --name: "+
 				"leave the flag out, and edit the files that init writes", flag)

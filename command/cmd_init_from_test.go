@@ -1,0 +1,183 @@
+package command
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/internal/pgwire/pgwiretest"
+	"github.com/pgrun/pgrun/runner/report"
+)
+
+const (
+	sourcePassword = "s3cr@t/word"
+	sourceLogin    = "postgresql://postgres:s3cr%40t%2Fword@"
+	goodServer     = `{"Version": 160004, "Superuser": true}`
+)
+
+// serveSource serves testdata/source.json, which has the form of the answer to adopt's source.sql.
+func serveSource(t *testing.T, server string) (address string) {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	catalogs := readText(t, "testdata/source.json")
+	answer := func(database, sql string) []string {
+		switch {
+		case !strings.HasPrefix(sql, "BEGIN READ ONLY;"), database == "closed":
+			return []string{"EMnot allowed\x00\x00"}
+		case strings.Contains(sql, "is_superuser"):
+			return pgwiretest.Value(server)
+		case strings.Contains(sql, "pg_authid"):
+			return pgwiretest.Value(catalogs)
+		case database == "shop":
+			return pgwiretest.Value(`{"Extensions": ["pg_trgm", "vector", "hstore_plpython3u", "homemade"],
+				"Locales": ["de_DE.utf8", "sv_SE.utf8"]}`)
+		}
+		return pgwiretest.Value(`{"Extensions": ["plpgsql"]}`)
+	}
+	go func() {
+		for conn, err := listener.Accept(); err == nil; conn, err = listener.Accept() {
+			go pgwiretest.Serve(conn, sourcePassword, answer)
+		}
+	}()
+	return listener.Addr().String()
+}
+
+// initIn runs init in an empty folder.
+func initIn(t *testing.T, env []string, args ...string) (folder, output string, code int) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "pgrun", append([]string{"init"}, args...)...)
+	cmd.Dir = t.TempDir()
+	cmd.Env = append([]string{"HOME=" + cmd.Dir, "PATH=" + os.Getenv("PATH")}, env...)
+	out, _ := cmd.CombinedOutput()
+	if strings.Contains(string(out), "s3cr") {
+		t.Errorf("the password is shown: %s", out)
+	}
+	return cmd.Dir, string(out), cmd.ProcessState.ExitCode()
+}
+
+func TestInitFromDescribesTheSource(t *testing.T) {
+	address := serveSource(t, goodServer)
+	folder, out, code := initIn(t, nil, "--from", sourceLogin+address, "--name", "orders",
+		"--topology", "bare-minimum", "--hosts", "10.1.0.11,10.1.0.12,10.1.0.13")
+	if code != 0 {
+		t.Fatal(out)
+	}
+	text := readText(t, filepath.Join(folder, "inventory.yml"))
+	for _, want := range []string{
+		"      postgres_version: 16\n      standby_of: \"postgresql://" + address + "\"\n", `
+      packages: [postgresql-16-cron, postgresql-16-pgvector, postgresql-plpython3-16]
+      parameters:
+        cron.database_name: shop
+        idle_in_transaction_session_timeout: "0"
+        max_connections: "300"
+        max_worker_processes: "16"
+        shared_preload_libraries: pg_cron,pg_stat_statements
+        timezone: Europe/Berlin
+        wal_level: logical
+      tablespaces:
+        - {name: fast, location: /srv/fast/ts, owner: app}
+      roles:
+        - {name: app, createdb: true, connection_limit: 5, member_of: [readers]}
+        - {name: old}
+        - {name: readers, nologin: true}
+      databases:
+        - {name: postgres, encoding: UTF8, locale: C}
+        - {name: shop, owner: app, encoding: UTF8, locale: sv_SE.UTF-8, icu_locale: sv-SE, tablespace: fast}
+        - {name: !unsafe "{{ 1 }}", owner: app, encoding: LATIN1, locale: C}
+  hosts:
+`,
+	} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %s in\n%s", want, text)
+		}
+	}
+	for _, want := range []string{
+		"region-switchover.yml -i inventory.yml -e to=orders", "scram-sha-256: old.", "the source has replicator.",
+		": app.key, archive_command, port, shared_buffers.", "uses homemade, of", "locales de_DE.utf8, which",
+		"not known: closed.", "logical slots cdc:", "do not reach the source at 127.0.0.1",
+	} {
+		if !strings.Contains(out, want) {
+			t.Errorf("no %q in\n%s", want, out)
+		}
+	}
+}
+
+func TestInitFromFillsEachTopology(t *testing.T) {
+	uri := sourceLogin + serveSource(t, goodServer)
+	for topology, size := range map[string]int{"": 0, "simple": 5, "reference": 5, "production": 7, "nine-node": 9} {
+		args := []string{"--from", uri}
+		if topology != "" {
+			var hosts []string
+			for i := range size {
+				hosts = append(hosts, fmt.Sprint("10.1.0.", 10+i))
+			}
+			args = append(args, "--topology", topology, "--hosts", strings.Join(hosts, ","))
+		}
+		if topology != "" && topology != "simple" {
+			args = append(args, "--address", "10.1.0.100")
+		}
+		folder, out, code := initIn(t, nil, args...)
+		if code != 0 {
+			t.Fatalf("%s: %s", topology, out)
+		}
+		text := readText(t, filepath.Join(folder, "inventory.yml"))
+		for _, unwanted := range []string{"secrets/app", "grants:", "statement_timeout", "s3cr"} {
+			if strings.Contains(text, unwanted) {
+				t.Errorf("%s has %s:\n%s", topology, unwanted, text)
+			}
+		}
+	}
+}
+
+func TestInitFromFindsPasswordAndHost(t *testing.T) {
+	address := serveSource(t, goodServer)
+	stored := filepath.Join(t.TempDir(), "pgpass")
+	if err := os.WriteFile(stored, []byte("127.0.0.1:*:*:postgres:"+sourcePassword+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for env, uri := range map[string]string{
+		"PGPASSWORD=" + sourcePassword: "postgres://" + address + "/shop?sslmode=disable",
+		"PGPASSFILE=" + stored:         "postgresql://localhost," + address, // the file has none for the first
+		"PGPASSWORD=other":             "postgresql://" + address + "?password=s3cr%40t%2Fword",
+	} {
+		if _, out, code := initIn(t, []string{env}, "--from", uri); code != 0 {
+			t.Errorf("%s: %s", env, out)
+		}
+	}
+}
+
+func TestInitFromWritesNothingForASourceThatWillNotDo(t *testing.T) {
+	good := serveSource(t, goodServer)
+	for _, c := range []struct {
+		uri, want string
+		code      int
+	}{
+		{"host=db password=s3cr", "write postgresql://", report.ExitInvalid},
+		{"postgresql://postgres:" + sourcePassword + "@" + good, "write @ as %40", report.ExitInvalid},
+		{"postgresql://postgres:s3cr%t@" + good, "write it as %25", report.ExitInvalid},
+		{sourceLogin + good + "?s3cr=1", "is not known", report.ExitInvalid},
+		{sourceLogin + good + "?sslmode=yes", "sslmode is none of", report.ExitInvalid},
+		{sourceLogin + good + ",127.0.0.1:1", "the same port", report.ExitInvalid},
+		{sourceLogin + good + "?sslmode=require", "does not speak TLS", report.ExitUnreachable},
+		{"postgresql://" + good, "PGPASSWORD", report.ExitUnreachable},
+		{"postgresql://postgres:s3cr@" + good, "authentication failed", report.ExitUnreachable},
+		{sourceLogin + serveSource(t, `{"Version": 140010}`), "runs PostgreSQL 14", report.ExitRefused},
+		{sourceLogin + serveSource(t, `{"Version": 170000}`), "is no superuser", report.ExitRefused},
+	} {
+		folder, out, code := initIn(t, nil, "--from", c.uri)
+		if code != c.code || !strings.Contains(out, c.want) {
+			t.Errorf("%s: exit code %d: %s", c.uri, code, out)
+		}
+		if written, _ := os.ReadDir(folder); len(written) > 0 {
+			t.Errorf("%s: wrote %v", c.uri, written)
+		}
+	}
+}

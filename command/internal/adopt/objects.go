@@ -1,0 +1,112 @@
+package adopt
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/pgrun/pgrun/roles/pgbouncer"
+	"github.com/pgrun/pgrun/roles/postgres"
+)
+
+// role has no password, valid_until and settings: without those keys site.yml leaves them as they are.
+type role struct {
+	Name        string
+	NoLogin     bool     `yaml:",omitempty"`
+	Superuser   bool     `yaml:",omitempty"`
+	CreateDB    bool     `yaml:",omitempty"`
+	CreateRole  bool     `yaml:",omitempty"`
+	Replication bool     `yaml:",omitempty"`
+	BypassRLS   bool     `yaml:",omitempty"`
+	Limit       int      `yaml:"connection_limit,omitempty"`
+	MemberOf    []string `yaml:"member_of,omitempty"`
+	MD5         bool     `yaml:"-"`
+}
+
+type database struct {
+	Name                            string
+	Owner                           string `yaml:",omitempty"`
+	Encoding, Locale                string
+	ICULocale                       string `yaml:"icu_locale,omitempty"`
+	ICURules                        string `yaml:"icu_rules,omitempty"`
+	BuiltinLocale                   string `yaml:"builtin_locale,omitempty"`
+	Tablespace                      string `yaml:",omitempty"`
+	CType, Provider, ProviderLocale string `yaml:"-"`
+	Closed                          bool   `yaml:"-"`
+}
+
+type tablespace struct{ Name, Location, Owner string }
+
+func (s *Source) roles() (described []role) {
+	own := []string{postgres.Replicator, postgres.RewindUser, postgres.Probe, postgres.Monitor, pgbouncer.Name}
+	var taken, md5 []string
+	for _, r := range s.Roles {
+		if r.MD5 && !r.NoLogin && r.Name != superuser {
+			md5 = append(md5, r.Name)
+		}
+		switch {
+		case slices.Contains(own, r.Name):
+			taken = append(taken, r.Name)
+		case r.Name == superuser, strings.HasPrefix(r.Name, "pg_"):
+		case r.Limit != 0: // to the inventory 0 is no limit, so such a role is left alone
+			r.Limit = max(r.Limit, 0)
+			described = append(described, r)
+		}
+	}
+	s.warn(md5, "THESE ROLES WILL BE LOCKED OUT, since their passwords are stored as md5 and pgrun takes only "+
+		"scram-sha-256: %s. Before the switchover, set the same passwords again on the source, in psql: "+
+		`SET password_encryption = 'scram-sha-256'; and then \password ROLE`)
+	s.warn(taken, "the source has %s. pgrun uses such roles itself, and gives them its own attributes and the "+
+		"passwords in secrets/. To keep a password, write it there before site.yml; replicator's is secrets/replication")
+	if !slices.ContainsFunc(s.Roles, func(r role) bool { return r.Name == superuser && r.Superuser && !r.NoLogin }) {
+		s.warn([]string{superuser}, "the source has no superuser %[1]s that can log in, and Patroni needs it: "+
+			"before site.yml, run CREATE ROLE %[1]s SUPERUSER LOGIN there, or ALTER ROLE")
+	}
+	return described
+}
+
+func (s *Source) databases() (described []database) {
+	var closed []string
+	needed, generated := slices.Clone(s.locales), []string{"c", "posix", "c.utf8"}
+	for _, d := range s.Databases {
+		needed = append(needed, d.Locale, d.CType)
+		if d.Name == "template0" || d.Name == "template1" {
+			continue
+		}
+		if d.Closed {
+			closed = append(closed, d.Name)
+			continue
+		}
+		if d.Name == "postgres" && d.Owner != superuser {
+			d.Owner = "" // the inventory takes no other, and without one the owner stays
+		}
+		switch d.Provider {
+		case "i":
+			d.ICULocale = d.ProviderLocale
+		case "b":
+			d.BuiltinLocale = d.ProviderLocale
+		}
+		described, generated = append(described, d), append(generated, folded(d.Locale))
+	}
+	s.warn(closed, "these databases allow no connections, so their extensions are not known: %s. "+
+		"They are copied all the same")
+	s.warn(slices.DeleteFunc(needed, func(name string) bool { return slices.Contains(generated, folded(name)) }),
+		"the source also uses the locales %s, which the inventory does not name: before site.yml, "+
+			"generate them on all database hosts, with /etc/locale.gen and locale-gen")
+	return described
+}
+
+// folded is the same for en_US.UTF-8 and en_US.utf8.
+func folded(locale string) string { return strings.ToLower(strings.ReplaceAll(locale, "-", "")) }
+
+// listed quotes names that could disturb a terminal: any user of the source may have chosen them.
+func listed(names []string) string {
+	names = unique(names)
+	for i, name := range names {
+		if strings.ContainsFunc(name, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }) {
+			names[i] = strconv.Quote(name)
+		}
+	}
+	return strings.Join(names, ", ")
+}

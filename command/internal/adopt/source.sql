@@ -1,0 +1,34 @@
+-- The categories of settings are translated.
+SELECT pg_catalog.set_config('lc_messages', 'C', true);
+SELECT pg_catalog.json_build_object(
+'Settings', (SELECT pg_catalog.json_agg(s ORDER BY name) FROM (
+  SELECT pg_catalog.lower(coalesce(r.name, f.name)) AS name, r.category, r.vartype AS type,
+    f.name IS NOT NULL OR r.source OPERATOR(pg_catalog.=) ANY ('{command line,configuration file}') AS set,
+    -- A file tells what the settings of this session hide.
+    coalesce(f.setting, pg_catalog.current_setting(r.name)) AS value, r.setting AS running
+  FROM pg_catalog.pg_settings r FULL JOIN (SELECT * FROM pg_catalog.pg_file_settings WHERE applied) f
+    ON pg_catalog.lower(r.name) OPERATOR(pg_catalog.=) pg_catalog.lower(f.name)) s),
+'Roles', (SELECT pg_catalog.json_agg(r ORDER BY name) FROM (
+  SELECT rolname AS name, NOT rolcanlogin AS nologin, rolsuper AS superuser, rolcreatedb AS createdb,
+    rolcreaterole AS createrole, rolreplication AS replication, rolbypassrls AS bypassrls, rolconnlimit AS limit,
+    pg_catalog.starts_with(rolpassword, 'md5') AS md5,
+    -- member_of would widen a membership that lacks INHERIT or SET.
+    ARRAY(SELECT DISTINCT pg_catalog.pg_get_userbyid(roleid) FROM pg_catalog.pg_auth_members m
+      WHERE member OPERATOR(pg_catalog.=) a.oid
+        AND NOT pg_catalog.to_jsonb(m) OPERATOR(pg_catalog.@>) '{"inherit_option": false}'
+        AND NOT pg_catalog.to_jsonb(m) OPERATOR(pg_catalog.@>) '{"set_option": false}' ORDER BY 1) AS memberof
+  FROM pg_catalog.pg_authid a) r),
+'Databases', (SELECT pg_catalog.json_agg(d ORDER BY name) FROM (
+  SELECT datname AS name, pg_catalog.pg_get_userbyid(datdba) AS owner, datcollate AS locale, datctype AS ctype,
+    pg_catalog.pg_encoding_to_char(encoding) AS encoding, nullif(spcname, 'pg_default') AS tablespace,
+    NOT datallowconn OR datconnlimit OPERATOR(pg_catalog.=) -2 AS closed, datlocprovider AS provider,
+    -- The columns differ between versions.
+    coalesce(j OPERATOR(pg_catalog.->>) 'datlocale', j OPERATOR(pg_catalog.->>) 'daticulocale') AS providerlocale,
+    j OPERATOR(pg_catalog.->>) 'daticurules' AS icurules
+  FROM pg_catalog.pg_database b JOIN pg_catalog.pg_tablespace t ON t.oid OPERATOR(pg_catalog.=) dattablespace,
+    pg_catalog.to_jsonb(b) j) d),
+'Tablespaces', (SELECT pg_catalog.json_agg(t ORDER BY name) FROM (
+  SELECT spcname AS name, pg_catalog.pg_tablespace_location(oid) AS location,
+    pg_catalog.pg_get_userbyid(spcowner) AS owner
+  FROM pg_catalog.pg_tablespace WHERE NOT pg_catalog.starts_with(spcname, 'pg_')) t),
+'LogicalSlots', ARRAY(SELECT slot_name FROM pg_catalog.pg_replication_slots WHERE plugin IS NOT NULL ORDER BY 1));

@@ -1,0 +1,110 @@
+package adopt
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/pgwire"
+	"github.com/pgrun/pgrun/roles/cluster"
+)
+
+// Address says where the source is, and how to log in.
+type Address struct {
+	source    cluster.Source
+	login     pgwire.Login // without the host
+	authority string       // the path of sslrootcert
+}
+
+// uriForm has the user, the password, the hosts, the database and the options.
+var uriForm = regexp.MustCompile(
+	`^postgres(?:ql)?://(?:([^:@/?]*)(?::([^@/?]*))?@)?([^@/?]+)(?:/([^@/?]*))?(?:\?([^@]*))?$`)
+
+// Parse reads a URI as libpq does, but for TCP only. Its errors show no part of it, since that may be the password.
+func Parse(uri string) (Address, error) {
+	parts := uriForm.FindStringSubmatch(uri)
+	if parts == nil {
+		return Address{}, errors.New("write postgresql://USER:PASSWORD@HOST:PORT/DATABASE; " +
+			"in a password, write @ as %40, / as %2F and ? as %3F, or set PGPASSWORD")
+	}
+	given, err := optionsOf(parts)
+	if err != nil {
+		return Address{}, err
+	}
+	var a Address
+	if a.source, err = cluster.ParseSource("postgresql://" + parts[3]); err != nil {
+		return Address{}, err
+	}
+	a.login = pgwire.Login{
+		Port: a.source.Port, Password: given["password"], Dial: (&net.Dialer{Timeout: patience / 3}).DialContext,
+		User: cmp.Or(given["user"], superuser), Database: cmp.Or(given["dbname"], "postgres"),
+		SSLMode: cmp.Or(given["sslmode"], "prefer"),
+	}
+	if !slices.Contains(strings.Fields("disable allow prefer require verify-ca verify-full"), a.login.SSLMode) {
+		return Address{}, errors.New("sslmode is none of disable, allow, prefer, require, verify-ca and verify-full")
+	}
+	a.authority, err = filepath.Abs(cmp.Or(given["sslrootcert"], inHome(".postgresql/root.crt")))
+	a.login.Authorities, _ = os.ReadFile(a.authority) // only some modes need it
+	return a, err
+}
+
+// optionsOf returns libpq's options by their names: those of the URI, and else those of the environment.
+func optionsOf(parts []string) (map[string]string, error) {
+	given := map[string]string{
+		"user": os.Getenv("PGUSER"), "password": os.Getenv("PGPASSWORD"), "dbname": os.Getenv("PGDATABASE"),
+		"sslmode": os.Getenv("PGSSLMODE"), "sslrootcert": os.Getenv("PGSSLROOTCERT"),
+		"connect_timeout": "", "target_session_attrs": "", "application_name": "", // these change nothing
+	}
+	options := []string{"user=" + parts[1], "password=" + parts[2], "dbname=" + parts[4]}
+	for _, option := range append(options, strings.FieldsFunc(parts[5], func(r rune) bool { return r == '&' })...) {
+		name, escaped, _ := strings.Cut(option, "=")
+		if _, known := given[name]; !known {
+			return nil, errors.New("an option after ? is not known: init takes sslmode, sslrootcert, user, password " +
+				"and dbname")
+		}
+		value, err := url.PathUnescape(escaped)
+		if err != nil {
+			return nil, fmt.Errorf("%s has a %% without two hexadecimal digits: write it as %%25", name)
+		}
+		given[name] = cmp.Or(value, given[name])
+	}
+	return given, nil
+}
+
+func inHome(name string) string {
+	home, _ := os.UserHomeDir() // without one the file is not found
+	return filepath.Join(home, name)
+}
+
+// at returns the login for one of the hosts.
+func (a Address) at(host string) pgwire.Login {
+	login := a.login
+	login.Host = host
+	stored, _ := os.ReadFile(cmp.Or(os.Getenv("PGPASSFILE"), inHome(".pgpass"))) // most users have none
+	login.Password = cmp.Or(login.Password, login.StoredPassword(string(stored)))
+	return login
+}
+
+// keys returns the lines of the section cluster that name the source.
+func (a Address) keys() []string {
+	var hosts []string
+	for _, host := range a.source.Hosts {
+		hosts = append(hosts, net.JoinHostPort(host, strconv.Itoa(a.source.Port)))
+	}
+	key := `standby_of: "postgresql://` + strings.Join(hosts, ",")
+	switch a.login.SSLMode {
+	case "verify-full":
+		return []string{key + `?sslmode=verify-full"`, "standby_ca_certificate: !file " + strconv.Quote(a.authority)}
+	case "require", "verify-ca":
+		return []string{key + `?sslmode=require"`}
+	}
+	return []string{key + `"`}
+}
