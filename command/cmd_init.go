@@ -32,6 +32,8 @@ For the topology aws, init writes inventory/ and the rest into the folder DIR.
       --topology NAME      bare-minimum, simple, reference, production,
                            nine-node or aws
       --regions REGIONS    for aws: one to three, the leader's first
+      --standby NAME       for aws with two regions: the second gets a standby
+                           cluster of this name, not a part of one cluster
       --hosts HOSTS        their addresses, in the topology's order and with
                            commas; NAME=ADDRESS names a host too
   -u, --user USER          log in as this user (default: admin)
@@ -50,12 +52,13 @@ func (p *program) initVerb() *cli.Command {
 	return &cli.Command{
 		Name: "init", Usage: "Writes an inventory, and makes its passwords and an authority for TLS",
 		UsageText: "pgrun init [FILE] [--topology NAME --hosts HOSTS [flags]] [--from URI]\n" +
-			"pgrun init [DIR] --topology aws --regions REGIONS [--name NAME]",
+			"pgrun init [DIR] --topology aws --regions REGIONS [--name NAME] [--standby NAME]",
 		Description: initHelp,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "topology"}, &cli.StringFlag{Name: "hosts"}, &cli.StringFlag{Name: "user", Aliases: []string{"u"}},
+			&cli.StringFlag{Name: "topology"}, &cli.StringFlag{Name: "hosts"},
+			&cli.StringFlag{Name: "user", Aliases: []string{"u"}},
 			&cli.StringFlag{Name: "address"}, &cli.StringFlag{Name: "networks"}, &cli.StringFlag{Name: "name"},
-			&cli.StringFlag{Name: "regions"}, &cli.StringFlag{Name: "from"},
+			&cli.StringFlag{Name: "regions"}, &cli.StringFlag{Name: "standby"}, &cli.StringFlag{Name: "from"},
 			&cli.BoolFlag{Name: "next"},
 		},
 		Action: p.init,
@@ -79,8 +82,10 @@ func (p *program) init(c *cli.Context) error {
 	if c.String("topology") == scaffold.AWSTopology {
 		return p.initAWS(c)
 	}
-	if c.IsSet("regions") {
-		return usagef("--regions is for --topology aws only")
+	for _, flag := range []string{"regions", "standby"} {
+		if c.IsSet(flag) {
+			return usagef("--%s is for --topology aws only", flag)
+		}
 	}
 	return p.initFile(c, path)
 }
@@ -173,13 +178,18 @@ func (p *program) try(ctx context.Context, path string, text []byte) error {
 func (p *program) initAWS(c *cli.Context) error {
 	for _, flag := range []string{"hosts", "user", "address", "networks", "from"} {
 		if c.IsSet(flag) {
-			return usagef("--%s: the topology aws takes only --regions and --name: "+
+			return usagef("--%s: the topology aws takes only --regions, --name and --standby: "+
 				"leave the flag out, and edit the files that init writes", flag)
 		}
 	}
 	cluster, err := scaffold.NewAWSCluster(cmp.Or(c.String("name"), "main"), c.String("regions"))
 	if err != nil {
 		return err
+	}
+	if c.IsSet("standby") {
+		if cluster, err = cluster.WithStandby(c.String("standby")); err != nil {
+			return err
+		}
 	}
 	return cluster.Write(p.stdout, cmp.Or(c.Args().First(), "."))
 }

@@ -36,7 +36,7 @@ func launch(t *testing.T, cluster scaffold.AWSCluster) {
 }
 
 func TestInventoryOfInitForAWSHasNoProblems(t *testing.T) {
-	for _, regions := range []string{"eu-west-1", "eu-west-1,eu-central-1", threeRegions} {
+	for _, regions := range []string{"eu-west-1", "eu-west-1,eu-central-1", threeRegions, withStandby} {
 		t.Run(regions, func(t *testing.T) {
 			folder, cluster := awsFolder(t, regions)
 			launch(t, cluster)
@@ -77,8 +77,32 @@ func TestTheWorkflowChecksValuesBeforeNewInstancesRun(t *testing.T) {
 	}
 }
 
+func TestTheSecondRegionIsTheStandbyCluster(t *testing.T) {
+	folder, cluster := awsFolder(t, withStandby)
+	launch(t, cluster)
+	problems := &config.Problems{}
+	var standby []string
+	for _, h := range inventory.LoadBeside(folder, []string{filepath.Join(folder, "inventory")}, nil, problems).Hosts {
+		if _, name := config.Get(h.Section("cluster"), "name"); name.Value == "orders-dr" {
+			standby = append(standby, h.Name)
+		}
+	}
+	if err := problems.Err(); err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Join(standby, " "); got != "db4 db5 db6 lb3 lb4" {
+		t.Error(got)
+	}
+}
+
 func TestInventoryOfInitFitsIntoUserData(t *testing.T) {
-	folder, _ := awsFolder(t, threeRegions)
+	for _, regions := range []string{threeRegions, withStandby} {
+		t.Run(regions, func(t *testing.T) { packUserData(t, regions) })
+	}
+}
+
+func packUserData(t *testing.T, regions string) {
+	folder, _ := awsFolder(t, regions)
 	awstest.Serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("AWS was asked") }))
 	pack := exec.Command("pgrun", "user-data", "-i", "inventory", "--binary", "s3://boot/pgrun-linux-{arch}",
 		"--updates", "s3://boot/inventory.tar.gz", "--archive", "inventory.tar.gz")

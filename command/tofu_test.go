@@ -17,7 +17,10 @@ import (
 	"github.com/pgrun/pgrun/runner/control"
 )
 
-const threeRegions = "eu-west-1,eu-central-1,eu-north-1"
+const (
+	threeRegions = "eu-west-1,eu-central-1,eu-north-1"
+	withStandby  = "eu-west-1,eu-central-1 --standby orders-dr"
+)
 
 // awsFolder returns a folder as docs/aws.md has it before tofu apply.
 func awsFolder(t *testing.T, regions string) (string, scaffold.AWSCluster) {
@@ -26,9 +29,15 @@ func awsFolder(t *testing.T, regions string) (string, scaffold.AWSCluster) {
 	if err := os.CopyFS(folder, os.DirFS("../examples/aws")); err != nil {
 		t.Fatal(err)
 	}
+	regions, standby, _ := strings.Cut(regions, " --standby ")
 	cluster, err := scaffold.NewAWSCluster("orders", regions)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if standby != "" {
+		if cluster, err = cluster.WithStandby(standby); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if err := cluster.Write(t.Output(), folder); err != nil {
 		t.Fatal(err)
@@ -58,6 +67,7 @@ func TestOpenTofuCodeEvaluatesWithWhatInitWrites(t *testing.T) {
 		"eu-west-1":              "5 instances, 3 volumes, 1 NLBs, 0 peerings",
 		"eu-west-1,eu-central-1": "5 instances, 3 volumes, 2 NLBs, 1 peerings",
 		threeRegions:             "7 instances, 4 volumes, 2 NLBs, 3 peerings",
+		withStandby:              "10 instances, 6 volumes, 2 NLBs, 1 peerings",
 	} {
 		t.Run(regions, func(t *testing.T) {
 			folder, _ := awsFolder(t, regions)
@@ -104,6 +114,37 @@ func TestOpenTofuRefusesAnInventoryThatDisagrees(t *testing.T) {
 		if m.plan(); len(m.unmet) != 1 || !strings.Contains(m.unmet[0], c.want) {
 			t.Errorf("%q for %q: %q", c.with, c.old, m.unmet)
 		}
+	}
+}
+
+func TestOpenTofuHoldsAStandbyToItsOwnInventory(t *testing.T) {
+	for _, c := range []struct{ file, old, with, want string }{
+		{"inventory/group_vars/all/cluster.yml", "postgres: 3", "postgres: 6", "cluster.expected"},
+		{"inventory/group_vars/standby/cluster.yml", "balancers: 2", "balancers: 1", "cluster.expected"},
+		{"inventory/aws_ec2.yml", "== 'eu-central-1'", "== 'eu-west-1'", "var.standby_region"},
+		{"cluster.auto.tfvars", "standby_region", "# standby_region", "var.standby_region"},
+	} {
+		folder, _ := awsFolder(t, withStandby)
+		replaceIn(t, folder, c.file, c.old, c.with)
+		m := openTofu(t, folder)
+		if m.plan(); !strings.Contains(strings.Join(m.unmet, "\n"), c.want) {
+			t.Errorf("%q for %q: %q", c.with, c.old, m.unmet)
+		}
+	}
+}
+
+func TestClientsOfAStandbyNameBothSides(t *testing.T) {
+	folder, _ := awsFolder(t, withStandby)
+	m := openTofu(t, folder)
+	if n := m.value("aws_route53_record.nearest").LengthInt(); n > 0 {
+		t.Errorf("%d records lead to the nearest side, which may take no writes", n)
+	}
+	at := slices.IndexFunc(m.blocks, func(b *hclsyntax.Block) bool {
+		return b.Type == "output" && b.Labels[0] == "database"
+	})
+	const want = "@eu-central-1.orders.internal:6432,eu-west-1.orders.internal:6432/app?target_session_attrs=read-write"
+	if got := m.eval(m.blocks[at].Body.Attributes["value"].Expr, nil).AsString(); !strings.Contains(got, want) {
+		t.Error(got)
 	}
 }
 

@@ -23,9 +23,9 @@ resource "aws_route53_record" "region" {
   }
 }
 
-# The nearest NLB that has a healthy balancer.
+# The nearest NLB that has a healthy balancer. With a standby cluster, that might be one that takes no writes.
 resource "aws_route53_record" "nearest" {
-  for_each       = local.nlb_regions
+  for_each       = toset([for region in local.nlb_regions : region if local.stretched])
   zone_id        = aws_route53_zone.main.zone_id
   name           = "db.${local.name}.internal"
   type           = "A"

@@ -28,6 +28,13 @@ locals {
   source  = yamldecode(file("${path.module}/inventory/aws_ec2.yml"))
   name    = local.cluster.name
 
+  # The instances that each cluster has, and how many the inventory expects.
+  stretched = var.standby_region == null
+  sides = [for side in local.stretched ? ["all"] : ["all", "standby"] : {
+    expected  = yamldecode(file("${path.module}/inventory/group_vars/${side}/cluster.yml")).cluster.expected
+    instances = [for i in local.instances : i if(i.region == var.standby_region) == (side == "standby")]
+  }]
+
   # A name that is there twice is an error of this expression.
   instances = {
     for instance in flatten([
@@ -44,11 +51,19 @@ locals {
 resource "terraform_data" "agreement" {
   lifecycle {
     precondition {
-      condition = alltrue([
-        for group, expected in local.cluster.expected :
-        expected == length([for i in local.instances : i if contains(i.groups, group)])
-      ])
+      condition = alltrue(flatten([
+        for side in local.sides : [
+          for group, expected in side.expected :
+          expected == length([for i in side.instances : i if contains(i.groups, group)])
+        ]
+      ]))
       error_message = "The instances in var.regions are not as many as cluster.expected in the inventory says."
+    }
+    precondition {
+      condition = try(local.source.groups.standby, "") == (
+        local.stretched ? "" : "placement.region == '${var.standby_region}'"
+      )
+      error_message = "var.standby_region and the group standby in inventory/aws_ec2.yml must name the same region."
     }
     precondition {
       condition     = toset(local.source.regions) == toset(keys(var.regions))

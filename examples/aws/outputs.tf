@@ -1,6 +1,13 @@
 output "database" {
-  description = "For clients in the VPCs, with ca.crt and the password in secrets/app."
-  value       = "postgresql://app@db.${local.name}.internal:6432/app?sslmode=verify-full&sslrootcert=ca.crt"
+  description = "For clients in the VPCs, with the password in secrets/app. both.crt is ca.crt and standby.crt."
+  value = (
+    local.stretched
+    ? "postgresql://app@db.${local.name}.internal:6432/app?sslmode=verify-full&sslrootcert=ca.crt"
+    : join("", [
+      "postgresql://app@", join(",", [for region in local.nlb_regions : "${region}.${local.name}.internal:6432"]),
+      "/app?target_session_attrs=read-write&sslmode=verify-full&sslrootcert=both.crt",
+    ])
+  )
 }
 
 output "instances" {

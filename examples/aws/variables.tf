@@ -1,4 +1,4 @@
-# `pgrun init` writes the first five into cluster.auto.tfvars. Add ssh_keys there.
+# `pgrun init` writes those up to state_bucket into cluster.auto.tfvars. Add ssh_keys there.
 
 variable "regions" {
   description = "Each region's VPC (a /16) and its instances by name. Zones are counted from 0 to 3."
@@ -14,6 +14,12 @@ variable "regions" {
     condition     = alltrue(flatten([for r in var.regions : [for i in r.instances : contains([0, 1, 2, 3], i.zone)]]))
     error_message = "A zone is 0, 1, 2 or 3."
   }
+}
+
+variable "standby_region" {
+  description = "The region whose instances are a standby cluster. Without it, all regions have one cluster."
+  type        = string
+  default     = null
 }
 
 variable "bucket_region" {

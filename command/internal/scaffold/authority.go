@@ -15,8 +15,10 @@ import (
 
 // MakeAuthority makes what the inventories of init name in their section pki. An
 // authority that is there stays: a new one would make all certificates worthless.
-func MakeAuthority(out io.Writer, folder string) error {
-	certificate, key := filepath.Join(folder, "ca.crt"), filepath.Join(folder, "secrets", "ca.key")
+func MakeAuthority(out io.Writer, folder string) error { return makeAuthority(out, folder, "ca") }
+
+func makeAuthority(out io.Writer, folder, name string) error {
+	certificate, key := filepath.Join(folder, name+".crt"), filepath.Join(folder, "secrets", name+".key")
 	_, noCertificate := os.Lstat(certificate)
 	_, noKey := os.Lstat(key)
 	switch {

@@ -21,6 +21,7 @@ import (
 type AWSCluster struct {
 	Name    string
 	Regions []awsRegion // the leader's first
+	Standby string      // the name of a standby cluster that has the second region, or ""
 	suffix  string      // of the buckets, whose names all accounts share
 }
 
@@ -52,9 +53,8 @@ func awsLayouts() [][][]awsInstance {
 // NewAWSCluster lays a cluster out over regions, which have commas between them.
 func NewAWSCluster(name, regions string) (AWSCluster, error) {
 	c := AWSCluster{Name: name, suffix: strings.ToLower(rand.Text()[:8])}
-	if !awsName.MatchString(name) {
-		return c, usagef("--name: %q cannot name a cluster: use up to 50 small letters, digits and hyphens, "+
-			"and begin and end with a letter or digit", name)
+	if err := checkName("--name", name); err != nil {
+		return c, err
 	}
 	names, layouts := strings.FieldsFunc(regions, func(r rune) bool { return r == ',' || r == ' ' }), awsLayouts()
 	if len(names) == 0 || len(names) > len(layouts) {
@@ -73,6 +73,29 @@ func NewAWSCluster(name, regions string) (AWSCluster, error) {
 	return c, nil
 }
 
+func checkName(flag, name string) error {
+	if !awsName.MatchString(name) {
+		return usagef("%s: %q cannot name a cluster: use up to 50 small letters, digits and hyphens, "+
+			"and begin and end with a letter or digit", flag, name)
+	}
+	return nil
+}
+
+// WithStandby gives each of two regions a whole cluster, in place of a part of one.
+func (c AWSCluster) WithStandby(name string) (AWSCluster, error) {
+	if len(c.Regions) != 2 {
+		return c, usagef("--standby needs two regions, not %d: the source's and then the standby's", len(c.Regions))
+	}
+	if name == c.Name {
+		return c, usagef("--standby: %s is the name of the source: choose another, such as %[1]s-dr", name)
+	}
+	db, lb := []string{"etcd", "postgres"}, []string{"balancers"}
+	c.Standby, c.Regions = name, slices.Clone(c.Regions)
+	c.Regions[0].Instances = awsLayouts()[0][0]
+	c.Regions[1].Instances = []awsInstance{{"db4", 0, db}, {"db5", 1, db}, {"db6", 2, db}, {"lb3", 0, lb}, {"lb4", 1, lb}}
+	return c, checkName("--standby", name)
+}
+
 // Count returns how many instances are in a group.
 func (r awsRegion) Count(group string) (n int) {
 	for _, instance := range r.Instances {
@@ -83,8 +106,11 @@ func (r awsRegion) Count(group string) (n int) {
 	return n
 }
 
-// Count returns how many instances of all regions are in a group.
+// Count returns how many instances of all regions are in a group, without those of a standby.
 func (c AWSCluster) Count(group string) (n int) {
+	if c.Standby != "" {
+		return c.Regions[0].Count(group)
+	}
 	for _, region := range c.Regions {
 		n += region.Count(group)
 	}
@@ -114,11 +140,15 @@ const AWSTopology = "aws"
 var awsTemplates embed.FS
 
 // awsFiles are what init writes from the templates of the same names.
-func awsFiles() []string {
-	return []string{
+func (c AWSCluster) awsFiles() []string {
+	files := []string{
 		"inventory/aws_ec2.yml", "inventory/group_vars/all/cluster.yml", "inventory/group_vars/all/services.yml",
 		"inventory/group_vars/postgres.yml", "inventory/group_vars/balancers.yml", "cluster.auto.tfvars",
 	}
+	if c.Standby != "" {
+		files = append(files, "inventory/group_vars/standby/cluster.yml", "inventory/group_vars/standby/services.yml")
+	}
+	return files
 }
 
 // passwordParameter matches each parameter with a password, and not that with ca.key.
@@ -135,10 +165,10 @@ func (c AWSCluster) Write(out io.Writer, folder string) error {
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return usagef("init: %v", err)
 	}
-	if err := MakeAuthority(out, folder); err != nil {
+	if err := c.makeAuthorities(out, folder); err != nil {
 		return err
 	}
-	for _, name := range awsFiles() {
+	for _, name := range c.awsFiles() {
 		if err := c.write(folder, name); err != nil {
 			return err
 		}
@@ -149,6 +179,15 @@ func (c AWSCluster) Write(out io.Writer, folder string) error {
 	}
 	_, err = out.Write(next)
 	return err
+}
+
+// makeAuthorities gives each cluster its own, so that hosts of one cannot get into the etcd of the other.
+func (c AWSCluster) makeAuthorities(out io.Writer, folder string) error {
+	err := MakeAuthority(out, folder)
+	if err != nil || c.Standby == "" {
+		return err
+	}
+	return makeAuthority(out, folder, "standby")
 }
 
 // write makes a file, and the passwords that it names.

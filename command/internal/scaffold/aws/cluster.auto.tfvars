@@ -12,6 +12,10 @@ regions = {
   }
 {{- end }}
 }
+{{- if .Standby }}
+
+standby_region = "{{ (index .Regions 1).Name }}"
+{{- end }}
 
 bucket_region = "{{ .BucketRegion }}"
 backup_bucket = "{{ .Bucket "backups" }}"

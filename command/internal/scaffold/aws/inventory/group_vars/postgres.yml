@@ -3,7 +3,7 @@ imds:
 patroni:
   rto: norm
   synchronous_mode: auto        # a commit that was acknowledged survives the loss of the leader
-{{- if eq (len .Regions) 2 }}
+{{- if and (eq (len .Regions) 2) (not .Standby) }}
   # synchronous_site: true      # and of its region, but each commit waits for another region
 {{- end }}
   superuser_password: !ssm /pgrun/{{ .Name }}/superuser

@@ -6,6 +6,6 @@ cluster:
   networks: [{{ range $i, $r := .Regions }}{{ if $i }}, {{ end }}{{ .Network }}{{ end }}]
   # Nothing is done before EC2 lists so many hosts.
   expected: {etcd: {{ .Count "etcd" }}, postgres: {{ .Count "postgres" }}, balancers: {{ .Count "balancers" }}}
-{{- if gt (len .Regions) 1 }}
+{{- if and (gt (len .Regions) 1) (not .Standby) }}
   preferred_site: {{ (index .Regions 0).Name }}
 {{- end }}

@@ -5,10 +5,13 @@ pki:
   required: true
   members: true
   names:                        # of the NLBs, in the private zone that OpenTofu makes
+{{- if .Standby }}
+    - {{ (index .Regions 0).Name }}.{{ .Name }}.internal
+{{- else }}
     - db.{{ .Name }}.internal
 {{- range .Regions }}{{ if .Count "balancers" }}
     - {{ .Name }}.{{ $.Name }}.internal
-{{- end }}{{ end }}
+{{- end }}{{ end }}{{ end }}
 imds:
   root_only: true               # the instance's role can read all secrets
 pgbouncer:
