@@ -31,6 +31,9 @@ func configure(t modules.TLS) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+	if t.Certificate == "" && t.Key == "" { // for a service of another cluster, which asks for none
+		return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: t.Name, RootCAs: authorities}, nil
+	}
 	own, err := tls.LoadX509KeyPair(t.Certificate, t.Key)
 	if err != nil {
 		return nil, err
