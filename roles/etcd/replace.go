@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pgrun/pgrun/modules"
@@ -129,9 +130,23 @@ func (m *member) add() modules.Module {
 			}
 		}
 		return &modules.Change{Summary: "not a member", Apply: func(ctx context.Context, h modules.Host) error {
-			return m.peers(h.Send).MemberAdd(ctx, m.me.Peer)
+			return m.addWhenSteady(ctx, h)
 		}}, nil
 	}}
+}
+
+// addWhenSteady asks again while etcd takes no member: the others must have been connected for five seconds, and one
+// may have been added just now.
+func (m *member) addWhenSteady(ctx context.Context, h modules.Host) error {
+	for end := time.Now().Add(20 * time.Second); ; {
+		err := m.peers(h.Send).MemberAdd(ctx, m.me.Peer)
+		if !strings.Contains(fmt.Sprint(err), "etcdserver: unhealthy cluster") || time.Now().After(end) {
+			return err
+		}
+		if err := modules.Pause(ctx, pollEvery); err != nil {
+			return err
+		}
+	}
 }
 
 // joining returns the settings of a member that the cluster waits for.
