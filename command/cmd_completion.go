@@ -215,7 +215,7 @@ func fixedValues(name string) []string {
 	case "arch":
 		return []string{"amd64", "arm64"}
 	case "topology":
-		return append(playbooks.Examples(), scaffold.AWSTopology)
+		return append(scaffold.Topologies(), scaffold.AWSTopology)
 	case "kill":
 		return []string{service.Leader, service.Replica, service.Balancer, service.Etcd}
 	case "type":

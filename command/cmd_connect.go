@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -84,6 +85,11 @@ func (p *program) connect(c *cli.Context) error {
 	if access.Authority != "" {
 		way.root = authorityFile(inv, access.Authority)
 	}
+	if access.Partner != "" && !way.replica {
+		other, _ := chooseCluster(clusters, access.Partner) // the inventory has it
+		way.doors, way.sides, way.root = slices.Concat(way.doors, other.Writes), true, "both.crt"
+		access.Authority = strings.TrimSpace(access.Authority) + "\n" + other.Authority
+	}
 	return p.lead(c, way, access)
 }
 
@@ -155,7 +161,7 @@ func shellWord(word string) string {
 func chooseCluster(clusters []control.Access, name string) (control.Access, error) {
 	var names []string
 	for _, a := range clusters {
-		if a.Cluster == name || name == "" && len(clusters) == 1 {
+		if a.Cluster == name || name == "" && (len(clusters) == 1 || len(clusters) == 2 && a.Partner != "") {
 			return a, nil
 		}
 		names = append(names, a.Cluster)
@@ -223,13 +229,14 @@ type way struct {
 	doors   []runner.Door
 	login   runner.Login
 	replica bool
+	sides   bool // the doors are those of a cluster and of its standby
 	// root is the file with the authority's certificate, or "" without TLS.
 	root string
 }
 
-// direct reports whether the addresses are those of the servers, among which the
+// direct reports whether the addresses are those of the servers, or of two sides, among which the
 // client has to find the right one.
-func (w way) direct() bool { return w.doors[0].Purpose == runner.DoorServer }
+func (w way) direct() bool { return w.doors[0].Purpose == runner.DoorServer || w.sides }
 
 func (w way) describe(cluster, execLine string) string {
 	what := "writes"
@@ -246,7 +253,9 @@ func (w way) describe(cluster, execLine string) string {
 	} {
 		text += fmt.Sprintf("  %-21s%s\n", line[0], printable(line[1]))
 	}
-	if w.root != "" {
+	if w.sides {
+		text += "\nEither side may take the writes. Put pki.ca_certificate of both into " + w.root + ".\n"
+	} else if w.root != "" {
 		text += "\n" + w.root + " is the authority's certificate, pki.ca_certificate of the inventory.\n"
 	}
 	if w.login.Password.IsSet() {

@@ -46,13 +46,27 @@ func withMajorUpgrade(catalog Catalog) Catalog {
 	return catalog
 }
 
+func withRegions(catalog Catalog) Catalog {
+	actions := map[string]string{
+		"pgbackrest": "archive", "etcd": "refound",
+		"patroni": "switchable prepare demote promote follow lost fence force settle rejoinable begin halt set-aside " +
+			"reseed close",
+	}
+	for i, role := range catalog {
+		for name := range strings.FieldsSeq(actions[role.Name]) {
+			catalog[i].Actions = append(catalog[i].Actions, CatalogAction{Name: "region-" + name})
+		}
+	}
+	return catalog
+}
+
 func TestBuiltInPlaybooks(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, name := range BuiltIns() {
 		var problems config.Problems
 		book := Load(name, &config.Files{}, &problems)
 		pooler := CatalogRole{Name: "pgbouncer", Actions: []CatalogAction{{Name: "release"}, {Name: "reconnect"}}}
-		book.Validate(append(withMajorUpgrade(append(conventional(), pooler)),
+		book.Validate(append(withMajorUpgrade(append(withRegions(conventional()), pooler)),
 			CatalogRole{Name: "pgmonitor", Actions: []CatalogAction{{Name: "introduce"}, {Name: "forget"}}}), &problems)
 		if err := problems.Err(); err != nil || !book.BuiltIn || len(book.Plays) == 0 {
 			t.Errorf("%s: %v", name, err)

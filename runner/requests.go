@@ -70,7 +70,8 @@ var ErrNoRelay = errors.New("this run relays nothing between hosts")
 // MostRelayed is the size in bytes of a file that Target.Offer takes.
 const MostRelayed = 4 << 20
 
-// EndRun leaves out the plays after this one, without a failure. It is for a step with the scope OneCluster.
+// EndRun leaves out the plays after this one, without a failure. It is for a step with the scope OneCluster
+// or BothSides.
 func (t *Target) EndRun() {
 	if engine, can := t.engine.(Conducting); can {
 		engine.EndRun()

@@ -18,6 +18,7 @@ import (
 	"github.com/pgrun/pgrun/internal/verbs/backup"
 	"github.com/pgrun/pgrun/internal/verbs/balancer"
 	"github.com/pgrun/pgrun/internal/verbs/metrics"
+	"github.com/pgrun/pgrun/internal/verbs/region"
 	"github.com/pgrun/pgrun/internal/verbs/upgrade"
 	"github.com/pgrun/pgrun/internal/verbs/verb"
 )
@@ -27,7 +28,8 @@ import (
 const unknown = 127
 
 func table() []verb.Verb {
-	return slices.Concat(archive.Verbs(), backup.Verbs(), balancer.Verbs(), metrics.Verbs(), upgrade.Verbs())
+	return slices.Concat(archive.Verbs(), backup.Verbs(), balancer.Verbs(), metrics.Verbs(), upgrade.Verbs(),
+		region.Verbs())
 }
 
 // Main runs the verb that args begin with and returns its exit code.

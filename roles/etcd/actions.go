@@ -10,6 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/regions"
 	"github.com/pgrun/pgrun/roles/naming"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
@@ -30,6 +31,7 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: "remove", Takes: naming.Departs(), OneByOne: true, Once: true, Due: r.removeDue, Gate: r.removeGate, Do: r.remove},
 		runner.Action{Name: "leave", Takes: naming.Departs(), Unanimous: true, Do: r.leave},
 		r.strike(),
+		runner.Action{Name: regions.Refound, Do: r.refound},
 	)
 }
 

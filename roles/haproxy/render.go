@@ -41,6 +41,8 @@ type page struct {
 	Collectors     []string // who may read the metrics without the password
 	HealthUser     string   // who may ask there
 	Health         string   // the socket at which they ask; "" where nobody does
+	// Leader is the proxy that knows who leads. That of the writes does not while the cluster is a standby.
+	Leader string
 }
 
 // listen is a port that leads to the servers which answer 200 on Check.
@@ -77,9 +79,13 @@ func (r *Role) page(v *runner.View) (page, error) {
 	if certified(v) {
 		certificate = pki.CertificatePath(Name)
 	}
-	listens := r.listens()
+	listens, leader := r.listens(), writes
+	if cluster.Replicates(v) {
+		leader = "leader"
+	}
 	return page{
-		Role: r, Bind: r.bindings(v), Listens: listens, Servers: servers, Checks: times,
+		Leader: leader,
+		Role:   r, Bind: r.bindings(v), Listens: listens, Servers: servers, Checks: times,
 		Clients: r.clients(v), Collectors: r.collectors(v),
 		Total: len(listens)*r.MaxConnections + statisticsConnections, StatisticsMost: statisticsConnections,
 		Certificate: certificate, Socket: socketPath, State: statePath, Health: health, HealthUser: user,

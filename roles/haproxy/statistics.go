@@ -13,6 +13,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -32,7 +33,7 @@ func (r *Role) withoutWriter(ctx context.Context, o modules.Reader, v *runner.Vi
 		return "", err
 	}
 	missing := notOne(states)
-	if missing == "" {
+	if missing == "" || rest.Standby(ctx, o, v) {
 		return "", nil
 	}
 	return missing, refuseLeader(ctx, o, v, states)

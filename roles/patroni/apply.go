@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/drift"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/probe"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbouncer"
@@ -59,14 +60,20 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 // configure writes Patroni's files and starts it. loading says whether Patroni has
 // something new to load.
 func (r *Role) configure(ctx context.Context, t *runner.Target) (loading bool, err error) {
-	if err := inOrder(r.ensureLocales, r.fence().Ensure, r.ensureStorage)(ctx, t); err != nil {
+	if err := inOrder(r.ensureLocales, r.fence().Ensure, r.ensureStorage, r.prepareStandby)(ctx, t); err != nil {
 		return false, err
 	}
 	loading, err = r.writeFiles(ctx, t)
 	if err != nil {
 		return loading, err
 	}
-	return loading, t.Ensure(ctx, conf.Service())
+	if err := region.EnsureFencing(ctx, t); err != nil {
+		return loading, err
+	}
+	if err := t.Ensure(ctx, conf.Service()); err != nil {
+		return loading, err
+	}
+	return loading, region.AwaitCopy(ctx, t)
 }
 
 // reconfigure writes Patroni's files for the wanted version of PostgreSQL, while Patroni is stopped.
@@ -183,6 +190,10 @@ func (r *Role) lead(ctx context.Context, t *runner.Target) error {
 		}
 		return nil
 	}
+	return r.leadersPart(ctx, t, c)
+}
+
+func (r *Role) leadersPart(ctx context.Context, t *runner.Target, c rest.Cluster) error {
 	r.led = true
 	wanted, err := r.wantedSettings(ctx, t.Observer)
 	if err != nil {
@@ -194,16 +205,20 @@ func (r *Role) lead(ctx context.Context, t *runner.Target) error {
 	if err := wanted.Share(ctx, t); err != nil {
 		return err
 	}
+	if c.Standby() {
+		t.Skip(ctx, "roles and databases", "a standby cluster has those of its source")
+		return nil
+	}
 	return r.createObjects(ctx, t)
 }
 
 // createObjects creates roles, databases, extensions and slots, on the leader.
 func (r *Role) createObjects(ctx context.Context, t *runner.Target) error {
-	password := probe.Password(r.SuperuserPassword, t.Cluster)
+	password := member.ProbePassword(r.SuperuserPassword, t.View)
 	t.Hide(password.Reveal())
 	own := append(postgres.Own(r.SuperuserPassword, r.ReplicationPassword, r.RewindPassword),
 		postgres.DatabaseRole{Name: postgres.Probe, Password: password, ConnectionLimit: probe.Connections})
-	if pgbouncer.InFront(t.View) {
+	if pgbouncer.LogsIn(t.View) {
 		own = append(own, postgres.DatabaseRole{Name: pgbouncer.Name, Password: runner.Section[*pgbouncer.Role](t.View).Password})
 	}
 	pg := postgresSection(t.View)
@@ -290,7 +305,7 @@ func (r *Role) leadAfterAll(ctx context.Context, t *runner.Target, c rest.Cluste
 // verifyWatchdog looks whether the leader really has its watchdog. A paused one has none.
 func (r *Role) verifyWatchdog(ctx context.Context, t *runner.Target) error {
 	c, err := rest.Of(t.Host).Cluster(ctx, t)
-	if err != nil || c.Pause || c.Leader() != t.Host.Name {
+	if err != nil || c.Pause || c.Leader() != t.Host.Name || c.Standby() {
 		return nil // what is wrong with the cluster is said elsewhere
 	}
 	return r.fence().Verify(ctx, t, r.timing().Loops(2))

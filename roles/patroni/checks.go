@@ -19,6 +19,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/internal/identity"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
+	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
 	"github.com/pgrun/pgrun/roles/patroni/watchdog"
@@ -61,6 +62,7 @@ func (r *Role) check(ctx context.Context, t *runner.Target) error {
 	}
 	own := readInstalled(ctx, t)
 	return inOrder(atOnce(
+		r.region().Refuse,
 		refuseOtherMajor,
 		func(ctx context.Context, t *runner.Target) error { return r.refuseOtherMember(ctx, t.Observer) },
 		refuseMovedPort,
@@ -80,6 +82,7 @@ func (r *Role) check(ctx context.Context, t *runner.Target) error {
 func (r *Role) refuse(ctx context.Context, t *runner.Target) error {
 	return inOrder(
 		r.refuseOldPatroni,
+		region.RefuseFenced,
 		r.refuseExtraMembersOnceKnown,
 		r.refuseForeignData,
 		r.yieldBootstrap, // only now has this host announced that it holds no data
@@ -236,7 +239,7 @@ func (own installed) refuseFormerProxies(ctx context.Context, t *runner.Target) 
 			if address.IsLoopback() || slices.ContainsFunc(now, func(n netip.Prefix) bool { return n.Contains(address) }) {
 				continue
 			}
-			serves, err := answers(ctx, t, member.Server(t.View), "--host="+address.String(),
+			serves, err := member.Answers(ctx, t, member.Server(t.View), "--host="+address.String(),
 				"--port="+strconv.Itoa(proxy.port()))
 			if err != nil {
 				return err
@@ -278,16 +281,6 @@ func writesPort(v *runner.View) int {
 		}
 	}
 	return haproxy.New().(*haproxy.Role).WritesPort
-}
-
-// answers reports whether something that speaks PostgreSQL's protocol answers there. It does not log in.
-func answers(ctx context.Context, r modules.Reader, with postgres.Server, where ...string) (bool, error) {
-	_, err := r.Query(ctx, modules.Command{Argv: append([]string{with.Bin + "/pg_isready", "--timeout=3"}, where...)})
-	var exit *modules.ExitError
-	if errors.As(err, &exit) {
-		return exit.Code == 1, nil // a server that is starting
-	}
-	return err == nil, err
 }
 
 // refuseOtherMember refuses a configuration that would make the host another

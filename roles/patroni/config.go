@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -107,6 +108,7 @@ type postgresql struct {
 	HBA            []string               `yaml:"pg_hba"`
 	CreateReplica  []string               `yaml:"create_replica_methods"`
 	FromBackup     map[string]any         `yaml:"from_backup,omitempty"`
+	FromSource     *replicaMethod         `yaml:"from_source,omitempty"`
 	BaseBackup     []any                  `yaml:"basebackup"`
 	Callbacks      map[string]string      `yaml:"callbacks"`
 	BinName        map[string]string      `yaml:"bin_name"`
@@ -165,7 +167,7 @@ func (r *Role) render(o *runner.Observer, machine postgres.Machine) ([]byte, err
 			BaseBackup:    []any{map[string]string{"checkpoint": "fast"}},
 			// Patroni runs no other programs, whatever etcd says.
 			Callbacks: callbacks(o.Host, promoted(paths, pg.Port, o.Host.Archive())), BinName: map[string]string{},
-			PrePromote: hasRoom(paths.Data), BeforeStop: beforeStop(paths),
+			PrePromote: region.MayLead(o.View, hasRoom(paths.Data)), BeforeStop: beforeStop(paths),
 		},
 		Watchdog: watchdogConfig{Mode: r.Watchdog, Device: r.WatchdogDevice, SafetyMargin: r.margin(), Identity: r.identity},
 		Tags:     r.allTags(o.View),
@@ -177,6 +179,7 @@ func (r *Role) render(o *runner.Observer, machine postgres.Machine) ([]byte, err
 	r.delay(&f.PostgreSQL)
 	f.between(o.View)
 	f.keepsWAL(paths.WAL)
+	r.replicate(&f, o.View, paths)
 	text, err := yaml.Marshal(f)
 	return append([]byte(conf.Written), text...), err
 }

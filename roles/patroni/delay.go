@@ -88,7 +88,7 @@ func (r *Role) delayStatus(
 	if !r.delayed() || !node.Up() {
 		return false, nil
 	}
-	if node.TakesWrites() {
+	if node.HoldsLock() {
 		status.Faults = append(status.Faults,
 			o.Host.Name+" leads, and the inventory makes it a delayed replica: run switchover.yml, and then site.yml")
 		return false, nil

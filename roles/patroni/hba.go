@@ -68,6 +68,10 @@ func ours(v *runner.View) []string {
 	for _, address := range loopback() {
 		lines = append(lines, scram("replication", postgres.Replicator, address))
 	}
+	for _, p := range v.Partner().Group("postgres") {
+		lines = append(lines, "hostssl replication "+postgres.Replicator+" "+postgres.Single(p)+" scram-sha-256",
+			"hostssl all "+postgres.RewindUser+" "+postgres.Single(p)+" scram-sha-256")
+	}
 	for _, p := range v.Group("postgres") {
 		lines = append(lines, scram("replication", postgres.Replicator, postgres.Single(p)), scram("all", postgres.RewindUser, postgres.Single(p)))
 	}

@@ -103,7 +103,7 @@ func leads(ctx context.Context, r modules.Reader, v *runner.View, name string) (
 		switch n, err := rest.Of(p).Node(ctx, r); {
 		case err != nil:
 			return "", fmt.Errorf("etcd names %s as the leader: %w", name, err)
-		case !n.TakesWrites():
+		case !n.HoldsLock():
 			return fmt.Sprintf("etcd names %s as the leader, and its PostgreSQL is %s (%s)", name, n.Role, n.State), nil
 		}
 	}
@@ -273,7 +273,7 @@ func (r *Role) replaceHalfRewound(t *runner.Target) modules.Module {
 	return modules.Func{Name: "data that pg_rewind left half written",
 		Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 			n, err := rest.Of(t.Host).Node(ctx, reader)
-			if err != nil || n.TakesWrites() || !slices.Contains([]string{"starting", "start failed", "stopped", "crashed"},
+			if err != nil || n.HoldsLock() || !slices.Contains([]string{"starting", "start failed", "stopped", "crashed"},
 				n.State) {
 				return nil, nil // the wait for this member reports an error
 			}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/regions"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
@@ -28,6 +29,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
 	"github.com/pgrun/pgrun/roles/patroni/internal/major"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/internal/removal"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -169,12 +171,14 @@ type Role struct {
 
 	identity  string       // of the watchdog that Patroni may use, "" for none
 	verifies  bool         // this member verifies the server from which it copies
+	adopting  bool         // the cluster follows a server that pgrun does not manage
 	led       bool         // this host has done the leader's part in this run
 	restarted bool         // this run has restarted PostgreSQL here
 	undecided bool         // a member did not answer when synchronous_mode: auto was decided
 	before    []string     // this member's own settings, in lower case, when the run began
 	drilled   drill.Result // what this host has measured in a drill
 	upgrade   major.Run
+	change    region.Run
 	admission admission
 
 	// digests has what shared returned for a section of postgres. On the
@@ -220,6 +224,7 @@ func (r *Role) Publish(v *runner.View) any {
 		RESTPort: r.RestPort, Synchronous: r.publishedMode(v), DataDir: postgres.DataDir,
 		Delay: r.RecoveryMinApplyDelay, Auto: r.SynchronousMode == synchronousAuto,
 		Locales:    strings.Join(r.namedLocales(postgres), " "),
+		Limits:     limits(v),
 		NoFailover: r.tags().NoFailover, NoSync: r.tags().NoSync, Cascades: r.Tags.ReplicateFrom != "",
 	}
 }
@@ -238,6 +243,7 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return runner.Claims{
 		Ports: []runner.Port{{
 			Number: r.RestPort, Key: "rest_port", What: "Patroni's REST API", Unit: conf.Unit, Groups: clients,
+			Networks: v.Partner().Networks("postgres"),
 		}},
 		Metrics:  metrics,
 		Units:    []string{conf.Unit},
@@ -306,15 +312,16 @@ func (r *Role) timing() member.Timing {
 	return t
 }
 
-// Procedures are the major upgrade, and two that need no journal: the cluster is whole after each of their steps.
+// Procedures are the changes of region, the major upgrade, and two that need no journal: the cluster is whole after
+// each of their steps.
 func (*Role) Procedures() []runner.Procedure {
-	return []runner.Procedure{upgrading.Procedure(), {
+	return append(regions.Procedures(), []runner.Procedure{upgrading.Procedure(), {
 		Name: "switchover", Playbook: "switchover.yml", Scope: runner.OneCluster,
 		Steps: []runner.Step{{Role: Name, Action: "switchover"}},
 	}, {
 		Name: "drill", Playbook: "drill.yml", Scope: runner.OneCluster | runner.AllHosts,
 		Steps: []runner.Step{{Role: Name, Action: "open-drill"}, {Role: Name, Action: "drill", Scope: runner.MayStrike}},
-	}}
+	}}...)
 }
 
 // Actions returns what playbooks can ask of a member. check, status, ready, healthy and verify only look or prepare.
@@ -350,7 +357,7 @@ func (r *Role) Actions() []runner.Action {
 			Takes: []runner.Variable{{Name: "host", What: "the replica whose data is deleted and copied from the leader",
 				Required: true, Valid: maintenance.ValidMember}},
 		},
-	}, drills.Actions(), removals.Actions(), upgrade.Actions())
+	}, onPrimary(drills.Actions()), removals.Actions(), onPrimary(upgrade.Actions()), r.region().Actions())
 }
 
 func (r *Role) maintenance() maintenance.Work {

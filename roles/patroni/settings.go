@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/drift"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -184,8 +185,26 @@ func (r *Role) wantedSettings(ctx context.Context, o *runner.Observer) (settings
 	if err != nil {
 		return settings.Wanted{}, err
 	}
+	side, err := r.region().Settings(ctx, o)
+	if err != nil {
+		return settings.Wanted{}, err
+	}
+	slots, _ := side[member.SlotsKey].(settings.Map)
 	return settings.Wanted{
-		Settings: decided.settings(postgresSection(o.View)), Slots: slotSettings(r.Slots),
+		Settings: decided.settings(postgresSection(o.View)).With(side), Slots: slotSettings(r.Slots).With(slots),
 		Unmanaged: r.Unmanaged, API: r.member().API(o.Host),
 	}, nil
+}
+
+// limits returns the settings of which a standby needs as much as its source.
+func limits(v *runner.View) string {
+	if v.Partner().Name == "" && clusterSection(v).StandbyOf == "" {
+		return ""
+	}
+	set, _ := postgresSection(v).Settings()
+	var list []string
+	for _, name := range drift.SharedMemoryNames() {
+		list = append(list, name+"="+set[name])
+	}
+	return strings.Join(list, " ")
 }

@@ -100,7 +100,7 @@ func (r *Role) confirmingSites(v *runner.View) health.Sites {
 // Patroni takes a new replica for one a loop or two after it streams.
 func (r *Role) awaitOtherSite(ctx context.Context, t *runner.Target) error {
 	of := r.confirmingSites(t.View)
-	if of == nil || t.Check {
+	if of == nil || t.Check || rest.Standby(ctx, t, t.View) {
 		return nil
 	}
 	return t.Ensure(ctx, modules.Until{

@@ -14,6 +14,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/internal/parallel"
+	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/internal/sites"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/patroni/restoring"
@@ -27,7 +28,7 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 	var unfinished []string
 	var down bool
 	err = parallel.Do(func() error {
-		unfinished = restore(ctx, o)
+		unfinished = append(restore(ctx, o), region.Fenced(ctx, o)...)
 		return nil
 	}, func() (err error) {
 		status, err = service.Down(ctx, o, "Patroni", conf.Unit)
@@ -98,7 +99,7 @@ func (r *Role) runningStatus(ctx context.Context, o *runner.Observer, status *ru
 		explain(ctx, o, node, snapshot, status)
 	}
 	status.Faults = slices.Concat(status.Faults, ofFiles, ofServer)
-	return unanswered
+	return errors.Join(unanswered, region.Status(ctx, o, node, status))
 }
 
 // serverFaults asks one question after the other: a full server may have only one connection left.
@@ -150,7 +151,7 @@ func unread(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, 
 }
 
 func shownLag(n rest.Node, m rest.Member, known bool) string {
-	if !known || n.TakesWrites() || m.Lag < 0 {
+	if !known || n.HoldsLock() || m.Lag < 0 {
 		return "-"
 	}
 	return fmt.Sprintf("%.1f MB", float64(m.Lag)/1e6)
@@ -160,6 +161,8 @@ func shownRole(n rest.Node, m rest.Member) string {
 	switch {
 	case n.TakesWrites():
 		return "leader"
+	case n.HoldsLock():
+		return "standby leader"
 	case m.Synchronous():
 		return "standby"
 	}
@@ -183,7 +186,7 @@ func explain(ctx context.Context, o *runner.Observer, node rest.Node, snapshot r
 	switch {
 	case !node.Up():
 		cause = member.Logs(o.View).WhyDown(ctx, o, node)
-	case known && !node.TakesWrites() && !own.Streams(snapshot.Senders()):
+	case known && !node.HoldsLock() && !own.Streams(snapshot.Senders()):
 		said, cause = member.Logs(o.View).WhyNoStream(ctx, o)
 	default:
 		return

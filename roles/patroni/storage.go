@@ -139,7 +139,7 @@ func (r *Role) leadersLocations(ctx context.Context, t *runner.Target, patience 
 	self := func(p runner.Peer) bool { return p.Name == t.Host.Name }
 	others := slices.DeleteFunc(slices.Clone(t.Group("postgres")), self)
 	nodes := rest.TakeSnapshot(ctx, t, others).Nodes
-	i := slices.IndexFunc(others, func(p runner.Peer) bool { return nodes[p.Name].TakesWrites() && nodes[p.Name].Up() })
+	i := slices.IndexFunc(others, func(p runner.Peer) bool { return nodes[p.Name].HoldsLock() && nodes[p.Name].Up() })
 	if i < 0 {
 		return nil, nil
 	}

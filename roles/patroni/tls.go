@@ -143,7 +143,7 @@ func (own installed) refuseUncertified(_ context.Context, t *runner.Target) erro
 // The member connects to the leader anew.
 func (r *Role) verifyServers(ctx context.Context, t *runner.Target) error {
 	own, err := conf.Read(ctx, t)
-	if err != nil || own.Verifies() || !certified(t.View) { // without a configuration, Apply has reported why
+	if err != nil || own.Verifies() || !certified(t.View) || r.adopting { // Apply has reported an error
 		return nil
 	}
 	for _, p := range t.Group("postgres") {
@@ -178,7 +178,7 @@ func proves(
 	}
 	where := fmt.Sprintf("host=%s port=%d user=%s dbname=postgres sslmode=%s sslrootcert=%s", p.Address,
 		known.PostgresPort, postgres.Probe, conf.Verify, authorities)
-	return answers(ctx, r, with, "--dbname="+where)
+	return member.Answers(ctx, r, with, "--dbname="+where)
 }
 
 // reload has Patroni and PostgreSQL read their certificates again. While one authority

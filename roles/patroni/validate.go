@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/region"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 	"github.com/pgrun/pgrun/runner"
@@ -58,6 +59,7 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateDelay(v)
 	r.validateWithout(v)
 	r.validateAlike(v)
+	region.Validate(v, certified)
 	if v.Size("etcd") == 0 {
 		v.Problem("", "the cluster has no host in the group etcd, and Patroni needs etcd to agree on the leader; put three hosts there")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/pgrun/pgrun/modules/apt"
+	"github.com/pgrun/pgrun/roles/internal/regions"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/service"
 	"github.com/pgrun/pgrun/runner"
@@ -33,8 +34,9 @@ func (r *Role) Actions() []runner.Action {
 		runner.Action{Name: "backup", Wanted: r.fills, Do: r.backup(true), Takes: []runner.Variable{
 			{Name: "type", What: "full, diff or incr; by default incr, which is what has changed since the last backup", Valid: validKind},
 		}},
+		runner.Action{Name: regions.Archive, Wanted: r.Wanted, Do: r.afterFailover},
 		runner.Action{Name: "begin-backup", Wanted: r.fills, Do: r.backup(false)},
-		runner.Action{Name: "try", Wanted: isBackupHost, Do: withLocales(r.try)},
+		runner.Action{Name: "try", Wanted: isBackupHost, Do: withLocales(onlyPrimary(r.try))},
 	), append(r.restores(), r.upgrades()...)...)
 }
 

@@ -23,7 +23,7 @@ func (r *Role) service(v *runner.View) service.Service {
 		// 2.45 is the first with all that the configuration says.
 		Oldest: "2.45",
 		Unit: modules.Service{
-			Name: l.unit(), Reload: []string{l.Config(), tls.Certificate, tls.Key, tls.Authority},
+			Name: l.unit(), Reload: []string{l.Config(), tls.Certificate, tls.Key, clientAuthority(v)},
 			RestartAtOnce: true, // whoever archives tries again
 		},
 		DropIn: l.dropIn(), Shield: r.shield(v),
@@ -89,7 +89,7 @@ func (r *Role) configure(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	files = slices.Concat(files, pushes, r.programs(t.View, queue), r.watchQueue(t.View))
+	files = slices.Concat(files, pushes, r.sourceFiles(ctx, t), r.programs(t.View, queue), r.watchQueue(t.View))
 	if r.answers(t.View) {
 		return s.Apply(ctx, t, files...)
 	}

@@ -55,6 +55,9 @@ func (r *Role) needed(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
+	if err := r.sincePromotion(ctx, t); err != nil {
+		return err
+	}
 	return r.coverTablespaces(ctx, t)
 }
 
@@ -77,8 +80,13 @@ func askable(ctx context.Context, t *runner.Target) (bool, error) {
 // fillsNow reports whether this host takes the backups at the moment: without backup hosts, it
 // must lead.
 func (r *Role) fillsNow(ctx context.Context, t *runner.Target) (bool, error) {
-	if !r.fills(t.View) || t.Host.In(group) {
-		return r.fills(t.View), nil
+	if !r.fills(t.View) {
+		return false, nil
+	}
+	if standby, err := standsBy(ctx, t); standby || t.Host.In(group) {
+		return !standby && err == nil, err
+	} else if err != nil {
+		return false, err
 	}
 	if t.Host.Parked {
 		return false, nil
@@ -114,6 +122,10 @@ func (r *Role) stanza(t *runner.Target, p repository, made *bool) modules.Module
 					"see `pgbackrest info --stanza=%s` as postgres on %s", t.Cluster, t.Host.Name)
 			}
 			members := status.Members(ctx, reader, t.View)
+			if change := upgradedElsewhere(t, has, p, members); change != nil {
+				*made = true
+				return change, nil
+			}
 			return nil, status.RefuseOtherCluster(t.View, members, p, has.Current(p.number))
 		}
 		if err := r.refuseGone(ctx, reader, p, t.Host.Name); err != nil {
@@ -164,6 +176,9 @@ func (r *Role) fillsOneOfSeveral(v *runner.View) bool {
 // After the database hosts are replaced, a new repository would otherwise get a backup of the empty
 // cluster, and a restore would prefer that backup.
 func (r *Role) archivable(ctx context.Context, t *runner.Target) error {
+	if rest.Standby(ctx, t, t.View) {
+		return nil
+	}
 	// The error is left to the action archive, which reports it without ending the run for other hosts.
 	has, _ := repo.Read(ctx, t, repo.Of(t.View))
 	for _, p := range r.filled(t.View) {

@@ -125,9 +125,13 @@ func (r *Role) describe(f *file, v *runner.View, p repository) {
 
 // tls has how this host shows who it is to another one.
 func (r *Role) tls(f *file, v *runner.View, prefix string, port int) {
+	r.tlsBy(f, v, prefix, port, pki.FolderOf(v).Authority())
+}
+
+func (r *Role) tlsBy(f *file, v *runner.View, prefix string, port int, authority string) {
 	f.set(prefix+"-type", "tls")
 	f.set(prefix+"-port", port)
-	f.set(prefix+"-ca-file", pki.FolderOf(v).Authority())
+	f.set(prefix+"-ca-file", authority)
 	f.set(prefix+"-cert-file", pki.FolderOf(v).Certificate(Name))
 	f.set(prefix+"-key-file", pki.FolderOf(v).Key(Name))
 }
@@ -140,12 +144,15 @@ func (r *Role) server(f *file, v *runner.View) {
 	}
 	f.set("tls-server-address", v.Host.Address)
 	f.set("tls-server-port", r.Port)
-	f.set("tls-server-ca-file", pki.FolderOf(v).Authority())
+	f.set("tls-server-ca-file", clientAuthority(v))
 	f.set("tls-server-cert-file", pki.FolderOf(v).Certificate(Name))
 	f.set("tls-server-key-file", pki.FolderOf(v).Key(Name))
 	from := v.Group(group)
 	if v.Host.In(group) || len(from) == 0 {
 		from = v.Group("postgres")
+	}
+	if v.Host.In(group) {
+		from = append(from, v.Partner().Group("postgres")...)
 	}
 	for _, p := range from {
 		if p.Name != v.Host.Name {

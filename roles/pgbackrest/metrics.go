@@ -44,7 +44,7 @@ func (r *Role) watchArchive(v *runner.View) []modules.Module {
 	unwanted, l := !r.fills(v), layoutOf(v)
 	const what = "Look for WAL that the repositories lack"
 	name := "pgrun-missing-wal" + l.Suffix
-	text := fmt.Sprintf(missingService, missingFolder(v), l.environment(), l.program(backup.Missing()))
+	text := fmt.Sprintf(missingService, missingFolder(v), l.environment()+onPrimary(v), l.program(backup.Missing()))
 	return append([]modules.Module{
 		modules.File{Path: units + name + ".service", Content: text, Absent: unwanted, Attributes: modules.Root(0o644)},
 	}, scheduled(name+".timer", timer(what, "hourly", name+".service"), name+".service", unwanted)...)

@@ -11,6 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/verbs/archive"
 	"github.com/pgrun/pgrun/internal/verbs/verb"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pgbackrest/restore"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -42,6 +43,11 @@ func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
 	}
 	for _, p := range r.repositories(v) {
 		s.Repositories = append(s.Repositories, r.forVerbs(p))
+	}
+	if config, list := r.sourceArchive(v); config != "" {
+		s.Source = &archive.Source{Stanza: v.Partner().Name, Repositories: list}
+	} else if cluster.Replicates(v) { // a server that pgrun does not manage
+		s.Source = &archive.Source{}
 	}
 	text, _ := json.MarshalIndent(s, "", "  ") // of strings and numbers
 	files = append(files, modules.File{Path: settingsPath, Content: string(text) + "\n", Attributes: modules.Root(0o644)})

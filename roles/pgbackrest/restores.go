@@ -23,7 +23,8 @@ func (r *Role) restores() []runner.Action {
 	member := func(v *runner.View) bool { return v.Host.In("postgres") && r.Wanted(v) }
 	return []runner.Action{
 		{Name: "archive-stopped", Wanted: member, Do: restore.ArchiveStopped},
-		{Name: "restorable", Wanted: member, Unanimous: true, Takes: restore.Variables(), Do: restore.Restorable},
+		{Name: "restorable", Wanted: member, Unanimous: true, Takes: restore.Variables(),
+			Do: unlessStandby(restore.Restorable)},
 		{Name: "prepare", Wanted: member, Unanimous: true, Do: restore.Prepare},
 		{Name: "halt", Wanted: member, OneByOne: true, Due: restore.HaltDue, Rank: restore.HaltRank, Do: restore.Halt},
 		{Name: "restore", Wanted: member, Unanimous: true, Do: restore.Replace},

@@ -105,6 +105,7 @@ type member struct {
 	// WAL is the folder of postgres.wal_dir, and Tablespaces are those of postgres.tablespaces.
 	WAL         string   `json:"wal,omitempty"`
 	Tablespaces []string `json:"tablespaces,omitempty"`
+	Bucket      *place   `json:"bucket,omitempty"` // for a standby cluster
 }
 
 // Publish tells where the data is on a database host, where pgBackRest answers, and the repository in S3.
@@ -115,6 +116,9 @@ func (r *Role) Publish(v *runner.View) any {
 		paths := pg.Paths(m.Version, v.Cluster)
 		m.Data, m.Socket, m.Port = paths.Data, paths.Socket, pg.Port
 		m.WAL, m.Tablespaces = paths.WAL, pg.Locations()
+	}
+	if v.Partner().Name != "" {
+		m.Bucket = r.S3.place()
 	}
 	return m
 }
@@ -142,6 +146,9 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	}
 	if v.Host.In(group) {
 		claims.Folders = []string{r.Folder}
+		for i := range claims.Ports {
+			claims.Ports[i].Networks = v.Partner().Networks("postgres")
+		}
 	}
 	if r.fills(v) {
 		claims.Backups = r.Schedule.backups()

@@ -24,6 +24,8 @@ Type=oneshot
 ` + l.runsAs()
 	if v.Host.In("postgres") {
 		text += "ExecCondition=" + l.program(backup.Take()) + " leads\n"
+	} else {
+		text += onPrimary(v)
 	}
 	return text + `ExecStart=` + l.program(backup.Take()) + ` %i
 ExecStopPost=+-` + l.program(backup.Metrics()) + ` backup
@@ -71,7 +73,8 @@ func (r *Role) schedule(v *runner.View) []modules.Module {
 		modules.File{Path: units + l.backupUnit(""), Content: r.backupService(v), Absent: !fills, Attributes: modules.Root(0o644)},
 	}
 	if v.Host.In(group) {
-		steps = append(steps, modules.File{Path: units + l.trial() + ".service", Content: r.trialService(l), Attributes: modules.Root(0o644)})
+		steps = append(steps, modules.File{Path: units + l.trial() + ".service", Content: r.trialService(v),
+			Attributes: modules.Root(0o644)})
 	}
 	for _, t := range r.timers(v) {
 		steps = append(steps, scheduled(t.name, timer(t.what, t.calendar, t.unit), t.unit, t.calendar == "" || !fills)...)

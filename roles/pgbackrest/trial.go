@@ -44,13 +44,14 @@ NoNewPrivileges=yes
 `
 }
 
-func (r *Role) trialService(l layout) string {
+func (r *Role) trialService(v *runner.View) string {
+	l := layoutOf(v)
 	return `# Written by pgrun.
 [Unit]
 Description=Trial of the newest backup of PostgreSQL
 [Service]
 Type=oneshot
-ExecStart=` + l.program(backup.Try()) + `
+` + onPrimary(v) + `ExecStart=` + l.program(backup.Try()) + `
 ExecStopPost=+-` + l.program(backup.Metrics()) + ` trial
 TimeoutStartSec=24h
 ` + r.confined(l)

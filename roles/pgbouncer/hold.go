@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/haproxy"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/runner"
 )
 
@@ -144,7 +146,29 @@ func held(ctx context.Context, o *runner.Observer) (string, error) {
 func (r *Role) release(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Func{Name: "clients go on", Find: func(context.Context, modules.Reader) (*modules.Change, error) {
 		return &modules.Change{Summary: "the leader takes writes", Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
+			if rest.Standby(ctx, h, t.View) {
+				return errors.Join(resume(ctx, h), r.disconnect(ctx, h, t.Observer)) // KILL is refused during a pause
+			}
 			return errors.Join(haproxy.Follow(ctx, h, t.View), resume(ctx, h))
 		}}, nil
 	}})
+}
+
+// disconnect ends the connections of all clients. In a cluster that has become the standby, they would wait for
+// query_wait_timeout before they try the other side.
+func (r *Role) disconnect(ctx context.Context, h modules.Host, o *runner.Observer) error {
+	all, failed := running(ctx, h)
+	for _, p := range all {
+		databases, err := r.show(ctx, o, p, "DATABASES")
+		for _, database := range databases {
+			for _, command := range []string{"KILL", "RESUME"} {
+				if name := database["name"]; name != "pgbouncer" {
+					_, refused := h.Exec(ctx, r.console(o.View, p, command+` "`+strings.ReplaceAll(name, `"`, `""`)+`"`))
+					err = errors.Join(err, refused)
+				}
+			}
+		}
+		failed = errors.Join(failed, err)
+	}
+	return failed
 }

@@ -74,7 +74,7 @@ func (r *Role) Validate(v *runner.View) {
 	if r.MaxClients < 10 || r.MaxClients > 60000 {
 		v.Problem("max_clients", "%d is out of range; write 10 to 60000", r.MaxClients)
 	}
-	if InFront(v) && !r.Password.IsSet() {
+	if LogsIn(v) && !r.Password.IsSet() {
 		v.Problem("password", "is missing: poolers on balancers log in to the leader with it, so balancers and database hosts need it; write it below all")
 	}
 	if !v.Host.In("poolers") {
@@ -237,6 +237,15 @@ func front(v *runner.View) bool { return !v.Host.In("postgres") }
 func InFront(v *runner.View) bool {
 	return hasPooler(v, false)
 }
+
+// LogsIn reports whether this host needs the password, for poolers on the balancers of either side.
+func LogsIn(v *runner.View) bool {
+	return InFront(v) || v.Host.In("postgres") &&
+		slices.ContainsFunc(v.Partner().Group("poolers"), func(p runner.Peer) bool { return !p.In("postgres") })
+}
+
+// Replicated names the password of the poolers' database role.
+func (*Role) Replicated() []string { return []string{"password"} }
 
 // hasPooler reports whether the cluster has a pooler beside a server, or else one that is not.
 func hasPooler(v *runner.View, beside bool) bool {

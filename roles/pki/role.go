@@ -181,6 +181,9 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := Ensure(ctx, t, Name); err != nil {
 		return err
 	}
+	if err := r.trustPartner(ctx, t); err != nil {
+		return err
+	}
 	return r.narrow(ctx, t)
 }
 

@@ -106,6 +106,9 @@ func (r *Role) introduce(ctx context.Context, t *runner.Target) error {
 	if !contains(list, next.authority) {
 		text = r.both()
 	}
+	if err := r.trustPartner(ctx, t); err != nil {
+		return err
+	}
 	return t.Ensure(ctx, known(t.View, text))
 }
 

@@ -99,7 +99,8 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return runner.Claims{
 		Ports: []runner.Port{{
 			Number: r.Port, Key: "port", What: "PostgreSQL", Unit: "patroni.service", Process: "postgres",
-			Groups: []string{"postgres", "balancers"}, Networks: r.Sources(c.Networks),
+			Groups:   []string{"postgres", "balancers"},
+			Networks: append(r.Sources(c.Networks), v.Partner().Networks("postgres")...),
 		}},
 		Folders:  append([]string{wanted.Data, r.walPlace(wanted.Data)}, r.Locations()...),
 		Logs:     r.parameters().Logs(),

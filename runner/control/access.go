@@ -23,6 +23,8 @@ type Access struct {
 	Authority string
 	// Apart is set where clients connect to the servers themselves, which listen in another network than theirs.
 	Apart bool
+	// Partner is the cluster's standby or its source, either of which may take the writes; "" for none.
+	Partner string
 }
 
 // AccessTo returns how clients get into each cluster of the inventory, in its order.
@@ -41,6 +43,7 @@ func AccessTo(ctx context.Context, inv *inventory.Inventory, registry runner.Reg
 			places[m.cluster] = i
 			list = append(list, Access{Cluster: m.cluster, Writes: f.doors(m, runner.DoorWrites), Reads: f.doors(m, runner.DoorReads)})
 		}
+		list[i].Partner = f.partners[m.cluster]
 		list[i].Apart = list[i].Apart || apart(m.peer, list[i].Writes)
 		if len(list[i].Logins) == 0 {
 			list[i].Logins = f.logins(ctx, m, secrets)

@@ -122,6 +122,10 @@ func (p *Plan) compareReplicated(ctx context.Context) {
 
 // validatePartners reports a run that lacks the other side of a cluster, where a step needs that.
 func (p *Plan) validatePartners() {
+	if p.survivor != "" && p.options.Limit != "" && len(p.survivors()) == 0 {
+		p.options.Problems.Add(config.Pos{File: "--limit"}, "", "leaves out the database hosts of %s, which is to take over",
+			p.survivor)
+	}
 	for entry := range p.entries() {
 		if !p.demands(entry, runner.BothSides) || p.options.Local {
 			continue
@@ -142,4 +146,16 @@ func (p *Plan) mayBeLost(host string) bool {
 	m := p.fleet.byName[host]
 	return host == p.departs || p.survivor != "" && m.cluster != p.survivor &&
 		(m.peer.Site != p.survivor || p.fleet.partners[m.cluster] == p.survivor)
+}
+
+// survivors returns the database hosts of the run that may take over.
+func (p *Plan) survivors() []string {
+	return slices.DeleteFunc(slices.Clone(p.Hosts), func(host string) bool {
+		return p.mayBeLost(host) || !p.fleet.byName[host].peer.In("postgres")
+	})
+}
+
+// lacksSurvivor reports whether the run has reached none of them. Then it must not stop the others.
+func (r *run) lacksSurvivor() bool {
+	return r.plan.survivor != "" && len(r.present(r.plan.survivors())) == 0
 }

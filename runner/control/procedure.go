@@ -107,12 +107,14 @@ func (r *run) afterPlay(ctx context.Context, play playbooks.Play) bool {
 	return !r.last
 }
 
-// noteLast takes a host's wish to end the run. Only a step for one cluster may have it: no other cluster is cut short.
+// noteLast takes a host's wish to end the run. Only a step for one cluster, or its two sides, may have it: no other
+// cluster is cut short.
 func (r *run) noteLast(request wire.Request, done *wire.Done) {
 	if !done.Last || request.Turn == nil {
 		return
 	}
-	if r.plan.demands(playbooks.RoleEntry{Role: request.Turn.Role, Action: request.Turn.Name}, runner.OneCluster) {
+	if r.plan.demands(playbooks.RoleEntry{Role: request.Turn.Role, Action: request.Turn.Name},
+		runner.OneCluster|runner.BothSides) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.last = true

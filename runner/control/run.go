@@ -219,7 +219,7 @@ func (r *run) connect() {
 	r.mu.Lock()
 	held := r.kinds[runner.KindLocked]
 	r.mu.Unlock()
-	if held {
+	if held || r.lacksSurvivor() {
 		r.stop()
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
-	"github.com/pgrun/pgrun/playbooks"
 )
 
 // UsageError says that what the user has asked for cannot be made.
@@ -146,7 +145,7 @@ func (q *questions) ask(question, usual string) string {
 // example of the default topology.
 func Ask(in io.Reader, out io.Writer) (Cluster, error) {
 	q := &questions{in: bufio.NewReader(in), out: out}
-	for _, name := range playbooks.Examples() {
+	for _, name := range Topologies() {
 		t, err := openTopology(name)
 		if err != nil {
 			return Cluster{}, err

@@ -8,12 +8,11 @@ import (
 
 	"github.com/pgrun/pgrun/config"
 	"github.com/pgrun/pgrun/inventory"
-	"github.com/pgrun/pgrun/playbooks"
 )
 
 // Everything that a user says replaces what the example has, wherever that stands.
 func TestNewClusterHasTheUsersValues(t *testing.T) {
-	for _, name := range playbooks.Examples() {
+	for _, name := range Topologies() {
 		t.Run(name, func(t *testing.T) {
 			example, err := openTopology(name)
 			if err != nil {

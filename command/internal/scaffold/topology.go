@@ -23,11 +23,18 @@ type topology struct {
 
 var sharedAddress = regexp.MustCompile(`virtual_ips: \[([0-9.]+)\]`)
 
+// Topologies returns the names of the examples that describe one cluster.
+func Topologies() []string {
+	return slices.DeleteFunc(playbooks.Examples(), func(name string) bool { return name == "two-regions" })
+}
+
 func openTopology(name string) (*topology, error) {
 	text, err := playbooks.Example(name)
+	if !slices.Contains(Topologies(), name) {
+		return nil, usagef("--topology must be one of: %s, %s", strings.Join(Topologies(), ", "), AWSTopology)
+	}
 	if err != nil {
-		return nil, usagef("--topology must be one of: %s, %s",
-			strings.Join(playbooks.Examples(), ", "), AWSTopology)
+		return nil, err
 	}
 	t := &topology{name: name, text: string(text)}
 	problems := &config.Problems{}

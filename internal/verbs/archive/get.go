@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/pgrun/pgrun/internal/verbs/region"
 )
 
 // accepts reports whether the repository takes a connection. pgBackRest would try for long.
@@ -64,8 +66,8 @@ func age(path string) int64 {
 
 // archiveGet asks one repository for a file. With a limit, one that hangs is given up.
 func (a *archiver) archiveGet(r Repository, limit bool, name, to string) int {
-	argv := []string{"pgbackrest", "archive-get", "--stanza=" + a.Stanza, fmt.Sprint("--repo=", r.Number),
-		"--no-archive-async", "--io-timeout=5", name, to}
+	argv := slices.Concat([]string{"pgbackrest", "archive-get", "--stanza=" + a.Stanza, fmt.Sprint("--repo=", r.Number),
+		"--no-archive-async", "--io-timeout=5"}, a.options, []string{name, to})
 	if limit {
 		argv = append([]string{"timeout", "--foreground", "--signal=KILL", strconv.Itoa(a.Longest)}, argv...)
 	}
@@ -75,6 +77,10 @@ func (a *archiver) archiveGet(r Repository, limit bool, name, to string) int {
 // get is restore_command. A server in recovery asks often, and nobody can write while one takes over, so it hurries.
 // pg_rewind, which passes an absolute path, does not: it would fail for good without an answer.
 func (a *archiver) get(name, to string) error {
+	if a.Source != nil && region.IsStandby(a.Data) { // its own archive ends where it last took writes
+		a.Stanza, a.Repositories, a.Locks = a.Source.Stanza, a.Source.Repositories, a.Locks+"-source"
+		a.options = []string{"--config=" + SourceConfig}
+	}
 	hurry := !strings.HasPrefix(to, "/")
 	var failed []Repository
 	for _, r := range a.answering(hurry) {

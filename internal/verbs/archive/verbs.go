@@ -27,7 +27,17 @@ type Settings struct {
 	WAL          string       `json:"wal,omitempty"` // the folder, if it is not in Data
 	QueueMB      int64        `json:"queue_mb"`      // how much WAL may wait
 	Repositories []Repository `json:"repositories"`
+	Source       *Source      `json:"source,omitempty"`
 }
+
+// Source is the archive of the other side, which a standby cluster reads in place of its own.
+type Source struct {
+	Stanza       string       `json:"stanza"`
+	Repositories []Repository `json:"repositories"`
+}
+
+// SourceConfig is pgBackRest's configuration for it.
+const SourceConfig = "/etc/pgbackrest/source.conf"
 
 // Repository is a place where WAL is kept.
 type Repository struct {
@@ -55,6 +65,7 @@ type archiver struct {
 	Longest     int           // seconds for a segment of 16 MB
 	Overdue     int64         // seconds after which waiting WAL may be dropped from a full disk
 	Retry       time.Duration // between questions about the leader
+	options     []string      // for archive-get
 }
 
 // Verbs lists the verbs of this package.

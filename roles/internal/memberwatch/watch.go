@@ -178,7 +178,7 @@ type missingWAL struct {
 // starving reports a replica that was away for too long. Such a replica asks for the missing WAL
 // again and again, so the message is current if a newer one follows the first.
 func (w *Watch) starving(ctx context.Context, r modules.Reader, n rest.Node) error {
-	if n.TakesWrites() || time.Since(w.wal.asked) < walRetry {
+	if n.HoldsLock() || time.Since(w.wal.asked) < walRetry {
 		return nil
 	}
 	lines := w.serverLog(ctx, r, runner.Began(ctx))

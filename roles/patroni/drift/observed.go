@@ -99,9 +99,9 @@ func rules(content string) []string {
 	return lines
 }
 
-// sharedMemoryNames returns the settings that must not be lower on a replica than
+// SharedMemoryNames returns the settings that must not be lower on a replica than
 // on its leader.
-func sharedMemoryNames() []string {
+func SharedMemoryNames() []string {
 	return []string{"max_connections", "max_worker_processes", "max_wal_senders", "max_prepared_transactions", "max_locks_per_transaction"}
 }
 
@@ -191,7 +191,7 @@ func other(s postgres.Setting, name, value, where, wanted string) string {
 // it already. A replica may have to keep a higher value as long as its leader
 // runs with it.
 func (x observed) pending(s postgres.Setting, wanted string) bool {
-	if slices.Contains(sharedMemoryNames(), s.Name) {
+	if slices.Contains(SharedMemoryNames(), s.Name) {
 		return true
 	}
 	entry, ok := x.Entry(s.Name)

@@ -54,7 +54,7 @@ func (g Gate) Refusals(snapshot rest.Snapshot) []string {
 	}
 	if g.LacksStandby(cluster) {
 		refusals = append(refusals, g.noStandby())
-	} else if why := g.Sites.Unconfirmed(cluster, snapshot); why != "" {
+	} else if why := g.Sites.Unconfirmed(cluster, snapshot); why != "" && !cluster.Standby() {
 		refusals = append(refusals, why+": wait until one has caught up; if this lasts, run site.yml")
 	}
 	return refusals
@@ -74,7 +74,8 @@ func (g Gate) Faults(snapshot rest.Snapshot) []string {
 
 // LacksStandby reports whether there must be a synchronous standby, and is none.
 func (g Gate) LacksStandby(cluster rest.Cluster) bool {
-	return g.Synchronous && len(g.Members) > 1 && !slices.ContainsFunc(cluster.Members, rest.Member.Synchronous)
+	return g.Synchronous && len(g.Members) > 1 && !cluster.Standby() &&
+		!slices.ContainsFunc(cluster.Members, rest.Member.Synchronous)
 }
 
 func (g Gate) noStandby() string {
@@ -127,7 +128,7 @@ func (g Gate) Leader(snapshot rest.Snapshot) (name, refused string) {
 		return "", fmt.Sprintf("there is no single leader (%q): see `patronictl list` and the logs of Patroni and etcd", name)
 	}
 	for _, other := range slices.Sorted(maps.Keys(snapshot.Nodes)) {
-		if snapshot.Nodes[other].TakesWrites() != (other == name) {
+		if snapshot.Nodes[other].HoldsLock() != (other == name) {
 			return "", fmt.Sprintf("etcd names %s as the leader, but PostgreSQL of %s is %s: a failover may be under way; wait and run again", name, other, snapshot.Nodes[other].Role)
 		}
 	}
@@ -164,7 +165,7 @@ func (g Gate) member(m rest.Member, cluster rest.Cluster, senders []rest.Sender)
 		}
 	}
 	if m.HoldsLock() {
-		if m.State != "running" {
+		if !m.Runs() {
 			add("leads and is %s"+askStatus, m.State)
 		}
 		return refusals

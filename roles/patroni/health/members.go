@@ -24,9 +24,9 @@ func Followed(snapshot rest.Snapshot, previous string, timeline int) string {
 	leader, _ := c.Member(name)
 	m, _ := c.Member(previous)
 	switch {
-	case leader.State != "running" || !snapshot.Nodes[name].TakesWrites():
+	case !leader.Runs() || !snapshot.Nodes[name].HoldsLock():
 		return name + " is not up as the leader yet"
-	case leader.Timeline <= timeline:
+	case leader.Timeline <= timeline && !c.Standby():
 		return fmt.Sprintf("%s is still on timeline %d", name, leader.Timeline)
 	case !m.Streams(snapshot.Senders()) || m.Timeline != leader.Timeline:
 		return previous + " is " + m.State + " and does not stream on the new timeline yet"
@@ -65,6 +65,9 @@ func Versions(snapshot rest.Snapshot) []string {
 // catches up, or streams from another replica, confirms nothing. When no replica
 // streams, the leader goes on alone, as its settings allow.
 func Unsynchronized(c rest.Cluster, snapshot rest.Snapshot) string {
+	if c.Standby() { // it has no commits of its own
+		return ""
+	}
 	leader, ok := snapshot.Nodes[c.Leader()]
 	if !ok {
 		return "the leader does not say to which replicas it streams"

@@ -38,6 +38,8 @@ type API struct {
 	Deadline time.Duration
 	// Password is needed for the calls that change something, and for no other.
 	Password config.Secret
+
+	authority string // the file by which a member of another cluster is known
 }
 
 // Of returns the REST API that a host publishes.
@@ -117,7 +119,9 @@ func (a API) ask(ctx context.Context, r modules.Reader, path string) (*modules.R
 		return nil, err
 	}
 	request := modules.Request{URL: a.Address.URL(path), Deadline: cmp.Or(a.Deadline, Deadline), TLS: pki.TLS(a.Address)}
-	request.Recall = true
+	if request.Recall = true; a.authority != "" && a.Address.Scheme == "https" {
+		request.TLS = modules.TLS{Authority: a.authority}
+	}
 	response, err := r.Get(ctx, request)
 	if errors.Is(err, syscall.ECONNRESET) && modules.Pause(ctx, reopening) == nil {
 		response, err = r.Get(ctx, request)
@@ -152,6 +156,8 @@ type Published struct {
 	Auto bool `json:",omitempty"`
 	// Locales are those of the inventory that a host may lack, with spaces between them.
 	Locales string `json:",omitempty"`
+	// Limits are the settings of which a standby needs as much as its source, as NAME=VALUE with spaces between them.
+	Limits string `json:",omitempty"`
 	// These follow from the member's tags nofailover, nosync and replicatefrom.
 	NoFailover, NoSync, Cascades bool `json:",omitempty"`
 

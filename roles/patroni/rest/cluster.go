@@ -80,6 +80,17 @@ func (m Member) Leads() bool { return m.HoldsLock() }
 // no writes.
 func (m Member) HoldsLock() bool { return m.Role == "leader" || m.Role == "standby_leader" }
 
+// Runs reports whether the server of a leader runs. That of a standby cluster tells how it gets its WAL instead.
+func (m Member) Runs() bool {
+	return m.State == "running" ||
+		m.Role == "standby_leader" && (m.State == "streaming" || m.State == "in archive recovery")
+}
+
+// Standby reports whether the cluster has a standby leader.
+func (c Cluster) Standby() bool {
+	return slices.ContainsFunc(c.Members, func(m Member) bool { return m.Role == "standby_leader" })
+}
+
 // Synchronous reports whether commits may wait for the member.
 func (m Member) Synchronous() bool { return m.Role == "sync_standby" || m.InQuorum() }
 

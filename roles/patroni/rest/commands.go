@@ -99,6 +99,11 @@ func (a API) Reinitialize(ctx context.Context, h modules.Host) error {
 	return a.command(ctx, h, "reinitializing "+a.Member, "/reinitialize", map[string]any{"force": true})
 }
 
+// Failover makes a member the leader while there is none, even if it may lack commits.
+func (a API) Failover(ctx context.Context, h modules.Host, candidate string) error {
+	return a.command(ctx, h, "failover to "+candidate, "/failover", map[string]string{"candidate": candidate})
+}
+
 func (a API) command(ctx context.Context, h modules.Host, what, path string, body any) error {
 	response, err := a.send(ctx, h, "POST", path, body, RestartDeadline)
 	if err != nil || slices.Contains([]int{statusOK, statusAccepted}, response.Status) {

@@ -25,6 +25,7 @@ type Node struct {
 	PendingRestart bool           `json:"pending_restart"`
 	Reason         map[string]any `json:"pending_restart_reason"` // by setting; Patroni 3 gives none
 	Senders        []Sender       `json:"replication"`
+	Replication    string         `json:"replication_state"` // of a standby: streaming, in archive recovery, or ""
 	Pause          bool           `json:"pause"`
 	Tags           map[string]any `json:"tags"`
 	WAL            Positions      `json:"xlog"`
@@ -64,6 +65,9 @@ func (n Node) Primary() bool { return n.TakesWrites() }
 
 // TakesWrites reports whether the server is a primary; Patroni 3 calls it master.
 func (n Node) TakesWrites() bool { return n.Role == "primary" || n.Role == "master" }
+
+// HoldsLock reports whether the server leads: as a primary, or as the leader of a standby cluster.
+func (n Node) HoldsLock() bool { return n.TakesWrites() || n.Role == "standby_leader" }
 
 // Up reports whether PostgreSQL runs.
 func (n Node) Up() bool { return n.State == "running" || n.State == "streaming" }

@@ -63,10 +63,14 @@ func Of(clusters ...Cluster) []Alert {
 	var addresses, backups []Alert
 	for _, c := range clusters {
 		c.several = len(clusters) > 1
-		addresses, backups = append(addresses, c.addresses()...), append(backups, c.labelled(c.backups())...)
+		addresses, backups = append(addresses, c.addresses()...), append(backups, c.labelled(c.unlessStandby(c.backups()))...)
 	}
 	list := slices.Concat(leadership(), replication(), synchronous(), server(), storage(), etcd(), clients(),
-		addresses, hosts(), upkeep(), backups)
+		addresses, hosts(), upkeep(), backups, standby())
+	list = unless(list, "on (cluster) "+standbyLeader, "NoWriterBehindBalancer")
+	list = unless(list, "on (cluster, instance) "+standbyLeader, "ReplicaNotStreaming")
+	list = unless(list, "on (cluster, instance) (patroni_postgres_running == 1 and on (cluster) "+standbyLeader+")",
+		"PostgresDown")
 	for i, a := range list {
 		if a.For >= 10*time.Minute {
 			list[i].Expression = steady(a.Expression)

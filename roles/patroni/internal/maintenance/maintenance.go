@@ -153,7 +153,7 @@ func (w Work) Ready(ctx context.Context, t *runner.Target) error {
 
 func (w Work) writes(ctx context.Context, t *runner.Target) error {
 	c, err := rest.Of(t.Host).Cluster(ctx, t)
-	if err != nil || c.Leader() != t.Host.Name {
+	if err != nil || c.Leader() != t.Host.Name || c.Standby() {
 		return err
 	}
 	return t.Ensure(ctx, w.Probe(t).Everywhere(0, func(failed []string) error {
@@ -215,7 +215,7 @@ func (w Work) closing(ctx context.Context, t *runner.Target) error {
 	if err := health.Refuse(append(refusals, behind...)); err != nil {
 		return err
 	}
-	if s.node.TakesWrites() {
+	if s.node.HoldsLock() {
 		if err := w.reportSiteDue(ctx, t); err != nil {
 			return err
 		}
@@ -249,7 +249,7 @@ const proofPatience = 30 * time.Second
 // --limit excludes are not tried: they may be down.
 func (w Work) prove(ctx context.Context, t *runner.Target) error {
 	c, err := rest.Of(t.Host).Cluster(ctx, t)
-	if err != nil || c.Leader() != t.Host.Name {
+	if err != nil || c.Leader() != t.Host.Name || c.Standby() {
 		return err
 	}
 	p := w.Probe(t)

@@ -101,7 +101,7 @@ func Missing(ctx context.Context, r modules.Reader, v *runner.View) (missing str
 	switch {
 	case !ok:
 		return "it has not registered in etcd", false, nil
-	case m.HoldsLock() && m.State != "running":
+	case m.HoldsLock() && !m.Runs():
 		return "it leads and is " + m.State, false, nil
 	case m.Copies():
 		return "it copies the data from the leader", true, nil

@@ -3,6 +3,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -69,10 +70,15 @@ func (m Member) Address(v *runner.View, host netip.Addr) runner.Address {
 func (m Member) Probe(t *runner.Target) *probe.Probe {
 	p := &probe.Probe{
 		Server: Server(t.View), Endpoints: probe.Endpoints(t.View),
-		Password: probe.Password(m.SuperuserPassword, t.Cluster), File: probe.File(t.Cluster),
+		Password: ProbePassword(m.SuperuserPassword, t.View), File: probe.File(t.Cluster),
 	}
 	t.Hide(p.Password.Reveal())
 	return p
+}
+
+// ProbePassword returns the password of the probe's role, which a cluster shares with its standby.
+func ProbePassword(superuser config.Secret, v *runner.View) config.Secret {
+	return probe.Password(superuser, min(v.Cluster, cmp.Or(v.Partner().Name, v.Cluster)))
 }
 
 // Packages returns Patroni's packages, held. Patroni depends on the client of any

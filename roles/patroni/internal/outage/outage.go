@@ -34,6 +34,9 @@ type Work func(context.Context, *runner.Target, *Outage) error
 func Watched(m member.Member, work Work) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
 		out := &Outage{Watch: &probe.Watch{Probe: m.Probe(t)}, allowed: m.Timing.Switchover}
+		if rest.Standby(ctx, t, t.View) {
+			out.Endpoints = nil
+		}
 		err := work(ctx, t, out)
 		if err != nil && !out.reported && (out.Longest > 0 || out.Successor != "") {
 			out.Report(t, "stopped before the end")
@@ -165,6 +168,9 @@ func (m held) Check(ctx context.Context, r modules.Reader) (*modules.Change, err
 	change, err := m.Module.Check(ctx, r)
 	if err != nil || change == nil {
 		return nil, err
+	}
+	if rest.Standby(ctx, r, m.target.View) { // its poolers have no writers to hold
+		return change, nil
 	}
 	apply := change.Apply
 	change.Deadline += 2 * runner.HoldLimit

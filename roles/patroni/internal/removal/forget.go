@@ -78,7 +78,7 @@ func (r Removal) anotherLeads(ctx context.Context, t *runner.Target, departing s
 			switch {
 			case leader == "" || leader == departing:
 				return "a failover is under way", nil
-			case !d.Snapshot.Nodes[leader].TakesWrites():
+			case !d.Snapshot.Nodes[leader].HoldsLock():
 				return leader + " is not up as the leader yet", nil
 			}
 			return "", nil

@@ -33,6 +33,20 @@ func (s Map) clone() Map {
 	return copied
 }
 
+// With returns the settings with others merged in, at every depth.
+func (s Map) With(others Map) Map {
+	merged := Map{}
+	maps.Copy(merged, s)
+	for key, value := range others {
+		own, _ := merged[key].(Map)
+		if below, is := value.(Map); is {
+			value = own.With(below)
+		}
+		merged[key] = value
+	}
+	return merged
+}
+
 // WithoutRemoved leaves out the keys to remove: a new cluster has none.
 func (s Map) WithoutRemoved() Map {
 	kept := Map{}

@@ -50,7 +50,7 @@ func RefuseOtherCluster(v *runner.View, members rest.Snapshot, repository fmt.St
 // timelines tells that the archive is of another cluster, or has a newer timeline than the leader: another
 // server was promoted, and could not ask etcd who leads. In the end no member could start.
 func (h Host) timelines(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
-	if len(h.Filled) == 0 {
+	if len(h.Filled) == 0 || rest.Standby(ctx, o, o.View) {
 		return status, nil
 	}
 	members := Members(ctx, o, o.View) // others ask the repositories meanwhile

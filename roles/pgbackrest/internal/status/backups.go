@@ -12,6 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/internal/verbs/backup"
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 	"github.com/pgrun/pgrun/roles/pgmonitor"
 	"github.com/pgrun/pgrun/runner"
@@ -80,7 +81,7 @@ func (h Host) failedTrial(ctx context.Context, o *runner.Observer) (none runner.
 
 // Well passes while every repository has a backup that is as new as the schedule promises.
 func (h Host) Well(ctx context.Context, o *runner.Observer) error {
-	if len(h.Filled) == 0 {
+	if len(h.Filled) == 0 || rest.Standby(ctx, o, o.View) {
 		return nil
 	}
 	late, unknown := pgmonitor.BackupAge(ctx, o, h.Calendars) // in a status, the repositories are asked meanwhile

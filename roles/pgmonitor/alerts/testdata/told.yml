@@ -75,3 +75,20 @@ tests:
         exp_samples:
           - {labels: '{alertname="ReplicaNotStreaming"}', value: 1}
           - {labels: '{alertname="PostgresDown"}', value: 1}
+
+  - name: two standby clusters have no writer; a streams from an idle source, and b has lost its source
+    interval: 1m
+    input_series:
+      - {series: 'patroni_standby_leader{cluster="a", instance="db1"}', values: '1x30'}
+      - {series: 'patroni_postgres_streaming{cluster="a", instance="db1"}', values: '1x30'}
+      - {series: 'patroni_xlog_replayed_timestamp{cluster="a", instance="db1"}', values: '1x30'}
+      - {series: 'haproxy_backend_active_servers{cluster="a", instance="lb1", proxy="writes"}', values: '0x30'}
+      - {series: 'patroni_standby_leader{cluster="b", instance="db4"}', values: '1x30'}
+      - {series: 'patroni_postgres_streaming{cluster="b", instance="db4"}', values: '0x30'}
+      - {series: 'patroni_xlog_replayed_timestamp{cluster="b", instance="db4"}', values: '1x30'}
+      - {series: 'pg_recovery_streaming{cluster="b", instance="db4"}', values: '0x30'}
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname, cluster) (ALERTS{alertstate="firing", cluster=~"a|b"})
+        exp_samples:
+          - {labels: '{alertname="StandbyClusterBehind", cluster="b"}', value: 1}

@@ -143,7 +143,7 @@ func (w *Wanted) steps(t *runner.Target, v *survey, own []Role) []modules.Module
 // Claimed are the database roles and objects that roles of the cluster's hosts
 // need for themselves, each once.
 func Claimed(v *runner.View) (roles []Role, objects []runner.Object) {
-	for _, p := range v.Peers() {
+	for _, p := range append(v.Peers(), v.Partner().Hosts...) { // a standby cannot create its own
 		for _, c := range p.Claims {
 			for _, name := range c.Roles {
 				if !has(roles, name) {

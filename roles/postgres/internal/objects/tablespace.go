@@ -110,6 +110,11 @@ func without(ctx context.Context, r modules.Reader, o *runner.Observer, location
 			names = append(names, p.Name)
 		}
 	}
+	for _, told := range rest.OtherSide(ctx, r, o.View) { // a standby that is down gets the folder when site.yml starts it
+		if has, _ := told.Node.Tags[FoldersTag].(string); !slices.Contains(strings.Fields(has), location) {
+			names = append(names, told.Name)
+		}
+	}
 	return names
 }
 

@@ -1,0 +1,63 @@
+// Package regions declares the procedures that change which region takes writes.
+package regions
+
+import (
+	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// The procedures. Each has a playbook of its name.
+const (
+	Switchover = "region-switchover"
+	Failover   = "region-failover"
+	Rejoin     = "region-rejoin"
+)
+
+// The actions. Refound is etcd's, Archive is pgBackRest's, and the others are Patroni's.
+const (
+	Switchable = "region-switchable"
+	Prepare    = "region-prepare"
+	Demote     = "region-demote"
+	Promote    = "region-promote"
+	Follow     = "region-follow"
+
+	Lost    = "region-lost"
+	Fence   = "region-fence"
+	Refound = "region-refound"
+	Force   = "region-force"
+	Settle  = "region-settle"
+	Archive = "region-archive"
+
+	Rejoinable = "region-rejoinable"
+	Begin      = "region-begin"
+	Halt       = "region-halt"
+	SetAside   = "region-set-aside"
+	Reseed     = "region-reseed"
+
+	// Close is a step of all three, so that each is admitted while another is open: a switchover that cannot go on
+	// may have to end in a failover. Their first steps refuse what makes no sense.
+	Close = "region-close"
+)
+
+// Procedures returns the three.
+func Procedures() []runner.Procedure {
+	of := func(name string, first runner.Scope, actions ...string) runner.Procedure {
+		p := runner.Procedure{
+			Name: name, Playbook: name + ".yml", Scope: runner.AllHosts, Occupies: "postgres",
+			Allows: []runner.Step{{Role: "pgbouncer", Action: runner.ActionRelease}},
+		}
+		for _, action := range append(actions, Close) {
+			p.Steps = append(p.Steps, runner.Step{Role: "patroni", Action: action})
+		}
+		p.Steps[0].Scope = first
+		return p
+	}
+	return []runner.Procedure{
+		of(Switchover, runner.BothSides, Switchable, Prepare, Demote, Promote, Follow),
+		of(Failover, 0, Lost, Fence, Force),
+		of(Rejoin, runner.BothSides, Rejoinable, Begin, Halt, SetAside, Reseed),
+	}
+}
+
+// SiteTakesOver reports whether a failover is to a site of one stretched cluster, and not to a standby cluster.
+func SiteTakesOver(v *runner.View) bool { return !cluster.Replicates(v) }

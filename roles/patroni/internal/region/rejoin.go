@@ -1,0 +1,173 @@
+package region
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/internal/regions"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// rejoins reports whether this is the side that gives up its data. Without a consent, as in check mode, that is the
+// one whose partner takes writes.
+func (j *job) rejoins(ctx context.Context) bool {
+	if consent := j.Given["consent"]; consent != "" {
+		return consent == j.Cluster
+	}
+	_, writes := rest.OtherSide(ctx, j, j.View).Writer()
+	return writes
+}
+
+// rejoinable refuses unless the other side has the data that counts.
+func (j *job) rejoinable(ctx context.Context) error {
+	if !j.rejoins(ctx) {
+		return j.refuseOpen()
+	}
+	if err := j.refuseOpen(regions.Rejoin, regions.Switchover); err != nil {
+		return err
+	}
+	others := rest.OtherSide(ctx, j, j.View)
+	if _, writes := others.Writer(); !writes {
+		return runner.Refusing("no member of %s answers as the primary, so the data of %s is not given up", other(j.View),
+			j.Cluster).Next("the consent names the side that becomes the standby: see `pgrun status`")
+	}
+	if writer, writes := rest.OwnSide(ctx, j, j.View).Writer(); writes && others.Epoch() <= j.side.Own.Epoch {
+		return runner.Refusing("%s takes writes too (%s), and no failover has superseded it", j.Cluster, writer.Name).
+			Next("if its data can be given up, stop Patroni on all its members, and run this again")
+	}
+	if j.open == nil && streaming(ctx, j, j.View) {
+		return nil
+	}
+	j.Plan(0, "its data is set aside, and %s is copied anew, which needs as much disk again", other(j.View))
+	return wouldChange(ctx, j.Target)
+}
+
+// beginRejoin opens the journal unless the side streams. The other side gives up a slot that has lost its WAL, and
+// Patroni makes it again.
+func (j *job) beginRejoin(ctx context.Context) error {
+	if !j.rejoins(ctx) {
+		return j.renewSlot(ctx)
+	}
+	if !j.keeps() || j.continues(regions.Rejoin) || j.open == nil && streaming(ctx, j, j.View) {
+		return nil
+	}
+	return j.Ensure(ctx, j.begin(regions.Rejoin, regions.Begin, j.Cluster+" is being made the standby of "+other(j.View)))
+}
+
+func (j *job) renewSlot(ctx context.Context) error {
+	if err := refuseLostSlot(ctx, j.Observer); !runner.IsRefused(err) {
+		return nil // a member that is down gets the slot from its leader
+	}
+	const drop = `SELECT pg_catalog.pg_terminate_backend(active_pid, 5000) FROM pg_catalog.pg_replication_slots
+  WHERE slot_name OPERATOR(pg_catalog.=) :'slot';
+SELECT pg_catalog.pg_drop_replication_slot(:'slot');
+SELECT pg_catalog.pg_create_physical_replication_slot(:'slot', true);
+`
+	return j.Ensure(ctx, always("a new slot for "+other(j.View), func(ctx context.Context, h modules.Host) error {
+		slot := map[string]string{"slot": Slot(j.Partner().Name)}
+		_, err := h.Exec(ctx, member.Server(j.View).Script(ctx, h, "postgres", drop, slot).Command())
+		return err
+	}))
+}
+
+// running returns the installation that has the data: after a major upgrade of the other side, that is an older one.
+func (j *job) running(ctx context.Context) (postgres.Installation, error) {
+	i, err := postgres.Running(ctx, j.Observer)
+	if i.Major == 0 {
+		i = postgres.Wanted(j.View)
+	}
+	return i, err
+}
+
+func (j *job) halt(ctx context.Context) error {
+	i, err := j.running(ctx)
+	if err != nil {
+		return err
+	}
+	return j.Ensure(ctx, always("Patroni and PostgreSQL stop", func(ctx context.Context, h modules.Host) error {
+		return member.StopBoth(ctx, h, i)
+	}))
+}
+
+// setAside renames the data, with its WAL and tablespaces, so that a server can still be started with it.
+func (j *job) setAside(ctx context.Context) error {
+	i, err := j.running(ctx)
+	if err != nil {
+		return err
+	}
+	suffix := ".diverged-" + j.plan.Began.UTC().Format("20060102T150405Z")
+	move := func(ctx context.Context, h modules.Host) error {
+		spaces, err := h.ReadDir(ctx, i.Data+"/pg_tblspc")
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		links := []string{i.Data + "/pg_wal"}
+		for _, name := range spaces {
+			links = append(links, i.Data+"/pg_tblspc/"+name)
+		}
+		for _, link := range links {
+			if err := j.moveLinked(ctx, h, link, suffix); err != nil {
+				return err
+			}
+		}
+		j.Report("its former data is kept in "+i.Data+suffix+": remove that when nobody needs its rows", 0)
+		return asPostgres(ctx, h, "mv", "--no-target-directory", "--", i.Data, i.Data+suffix)
+	}
+	if names, _ := j.ReadDir(ctx, i.Data); len(names) > 0 {
+		if err := j.Ensure(ctx, always("the data is set aside", move)); err != nil {
+			return err
+		}
+	}
+	return j.Ensure(ctx, modules.File{Path: markPath, Absent: true})
+}
+
+// moveLinked renames the folder that a link of the data leads to. root does that only for a folder of the inventory.
+func (j *job) moveLinked(ctx context.Context, h modules.Host, link, suffix string) error {
+	stat, err := modules.Lookup(ctx, h, link)
+	if stat == nil || stat.Target == "" || strings.HasSuffix(stat.Target, suffix) {
+		return err
+	}
+	mv := modules.Command{Argv: []string{"mv", "--no-target-directory", "--", stat.Target, stat.Target + suffix}}
+	if !slices.Contains(runner.Section[*postgres.Role](j.View).Locations(), stat.Target) {
+		mv.User = postgres.Superuser
+	}
+	if moved, _ := modules.Lookup(ctx, h, stat.Target+suffix); moved == nil {
+		if _, err := h.Exec(ctx, mv); err != nil {
+			return modules.Hint(err, "rename %s to %[1]s%s by hand, and run this again", stat.Target, suffix)
+		}
+	}
+	return asPostgres(ctx, h, "ln", "--symbolic", "--force", "--no-dereference", "--", stat.Target+suffix, link)
+}
+
+func asPostgres(ctx context.Context, h modules.Host, argv ...string) error {
+	_, err := h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser})
+	return err
+}
+
+// reseed has etcd forget the former data, and know the cluster as a new standby. site.yml then starts it.
+func (j *job) reseed(ctx context.Context) error {
+	if !j.keeps() {
+		return nil
+	}
+	return j.Ensure(ctx, always("etcd has a new standby cluster", func(ctx context.Context, h modules.Host) error {
+		if err := j.region.seed(ctx, h, j.Observer); err != nil {
+			return err
+		}
+		etcd, prefix := api.Of(j.View, h.Send), j.region.Prefix(j.View)
+		keys, err := etcd.List(ctx, []byte(prefix))
+		for _, kv := range keys {
+			if string(kv.Key) != prefix+"config" {
+				err = errors.Join(err, etcd.Delete(ctx, kv.Key))
+			}
+		}
+		return err
+	}))
+}

@@ -1,0 +1,87 @@
+package region
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// refuseRunningSource refuses while any server of a source that pgrun does not manage answers: a replica there could
+// be promoted.
+func (j *job) refuseRunningSource(ctx context.Context, r modules.Reader) error {
+	s := source(j.View)
+	for _, host := range s.Hosts {
+		runs, err := member.Answers(ctx, r, member.Server(j.View), "--host="+host, "--port="+strconv.Itoa(s.Port))
+		if err != nil {
+			return err
+		}
+		if runs {
+			return runner.Refusing("the source %s still runs, so %s is not promoted beside it", host, j.Cluster).
+				Next("see in `pgrun status` that %s streams and is not behind", j.Cluster).
+				Next("stop the source cleanly, and for good: `systemctl stop postgresql`, and manual in its start.conf; "+
+					"under Patroni, `patronictl pause`, and `pg_ctl stop` on the leader and then on the replicas").
+				Next("run `pgrun region-switchover.yml -e to=%s` at once, since nobody can write until then", j.Cluster)
+		}
+	}
+	return nil
+}
+
+// awaitShutdownOfForeign proves that all WAL of a stopped source has arrived: a server writes nothing after its
+// shutdown checkpoint.
+func (j *job) awaitShutdownOfForeign(ctx context.Context, h modules.Host) error {
+	met := func(ctx context.Context, r modules.Reader) (string, error) {
+		is, err := readReplay(ctx, r, j.View)
+		if err != nil {
+			return "", err
+		}
+		if is.Streams || is.Replayed < is.Received {
+			return "it is still being replayed", nil
+		}
+		last, err := j.lastRecord(ctx, h, is.Replayed)
+		if strings.Contains(last, "desc: CHECKPOINT_SHUTDOWN") {
+			return "", nil
+		}
+		return fmt.Sprintf("the WAL here ends at %s without a shutdown checkpoint, so the source may have more: start "+
+			"it, and stop it cleanly when %s streams; if it is lost, see region-failover.yml", lsn(is.Replayed), j.Cluster), err
+	}
+	err := modules.Wait(ctx, h, modules.Until{Name: "the last WAL of " + other(j.View), Met: met, Every: 3 * soon,
+		Deadline: replayWithin})
+	if err != nil {
+		return err
+	}
+	return j.refuseRunningSource(ctx, h)
+}
+
+// lastRecord returns pg_waldump's line of the record that ends at a position; "" if that is longer than a checkpoint.
+func (j *job) lastRecord(ctx context.Context, h modules.Host, end int64) (string, error) {
+	node, err := rest.Of(j.Host).Node(ctx, h)
+	if err != nil {
+		return "", err
+	}
+	pg := postgres.Wanted(j.View)
+	// A server that archives begins a new segment for that checkpoint, and the rest of the former one has no pages.
+	const page = 8192
+	for _, start := range []int64{end - longestCheckpoint, (end - 1) / page * page} {
+		result, err := h.Exec(ctx, modules.Command{User: postgres.Superuser, Argv: []string{
+			pg.Bin + "/pg_waldump", "--path=" + pg.Data + "/pg_wal", "--timeline=" + strconv.Itoa(node.Timeline),
+			"--start=" + lsn(start), "--end=" + lsn(end),
+		}})
+		if _, unread := errors.AsType[*modules.ExitError](err); unread {
+			continue
+		}
+		if err != nil {
+			return "", err
+		}
+		lines := strings.Split(strings.TrimSpace(string(result.Stdout)), "\n")
+		return lines[len(lines)-1], nil
+	}
+	return "", nil
+}

@@ -1,0 +1,409 @@
+package region
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/regions"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// usualGap is what clients notice of a switchover, for its plan.
+const usualGap = 10 * time.Second
+
+// due reports whether this side is not yet what the switchover makes of it.
+func (j *job) due() bool { return j.takesOver() == j.side.Standby() }
+
+// switchable refuses a switchover unless both sides are well.
+func (j *job) switchable(ctx context.Context) error {
+	if err := errors.Join(j.refuseOpen(regions.Switchover), refuseFenced(ctx, j.Observer)); err != nil {
+		return err
+	}
+	switch {
+	case j.open != nil && j.open.Given["to"] != j.Given["to"]:
+		return j.refuseOpen()
+	case j.open != nil:
+		return j.continuable(ctx)
+	case !j.due():
+		return nil
+	}
+	if err := j.region.Healthy(ctx, j.Observer); err != nil {
+		return err
+	}
+	return j.mayChange(ctx)
+}
+
+// continuable asks again as long as the source takes writes: the run that began may have ended hours ago.
+func (j *job) continuable(ctx context.Context) error {
+	_, here := rest.OwnSide(ctx, j, j.View).Writer()
+	if _, there := rest.OtherSide(ctx, j, j.View).Writer(); j.due() && (here || there) {
+		return j.mayChange(ctx)
+	}
+	j.Plan(0, "goes on with the switchover to %s", j.Given["to"])
+	return wouldChange(ctx, j.Target)
+}
+
+func (j *job) mayChange(ctx context.Context) error {
+	leads, err := j.holdsLock(ctx)
+	if !leads {
+		return err
+	}
+	if j.takesOver() {
+		err = j.mayTakeOver(ctx)
+	} else {
+		err = j.mayHandOver(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return wouldChange(ctx, j.Target)
+}
+
+func (j *job) mayHandOver(ctx context.Context) error {
+	if !rest.OtherSide(ctx, j, j.View).Standby() {
+		return runner.Refusing("%s does not answer %s as a standby cluster", other(j.View), j.Host.Name).
+			Next("see `pgrun status`, and whether patroni.rest_port is open between the two")
+	}
+	if err := refuseLostSlot(ctx, j.Observer); err != nil {
+		return err
+	}
+	live, err := member.ReadSlots(ctx, j, j.Observer)
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, slot := range live.Slots {
+		if slot.Type == member.Logical && !slices.Contains(j.region.LoseSlots, slot.Name) {
+			names = append(names, slot.Name)
+		}
+	}
+	if len(names) > 0 {
+		return runner.Refusing("a standby cluster has no logical slots, so the switchover loses %s",
+			strings.Join(names, ", ")).Because("their clients would miss what they have not read").
+			Next("stop the writes that they need, let them catch up, and add -e '{patroni: {lose_slots: [%s]}}'",
+				strings.Join(names, ", "))
+	}
+	j.Plan(usualGap, "stops, and %s becomes the standby of %s; all sessions end", j.Cluster, other(j.View))
+	return j.region.Unused(ctx, j.Observer)
+}
+
+func (j *job) mayTakeOver(ctx context.Context) error {
+	if err := j.refuseCollations(ctx); err != nil {
+		return err
+	}
+	j.Plan(0, "is promoted when it has replayed all WAL of %s", other(j.View))
+	if _, is := Foreign(j.View); is {
+		return j.refuseRunningSource(ctx, j)
+	}
+	is, err := readReplay(ctx, j, j.View)
+	if err != nil {
+		return err
+	}
+	return is.behind(j.View, rest.OtherSide(ctx, j, j.View))
+}
+
+// refuseCollations refuses to take writes with another sort order than the indexes were built with.
+func (j *job) refuseCollations(ctx context.Context) error {
+	const read = `SELECT coalesce(pg_catalog.json_agg(datname), '[]') FROM pg_catalog.pg_database
+  WHERE datcollversion OPERATOR(pg_catalog.<>) pg_catalog.pg_database_collation_actual_version(oid);
+`
+	var names []string
+	if err := member.Server(j.View).Query(ctx, j, "postgres", read, nil, &names); err != nil {
+		return err
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return runner.Refusing("%s has another version of the collation library than the databases %s were built with",
+		j.Host.Name, strings.Join(names, ", ")).Because("their indexes on text could give wrong answers").
+		Next("give both sides the same release of the operating system").
+		Next("if they have it, run REINDEX and ALTER DATABASE with REFRESH COLLATION VERSION on the source")
+}
+
+// prepare opens the journals, and does all that needs no outage. It pauses the source, so that nobody takes over
+// there when its leader stops.
+func (j *job) prepare(ctx context.Context) error {
+	leads, err := j.holdsLock(ctx)
+	if !leads || !j.due() {
+		return err
+	}
+	j.plan.Leader = j.Host.Name
+	what := "the writes are being switched over to " + j.Given["to"]
+	if err := j.Ensure(ctx, j.begin(regions.Switchover, regions.Prepare, what)); err != nil {
+		return err
+	}
+	if j.takesOver() {
+		return nil
+	}
+	paused := func(ctx context.Context, r modules.Reader) (string, error) {
+		nodes := rest.TakeSnapshot(ctx, r, j.Group("postgres")).Nodes
+		for _, name := range member.Names(j.View) {
+			if !nodes[name].Pause {
+				return name + " has not paused yet", nil
+			}
+		}
+		return "", nil
+	}
+	return j.Ensure(ctx, always("checkpoint", j.checkpoint), j.patch("pause Patroni", settings.Map{"pause": true}),
+		modules.Until{Name: "every member has paused", Met: paused, Every: soon})
+}
+
+func (j *job) patch(name string, patch settings.Map) modules.Module {
+	return always(name, func(ctx context.Context, h modules.Host) error { return j.region.change(ctx, h, j.View, patch) })
+}
+
+// checkpoint leaves little to write for the shutdown, for which clients wait.
+func (j *job) checkpoint(ctx context.Context, h modules.Host) error {
+	script := member.Server(j.View).Script(ctx, h, "postgres", "CHECKPOINT;", nil).Command()
+	script.Deadline = long
+	_, err := h.Exec(ctx, script)
+	return err
+}
+
+// demote stops the source's leader, and records that the side follows from its shutdown checkpoint on. Patroni 4.0
+// would stop it at once, without the last WAL.
+func (j *job) demote(ctx context.Context) error {
+	if j.takesOver() || !j.due() || j.plan.Leader != j.Host.Name {
+		return nil
+	}
+	return j.Ensure(ctx, always("PostgreSQL stops, and the cluster becomes a standby",
+		func(ctx context.Context, h modules.Host) error {
+			began := time.Now()
+			var err error
+			if j.region.Run.release, err = j.Hold(ctx); err != nil {
+				j.Warn("transactions of PgBouncer's clients may have been cut off: %v", err)
+			}
+			checkpoint, err := j.stop(ctx, h)
+			if err != nil {
+				return j.fail(ctx, h, err) // the poolers let their clients go on by themselves
+			}
+			stopped := record(j.View, settings.Map{"stopped": checkpoint, "stopped_ms": began.UnixMilli()})
+			return j.region.change(ctx, h, j.View, Following(j.View).With(stopped))
+		}))
+}
+
+// sendAway has the poolers disconnect their clients, while the other side is promoted.
+func (j *job) sendAway(ctx context.Context) error {
+	if j.region.Run.release == nil || !j.side.Standby() {
+		return nil
+	}
+	return j.Ensure(ctx, always("clients of poolers are disconnected", func(ctx context.Context, _ modules.Host) error {
+		if err := j.region.Run.release(ctx); err != nil {
+			j.Warn("clients of PgBouncer in %s may wait, instead of connecting to %s: %v", j.Cluster, other(j.View), err)
+		}
+		return nil
+	}))
+}
+
+// stop returns the shutdown checkpoint of the only server that could take writes.
+func (j *job) stop(ctx context.Context, h modules.Host) (checkpoint string, err error) {
+	writer, writes := rest.OwnSide(ctx, h, j.View).Writer()
+	if !j.side.Pause || writes && writer.Name != j.Host.Name {
+		return "", errors.New("somebody has resumed Patroni, or another member leads")
+	}
+	// The server ends only when it has archived its last WAL, and clients need not wait for that.
+	pg := postgres.Wanted(j.View)
+	_ = asPostgres(ctx, h, pg.Bin+"/pg_ctl", "stop", "--mode=fast", "--no-wait", "--pgdata="+pg.Data) // it may be down
+	written := func(ctx context.Context, r modules.Reader) (string, error) {
+		port, _ := member.ListensOn(ctx, r, pg.Data)
+		control, err := member.ReadControl(ctx, r, pg)
+		switch {
+		case err != nil:
+			return "", err
+		case control.State == "shut down":
+			checkpoint = control.Checkpoint
+			return "", nil
+		case port == "":
+			return "", modules.Hopeless(fmt.Errorf("its data is %s, and not shut down", control.State))
+		}
+		return "it is " + control.State, nil
+	}
+	err = modules.Wait(ctx, h, modules.Until{Name: "the shutdown checkpoint", Met: written, Every: soon,
+		Deadline: rest.RestartDeadline})
+	return checkpoint, err
+}
+
+// replayWithin is how long the standby may take to replay the last WAL, while nobody can write.
+const replayWithin = 30 * time.Second
+
+// promote has the standby take writes, if it has all WAL.
+func (j *job) promote(ctx context.Context) error {
+	if !j.takesOver() {
+		return j.sendAway(ctx)
+	}
+	leads, err := j.holdsLock(ctx)
+	if !leads {
+		return err
+	}
+	var source rest.Region
+	decide := func(ctx context.Context, h modules.Host) error {
+		var missing error
+		if source, missing = j.awaitLastWAL(ctx, h); missing == nil {
+			return j.takeWrites(ctx, h, source.Epoch)
+		}
+		if source.Stopped != "" {
+			if err := j.region.change(ctx, h, j.View, record(j.View, settings.Map{"declined": source.Stopped})); err != nil {
+				return err
+			}
+		}
+		return j.fail(ctx, h, missing)
+	}
+	if j.due() {
+		if err := j.Ensure(ctx, always("promotion, after the last WAL of "+other(j.View), decide)); err != nil {
+			return err
+		}
+		if j.plan.Failure != "" {
+			return nil
+		}
+	}
+	return j.Ensure(ctx, j.writable(), j.measure(source))
+}
+
+// takeWrites is the point of no return. The slot for the former source comes with it.
+func (j *job) takeWrites(ctx context.Context, h modules.Host, epoch int64) error {
+	promoted := settings.Map{"promoted": time.Now().Unix(), "epoch": max(epoch, j.side.Own.Epoch)}
+	patch := settings.Map{standbyKey: nil}.With(feeding(j.View)).With(record(j.View, promoted))
+	return j.region.change(ctx, h, j.View, patch)
+}
+
+// awaitLastWAL returns the source's record when this server has replayed its shutdown checkpoint.
+func (j *job) awaitLastWAL(ctx context.Context, h modules.Host) (source rest.Region, err error) {
+	if _, is := Foreign(j.View); is {
+		return source, j.awaitShutdownOfForeign(ctx, h)
+	}
+	met := func(ctx context.Context, r modules.Reader) (string, error) {
+		if source.Stopped == "" {
+			all := rest.OtherSide(ctx, r, j.View)
+			told, stopped := all.Find(func(t rest.Told) bool { return t.Side.Standby() && t.Side.Own.Stopped != "" })
+			if !stopped || !all.Standby() {
+				return "it has not recorded that it has stopped", nil
+			}
+			source = told.Side.Own.Region
+		}
+		if source.Stopped == j.side.Own.Declined {
+			return "", modules.Hopeless(errors.New("an earlier run did not get the last WAL in time"))
+		}
+		is, err := readReplay(ctx, r, j.View)
+		if past := is.Replayed - position(source.Stopped); past <= 0 || past > longestCheckpoint {
+			return fmt.Sprintf("it stopped at %s, and the replay is at %s", source.Stopped, lsn(is.Replayed)), err
+		}
+		return "", nil
+	}
+	err = modules.Wait(ctx, h, modules.Until{Name: "the last WAL of " + other(j.View), Met: met, Every: soon,
+		Deadline: replayWithin})
+	return source, err
+}
+
+// longestCheckpoint is more than the bytes of a checkpoint's record, with the header of a page in the middle of it.
+const longestCheckpoint = 200
+
+func position(lsn string) int64 {
+	var high, low int64
+	_, _ = fmt.Sscanf(lsn, "%X/%X", &high, &low) // what is none gives 0, at which no replay is
+	return high<<32 | low
+}
+
+func lsn(position int64) string { return fmt.Sprintf("%X/%X", position>>32, uint32(position)) }
+
+func (j *job) writable() modules.Until {
+	met := func(ctx context.Context, r modules.Reader) (string, error) {
+		if rest.Of(j.Host).TakesWrites(ctx, r) {
+			return "", nil
+		}
+		return "Patroni has not promoted " + j.Host.Name + " yet: see `journalctl -u patroni` there", nil
+	}
+	return modules.Until{Name: j.Cluster + " takes writes", Met: met, Every: soon, Deadline: member.Settle}
+}
+
+// measure reports the time from the stop of the source until a write has gone through every balancer.
+func (j *job) measure(source rest.Region) modules.Module {
+	return always("the gap", func(ctx context.Context, h modules.Host) error {
+		done := fmt.Sprintf("switched over from %s to %s, with all WAL", other(j.View), j.Cluster)
+		if source.StoppedMS == 0 { // the operator or an earlier run has stopped it
+			j.Report(done, 0)
+			return nil
+		}
+		if err := j.region.write(ctx, h, j.Target); err != nil {
+			j.Warn("%s, but %v", done, err)
+			return nil
+		}
+		j.Report(done, time.Since(time.UnixMilli(source.StoppedMS)))
+		return nil
+	})
+}
+
+// write returns when a write has gone through every balancer.
+func (g Region) write(ctx context.Context, h modules.Host, t *runner.Target) error {
+	through := g.Probe(t).Everywhere(runner.HoldLimit, func(failed []string) error {
+		return errors.New(strings.Join(failed, "; "))
+	})
+	change, err := through.Check(ctx, h)
+	if err != nil {
+		return err
+	}
+	return change.Apply(ctx, h)
+}
+
+func resumed(v *runner.View) settings.Map {
+	return settings.Map{"pause": nil}.With(record(v, settings.Map{"stopped": nil, "stopped_ms": nil}))
+}
+
+// follow resumes the former source: as the standby, or as the primary again if the other side has declined.
+func (j *job) follow(ctx context.Context) error {
+	if j.takesOver() || !j.keeps() {
+		return nil
+	}
+	promoted := j.side.Standby()
+	decided := func(ctx context.Context, r modules.Reader) (string, error) {
+		all := rest.OtherSide(ctx, r, j.View)
+		if all.Epoch() > j.side.Own.Epoch { // Patroni would rewind what the other side has not got
+			return "", runner.Refusing("%s has taken over by a failover meanwhile", other(j.View)).
+				Next("run `pgrun region-rejoin.yml -e consent=%s`, which keeps the data that is here", j.Cluster)
+		}
+		_, declined := all.Find(func(t rest.Told) bool { return t.Side.Own.Declined == j.side.Own.Stopped })
+		if _, promoted = all.Writer(); promoted || declined {
+			return "", nil
+		}
+		return "it neither takes writes nor has declined, so nobody can write: run this again, or, if one side is " +
+			"lost, region-failover.yml to the other", nil
+	}
+	if j.side.Own.Stopped != "" {
+		if err := j.Ensure(ctx, modules.Until{Name: other(j.View) + " has decided", Met: decided, Every: soon}); err != nil {
+			return err
+		}
+	}
+	resume := resumed(j.View)
+	if !promoted {
+		resume[standbyKey] = nil
+		return j.Ensure(ctx, j.patch(j.Cluster+" takes writes again", resume), j.region.Whole(j.Target))
+	}
+	resume[member.SlotsKey] = nil // nobody reads them on a standby, and they would keep its WAL
+	return j.Ensure(ctx, j.patch("resume Patroni, as a standby cluster", resume), j.streams(), j.region.Whole(j.Target))
+}
+
+// streams waits until the standby leader streams from the other side.
+func (j *job) streams() modules.Until {
+	met := func(ctx context.Context, r modules.Reader) (string, error) {
+		if streaming(ctx, r, j.View) {
+			return "", nil
+		}
+		return "no member streams from it as the standby leader yet", nil
+	}
+	return modules.Until{Name: j.Cluster + " follows " + other(j.View), Met: met, Deadline: member.Settle}
+}
+
+func streaming(ctx context.Context, r modules.Reader, v *runner.View) bool {
+	_, streams := rest.OwnSide(ctx, r, v).Find(func(t rest.Told) bool {
+		return t.Node.HoldsLock() && t.Node.Replication == "streaming"
+	})
+	return streams
+}

@@ -1,0 +1,52 @@
+package region
+
+import (
+	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// Validate reports what keeps either side from following the other. certified says whether all servers of this one have
+// certificates of its authority.
+func Validate(v *runner.View, certified func(*runner.View) bool) {
+	if source, is := Foreign(v); is && source.SSLMode != "prefer" && !certified(v) {
+		v.Problem("", "cluster.standby_of has sslmode=%s, with which the members then connect to each other too: give "+
+			"the cluster the section pki", source.SSLMode)
+	}
+	side := v.Partner()
+	if side.Name == "" {
+		return
+	}
+	if !certified(v) {
+		v.Problem("", "%s and %s replicate over verified TLS: give each the section pki, with an authority of its own, "+
+			"and no certificate in postgres.parameters", v.Cluster, side.Name)
+	}
+	if len(side.Group("postgres")) == 0 {
+		v.Problem("", "%s has no host in the group postgres, so it is neither a source nor a standby", side.Name)
+	}
+	for _, p := range side.Group("postgres") {
+		validateAgainst(v, p)
+	}
+}
+
+func validateAgainst(v *runner.View, p runner.Peer) {
+	if member.SlotOf(p.Name) == member.SlotOf(v.Host.Name) {
+		v.Problem("", "%s and %s of %s are the same name to PostgreSQL, so one could confirm synchronous commits for "+
+			"the other: rename one", v.Host.Name, p.Name, v.Partner().Name)
+	}
+	if p.Address == v.Host.Address {
+		v.Problem("", "%s and %s of %s have the same address: each side needs hosts of its own", v.Host.Name, p.Name,
+			v.Partner().Name)
+	}
+	there, _ := runner.Published[cluster.Published](p, cluster.Name)
+	if here := member.Major(v); there.PostgresVersion != here {
+		v.Problem("", "cluster.postgres_version is %d in %s and %d in %s, and a standby cluster has the major version of "+
+			"its source: write the same for both", here, v.Cluster, there.PostgresVersion, v.Partner().Name)
+	}
+	own, _ := rest.PublishedBy(v.Host)
+	if told, _ := rest.PublishedBy(p); told.Limits != own.Limits {
+		v.Problem("", "%s has %s, and %s has %s: a standby with less than its source stops, so write the same "+
+			"postgres.parameters for both", v.Cluster, own.Limits, v.Partner().Name, told.Limits)
+	}
+}

@@ -1,0 +1,108 @@
+package patroni
+
+import (
+	"context"
+	"slices"
+
+	verbs "github.com/pgrun/pgrun/internal/verbs/region"
+	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/upgrading"
+	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/region"
+	"github.com/pgrun/pgrun/roles/patroni/internal/settings"
+	"github.com/pgrun/pgrun/roles/patroni/rest"
+	"github.com/pgrun/pgrun/roles/pki"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+)
+
+var _ runner.Replicator = (*Role)(nil)
+
+// Replicated names the passwords of database roles.
+func (*Role) Replicated() []string {
+	return []string{"superuser_password", "replication_password", "rewind_password"}
+}
+
+func (r *Role) region() region.Region {
+	work := r.maintenance()
+	return region.Region{
+		Member: work.Member, ReplicationPassword: r.ReplicationPassword, LoseSlots: work.LoseSlots, Unused: work.Unused,
+		Lead: r.lead, Run: &r.change,
+		Bootstrap: func(ctx context.Context, o *runner.Observer) (settings.Map, error) {
+			decided, err := r.withOwnMode(ctx, o)
+			if err != nil {
+				return nil, err
+			}
+			return decided.settings(postgresSection(o.View)).WithoutRemoved(), nil
+		},
+	}
+}
+
+// prepareStandby comes before Patroni's files are written.
+func (r *Role) prepareStandby(ctx context.Context, t *runner.Target) (err error) {
+	if r.adopting, err = r.region().Adopting(ctx, t); err != nil {
+		return err
+	}
+	if authority := clusterSection(t.View).StandbyCACertificate; authority != "" {
+		if err := t.Ensure(ctx, runner.Section[*pki.Role](t.View).Trust(t.View, string(authority))...); err != nil {
+			return err
+		}
+	}
+	return r.region().Seed(ctx, t)
+}
+
+// replicate adds what a member needs to follow the other side. Patroni logs in there as it does to its own leader.
+func (r *Role) replicate(f *file, v *runner.View, paths postgres.Paths) {
+	if !cluster.Replicates(v) {
+		return
+	}
+	f.PostgreSQL.FromSource = &replicaMethod{Command: program.Line(verbs.CopySource(), paths.Bin), WALDir: paths.WAL}
+	if clusterSection(v).StandbyOf != "" { // without etcd's record it must not bootstrap an empty primary
+		f.Bootstrap.DCS = f.Bootstrap.DCS.With(region.Following(v))
+	}
+	logins := f.PostgreSQL.Authentication
+	mode := conf.Verify
+	if source, foreign := region.Foreign(v); foreign {
+		if !r.adopting {
+			return
+		}
+		mode, logins["rewind"] = source.SSLMode, logins["replication"] // the source has no rewind_user
+	}
+	for _, part := range []string{"replication", "rewind"} {
+		login := logins[part]
+		if login.SSLMode, login.Authority = mode, ""; mode == conf.Verify {
+			login.Authority = pki.FolderOf(v).Sides()
+		}
+		logins[part] = login
+	}
+}
+
+// replicaMethod is a program that creates a member's data. Patroni passes the other keys to it as options.
+type replicaMethod struct {
+	Command string `yaml:"command"`
+	WALDir  string `yaml:"waldir,omitempty"`
+}
+
+// onPrimary has the actions that need writes refuse a standby cluster, and a major upgrade say what becomes of one.
+func onPrimary(actions []runner.Action) []runner.Action {
+	for i, a := range actions {
+		if slices.Contains([]string{"open-drill", upgrading.Rehearse}, a.Name) {
+			actions[i].Do = inOrder(func(ctx context.Context, t *runner.Target) error {
+				if a.Name == upgrading.Rehearse {
+					tellOfStandby(t)
+				}
+				return rest.RefuseStandby(ctx, t.Observer)
+			}, a.Do)
+		}
+	}
+	return actions
+}
+
+func tellOfStandby(t *runner.Target) {
+	if standby := t.Partner().Name; standby != "" {
+		t.Warn("a standby cluster cannot follow pg_upgrade: %s stays on the old version, serves the data of before the "+
+			"upgrade, and cannot take over without losing all since. When the upgrade is finished, "+
+			"`pgrun region-rejoin.yml -e consent=%[1]s` copies it anew", standby)
+	}
+}
