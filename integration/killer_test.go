@@ -15,6 +15,7 @@ import (
 type killer struct {
 	hit   map[string]bool
 	only  string           // a part of the moments' names; "" is all
+	plays []string         // in which it kills; nil is all
 	most  int              // runs that are killed in a row
 	seen  func(event)      // gets every event
 	after func(*testing.T) // is called between a kill and the run that goes on
@@ -32,7 +33,7 @@ func (k *killer) run(t *testing.T, kills bool, args ...string) (r result, at str
 		if !kills || at != "" || name == "" || k.hit[name] || !strings.Contains(name, k.only) {
 			return
 		}
-		if p.cmd.Process.Kill() == nil {
+		if (k.plays == nil || slices.Contains(k.plays, e.Play)) && p.cmd.Process.Kill() == nil {
 			at, k.hit[name] = name, true
 		}
 	}})

@@ -76,14 +76,16 @@ func Up(ctx context.Context, config Config) (*Cloud, error) {
 	return c, nil
 }
 
-// services gives the metadata service an address of its own, as on EC2, and sends through the TUN device what only
-// passes this host.
-const services = `ip address add %[1]s/32 dev eth0
-ip tuntap add far mode tun
+// detour sends through the TUN device what only passes a host.
+const detour = `ip tuntap add far mode tun
 ip link set far txqueuelen 8192 up
 ip route add default dev far table 100
 ip rule add iif eth0 table 100
 sysctl --quiet net.ipv4.ip_forward=1 net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.far.rp_filter=0
+`
+
+// services gives the metadata service an address of its own, as on EC2.
+const services = detour + `ip address add %[1]s/32 dev eth0
 run="systemd-run --quiet --setenv=AWS_ENDPOINT_URL --setenv=AWS_EC2_METADATA_SERVICE_ENDPOINT"
 $run --unit=moto --setenv=MOTO_EC2_LOAD_DEFAULT_AMIS=false python3 -m moto.server --host %[2]s --port 5000
 $run --unit=front --nice=-10 /usr/local/bin/front -metadata %[1]s:80 -api %[2]s:4566 -moto %[2]s:5000 \
@@ -94,7 +96,7 @@ func (c *Cloud) start(ctx context.Context) error {
 	if err := errors.Join(os.Remove(c.Lab.Inventory()), os.RemoveAll(filepath.Join(c.Lab.Dir, "secrets"))); err != nil {
 		return err
 	}
-	if err := c.installFront(ctx); err != nil {
+	if err := installFront(ctx, c.AWS); err != nil {
 		return err
 	}
 	if _, err := c.OnAWS(ctx, "sh", "-ec", fmt.Sprintf(services, c.address(9), c.AWS.Address, Delay)); err != nil {
@@ -112,7 +114,7 @@ func (c *Cloud) start(ctx context.Context) error {
 	return nil
 }
 
-func (c *Cloud) installFront(ctx context.Context) error {
+func installFront(ctx context.Context, h *lab.Host) error {
 	dir, err := os.MkdirTemp("", "pgrun-front-")
 	if err != nil {
 		return err
@@ -122,7 +124,7 @@ func (c *Cloud) installFront(ctx context.Context) error {
 		"github.com/pgrun/pgrun/integration/cmd/front"); err != nil {
 		return err
 	}
-	return c.AWS.Copy(ctx, dir, "/usr/local/bin", "front")
+	return h.Copy(ctx, dir, "/usr/local/bin", "front")
 }
 
 // await returns when moto and the front answer.
