@@ -62,6 +62,13 @@ postgres:
 		got, "synchronous_standby_names") {
 		t.Errorf("Patroni's choice of standbys is overruled: %s", got)
 	}
+	// The owner of app may create in the schema of pg_cron, which cannot move.
+	r.says(t, "keeps its version: the script of the extension pg_cron runs as a superuser")
+	const outdated = "SELECT name FROM pg_available_extensions WHERE installed_version <> default_version"
+	if got := u.app(t, c.leader(t), outdated); got != "pg_cron" {
+		t.Errorf("outdated extensions: %q", got)
+	}
+	u.app(t, c.leader(t), "ALTER EXTENSION pg_cron UPDATE")
 	jobs := u.app(t, c.leader(t), `SELECT jobname, installed_version = default_version
   FROM cron.job, pg_available_extensions WHERE name = 'pg_cron'`)
 	if !strings.HasSuffix(jobs, "nightly|t") {

@@ -59,6 +59,8 @@ func TestMajorUpgradeNewest(t *testing.T) {
 	u.steps(t, upgradeStep{"all at once", (*upgrading).atOnce}, upgradeStep{"finished", (*upgrading).finished})
 }
 
+// upgradeSchema has extensions that get outdated: a trusted one, one that must move for its update, and one that need
+// not.
 const upgradeSchema = `SET ROLE app;
 SELECT format('CREATE TABLE t%s AS SELECT generate_series(1, 500) AS n', n), format('CREATE INDEX ON t%s (n)', n)
   FROM generate_series(1, 200) n \gexec
@@ -67,6 +69,11 @@ CREATE INDEX ON apart USING gin (word gin_trgm_ops) TABLESPACE fast;
 CREATE UNLOGGED TABLE unlogged (n int PRIMARY KEY);
 INSERT INTO unlogged SELECT generate_series(1, 1000);
 SELECT lo_from_bytea(4711, 'a large object');
+CREATE EXTENSION ltree;
+RESET ROLE;
+CREATE EXTENSION pg_buffercache;
+CREATE SCHEMA closed;
+CREATE EXTENSION pageinspect SCHEMA closed;
 `
 
 // formerMajor builds an example with 200 tables, an extension, a tablespace, an unlogged table and a disk for the WAL.
@@ -220,8 +227,9 @@ func (u *upgrading) sound(t *testing.T, members []*lab.Host) {
 	t.Helper()
 	if got := u.app(t, u.leader(t), `CREATE EXTENSION IF NOT EXISTS amcheck;
 SELECT (SELECT count(*) FROM pg_available_extensions WHERE installed_version <> default_version),
-  (SELECT count(*) FROM pg_stats WHERE tablename = 't200')`); !strings.HasSuffix(got, "0|1") {
-		t.Errorf("outdated extensions, statistics: %s", got)
+  (SELECT count(*) FROM pg_stats WHERE tablename = 't200'),
+  to_regclass('public.pg_buffercache') IS NOT NULL`); !strings.HasSuffix(got, "0|1|t") {
+		t.Errorf("outdated extensions, statistics, whether an extension has moved back: %s", got)
 	}
 	for _, h := range members {
 		eventually(t, time.Minute, func(ctx context.Context) error {

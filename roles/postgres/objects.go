@@ -203,6 +203,12 @@ func (r *Role) RefuseUncreatable(ctx context.Context, reader modules.Reader, lea
 	return r.objects().RefuseUncreatable(ctx, reader, leader)
 }
 
+// UpdateExtensions updates the outdated extensions of a database, where their scripts can call nothing that others
+// than superusers wrote. It returns why it has left the others, and what to do. Its commits wait for no standby.
+func (s Server) UpdateExtensions(ctx context.Context, h modules.Host, database string) (left []error) {
+	return objects.UpdateExtensions(ctx, h, s, database)
+}
+
 // Admitted are the steps after which the roles of Patroni have these passwords. They are for a
 // server that has the data of another time, and runs alone.
 func Admitted(t *runner.Target, s Server, own []DatabaseRole) []modules.Module {

@@ -154,11 +154,6 @@ func (j *job) serve(ctx context.Context) error {
 // alone keeps a session from waiting for a standby, of which there may be none until the upgrade is finished.
 const alone = "synchronous_commit=local"
 
-// updateExtensions is run in each database.
-const updateExtensions = `SELECT pg_catalog.format('ALTER EXTENSION %I UPDATE', name)
-  FROM pg_catalog.pg_available_extensions WHERE installed_version OPERATOR(pg_catalog.<>) default_version \gexec
-`
-
 // analyze updates the extensions, and gathers the statistics that pg_upgrade does not keep.
 func (j *job) analyze(ctx context.Context) error {
 	if j.plan.Analyzed || j.kept() || !rest.Of(j.Host).TakesWrites(ctx, j) {
@@ -192,10 +187,8 @@ func (j *job) updateExtensions(ctx context.Context, h modules.Host) error {
 		return err
 	}
 	for _, database := range databases {
-		script := j.new.Server().Script(ctx, h, database, "SET "+alone+";\n"+updateExtensions, nil).Command()
-		script.Deadline = long
-		if _, err := h.Exec(ctx, script); err != nil {
-			j.Warn("an extension in the database %s keeps its version: run ALTER EXTENSION with UPDATE: %v", database, err)
+		for _, why := range j.new.Server().UpdateExtensions(ctx, h, database) {
+			j.Warn("an extension keeps its version: %v", why)
 		}
 	}
 	return nil

@@ -17,10 +17,12 @@ type Extension struct{ Name, Schema, State string }
 
 // liveExtension is what a database knows about an extension.
 type liveExtension struct {
-	There       bool   `json:"there"`   // it is in the database
-	Lies        string `json:"lies"`    // in this schema
-	Known       bool   `json:"known"`   // the server has its files
-	Trusted     bool   `json:"trusted"` // an owner of a database may make it
+	There       bool   `json:"there"`    // it is in the database
+	Lies        string `json:"lies"`     // in this schema
+	LiesOpen    bool   `json:"liesopen"` // in which others than superusers may create
+	Elevated    bool   `json:"elevated"` // its script always runs as a superuser, who so owns its objects
+	Known       bool   `json:"known"`    // the server has its files
+	Trusted     bool   `json:"trusted"`  // an owner of a database may make it
 	Relocatable bool   `json:"relocatable"`
 	Fixed       string `json:"fixed"`      // the schema that it demands
 	Requires    bool   `json:"requires"`   // other extensions
@@ -53,6 +55,7 @@ there AS (
   SELECT e.extname, s.nspname, s.open FROM pg_catalog.pg_extension e JOIN schema s ON s.oid OPERATOR(pg_catalog.=) e.extnamespace)
 SELECT pg_catalog.json_build_object(
   'there', t.extname IS NOT NULL, 'lies', t.nspname, 'known', v.name IS NOT NULL, 'trusted', v.trusted, 'relocatable', v.relocatable, 'fixed', v.schema,
+  'liesopen', t.open, 'elevated', v.superuser,
   'requires', EXISTS (SELECT FROM need),
   'beside', (SELECT pg_catalog.min(o.nspname::pg_catalog.text) FROM there o JOIN need n ON n.name OPERATOR(pg_catalog.=) o.extname WHERE o.open),
   'owner', (SELECT rolname FROM owner), 'super', (SELECT rolsuper FROM owner), 'schema', w.oid IS NOT NULL, 'open', w.open,
@@ -161,18 +164,16 @@ func (e Extension) create(database string, live liveExtension) (string, error) {
 	case live.Trusted && !live.Super:
 		return e.byOwner(live), nil
 	case live.Beside != "":
-		return "", runner.Refusing("the script of the extension %s runs as a superuser, and in the database %s "+
-			"it would look for functions in the schema %s", e.Name, database, live.Beside).
-			Because("an extension that it requires lies there, and others may create functions there").
+		return "", e.beside(database, live).
 			Next("give that one a schema of postgres first, such as extensions").Next("or make %s by hand", e.Name)
 	case live.Fixed != "" && live.FixedOpen:
-		return "", e.open(database, live.Fixed, "which it demands")
+		return "", e.uncreatable(database, live.Fixed, "which it demands")
 	case live.Fixed != "" || !live.Open:
 		return e.inPlace(live), nil
 	case live.Relocatable && !live.Requires:
 		return moved, nil
 	}
-	return "", e.open(database, e.schema(), "which it would lie in")
+	return "", e.uncreatable(database, e.schema(), "which it would lie in")
 }
 
 // byOwner has the owner make the extension. A new schema belongs to postgres: other extensions
@@ -201,9 +202,20 @@ func (e Extension) inPlace(live liveExtension) string {
 }
 
 // open refuses, since a superuser would run what others wrote.
-func (e Extension) open(database, schema, which string) error {
+func (e Extension) open(database, schema, which string) *runner.Refusal {
 	return runner.Refusing("the script of the extension %s runs as a superuser, and in the database %s "+
-		"others may create functions in the schema %s, %s", e.Name, database, schema, which).
+		"others may create functions in the schema %s, %s", e.Name, database, schema, which)
+}
+
+// beside is like open, for the schema of an extension that this one requires.
+func (e Extension) beside(database string, live liveExtension) *runner.Refusal {
+	return runner.Refusing("the script of the extension %s runs as a superuser, and in the database %s "+
+		"it would look for functions in the schema %s", e.Name, database, live.Beside).
+		Because("an extension that it requires lies there, and others may create functions there")
+}
+
+func (e Extension) uncreatable(database, schema, which string) error {
+	return e.open(database, schema, which).
 		Next("write extensions: [{name: %s, schema: extensions}], which pgrun makes for postgres alone", e.Name).
 		Next("or make the extension by hand")
 }
