@@ -44,6 +44,7 @@ func TestMajorUpgrade(t *testing.T) {
 	u := formerMajor(t, lab.Config{Name: "major", Hosts: strings.Fields("db1 db2 db3 lb1 lb2 backup1 mon1")}, "production")
 	u.steps(t,
 		upgradeStep{"bad input", (*upgrading).badInput}, upgradeStep{"rehearsal", (*upgrading).rehearsal},
+		upgradeStep{"pgBackRest fails", (*upgrading).repointFails},
 		upgradeStep{"upgrade", (*upgrading).upgrade}, upgradeStep{"a replica is kept", (*upgrading).kept},
 		upgradeStep{"undo", (*upgrading).undo}, upgradeStep{"upgrade again", (*upgrading).upgrade},
 		upgradeStep{"finish", (*upgrading).finish}, upgradeStep{"backups", (*upgrading).backups},

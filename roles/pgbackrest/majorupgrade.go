@@ -21,7 +21,7 @@ func (r *Role) upgrades() []runner.Action {
 }
 
 // repoint has pgBackRest use the data of the wanted version, before a server starts with it. With the former path it
-// would archive that folder's file of the same name.
+// would archive that folder's file of the same name. The leader commits only after all members have done this.
 func (r *Role) repoint(ctx context.Context, t *runner.Target) error {
 	plan, err := upgrading.Read(ctx, t.Get, t.View)
 	if err != nil {
@@ -30,7 +30,7 @@ func (r *Role) repoint(ctx context.Context, t *runner.Target) error {
 	if plan == nil || !plan.Switches(t.Host.Name) {
 		return nil
 	}
-	return r.configure(ctx, t)
+	return plan.OrReturn(ctx, t, r.configure(ctx, t))
 }
 
 // upgradeStanza has the repositories archive the data that leads now. They keep the backups of the other version.

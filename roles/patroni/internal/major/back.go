@@ -62,7 +62,7 @@ func (j *job) putBack(ctx context.Context) error {
 	if gone := j.Unreached(j.Group("postgres")); len(gone) > 0 {
 		why = strings.Join(gone, ", ") + " left the run"
 	}
-	if err := j.giveUp(ctx, why); err != nil {
+	if err := j.plan.GiveUp(ctx, j.Target, why); err != nil {
 		return err
 	}
 	return j.do(ctx, "the old data and its configuration", func(ctx context.Context, h modules.Host) error {

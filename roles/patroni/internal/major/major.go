@@ -6,7 +6,6 @@ package major
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -112,43 +111,12 @@ func (u Upgrade) revocable(do step) func(context.Context, *runner.Target) error 
 	return u.in(func(j *job, ctx context.Context) error { return j.orReturn(ctx, do) }, upgrading.Begun)
 }
 
-// orReturn notes a failure in the journal instead of ending with it: a host that fails leaves the run, and could
-// not return.
+// orReturn takes a step, and has all members return if it fails or if one has left the run.
 func (j *job) orReturn(ctx context.Context, do step) error {
 	if gone := j.Unreached(j.Group("postgres")); len(gone) > 0 {
-		return j.giveUp(ctx, gone[0]+" has left the run")
+		return j.plan.GiveUp(ctx, j.Target, gone[0]+" has left the run")
 	}
-	err := do(j, ctx)
-	if err == nil || ctx.Err() != nil {
-		return err
-	}
-	return j.giveUp(ctx, j.Host.Name+": "+err.Error())
-}
-
-// giveUp has all members return, unless the leader has committed. The first reason counts.
-func (j *job) giveUp(ctx context.Context, why string) error {
-	if j.plan.Phase == upgrading.Returning {
-		return nil
-	}
-	return j.do(ctx, "the upgrade is given up", func(ctx context.Context, h modules.Host) (err error) {
-		for range j.Size("postgres") + 1 { // the others may write at the same time
-			var plan *upgrading.Plan
-			if plan, err = upgrading.Read(ctx, h.Send, j.View); err != nil {
-				return err
-			}
-			if plan == nil || !plan.Returns() {
-				return errors.New("the upgrade can no longer be given up: " + why)
-			}
-			if j.plan = plan; plan.Phase == upgrading.Returning {
-				return nil
-			}
-			plan.Phase, plan.Failure = upgrading.Returning, why[:min(len(why), 4000)]
-			if err = plan.Write(ctx, h, j.Observer); err == nil {
-				return nil
-			}
-		}
-		return err
-	})
+	return j.plan.OrReturn(ctx, j.Target, do(j, ctx))
 }
 
 // long is the deadline for what grows with the database.

@@ -1,0 +1,45 @@
+package upgrading
+
+import (
+	"context"
+	"errors"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/runner"
+)
+
+// OrReturn notes the failure of a step in the journal instead of ending with it: a host that fails leaves the run, and
+// could not return. Once no return is possible, the failure is the host's.
+func (p *Plan) OrReturn(ctx context.Context, t *runner.Target, failure error) error {
+	if failure == nil || ctx.Err() != nil || !p.Returns() {
+		return failure
+	}
+	return p.GiveUp(ctx, t, t.Host.Name+": "+failure.Error())
+}
+
+// GiveUp has all members return, unless the leader has committed. The first reason counts.
+func (p *Plan) GiveUp(ctx context.Context, t *runner.Target, why string) error {
+	if p.Phase == Returning {
+		return nil
+	}
+	apply := func(ctx context.Context, h modules.Host) (err error) {
+		for range t.Size("postgres") + 1 { // the others may write at the same time
+			var now *Plan
+			if now, err = Read(ctx, h.Send, t.View); err != nil {
+				return err
+			}
+			if now == nil || !now.Returns() {
+				return errors.New("the upgrade can no longer be given up: " + why)
+			}
+			if *p = *now; p.Phase == Returning {
+				return nil
+			}
+			p.Phase, p.Failure = Returning, why[:min(len(why), 4000)]
+			if err = p.Write(ctx, h, t.Observer); err == nil {
+				return nil
+			}
+		}
+		return err
+	}
+	return t.Ensure(ctx, modules.Always("the upgrade is given up", modules.Change{Apply: apply}))
+}
