@@ -69,6 +69,10 @@ func (u *upgrading) killed(t *testing.T) {
 		u.unlocked(t)
 		if at == "linked to the old ends" {
 			u.site(t).want(t, gateRefused).says(t, "run major-upgrade.yml again")
+			u.run(t, "-e", "rehearse=true").want(t, gateRefused).says(t, "with nothing lost, and rehearse then")
+			if running := u.running(t); len(running) > 0 {
+				t.Errorf("a rehearsal has started %s", running[0].Name)
+			}
 			u.reboot(t, "db1", "db2", "db3")
 		}
 	}

@@ -89,10 +89,11 @@ func (u Upgrade) job(t *runner.Target, plan *upgrading.Plan) *job {
 	return &job{Target: t, upgrade: u, plan: plan, old: postgres.Of(t.View, plan.From), new: postgres.Of(t.View, plan.To)}
 }
 
-// in returns an action that takes a step in some phases. Check mode has its plan from the rehearsal.
+// in returns an action that takes a step in some phases. Check mode has its plan from the rehearsal. A rehearsal
+// takes no step, since it has no consent.
 func (u Upgrade) in(do step, phases ...upgrading.Phase) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
-		if t.Check {
+		if t.Check || rehearses(t) {
 			return nil
 		}
 		plan, err := upgrading.Read(ctx, t.Get, t.View)

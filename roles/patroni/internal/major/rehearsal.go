@@ -22,9 +22,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
+// rehearses reports whether the run is only a rehearsal.
+func rehearses(t *runner.Target) bool { return t.Given["rehearse"] != "" }
+
 // rehearse finds what would make an upgrade fail, while clients write. It ends a run that is only a rehearsal.
 func (u Upgrade) rehearse(ctx context.Context, t *runner.Target) error {
-	if t.Check || t.Given["rehearse"] != "" {
+	if t.Check || rehearses(t) {
 		t.EndRun()
 	}
 	open, err := journal.Read(ctx, api.Of(t.View, t.Get), t.View)
@@ -68,12 +71,35 @@ func (u Upgrade) continues(ctx context.Context, t *runner.Target, open *runner.J
 		return err
 	case plan == nil:
 		return runner.Refusing("%s is open: %s", open.Procedure, open.What).Next("end it first, by running it again")
-	case plan.Phase == upgrading.Undoing && !t.Has("postgres", plan.Kept) && plan.To == member.Major(t.View):
+	case rehearses(t):
+		return noRehearsal(t, plan, open)
+	case undoIsLost(t, plan):
 		return u.job(t, plan).giveUpUndo(ctx)
 	case plan.Phase == upgrading.Undoing || plan.Phase == upgrading.Undone:
 		return upgrading.Procedure().Refusal(t.View, *open)
 	}
 	return goesOn(ctx, t, plan, open)
+}
+
+// undoIsLost reports whether an undo has lost the kept replica, and the inventory asks for the new version again.
+func undoIsLost(t *runner.Target, plan *upgrading.Plan) bool {
+	return plan.Phase == upgrading.Undoing && !t.Has("postgres", plan.Kept) && plan.To == member.Major(t.View)
+}
+
+// noRehearsal says how to end what is open: a rehearsal leaves that as it is.
+func noRehearsal(t *runner.Target, plan *upgrading.Plan, open *runner.Journal) error {
+	refusal := runner.Refusing("there is no rehearsal while an upgrade is open").Because("%s", open.What)
+	upgrade := "`pgrun major-upgrade.yml -e consent=" + t.Cluster + "`"
+	undo := "`pgrun major-upgrade-undo.yml -e consent=" + t.Cluster + "`"
+	switch {
+	case plan.Returns():
+		return refusal.Next("run %s, which returns to PostgreSQL %d with nothing lost, and rehearse then", undo, plan.From).
+			Next("or run %s, which returns and begins anew", upgrade)
+	case plan.Phase == upgrading.Undone || plan.Phase == upgrading.Undoing && !undoIsLost(t, plan):
+		return refusal.Next("run %s, which ends the undo, and rehearse then", undo)
+	}
+	return refusal.Next("run %s, which goes on with PostgreSQL %d; with -e finish=true it ends the upgrade", upgrade,
+		plan.To)
 }
 
 // goesOn tells what a run does with an upgrade that has begun.
@@ -85,8 +111,6 @@ func goesOn(ctx context.Context, t *runner.Target, plan *upgrading.Plan, open *r
 		return runner.Refusing("cluster.postgres_version is %d, and the upgrade to %d has not ended", member.Major(t.View),
 			plan.To).Next("write postgres_version: %d, and end it with -e finish=true", plan.To).
 			Next("or go back with major-upgrade-undo.yml")
-	case t.Given["rehearse"] != "":
-		return runner.Refusing("there is nothing to rehearse").Because("%s", open.What)
 	case t.Given["finish"] != "":
 		t.Plan(0, "deletes the data of PostgreSQL %d, and there is no way back any more", plan.From)
 	default:

@@ -1,0 +1,77 @@
+package major_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/cluster"
+	"github.com/pgrun/pgrun/roles/etcd"
+	"github.com/pgrun/pgrun/roles/etcd/api"
+	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
+	"github.com/pgrun/pgrun/roles/internal/upgrading"
+	"github.com/pgrun/pgrun/roles/patroni"
+	"github.com/pgrun/pgrun/roles/pki"
+	"github.com/pgrun/pgrun/roles/postgres"
+	"github.com/pgrun/pgrun/runner"
+	"github.com/pgrun/pgrun/runner/roletest"
+)
+
+const journalKey = "/pgrun/orders/restore"
+
+// interrupted is a cluster with an open upgrade from 15 to 17, and db1 in it, whose Patroni has stopped.
+func interrupted(step string, phase upgrading.Phase, kept string) (roletest.Cluster, *etcdtest.Cluster, *fake.Host) {
+	c := roletest.Cluster{Name: "orders", Registry: runner.Registry{
+		{Name: "cluster", New: cluster.New}, {Name: "pki", New: pki.New},
+		{Name: "etcd", Group: "etcd", New: etcd.New, Reads: []string{"pki"}},
+		{Name: "postgres", Group: "postgres", New: func() runner.Role { return postgres.New() }, Reads: []string{"cluster"}},
+		{Name: "patroni", Group: "postgres", New: patroni.New, Reads: []string{"cluster", "pki", "postgres"}},
+	}}
+	sections := map[string]string{"cluster": "postgres_version: 17"}
+	c.Hosts = []roletest.Host{
+		{Name: "db1", Address: "10.0.0.11", Groups: []string{"etcd", "postgres"}, Sections: sections},
+		{Name: "db2", Address: "10.0.0.12", Groups: []string{"postgres"}, Sections: sections},
+	}
+	store := etcdtest.New(api.Member{ID: 1, Name: "db1", PeerURLs: []string{"http://10.0.0.11:2380"}})
+	store.Members[0].Up = true
+	store.Put(journalKey, `{"journal":{"procedure":"major-upgrade","step":"`+step+`","what":"it is upgraded"},`+
+		`"from":15,"to":17,"leader":"db1","phase":"`+string(phase)+`","kept":"`+kept+`"}`, 0)
+	h := fake.New()
+	h.Handle("POST", "http://10.0.0.11:2379/v3/*", store.Serve)
+	h.SetUnit(modules.Unit{Name: "patroni.service", LoadState: "loaded", ActiveState: "inactive"})
+	return c, store, h
+}
+
+// A rehearsal needs no consent, so it may neither return nor give an undo up.
+func TestARehearsalLeavesAnOpenUpgradeAlone(t *testing.T) {
+	for _, x := range []struct {
+		phase      upgrading.Phase
+		kept, want string
+	}{
+		{upgrading.Begun, "db2", "returns to PostgreSQL 15 with nothing lost"},
+		{upgrading.Returning, "db2", "returns to PostgreSQL 15 with nothing lost"},
+		{upgrading.Committed, "db2", "goes on with PostgreSQL 17"},
+		{upgrading.Undoing, "db2", "ends the undo"},
+		{upgrading.Undoing, "lost", "goes on with PostgreSQL 17"},
+	} {
+		c, store, h := interrupted(upgrading.Begin, x.phase, x.kept)
+		c.Given = map[string]string{"rehearse": "true"}
+		before := store.Value(journalKey)
+		target, _ := c.Target(t, "db1", "patroni", h, false)
+		do := func(action string) error { return c.Action(t, "db1", "patroni", action).Do(t.Context(), target) }
+		for _, action := range []string{upgrading.Return, upgrading.Rejoin, upgrading.Returned} {
+			if err := do(action); err != nil {
+				t.Errorf("%+v: %s: %v", x, action, err)
+			}
+		}
+		if err := do(upgrading.Rehearse); !runner.IsRefused(err) {
+			t.Errorf("%+v: %v", x, err)
+		} else if !strings.Contains(err.Error(), x.want) {
+			t.Errorf("%+v: %v", x, err)
+		}
+		if after := store.Value(journalKey); after != before {
+			t.Errorf("%+v: the journal is now %s", x, after)
+		}
+	}
+}
