@@ -168,6 +168,7 @@ SELECT pg_create_logical_replication_slot('cdc', 'pgoutput');`)
 	for _, problem := range []string{"extension adminpack", "vacuum_defer_cleanup_age", "reg*", "logical slot cdc"} {
 		r.says(t, problem)
 	}
+	r.says(t, "for the same reason as")
 	u.app(t, leader, `DROP EXTENSION adminpack; DROP TABLE procs; SELECT pg_drop_replication_slot('cdc');
 ALTER SYSTEM RESET vacuum_defer_cleanup_age;`)
 	pgrun(t, rehearse...).want(t, 0).says(t, "has passed, and predicts")

@@ -1,7 +1,8 @@
 // Package major upgrades a cluster to another major version of PostgreSQL, with pg_upgrade --link, and takes that back.
 //
-// Until the leader commits in the journal, no file of the old data is changed, and any member can make all return to
-// it. See docs/major-upgrade.md.
+// Until the leader commits in the journal, any member can make all return to the old data. Its tables are unchanged
+// until then. On the leader, pg_upgrade renames its pg_control, which a return takes back, and the slots of
+// patroni.lose_slots are removed for good. See docs/major-upgrade.md.
 package major
 
 import (

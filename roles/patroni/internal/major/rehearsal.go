@@ -181,8 +181,9 @@ func (j *job) refusal(found problems) error {
 	if len(found) == 0 {
 		return nil
 	}
+	// Without the host's name, the report has the same problems of several hosts once.
 	return &runner.Refusal{
-		What:  fmt.Errorf("%s cannot be upgraded to PostgreSQL %d yet", j.Host.Name, j.plan.To),
+		What:  fmt.Errorf("this member cannot be upgraded to PostgreSQL %d yet", j.plan.To),
 		Why:   "the rehearsal has found these problems, and clients have noticed nothing",
 		Steps: found,
 	}
