@@ -73,6 +73,9 @@ func (u *upgrading) killed(t *testing.T) {
 			if running := u.running(t); len(running) > 0 {
 				t.Errorf("a rehearsal has started %s", running[0].Name)
 			}
+			if r := pgrun(t, "status", "-i", u.Inventory()); strings.Contains(r.stdout, "run site.yml to start") {
+				t.Errorf("the status advises what is refused:\n%s", r.stdout)
+			}
 			u.reboot(t, "db1", "db2", "db3")
 		}
 	}

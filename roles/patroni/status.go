@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/modules"
+	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
 	"github.com/pgrun/pgrun/roles/patroni/health"
 	"github.com/pgrun/pgrun/roles/patroni/internal/maintenance"
@@ -33,6 +34,9 @@ func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.St
 		status, err = service.Down(ctx, o, "Patroni", conf.Unit)
 		if down = err != nil || len(status.Faults) > 0; down {
 			status.Causes = causes(member.Logs(o.View).WhySilent(ctx, o))
+			if open := upgrading.Unfinished(ctx, o.Get, o.View); open != nil { // site.yml refuses to run
+				status.Faults = []string{open.Error()}
+			}
 			return err
 		}
 		return r.runningStatus(ctx, o, &status)

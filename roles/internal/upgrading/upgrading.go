@@ -167,6 +167,16 @@ func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
 	return p, nil
 }
 
+// Unfinished returns why other runs are refused, if that is an upgrade. It needs no quorum, and is nil also if etcd
+// does not answer.
+func Unfinished(ctx context.Context, send api.Sender, v *runner.View) *runner.Refusal {
+	j, _ := journal.Glance(ctx, api.Of(v, send), v)
+	if j == nil || j.Procedure != Name {
+		return nil
+	}
+	return Procedure().Refusal(v, *j)
+}
+
 // Write keeps the plan. It refuses if another host has changed the journal since the plan was read: so either the
 // leader commits, or all return.
 func (p *Plan) Write(ctx context.Context, h modules.Host, o *runner.Observer) (err error) {

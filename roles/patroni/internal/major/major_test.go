@@ -75,3 +75,19 @@ func TestARehearsalLeavesAnOpenUpgradeAlone(t *testing.T) {
 		}
 	}
 }
+
+// site.yml refuses to start a member until the cluster is whole again.
+func TestStatusOfAStoppedMember(t *testing.T) {
+	for step, want := range map[string]string{
+		upgrading.Begin: "run major-upgrade.yml again", upgrading.Serve: "run site.yml",
+	} {
+		c, _, h := interrupted(step, upgrading.Begun, "db2")
+		s, err := c.Action(t, "db1", "patroni", "status").Show(t.Context(), c.Observer(t, "db1", "patroni", h))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(s.Faults) != 1 || !strings.Contains(s.Faults[0], want) {
+			t.Errorf("at %s: %q", step, s.Faults)
+		}
+	}
+}
