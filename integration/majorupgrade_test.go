@@ -46,7 +46,7 @@ func TestMajorUpgrade(t *testing.T) {
 		upgradeStep{"bad input", (*upgrading).badInput}, upgradeStep{"rehearsal", (*upgrading).rehearsal},
 		upgradeStep{"pgBackRest fails", (*upgrading).repointFails},
 		upgradeStep{"upgrade", (*upgrading).upgrade}, upgradeStep{"a replica is kept", (*upgrading).kept},
-		upgradeStep{"undo", (*upgrading).undo}, upgradeStep{"upgrade again", (*upgrading).upgrade},
+		upgradeStep{"undo", (*upgrading).undo}, upgradeStep{"upgrade again", (*upgrading).unequal},
 		upgradeStep{"finish", (*upgrading).finish}, upgradeStep{"backups", (*upgrading).backups},
 		upgradeStep{"failover", func(u *upgrading, t *testing.T) { failoverUnderLoad(t, u.cluster) }},
 	)
@@ -154,6 +154,8 @@ func (u *upgrading) badInput(t *testing.T) {
 	u.run(t).want(t, gateRefused).says(t, "the REST API of "+down.Name+" does not answer")
 	on(t, down, "systemctl", "start", "patroni")
 	u.whole(t, time.Minute)
+	u.lagIsRefused(t)
+	u.openRestoreIsRefused(t)
 	w.end(t, "refusals", 10*time.Second)
 }
 
@@ -195,19 +197,26 @@ func (u *upgrading) running(t *testing.T) []*lab.Host {
 	})
 }
 
-func (u *upgrading) upgrade(t *testing.T) {
+func (u *upgrading) upgrade(t *testing.T) { u.upgradeCopying(t, "") }
+
+// upgradeCopying upgrades two members. Each links its files, unless it is the one that must be copied.
+func (u *upgrading) upgradeCopying(t *testing.T, copied string) {
 	u.wants(t, u.to)
 	u.app(t, u.leader(t), "INSERT INTO unlogged SELECT generate_series(1, 1000) ON CONFLICT DO NOTHING")
 	w, before := u.write(t, fmt.Sprint("upgraded_", time.Now().Unix())), u.inodes(t, u.Databases())
 	u.beforeUpgrade = time.Now()
-	u.logGap(t, u.run(t).want(t, 0).says(t, "as the way back"))
+	r := u.run(t).want(t, 0).says(t, "as the way back")
+	u.logGap(t, r)
+	if copied != "" {
+		r.says(t, copied+" is copied anew")
+	}
 	w.flows(t, time.Minute)
 	w.end(t, "major upgrade", upgradeGap)
 	u.serves(t, u.to, "1000")
 	after := u.inodes(t, u.running(t))
 	for name, inode := range after {
-		if inode != before[name] || len(after) != 2 {
-			t.Errorf("two members should have linked their files: inodes %v, before %v", after, before)
+		if (inode != before[name]) != (name == copied) || len(after) != 2 {
+			t.Errorf("two members should run, and only %q be copied: inodes %v, before %v", copied, after, before)
 		}
 	}
 	u.sound(t, u.running(t))

@@ -66,9 +66,15 @@ func (c *cluster) killerOf(p procedure, spares ...string) *killer {
 // journal runs etcdctl with the key of the journal.
 func (c *cluster) journal(t *testing.T, verb string, args ...string) string {
 	t.Helper()
-	return on(t, c.Host("vote1"), append([]string{
+	return etcdctl(t, c.Host("vote1"), append([]string{verb, "/pgrun/minimum/restore"}, args...)...)
+}
+
+// etcdctl asks the member of etcd on a host, with TLS.
+func etcdctl(t *testing.T, h *lab.Host, args ...string) string {
+	t.Helper()
+	return on(t, h, append([]string{
 		"etcdctl", "--endpoints=https://127.0.0.1:2379", "--cacert=/etc/ssl/pgrun/ca.crt",
-		"--cert=/etc/ssl/pgrun/pgrun.crt", "--key=/etc/ssl/pgrun/pgrun.key", verb, "/pgrun/minimum/restore",
+		"--cert=/etc/ssl/pgrun/pgrun.crt", "--key=/etc/ssl/pgrun/pgrun.key",
 	}, args...)...)
 }
 

@@ -150,6 +150,7 @@ func (j *job) rehearse(ctx context.Context) error {
 	}
 	var found problems
 	j.lookAtCluster(s, &found)
+	j.lookAtReplay(s, &found)
 	found.note(j.lookAtPrograms(ctx, &found))
 	room, err := j.lookAtDisk(ctx, s, &found)
 	found.note(err)
@@ -228,6 +229,17 @@ func (j *job) lookAtCluster(s *source, found *problems) {
 	}
 	if s.Subscriptions > 0 {
 		j.Warn("pg_upgrade disables subscriptions: afterwards, run ALTER SUBSCRIPTION with ENABLE for each")
+	}
+}
+
+// mostUnreplayed is how many bytes a replica replays well within replayWithin.
+const mostUnreplayed = 64 << 20
+
+// lookAtReplay finds a replica that would not get to the leader's last checkpoint. Patroni's lag counts what it has
+// received.
+func (j *job) lookAtReplay(s *source, found *problems) {
+	if s.Unreplayed > mostUnreplayed && !j.leads() && rest.Delay(j.Host) == 0 {
+		found.add("it has %d MiB of WAL to replay: wait until it has caught up", s.Unreplayed>>20)
 	}
 }
 

@@ -31,6 +31,7 @@ type source struct {
 	Subscriptions int
 	Transaction   float64 // the age of the oldest, in seconds
 	Unarchived    float64 // likewise, of the oldest segment that waits for the archive
+	Unreplayed    int64   // bytes of WAL that a replica has received
 }
 
 const readSource = `SELECT pg_catalog.json_build_object('template', pg_catalog.to_json(d),
@@ -45,6 +46,7 @@ const readSource = `SELECT pg_catalog.json_build_object('template', pg_catalog.t
   'subscriptions', (SELECT pg_catalog.count(*) FROM pg_catalog.pg_subscription),
   'unarchived', (SELECT extract(epoch FROM pg_catalog.now() OPERATOR(pg_catalog.-) pg_catalog.min(modification))
     FROM pg_catalog.pg_ls_archive_statusdir() WHERE name OPERATOR(pg_catalog.~) 'ready$'),
+  'unreplayed', pg_catalog.pg_wal_lsn_diff(pg_catalog.pg_last_wal_receive_lsn(), pg_catalog.pg_last_wal_replay_lsn()),
   'transaction', (SELECT extract(epoch FROM pg_catalog.now() OPERATOR(pg_catalog.-) pg_catalog.min(xact_start))
     FROM pg_catalog.pg_stat_activity WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'))
 FROM pg_catalog.pg_database d WHERE datname OPERATOR(pg_catalog.=) 'template0';
