@@ -82,4 +82,8 @@ func (u *upgrading) unequal(t *testing.T) {
 	on(t, h, "truncate", "--size=+8192",
 		u.app(t, h, "SELECT current_setting('data_directory') || '/' || pg_relation_filepath('t1')"))
 	u.upgradeCopying(t, h.Name)
+	const size = "SELECT pg_relation_size('t1')"
+	if got, want := u.app(t, h, size), u.app(t, u.leader(t), size); got != want {
+		t.Errorf("the table has %s bytes on %s, and %s on the leader", got, h.Name, want)
+	}
 }

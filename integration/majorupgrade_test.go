@@ -215,7 +215,7 @@ func (u *upgrading) upgradeCopying(t *testing.T, copied string) {
 	u.serves(t, u.to, "1000")
 	after := u.inodes(t, u.running(t))
 	for name, inode := range after {
-		if (inode != before[name]) != (name == copied) || len(after) != 2 {
+		if inode != before[name] && name != copied || len(after) != 2 {
 			t.Errorf("two members should run, and only %q be copied: inodes %v, before %v", copied, after, before)
 		}
 	}

@@ -119,12 +119,7 @@ func (j *job) follow(ctx context.Context) error {
 			Next("bring it back, and run major-upgrade.yml again").
 			Next("or, if it is lost for good, power it off and take it out of the inventory first")
 	}
-	retire := func(ctx context.Context, h modules.Host) error { return j.rename(ctx, h, usable, retired) }
-	steps := []modules.Module{always("the old data is retired", retire), j.identify(j.plan.NewSystem)}
-	if linked, _ := postgres.HoldsData(ctx, j, j.new.Data); !linked { // its old data may be the last
-		steps = slices.Insert(steps, 0, modules.Module(j.leadsWith(j.plan.NewSystem)))
-	}
-	if err := j.Ensure(ctx, steps...); err != nil {
+	if err := j.retire(ctx); err != nil {
 		return err
 	}
 	if err := j.upgrade.Configure(ctx, j.Target); err != nil {
@@ -141,6 +136,22 @@ func (j *job) follow(ctx context.Context) error {
 		return missing, err
 	}
 	return j.Ensure(ctx, j.pause(false), modules.Until{Name: "this host is a member", Met: streams})
+}
+
+// retire keeps a replica's old data from starting again. One that is copied anew deletes it: the copy needs the room,
+// and pg_basebackup takes only empty folders for tablespaces.
+func (j *job) retire(ctx context.Context) error {
+	retire := always("the old data is retired", func(ctx context.Context, h modules.Host) error {
+		return j.rename(ctx, h, usable, retired)
+	})
+	if linked, _ := postgres.HoldsData(ctx, j, j.new.Data); linked {
+		return j.Ensure(ctx, retire, j.identify(j.plan.NewSystem))
+	}
+	// Until the new version leads, its old data may be the last.
+	if err := j.Ensure(ctx, j.leadsWith(j.plan.NewSystem), retire, j.identify(j.plan.NewSystem)); err != nil {
+		return err
+	}
+	return j.discard(ctx, j.old, j.new)
 }
 
 // serve notes that the cluster is whole again, so that other runs go on.
