@@ -78,7 +78,7 @@ func (u Upgrade) continues(ctx context.Context, t *runner.Target, open *runner.J
 	case plan.Phase == upgrading.Undoing || plan.Phase == upgrading.Undone:
 		return upgrading.Procedure().Refusal(t.View, *open)
 	}
-	return goesOn(ctx, t, plan, open)
+	return goesOn(ctx, t, plan)
 }
 
 // undoIsLost reports whether an undo has lost the kept replica, and the inventory asks for the new version again.
@@ -103,7 +103,7 @@ func noRehearsal(t *runner.Target, plan *upgrading.Plan, open *runner.Journal) e
 }
 
 // goesOn tells what a run does with an upgrade that has begun.
-func goesOn(ctx context.Context, t *runner.Target, plan *upgrading.Plan, open *runner.Journal) error {
+func goesOn(ctx context.Context, t *runner.Target, plan *upgrading.Plan) error {
 	switch {
 	case plan.Returns():
 		t.Plan(0, "returns to PostgreSQL %d, since the upgrade was interrupted; then it begins anew", plan.From)
