@@ -39,26 +39,35 @@ type liveExtension struct {
 const readExtension = `WITH RECURSIVE
 version AS (
   SELECT v.* FROM pg_catalog.pg_available_extensions() a
-  JOIN pg_catalog.pg_available_extension_versions() v ON v.name OPERATOR(pg_catalog.=) a.name AND v.version OPERATOR(pg_catalog.=) a.default_version),
+  JOIN pg_catalog.pg_available_extension_versions() v ON v.name OPERATOR(pg_catalog.=) a.name
+    AND v.version OPERATOR(pg_catalog.=) a.default_version),
 need AS (
   SELECT pg_catalog.unnest(requires) AS name FROM version WHERE name OPERATOR(pg_catalog.=) :'name'
   UNION SELECT pg_catalog.unnest(v.requires) FROM need n JOIN version v ON v.name OPERATOR(pg_catalog.=) n.name),
 owner AS (
-  SELECT rolname, rolsuper FROM pg_catalog.pg_database d JOIN pg_catalog.pg_roles r ON r.oid OPERATOR(pg_catalog.=) d.datdba
+  SELECT rolname, rolsuper FROM pg_catalog.pg_database d
+  JOIN pg_catalog.pg_roles r ON r.oid OPERATOR(pg_catalog.=) d.datdba
   WHERE d.datname OPERATOR(pg_catalog.=) pg_catalog.current_database()),
 schema AS (
-  SELECT s.oid, s.nspname, NOT (r.rolsuper OR r.rolname OPERATOR(pg_catalog.=) 'pg_database_owner' AND (SELECT rolsuper FROM owner))
-    OR EXISTS (SELECT FROM pg_catalog.aclexplode(s.nspacl) a LEFT JOIN pg_catalog.pg_roles g ON g.oid OPERATOR(pg_catalog.=) a.grantee
-      WHERE a.privilege_type OPERATOR(pg_catalog.=) 'CREATE' AND a.grantee OPERATOR(pg_catalog.<>) s.nspowner AND g.rolsuper IS NOT TRUE) AS open
+  SELECT s.oid, s.nspname,
+    NOT (r.rolsuper OR r.rolname OPERATOR(pg_catalog.=) 'pg_database_owner' AND (SELECT rolsuper FROM owner))
+    OR EXISTS (SELECT FROM pg_catalog.aclexplode(s.nspacl) a
+      LEFT JOIN pg_catalog.pg_roles g ON g.oid OPERATOR(pg_catalog.=) a.grantee
+      WHERE a.privilege_type OPERATOR(pg_catalog.=) 'CREATE' AND a.grantee OPERATOR(pg_catalog.<>) s.nspowner
+        AND g.rolsuper IS NOT TRUE) AS open
   FROM pg_catalog.pg_namespace s JOIN pg_catalog.pg_roles r ON r.oid OPERATOR(pg_catalog.=) s.nspowner),
 there AS (
-  SELECT e.extname, s.nspname, s.open FROM pg_catalog.pg_extension e JOIN schema s ON s.oid OPERATOR(pg_catalog.=) e.extnamespace)
+  SELECT e.extname, s.nspname, s.open
+  FROM pg_catalog.pg_extension e JOIN schema s ON s.oid OPERATOR(pg_catalog.=) e.extnamespace)
 SELECT pg_catalog.json_build_object(
-  'there', t.extname IS NOT NULL, 'lies', t.nspname, 'known', v.name IS NOT NULL, 'trusted', v.trusted, 'relocatable', v.relocatable, 'fixed', v.schema,
+  'there', t.extname IS NOT NULL, 'lies', t.nspname, 'known', v.name IS NOT NULL,
+  'trusted', v.trusted, 'relocatable', v.relocatable, 'fixed', v.schema,
   'liesopen', t.open, 'elevated', v.superuser,
   'requires', EXISTS (SELECT FROM need),
-  'beside', (SELECT pg_catalog.min(o.nspname::pg_catalog.text) FROM there o JOIN need n ON n.name OPERATOR(pg_catalog.=) o.extname WHERE o.open),
-  'owner', (SELECT rolname FROM owner), 'super', (SELECT rolsuper FROM owner), 'schema', w.oid IS NOT NULL, 'open', w.open,
+  'beside', (SELECT pg_catalog.min(o.nspname::pg_catalog.text)
+    FROM there o JOIN need n ON n.name OPERATOR(pg_catalog.=) o.extname WHERE o.open),
+  'owner', (SELECT rolname FROM owner), 'super', (SELECT rolsuper FROM owner),
+  'schema', w.oid IS NOT NULL, 'open', w.open,
   'fixedthere', f.oid IS NOT NULL, 'fixedopen', f.open)
 FROM (SELECT) one
 LEFT JOIN version v ON v.name OPERATOR(pg_catalog.=) :'name'
@@ -70,7 +79,7 @@ LEFT JOIN schema f ON f.nspname OPERATOR(pg_catalog.=) v.schema;
 func (w *Wanted) extension(t *runner.Target, v *survey, e Extension, database string) modules.Module {
 	s := v.Server
 	values := map[string]string{"name": e.Name, "schema": e.schema()}
-	return modules.Func{Name: "extension " + e.Name + " in " + database, Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 		cluster, err := v.read(ctx, reader)
 		if err != nil {
 			return nil, err
@@ -101,10 +110,10 @@ func (w *Wanted) extension(t *runner.Target, v *survey, e Extension, database st
 			}
 			return nil, err
 		}
-		return &modules.Change{Summary: "is not there", After: []byte(e.Name + "\n"), Apply: func(ctx context.Context, h modules.Host) error {
-			return e.make(ctx, h, s, database, values)
-		}}, nil
-	}}
+		apply := func(ctx context.Context, h modules.Host) error { return e.make(ctx, h, s, database, values) }
+		return &modules.Change{Summary: "is not there", After: []byte(e.Name + "\n"), Apply: apply}, nil
+	}
+	return modules.Func{Name: "extension " + e.Name + " in " + database, Find: find}
 }
 
 func (e Extension) drop(s Server, database string, live liveExtension, values map[string]string) *modules.Change {
@@ -115,7 +124,8 @@ func (e Extension) drop(s Server, database string, live liveExtension, values ma
 }
 
 // make looks once more, since the database may have been made just now.
-func (e Extension) make(ctx context.Context, h modules.Host, s Server, database string, values map[string]string) error {
+func (e Extension) make(ctx context.Context, h modules.Host, s Server, database string, values map[string]string,
+) error {
 	var live liveExtension
 	if err := s.Query(ctx, h, database, readExtension, values, &live); err != nil {
 		return err
