@@ -44,8 +44,9 @@ func TestMajorUpgrade(t *testing.T) {
 	u := formerMajor(t, lab.Config{Name: "major", Hosts: strings.Fields("db1 db2 db3 lb1 lb2 backup1 mon1")}, "production")
 	u.steps(t,
 		upgradeStep{"bad input", (*upgrading).badInput}, upgradeStep{"rehearsal", (*upgrading).rehearsal},
+		upgradeStep{"pgBackRest fails", (*upgrading).repointFails},
 		upgradeStep{"upgrade", (*upgrading).upgrade}, upgradeStep{"a replica is kept", (*upgrading).kept},
-		upgradeStep{"undo", (*upgrading).undo}, upgradeStep{"upgrade again", (*upgrading).upgrade},
+		upgradeStep{"undo", (*upgrading).undo}, upgradeStep{"upgrade again", (*upgrading).unequal},
 		upgradeStep{"finish", (*upgrading).finish}, upgradeStep{"backups", (*upgrading).backups},
 		upgradeStep{"failover", func(u *upgrading, t *testing.T) { failoverUnderLoad(t, u.cluster) }},
 	)
@@ -59,6 +60,8 @@ func TestMajorUpgradeNewest(t *testing.T) {
 	u.steps(t, upgradeStep{"all at once", (*upgrading).atOnce}, upgradeStep{"finished", (*upgrading).finished})
 }
 
+// upgradeSchema has extensions that get outdated: a trusted one, one that must move for its update, and one that need
+// not.
 const upgradeSchema = `SET ROLE app;
 SELECT format('CREATE TABLE t%s AS SELECT generate_series(1, 500) AS n', n), format('CREATE INDEX ON t%s (n)', n)
   FROM generate_series(1, 200) n \gexec
@@ -67,6 +70,11 @@ CREATE INDEX ON apart USING gin (word gin_trgm_ops) TABLESPACE fast;
 CREATE UNLOGGED TABLE unlogged (n int PRIMARY KEY);
 INSERT INTO unlogged SELECT generate_series(1, 1000);
 SELECT lo_from_bytea(4711, 'a large object');
+CREATE EXTENSION ltree;
+RESET ROLE;
+CREATE EXTENSION pg_buffercache;
+CREATE SCHEMA closed;
+CREATE EXTENSION pageinspect SCHEMA closed;
 `
 
 // formerMajor builds an example with 200 tables, an extension, a tablespace, an unlogged table and a disk for the WAL.
@@ -146,6 +154,8 @@ func (u *upgrading) badInput(t *testing.T) {
 	u.run(t).want(t, gateRefused).says(t, "the REST API of "+down.Name+" does not answer")
 	on(t, down, "systemctl", "start", "patroni")
 	u.whole(t, time.Minute)
+	u.lagIsRefused(t)
+	u.openRestoreIsRefused(t)
 	w.end(t, "refusals", 10*time.Second)
 }
 
@@ -160,6 +170,7 @@ SELECT pg_create_logical_replication_slot('cdc', 'pgoutput');`)
 	for _, problem := range []string{"extension adminpack", "vacuum_defer_cleanup_age", "reg*", "logical slot cdc"} {
 		r.says(t, problem)
 	}
+	r.says(t, "for the same reason as")
 	u.app(t, leader, `DROP EXTENSION adminpack; DROP TABLE procs; SELECT pg_drop_replication_slot('cdc');
 ALTER SYSTEM RESET vacuum_defer_cleanup_age;`)
 	pgrun(t, rehearse...).want(t, 0).says(t, "has passed, and predicts")
@@ -186,19 +197,26 @@ func (u *upgrading) running(t *testing.T) []*lab.Host {
 	})
 }
 
-func (u *upgrading) upgrade(t *testing.T) {
+func (u *upgrading) upgrade(t *testing.T) { u.upgradeCopying(t, "") }
+
+// upgradeCopying upgrades two members. Each links its files, unless it is the one that must be copied.
+func (u *upgrading) upgradeCopying(t *testing.T, copied string) {
 	u.wants(t, u.to)
 	u.app(t, u.leader(t), "INSERT INTO unlogged SELECT generate_series(1, 1000) ON CONFLICT DO NOTHING")
 	w, before := u.write(t, fmt.Sprint("upgraded_", time.Now().Unix())), u.inodes(t, u.Databases())
 	u.beforeUpgrade = time.Now()
-	u.logGap(t, u.run(t).want(t, 0).says(t, "as the way back"))
+	r := u.run(t).want(t, 0).says(t, "as the way back")
+	u.logGap(t, r)
+	if copied != "" {
+		r.says(t, copied+" is copied anew")
+	}
 	w.flows(t, time.Minute)
 	w.end(t, "major upgrade", upgradeGap)
 	u.serves(t, u.to, "1000")
 	after := u.inodes(t, u.running(t))
 	for name, inode := range after {
-		if inode != before[name] || len(after) != 2 {
-			t.Errorf("two members should have linked their files: inodes %v, before %v", after, before)
+		if inode != before[name] && name != copied || len(after) != 2 {
+			t.Errorf("two members should run, and only %q be copied: inodes %v, before %v", copied, after, before)
 		}
 	}
 	u.sound(t, u.running(t))
@@ -220,8 +238,9 @@ func (u *upgrading) sound(t *testing.T, members []*lab.Host) {
 	t.Helper()
 	if got := u.app(t, u.leader(t), `CREATE EXTENSION IF NOT EXISTS amcheck;
 SELECT (SELECT count(*) FROM pg_available_extensions WHERE installed_version <> default_version),
-  (SELECT count(*) FROM pg_stats WHERE tablename = 't200')`); !strings.HasSuffix(got, "0|1") {
-		t.Errorf("outdated extensions, statistics: %s", got)
+  (SELECT count(*) FROM pg_stats WHERE tablename = 't200'),
+  to_regclass('public.pg_buffercache') IS NOT NULL`); !strings.HasSuffix(got, "0|1|t") {
+		t.Errorf("outdated extensions, statistics, whether an extension has moved back: %s", got)
 	}
 	for _, h := range members {
 		eventually(t, time.Minute, func(ctx context.Context) error {

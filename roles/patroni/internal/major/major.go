@@ -1,12 +1,12 @@
 // Package major upgrades a cluster to another major version of PostgreSQL, with pg_upgrade --link, and takes that back.
 //
-// Until the leader commits in the journal, no file of the old data is changed, and any member can make all return to
-// it. See docs/major-upgrade.md.
+// Until the leader commits in the journal, any member can make all return to the old data. Its tables are unchanged
+// until then. On the leader, pg_upgrade renames its pg_control, which a return takes back, and the slots of
+// patroni.lose_slots are removed for good. See docs/major-upgrade.md.
 package major
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -90,10 +90,11 @@ func (u Upgrade) job(t *runner.Target, plan *upgrading.Plan) *job {
 	return &job{Target: t, upgrade: u, plan: plan, old: postgres.Of(t.View, plan.From), new: postgres.Of(t.View, plan.To)}
 }
 
-// in returns an action that takes a step in some phases. Check mode has its plan from the rehearsal.
+// in returns an action that takes a step in some phases. Check mode has its plan from the rehearsal. A rehearsal
+// takes no step, since it has no consent.
 func (u Upgrade) in(do step, phases ...upgrading.Phase) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
-		if t.Check {
+		if t.Check || rehearses(t) {
 			return nil
 		}
 		plan, err := upgrading.Read(ctx, t.Get, t.View)
@@ -112,43 +113,12 @@ func (u Upgrade) revocable(do step) func(context.Context, *runner.Target) error 
 	return u.in(func(j *job, ctx context.Context) error { return j.orReturn(ctx, do) }, upgrading.Begun)
 }
 
-// orReturn notes a failure in the journal instead of ending with it: a host that fails leaves the run, and could
-// not return.
+// orReturn takes a step, and has all members return if it fails or if one has left the run.
 func (j *job) orReturn(ctx context.Context, do step) error {
 	if gone := j.Unreached(j.Group("postgres")); len(gone) > 0 {
-		return j.giveUp(ctx, gone[0]+" has left the run")
+		return j.plan.GiveUp(ctx, j.Target, gone[0]+" has left the run")
 	}
-	err := do(j, ctx)
-	if err == nil || ctx.Err() != nil {
-		return err
-	}
-	return j.giveUp(ctx, j.Host.Name+": "+err.Error())
-}
-
-// giveUp has all members return, unless the leader has committed. The first reason counts.
-func (j *job) giveUp(ctx context.Context, why string) error {
-	if j.plan.Phase == upgrading.Returning {
-		return nil
-	}
-	return j.do(ctx, "the upgrade is given up", func(ctx context.Context, h modules.Host) (err error) {
-		for range j.Size("postgres") + 1 { // the others may write at the same time
-			var plan *upgrading.Plan
-			if plan, err = upgrading.Read(ctx, h.Send, j.View); err != nil {
-				return err
-			}
-			if plan == nil || !plan.Returns() {
-				return errors.New("the upgrade can no longer be given up: " + why)
-			}
-			if j.plan = plan; plan.Phase == upgrading.Returning {
-				return nil
-			}
-			plan.Phase, plan.Failure = upgrading.Returning, why[:min(len(why), 4000)]
-			if err = plan.Write(ctx, h, j.Observer); err == nil {
-				return nil
-			}
-		}
-		return err
-	})
+	return j.plan.OrReturn(ctx, j.Target, do(j, ctx))
 }
 
 // long is the deadline for what grows with the database.

@@ -17,10 +17,12 @@ type Extension struct{ Name, Schema, State string }
 
 // liveExtension is what a database knows about an extension.
 type liveExtension struct {
-	There       bool   `json:"there"`   // it is in the database
-	Lies        string `json:"lies"`    // in this schema
-	Known       bool   `json:"known"`   // the server has its files
-	Trusted     bool   `json:"trusted"` // an owner of a database may make it
+	There       bool   `json:"there"`    // it is in the database
+	Lies        string `json:"lies"`     // in this schema
+	LiesOpen    bool   `json:"liesopen"` // in which others than superusers may create
+	Elevated    bool   `json:"elevated"` // its script always runs as a superuser, who so owns its objects
+	Known       bool   `json:"known"`    // the server has its files
+	Trusted     bool   `json:"trusted"`  // an owner of a database may make it
 	Relocatable bool   `json:"relocatable"`
 	Fixed       string `json:"fixed"`      // the schema that it demands
 	Requires    bool   `json:"requires"`   // other extensions
@@ -37,25 +39,35 @@ type liveExtension struct {
 const readExtension = `WITH RECURSIVE
 version AS (
   SELECT v.* FROM pg_catalog.pg_available_extensions() a
-  JOIN pg_catalog.pg_available_extension_versions() v ON v.name OPERATOR(pg_catalog.=) a.name AND v.version OPERATOR(pg_catalog.=) a.default_version),
+  JOIN pg_catalog.pg_available_extension_versions() v ON v.name OPERATOR(pg_catalog.=) a.name
+    AND v.version OPERATOR(pg_catalog.=) a.default_version),
 need AS (
   SELECT pg_catalog.unnest(requires) AS name FROM version WHERE name OPERATOR(pg_catalog.=) :'name'
   UNION SELECT pg_catalog.unnest(v.requires) FROM need n JOIN version v ON v.name OPERATOR(pg_catalog.=) n.name),
 owner AS (
-  SELECT rolname, rolsuper FROM pg_catalog.pg_database d JOIN pg_catalog.pg_roles r ON r.oid OPERATOR(pg_catalog.=) d.datdba
+  SELECT rolname, rolsuper FROM pg_catalog.pg_database d
+  JOIN pg_catalog.pg_roles r ON r.oid OPERATOR(pg_catalog.=) d.datdba
   WHERE d.datname OPERATOR(pg_catalog.=) pg_catalog.current_database()),
 schema AS (
-  SELECT s.oid, s.nspname, NOT (r.rolsuper OR r.rolname OPERATOR(pg_catalog.=) 'pg_database_owner' AND (SELECT rolsuper FROM owner))
-    OR EXISTS (SELECT FROM pg_catalog.aclexplode(s.nspacl) a LEFT JOIN pg_catalog.pg_roles g ON g.oid OPERATOR(pg_catalog.=) a.grantee
-      WHERE a.privilege_type OPERATOR(pg_catalog.=) 'CREATE' AND a.grantee OPERATOR(pg_catalog.<>) s.nspowner AND g.rolsuper IS NOT TRUE) AS open
+  SELECT s.oid, s.nspname,
+    NOT (r.rolsuper OR r.rolname OPERATOR(pg_catalog.=) 'pg_database_owner' AND (SELECT rolsuper FROM owner))
+    OR EXISTS (SELECT FROM pg_catalog.aclexplode(s.nspacl) a
+      LEFT JOIN pg_catalog.pg_roles g ON g.oid OPERATOR(pg_catalog.=) a.grantee
+      WHERE a.privilege_type OPERATOR(pg_catalog.=) 'CREATE' AND a.grantee OPERATOR(pg_catalog.<>) s.nspowner
+        AND g.rolsuper IS NOT TRUE) AS open
   FROM pg_catalog.pg_namespace s JOIN pg_catalog.pg_roles r ON r.oid OPERATOR(pg_catalog.=) s.nspowner),
 there AS (
-  SELECT e.extname, s.nspname, s.open FROM pg_catalog.pg_extension e JOIN schema s ON s.oid OPERATOR(pg_catalog.=) e.extnamespace)
+  SELECT e.extname, s.nspname, s.open
+  FROM pg_catalog.pg_extension e JOIN schema s ON s.oid OPERATOR(pg_catalog.=) e.extnamespace)
 SELECT pg_catalog.json_build_object(
-  'there', t.extname IS NOT NULL, 'lies', t.nspname, 'known', v.name IS NOT NULL, 'trusted', v.trusted, 'relocatable', v.relocatable, 'fixed', v.schema,
+  'there', t.extname IS NOT NULL, 'lies', t.nspname, 'known', v.name IS NOT NULL,
+  'trusted', v.trusted, 'relocatable', v.relocatable, 'fixed', v.schema,
+  'liesopen', t.open, 'elevated', v.superuser,
   'requires', EXISTS (SELECT FROM need),
-  'beside', (SELECT pg_catalog.min(o.nspname::pg_catalog.text) FROM there o JOIN need n ON n.name OPERATOR(pg_catalog.=) o.extname WHERE o.open),
-  'owner', (SELECT rolname FROM owner), 'super', (SELECT rolsuper FROM owner), 'schema', w.oid IS NOT NULL, 'open', w.open,
+  'beside', (SELECT pg_catalog.min(o.nspname::pg_catalog.text)
+    FROM there o JOIN need n ON n.name OPERATOR(pg_catalog.=) o.extname WHERE o.open),
+  'owner', (SELECT rolname FROM owner), 'super', (SELECT rolsuper FROM owner),
+  'schema', w.oid IS NOT NULL, 'open', w.open,
   'fixedthere', f.oid IS NOT NULL, 'fixedopen', f.open)
 FROM (SELECT) one
 LEFT JOIN version v ON v.name OPERATOR(pg_catalog.=) :'name'
@@ -67,7 +79,7 @@ LEFT JOIN schema f ON f.nspname OPERATOR(pg_catalog.=) v.schema;
 func (w *Wanted) extension(t *runner.Target, v *survey, e Extension, database string) modules.Module {
 	s := v.Server
 	values := map[string]string{"name": e.Name, "schema": e.schema()}
-	return modules.Func{Name: "extension " + e.Name + " in " + database, Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 		cluster, err := v.read(ctx, reader)
 		if err != nil {
 			return nil, err
@@ -98,10 +110,10 @@ func (w *Wanted) extension(t *runner.Target, v *survey, e Extension, database st
 			}
 			return nil, err
 		}
-		return &modules.Change{Summary: "is not there", After: []byte(e.Name + "\n"), Apply: func(ctx context.Context, h modules.Host) error {
-			return e.make(ctx, h, s, database, values)
-		}}, nil
-	}}
+		apply := func(ctx context.Context, h modules.Host) error { return e.make(ctx, h, s, database, values) }
+		return &modules.Change{Summary: "is not there", After: []byte(e.Name + "\n"), Apply: apply}, nil
+	}
+	return modules.Func{Name: "extension " + e.Name + " in " + database, Find: find}
 }
 
 func (e Extension) drop(s Server, database string, live liveExtension, values map[string]string) *modules.Change {
@@ -112,7 +124,8 @@ func (e Extension) drop(s Server, database string, live liveExtension, values ma
 }
 
 // make looks once more, since the database may have been made just now.
-func (e Extension) make(ctx context.Context, h modules.Host, s Server, database string, values map[string]string) error {
+func (e Extension) make(ctx context.Context, h modules.Host, s Server, database string, values map[string]string,
+) error {
 	var live liveExtension
 	if err := s.Query(ctx, h, database, readExtension, values, &live); err != nil {
 		return err
@@ -161,18 +174,16 @@ func (e Extension) create(database string, live liveExtension) (string, error) {
 	case live.Trusted && !live.Super:
 		return e.byOwner(live), nil
 	case live.Beside != "":
-		return "", runner.Refusing("the script of the extension %s runs as a superuser, and in the database %s "+
-			"it would look for functions in the schema %s", e.Name, database, live.Beside).
-			Because("an extension that it requires lies there, and others may create functions there").
+		return "", e.beside(database, live).
 			Next("give that one a schema of postgres first, such as extensions").Next("or make %s by hand", e.Name)
 	case live.Fixed != "" && live.FixedOpen:
-		return "", e.open(database, live.Fixed, "which it demands")
+		return "", e.uncreatable(database, live.Fixed, "which it demands")
 	case live.Fixed != "" || !live.Open:
 		return e.inPlace(live), nil
 	case live.Relocatable && !live.Requires:
 		return moved, nil
 	}
-	return "", e.open(database, e.schema(), "which it would lie in")
+	return "", e.uncreatable(database, e.schema(), "which it would lie in")
 }
 
 // byOwner has the owner make the extension. A new schema belongs to postgres: other extensions
@@ -201,9 +212,20 @@ func (e Extension) inPlace(live liveExtension) string {
 }
 
 // open refuses, since a superuser would run what others wrote.
-func (e Extension) open(database, schema, which string) error {
+func (e Extension) open(database, schema, which string) *runner.Refusal {
 	return runner.Refusing("the script of the extension %s runs as a superuser, and in the database %s "+
-		"others may create functions in the schema %s, %s", e.Name, database, schema, which).
+		"others may create functions in the schema %s, %s", e.Name, database, schema, which)
+}
+
+// beside is like open, for the schema of an extension that this one requires.
+func (e Extension) beside(database string, live liveExtension) *runner.Refusal {
+	return runner.Refusing("the script of the extension %s runs as a superuser, and in the database %s "+
+		"it would look for functions in the schema %s", e.Name, database, live.Beside).
+		Because("an extension that it requires lies there, and others may create functions there")
+}
+
+func (e Extension) uncreatable(database, schema, which string) error {
+	return e.open(database, schema, which).
 		Next("write extensions: [{name: %s, schema: extensions}], which pgrun makes for postgres alone", e.Name).
 		Next("or make the extension by hand")
 }
