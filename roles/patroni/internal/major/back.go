@@ -70,9 +70,9 @@ func (j *job) putBack(ctx context.Context) error {
 			return runner.Refusing("a server has run with the data in %s, so that is not deleted", j.new.Data).
 				Next("see \"The last resort\" in docs/major-upgrade.md")
 		}
-		port, err := listensOn(ctx, h, j.old.Data)
+		port, err := member.ListensOn(ctx, h, j.old.Data)
 		if port == sparePort { // pg_upgrade was killed
-			err = shutDown(ctx, h, j.old)
+			err = member.ShutDown(ctx, h, j.old)
 		}
 		if err := errors.Join(err, discard(ctx, h, j.new, j.old), j.restoreSaved(ctx, h)); err != nil {
 			return err

@@ -36,12 +36,12 @@ func (u Upgrade) begin(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	old, err := readControl(ctx, t, running)
+	old, err := member.ReadControl(ctx, t, running)
 	if err != nil {
 		return err
 	}
 	j := u.job(t,
-		&upgrading.Plan{From: running.Major, To: member.Major(t.View), Leader: t.Host.Name, OldSystem: old.system})
+		&upgrading.Plan{From: running.Major, To: member.Major(t.View), Leader: t.Host.Name, OldSystem: old.System})
 	j.plan.Kept = j.chooseKept()
 	if err := j.stillLeads(ctx); err != nil {
 		return err
@@ -99,7 +99,7 @@ func (j *job) detach(ctx context.Context) error {
 	if j.leads() {
 		return nil
 	}
-	return j.Ensure(ctx, always("a copy of the configuration", j.save), j.checkpoint(), stopped())
+	return j.Ensure(ctx, always("a copy of the configuration", j.save), j.checkpoint(), member.Stopped())
 }
 
 // stop begins the outage. A leader that shuts down waits until its replicas have its last WAL.
@@ -109,17 +109,17 @@ func (j *job) stop(ctx context.Context) error {
 	}
 	return j.Ensure(ctx, always("clients of poolers wait", j.hold),
 		always("Patroni and PostgreSQL stop", func(ctx context.Context, h modules.Host) error {
-			if err := stopBoth(ctx, h, j.old); err != nil {
+			if err := member.StopBoth(ctx, h, j.old); err != nil {
 				return err
 			}
-			c, err := readControl(ctx, h, j.old)
+			c, err := member.ReadControl(ctx, h, j.old)
 			if err != nil {
 				return err
 			}
-			if c.state != "shut down" {
-				return fmt.Errorf("the leader's data is %s, and not shut down", c.state)
+			if c.State != "shut down" {
+				return fmt.Errorf("the leader's data is %s, and not shut down", c.State)
 			}
-			j.plan.Checkpoint = c.checkpoint
+			j.plan.Checkpoint = c.Checkpoint
 			return errors.Join(j.plan.Write(ctx, h, j.Observer), j.archived(ctx, h))
 		}))
 }
@@ -164,11 +164,11 @@ func (j *job) convert(ctx context.Context) error {
 		if err := j.bundle(ctx, h); err != nil {
 			return err
 		}
-		c, err := readControl(ctx, h, j.new)
+		c, err := member.ReadControl(ctx, h, j.new)
 		if err := errors.Join(err, j.carryOver(ctx, h)); err != nil {
 			return err
 		}
-		j.plan.NewSystem, j.plan.Converted = c.system, c.checkpoint
+		j.plan.NewSystem, j.plan.Converted = c.System, c.Checkpoint
 		return j.plan.Write(ctx, h, j.Observer)
 	})
 }
@@ -258,7 +258,7 @@ func (j *job) stopReplica(ctx context.Context) error {
 	return j.Ensure(ctx,
 		modules.Until{Name: "the last WAL is replayed", Met: replayed, Every: soon, Deadline: replayWithin, Optional: true},
 		always("PostgreSQL stops", func(ctx context.Context, h modules.Host) error {
-			if err := shutDown(ctx, h, j.old); err != nil {
+			if err := member.ShutDown(ctx, h, j.old); err != nil {
 				return err
 			}
 			if j.kept() {
@@ -270,12 +270,12 @@ func (j *job) stopReplica(ctx context.Context) error {
 
 // equal returns why this replica's old data is not proven to be the leader's.
 func (j *job) equal(ctx context.Context, r modules.Reader) error {
-	c, err := readControl(ctx, r, j.old)
+	c, err := member.ReadControl(ctx, r, j.old)
 	if err != nil {
 		return err
 	}
-	if c != (control{j.plan.OldSystem, "shut down in recovery", j.plan.Checkpoint}) {
-		return fmt.Errorf("its data is %s at the checkpoint %s, and the leader stopped at %s", c.state, c.checkpoint,
+	if c != (member.Control{System: j.plan.OldSystem, State: "shut down in recovery", Checkpoint: j.plan.Checkpoint}) {
+		return fmt.Errorf("its data is %s at the checkpoint %s, and the leader stopped at %s", c.State, c.Checkpoint,
 			j.plan.Checkpoint)
 	}
 	return nil

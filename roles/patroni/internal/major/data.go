@@ -3,15 +3,14 @@ package major
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"strconv"
-	"strings"
 
 	"github.com/pgrun/pgrun/internal/verbs/upgrade"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
@@ -38,58 +37,9 @@ func command(argv ...string) modules.Command {
 	return modules.Command{Argv: argv, User: postgres.Superuser, Deadline: long}
 }
 
-// control is what pg_controldata says of the data.
-type control struct{ system, state, checkpoint string }
-
-func readControl(ctx context.Context, r modules.Reader, i postgres.Installation) (control, error) {
-	result, err := r.Query(ctx,
-		modules.Command{Argv: []string{i.Bin + "/pg_controldata", i.Data}, User: postgres.Superuser})
-	if err != nil {
-		return control{}, err
-	}
-	fields := map[string]string{}
-	for line := range strings.Lines(string(result.Stdout)) {
-		name, value, _ := strings.Cut(line, ":")
-		fields[name] = strings.TrimSpace(value)
-	}
-	c := control{
-		fields["Database system identifier"], fields["Database cluster state"], fields["Latest checkpoint location"],
-	}
-	if c.system == "" || c.checkpoint == "" {
-		return c, fmt.Errorf("pg_controldata tells no system identifier or checkpoint of %s", i.Data)
-	}
-	return c, nil
-}
-
-// listensOn returns the port of the server that runs with the data in a folder, "" if none does.
-func listensOn(ctx context.Context, r modules.Reader, data string) (string, error) {
-	text, err := r.ReadFile(ctx, data+"/postmaster.pid", 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	if err != nil {
-		return "", err
-	}
-	lines := append(strings.Split(string(text), "\n"), "", "", "")
-	pid, _ := strconv.Atoi(lines[0])
-	if name, _ := r.ReadFile(ctx, fmt.Sprintf("/proc/%d/comm", pid), 0); !strings.HasPrefix(string(name), "postgres") {
-		return "", nil // left by a crash
-	}
-	return lines[3], nil
-}
-
-// shutDown stops the server of an installation cleanly, if one runs.
-func shutDown(ctx context.Context, h modules.Host, i postgres.Installation) error {
-	port, err := listensOn(ctx, h, i.Data)
-	if port == "" {
-		return err
-	}
-	return run(ctx, h, i.Bin+"/pg_ctl", "stop", "--silent", "--mode=fast", "--timeout=300", "--pgdata="+i.Data)
-}
-
 // discard deletes the data of one version, and leaves that of the other: they share files only by hard links.
 func discard(ctx context.Context, h modules.Host, doomed, other postgres.Installation) error {
-	if err := shutDown(ctx, h, doomed); err != nil {
+	if err := member.ShutDown(ctx, h, doomed); err != nil {
 		return err
 	}
 	argv := program.ArgvNow(ctx, h, upgrade.Discard(), strconv.Itoa(doomed.Major), doomed.Data, doomed.WAL, other.Data)

@@ -9,6 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/etcd/api"
 	"github.com/pgrun/pgrun/roles/patroni/conf"
+	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
 )
@@ -16,28 +17,10 @@ import (
 // soon is between two looks while clients wait.
 const soon = 100 * time.Millisecond
 
-// stopped is Patroni, stopped until a step starts it: it must not come back at a boot.
-func stopped() modules.Service {
-	return modules.Service{Name: conf.Unit, Stopped: true, Disabled: true, Deadline: rest.RestartDeadline}
-}
-
-// stopBoth stops Patroni, and the server that a paused one leaves running. It is for one change, which a worker
-// finishes even without its controller: a primary without Patroni would go on beside the next leader.
-func stopBoth(ctx context.Context, h modules.Host, i postgres.Installation) error {
-	change, err := stopped().Check(ctx, h)
-	if change != nil {
-		err = change.Apply(ctx, h)
-	}
-	if err != nil {
-		return err
-	}
-	return shutDown(ctx, h, i)
-}
-
 // stopNew stops a member with the new version.
 func (j *job) stopNew(ctx context.Context) error {
 	return j.do(ctx, "Patroni and PostgreSQL stop", func(ctx context.Context, h modules.Host) error {
-		return stopBoth(ctx, h, j.new)
+		return member.StopBoth(ctx, h, j.new)
 	})
 }
 
@@ -141,7 +124,7 @@ func (j *job) startPrimary(ctx context.Context, data string) error {
 		if err != nil {
 			return nil, err
 		}
-		port, err := listensOn(ctx, r, data)
+		port, err := member.ListensOn(ctx, r, data)
 		if !c.Pause || port != "" || c.Leader() != "" && c.Leader() != j.Host.Name {
 			return nil, err
 		}

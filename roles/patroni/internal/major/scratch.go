@@ -34,7 +34,7 @@ const leastOutage = 12 * time.Second
 func (j *job) tryScratch(ctx context.Context, h modules.Host, s *source, found *problems) (err error) {
 	scratch := j.new
 	scratch.Data, scratch.WAL = j.work()+"/scratch", ""
-	remove := func() error { return errors.Join(shutDown(ctx, h, scratch), j.tidy(ctx, h)) }
+	remove := func() error { return errors.Join(member.ShutDown(ctx, h, scratch), j.tidy(ctx, h)) }
 	if err := errors.Join(remove(), h.MakeDir(ctx, j.work(), private())); err != nil {
 		return err
 	}

@@ -74,11 +74,11 @@ func (j *job) revoke(ctx context.Context, cause error) error {
 
 // untouched reports whether the new data is as pg_upgrade left it.
 func (j *job) untouched(ctx context.Context, r modules.Reader) bool {
-	c, err := readControl(ctx, r, j.new)
+	c, err := member.ReadControl(ctx, r, j.new)
 	if err != nil {
 		return false
 	}
-	return c == control{j.plan.NewSystem, "shut down", j.plan.Converted}
+	return c == member.Control{System: j.plan.NewSystem, State: "shut down", Checkpoint: j.plan.Converted}
 }
 
 // measure reports the time from the stop until a write has gone through every balancer.
