@@ -11,7 +11,8 @@ PLAYBOOK is a file, or a built-in playbook: site.yml brings all hosts to the
 state that the inventory describes, rolling-upgrade.yml installs newer minor
 versions one host at a time. The others are restart, switchover, pause, resume,
 reinit, remove-node, rotate-ca, backup, backup-verify, restore, restore-undo,
-restore-copy, major-upgrade, major-upgrade-undo and drill, each with .yml.
+restore-copy, major-upgrade, major-upgrade-undo, region-switchover,
+region-failover, region-rejoin and drill, each with .yml.
 Flags stand before or after PLAYBOOK.
 
   pgrun init                                 write inventory.yml for your hosts

@@ -61,18 +61,32 @@ func TestAdoption(t *testing.T) {
 	switchover := []string{"region-switchover.yml", "-i", c.Inventory(), "-e", "to=shop"}
 	pgrun(t, switchover...).want(t, gateRefused).says(t, "still runs")
 
-	on(t, old, "sh", "-c", "kill -QUIT $(head -1 /var/lib/postgresql/$0/main/postmaster.pid)", c.Postgres())
-	if r := pgrun(t, switchover...).says(t, "without a shutdown checkpoint"); r.code == 0 {
-		t.Fatal("a source that has crashed was adopted")
+	proven := func() []string {
+		return append(switchover, "-e", "checkpoint="+on(t, old, "sh", "-c", "/usr/lib/postgresql/$0/bin/pg_controldata "+
+			"/var/lib/postgresql/$0/main | sed -n 's/Latest checkpoint location: *//p'", c.Postgres()))
 	}
+	on(t, old, "sh", "-c", "kill -QUIT $(head -1 /var/lib/postgresql/$0/main/postmaster.pid)", c.Postgres())
+	pgrun(t, proven()...).want(t, gateRefused).says(t, "has not stopped cleanly")
+	on(t, old, "systemctl", "restart", "postgresql@"+c.Postgres()+"-main")
+	answersSoon(t, old, "app", "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'", "1")
+
+	// The standby gets the shutdown checkpoint of a restart, and nothing after it.
+	sql(t, old, "ALTER ROLE replicator NOLOGIN")
 	on(t, old, "systemctl", "restart", "postgresql@"+c.Postgres()+"-main")
 	w.flows(t, time.Minute)
+	pgrun(t, "status", "-i", c.Inventory()).says(t, "unknown")
+	on(t, old, "pg_ctlcluster", c.Postgres(), "main", "stop")
+	pgrun(t, switchover...).want(t, gateRefused).says(t, "-e checkpoint=")
+	pgrun(t, proven()...).want(t, gateRefused).says(t, "has not got all WAL")
+	on(t, old, "systemctl", "restart", "postgresql@"+c.Postgres()+"-main")
+	sql(t, old, "ALTER ROLE replicator LOGIN")
+	w.flows(t, time.Minute)
 	answersSoon(t, old, "app", "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'", "1")
-	w.end(t, "the source crashes", time.Minute)
+	w.end(t, "adoptions that are refused", time.Minute)
 
 	w = writeTo(t, w.Endpoint, "adopted")
 	on(t, old, "pg_ctlcluster", c.Postgres(), "main", "stop")
-	pgrun(t, switchover...).want(t, 0).says(t, "with all WAL").says(t, "full backup")
+	pgrun(t, proven()...).want(t, 0).says(t, "with all WAL").says(t, "full backup")
 	w.flows(t, time.Minute)
 	w.end(t, "adoption", regionGap)
 	c.whole(t, time.Minute)

@@ -54,7 +54,8 @@ func withRegions(catalog Catalog) Catalog {
 	}
 	for i, role := range catalog {
 		for name := range strings.FieldsSeq(actions[role.Name]) {
-			catalog[i].Actions = append(catalog[i].Actions, CatalogAction{Name: "region-" + name})
+			action := CatalogAction{Name: "region-" + name, Takes: []string{"checkpoint"}}
+			catalog[i].Actions = append(catalog[i].Actions, action)
 		}
 	}
 	return catalog

@@ -1,10 +1,11 @@
 # Has a standby cluster take the writes, and its source become the standby, with no row lost:
 # pgrun region-switchover.yml -e to=NAME, where NAME is the standby's. A source that pgrun does not
-# manage must be stopped first. A run that was interrupted is continued by the same command.
+# manage must be stopped first, and -e checkpoint= is where its pg_controldata says that it ends.
+# A run that was interrupted is continued by the same command.
 - name: both sides are well
   hosts: postgres
   any_errors_fatal: true
-  roles: [{role: patroni, action: region-switchable}]
+  roles: [{role: patroni, action: region-switchable, with: [checkpoint]}]
 - name: the switchover begins
   hosts: postgres
   any_errors_fatal: true

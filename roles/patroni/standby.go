@@ -89,10 +89,11 @@ func onPrimary(actions []runner.Action) []runner.Action {
 	for i, a := range actions {
 		if slices.Contains([]string{"open-drill", upgrading.Rehearse}, a.Name) {
 			actions[i].Do = inOrder(func(ctx context.Context, t *runner.Target) error {
-				if a.Name == upgrading.Rehearse {
+				err := rest.RefuseStandby(ctx, t.Observer)
+				if err == nil && a.Name == upgrading.Rehearse {
 					tellOfStandby(t)
 				}
-				return rest.RefuseStandby(ctx, t.Observer)
+				return err
 			}, a.Do)
 		}
 	}

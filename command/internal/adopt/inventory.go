@@ -94,8 +94,9 @@ The new cluster will be a standby of %[1]s. After that check:
 1. pgrun site.yml -i %[2]s
    It prints the SQL and the line of pg_hba.conf that the source needs. Add them, and run it again.
 2. See that cluster.networks has all clients, and that they can use TLS. The source's pg_hba.conf is not carried over.
-3. When pgrun status -i %[2]s shows no lag, stop the source, and run
-   pgrun region-switchover.yml -i %[2]s -e to=%[3]s
+3. When pgrun status -i %[2]s is well, stop the source, and run, with the latest checkpoint
+   location that pg_controldata prints there:
+   pgrun region-switchover.yml -i %[2]s -e to=%[3]s -e checkpoint=LOCATION
 
 Applications keep their passwords. The role postgres gets that of secrets/superuser. docs/regions.md has each step.
 `

@@ -26,7 +26,10 @@ func (g Region) Actions() []runner.Action {
 	consent := runner.Consent()
 	consent.Valid = validName
 	return []runner.Action{
-		{Name: regions.Switchable, Unanimous: true, Do: g.look((*job).switchable), Takes: []runner.Variable{to}},
+		{Name: regions.Switchable, Unanimous: true, Do: g.look((*job).switchable), Takes: []runner.Variable{to, {
+			Name: "checkpoint", What: "the latest checkpoint location of a stopped source that pgrun does not manage",
+			Valid: validCheckpoint,
+		}}},
 		{Name: regions.Prepare, Do: g.act((*job).prepare)},
 		{Name: regions.Demote, Do: g.during(regions.Switchover, (*job).demote)},
 		{Name: regions.Promote, Do: g.during(regions.Switchover, (*job).promote)},

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -27,9 +28,50 @@ func (j *job) refuseRunningSource(ctx context.Context, r modules.Reader) error {
 			return runner.Refusing("the source %s still runs, so %s is not promoted beside it", host, j.Cluster).
 				Next("see in `pgrun status` that %s streams and is not behind", j.Cluster).
 				Next("stop the source cleanly, and for good: `systemctl stop postgresql`, and manual in its start.conf; "+
-					"under Patroni, `patronictl pause`, and `pg_ctl stop` on the leader and then on the replicas").
-				Next("run `pgrun region-switchover.yml -e to=%s` at once, since nobody can write until then", j.Cluster)
+					"under Patroni, `patronictl pause --wait`, and `%s/pg_ctl stop -D DATA` on the leader and then on the "+
+					"replicas", postgres.Wanted(j.View).Bin).
+				Next("%s", j.checkpointAdvice())
 		}
+	}
+	return nil
+}
+
+func (j *job) checkpointAdvice() string {
+	return fmt.Sprintf("on the stopped primary, `pg_controldata DATA` (in %s on Debian) prints the latest checkpoint "+
+		"location: run `pgrun region-switchover.yml -e to=%s -e checkpoint=LOCATION`", postgres.Wanted(j.View).Bin, j.Cluster)
+}
+
+var lsnForm = regexp.MustCompile(`^[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}$`)
+
+func validCheckpoint(v *runner.View, value string) error {
+	if _, is := Foreign(v); !is {
+		return errors.New("is only for a source that pgrun does not manage: leave it out")
+	}
+	if !lsnForm.MatchString(value) {
+		return fmt.Errorf("%q is no WAL location: write what pg_controldata prints, such as 0/13000028", value)
+	}
+	return nil
+}
+
+// refuseUnproven needs the source's own word for its end. A shutdown checkpoint here may be that of an earlier
+// restart, after which the standby could not connect again.
+func (j *job) refuseUnproven(ctx context.Context) error {
+	if err := j.refuseRunningSource(ctx, j); err != nil {
+		return err
+	}
+	given := j.Given["checkpoint"]
+	if given == "" {
+		return runner.Refusing("where the WAL of %s ends is not known", other(j.View)).Next("%s", j.checkpointAdvice())
+	}
+	is, err := readReplay(ctx, j, j.View)
+	if err != nil {
+		return err
+	}
+	if past := is.Received - position(given); past <= 0 || past > longestCheckpoint {
+		return runner.Refusing("the source's last checkpoint is at %s, and the WAL of %s ends at %s", given, j.Cluster,
+			lsn(is.Received)).Because("the standby has not got all WAL, or the source has not stopped cleanly").
+			Next("start the source, and stop it cleanly when `pgrun status` is well").
+			Next("if it is lost, see region-failover.yml")
 	}
 	return nil
 }
@@ -57,7 +99,7 @@ func (j *job) awaitShutdownOfForeign(ctx context.Context, h modules.Host) error 
 	if err != nil {
 		return err
 	}
-	return j.refuseRunningSource(ctx, h)
+	return j.refuseUnproven(ctx)
 }
 
 // lastRecord returns pg_waldump's line of the record that ends at a position; "" if that is longer than a checkpoint.

@@ -30,7 +30,8 @@ func (g Region) Refuse(ctx context.Context, t *runner.Target) error {
 	switch recorded := live.Own.Partner; {
 	case live.Standby() && recorded != "" && recorded != partner(t.View):
 		return runner.Refusing("%s is a standby cluster of %s, and the inventory no longer says so", t.Cluster, recorded).
-			Because("it would stop replicating, and still take no writes").Next("put cluster.standby_of back").
+			Because("it would stop replicating, and still take no writes").
+			Next("put cluster.standby_of back, for either side").
 			Next("to make it a cluster of its own, first run region-switchover.yml or region-failover.yml")
 	case declared(t.View) && !live.Standby() && recorded != partner(t.View):
 		return runner.Refusing("%s has data of its own, so it cannot become a standby of %s", t.Cluster, other(t.View)).

@@ -48,10 +48,12 @@ func (is replay) lastCommit() time.Time { return time.UnixMicro(int64(is.Commit 
 // behind refuses a standby leader that is not close to its source.
 func (is replay) behind(v *runner.View, source rest.Answers) error {
 	if !is.Streams {
-		return runner.Refusing("%s does not stream from %s", v.Cluster, other(v)).
-			Next("see `pgrun status` and the end of PostgreSQL's log on %s", v.Host.Name).
-			Next("if the source is lost, see region-failover.yml").
-			Next("if it no longer has the WAL, copy it anew: `pgrun region-rejoin.yml -e consent=%s`", v.Cluster)
+		refusal := runner.Refusing("%s does not stream from %s", v.Cluster, other(v)).
+			Next("see the end of PostgreSQL's log on %s", v.Host.Name).Next("if the source is lost, see region-failover.yml")
+		if _, is := Foreign(v); is {
+			return refusal
+		}
+		return refusal.Next("if it no longer has the WAL, copy it anew: `pgrun region-rejoin.yml -e consent=%s`", v.Cluster)
 	}
 	if lag := is.lag(source); lag > mostLag {
 		return runner.Refusing("%s lags %.0f MB behind %s", v.Cluster, float64(lag)/1e6, other(v)).
@@ -84,7 +86,11 @@ func Status(ctx context.Context, o *runner.Observer, node rest.Node, status *run
 		return err
 	}
 	status.Add("follows", other(o.View))
-	status.Add("behind source", fmt.Sprintf("%.1f MB", float64(is.lag(source))/1e6))
+	lag := "unknown"
+	if _, tells := source.Writer(); tells || is.Streams {
+		lag = fmt.Sprintf("%.1f MB", float64(is.lag(source))/1e6)
+	}
+	status.Add("behind source", lag)
 	if why := is.behind(o.View, source); why != nil {
 		status.Faults = append(status.Faults, why.Error())
 	}

@@ -102,7 +102,7 @@ func (j *job) mayTakeOver(ctx context.Context) error {
 	}
 	j.Plan(0, "is promoted when it has replayed all WAL of %s", other(j.View))
 	if _, is := Foreign(j.View); is {
-		return j.refuseRunningSource(ctx, j)
+		return j.refuseUnproven(ctx)
 	}
 	is, err := readReplay(ctx, j, j.View)
 	if err != nil {
