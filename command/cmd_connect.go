@@ -85,12 +85,18 @@ func (p *program) connect(c *cli.Context) error {
 	if access.Authority != "" {
 		way.root = authorityFile(inv, access.Authority)
 	}
-	if access.Partner != "" && !way.replica {
-		other, _ := chooseCluster(clusters, access.Partner) // the inventory has it
-		way.doors, way.sides, way.root = slices.Concat(way.doors, other.Writes), true, "both.crt"
-		access.Authority = strings.TrimSpace(access.Authority) + "\n" + other.Authority
-	}
+	way.addPartner(clusters, &access)
 	return p.lead(c, way, access)
+}
+
+// addPartner has writers try the other side too.
+func (w *way) addPartner(clusters []control.Access, access *control.Access) {
+	if access.Partner == "" || w.replica {
+		return
+	}
+	other, _ := chooseCluster(clusters, access.Partner) // the inventory has it
+	w.doors, w.sides, w.root = slices.Concat(w.doors, other.Writes), true, "both.crt"
+	access.Authority = strings.TrimSpace(access.Authority) + "\n" + other.Authority
 }
 
 const apartNote = `

@@ -163,8 +163,8 @@ func (a *adoption) refuseLogin(cause error) error {
 		refusal = refusal.Next("add to its pg_hba.conf: host replication,all %s %s scram-sha-256", postgres.Replicator,
 			postgres.Single(p))
 	}
-	return refusal.Next("do that on every member; where Patroni has postgresql.pg_hba, write the lines there, since it " +
-		"rewrites the file").Next("reload it, see that listen_addresses and its firewall let these hosts in, and run this again")
+	return refusal.Next("do that on every member; where Patroni has postgresql.pg_hba, write the lines there, " +
+		"since it rewrites the file").Next("reload it, see that listen_addresses and its firewall let these hosts in, and run this again")
 }
 
 func (a *adoption) slotAdvice() string {
