@@ -164,7 +164,8 @@ func (a *adoption) refuseLogin(cause error) error {
 			postgres.Single(p))
 	}
 	return refusal.Next("do that on every member; where Patroni has postgresql.pg_hba, write the lines there, " +
-		"since it rewrites the file").Next("reload it, see that listen_addresses and its firewall let these hosts in, and run this again")
+		"since it rewrites the file").
+		Next("reload it, see that listen_addresses and its firewall let these hosts in, and run this again")
 }
 
 func (a *adoption) slotAdvice() string {
