@@ -34,6 +34,9 @@ func TestExamples(t *testing.T) {
 			if forBackups := strings.HasPrefix(name, "backup") || strings.HasPrefix(name, "restore"); forBackups && !bytes.Contains(text, []byte("\n    backup:")) {
 				continue
 			}
+			if strings.HasPrefix(name, "region-") && !hasStandby(text) {
+				continue
+			}
 			t.Run(filepath.Base(example)+" "+name, func(t *testing.T) { prepare(t, text, name) })
 		}
 	}
@@ -62,17 +65,25 @@ func prepare(t *testing.T, text []byte, playbook string) {
 	self := worker.Hook(roles.Registry())
 	problems := &config.Problems{}
 	var extra []string
+	var limit string
+	both := playbook == "site.yml" || playbook == "remove-node.yml" || strings.HasPrefix(playbook, "region-")
+	if hasStandby(text) && !both {
+		limit = clusterOf(text)
+	}
 	switch playbook {
+	case "region-switchover.yml", "region-failover.yml":
+		extra = []string{"to=milan"}
 	case "reinit.yml", "remove-node.yml": // which want to be told whom
 		extra = []string{"host=db2"}
 	case "drill.yml":
 		extra = []string{"kill=leader", "consent=" + clusterOf(text)}
 	case "rotate-ca.yml":
-		text = bytes.Replace(text, []byte("ca_key: !file secrets/ca.key"), []byte("ca_key: !file secrets/ca.key, next_certificate: !file next.crt, next_key: !file secrets/next.key"), 1)
+		text = bytes.Replace(text, []byte("secrets/ca.key"),
+			[]byte("secrets/ca.key, next_certificate: !file next.crt, next_key: !file secrets/next.key"), 1)
 	}
 	hosts := inventory.Load([]string{withSecrets(t, text)}, extra, problems)
 	_, err := control.Prepare(t.Context(), control.Options{
-		Self: self, Registry: roles.Registry(), Inventory: hosts, Problems: problems,
+		Self: self, Registry: roles.Registry(), Inventory: hosts, Problems: problems, Limit: limit,
 		Playbook:  playbooks.Load(playbook, hosts.Files, problems),
 		Transport: control.Remote{Self: self, Dialer: ssh.NewDialer(ssh.Options{})},
 	})
@@ -81,31 +92,35 @@ func prepare(t *testing.T, text []byte, playbook string) {
 	}
 }
 
-var named = regexp.MustCompile(`(?m)^      name: (\w+)$`)
+func hasStandby(text []byte) bool { return bytes.Contains(text, []byte("standby_of:")) }
 
-// clusterOf is the name of an example's cluster.
+var named = regexp.MustCompile(`(?m)^ {6}(?:  cluster: \{)?name: (\w+)\}?$`)
+
+// clusterOf is the name of an example's first cluster.
 func clusterOf(text []byte) string { return string(named.FindSubmatch(text)[1]) }
 
 // withSecrets writes an inventory beside the secrets that it names.
 func withSecrets(t *testing.T, text []byte) string {
 	t.Helper()
 	folder := t.TempDir()
-	if err := os.Mkdir(filepath.Join(folder, "secrets"), 0o700); err != nil {
-		t.Fatal(err)
-	}
 	copied := filepath.Join(folder, "inventory.yml")
 	files := map[string][]byte{copied: text}
 	for _, name := range []string{"superuser", "replication", "rewind", "restapi", "app", "statistics", "pooler", "pacemaker", "backups", "monitor"} {
 		files[filepath.Join(folder, "secrets", name)] = []byte("secret of " + name + "\n")
 	}
-	for _, name := range []string{"ca", "next"} {
+	for _, name := range []string{"ca", "next", "paris/ca", "milan/ca"} {
 		certificate, key, err := pki.NewAuthority(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		files[filepath.Join(folder, name+".crt")], files[filepath.Join(folder, "secrets", name+".key")] = certificate, key
+		side, base := filepath.Split(name)
+		files[filepath.Join(folder, name+".crt")] = certificate
+		files[filepath.Join(folder, side, "secrets", base+".key")] = key
 	}
 	for path, content := range files {
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
 		if err := os.WriteFile(path, content, 0o600); err != nil {
 			t.Fatal(err)
 		}

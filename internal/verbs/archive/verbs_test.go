@@ -155,8 +155,8 @@ func TestSettingsAreAStoredFormat(t *testing.T) {
 	s := newServer(t, 0)
 	s.write("archive.json", `{"stanza": "orders", "member": "db1", "data": "/d", "wal": "/w", "queue_mb": 64,
 		"repositories": [{"number": 1, "name": "backup1", "host": "10.0.0.31", "port": "8432", "hosted": true}]}`)
-	const want = "&{{orders db1 /d /w 64 [{1 backup1 10.0.0.31 8432 true}]} " +
-		"/run/postgresql/pgbackrest /var/spool/pgbackrest /var/log/pgbackrest 15 600 2s}"
+	const want = "&{{orders db1 /d /w 64 [{1 backup1 10.0.0.31 8432 true}] <nil>} " +
+		"/run/postgresql/pgbackrest /var/spool/pgbackrest /var/log/pgbackrest 15 600 2s []}"
 	if a, err := load(s.dir + "/archive.json"); err != nil || fmt.Sprint(a) != want {
 		t.Errorf("%v, %v", a, err)
 	}
