@@ -84,9 +84,10 @@ func (a *account) pgrun(t *testing.T, args ...string) result {
 }
 
 // describe writes the inventory, and puts its secrets and the binary where instances look for them.
-func (a *account) describe(t *testing.T) {
+func (a *account) describe(t *testing.T, flags ...string) {
 	t.Helper()
-	a.pgrun(t, "init", "--topology", "aws", "--regions", strings.Join(a.Regions, ","), "--name", awsCluster).want(t, 0)
+	args := []string{"init", "--topology", "aws", "--regions", strings.Join(a.Regions, ","), "--name", awsCluster}
+	a.pgrun(t, append(args, flags...)...).want(t, 0)
 	must(t, a.Adapt())
 	a.pgrun(t, "put-secrets", "-i", "inventory").want(t, 0)
 	must(t, a.MakeBucket(t.Context(), bootBucket))

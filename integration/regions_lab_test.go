@@ -112,7 +112,7 @@ func (r *regions) standbyLeader(t *testing.T, side string) (leader *lab.Host) {
 			slices.ContainsFunc(members, func(m lab.Member) bool { return m.State != "streaming" }) {
 			return fmt.Errorf("%s does not follow: %+v", side, members)
 		}
-		leader = r.Host(members[at].Name)
+		leader = r.sides[side].Host(members[at].Name)
 		return nil
 	})
 	return leader

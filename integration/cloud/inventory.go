@@ -19,6 +19,7 @@ const (
 	ClusterVars = "group_vars/all/cluster.yml"
 	ServiceVars = "group_vars/all/services.yml"
 	ServerVars  = "group_vars/postgres.yml"
+	StandbyVars = "group_vars/standby/cluster.yml" // only with --standby
 )
 
 // Inventory is a folder that pgrun init --topology aws has written.

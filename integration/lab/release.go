@@ -77,6 +77,12 @@ func (h *Host) Publish(ctx context.Context) error {
 	return err
 }
 
+// PublishPatroni lets one host see the newer Patroni, and nothing else that is newer.
+func (h *Host) PublishPatroni(ctx context.Context) error {
+	_, err := h.Exec(ctx, "sed", "--in-place", "s/ patroni$//", pin)
+	return err
+}
+
 // OfferFormerPostgres lets apt know the former release, where that has what this one lacks: its major version of
 // PostgreSQL, which it returns.
 func (l *Lab) OfferFormerPostgres(ctx context.Context) (string, error) {
