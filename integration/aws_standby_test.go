@@ -73,13 +73,25 @@ func standbyBootsFirst(t *testing.T, a *account) {
 // standbyReadsS3 lets no member of the standby reach the source's PostgreSQL.
 func standbyReadsS3(t *testing.T, a *account) {
 	leader, standby := a.cluster(ireland).leader(t), a.sides().standbyLeader(t, awsStandby)
-	rule := strings.Fields("INPUT -p tcp --dport 5432 -j REJECT --reject-with tcp-reset -s " + standby.Address.String())
-	must(t, leader.Iptables(t.Context(), append([]string{"-I"}, rule...)...))
+	rules := func(verb string) {
+		for _, from := range a.cluster(frankfurt).Databases() {
+			for _, to := range a.cluster(ireland).Databases() {
+				rule := " OUTPUT -p tcp --dport 5432 -j REJECT --reject-with tcp-reset -d " + to.Address.String()
+				must(t, from.Iptables(t.Context(), strings.Fields(verb+rule)...))
+			}
+		}
+	}
+	const streams = "SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming'"
+	rules("-I")
 	sql(t, leader, "SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name ~ '^standby_'")
+	answersSoon(t, standby, "postgres", streams, "0")
 	inApp(t, leader, "CREATE TABLE archived AS SELECT 1 AS n")
 	sql(t, leader, "SELECT pg_switch_wal()")
 	answersSoon(t, standby, "app", "TABLE archived", "1")
-	must(t, leader.Iptables(t.Context(), append([]string{"-D"}, rule...)...))
+	if sql(t, standby, streams) != "0" {
+		t.Errorf("%s streams, so the table need not have come from the archive", standby.Name)
+	}
+	rules("-D")
 	a.sides().standbyLeader(t, awsStandby)
 }
 
