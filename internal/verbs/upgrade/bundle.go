@@ -10,10 +10,9 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 
-	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/zstd"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/internal/verbs/verb"
@@ -27,6 +26,9 @@ const (
 )
 
 const pageSize = 8192
+
+// windowSize spans the catalogs of a large database, which are much like those of the next.
+const windowSize = 32 << 20
 
 var (
 	// ownFile matches what is this member's own, or only the leader's.
@@ -49,7 +51,10 @@ func bundleVerb(_ context.Context, args []string, std verb.Stdio) (int, error) {
 		return 1, err
 	}
 	out := &parts{folder: args[2], size: size}
-	packed, _ := gzip.NewWriterLevel(out, gzip.BestSpeed) // the level is valid
+	packed, err := zstd.NewWriter(out, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(windowSize))
+	if err != nil {
+		return 1, err
+	}
 	b := bundler{data: args[1], old: map[inode]string{}, archive: tar.NewWriter(packed)}
 	err = walk(args[0], func(name string, info fs.FileInfo) error {
 		b.old[inodeOf(info)] = name
@@ -125,12 +130,12 @@ func (b bundler) unlogged(name string) bool {
 // written returns the size of a file without the pages of zeros at its end. A server extends a table by several pages
 // at once, and its replicas learn only of those that are used.
 func written(file io.ReaderAt, size int64) (int64, error) {
-	page := make([]byte, pageSize)
+	var page [pageSize]byte
 	for ; size >= pageSize; size -= pageSize {
-		if _, err := file.ReadAt(page, size-pageSize); err != nil {
+		if _, err := file.ReadAt(page[:], size-pageSize); err != nil {
 			return 0, err
 		}
-		if strings.Trim(string(page), "\x00") != "" {
+		if page != [pageSize]byte{} {
 			break
 		}
 	}

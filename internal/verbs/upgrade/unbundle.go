@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/zstd"
 
 	"github.com/pgrun/pgrun/internal/verbs/verb"
 )
@@ -50,7 +50,16 @@ func unbundleVerb(ctx context.Context, args []string, _ verb.Stdio) (int, error)
 	if err := os.Rename(filepath.Join(u.data, pending), filepath.Join(u.data, control)); err != nil {
 		return 1, err
 	}
-	return 0, u.sync(ctx)
+	return 0, syncDirectory(filepath.Dir(filepath.Join(u.data, control)))
+}
+
+func syncDirectory(path string) error {
+	directory, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer directory.Close()
+	return directory.Sync()
 }
 
 func (u *unbundler) sync(ctx context.Context) error {
@@ -62,10 +71,11 @@ func (u *unbundler) sync(ctx context.Context) error {
 }
 
 func (u *unbundler) unpack(bundle io.Reader) error {
-	packed, err := gzip.NewReader(bundle)
+	packed, err := zstd.NewReader(bundle)
 	if err != nil {
 		return err
 	}
+	defer packed.Close()
 	old, err := os.Stat(u.old)
 	if err != nil {
 		return err
@@ -76,7 +86,7 @@ func (u *unbundler) unpack(bundle io.Reader) error {
 	for archive := tar.NewReader(packed); ; {
 		header, err := archive.Next()
 		if errors.Is(err, io.EOF) {
-			_, err := io.Copy(io.Discard, packed) // gzip's checksum is at its end
+			_, err := io.Copy(io.Discard, packed) // the checksum is at its end
 			return err
 		}
 		if err != nil {
