@@ -69,7 +69,7 @@ linters:
         config:
           list-mode: lax
           files: ["${base-path}/config/**"]
-          allow: [github.com/pgrun/pgrun/config, github.com/pgrun/pgrun/internal/lazy, github.com/pgrun/pgrun/internal/vault]
+          allow: [github.com/pgrun/pgrun/config, github.com/pgrun/pgrun/internal/lazy, github.com/pgrun/pgrun/internal/ansible/vault]
           deny: &ours
             - pkg: github.com/pgrun/pgrun
               desc: the arrows of the packages forbid it
@@ -132,8 +132,8 @@ linters:
           allow:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
-            - github.com/pgrun/pgrun/internal/tasks
-            - github.com/pgrun/pgrun/internal/verbs
+            - github.com/pgrun/pgrun/internal/ansible/tasks
+            - github.com/pgrun/pgrun/internal/hostcmd
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/engine$
@@ -169,7 +169,7 @@ linters:
           allow:
             - github.com/pgrun/pgrun/config$
             - github.com/pgrun/pgrun/internal/lazy
-            - github.com/pgrun/pgrun/internal/verbs
+            - github.com/pgrun/pgrun/internal/hostcmd
             - github.com/pgrun/pgrun/internal/controldata$
             - github.com/pgrun/pgrun/modules$
             - github.com/pgrun/pgrun/modules/apt$
@@ -181,16 +181,16 @@ linters:
           files: ["${base-path}/roles/**/*_test.go"]
           allow:
             - github.com/pgrun/pgrun/config$
-            - github.com/pgrun/pgrun/internal/verbs
+            - github.com/pgrun/pgrun/internal/hostcmd
             - github.com/pgrun/pgrun/internal/controldata$
             - github.com/pgrun/pgrun/modules
             - github.com/pgrun/pgrun/roles
             - github.com/pgrun/pgrun/runner$
             - github.com/pgrun/pgrun/runner/roletest$
           deny: *ours
-        verbs:
+        hostcmd:
           list-mode: lax
-          files: ["${base-path}/internal/verbs/**", "!$test"]
+          files: ["${base-path}/internal/hostcmd/**", "!$test"]
           allow:
             - github.com/pgrun/pgrun/internal
             - github.com/pgrun/pgrun/modules$
@@ -216,7 +216,7 @@ linters:
       - source: 'reflect\.TypeFor\['
         linters: [gochecknoglobals]
       # Everything but roles and modules has the machine in its own hands.
-      - path-except: ^(roles|modules|internal/tasks/(files|system|commands))/
+      - path-except: ^(roles|modules|internal/ansible/tasks/(files|system|commands))/
         linters: [forbidigo]
       - path: ^modules/local/
         linters: [forbidigo]

@@ -38,7 +38,7 @@ func TestSQLNamesWhatItCallsByPgCatalog(t *testing.T) {
 // The verbs have no Host for a script, and take the pins from SessionOptions.
 func TestPsqlIsRunByScriptOnly(t *testing.T) {
 	for _, s := range literals(t) {
-		if file, _, _ := strings.Cut(s.place, ":"); s.text == "psql" && strings.HasPrefix(file, "internal/verbs/") {
+		if file, _, _ := strings.Cut(s.place, ":"); s.text == "psql" && strings.HasPrefix(file, "internal/hostcmd/") {
 			source, _ := os.ReadFile(file)
 			if !regexp.MustCompile(`modules\.SessionOptions\(|replication=yes`).Match(source) {
 				t.Errorf("%s: set PGOPTIONS to modules.SessionOptions", s.place)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/ansiblecfg"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/vault"
+	"github.com/pgrun/pgrun/internal/ansible/vault"
 )
 
 // settings are what a command takes from ansible.cfg and the ANSIBLE_* variables, and its vault passwords.

@@ -8,7 +8,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/pgrun/pgrun/internal/aws"
-	"github.com/pgrun/pgrun/internal/imdsproxy"
+	"github.com/pgrun/pgrun/internal/hostcmd/imdsproxy"
 	"github.com/pgrun/pgrun/roles/imds"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/archive"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/vault"
+	"github.com/pgrun/pgrun/internal/ansible/vault"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/roles/cluster"
 )

@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/command/internal/ansiblecfg"
 	"github.com/pgrun/pgrun/command/internal/shell"
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/ansible/vault"
 	"github.com/pgrun/pgrun/internal/atomicfile"
-	"github.com/pgrun/pgrun/internal/vault"
 )
 
 const vaultHelp = `The files and values are those of ansible-vault. ACTION is one of:

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/vault"
+	"github.com/pgrun/pgrun/internal/ansible/vault"
 )
 
 var errOneFile = errors.New("name one file: pgrun vault edit FILE, or pgrun vault create FILE")

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/tasks/taskload"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner/control"
 	"github.com/pgrun/pgrun/runner/report"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pgrun/pgrun/command/internal/ansiblecfg"
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/vault"
+	"github.com/pgrun/pgrun/internal/ansible/vault"
 )
 
 const vaultFlagsHelp = `  -J, --ask-vault-pass     ask for the vault password (--ask-vault-password)

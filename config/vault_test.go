@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/vault"
+	"github.com/pgrun/pgrun/internal/ansible/vault"
 	"gopkg.in/yaml.v3"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/variables"
+	"github.com/pgrun/pgrun/internal/ansible/variables"
 )
 
 // ClusterAddress returns where cluster members reach the host: address; else ansible_host; else the host's name.

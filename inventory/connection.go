@@ -16,7 +16,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/value"
+	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
 // Connection says how to reach a host, as Ansible's variables do.

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/ansible/jinja"
+	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/internal/aws"
-	"github.com/pgrun/pgrun/internal/jinja"
-	"github.com/pgrun/pgrun/internal/value"
 	"github.com/pgrun/pgrun/inventory/internal/roster"
 	"gopkg.in/yaml.v3"
 

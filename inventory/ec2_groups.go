@@ -10,7 +10,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/jinja"
+	"github.com/pgrun/pgrun/internal/ansible/jinja"
 )
 
 func mapping(content ...*yaml.Node) *yaml.Node {

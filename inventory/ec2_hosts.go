@@ -10,8 +10,8 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"github.com/pgrun/pgrun/internal/aws"
-	"github.com/pgrun/pgrun/internal/jinja"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 	"github.com/pgrun/pgrun/inventory/internal/roster"
 )

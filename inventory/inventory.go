@@ -7,7 +7,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/variables"
+	"github.com/pgrun/pgrun/internal/ansible/variables"
 )
 
 // Conventional returns the groups that the roles of the first release knew.

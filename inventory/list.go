@@ -9,7 +9,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/value"
+	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
 // List writes what ansible-inventory --list writes: the groups, and the

@@ -11,9 +11,9 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/ansible/vault"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
-	"github.com/pgrun/pgrun/internal/value"
-	"github.com/pgrun/pgrun/internal/vault"
 )
 
 // deepest limits the depth of folders, since a link may lead back to a folder

@@ -12,10 +12,10 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/jinja"
+	"github.com/pgrun/pgrun/internal/ansible/jinja"
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
-	"github.com/pgrun/pgrun/internal/value"
-	"github.com/pgrun/pgrun/internal/variables"
 )
 
 // maxRendered bounds the values that templates add to a section: variables can double each other.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/value"
+	"github.com/pgrun/pgrun/internal/ansible/value"
 	"github.com/pgrun/pgrun/inventory"
 	"gopkg.in/yaml.v3"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/value"
+	"github.com/pgrun/pgrun/internal/ansible/value"
 	"gopkg.in/yaml.v3"
 )
 

@@ -9,7 +9,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/value"
+	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
 // TaskVars are the variables that tasks and templates see of a host. Each is a mapping of typed nodes, whose

@@ -5,9 +5,9 @@ import (
 	"sync"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/jinja"
-	"github.com/pgrun/pgrun/internal/value"
-	"github.com/pgrun/pgrun/internal/variables"
+	"github.com/pgrun/pgrun/internal/ansible/jinja"
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/ansible/variables"
 	"gopkg.in/yaml.v3"
 )
 

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/tasks/taskload"
-	"github.com/pgrun/pgrun/internal/value"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
+	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
 //go:embed *.yml

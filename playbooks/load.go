@@ -11,7 +11,7 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/tasks/taskload"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 )
 
 // Imports can multiply.

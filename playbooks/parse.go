@@ -10,8 +10,8 @@ import (
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/tasks/taskload"
-	"github.com/pgrun/pgrun/internal/value"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
+	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
 // playbook adds the plays of a source.

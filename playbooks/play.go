@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/tasks"
-	"github.com/pgrun/pgrun/internal/tasks/taskload"
+	"github.com/pgrun/pgrun/internal/ansible/tasks"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 )
 
 // Playbook is a parsed playbook, its imports in place.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/jinja"
+	"github.com/pgrun/pgrun/internal/ansible/jinja"
 	"gopkg.in/yaml.v3"
 
 	"github.com/pgrun/pgrun/internal/lazy/regexp"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	verbs "github.com/pgrun/pgrun/internal/verbs/region"
+	verbs "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
@@ -16,9 +16,9 @@ import (
 )
 
 // endpoints describes the ports of this balancer, with that of a pooler in front of it.
-func (r *Role) endpoints(v *runner.View) verbs.Endpoints {
-	e := verbs.Endpoints{
-		Writes: verbs.Route{Backend: writes}, HAProxy: socketPath,
+func (r *Role) endpoints(v *runner.View) hostcmd.Endpoints {
+	e := hostcmd.Endpoints{
+		Writes: hostcmd.Route{Backend: writes}, HAProxy: socketPath,
 		Members: rest.SideURLs(v.Group("postgres")), CA: pki.AuthorityPath,
 	}
 	e.Writes.Ports = []int{r.WritesPort}
@@ -29,7 +29,7 @@ func (r *Role) endpoints(v *runner.View) verbs.Endpoints {
 	}
 	for _, l := range r.listens() {
 		if l.Name != writes {
-			e.Reads = append(e.Reads, verbs.Route{Backend: l.Name, Ports: []int{l.Port}})
+			e.Reads = append(e.Reads, hostcmd.Route{Backend: l.Name, Ports: []int{l.Port}})
 		}
 	}
 	return e

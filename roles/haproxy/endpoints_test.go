@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	verbs "github.com/pgrun/pgrun/internal/verbs/region"
+	verbs "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
@@ -32,10 +32,10 @@ func TestOnlyASideOfTwoClosesItsPorts(t *testing.T) {
 	b.Offer(fake.Package{Name: "nftables", Version: "1.1.3-1"})
 	b.SetUnit(modules.Unit{Name: "pgrun-endpoints.timer", LoadState: "loaded", ActiveState: "inactive"})
 	b.Say("[5000]", program.Path)
-	b.Say("[5000]", program.ArgvNow(t.Context(), fake.New(), verbs.UpdateEndpoints())...)
+	b.Say("[5000]", program.ArgvNow(t.Context(), fake.New(), hostcmd.UpdateEndpoints())...)
 	b.Say("", "nft")
 	apply()
-	var e verbs.Endpoints
+	var e hostcmd.Endpoints
 	if err := json.Unmarshal([]byte(b.Content(endpoints.SettingsPath)), &e); err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/verbs/balancer"
+	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/naming"

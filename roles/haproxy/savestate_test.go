@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	verbs "github.com/pgrun/pgrun/internal/verbs/balancer"
-	"github.com/pgrun/pgrun/internal/verbs/verb"
+	verbs "github.com/pgrun/pgrun/internal/hostcmd/balancer"
+	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
 // A reload must not forget which server leads, whatever options the servers have.
@@ -32,7 +32,7 @@ func TestServersStateIsSaved(t *testing.T) {
 			state += fmt.Sprintf("3 writes 1 %s %s 2 0 1 1 7 15 3 4 6 0 0 0 - %s - 0 %s - - 0\n", s[1], s[2], s[3], s[4])
 		}
 		answer(t, socket, state+"\n")
-		code, err := verbs.SaveState().Run(t.Context(), []string{socket, config, saved}, verb.Stdio{})
+		code, err := hostcmd.SaveState().Run(t.Context(), []string{socket, config, saved}, helper.Stdio{})
 		if err != nil || code != 0 {
 			t.Fatalf("exit %d: %v", code, err)
 		}

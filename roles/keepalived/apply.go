@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
-	"github.com/pgrun/pgrun/internal/verbs/balancer"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/program"

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/pgrun/pgrun/internal/verbs/balancer"
+	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/virtual"
 	"github.com/pgrun/pgrun/runner"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	verbs "github.com/pgrun/pgrun/internal/verbs/region"
+	verbs "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
@@ -81,7 +81,7 @@ func (r *Role) replicate(f *file, v *runner.View, paths postgres.Paths) {
 	if !cluster.Replicates(v) {
 		return
 	}
-	f.PostgreSQL.FromSource = &replicaMethod{Command: program.Line(verbs.CopySource(), paths.Bin), WALDir: paths.WAL}
+	f.PostgreSQL.FromSource = &replicaMethod{Command: program.Line(hostcmd.CopySource(), paths.Bin), WALDir: paths.WAL}
 	if clusterSection(v).StandbyOf != "" { // without etcd's record it must not bootstrap an empty primary
 		f.Bootstrap.DCS = f.Bootstrap.DCS.With(region.Following(v))
 	}

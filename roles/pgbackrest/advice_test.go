@@ -13,7 +13,7 @@ import (
 // From 2.59 on, pgBackRest refuses root for all but a restore, so a message that names a command names its user.
 func TestAdviceNamesTheUser(t *testing.T) {
 	command := regexp.MustCompile("`pgbackrest (--|info|check|expire|backup|verify|start|stanza|archive|repo)")
-	for _, pattern := range []string{"*.go", "*/*.go", "internal/*/*.go", "../../internal/verbs/backup/*.go"} {
+	for _, pattern := range []string{"*.go", "*/*.go", "internal/*/*.go", "../../internal/hostcmd/backup/*.go"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

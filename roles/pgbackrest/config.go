@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/verbs/archive"
+	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pki"
 	"github.com/pgrun/pgrun/roles/postgres"

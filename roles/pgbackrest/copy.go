@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/verbs/backup"
+	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/pgbackrest/internal/status"

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/pgrun/pgrun/internal/verbs/backup"
+	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/pgmonitor"
 	"github.com/pgrun/pgrun/runner"

@@ -3,8 +3,8 @@ package pgbackrest
 import (
 	"encoding/json"
 
-	"github.com/pgrun/pgrun/internal/verbs/backup"
-	"github.com/pgrun/pgrun/internal/verbs/verb"
+	"github.com/pgrun/pgrun/internal/hostcmd/backup"
+	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/program"
@@ -16,12 +16,12 @@ import (
 
 // program is the file by which units call a verb. Units of earlier releases name the same path, and so does
 // a backup that began under one.
-func (l layout) program(v verb.Verb) string { return l.Dir() + "/" + v.Name }
+func (l layout) program(v helper.Command) string { return l.Dir() + "/" + v.Name }
 
 // backupPrograms are those that the timers run. They must come after program.Install.
 func (r *Role) backupPrograms(v *runner.View) (files []modules.Module) {
 	l := layoutOf(v)
-	add := func(of verb.Verb, args ...string) {
+	add := func(of helper.Command, args ...string) {
 		text := program.Script(of, append(args, `"$@"`)...)
 		files = append(files, modules.File{Path: l.program(of), Content: text, Attributes: modules.Root(0o755)})
 	}

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/verbs/archive"
-	"github.com/pgrun/pgrun/internal/verbs/verb"
+	"github.com/pgrun/pgrun/internal/hostcmd/archive"
+	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/program"
@@ -51,7 +51,7 @@ func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
 	}
 	text, _ := json.MarshalIndent(s, "", "  ") // of strings and numbers
 	files = append(files, modules.File{Path: settingsPath, Content: string(text) + "\n", Attributes: modules.Root(0o644)})
-	verbs := []verb.Verb{archive.CopyReplica(), archive.WAL(), archive.Inherited(), archive.Vacant()}
+	verbs := []helper.Command{archive.CopyReplica(), archive.WAL(), archive.Inherited(), archive.Vacant()}
 	if r.pushes(v) != nil {
 		verbs = slices.Insert(verbs, 1, archive.PushAll())
 	}

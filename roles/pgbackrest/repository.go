@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/verbs/archive"
+	"github.com/pgrun/pgrun/internal/hostcmd/archive"
 	"github.com/pgrun/pgrun/runner"
 )
 

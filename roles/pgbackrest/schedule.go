@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/verbs/backup"
+	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 )

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/verbs/archive"
-	"github.com/pgrun/pgrun/internal/verbs/region"
+	"github.com/pgrun/pgrun/internal/hostcmd/archive"
+	"github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/program"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/verbs/backup"
+	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/locales"
 	"github.com/pgrun/pgrun/roles/patroni/rest"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	verbs "github.com/pgrun/pgrun/internal/verbs/region"
+	verbs "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -21,7 +21,7 @@ func (r *Role) ensureEndpoints(ctx context.Context, t *runner.Target) error {
 		}
 		return endpoints.Remove(ctx, t)
 	}
-	pooler := verbs.Pooler{Hold: onTimer + ".timer"}
+	pooler := hostcmd.Pooler{Hold: onTimer + ".timer"}
 	for _, p := range r.processes() {
 		argv := r.console(t.View, p, "").Argv
 		pooler.Consoles = append(pooler.Consoles, argv[:len(argv)-1])
@@ -32,8 +32,8 @@ func (r *Role) ensureEndpoints(ctx context.Context, t *runner.Target) error {
 	if isBalancer {
 		return nil
 	}
-	return endpoints.Install(ctx, t, verbs.Endpoints{
-		Writes: verbs.Route{Ports: []int{r.Port}}, Pooler: endpoints.PoolerPath,
+	return endpoints.Install(ctx, t, hostcmd.Endpoints{
+		Writes: hostcmd.Route{Ports: []int{r.Port}}, Pooler: endpoints.PoolerPath,
 		Server: fmt.Sprint("/var/run/postgresql/.s.PGSQL.", runner.Section[*postgres.Role](t.View).Port),
 	})
 }

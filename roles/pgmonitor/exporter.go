@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/verbs/metrics"
+	"github.com/pgrun/pgrun/internal/hostcmd/metrics"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/cluster"

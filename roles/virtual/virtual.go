@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/verbs/balancer"
+	"github.com/pgrun/pgrun/internal/hostcmd/balancer"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/runner"

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/pgrun/pgrun/internal/tasks"
+	"github.com/pgrun/pgrun/internal/ansible/tasks"
 )
 
 // barrier is where the hosts of a batch wait for each other between tasks. Hosts take different ways through a

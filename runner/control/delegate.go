@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/pgrun/pgrun/internal/tasks"
+	"github.com/pgrun/pgrun/internal/ansible/tasks"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/runner/wire"
 )

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pgrun/pgrun/internal/tasks"
-	"github.com/pgrun/pgrun/internal/tasks/plan"
-	nodes "github.com/pgrun/pgrun/internal/value"
+	"github.com/pgrun/pgrun/internal/ansible/tasks"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/plan"
+	nodes "github.com/pgrun/pgrun/internal/ansible/value"
 )
 
 // A compromised host chooses neither the task, nor its delegate, nor what the controller knows of its variables.

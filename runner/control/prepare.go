@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/tasks/plan"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/plan"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/pgrun/pgrun/internal/tasks"
-	"github.com/pgrun/pgrun/internal/tasks/plan"
-	"github.com/pgrun/pgrun/internal/tasks/taskload"
+	"github.com/pgrun/pgrun/internal/ansible/tasks"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/plan"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 	"github.com/pgrun/pgrun/inventory"
 	"github.com/pgrun/pgrun/playbooks"
 	"github.com/pgrun/pgrun/runner"

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/pgrun/pgrun/config"
-	"github.com/pgrun/pgrun/internal/tasks/run"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/run"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/runner"
 	"github.com/pgrun/pgrun/runner/engine"

@@ -22,8 +22,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/verbs"
-	"github.com/pgrun/pgrun/internal/verbs/verb"
+	"github.com/pgrun/pgrun/internal/hostcmd"
+	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/local"
 	"github.com/pgrun/pgrun/runner"
@@ -154,8 +154,8 @@ type Self struct{ executable string }
 // It also protects the memory of the process, which will hold all secrets of
 // the run, from core dumps and from other processes of the same user.
 func Hook(registry runner.Registry) Self {
-	if len(os.Args) > 1 && os.Args[1] == verb.Prefix {
-		os.Exit(verbs.Main(context.Background(), os.Args[2:], verb.Stdio{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
+	if len(os.Args) > 1 && os.Args[1] == helper.Prefix {
+		os.Exit(hostcmd.Main(context.Background(), os.Args[2:], helper.Stdio{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
 	}
 	if err := harden(); err != nil {
 		fmt.Fprintln(os.Stderr, "pgrun:", err)

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	verbs "github.com/pgrun/pgrun/internal/verbs/region"
+	verbs "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/apt"
 	"github.com/pgrun/pgrun/roles/internal/program"
@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// SettingsPath has verbs.Endpoints.
+	// SettingsPath has hostcmd.Endpoints.
 	SettingsPath = "/etc/pgrun-endpoints.json"
-	// PoolerPath has verbs.Pooler.
+	// PoolerPath has hostcmd.Pooler.
 	PoolerPath = "/etc/pgrun-endpoints-pooler.json"
 
 	unit        = "pgrun-endpoints"
@@ -45,7 +45,7 @@ Description=Ports for clients are closed while they lead nowhere
 StartLimitIntervalSec=0
 [Service]
 Type=oneshot
-ExecStart=` + program.Line(verbs.UpdateEndpoints(), SettingsPath) + `
+ExecStart=` + program.Line(hostcmd.UpdateEndpoints(), SettingsPath) + `
 TimeoutStartSec=2min
 StandardOutput=null
 # Its start and end would fill the journal.
@@ -55,7 +55,7 @@ SyslogLevel=warning
 }
 
 // Install has a timer keep the ports up to date.
-func Install(ctx context.Context, t *runner.Target, e verbs.Endpoints) error {
+func Install(ctx context.Context, t *runner.Target, e hostcmd.Endpoints) error {
 	settings, err := jsonFile(SettingsPath, e)
 	if err != nil {
 		return err
@@ -70,7 +70,7 @@ func Install(ctx context.Context, t *runner.Target, e verbs.Endpoints) error {
 }
 
 // DescribePooler tells the timer of this host's pooler.
-func DescribePooler(ctx context.Context, t *runner.Target, p verbs.Pooler) error {
+func DescribePooler(ctx context.Context, t *runner.Target, p hostcmd.Pooler) error {
 	file, err := jsonFile(PoolerPath, p)
 	if err != nil {
 		return err
@@ -78,7 +78,7 @@ func DescribePooler(ctx context.Context, t *runner.Target, p verbs.Pooler) error
 	return t.Ensure(ctx, file)
 }
 
-func jsonFile[T verbs.Endpoints | verbs.Pooler](path string, content T) (modules.File, error) {
+func jsonFile[T hostcmd.Endpoints | hostcmd.Pooler](path string, content T) (modules.File, error) {
 	text, err := json.MarshalIndent(content, "", "  ")
 	// Only root may open it: a lock on it holds up the timer.
 	return modules.File{Path: path, Content: string(text) + "\n", Attributes: modules.Root(0o600)}, err
@@ -94,7 +94,7 @@ func Remove(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	open := func(ctx context.Context, h modules.Host) error {
-		table := "table inet " + verbs.EndpointsTable + "\n"
+		table := "table inet " + hostcmd.EndpointsTable + "\n"
 		_, err := h.Exec(ctx, modules.Command{Argv: []string{"nft", "--file", "-"}, Stdin: []byte(table + "delete " + table)})
 		return err
 	}
@@ -123,7 +123,7 @@ func stopService(ctx context.Context, r modules.Reader) (*modules.Change, error)
 
 // Update does at once what the timer does, and returns the ports that are closed.
 func Update(ctx context.Context, h modules.Host) (closed []int, err error) {
-	argv := program.ArgvNow(ctx, h, verbs.UpdateEndpoints(), SettingsPath, "now")
+	argv := program.ArgvNow(ctx, h, hostcmd.UpdateEndpoints(), SettingsPath, "now")
 	result, err := h.Exec(ctx, modules.Command{Argv: argv, Deadline: 2 * time.Minute})
 	if err != nil {
 		return nil, modules.Hint(err, "closing the ports of a standby cluster needs nftables, and in a container the "+

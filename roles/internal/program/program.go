@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/verbs/verb"
+	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/modules"
 )
 
@@ -28,19 +28,19 @@ const (
 )
 
 // Argv returns the command that runs a verb.
-func Argv(v verb.Verb, args ...string) []string {
-	return append([]string{Path, verb.Prefix, v.Name}, args...)
+func Argv(v helper.Command, args ...string) []string {
+	return append([]string{Path, helper.Prefix, v.Name}, args...)
 }
 
 // Line returns Argv joined by spaces. It quotes nothing: a shell, systemd and
 // PostgreSQL each have their own rules, which the caller applies to args.
-func Line(v verb.Verb, args ...string) string {
+func Line(v helper.Command, args ...string) string {
 	return strings.Join(Argv(v, args...), " ")
 }
 
 // Script returns a shell script that only runs a verb, for callers that take a path, or whose
 // settings could not change without a restart. args are words of the shell.
-func Script(v verb.Verb, args ...string) string {
+func Script(v helper.Command, args ...string) string {
 	return "#!/bin/sh\n# Written by pgrun: a change made here is lost at its next run.\nexec " + Line(v, args...) + "\n"
 }
 
@@ -70,7 +70,7 @@ func Faults(ctx context.Context, r modules.Reader) ([]string, error) {
 
 // ArgvNow is Argv for a command that is run at once, also where this release has not
 // installed itself yet: there it names the binary that runs the role.
-func ArgvNow(ctx context.Context, r modules.Reader, v verb.Verb, args ...string) []string {
+func ArgvNow(ctx context.Context, r modules.Reader, v helper.Command, args ...string) []string {
 	argv := Argv(v, args...)
 	if source, installed, _ := compare(ctx, r); source != "" && !installed {
 		argv[0] = source

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/pgrun/pgrun/internal/verbs/verb"
+	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/program"
@@ -104,7 +104,7 @@ func TestTwoWorkers(t *testing.T) {
 func TestArgvNowNamesABinaryThatHasTheVerb(t *testing.T) {
 	h := fake.New()
 	for _, want := range []string{running, program.Path} {
-		argv := program.ArgvNow(t.Context(), h, verb.Verb{Name: "v"}, "a")
+		argv := program.ArgvNow(t.Context(), h, helper.Command{Name: "v"}, "a")
 		if !slices.Equal(argv, []string{want, "__host", "v", "a"}) {
 			t.Errorf("%q, want %s", argv, want)
 		}

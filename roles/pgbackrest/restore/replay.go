@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/pgrun/pgrun/internal/controldata"
-	"github.com/pgrun/pgrun/internal/verbs/archive"
-	"github.com/pgrun/pgrun/internal/verbs/walscan"
+	"github.com/pgrun/pgrun/internal/hostcmd/archive"
+	"github.com/pgrun/pgrun/internal/hostcmd/walscan"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"

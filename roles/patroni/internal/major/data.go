@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/pgrun/pgrun/internal/controldata"
-	"github.com/pgrun/pgrun/internal/verbs/upgrade"
+	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/program"

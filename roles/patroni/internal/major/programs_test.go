@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pgrun/pgrun/internal/verbs/upgrade"
+	"github.com/pgrun/pgrun/internal/hostcmd/upgrade"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/census"

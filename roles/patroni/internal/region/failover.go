@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	verbs "github.com/pgrun/pgrun/internal/verbs/region"
+	verbs "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/program"
@@ -131,7 +131,7 @@ func (g Region) fence(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	return t.Ensure(ctx, procedure.Always("fencing", func(ctx context.Context, h modules.Host) error {
-		_, err := h.Exec(ctx, modules.Command{Argv: program.ArgvNow(ctx, h, verbs.Fence(), fencingPath, "now"),
+		_, err := h.Exec(ctx, modules.Command{Argv: program.ArgvNow(ctx, h, hostcmd.Fence(), fencingPath, "now"),
 			Deadline: 2 * member.Settle})
 		return err
 	}))

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	verbs "github.com/pgrun/pgrun/internal/verbs/region"
+	verbs "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
@@ -41,7 +41,7 @@ Description=Fencing of PostgreSQL after a failover to the other region
 StartLimitIntervalSec=0
 [Service]
 Type=oneshot
-ExecStart=` + program.Line(verbs.Fence(), fencingPath) + `
+ExecStart=` + program.Line(hostcmd.Fence(), fencingPath) + `
 TimeoutStartSec=10min
 # Its start and end would fill the journal.
 LogLevelMax=notice
@@ -56,7 +56,7 @@ func MayLead(v *runner.View, prePromote string) string {
 		return prePromote
 	}
 	return fmt.Sprintf("%s && { %s; test $? -ne %d; }'", strings.TrimSuffix(prePromote, "'"),
-		program.Line(verbs.Superseded(), fencingPath), verbs.ExitSuperseded)
+		program.Line(hostcmd.Superseded(), fencingPath), hostcmd.ExitSuperseded)
 }
 
 // EnsureFencing has a timer stop this member as soon as it learns that the other side has taken over. It comes after
@@ -75,7 +75,7 @@ func EnsureFencing(ctx context.Context, t *runner.Target) error {
 			modules.File{Path: fencingPath, Absent: true})
 	}
 	pg := postgres.Wanted(t.View)
-	f := verbs.Fencing{
+	f := hostcmd.Fencing{
 		Cluster: t.Cluster, Data: pg.Data, Bin: pg.Bin, Mark: markPath, Authority: pki.FolderOf(t.View).Sides(),
 		Partner: rest.SideURLs(t.Partner().Group("postgres")),
 	}

@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"github.com/pgrun/pgrun/internal/controldata"
-	verbs "github.com/pgrun/pgrun/internal/verbs/region"
+	verbs "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/census"
@@ -75,7 +75,7 @@ func newServer(w *world, s *side, name string) *server {
 	m.script(m.psql, "psql")
 	m.script(m.stop, bin+"/pg_ctl", "stop")
 	m.script(m.controlData, bin+"/pg_controldata")
-	m.script(m.fence, program.ArgvNow(w.t.Context(), m.Host, verbs.Fence())...)
+	m.script(m.fence, program.ArgvNow(w.t.Context(), m.Host, hostcmd.Fence())...)
 	m.Say("", "mv")
 	m.Say("", "ln")
 	return m

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pgrun/pgrun/internal/verbs/backup"
+	"github.com/pgrun/pgrun/internal/hostcmd/backup"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"

@@ -1,0 +1,184 @@
+package jinja
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"gopkg.in/yaml.v3"
+)
+
+// testScope has the variables of testdata/vars.yml, and "broken", which is an error.
+type testScope struct{ vars *yaml.Node }
+
+func newScope(t testing.TB) testScope {
+	t.Helper()
+	var n yaml.Node
+	if err := yaml.Unmarshal(must(os.ReadFile("testdata/vars.yml")), &n); err != nil {
+		t.Fatal(err)
+	}
+	return testScope{value.Set(value.Typed(n.Content[0], nil), "evil", value.Text("{{ 1 }}"))}
+}
+
+func (s testScope) Variable(name string) (*yaml.Node, error) {
+	if name == "broken" {
+		return nil, errors.New("it is broken")
+	}
+	return value.Get(s.vars, name), nil
+}
+
+func (s testScope) Lookup(plugin string, terms []*yaml.Node, _ *yaml.Node) ([]*yaml.Node, error) {
+	if plugin == "list" {
+		return terms, nil
+	}
+	if n := value.Get(s.vars, terms[0].Value); n != nil {
+		return []*yaml.Node{n}, nil
+	}
+	return nil, pick[error](plugin == "vars", &UndefinedError{Name: terms[0].Value}, os.ErrNotExist)
+}
+
+func (testScope) Include(name string) (string, error) {
+	if name == "itself" {
+		return "{% include 'itself' %}", nil
+	}
+	content, err := os.ReadFile("testdata/" + name)
+	return string(content), err
+}
+
+func (s testScope) result(source string, form Form) (string, error) {
+	t, err := Parse(source, Options{Form: form})
+	if err != nil {
+		return "", err
+	}
+	n, err := t.Value(s)
+	if err != nil {
+		return "", err
+	}
+	return string(value.JSON(pick(form == InFile, text(Str(n)), n))), nil
+}
+
+// The results in testdata/ansible.jsonl are those of ansible-core 2.19.11.
+func TestSameAsAnsible(t *testing.T) {
+	s := newScope(t)
+	for line := range strings.Lines(string(must(os.ReadFile("testdata/ansible.jsonl")))) {
+		var c struct {
+			Source            string
+			File, Bare, Fails bool
+			Want              json.RawMessage
+		}
+		check(json.Unmarshal([]byte(line), &c))
+		got, err := s.result(c.Source, pick(c.File, InFile, pick(c.Bare, Bare, InValue)))
+		if c.Fails != (err != nil) {
+			t.Errorf("%q: %s, %v", c.Source, got, err)
+		} else if !c.Fails && got != string(value.JSON(must(value.FromJSON(c.Want)))) {
+			t.Errorf("%q:\n got %s\nwant %s", c.Source, got, c.Want)
+		}
+	}
+	if now := value.JSON(s.vars); string(now) != string(value.JSON(newScope(t).vars)) {
+		t.Errorf("the variables were changed: %s", now)
+	}
+}
+
+func TestLazyAndSafe(t *testing.T) {
+	for source, want := range map[string]string{
+		`{{ 1 if on else broken }}{{ on or broken }}`:           `"1True"`,
+		`{{ ['port' in vars, 'no' in vars, vars.conf.z] }}`:     `[true,false,"x"]`,
+		`{{ evil }} {{ [evil] | first }}`:                       `"{{ 1 }} {{ 1 }}"`,
+		`{{ lookup('file', 'x', errors='ignore') }}`:            `null`,
+		`{% include 'nothing' ignore missing %}a`:               `"a"`,
+		`{{ ('a' if false) | default('b') }}{{ 'a' if false }}`: `"b"`,
+	} {
+		if got, err := newScope(t).result(source, InValue); got != want {
+			t.Errorf("%s = %s, %v; want %s", source, got, err, want)
+		}
+	}
+}
+
+func TestErrorsHavePlaces(t *testing.T) {
+	for source, want := range map[string]string{
+		"a\n {{ a | lowr }}":             `2:9: pgrun has no filter "lowr"`,
+		"{{ a | select('defind') }}":     `1:15: pgrun has no test "defind"`,
+		"\n{% if a %}":                   "2:9: syntax error: {% endif %} is missing",
+		"{% extends 'a' %}":              `1:4: the tag "extends"`,
+		"{{ port $ }}":                   "syntax error",
+		"#jinja2: a: 1\n":                "no setting a",
+		"\n\n{{ conf.no }}":              `3:9: "no" is undefined`,
+		"{{ broken | default(1) }}":      "it is broken",
+		"{{ broken is defined }}":        "it is broken",
+		"{{ names | sort(revers=1) }}":   `no argument "revers"`,
+		"{{ lookup(name, 'a') }}":        "name in quotes",
+		"{{ " + strings.Repeat("(", 999): "not closed",
+	} {
+		_, err := newScope(t).result(source, InFile)
+		at, ok := errors.AsType[*Error](err)
+		if !ok || !strings.Contains(fmt.Sprintf("%d:%d: %v", at.Line, at.Column, at), want) {
+			t.Errorf("%.40q: %#v, %v; want %s", source, at, err, want)
+		}
+	}
+}
+
+func TestEndlessTemplatesEnd(t *testing.T) {
+	const often = "{% set n = namespace(v='x', l=[1]) %}{% for i in range(99) %}"
+	for source, want := range map[string]string{
+		`{{ range(10**9) }}`: "too large", `{{ 'x' * 10**10 }}`: "too large", `{{ 9 ** 999999999 }}`: "too large",
+		`{{ '%9999999999s' % 1 }}`:                                          "too large",
+		often + `{% set n.v = n.v ~ n.v %}{% endfor %}`:                     "too large",
+		often + `{% set n.l = [n.l, n.l] %}{% endfor %}{{ n.l }}`:           "too large",
+		`{% set l = [] %}{{ l.append(l) }}{{ l }}`:                          "contains itself",
+		`{{ '&a [*a]' | from_yaml }}`:                                       "contains itself",
+		`{% macro m() %}{{ m() }}{% endmacro %}{{ m() }}`:                   "without end",
+		`{% macro m(a=m()) %}{% endmacro %}{{ m() }}`:                       "without end",
+		`{% include 'itself' %}`:                                            "without end",
+		strings.Repeat(often, 9) + strings.Repeat("{% endfor %}", 9):        "without end",
+		`{{ ('a' * 50 ~ '!') is match('(a+)+$') }}`:                         "takes more than",
+		"{{ " + strings.Repeat("(", 999) + strings.Repeat(")", 999) + " }}": "too deeply",
+	} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			began := time.Now()
+			if _, err := newScope(t).result(source, InValue); !strings.Contains(fmt.Sprint(err), want) {
+				t.Errorf("%.80s: %v after %s", source, err, time.Since(began))
+			}
+		})
+	}
+}
+
+func TestUses(t *testing.T) {
+	for source, want := range map[string]string{
+		`{{ a.b['c'][d].e }}{{ f.g.items() | length }}`:                      "[[a b c] [d] [f g]]",
+		`{% set a = a %}{{ a }}{% if b %}{% set c = 1 %}{% endif %}{{ c }}`:  "[[a] [b] [c]]",
+		`{% for a in b if a %}{{ loop.index }}{% else %}{{ a }}{% endfor %}`: "[[b] [a]]",
+		`{% macro m(a, b=c) %}{{ a ~ d }}{% endmacro %}{{ m(a) }}`:           "[[c] [d] [a]]",
+		`{{ lookup('file', 'a/' ~ b + '.c') }}{{ vars['x_' ~ y].z }}`:        "[[b] [y]] file(a/*.c) vars(x_*)",
+		`{% import 'a.j2' as a %}{{ a.b() }}`:                                "[] include(a.j2)",
+	} {
+		uses := must(Parse(source, Options{})).Uses()
+		got := fmt.Sprint(uses.Variables)
+		for _, l := range uses.Lookups {
+			got += fmt.Sprintf(" %s(%s)", l.Plugin, l.Terms[0].Pattern())
+		}
+		if got != want {
+			t.Errorf("%s: %s, want %s", source, got, want)
+		}
+	}
+}
+
+const condition = "conf.z | default('a') == name and port is defined"
+
+func BenchmarkParse(b *testing.B) {
+	for b.Loop() {
+		must(Parse(condition, Options{Form: Bare}))
+	}
+}
+
+func BenchmarkValue(b *testing.B) {
+	s, t := newScope(b), must(Parse(condition, Options{Form: Bare}))
+	for b.Loop() {
+		must(t.Value(s))
+	}
+}

@@ -1,0 +1,204 @@
+package commands
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/internal/pgclient"
+)
+
+var (
+	placeholder = regexp.MustCompile(`(?s)%(\([^)]*\))?.?`)
+	noRows      = regexp.MustCompile(`^(INSERT \d+|UPDATE|DELETE) 0$`)
+)
+
+// query is the module postgresql_query.
+type query struct {
+	login
+	Query      *yaml.Node `param:"query,required"`
+	Positional *yaml.Node `param:"positional_args"`
+	Named      *yaml.Node `param:"named_args"`
+	Autocommit bool       `param:"autocommit"`
+	SearchPath []string   `param:"search_path"`
+	Role       string     `param:"session_role"`
+	Trust      bool       `param:"trust_input"` // either is safe: session_role is always quoted
+}
+
+func newQuery() module.Module {
+	return &query{login: login{User: "postgres", Port: 5432, SSLMode: "prefer"}}
+}
+
+type queryResult struct {
+	module.Result
+	Query  string       `json:"query"`
+	List   []string     `json:"query_list"`
+	Status string       `json:"statusmessage"`
+	Last   value.Data   `json:"query_result"`
+	All    []value.Data `json:"query_all_results"`
+	Rows   int          `json:"rowcount"`
+}
+
+// items returns those of a list, and any other value alone.
+func items(n *yaml.Node) []*yaml.Node {
+	switch {
+	case n == nil:
+		return nil
+	case n.Kind == yaml.SequenceNode:
+		return n.Content
+	}
+	return []*yaml.Node{n}
+}
+
+func (m *query) Validate() error {
+	switch {
+	case m.Positional != nil && m.Named != nil:
+		return errors.New("give positional_args or named_args, not both")
+	case m.Named != nil && !value.IsMap(m.Named):
+		return errors.New("named_args must be a mapping")
+	case slices.ContainsFunc(items(m.Query), func(n *yaml.Node) bool { return !value.IsText(n) || n.Value == "" }):
+		return errors.New("query must be SQL, or a list of such texts")
+	}
+	return nil
+}
+
+func (m *query) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
+	if c.Check && (m.Autocommit || m.has(rollsBack)) {
+		return nil, errors.New("with autocommit, or after a ROLLBACK, check mode would commit: " +
+			"add when: not ansible_check_mode")
+	}
+	r := &queryResult{}
+	return r, m.session(ctx, c, func(p *pgclient.Conn) error {
+		if _, err := p.Query(ctx, m.opening()+m.barToCommit(c)); err != nil {
+			return err
+		}
+		if err := m.executeAll(ctx, p, c.Check, r); err != nil {
+			return err
+		}
+		if m.Autocommit || c.Check { // the end of the session rolls back
+			return nil
+		}
+		_, err := p.Query(ctx, "COMMIT")
+		return err
+	})
+}
+
+const uncommitted = "pgrun commits nothing in check mode"
+
+// These end the transaction that check mode rolls back.
+var (
+	commits   = regexp.MustCompile(`(?i)\b(commit|end)\b`)
+	rollsBack = regexp.MustCompile(`(?i)\b(rollback|abort)(\s+(work|transaction|and\s+no\s+chain))*\s*(;|--|/\*|$)`)
+)
+
+func (m *query) has(statement *regexp.Regexp) bool {
+	return slices.ContainsFunc(items(m.Query), func(n *yaml.Node) bool { return statement.MatchString(n.Value) })
+}
+
+// barToCommit returns SQL that makes a COMMIT in the query fail in check mode: that is when the server reads a
+// cursor WITH HOLD.
+func (m *query) barToCommit(c *module.Call) string {
+	if !c.Check || !m.has(commits) {
+		return ""
+	}
+	return "DECLARE pgrun_check CURSOR WITH HOLD FOR SELECT (pg_catalog.random() || ' " + uncommitted + "')::int;"
+}
+
+// opening returns the SQL that prepares the session.
+func (m *query) opening() (sql string) {
+	if !m.Autocommit {
+		sql = "BEGIN;"
+	}
+	if m.Role != "" {
+		sql += `SET ROLE "` + strings.ReplaceAll(m.Role, `"`, `""`) + `";`
+	}
+	if len(m.SearchPath) > 0 {
+		list := literal(value.Text(strings.Join(m.SearchPath, ", ")))
+		sql += "SELECT pg_catalog.set_config('search_path', " + list + ", false);"
+	}
+	return sql
+}
+
+func (m *query) executeAll(ctx context.Context, p *pgclient.Conn, check bool, r *queryResult) error {
+	for _, sql := range items(m.Query) {
+		switch err := m.execute(ctx, p, sql.Value, r); {
+		case err == nil:
+		case check && strings.Contains(err.Error(), uncommitted):
+			r.Changed, r.Msg = true, "checked up to its first COMMIT, and rolled back"
+			return nil
+		default:
+			return fmt.Errorf("cannot execute SQL '%s': %w", sql.Value, err)
+		}
+	}
+	return nil
+}
+
+func (m *query) execute(ctx context.Context, p *pgclient.Conn, sql string, r *queryResult) (err error) {
+	if r.Query, err = m.bind(sql); err != nil {
+		return err
+	}
+	got, err := p.Query(ctx, r.Query)
+	if err != nil {
+		return err
+	}
+	r.Status, r.Last = got.Tag, value.Data{Node: rowsOf(got)}
+	r.List, r.All = append(r.List, sql), append(r.All, r.Last)
+	count, _ := strconv.Atoi(got.Tag[strings.LastIndex(got.Tag, " ")+1:]) // not every tag has one
+	r.Rows += max(count, len(got.Rows))
+	if !strings.HasPrefix(got.Tag, "SELECT") && got.Tag != "SHOW" && !noRows.MatchString(got.Tag) {
+		r.Changed = true
+	}
+	return nil
+}
+
+func rowsOf(got pgclient.Reply) *yaml.Node {
+	if len(got.Rows) == 0 {
+		return value.Map() // as in Ansible
+	}
+	rows := value.List()
+	for _, texts := range got.Rows {
+		row := value.Map()
+		for at, c := range got.Columns {
+			cell := value.Null()
+			if texts[at] != nil {
+				cell = typed(c.Type, *texts[at])
+			}
+			value.Set(row, c.Name, cell)
+		}
+		rows.Content = append(rows.Content, row)
+	}
+	return rows
+}
+
+// bind puts the arguments in the places of %s and %(name)s. Without arguments, % is no more than a character.
+func (m *query) bind(sql string) (bound string, err error) {
+	left := items(m.Positional)
+	if len(left) == 0 && (m.Named == nil || len(m.Named.Content) == 0) {
+		return sql, nil
+	}
+	bound = placeholder.ReplaceAllStringFunc(sql, func(place string) string {
+		n := value.Get(m.Named, strings.TrimSuffix(strings.TrimPrefix(place, "%("), ")s"))
+		switch {
+		case place == "%%":
+			return "%"
+		case place == "%s" && len(left) > 0:
+			n, left = left[0], left[1:]
+		case n == nil:
+			err = fmt.Errorf("there is no argument for %q; a percent sign is written %%%%", place)
+			return place
+		}
+		return literal(n)
+	})
+	if len(left) > 0 && len(left) < len(items(m.Positional)) {
+		return "", errors.New("positional_args has more values than the query has %s")
+	}
+	return bound, err
+}

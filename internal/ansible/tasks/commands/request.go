@@ -1,0 +1,158 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"mime"
+	"net/textproto"
+	"net/url"
+	"path"
+	"slices"
+
+	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/modules"
+)
+
+const (
+	mostDownload  = 512 << 20
+	mostRedirects = 10
+	httpTime      = "Mon, 02 Jan 2006 15:04:05 GMT"
+)
+
+// client has the parameters that uri and get_url share.
+type client struct {
+	URL       string            `param:"url,required"`
+	Headers   map[string]string `param:"headers"`
+	User      string            `param:"url_username|user|username"`
+	Password  string            `param:"url_password|password"`
+	ForceAuth bool              `param:"force_basic_auth"`
+	Force     bool              `param:"force"`
+	Agent     string            `param:"http_agent"`
+	Timeout   int               `param:"timeout"`
+	Verify    bool              `param:"validate_certs"`
+	CA        module.Path       `param:"ca_path"`
+	Cert      module.Path       `param:"client_cert"`
+	Key       module.Path       `param:"client_key"`
+	UseProxy  bool              `param:"use_proxy"`
+}
+
+func newClient(timeout int) client {
+	return client{Agent: "ansible-httpget", Timeout: timeout, Verify: true, UseProxy: true}
+}
+
+// answer is the last response to a request. Its status is -1 where nobody answered.
+type answer struct {
+	modules.Response
+	url        string
+	redirected bool
+	msg        string
+}
+
+// request returns a GET with the parameters.
+func (m *client) request(c *module.Call, address string) modules.Request {
+	r := modules.Request{
+		Method: "GET", URL: address, Header: map[string]string{"User-Agent": m.Agent, "Accept-Encoding": "identity"},
+		User: m.User, Password: m.Password, Deadline: longest, Silence: seconds(m.Timeout), MaxBody: mostDownload,
+		Insecure: !m.Verify, CA: string(m.CA), Cert: string(m.Cert), Key: string(cmp.Or(m.Key, m.Cert)),
+	}
+	if m.Force {
+		r.Header["Cache-Control"] = "no-cache"
+	}
+	for name, text := range m.Headers {
+		r.Header[textproto.CanonicalMIMEHeaderKey(name)] = text
+	}
+	if m.Password != "" {
+		c.Hide(m.Password)
+	}
+	return r
+}
+
+// fetch sends a request and follows its redirects, if follow is set.
+func (m *client) fetch(ctx context.Context, c *module.Call, r modules.Request, follow bool) (answer, error) {
+	at, err := url.Parse(r.URL)
+	if err != nil {
+		return answer{}, fmt.Errorf("url: %w", errors.Unwrap(err)) // without the URL, which may have a password
+	}
+	eager := m.ForceAuth
+	if at.User != nil && r.User == "" {
+		r.User, eager = at.User.Username(), true
+		r.Password, _ = at.User.Password()
+	}
+	at.User = nil
+	for hops := 0; ; hops++ {
+		a := m.send(ctx, c, r, at, eager)
+		a.redirected = hops > 0
+		next, err := at.Parse(a.Header["Location"])
+		if err != nil {
+			return a, fmt.Errorf("%s redirects to something that is not a URL", at)
+		}
+		if !follow || hops == mostRedirects || !a.redirects(next) {
+			return a, context.Cause(ctx)
+		}
+		r, at = redirect(r, a.Status, at, next), next
+	}
+}
+
+func (a answer) redirects(to *url.URL) bool {
+	return slices.Contains([]int{301, 302, 303, 307, 308}, a.Status) && a.Header["Location"] != "" &&
+		(to.Scheme == "http" || to.Scheme == "https")
+}
+
+// redirect returns the request for the next address. Credentials go neither to another server nor out of TLS.
+func redirect(r modules.Request, status int, from, to *url.URL) modules.Request {
+	r.Header = maps.Clone(r.Header)
+	if from.Host != to.Host || from.Scheme == "https" && to.Scheme != "https" {
+		r.User, r.Password, r.Socket = "", "", ""
+		maps.DeleteFunc(r.Header, func(name, _ string) bool { // any other may hold a token
+			return !slices.Contains([]string{
+				"User-Agent", "Accept", "Accept-Encoding", "Content-Type", "Cache-Control", "If-Modified-Since",
+			}, name)
+		})
+	}
+	if status < 307 && r.Method != "HEAD" {
+		r.Method, r.Body = "GET", nil
+		delete(r.Header, "Content-Type")
+	}
+	return r
+}
+
+// send asks one address. Unless eager is set, the password is sent only when the server asks for it.
+func (m *client) send(ctx context.Context, c *module.Call, r modules.Request, at *url.URL, eager bool) answer {
+	if r.URL = at.String(); m.UseProxy && r.Socket == "" {
+		r.Proxy = c.Proxy(at)
+	}
+	a, user := answer{url: r.URL}, r.User
+	if !eager {
+		r.User = ""
+	}
+	response, err := c.Host.Send(ctx, r)
+	if err != nil {
+		a.Status, a.msg = -1, "Request failed: "+err.Error()
+		return a
+	}
+	if r.User != user && response.Status == 401 {
+		r.User = user
+		return m.send(ctx, c, r, at, true)
+	}
+	a.Response, a.msg = *response, fmt.Sprintf("OK (%s bytes)", cmp.Or(response.Header["Content-Length"], "unknown"))
+	if a.Status >= 300 {
+		a.msg = fmt.Sprintf("HTTP Error %d: %s", a.Status, a.Reason)
+	}
+	return a
+}
+
+// filename returns the name of a download in a folder. A server cannot choose a path.
+func (a answer) filename() string {
+	_, parameters, _ := mime.ParseMediaType(a.Header["Content-Disposition"]) // none where it is broken
+	name := parameters["filename"]
+	if at, err := url.Parse(a.url); err == nil {
+		name = cmp.Or(name, at.Path)
+	}
+	if _, name = path.Split(name); name == "" || name == "." || name == ".." {
+		return "index.html"
+	}
+	return name
+}

@@ -1,0 +1,180 @@
+package commands
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/ansible/jinja"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/files"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/modules"
+)
+
+var jsonType = regexp.MustCompile(`(?i)[/+](json|javascript)\s*(;|$)`)
+
+type uri struct {
+	client
+	files.Ownership
+	Method  string      `param:"method"`
+	Body    *yaml.Node  `param:"body"`
+	Format  string      `param:"body_format" choices:"raw,json,form-urlencoded"`
+	Codes   []int       `param:"status_code"`
+	Content bool        `param:"return_content"`
+	Follow  string      `param:"follow_redirects" choices:"safe,all,none,urllib2,yes,no"`
+	Dest    module.Path `param:"dest"`
+	Creates module.Path `param:"creates"`
+	Removes module.Path `param:"removes"`
+}
+
+func newURI() module.Module {
+	return &uri{client: newClient(30), Method: "GET", Format: "raw", Codes: []int{200}, Follow: "safe"}
+}
+
+// uriResult has a key for each header of the answer.
+type uriResult struct {
+	module.Result
+	keys object
+}
+
+func (r *uriResult) MarshalJSON() ([]byte, error) {
+	text, err := json.Marshal(r.Result)
+	if err != nil {
+		return nil, err
+	}
+	common, err := value.FromJSON(text)
+	return value.JSON(value.Join(r.keys.Node, common)), err
+}
+
+func (m *uri) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
+	if c.Check {
+		return &module.Result{Skipped: true, Msg: "This action (uri) does not support check mode."}, nil
+	}
+	r := &uriResult{keys: newObject()}
+	name, is, err := (&program{Creates: m.Creates, Removes: m.Removes}).needless(ctx, c, absolute(ctx, c, ""))
+	if err != nil {
+		return nil, err
+	}
+	if name != "" {
+		r.keys.text("stdout", fmt.Sprintf("skipped, since '%s' %s", name, is))
+		return r, nil
+	}
+	request := m.request(c, m.URL)
+	request.Method = strings.ToUpper(m.Method)
+	if err := m.encode(&request); err != nil {
+		return nil, err
+	}
+	var dest destination
+	if m.Dest != "" {
+		dest = destinationOf(ctx, c, m.Dest)
+		dest.unlessOlder(request, m.Force)
+	}
+	start := time.Now()
+	a, err := m.fetch(ctx, c, request, m.follows(request.Method))
+	if err != nil {
+		return nil, err
+	}
+	m.describe(r, a)
+	r.keys.number("elapsed", int(time.Since(start).Seconds()))
+	return r, m.save(ctx, c, r, a, dest)
+}
+
+func (m *uri) follows(method string) bool {
+	return m.Follow != "none" && m.Follow != "no" && (m.Follow != "safe" || method == "GET" || method == "HEAD")
+}
+
+// encode sets the body. A text is sent as it is.
+func (m *uri) encode(r *modules.Request) error {
+	kind := "application/x-www-form-urlencoded" // also what Python gives a raw body
+	switch {
+	case m.Body == nil:
+	case m.Body.Kind == yaml.ScalarNode:
+		r.Body = []byte(m.Body.Value)
+	case m.Format == "form-urlencoded":
+		text, err := form(m.Body)
+		if err != nil {
+			return err
+		}
+		r.Body = []byte(text)
+	default:
+		r.Body = value.JSON(m.Body)
+	}
+	if m.Format == "json" {
+		kind = "application/json"
+	}
+	if r.Header["Content-Type"] == "" && (m.Body != nil || m.Format != "raw") {
+		r.Header["Content-Type"] = kind
+	}
+	return nil
+}
+
+// form encodes a mapping, or a list of pairs.
+func form(body *yaml.Node) (string, error) {
+	flat := body.Content
+	if !value.IsMap(body) {
+		flat = nil
+		for _, pair := range body.Content {
+			if len(pair.Content) != 2 {
+				return "", errors.New("body: a form is a mapping, or a list of [name, value]")
+			}
+			flat = append(flat, pair.Content...)
+		}
+	}
+	var fields []string
+	for pair := range slices.Chunk(flat, 2) {
+		for _, item := range items(pair[1]) {
+			if !value.IsNull(item) {
+				fields = append(fields, url.QueryEscape(pair[0].Value)+"="+url.QueryEscape(jinja.Str(item)))
+			}
+		}
+	}
+	return strings.Join(fields, "&"), nil
+}
+
+func (m *uri) describe(r *uriResult, a answer) {
+	for _, name := range slices.Sorted(maps.Keys(a.Header)) {
+		// A server must not set the keys by which a task is judged.
+		key := strings.ReplaceAll(strings.ToLower(name), "-", "_")
+		if !strings.Contains(key, "ansible_") && !slices.Contains([]string{"skipped", "rc", "unreachable"}, key) {
+			r.keys.text(key, a.Header[name])
+		}
+	}
+	r.keys.number("status", a.Status).text("url", a.url).set("redirected", value.Bool(a.redirected))
+	if m.Content {
+		r.keys.text("content", string(a.Body))
+	}
+	if jsonType.MatchString(a.Header["Content-Type"]) {
+		if data, err := value.FromJSON(a.Body); err == nil {
+			r.keys.set("json", data)
+		}
+	}
+	if r.Msg = a.msg; !slices.Contains(m.Codes, a.Status) {
+		codes := strings.ReplaceAll(fmt.Sprint(m.Codes), " ", ", ")
+		r.Failed, r.Msg = true, fmt.Sprintf("Status code was %d and not %s: %s", a.Status, codes, a.msg)
+	}
+}
+
+func (m *uri) save(ctx context.Context, c *module.Call, r *uriResult, a answer, dest destination) error {
+	if m.Dest == "" {
+		return nil
+	}
+	if dest.folder {
+		dest.path = path.Join(dest.path, a.filename())
+	}
+	if r.keys.text("path", dest.path); r.Failed || a.Status == 304 || a.Status < 0 {
+		return nil
+	}
+	r.Changed = true // in Ansible also where the content is the same
+	return store(ctx, c, &r.Result, dest.path, a.Body, m.Ownership)
+}

@@ -1,0 +1,160 @@
+package commands
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"regexp"
+	"strconv"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/modules"
+)
+
+type waitFor struct {
+	Host           string      `param:"host"`
+	Port           *int        `param:"port"`
+	Path           module.Path `param:"path"`
+	Regex          *string     `param:"search_regex"`
+	State          string      `param:"state" choices:"started,stopped,present,absent"`
+	Delay          int         `param:"delay"`
+	Sleep          int         `param:"sleep"`
+	Timeout        int         `param:"timeout"`
+	ConnectTimeout int         `param:"connect_timeout"`
+	Msg            string      `param:"msg"`
+	pattern        *regexp.Regexp
+}
+
+func newWaitFor() module.Module {
+	return &waitFor{Host: "127.0.0.1", State: "started", Sleep: 1, Timeout: 300, ConnectTimeout: 5}
+}
+
+type waitResult struct {
+	module.Result
+	State   string            `json:"state"`
+	Port    *int              `json:"port"`
+	Path    *module.Path      `json:"path"`
+	Regex   *string           `json:"search_regex"`
+	Groups  []string          `json:"match_groups"`
+	Named   map[string]string `json:"match_groupdict"`
+	Elapsed int               `json:"elapsed"`
+}
+
+func seconds(n int) time.Duration { return time.Duration(n) * time.Second }
+
+func (m *waitFor) Validate() (err error) {
+	switch {
+	case m.Port != nil && m.Path != "":
+		return errors.New("wait_for takes port or path, not both")
+	case m.Path != "" && m.State == "stopped":
+		return errors.New("state stopped is for a port: write absent for a path")
+	case m.Regex != nil:
+		if m.pattern, err = regexp.Compile("(?m)" + *m.Regex); err != nil {
+			return fmt.Errorf("search_regex: %w", err)
+		}
+	}
+	return nil
+}
+
+func (m *waitFor) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
+	if c.Check {
+		return noCheckMode("wait_for"), nil
+	}
+	r := &waitResult{State: m.State, Port: m.Port, Regex: m.Regex, Groups: []string{}, Named: map[string]string{}}
+	if m.Path != "" {
+		r.Path = &m.Path
+	}
+	start := time.Now()
+	defer func() { r.Elapsed = int(time.Since(start).Seconds()) }()
+	if m.Port == nil && m.Path == "" {
+		return r, modules.Pause(ctx, seconds(m.Delay+m.Timeout))
+	}
+	bounded, cancel := context.WithTimeout(ctx, seconds(m.Timeout))
+	defer cancel()
+	for pause := seconds(m.Delay); modules.Pause(bounded, pause) == nil; pause = max(seconds(m.Sleep), time.Second/20) {
+		there, err := m.look(bounded, c, r)
+		if bounded.Err() != nil {
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+		if there != m.leaves() {
+			return r, nil
+		}
+	}
+	r.Failed, r.Msg = true, cmp.Or(m.Msg, "Timeout when waiting for "+m.awaited())
+	return r, context.Cause(ctx)
+}
+
+func (m *waitFor) leaves() bool { return m.State == "stopped" || m.State == "absent" }
+
+func (m *waitFor) awaited() string {
+	what, gone := string(m.Path), " to be absent."
+	if m.Port != nil {
+		what, gone = fmt.Sprintf("%s:%d", m.Host, *m.Port), " to stop."
+	}
+	switch {
+	case m.leaves():
+		return what + gone
+	case m.Regex != nil:
+		return "search string " + *m.Regex + " in " + what
+	case m.Port == nil:
+		return "file " + what
+	}
+	return what
+}
+
+// look reports whether the port or the path is there, with the text that is searched for.
+func (m *waitFor) look(ctx context.Context, c *module.Call, r *waitResult) (bool, error) {
+	if m.Port != nil {
+		return m.listens(ctx, c), nil
+	}
+	name := absolute(ctx, c, m.Path)
+	if m.pattern == nil || m.leaves() {
+		_, err := c.Host.Lstat(ctx, name)
+		return err == nil, unlessMissing(err)
+	}
+	text, err := c.Host.ReadFile(ctx, name, mostDownload)
+	if err != nil {
+		return false, unlessMissing(err)
+	}
+	found := m.pattern.FindSubmatch(text)
+	for at := 1; at < len(found); at++ {
+		r.Groups = append(r.Groups, string(found[at]))
+		if name := m.pattern.SubexpNames()[at]; name != "" {
+			r.Named[name] = string(found[at])
+		}
+	}
+	return found != nil, nil
+}
+
+func (m *waitFor) listens(ctx context.Context, c *module.Call) bool {
+	connecting, cancel := context.WithTimeout(ctx, seconds(m.ConnectTimeout))
+	defer cancel()
+	conn, err := dial(connecting, c, "tcp", net.JoinHostPort(m.Host, strconv.Itoa(*m.Port)))
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	if m.pattern == nil || m.leaves() {
+		return true
+	}
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	text := make([]byte, 1<<20)
+	for size := 0; size < len(text) && err == nil; {
+		var n int
+		n, err = conn.Read(text[size:])
+		if size += n; m.pattern.Match(text[:size]) {
+			return true
+		}
+	}
+	return false
+}
+
+func noCheckMode(name string) *module.Result {
+	return &module.Result{Skipped: true, Msg: "remote module (" + name + ") does not support check mode"}
+}

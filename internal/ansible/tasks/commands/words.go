@@ -1,0 +1,57 @@
+package commands
+
+import (
+	"context"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/modules"
+)
+
+var (
+	variableName = regexp.MustCompile(`\$(\w+|\{\w+\})`)
+	expression   = regexp.MustCompile(`(?s)\{\{.*?\}\}|\{%.*?%\}`)
+	homeName     = regexp.MustCompile(`~[\w.-]*`)
+	lineEnd      = regexp.MustCompile(`\r\n|[\n\r\v\f]`)
+)
+
+// expand replaces those of $NAME and ~ that the task's author wrote. Others came with a value, and stay text.
+func expand(ctx context.Context, c *module.Call, argv []string) []string {
+	env := environment(c)
+	names := variableName.FindAllString(c.Written, -1)
+	homes := homeName.FindAllString(expression.ReplaceAllString(c.Written, ""), -1) // ~ is an operator of Jinja
+	home := func(user string) string {
+		if user == "" {
+			return env["HOME"]
+		}
+		accounts, _ := modules.Accounts(ctx, c.Host) // without them the word stays
+		if at := slices.IndexFunc(accounts, func(a modules.Account) bool { return a.Name == user }); at >= 0 {
+			return accounts[at].Home
+		}
+		return ""
+	}
+	expanded := make([]string, len(argv))
+	for at, word := range argv {
+		if first, _, _ := strings.Cut(word, "/"); slices.Contains(homes, first) {
+			word = module.ExpandHome(word, home)
+		}
+		expanded[at] = variableName.ReplaceAllStringFunc(word, func(name string) string {
+			if text, set := env[strings.Trim(name, "${}")]; set && slices.Contains(names, name) {
+				return text
+			}
+			return name
+		})
+	}
+	return expanded
+}
+
+// lines splits a text as Python's splitlines does.
+func lines(text string) []string {
+	list := lineEnd.Split(text, -1)
+	if last := len(list) - 1; list[last] == "" {
+		return list[:last]
+	}
+	return list
+}

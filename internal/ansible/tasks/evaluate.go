@@ -1,0 +1,104 @@
+package tasks
+
+import (
+	"fmt"
+
+	"github.com/pgrun/pgrun/internal/ansible/jinja"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"gopkg.in/yaml.v3"
+)
+
+// Arguments returns the rendered parameters of a task.
+func (t *Task) Arguments(s *variables.Scope) (*yaml.Node, error) {
+	args, err := s.Render(t.Args)
+	if err != nil {
+		return nil, err
+	}
+	if t.MoreArgs == nil {
+		return args, nil
+	}
+	more, err := s.Render(t.MoreArgs)
+	if err != nil {
+		return nil, err
+	}
+	if !value.IsMap(more) {
+		return nil, fmt.Errorf("the parameters of %s must be a mapping: a text is not split after it is rendered", t.Module)
+	}
+	return value.Join(more, args), nil
+}
+
+// Decode returns the module of a task that steers, with its rendered parameters.
+func Decode[M module.Module](c Catalog, t *Task, s *variables.Scope) (M, error) {
+	var none M
+	args, err := t.Arguments(s)
+	if err != nil {
+		return none, err
+	}
+	spec, _ := c.Find(t.Module)
+	m, err := spec.Decode(args, nil)
+	if err != nil {
+		return none, err
+	}
+	return m.(M), nil
+}
+
+// Unmet returns the first condition that is false, and nil if all are true.
+func Unmet(s *variables.Scope, conditions []*yaml.Node) (*yaml.Node, error) {
+	for _, condition := range conditions {
+		n, err := s.Expression(condition)
+		if err != nil {
+			return nil, err
+		}
+		yes, err := truth(condition, n)
+		if err != nil {
+			return nil, err
+		}
+		if !yes {
+			return condition, nil
+		}
+	}
+	return nil, nil
+}
+
+// truth judges the result of a condition. To Python every text is true, also "false" and "n == 4", which nobody means.
+func truth(condition, n *yaml.Node) (bool, error) {
+	yes, boolean := value.Boolean(n)
+	switch braces := variables.ExpressionForm(condition) == jinja.InValue; {
+	case !value.IsText(n) || n.Value == "":
+	case braces && boolean:
+		return yes, nil
+	case braces:
+		return false, fmt.Errorf("the condition %q yields a text, not true or false: "+
+			"put {{ }} around the expression in the variable", condition.Value)
+	case boolean && !yes:
+		return false, fmt.Errorf("the condition %q yields the text %q, not true or false: add | bool",
+			condition.Value, n.Value)
+	}
+	return jinja.Truth(n), nil
+}
+
+// Listed returns the items of a list, or else the one value.
+func Listed(n *yaml.Node) []*yaml.Node {
+	switch {
+	case value.IsNull(n):
+		return nil
+	case n.Kind == yaml.SequenceNode:
+		return n.Content
+	}
+	return []*yaml.Node{n}
+}
+
+// Folder returns where the files of a task are looked for first.
+func (c Catalog) Folder(t *Task) string {
+	switch spec, _ := c.Find(t.Module); {
+	case t.Module == IncludeTasks:
+		return variables.FolderTasks
+	case t.Module == IncludeVars:
+		return variables.FolderVars
+	case spec.Folder != "":
+		return spec.Folder
+	}
+	return variables.FolderFiles
+}

@@ -1,0 +1,177 @@
+package files
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+)
+
+// anchor has the parameters that say where new lines go.
+type anchor struct {
+	After  string `param:"insertafter"`
+	Before string `param:"insertbefore"`
+}
+
+// pattern returns nil where the place is the beginning or the end of the file.
+func (a anchor) pattern() (*regexp.Regexp, error) {
+	switch {
+	case a.After != "" && a.Before != "":
+		return nil, errors.New("give insertafter or insertbefore, not both")
+	case a.After+a.Before == "" || a.After == "EOF" || a.After+a.Before == "BOF":
+		return nil, nil
+	}
+	return compileLine(a.After + a.Before)
+}
+
+// beside returns the index for new lines, given that of the line that matches; -1 for none.
+func (a anchor) beside(match, lines int) int {
+	switch {
+	case a.After+a.Before == "BOF":
+		return 0
+	case match < 0:
+		return lines
+	case a.After != "":
+		return min(match+1, lines)
+	}
+	return match
+}
+
+type lineInFile struct {
+	editing
+	anchor
+	State      string  `param:"state" choices:"absent,present"`
+	Regexp     *string `param:"regexp|regex"`
+	Search     *string `param:"search_string"`
+	Line       *string `param:"line|value"`
+	Backrefs   bool    `param:"backrefs"`
+	Create     bool    `param:"create"`
+	FirstMatch bool    `param:"firstmatch"`
+}
+
+func (m *lineInFile) Validate() error {
+	switch {
+	case m.Regexp != nil && m.Search != nil:
+		return errors.New("give regexp or search_string, not both")
+	case m.State == "absent":
+		if cmp.Or(m.Regexp, m.Search, m.Line) == nil {
+			return errors.New("state: absent needs line, regexp or search_string")
+		}
+	case m.Line == nil:
+		return errors.New("lineinfile needs the parameter line, or state: absent")
+	case m.Backrefs && m.Regexp == nil:
+		return errors.New("backrefs needs regexp")
+	}
+	_, anchorErr := m.pattern()
+	_, err := m.search()
+	return cmp.Or(anchorErr, err)
+}
+
+// search returns nil where only the line itself is looked for.
+func (m *lineInFile) search() (*regexp.Regexp, error) {
+	switch {
+	case m.Regexp != nil:
+		return compileLine(*m.Regexp)
+	case m.Search != nil:
+		return regexp.Compile(regexp.QuoteMeta(*m.Search))
+	}
+	return nil, nil
+}
+
+func (m *lineInFile) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
+	re, err := m.search()
+	if err != nil {
+		return nil, err
+	}
+	if re != nil && re.String() == "" {
+		c.Warn("an empty regexp or search_string matches every line; write ^ if that is meant")
+	}
+	out := &edited{}
+	out.Backup = &out.BackupFile
+	if m.State != "absent" {
+		return m.edit(ctx, c, out, m.Create, func(before string, _ bool) (string, string, bool, error) {
+			lines, msg, err := m.present(splitLines(before), re)
+			return strings.Join(lines, ""), msg, msg == "", err
+		})
+	}
+	return m.edit(ctx, c, out, true, func(before string, exists bool) (string, string, bool, error) {
+		if !exists {
+			return "", "file not present", true, nil
+		}
+		lines, unwanted := splitLines(before), m.is
+		if re != nil {
+			unwanted = re.MatchString
+		}
+		left := slices.DeleteFunc(slices.Clone(lines), unwanted)
+		if out.Found = new(len(lines) - len(left)); *out.Found == 0 {
+			return before, "", true, nil
+		}
+		return strings.Join(left, ""), fmt.Sprintf("%d line(s) removed", *out.Found), true, nil
+	})
+}
+
+func (m *lineInFile) is(line string) bool { return strings.TrimRight(line, "\r\n") == *m.Line }
+
+func (m *lineInFile) present(lines []string, re *regexp.Regexp) ([]string, string, error) {
+	at := find(lines, re, m.FirstMatch)
+	if at < 0 {
+		return m.unmatched(lines)
+	}
+	if !m.Backrefs {
+		return setLine(lines, at, *m.Line)
+	}
+	template, err := replacement(re, *m.Line)
+	if err != nil {
+		return nil, "", err
+	}
+	return setLine(lines, at, string(re.ExpandString(nil, template, lines[at], re.FindStringSubmatchIndex(lines[at]))))
+}
+
+// unmatched adds the line unless it is there.
+func (m *lineInFile) unmatched(lines []string) ([]string, string, error) {
+	re, err := m.pattern()
+	if err != nil {
+		return nil, "", err
+	}
+	match := find(lines, re, m.FirstMatch)
+	searched := lines
+	if m.FirstMatch && match >= 0 { // Ansible looks no further
+		searched = lines[:match+1]
+	}
+	for at, line := range slices.Backward(searched) {
+		if m.is(line) {
+			return setLine(lines, at, *m.Line)
+		}
+	}
+	at := m.beside(match, len(lines))
+	if m.Backrefs || m.After != "" && at < len(lines) && m.is(lines[at]) {
+		return lines, "", nil
+	}
+	return insert(lines, at, *m.Line+"\n"), "line added", nil
+}
+
+func setLine(lines []string, at int, line string) ([]string, string, error) {
+	if line = strings.TrimSuffix(line, "\n") + "\n"; lines[at] == line {
+		return lines, "", nil
+	}
+	lines[at] = line
+	return lines, "line replaced", nil
+}
+
+// find returns the index of the last or first line that matches; -1 for none.
+func find(lines []string, re *regexp.Regexp, first bool) int {
+	found := -1
+	for at, line := range lines {
+		if re != nil && re.MatchString(line) {
+			if found = at; first {
+				break
+			}
+		}
+	}
+	return found
+}

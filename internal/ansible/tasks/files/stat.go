@@ -1,0 +1,178 @@
+package files
+
+import (
+	"cmp"
+	"context"
+	"crypto/md5"
+	"crypto/sha1"
+	"crypto/sha256"
+	"crypto/sha512"
+	"fmt"
+	"hash"
+	"io/fs"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/modules"
+	"gopkg.in/yaml.v3"
+)
+
+type stat struct {
+	Path       module.Path `param:"path|dest|name,required"`
+	Follow     bool        `param:"follow"`
+	Checksum   bool        `param:"get_checksum"`
+	Mime       bool        `param:"get_mime|mime|mime_type|mime-type"`
+	Attributes bool        `param:"get_attributes|attr|attributes"`
+
+	Algorithm string `param:"checksum_algorithm|checksum|checksum_algo" choices:"md5,sha1,sha224,sha256,sha384,sha512"`
+}
+
+type described struct {
+	module.Result
+	Stat value.Data `json:"stat"`
+}
+
+func (m *stat) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
+	keys := value.Map()
+	return perform(c, &described{Stat: value.Data{Node: keys}}, func(j job) error {
+		name, inode, err := j.reach(ctx, string(m.Path), m.Follow)
+		if value.Set(keys, "exists", value.Bool(inode != nil)); inode == nil {
+			return err
+		}
+		value.Set(keys, "path", value.Text(string(m.Path)))
+		describe(keys, inode)
+		if isLink(inode) {
+			source, _ := j.disk.Resolve(ctx, name) // a link that cannot be followed still has its target
+			value.Set(keys, "lnk_source", value.Text(cmp.Or(source, inode.Target)))
+			value.Set(keys, "lnk_target", value.Text(inode.Target))
+		}
+		if m.Mime {
+			j.mime(ctx, keys, string(m.Path))
+		}
+		if m.Attributes {
+			j.flags(ctx, keys, name)
+		}
+		if !m.Checksum || !inode.Mode.IsRegular() || !inode.Readable {
+			return nil
+		}
+		checksum, err := sum(j.stored(ctx, name, inode.Size), map[string]func() hash.Hash{
+			"md5": md5.New, "sha1": sha1.New, "sha224": sha256.New224, "sha256": sha256.New,
+			"sha384": sha512.New384, "sha512": sha512.New,
+		}[m.Algorithm]())
+		value.Set(keys, "checksum", value.Text(checksum))
+		return err
+	})
+}
+
+func describe(keys *yaml.Node, i *modules.Inode) {
+	set := func(names string, node func(at int) *yaml.Node) {
+		for at, name := range strings.Fields(names) {
+			value.Set(keys, name, node(at))
+		}
+	}
+	bits := modules.Bits(i.Mode)
+	value.Set(keys, "mode", value.Text(string(octal(bits))))
+	kinds := []fs.FileMode{
+		fs.ModeDir, fs.ModeDevice | fs.ModeCharDevice, fs.ModeDevice, 0,
+		fs.ModeNamedPipe, fs.ModeSymlink, fs.ModeSocket,
+	}
+	set("isdir ischr isblk isreg isfifo islnk issock", func(at int) *yaml.Node {
+		return value.Bool(i.Mode.Type() == kinds[at])
+	})
+	numbers := []int{
+		i.UID, i.GID, int(i.Size), int(i.Number), int(i.Device), int(i.Links),
+		int(i.Blocks), int(i.BlockSize), int(i.DeviceType),
+	}
+	set("uid gid size inode dev nlink blocks block_size device_type", func(at int) *yaml.Node {
+		return value.Int(numbers[at])
+	})
+	set("atime mtime ctime", func(at int) *yaml.Node {
+		return seconds([]time.Time{i.Accessed, i.ModTime, i.Changed}[at])
+	})
+	set("rusr wusr xusr rgrp wgrp xgrp roth woth xoth", func(at int) *yaml.Node {
+		return value.Bool(bits&(0o400>>at) != 0)
+	})
+	set("isuid isgid", func(at int) *yaml.Node { return value.Bool(bits&(0o4000>>at) != 0) })
+	set("readable writeable executable", func(at int) *yaml.Node {
+		return value.Bool([]bool{i.Readable, i.Writable, i.Executable}[at])
+	})
+	if i.Owner != strconv.Itoa(i.UID) {
+		value.Set(keys, "pw_name", value.Text(i.Owner))
+	}
+	if i.Group != strconv.Itoa(i.GID) {
+		value.Set(keys, "gr_name", value.Text(i.Group))
+	}
+}
+
+func seconds(t time.Time) *yaml.Node {
+	number := strconv.FormatFloat(float64(t.Unix())+float64(t.Nanosecond())/1e9, 'f', -1, 64)
+	if !strings.Contains(number, ".") {
+		number += ".0"
+	}
+	return &yaml.Node{Kind: yaml.ScalarNode, Tag: value.TagFloat, Value: number}
+}
+
+// ask returns the words that a program prints; none if it fails or is not installed, as in Ansible.
+func (j job) ask(ctx context.Context, argv ...string) []string {
+	said, err := j.disk.Exec(ctx, modules.Command{Argv: argv, Env: j.Env})
+	if err != nil {
+		return nil
+	}
+	return strings.Fields(string(said.Stdout))
+}
+
+func (j job) mime(ctx context.Context, keys *yaml.Node, name string) {
+	said := j.ask(ctx, "file", "--brief", "--mime", "--", name)
+	if len(said) != 2 {
+		said = []string{"unknown", "unknown"}
+	}
+	value.Set(keys, "mimetype", value.Text(strings.TrimSuffix(said[0], ";")))
+	value.Set(keys, "charset", value.Text(strings.TrimPrefix(said[1], "charset=")))
+}
+
+// flags adds what chattr sets.
+func (j job) flags(ctx context.Context, keys *yaml.Node, name string) {
+	version, flags := value.Null(), ""
+	if said := j.ask(ctx, "lsattr", "-vd", "--", name); len(said) > 2 {
+		version, flags = value.Text(said[0]), strings.ReplaceAll(said[1], "-", "")
+	}
+	known := map[rune]string{
+		'A': "noatime", 'a': "append", 'c': "compressed", 'C': "nocow", 'd': "nodump", 'D': "dirsync", 'e': "extents",
+		'E': "encrypted", 'i': "immutable", 'I': "indexed", 'j': "journalled", 'S': "synchronous",
+	}
+	var names []string
+	for _, flag := range flags {
+		if known[flag] != "" {
+			names = append(names, known[flag])
+		}
+	}
+	value.Set(keys, "version", version)
+	value.Set(keys, "attributes", value.Texts(names))
+	value.Set(keys, "attr_flags", value.Text(flags))
+}
+
+type slurp struct {
+	Src module.Path `param:"src|path,required"`
+}
+
+type slurped struct {
+	module.Result
+	Content  []byte `json:"content"`
+	Source   string `json:"source"`
+	Encoding string `json:"encoding"`
+}
+
+func (m *slurp) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
+	stat, err := modules.Lookup(ctx, c.Host, string(m.Src))
+	if stat == nil {
+		return nil, cmp.Or(err, fmt.Errorf("file not found: %s", m.Src))
+	}
+	data, err := c.Host.ReadFile(ctx, string(m.Src), modules.MaxFile)
+	if err != nil {
+		return nil, err
+	}
+	return &slurped{Content: append([]byte{}, data...), Source: string(m.Src), Encoding: "base64"}, nil
+}

@@ -1,0 +1,251 @@
+package module
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/ansible/jinja"
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"gopkg.in/yaml.v3"
+)
+
+// Path is a parameter in which ~, ~user and $HOME stand for home folders.
+type Path string
+
+// Mode is a parameter with permissions: octal digits, or as chmod takes them. A number of YAML is written in octal.
+type Mode string
+
+// Fault is what is wrong with a parameter.
+type Fault struct {
+	Node *yaml.Node // its key or value; nil for one that is missing
+	Err  error
+}
+
+func (f *Fault) Error() string { return f.Err.Error() }
+
+func (f *Fault) Unwrap() error { return f.Err }
+
+// parameter is a field with a tag: `param:"path|dest,required" choices:"a,b"`.
+type parameter struct {
+	names    []string
+	required bool
+	choices  []string
+	field    reflect.Value
+}
+
+func parametersOf(m Module) []parameter {
+	var list []parameter
+	v := reflect.ValueOf(m).Elem()
+	for _, field := range reflect.VisibleFields(v.Type()) {
+		if tag, ok := field.Tag.Lookup("param"); ok {
+			names, required := strings.CutSuffix(tag, ",required")
+			choices := strings.FieldsFunc(field.Tag.Get("choices"), func(r rune) bool { return r == ',' })
+			list = append(list, parameter{strings.Split(names, "|"), required, choices, v.FieldByIndex(field.Index)})
+		}
+	}
+	return list
+}
+
+// Parameters returns the names of a module's parameters, with their aliases.
+func (s Spec) Parameters() []string {
+	var names []string
+	for _, p := range parametersOf(s.New()) {
+		names = append(names, p.names...)
+	}
+	return names
+}
+
+// Check returns what is wrong with parameters that are not rendered yet. complete says that no more will come.
+func (s Spec) Check(args *yaml.Node, complete bool) []*Fault {
+	_, faults := s.decode(args, decoder{early: true, open: !complete})
+	return faults
+}
+
+// Decode returns the module with rendered parameters, converted as Ansible converts them. A field has the tag
+// `param:"name|alias,required"`, and may have `choices:"a,b"`. Its type is a kind of string, bool, int, float64,
+// a slice of these, a pointer to one (nil: not given), map[string]string, or *yaml.Node. Structs may be embedded.
+// home returns the folder of a user; "" is the task's.
+func (s Spec) Decode(args *yaml.Node, home func(user string) string) (Module, error) {
+	m, faults := s.decode(args, decoder{home: home})
+	if len(faults) > 0 {
+		return nil, faults[0]
+	}
+	return m, nil
+}
+
+type decoder struct {
+	early bool // values may be templates still
+	open  bool // parameters may be added
+	home  func(user string) string
+}
+
+func (s Spec) decode(args *yaml.Node, d decoder) (Module, []*Fault) {
+	m := s.New()
+	list := parametersOf(m)
+	given := make([]bool, len(list))
+	var faults []*Fault
+	later := d.open
+	for key, n := range value.Pairs(args) {
+		at := slices.IndexFunc(list, func(p parameter) bool { return slices.Contains(p.names, key.Value) })
+		switch {
+		case at < 0:
+			faults = append(faults, &Fault{key, fmt.Errorf("pgrun's %s has no parameter %q%s",
+				s.Names[0], key.Value, config.DidYouMean(key.Value, s.Parameters()))})
+			continue
+		case value.IsNull(n):
+			continue
+		case d.early && Computed(n):
+			later = true
+		default:
+			if err := d.parameter(list[at], n); err != nil {
+				faults = append(faults, &Fault{n, fmt.Errorf("%s: %w", key.Value, err)})
+			}
+		}
+		given[at] = true
+	}
+	if len(faults) > 0 || d.open {
+		return m, faults
+	}
+	return m, s.complete(m, list, given, later)
+}
+
+// complete reports parameters that are missing, or that do not fit together.
+func (s Spec) complete(m Module, list []parameter, given []bool, later bool) []*Fault {
+	for at, p := range list {
+		if p.required && !given[at] {
+			return []*Fault{{Err: fmt.Errorf("%s needs the parameter %s", s.Names[0], p.names[0])}}
+		}
+	}
+	if v, ok := m.(interface{ Validate() error }); ok && !later {
+		if err := v.Validate(); err != nil {
+			return []*Fault{{Err: err}}
+		}
+	}
+	return nil
+}
+
+// Computed reports whether a value has a template or a secret in it.
+func Computed(n *yaml.Node) bool {
+	secret := !strings.HasPrefix(n.Tag, "!!") && n.Tag != value.TagUnsafe
+	return secret || value.IsTemplate(n) || slices.ContainsFunc(n.Content, Computed)
+}
+
+func (d decoder) parameter(p parameter, n *yaml.Node) error {
+	if len(p.choices) > 0 && n.Kind == yaml.ScalarNode && !slices.Contains(p.choices, n.Value) {
+		// YAML makes true of yes.
+		at := slices.IndexFunc(p.choices, func(choice string) bool {
+			yes, ok := value.Boolean(value.Text(choice))
+			return ok && n.Tag == value.TagBool && strconv.FormatBool(yes) == n.Value
+		})
+		if at < 0 {
+			return fmt.Errorf("must be one of %s, not %q", strings.Join(p.choices, ", "), n.Value)
+		}
+		n = value.Text(p.choices[at])
+	}
+	return d.set(p.field, n)
+}
+
+func (d decoder) set(field reflect.Value, n *yaml.Node) error {
+	switch {
+	case field.Type() == reflect.TypeFor[*yaml.Node]():
+		field.Set(reflect.ValueOf(n))
+	case field.Kind() == reflect.Pointer:
+		field.Set(reflect.New(field.Type().Elem()))
+		return d.set(field.Elem(), n)
+	case field.Kind() == reflect.Slice:
+		return d.list(field, n)
+	case field.Kind() == reflect.Map:
+		return setMap(field, n)
+	case n.Kind != yaml.ScalarNode:
+		return errors.New("must be a single value, not a list or a mapping")
+	case field.Kind() == reflect.String:
+		field.SetString(d.text(field.Type(), n))
+	default:
+		return setNumber(field, n)
+	}
+	return nil
+}
+
+func (d decoder) list(field reflect.Value, n *yaml.Node) error {
+	items := n.Content
+	switch {
+	case value.IsMap(n):
+		return errors.New("must be a list, not a mapping")
+	case value.IsText(n) && n.Value != "":
+		items = value.Texts(strings.Split(n.Value, ",")).Content
+	case n.Kind == yaml.ScalarNode && n.Value != "":
+		items = []*yaml.Node{n}
+	}
+	field.Set(reflect.MakeSlice(field.Type(), len(items), len(items)))
+	for at, item := range items {
+		if err := d.set(field.Index(at), item); err != nil {
+			return fmt.Errorf("item %d %w", at+1, err)
+		}
+	}
+	return nil
+}
+
+func setMap(field reflect.Value, n *yaml.Node) error {
+	if !value.IsMap(n) {
+		return errors.New("must be a mapping")
+	}
+	texts := map[string]string{}
+	for key, item := range value.Pairs(n) {
+		texts[key.Value] = jinja.Str(item)
+	}
+	field.Set(reflect.ValueOf(texts).Convert(field.Type()))
+	return nil
+}
+
+func setNumber(field reflect.Value, n *yaml.Node) error {
+	if field.Kind() == reflect.Bool {
+		yes, ok := value.Boolean(n)
+		if !ok {
+			return fmt.Errorf("must be true or false, not %q", n.Value)
+		}
+		field.SetBool(yes)
+		return nil
+	}
+	number, err := strconv.ParseFloat(strings.TrimSpace(n.Value), 64)
+	switch {
+	case err != nil:
+		return fmt.Errorf("must be a number, not %q", n.Value)
+	case field.CanFloat():
+		field.SetFloat(number)
+	case number != float64(int64(number)):
+		return fmt.Errorf("must be a whole number, not %q", n.Value)
+	default:
+		field.SetInt(int64(number))
+	}
+	return nil
+}
+
+func (d decoder) text(of reflect.Type, n *yaml.Node) string {
+	switch {
+	case of == reflect.TypeFor[Mode]() && n.Tag == value.TagInt:
+		number, _ := strconv.Atoi(n.Value) // the node is typed
+		return fmt.Sprintf("%04o", number)
+	case of == reflect.TypeFor[Path]() && d.home != nil:
+		return ExpandHome(n.Value, d.home)
+	}
+	return jinja.Str(n)
+}
+
+// ExpandHome replaces ~, ~user or $HOME at the beginning of a path. home returns "" for a user that is not there.
+func ExpandHome(path string, home func(user string) string) string {
+	first, _, _ := strings.Cut(path, "/")
+	user, tilde := strings.CutPrefix(first, "~")
+	switch {
+	case first == "$HOME" || first == "${HOME}":
+		user = ""
+	case !tilde:
+		return path
+	}
+	return cmp.Or(home(user), first) + path[len(first):]
+}

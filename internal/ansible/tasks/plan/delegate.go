@@ -1,0 +1,114 @@
+package plan
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/ansible/tasks"
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"gopkg.in/yaml.v3"
+)
+
+// anyHost stands for a delegate of the inventory whose name the host computes.
+const anyHost = "*"
+
+// delegation notes to whom the task may be delegated.
+func (r *reading) delegation(f tasks.Frame) {
+	if f.DelegateTo == nil || r.task.Steers() {
+		return
+	}
+	if r.targets[r.task.ID] == nil {
+		r.targets[r.task.ID] = names{}
+	}
+	targets, s := r.targets[r.task.ID], r.static(f)
+	to := s.known(s.Render(f.DelegateTo))
+	if to == nil {
+		targets[anyHost], targets["localhost"] = true, targets["localhost"] || r.texts["localhost"]
+		r.local = r.local || targets["localhost"]
+		return
+	}
+	targets[to.Value], r.local = true, r.local || tasks.Local(to.Value)
+	r.checkDelegate(f, to)
+}
+
+func (r *reading) checkDelegate(f tasks.Frame, to *yaml.Node) {
+	if !value.IsNull(to) && !variables.IsOmit(to) && to.Value != "" && !tasks.Local(to.Value) &&
+		r.Inventory.Host(to.Value) == nil && !r.unsure {
+		var known []string
+		for _, h := range r.Inventory.Hosts {
+			known = append(known, h.Name)
+		}
+		r.Library.Problems.Add(r.Library.Files.Pos(f.DelegateTo), "", "delegate_to: the inventory has no host %q%s",
+			to.Value, config.Suggest(to.Value, known))
+	}
+}
+
+// Delegate returns what the delegate of a task gets, and the files that it may ask for. The host says only which
+// task is due. The delegate renders it, so a compromised host cannot have another one run what it likes.
+func (a *Assignment) Delegate(ctx context.Context, d *tasks.Delegation, part Part) ([]byte, Files, error) {
+	p := a.planner
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	w := a.walker(ctx)
+	t, at, item, err := a.follow(w, d)
+	if err != nil {
+		return nil, nil, err
+	}
+	single := *t
+	single.Loop, single.Register = nil, ""
+	at.Frame = at.Item(item)
+	r := w.leaf(&single, at)
+	state := a.host.believed(d.State)
+	state.Set.Node = value.Only(state.Set.Node, func(name string) bool { return r.uses[name] })
+	b := a.bundle(w, part)
+	b.Play = tasks.Play{Defaults: w.play.Defaults, Vars: w.play.Vars, RoleVars: w.play.RoleVars}
+	b.Delegated = &tasks.Delegated{Task: &single, Frame: r.frame, State: state}
+	if words := w.words[t.ID]; words != nil {
+		b.Delegated.HostVars = p.hostVars(ctx, a.play, words).vars
+	}
+	b.Hidden = append(b.Hidden, p.secretsIn(value.List(b.Delegated.HostVars, state.Set.Node, value.List(at.Items...)))...)
+	body, err := tasks.Encode(b)
+	return body, w.fetch, err
+}
+
+// follow goes down to the task of a delegation, and returns its place and its item.
+func (a *Assignment) follow(w *walker, d *tasks.Delegation) (t *tasks.Task, at place, item *yaml.Node, err error) {
+	t = &tasks.Task{}
+	for _, link := range d.Chain {
+		if !a.walked.inside[[2]int{t.ID, link.Task}] {
+			return nil, at, nil, fmt.Errorf("task %d: %w", link.Task, ErrNotNamed)
+		}
+		if t.Includes() {
+			at.Frame = at.Include(t).Item(item)
+		} else {
+			at.Frame = at.Enter(t)
+		}
+		t, at.parent = a.planner.Library.Task(link.Task), t
+		if item, err = w.reading(t, at).itemOf(link); err != nil {
+			return nil, at, nil, err
+		}
+	}
+	targets := a.walked.targets[t.ID]
+	if !targets[d.To] && (!targets[anyHost] || tasks.Local(d.To)) {
+		return nil, at, nil, fmt.Errorf("the delegate %q: %w", d.To, ErrNotNamed)
+	}
+	return t, at, item, nil
+}
+
+// itemOf returns the variables of a loop's item. The host's word counts only where it alone knows the items.
+func (r *reading) itemOf(link tasks.Link) (*yaml.Node, error) {
+	if r.task.Loop == nil {
+		return nil, nil
+	}
+	items := r.knownItems()
+	switch {
+	case items == nil:
+		own := unknownItem(r.task.Loop)
+		return value.Only(link.Item.Node, func(name string) bool { return value.Get(own, name) != nil }), nil
+	case link.Index < 0 || link.Index >= len(items.Content):
+		return nil, fmt.Errorf("item %d: %w", link.Index, ErrNotNamed)
+	}
+	return items.Content[link.Index], nil
+}

@@ -1,0 +1,202 @@
+package plan
+
+import (
+	"crypto/sha1"
+	"encoding/hex"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/pgrun/pgrun/config"
+	"github.com/pgrun/pgrun/internal/ansible/tasks"
+	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"gopkg.in/yaml.v3"
+)
+
+// Small files go with the bundle, which saves a round trip for each. Others are fetched if they differ.
+const (
+	smallFile  = 32 << 10
+	mostInline = 512 << 10
+)
+
+// file is one of the controller's, read once for all hosts.
+type file struct {
+	module.Source
+	content []byte // of a small one
+	err     error
+}
+
+func (p *Planner) file(path string) *file {
+	if f := p.files[path]; f != nil {
+		return f
+	}
+	f := &file{Source: module.Source{Path: path}}
+	p.files[path] = f
+	info, err := os.Stat(path)
+	if f.err = err; err != nil {
+		return f
+	}
+	if f.Mode = info.Mode(); info.IsDir() {
+		return f
+	}
+	f.content, f.Vaulted, f.err = p.Library.Files.ReadPlain(path)
+	sum := sha1.Sum(f.content)
+	if f.Size, f.SHA1 = int64(len(f.content)), hex.EncodeToString(sum[:]); f.Size > smallFile {
+		f.content = nil
+	}
+	return f
+}
+
+// Exists implements variables.Store. The host learns that the file is there, and no more.
+func (w *walker) Exists(path string) bool {
+	info, err := os.Stat(path)
+	if err != nil {
+		return false
+	}
+	if _, noted := w.supplies.Files[path]; !noted {
+		w.supplies.Files[path] = tasks.File{Source: module.Source{Path: path, Mode: info.Mode()}}
+	}
+	return true
+}
+
+// Read implements variables.Store, and sends the file.
+func (w *walker) Read(path string) ([]byte, error) {
+	f := w.file(path)
+	content, err := f.content, f.err
+	if err == nil && f.Size > smallFile {
+		content, _, err = w.Library.Files.ReadPlain(path)
+	}
+	if err != nil {
+		w.supplies.Broken[path] = err.Error()
+		return nil, err
+	}
+	if f.Vaulted && utf8.Valid(content) {
+		w.hide(string(content))
+	}
+	w.supplies.Files[path] = tasks.File{Source: f.Source, Content: content, Inline: true}
+	return content, nil
+}
+
+// Glob implements variables.Store.
+func (w *walker) Glob(pattern string) []string {
+	paths := variables.Disk{}.Glob(pattern)
+	for _, path := range paths {
+		w.Exists(path)
+	}
+	return paths
+}
+
+// Getenv implements variables.Store, and sends the variable.
+func (w *walker) Getenv(name string) (string, bool) {
+	text, set := os.LookupEnv(name)
+	if set {
+		w.supplies.Env[name] = text
+	}
+	if config.SoundsSecret(name) {
+		w.hide(text)
+	}
+	return text, set
+}
+
+// offer lets the host have a file, or all in a folder.
+func (w *walker) offer(top string, exact bool) {
+	if isFolder(top) {
+		top += "/" // which follows a link
+	}
+	_ = filepath.WalkDir(top, func(path string, _ fs.DirEntry, err error) error { // the function returns no error
+		path = filepath.Clean(path)
+		f := w.file(path)
+		if err == nil {
+			err = f.err
+		}
+		switch {
+		case err != nil:
+			w.supplies.Broken[path] = err.Error()
+			w.report(config.Pos{File: path}, exact, err)
+		case w.supplies.Files[path].Inline:
+		case exact && f.Size <= smallFile && w.inline < mostInline && !f.Mode.IsDir():
+			w.inline += len(f.content)
+			_, _ = w.Read(path) // it has been read
+		default:
+			w.supplies.Files[path] = tasks.File{Source: f.Source, Fetch: !f.Mode.IsDir()}
+		}
+		return nil
+	})
+}
+
+func (w *walker) hide(text string) { w.hidden[text], w.secrets[text] = true, true }
+
+// secret reads a secret, and sends it.
+func (w *walker) secret(n *yaml.Node) (string, error) {
+	if w.NoSecrets {
+		return "", errUnknown
+	}
+	key, source := w.Library.Source(n)
+	resolved, err := w.Library.Files.Resolve(w.ctx, source, "")
+	if err != nil {
+		w.Library.Problems.Absorb(err)
+		return "", err
+	}
+	w.supplies.Secrets[key] = resolved.Value
+	w.hide(resolved.Value)
+	return resolved.Value, nil
+}
+
+// secretsIn returns the known secrets in data, which may go from one host to another.
+func (p *Planner) secretsIn(data *yaml.Node) []string {
+	found := names{}
+	value.Walk(data, func(n *yaml.Node) {
+		for secret := range p.secrets {
+			if secret != "" && strings.Contains(n.Value, secret) {
+				found[secret] = true
+			}
+		}
+	})
+	return found.sorted()
+}
+
+// shipped returns the supplies. Of a variable that no task names the host gets only the name, so that it is an
+// error there, not undefined, if a computed name means it.
+func (w *walker) shipped() *tasks.Supplies {
+	s := w.supplies
+	s.Layers, s.Hidden = map[tasks.Layer]*yaml.Node{}, w.hidden.sorted()
+	ids := append([]tasks.Layer{}, w.host.included...)
+	for _, id := range w.ids {
+		ids = append(ids, id)
+	}
+	for _, id := range ids {
+		whole := w.host.layer(w.Library, id)
+		if whole == nil {
+			continue
+		}
+		named, layer := value.Prune(whole, w.needs[id]), value.Map()
+		for key := range value.Pairs(whole) {
+			n := &yaml.Node{Kind: yaml.ScalarNode, Tag: variables.TagSource, Value: tasks.Withheld + key.Value}
+			if kept := value.Get(named, key.Value); kept != nil {
+				n = w.portable(kept)
+			}
+			layer.Content = append(layer.Content, value.Text(key.Value), n)
+		}
+		s.Layers[id] = layer
+	}
+	return &s
+}
+
+// portable copies a node for a host. The comment of a template is its place.
+func (w *walker) portable(n *yaml.Node) *yaml.Node {
+	if variables.IsSource(n) {
+		return w.Library.StandIn(n)
+	}
+	made := &yaml.Node{Kind: n.Kind, Tag: n.Tag, Value: n.Value, Style: n.Style}
+	if value.IsTemplate(n) {
+		made.LineComment = w.Library.Files.Pos(n).String()
+	}
+	for _, child := range n.Content {
+		made.Content = append(made.Content, w.portable(child))
+	}
+	return made
+}

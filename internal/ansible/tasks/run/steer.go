@@ -1,0 +1,229 @@
+package run
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/pgrun/pgrun/internal/ansible/jinja"
+	"github.com/pgrun/pgrun/internal/ansible/tasks"
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"github.com/pgrun/pgrun/internal/ansible/variables"
+	"gopkg.in/yaml.v3"
+
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+)
+
+// deepest bounds includes that include themselves.
+const deepest = 1000
+
+// steer runs an include or a meta. Neither is a step unless it fails, or an include is skipped.
+func (s *step) steer(ctx context.Context) error {
+	items, err := s.items()
+	if err != nil {
+		return s.tell(outcomeOf(err))
+	}
+	s.keep(skipped("the condition is false", nil).Result.Node)
+	bodies := make([]*tasks.Task, len(items)) // all conditions are judged before the first included task runs
+	for index, item := range items {
+		if bodies[index], err = s.body(s.scope(item)); err != nil {
+			return s.tell(outcomeOf(err))
+		}
+	}
+	if !slices.ContainsFunc(bodies, func(body *tasks.Task) bool { return body != nil }) {
+		if s.task.Module == tasks.Meta {
+			return nil
+		}
+		return s.tell(skipped("the condition is false", nil))
+	}
+	s.keep(newResult(false))
+	if s.task.Module == tasks.Meta {
+		return s.meta(ctx)
+	}
+	if !slices.Contains(s.included, s.task.ID) {
+		s.included = append(s.included, s.task.ID)
+	}
+	return s.include(ctx, items, bodies)
+}
+
+func (s *step) include(ctx context.Context, items []*yaml.Node, bodies []*tasks.Task) error {
+	for index, body := range bodies {
+		if body == nil {
+			continue
+		}
+		link := tasks.Link{Task: s.task.ID, Index: index, Item: value.Data{Node: items[index]}}
+		inner := s.at.at(within, index, body.ID).in(link)
+		inner.Frame = s.at.Include(s.task).Item(items[index])
+		if err := s.play.task(ctx, body, inner); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *step) meta(ctx context.Context) error {
+	switch what := value.Get(s.task.Args, "action").Value; what {
+	case tasks.MetaFlush:
+		if s.at.handler {
+			return s.tell(outcomeOf(errors.New("a handler cannot flush the handlers")))
+		}
+		return s.flush(ctx, s.at.at(within))
+	case tasks.MetaEndHost, tasks.MetaEndPlay:
+		return ended(what)
+	}
+	return nil
+}
+
+// body returns what the task stands for, and nil if its condition is false.
+func (s *step) body(scope *variables.Scope) (*tasks.Task, error) {
+	unmet, err := tasks.Unmet(scope, s.frame.When)
+	switch {
+	case err != nil:
+		return nil, err
+	case unmet != nil:
+		return nil, nil
+	case s.task.Module == tasks.Meta:
+		return s.task, nil
+	case len(s.at.chain) > deepest:
+		return nil, errors.New("the include includes itself without end")
+	}
+	key, name, err := s.key(scope)
+	if err != nil {
+		return nil, err
+	}
+	if s.Bodies[key] == nil {
+		return nil, notSent(name)
+	}
+	return s.Bodies[key], nil
+}
+
+func (s *step) key(scope *variables.Scope) (key, name string, err error) {
+	if s.task.Module == tasks.IncludeRole {
+		args, err := tasks.Decode[*tasks.RoleArgs](s.catalog, s.task, scope)
+		if err != nil {
+			return "", "", err
+		}
+		return tasks.RoleKey(s.task, args), "the role " + args.Name, nil
+	}
+	args, err := tasks.Decode[*tasks.TasksArgs](s.catalog, s.task, scope)
+	if err != nil {
+		return "", "", err
+	}
+	path, err := scope.Files.Find(variables.FolderTasks, args.File)
+	return tasks.TasksKey(s.frame, path), path, err
+}
+
+// action runs one that touches no machine.
+func (s *step) action(scope *variables.Scope) (tasks.Outcome, error) {
+	switch s.task.Module {
+	case tasks.Assert:
+		return s.assert(scope)
+	case tasks.Debug:
+		return s.debug(scope)
+	case tasks.IncludeVars:
+		return s.includeVars(scope)
+	case tasks.SetFact:
+		args, err := s.task.Arguments(scope)
+		facts := value.Only(args, func(name string) bool { return name != "cacheable" })
+		return tasks.Outcome{Result: value.Data{Node: value.Set(newResult(false), tasks.VarFacts, facts)}}, err
+	}
+	args, err := tasks.Decode[*tasks.FailArgs](s.catalog, s.task, scope)
+	if err != nil {
+		return tasks.Outcome{}, err
+	}
+	return said(true, cmp.Or(args.Msg, value.Text("Failed as requested from task"))), nil
+}
+
+// said returns an outcome with a message.
+func said(fails bool, msg *yaml.Node) tasks.Outcome {
+	return tasks.Outcome{Result: value.Data{Node: value.Set(newResult(fails), "msg", msg)}}
+}
+
+func (s *step) assert(scope *variables.Scope) (tasks.Outcome, error) {
+	that := value.Get(s.task.Args, "that")
+	if that == nil {
+		return tasks.Outcome{}, errors.New("write the conditions of assert in the task, below that")
+	}
+	unmet, err := tasks.Unmet(scope, tasks.Listed(that))
+	if err != nil {
+		return tasks.Outcome{}, err
+	}
+	if unmet == nil {
+		own := value.Get(s.task.Args, "success_msg")
+		msg, err := scope.Render(cmp.Or(own, value.Text("All assertions passed")))
+		outcome := said(false, msg)
+		if err == nil && own != nil {
+			outcome.Output = shown(msg)
+		}
+		return outcome, err
+	}
+	written := cmp.Or(value.Get(s.task.Args, "fail_msg"), value.Get(s.task.Args, "msg"), value.Text("Assertion failed"))
+	msg, err := scope.Render(written)
+	outcome := said(true, msg)
+	outcome.Why = "assert: " + unmet.Value
+	value.Set(value.Set(outcome.Result.Node, "assertion", value.Text(unmet.Value)), "evaluated_to", value.Bool(false))
+	return outcome, err
+}
+
+// dotted is what a computed var of debug may be: a host may have supplied it, so it is no expression.
+var dotted = regexp.MustCompile(`^[A-Za-z_]\w*(\.\w+)*$`)
+
+func (s *step) debug(scope *variables.Scope) (tasks.Outcome, error) {
+	args, err := tasks.Decode[*tasks.DebugArgs](s.catalog, s.task, scope)
+	switch {
+	case err != nil:
+		return tasks.Outcome{}, err
+	case args.Verbosity > s.Settings.Verbosity:
+		return skipped("verbosity", nil), nil
+	case args.Var == "":
+		msg := cmp.Or(args.Msg, value.Text("Hello world!"))
+		outcome := said(false, msg)
+		outcome.Output = shown(msg)
+		return outcome, nil
+	case value.IsTemplate(value.Get(s.task.Args, "var")) && !dotted.MatchString(args.Var):
+		return tasks.Outcome{}, errors.New("var is the name of a variable, without {{ }}; write msg for a value")
+	}
+	n, err := scope.Expression(value.Written(args.Var))
+	if variables.IsUndefined(err) {
+		n, err = value.Text("VARIABLE IS NOT DEFINED!"), nil
+	}
+	if err != nil {
+		return tasks.Outcome{}, err
+	}
+	result := value.Set(newResult(false), args.Var, n)
+	return tasks.Outcome{Result: value.Data{Node: result}, Output: args.Var + ": " + shown(n)}, nil
+}
+
+func (s *step) includeVars(scope *variables.Scope) (tasks.Outcome, error) {
+	args, err := tasks.Decode[*tasks.VarsArgs](s.catalog, s.task, scope)
+	if err != nil {
+		return tasks.Outcome{}, err
+	}
+	path, err := scope.Files.Find(variables.FolderVars, args.File)
+	if err != nil {
+		return tasks.Outcome{}, err
+	}
+	id, sent := s.VarFiles[tasks.VarsKey(path, args.Name)]
+	if !sent {
+		return tasks.Outcome{}, fmt.Errorf("the controller could not read %s as a file of variables", path)
+	}
+	if s.task.PlayVars {
+		s.state.Files = append(s.state.Files, id)
+	} else {
+		s.state.Included = append(s.state.Included, id)
+	}
+	result := value.Set(newResult(false), "ansible_included_var_files", value.Texts([]string{path}))
+	return tasks.Outcome{Result: value.Data{Node: result}}, nil
+}
+
+// label names an item of a loop in the output.
+func (s *step) label(scope *variables.Scope, item *yaml.Node) string {
+	if s.task.Loop.Label != nil {
+		if label, err := scope.Text(s.task.Loop.Label); err == nil {
+			return label
+		}
+	}
+	return jinja.Str(value.Get(item, s.task.Loop.Var))
+}

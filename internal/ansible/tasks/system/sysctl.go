@@ -1,0 +1,130 @@
+package system
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/modules"
+)
+
+type sysctl struct {
+	Name         string      `param:"name|key,required"`
+	Value        string      `param:"value|val"`
+	State        string      `param:"state" choices:"present,absent"`
+	File         module.Path `param:"sysctl_file"`
+	Set          bool        `param:"sysctl_set"`
+	Reload       bool        `param:"reload"`
+	IgnoreErrors bool        `param:"ignoreerrors"`
+}
+
+// sysctlRefusal is a failure after which sysctl may still exit with 0.
+var sysctlRefusal = regexp.MustCompile(`(?m)^sysctl: setting key "[^"]+": (Invalid argument|Read-only file system)$`)
+
+func newSysctl() module.Module {
+	return &sysctl{State: present, File: "/etc/sysctl.conf", Reload: true}
+}
+
+func (m *sysctl) Validate() error {
+	switch name := strings.TrimSpace(m.Name); {
+	case name == "" || strings.ContainsAny(name, "=\n") || strings.Contains(name, ".."):
+		return fmt.Errorf("name: %q is not a kernel parameter", m.Name)
+	case m.State == present && m.wanted() == "":
+		return errors.New("state: present needs the parameter value")
+	case strings.Contains(m.wanted(), "\n"):
+		return errors.New("value: has more than one line")
+	}
+	return nil
+}
+
+func (m *sysctl) wanted() string {
+	switch strings.ToLower(m.Value) {
+	case "true", "yes", "on", "y", "t":
+		return "1"
+	case "false", "no", "off", "n", "f":
+		return "0"
+	}
+	return strings.TrimSpace(m.Value)
+}
+
+func (m *sysctl) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
+	r := &module.Result{}
+	m.Name = strings.TrimSpace(m.Name)
+	file, err := resolve(ctx, c.Host, string(m.File))
+	if err != nil {
+		return nil, err
+	}
+	before, err := readText(ctx, c.Host, file)
+	if err != nil {
+		return nil, err
+	}
+	live, _ := readText(ctx, c.Host, modules.SysctlPath(m.Name)) // what cannot be read differs
+	drifts := m.State == present && !slices.Equal(strings.Fields(live), strings.Fields(m.wanted()))
+	// Before the file, so that a value which the kernel refuses does not stay in it.
+	if drifts && m.Set {
+		if err := c.Make(ctx, r, m.program(c, "not live", "-w", m.Name+"="+m.wanted())); err != nil {
+			return nil, err
+		}
+	}
+	if after, differs := m.edit(before); differs {
+		if err := c.Ensure(ctx, r, modules.File{Path: file, Content: after}); err != nil {
+			return nil, err
+		}
+	}
+	if m.Reload && (r.Changed || drifts) {
+		err = c.Make(ctx, r, m.program(c, "reload", "-p", file))
+	}
+	return r, err
+}
+
+func (m *sysctl) program(c *module.Call, why string, args ...string) *modules.Change {
+	program := command(c, append(flag([]string{"sysctl"}, m.IgnoreErrors, "-e"), args...)...)
+	return &modules.Change{Summary: why, Apply: func(ctx context.Context, h modules.Host) error {
+		result, err := h.Exec(ctx, program)
+		if err != nil {
+			return modules.Hint(err, "check name and value; sysctl is in the package procps")
+		}
+		if refusal := sysctlRefusal.Find(result.Stderr); refusal != nil {
+			return modules.Hint(errors.New(string(refusal)), "check the value; in a container, set it on the host")
+		}
+		return nil
+	}}
+}
+
+// edit returns the file as Ansible writes it: key=value without spaces, each key once.
+func (m *sysctl) edit(before string) (after string, differs bool) {
+	var lines []string
+	places := map[string]int{}
+	have := ""
+	for _, line := range splitLines(before) {
+		line = strings.TrimSpace(line)
+		key, setting, ok := strings.Cut(line, "=")
+		if !ok || strings.ContainsAny(line[:1], "#;") {
+			lines = append(lines, line)
+			continue
+		}
+		key, setting = strings.TrimSpace(key), strings.TrimSpace(setting)
+		if _, seen := places[key]; !seen {
+			places[key], lines = len(lines), append(lines, "")
+		}
+		lines[places[key]] = key + "=" + setting // the last one is the one in effect
+		if key == m.Name {
+			have = setting
+		}
+	}
+	at, there := places[m.Name]
+	switch {
+	case m.State == absent && there:
+		return joinLines(slices.Delete(lines, at, at+1)), true
+	case m.State == absent:
+		return before, false
+	case !there:
+		at, lines = len(lines), append(lines, "")
+	}
+	lines[at] = m.Name + "=" + m.wanted()
+	return joinLines(lines), have != m.wanted()
+}

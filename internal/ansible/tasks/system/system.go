@@ -1,0 +1,26 @@
+// Package system has Ansible's modules that manage packages, services, accounts and kernel settings.
+package system
+
+import "github.com/pgrun/pgrun/internal/ansible/tasks/module"
+
+const (
+	present = "present"
+	absent  = "absent"
+	latest  = "latest"
+)
+
+// Specs returns the modules.
+func Specs() []module.Spec {
+	return []module.Spec{
+		{Names: []string{"apt"}, New: func() module.Module { return newApt() }},
+		{Names: []string{"package"}, New: func() module.Module { return &anyPackage{aptTask: *newApt()} }},
+		{Names: []string{"deb822_repository"}, New: newRepository},
+		{Names: []string{"service"}, New: func() module.Module { return &service{} }},
+		{Names: []string{"systemd", "systemd_service"}, New: func() module.Module { return &systemd{} }},
+		{Names: []string{"user"}, New: newUser},
+		{Names: []string{"group"}, New: func() module.Module { return &group{State: present} }},
+		{Names: []string{"authorized_key", "ansible.posix.authorized_key"}, New: newAuthorizedKey},
+		{Names: []string{"cron"}, New: newCron},
+		{Names: []string{"sysctl", "ansible.posix.sysctl"}, New: newSysctl},
+	}
+}

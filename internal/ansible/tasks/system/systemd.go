@@ -1,0 +1,188 @@
+package system
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/modules"
+)
+
+type systemd struct {
+	Name    string `param:"name|service|unit"`
+	State   string `param:"state" choices:"started,stopped,restarted,reloaded"`
+	Enabled *bool  `param:"enabled"`
+	Masked  *bool  `param:"masked"`
+	Force   bool   `param:"force"`
+	Reload  bool   `param:"daemon_reload|daemon-reload"`
+	Reexec  bool   `param:"daemon_reexec|daemon-reexec"`
+	NoBlock bool   `param:"no_block"`
+	Scope   string `param:"scope" choices:"system"`
+}
+
+// service is systemd, with parameters that only other init systems know.
+type service struct {
+	systemd
+	Use       string `param:"use" choices:"auto,systemd,systemd_service"`
+	Sleep     string `param:"sleep"`
+	Pattern   string `param:"pattern"`
+	Runlevel  string `param:"runlevel"`
+	Arguments string `param:"arguments|args"`
+}
+
+type unitResult struct {
+	module.Result
+	Name    *string    `json:"name"`
+	State   string     `json:"state,omitempty"`
+	Enabled *bool      `json:"enabled,omitempty"`
+	Status  unitStatus `json:"status"`
+}
+
+// unitStatus has properties as systemctl show prints them, from before the task's changes.
+type unitStatus struct {
+	ID               string `json:"Id,omitempty"`
+	LoadState        string `json:"LoadState,omitempty"`
+	ActiveState      string `json:"ActiveState,omitempty"`
+	SubState         string `json:"SubState,omitempty"`
+	UnitFileState    string `json:"UnitFileState,omitempty"`
+	MainPID          string `json:"MainPID,omitempty"`
+	InvocationID     string `json:"InvocationID,omitempty"`
+	FragmentPath     string `json:"FragmentPath,omitempty"`
+	DropInPaths      string `json:"DropInPaths,omitempty"`
+	NeedDaemonReload string `json:"NeedDaemonReload,omitempty"`
+}
+
+func (m *service) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
+	if m.Sleep+m.Pattern+m.Runlevel+m.Arguments != "" {
+		c.Warn("sleep, pattern, runlevel and arguments mean nothing to systemd, as in Ansible: remove them")
+	}
+	return m.systemd.Run(ctx, c)
+}
+
+func (m *systemd) Validate() error {
+	aboutUnit := m.State != "" || m.Enabled != nil || m.Masked != nil
+	switch {
+	case aboutUnit && m.Name == "":
+		return errors.New("state, enabled and masked need the parameter name")
+	case strings.ContainsAny(m.Name, "*?["):
+		return fmt.Errorf("name: %q is a pattern: name one unit, or use loop", m.Name)
+	}
+	return nil
+}
+
+func (m *systemd) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
+	r := &unitResult{}
+	if err := m.reload(ctx, c); err != nil {
+		return nil, err
+	}
+	if m.Name == "" {
+		return r, nil
+	}
+	unit, err := c.Host.Unit(ctx, m.Name)
+	if err != nil {
+		return nil, err
+	}
+	r.Name, r.Status = &m.Name, unitStatus{
+		unit.Name, unit.LoadState, unit.ActiveState, unit.SubState, unit.UnitFileState, strconv.Itoa(unit.MainPID),
+		unit.InvocationID, unit.FragmentPath, strings.Join(unit.DropIns, " "), yesNo(unit.NeedsReload),
+	}
+	if unit, err = m.mask(ctx, c, r, unit); err != nil {
+		return nil, err
+	}
+	if r.Status.LoadState == "not-found" && (m.Enabled != nil || m.State != "") {
+		// Playbooks look for these words in failed_when.
+		return nil, modules.Hint(fmt.Errorf("%s the requested service %s: host", "Could not find", m.Name),
+			"check the name; with --check, a unit that an earlier task would bring is not there yet")
+	}
+	if err := m.enable(ctx, c, r, unit); err != nil {
+		return nil, err
+	}
+	return r, c.Make(ctx, &r.Result, m.job(r, unit))
+}
+
+// reload counts as no change.
+func (m *systemd) reload(ctx context.Context, c *module.Call) error {
+	if c.Check {
+		return nil
+	}
+	if m.Reload {
+		bounded, cancel := context.WithTimeout(ctx, patience)
+		defer cancel()
+		if err := c.Host.Job(bounded, "", "daemon-reload"); err != nil {
+			return err
+		}
+	}
+	if m.Reexec {
+		_, err := output(ctx, c, "systemctl", "daemon-reexec")
+		return err
+	}
+	return nil
+}
+
+// systemctl changes a unit's links. Unlike D-Bus, it keeps those of an init script in step.
+func (m *systemd) systemctl(c *module.Call, verb string) *modules.Change {
+	return running(verb, command(c, append(flag([]string{"systemctl", verb}, m.Force, "--force"), "--", m.Name)...))
+}
+
+// mask returns the unit as it is afterwards.
+func (m *systemd) mask(ctx context.Context, c *module.Call, r *unitResult, unit *modules.Unit) (*modules.Unit, error) {
+	if m.Masked == nil || *m.Masked == (cmp.Or(unit.UnitFileState, unit.LoadState) == "masked") {
+		return unit, nil
+	}
+	verb := "unmask"
+	if *m.Masked {
+		verb = "mask"
+	}
+	if err := c.Make(ctx, &r.Result, m.systemctl(c, verb)); err != nil {
+		return nil, err
+	}
+	return c.Host.Unit(ctx, m.Name)
+}
+
+func (m *systemd) enable(ctx context.Context, c *module.Call, r *unitResult, unit *modules.Unit) error {
+	if r.Enabled = m.Enabled; m.Enabled == nil {
+		return nil
+	}
+	enabled := unit.UnitFileState == "enabled" || unit.UnitFileState == "static"
+	if unit.UnitFileState == "generated" { // perhaps from an init script, about which systemd does not know
+		_, err := output(ctx, c, "systemctl", "is-enabled", "--", m.Name)
+		enabled = err == nil
+	}
+	switch {
+	case enabled == *m.Enabled:
+		return nil
+	case enabled:
+		return c.Make(ctx, &r.Result, m.systemctl(c, "disable"))
+	}
+	return c.Make(ctx, &r.Result, m.systemctl(c, "enable"))
+}
+
+// job returns the start, stop, restart or reload that is due.
+func (m *systemd) job(r *unitResult, unit *modules.Unit) *modules.Change {
+	if m.State == "" {
+		return nil
+	}
+	r.State = "started"
+	verb := strings.TrimSuffix(m.State, "ed")
+	switch {
+	case m.State == "stopped":
+		if r.State, verb = m.State, "stop"; !unit.Running() {
+			return nil
+		}
+	case !unit.Running() || unit.ActiveState == "deactivating":
+		verb = "start"
+	case m.State == "started":
+		return nil
+	}
+	job := verb
+	if m.NoBlock {
+		job += "-no-block"
+	}
+	return &modules.Change{Summary: verb, Deadline: patience, Apply: func(ctx context.Context, h modules.Host) error {
+		return h.Job(ctx, m.Name, job)
+	}}
+}

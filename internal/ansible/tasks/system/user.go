@@ -1,0 +1,220 @@
+package system
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strconv"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+	"github.com/pgrun/pgrun/modules"
+)
+
+type user struct {
+	Name           string      `param:"name|user,required"`
+	State          string      `param:"state" choices:"present,absent"`
+	UID            *int        `param:"uid"`
+	NonUnique      bool        `param:"non_unique"`
+	Group          string      `param:"group"`
+	Groups         *[]string   `param:"groups"`
+	Append         bool        `param:"append"`
+	Comment        *string     `param:"comment"`
+	Shell          *string     `param:"shell"`
+	Home           module.Path `param:"home"`
+	CreateHome     bool        `param:"create_home|createhome"`
+	MoveHome       bool        `param:"move_home"`
+	Skeleton       string      `param:"skeleton"`
+	Umask          string      `param:"umask"`
+	System         bool        `param:"system"`
+	Password       *string     `param:"password"`
+	UpdatePassword string      `param:"update_password" choices:"always,on_create"`
+	Lock           *bool       `param:"password_lock"`
+	Expires        *float64    `param:"expires"`
+	ExpireMin      *int        `param:"password_expire_min"`
+	ExpireMax      *int        `param:"password_expire_max"`
+	ExpireWarn     *int        `param:"password_expire_warn"`
+	Remove         bool        `param:"remove"`
+	Force          bool        `param:"force"`
+	keyPair
+}
+
+type userResult struct {
+	module.Result
+	*accountResult
+	*keyResult
+	Name       string  `json:"name"`
+	State      string  `json:"state"`
+	Groups     *string `json:"groups,omitempty"`
+	Password   string  `json:"password,omitempty"`
+	System     *bool   `json:"system,omitempty"`
+	CreateHome *bool   `json:"create_home,omitempty"`
+	Append     *bool   `json:"append,omitempty"`
+	MoveHome   *bool   `json:"move_home,omitempty"`
+	Force      *bool   `json:"force,omitempty"`
+	Remove     *bool   `json:"remove,omitempty"`
+}
+
+// accountResult is a line of /etc/passwd.
+type accountResult struct {
+	UID     int    `json:"uid"`
+	GID     int    `json:"group"`
+	Comment string `json:"comment"`
+	Home    string `json:"home"`
+	Shell   string `json:"shell"`
+}
+
+var loginModes = regexp.MustCompile(`(?m)^(HOME_MODE|UMASK)\s+([0-7]+)\s*$`)
+
+func newUser() module.Module {
+	return &user{State: present, CreateHome: true, UpdatePassword: "always", keyPair: keyPair{KeyType: "rsa"}}
+}
+
+func (m *user) Validate() error {
+	switch {
+	case m.Name == "" || strings.ContainsAny(m.Name, ":\n"):
+		return fmt.Errorf("name: %q is not a name that /etc/passwd can hold", m.Name)
+	case m.Password != nil && strings.ContainsAny(*m.Password, ":\n"):
+		return errors.New("password: has a colon or a line break, so it is no hash: use the filter password_hash")
+	case m.Append && m.Groups == nil:
+		return errors.New("append needs the parameter groups")
+	}
+	return nil
+}
+
+func (m *user) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
+	r := &userResult{Name: m.Name, State: m.State}
+	m.hide(c, r)
+	have, err := findAccount(ctx, c.Host, m.Name)
+	switch {
+	case err != nil:
+		return nil, err
+	case m.State == absent && have == nil:
+		return r, nil
+	case m.State == absent:
+		r.Force, r.Remove = &m.Force, &m.Remove
+		argv := flag(flag([]string{"userdel"}, m.Force, "--force"), m.Remove, "--remove")
+		return r, c.Make(ctx, &r.Result, m.tool(c, present, argv))
+	case have == nil && c.Check: // an earlier task may bring its groups
+		noted(&r.Result, &modules.Change{Summary: absent})
+		return r, nil
+	}
+	if err := m.account(ctx, c, r, have); err != nil {
+		return nil, err
+	}
+	return r, m.furnish(ctx, c, r)
+}
+
+func (m *user) hide(c *module.Call, r *userResult) {
+	if m.Passphrase != "" {
+		c.Hide(m.Passphrase)
+	}
+	if m.Password == nil {
+		return
+	}
+	r.Password = "NOT_LOGGING_PASSWORD"
+	if hash := strings.Trim(*m.Password, "!*"); hash != "" {
+		c.Hide(hash)
+		if !strings.HasPrefix(hash, "$") {
+			c.Warn("the password of " + m.Name + " is no hash, so nobody can log in with it: use password_hash")
+		}
+	}
+}
+
+// tool returns the change that a program of shadow-utils makes to the account.
+func (m *user) tool(c *module.Call, why string, argv []string) *modules.Change {
+	return running(why, command(c, append(argv, "--", m.Name)...))
+}
+
+// furnish makes what belongs to an account that exists.
+func (m *user) furnish(ctx context.Context, c *module.Call, r *userResult) error {
+	have, err := findAccount(ctx, c.Host, m.Name)
+	if err != nil {
+		return err
+	}
+	if r.accountResult = have; have == nil {
+		return fmt.Errorf("user %s is not in /etc/passwd after useradd", m.Name)
+	}
+	if m.Groups != nil {
+		r.Groups = new(strings.Join(*m.Groups, ","))
+	}
+	if m.CreateHome {
+		if err := m.makeHome(ctx, c, r); err != nil {
+			return err
+		}
+	}
+	if !m.Generate {
+		return nil
+	}
+	return m.generate(ctx, c, r, m.Force)
+}
+
+// makeHome makes the missing home folder of an account that exists. The user copies the skeleton, not root.
+func (m *user) makeHome(ctx context.Context, c *module.Call, r *userResult) error {
+	there, err := modules.Lookup(ctx, c.Host, r.Home)
+	if err != nil {
+		return err
+	}
+	if there != nil {
+		return nil
+	}
+	mode, err := homeMode(ctx, c.Host)
+	if err != nil {
+		return err
+	}
+	fill := command(c, "cp", "-RP", "--preserve=mode,timestamps", "--", cmp.Or(m.Skeleton, "/etc/skel")+"/.", r.Home)
+	fill.User = m.Name
+	apply := func(ctx context.Context, h modules.Host) error {
+		if err := h.MakeDir(ctx, r.Home, owned(r.UID, r.GID, mode)); err != nil {
+			return err
+		}
+		if _, err := h.Exec(ctx, fill); err != nil {
+			return err
+		}
+		return h.SetAttributes(ctx, r.Home, modules.Attributes{Mode: mode})
+	}
+	return c.Make(ctx, &r.Result, &modules.Change{Summary: "no home folder", Apply: apply})
+}
+
+func homeMode(ctx context.Context, r modules.Reader) (fs.FileMode, error) {
+	settings, err := readText(ctx, r, "/etc/login.defs")
+	mode := fs.FileMode(0o755)
+	for _, setting := range loginModes.FindAllStringSubmatch(settings, -1) {
+		bits, _ := strconv.ParseUint(setting[2], 8, 12) // octal digits
+		if setting[1] == "HOME_MODE" {
+			return fs.FileMode(bits), nil
+		}
+		mode = 0o777 &^ fs.FileMode(bits)
+	}
+	return mode, err
+}
+
+func owned(uid, gid int, mode fs.FileMode) modules.Attributes {
+	return modules.Attributes{Owner: strconv.Itoa(uid), Group: strconv.Itoa(gid), Mode: mode}
+}
+
+// findAccount returns nil for a user who is not there.
+func findAccount(ctx context.Context, r modules.Reader, name string) (*accountResult, error) {
+	line, err := entry(ctx, r, "/etc/passwd", name)
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range modules.ParsePasswd([]byte(strings.Join(line, ":"))) {
+		return &accountResult{a.UID, a.GID, line[4], a.Home, a.Shell}, nil
+	}
+	return nil, nil
+}
+
+// entry returns the fields of a user's line in /etc/passwd or /etc/shadow.
+func entry(ctx context.Context, r modules.Reader, file, name string) ([]string, error) {
+	text, err := readText(ctx, r, file)
+	for _, line := range splitLines(text) {
+		if strings.HasPrefix(line, name+":") {
+			return strings.Split(line, ":"), nil
+		}
+	}
+	return nil, err
+}

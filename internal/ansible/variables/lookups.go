@@ -1,0 +1,271 @@
+package variables
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/ansible/jinja"
+	"github.com/pgrun/pgrun/internal/ansible/value"
+	"gopkg.in/yaml.v3"
+)
+
+// The lookups that read more than their terms.
+const (
+	LookupEnv        = "env"
+	LookupFile       = "file"
+	LookupFileglob   = "fileglob"
+	LookupFirstFound = "first_found"
+	LookupTemplate   = "template"
+	LookupVars       = "vars"
+)
+
+// mostItems bounds what nested multiplies.
+const mostItems = 100_000
+
+// call is one use of a lookup plugin.
+type call struct {
+	*Scope
+	terms   []*yaml.Node
+	options *yaml.Node
+}
+
+type plugin struct {
+	name    string
+	options []string
+	run     func(call) ([]*yaml.Node, error)
+}
+
+func plugins() []plugin {
+	return []plugin{
+		{"dict", nil, call.dict},
+		{LookupEnv, []string{"default"}, each(call.env)},
+		{LookupFile, []string{"lstrip", "rstrip"}, each(call.file)},
+		{LookupFileglob, nil, call.fileglob},
+		{LookupFirstFound, []string{"files", "paths", "skip"}, call.firstFound},
+		{"items", nil, func(c call) ([]*yaml.Node, error) { return flat(c.terms), nil }},
+		{"list", nil, func(c call) ([]*yaml.Node, error) { return c.terms, nil }},
+		{"nested", nil, call.nested},
+		{"subelements", nil, call.subelements},
+		{LookupTemplate, []string{"convert_data"}, each(call.template)},
+		{LookupVars, []string{"default"}, each(call.variable)},
+	}
+}
+
+// Plugin returns the short name of a lookup, or why pgrun has none of that name.
+func Plugin(name string) (string, error) {
+	p, err := findPlugin(name)
+	return p.name, err
+}
+
+func findPlugin(name string) (plugin, error) {
+	name = strings.TrimPrefix(name, "ansible.builtin.")
+	var names []string
+	for _, p := range plugins() {
+		if p.name == name {
+			return p, nil
+		}
+		names = append(names, p.name)
+	}
+	return plugin{}, fmt.Errorf("pgrun has no lookup %q, only %s", name, strings.Join(names, ", "))
+}
+
+// Lookup runs a lookup plugin.
+func (s *Scope) Lookup(name string, terms []*yaml.Node, options *yaml.Node) ([]*yaml.Node, error) {
+	p, err := findPlugin(name)
+	if err != nil {
+		return nil, err
+	}
+	for key := range value.Pairs(options) {
+		if !slices.Contains(p.options, key.Value) {
+			return nil, fmt.Errorf("the lookup %s has no option %q in pgrun", p.name, key.Value)
+		}
+	}
+	return p.run(call{s, terms, options})
+}
+
+func each(one func(call, string) (*yaml.Node, error)) func(call) ([]*yaml.Node, error) {
+	return func(c call) ([]*yaml.Node, error) {
+		var results []*yaml.Node
+		for _, term := range flat(c.terms) {
+			n, err := one(c, term.Value)
+			if err != nil {
+				return nil, err
+			}
+			results = append(results, n)
+		}
+		return results, nil
+	}
+}
+
+// flat puts the items of lists in their place.
+func flat(nodes []*yaml.Node) []*yaml.Node {
+	var items []*yaml.Node
+	for _, n := range nodes {
+		switch {
+		case n == nil:
+		case n.Kind == yaml.SequenceNode:
+			items = append(items, n.Content...)
+		default:
+			items = append(items, n)
+		}
+	}
+	return items
+}
+
+func flag(options *yaml.Node, name string, otherwise bool) bool {
+	if n := value.Get(options, name); n != nil {
+		yes, _ := value.Boolean(n)
+		return yes
+	}
+	return otherwise
+}
+
+func (c call) env(name string) (*yaml.Node, error) {
+	text, set := c.Files.Getenv(name)
+	if otherwise := value.Get(c.options, "default"); !set && otherwise != nil {
+		return otherwise, nil
+	}
+	return value.Text(text), nil
+}
+
+func (c call) file(name string) (*yaml.Node, error) {
+	const blanks = " \t\r\n\v\f"
+	content, err := c.Files.ReadNamed(FolderFiles, name)
+	text := string(content)
+	if flag(c.options, "lstrip", false) {
+		text = strings.TrimLeft(text, blanks)
+	}
+	if flag(c.options, "rstrip", true) {
+		text = strings.TrimRight(text, blanks)
+	}
+	return value.Text(text), err
+}
+
+func (c call) template(name string) (*yaml.Node, error) {
+	path, err := c.Files.Find(FolderTemplates, name)
+	if err != nil {
+		return nil, err
+	}
+	text, err := c.File(path, jinja.Options{})
+	return value.Text(text), err
+}
+
+func (c call) variable(name string) (*yaml.Node, error) {
+	n, err := c.Variable(name)
+	switch otherwise := value.Get(c.options, "default"); {
+	case err != nil:
+		return nil, err
+	case n != nil:
+		return n, nil
+	case otherwise != nil:
+		return otherwise, nil
+	}
+	return nil, &jinja.UndefinedError{Name: name}
+}
+
+func (c call) fileglob() ([]*yaml.Node, error) {
+	var found []string
+	for _, term := range flat(c.terms) {
+		for _, place := range c.Files.Places(FolderFiles, term.Value) {
+			if paths := c.Files.Glob(place); len(paths) > 0 {
+				found = append(found, paths...)
+				break
+			}
+		}
+	}
+	return value.Texts(found).Content, nil
+}
+
+// firstFound looks in the folder of the task's module, which Files.Folder names.
+func (c call) firstFound() ([]*yaml.Node, error) {
+	var names []string
+	skip := flag(c.options, "skip", false)
+	for _, term := range append(flat(c.terms), value.Map()) {
+		files, options := []*yaml.Node{term}, c.options
+		if value.IsMap(term) {
+			options = value.Join(options, term)
+			files, skip = flat([]*yaml.Node{value.Get(options, "files")}), flag(options, "skip", skip)
+		}
+		names = append(names, below(flat([]*yaml.Node{value.Get(options, "paths")}), files)...)
+	}
+	for _, name := range names {
+		if path, err := c.Files.Find(c.Files.Folder, name); err == nil {
+			return []*yaml.Node{value.Text(path)}, nil
+		}
+	}
+	if skip {
+		return nil, nil
+	}
+	return nil, fmt.Errorf("first_found finds none of %s", strings.Join(names, ", "))
+}
+
+// below returns each file in each folder, and the files alone where there are no folders.
+func below(folders, files []*yaml.Node) []string {
+	if len(folders) == 0 {
+		folders = []*yaml.Node{value.Text("")}
+	}
+	var names []string
+	for _, folder := range folders {
+		for _, file := range files {
+			if filepath.IsAbs(file.Value) {
+				names = append(names, file.Value)
+			} else {
+				names = append(names, filepath.Join(folder.Value, file.Value))
+			}
+		}
+	}
+	return names
+}
+
+func (c call) dict() ([]*yaml.Node, error) {
+	var items []*yaml.Node
+	for _, term := range c.terms {
+		if !value.IsMap(term) {
+			return nil, errors.New("with_dict and the lookup dict take a mapping")
+		}
+		for key, n := range value.Pairs(term) {
+			items = append(items, value.Set(value.Set(value.Map(), "key", key), "value", n))
+		}
+	}
+	return items, nil
+}
+
+func (c call) nested() ([]*yaml.Node, error) {
+	rows := []*yaml.Node{value.List()}
+	for _, term := range c.terms {
+		var longer []*yaml.Node
+		for _, row := range rows {
+			for _, item := range flat([]*yaml.Node{term}) {
+				longer = append(longer, value.List(flat([]*yaml.Node{row, item})...))
+			}
+			if len(longer) > mostItems {
+				return nil, fmt.Errorf("nested yields more than %d items", mostItems)
+			}
+		}
+		rows = longer
+	}
+	return rows, nil
+}
+
+func (c call) subelements() ([]*yaml.Node, error) {
+	if len(c.terms) < 2 {
+		return nil, errors.New("subelements takes a list, and the key of the list in each of its items")
+	}
+	var pairs []*yaml.Node
+	for _, item := range c.terms[0].Content {
+		inner := item
+		for key := range strings.SplitSeq(c.terms[1].Value, ".") {
+			inner = value.Get(inner, key)
+		}
+		if inner == nil && !flag(c.terms[len(c.terms)-1], "skip_missing", false) {
+			return nil, fmt.Errorf("subelements: an item has no key %q", c.terms[1].Value)
+		}
+		for _, element := range flat([]*yaml.Node{inner}) {
+			pairs = append(pairs, value.List(item, element))
+		}
+	}
+	return pairs, nil
+}

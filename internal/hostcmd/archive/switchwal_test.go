@@ -1,0 +1,30 @@
+package archive
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+)
+
+func TestOnlyALeaderSwitchesWAL(t *testing.T) {
+	// The server is in recovery for the first two tries.
+	const script = "#!/bin/sh\necho \"$@\" >>\"$0.calls\"\n[ $(wc -l <\"$0.calls\") -ge 3 ]\n"
+	const call = "-XAtqw -h /run/postgresql -p 5433 -d postgres -c SELECT pg_catalog.pg_switch_wal()\n"
+	for role, tries := range map[string]int{"primary": 3, "master": 3, "replica": 0, "standby_leader": 0, "": 0} {
+		psql := filepath.Join(t.TempDir(), "psql")
+		if err := os.WriteFile(psql, []byte(script), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		code, err := SwitchWAL().Run(t.Context(), []string{role, psql, "/run/postgresql", "5433"}, helper.Stdio{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		calls, _ := os.ReadFile(psql + ".calls")
+		if (code == 0) != (tries > 0) || string(calls) != strings.Repeat(call, tries) {
+			t.Errorf("%q: exit %d after %q", role, code, calls)
+		}
+	}
+}

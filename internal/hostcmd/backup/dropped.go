@@ -1,0 +1,63 @@
+package backup
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+	"github.com/pgrun/pgrun/internal/lazy/regexp"
+)
+
+var droppedLine = regexp.MustCompile(`^([\d-]+ [\d:]+)\.\d+ P\d+ +` + droppedWords)
+
+const (
+	// DroppedMetric is the time at which WAL was last dropped.
+	DroppedMetric = "pgrun_wal_dropped_timestamp_seconds"
+	recentBytes   = 16 << 20 // more than a log grows between two looks
+	droppedWords  = "WARN: dropped WAL file '"
+)
+
+// Dropped is `tell-dropped FILE LOG...`. It writes when WAL was last dropped, because too much waited
+// for the repository. PostgreSQL takes that for archived, so only these logs know.
+func Dropped() helper.Command {
+	return helper.Command{Name: "tell-dropped", Run: func(_ context.Context, args []string, _ helper.Stdio) (int, error) {
+		if len(args) == 0 {
+			return broken, errors.New("tell-dropped needs a file and logs")
+		}
+		last := former(args[0])[DroppedMetric] // the line may have left the log
+		for _, log := range args[1:] {
+			last = max(last, lastDropped(log+".1"), lastDropped(log))
+		}
+		var g gauges
+		g.add(DroppedMetric, "When WAL was last dropped that the repository lacks; 0 if never.", samples{"": last})
+		return 0, save(args[0], g.String())
+	}}
+}
+
+// lastDropped returns 0 for a log that has no such line, or cannot be read.
+func lastDropped(log string) (last int64) {
+	if !isFile(log) {
+		return 0
+	}
+	file, err := os.Open(log)
+	if err != nil {
+		return 0
+	}
+	defer file.Close()
+	_, _ = file.Seek(-recentBytes, io.SeekEnd) // which fails for a shorter log: all of that is read
+	for lines, line := bufio.NewReader(file), ""; err == nil; {
+		if line, err = lines.ReadString('\n'); !strings.Contains(line, droppedWords) {
+			continue
+		}
+		if found := droppedLine.FindStringSubmatch(line); found != nil {
+			at, _ := time.ParseInLocation(time.DateTime, found[1], time.Local) // the zero time is before all
+			last = max(last, at.Unix())
+		}
+	}
+	return last
+}

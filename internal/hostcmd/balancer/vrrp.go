@@ -1,0 +1,49 @@
+package balancer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+)
+
+// Silence is the exit code of Hear when no message has come. That of an error is 2.
+const Silence = 1
+
+// Hear takes SECONDS 4|6 ADDRESS... It waits for a VRRP message from one of the
+// addresses, so many seconds at most. It needs root.
+func Hear() helper.Command { return helper.Command{Name: "vrrp-hear", Needs: 3, Run: listen} }
+
+func listen(_ context.Context, args []string, _ helper.Stdio) (int, error) {
+	patience, err := time.ParseDuration(args[0] + "s")
+	if err != nil {
+		return 2, err
+	}
+	c, err := net.ListenPacket("ip"+args[1]+":112", "")
+	if err != nil {
+		return 2, fmt.Errorf("listening for VRRP: %w", err)
+	}
+	defer c.Close()
+	return hear(c, patience, args[2:])
+}
+
+func hear(c net.PacketConn, patience time.Duration, others []string) (int, error) {
+	err := c.SetDeadline(time.Now().Add(patience))
+	for message := make([]byte, 1500); err == nil; {
+		var from net.Addr
+		_, from, err = c.ReadFrom(message)
+		sender, ok := from.(*net.IPAddr)
+		if ok && slices.ContainsFunc(others, func(other string) bool { return sender.IP.Equal(net.ParseIP(other)) }) {
+			return 0, nil
+		}
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return Silence, nil
+	}
+	return 2, fmt.Errorf("listening for VRRP: %w", err)
+}

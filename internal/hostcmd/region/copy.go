@@ -1,0 +1,66 @@
+package region
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"strings"
+
+	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+)
+
+// CopySource is Patroni's method to create a member of a standby cluster, with --datadir=, --connstring= and perhaps
+// --waldir=. The source's configuration does not come along: it is that of another host, or not with the data at all.
+func CopySource() helper.Command {
+	run := func(ctx context.Context, args []string, std helper.Stdio) (int, error) {
+		options := map[string]string{}
+		for _, arg := range args {
+			name, value, _ := strings.Cut(arg, "=")
+			options[name] = value
+		}
+		data := options["--datadir"]
+		if data == "" || options["--connstring"] == "" {
+			return 1, errors.New("there is no server to copy from")
+		}
+		c := exec.CommandContext(ctx, args[0]+"/pg_basebackup", "--no-password", "--checkpoint=fast", "--wal-method=stream",
+			"--pgdata="+data, "--dbname="+options["--connstring"])
+		if wal := options["--waldir"]; wal != "" {
+			c.Args = append(c.Args, "--waldir="+wal)
+		}
+		c.Stdout, c.Stderr = std.Out, std.Err
+		if err := c.Run(); err != nil {
+			return 1, err
+		}
+		return 0, resetConfiguration(data)
+	}
+	return helper.Command{Name: "copy-source", Needs: 1, Run: run}
+}
+
+// baseConfiguration has what initdb would have written, and the server cannot do without.
+const baseConfiguration = `# Written by pgrun for the copy of a source. Its settings belong in postgres.parameters.
+datestyle = 'iso, mdy'
+timezone = 'Etc/UTC'
+log_timezone = 'Etc/UTC'
+default_text_search_config = 'pg_catalog.english'
+`
+
+func resetConfiguration(data string) error {
+	for _, name := range []string{"postgresql.conf", "postgresql.base.conf", "postgresql.auto.conf", "recovery.signal"} {
+		if err := os.Remove(data + "/" + name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	ident, err := os.OpenFile(data+"/pg_ident.conf", os.O_CREATE|os.O_RDONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	if err := ident.Close(); err != nil {
+		return err
+	}
+	if err := os.WriteFile(data+"/postgresql.auto.conf", nil, 0o600); err != nil {
+		return err
+	}
+	return os.WriteFile(data+"/postgresql.conf", []byte(baseConfiguration), 0o600)
+}

@@ -1,0 +1,160 @@
+package upgrade
+
+import (
+	"archive/tar"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/pgrun/pgrun/internal/hostcmd/helper"
+)
+
+// pending is the name of the control file until all else is on disk: data with a control file is complete.
+const pending = control + ".new"
+
+type unbundler struct {
+	old, data, wal string
+	disks          []string // a folder on each file system that is written to
+}
+
+func unbundleVerb(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
+	u := &unbundler{old: args[0], data: args[1], wal: args[2], disks: []string{args[1]}}
+	names, _ := filepath.Glob(args[3] + "/bundle.*") // the pattern is valid
+	var all []io.Reader
+	for _, name := range names {
+		file, err := os.Open(name)
+		if err != nil {
+			return 1, err
+		}
+		defer file.Close()
+		all = append(all, file)
+	}
+	if err := u.unpack(io.MultiReader(all...)); err != nil {
+		return 1, err
+	}
+	// Without it the replica would start as a second primary.
+	if err := os.WriteFile(u.data+"/standby.signal", nil, 0o600); err != nil {
+		return 1, err
+	}
+	if err := u.sync(ctx); err != nil {
+		return 1, err
+	}
+	if err := os.Rename(filepath.Join(u.data, pending), filepath.Join(u.data, control)); err != nil {
+		return 1, err
+	}
+	return 0, syncDirectory(filepath.Dir(filepath.Join(u.data, control)))
+}
+
+func syncDirectory(path string) error {
+	directory, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer directory.Close()
+	return directory.Sync()
+}
+
+func (u *unbundler) sync(ctx context.Context) error {
+	out, err := exec.CommandContext(ctx, "sync", append([]string{"--file-system"}, u.disks...)...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("sync: %w: %s", err, out)
+	}
+	return nil
+}
+
+func (u *unbundler) unpack(bundle io.Reader) error {
+	packed, err := zstd.NewReader(bundle)
+	if err != nil {
+		return err
+	}
+	defer packed.Close()
+	old, err := os.Stat(u.old)
+	if err != nil {
+		return err
+	}
+	if err := os.Mkdir(u.data, old.Mode().Perm()); err != nil {
+		return err
+	}
+	for archive := tar.NewReader(packed); ; {
+		header, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			_, err := io.Copy(io.Discard, packed) // the checksum is at its end
+			return err
+		}
+		if err != nil {
+			return err
+		}
+		if err := u.take(header, archive); err != nil {
+			return err
+		}
+	}
+}
+
+func (u *unbundler) take(header *tar.Header, content io.Reader) error {
+	name, mode := header.Name, fs.FileMode(header.Mode).Perm()
+	if !filepath.IsLocal(name) || header.Typeflag == tar.TypeLink && !filepath.IsLocal(header.Linkname) {
+		return fmt.Errorf("the bundle names %q, or what it links to, outside the data", name)
+	}
+	switch {
+	case header.Typeflag == tar.TypeDir:
+		return u.folder(name, mode)
+	case header.Typeflag == tar.TypeLink:
+		return u.link(header)
+	case name == control:
+		name = pending
+	}
+	file, err := os.OpenFile(filepath.Join(u.data, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(file, content)
+	return errors.Join(err, file.Close())
+}
+
+// folder makes a folder, or the link to where this host has its WAL or a tablespace.
+func (u *unbundler) folder(name string, mode fs.FileMode) (err error) {
+	path, target := filepath.Join(u.data, name), u.wal
+	switch {
+	case name == wal && u.wal != "":
+		err = os.MkdirAll(target, mode)
+	case filepath.Dir(name) == tablespaces:
+		target, err = os.Readlink(filepath.Join(u.old, name))
+	default:
+		return os.Mkdir(path, mode)
+	}
+	if err != nil {
+		return err
+	}
+	u.disks = append(u.disks, target)
+	return os.Symlink(target, path)
+}
+
+// link links this member's own file. Its bytes cannot be compared, since hint bits differ between healthy members:
+// the equal shutdown checkpoint is the proof, and the size a check of that.
+func (u *unbundler) link(header *tar.Header) error {
+	old, path := filepath.Join(u.old, header.Linkname), filepath.Join(u.data, header.Name)
+	least, _ := strconv.ParseInt(header.PAXRecords[leastKey], 10, 64)
+	most, _ := strconv.ParseInt(header.PAXRecords[mostKey], 10, 64)
+	found := fork.FindStringSubmatch(header.Name)
+	isMap := found != nil && found[2] != "" // a server does without, and makes it anew
+	info, err := os.Lstat(old)
+	switch missing := errors.Is(err, fs.ErrNotExist); {
+	case missing && isMap:
+		return nil
+	case missing && least == 0:
+		return os.WriteFile(path, nil, fs.FileMode(header.Mode).Perm())
+	case err != nil:
+		return err
+	case !isMap && (info.Size() < least || info.Size() > most):
+		return fmt.Errorf("%s has %d bytes, and %d on the leader", old, info.Size(), most)
+	}
+	return os.Link(old, path)
+}
