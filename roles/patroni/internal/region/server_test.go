@@ -9,7 +9,7 @@ import (
 	"syscall"
 
 	"github.com/pgrun/pgrun/internal/controldata"
-	verbs "github.com/pgrun/pgrun/internal/hostcmd/region"
+	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/census"
