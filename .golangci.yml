@@ -210,6 +210,9 @@ linters:
       # Tests are long tables; what they keep is theirs.
       - path: _test\.go$
         linters: [cyclop, errcheck, forbidigo, funlen, gochecknoglobals, misspell, revive]
+      # So is the code that the integration tests share.
+      - path: ^integration/internal/(harness|monitor|scenario|twins|[a-z]+lab)/
+        linters: [cyclop, errcheck, funlen, misspell, revive]
       - path: ^(integration|runner/roletest|modules/fake)/
         linters: [gochecknoglobals]
       # Types are constants that Go cannot write as such.

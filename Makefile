@@ -64,7 +64,7 @@ demo-down: demo-aws-down
 # is a test's, and its cluster stays.
 demo-aws: docker bin/pgrun demo-aws-down
 	PGRUN_DEMO="$(CURDIR)/.lab/aws" $(GO) test -v -count 1 -timeout 1h -tags integration \
-	  -run '^TestTwoRegions$$' ./integration
+	  -run '^TestTwoRegions$$' ./integration/aws
 	@echo "The cluster runs until make demo-aws-down. To look at it:"
 	@echo '  env -i $$(cat .lab/aws/env) bin/pgrun status -i .lab/aws/inventory'
 
@@ -105,14 +105,15 @@ checks: bin/pgrun $(GOTESTSUM)
 # The groups of integration/groups.txt, one after the other, also after one has failed. GROUP="a b" chooses some.
 KNOWN := $(shell awk '/^[a-z]/ && !seen[$$1]++ { print $$1 }' integration/groups.txt)
 GROUP ?= $(filter-out gate,$(KNOWN))
-tests-of = $(shell awk '$$1 == "$(1)" { for (i = 2; i <= NF; i++) printf "%s%s", n++ ? "|" : "", $$i }' \
+tests-of = $(shell awk '$$1 == "$(1)" { for (i = 3; i <= NF; i++) printf "%s%s", n++ ? "|" : "", $$i }' \
              integration/groups.txt)
+directory-of = ./integration/$(shell awk '$$1 == "$(1)" { print $$2; exit }' integration/groups.txt)
 
 test-all: bin/pgrun $(GOTESTSUM) docker
 	$(if $(filter-out $(KNOWN),$(or $(GROUP),none)),$(error no group "$(GROUP)": there are $(KNOWN)))
 	@failed=; $(foreach group,$(GROUP),echo "== $(group)"; \
 	  $(GOTEST) $(group) standard-verbose -count 1 -timeout $(TIMEOUT) -parallel $(LABS) -tags integration \
-	    -run '^($(call tests-of,$(group)))$$' ./integration || failed="$$failed $(group)";) \
+	    -run '^($(call tests-of,$(group)))$$' $(call directory-of,$(group)) || failed="$$failed $(group)";) \
 	[ -z "$$failed" ] || { echo "groups that failed:$$failed" >&2; exit 1; }
 
 # Times, on a machine that does nothing else: the table of speeds, then the gate's tests with their budgets enforced.
@@ -120,7 +121,7 @@ test-all: bin/pgrun $(GOTESTSUM) docker
 bench: bin/pgrun docker
 ifeq ($(origin GROUP),file)
 	$(GO) test -run '^$$' -bench . -benchtime 3x ./command ./runner/report
-	$(GO) test -timeout 60m -tags bench -count 1 -v -run TestBench ./integration
+	$(GO) test -timeout 60m -tags bench -count 1 -v -run TestBench ./integration/bench
 	@$(MAKE) --no-print-directory bench GROUP=gate
 else
 	@PGRUN_BENCH=1 $(MAKE) --no-print-directory test-all LABS=1 TIMEOUT=3h
@@ -135,7 +136,7 @@ lint: vet linter
 vet:
 	@wrong=$$(gofmt -l .) && [ -z "$$wrong" ] || { echo "run gofmt -w on: $$wrong" >&2; exit 1; }
 	$(GO) vet -tags integration ./...
-	$(GO) vet -tags bench ./integration
+	$(GO) vet -tags bench ./integration/...
 
 linter: $(LINTER)
 	@have=$$($(LINTER) version --short) && [ "$$have" = $(LINTER_VERSION) ] || \

@@ -1,9 +1,18 @@
 // Package integration runs the built binary against real hosts: systemd containers with sshd (see lab), and a client that
 // writes all the while (see client). It imports nothing else of the module.
 //
-//	make test                                                    # the gate
-//	make test-all GROUP=cluster                                  # a group of groups.txt
-//	go test -tags integration -run TestCluster ./integration     # one cluster, its steps in order
+//	make test                                                         # the gate
+//	make test-all GROUP=cluster                                       # a group of groups.txt
+//	go test -tags integration -run TestCluster ./integration/cluster  # one cluster, its steps in order
+//
+// The directories:
+//
+//   - gate, cluster, deployment, members, backups, upgrades, regions, monitoring, releases, settings, aws and ansible
+//     hold the tests, by subject. groups.txt gives each group its directory. bench holds those of make bench.
+//   - internal holds the code that several of them use: harness for all, the other packages for one subject each.
+//   - lab, cloud, image, docker, client and manual provide hosts, an AWS, images, clients and the manual's commands.
+//   - testdata is shared; harness.Testdata and harness.RepoPath find files from any directory.
+//   - cmd holds the programs that the Makefile and the labs run.
 //
 // PGRUN names another binary than bin/pgrun; PGRUN_KEEP=1 leaves the hosts of a failed test for a look.
 package integration

@@ -23,7 +23,7 @@ func fileText(t *testing.T, path string) string {
 }
 
 // grouping is a test's place in groups.txt.
-type grouping struct{ group, test string }
+type grouping struct{ group, dir, test string }
 
 func groupings(t *testing.T) (list []grouping) {
 	t.Helper()
@@ -32,8 +32,11 @@ func groupings(t *testing.T) (list []grouping) {
 		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
 			continue
 		}
-		for _, test := range words[1:] {
-			list = append(list, grouping{words[0], test})
+		if len(words) < 3 {
+			t.Fatalf("groups.txt: want a group, a directory and tests: %s", line)
+		}
+		for _, test := range words[2:] {
+			list = append(list, grouping{words[0], words[1], test})
 		}
 	}
 	return list
@@ -57,31 +60,52 @@ func builtWith(expr constraint.Expr, tag string) bool {
 	return expr.Eval(func(name string) bool { return name == tag || name == "linux" || name == "unix" })
 }
 
-func TestEveryTestIsInOneGroup(t *testing.T) {
-	files, err := filepath.Glob("*_test.go")
+func listTestFiles(t *testing.T, root string) (files []string) {
+	t.Helper()
+	err := filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
+		if strings.HasSuffix(path, "_test.go") {
+			files = append(files, path)
+		}
+		return err
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var tests []string
-	for _, file := range files {
+	return files
+}
+
+func TestEveryTestIsInOneGroup(t *testing.T) {
+	var tests []string // as directory/name
+	for _, file := range listTestFiles(t, ".") {
 		text := fileText(t, file)
 		if expr := buildConstraint(t, text); expr == nil || !builtWith(expr, "integration") {
 			continue
 		}
 		for _, found := range regexp.MustCompile(`(?m)^func (Test\w+)\(`).FindAllStringSubmatch(text, -1) {
-			tests = append(tests, found[1])
+			tests = append(tests, filepath.Join(filepath.Dir(file), found[1]))
 		}
 	}
 	for _, g := range groupings(t) {
-		i := slices.Index(tests, g.test)
+		i := slices.Index(tests, filepath.Join(g.dir, g.test))
 		if i < 0 {
-			t.Errorf("groups.txt: %s has %s, which is no test or is in another group too", g.group, g.test)
+			t.Errorf("groups.txt: %s has %s, which is no test in %s or is in another group too", g.group, g.test, g.dir)
 			continue
 		}
 		tests = slices.Delete(tests, i, i+1)
 	}
 	if len(tests) > 0 {
 		t.Errorf("nothing runs %v: add them to a group in groups.txt", tests)
+	}
+}
+
+// make test-all runs only the first directory of a group.
+func TestEveryGroupIsInOneDirectory(t *testing.T) {
+	dirs := map[string]string{}
+	for _, g := range groupings(t) {
+		if dir, ok := dirs[g.group]; ok && dir != g.dir {
+			t.Errorf("groups.txt: %s is in both %s and %s", g.group, dir, g.dir)
+		}
+		dirs[g.group] = g.dir
 	}
 }
 
@@ -96,23 +120,17 @@ func TestContributingNamesEveryGroup(t *testing.T) {
 
 // make vet knows the tags integration and bench. A test with another would never be compiled.
 func TestEveryBuildTagIsVetted(t *testing.T) {
-	err := filepath.WalkDir("..", func(path string, _ fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		if !strings.HasSuffix(path, "_test.go") {
-			return nil
-		}
+	for _, path := range listTestFiles(t, "..") {
 		expr := buildConstraint(t, fileText(t, path))
 		if expr == nil || builtWith(expr, "") {
-			return nil
+			continue
 		}
-		if filepath.Dir(path) != "../integration" || !builtWith(expr, "integration") && !builtWith(expr, "bench") {
+		tag := "integration"
+		if filepath.Dir(path) == "../integration/bench" {
+			tag = "bench"
+		}
+		if !strings.HasPrefix(path, "../integration/") || !builtWith(expr, tag) {
 			t.Errorf("%s: make neither vets nor runs a test with %q there", path, expr)
 		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -1,0 +1,124 @@
+//go:build integration
+
+package aws
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/cloud"
+	"github.com/pgrun/pgrun/integration/internal/awslab"
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/internal/regionlab"
+)
+
+const awsStandby = "main-dr"
+
+// TestStandbyFromUserData boots a cluster and its standby from the same user data, changes their sides, and lets the
+// timers run.
+func TestStandbyFromUserData(t *testing.T) {
+	t.Parallel()
+	a := awslab.Open(t, cloud.Config{Name: "standby", Regions: []string{awslab.Ireland, awslab.Frankfurt}})
+	a.WriteInventory(t, "--standby", awsStandby)
+	for _, side := range []string{cloud.ClusterVars, cloud.StandbyVars} {
+		harness.Must(t, a.Inventory().Set(side, "cluster.expected", "{etcd: 1, postgres: 2, balancers: 1}"))
+	}
+	backUpToS3(t, a)
+	a.UserData = a.Publish(t)
+	for _, step := range []struct {
+		name string
+		do   func(*testing.T, *awslab.Account)
+	}{
+		{"the standby boots first", standbyBootsFirst},
+		{"the archive in S3 is the fallback", standbyReadsS3},
+		{"timers keep a switchover", timersKeepASwitchover},
+		{"status", allIsWell},
+	} {
+		if !t.Run(step.name, func(t *testing.T) { step.do(t, a) }) {
+			return
+		}
+	}
+}
+
+// asRegions has the account for the helpers of TestRegions.
+func asRegions(a *awslab.Account) *regionlab.Regions {
+	return &regionlab.Regions{Sides: map[string]*harness.Cluster{awslab.ClusterName: a.ClusterIn(awslab.Ireland),
+		awsStandby: a.ClusterIn(awslab.Frankfurt)}}
+}
+
+func standbyBootsFirst(t *testing.T, a *awslab.Account) {
+	a.LaunchMembers(t, a.Spec("db3", awslab.Frankfurt, awslab.Server), a.Spec("db4", awslab.Frankfurt, "postgres"),
+		a.Spec("lb2", awslab.Frankfurt, "balancers"))
+	awslab.AwaitWaitingLog(t, a.Members["db3"], awslab.ClusterName)
+	a.LaunchMembers(t, a.Spec("db1", awslab.Ireland, awslab.Server), a.Spec("db2", awslab.Ireland, "postgres"),
+		a.Spec("lb1", awslab.Ireland, "balancers"))
+	a.AwaitFirstWrite(t, "lb1", 10*time.Minute)
+	a.AwaitBoot(t, 10*time.Minute)
+	a.ClusterIn(awslab.Ireland).AwaitMembers(t, time.Minute)
+	asRegions(a).AwaitStandbyLeader(t, awsStandby)
+
+	reads := a.BalancerEndpoint(t, "lb2")
+	reads.Port = 5001
+	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
+		follows, err := reads.Bool(ctx, "SELECT pg_is_in_recovery() AND count(*) > 0 FROM came")
+		if err != nil {
+			return err
+		}
+		if !follows {
+			return fmt.Errorf("lb2 does not lead to a standby of %s", awslab.ClusterName)
+		}
+		return nil
+	})
+	a.Run(t, "site.yml", "-i", "inventory", "--output", "json").WantUnchanged(t, len(a.Members))
+}
+
+// standbyReadsS3 lets no member of the standby reach the source's PostgreSQL.
+func standbyReadsS3(t *testing.T, a *awslab.Account) {
+	leader, standby := a.ClusterIn(awslab.Ireland).Leader(t), asRegions(a).AwaitStandbyLeader(t, awsStandby)
+	rules := func(verb string) {
+		for _, from := range a.ClusterIn(awslab.Frankfurt).Databases() {
+			for _, to := range a.ClusterIn(awslab.Ireland).Databases() {
+				rule := " OUTPUT -p tcp --dport 5432 -j REJECT --reject-with tcp-reset -d " + to.Address.String()
+				harness.Must(t, from.Iptables(t.Context(), strings.Fields(verb+rule)...))
+			}
+		}
+	}
+	const streams = "SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming'"
+	rules("-I")
+	harness.SQL(t, leader, "SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name ~ "+
+		"'^standby_'")
+	harness.AwaitAnswer(t, standby, "postgres", streams, "0")
+	harness.InApp(t, leader, "CREATE TABLE archived AS SELECT 1 AS n")
+	harness.SQL(t, leader, "SELECT pg_switch_wal()")
+	harness.AwaitAnswer(t, standby, "app", "TABLE archived", "1")
+	if harness.SQL(t, standby, streams) != "0" {
+		t.Errorf("%s streams, so the table need not have come from the archive", standby.Name)
+	}
+	rules("-D")
+	asRegions(a).AwaitStandbyLeader(t, awsStandby)
+}
+
+func timersKeepASwitchover(t *testing.T, a *awslab.Account) {
+	e := a.BalancerEndpoint(t, "lb1")
+	e.URI = fmt.Sprintf("postgresql://app@%s:6432,%s:6432/app?target_session_attrs=read-write&sslmode=require",
+		a.Members["lb1"].Address, a.Members["lb2"].Address)
+	e.Patience = 2 * harness.MaxHold
+	w := harness.WriteTo(t, e, "sides")
+	a.Run(t, "region-switchover.yml", "-i", "inventory", "-e", "to="+awsStandby).Want(t, 0).WantOutput(t, "full backup")
+	w.AwaitWrites(t, time.Minute)
+	w.Finish(t, "switchover of instances", regionlab.SwitchoverGap)
+
+	// The newer inventory still has standby_of on the side that now takes writes.
+	w = harness.WriteTo(t, a.BalancerEndpoint(t, "lb2"), "timers")
+	harness.Must(t, a.Inventory().Set(cloud.ServerVars, "postgres.parameters.work_mem", "13MB"))
+	a.Publish(t)
+	awaitAnswerOnAll(t, a, "SHOW work_mem", "13MB")
+	w.AwaitWrites(t, time.Minute)
+	w.Finish(t, "the timers after a switchover", time.Second)
+	const count = "SELECT count(*) FROM timers"
+	harness.AwaitAnswer(t, asRegions(a).AwaitStandbyLeader(t, awslab.ClusterName), "app", count,
+		harness.InApp(t, a.ClusterIn(awslab.Frankfurt).Leader(t), count))
+}

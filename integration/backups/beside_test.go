@@ -1,0 +1,81 @@
+//go:build integration
+
+package backups
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+const small = `all:
+  vars:
+    cluster: {name: orders, postgres_version: 17, networks: [10.0.0.0/24]}
+    pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key, members: true}
+    pgbackrest: {cipher_pass: !file secrets/backups}
+    patroni:
+      superuser_password: !file secrets/superuser
+      replication_password: !file secrets/replication
+      rewind_password: !file secrets/rewind
+      restapi_password: !file secrets/restapi
+    postgres:
+      roles: [{name: app, password: !file secrets/app}]
+      databases: [{name: app, owner: app}]
+  hosts:
+    db1: {ansible_host: 10.0.0.11}
+    backup1: {ansible_host: 10.0.0.31}
+  children:
+    etcd: {hosts: {db1: {}}}
+    postgres: {hosts: {db1: {}}}
+    backup: {hosts: {backup1: {}}}
+`
+
+var bringsBack = regexp.MustCompile(`(?s)to bring a table back: ssh backup1 (.*) \| ssh db1 '(.*)'\n.*with its owner's password: ssh -t db1 (pg_restore .*? TABLE\.dump)`)
+
+// TestCopyBeside brings a dropped table back as the run says. What was written since stays, and a backup can be tried meanwhile.
+func TestCopyBeside(t *testing.T) {
+	t.Parallel()
+	c := harness.StartLab(t, lab.Config{Name: "beside", Ready: true, Hosts: []string{"db1", "backup1"}})
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), small))
+	c.Site(t).Want(t, 0)
+	db, backup := c.Host("db1"), c.Host("backup1")
+	harness.AppSQL(t, db, "CREATE TABLE invoices (id serial PRIMARY KEY, what text); ALTER TABLE invoices OWNER TO "+
+		"app; INSERT INTO invoices (what) SELECT 'row ' || g FROM generate_series(1, 5000) AS g")
+	const rows = "SELECT count(*), md5(string_agg(i::text, ',' ORDER BY id)) FROM invoices AS i"
+	before := harness.AppSQL(t, db, rows)
+	moment := time.Now()
+	harness.AppSQL(t, db, "DROP TABLE invoices; CREATE TABLE later AS SELECT 1 AS id")
+
+	made := harness.Run(t, "restore-copy.yml", "-i", c.Inventory(), "-e", harness.TimeTarget(moment)).Want(t, 0)
+	typed := bringsBack.FindStringSubmatch(made.Stdout)
+	if typed == nil {
+		t.Fatalf("nothing says how to bring a table back:\n%s", made.Stdout)
+	}
+	for i := range typed {
+		typed[i] = strings.NewReplacer("TABLE", "invoices", "DATABASE", "app", "OWNER", "app").Replace(typed[i])
+	}
+	password, err := c.Secret("app")
+	harness.Must(t, err)
+	dump := harness.Exec(t, backup, "sh", "-c", typed[1]+" | base64")
+	_, err = db.Feed(t.Context(), strings.NewReader(dump+"\n"), "sh", "-c", "cd /root; base64 --decode | ("+typed[2]+")")
+	harness.Must(t, err)
+	harness.Exec(t, db, "sh", "-c", "cd /root; PGPASSWORD='"+password+"' "+typed[3])
+	if after := harness.AppSQL(t, db, rows); after != before ||
+		harness.AppSQL(t, db, "SELECT count(*) FROM later") != "1" {
+		t.Errorf("the table has %s, and had %s", after, before)
+	}
+
+	harness.Run(t, "restore-copy.yml", "-i", c.Inventory(), "-e", "latest=true").Want(t, harness.ExitRefused).WantOutput(t,
+		"-e end=true")
+	harness.Run(t, "backup-verify.yml", "-i", c.Inventory()).Want(t, 0)
+	c.Site(t).WantUnchanged(t, len(c.Hosts))
+	harness.Run(t, "restore-copy.yml", "-i", c.Inventory(), "-e", "end=true").Want(t, 0)
+	if left := harness.Exec(t, backup, "ls", "/var/lib/pgbackrest"); strings.Contains(left, "copy") {
+		t.Errorf("left over: %s", left)
+	}
+	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
+}

@@ -1,0 +1,26 @@
+//go:build integration
+
+package backups
+
+import (
+	"testing"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+)
+
+// neglected has somebody end the backups by hand, in ways that no service takes for an error.
+func neglected(t *testing.T, c *harness.Cluster) {
+	leader, backup := c.Leader(t), c.Host("backup1")
+	harness.SQL(t, leader, "ALTER SYSTEM SET archive_command = '/etc/pgbackrest/wal push %p || true'")
+	harness.SQL(t, leader, "SELECT pg_reload_conf()")
+	harness.Exec(t, backup, "sh", "-ec", "systemctl stop pgrun-backup-diff.timer; cd /var/lib/pgbackrest; mkdir away; "+
+		"mv backup/production/2*F away")
+	r := harness.Run(t, "status", "-i", c.Inventory()).Want(t, harness.ExitRefused)
+	for _, fault := range []string{"has set archive_command by ALTER SYSTEM", "pgrun-backup-diff.timer is stopped", "F are gone from"} {
+		r.WantOutput(t, fault)
+	}
+	harness.SQL(t, leader, "ALTER SYSTEM RESET archive_command")
+	harness.SQL(t, leader, "SELECT pg_reload_conf()")
+	harness.Exec(t, backup, "sh", "-ec", "systemctl start pgrun-backup-diff.timer; cd /var/lib/pgbackrest; mv away/* "+
+		"backup/production; rmdir away")
+}

@@ -1,0 +1,195 @@
+//go:build integration
+
+package backups
+
+import (
+	"encoding/json"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// TestRestoreKilledAtEveryStep kills the controller at each step of a restore, and the run that goes on with it at the
+// next. In the end the cluster has the data of the target, or all that it had, and never anything between. Each round
+// restores to another kind of target.
+func TestRestoreKilledAtEveryStep(t *testing.T) {
+	t.Parallel()
+	c := withBackups(t, "restore-steps")
+	if t.Run("restored", func(t *testing.T) { killRestores(t, c) }) {
+		c.Site(t).WantUnchanged(t, len(c.Hosts))
+	}
+}
+
+// TestUndoKilledAtEveryStep does the same to the runs that give a restore up.
+func TestUndoKilledAtEveryStep(t *testing.T) {
+	t.Parallel()
+	c := withBackups(t, "undo-steps")
+	if t.Run("given up", func(t *testing.T) { killRollbacks(t, c) }) &&
+		t.Run("given up, and not", func(t *testing.T) { resumeAfterKilledRollback(t, c) }) &&
+		t.Run("left by a former release", func(t *testing.T) { resumeFormerRestores(t, c) }) {
+		c.Site(t).WantUnchanged(t, len(c.Hosts))
+	}
+}
+
+// procedure is what the tests need to know of one.
+type procedure struct {
+	name, playbook string
+	whole          string // the step from which other runs go on
+}
+
+func restoreProcedure() procedure { return procedure{"restore", "restore.yml", "finish"} }
+
+// newKiller returns a killer for the runs of a procedure, which spares them at some moments. After a kill it checks
+// that other runs are refused, once for each step at which the journal is found.
+func newKiller(c *harness.Cluster, p procedure, spares ...string) *harness.Killer {
+	k := &harness.Killer{Hit: map[string]bool{}, MaxKills: 10} // a client writes for a quarter of an hour at most
+	for _, moment := range spares {
+		k.Hit[moment] = true
+	}
+	checked := map[string]bool{"": true, p.whole: true}
+	k.AfterKill = func(t *testing.T) {
+		var stored struct{ Journal struct{ Step string } }
+		if text := accessProcedureState(t, c, "get", "--print-value-only"); strings.TrimSpace(text) != "" {
+			harness.Must(t, json.Unmarshal([]byte(text), &stored))
+		}
+		if step := stored.Journal.Step; !checked[step] {
+			checked[step] = true
+			checkOtherRunsRefused(t, c, p)
+		}
+	}
+	return k
+}
+
+// accessProcedureState runs etcdctl with the key of the journal.
+func accessProcedureState(t *testing.T, c *harness.Cluster, verb string, args ...string) string {
+	t.Helper()
+	return harness.Etcdctl(t, c.Host("vote1"), append([]string{verb, "/pgrun/minimum/restore"}, args...)...)
+}
+
+// checkOtherRunsRefused checks that the runs that would disturb an open procedure are refused, and the status shows it.
+func checkOtherRunsRefused(t *testing.T, c *harness.Cluster, p procedure) {
+	t.Helper()
+	for _, args := range [][]string{
+		{"rolling-upgrade.yml"}, {"remove-node.yml", "-e", "host=db2"},
+		{"rotate-ca.yml", "-i", filepath.Join(c.Dir, "next.yml")}, {"site.yml", "--check", "-l", "db2"},
+	} {
+		args = append([]string{args[0], "-i", c.Inventory()}, args[1:]...)
+		harness.Run(t, args...).Want(t, harness.ExitRefused).WantOutput(t, "run "+p.playbook+" again")
+	}
+	harness.Run(t, "status", "-i", c.Inventory()).WantOutput(t, p.name+" is open at its step")
+}
+
+// resumeFormerRestores gives up one restore and continues another, of which etcd has only what a former release wrote.
+func resumeFormerRestores(t *testing.T, c *harness.Cluster) {
+	left := func(table string) *restore {
+		r := beginRestore(t, c, table, toTime)
+		k := &harness.Killer{Hit: map[string]bool{}, Only: "members stop ends"}
+		if _, killed := k.Run(t, true, r.args...); killed == "" {
+			t.Fatal("the restore has ended")
+		}
+		c.AwaitUnlocked(t)
+		var stored map[string]json.RawMessage
+		harness.Must(t, json.Unmarshal([]byte(accessProcedureState(t, c, "get", "--print-value-only")), &stored))
+		delete(stored, "journal")
+		plan, err := json.Marshal(stored)
+		harness.Must(t, err)
+		accessProcedureState(t, c, "put", string(plan))
+		checkOtherRunsRefused(t, c, restoreProcedure())
+		return r
+	}
+	r := left("former_undone")
+	harness.Run(t, "restore-undo.yml", "-i", c.Inventory()).Want(t, 0)
+	r.AwaitWrites(t, time.Minute)
+	r.Finish(t, "restore given up", 10*time.Minute)
+	c.CheckHealthy(t)
+
+	r = left("former_continued")
+	r.restored(t, (&harness.Killer{OnEvent: r.saw}).RunUntilDone(t, c, r.args...))
+}
+
+// withBackups builds the example bare-minimum, with backups on the host that only votes.
+func withBackups(t *testing.T, name string) *harness.Cluster {
+	t.Helper()
+	c := harness.StartLab(t, lab.Config{Name: name, Ready: true, Hosts: []string{"db1", "db2", "vote1"}})
+	text := harness.ReadExample(t, "bare-minimum") + "    backup:\n      hosts: {vote1: {}}\n"
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), text))
+	harness.WriteFile(t, c.Dir+"/group_vars/etcd.yml", "pgbackrest: {cipher_pass: a password of many characters}\n")
+	c.Site(t).Want(t, 0)
+	harness.Run(t, "init", "--next", c.Dir+"/starter.yml").Want(t, 0) // for a rotate-ca.yml that gets as far as the hosts
+	harness.WriteFile(t, c.Dir+"/next.yml",
+		"all: {vars: {pki: {next_certificate: !file next.crt, next_key: !file secrets/next.key}}}\n")
+	return c
+}
+
+func killRestores(t *testing.T, c *harness.Cluster) {
+	// In the end the plan is gone: then the same command is another restore.
+	k := newKiller(c, restoreProcedure(), "it is over: plan in etcd ends", "it is over ends")
+	for _, x := range []struct {
+		table  string
+		target func(*testing.T, *harness.Cluster) []string
+	}{
+		{"to_time", toTime}, {"to_xid", toTransaction}, {"to_lsn", toPosition},
+		{"to_name", toPoint}, {"to_set", toBackup}, {"to_time_again", toTime},
+	} {
+		if !t.Run(x.table, func(t *testing.T) {
+			r := beginRestore(t, c, x.table, x.target)
+			k.OnEvent = r.saw
+			r.restored(t, k.RunUntilDone(t, c, r.args...))
+		}) {
+			return // the next rests on it
+		}
+	}
+}
+
+// killRollbacks gives restores up that were killed at different moments, and kills the runs that do so.
+func killRollbacks(t *testing.T, c *harness.Cluster) {
+	undo := newKiller(c, restoreProcedure())
+	for i, at := range []string{
+		"copy of the backup", "members stop ends", "the restored data leads begins", "end of the recovery ends",
+	} {
+		if !t.Run(at, func(t *testing.T) {
+			r := beginRestore(t, c, fmt.Sprintf("undone_%d", i+1), toTime)
+			k := &harness.Killer{Hit: map[string]bool{}, Only: at, OnEvent: r.saw}
+			if _, killed := k.Run(t, true, r.args...); killed == "" {
+				t.Fatal("the restore has ended")
+			}
+			c.AwaitUnlocked(t)
+			ended := undo.RunUntilDone(t, c, "restore-undo.yml", "-i", c.Inventory())
+			if ended.Code == harness.ExitRefused { // the data was replaced before the workers ended
+				r.restored(t, k.RunUntilDone(t, c, r.args...))
+				return
+			}
+			ended.Want(t, 0)
+			r.AwaitWrites(t, time.Minute)
+			r.Finish(t, "restore given up", 10*time.Minute)
+			c.CheckHealthy(t)
+		}) {
+			return
+		}
+	}
+}
+
+// resumeAfterKilledRollback goes on with a restore that was half given up: the former data leads again by then.
+func resumeAfterKilledRollback(t *testing.T, c *harness.Cluster) {
+	r := beginRestore(t, c, "half_undone", toTime)
+	for _, x := range []struct {
+		at   string
+		args []string
+	}{
+		{"the restored data leads begins", r.args},
+		{"the first member starts ends", []string{"restore-undo.yml", "-i", c.Inventory()}},
+	} {
+		k := &harness.Killer{Hit: map[string]bool{}, Only: x.at}
+		if _, killed := k.Run(t, true, x.args...); killed == "" {
+			t.Fatalf("not killed: %s", x.at)
+		}
+		c.AwaitUnlocked(t)
+	}
+	k := &harness.Killer{OnEvent: r.saw}
+	r.restored(t, k.RunUntilDone(t, c, r.args...))
+}

@@ -1,0 +1,79 @@
+//go:build integration
+
+package backups
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// TestS3 builds a cluster whose backups are in a bucket only, with a certificate of a private authority. The cluster writes on
+// without the bucket, and is brought back to an earlier moment from there.
+func TestS3(t *testing.T) {
+	t.Parallel()
+	programs := harness.BuildGateway(t)
+	c := harness.StartLab(t, lab.Config{Name: "s3", Ready: true, Hosts: []string{"db1", "db2", "vote1"}})
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.ReadExample(t, "bare-minimum")))
+	storeInBucket(t, c, c.Host("vote1"), programs)
+	c.Site(t).Want(t, 0)
+	c.Site(t).WantUnchanged(t, len(c.Hosts))
+	for _, step := range []struct {
+		name string
+		do   func(*testing.T, *harness.Cluster)
+	}{
+		{"bucket gone", bucketGone},
+		{"restore from the bucket", restoreFromBucket},
+	} {
+		if !t.Run(step.name, func(t *testing.T) { step.do(t, c) }) {
+			return
+		}
+	}
+}
+
+// storeInBucket has a host serve the bucket, and the cluster keep its backups there.
+func storeInBucket(t *testing.T, c *harness.Cluster, h *lab.Host, programs string) {
+	t.Helper()
+	c.ServeBucket(t, h, programs)
+	harness.WriteFile(t, filepath.Join(c.Dir, "group_vars", "postgres.yml"), fmt.Sprintf(`pgbackrest:
+  cipher_pass: a password of many characters
+  s3:
+    bucket: backups
+    endpoint: %s:9000
+    region: here
+    style: path
+    key: operator
+    key_secret: not a secret
+    ca_certificate: !file ../s3.crt
+`, h.Container()))
+}
+
+// bucketGone holds for the time without it: clients write, the operator is told why there are no backups, and the WAL arrives later.
+func bucketGone(t *testing.T, c *harness.Cluster) {
+	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
+	harness.Exec(t, c.Host("vote1"), "mv", "/srv/s3/backups", "/srv/elsewhere")
+	c.AwaitWritable(t, 10*time.Second)
+	kept := harness.SQL(t, c.Leader(t), "SELECT pg_walfile_name(pg_switch_wal())")
+	r := harness.Run(t, "status", "-i", c.Inventory())
+	if r.Code == 0 || !strings.Contains(r.Stdout+r.Stderr, "NoSuchBucket") {
+		t.Errorf("exit %d, and it does not say that the bucket is gone:\n%s%s", r.Code, r.Stdout, r.Stderr)
+	}
+	harness.Exec(t, c.Host("vote1"), "mv", "/srv/elsewhere", "/srv/s3/backups")
+	c.AwaitArchived(t, kept)
+}
+
+// restoreFromBucket brings a table back that was dropped.
+func restoreFromBucket(t *testing.T, c *harness.Cluster) {
+	moment := harness.SQL(t, c.Leader(t), "SELECT to_char(now() AT TIME ZONE 'UTC', 'YYYY-MM-DD\"T\"HH24:MI:SS.US\"Z\"')")
+	harness.AppSQL(t, c.Leader(t), "DROP TABLE came")
+	harness.Run(t, "restore.yml", "-i", c.Inventory(), "-e", "time="+moment, "-e", "consent=minimum").Want(t, 0)
+	if rows := harness.AppSQL(t, c.Leader(t), "SELECT count(*) > 0 FROM came"); !strings.HasPrefix(rows, "t") {
+		t.Errorf("the table is there: %s", rows)
+	}
+	c.AwaitMembers(t, 2*time.Minute)
+}

@@ -1,0 +1,70 @@
+//go:build integration
+
+package backups
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// TestSeveralBackupHosts loses one of two. The other one gets all WAL meanwhile, and the lost one does when it is back.
+func TestSeveralBackupHosts(t *testing.T) {
+	t.Parallel()
+	c := harness.StartLab(t, lab.Config{Name: "several", Ready: true, Hosts: []string{"db1", "db2", "vote1", "backup1"}})
+	text := strings.NewReplacer(
+		"  children:\n", "    backup1: {ansible_host: 10.0.0.31}\n  children:\n    backup: {hosts: {vote1: {}, backup1: {}}}\n",
+		"    patroni:\n", "    pgbackrest: {cipher_pass: !file secrets/backups}\n    patroni:\n",
+	).Replace(harness.ReadExample(t, "bare-minimum"))
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), text))
+	c.Site(t).Want(t, 0)
+	c.Site(t).WantUnchanged(t, len(c.Hosts))
+
+	lost, other := c.Host("backup1"), c.Host("vote1")
+	harness.Must(t, lost.Cut(t.Context()))
+	for range 3 {
+		c.AwaitWritable(t, 10*time.Second)
+		awaitSegment(t, c, other, switchSegment(t, c), 3*time.Minute)
+	}
+	harness.Must(t, lost.Heal(t.Context()))
+	awaitSegment(t, c, lost, switchSegment(t, c), 5*time.Minute)
+
+	// The next leader does not archive what this one has. The lost host needs a backup then, and the other must have it all.
+	harness.Must(t, lost.Cut(t.Context()))
+	awaitSegment(t, c, other, switchSegment(t, c), 3*time.Minute)
+	harness.Run(t, "switchover.yml", "-i", c.Inventory()).Want(t, 0)
+	harness.Must(t, lost.Heal(t.Context()))
+	awaitSegment(t, c, lost, switchSegment(t, c), 5*time.Minute)
+	harness.Run(t, "backup-verify.yml", "-i", c.Inventory(), "-l", other.Name).Want(t, 0)
+	harness.Run(t, "backup.yml", "-i", c.Inventory(), "-e", "type=full").Want(t, 0)
+	harness.Run(t, "backup-verify.yml", "-i", c.Inventory()).Want(t, 0)
+	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
+	c.Site(t).WantUnchanged(t, len(c.Hosts))
+}
+
+// switchSegment ends one of WAL and returns its name.
+func switchSegment(t *testing.T, c *harness.Cluster) string {
+	t.Helper()
+	leader := c.Leader(t)
+	harness.SQL(t, leader, "SELECT pg_create_restore_point('end')") // an empty segment would not end
+	return harness.SQL(t, leader, "SELECT pg_walfile_name(pg_switch_wal())")
+}
+
+// awaitSegment waits until a backup host has a segment.
+func awaitSegment(t *testing.T, c *harness.Cluster, h *lab.Host, segment string, within time.Duration) {
+	t.Helper()
+	began := time.Now()
+	harness.Eventually(t, within, func(ctx context.Context) error {
+		found, err := h.Exec(ctx, "find", "/var/lib/pgbackrest/archive", "-name", segment+"-*")
+		if err == nil && found == "" {
+			err = fmt.Errorf("%s does not have %s", h.Name, segment)
+		}
+		return err
+	})
+	t.Logf("measured: %s has the segment after %.0f s", h.Name, time.Since(began).Seconds())
+}

@@ -1,0 +1,50 @@
+//go:build bench
+
+package bench
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"text/tabwriter"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+const fewTasks = `- hosts: all
+  become: true
+  gather_facts: false
+  tasks:
+    - file: {path: /etc/bench, state: directory, mode: "0755"}
+    - copy: {dest: /etc/bench/name, content: "{{ inventory_hostname }}\n", mode: "0644"}
+    - lineinfile: {path: /etc/bench/settings, line: enabled, create: true, mode: "0644"}
+`
+
+// TestBenchFleet times a few tasks that change nothing on many hosts, and the controller's memory for each host.
+func TestBenchFleet(t *testing.T) {
+	const fleet = 40
+	f := figures{tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)}
+	defer f.Flush()
+	config := lab.Config{Name: "bench-fleet", Bare: true}
+	for i := range fleet {
+		config.Hosts = append(config.Hosts, fmt.Sprint("web", i+1))
+	}
+	c := harness.StartLab(t, config)
+	playbook := filepath.Join(c.Dir, "tasks.yml")
+	harness.WriteFile(t, playbook, fewTasks)
+	run := func() harness.Result { return harness.Run(t, playbook, "-i", c.Inventory(), "--output", "json") }
+	run().Want(t, 0)
+	var floor, ours []time.Duration
+	for range rounds {
+		floor = append(floor, timeSSHLogins(t, c))
+		ours = append(ours, run().WantUnchanged(t, fleet).Took)
+	}
+	f.line(fmt.Sprintf("ssh host sudo -n true, %d hosts in parallel", fleet), spread(floor), "the floor")
+	f.line("three tasks that change nothing", spread(ours), "")
+	f.atMost(t, "  the tasks, so many times the floor (medians)", "%.2f", ratio(median(ours), median(floor)), 1.2)
+	one, all := measureNoOpRun(t, c, 1, playbook, "-l", "web1"), measureNoOpRun(t, c, fleet, playbook)
+	f.atMost(t, "controller, memory for each host", "%.2f MB", (all.memory-one.memory)/(fleet-1), 0.5)
+}

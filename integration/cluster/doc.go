@@ -1,0 +1,2 @@
+// Package cluster tests a running cluster: changes, drift, failover, faults, topologies and the newest packages.
+package cluster

@@ -1,0 +1,72 @@
+//go:build integration
+
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+)
+
+// drill kills a part of the cluster as an operator does. A client beside it sees no more than the drill says.
+func drill(what string, bound time.Duration) func(*testing.T, *harness.Cluster) {
+	return func(t *testing.T, c *harness.Cluster) {
+		before := c.AwaitMembers(t, time.Minute)
+		w := c.StartWriting(t, "drill")
+		r := harness.Run(t, "drill", "-i", c.Inventory(), "--kill", what, "--yes", c.Name, "--output", "json")
+		w.AwaitWrites(t, 10*time.Second)
+		figures := collectFigures(r)
+		outage, promised := figures["outage_ms"], figures["promised_ms"]
+		kept := 0
+		if outage > promised { // on a machine that is too busy, which the budget of the client's writes judges
+			kept = 2
+		}
+		r.Want(t, kept)
+		if figures["acknowledged"] < 10 || figures["lost"] != 0 {
+			t.Errorf("figures: %v", figures)
+		}
+		told := time.Duration(outage) * time.Millisecond
+		harness.CheckBudget(t, "a client's gap beyond what the drill says", w.Ledger.Longest().Length()-told, 2*time.Second)
+		t.Logf("measured: drill --kill %s: %v, all of it %.1f s", what, figures, r.Took.Seconds())
+		w.Finish(t, "drill --kill "+what, bound)
+		if after := c.AwaitMembers(t, time.Second); what == "leader" && after[0].Timeline == before[0].Timeline {
+			t.Errorf("nobody took over: %+v", after)
+		}
+		if left := harness.SQL(t, c.Leader(t),
+			"select count(*) from pg_namespace where nspname = 'pgrun_drill'"); left != "0" {
+			t.Error("the table of the drill is still there")
+		}
+	}
+}
+
+// collectFigures returns those of all reports.
+func collectFigures(r harness.Result) map[string]int64 {
+	all := map[string]int64{}
+	for _, e := range r.Events {
+		for name, value := range e.Figures {
+			all[name] = value
+		}
+	}
+	return all
+}
+
+// drillRefused asks for a drill while a balancer is down: nothing is killed.
+func drillRefused(t *testing.T, c *harness.Cluster) {
+	leader, balancer := c.Leader(t), c.Balancers()[0]
+	harness.Exec(t, balancer, "systemctl", "stop", "haproxy")
+	defer harness.Eventually(t, 30*time.Second, func(context.Context) error {
+		if r := harness.Run(t, "status", "-i", c.Inventory()); r.Code != 0 {
+			return fmt.Errorf("%s", r.Stdout)
+		}
+		return nil
+	})
+	defer harness.Exec(t, balancer, "systemctl", "start", "haproxy")
+	harness.Run(t, "drill", "-i", c.Inventory(), "--kill", "leader", "-e", "consent="+c.Name).Want(t,
+		harness.ExitRefused).WantOutput(t, "HAProxy is inactive")
+	if now := c.Leader(t); now.Name != leader.Name {
+		t.Errorf("%s led, and now %s", leader.Name, now.Name)
+	}
+}

@@ -1,0 +1,98 @@
+//go:build integration
+
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+type preset struct {
+	rto, mode, standby string
+	ttl                int
+	bound              time.Duration
+}
+
+// presets are all but fast, which the other tests have.
+func presets() []preset {
+	return []preset{
+		{"norm", "on", "sync_standby", 30, harness.LostNorm},
+		{"safe", "quorum", "quorum_standby", 60, harness.LostSafe},
+		{"wide", "off", "replica", 120, harness.LostWide},
+	}
+}
+
+// TestPresets loses the leader under each preset: what was acknowledged is there.
+func TestPresets(t *testing.T) {
+	t.Parallel()
+	c := harness.StartLab(t, lab.Config{Name: "presets", Ready: true})
+	for _, p := range presets() {
+		ok := t.Run(p.rto+", synchronous "+p.mode, func(t *testing.T) {
+			overlay := c.Overlay(t, fmt.Sprintf("patroni: {rto: %s, synchronous_mode: %q}", p.rto, p.mode))
+			c.Site(t, "-i", overlay).Want(t, 0)
+			c.AwaitSyncReplica(t, p.standby)
+			awaitLeaderTTL(t, c, p.ttl)
+			loseLeader(t, c, p.rto, p.bound)
+			c.AwaitSyncReplica(t, p.standby)
+			c.Site(t, "-i", overlay).WantUnchanged(t, len(c.Hosts))
+			if p.rto == "norm" {
+				handOver(t, c, overlay)
+				checkRollingRestart(t, c, p.rto, p.mode)
+			}
+		})
+		if !ok {
+			return
+		}
+	}
+}
+
+// awaitLeaderTTL waits until the leader's key lives as long as the preset says: the leader takes up a new ttl within
+// its loop.
+func awaitLeaderTTL(t *testing.T, c *harness.Cluster, ttl int) {
+	t.Helper()
+	h := c.Leader(t)
+	script := fmt.Sprintf(`export ETCDCTL_API=3 ETCDCTL_ENDPOINTS=http://%s:2379
+lease=$(etcdctl get /service/%s/leader -w fields | sed -n 's/"Lease" : //p')
+etcdctl lease timetolive $(printf '%%x' $lease)`, h.Address, c.Name)
+	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
+		out, err := h.Exec(ctx, "sh", "-c", script)
+		if err == nil && !strings.Contains(out, fmt.Sprintf("granted with TTL(%ds)", ttl)) {
+			err = fmt.Errorf("want a ttl of %d s: %s", ttl, out)
+		}
+		return err
+	})
+}
+
+// handOver moves the leader by an operator's own playbook.
+func handOver(t *testing.T, c *harness.Cluster, overlay string) {
+	playbook := filepath.Join(t.TempDir(), "move.yml")
+	harness.WriteFile(t, playbook, "- {hosts: postgres, roles: [{role: patroni, action: switchover}]}\n")
+	former := c.Leader(t)
+	w := c.StartWriting(t, "handover")
+	r := harness.Run(t, playbook, "-i", c.Inventory(), "-i", overlay, "--output", "json").Want(t, 0)
+	w.AwaitWrites(t, 10*time.Second)
+	w.Finish(t, "switchover, rto: norm, synchronous", harness.SwitchoverNorm)
+	if now := c.Leader(t); now.Name == former.Name || !strings.Contains(r.Stdout, "handed over to "+now.Name) {
+		t.Errorf("%s led, and now %s:\n%s", former.Name, now.Name, harness.Tail(r.Stdout, 2000))
+	}
+	c.AwaitMembers(t, time.Minute)
+}
+
+// checkRollingRestart changes a setting that needs a restart: also that of the standby for which commits wait holds up
+// no client.
+func checkRollingRestart(t *testing.T, c *harness.Cluster, rto, mode string) {
+	overlay := c.Overlay(t, fmt.Sprintf("patroni: {rto: %s, synchronous_mode: %q}\npostgres: {parameters: "+
+		"{max_connections: 234}}", rto, mode))
+	w := c.StartWriting(t, "sync_restarts")
+	c.Site(t, "-i", overlay).Want(t, 0)
+	w.AwaitWrites(t, 10*time.Second)
+	w.Finish(t, "max_connections changed, rto: norm, synchronous", harness.SwitchoverNorm)
+	c.AwaitMembers(t, time.Minute)
+}

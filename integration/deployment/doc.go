@@ -1,0 +1,2 @@
+// Package deployment tests how a deployment reaches its hosts, and how it survives being interrupted.
+package deployment

@@ -1,0 +1,24 @@
+//go:build integration
+
+package gate
+
+import (
+	"testing"
+
+	"github.com/pgrun/pgrun/integration/internal/regionlab"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// TestRegionSwitchover is the smallest change of region that has a pooler on each side.
+func TestRegionSwitchover(t *testing.T) {
+	t.Parallel()
+	config := lab.Config{Name: "region-switchover", Extras: lab.Extras{Stage: "former"}}
+	r := regionlab.Start(t, config, "db1 lb1", "db4 lb2")
+	r.Site(t).Want(t, 0)
+	conn := r.Clients.Connect(t)
+	w := conn.WriteByPsql(t, "by_psql")
+	r.Run(t, "region-switchover.yml", "-e", "to=milan").Want(t, 0).WantOutput(t, "switched over from paris")
+	conn.WantWriteFromAll(t)
+	w.Finish(t, "switchover to milan", regionlab.SwitchoverGap)
+	r.Run(t, "status").Want(t, 0).WantOutput(t, "standby leader")
+}

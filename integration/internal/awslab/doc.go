@@ -1,0 +1,2 @@
+// Package awslab launches clusters from user data in the lab's AWS.
+package awslab

@@ -1,0 +1,2 @@
+// Package fixturelab loads the SQL of package fixture into a lab's servers, and checks that it survives.
+package fixturelab

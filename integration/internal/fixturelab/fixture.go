@@ -1,0 +1,132 @@
+//go:build integration
+
+package fixturelab
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/fixture"
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// RunSQL runs a script as postgres, and stops at its first error.
+func RunSQL(ctx context.Context, h *lab.Host, script string, flags ...string) (string, error) {
+	argv := append([]string{"runuser", "-u", "postgres", "--", "psql", "-XAtq", "-v", "ON_ERROR_STOP=1"}, flags...)
+	out, err := h.Feed(ctx, strings.NewReader(script), argv...)
+	return strings.TrimSpace(out), err
+}
+
+func MustRunSQL(t *testing.T, h *lab.Host, database, script string) string {
+	t.Helper()
+	out, err := RunSQL(t.Context(), h, script, "-d", database)
+	if err != nil {
+		t.Fatalf("%s: %v", h.Name, err)
+	}
+	return out
+}
+
+// PlaceDictionary gives hosts the file of the fixture's dictionary, for each version of PostgreSQL that they have.
+func PlaceDictionary(t *testing.T, hosts ...*lab.Host) {
+	t.Helper()
+	for _, h := range hosts {
+		harness.Exec(t, h, "sh", "-ec", `for d in /usr/share/postgresql/*/tsearch_data; do echo cheap >$d/shop.stop; done`)
+	}
+}
+
+// PrepareHosts gives hosts what an administrator would: the dictionary, the locale, the tablespace's directory.
+func PrepareHosts(t *testing.T, hosts ...*lab.Host) {
+	t.Helper()
+	PlaceDictionary(t, hosts...)
+	for _, h := range hosts {
+		harness.Exec(t, h, "sh", "-ec", `localedef --no-archive -i sv_SE -f UTF-8 sv_SE.UTF-8
+install -d -o postgres -g postgres -m 0700 /srv/spaces/cold`)
+	}
+}
+
+// Load fills a server that has the role and the database app. It needs no further package, and
+// prepareForFixture on all members.
+func Load(t *testing.T, primary *lab.Host) {
+	t.Helper()
+	MustRunSQL(t, primary, "app", fixture.Core)
+}
+
+// Snapshot is a server's pg_dumpall and what each role may do, one statement or privilege a line.
+type Snapshot []string
+
+// TakeSnapshot uses the pg_dumpall of the host's own release, so that all versions are dumped alike.
+func TakeSnapshot(t *testing.T, primary *lab.Host) Snapshot {
+	t.Helper()
+	lines := fixture.ParseDump(harness.Exec(t, primary, "sh", "-c",
+		"runuser -u postgres -- /usr/lib/postgresql/$POSTGRES/bin/pg_dumpall"))
+	for _, database := range fixture.Databases() {
+		for line := range strings.Lines(MustRunSQL(t, primary, database, fixture.Privileges)) {
+			lines = append(lines, database+": "+strings.TrimSpace(line))
+		}
+	}
+	return lines
+}
+
+// EmptiedCarts matches the difference when the fixture's unlogged table has lost its rows.
+const EmptiedCarts = `^- app: COPY shop\.carts .* 500 rows|^\+ app: COPY shop\.carts .* 0 rows`
+
+// WantUnchanged expects no difference on that server but those that match a pattern. A difference reads
+// "- DATABASE: statement" or "+ DATABASE: ROLE may SELECT table NAME". It returns the new snapshot.
+func (s Snapshot) WantUnchanged(t *testing.T, primary *lab.Host, announced ...string) Snapshot {
+	t.Helper()
+	after := TakeSnapshot(t, primary)
+	differences := fixture.Diff(s, after)
+	for _, pattern := range announced {
+		differences = slices.DeleteFunc(differences, regexp.MustCompile(pattern).MatchString)
+	}
+	if len(differences) > 0 {
+		t.Errorf("%d differences that no plan announced:\n%.8000s", len(differences), strings.Join(differences, "\n"))
+	}
+	return after
+}
+
+// RunAmcheck checks the fixture's tables, indexes and catalogs on each member.
+func RunAmcheck(t *testing.T, members ...*lab.Host) {
+	t.Helper()
+	const script = `runuser -u postgres -- /usr/lib/postgresql/$POSTGRES/bin/pg_amcheck --heapallindexed -d app -d swedish`
+	for _, h := range members {
+		var verdict error
+		harness.Eventually(t, time.Minute, func(ctx context.Context) error {
+			_, verdict = h.Exec(ctx, "sh", "-c", script)
+			if strings.Contains(fmt.Sprint(verdict), "conflict with recovery") {
+				return verdict
+			}
+			return nil
+		})
+		if verdict != nil {
+			t.Errorf("pg_amcheck on %s: %v", h.Name, verdict)
+		}
+	}
+}
+
+func WantAnswerOnEach(t *testing.T, members []*lab.Host, database, query, want string) {
+	t.Helper()
+	for _, h := range members {
+		got, err := RunSQL(t.Context(), h, "SET enable_seqscan = off;"+query, "-d", database)
+		if err != nil {
+			t.Errorf("%s: %v", h.Name, err)
+		} else if got != want {
+			t.Errorf("%s: %s returned %q, want %q", h.Name, query, got, want)
+		}
+	}
+}
+
+// CheckServed expects each member to use the dictionary, the tablespace and the locale, which need files there.
+func CheckServed(t *testing.T, members ...*lab.Host) {
+	t.Helper()
+	WantAnswerOnEach(t, members, "app", `SELECT to_tsvector('shop.search', 'cheap teapot'), count(*) FROM shop.articles
+WHERE to_tsvector('shop.search', description) @@ 'teapot'`, "'teapot':2|500")
+	WantAnswerOnEach(t, members, "swedish", `SELECT string_agg(word, ' ' ORDER BY word) = U&'A1 b1 z1 \00E51 \00E41 \00F61'
+FROM public.words WHERE word LIKE '_1'`, "t")
+}

@@ -1,0 +1,42 @@
+//go:build integration || bench
+
+package harness
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+)
+
+// AwaitArchived waits until a segment is archived.
+func (c *Cluster) AwaitArchived(t *testing.T, segment string) {
+	t.Helper()
+	Eventually(t, 2*time.Minute, func(ctx context.Context) error {
+		archived, err := c.Leader(t).Exec(ctx, "runuser", "-u", "postgres", "--", "psql", "-XAtqc",
+			"SELECT last_archived_wal >= '"+segment+"' FROM pg_stat_archiver")
+		if err == nil && archived != "t\n" {
+			err = fmt.Errorf("%s is not archived yet", segment)
+		}
+		return err
+	})
+}
+
+// RestoreArgs has the arguments that bring the cluster to a target.
+func (c *Cluster) RestoreArgs(target string) []string {
+	return []string{"restore.yml", "-i", c.Inventory(), "-e", target, "-e", "consent=production"}
+}
+
+func TimeTarget(moment time.Time) string { return "time=" + moment.UTC().Format(time.RFC3339Nano) }
+
+// CheckRowsUntil checks that what was acknowledged before the moment is there, and nothing that was written after it.
+func (c *Cluster) CheckRowsUntil(t *testing.T, w *Traffic, moment time.Time) {
+	t.Helper()
+	last := w.Ledger.LastBefore(moment)
+	// One row may have been on its way at that moment.
+	if got := AppSQL(t, c.Leader(t), fmt.Sprintf("SELECT min(id) = 1 AND count(*) = max(id) AND max(id) BETWEEN %d AND "+
+		"%d FROM moment", last, last+1)); got != "t" {
+		t.Errorf("the last row before the moment is %d, and the table has %s", last,
+			AppSQL(t, c.Leader(t), "SELECT min(id), count(*), max(id) FROM moment"))
+	}
+}

@@ -1,0 +1,91 @@
+//go:build integration || bench
+
+package harness
+
+import (
+	"context"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// Cluster is a lab and what the steps of a test know about it.
+type Cluster struct {
+	*lab.Lab
+}
+
+// StartLab brings a lab up for one test.
+func StartLab(t *testing.T, config lab.Config) *Cluster {
+	t.Helper()
+	if config.Dir == "" {
+		config.Dir = LabDir(t)
+	}
+	if len(config.Hosts) == 0 {
+		config.Hosts = lab.Default().Hosts
+	}
+	config.Name = "test-" + config.Name
+	l, err := lab.Up(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if t.Failed() && os.Getenv("PGRUN_KEEP") != "" {
+			return
+		}
+		if err := l.Down(context.Background()); err != nil {
+			t.Error(err)
+		}
+	})
+	return &Cluster{l}
+}
+
+// LabDir is for the inventory and the key: a temporary one, unless the hosts are to stay.
+func LabDir(t *testing.T) string {
+	t.Helper()
+	if os.Getenv("PGRUN_KEEP") == "" {
+		return t.TempDir()
+	}
+	dir, err := os.MkdirTemp("", "pgrun-kept-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("the inventory is in %s", dir)
+	return dir
+}
+
+// Site runs the built-in site.yml on the lab, with JSON on stdout.
+func (c *Cluster) Site(t *testing.T, args ...string) Result {
+	t.Helper()
+	return Run(t, append([]string{"site.yml", "-i", c.Inventory(), "--output", "json"}, args...)...)
+}
+
+// Exec runs a command on a host, past pgrun and sshd.
+func Exec(t *testing.T, h *lab.Host, argv ...string) string {
+	t.Helper()
+	out, err := h.Exec(t.Context(), argv...)
+	if err != nil {
+		t.Fatalf("%s: %v", h.Name, err)
+	}
+	return strings.TrimSpace(out)
+}
+
+// Eventually asks until the answer is right, and fails with the last answer when the time is up.
+func Eventually(t *testing.T, within time.Duration, ask func(context.Context) error) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), Deadline(within))
+	defer cancel()
+	for {
+		err := ask(ctx)
+		if err == nil {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			t.Fatalf("not within %s: %v", Deadline(within), err)
+		case <-time.After(250 * time.Millisecond):
+		}
+	}
+}

@@ -1,0 +1,36 @@
+//go:build integration || bench
+
+package harness
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// Output returns all that a run has printed, in one line.
+func (r Result) Output() string { return strings.Join(strings.Fields(r.Stdout+r.Stderr), " ") }
+
+// WantMentions expects each of the strings in what a run has printed, wherever lines are wrapped.
+func (r Result) WantMentions(t *testing.T, texts ...string) Result {
+	t.Helper()
+	for _, text := range texts {
+		if !strings.Contains(r.Output(), text) {
+			t.Errorf("the output lacks %q:\n%s", text, Tail(r.Stdout+r.Stderr, 4000))
+		}
+	}
+	return r
+}
+
+func (r Result) WantOutput(t *testing.T, text string) Result {
+	t.Helper()
+	if out := r.Stdout + r.Stderr; !strings.Contains(out, text) || strings.Contains(out, "panic:") ||
+		strings.Contains(out, "goroutine ") {
+		t.Errorf("the message does not say %q:\n%s", text, Tail(out, 3000))
+	}
+	return r
+}
+
+// LabWarnings matches the warnings that are true of containers, and of an example without receivers of alerts.
+var LabWarnings = regexp.MustCompile(
+	`has no watchdog|the clock is not synchronised|nobody who would be told of an alert`)

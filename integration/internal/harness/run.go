@@ -1,0 +1,185 @@
+//go:build integration || bench
+
+package harness
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// The documented exit codes.
+const (
+	ExitBadInput    = 4
+	ExitLocked      = 5
+	ExitRefused     = 6
+	ExitUnreachable = 3
+	ExitWouldChange = 7
+)
+
+// Event is a line of --output json.
+type Event struct {
+	Event, Host, Play, Role, Action, Step, State, Why string
+	MS                                                int64
+	OK, Check                                         bool
+	Figures                                           map[string]int64
+	Hosts                                             map[string]Tally
+}
+
+type Tally struct {
+	Changed, Unchanged, Skipped, Failed int
+	Unreachable                         bool
+}
+
+// Result is one finished run of pgrun.
+type Result struct {
+	Code           int
+	Stdout, Stderr string
+	Took           time.Duration
+	Events         []Event
+	State          *os.ProcessState
+}
+
+// Process is one that still runs.
+type Process struct {
+	Cmd            *exec.Cmd
+	stdout, stderr bytes.Buffer
+	begun          time.Time
+}
+
+func Binary(t *testing.T) string {
+	t.Helper()
+	path := os.Getenv("PGRUN")
+	if path == "" {
+		path = RepoPath(t, "bin", "pgrun")
+	}
+	path, err := filepath.Abs(path)
+	if err == nil {
+		_, err = os.Stat(path)
+	}
+	if err != nil {
+		t.Fatalf("no binary to test: %v (make build)", err)
+	}
+	return path
+}
+
+func Start(ctx context.Context, t *testing.T, args ...string) *Process {
+	t.Helper()
+	return Prepare(ctx, t, args...).Start(t)
+}
+
+// Prepare makes a run in a folder without playbooks of its own, so that the built-in ones count.
+func Prepare(ctx context.Context, t *testing.T, args ...string) *Process {
+	t.Helper()
+	p := &Process{Cmd: exec.CommandContext(ctx, Binary(t), args...)}
+	p.Cmd.Dir = t.TempDir()
+	p.Cmd.Env = append(os.Environ(), "NO_COLOR=1")
+	p.Cmd.Stdout, p.Cmd.Stderr = &p.stdout, &p.stderr
+	p.Cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	p.Cmd.WaitDelay = 5 * time.Second
+	return p
+}
+
+func (p *Process) Start(t *testing.T) *Process {
+	t.Helper()
+	p.begun = time.Now()
+	if err := p.Cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func (p *Process) Wait(t *testing.T) Result {
+	t.Helper()
+	err := p.Cmd.Wait()
+	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
+		t.Fatalf("%v: %v", p.Cmd.Args, err)
+	}
+	r := Result{Code: p.Cmd.ProcessState.ExitCode(), Stdout: p.stdout.String(), Stderr: p.stderr.String(),
+		Took: time.Since(p.begun), State: p.Cmd.ProcessState}
+	for line := range strings.Lines(r.Stdout) {
+		var e Event
+		if json.Unmarshal([]byte(line), &e) == nil {
+			r.Events = append(r.Events, e)
+		}
+	}
+	return r
+}
+
+// Run runs to the end, ten minutes at most.
+func Run(t *testing.T, args ...string) Result {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	return Start(ctx, t, args...).Wait(t)
+}
+
+// Want ends the test unless the run ended with the code.
+func (r Result) Want(t *testing.T, code int) Result {
+	t.Helper()
+	if r.Code != code {
+		t.Fatalf("exit %d, want %d, after %s\n%s\n%s", r.Code, code, r.Took.Round(time.Second), Tail(r.cause(), 6000),
+			Tail(r.Stderr, 4000))
+	}
+	return r
+}
+
+// cause returns the events of the failed steps, which other hosts' events may long have followed, or else all output.
+func (r Result) cause() string {
+	failed := ""
+	for line := range strings.Lines(r.Stdout) {
+		if strings.Contains(line, `"state":"failed"`) {
+			failed += line
+		}
+	}
+	return cmp.Or(failed, r.Stdout)
+}
+
+func Tail(text string, n int) string { return text[max(0, len(text)-n):] }
+
+// Recap is the last line of --output json.
+func (r Result) Recap(t *testing.T) Event {
+	t.Helper()
+	if n := len(r.Events); n > 0 && r.Events[n-1].Event == "recap" {
+		return r.Events[n-1]
+	}
+	t.Fatalf("the last line is no recap:\n%s", Tail(r.Stdout, 2000))
+	return Event{}
+}
+
+// Changes are the steps that changed something, as "host role step".
+func (r Result) Changes() (steps []string) {
+	for _, e := range r.Events {
+		if e.Event == "step" && e.State == "changed" {
+			steps = append(steps, e.Host+" "+e.Role+": "+e.Step)
+		}
+	}
+	return steps
+}
+
+// WantUnchanged ends the test if the run changed or failed anything, or left a host out.
+func (r Result) WantUnchanged(t *testing.T, hosts int) Result {
+	t.Helper()
+	recap := r.Want(t, 0).Recap(t)
+	if len(recap.Hosts) != hosts || !recap.OK {
+		t.Fatalf("recap of %d hosts, want %d: %+v", len(recap.Hosts), hosts, recap)
+	}
+	for host, n := range recap.Hosts {
+		if n.Changed+n.Failed != 0 || n.Unreachable {
+			t.Errorf("%s: %+v", host, n)
+		}
+	}
+	if changes := r.Changes(); len(changes) > 0 {
+		t.Errorf("changed:\n%s", strings.Join(changes, "\n"))
+	}
+	return r
+}

@@ -1,0 +1,85 @@
+//go:build integration || bench
+
+package harness
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/pgrun/pgrun/integration/client"
+)
+
+// WriteThroughPool leaves a server connection in the pool.
+func WriteThroughPool(t *testing.T, e client.Endpoint) error {
+	t.Helper()
+	return e.Do(t.Context(), func(ctx context.Context, conn *pgx.Conn) error {
+		_, err := conn.Exec(ctx, "CREATE TABLE pooled (a int); DROP TABLE pooled")
+		return err
+	})
+}
+
+// Traffic is a client that writes through the balancer while something happens.
+type Traffic struct {
+	*client.Writer
+	Stop func()
+}
+
+// StartWriting begins to write to a table of that name, and returns when rows flow.
+func (c *Cluster) StartWriting(t *testing.T, table string) *Traffic {
+	t.Helper()
+	return WriteTo(t, c.Endpoint(t, 5000), table)
+}
+
+func WriteTo(t *testing.T, e client.Endpoint, table string) *Traffic {
+	t.Helper()
+	w, err := client.NewWriter(t.Context(), e, table)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return startWriter(t, w)
+}
+
+// startWriter returns when rows flow.
+func startWriter(t *testing.T, w *client.Writer) *Traffic {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		w.Run(ctx)
+	}()
+	tr := &Traffic{w, func() { cancel(); <-done }}
+	t.Cleanup(tr.Stop)
+	tr.AwaitWrites(t, 10*time.Second)
+	return tr
+}
+
+func (w *Traffic) AwaitWrites(t *testing.T, within time.Duration) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), Deadline(within))
+	defer cancel()
+	if err := w.Flows(ctx); err != nil {
+		t.Fatalf("within %s: %v", Deadline(within), err)
+	}
+}
+
+// Finish stops the writer and judges: nothing acknowledged may be missing. The bound is the budget of the longest gap.
+func (w *Traffic) Finish(t *testing.T, what string, bound time.Duration) {
+	t.Helper()
+	w.Stop()
+	verdict, err := w.Verify(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	gap := w.Ledger.Longest().Length()
+	t.Logf("measured: %s: longest write gap %.2f s (bound %g s), %d rows acknowledged, %d lost, %d duplicates, %d attempts repeated (%d on a standby)",
+		what, gap.Seconds(), bound.Seconds(), w.Ledger.Acked(), len(verdict.Lost), len(verdict.Duplicates), w.Ledger.Errors, w.Ledger.ReadOnly)
+	if !verdict.Clean() {
+		t.Errorf("lost %v, duplicates %v, foreign %v", verdict.Lost, verdict.Duplicates, verdict.Foreign)
+	}
+	CheckBudget(t, fmt.Sprintf("%s: longest write gap (last error: %v)", what, w.Ledger.Last), gap, bound)
+}

@@ -1,0 +1,2 @@
+// Package monitor queries the Prometheus of a lab.
+package monitor

@@ -1,0 +1,120 @@
+//go:build integration
+
+package monitor
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// Prometheus is the one on a monitor host, which answers only there.
+type Prometheus struct{ *lab.Host }
+
+// reply is what its API answers.
+type reply struct {
+	Status, Error string
+	Data          struct {
+		Result        []struct{ Metric map[string]string }
+		ActiveTargets []struct {
+			Labels            map[string]string
+			Health, LastError string
+		}
+		Alerts []struct {
+			State  string
+			Labels map[string]string
+		}
+		Groups []struct {
+			Rules []struct {
+				Name, Query, Health, LastError string
+				Duration                       float64 // of an alert's wait, in seconds
+			}
+		}
+	}
+}
+
+const queryScript = `import json, sys, urllib.error, urllib.request
+def get(path):
+    try:
+        return json.load(urllib.request.urlopen("http://127.0.0.1:9090/api/v1/" + path, timeout=10))
+    except urllib.error.HTTPError as e:
+        return json.load(e)
+print(json.dumps([get(path) for path in json.load(sys.stdin)]))`
+
+// Query asks several questions in one go.
+func (p Prometheus) Query(ctx context.Context, paths ...string) ([]reply, error) {
+	questions, err := json.Marshal(paths)
+	if err != nil {
+		return nil, err
+	}
+	out, err := p.Feed(ctx, strings.NewReader(string(questions)), "python3", "-c", queryScript)
+	if err != nil {
+		return nil, err
+	}
+	var replies []reply
+	return replies, json.Unmarshal([]byte(out), &replies)
+}
+
+// AwaitTargets waits until every target is up: the first metrics come when the next interval begins.
+func (p Prometheus) AwaitTargets(t *testing.T, want int) {
+	t.Helper()
+	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
+		replies, err := p.Query(ctx, "targets?state=active")
+		if err != nil {
+			return err
+		}
+		targets := replies[0].Data.ActiveTargets
+		for _, target := range targets {
+			if target.Health != "up" {
+				return fmt.Errorf("%v is %s: %s", target.Labels, target.Health, target.LastError)
+			}
+		}
+		if len(targets) != want {
+			return fmt.Errorf("%d targets, want %d", len(targets), want)
+		}
+		return nil
+	})
+}
+
+// WantNoAlerts expects that no alert fires.
+func (p Prometheus) WantNoAlerts(t *testing.T) {
+	t.Helper()
+	if firing, err := p.FiringAlerts(t.Context()); err != nil || len(firing) > 0 {
+		t.Errorf("in a healthy cluster %q fire: %v", firing, err)
+	}
+}
+
+// AwaitAlerts waits until exactly these alerts fire.
+func (p Prometheus) AwaitAlerts(t *testing.T, within time.Duration, want ...string) {
+	t.Helper()
+	harness.Eventually(t, within, func(ctx context.Context) error {
+		firing, err := p.FiringAlerts(ctx)
+		if err == nil && !slices.Equal(firing, want) {
+			err = fmt.Errorf("%q fire, want %q", firing, want)
+		}
+		return err
+	})
+}
+
+// FiringAlerts returns the alerts that fire, with their hosts and jobs.
+func (p Prometheus) FiringAlerts(ctx context.Context) ([]string, error) {
+	replies, err := p.Query(ctx, "alerts")
+	if err != nil {
+		return nil, err
+	}
+	var list []string
+	for _, a := range replies[0].Data.Alerts {
+		if a.State == "firing" {
+			list = append(list, a.Labels["alertname"]+" "+a.Labels["instance"]+" "+a.Labels["job"])
+		}
+	}
+	slices.Sort(list)
+	return list, nil
+}

@@ -1,0 +1,2 @@
+// Package regionlab builds the example two-regions in a lab.
+package regionlab

@@ -1,0 +1,143 @@
+//go:build integration
+
+package regionlab
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/client"
+	"github.com/pgrun/pgrun/integration/cloud"
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// SwitchoverGap is the budget of a switchover between regions.
+const SwitchoverGap = 15 * time.Second
+
+// Regions is the example two-regions in a lab, with a round trip of 50 ms between paris and milan.
+type Regions struct {
+	*harness.Cluster
+	Sides   map[string]*harness.Cluster
+	Clients *harness.Clients // nil without balancers
+}
+
+// Start leaves out the example's hosts that are not named.
+func Start(t *testing.T, config lab.Config, paris, milan string) *Regions {
+	t.Helper()
+	config.Hosts, config.Devices = strings.Fields(paris+" "+milan+" router"), []string{"/dev/net/tun"}
+	r := &Regions{Cluster: harness.StartLab(t, config), Sides: map[string]*harness.Cluster{}}
+	for name, names := range map[string]string{"paris": paris, "milan": milan} {
+		side := *r.Lab
+		side.Hosts = slices.DeleteFunc(slices.Clone(r.Hosts), func(h *lab.Host) bool {
+			return !slices.Contains(strings.Fields(names), h.Name)
+		})
+		r.Sides[name] = &harness.Cluster{Lab: &side}
+		harness.Must(t, os.Mkdir(filepath.Join(r.Dir, name), 0o700))
+		harness.Run(t, "init", filepath.Join(r.Dir, name, "starter.yml")).Want(t, 0)
+	}
+	harness.Must(t, cloud.Apart(t.Context(), r.Host("router"), 50*time.Millisecond, r.Sides["paris"].Hosts,
+		r.Sides["milan"].Hosts))
+	harness.Must(t, r.Describe(t.Context(), harness.Binary(t), r.exampleInventory(t)))
+	if r.Host("lb1") != nil {
+		r.Clients = r.StartClients(t)
+	}
+	return r
+}
+
+func (r *Regions) exampleInventory(t *testing.T) string {
+	text := harness.PostponeBackups(harness.ReadExample(t, "two-regions"))
+	text = strings.ReplaceAll(text, `"db[1:6]": {}`, "db1: {}, db2: {}, db3: {}, db4: {}, db5: {}, db6: {}")
+	for _, name := range strings.Fields("db1 db2 db3 db4 db5 db6 lb1 lb2 backup1 backup2") {
+		if r.Host(name) == nil {
+			text = regexp.MustCompile(`(?m)^ +`+name+`: \{ansible_host.*\n|\b`+name+`: \{\}(, )?`).ReplaceAllString(text, "")
+		}
+	}
+	if r.Host("db3") == nil { // two members of etcd survive no more than one
+		text = regexp.MustCompile(`etcd:\n +hosts: .*`).ReplaceAllString(text, "etcd:\n      hosts: {db1: {}, db4: {}}")
+	}
+	return text
+}
+
+func (r *Regions) Args(playbook string, more ...string) []string {
+	return append([]string{playbook, "-i", r.Inventory()}, more...)
+}
+
+func (r *Regions) Run(t *testing.T, playbook string, more ...string) harness.Result {
+	t.Helper()
+	return harness.Run(t, r.Args(playbook, more...)...)
+}
+
+func (r *Regions) HostCount() int { return len(r.Hosts) - 1 }
+
+// AppEndpointOf knows the poolers of these sides, or else their members, and verifies whichever it gets to.
+func (r *Regions) AppEndpointOf(t *testing.T, sides ...string) client.Endpoint {
+	var doors []string
+	var authorities []byte
+	for _, name := range sides {
+		side, port := r.Sides[name].Balancers(), 6432
+		if len(side) == 0 {
+			side, port = r.Sides[name].Databases(), 5432
+		}
+		for _, h := range side {
+			doors = append(doors, fmt.Sprintf("%s:%d", h.Address, port))
+		}
+		authorities = append(authorities, harness.ReadFile(t, filepath.Join(r.Dir, name, "ca.crt"))...)
+	}
+	root := filepath.Join(t.TempDir(), "both.crt")
+	harness.WriteFile(t, root, string(authorities))
+	password, err := r.Secret("app")
+	harness.Must(t, err)
+	return client.Endpoint{Password: password, Patience: 2 * harness.MaxHold, URI: "postgresql://app@" +
+		strings.Join(doors, ",") + "/app?target_session_attrs=read-write&sslmode=verify-full&sslrootcert=" + root}
+}
+
+func (r *Regions) StartWriting(t *testing.T, table string) *harness.Traffic {
+	t.Helper()
+	return harness.WriteTo(t, r.AppEndpointOf(t, "paris", "milan"), table)
+}
+
+// AwaitStandbyLeader waits until a side has one that streams, and all its members run.
+func (r *Regions) AwaitStandbyLeader(t *testing.T, side string) (leader *lab.Host) {
+	t.Helper()
+	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
+		members, err := r.Sides[side].Members(ctx)
+		if err != nil {
+			return err
+		}
+		at := slices.IndexFunc(members, func(m lab.Member) bool { return m.Role == "standby_leader" })
+		if at < 0 || len(members) != len(r.Sides[side].Databases()) ||
+			slices.ContainsFunc(members, func(m lab.Member) bool { return m.State != "streaming" }) {
+			return fmt.Errorf("%s does not follow: %+v", side, members)
+		}
+		leader = r.Sides[side].Host(members[at].Name)
+		return nil
+	})
+	return leader
+}
+
+// CheckFollows checks that one side takes writes, the other streams from it, and a run has nothing to do.
+func (r *Regions) CheckFollows(t *testing.T, standby, primary string) {
+	t.Helper()
+	r.Sides[primary].AwaitMembers(t, time.Minute)
+	r.AwaitStandbyLeader(t, standby)
+	r.Site(t).WantUnchanged(t, r.HostCount())
+	r.Run(t, "status").Want(t, 0).WantOutput(t, "standby leader")
+}
+
+// CheckClientRouting tries the strings of pgrun connect for writers and for readers.
+func (r *Regions) CheckClientRouting(t *testing.T) {
+	t.Helper()
+	if r.Clients == nil {
+		return
+	}
+	r.Clients.Connect(t).WantWriteFromAll(t)
+	r.Clients.Connect(t, "--replica").WantAnswerFromAll(t, "SELECT current_database()::text", "app")
+}

@@ -1,0 +1,2 @@
+// Package scenario holds the steps that both the gate and other tests run.
+package scenario

@@ -1,0 +1,2 @@
+// Package twins runs a playbook with Ansible and with pgrun, on equal hosts.
+package twins

@@ -1,0 +1,2 @@
+// Package upgradelab builds clusters that await a major upgrade.
+package upgradelab

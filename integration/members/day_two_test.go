@@ -1,0 +1,167 @@
+//go:build integration
+
+package members
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/lab"
+	"github.com/pgrun/pgrun/integration/manual"
+)
+
+// TestDayTwo does what the sections say that docs/day-two.md links to, in its order, with the inventory of the README:
+// every change of the inventory can be made as it is shown, every command ends well, and prints the lines that are
+// shown, whatever their numbers. A client writes all the while.
+func TestDayTwo(t *testing.T) {
+	t.Parallel()
+	tasks, err := manual.Tasks(os.DirFS(harness.RepoPath(t, "docs")))
+	harness.Must(t, err)
+	c := harness.StartLab(t, lab.Config{Name: "daytwo", Ready: true, Hosts: []string{"db1", "db2", "db3", "db4", "db5",
+		"lb1", "backup1"}})
+	d := newReader(t, c)
+	var w *harness.Traffic
+	for _, task := range tasks {
+		title, text := task.Title, task.Text
+		if !fenced.MatchString(text) {
+			continue
+		}
+		t.Run(title, func(t *testing.T) {
+			d.befall(t, title)
+			for _, block := range fenced.FindAllStringSubmatch(text, -1) {
+				switch block[1] {
+				case "diff":
+					d.edit(t, block[2])
+				case "console":
+					d.follow(t, block[2])
+				}
+			}
+		})
+		if t.Failed() {
+			return // what comes after rests on it
+		}
+		if w == nil {
+			w = c.StartWriting(t, "day_two")
+		}
+		w.AwaitWrites(t, 10*time.Second)
+	}
+	w.Stop()
+	password, err := c.Secret("app") // the last thing that the document changes
+	harness.Must(t, err)
+	w.Password = password
+	w.Finish(t, "everything in docs/day-two.md, beside other tests", time.Minute)
+}
+
+var (
+	fenced  = regexp.MustCompile("(?ms)^```(diff|console)\n(.*?)^```$")
+	numbers = regexp.MustCompile(`[0-9]+(\\\.[0-9]+)*`)
+)
+
+// reader is an operator who does what a document says.
+type reader struct {
+	*harness.Cluster
+	programs string // a folder with pgrun
+}
+
+// newReader writes the inventory of the README with the lab's addresses. What else the lab needs is in group_vars.
+func newReader(t *testing.T, c *harness.Cluster) *reader {
+	t.Helper()
+	d := &reader{c, t.TempDir()}
+	_, rest, _ := strings.Cut(string(harness.ReadFile(t, harness.RepoPath(t, "README.md"))), "\n```yaml\nall:\n")
+	example, _, _ := strings.Cut(rest, "\n```\n")
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), "all:\n"+example+"\n"))
+	harness.Must(t, os.Symlink(harness.Binary(t), filepath.Join(d.programs, "pgrun")))
+	return d
+}
+
+// befall does to the hosts what a part of the document takes for granted.
+func (d *reader) befall(t *testing.T, title string) {
+	switch title {
+	case "Switch over":
+		if d.Leader(t).Name == "db1" {
+			harness.Run(t, "switchover.yml", "-i", d.Inventory()).Want(t, 0)
+		}
+		harness.Eventually(t, time.Minute, func(ctx context.Context) error {
+			members, err := d.Members(ctx)
+			if err == nil && !slices.ContainsFunc(members, func(m lab.Member) bool { return m.Name == "db1" && m.Role == "quorum_standby" }) {
+				err = fmt.Errorf("commits do not wait for db1 yet: %+v", members)
+			}
+			return err
+		})
+	case "Upgrade": // the manual shows a cluster that is up to date, and the mirror may be newer than the image
+		harness.Run(t, "rolling-upgrade.yml", "-i", d.Inventory()).Want(t, 0)
+	case "Replace a host that is lost":
+		harness.Exec(t, d.Host("db3"), "systemctl", "stop", "patroni", "etcd", "ssh")
+	case "Regain a member of etcd":
+		harness.Exec(t, d.Host("db2"), "sh", "-c", "systemctl stop etcd; rm -r /var/lib/etcd/*")
+	}
+}
+
+// edit changes the inventory as a diff shows it.
+func (d *reader) edit(t *testing.T, diff string) {
+	t.Helper()
+	var before, after strings.Builder
+	for line := range strings.Lines(d.Here(diff)) {
+		if line[0] != '+' {
+			before.WriteString(line[1:])
+		}
+		if line[0] != '-' {
+			after.WriteString(line[1:])
+		}
+	}
+	text := string(harness.ReadFile(t, d.Inventory()))
+	if strings.Count(text, before.String()) != 1 {
+		t.Fatalf("the inventory has these lines %d times:\n%s\n%s", strings.Count(text, before.String()), before.String(), text)
+	}
+	harness.WriteFile(t, d.Inventory(), strings.Replace(text, before.String(), after.String(), 1))
+}
+
+// follow types what comes after each $, and holds what is printed against the lines below it.
+func (d *reader) follow(t *testing.T, session string) {
+	t.Helper()
+	for _, part := range strings.Split("\n"+session, "\n$ ")[1:] {
+		line, shown, _ := strings.Cut(part, "\n")
+		c := exec.CommandContext(t.Context(), "sh", "-c", line)
+		c.Dir, c.Env = d.Dir, append(os.Environ(), "NO_COLOR=1", "PATH="+d.programs+":"+os.Getenv("PATH"))
+		out, err := c.CombinedOutput()
+		t.Logf("$ %s\n%s", line, out)
+		code := c.ProcessState.ExitCode()
+		if err != nil && (code != harness.ExitWouldChange || !strings.Contains(line, "--check")) {
+			t.Fatalf("%s: %v\n%s", line, err, harness.Tail(string(out), 6000))
+		}
+		printed(t, line, string(out), shown)
+	}
+}
+
+// printed finds the lines that a document shows, in their order. Numbers may be others, also those in the names of hosts, and "..."
+// stands for whatever is left out.
+func printed(t *testing.T, command, out, shown string) {
+	t.Helper()
+	rest := strings.Split(out, "\n")
+	for line := range strings.Lines(shown) {
+		if line = squeezed(line); line == "" || line == "..." {
+			continue
+		}
+		pattern := numbers.ReplaceAllString(regexp.QuoteMeta(line), `[0-9.]+`)
+		pattern = strings.NewReplacer(`\.\.\.`, `.*`, `[0-9.]+ s`, `([0-9.]+ min )?[0-9.]+ s`).Replace(pattern)
+		found := slices.IndexFunc(rest, func(have string) bool {
+			return regexp.MustCompile("^" + pattern + "( ([0-9]+ min )?[0-9.]+ s)?$").MatchString(squeezed(have))
+		})
+		if found < 0 {
+			t.Fatalf("%s does not print, in this place:\n%s\nbut\n%s", command, line, out)
+		}
+		rest = rest[found+1:]
+	}
+}
+
+// squeezed leaves one space between words: how wide columns are depends on the hosts.
+func squeezed(line string) string { return strings.Join(strings.Fields(line), " ") }

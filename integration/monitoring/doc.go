@@ -1,0 +1,2 @@
+// Package monitoring tests metrics, alerts, their receivers and their runbooks.
+package monitoring

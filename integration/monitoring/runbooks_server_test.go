@@ -1,0 +1,96 @@
+//go:build integration
+
+package monitoring
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+)
+
+// crowd takes 88 of the leader's 100 connections, until leave is called.
+func (c *troubled) crowd(t *testing.T) (x trouble, leave func()) {
+	password, err := c.Secret("app")
+	harness.Must(t, err)
+	var open []*pgx.Conn
+	x = trouble{alert: "ConnectionsNearLimit", label: instance(c.primary), stated: 5 * time.Minute, runbook: "pg_stat_activity"}.by(func() {
+		for range 88 {
+			conn, err := pgx.Connect(t.Context(), fmt.Sprintf("host=%s user=app password=%s sslmode=require", c.primary.Address, password))
+			harness.Must(t, err)
+			open = append(open, conn)
+		}
+	})
+	return x, func() {
+		for _, conn := range open {
+			harness.Must(t, conn.Close(t.Context()))
+		}
+	}
+}
+
+// writeWAL commits into so many segments of 16 MiB.
+func (c *troubled) writeWAL(t *testing.T, segments int) {
+	t.Helper()
+	harness.SQL(t, c.primary, fmt.Sprintf(`DO $$ BEGIN FOR i IN 1..%d LOOP
+		PERFORM pg_logical_emit_message(true, 'test', ''); COMMIT; PERFORM pg_switch_wal(); END LOOP; END $$`, segments))
+}
+
+// fallBehind writes WAL that a replica does not replay, and that nobody reads from a slot. Patroni must be paused, or it drops the slot.
+func (c *troubled) fallBehind(t *testing.T) (lag, slot trouble) {
+	harness.SQL(t, c.primary, "CHECKPOINT") // a new slot begins at the last one
+	harness.SQL(t, c.primary, "SELECT pg_create_physical_replication_slot('forgotten', true)")
+	harness.SQL(t, c.replica, "SELECT pg_wal_replay_pause()")
+	lag = trouble{alert: "ReplicationLag", label: fmt.Sprintf("member=%q", c.replica.Name), stated: 5 * time.Minute, runbook: "ends by itself"}.
+		by(func() { c.writeWAL(t, 8) })
+	slot = trouble{alert: "SlotRetainsWAL", label: `slot_name="forgotten"`, stated: 10 * time.Minute, runbook: dropForgotten}.
+		by(func() { c.writeWAL(t, 10) })
+	return lag, slot
+}
+
+const dropForgotten = "SELECT pg_drop_replication_slot('forgotten')"
+
+// loseRepository cuts the power of a backup host while the leader has something to archive.
+func (c *troubled) loseRepository(t *testing.T) trouble {
+	return trouble{alert: "ArchiveFailing", label: instance(c.primary), stated: 5 * time.Minute, runbook: "See that the backup host runs"}.by(func() {
+		harness.Must(t, c.Host("backup1").Kill(t.Context()))
+		c.writeWAL(t, 1)
+	})
+}
+
+// catchUp starts that host, and expects each segment that waited in its repository.
+func (c *troubled) catchUp(t *testing.T) {
+	waiting := strings.Fields(harness.SQL(t, c.primary,
+		`SELECT left(name, 24) FROM pg_ls_archive_statusdir() WHERE name ~ '^\w{24}\.ready$'`))
+	if len(waiting) == 0 {
+		t.Error("no WAL waits for the host that is lost")
+	}
+	harness.Must(t, c.Start(t.Context(), c.Host("backup1")))
+	harness.Eventually(t, 3*time.Minute, func(ctx context.Context) error { // PostgreSQL tries once a minute
+		has, err := c.Host("backup1").Exec(ctx, "find", "/var/lib/pgbackrest/archive", "-type", "f")
+		for _, segment := range waiting {
+			if err == nil && !strings.Contains(has, segment+"-") {
+				err = fmt.Errorf("the repository lacks %s", segment)
+			}
+		}
+		return err
+	})
+	t.Logf("measured: %d segments waited, and are archived", len(waiting))
+}
+
+// loseStandbys stops all members but the leader.
+func (c *troubled) loseStandbys(t *testing.T) trouble {
+	leader := c.Leader(t)
+	x := trouble{alert: "NoSynchronousStandby", label: wholeCluster, stated: 5 * time.Minute, runbook: "pgrun site.yml"}
+	return x.by(func() {
+		for _, h := range c.Databases() {
+			if h != leader {
+				harness.Exec(t, h, "systemctl", "stop", "patroni")
+			}
+		}
+	})
+}

@@ -1,0 +1,211 @@
+//go:build integration
+
+package regions
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pgrun/pgrun/integration/client"
+	"github.com/pgrun/pgrun/integration/internal/fixturelab"
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/internal/regionlab"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// adoption is a plain Debian PostgreSQL on its way to pgrun. It receives a subscription, and has a subscriber.
+type adoption struct {
+	*harness.Cluster
+	old     *lab.Host
+	members []*lab.Host
+	outside fixturelab.ExternalServer
+}
+
+// TestAdoption brings a plain Debian PostgreSQL to pgrun by following the messages.
+func TestAdoption(t *testing.T) {
+	t.Parallel()
+	c := harness.StartLab(t, lab.Config{Name: "adoption", Ready: true, Hosts: []string{"db1", "db2", "vote1", "old"}})
+	a := adoption{Cluster: c, old: legacyServer(t, c), members: c.Hosts[:2]}
+	a.outside = fixturelab.StartExternalServer(t, c.Host("vote1"))
+	a.outside.StartFeed(t, a.old)
+	subscribeToOutbox(t, a.outside, a.old, a.old, c.Hosts[0], c.Hosts[1])
+	a.writeInventory(t)
+	w := harness.WriteTo(t, a.as("app", legacyPassword, "app").Endpoint(), "by_pgx")
+	a.buildStandby(t)
+	a.refuseUnprovenEnds(t, w)
+	w.Finish(t, "adoptions that are refused", time.Minute)
+	consent := a.removeObstacles(t)
+
+	before := fixturelab.TakeSnapshot(t, a.old)
+	w = a.as("app", legacyPassword, "app").WriteByPsql(t, "by_psql")
+	harness.Exec(t, a.old, "pg_ctlcluster", c.Postgres(), "main", "stop")
+	done := a.switchOver(t, a.checkpoint(t), "-e", consent).Want(t, 0).WantMentions(t, "with all WAL", "full backup")
+	t.Logf("the switchover ended with:\n%s", harness.Tail(done.Stdout+done.Stderr, 2500))
+	w.AwaitWrites(t, time.Minute)
+	w.Finish(t, "adoption", regionlab.SwitchoverGap)
+	c.AwaitMembers(t, time.Minute)
+	a.hasEverything(t, before)
+
+	c.Site(t).WantUnchanged(t, 3)
+	harness.Run(t, "switchover.yml", "-i", c.Inventory()).Want(t, 0)
+	awaitOutbox(t, a.outside, c.Leader(t))
+	keys := regexp.MustCompile(`(?m)^ +standby_(of|reindex):.*\n`)
+	harness.WriteFile(t, c.Inventory(), keys.ReplaceAllString(string(harness.ReadFile(t, c.Inventory())), ""))
+	c.Site(t).Want(t, 0)
+	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
+}
+
+// as returns a connection by psql to whichever server accepts writes.
+func (a adoption) as(user, password, database string) harness.Connection {
+	uri := fmt.Sprintf("postgresql://%s@%s,%s,%s/%s?target_session_attrs=read-write", user, a.old.Address,
+		a.members[0].Address, a.members[1].Address, database)
+	return harness.Connection{
+		Machine: client.Machine{Container: a.Host("vote1").Container(), Password: password},
+		Printed: client.Printed{URI: uri, Psql: "psql '" + uri + "'"},
+	}
+}
+
+func (a adoption) switchOver(t *testing.T, flags ...string) harness.Result {
+	t.Helper()
+	return harness.Run(t, append([]string{"region-switchover.yml", "-i", a.Inventory(), "-e", "to=shop"}, flags...)...)
+}
+
+// checkpoint returns the flag with what pg_controldata prints on the source.
+func (a adoption) checkpoint(t *testing.T) string {
+	return "--extra-vars=checkpoint=" + harness.Exec(t, a.old, "sh", "-c", "/usr/lib/postgresql/$0/bin/pg_controldata "+
+		"/var/lib/postgresql/$0/main | sed -n 's/Latest checkpoint location: *//p'", a.Postgres())
+}
+
+func (a adoption) writeInventory(t *testing.T) {
+	inventory := filepath.Join(a.Dir, "adopted.yml")
+	var list []string
+	for _, h := range a.Hosts[:3] {
+		list = append(list, h.Name+"="+h.Address.String())
+	}
+	harness.Run(t, "init", inventory, "--from", fmt.Sprintf("postgresql://postgres:former@%s/postgres", a.old.Address),
+		"--name", "shop", "--topology", "bare-minimum", "--hosts", strings.Join(list, ",")).Want(t, 0).
+		WantMentions(t, "get them: app.shop.carts.", "scram-sha-256: legacy.", "REPLICATION: cdc.", "slots outbox are",
+			"subscriptions feed go on", "host alpine all all reject")
+	text := strings.Replace(string(harness.ReadFile(t, inventory)), "    patroni:\n", `    pgbackrest: {encrypt: false}
+    haproxy: {statistics_password: !file secrets/statistics}
+    pgbouncer: {password: !file secrets/pooler}
+    patroni:
+`, 1)
+	for _, group := range []string{"backup", "balancers", "poolers"} {
+		text += "    " + group + ":\n      hosts: {vote1: {}}\n"
+	}
+	harness.Must(t, a.Describe(t.Context(), harness.Binary(t), text))
+}
+
+func (a adoption) buildStandby(t *testing.T) {
+	site := func(flags ...string) harness.Result {
+		return harness.Run(t, append([]string{"site.yml", "-i", a.Inventory()}, flags...)...)
+	}
+	admitStandby(t, a.Cluster, a.old, site().Want(t, harness.ExitRefused))
+	refused := site("-e", "{postgres: {parameters: {max_connections: 100}}}").Want(t, harness.ExitRefused).
+		WantMentions(t, "max_connections: 300", "connect to the database swedish, by pg_hba.conf and GRANT CONNECT")
+	harness.SQL(t, a.old, "GRANT CONNECT ON DATABASE swedish TO replicator")
+	copyDictionary(t, refused, a.old, a.members...)
+	key := findAdvice(t, site().Want(t, harness.ExitRefused).WantMentions(t, "the database alpine sorts differently"),
+		`standby_reindex: \w+`)
+	harness.WriteFile(t, a.Inventory(), strings.Replace(string(harness.ReadFile(t, a.Inventory())), "standby_of:",
+		key+"\n      standby_of:", 1))
+	site().Want(t, 0).WantMentions(t, "shop.carts in app", "md5: legacy.", "rebuilds 1 indexes")
+	a.Site(t).WantUnchanged(t, 3)
+	harness.Run(t, "status", "-i", a.Inventory()).Want(t, 0).WantOutput(t, "behind source")
+}
+
+// refuseUnprovenEnds stops the source in ways that leave the standby without all WAL.
+func (a adoption) refuseUnprovenEnds(t *testing.T, w *harness.Traffic) {
+	const streams = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND usename = 'replicator'"
+	restart := func() { harness.Exec(t, a.old, "systemctl", "restart", "postgresql@"+a.Postgres()+"-main") }
+	harness.Exec(t, a.old, "sh", "-c", "kill -QUIT $(head -1 /var/lib/postgresql/$0/main/postmaster.pid)", a.Postgres())
+	a.switchOver(t, a.checkpoint(t)).Want(t, harness.ExitRefused).WantMentions(t, "has not stopped cleanly")
+	restart()
+	harness.AwaitAnswer(t, a.old, "app", streams, "1")
+
+	// The standby gets the shutdown checkpoint of a restart, and nothing after it.
+	harness.SQL(t, a.old, "ALTER ROLE replicator NOLOGIN")
+	restart()
+	w.AwaitWrites(t, time.Minute)
+	harness.Run(t, "status", "-i", a.Inventory()).WantOutput(t, "unknown")
+	harness.Exec(t, a.old, "pg_ctlcluster", a.Postgres(), "main", "stop")
+	a.switchOver(t).Want(t, harness.ExitRefused).WantMentions(t, "-e checkpoint=")
+	a.switchOver(t, a.checkpoint(t)).Want(t, harness.ExitRefused).WantMentions(t, "has not got all WAL")
+	restart()
+	harness.SQL(t, a.old, "ALTER ROLE replicator LOGIN")
+	w.AwaitWrites(t, time.Minute)
+	harness.AwaitAnswer(t, a.old, "app", streams, "1")
+}
+
+// removeObstacles runs the switchover beside the running source, and follows its advice. It returns the consent to
+// the one loss that is left.
+func (a adoption) removeObstacles(t *testing.T) (consent string) {
+	const connected = "SELECT active FROM pg_replication_slots WHERE slot_name = 'outbox'"
+	harness.InApp(t, a.old, "INSERT INTO shop.carts SELECT generate_series(1, 500); INSERT INTO sessions VALUES (1)")
+	a.outside.Run(t, "ALTER SUBSCRIPTION outbox DISABLE")
+	harness.AwaitAnswer(t, a.old, "app", connected, "f")
+	replica := a.members[0]
+	if harness.SQL(t, replica, "SELECT count(*) FROM pg_stat_replication") != "0" {
+		replica = a.members[1]
+	}
+	harness.Exec(t, replica, "sh", "-c", "rm /usr/share/postgresql/*/tsearch_data/shop.stop")
+	refused := a.switchOver(t).Want(t, harness.ExitRefused).WantMentions(t, "still runs", "md5: legacy.",
+		"public.sessions in app",
+		"no client is connected to the logical slot outbox")
+	t.Logf("the refusal:\n%s", harness.Tail(refused.Stdout+refused.Stderr, 4000))
+
+	copyDictionary(t, refused, a.old, replica)
+	a.outside.Run(t, "ALTER SUBSCRIPTION outbox ENABLE")
+	harness.AwaitAnswer(t, a.old, "app", connected, "t")
+	harness.InApp(t, a.old, strings.Replace(findAdvice(t, refused, `ALTER TABLE \.\.\. SET LOGGED`), "...", "sessions", 1))
+	harness.SQL(t, a.old, findAdvice(t, refused, `SET password_encryption.*?;`)+" ALTER ROLE legacy PASSWORD 'legacy'")
+	harness.AwaitAnswer(t, replica, "app", "SELECT left(rolpassword, 5) FROM pg_authid WHERE rolname = 'legacy'", "SCRAM")
+	left := a.switchOver(t).Want(t, harness.ExitRefused).WantMentions(t, "still runs", "shop.carts in app").Output()
+	if gone := regexp.MustCompile(`legacy|sessions in app|spare|no client|\.stop`).FindString(left); gone != "" {
+		t.Errorf("the refusal still names %s:\n%s", gone, left)
+	}
+
+	harness.Exec(t, a.old, "pg_ctlcluster", a.Postgres(), "main", "stop")
+	a.switchOver(t, a.checkpoint(t), "--check").Want(t, 7).WantMentions(t, "shop.carts in app", "rebuilds 1 indexes")
+	consent = findAdvice(t, a.switchOver(t, a.checkpoint(t)).Want(t, harness.ExitRefused), `consent=\w+`)
+	harness.Exec(t, a.old, "pg_ctlcluster", a.Postgres(), "main", "start")
+	harness.AwaitAnswer(t, a.old, "app", "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'", "2")
+	return consent
+}
+
+func (a adoption) hasEverything(t *testing.T, before fixturelab.Snapshot) {
+	leader := a.Leader(t)
+	a.outside.AwaitFeed(t, a.members...)
+	awaitOutbox(t, a.outside, leader)
+	before.WantUnchanged(t, leader, fixturelab.EmptiedCarts,
+		`\b(pgrun\w*|pgbouncer|rewind_user)\b`, `ALTER ROLE (postgres|replicator) `) // pgrun's own roles
+	fixturelab.RunAmcheck(t, a.members...)
+	fixturelab.CheckServed(t, a.members...)
+	fixturelab.WantAnswerOnEach(t, a.members, "alpine", checkWords, "1|1")
+	fixturelab.WantAnswerOnEach(t, a.members, "alpine", `SELECT count(*) FROM pg_database
+WHERE datname = 'alpine' AND datcollversion = pg_database_collation_actual_version(oid)`, "1")
+	pooled := client.Printed{Psql: fmt.Sprintf("psql postgresql://app@%s:6432/app", a.Host("vote1").Address)}
+	if _, err := a.as("app", legacyPassword, "app").Machine.Psql(t.Context(), pooled, "TABLE customers"); err != nil {
+		t.Errorf("through the pooler: %v", err)
+	}
+	for _, c := range []struct{ user, password, database, query, want string }{
+		{"app", legacyPassword, "app", "SELECT count(*), current_setting('TimeZone') FROM customers", "500|Europe/Rome"},
+		{"app", legacyPassword, "alpine", "SHOW default_statistics_target", "250"},
+		{"legacy", "legacy", "app", "SELECT current_user", "legacy"},
+		{"analyst", "analyst", "app", "SELECT count(*) FROM shop.customers", "500"},
+		{"auditor", "auditor", "app", "SELECT count(*) FROM shop.customers", "permission denied"},
+		{"analyst", "analyst", "alpine", "SELECT 1", "pg_hba.conf rejects"},
+		{"blocked", "blocked", "app", "SELECT 1", "pg_hba.conf rejects"},
+	} {
+		conn := a.as(c.user, c.password, c.database)
+		got, err := conn.Machine.Psql(t.Context(), conn.Printed, c.query)
+		if got != c.want && (!strings.Contains(c.want, " ") || !strings.Contains(fmt.Sprint(err), c.want)) {
+			t.Errorf("%s in %s: %s returned %q (%v), want %q", c.user, c.database, c.query, got, err, c.want)
+		}
+	}
+}

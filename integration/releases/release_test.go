@@ -1,0 +1,84 @@
+//go:build integration
+
+package releases
+
+import (
+	"bytes"
+	"debug/macho"
+	"encoding/json"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+)
+
+// TestRelease builds a release of the same commit in two folders: the bytes are the same, and all that belongs to a
+// release is there.
+func TestRelease(t *testing.T) {
+	t.Parallel()
+	var sums [2][]byte
+	var dist string
+	for i := range sums {
+		clone := filepath.Join(t.TempDir(), strings.Repeat("folder", i+1))
+		harness.RunCommand(t, "", "git", "clone", "--quiet", "--no-hardlinks", harness.RepoPath(t), clone)
+		harness.RunCommand(t, clone, "make", "release", "ARCHES="+runtime.GOARCH)
+		dist = filepath.Join(clone, "dist")
+		harness.RunCommand(t, dist, "sha256sum", "--check", "--strict", "SHA256SUMS")
+		sums[i] = harness.ReadFile(t, filepath.Join(dist, "SHA256SUMS"))
+	}
+	if !bytes.Equal(sums[0], sums[1]) {
+		t.Errorf("two builds differ:\n%s\n%s", sums[0], sums[1])
+	}
+	for _, name := range []string{
+		"pgrun-linux-" + runtime.GOARCH, "THIRD-PARTY.txt", "pgrun.cdx.json",
+		filepath.Base(debIn(t, dist)), "pgrun-darwin-" + runtime.GOARCH + ".tar.gz",
+	} {
+		if !strings.Contains(string(sums[0]), "  "+name+"\n") {
+			t.Errorf("%s has no checksum:\n%s", name, sums[0])
+		}
+	}
+	if name := filepath.Base(debIn(t, dist)); strings.HasPrefix(name, "pgrun_0.0.0~0_") {
+		t.Errorf("%s does not have the version of its commit", name)
+	}
+	checkMacArchive(t, dist)
+	var bill struct {
+		BomFormat  string
+		Components []struct{ Name, Version string }
+	}
+	if err := json.Unmarshal(harness.ReadFile(t, filepath.Join(dist, "pgrun.cdx.json")), &bill); err != nil ||
+		bill.BomFormat != "CycloneDX" || len(bill.Components) < 10 {
+		t.Errorf("the bill of materials is %+v, %v", bill, err)
+	}
+	notices := string(harness.ReadFile(t, filepath.Join(dist, "THIRD-PARTY.txt")))
+	for _, c := range bill.Components {
+		if !strings.Contains(notices, "\n"+c.Name+" "+c.Version+" (") {
+			t.Errorf("%s %s is in the binary, and its licence is not in THIRD-PARTY.txt", c.Name, c.Version)
+		}
+	}
+}
+
+// debIn returns the package for this machine's architecture.
+func debIn(t *testing.T, dist string) string {
+	t.Helper()
+	found, _ := filepath.Glob(filepath.Join(dist, "pgrun_*_"+runtime.GOARCH+".deb"))
+	if len(found) != 1 {
+		t.Fatalf("the packages in %s are %q", dist, found)
+	}
+	return found[0]
+}
+
+// checkMacArchive looks for a program for macOS, with the release's own worker beside it.
+func checkMacArchive(t *testing.T, dist string) {
+	t.Helper()
+	folder, worker := t.TempDir(), "pgrun-linux-"+runtime.GOARCH
+	harness.RunCommand(t, folder, "tar", "-xzf", filepath.Join(dist, "pgrun-darwin-"+runtime.GOARCH+".tar.gz"))
+	harness.RunCommand(t, folder, "cmp", "pgrun/"+worker, filepath.Join(dist, worker))
+	harness.RunCommand(t, folder, "test", "-x", "pgrun/pgrun")
+	controller, err := macho.Open(filepath.Join(folder, "pgrun", "pgrun"))
+	if err != nil {
+		t.Fatalf("the controller is no program for macOS: %v", err)
+	}
+	controller.Close()
+}

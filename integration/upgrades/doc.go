@@ -1,0 +1,2 @@
+// Package upgrades tests major upgrades of PostgreSQL.
+package upgrades

@@ -1,0 +1,101 @@
+//go:build integration
+
+package upgrades
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pgrun/pgrun/integration/internal/harness"
+	"github.com/pgrun/pgrun/integration/internal/upgradelab"
+	"github.com/pgrun/pgrun/integration/lab"
+)
+
+// TestMajorUpgradeKilled has upgrades of reference fail, and kills them at every step.
+func TestMajorUpgradeKilled(t *testing.T) {
+	t.Parallel()
+	u := formerMajor(t, lab.Config{Name: "major-killed", Ready: true, Hosts: strings.Fields("db1 db2 db3 lb1 lb2")},
+		"reference")
+	runSteps(t, u,
+		upgradeStep{"failures return", injectFailures}, upgradeStep{"killed", killAtEachStep},
+		upgradeStep{"finished", checkFinished},
+	)
+}
+
+// injectFailures has pg_upgrade fail after its work, and then the new server's start.
+func injectFailures(t *testing.T, u *upgradelab.Upgrade) {
+	u.SetVersion(t, u.To)
+	w, leader := u.StartWriting(t, "returned"), u.Leader(t)
+	bin := "/usr/lib/postgresql/" + u.To + "/bin/"
+	for _, x := range []struct{ program, script string }{
+		{"pg_upgrade", `"$0.real" "$@" && case "$*" in *.upgrade/scratch*) ;; *) echo broken; exit 1;; esac`},
+		{"postgres", `case "$*" in *--cluster_name*) exit 1;; esac; exec "$0.real" "$@"`},
+	} {
+		harness.Exec(t, leader, "sh", "-c", `mv $0 $0.real && printf '#!/bin/sh\n%s\n' "$1" >$0 && chmod +x $0`,
+			bin+x.program,
+			x.script)
+		r := u.Run(t).WantOutput(t, "PostgreSQL "+u.From+" serves again with nothing lost")
+		harness.Exec(t, leader, "mv", bin+x.program+".real", bin+x.program)
+		if r.Code == 0 {
+			t.Fatalf("%s failed, and the run did not", x.program)
+		}
+		w.AwaitWrites(t, time.Minute)
+		checkServing(t, u, u.From, "1000")
+	}
+	w.Finish(t, "failed upgrades", 2*time.Minute)
+	u.SetVersion(t, u.From)
+	u.Site(t).Want(t, 0)
+	u.CheckHealthy(t)
+}
+
+// killAtEachStep kills the controller after each step that changes the cluster, and once all database hosts too.
+func killAtEachStep(t *testing.T, u *upgradelab.Upgrade) {
+	u.SetVersion(t, u.To)
+	w := u.StartWriting(t, "killed")
+	for _, at := range []string{
+		"journal: begun", "begins: service patroni", "and PostgreSQL stop ends", "pg_upgrade --link goes on",
+		"linked to the old ends", "journal: committed", "PostgreSQL starts ends", "the old data is retired",
+		"journal: upgraded", "journal: finishing", "no data in",
+	} {
+		args := u.Args("major-upgrade.yml")
+		if at == "journal: finishing" {
+			args = append(args, "-e", "finish=true")
+		}
+		k := &harness.Killer{Hit: map[string]bool{}, Only: at}
+		if r, killed := k.Run(t, true, args...); killed == "" {
+			t.Fatalf("not killed at %s: exit %d\n%s", at, r.Code, harness.Tail(r.Stdout, 3000))
+		}
+		t.Logf("killed: %s", at)
+		u.AwaitUnlocked(t)
+		if at == "linked to the old ends" {
+			u.Site(t).Want(t, harness.ExitRefused).WantOutput(t, "run major-upgrade.yml again")
+			u.Run(t, "-e", "rehearse=true").Want(t, harness.ExitRefused).WantOutput(t, "with nothing lost, and rehearse then")
+			if running := u.RunningVersion(t); len(running) > 0 {
+				t.Errorf("a rehearsal has started %s", running[0].Name)
+			}
+			if r := harness.Run(t, "status", "-i", u.Inventory()); strings.Contains(r.Stdout, "run site.yml to start") {
+				t.Errorf("the status advises what is refused:\n%s", r.Stdout)
+			}
+			rebootHosts(t, u, "db1", "db2", "db3")
+		}
+	}
+	u.Run(t).Want(t, 0)
+	w.AwaitWrites(t, time.Minute)
+	w.Finish(t, "killed upgrades", 10*time.Minute)
+	checkServing(t, u, u.To, "1000")
+}
+
+// rebootHosts cuts the power of hosts.
+func rebootHosts(t *testing.T, u *upgradelab.Upgrade, names ...string) {
+	for _, name := range names {
+		harness.Must(t, u.Host(name).Kill(t.Context()))
+	}
+	var all errgroup.Group // no host has booted before etcd has a quorum
+	for _, name := range names {
+		all.Go(func() error { return u.Start(t.Context(), u.Host(name)) })
+	}
+	harness.Must(t, all.Wait())
+}
