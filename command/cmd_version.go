@@ -8,7 +8,12 @@ import (
 	"slices"
 
 	"github.com/urfave/cli/v2"
+	"golang.org/x/mod/module"
+	"golang.org/x/mod/semver"
 )
+
+// releaseNumber is in the source, since a clone may have no tags. It ends in -dev between releases.
+const releaseNumber = "0.4.0-dev"
 
 func (p *program) versionVerb() *cli.Command {
 	return &cli.Command{
@@ -23,29 +28,28 @@ func (p *program) versionVerb() *cli.Command {
 	}
 }
 
-// version returns what the Go tool wrote into the binary.
+// version returns the line that pgrun version prints. The release tool reads its second word.
 func version() string {
-	return fmt.Sprintf("pgrun %s %s %s/%s", describe(buildInfo()), runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return fmt.Sprintf("pgrun %s (%s) %s %s/%s", releaseNumber, describeCommit(buildInfo()), runtime.Version(),
+		runtime.GOOS, runtime.GOARCH)
 }
 
-// describe returns the module's version, which a build from a tag or by go
-// install has, with the commit; without a version, the commit alone.
-func describe(info *debug.BuildInfo) string {
-	revision := fmt.Sprintf("%.12s", buildSetting(info, "vcs.revision"))
-	dirty := ""
-	if buildSetting(info, "vcs.modified") == "true" {
-		dirty = "+dirty"
+// describeCommit names the commit of the build. A build in a clone records it, and go install has it in the module's
+// pseudo-version.
+func describeCommit(info *debug.BuildInfo) string {
+	if revision := buildSetting(info, "vcs.revision"); revision != "" {
+		if buildSetting(info, "vcs.modified") == "true" {
+			return fmt.Sprintf("%.12s+dirty", revision)
+		}
+		return fmt.Sprintf("%.12s", revision)
 	}
-	version := info.Main.Version
-	switch {
-	case version != "" && version != "(devel)" && revision != "":
-		return version + " (" + revision + dirty + ")"
-	case version != "" && version != "(devel)":
-		return version
-	case revision != "":
-		return "commit " + revision + dirty
+	if revision, err := module.PseudoVersionRev(info.Main.Version); err == nil {
+		return revision
 	}
-	return "without a version (it was built without version control)"
+	if semver.IsValid(info.Main.Version) {
+		return info.Main.Version // the tag
+	}
+	return "commit-unknown"
 }
 
 func buildInfo() *debug.BuildInfo {

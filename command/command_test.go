@@ -2,7 +2,6 @@ package command
 
 import (
 	"os"
-	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -137,21 +136,6 @@ func TestArrange(t *testing.T) {
 	} {
 		if _, err := arrange(app, append([]string{"pgrun"}, strings.Fields(args)...)); err == nil || err.Error() != want {
 			t.Errorf("%s: got %v", args, err)
-		}
-	}
-}
-
-func TestVersionIsTheBuilds(t *testing.T) {
-	settings := []debug.BuildSetting{{Key: "vcs.revision", Value: "0123456789abcdef"}, {Key: "vcs.modified", Value: "true"}}
-	for want, info := range map[string]debug.BuildInfo{
-		"v1.2.3": {Main: debug.Module{Version: "v1.2.3"}},
-		"v1.2.4-0.20260101000000-0123456789ab+dirty (0123456789ab+dirty)": {Main: debug.Module{Version: "v1.2.4-0.20260101000000-0123456789ab+dirty"}, Settings: settings},
-		"commit 0123456789ab+dirty":                                       {Main: debug.Module{Version: "(devel)"}, Settings: settings},
-		"commit 0123456789ab":                                             {Settings: settings[:1]},
-		"without a version (it was built without version control)":        {Main: debug.Module{Version: "(devel)"}},
-	} {
-		if got := describe(&info); got != want {
-			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }

@@ -31,10 +31,17 @@ func gather(dist, pgrun string, notices []byte) (*release, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &release{dist: dist, workers: workers, version: debianVersion(info.Main.Version), time: commitTime(info)}
-	if r.version == noVersion {
+	line, err := output(pgrun, "version")
+	if err != nil {
+		return nil, err
+	}
+	number, _, _ := strings.Cut(strings.TrimPrefix(line, "pgrun "), " ")
+	r := &release{dist: dist, workers: workers, time: commitTime(info)}
+	commit := commitHash(info)
+	r.version = debianVersion(number, r.time, commit)
+	if commit == "" {
 		fmt.Fprintf(os.Stderr, "release: warning: Go finds no commit here, so the packages have the version %s: "+
-			"build in a git clone\n", noVersion)
+			"build in a git clone\n", r.version)
 	}
 	own, err := os.ReadFile("LICENSE")
 	if err != nil {
@@ -63,17 +70,23 @@ func commitTime(info *buildinfo.BuildInfo) time.Time {
 	return time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 }
 
-// noVersion is below every other version.
-const noVersion = "0.0.0~0"
-
-// debianVersion translates a module's version. A tilde sorts before the release, as the dash
-// does for Go; a dash would begin Debian's revision.
-func debianVersion(module string) string {
-	version, ok := strings.CutPrefix(module, "v")
-	if !ok {
-		return noVersion
+func commitHash(info *buildinfo.BuildInfo) string {
+	for _, s := range info.Settings {
+		if s.Key == "vcs.revision" {
+			return s.Value
+		}
 	}
-	return strings.ReplaceAll(strings.Replace(version, "-", "~", 1), "-", ".")
+	return ""
+}
+
+// debianVersion returns a version that rises with each commit. The tilde sorts 0.4.0~dev before 0.4.0; a dash would
+// begin Debian's revision.
+func debianVersion(number string, committed time.Time, commit string) string {
+	version := strings.Replace(number, "-", "~", 1)
+	if commit == "" {
+		return version
+	}
+	return fmt.Sprintf("%s+%s.%.12s", version, committed.UTC().Format("20060102150405"), commit)
 }
 
 // archOf returns the end of a name such as pgrun-linux-amd64.
