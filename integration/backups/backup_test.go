@@ -45,13 +45,15 @@ func TestBackups(t *testing.T) {
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 }
 
-// backupHostTaken has another cluster's inventory name the backup host. Whatever that run changed, the last one of the test would find.
+// backupHostTaken has another cluster's inventory name the backup host. Whatever that run changed, the last one of the
+// test would find.
 func backupHostTaken(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, "site.yml", "-i", c.Inventory(), "-l", "backup1", "-e", `{"cluster": {"name": "stock"}}`).Want(t,
 		6).WantOutput(t, "the backups of the cluster production")
 }
 
-// refusedEarly has an inventory that would end the archive, and a target that no WAL reaches. The last run of the test would find what was changed.
+// refusedEarly has an inventory that would end the archive, and a target that no WAL reaches. The last run of the test
+// would find what was changed.
 func refusedEarly(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, "site.yml", "-i", c.Inventory(), "-e",
 		`{"pgbackrest": {"cipher_pass": "another password of many characters"}}`).Want(t, harness.ExitRefused).WantOutput(t,
@@ -59,7 +61,8 @@ func refusedEarly(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, c.RestoreArgs("lsn=FFFF/0")...).Want(t, harness.ExitRefused).WantOutput(t, "is in the future")
 }
 
-// backupHostLost holds for the time without it: clients write, and what they wrote is archived when it is back, also if the leader is lost meanwhile.
+// backupHostLost holds for the time without it: clients write, and what they wrote is archived when it is back, also if
+// the leader is lost meanwhile.
 func backupHostLost(t *testing.T, c *harness.Cluster) {
 	backup, lost := c.Host("backup1"), c.Leader(t)
 	w := c.StartWriting(t, "unarchived")
@@ -81,7 +84,8 @@ func backupHostLost(t *testing.T, c *harness.Cluster) {
 	c.AwaitArchived(t, kept)
 }
 
-// historyLost takes the history of the failover out of the archive. A restore is refused until the command that it advises has run.
+// historyLost takes the history of the failover out of the archive. A restore is refused until the command that it
+// advises has run.
 func historyLost(t *testing.T, c *harness.Cluster) {
 	harness.Exec(t, c.Host("backup1"), "sh", "-ec", "rm /var/lib/pgbackrest/archive/production/*/00000002.history")
 	refusal := harness.Run(t, append(c.RestoreArgs(harness.TimeTarget(time.Now())), "--output", "json")...).Want(t,
@@ -109,7 +113,8 @@ func gapInTheArchive(t *testing.T, c *harness.Cluster) {
 	harness.Exec(t, c.Host("backup1"), "sh", "-ec", "touch -d '1 hour ago' "+
 		"/var/lib/pgbackrest/archive/production/*/*/*; systemctl start pgrun-missing-wal")
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
-		units, err := c.Host("backup1").Exec(ctx, "systemctl", "list-units", "--state=activating", "--plain", "--no-legend", "pgrun-backup@*")
+		units, err := c.Host("backup1").Exec(ctx, "systemctl", "list-units", "--state=activating", "--plain", "--no-legend",
+			"pgrun-backup@*")
 		if err == nil && units != "" {
 			err = errors.New(units)
 		}
@@ -118,7 +123,8 @@ func gapInTheArchive(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, append(c.RestoreArgs("latest=true"), "--check")...).Want(t, 7)
 }
 
-// restoreToMoments brings the cluster back while a client writes, and then to a later moment, which only the former timeline has.
+// restoreToMoments brings the cluster back while a client writes, and then to a later moment, which only the former
+// timeline has.
 func restoreToMoments(t *testing.T, c *harness.Cluster) {
 	load := c.StartWriting(t, "meanwhile") // its table must be there at that moment
 	w := c.StartWriting(t, "moment")
@@ -157,8 +163,8 @@ func killRestore(t *testing.T, c *harness.Cluster, restore []string) {
 	harness.Run(t, restore...).Want(t, 0)
 }
 
-// restoreGivenUp kills the controller while the members stop. Nobody else may start them then, and every row comes back. Then the
-// same restore is done: it is to all that was written, so every row is there too.
+// restoreGivenUp kills the controller while the members stop. Nobody else may start them then, and every row comes
+// back. Then the same restore is done: it is to all that was written, so every row is there too.
 func restoreGivenUp(t *testing.T, c *harness.Cluster) {
 	restore := c.RestoreArgs("latest=true")
 	harness.Run(t, "pause.yml", "-i", c.Inventory()).Want(t, 0)

@@ -20,7 +20,8 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/monitor"
 )
 
-// expressionsHaveData asks Prometheus everything that alerts and dashboards ask. The cluster has all services, and a backup that was tried.
+// expressionsHaveData asks Prometheus everything that alerts and dashboards ask. The cluster has all services, and a
+// backup that was tried.
 func expressionsHaveData(t *testing.T, c *harness.Cluster) {
 	mon, leader := monitor.Prometheus{Host: c.Host("mon1")}, c.Leader(t)
 	harness.AppSQL(t, leader, `CREATE TABLE numbered (n int GENERATED ALWAYS AS IDENTITY);

@@ -57,7 +57,8 @@ func checkRepositoriesIsolated(t *testing.T, c *harness.Cluster) {
 		{"db1", "orders", "--repo1-path=/var/lib/pgbackrest-stock", "Permission denied"},
 		{"db1", "orders", "--repo1-host-config=/etc/pgbackrest-stock/pgbackrest.conf", "Permission denied"},
 	} {
-		out, err := c.Host(x.host).Exec(t.Context(), "runuser", "-u", "postgres", "--", "pgbackrest", "repo-ls", "--stanza="+x.own, "--io-timeout=5", x.option)
+		out, err := c.Host(x.host).Exec(t.Context(), "runuser", "-u", "postgres", "--", "pgbackrest", "repo-ls",
+			"--stanza="+x.own, "--io-timeout=5", x.option)
 		if err == nil || !strings.Contains(out+err.Error(), x.want) {
 			t.Errorf("%s with %s: %s, %v; want %q", x.host, x.option, out, err, x.want)
 		}
@@ -68,7 +69,8 @@ func checkRepositoriesIsolated(t *testing.T, c *harness.Cluster) {
 func checkHostileTableName(t *testing.T, c *harness.Cluster) {
 	harness.SQL(t, c.Host("db1"), "CREATE DATABASE app")
 	harness.AppSQL(t, c.Host("db1"), `CREATE TABLE U&"\00A5';COPY(SELECT)TO PROGRAM $$id>/tmp/ran$$;--" AS SELECT 1 n;
-		ALTER DATABASE app SET client_encoding = 'SJIS'; ALTER DATABASE app SET standard_conforming_strings = off; ALTER DATABASE app SET backslash_quote = on`)
+		ALTER DATABASE app SET client_encoding = 'SJIS'; ALTER DATABASE app SET standard_conforming_strings = off; `+
+		`ALTER DATABASE app SET backslash_quote = on`)
 	harness.Run(t, "backup-verify.yml", "-i", c.Inventory(), "-l", "orders").Want(t, 0).WantOutput(t,
 		"tables: 2; rows: 11")
 	harness.Exec(t, c.Host("backup1"), "test", "!", "-e", "/tmp/ran")

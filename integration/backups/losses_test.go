@@ -12,7 +12,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestRestoreAfterLosses replaces all database hosts, and then loses one of two backup hosts in the middle of a restore.
+// TestRestoreAfterLosses replaces all database hosts, and then loses one of two backup hosts in the middle of a
+// restore.
 func TestRestoreAfterLosses(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "losses", Ready: true, Hosts: []string{"db1", "db2", "backup1", "backup2"}})

@@ -44,8 +44,8 @@ func (r *restore) saw(e harness.Event) {
 	}
 }
 
-// restored holds when the table has all rows up to the moment, none that were written between it and the end of the former data,
-// and all that were written since.
+// restored holds when the table has all rows up to the moment, none that were written between it and the end of the
+// former data, and all that were written since.
 func (r *restore) restored(t *testing.T, ended harness.Result) {
 	t.Helper()
 	ended.Want(t, 0)
@@ -60,7 +60,8 @@ func (r *restore) restored(t *testing.T, ended harness.Result) {
 	}
 	first, most, pending := r.Ledger.LastBefore(r.from), r.Ledger.LastBefore(r.to)+1, r.Ledger.LastBefore(r.leads)+1
 	if last < first || last > most || next > pending || end < int64(r.Ledger.Acked()) {
-		t.Errorf("rows %d to %d are gone, and %d is the last: want the first of them after %d to %d, no more than to %d, and %d as the last", last+1, next-1, end, first, most, pending-1, r.Ledger.Acked())
+		t.Errorf("rows %d to %d are gone, and %d is the last: want the first of them after %d to %d, no more than to %d, "+
+			"and %d as the last", last+1, next-1, end, first, most, pending-1, r.Ledger.Acked())
 	}
 	r.CheckHealthy(t)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestS3 builds a cluster whose backups are in a bucket only, with a certificate of a private authority. The cluster writes on
-// without the bucket, and is brought back to an earlier moment from there.
+// TestS3 builds a cluster whose backups are in a bucket only, with a certificate of a private authority. The cluster
+// writes on without the bucket, and is brought back to an earlier moment from there.
 func TestS3(t *testing.T) {
 	t.Parallel()
 	programs := harness.BuildGateway(t)
@@ -53,7 +53,8 @@ func storeInBucket(t *testing.T, c *harness.Cluster, h *lab.Host, programs strin
 `, h.Container()))
 }
 
-// bucketGone holds for the time without it: clients write, the operator is told why there are no backups, and the WAL arrives later.
+// bucketGone holds for the time without it: clients write, the operator is told why there are no backups, and the WAL
+// arrives later.
 func bucketGone(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
 	harness.Exec(t, c.Host("vote1"), "mv", "/srv/s3/backups", "/srv/elsewhere")

@@ -18,7 +18,8 @@ func TestSeveralBackupHosts(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "several", Ready: true, Hosts: []string{"db1", "db2", "vote1", "backup1"}})
 	text := strings.NewReplacer(
-		"  children:\n", "    backup1: {ansible_host: 10.0.0.31}\n  children:\n    backup: {hosts: {vote1: {}, backup1: {}}}\n",
+		"  children:\n", "    backup1: {ansible_host: 10.0.0.31}\n  children:\n    backup: {hosts: {vote1: {}, backup1: "+
+			"{}}}\n",
 		"    patroni:\n", "    pgbackrest: {cipher_pass: !file secrets/backups}\n    patroni:\n",
 	).Replace(harness.ReadExample(t, "bare-minimum"))
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), text))
@@ -34,7 +35,8 @@ func TestSeveralBackupHosts(t *testing.T) {
 	harness.Must(t, lost.Heal(t.Context()))
 	awaitSegment(t, c, lost, switchSegment(t, c), 5*time.Minute)
 
-	// The next leader does not archive what this one has. The lost host needs a backup then, and the other must have it all.
+	// The next leader does not archive what this one has. The lost host needs a backup then, and the other must have it
+	// all.
 	harness.Must(t, lost.Cut(t.Context()))
 	awaitSegment(t, c, other, switchSegment(t, c), 3*time.Minute)
 	harness.Run(t, "switchover.yml", "-i", c.Inventory()).Want(t, 0)

@@ -112,5 +112,6 @@ func median(d []time.Duration) time.Duration {
 }
 
 func spread(d []time.Duration) string {
-	return strings.Join([]string{seconds(slices.Min(d)), seconds(median(d)), seconds(slices.Max(d))}, ", ") + " (least, median, most)"
+	return strings.Join([]string{seconds(slices.Min(d)), seconds(median(d)), seconds(slices.Max(d))}, ", ") +
+		" (least, median, most)"
 }

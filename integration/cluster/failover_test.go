@@ -14,7 +14,8 @@ func leaderKilled(t *testing.T, c *harness.Cluster) {
 	loseLeader(t, c, "failover", harness.FailoverGap)
 }
 
-// loseLeader lets the leader die without a word: somebody else takes writes within the bound, and it comes back as a replica.
+// loseLeader lets the leader die without a word: somebody else takes writes within the bound, and it comes back as a
+// replica.
 func loseLeader(t *testing.T, c *harness.Cluster, table string, bound time.Duration) {
 	t.Helper()
 	leader := c.Leader(t)

@@ -58,7 +58,8 @@ func longTransaction(t *testing.T, c *trial) {
 	open(t, conn, 2*time.Second)
 	before := c.PostmasterStartTimes(t)
 	shorter := []string{"-e", "{patroni: {longest_transaction: 1}}"}
-	for _, args := range [][]string{{"restart.yml", "-t", "postgres", "-e", "force=true"}, {"rolling-upgrade.yml"}, {"switchover.yml"}} {
+	for _, args := range [][]string{{"restart.yml", "-t", "postgres", "-e", "force=true"}, {"rolling-upgrade.yml"},
+		{"switchover.yml"}} {
 		r := c.play(t, args[0], append(args[1:], shorter...)...).Want(t, harness.ExitRefused)
 		r.WantOutput(t, fmt.Sprintf("a transaction of app in app (pid %d, ", pid)).WantOutput(t,
 			"wait for it, end it, or let this run end it")
@@ -92,7 +93,8 @@ func forcedRestart(t *testing.T, c *trial) {
 	former, before := c.Leader(t), c.PostmasterStartTimes(t)
 	r := c.play(t, "restart.yml", "-t", "postgres", "-e", "force=true").Want(t, 0)
 	done := listInterruptions(r, "report", "patroni")
-	if len(done) != len(c.Databases()) || !strings.HasPrefix(done[len(done)-1], former.Name+" PostgreSQL restarted, after a switchover to ") {
+	if len(done) != len(c.Databases()) || !strings.HasPrefix(done[len(done)-1], former.Name+" PostgreSQL restarted, "+
+		"after a switchover to ") {
 		t.Errorf("reported: %q", done)
 	}
 	for host, time := range c.PostmasterStartTimes(t) {

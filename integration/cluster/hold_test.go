@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// clientsWait works on the leader while a client writes through the poolers of the balancers. It waits and sees no error, also when
-// the controller is killed meanwhile.
+// clientsWait works on the leader while a client writes through the poolers of the balancers. It waits and sees no
+// error, also when the controller is killed meanwhile.
 func clientsWait(t *testing.T, c *harness.Cluster) {
 	e := c.Endpoint(t, 6432)
 	e.Patience = 2 * harness.MaxHold
@@ -53,7 +53,8 @@ func killedWhile(t *testing.T, c *harness.Cluster) {
 	p := harness.Start(t.Context(), t, "switchover.yml", "-i", c.Inventory())
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
 		for _, h := range c.Balancers() {
-			state, err := h.Exec(ctx, "runuser", "-u", "postgres", "--", "psql", "-XAth", "/run/pgbouncer", "-p", "6432", "-d", "pgbouncer", "-c", "SHOW STATE")
+			state, err := h.Exec(ctx, "runuser", "-u", "postgres", "--", "psql", "-XAth", "/run/pgbouncer", "-p", "6432", "-d",
+				"pgbouncer", "-c", "SHOW STATE")
 			if err != nil {
 				return err
 			}

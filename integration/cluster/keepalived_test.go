@@ -22,7 +22,8 @@ const (
 	blind  = 30 * time.Second // it finds no leader, and another does
 )
 
-// TestKeepalived lets a client write through the address that two balancers share, while one after the other cannot have it.
+// TestKeepalived lets a client write through the address that two balancers share, while one after the other cannot
+// have it.
 func TestKeepalived(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "keepalived", Ready: true, Hosts: []string{"db1", "lb1", "lb2"}})
@@ -56,7 +57,8 @@ func findAddressHolder(t *testing.T, c *harness.Cluster) *lab.Host {
 		var holders []string
 		for _, h := range c.Balancers() {
 			// One that is dead has no address.
-			if out, err := h.Exec(ctx, "ip", "-brief", "address", "show", "to", c.Entry().String()); err == nil && strings.TrimSpace(out) != "" {
+			if out, err := h.Exec(ctx, "ip", "-brief", "address", "show", "to", c.Entry().String()); err == nil &&
+				strings.TrimSpace(out) != "" {
 				holder, holders = h, append(holders, h.Name)
 			}
 		}
@@ -96,7 +98,8 @@ func balancersRestarted(bound time.Duration) func(*testing.T, *harness.Cluster) 
 		w.AwaitWrites(t, 10*time.Second)
 		w.Finish(t, "the balancers restart", bound)
 		changes := r.Changes()
-		if len(changes) != len(c.Balancers()) || !strings.HasPrefix(changes[len(changes)-1], before.Name+" haproxy: restart") {
+		if len(changes) != len(c.Balancers()) ||
+			!strings.HasPrefix(changes[len(changes)-1], before.Name+" haproxy: restart") {
 			t.Errorf("%s has the address; changed: %v", before.Name, changes)
 		}
 		if after := findAddressHolder(t, c); after.Name == before.Name {

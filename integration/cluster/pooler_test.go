@@ -11,7 +11,8 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// A pooler comes between the balancer and the servers, and goes again, while a client writes. What it lets in is what the server would.
+// A pooler comes between the balancer and the servers, and goes again, while a client writes. What it lets in is what
+// the server would.
 func pooler(t *testing.T, c *harness.Cluster) {
 	overlay := filepath.Join(t.TempDir(), "poolers.yml")
 	harness.WriteFile(t, overlay, "poolers: {hosts: {db1: {}, db2: {}, db3: {}}}\n")

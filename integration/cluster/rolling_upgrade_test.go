@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestRollingUpgrade goes from an older point release, and from the former release's etcd and Patroni, to the newest while a
-// client writes. TestExamples does it on other topologies and on bookworm.
+// TestRollingUpgrade goes from an older point release, and from the former release's etcd and Patroni, to the newest
+// while a client writes. TestExamples does it on other topologies and on bookworm.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "upgrade", Older: true})
@@ -94,8 +94,8 @@ func reports(t *testing.T, c *harness.Cluster, r harness.Result) {
 	harness.CheckBudget(t, "the gap that pgrun reports", gap, harness.SwitchoverGap)
 }
 
-// stopsAtTheFirstBadHost upgrades while one replica cannot take packages: the run ends there and says how to go on, the leader
-// is not touched, and nothing is left drained.
+// stopsAtTheFirstBadHost upgrades while one replica cannot take packages: the run ends there and says how to go on, the
+// leader is not touched, and nothing is left drained.
 func stopsAtTheFirstBadHost(t *testing.T, c *harness.Cluster) {
 	leader := c.Leader(t)
 	var bad *lab.Host

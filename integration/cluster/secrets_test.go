@@ -18,7 +18,8 @@ func noSecretsLeft(t *testing.T, c *harness.Cluster) {
 	for _, h := range c.Hosts {
 		script := `cat > /root/patterns
 journalctl --no-pager | grep --fixed-strings --file /root/patterns | cut -c1-300
-find /etc /var /run /tmp /home /opt /dev/shm -type f -perm -o=r -print0 | xargs -0r grep --files-with-matches --no-messages --fixed-strings --file /root/patterns
+find /etc /var /run /tmp /home /opt /dev/shm -type f -perm -o=r -print0 | ` +
+			`xargs -0r grep --files-with-matches --no-messages --fixed-strings --file /root/patterns
 find /var/log -type f -print0 | xargs -0r grep --files-with-matches --no-messages --fixed-strings --file /root/patterns
 rm /root/patterns`
 		out, err := h.Feed(t.Context(), strings.NewReader(patterns.String()), "sh", "-c", script)

@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestFirewall founds a cluster behind firewalls, and gives a host rules that lock pgrun out. The host other is in no group: pgrun
-// leaves it as it is.
+// TestFirewall founds a cluster behind firewalls, and gives a host rules that lock pgrun out. The host other is in no
+// group: pgrun leaves it as it is.
 func TestFirewall(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "firewall", Ready: true, Hosts: []string{"db1", "lb1", "other"}})
@@ -83,7 +83,8 @@ func closedAfterAReboot(t *testing.T, c *harness.Cluster, walls string) {
 // breakRules lets a host forget about SSH whenever it loads rules from pgrun.
 func breakRules(t *testing.T, h *lab.Host) {
 	harness.Exec(t, h, "sh", "-c",
-		`printf '%s\n' '#!/bin/sh' 'if [ "$1 $2" = "--file -" ]; then grep -v \"SSH\" | /usr/sbin/nft --file -; else exec /usr/sbin/nft "$@"; fi' > /usr/local/sbin/nft
+		`printf '%s\n' '#!/bin/sh' 'if [ "$1 $2" = "--file -" ]; then grep -v \"SSH\" | /usr/sbin/nft --file -; `+
+			`else exec /usr/sbin/nft "$@"; fi' > /usr/local/sbin/nft
 chmod +x /usr/local/sbin/nft`)
 }
 

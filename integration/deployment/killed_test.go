@@ -33,13 +33,15 @@ func TestKilledController(t *testing.T) {
 	}
 }
 
-// TestTwoRuns starts a second run while the first deploys: it is told who holds the hosts, at once, and the first goes on.
+// TestTwoRuns starts a second run while the first deploys: it is told who holds the hosts, at once, and the first goes
+// on.
 func TestTwoRuns(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "two", Hosts: []string{"db1"}})
 	p := harness.Start(t.Context(), t, "site.yml", "-i", c.Inventory(), "--output", "json")
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
-		_, err := c.Hosts[0].Exec(ctx, "sh", "-c", "flock --nonblock --conflict-exit-code 9 /run/pgrun/lock true; test $? = 9")
+		_, err := c.Hosts[0].Exec(ctx, "sh", "-c", "flock --nonblock --conflict-exit-code 9 /run/pgrun/lock true; test $? "+
+			"= 9")
 		return err
 	})
 	r := c.Site(t).Want(t, harness.ExitLocked)

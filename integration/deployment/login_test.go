@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestLogin has one host and every way of not getting in. Nothing may be written on it. It is in no group, so that a run which gets in
-// is short.
+// TestLogin has one host and every way of not getting in. Nothing may be written on it. It is in no group, so that a
+// run which gets in is short.
 func TestLogin(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "login", Hosts: []string{"one"}})
@@ -77,10 +77,11 @@ func TestLogin(t *testing.T) {
 	})
 }
 
-// etc lists every file of the system's configuration and state with its time, but what the binary and the lock may leave, and
-// the mark that Debian's sudo leaves at an administrator's first use.
+// etc lists every file of the system's configuration and state with its time, but what the binary and the lock may
+// leave, and the mark that Debian's sudo leaves at an administrator's first use.
 func etc(t *testing.T, h *lab.Host) string {
 	t.Helper()
 	return harness.Exec(t, h, "sh", "-c",
-		`find /etc /var/lib /usr /opt /home -newer /etc/ssh/ssh_host_rsa_key -type f -not -path '/var/lib/pgrun/bin/*' -not -path '/var/lib/systemd/*' -not -name .sudo_as_admin_successful -printf '%p %T@\n' | sort`)
+		`find /etc /var/lib /usr /opt /home -newer /etc/ssh/ssh_host_rsa_key -type f -not -path '/var/lib/pgrun/bin/*' `+
+			`-not -path '/var/lib/systemd/*' -not -name .sudo_as_admin_successful -printf '%p %T@\n' | sort`)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestLostEtcd loses all that etcd had, and one host's data with it. That host must not found an empty cluster under the old name;
-// when the advice was followed it is a replica of the old one.
+// TestLostEtcd loses all that etcd had, and one host's data with it. That host must not found an empty cluster under
+// the old name; when the advice was followed it is a replica of the old one.
 func TestLostEtcd(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "lostetcd", Ready: true, Hosts: []string{"db1", "db2", "db3"}})
@@ -70,7 +70,8 @@ func TestLostEtcd(t *testing.T) {
 func awaitLeaderSettings(t *testing.T, c *harness.Cluster, leader *lab.Host) {
 	t.Helper()
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
-		out, err := leader.Exec(ctx, "runuser", "-u", "postgres", "--", "patronictl", "-c", "/etc/patroni/config.yml", "show-config")
+		out, err := leader.Exec(ctx, "runuser", "-u", "postgres", "--", "patronictl", "-c", "/etc/patroni/config.yml",
+			"show-config")
 		if err == nil && !strings.Contains(out, "ttl:") {
 			err = fmt.Errorf("settings: %q", out)
 		}

@@ -24,7 +24,8 @@ func TestMembersWithTLS(t *testing.T) {
 	harness.Run(t, "init", filepath.Join(dir, "inventory.yml")).Want(t, 0)
 	overlay := filepath.Join(dir, "pki.yml")
 	harness.WriteFile(t, overlay,
-		`all: {vars: {pki: {members: true, ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key}, pgbouncer: {password: !file secrets/pooler}}}
+		`all: {vars: {pki: {members: true, ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key}, `+
+			`pgbouncer: {password: !file secrets/pooler}}}
 poolers: {hosts: {lb1: {}}}
 `)
 	c.Site(t, "-i", overlay, "--check").Want(t, harness.ExitWouldChange)
@@ -84,7 +85,8 @@ func checkEtcdRejects(t *testing.T, c *harness.Cluster, h *lab.Host) {
 			_ = answer.Body.Close()
 		}
 		if !strings.Contains(got, x.want) {
-			t.Errorf("%s: %s with the certificate %q at port %s: %s, want %s", h.Name, x.scheme, x.certificate, x.port, got, x.want)
+			t.Errorf("%s: %s with the certificate %q at port %s: %s, want %s", h.Name, x.scheme, x.certificate, x.port, got,
+				x.want)
 		}
 	}
 }

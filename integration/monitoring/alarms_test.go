@@ -16,7 +16,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestAlarms causes what wakes people, expects every alert in the time that it states, and its end after what its runbook says.
+// TestAlarms causes what wakes people, expects every alert in the time that it states, and its end after what its
+// runbook says.
 func TestAlarms(t *testing.T) {
 	t.Parallel()
 	c, mon := watched(t, lab.Config{Name: "alarms", Ready: true})

@@ -52,7 +52,8 @@ func checkAlerts(t *testing.T, c *harness.Cluster, mon monitor.Prometheus) {
 	harness.Exec(t, replica, "systemctl", "stop", "patroni")
 	harness.Exec(t, balancer, "systemctl", "stop", "prometheus-node-exporter")
 	begun := time.Now()
-	want := []string{"NoMetrics " + balancer.Name + " node", "NoMetrics " + replica.Name + " patroni", "PostgresDown " + replica.Name + " "}
+	want := []string{"NoMetrics " + balancer.Name + " node", "NoMetrics " + replica.Name + " patroni", "PostgresDown " +
+		replica.Name + " "}
 	slices.Sort(want)
 	mon.AwaitAlerts(t, 2*time.Minute+30*time.Second, want...)
 	t.Logf("measured: alerts that wait for 2 minutes fire after %.0f s", time.Since(begun).Seconds())

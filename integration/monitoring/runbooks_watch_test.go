@@ -27,7 +27,8 @@ type trouble struct {
 	begun, caused time.Time
 }
 
-// noticed is the time in which a change reaches an alert: a round of Patroni, a scrape and two evaluations, and as much for a busy machine.
+// noticed is the time in which a change reaches an alert: a round of Patroni, a scrape and two evaluations, and as much
+// for a busy machine.
 const noticed = time.Minute
 
 // by causes the fault.
@@ -64,7 +65,8 @@ func awaitAlert(t *testing.T, p monitor.Prometheus, x trouble) {
 
 // checkAlertForwarded expects that Alertmanager has the alert with its runbook, and does not hold it back.
 func checkAlertForwarded(ctx context.Context, p monitor.Prometheus, x trouble) error {
-	out, err := p.Exec(ctx, "amtool", "--alertmanager.url=http://127.0.0.1:9093", "--output=json", "alert", "query", "alertname="+x.alert, x.label)
+	out, err := p.Exec(ctx, "amtool", "--alertmanager.url=http://127.0.0.1:9093", "--output=json", "alert", "query",
+		"alertname="+x.alert, x.label)
 	if err != nil {
 		return err
 	}
@@ -96,7 +98,8 @@ func checkAlertClears(t *testing.T, p monitor.Prometheus, x trouble, mend func()
 // findFiringTime returns the first (min) or the last (max) second in which the alert fired.
 func findFiringTime(t *testing.T, p monitor.Prometheus, x trouble, which string) time.Time {
 	t.Helper()
-	query := fmt.Sprintf(`count_values("at", %s_over_time((max(%s) * time())[%.0fs:1s]))`, which, x.series(), time.Since(x.begun).Seconds())
+	query := fmt.Sprintf(`count_values("at", %s_over_time((max(%s) * time())[%.0fs:1s]))`, which, x.series(),
+		time.Since(x.begun).Seconds())
 	at, err := strconv.ParseInt(awaitLabels(t, p, slack, query)["at"], 10, 64)
 	harness.Must(t, err)
 	return time.Unix(at, 0)

@@ -64,16 +64,20 @@ func TestOneMonitorForTwoClusters(t *testing.T) {
 // orders.
 func checkMonitorConfined(t *testing.T, c *harness.Cluster, mon monitor.Prometheus) {
 	t.Helper()
-	for host, ports := range map[string]map[int]bool{"db2": {2381: true, 2379: false, 2380: false, 5432: false}, "lb1": {7000: true, 5000: false}} {
+	for host, ports := range map[string]map[int]bool{"db2": {2381: true, 2379: false, 2380: false, 5432: false},
+		"lb1": {7000: true, 5000: false}} {
 		for port, open := range ports {
-			_, err := mon.Exec(t.Context(), "timeout", "3", "bash", "-c", fmt.Sprintf(": </dev/tcp/%s/%d", c.Host(host).Address, port))
+			_, err := mon.Exec(t.Context(), "timeout", "3", "bash", "-c", fmt.Sprintf(": </dev/tcp/%s/%d", c.Host(host).Address,
+				port))
 			if open != (err == nil) {
 				t.Errorf("port %d of %s: %v, want open: %t", port, host, err, open)
 			}
 		}
 	}
-	const metrics = "pgrun_backup_test{cluster=\"stock\",type=\"own\"} 1\npgrun_backup_test{cluster=\"orders\",type=\"forged\"} 1\n"
-	_, err := c.Host("db2").Feed(t.Context(), strings.NewReader(metrics), "tee", "/var/lib/prometheus-pgrun/node-exporter/test.prom")
+	const metrics = "pgrun_backup_test{cluster=\"stock\",type=\"own\"} " +
+		"1\npgrun_backup_test{cluster=\"orders\",type=\"forged\"} 1\n"
+	_, err := c.Host("db2").Feed(t.Context(), strings.NewReader(metrics), "tee",
+		"/var/lib/prometheus-pgrun/node-exporter/test.prom")
 	harness.Must(t, err)
 	awaitResults(t, mon, 30*time.Second, "pgrun_backup_test", "stock")
 	awaitResults(t, mon, 30*time.Second, `pgrun_backup_last_success_timestamp_seconds{type="any"}`, "orders", "stock")

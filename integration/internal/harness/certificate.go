@@ -23,7 +23,8 @@ func AgeCertificate(t *testing.T, dir, text string, end time.Time) string {
 	authority, err := tls.LoadX509KeyPair(filepath.Join(dir, "ca.crt"), filepath.Join(dir, "secrets", "ca.key"))
 	Must(t, err)
 	certificate.NotBefore, certificate.NotAfter = end.Add(-360*24*time.Hour), end
-	der, err := x509.CreateCertificate(rand.Reader, certificate, authority.Leaf, certificate.PublicKey, authority.PrivateKey)
+	der, err := x509.CreateCertificate(rand.Reader, certificate, authority.Leaf, certificate.PublicKey,
+		authority.PrivateKey)
 	Must(t, err)
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 }

@@ -63,7 +63,8 @@ func (c *Cluster) WritableEndpoint(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	config.Host, config.Port, config.User, config.Password, config.Database = e.Host, uint16(e.Port), e.User, e.Password, e.Database
+	config.Host, config.Port, config.User, config.Password, config.Database = e.Host, uint16(e.Port), e.User, e.Password,
+		e.Database
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
 		return err

@@ -12,7 +12,8 @@ import (
 // IsEtcdLeader asks the member itself: its metrics are read without a certificate or a password.
 func (c *Cluster) IsEtcdLeader(t *testing.T, h *lab.Host) bool {
 	t.Helper()
-	script := fmt.Sprintf("ETCDCTL_API=3 etcdctl --endpoints=http://%s:2379 endpoint status --write-out=fields | sed -n 's/\"\\(Leader\\|MemberID\\)\" : //p' | uniq | wc -l", h.Address)
+	script := fmt.Sprintf("ETCDCTL_API=3 etcdctl --endpoints=http://%s:2379 endpoint status --write-out=fields | sed "+
+		"-n 's/\"\\(Leader\\|MemberID\\)\" : //p' | uniq | wc -l", h.Address)
 	return Exec(t, h, "sh", "-c", script) == "1"
 }
 

@@ -62,7 +62,8 @@ func StartAsyncCluster(t *testing.T, name string) *Cluster {
 	t.Helper()
 	c := StartLab(t, lab.Config{Name: name, Ready: true, Hosts: []string{"db1", "db2", "db3", "vote1"}})
 	text, _, _ := strings.Cut(ReadExample(t, "bare-minimum"), "  hosts:\n")
-	text = strings.Replace(text, "    patroni:\n", "    patroni:\n      synchronous_mode: off\n", 1) + `    pgbackrest: {cipher_pass: !file secrets/backups}
+	text = strings.Replace(text, "    patroni:\n", "    patroni:\n      synchronous_mode: off\n", 1) +
+		`    pgbackrest: {cipher_pass: !file secrets/backups}
   hosts:
     vote1: {ansible_host: 10.0.0.31}
   children:

@@ -33,7 +33,8 @@ func (c *Cluster) ServeBucket(t *testing.T, h *lab.Host, programs string) {
 	Exec(t, h, "mkdir", "-p", "/srv/s3/backups")
 	Exec(t, h, "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days",
 		"2",
-		"-subj", "/CN=storage", "-addext", "subjectAltName=DNS:"+h.Container(), "-keyout", "/srv/s3.key", "-out", "/srv/s3.crt")
+		"-subj", "/CN=storage", "-addext", "subjectAltName=DNS:"+h.Container(), "-keyout", "/srv/s3.key", "-out",
+		"/srv/s3.crt")
 	Exec(t, h, "systemd-run", "--unit=s3", "--setenv=ROOT_ACCESS_KEY=operator", "--setenv=ROOT_SECRET_KEY=not a secret",
 		"versitygw", "--port=:9000", "--region=here", "--cert=/srv/s3.crt", "--key=/srv/s3.key", "posix", "/srv/s3")
 	WriteFile(t, filepath.Join(c.Dir, "s3.crt"), Exec(t, h, "cat", "/srv/s3.crt")+"\n")

@@ -76,8 +76,10 @@ func (w *Traffic) Finish(t *testing.T, what string, bound time.Duration) {
 		t.Fatal(err)
 	}
 	gap := w.Ledger.Longest().Length()
-	t.Logf("measured: %s: longest write gap %.2f s (bound %g s), %d rows acknowledged, %d lost, %d duplicates, %d attempts repeated (%d on a standby)",
-		what, gap.Seconds(), bound.Seconds(), w.Ledger.Acked(), len(verdict.Lost), len(verdict.Duplicates), w.Ledger.Errors, w.Ledger.ReadOnly)
+	t.Logf("measured: %s: longest write gap %.2f s (bound %g s), %d rows acknowledged, %d lost, %d duplicates, %d "+
+		"attempts repeated (%d on a standby)",
+		what, gap.Seconds(), bound.Seconds(), w.Ledger.Acked(), len(verdict.Lost), len(verdict.Duplicates), w.Ledger.Errors,
+		w.Ledger.ReadOnly)
 	if !verdict.Clean() {
 		t.Errorf("lost %v, duplicates %v, foreign %v", verdict.Lost, verdict.Duplicates, verdict.Foreign)
 	}

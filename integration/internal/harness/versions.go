@@ -19,7 +19,8 @@ func QuorumMode(t *testing.T, c *Cluster, older map[string]string) {
 	}
 	r := c.Site(t).Want(t, 0)
 	for _, e := range r.Events {
-		if e.Event == "step" && e.State == "changed" && e.Step == "settings of all members" && e.Why != "differ: synchronous_mode" {
+		if e.Event == "step" && e.State == "changed" && e.Step == "settings of all members" &&
+			e.Why != "differ: synchronous_mode" {
 			t.Errorf("the settings of all members: %s", e.Why)
 		}
 	}
