@@ -14,11 +14,12 @@ import (
 // schemaFacts is what the rehearsal reads in each database.
 type schemaFacts struct {
 	Relations int
-	Columns   []string // whose stored values would mean something else in the new version
-	Nullable  []string // columns that allow NULL although that of their parent table does not
+	Columns   []string // columns whose stored values would mean something else in the new version
+	Nullable  []string // nullable columns that are NOT NULL in their parent table
 }
 
-// Those types hold OIDs of built-in objects, which differ between versions. So do the row types of the catalogs.
+// readSchema finds columns of types that hold OIDs of built-in objects, which differ between versions. These include
+// the row types of the system catalogs.
 const readSchema = `WITH RECURSIVE contained(container, element) AS (
   SELECT oid, typbasetype FROM pg_catalog.pg_type WHERE typtype OPERATOR(pg_catalog.=) 'd'
   UNION ALL SELECT typarray, oid FROM pg_catalog.pg_type WHERE typarray OPERATOR(pg_catalog.<>) 0
@@ -66,23 +67,25 @@ func (j *job) readSchemas(ctx context.Context, c *census.Census) (map[string]sch
 	return schemas, nil
 }
 
-// From PostgreSQL 18 on, this setting limits the replication origins. A server with more of them does not start.
+// From PostgreSQL 18 on, this setting limits the number of replication origins. A server that exceeds it fails to
+// start.
 const (
 	maxOrigins        = "max_active_replication_origins"
 	defaultMaxOrigins = 10
 )
 
-// findBlockers returns all that pg_upgrade would refuse. Its own check stops at the first.
+// findBlockers returns everything that pg_upgrade would reject. pg_upgrade --check stops at the first problem.
 func (j *job) findBlockers(s *source) problems {
 	found := findSyncing(s.census)
 	if !s.Bootstrap.Usable {
-		found.add("pg_upgrade logs in as the role that initdb made: run ALTER ROLE %q LOGIN SUPERUSER; it needs no password",
+		found.add("pg_upgrade logs in as the role that initdb created: run ALTER ROLE %q LOGIN SUPERUSER; it needs no "+
+			"password",
 			s.Bootstrap.Name)
 	}
 	for _, database := range s.census.Databases {
 		switch {
 		case database.IsInvalid():
-			found.add("the database %s is invalid, since DROP DATABASE was interrupted: run that again", database.Name)
+			found.add("the database %s is invalid because DROP DATABASE was interrupted: drop it again", database.Name)
 		case !database.AllowsConnections:
 			found.add("the database %s allows no connections: run ALTER DATABASE with ALLOW_CONNECTIONS true, or drop it",
 				database.Name)
@@ -93,11 +96,11 @@ func (j *job) findBlockers(s *source) problems {
 	}
 	for _, name := range member.SortedNames(s.schemas) {
 		if columns := s.schemas[name].Columns; len(columns) > 0 {
-			found.add("pg_upgrade cannot keep values of the reg* types, of aclitem or of a catalog's row type: in the "+
+			found.add("pg_upgrade cannot preserve values of the reg* types, of aclitem or of a catalog's row type: in the "+
 				"database %s, drop these columns or change their type to text: %s", name, census.List(columns))
 		}
 		if columns := s.schemas[name].Nullable; len(columns) > 0 {
-			found.add("in the database %s these columns allow NULL, and those of their parent tables do not: run ALTER "+
+			found.add("in the database %s these columns allow NULL but are NOT NULL in their parent tables: run ALTER "+
 				"TABLE with SET NOT NULL for %s", name, census.List(columns))
 		}
 	}
@@ -107,7 +110,7 @@ func (j *job) findBlockers(s *source) problems {
 		limit = defaultMaxOrigins
 	}
 	if j.plan.From < 18 && j.plan.To >= 18 && s.Origins > limit {
-		found.add("there are %d replication origins: write %s: %[1]d, or more, in postgres.parameters", s.Origins, maxOrigins)
+		found.add("there are %d replication origins: set %s: %[1]d, or more, in postgres.parameters", s.Origins, maxOrigins)
 	}
 	return found
 }

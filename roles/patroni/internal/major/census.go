@@ -15,22 +15,23 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// censusFile has the census of this member's old data at the shutdown checkpoint.
+// censusFile returns the path of the census of this member's old data, taken at the shutdown checkpoint.
 func (j *job) censusFile() string { return census.File(j.View, upgrading.Name) }
 
-// planUpgrade returns what pg_upgrade may change. An offline server lacks Patroni's settings: compareSettings has them.
+// planUpgrade returns the changes that pg_upgrade is allowed to make. Settings are exempt because an offline server
+// lacks Patroni's settings; compareSettings checks them later.
 func (j *job) planUpgrade(c *census.Census) census.Plan {
 	return census.Plan{c.LoseSlots(j.upgrade.LoseSlots), {Kind: census.KindSetting}}
 }
 
-// announceUpgrade names what the upgrade changes besides the version.
+// announceUpgrade adds to the plan what the upgrade changes besides the version.
 func (j *job) announceUpgrade(s *source) {
 	j.planUpgrade(s.census).Announce(j.Target)
 	if labels := listSubscriptions(s.census); len(labels) > 0 {
 		j.Plan(0, "these subscriptions keep their tables, position and state: %s", census.List(labels))
 	}
-	j.Plan(0, "updates the extensions where that is safe, warns of the others, and gathers statistics, "+
-		"while clients write")
+	j.Plan(0, "updates the extensions where that is safe, warns about the others, and gathers statistics, without "+
+		"downtime")
 	var creators []string
 	for _, role := range s.census.Roles {
 		if slices.Contains(role.Attributes, "CREATEROLE") && !slices.Contains(role.Attributes, "SUPERUSER") {
@@ -52,14 +53,14 @@ func listSubscriptions(c *census.Census) (labels []string) {
 	return labels
 }
 
-// oldState is what the new data must have too.
+// oldState is the state of the old data that the new data must preserve.
 type oldState struct {
 	census      *census.Census
 	replication replication
 }
 
-// readOld reads the stopped old data. A census from before the stop would lack the subscriptions' last position, and a
-// role that a client has dropped since would make a sound upgrade roll back.
+// readOld reads the old data after the shutdown. An earlier census would miss the final position of the subscriptions,
+// and a role dropped in between would cause a needless rollback.
 func (j *job) readOld(ctx context.Context, h modules.Host) (oldState, error) {
 	var state oldState
 	err := j.withOffline(ctx, h, j.old, func() (err error) {
@@ -78,10 +79,10 @@ func (j *job) readOld(ctx context.Context, h modules.Host) (oldState, error) {
 	return state, state.census.Save(ctx, h, j.censusFile())
 }
 
-// completeNew adds what pg_upgrade has dropped, and proves the result while a rollback still loses nothing.
+// completeNew restores what pg_upgrade dropped, and verifies the result while a rollback is still lossless.
 func (j *job) completeNew(ctx context.Context, h modules.Host, before oldState) error {
 	return j.withOffline(ctx, h, j.new, func() error {
-		if err := before.replication.restore(ctx, h, j.new.Server()); err != nil {
+		if err := before.replication.restoreTo(ctx, h, j.new.Server()); err != nil {
 			return err
 		}
 		after, err := census.Take(ctx, h, j.new.Server())
@@ -92,7 +93,7 @@ func (j *job) completeNew(ctx context.Context, h modules.Host, before oldState) 
 	})
 }
 
-// compareSettings warns of a setting that has changed with the version, though the inventory does not set it.
+// compareSettings warns about settings that changed with the version and that the inventory does not set.
 func (j *job) compareSettings(ctx context.Context) error {
 	before, err := census.Load(ctx, j, j.censusFile())
 	if err != nil {
@@ -108,13 +109,13 @@ func (j *job) compareSettings(ctx context.Context) error {
 	wanted, _ := runner.Section[*postgres.Role](j.View).Settings()
 	for _, d := range census.Compare(before, after) {
 		if _, isWanted := wanted[strings.ToLower(d.Name)]; d.Kind == census.KindSetting && !isWanted {
-			j.Warn("%s: write it in postgres.parameters to keep the former value", d)
+			j.Warn("%s: set it in postgres.parameters to keep the previous value", d)
 		}
 	}
 	return nil
 }
 
-// saveReplicaCensus keeps what a rollback would lead to. Only the kept replica cannot do without.
+// saveReplicaCensus records the state that a rollback would restore. A failure is fatal only on the rollback replica.
 func (j *job) saveReplicaCensus(ctx context.Context, h modules.Host) error {
 	if rest.Delay(j.Host) > 0 {
 		return &modules.LeftError{Why: "a delayed replica has an earlier state"}
@@ -123,14 +124,14 @@ func (j *job) saveReplicaCensus(ctx context.Context, h modules.Host) error {
 	if err == nil {
 		return c.Save(ctx, h, j.censusFile())
 	}
-	if j.kept() {
+	if j.isRollbackReplica() {
 		return err
 	}
 	return &modules.LeftError{Why: err.Error()}
 }
 
-// announceRollback names what a rollback to the kept replica loses, and refuses a member that could not run with the
-// old data. An upgrade that an earlier release began has saved no census.
+// announceRollback adds to the plan what a rollback to the rollback replica loses, and refuses if this member could not
+// run on the old data. There is no saved census if an earlier pgrun release began the upgrade.
 func (j *job) announceRollback(ctx context.Context) error {
 	saved, err := census.Load(ctx, j, j.censusFile())
 	if err != nil {
@@ -142,7 +143,7 @@ func (j *job) announceRollback(ctx context.Context) error {
 	if saved == nil {
 		return nil
 	}
-	if j.kept() { // the new version may be down
+	if j.isRollbackReplica() { // the new version may be down
 		planResubscription(saved).Announce(j.Target)
 	}
 	missing, err := saved.MissingFiles(ctx, j, j.plan.From)
@@ -152,18 +153,18 @@ func (j *job) announceRollback(ctx context.Context) error {
 	if len(missing) > 0 {
 		return &runner.Refusal{
 			What: fmt.Errorf("this member cannot roll back to PostgreSQL %d yet", j.plan.From),
-			Why:  "the old data needs files that it lacks", Steps: missing,
+			Why:  "the old data needs files that are missing on this host", Steps: missing,
 		}
 	}
 	return nil
 }
 
-// announceLosses compares the primary with the old data. A primary that is broken must not keep the rollback from
-// running.
+// announceLosses compares the primary with the old data. It only warns on errors, because a broken primary must not
+// block the rollback.
 func (j *job) announceLosses(ctx context.Context, saved *census.Census) {
 	now, err := census.Take(ctx, j, j.new.Server())
 	if err != nil {
-		j.Warn("the plan does not name all that is lost: %v", err)
+		j.Warn("the plan may not list everything that is lost: %v", err)
 		return
 	}
 	plan := census.Plan{now.EmptyUnlogged()}
@@ -173,7 +174,7 @@ func (j *job) announceLosses(ctx context.Context, saved *census.Census) {
 			names = append(names, slot.Name)
 		}
 		plan = append(plan, census.Change{Text: "the clients of these logical slots keep rows that the cluster loses, " +
-			"and may skip new ones, so make each slot anew and let its client copy all data again: " + census.List(names)})
+			"and may skip new ones, so recreate each slot and let its client copy all data again: " + census.List(names)})
 	}
 	if saved == nil {
 		append(plan, planResubscription(now)...).Announce(j.Target)
@@ -191,20 +192,20 @@ func (j *job) announceLosses(ctx context.Context, saved *census.Census) {
 	plan.Announce(j.Target)
 }
 
-// planResubscription announces the hole in subscribed tables: a publisher does not send again what the new version has
-// confirmed.
+// planResubscription announces the gap in subscribed tables: a publisher does not resend changes that the new version
+// has confirmed.
 func planResubscription(c *census.Census) census.Plan {
 	labels := listSubscriptions(c)
 	if len(labels) == 0 {
 		return nil
 	}
-	return census.Plan{{LosesData: true, Text: "these subscriptions go on without the changes that they have applied " +
+	return census.Plan{{LosesData: true, Text: "these subscriptions continue without the changes that they have applied " +
 		"since the upgrade, which their publishers do not send again: " + census.List(labels) +
 		". Afterwards, drop each, truncate its tables and create it again, as docs/major-upgrade.md shows"}}
 }
 
-// verifyRollback proves that the kept replica leads with what it had when it stopped. Patroni gives it the settings and
-// the slots of the inventory.
+// verifyRollback checks that the rollback replica, now the leader, has the same contents as when it stopped. Settings
+// and slots are exempt, because Patroni sets them from the inventory.
 func (j *job) verifyRollback(ctx context.Context) error {
 	saved, err := census.Load(ctx, j, j.censusFile())
 	if err != nil {

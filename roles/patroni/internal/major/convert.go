@@ -21,8 +21,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// begin opens the journal on the leader, and does all that needs no outage.
-func (u Upgrade) begin(ctx context.Context, t *runner.Target) error {
+// beginUpgrade opens the procedure state on the leader, and does all the work that needs no outage.
+func (u Upgrade) beginUpgrade(ctx context.Context, t *runner.Target) error {
 	u.Run.begun = true
 	if u.Run.rehearsed == nil {
 		return nil
@@ -40,57 +40,59 @@ func (u Upgrade) begin(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	j := u.job(t,
+	j := u.newJob(t,
 		&upgrading.Plan{From: running.Major, To: member.Major(t.View), Leader: t.Host.Name, OldSystem: old.System})
-	j.plan.Kept = j.chooseKept()
-	if err := j.stillLeads(ctx); err != nil {
+	j.plan.Kept = j.chooseRollbackReplica()
+	if err := j.checkStillLeader(ctx); err != nil {
 		return err
 	}
-	if err := t.Ensure(ctx, j.enter(upgrading.Begun)); err != nil {
+	if err := t.Ensure(ctx, j.enterPhase(upgrading.Begun)); err != nil {
 		return err
 	}
-	return j.orReturn(ctx, (*job).prepare)
+	return j.rollBackOnError(ctx, (*job).prepareLeader)
 }
 
-// stillLeads refuses a cluster that has changed since the rehearsal began, which can take long.
-func (j *job) stillLeads(ctx context.Context) error {
+// checkStillLeader refuses if the cluster's health or leader changed during the rehearsal, which can take a long time.
+func (j *job) checkStillLeader(ctx context.Context) error {
 	if err := j.upgrade.Healthy(ctx, j.Observer); err != nil {
 		return err
 	}
 	if !rest.Of(j.Host).TakesWrites(ctx, j) {
-		return runner.Refusing("%s does not lead any more", j.Host.Name).Next("run major-upgrade.yml again")
+		return runner.Refusing("%s is no longer the leader", j.Host.Name).Next("run major-upgrade.yml again")
 	}
 	return nil
 }
 
-// prepare pauses Patroni, which then leaves the servers running when it stops: replicas stream to the very end.
-func (j *job) prepare(ctx context.Context) error {
+// prepareLeader initializes the new data directory and pauses Patroni. A paused Patroni leaves PostgreSQL running when
+// it stops, so the replicas keep streaming until the leader shuts down.
+func (j *job) prepareLeader(ctx context.Context) error {
 	initdb := func(ctx context.Context, h modules.Host) error {
-		if err := j.upgrade.Run.rehearsed.initdb(ctx, h, j.new); err != nil {
+		if err := j.upgrade.Run.rehearsed.runInitdb(ctx, h, j.new); err != nil {
 			return err
 		}
-		return j.save(ctx, h)
+		return j.backUpConfig(ctx, h)
 	}
-	return j.Ensure(ctx, procedure.Always("empty data of the new version", initdb), j.pause(true),
+	return j.Ensure(ctx, procedure.Always("run initdb for the new version", initdb), j.setPause(true),
 		procedure.UntilPaused(j.View), procedure.Checkpoint(j.old.Server()))
 }
 
-// detach stops Patroni on a replica, so that none takes over.
-func (j *job) detach(ctx context.Context) error {
-	if j.leads() {
+// detachReplica stops Patroni on a replica, to prevent a failover.
+func (j *job) detachReplica(ctx context.Context) error {
+	if j.isLeader() {
 		return nil
 	}
-	return j.Ensure(ctx, procedure.Always("a copy of the configuration", j.save), procedure.Checkpoint(j.old.Server()),
+	return j.Ensure(ctx, procedure.Always("back up the configuration", j.backUpConfig),
+		procedure.Checkpoint(j.old.Server()),
 		member.Stopped())
 }
 
-// stop begins the outage. A leader that shuts down waits until its replicas have its last WAL.
-func (j *job) stop(ctx context.Context) error {
-	if !j.leads() {
+// stopLeader begins the outage. During shutdown, the leader waits until its replicas have received its last WAL.
+func (j *job) stopLeader(ctx context.Context) error {
+	if !j.isLeader() {
 		return nil
 	}
-	return j.Ensure(ctx, procedure.Always("clients of poolers wait", j.hold),
-		procedure.Always("Patroni and PostgreSQL stop", func(ctx context.Context, h modules.Host) error {
+	return j.Ensure(ctx, procedure.Always("pause PgBouncer", j.pausePoolers),
+		procedure.Always("stop Patroni and PostgreSQL", func(ctx context.Context, h modules.Host) error {
 			if err := member.StopBoth(ctx, h, j.old); err != nil {
 				return err
 			}
@@ -99,18 +101,18 @@ func (j *job) stop(ctx context.Context) error {
 				return err
 			}
 			if c.State != controldata.ShutDown {
-				return fmt.Errorf("the leader's data is %s, and not shut down", c.State)
+				return fmt.Errorf("the leader's data is in the state %s, but should be shut down", c.State)
 			}
 			j.plan.Checkpoint = c.Checkpoint.String()
 			if err := j.plan.Write(ctx, h, j.Observer); err != nil {
 				return err
 			}
-			return j.archived(ctx, h)
+			return j.checkArchived(ctx, h)
 		}))
 }
 
-// archived fails if the leader has stopped with WAL that waits for the archive: pg_upgrade could recycle it.
-func (j *job) archived(ctx context.Context, r modules.Reader) error {
+// checkArchived fails if the leader stopped with unarchived WAL, which pg_upgrade could recycle.
+func (j *job) checkArchived(ctx context.Context, r modules.Reader) error {
 	names, err := r.ReadDir(ctx, cmp.Or(j.old.WAL, j.old.Data+"/pg_wal")+"/archive_status")
 	for _, name := range names {
 		if segment, waits := strings.CutSuffix(name, ".ready"); waits {
@@ -120,29 +122,30 @@ func (j *job) archived(ctx context.Context, r modules.Reader) error {
 	return err
 }
 
-func (j *job) hold(ctx context.Context, _ modules.Host) (err error) {
+func (j *job) pausePoolers(ctx context.Context, _ modules.Host) (err error) {
 	run := j.upgrade.Run
 	j.plan.Stopped = time.Now()
 	if run.predicted > runner.HoldLimit {
-		return &modules.LeftError{Why: fmt.Sprintf("they would wait for %s, and may for %s", run.predicted, runner.HoldLimit)}
+		return &modules.LeftError{Why: fmt.Sprintf("clients would wait for %s, and the limit is %s", run.predicted,
+			runner.HoldLimit)}
 	}
-	if run.release, err = j.Hold(ctx); err != nil {
-		j.Warn("clients of PgBouncer did not wait: %v", err)
+	if run.resumePoolers, err = j.Hold(ctx); err != nil {
+		j.Warn("could not pause PgBouncer: %v", err)
 	}
 	return nil
 }
 
-// convert runs pg_upgrade on the leader, while the replicas stop.
-func (j *job) convert(ctx context.Context) error {
-	if !j.leads() {
+// convertData runs pg_upgrade on the leader, while the replicas stop.
+func (j *job) convertData(ctx context.Context) error {
+	if !j.isLeader() {
 		return j.stopReplica(ctx)
 	}
-	return j.do(ctx, "pg_upgrade --link", j.convertLeader)
+	return j.applyChange(ctx, "pg_upgrade --link", j.convertLeader)
 }
 
-// convertLeader is one change, so that a killed run leaves no offline server running.
+// convertLeader runs as a single change, so that a killed run leaves no offline server running.
 func (j *job) convertLeader(ctx context.Context, h modules.Host) error {
-	if err := j.makeWork(ctx, h); err != nil {
+	if err := j.makeWorkDir(ctx, h); err != nil {
 		return err
 	}
 	stopped, err := j.readShutdown(ctx, h)
@@ -156,7 +159,7 @@ func (j *job) convertLeader(ctx context.Context, h modules.Host) error {
 	if err != nil {
 		return err
 	}
-	if err := j.pgUpgrade(ctx, h, j.old, j.new, j.upgrade.Run.rehearsed); err != nil {
+	if err := j.runPgUpgrade(ctx, h, j.old, j.new, j.upgrade.Run.rehearsed); err != nil {
 		return err
 	}
 	if err := j.checkNoTransaction(ctx, h, stopped); err != nil {
@@ -168,7 +171,7 @@ func (j *job) convertLeader(ctx context.Context, h modules.Host) error {
 	if err := j.offerBundle(ctx, h, stopped); err != nil {
 		return err
 	}
-	if err := j.carryOver(ctx, h); err != nil {
+	if err := j.copyLocalConfig(ctx, h); err != nil {
 		return err
 	}
 	c, err := readControl(ctx, h, j.new)
@@ -179,11 +182,11 @@ func (j *job) convertLeader(ctx context.Context, h modules.Host) error {
 	return j.plan.Write(ctx, h, j.Observer)
 }
 
-// dropSlots removes the logical slots that may be lost: pg_upgrade would refuse one whose client has not caught up.
+// dropSlots removes the logical slots in lose_slots: pg_upgrade would reject a slot whose client has not caught up.
 func (j *job) dropSlots(ctx context.Context, h modules.Host) error {
 	for _, slot := range j.upgrade.Run.rehearsed.census.Slots {
 		if j.plan.From >= 17 && slices.Contains(j.upgrade.LoseSlots, slot.Name) {
-			if err := run(ctx, h, "rm", "-rf", j.old.Data+"/pg_replslot/"+slot.Name); err != nil {
+			if err := runAsPostgres(ctx, h, "rm", "-rf", j.old.Data+"/pg_replslot/"+slot.Name); err != nil {
 				return err
 			}
 		}
@@ -192,12 +195,14 @@ func (j *job) dropSlots(ctx context.Context, h modules.Host) error {
 }
 
 var (
-	passed  = regexp.MustCompile(`(?m)^(.* ok *|-+|Performing .*|Failure, exiting)$`)
-	details = regexp.MustCompile(`/\S+/pg_upgrade_output\.d/[^\s"]+\.(txt|log)`)
+	progressLines = regexp.MustCompile(`(?m)^(.* ok *|-+|Performing .*|Failure, exiting)$`)
+	detailsFile   = regexp.MustCompile(`/\S+/pg_upgrade_output\.d/[^\s"]+\.(txt|log)`)
 )
 
-// pgUpgrade returns what pg_upgrade said, with the end of the file that it names: that is removed with the new data.
-func (j *job) pgUpgrade(ctx context.Context, h modules.Host, from, to postgres.Installation, s *source, more ...string,
+// runPgUpgrade runs pg_upgrade. Its error includes the output and the tail of the file that the output refers to,
+// because that file is deleted with the new data.
+func (j *job) runPgUpgrade(ctx context.Context, h modules.Host, from, to postgres.Installation, s *source,
+	more ...string,
 ) error {
 	c := clientCommand(from.Major, append([]string{
 		to.Bin + "/pg_upgrade", "--link", "--username=" + s.Bootstrap.Name, "--socketdir=" + to.Socket,
@@ -209,15 +214,15 @@ func (j *job) pgUpgrade(ctx context.Context, h modules.Host, from, to postgres.I
 	if to.Major >= 17 {
 		c.Argv = append(c.Argv, "--sync-method=syncfs") // otherwise it opens and syncs the file of every table
 	}
-	c.Dir = j.work()
+	c.Dir = j.workDir()
 	result, err := h.Exec(ctx, c)
 	if _, failed := errors.AsType[*modules.ExitError](err); !failed || result == nil {
 		return err
 	}
-	said := passed.ReplaceAllString(string(result.Stdout)+string(result.Stderr), "")
-	if file := details.FindString(said); file != "" {
+	message := progressLines.ReplaceAllString(string(result.Stdout)+string(result.Stderr), "")
+	if file := detailsFile.FindString(message); file != "" {
 		text, _ := h.ReadFile(ctx, file, 0)
-		said += " " + string(text[max(0, len(text)-600):])
+		message += " " + string(text[max(0, len(text)-600):])
 	}
-	return errors.New("pg_upgrade: " + strings.Join(strings.Fields(said), " "))
+	return errors.New("pg_upgrade: " + strings.Join(strings.Fields(message), " "))
 }

@@ -16,52 +16,52 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// sparePort is that of the servers which pg_upgrade and the rehearsal start. They listen on a socket only.
+// sparePort is the port of the servers that pg_upgrade and the rehearsal start. They listen only on a Unix socket.
 const sparePort = "50432"
 
-// work is the folder for the scratch server, the bundle and pg_upgrade's files. It is on the disk of the data.
-func (j *job) work() string { return j.new.Data + ".upgrade" }
+// workDir is the directory for the scratch server, the bundle and pg_upgrade's files. It is on the data disk.
+func (j *job) workDir() string { return j.new.Data + ".upgrade" }
 
-// saved is the archive of this host's configuration for the old version. It has passwords.
-func (j *job) saved() string { return "/var/lib/pgrun/" + j.Cluster + ".before-upgrade.tar" }
+// configBackup is the path of the tar file with this host's configuration for the old version. It contains passwords.
+func (j *job) configBackup() string { return "/var/lib/pgrun/" + j.Cluster + ".before-upgrade.tar" }
 
-func private() modules.Attributes {
+func privateAttributes() modules.Attributes {
 	return modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o700}
 }
 
-// run runs a program as postgres.
-func run(ctx context.Context, h modules.Host, argv ...string) error {
-	_, err := h.Exec(ctx, command(argv...))
+func runAsPostgres(ctx context.Context, h modules.Host, argv ...string) error {
+	_, err := h.Exec(ctx, postgresCommand(argv...))
 	return err
 }
 
-func command(argv ...string) modules.Command {
+func postgresCommand(argv ...string) modules.Command {
 	return modules.Command{Argv: argv, User: postgres.Superuser, Deadline: procedure.LongDeadline}
 }
 
-// clientCommand is command for a program that connects to servers of that major version or a later one. Its sessions
-// override what ALTER DATABASE has set, such as a role or read-only transactions.
+// clientCommand is like postgresCommand, for a program that connects to servers of the given major version or later.
+// Its sessions override settings from ALTER DATABASE, such as a role or read-only transactions.
 func clientCommand(major int, argv ...string) modules.Command {
-	c := command(argv...)
+	c := postgresCommand(argv...)
 	c.Env = []string{"PGOPTIONS=" + modules.SessionOptions(major, "lock_timeout=0")}
 	return c
 }
 
-// discard deletes the data of one version, and leaves that of the other: they share files only by hard links.
-func discard(ctx context.Context, h modules.Host, doomed, other postgres.Installation) error {
-	if err := member.ShutDown(ctx, h, doomed); err != nil {
+// discardData deletes the data of one version. The other version's data stays intact, because they share files only
+// through hard links.
+func discardData(ctx context.Context, h modules.Host, target, other postgres.Installation) error {
+	if err := member.ShutDown(ctx, h, target); err != nil {
 		return err
 	}
-	argv := program.ArgvNow(ctx, h, upgrade.Discard(), strconv.Itoa(doomed.Major), doomed.Data, doomed.WAL, other.Data)
-	return run(ctx, h, argv...)
+	argv := program.ArgvNow(ctx, h, upgrade.Discard(), strconv.Itoa(target.Major), target.Data, target.WAL, other.Data)
+	return runAsPostgres(ctx, h, argv...)
 }
 
-// tidy removes what only the upgrade needed.
-func (j *job) tidy(ctx context.Context, h modules.Host) error {
-	if err := j.removeWork(ctx, h); err != nil {
+// removeTempFiles removes the files that only the upgrade needed.
+func (j *job) removeTempFiles(ctx context.Context, h modules.Host) error {
+	if err := j.removeWorkDir(ctx, h); err != nil {
 		return err
 	}
-	for _, file := range []string{j.censusFile(), j.saved() + ".new", j.saved()} {
+	for _, file := range []string{j.censusFile(), j.configBackup() + ".new", j.configBackup()} {
 		if err := h.Remove(ctx, file); err != nil {
 			return err
 		}
@@ -69,22 +69,22 @@ func (j *job) tidy(ctx context.Context, h modules.Host) error {
 	return nil
 }
 
-// removeWork stops the scratch servers that a killed rehearsal may have left, and deletes the work directory.
-func (j *job) removeWork(ctx context.Context, h modules.Host) error {
+// removeWorkDir stops the scratch servers that a killed rehearsal may have left, and deletes the work directory.
+func (j *job) removeWorkDir(ctx context.Context, h modules.Host) error {
 	for _, scratch := range []postgres.Installation{j.scratchOld(), j.scratchNew()} {
 		if err := member.ShutDown(ctx, h, scratch); err != nil {
 			return err
 		}
 	}
-	return run(ctx, h, "rm", "-rf", "--one-file-system", j.work())
+	return runAsPostgres(ctx, h, "rm", "-rf", "--one-file-system", j.workDir())
 }
 
-// makeWork makes a work directory that has only the pg_hba.conf of the offline servers.
-func (j *job) makeWork(ctx context.Context, h modules.Host) error {
-	if err := j.removeWork(ctx, h); err != nil {
+// makeWorkDir creates a fresh work directory that contains only the pg_hba.conf of the offline servers.
+func (j *job) makeWorkDir(ctx context.Context, h modules.Host) error {
+	if err := j.removeWorkDir(ctx, h); err != nil {
 		return err
 	}
-	if err := h.MakeDir(ctx, j.work(), private()); err != nil {
+	if err := h.MakeDir(ctx, j.workDir(), privateAttributes()); err != nil {
 		return err
 	}
 	return writePrivate(ctx, h, j.offlineHBA(), []byte(offlineRules))
@@ -100,28 +100,28 @@ func readControl(ctx context.Context, r modules.Reader, i postgres.Installation)
 	return controldata.Read(ctx, r, i.Bin, i.Data)
 }
 
-// isAt reports whether data has a state, and the identifier and the checkpoint that the journal has recorded.
+// isAt reports whether the control file has the given system identifier, state and checkpoint.
 func isAt(c controldata.Control, system, state, checkpoint string) bool {
 	return c.System == system && c.State == state && c.Checkpoint.String() == checkpoint
 }
 
-// rename renames a file of the old data, if it is there.
-func (j *job) rename(ctx context.Context, h modules.Host, from, to string) error {
-	there, err := modules.Lookup(ctx, h, j.old.Data+from)
-	if there == nil {
+// renameOldFile renames a file in the old data directory, if it exists.
+func (j *job) renameOldFile(ctx context.Context, h modules.Host, from, to string) error {
+	info, err := modules.Lookup(ctx, h, j.old.Data+from)
+	if info == nil {
 		return err
 	}
-	if err := run(ctx, h, "mv", "--no-target-directory", j.old.Data+from, j.old.Data+to); err != nil {
+	if err := runAsPostgres(ctx, h, "mv", "--no-target-directory", j.old.Data+from, j.old.Data+to); err != nil {
 		return err
 	}
-	return run(ctx, h, "sync", j.old.Data+"/global")
+	return runAsPostgres(ctx, h, "sync", j.old.Data+"/global")
 }
 
-// The control file of the old data is renamed once the new version may change their common files.
-const usable, retired = "/global/pg_control", "/global/pg_control.old"
+// The old control file is renamed as soon as the new version may modify the hard-linked files.
+const controlFile, retiredControlFile = "/global/pg_control", "/global/pg_control.old"
 
-// carryOver gives the new data this member's own configuration files. Patroni writes the rest.
-func (j *job) carryOver(ctx context.Context, h modules.Host) error {
+// copyLocalConfig copies this member's own configuration files to the new data directory. Patroni writes the rest.
+func (j *job) copyLocalConfig(ctx context.Context, h modules.Host) error {
 	for from, to := range map[string]string{
 		"postgresql.base.conf": "postgresql.conf", "postgresql.auto.conf": "postgresql.auto.conf",
 		"pg_ident.conf": "pg_ident.conf",
@@ -137,12 +137,12 @@ func (j *job) carryOver(ctx context.Context, h modules.Host) error {
 	return nil
 }
 
-// save keeps the files that name the old version, so that a return needs no inventory of that version.
-func (j *job) save(ctx context.Context, h modules.Host) error {
+// backUpConfig saves the files that refer to the old version, so that a rollback needs no inventory for that version.
+func (j *job) backUpConfig(ctx context.Context, h modules.Host) error {
 	if err := h.MakeDir(ctx, "/var/lib/pgrun", modules.Attributes{}); err != nil {
 		return err
 	}
-	partial := j.saved() + ".new"
+	partial := j.configBackup() + ".new"
 	if err := h.WriteFile(ctx, modules.Content{Path: partial, Attributes: modules.Root(0o600)}); err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (j *job) save(ctx context.Context, h modules.Host) error {
 	}
 	for _, argv := range [][]string{
 		append([]string{"tar", "--create", "--absolute-names", "--file=" + partial}, files...),
-		{"sync", partial}, {"mv", partial, j.saved()},
+		{"sync", partial}, {"mv", partial, j.configBackup()},
 	} {
 		if _, err := h.Exec(ctx, modules.Command{Argv: argv}); err != nil {
 			return err
@@ -161,14 +161,16 @@ func (j *job) save(ctx context.Context, h modules.Host) error {
 	return nil
 }
 
-// restoreSaved puts back those of the saved files, if one has changed: unpacking all would make a restart look due.
-func (j *job) restoreSaved(ctx context.Context, h modules.Host) error {
-	there, err := modules.Lookup(ctx, h, j.saved())
-	if there == nil {
+// restoreConfig restores the saved files, but only if one differs: extracting them needlessly would make a restart
+// appear to be pending.
+func (j *job) restoreConfig(ctx context.Context, h modules.Host) error {
+	info, err := modules.Lookup(ctx, h, j.configBackup())
+	if info == nil {
 		return err
 	}
 	tar := func(operation string) error {
-		_, err := h.Exec(ctx, modules.Command{Argv: []string{"tar", operation, "--absolute-names", "--file=" + j.saved()}})
+		_, err := h.Exec(ctx, modules.Command{Argv: []string{"tar", operation, "--absolute-names",
+			"--file=" + j.configBackup()}})
 		return err
 	}
 	if tar("--compare") == nil {

@@ -19,10 +19,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// maxParts is how many parts the controller relays in one play.
+// maxParts is the maximum number of bundle parts that the controller relays in one play.
 const maxParts = 96
 
-// countFollowers returns how many replicas are to link their files.
+// countFollowers returns the number of replicas that will hard-link their files.
 func (j *job) countFollowers() int {
 	if j.plan.Kept != "" {
 		return rest.Undelayed(j.View) - 2
@@ -30,8 +30,8 @@ func (j *job) countFollowers() int {
 	return rest.Undelayed(j.View) - 1
 }
 
-// offerBundle offers the replicas what they need besides their own files, if those are still equal to the leader's.
-func (j *job) offerBundle(ctx context.Context, h modules.Host, stopped shutdown) error {
+// offerBundle offers the replicas the files that they cannot link, provided their own files still match the leader's.
+func (j *job) offerBundle(ctx context.Context, h modules.Host, stopped shutdownState) error {
 	if j.countFollowers() == 0 {
 		return nil
 	}
@@ -52,27 +52,28 @@ func (j *job) offerBundle(ctx context.Context, h modules.Host, stopped shutdown)
 	}
 	files := make([]string, parts)
 	for i := range files {
-		files[i] = upgrade.Part(j.work(), i)
+		files[i] = upgrade.Part(j.workDir(), i)
 	}
 	j.Offer(files)
 	j.plan.Parts = parts
 	return nil
 }
 
-// writeBundle returns the number of its parts.
+// writeBundle writes the bundle and returns its number of parts.
 func (j *job) writeBundle(ctx context.Context, h modules.Host, from, to postgres.Installation) (int, error) {
-	argv := program.ArgvNow(ctx, h, upgrade.Bundle(), from.Data, to.Data, j.work(), strconv.Itoa(runner.MostRelayed))
-	result, err := h.Exec(ctx, command(argv...))
+	argv := program.ArgvNow(ctx, h, upgrade.Bundle(), from.Data, to.Data, j.workDir(), strconv.Itoa(runner.MostRelayed))
+	result, err := h.Exec(ctx, postgresCommand(argv...))
 	if err != nil {
 		return 0, err
 	}
 	return strconv.Atoi(strings.TrimSpace(string(result.Stdout)))
 }
 
-// replayWithin is how long a replica may take to replay the leader's last WAL.
-const replayWithin = 20 * time.Second
+// replayTimeout is how long a replica may take to replay the leader's last WAL.
+const replayTimeout = 20 * time.Second
 
-// stopReplica stops it at the leader's shutdown checkpoint. The one that is kept must have that: it is the way back.
+// stopReplica stops a replica at the leader's shutdown checkpoint. The rollback replica must reach that checkpoint,
+// because a rollback depends on it.
 func (j *job) stopReplica(ctx context.Context) error {
 	const read = "SELECT pg_catalog.to_json(pg_catalog.pg_last_wal_replay_lsn() OPERATOR(pg_catalog.>) " +
 		":'checkpoint'::pg_catalog.pg_lsn);\n"
@@ -82,62 +83,62 @@ func (j *job) stopReplica(ctx context.Context) error {
 		if has || rest.Delay(j.Host) > 0 {
 			return "", nil
 		}
-		return "it replays", err
+		return "replay is in progress", err
 	}
 	return j.Ensure(ctx,
 		modules.Until{Name: "the last WAL is replayed", Met: replayed, Every: procedure.FastPoll,
-			Deadline: replayWithin, Optional: true},
+			Deadline: replayTimeout, Optional: true},
 		procedure.Always("census", j.saveReplicaCensus),
-		procedure.Always("PostgreSQL stops", func(ctx context.Context, h modules.Host) error {
+		procedure.Always("stop PostgreSQL", func(ctx context.Context, h modules.Host) error {
 			if err := member.ShutDown(ctx, h, j.old); err != nil {
 				return err
 			}
-			if j.kept() {
-				return j.equal(ctx, h)
+			if j.isRollbackReplica() {
+				return j.checkMatchesLeader(ctx, h)
 			}
 			return nil
 		}))
 }
 
-// equal returns why this replica's old data is not proven to be the leader's.
-func (j *job) equal(ctx context.Context, r modules.Reader) error {
+// checkMatchesLeader fails unless this replica's old data stopped at the leader's shutdown checkpoint.
+func (j *job) checkMatchesLeader(ctx context.Context, r modules.Reader) error {
 	c, err := readControl(ctx, r, j.old)
 	if err != nil {
 		return err
 	}
 	if !isAt(c, j.plan.OldSystem, controldata.ShutDownInRecovery, j.plan.Checkpoint) {
-		return fmt.Errorf("its data is %s at the checkpoint %s, and the leader stopped at %s", c.State, c.Checkpoint,
+		return fmt.Errorf("its data is %s at the checkpoint %s, but the leader stopped at %s", c.State, c.Checkpoint,
 			j.plan.Checkpoint)
 	}
 	return nil
 }
 
-// link makes a replica's new data. Without any, Patroni copies the leader's.
-func (j *job) link(ctx context.Context) error {
-	if j.leads() || j.kept() {
+// linkReplica builds a replica's new data directory. If that fails, Patroni clones the leader instead.
+func (j *job) linkReplica(ctx context.Context) error {
+	if j.isLeader() || j.isRollbackReplica() {
 		return nil
 	}
-	return j.do(ctx, "new data, linked to the old", func(ctx context.Context, h modules.Host) error {
-		err := j.unbundle(ctx, h)
+	return j.applyChange(ctx, "build the new data with hard links", func(ctx context.Context, h modules.Host) error {
+		err := j.unpackBundle(ctx, h)
 		if err == nil {
 			return nil
 		}
-		j.Warn("%s is copied anew, since it cannot link its own files: %v", j.Host.Name, err)
-		return discard(ctx, h, j.new, j.old)
+		j.Warn("%s will be reinitialized, because it cannot link its own files: %v", j.Host.Name, err)
+		return discardData(ctx, h, j.new, j.old)
 	})
 }
 
-func (j *job) unbundle(ctx context.Context, h modules.Host) error {
-	if err := j.equal(ctx, h); err != nil {
+func (j *job) unpackBundle(ctx context.Context, h modules.Host) error {
+	if err := j.checkMatchesLeader(ctx, h); err != nil {
 		return err
 	}
 	if j.plan.Changed != "" {
 		return fmt.Errorf("the leader's file %s has changed since the shutdown checkpoint", j.plan.Changed)
 	}
 	if j.plan.Parts == 0 {
-		return errors.New("the catalogs are too large to go through the controller")
+		return errors.New("the catalogs are too large to relay through the controller")
 	}
-	if err := j.makeWork(ctx, h); err != nil {
+	if err := j.makeWorkDir(ctx, h); err != nil {
 		return err
 	}
 	for i := range j.plan.Parts {
@@ -145,17 +146,17 @@ func (j *job) unbundle(ctx context.Context, h modules.Host) error {
 		if err != nil {
 			return err
 		}
-		file := modules.Content{Path: upgrade.Part(j.work(), i), Data: part, Attributes: private()}
+		file := modules.Content{Path: upgrade.Part(j.workDir(), i), Data: part, Attributes: privateAttributes()}
 		if err := h.WriteFile(ctx, file); err != nil {
 			return err
 		}
 	}
-	argv := program.ArgvNow(ctx, h, upgrade.Unbundle(), j.old.Data, j.new.Data, j.new.WAL, j.work())
+	argv := program.ArgvNow(ctx, h, upgrade.Unbundle(), j.old.Data, j.new.Data, j.new.WAL, j.workDir())
 	if err := h.Remove(ctx, j.new.Data); err != nil {
 		return err
 	}
-	if err := run(ctx, h, argv...); err != nil {
+	if err := runAsPostgres(ctx, h, argv...); err != nil {
 		return err
 	}
-	return j.carryOver(ctx, h)
+	return j.copyLocalConfig(ctx, h)
 }

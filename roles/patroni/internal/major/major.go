@@ -1,8 +1,8 @@
-// Package major upgrades a cluster to another major version of PostgreSQL, with pg_upgrade --link, and takes that back.
+// Package major upgrades a cluster to another major version of PostgreSQL with pg_upgrade --link, and rolls it back.
 //
-// Until the leader commits in the journal, any member can make all return to the old data. Its tables are unchanged
-// until then. On the leader, pg_upgrade renames its pg_control, which a return takes back, and the slots of
-// patroni.lose_slots are removed for good. See docs/major-upgrade.md.
+// Until the leader records the commit in the procedure state, any member can make all of them roll back to the old
+// data, whose tables are still unchanged. On the leader, pg_upgrade renames the old pg_control, which a rollback
+// reverts, and the slots in patroni.lose_slots are removed permanently. See docs/major-upgrade.md.
 package major
 
 import (
@@ -19,60 +19,61 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Upgrade is what an upgrade needs of the section patroni.
+// Upgrade holds what an upgrade needs from the patroni section.
 type Upgrade struct {
 	member.Member
-	Strict             int      // the standbys without which no commit ends
+	Strict             int      // number of synchronous replicas that every commit requires
 	LongestTransaction int      // in seconds
-	Slots, LoseSlots   []string // that are permanent, and that may be lost
+	Slots, LoseSlots   []string // the permanent slots, and the slots that may be lost
 	// Configure writes Patroni's files for the wanted version.
 	Configure func(context.Context, *runner.Target) error
 	Run       *Run
 }
 
-// Run is what a host remembers from one play to the next.
+// Run is the state that a host keeps between plays.
 type Run struct {
-	rehearsed *source // on the leader, if the rehearsal has passed
-	predicted time.Duration
-	begun     bool // this run has got past its rehearsal, so a return is its failure
-	release   func(context.Context) error
+	rehearsed     *source // on the leader, if the rehearsal has passed
+	predicted     time.Duration
+	begun         bool // this run passed its rehearsal, so a rollback means that the run failed
+	resumePoolers func(context.Context) error
 }
 
-// Actions returns those of major-upgrade.yml and major-upgrade-undo.yml.
+// Actions returns the actions of major-upgrade.yml and major-upgrade-undo.yml.
 func (u Upgrade) Actions() []runner.Action {
 	consent := runner.Consent()
 	consent.Unless = "rehearse"
 	return []runner.Action{
-		{Name: upgrading.Rehearse, Do: u.rehearse, Takes: []runner.Variable{
-			{Name: "rehearse", What: "true, to try the upgrade out while clients write", Valid: validTrue},
-			{Name: "finish", What: "true, to give up the way back and remove the old data", Valid: validTrue}, consent,
+		{Name: upgrading.Rehearse, Do: u.runRehearsal, Takes: []runner.Variable{
+			{Name: "rehearse", What: "true, to test the upgrade without downtime", Valid: validTrue},
+			{Name: "finish", What: "true, to remove the old data, after which no rollback is possible", Valid: validTrue},
+			consent,
 		}},
-		{Name: upgrading.Begin, Do: u.begin},
-		{Name: upgrading.Detach, Do: u.revocable((*job).detach)},
-		{Name: upgrading.Stop, Do: u.revocable((*job).stop)},
-		{Name: upgrading.Convert, Do: u.revocable((*job).convert)},
-		{Name: upgrading.Link, Do: u.revocable((*job).link)},
-		{Name: upgrading.Lead, Do: u.in((*job).lead, upgrading.Begun, upgrading.Committed)},
-		{Name: upgrading.Return, Do: u.in((*job).returnLeader, upgrading.Begun, upgrading.Returning)},
-		{Name: upgrading.Rejoin, Do: u.in((*job).rejoin, upgrading.Begun, upgrading.Returning)},
-		{Name: upgrading.Returned, Do: u.in((*job).returned, upgrading.Returning)},
-		{Name: upgrading.Follow, Do: u.in((*job).follow, upgrading.Committed)},
-		{Name: upgrading.Serve, Do: u.in((*job).serve, upgrading.Committed)},
-		{Name: upgrading.Analyze, Do: u.in((*job).analyze, upgrading.Upgraded)},
-		{Name: upgrading.Finish, Do: u.in((*job).finish, upgrading.Upgraded)},
-		{Name: upgrading.Clean, Do: u.in((*job).clean, upgrading.Finishing)},
-		{Name: upgrading.Close, Do: u.in((*job).close, upgrading.Finishing, upgrading.Undone)},
-		{Name: upgrading.Undoable, Do: u.undoable, Takes: []runner.Variable{runner.Consent()}},
-		{Name: upgrading.Undo, Do: u.in((*job).undo, upgrading.Committed, upgrading.Upgraded)},
-		{Name: upgrading.Halt, Do: u.in((*job).halt, upgrading.Undoing)},
-		{Name: upgrading.Revive, Do: u.in((*job).revive, upgrading.Undoing)},
-		{Name: upgrading.Recopy, Do: u.in((*job).recopy, upgrading.Undone)},
+		{Name: upgrading.Begin, Do: u.beginUpgrade},
+		{Name: upgrading.Detach, Do: u.withRollback((*job).detachReplica)},
+		{Name: upgrading.Stop, Do: u.withRollback((*job).stopLeader)},
+		{Name: upgrading.Convert, Do: u.withRollback((*job).convertData)},
+		{Name: upgrading.Link, Do: u.withRollback((*job).linkReplica)},
+		{Name: upgrading.Lead, Do: u.inPhases((*job).startNewLeader, upgrading.Begun, upgrading.Committed)},
+		{Name: upgrading.Return, Do: u.inPhases((*job).rollBackLeader, upgrading.Begun, upgrading.Returning)},
+		{Name: upgrading.Rejoin, Do: u.inPhases((*job).rollBackReplica, upgrading.Begun, upgrading.Returning)},
+		{Name: upgrading.Returned, Do: u.inPhases((*job).finishRollback, upgrading.Returning)},
+		{Name: upgrading.Follow, Do: u.inPhases((*job).startNewReplica, upgrading.Committed)},
+		{Name: upgrading.Serve, Do: u.inPhases((*job).markUpgraded, upgrading.Committed)},
+		{Name: upgrading.Analyze, Do: u.inPhases((*job).analyzeDatabases, upgrading.Upgraded)},
+		{Name: upgrading.Finish, Do: u.inPhases((*job).beginFinishing, upgrading.Upgraded)},
+		{Name: upgrading.Clean, Do: u.inPhases((*job).deleteOldData, upgrading.Finishing)},
+		{Name: upgrading.Close, Do: u.inPhases((*job).closeProcedure, upgrading.Finishing, upgrading.Undone)},
+		{Name: upgrading.Undoable, Do: u.checkUndo, Takes: []runner.Variable{runner.Consent()}},
+		{Name: upgrading.Undo, Do: u.inPhases((*job).beginUndo, upgrading.Committed, upgrading.Upgraded)},
+		{Name: upgrading.Halt, Do: u.inPhases((*job).stopForUndo, upgrading.Undoing)},
+		{Name: upgrading.Revive, Do: u.inPhases((*job).promoteRollbackReplica, upgrading.Undoing)},
+		{Name: upgrading.Recopy, Do: u.inPhases((*job).wipeForReinit, upgrading.Undone)},
 	}
 }
 
 func validTrue(_ *runner.View, value string) error {
 	if value != "true" {
-		return fmt.Errorf("%q is not true: leave the variable out if you do not want it", value)
+		return fmt.Errorf("%q is not true: omit the variable if you do not want it", value)
 	}
 	return nil
 }
@@ -87,15 +88,15 @@ type job struct {
 
 type step func(*job, context.Context) error
 
-func (u Upgrade) job(t *runner.Target, plan *upgrading.Plan) *job {
+func (u Upgrade) newJob(t *runner.Target, plan *upgrading.Plan) *job {
 	return &job{Target: t, upgrade: u, plan: plan, old: postgres.Of(t.View, plan.From), new: postgres.Of(t.View, plan.To)}
 }
 
-// in returns an action that takes a step in some phases. Check mode has its plan from the rehearsal. A rehearsal
-// takes no step, since it has no consent.
-func (u Upgrade) in(do step, phases ...upgrading.Phase) func(context.Context, *runner.Target) error {
+// inPhases returns an action that runs a step only in the given phases. It does nothing in check mode, where the
+// rehearsal prints the plan, or in a rehearsal, which runs without consent.
+func (u Upgrade) inPhases(do step, phases ...upgrading.Phase) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
-		if t.Check || rehearses(t) {
+		if t.Check || isRehearsal(t) {
 			return nil
 		}
 		plan, err := upgrading.Read(ctx, t.Get, t.View)
@@ -105,36 +106,36 @@ func (u Upgrade) in(do step, phases ...upgrading.Phase) func(context.Context, *r
 		if plan == nil || !slices.Contains(phases, plan.Phase) {
 			return nil
 		}
-		return do(u.job(t, plan), ctx)
+		return do(u.newJob(t, plan), ctx)
 	}
 }
 
-// revocable returns an action whose failure makes all members return.
-func (u Upgrade) revocable(do step) func(context.Context, *runner.Target) error {
-	return u.in(func(j *job, ctx context.Context) error { return j.orReturn(ctx, do) }, upgrading.Begun)
+// withRollback returns an action whose failure makes all members roll back.
+func (u Upgrade) withRollback(do step) func(context.Context, *runner.Target) error {
+	return u.inPhases(func(j *job, ctx context.Context) error { return j.rollBackOnError(ctx, do) }, upgrading.Begun)
 }
 
-// orReturn takes a step, and has all members return if it fails or if one has left the run.
-func (j *job) orReturn(ctx context.Context, do step) error {
+// rollBackOnError runs a step, and makes all members roll back if it fails or if a member has left the run.
+func (j *job) rollBackOnError(ctx context.Context, do step) error {
 	if gone := j.Unreached(j.Group("postgres")); len(gone) > 0 {
 		return j.plan.GiveUp(ctx, j.Target, gone[0]+" has left the run")
 	}
 	return j.plan.OrReturn(ctx, j.Target, do(j, ctx))
 }
 
-// do makes a change that is safe to repeat.
-func (j *job) do(ctx context.Context, name string, apply func(context.Context, modules.Host) error) error {
+// applyChange makes a change that is safe to repeat.
+func (j *job) applyChange(ctx context.Context, name string, apply func(context.Context, modules.Host) error) error {
 	return j.Ensure(ctx, procedure.Always(name, apply))
 }
 
-// enter is the step that writes a phase into the journal.
-func (j *job) enter(phase upgrading.Phase) modules.Module {
-	return procedure.Always("journal: "+string(phase), func(ctx context.Context, h modules.Host) error {
+// enterPhase returns the step that records a phase in the procedure state.
+func (j *job) enterPhase(phase upgrading.Phase) modules.Module {
+	return procedure.Always("procedure state: "+string(phase), func(ctx context.Context, h modules.Host) error {
 		j.plan.Phase = phase
 		return j.plan.Write(ctx, h, j.Observer)
 	})
 }
 
-func (j *job) leads() bool { return j.Host.Name == j.plan.Leader }
+func (j *job) isLeader() bool { return j.Host.Name == j.plan.Leader }
 
-func (j *job) kept() bool { return j.Host.Name == j.plan.Kept }
+func (j *job) isRollbackReplica() bool { return j.Host.Name == j.plan.Kept }

@@ -20,8 +20,8 @@ import (
 
 const journalKey = "/pgrun/orders/restore"
 
-// interrupted is a cluster with an open upgrade from 15 to 17, and db1 in it, whose Patroni has stopped.
-func interrupted(step string, phase upgrading.Phase, kept string) (roletest.Cluster, *etcdtest.Cluster, *fake.Host) {
+// newInterrupted returns a cluster with an open upgrade from 15 to 17, and its member db1, whose Patroni has stopped.
+func newInterrupted(step string, phase upgrading.Phase, kept string) (roletest.Cluster, *etcdtest.Cluster, *fake.Host) {
 	c := roletest.Cluster{Name: "orders", Registry: runner.Registry{
 		{Name: "cluster", New: cluster.New}, {Name: "pki", New: pki.New},
 		{Name: "etcd", Group: "etcd", New: etcd.New, Reads: []string{"pki"}},
@@ -43,19 +43,19 @@ func interrupted(step string, phase upgrading.Phase, kept string) (roletest.Clus
 	return c, store, h
 }
 
-// A rehearsal needs no consent, so it may neither return nor give an undo up.
+// A rehearsal needs no consent, so it must neither roll back nor abort an undo.
 func TestARehearsalLeavesAnOpenUpgradeAlone(t *testing.T) {
 	for _, x := range []struct {
 		phase      upgrading.Phase
 		kept, want string
 	}{
-		{upgrading.Begun, "db2", "returns to PostgreSQL 15 with nothing lost"},
-		{upgrading.Returning, "db2", "returns to PostgreSQL 15 with nothing lost"},
-		{upgrading.Committed, "db2", "goes on with PostgreSQL 17"},
-		{upgrading.Undoing, "db2", "ends the undo"},
-		{upgrading.Undoing, "lost", "goes on with PostgreSQL 17"},
+		{upgrading.Begun, "db2", "rolls back to PostgreSQL 15 with no data loss"},
+		{upgrading.Returning, "db2", "rolls back to PostgreSQL 15 with no data loss"},
+		{upgrading.Committed, "db2", "continues with PostgreSQL 17"},
+		{upgrading.Undoing, "db2", "completes the undo"},
+		{upgrading.Undoing, "lost", "continues with PostgreSQL 17"},
 	} {
-		c, store, h := interrupted(upgrading.Begin, x.phase, x.kept)
+		c, store, h := newInterrupted(upgrading.Begin, x.phase, x.kept)
 		c.Given = map[string]string{"rehearse": "true"}
 		before := store.Value(journalKey)
 		target, _ := c.Target(t, "db1", "patroni", h, false)
@@ -71,17 +71,17 @@ func TestARehearsalLeavesAnOpenUpgradeAlone(t *testing.T) {
 			t.Errorf("%+v: %v", x, err)
 		}
 		if after := store.Value(journalKey); after != before {
-			t.Errorf("%+v: the journal is now %s", x, after)
+			t.Errorf("%+v: the procedure state is now %s", x, after)
 		}
 	}
 }
 
-// site.yml refuses to start a member until the cluster is whole again.
+// site.yml refuses to start a member until the cluster is complete again.
 func TestStatusOfAStoppedMember(t *testing.T) {
 	for step, want := range map[string]string{
 		upgrading.Begin: "run major-upgrade.yml again", upgrading.Serve: "run site.yml",
 	} {
-		c, _, h := interrupted(step, upgrading.Begun, "db2")
+		c, _, h := newInterrupted(step, upgrading.Begun, "db2")
 		s, err := c.Action(t, "db1", "patroni", "status").Show(t.Context(), c.Observer(t, "db1", "patroni", h))
 		if err != nil {
 			t.Fatal(err)

@@ -17,15 +17,15 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// An offline server is one that pg_upgrade or this package starts, without Patroni and without clients. No replica
-// gets its WAL, so it must not write to any table.
+// An offline server is one that pg_upgrade or this package starts, without Patroni and without clients. Its WAL is not
+// replicated, so it must not write to any table.
 
 // offlineRules admits the bootstrap superuser under any name. Only the system user postgres can open the socket.
 const offlineRules = "local all all trust\n"
 
-func (j *job) offlineHBA() string { return j.work() + "/pg_hba.conf" }
+func (j *job) offlineHBA() string { return j.workDir() + "/pg_hba.conf" }
 
-// offlineOptions returns the options that keep a server from writing by itself. pg_ctl gives them to a shell.
+// offlineOptions returns the options that disable a server's background writes. pg_ctl passes them through a shell.
 func (j *job) offlineOptions(i postgres.Installation) string {
 	settings := []string{
 		"max_worker_processes=0", // apply workers and the jobs of every extension are background workers
@@ -35,33 +35,33 @@ func (j *job) offlineOptions(i postgres.Installation) string {
 		"hba_file='" + j.offlineHBA() + "'",
 	}
 	if i.Major >= 17 {
-		settings = append(settings, "event_triggers=off") // one on login would fire in pg_upgrade's sessions
+		settings = append(settings, "event_triggers=off") // a login trigger would fire in pg_upgrade's sessions
 	}
 	return "-c " + strings.Join(settings, " -c ")
 }
 
-// withOffline starts an offline server, calls use, and stops the server whatever that returns.
+// withOffline starts an offline server, calls use, and stops the server even if use fails.
 func (j *job) withOffline(ctx context.Context, h modules.Host, i postgres.Installation, use func() error,
 	options ...string,
 ) error {
-	log := j.work() + "/server.log"
+	log := j.workDir() + "/server.log"
 	if err := h.Remove(ctx, log); err != nil {
 		return err
 	}
-	// -b is pg_upgrade's mode, in which not even a vacuum against wraparound starts.
+	// -b is binary upgrade mode, in which not even an anti-wraparound vacuum starts.
 	options = append(options, "-b -p", sparePort, "-k '"+i.Socket+"' -c listen_addresses=",
 		"-c unix_socket_permissions=0700 -c logging_collector=off", j.offlineOptions(i))
-	err := run(ctx, h, i.Bin+"/pg_ctl", "start", "--silent", "--timeout=300", "--pgdata="+i.Data, "--log="+log,
+	err := runAsPostgres(ctx, h, i.Bin+"/pg_ctl", "start", "--silent", "--timeout=300", "--pgdata="+i.Data, "--log="+log,
 		"--options="+strings.Join(options, " "))
 	if err != nil {
 		text, _ := h.ReadFile(ctx, log, 0)
-		return fmt.Errorf("PostgreSQL %d does not start: %s: %w", i.Major, complaints(string(text), "FATAL:"), err)
+		return fmt.Errorf("PostgreSQL %d failed to start: %s: %w", i.Major, extractErrors(string(text), "FATAL:"), err)
 	}
 	err = use()
 	return errors.Join(err, member.ShutDown(ctx, h, i))
 }
 
-// stopOffline stops the offline servers that a killed run has left.
+// stopOffline stops any offline servers that a killed run left behind.
 func (j *job) stopOffline(ctx context.Context, h modules.Host) error {
 	for _, i := range []postgres.Installation{j.old, j.new} {
 		port, err := member.ListensOn(ctx, h, i.Data)
@@ -78,43 +78,43 @@ func (j *job) stopOffline(ctx context.Context, h modules.Host) error {
 	return nil
 }
 
-// shutdown is the leader's old data at its shutdown checkpoint, which the replicas have too.
-type shutdown struct {
+// shutdownState describes the leader's old data at its shutdown checkpoint. The replicas have the same data.
+type shutdownState struct {
 	nextXID string
-	time    time.Time // of pg_control, which a server writes last
+	time    time.Time // modification time of pg_control, which a server writes last
 }
 
-func (j *job) readShutdown(ctx context.Context, r modules.Reader) (shutdown, error) {
+func (j *job) readShutdown(ctx context.Context, r modules.Reader) (shutdownState, error) {
 	c, err := readControl(ctx, r, j.old)
 	if err != nil {
-		return shutdown{}, err
+		return shutdownState{}, err
 	}
 	if !isAt(c, j.plan.OldSystem, controldata.ShutDown, j.plan.Checkpoint) {
-		return shutdown{}, fmt.Errorf("a server has run with the old data since the shutdown checkpoint %s: "+
+		return shutdownState{}, fmt.Errorf("a server has run on the old data since the shutdown checkpoint %s: "+
 			"it is %s at %s", j.plan.Checkpoint, c.State, c.Checkpoint)
 	}
-	file, err := r.Lstat(ctx, j.old.Data+usable)
+	file, err := r.Lstat(ctx, j.old.Data+controlFile)
 	if err != nil {
-		return shutdown{}, err
+		return shutdownState{}, err
 	}
-	return shutdown{nextXID: c.NextXID, time: file.ModTime}, nil
+	return shutdownState{nextXID: c.NextXID, time: file.ModTime}, nil
 }
 
-// checkNoTransaction fails if one has written in pg_upgrade's old server. That is worse than unequal replicas:
-// pg_upgrade reads the next transaction ID first, so the new data would use those IDs again.
-func (j *job) checkNoTransaction(ctx context.Context, h modules.Host, stopped shutdown) error {
-	content, err := h.ReadFile(ctx, j.old.Data+retired, 0)
+// checkNoTransaction fails if a transaction wrote to the old server while pg_upgrade ran it. That is worse than
+// diverged replicas: pg_upgrade reads the next transaction ID first, so the new data would reuse those IDs.
+func (j *job) checkNoTransaction(ctx context.Context, h modules.Host, stopped shutdownState) error {
+	content, err := h.ReadFile(ctx, j.old.Data+retiredControlFile, 0)
 	if err != nil {
 		return err
 	}
 	// pg_controldata reads the file only under its usual name.
-	if err := h.MakeDir(ctx, j.work()+"/global", private()); err != nil {
+	if err := h.MakeDir(ctx, j.workDir()+"/global", privateAttributes()); err != nil {
 		return err
 	}
-	if err := writePrivate(ctx, h, j.work()+usable, content); err != nil {
+	if err := writePrivate(ctx, h, j.workDir()+controlFile, content); err != nil {
 		return err
 	}
-	c, err := controldata.Read(ctx, h, j.old.Bin, j.work())
+	c, err := controldata.Read(ctx, h, j.old.Bin, j.workDir())
 	if err != nil {
 		return err
 	}
@@ -126,10 +126,10 @@ func (j *job) checkNoTransaction(ctx context.Context, h modules.Host, stopped sh
 	return nil
 }
 
-// readLastChange returns the latest write to a file that pg_upgrade has linked, by either version.
+// readLastChange returns the latest write, by either version, to a file that pg_upgrade has linked.
 func (j *job) readLastChange(ctx context.Context, h modules.Host) (upgrade.Change, error) {
 	var last upgrade.Change
-	result, err := h.Exec(ctx, command(program.ArgvNow(ctx, h, upgrade.LastChange(), j.old.Data)...))
+	result, err := h.Exec(ctx, postgresCommand(program.ArgvNow(ctx, h, upgrade.LastChange(), j.old.Data)...))
 	if err != nil {
 		return last, err
 	}
@@ -137,10 +137,10 @@ func (j *job) readLastChange(ctx context.Context, h modules.Host) (upgrade.Chang
 	return last, err
 }
 
-// checkOldIntact refuses old data to whose tables the new version has written. The old server wrote its pg_control
-// last, before pg_upgrade renamed that.
+// checkOldIntact refuses if the new version has written to the tables of the old data. The reference time is that of
+// the old pg_control, which the old server wrote last and pg_upgrade then renamed.
 func (j *job) checkOldIntact(ctx context.Context, h modules.Host) error {
-	control, err := modules.Lookup(ctx, h, j.old.Data+retired)
+	control, err := modules.Lookup(ctx, h, j.old.Data+retiredControlFile)
 	if err != nil {
 		return err
 	}
@@ -154,7 +154,8 @@ func (j *job) checkOldIntact(ctx context.Context, h modules.Host) error {
 	if !last.Modified.After(control.ModTime) {
 		return nil
 	}
-	return runner.Refusing("PostgreSQL %d has written to %s/%s, so that data must not start again", j.plan.To,
+	return runner.Refusing("PostgreSQL %d has written to %s/%s, so the old version must not be started on that data",
+		j.plan.To,
 		j.old.Data, last.File).
 		Next("once a replica is the primary, move %s and %s away on %s, and run major-upgrade-undo.yml",
 			j.old.Data, j.new.Data, j.Host.Name).

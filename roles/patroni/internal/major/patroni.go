@@ -13,15 +13,15 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// stopNew stops a member with the new version.
+// stopNew stops a member that runs the new version.
 func (j *job) stopNew(ctx context.Context) error {
-	return j.do(ctx, "Patroni and PostgreSQL stop", func(ctx context.Context, h modules.Host) error {
+	return j.applyChange(ctx, "stop Patroni and PostgreSQL", func(ctx context.Context, h modules.Host) error {
 		return member.StopBoth(ctx, h, j.new)
 	})
 }
 
-// pause pauses or resumes Patroni, through this member.
-func (j *job) pause(wanted bool) modules.Module {
+// setPause pauses or resumes Patroni through this member's REST API.
+func (j *job) setPause(wanted bool) modules.Module {
 	name := "resume Patroni"
 	if wanted {
 		name = "pause Patroni"
@@ -40,9 +40,9 @@ func (j *job) pause(wanted bool) modules.Module {
 	}}
 }
 
-// forget has etcd know the cluster by a system identifier, and forget all that it knew of other data: the leader,
-// the members, the WAL's position and the timelines. The settings stay. No Patroni may run.
-func (j *job) forget(system string) func(context.Context, modules.Host) error {
+// resetDCS sets the cluster's system identifier in etcd, and deletes the keys that describe other data: the leader, the
+// members, the WAL position and the timeline history. It keeps the configuration. Patroni must be stopped everywhere.
+func (j *job) resetDCS(system string) func(context.Context, modules.Host) error {
 	prefix := j.upgrade.Prefix(j.View)
 	return func(ctx context.Context, h modules.Host) error {
 		etcd := api.Of(j.View, h.Send)
@@ -58,14 +58,14 @@ func (j *job) forget(system string) func(context.Context, modules.Host) error {
 				return err
 			}
 		}
-		// Never absent: a member without data would bootstrap an empty cluster.
+		// The key is overwritten, never deleted: without it, a member with no data would bootstrap an empty cluster.
 		_, err = etcd.Put(ctx, []byte(prefix+"initialize"), []byte(system), 0)
 		return err
 	}
 }
 
-// identify is forget, if etcd has another identifier.
-func (j *job) identify(system string) modules.Module {
+// ensureSystemID calls resetDCS if etcd has a different system identifier.
+func (j *job) ensureSystemID(system string) modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		kv, _, err := api.Of(j.View, r.Get).Get(ctx, []byte(j.upgrade.Prefix(j.View)+"initialize"))
 		if err != nil {
@@ -74,37 +74,37 @@ func (j *job) identify(system string) modules.Module {
 		if string(kv.Value) == system {
 			return nil, nil
 		}
-		return &modules.Change{Summary: system, Apply: j.forget(system)}, nil
+		return &modules.Change{Summary: system, Apply: j.resetDCS(system)}, nil
 	}
 	return modules.Func{Name: "the system identifier in etcd", Find: find}
 }
 
-// leadsWith waits until a member takes writes with the data of a system identifier.
-func (j *job) leadsWith(system string) modules.Until {
+// untilPrimaryWith waits until a member with the given system identifier accepts writes.
+func (j *job) untilPrimaryWith(system string) modules.Until {
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
 		for _, n := range rest.TakeSnapshot(ctx, r, j.Group("postgres")).Nodes {
 			if n.Up() && n.TakesWrites() && n.System == system {
 				return "", nil
 			}
 		}
-		return "no member takes writes: see `pgrun status`, and \"The last resort\" in docs/major-upgrade.md", nil
+		return "no member accepts writes: see `pgrun status`, and \"The last resort\" in docs/major-upgrade.md", nil
 	}
-	return modules.Until{Name: "the version that stays leads", Met: met}
+	return modules.Until{Name: "the remaining version has a primary", Met: met}
 }
 
-// started starts Patroni, and waits until it has read etcd.
-func (j *job) started(ctx context.Context) error {
-	answers := func(ctx context.Context, r modules.Reader) (string, error) {
+// startPatroni starts Patroni, and waits until it has read etcd.
+func (j *job) startPatroni(ctx context.Context) error {
+	responds := func(ctx context.Context, r modules.Reader) (string, error) {
 		_, err := rest.Of(j.Host).Cluster(ctx, r)
 		return "", err
 	}
-	return j.Ensure(ctx, conf.Service(), modules.Until{Name: "Patroni answers", Met: answers, Every: procedure.FastPoll})
+	return j.Ensure(ctx, conf.Service(), modules.Until{Name: "Patroni responds", Met: responds, Every: procedure.FastPoll})
 }
 
-// startPrimary starts the leader's server while Patroni is paused, and resumes. Left to itself, Patroni would start
-// it as a replica and promote it, which empties the unlogged tables.
+// startPrimary starts PostgreSQL on the leader while Patroni is paused, then resumes Patroni. Otherwise Patroni would
+// start it as a replica and promote it, which empties the unlogged tables.
 func (j *job) startPrimary(ctx context.Context, data string) error {
-	if err := j.started(ctx); err != nil {
+	if err := j.startPatroni(ctx); err != nil {
 		return err
 	}
 	start := func(ctx context.Context, h modules.Host) error {
@@ -126,10 +126,11 @@ func (j *job) startPrimary(ctx context.Context, data string) error {
 		}
 		return &modules.Change{Summary: "as the primary", Deadline: procedure.LongDeadline, Apply: start}, nil
 	}
-	return j.Ensure(ctx, modules.Func{Name: "PostgreSQL starts", Find: find}, j.pause(false), j.led())
+	return j.Ensure(ctx, modules.Func{Name: "start PostgreSQL", Find: find}, j.setPause(false), j.untilPrimary())
 }
 
-// strictLine has commits wait from the server's first moment: Patroni sets that only in a later round of its loop.
+// strictLine makes commits synchronous as soon as the server starts. Patroni sets this only in a later cycle of its
+// loop.
 const strictLine = "synchronous_standby_names = '*' # of pgrun, until Patroni sets it\n"
 
 func setStrict(ctx context.Context, h modules.Host, data string, wanted bool) error {
@@ -145,7 +146,7 @@ func setStrict(ctx context.Context, h modules.Host, data string, wanted bool) er
 	return writePrivate(ctx, h, path, []byte(text))
 }
 
-// handOverStrict takes that line out again, once Patroni has its own or the server is a replica.
+// handOverStrict removes strictLine once Patroni has set synchronous_standby_names or the server is a replica.
 func (j *job) handOverStrict(ctx context.Context, i postgres.Installation) error {
 	if text, _ := j.ReadFile(ctx, i.Data+"/postgresql.auto.conf", 0); !strings.Contains(string(text), strictLine) {
 		return nil
@@ -156,20 +157,20 @@ func (j *job) handOverStrict(ctx context.Context, i postgres.Installation) error
 			strings.Contains(string(text), "\nsynchronous_standby_names") {
 			return "", nil
 		}
-		return "no replica follows yet", err
+		return "no replica is streaming yet", err
 	}
 	return j.Ensure(ctx,
-		modules.Until{Name: "Patroni names the synchronous standbys", Met: set, Every: procedure.FastPoll},
-		procedure.Always("its setting counts", func(ctx context.Context, h modules.Host) error {
+		modules.Until{Name: "Patroni has chosen the synchronous replicas", Met: set, Every: procedure.FastPoll},
+		procedure.Always("switch to Patroni's synchronous_standby_names", func(ctx context.Context, h modules.Host) error {
 			if err := setStrict(ctx, h, i.Data, false); err != nil {
 				return err
 			}
-			return run(ctx, h, i.Bin+"/pg_ctl", "reload", "--pgdata="+i.Data)
+			return runAsPostgres(ctx, h, i.Bin+"/pg_ctl", "reload", "--pgdata="+i.Data)
 		}))
 }
 
-// led waits until a member takes writes.
-func (j *job) led() modules.Until {
+// untilPrimary waits until the leader accepts writes.
+func (j *job) untilPrimary() modules.Until {
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
 		c, err := rest.Of(j.Host).Cluster(ctx, r)
 		for p := range j.Each("postgres") {
@@ -179,22 +180,22 @@ func (j *job) led() modules.Until {
 		}
 		return "none does", err
 	}
-	return modules.Until{Name: "a member takes writes", Met: met, Every: procedure.FastPoll}
+	return modules.Until{Name: "a member accepts writes", Met: met, Every: procedure.FastPoll}
 }
 
-// release lets the clients of poolers go on.
-func (j *job) release() modules.Module {
-	return modules.Func{Name: "clients of poolers go on",
+// resumePoolers resumes PgBouncer, if this run paused it.
+func (j *job) resumePoolers() modules.Module {
+	return modules.Func{Name: "resume PgBouncer",
 		Find: func(context.Context, modules.Reader) (*modules.Change, error) {
 			run := j.upgrade.Run
-			if run.release == nil {
+			if run.resumePoolers == nil {
 				return nil, nil
 			}
 			return &modules.Change{Waits: true, Apply: func(ctx context.Context, _ modules.Host) error {
-				if err := run.release(ctx); err != nil {
+				if err := run.resumePoolers(ctx); err != nil {
 					j.Warn("clients of PgBouncer may have waited longer than needed: %v", err)
 				}
-				run.release = nil
+				run.resumePoolers = nil
 				return nil
 			}}, nil
 		}}

@@ -37,65 +37,65 @@ func newCatalog() *census.Census {
 	}
 }
 
-func (m *machine) has(file string) bool {
+func (m *machine) hasFile(file string) bool {
 	_, err := m.Lstat(m.world.t.Context(), file)
 	return err == nil
 }
 
-func (m *machine) control(data string) (c control) {
+func (m *machine) readControl(data string) (c control) {
 	_ = json.Unmarshal([]byte(m.Content(data+pgControl)), &c) // zero without data
 	return c
 }
 
-func (m *machine) putControl(data string, c control) { m.Put(data+pgControl, encode(c)) }
+func (m *machine) putControl(data string, c control) { m.Put(data+pgControl, encodeJSON(c)) }
 
-func (m *machine) catalog(data string) *census.Census {
+func (m *machine) readCatalog(data string) *census.Census {
 	c := &census.Census{}
 	_ = json.Unmarshal([]byte(m.Content(data+catalogFile)), c) // empty without data
 	return c
 }
 
-func (m *machine) putCatalog(data string, c *census.Census) { m.Put(data+catalogFile, encode(c)) }
+func (m *machine) putCatalog(data string, c *census.Census) { m.Put(data+catalogFile, encodeJSON(c)) }
 
 func (m *machine) editCatalog(data string, edit func(*census.Census)) {
-	c := m.catalog(data)
+	c := m.readCatalog(data)
 	edit(c)
 	m.putCatalog(data, c)
 }
 
-func encode[Value control | *census.Census | upgrade.Change](value Value) string {
+func encodeJSON[Value control | *census.Census | upgrade.Change](value Value) string {
 	text, _ := json.Marshal(value)
 	return string(text)
 }
 
-func (m *machine) port(data string) string {
+func (m *machine) listenPort(data string) string {
 	return append(strings.Split(m.Content(data+"/postmaster.pid"), "\n"), "", "", "")[3]
 }
 
 func (m *machine) startServer(data, port string) {
-	c := m.control(data)
+	c := m.readControl(data)
 	c.State = "in production"
 	m.putControl(data, c)
 	m.Put("/proc/7/comm", "postgres")
 	m.Put(data+"/postmaster.pid", "7\n\n\n"+port+"\n\n")
 }
 
-// stopServer writes a shutdown checkpoint. A replica stops at the one that the journal has.
+// stopServer writes a shutdown checkpoint. A replica stops at the checkpoint in the procedure state.
 func (m *machine) stopServer(data string) {
-	if m.port(data) == "" {
+	if m.listenPort(data) == "" {
 		return
 	}
-	c := m.control(data)
+	c := m.readControl(data)
 	c.State, c.Checkpoint = "shut down", c.Checkpoint+1
-	if m.has(data + "/standby.signal") {
+	if m.hasFile(data + "/standby.signal") {
 		c.State = "shut down in recovery"
-		_, _ = fmt.Sscanf(m.world.plan().Checkpoint, "0/%X", &c.Checkpoint)
+		_, _ = fmt.Sscanf(m.world.readPlan().Checkpoint, "0/%X", &c.Checkpoint)
 	}
 	m.putControl(data, c)
 	m.Delete(data + "/postmaster.pid")
 }
 
-// runOffline starts a server beside Patroni. Unless its options forbid workers, one applies a row.
+// runOffline starts a server outside Patroni. Unless its options disable workers, a worker applies a row.
 func (m *machine) runOffline(data, options string) {
 	m.startServer(data, "50432")
 	if !strings.Contains(options, "-c max_worker_processes=0") {
@@ -104,7 +104,7 @@ func (m *machine) runOffline(data, options string) {
 }
 
 func (m *machine) commitRow(data string) {
-	c := m.control(data)
+	c := m.readControl(data)
 	c.NextXID++
 	m.Put(data+table, m.Content(data+table))
 	m.putControl(data, c)
@@ -116,15 +116,15 @@ func (m *machine) removeAll(directory string) {
 	}
 }
 
-func (m *machine) move(from, to string) {
+func (m *machine) moveFiles(from, to string) {
 	if stat, err := m.Lstat(m.world.t.Context(), from); err == nil {
 		m.PutBack(to, m.Content(from), stat.ModTime)
 		m.Delete(from)
 	}
 }
 
-// option returns the value of --name=value.
-func option(argv []string, name string) string {
+// optionValue returns the value of --name=value.
+func optionValue(argv []string, name string) string {
 	for _, arg := range slices.Backward(argv) {
 		if value, is := strings.CutPrefix(arg, "--"+name+"="); is {
 			return value
@@ -149,7 +149,7 @@ func (m *machine) runProgram(c modules.Command) (string, error) {
 	case "psql":
 		return m.runPsql(c)
 	case "pg_controldata":
-		c := m.control(argv[1])
+		c := m.readControl(argv[1])
 		return fmt.Sprintf("Database system identifier: %s\nDatabase cluster state: %s\n"+
 			"Latest checkpoint location: 0/%X\nLatest checkpoint's NextXID: 0:%d\n",
 			c.System, c.State, c.Checkpoint, c.NextXID), nil
@@ -168,49 +168,49 @@ func (m *machine) runProgram(c modules.Command) (string, error) {
 }
 
 func (m *machine) runTool(program string, argv []string) error {
-	last, data := argv[len(argv)-1], option(argv, "pgdata")
+	last, data := argv[len(argv)-1], optionValue(argv, "pgdata")
 	switch program + " " + argv[1] {
 	case "initdb --no-sync":
 		m.world.serial++
 		m.putControl(data, control{System: fmt.Sprint(1000 + m.world.serial), State: "shut down"})
-		m.Put(data+"/superuser", option(argv, "username"))
+		m.Put(data+"/superuser", optionValue(argv, "username"))
 	case "pg_ctl start":
-		m.runOffline(data, option(argv, "options"))
+		m.runOffline(data, optionValue(argv, "options"))
 	case "pg_ctl stop":
 		m.stopServer(data)
 	case "rm -rf":
 		m.removeAll(last)
 	case "tar --create":
-		m.Put(option(argv, "file"), m.Content(conf.Path))
+		m.Put(optionValue(argv, "file"), m.Content(conf.Path))
 	case "tar --compare":
-		if m.Content(option(argv, "file")) != m.Content(conf.Path) {
+		if m.Content(optionValue(argv, "file")) != m.Content(conf.Path) {
 			return fake.Exit(1, "differs")
 		}
 	case "tar --extract":
-		m.Put(conf.Path, m.Content(option(argv, "file")))
+		m.Put(conf.Path, m.Content(optionValue(argv, "file")))
 	}
 	if program == "mv" {
-		m.move(argv[len(argv)-2], last)
+		m.moveFiles(argv[len(argv)-2], last)
 	}
 	return nil
 }
 
-// runPgUpgrade drops the slots, and all of a subscription but its name, as that from version 15 does.
+// runPgUpgrade drops the slots and all subscription state except the name, as an upgrade from version 15 does.
 func (m *machine) runPgUpgrade(argv []string) error {
-	from, to := option(argv, "old-datadir"), option(argv, "new-datadir")
+	from, to := optionValue(argv, "old-datadir"), optionValue(argv, "new-datadir")
 	switch {
-	case option(argv, "username") != m.Content(to+"/superuser"):
+	case optionValue(argv, "username") != m.Content(to+"/superuser"):
 		return fake.Exit(1, "is not the install user")
 	case slices.Contains(argv, "--check"):
 		return nil
-	case m.port(from) != "":
+	case m.listenPort(from) != "":
 		return fake.Exit(1, "a postmaster serves the old cluster")
 	}
-	m.runOffline(from, option(argv, "old-options"))
+	m.runOffline(from, optionValue(argv, "old-options"))
 	m.stopServer(from)
-	m.move(from+pgControl, from+pgControl+".old")
+	m.moveFiles(from+pgControl, from+pgControl+".old")
 	m.Put(to+table, m.Content(from+table))
-	c := m.catalog(from)
+	c := m.readCatalog(from)
 	c.Slots = nil
 	for _, database := range c.Databases {
 		for i, s := range database.Subscriptions {
@@ -218,7 +218,7 @@ func (m *machine) runPgUpgrade(argv []string) error {
 		}
 	}
 	m.putCatalog(to, c)
-	if !strings.Contains(option(argv, "new-options"), "-c max_worker_processes=0") {
+	if !strings.Contains(optionValue(argv, "new-options"), "-c max_worker_processes=0") {
 		m.Put(from+table, "rows of the new version")
 	}
 	if m.world.afterUpgrade != nil {
@@ -234,7 +234,7 @@ func (m *machine) runHelper(argv []string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		return encode(upgrade.Change{File: table[1:], Modified: stat.ModTime}), nil
+		return encodeJSON(upgrade.Change{File: table[1:], Modified: stat.ModTime}), nil
 	case "upgrade-bundle":
 		m.Put(upgrade.Part(argv[3], 0), m.Content(argv[2]+pgControl))
 		m.Put(upgrade.Part(argv[3], 1), m.Content(argv[2]+catalogFile))
@@ -245,7 +245,7 @@ func (m *machine) runHelper(argv []string) (string, error) {
 		m.Put(argv[2]+table, m.Content(argv[1]+table))
 		m.Put(argv[2]+"/standby.signal", "")
 	case "upgrade-discard":
-		if m.port(argv[2]) != "" {
+		if m.listenPort(argv[2]) != "" {
 			m.world.t.Errorf("%s is deleted on %s while its server runs", argv[2], m.name)
 		}
 		m.removeAll(argv[2])
@@ -255,12 +255,12 @@ func (m *machine) runHelper(argv []string) (string, error) {
 
 // findData returns the data of the server that psql connects to.
 func (m *machine) findData(argv []string) (string, error) {
-	port := option(argv, "port")
+	port := optionValue(argv, "port")
 	if i := slices.Index(argv, "-p"); i >= 0 {
 		port = argv[i+1]
 	}
 	for _, data := range []string{oldData, newData, newData + ".upgrade/copy", newData + ".upgrade/scratch"} {
-		if m.port(data) != "" && m.port(data) == port {
+		if m.listenPort(data) != "" && m.listenPort(data) == port {
 			return data, nil
 		}
 	}
@@ -277,19 +277,19 @@ func (m *machine) runPsql(c modules.Command) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if output, isCensus := censustest.Answer(m.catalog(data), c); isCensus {
+	if output, isCensus := censustest.Answer(m.readCatalog(data), c); isCensus {
 		return output, nil
 	}
 	switch script := string(c.Stdin); {
-	case option(c.Argv, "file") != "": // the dump of the schema
-		m.putCatalog(data, m.catalog(oldData))
+	case optionValue(c.Argv, "file") != "": // the dump of the schema
+		m.putCatalog(data, m.readCatalog(oldData))
 		m.editCatalog(data, func(c *census.Census) { c.Databases[0].Subscriptions = nil })
 	case strings.Contains(script, "'template'"):
 		return `{"bootstrap": {"name": "postgres", "usable": true}` + m.world.source + "}", nil
 	case strings.Contains(script, "'relations'"):
 		return m.world.schema, nil
 	case strings.Contains(script, "'skip', subskiplsn"):
-		s := m.catalog(data).Databases[0].Subscriptions[0]
+		s := m.readCatalog(data).Databases[0].Subscriptions[0]
 		return fmt.Sprintf(`[{"database": "app", "name": %q, "enabled": %t, "position": %q, "tables": [{"srrelid": %q}]}]`,
 			s.Name, s.Enabled, s.Position, s.Tables[0]), nil
 	case strings.Contains(script, "INSERT INTO pg_catalog.pg_subscription_rel"):
@@ -313,7 +313,7 @@ func (m *machine) restoreSubscription(data, script string) error {
 	if err := json.Unmarshal([]byte(values["tables"]), &tables); err != nil {
 		return err
 	}
-	if m.port(data) != "50432" {
+	if m.listenPort(data) != "50432" {
 		return errors.New("an apply worker has started before its subscription was whole")
 	}
 	m.editCatalog(data, func(c *census.Census) {

@@ -23,12 +23,11 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// rehearses reports whether the run is only a rehearsal.
-func rehearses(t *runner.Target) bool { return t.Given["rehearse"] != "" }
+func isRehearsal(t *runner.Target) bool { return t.Given["rehearse"] != "" }
 
-// rehearse finds what would make an upgrade fail, while clients write. It ends a run that is only a rehearsal.
-func (u Upgrade) rehearse(ctx context.Context, t *runner.Target) error {
-	if t.Check || rehearses(t) {
+// runRehearsal finds what would make an upgrade fail, without downtime. If the run is only a rehearsal, it ends here.
+func (u Upgrade) runRehearsal(ctx context.Context, t *runner.Target) error {
+	if t.Check || isRehearsal(t) {
 		t.EndRun()
 	}
 	open, err := journal.Read(ctx, api.Of(t.View, t.Get), t.View)
@@ -36,7 +35,7 @@ func (u Upgrade) rehearse(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if open != nil {
-		return u.continues(ctx, t, open)
+		return u.checkOpenProcedure(ctx, t, open)
 	}
 	wanted := postgres.Wanted(t.View)
 	running, err := postgres.Running(ctx, t.Observer)
@@ -45,7 +44,7 @@ func (u Upgrade) rehearse(ctx context.Context, t *runner.Target) error {
 		return err
 	case running.Major == 0:
 		return runner.Refusing("%s has no data to upgrade", t.Host.Name).
-			Next("run site.yml with the cluster.postgres_version that the cluster has, and raise it then")
+			Next("run site.yml with the cluster.postgres_version that the cluster has, then raise it")
 	case running.Major == wanted.Major:
 		t.Warn("the cluster has PostgreSQL %d already: to upgrade it, raise cluster.postgres_version", wanted.Major)
 		return nil
@@ -59,119 +58,120 @@ func (u Upgrade) rehearse(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	j := u.job(t, &upgrading.Plan{From: running.Major, To: wanted.Major, Leader: c.Leader()})
-	j.plan.Kept = j.chooseKept()
-	return j.rehearse(ctx)
+	j := u.newJob(t, &upgrading.Plan{From: running.Major, To: wanted.Major, Leader: c.Leader()})
+	j.plan.Kept = j.chooseRollbackReplica()
+	return j.rehearseMember(ctx)
 }
 
-// continues refuses a run that cannot go on with what is open.
-func (u Upgrade) continues(ctx context.Context, t *runner.Target, open *runner.Journal) error {
+// checkOpenProcedure refuses if this run cannot resume the procedure that is open.
+func (u Upgrade) checkOpenProcedure(ctx context.Context, t *runner.Target, open *runner.Journal) error {
 	plan, err := upgrading.Read(ctx, t.Get, t.View)
 	switch {
 	case err != nil:
 		return err
 	case plan == nil:
-		return runner.Refusing("%s is open: %s", open.Procedure, open.What).Next("end it first, by running it again")
-	case rehearses(t):
-		return noRehearsal(t, plan, open)
-	case undoIsLost(t, plan):
-		return u.job(t, plan).giveUpUndo(ctx)
+		return runner.Refusing("%s is open: %s", open.Procedure, open.What).Next("complete it first by running it again")
+	case isRehearsal(t):
+		return refuseRehearsal(t, plan, open)
+	case isUndoLost(t, plan):
+		return u.newJob(t, plan).abortUndo(ctx)
 	case plan.Phase == upgrading.Undoing || plan.Phase == upgrading.Undone:
 		return upgrading.Procedure().Refusal(t.View, *open)
 	}
-	return goesOn(ctx, t, plan)
+	return announceResume(ctx, t, plan)
 }
 
-// undoIsLost reports whether an undo has lost the kept replica, and the inventory asks for the new version again.
-func undoIsLost(t *runner.Target, plan *upgrading.Plan) bool {
+// isUndoLost reports whether an undo has lost the rollback replica, and the inventory specifies the new version again.
+func isUndoLost(t *runner.Target, plan *upgrading.Plan) bool {
 	return plan.Phase == upgrading.Undoing && !t.Has("postgres", plan.Kept) && plan.To == member.Major(t.View)
 }
 
-// noRehearsal says how to end what is open: a rehearsal leaves that as it is.
-func noRehearsal(t *runner.Target, plan *upgrading.Plan, open *runner.Journal) error {
-	refusal := runner.Refusing("there is no rehearsal while an upgrade is open").Because("%s", open.What)
+// refuseRehearsal explains how to complete the open upgrade, which a rehearsal does not touch.
+func refuseRehearsal(t *runner.Target, plan *upgrading.Plan, open *runner.Journal) error {
+	refusal := runner.Refusing("cannot rehearse while an upgrade is open").Because("%s", open.What)
 	upgrade := "`pgrun major-upgrade.yml -e consent=" + t.Cluster + "`"
 	undo := "`pgrun major-upgrade-undo.yml -e consent=" + t.Cluster + "`"
 	switch {
 	case plan.Returns():
-		return refusal.Next("run %s, which returns to PostgreSQL %d with nothing lost, and rehearse then", undo, plan.From).
-			Next("or run %s, which returns and begins anew", upgrade)
-	case plan.Phase == upgrading.Undone || plan.Phase == upgrading.Undoing && !undoIsLost(t, plan):
-		return refusal.Next("run %s, which ends the undo, and rehearse then", undo)
+		return refusal.Next("run %s, which rolls back to PostgreSQL %d with no data loss, then rehearse", undo, plan.From).
+			Next("or run %s, which rolls back and starts over", upgrade)
+	case plan.Phase == upgrading.Undone || plan.Phase == upgrading.Undoing && !isUndoLost(t, plan):
+		return refusal.Next("run %s, which completes the undo, then rehearse", undo)
 	}
-	return refusal.Next("run %s, which goes on with PostgreSQL %d; with -e finish=true it ends the upgrade", upgrade,
+	return refusal.Next("run %s, which continues with PostgreSQL %d; with -e finish=true it completes the upgrade",
+		upgrade,
 		plan.To)
 }
 
-// goesOn tells what a run does with an upgrade that has begun.
-func goesOn(ctx context.Context, t *runner.Target, plan *upgrading.Plan) error {
+// announceResume adds to the plan what this run does with an open upgrade.
+func announceResume(ctx context.Context, t *runner.Target, plan *upgrading.Plan) error {
 	switch {
 	case plan.Returns():
-		t.Plan(0, "returns to PostgreSQL %d, since the upgrade was interrupted; then it begins anew", plan.From)
+		t.Plan(0, "rolls back to PostgreSQL %d because the upgrade was interrupted, then starts over", plan.From)
 	case plan.To != member.Major(t.View):
-		return runner.Refusing("cluster.postgres_version is %d, and the upgrade to %d has not ended", member.Major(t.View),
-			plan.To).Next("write postgres_version: %d, and end it with -e finish=true", plan.To).
-			Next("or go back with major-upgrade-undo.yml")
+		return runner.Refusing("cluster.postgres_version is %d, but the upgrade to %d is not finished", member.Major(t.View),
+			plan.To).Next("set postgres_version: %d, and complete the upgrade with -e finish=true", plan.To).
+			Next("or roll back with major-upgrade-undo.yml")
 	case t.Given["finish"] != "":
-		t.Plan(0, "deletes the data of PostgreSQL %d, and there is no way back any more", plan.From)
+		t.Plan(0, "deletes the data of PostgreSQL %d, after which no rollback is possible", plan.From)
 	default:
-		t.Plan(0, "goes on with the upgrade to PostgreSQL %d", plan.To)
+		t.Plan(0, "resumes the upgrade to PostgreSQL %d", plan.To)
 	}
 	return wouldChange(ctx, t)
 }
 
-// chooseKept returns the replica that stays on the old version: the last one that could lead.
-func (j *job) chooseKept() string {
+// chooseRollbackReplica returns the replica that stays on the old version: the last one that is eligible for failover.
+func (j *job) chooseRollbackReplica() string {
 	if rest.Undelayed(j.View) < 3 || j.Given["finish"] != "" {
 		return ""
 	}
 	for _, p := range slices.Backward(j.Group("postgres")) {
-		if told, _ := rest.PublishedBy(p); p.Name != j.plan.Leader && !told.NoFailover {
+		if published, _ := rest.PublishedBy(p); p.Name != j.plan.Leader && !published.NoFailover {
 			return p.Name
 		}
 	}
 	return ""
 }
 
-// problems are all that a rehearsal has found.
+// problems lists what a rehearsal has found.
 type problems []string
 
 func (p *problems) add(format string, args ...any) { *p = append(*p, fmt.Sprintf(format, args...)) }
 
-func (p *problems) note(err error) {
+func (p *problems) addError(err error) {
 	if err != nil {
 		p.add("%v", err)
 	}
 }
 
-func (j *job) rehearse(ctx context.Context) error {
+func (j *job) rehearseMember(ctx context.Context) error {
 	s, err := j.readSource(ctx)
 	if err != nil {
 		return err
 	}
 	var found problems
-	j.lookAtCluster(s, &found)
-	j.lookAtReplay(s, &found)
-	found.note(j.lookAtPrograms(ctx, &found))
-	room, err := j.lookAtDisk(ctx, s, &found)
-	found.note(err)
-	if j.leads() {
+	j.checkCluster(s, &found)
+	j.checkReplayLag(s, &found)
+	found.addError(j.checkToolVersions(ctx, &found))
+	hasSpace, err := j.checkDisk(ctx, s, &found)
+	found.addError(err)
+	if j.isLeader() {
 		found = append(found, j.findBlockers(s)...)
 		j.announceUpgrade(s)
 	}
 	if j.Check {
-		j.tellPlan()
+		j.announcePlan()
 		if err := wouldChange(ctx, j.Target); err != nil {
 			return err
 		}
-		return j.refusal(found)
+		return j.refuseProblems(found)
 	}
-	found.note(j.tryNewVersion(ctx, s, room, &found))
-	if len(found) > 0 || !j.leads() {
-		return j.refusal(found)
+	found.addError(j.tryNewVersion(ctx, s, hasSpace, &found))
+	if len(found) > 0 || !j.isLeader() {
+		return j.refuseProblems(found)
 	}
 	j.upgrade.Run.rehearsed = s
-	j.Measured(fmt.Sprintf("the rehearsal of PostgreSQL %d to %d has passed, and predicts %s without writes", j.plan.From,
+	j.Measured(fmt.Sprintf("the rehearsal of PostgreSQL %d to %d passed, and predicts a write outage of %s", j.plan.From,
 		j.plan.To, j.upgrade.Run.predicted), map[string]int64{"predicted_ms": j.upgrade.Run.predicted.Milliseconds()})
 	return nil
 }
@@ -180,86 +180,86 @@ func wouldChange(ctx context.Context, t *runner.Target) error {
 	return procedure.WouldChange(ctx, t, "the major version")
 }
 
-func (j *job) refusal(found problems) error {
+func (j *job) refuseProblems(found problems) error {
 	if len(found) == 0 {
 		return nil
 	}
-	// Without the host's name, the report has the same problems of several hosts once.
+	// The text omits the host name, so that the report merges identical problems of several hosts.
 	return &runner.Refusal{
 		What:  fmt.Errorf("this member cannot be upgraded to PostgreSQL %d yet", j.plan.To),
-		Why:   "the rehearsal has found these problems, and clients have noticed nothing",
+		Why:   "the rehearsal found these problems; clients were not affected",
 		Steps: found,
 	}
 }
 
-func (j *job) tellPlan() {
+func (j *job) announcePlan() {
 	switch {
-	case j.leads():
-		j.Plan(leastOutage, "install PostgreSQL %d, rehearse, stop all members, and run pg_upgrade --link; "+
+	case j.isLeader():
+		j.Plan(minOutage, "install PostgreSQL %d, rehearse, stop all members, and run pg_upgrade --link; "+
 			"-e rehearse=true predicts how much longer clients cannot write", j.plan.To)
-	case j.kept():
-		j.Plan(0, "stays stopped on PostgreSQL %d as the way back, until -e finish=true", j.plan.From)
+	case j.isRollbackReplica():
+		j.Plan(0, "stays stopped on PostgreSQL %d as the rollback replica, until -e finish=true", j.plan.From)
 	case rest.Delay(j.Host) > 0:
-		j.Plan(0, "is copied anew, since it is a delayed replica")
+		j.Plan(0, "is reinitialized, because it is a delayed replica")
 	default:
 		j.Plan(0, "install PostgreSQL %d, and link its files as the leader does", j.plan.To)
 	}
 }
 
-// lookAtCluster finds what clients would lose.
-func (j *job) lookAtCluster(s *source, found *problems) {
-	if !j.leads() {
+// checkCluster finds what clients would lose.
+func (j *job) checkCluster(s *source, found *problems) {
+	if !j.isLeader() {
 		return
 	}
 	u := j.upgrade
-	j.lookAtSlots(s, found)
+	j.checkSlots(s, found)
 	if s.Unarchived > time.Minute.Seconds() {
-		found.add("WAL has waited for the archive for %.0f s, and the new version would not archive it: "+
+		found.add("WAL has been waiting to be archived for %.0f s, and the new version would not archive it: "+
 			"see `pgrun status`, and repair archiving", s.Unarchived)
 	}
 	if s.Transaction > float64(u.LongestTransaction) {
-		found.add("a transaction has been open for %.0f s, and would be ended: wait for it, or raise "+
+		found.add("a transaction has been open for %.0f s, and would be terminated: wait for it, or raise "+
 			"patroni.longest_transaction", s.Transaction)
 	}
 	if j.plan.Kept != "" && u.Strict > rest.Undelayed(j.View)-2 {
-		found.add("commits wait for %d standbys (synchronous_mode_strict), so none can stay on the old version: "+
-			"add -e finish=true to upgrade all at once, without a way back", u.Strict)
+		found.add("commits wait for %d synchronous replicas (synchronous_mode_strict), so none can stay on the old version: "+
+			"add -e finish=true to upgrade all at once, without a rollback replica", u.Strict)
 	}
 	if j.plan.Kept != "" && u.Strict == rest.Undelayed(j.View)-2 {
 		j.Warn("while %s stays on the old version, the loss of one more replica stops all commits "+
-			"(synchronous_mode_strict): -e finish=true keeps none", j.plan.Kept)
+			"(synchronous_mode_strict): -e finish=true upgrades without a rollback replica", j.plan.Kept)
 	}
 }
 
-// mostUnreplayed is how many bytes a replica replays well within replayWithin.
-const mostUnreplayed = 64 << 20
+// maxUnreplayed is the amount of WAL, in bytes, that a replica can easily replay within replayTimeout.
+const maxUnreplayed = 64 << 20
 
-// lookAtReplay finds a replica that would not get to the leader's last checkpoint. Patroni's lag counts what it has
-// received.
-func (j *job) lookAtReplay(s *source, found *problems) {
-	if s.Unreplayed > mostUnreplayed && !j.leads() && rest.Delay(j.Host) == 0 {
+// checkReplayLag finds a replica that would not reach the leader's last checkpoint in time. The lag that Patroni
+// reports covers received WAL, not replayed WAL.
+func (j *job) checkReplayLag(s *source, found *problems) {
+	if s.Unreplayed > maxUnreplayed && !j.isLeader() && rest.Delay(j.Host) == 0 {
 		found.add("it has %d MiB of WAL to replay: wait until it has caught up", s.Unreplayed>>20)
 	}
 }
 
-func (j *job) lookAtSlots(s *source, found *problems) {
+func (j *job) checkSlots(s *source, found *problems) {
 	for _, live := range s.census.Slots {
 		slot := live.Name
 		lose := fmt.Sprintf("add -e '{patroni: {lose_slots: [%s]}}'", slot)
 		switch {
 		case slices.Contains(j.upgrade.LoseSlots, slot):
 		case j.plan.From < 17 || !slices.Contains(j.upgrade.Slots, slot):
-			found.add("the logical slot %s would lose its position: pg_upgrade keeps only permanent ones, from "+
-				"PostgreSQL 17 on. Stop the writes that its client needs, let that catch up, and %s", slot, lose)
+			found.add("the logical slot %s would lose its position: pg_upgrade keeps only permanent slots, from "+
+				"PostgreSQL 17 on. Stop the writes that its client needs, let the client catch up, and %s", slot, lose)
 		case !live.Active:
-			found.add("no client reads the logical slot %s, and pg_upgrade keeps it only if that has read everything: "+
+			found.add("no client reads the logical slot %s, and pg_upgrade keeps it only if its client has read everything: "+
 				"start the client, or %s", slot, lose)
 		}
 	}
 }
 
-// lookAtPrograms finds versions of Patroni and pgBackRest that do not know the new PostgreSQL.
-func (j *job) lookAtPrograms(ctx context.Context, found *problems) error {
+// checkToolVersions finds versions of Patroni and pgBackRest that do not support the new PostgreSQL.
+func (j *job) checkToolVersions(ctx context.Context, found *problems) error {
 	installed, err := apt.InstalledPackages(ctx, j)
 	for _, oldest := range []struct {
 		major         int
@@ -268,31 +268,31 @@ func (j *job) lookAtPrograms(ctx context.Context, found *problems) error {
 		{16, "patroni", "3.0.3"}, {17, "patroni", "4.0.0"}, {18, "patroni", "4.0.7"},
 		{16, "pgbackrest", "2.46"}, {17, "pgbackrest", "2.53.1"}, {18, "pgbackrest", "2.55"},
 	} {
-		is := installed[oldest.name]
-		if oldest.major == j.plan.To && is.Installed() && apt.Older(apt.Upstream(is.Version), oldest.version) {
+		pkg := installed[oldest.name]
+		if oldest.major == j.plan.To && pkg.Installed() && apt.Older(apt.Upstream(pkg.Version), oldest.version) {
 			found.add("%s is %s, and PostgreSQL %d needs %s: run rolling-upgrade.yml first, with postgres_version: %d",
-				oldest.name, is.Version, j.plan.To, oldest.version, j.plan.From)
+				oldest.name, pkg.Version, j.plan.To, oldest.version, j.plan.From)
 		}
 	}
 	return err
 }
 
-// lookAtDisk reports whether the new data has its place and room. Its tables take none: they are linked.
-func (j *job) lookAtDisk(ctx context.Context, s *source, found *problems) (bool, error) {
+// checkDisk reports whether the new data directory is usable and has enough space. Tables need none: they are linked.
+func (j *job) checkDisk(ctx context.Context, s *source, found *problems) (bool, error) {
 	before := len(*found)
-	for _, folder := range []string{j.new.Data, j.new.WAL} {
-		if folder == "" {
+	for _, dir := range []string{j.new.Data, j.new.WAL} {
+		if dir == "" {
 			continue
 		}
-		if names, _ := j.ReadDir(ctx, folder); len(names) > 0 {
-			found.add("%s is not empty: move it away", folder)
+		if names, _ := j.ReadDir(ctx, dir); len(names) > 0 {
+			found.add("%s is not empty: move it away", dir)
 		}
 	}
-	above := path.Dir(j.new.Data)
-	if there, _ := modules.Lookup(ctx, j, above); there == nil {
-		above = path.Dir(above)
+	parent := path.Dir(j.new.Data)
+	if info, _ := modules.Lookup(ctx, j, parent); info == nil {
+		parent = path.Dir(parent)
 	}
-	argv := []string{"df", "--block-size=1M", "--output=avail,target", j.old.Data, above}
+	argv := []string{"df", "--block-size=1M", "--output=avail,target", j.old.Data, parent}
 	result, err := j.Query(ctx, modules.Command{Argv: argv})
 	if err != nil {
 		return false, err
@@ -301,38 +301,38 @@ func (j *job) lookAtDisk(ctx context.Context, s *source, found *problems) (bool,
 	free, mount, _ := strings.Cut(strings.TrimSpace(lines[len(lines)-1]), " ")
 	if len(lines) != 3 || !strings.HasSuffix(lines[1], " "+mount) {
 		found.add("pg_upgrade --link needs %s and %s on the same file system: mount the disk at postgres.data_dir",
-			j.old.Data, above)
+			j.old.Data, parent)
 	}
 	need := s.neededMiB()
 	if mib, _ := strconv.Atoi(free); mib < need {
-		found.add("%s has %d MiB free, and the new catalogs and their copies need %d: make room", mount, mib, need)
+		found.add("%s has %d MiB free, and the new catalogs and their copies need %d: free up space", mount, mib, need)
 	}
 	return len(*found) == before, nil
 }
 
-// tryNewVersion installs it, and checks the settings and the needed files with it. The leader also tries the schema,
-// if its disk has room.
-func (j *job) tryNewVersion(ctx context.Context, s *source, room bool, found *problems) error {
+// tryNewVersion installs the new version, and checks the settings and the required files against it. The leader also
+// tests the schema, if it has enough disk space.
+func (j *job) tryNewVersion(ctx context.Context, s *source, hasSpace bool, found *problems) error {
 	section := runner.Section[*postgres.Role](j.View)
 	if err := section.Prepare(ctx, j.Target); err != nil {
 		return err
 	}
-	found.note(section.RefuseSettings(ctx, j.Target))
-	found.note(j.lookAtFiles(ctx, found))
+	found.addError(section.RefuseSettings(ctx, j.Target))
+	found.addError(j.checkConfigFiles(ctx, found))
 	missing, err := s.census.MissingFiles(ctx, j, j.plan.To)
-	found.note(err)
+	found.addError(err)
 	*found = append(*found, missing...)
-	if !j.leads() || !room {
+	if !j.isLeader() || !hasSpace {
 		return nil
 	}
 	return j.Ensure(ctx, modules.Always("pg_upgrade --check, and the schema in a scratch server", modules.Change{
-		Summary: "tried out", Deadline: procedure.LongDeadline,
+		Summary: "tested", Deadline: procedure.LongDeadline,
 		Apply: func(ctx context.Context, h modules.Host) error { return j.tryScratch(ctx, h, s, found) },
 	}))
 }
 
-// lookAtFiles finds settings outside the inventory that the new version does not take.
-func (j *job) lookAtFiles(ctx context.Context, found *problems) error {
+// checkConfigFiles finds settings outside the inventory that the new version rejects.
+func (j *job) checkConfigFiles(ctx context.Context, found *problems) error {
 	for _, file := range []string{j.old.Data + "/postgresql.base.conf", j.old.Data + "/postgresql.auto.conf"} {
 		if _, err := j.Lstat(ctx, file); errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -341,7 +341,8 @@ func (j *job) lookAtFiles(ctx context.Context, found *problems) error {
 		_, err := j.Query(ctx, modules.Command{Argv: argv, User: postgres.Superuser})
 		exit, refused := errors.AsType[*modules.ExitError](err)
 		if refused {
-			found.add("remove from %s what PostgreSQL %d does not take: %s", file, j.plan.To, complaints(exit.Stderr, "LOG:"))
+			found.add("remove from %s the settings that PostgreSQL %d rejects: %s", file, j.plan.To, extractErrors(exit.Stderr,
+				"LOG:"))
 		} else if err != nil {
 			return err
 		}

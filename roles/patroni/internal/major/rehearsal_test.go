@@ -10,13 +10,13 @@ import (
 
 func TestARehearsalChangesNoData(t *testing.T) {
 	w := newWorld(t, 3)
-	w.upgrade("rehearse").succeeds().reports("has passed, and predicts")
-	w.isRolledBack()
+	w.runUpgrade("rehearse").expectSuccess().expectOutput("passed, and predicts")
+	w.expectRolledBack()
 }
 
 func TestTheRehearsalReportsAllProblemsInOneRound(t *testing.T) {
 	w := newWorld(t, 3)
-	w.want(17, "parameters: {shared_preload_libraries: [absent, gone], removed: 1}")
+	w.setVersion(17, "parameters: {shared_preload_libraries: [absent, gone], removed: 1}")
 	w.section.Strict = 2
 	w.source = `, "prepared": ["'pay' in app"], "transaction": 90, "unarchived": 120, "unreplayed": 100000000`
 	w.schema = `{"columns": ["hooks.callback"], "nullable": ["child.n"]}`
@@ -28,27 +28,29 @@ func TestTheRehearsalReportsAllProblemsInOneRound(t *testing.T) {
 	})
 	w.member("db2").Install(fake.Package{Name: "patroni", Version: "3.0.2-1"})
 	w.member("db3").Delete("/usr/share/postgresql/17/tsearch_data/shop.stop")
-	w.before("db1", func(*machine) error {
+	w.beforeProgram("db1", func(*machine) error {
 		return fake.Exit(1, `LOG:  unrecognized configuration parameter "removed"`)
 	}, "postgres -C", "removed = ")
-	w.before("db2", func(*machine) error { return fake.Exit(1, "LOG:  promote_trigger_file") }, "postgresql.base.conf")
+	w.beforeProgram("db2", func(*machine) error { return fake.Exit(1, "LOG:  promote_trigger_file") },
+		"postgresql.base.conf")
 	w.failOnce("db1", "psql", "schema.sql")
-	r := w.upgrade().reports("initial copy of big", "closed allows no connections", "half is invalid", "'pay' in app",
+	r := w.runUpgrade().expectOutput("initial copy of big", "closed allows no connections", "half is invalid",
+		"'pay' in app",
 		"hooks.callback", "SET NOT NULL for child.n", "extension adminpack", "slot cdc would lose", "wal2json.so",
-		"open for 90 s", "for the archive for 120 s", "commits wait for 2 standbys", "95 MiB of WAL to replay",
-		"no absent.so or gone.so", `parameter "removed"`, "does not take: promote_trigger_file", "patroni is 3.0.2",
+		"open for 90 s", "to be archived for 120 s", "commits wait for 2 synchronous replicas", "95 MiB of WAL to replay",
+		"no absent.so or gone.so", `parameter "removed"`, "rejects: promote_trigger_file", "patroni is 3.0.2",
 		"tsearch_data/shop.stop", "the schema cannot be restored")
 	if len(r.failed) != 3 {
 		t.Errorf("only %q are refused", r.failed)
 	}
-	w.isRolledBack()
+	w.expectRolledBack()
 }
 
 func TestAFileThatOneReplicaLacksKeepsTheUpgradeFromBeginning(t *testing.T) {
 	w := newWorld(t, 3)
 	w.member("db3").Delete("/usr/share/postgresql/17/tsearch_data/shop.stop")
-	w.upgrade().reports("db3 fails at major-rehearse", "tsearch_data/shop.stop", "the upgrade has not begun")
-	w.isRolledBack()
+	w.runUpgrade().expectOutput("db3 fails at major-rehearse", "tsearch_data/shop.stop", "the upgrade has not begun")
+	w.expectRolledBack()
 }
 
 func TestTheRehearsalFindsWhatTheCensusWouldStopAt(t *testing.T) {
@@ -56,8 +58,8 @@ func TestTheRehearsalFindsWhatTheCensusWouldStopAt(t *testing.T) {
 	w.afterUpgrade = func(m *machine, data string) {
 		m.editCatalog(data, func(c *census.Census) { c.Roles[0].MemberOf = nil })
 	}
-	w.upgrade().reports("db1 fails at major-rehearse", "the role auditor, its memberships")
-	w.isRolledBack()
+	w.runUpgrade().expectOutput("db1 fails at major-rehearse", "the role auditor, its memberships")
+	w.expectRolledBack()
 }
 
 func TestScratchDataOutlivesItsServer(t *testing.T) {
@@ -65,35 +67,35 @@ func TestScratchDataOutlivesItsServer(t *testing.T) {
 	for range 3 {
 		w.failOnce("db1", "pg_ctl stop", "/copy")
 	}
-	w.upgrade("rehearse").reports("broken")
-	if !w.member("db1").has(newData + ".upgrade/copy" + pgControl) {
+	w.runUpgrade("rehearse").expectOutput("broken")
+	if !w.member("db1").hasFile(newData + ".upgrade/copy" + pgControl) {
 		t.Error("the data of a running server was deleted")
 	}
-	w.upgrade("rehearse").succeeds()
-	w.isRolledBack()
+	w.runUpgrade("rehearse").expectSuccess()
+	w.expectRolledBack()
 }
 
 func TestTheBootstrapSuperuserMayHaveAnyName(t *testing.T) {
 	w := newWorld(t, 2)
 	w.source = `, "bootstrap": {"name": "shop", "usable": false}`
-	w.upgrade().reports(`ALTER ROLE "shop" LOGIN`)
+	w.runUpgrade().expectOutput(`ALTER ROLE "shop" LOGIN`)
 	w.source = `, "bootstrap": {"name": "shop", "usable": true}`
-	w.before("db1", func(*machine) error { return nil }, "pg_upgrade", realUpgrade, "--username=shop")
-	w.upgrade().succeeds()
-	w.isFinished()
+	w.beforeProgram("db1", func(*machine) error { return nil }, "pg_upgrade", realUpgrade, "--username=shop")
+	w.runUpgrade().expectSuccess()
+	w.expectFinished()
 }
 
 func TestALibraryThatTheInventoryDropsIsNotPreloaded(t *testing.T) {
 	w := newWorld(t, 1)
 	w.source = `, "settings": {"shared_preload_libraries": "pg_stat_statements, old_only"}`
-	w.before("db1", func(m *machine) error {
+	w.beforeProgram("db1", func(m *machine) error {
 		got := m.Content(newData + "/postgresql.auto.conf")
 		if got != "shared_preload_libraries = '\"pg_stat_statements\"'\n" {
 			t.Errorf("the new server would start with %q", got)
 		}
 		return nil
 	}, "pg_upgrade", realUpgrade)
-	w.upgrade().succeeds()
+	w.runUpgrade().expectSuccess()
 }
 
 func TestThePlanNamesWhatChanges(t *testing.T) {
@@ -103,12 +105,13 @@ func TestThePlanNamesWhatChanges(t *testing.T) {
 		c.Slots = []census.Slot{{Name: "cdc", Plugin: "pg_stat_statements"}}
 		c.Roles[0].Attributes = []string{"CREATEROLE"}
 	})
-	w.play("major-upgrade.yml", &run{check: true}).succeeds().reports("db3: stays stopped on PostgreSQL 15",
+	w.runPlaybook("major-upgrade.yml", &run{check: true}).expectSuccess().expectOutput(
+		"db3: stays stopped on PostgreSQL 15",
 		"slots lose their position", "keep their tables, position and state: feed in app", "grant those to auditor")
 	for _, m := range w.members {
 		if strings.TrimSpace(m.Log()) != "" {
 			t.Errorf("%s was changed:\n%s", m.name, m.Log())
 		}
 	}
-	w.upgrade().succeeds().reports("db1 warns: these logical slots lose their position")
+	w.runUpgrade().expectSuccess().expectOutput("db1 warns: these logical slots lose their position")
 }

@@ -15,20 +15,20 @@ const (
 
 func newUpgraded(t *testing.T) *world {
 	w := newWorld(t, 3)
-	w.upgrade().succeeds()
+	w.runUpgrade().expectSuccess()
 	return w
 }
 
-// isBackOnKept expects db3 to lead, and no data on the others, which site.yml then clones.
-func (w *world) isBackOnKept() {
+// expectUndone expects db3 to be the leader, and no data on the others, which site.yml then clones.
+func (w *world) expectUndone() {
 	w.t.Helper()
-	w.serves(15, "db3")
-	if plan := w.plan(); plan.Phase != "" {
-		w.t.Errorf("the journal is still open: %+v", plan)
+	w.expectServing(15, "db3")
+	if plan := w.readPlan(); plan.Phase != "" {
+		w.t.Errorf("the procedure state is still open: %+v", plan)
 	}
 	for _, m := range w.members {
 		m.hasNoLeftovers("/var/lib/postgresql/17")
-		if m.has(oldData+table) != (m.name == "db3") {
+		if m.hasFile(oldData+table) != (m.name == "db3") {
 			w.t.Errorf("%s has %q", m.name, m.Tree(oldData))
 		}
 	}
@@ -41,13 +41,13 @@ func TestARollbackAnnouncesItsLosses(t *testing.T) {
 		c.Slots = []census.Slot{{Name: "outbox"}}
 	})
 	losses := []string{hole, "the role newcomer is new", "carts in app", "copy all data again: outbox"}
-	w.play("major-upgrade-undo.yml", &run{}).reports("write postgres_version: 15")
-	w.want(15, "")
-	w.play("major-upgrade-undo.yml", &run{check: true}).succeeds().reports(losses...)
-	w.serves(17, "db1")
-	w.rollBack().succeeds().reports(losses...).reports("returned to PostgreSQL 15")
-	w.isBackOnKept()
-	w.rollBack().succeeds().reports("nothing more to undo")
+	w.runPlaybook("major-upgrade-undo.yml", &run{}).expectOutput("set postgres_version: 15")
+	w.setVersion(15, "")
+	w.runPlaybook("major-upgrade-undo.yml", &run{check: true}).expectSuccess().expectOutput(losses...)
+	w.expectServing(17, "db1")
+	w.rollBack().expectSuccess().expectOutput(losses...).expectOutput("rolled back to PostgreSQL 15")
+	w.expectUndone()
+	w.rollBack().expectSuccess().expectOutput("nothing to undo")
 }
 
 func TestAnUpgradeWithoutACensusRollsBack(t *testing.T) {
@@ -55,15 +55,15 @@ func TestAnUpgradeWithoutACensusRollsBack(t *testing.T) {
 	for _, m := range w.members {
 		m.Delete(savedCensus)
 	}
-	w.rollBack().succeeds().reports(hole)
-	w.isBackOnKept()
+	w.rollBack().expectSuccess().expectOutput(hole)
+	w.expectUndone()
 }
 
 func TestABrokenPrimaryDoesNotPreventARollback(t *testing.T) {
 	w := newUpgraded(t)
 	w.failOnce("db1", "'census', 'cluster'")
-	w.rollBack().succeeds().reports("does not name all that is lost", hole)
-	w.isBackOnKept()
+	w.rollBack().expectSuccess().expectOutput("may not list everything that is lost", hole)
+	w.expectUndone()
 }
 
 func TestARollbackThatCannotWorkStopsNothing(t *testing.T) {
@@ -71,52 +71,53 @@ func TestARollbackThatCannotWorkStopsNothing(t *testing.T) {
 		"15/tsearch_data/shop.stop": func(w *world) {
 			w.member("db2").Delete("/usr/share/postgresql/15/tsearch_data/shop.stop")
 		},
-		"db3 is not as the upgrade left it": func(w *world) {
+		"db3 has changed since the upgrade stopped it": func(w *world) {
 			w.member("db3").putControl(oldData, control{System: "15", State: "shut down"})
 		},
 	} {
 		w := newUpgraded(t)
 		harm(w)
-		w.rollBack().reports(want)
-		w.serves(17, "db1")
-		if plan := w.plan(); plan.Phase != upgrading.Upgraded {
-			t.Errorf("%s: the journal has %+v", want, plan)
+		w.rollBack().expectOutput(want)
+		w.expectServing(17, "db1")
+		if plan := w.readPlan(); plan.Phase != upgrading.Upgraded {
+			t.Errorf("%s: the procedure state has %+v", want, plan)
 		}
 	}
 }
 
-func TestNoDataIsDeletedWhileTheKeptReplicaDiffers(t *testing.T) {
+func TestNoDataIsDeletedWhileTheRollbackReplicaDiffers(t *testing.T) {
 	w := newUpgraded(t)
 	w.member("db3").editCatalog(oldData, func(c *census.Census) { c.Roles = nil })
-	w.rollBack().reports("the role auditor is missing")
-	if !w.member("db1").has(newData+table) || !w.member("db2").has(newData+table) || w.plan().Phase != upgrading.Undoing {
-		t.Errorf("the new data is gone, or the journal has %+v", w.plan())
+	w.rollBack().expectOutput("the role auditor is missing")
+	if !w.member("db1").hasFile(newData+table) || !w.member("db2").hasFile(newData+table) ||
+		w.readPlan().Phase != upgrading.Undoing {
+		t.Errorf("the new data is gone, or the procedure state has %+v", w.readPlan())
 	}
-	w.member("db3").Delete(savedCensus) // the advice
-	w.rollBack().succeeds()
-	w.isBackOnKept()
+	w.member("db3").Delete(savedCensus) // as the error advises
+	w.rollBack().expectSuccess()
+	w.expectUndone()
 }
 
-func TestAKilledRollbackIsEndedByTheNextRun(t *testing.T) {
+func TestTheNextRunCompletesAKilledRollback(t *testing.T) {
 	actions := newUpgraded(t).rollBack().actions
 	for stopAt := 1; stopAt <= actions; stopAt++ {
 		t.Run(fmt.Sprint(stopAt), func(t *testing.T) {
 			w := newUpgraded(t)
-			w.want(15, "")
-			w.play("major-upgrade-undo.yml", &run{stopAt: stopAt}).succeeds()
-			w.rollBack().succeeds()
-			w.isBackOnKept()
+			w.setVersion(15, "")
+			w.runPlaybook("major-upgrade-undo.yml", &run{stopAt: stopAt}).expectSuccess()
+			w.rollBack().expectSuccess()
+			w.expectUndone()
 		})
 	}
 }
 
-func TestWithoutTheKeptReplicaTheNewVersionGoesOn(t *testing.T) {
+func TestWithoutTheRollbackReplicaTheNewVersionContinues(t *testing.T) {
 	w := newUpgraded(t)
-	w.want(15, "")
-	w.play("major-upgrade-undo.yml", &run{stopAt: 7}).succeeds() // before it leads
+	w.setVersion(15, "")
+	w.runPlaybook("major-upgrade-undo.yml", &run{stopAt: 7}).expectSuccess() // before the promotion
 	w.members, w.cluster.Hosts = w.members[:2], w.cluster.Hosts[:2]
-	w.rollBack().reports("no member has the data of PostgreSQL 15")
-	w.want(17, "")
-	w.upgrade().succeeds()
-	w.isFinished()
+	w.rollBack().expectOutput("no member has the data of PostgreSQL 15")
+	w.setVersion(17, "")
+	w.runUpgrade().expectSuccess()
+	w.expectFinished()
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// run is one of a playbook. As in a real one, a host that fails leaves it, and the others go on.
+// run is a playbook run. As in a real one, a host that fails leaves the run, and the others continue.
 type run struct {
 	world   *world
 	given   map[string]string
@@ -51,8 +51,8 @@ func (r relay) Fetch(_ context.Context, host string, number int) ([]byte, error)
 	return []byte(r.run.world.member(host).Content(r.run.offered[number])), nil
 }
 
-// play runs Patroni's actions of a built-in playbook, in its order.
-func (w *world) play(playbook string, r *run) *run {
+// runPlaybook runs Patroni's actions of a built-in playbook, in its order.
+func (w *world) runPlaybook(playbook string, r *run) *run {
 	r.world, r.memory, r.targets = w, map[string]*major.Run{}, map[string]*runner.Target{}
 	text, err := os.ReadFile("../../../../playbooks/" + playbook)
 	if err != nil {
@@ -63,7 +63,7 @@ func (w *world) play(playbook string, r *run) *run {
 			if r.actions++; r.actions == r.stopAt {
 				return r
 			}
-			r.act(entry[:strings.IndexAny(entry, ",}")])
+			r.runAction(entry[:strings.IndexAny(entry, ",}")])
 			if len(r.failed) > 0 && strings.Contains(play, "any_errors_fatal") {
 				return r
 			}
@@ -75,20 +75,20 @@ func (w *world) play(playbook string, r *run) *run {
 	return r
 }
 
-func (w *world) upgrade(given ...string) *run {
+func (w *world) runUpgrade(given ...string) *run {
 	r := &run{given: map[string]string{"consent": "orders"}}
 	for _, name := range given {
 		r.given[name] = "true"
 	}
-	return w.play("major-upgrade.yml", r)
+	return w.runPlaybook("major-upgrade.yml", r)
 }
 
 func (w *world) rollBack() *run {
-	w.want(15, "")
-	return w.play("major-upgrade-undo.yml", &run{given: map[string]string{"consent": "orders"}})
+	w.setVersion(15, "")
+	return w.runPlaybook("major-upgrade-undo.yml", &run{given: map[string]string{"consent": "orders"}})
 }
 
-func (r *run) act(action string) {
+func (r *run) runAction(action string) {
 	failed := slices.Clone(r.failed)
 	for _, m := range r.world.members {
 		if slices.Contains(failed, m.name) {
@@ -99,7 +99,7 @@ func (r *run) act(action string) {
 			target, steps := c.Target(r.world.t, m.name, "patroni", m.Host, r.check)
 			r.targets[m.name] = runner.NewTarget(target.Observer, relay{steps, r, m.name}, r.check, c.Patience)
 		}
-		target, actions := r.targets[m.name], r.describe(m).Actions()
+		target, actions := r.targets[m.name], r.newUpgrade(m).Actions()
 		target.Given, target.Failed = r.given, failed
 		do := actions[slices.IndexFunc(actions, func(a runner.Action) bool { return a.Name == action })].Do
 		if err := do(r.world.t.Context(), target); err != nil {
@@ -109,7 +109,7 @@ func (r *run) act(action string) {
 	}
 }
 
-func (r *run) describe(m *machine) major.Upgrade {
+func (r *run) newUpgrade(m *machine) major.Upgrade {
 	if r.memory[m.name] == nil {
 		r.memory[m.name] = &major.Run{}
 	}
@@ -125,7 +125,7 @@ func (r *run) describe(m *machine) major.Upgrade {
 	return u
 }
 
-func (r *run) succeeds() *run {
+func (r *run) expectSuccess() *run {
 	r.world.t.Helper()
 	if len(r.failed) > 0 {
 		r.world.t.Fatalf("the run has failed:\n%s", &r.output)
@@ -133,7 +133,7 @@ func (r *run) succeeds() *run {
 	return r
 }
 
-func (r *run) reports(phrases ...string) *run {
+func (r *run) expectOutput(phrases ...string) *run {
 	r.world.t.Helper()
 	for _, phrase := range phrases {
 		if !strings.Contains(r.output.String(), phrase) {

@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// source is what the old server says of itself.
+// source describes the old server.
 type source struct {
 	Template struct {
 		Collate  string `json:"datcollate"`
@@ -28,22 +28,22 @@ type source struct {
 	Checksums    string
 	SegmentBytes int `json:"segment"`
 	Mode         string
-	Settings     map[string]string // that a server needs to take the schema and the slots
+	Settings     map[string]string // what a server needs to accept the schema and the slots
 	Bootstrap    bootstrapRole
-	Origins      int      // replication origins, with those of subscriptions
-	Prepared     []string // transactions, each with its database
-	Transaction  float64  // the age of the oldest, in seconds
-	Unarchived   float64  // likewise, of the oldest segment that waits for the archive
-	Unreplayed   int64    // bytes of WAL that a replica has received
+	Origins      int      // number of replication origins, including those of subscriptions
+	Prepared     []string // prepared transactions, each with its database
+	Transaction  float64  // age of the oldest transaction, in seconds
+	Unarchived   float64  // age of the oldest unarchived WAL segment, in seconds
+	Unreplayed   int64    // bytes of WAL that a replica has received but not replayed
 
 	census  *census.Census
 	schemas map[string]schemaFacts // by database; only the leader reads them
 }
 
-// bootstrapRole is the superuser that initdb made. pg_upgrade works as no other.
+// bootstrapRole is the superuser that initdb created. pg_upgrade must run as this role.
 type bootstrapRole struct {
 	Name   string
-	Usable bool // it is a superuser still, and may log in
+	Usable bool // it is still a superuser, and may log in
 }
 
 const readSource = `SELECT pg_catalog.json_build_object('template', pg_catalog.to_json(d),
@@ -64,29 +64,29 @@ const readSource = `SELECT pg_catalog.json_build_object('template', pg_catalog.t
 FROM pg_catalog.pg_database d WHERE datname OPERATOR(pg_catalog.=) 'template0';
 `
 
-// needed matches the settings of extensions, and those that the control file records or that limit the schema.
-const needed = `[.]|^((shared_preload|output_plugin)_libraries|dynamic_library_path|` +
+// neededSettings matches the settings of extensions, and those that the control file records or that limit the schema.
+const neededSettings = `[.]|^((shared_preload|output_plugin)_libraries|dynamic_library_path|` +
 	`wal_level|wal_log_hints|track_commit_timestamp|max_active_replication_origins|` +
 	`max_(connections|worker_processes|wal_senders|replication_slots|prepared_transactions|locks_per_transaction))$`
 
 func (j *job) readSource(ctx context.Context) (*source, error) {
 	s := &source{}
-	err := j.old.Server().Query(ctx, j, "postgres", readSource, map[string]string{"needed": needed}, s)
+	err := j.old.Server().Query(ctx, j, "postgres", readSource, map[string]string{"needed": neededSettings}, s)
 	if err != nil {
 		return nil, err
 	}
 	if s.census, err = census.Take(ctx, j, j.old.Server()); err != nil {
 		return nil, err
 	}
-	if !j.leads() {
+	if !j.isLeader() {
 		return s, nil
 	}
 	s.schemas, err = j.readSchemas(ctx, s.census)
 	return s, err
 }
 
-// neededMiB is the disk space for the new catalogs and the rehearsal's two copies of them. Those also have a page for
-// each index.
+// neededMiB returns the disk space for the new catalogs and the rehearsal's two copies of them. The copies also have
+// one page per index.
 func (s *source) neededMiB() int {
 	relations := 0
 	for _, schema := range s.schemas {
@@ -95,8 +95,8 @@ func (s *source) neededMiB() int {
 	return 256 + 32*len(s.census.Databases) + relations/32
 }
 
-// options returns those of initdb with which the new data is like the old, as pg_upgrade demands.
-func (s *source) options(major int) []string {
+// initdbOptions returns the options that make the new cluster match the old one, as pg_upgrade requires.
+func (s *source) initdbOptions(major int) []string {
 	t := s.Template
 	options := []string{
 		"--encoding=" + s.Encoding, "--lc-collate=" + t.Collate, "--lc-ctype=" + t.Ctype, "--auth-local=peer",
@@ -124,13 +124,13 @@ func (s *source) options(major int) []string {
 	return options
 }
 
-// initdb makes empty data of the new version.
-func (s *source) initdb(ctx context.Context, h modules.Host, i postgres.Installation) error {
-	argv := append([]string{i.Bin + "/initdb", "--no-sync", "--pgdata=" + i.Data}, s.options(i.Major)...)
+// runInitdb creates an empty data directory.
+func (s *source) runInitdb(ctx context.Context, h modules.Host, i postgres.Installation) error {
+	argv := append([]string{i.Bin + "/initdb", "--no-sync", "--pgdata=" + i.Data}, s.initdbOptions(i.Major)...)
 	if i.WAL != "" {
 		argv = append(argv, "--waldir="+i.WAL)
 	}
-	if err := run(ctx, h, argv...); err != nil {
+	if err := runAsPostgres(ctx, h, argv...); err != nil {
 		return err
 	}
 	settings, err := s.settingsFor(ctx, h, i.Major)
@@ -145,8 +145,8 @@ func (s *source) initdb(ctx context.Context, h modules.Host, i postgres.Installa
 	return writePrivate(ctx, h, i.Data+"/postgresql.auto.conf", []byte(text.String()))
 }
 
-// settingsFor returns the settings of an offline server. A library that its version lacks is left out: either the
-// inventory has dropped it too, or the rehearsal reports it, and must still find what else is wrong.
+// settingsFor returns the settings of an offline server. It omits libraries that are not installed for that version:
+// either the inventory has dropped them too, or the rehearsal reports them and must continue to find other problems.
 func (s *source) settingsFor(ctx context.Context, r modules.Reader, major int) (map[string]string, error) {
 	const preloaded = "shared_preload_libraries"
 	settings := map[string]string{}

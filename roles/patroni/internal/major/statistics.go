@@ -9,12 +9,12 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 )
 
-// alone keeps a session from waiting for a standby, of which there may be none until the upgrade is finished.
-const alone = "synchronous_commit=local"
+// localCommit keeps a session from waiting for a synchronous replica. There may be none until the upgrade is finished.
+const localCommit = "synchronous_commit=local"
 
-// analyze updates the extensions, and gathers the statistics that pg_upgrade does not keep.
-func (j *job) analyze(ctx context.Context) error {
-	if j.plan.Analyzed || j.kept() || !rest.Of(j.Host).TakesWrites(ctx, j) {
+// analyzeDatabases updates the extensions, and gathers the statistics that pg_upgrade does not keep.
+func (j *job) analyzeDatabases(ctx context.Context) error {
+	if j.plan.Analyzed || j.isRollbackReplica() || !rest.Of(j.Host).TakesWrites(ctx, j) {
 		return nil
 	}
 	if err := j.compareSettings(ctx); err != nil {
@@ -36,7 +36,7 @@ func (j *job) analyze(ctx context.Context) error {
 	gather := func(ctx context.Context, h modules.Host) error {
 		for _, c := range j.listAnalyses(ctx, h, databases) {
 			c.Deadline = procedure.LongDeadline
-			c.Env = []string{"PGOPTIONS=" + modules.SessionOptions(j.plan.To, "lock_timeout=0", alone)}
+			c.Env = []string{"PGOPTIONS=" + modules.SessionOptions(j.plan.To, "lock_timeout=0", localCommit)}
 			if _, err := h.Exec(ctx, c); err != nil {
 				j.Warn("some tables have no statistics, so queries may be slow: run ANALYZE: %v", err)
 			}
@@ -44,7 +44,7 @@ func (j *job) analyze(ctx context.Context) error {
 		j.plan.Analyzed = true
 		return j.plan.Write(ctx, h, j.Observer)
 	}
-	return j.Ensure(ctx, procedure.Always("extensions of the new version", update), procedure.Always("statistics", gather))
+	return j.Ensure(ctx, procedure.Always("update extensions", update), procedure.Always("gather statistics", gather))
 }
 
 // Neither vacuumdb nor autovacuum analyzes a partitioned table. ANALYZE of the topmost one covers all its levels.
@@ -59,7 +59,7 @@ func (j *job) listAnalyses(ctx context.Context, r modules.Reader, databases []st
 		passes = [][]string{{"--analyze-in-stages", "--missing-stats-only"}, {"--analyze-only"}}
 	}
 	for _, pass := range passes {
-		list = append(list, command(append([]string{
+		list = append(list, postgresCommand(append([]string{
 			j.new.Bin + "/vacuumdb", "--all", "--quiet", "--host=" + j.new.Socket, "--port=" + strconv.Itoa(j.new.Port),
 			"--jobs=" + strconv.Itoa(min(max(j.Facts.CPUs/2, 1), 4)),
 		}, pass...)...))

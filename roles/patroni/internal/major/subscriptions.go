@@ -11,14 +11,14 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// subscription is what pg_upgrade drops of one before PostgreSQL 17. Without its tables a subscription discards all
-// changes, and without its position it applies some twice.
+// subscription is the state of a subscription that pg_upgrade drops before PostgreSQL 17. Without its tables a
+// subscription discards all changes, and without its position it applies some twice.
 type subscription struct {
 	Database string
 	Name     string
 	Enabled  bool
 	Position string // in the publisher's WAL; 0/0 before the first change
-	Skip     string // of ALTER SUBSCRIPTION ... SKIP
+	Skip     string // the LSN of ALTER SUBSCRIPTION ... SKIP
 	Tables   []subscribedTable
 }
 
@@ -35,7 +35,7 @@ type origin struct {
 	Position string `json:"remote_lsn"`
 }
 
-// replication is how far a server has got with the changes of others.
+// replication is a server's progress as a logical replication subscriber.
 type replication struct {
 	subscriptions []subscription
 	origins       []origin
@@ -58,8 +58,8 @@ FROM pg_catalog.pg_replication_origin
 WHERE roname OPERATOR(pg_catalog.!~) '^pg_';
 `
 
-// ALTER SUBSCRIPTION cannot do this without the publisher, and would fire event triggers. From PostgreSQL 17 on,
-// pg_upgrade has written the tables already.
+// restoreSubscription writes to the catalogs directly, because ALTER SUBSCRIPTION needs the publisher and would fire
+// event triggers. From PostgreSQL 17 on, pg_upgrade has already restored the list of tables.
 const restoreSubscription = `SELECT s.oid AS id FROM pg_catalog.pg_subscription s
   JOIN pg_catalog.pg_database d ON d.oid OPERATOR(pg_catalog.=) subdbid
 WHERE subname OPERATOR(pg_catalog.=) :'name' AND datname OPERATOR(pg_catalog.=) pg_catalog.current_database() \gset
@@ -102,9 +102,9 @@ func readReplication(ctx context.Context, r modules.Reader, server postgres.Serv
 	return state, nil
 }
 
-// restore gives an offline server of the new version the same state. Its shutdown checkpoint writes the positions to a
-// file, so the replicas get them with the catalogs.
-func (r replication) restore(ctx context.Context, h modules.Host, server postgres.Server) error {
+// restoreTo applies the state to an offline server of the new version. The shutdown checkpoint writes the positions to
+// a file, so the replicas receive them with the catalogs.
+func (r replication) restoreTo(ctx context.Context, h modules.Host, server postgres.Server) error {
 	for _, s := range r.subscriptions {
 		tables, err := json.Marshal(append([]subscribedTable{}, s.Tables...))
 		if err != nil {
@@ -127,8 +127,8 @@ func (r replication) restore(ctx context.Context, h modules.Host, server postgre
 	return nil
 }
 
-// findSyncing returns advice for each subscription that is in its initial copy. That has a slot and an origin whose
-// names contain the subscription's OID, which no upgrade keeps.
+// findSyncing returns advice for each subscription that is still in its initial table sync. The sync uses a slot and an
+// origin whose names contain the subscription's OID, which no upgrade preserves.
 func findSyncing(c *census.Census) (found problems) {
 	for _, database := range c.Databases {
 		for _, s := range database.Subscriptions {
@@ -139,8 +139,9 @@ func findSyncing(c *census.Census) (found problems) {
 			if !s.Enabled {
 				next = "run ALTER SUBSCRIPTION with ENABLE, and wait"
 			}
-			found.add("the subscription %s in %s has not ended its initial copy of %s, and no upgrade can continue that: "+
-				"%s until srsubstate is r in every row of pg_subscription_rel; PostgreSQL's log tells why a copy fails",
+			found.add("the subscription %s in %s has not finished its initial copy of %s, which cannot resume after an "+
+				"upgrade: "+
+				"%s until srsubstate is r in every row of pg_subscription_rel; PostgreSQL's log shows why a copy fails",
 				s.Name, database.Name, census.List(s.Syncing), next)
 		}
 	}

@@ -18,63 +18,63 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// lead commits the upgrade, starts the new version, and ends the outage.
-func (j *job) lead(ctx context.Context) error {
-	if !j.leads() {
+// startNewLeader commits the upgrade, starts the new version, and ends the outage.
+func (j *job) startNewLeader(ctx context.Context) error {
+	if !j.isLeader() {
 		return nil
 	}
 	if j.plan.Phase == upgrading.Begun {
-		err := j.orReturn(ctx, (*job).commit)
+		err := j.rollBackOnError(ctx, (*job).commitUpgrade)
 		if j.plan.Phase != upgrading.Committed {
 			return err
 		}
 	}
-	err := j.Ensure(ctx, j.identify(j.plan.NewSystem))
+	err := j.Ensure(ctx, j.ensureSystemID(j.plan.NewSystem))
 	if err == nil {
 		err = j.startPrimary(ctx, j.new.Data)
 	}
 	if err != nil {
-		return j.revoke(ctx, err)
+		return j.revertCommit(ctx, err)
 	}
 	if j.upgrade.Strict > 0 { // the outage lasts until the replicas follow
-		return j.Ensure(ctx, j.release())
+		return j.Ensure(ctx, j.resumePoolers())
 	}
-	return j.Ensure(ctx, j.release(), procedure.Always("the gap", j.measure))
+	return j.Ensure(ctx, j.resumePoolers(), procedure.Always("measure the write outage", j.measureOutage))
 }
 
-func (j *job) commit(ctx context.Context) error {
+func (j *job) commitUpgrade(ctx context.Context) error {
 	if j.plan.Converted == "" {
-		return errors.New("pg_upgrade has not ended")
+		return errors.New("pg_upgrade has not finished")
 	}
 	if err := j.upgrade.Configure(ctx, j.Target); err != nil {
 		return err
 	}
-	err := j.Ensure(ctx, j.enter(upgrading.Committed))
+	err := j.Ensure(ctx, j.enterPhase(upgrading.Committed))
 	if err != nil {
 		j.plan.Phase = upgrading.Begun // as far as this host knows
 	}
 	return err
 }
 
-// revoke takes the commit back if the new version has never run: then the old data is as it was.
-func (j *job) revoke(ctx context.Context, cause error) error {
+// revertCommit reverts the commit if the new version has never run, because the old data is then unchanged.
+func (j *job) revertCommit(ctx context.Context, cause error) error {
 	others := rest.TakeSnapshot(ctx, j, j.Group("postgres")).Nodes
-	delete(others, j.Host.Name) // they follow without a leader that was taken out of the inventory
-	if ctx.Err() == nil && len(others) == 0 && j.untouched(ctx, j) {
+	delete(others, j.Host.Name) // replicas start without the leader if it was removed from the inventory
+	if ctx.Err() == nil && len(others) == 0 && j.isNewUntouched(ctx, j) {
 		if err := j.stopNew(ctx); err != nil {
 			return err
 		}
-		if j.untouched(ctx, j) {
+		if j.isNewUntouched(ctx, j) {
 			j.plan.Failure = j.Host.Name + ": " + cause.Error()
-			return j.Ensure(ctx, j.enter(upgrading.Returning))
+			return j.Ensure(ctx, j.enterPhase(upgrading.Returning))
 		}
 	}
 	return modules.Hint(cause, "see PostgreSQL's log and `journalctl -u patroni` on %s, and run major-upgrade.yml again",
 		j.Host.Name)
 }
 
-// untouched reports whether the new data is as pg_upgrade left it.
-func (j *job) untouched(ctx context.Context, r modules.Reader) bool {
+// isNewUntouched reports whether the new data is unchanged since pg_upgrade.
+func (j *job) isNewUntouched(ctx context.Context, r modules.Reader) bool {
 	c, err := readControl(ctx, r, j.new)
 	if err != nil {
 		return false
@@ -82,10 +82,10 @@ func (j *job) untouched(ctx context.Context, r modules.Reader) bool {
 	return isAt(c, j.plan.NewSystem, controldata.ShutDown, j.plan.Converted)
 }
 
-// measure reports the time from the stop until a write has gone through every balancer.
-func (j *job) measure(ctx context.Context, h modules.Host) error {
+// measureOutage reports the time from the shutdown until a write has succeeded through every load balancer.
+func (j *job) measureOutage(ctx context.Context, h modules.Host) error {
 	if j.upgrade.Run.rehearsed == nil {
-		return &modules.LeftError{Why: "an earlier run began it"}
+		return &modules.LeftError{Why: "an earlier run began the outage"}
 	}
 	through := j.upgrade.Probe(j.Target).Everywhere(runner.HoldLimit, func(failed []string) error {
 		return errors.New(strings.Join(failed, "; "))
@@ -95,111 +95,111 @@ func (j *job) measure(ctx context.Context, h modules.Host) error {
 		err = change.Apply(ctx, h)
 	}
 	if err != nil && j.upgrade.Strict > 0 {
-		err = fmt.Errorf("commits wait for a standby (synchronous_mode_strict): bring a replica back, and run "+
-			"major-upgrade.yml again; with -e finish=true the kept one becomes a standby: %w", err)
+		err = fmt.Errorf("commits wait for a synchronous replica (synchronous_mode_strict): bring a replica back, and run "+
+			"major-upgrade.yml again; with -e finish=true the rollback replica becomes one: %w", err)
 	}
 	if err != nil {
-		j.Warn("PostgreSQL %d leads, but %v", j.plan.To, err)
+		j.Warn("PostgreSQL %d is running as the primary, but %v", j.plan.To, err)
 		return nil
 	}
 	j.Report(fmt.Sprintf("upgraded PostgreSQL from %d to %d", j.plan.From, j.plan.To), time.Since(j.plan.Stopped))
 	return nil
 }
 
-// follow starts a replica with the new version.
-func (j *job) follow(ctx context.Context) error {
-	if j.leads() && j.upgrade.Strict > 0 {
-		if err := j.do(ctx, "the gap", j.measure); err != nil {
+// startNewReplica starts a replica on the new version.
+func (j *job) startNewReplica(ctx context.Context) error {
+	if j.isLeader() && j.upgrade.Strict > 0 {
+		if err := j.applyChange(ctx, "measure the write outage", j.measureOutage); err != nil {
 			return err
 		}
 		return j.handOverStrict(ctx, j.new)
 	}
-	if j.leads() || j.kept() {
+	if j.isLeader() || j.isRollbackReplica() {
 		return nil
 	}
-	// Its unlogged tables are empty, so it leads only in place of a leader that is lost for good.
+	// A replica's unlogged tables are empty, so it may only replace a leader that is permanently lost.
 	if slices.Contains(j.Failed, j.plan.Leader) {
-		return runner.Refusing("%s has begun to start PostgreSQL %d, and has left the run", j.plan.Leader, j.plan.To).
+		return runner.Refusing("%s was starting PostgreSQL %d when it left the run", j.plan.Leader, j.plan.To).
 			Next("bring it back, and run major-upgrade.yml again").
-			Next("or, if it is lost for good, power it off and take it out of the inventory first")
+			Next("or, if it is permanently lost, power it off and remove it from the inventory first")
 	}
-	if err := j.retire(ctx); err != nil {
+	if err := j.retireOldData(ctx); err != nil {
 		return err
 	}
 	if err := j.upgrade.Configure(ctx, j.Target); err != nil {
 		return err
 	}
-	if err := j.started(ctx); err != nil {
+	if err := j.startPatroni(ctx); err != nil {
 		return err
 	}
 	streams := func(ctx context.Context, r modules.Reader) (string, error) {
 		missing, copies, err := member.Missing(ctx, r, j.View)
-		if copies { // site.yml waits for that
+		if copies { // site.yml waits for the clone
 			return "", nil
 		}
 		return missing, err
 	}
-	return j.Ensure(ctx, j.pause(false), modules.Until{Name: "this host is a member", Met: streams})
+	return j.Ensure(ctx, j.setPause(false), modules.Until{Name: "this host is a member", Met: streams})
 }
 
-// retire keeps a replica's old data from starting again. One that is copied anew deletes it: the copy needs the room,
-// and pg_basebackup takes only empty folders for tablespaces.
-func (j *job) retire(ctx context.Context) error {
-	retire := procedure.Always("the old data is retired", func(ctx context.Context, h modules.Host) error {
-		return j.rename(ctx, h, usable, retired)
+// retireOldData prevents a replica's old data from being started again. A replica that will be reinitialized deletes
+// it: the clone needs the space, and pg_basebackup requires empty tablespace directories.
+func (j *job) retireOldData(ctx context.Context) error {
+	retire := procedure.Always("disable the old data directory", func(ctx context.Context, h modules.Host) error {
+		return j.renameOldFile(ctx, h, controlFile, retiredControlFile)
 	})
 	if linked, _ := postgres.HoldsData(ctx, j, j.new.Data); linked {
-		return j.Ensure(ctx, retire, j.identify(j.plan.NewSystem))
+		return j.Ensure(ctx, retire, j.ensureSystemID(j.plan.NewSystem))
 	}
-	// Until the new version leads, its old data may be the last.
-	if err := j.Ensure(ctx, j.leadsWith(j.plan.NewSystem), retire, j.identify(j.plan.NewSystem)); err != nil {
+	// Until the new version has a primary, this replica's old data may be the last copy.
+	if err := j.Ensure(ctx, j.untilPrimaryWith(j.plan.NewSystem), retire, j.ensureSystemID(j.plan.NewSystem)); err != nil {
 		return err
 	}
-	return j.discard(ctx, j.old, j.new)
+	return j.discardVersion(ctx, j.old, j.new)
 }
 
-// serve notes that the cluster is whole again, so that other runs go on.
-func (j *job) serve(ctx context.Context) error {
+// markUpgraded records that the cluster is complete again, which unblocks other runs.
+func (j *job) markUpgraded(ctx context.Context) error {
 	if !procedure.IsJournalWriter(j.Target) {
 		return nil
 	}
-	return j.Ensure(ctx, j.enter(upgrading.Upgraded))
+	return j.Ensure(ctx, j.enterPhase(upgrading.Upgraded))
 }
 
-// finish gives up the way back, if there is none or the operator says so.
-func (j *job) finish(ctx context.Context) error {
+// beginFinishing enters the final phase, if there is no rollback replica or the operator passed finish=true.
+func (j *job) beginFinishing(ctx context.Context) error {
 	switch {
 	case !procedure.IsJournalWriter(j.Target):
 		return nil
 	case j.plan.Kept != "" && j.Given["finish"] == "":
-		j.Report(fmt.Sprintf("%s stays stopped on PostgreSQL %d, as the way back: when you are sure, run "+
+		j.Report(fmt.Sprintf("%s stays stopped on PostgreSQL %d as the rollback replica: when you are sure, run "+
 			"major-upgrade.yml with -e finish=true", j.plan.Kept, j.plan.From), 0)
 		return nil
 	}
-	// The kept replica has the only other data, so the new version must be well without it.
-	return j.Ensure(ctx, j.leadsWith(j.plan.NewSystem), j.enter(upgrading.Finishing))
+	// The rollback replica has the only other copy of the data, so the new version must be healthy without it.
+	return j.Ensure(ctx, j.untilPrimaryWith(j.plan.NewSystem), j.enterPhase(upgrading.Finishing))
 }
 
-// clean deletes the old data. The replica that was kept then has none, and site.yml has it copy the leader's.
-func (j *job) clean(ctx context.Context) error {
-	return j.discard(ctx, j.old, j.new)
+// deleteOldData leaves the rollback replica without any data; site.yml then reinitializes it from the leader.
+func (j *job) deleteOldData(ctx context.Context) error {
+	return j.discardVersion(ctx, j.old, j.new)
 }
 
-func (j *job) discard(ctx context.Context, doomed, other postgres.Installation) error {
-	return j.do(ctx, "no data in "+doomed.Data, func(ctx context.Context, h modules.Host) error {
-		if err := discard(ctx, h, doomed, other); err != nil {
+func (j *job) discardVersion(ctx context.Context, target, other postgres.Installation) error {
+	return j.applyChange(ctx, "delete the data in "+target.Data, func(ctx context.Context, h modules.Host) error {
+		if err := discardData(ctx, h, target, other); err != nil {
 			return err
 		}
-		return j.tidy(ctx, h)
+		return j.removeTempFiles(ctx, h)
 	})
 }
 
-// close ends the procedure.
-func (j *job) close(ctx context.Context) error {
+// closeProcedure closes the procedure state.
+func (j *job) closeProcedure(ctx context.Context) error {
 	if !procedure.IsJournalWriter(j.Target) {
 		return nil
 	}
-	return j.do(ctx, "journal: closed", func(ctx context.Context, h modules.Host) error {
+	return j.applyChange(ctx, "procedure state: closed", func(ctx context.Context, h modules.Host) error {
 		return j.plan.Close(ctx, h, j.View)
 	})
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 )
 
-// failOnce has the first program fail on a host whose command line or script has all the phrases.
+// failOnce fails the first program on the host whose command line or script contains all the phrases.
 func (w *world) failOnce(host string, phrases ...string) {
-	w.before(host, func(*machine) error { return fake.Exit(1, "broken") }, phrases...)
+	w.beforeProgram(host, func(*machine) error { return fake.Exit(1, "broken") }, phrases...)
 }
 
-// before calls do once, before such a program.
-func (w *world) before(host string, do func(*machine) error, phrases ...string) {
+// beforeProgram calls do once, before the first such program.
+func (w *world) beforeProgram(host string, do func(*machine) error, phrases ...string) {
 	next, done := w.intercept, false
 	w.intercept = func(m *machine, line string) error {
 		matches := m.name == host && !done
@@ -43,17 +43,19 @@ const realUpgrade = "--new-datadir=" + newData + " "
 
 func TestAnUpgradeLinksOneReplicaAndKeepsTheOther(t *testing.T) {
 	w := newWorld(t, 3)
-	w.upgrade().succeeds().reports("has passed, and predicts", "upgraded PostgreSQL from 15 to 17", "db3 stays stopped")
-	w.serves(17, "db1")
-	if plan := w.plan(); plan.Phase != upgrading.Upgraded || plan.Kept != "db3" || !plan.Analyzed {
-		t.Errorf("the journal has %+v", plan)
+	w.runUpgrade().expectSuccess().expectOutput("passed, and predicts", "upgraded PostgreSQL from 15 to 17",
+		"db3 stays stopped")
+	w.expectServing(17, "db1")
+	if plan := w.readPlan(); plan.Phase != upgrading.Upgraded || plan.Kept != "db3" || !plan.Analyzed {
+		t.Errorf("the procedure state has %+v", plan)
 	}
 	linked, kept := w.member("db2"), w.member("db3")
 	linked.hasSubscription(newData)
 	if linked.Content(newData+table) != "rows of db2" || linked.Content(newData+"/postgresql.conf") != "# of db2" {
 		t.Errorf("db2 has not linked its own files: %q", linked.Tree(newData))
 	}
-	if linked.has(oldData+pgControl) || kept.patroni || kept.port(oldData) != "" || !kept.has(oldData+pgControl) {
+	if linked.hasFile(oldData+pgControl) || kept.patroni || kept.listenPort(oldData) != "" ||
+		!kept.hasFile(oldData+pgControl) {
 		t.Error("only db3 may have old data that can start, and it must be stopped")
 	}
 	for _, statement := range []string{"'ANALYZE %s'", `\set position '1/AB'`} {
@@ -63,45 +65,45 @@ func TestAnUpgradeLinksOneReplicaAndKeepsTheOther(t *testing.T) {
 	}
 
 	before := w.store.Value(journalKey)
-	w.upgrade().succeeds()
+	w.runUpgrade().expectSuccess()
 	if after := w.store.Value(journalKey); after != before {
-		t.Errorf("a second run has changed the journal to %s", after)
+		t.Errorf("a second run has changed the procedure state to %s", after)
 	}
-	w.upgrade("finish").succeeds()
-	w.isFinished()
+	w.runUpgrade("finish").expectSuccess()
+	w.expectFinished()
 }
 
-func (w *world) isFinished() {
+func (w *world) expectFinished() {
 	w.t.Helper()
-	w.serves(17, "db1")
-	if plan := w.plan(); plan.Phase != "" {
-		w.t.Errorf("the journal is still open: %+v", plan)
+	w.expectServing(17, "db1")
+	if plan := w.readPlan(); plan.Phase != "" {
+		w.t.Errorf("the procedure state is still open: %+v", plan)
 	}
 	for _, m := range w.members {
 		m.hasNoLeftovers("/var/lib/postgresql/15")
 	}
 }
 
-func TestFewerThanThreeMembersKeepNone(t *testing.T) {
+func TestFewerThanThreeMembersHaveNoRollbackReplica(t *testing.T) {
 	for size := 1; size <= 2; size++ {
 		w := newWorld(t, size)
-		w.upgrade().succeeds()
-		w.isFinished()
-		w.upgrade().succeeds().reports("has PostgreSQL 17 already")
+		w.runUpgrade().expectSuccess()
+		w.expectFinished()
+		w.runUpgrade().expectSuccess().expectOutput("has PostgreSQL 17 already")
 	}
 }
 
-func TestAStrictLeaderWaitsForAStandbyFromItsStart(t *testing.T) {
+func TestAStrictLeaderCommitsSynchronouslyFromItsStart(t *testing.T) {
 	w := newWorld(t, 2)
 	w.section.Strict = 1
-	w.before("db1", func(m *machine) error {
+	w.beforeProgram("db1", func(m *machine) error {
 		if !strings.Contains(m.Content(newData+"/postgresql.auto.conf"), "synchronous_standby_names = '*'") {
 			t.Error("the server starts without waiting for a standby")
 		}
 		m.Put(newData+"/postgresql.conf", "\nsynchronous_standby_names = db2")
 		return nil
 	}, "POST restart")
-	w.upgrade().succeeds()
+	w.runUpgrade().expectSuccess()
 	if got := w.member("db1").Content(newData + "/postgresql.auto.conf"); got != "" {
 		t.Errorf("Patroni's choice is overruled by %q", got)
 	}
@@ -121,10 +123,10 @@ func TestAFailureBeforeTheCommitRollsBack(t *testing.T) {
 		t.Run(strings.Join(x, " "), func(t *testing.T) {
 			w := newWorld(t, 3)
 			w.failOnce(x[0], x[1:]...)
-			w.upgrade().reports("PostgreSQL 15 serves again with nothing lost: "+x[0], "broken")
-			w.isRolledBack()
-			w.upgrade("finish").succeeds()
-			w.isFinished()
+			w.runUpgrade().expectOutput("rolled back to PostgreSQL 15 with no data loss: "+x[0], "broken")
+			w.expectRolledBack()
+			w.runUpgrade("finish").expectSuccess()
+			w.expectFinished()
 		})
 	}
 }
@@ -135,24 +137,25 @@ func TestAFailureAfterTheCommitIsContinued(t *testing.T) {
 	} {
 		w := newWorld(t, 3)
 		w.failOnce(x[0], x[1:]...)
-		w.upgrade("finish").reports(x[0]+" fails", "broken")
-		if plan := w.plan(); plan.Phase == "" || plan.Returns() {
-			t.Errorf("%q: the journal has %+v", x, plan)
+		w.runUpgrade("finish").expectOutput(x[0]+" fails", "broken")
+		if plan := w.readPlan(); plan.Phase == "" || plan.Returns() {
+			t.Errorf("%q: the procedure state has %+v", x, plan)
 		}
-		w.serves(17, "db1")
-		w.upgrade("finish").succeeds()
-		w.isFinished()
+		w.expectServing(17, "db1")
+		w.runUpgrade("finish").expectSuccess()
+		w.expectFinished()
 	}
 }
 
-func TestAKilledUpgradeIsEndedByTheNextRun(t *testing.T) {
-	actions := newWorld(t, 1).upgrade().actions
+func TestTheNextRunCompletesAKilledUpgrade(t *testing.T) {
+	actions := newWorld(t, 1).runUpgrade().actions
 	for stopAt := 1; stopAt <= actions; stopAt++ {
 		t.Run(fmt.Sprint(stopAt), func(t *testing.T) {
 			w := newWorld(t, 3)
-			w.play("major-upgrade.yml", &run{given: map[string]string{"finish": "true"}, stopAt: stopAt}).succeeds()
-			w.upgrade("finish").succeeds()
-			w.isFinished()
+			w.runPlaybook("major-upgrade.yml", &run{given: map[string]string{"finish": "true"},
+				stopAt: stopAt}).expectSuccess()
+			w.runUpgrade("finish").expectSuccess()
+			w.expectFinished()
 			w.member("db2").hasSubscription(newData)
 		})
 	}
@@ -160,9 +163,9 @@ func TestAKilledUpgradeIsEndedByTheNextRun(t *testing.T) {
 
 func TestATransactionAfterTheShutdownRollsBack(t *testing.T) {
 	w := newWorld(t, 3)
-	w.before("db1", func(m *machine) error { m.commitRow(oldData); return nil }, "pg_upgrade", realUpgrade)
-	w.upgrade().reports("has written to the old data after the shutdown checkpoint")
-	w.isRolledBack()
+	w.beforeProgram("db1", func(m *machine) error { m.commitRow(oldData); return nil }, "pg_upgrade", realUpgrade)
+	w.runUpgrade().expectOutput("has written to the old data after the shutdown checkpoint")
+	w.expectRolledBack()
 	if strings.Contains(w.member("db2").Log(), "upgrade-unbundle") {
 		t.Error("db2 has linked its files")
 	}
@@ -170,9 +173,11 @@ func TestATransactionAfterTheShutdownRollsBack(t *testing.T) {
 
 func TestNoReplicaLinksAfterAFileHasChanged(t *testing.T) {
 	w := newWorld(t, 3)
-	w.before("db1", func(m *machine) error { m.Put(oldData+table, "vacuumed"); return nil }, "pg_upgrade", realUpgrade)
-	w.upgrade("finish").succeeds().reports("db2 is copied anew", "base/5/16400 has changed since the shutdown checkpoint")
-	w.isFinished()
+	w.beforeProgram("db1", func(m *machine) error { m.Put(oldData+table, "vacuumed"); return nil }, "pg_upgrade",
+		realUpgrade)
+	w.runUpgrade("finish").expectSuccess().expectOutput("db2 will be reinitialized",
+		"base/5/16400 has changed since the shutdown checkpoint")
+	w.expectFinished()
 	for _, m := range w.members {
 		if got := m.Content(newData + table); got != "vacuumed" {
 			t.Errorf("%s has %q", m.name, got)
@@ -182,21 +187,21 @@ func TestNoReplicaLinksAfterAFileHasChanged(t *testing.T) {
 
 func TestOldDataThatTheNewVersionWroteToNeverStarts(t *testing.T) {
 	w := newWorld(t, 2)
-	w.before("db1", func(m *machine) error {
+	w.beforeProgram("db1", func(m *machine) error {
 		m.Put(oldData+table, "rows of the new version")
 		return fake.Exit(1, "broken")
 	}, "INSERT INTO")
-	w.upgrade().reports("PostgreSQL 17 has written to " + oldData + table)
-	w.serves(15, "db2")
+	w.runUpgrade().expectOutput("PostgreSQL 17 has written to " + oldData + table)
+	w.expectServing(15, "db2")
 	leader := w.member("db1")
-	if leader.has(oldData+pgControl) || !leader.has(newData+pgControl) {
+	if leader.hasFile(oldData+pgControl) || !leader.hasFile(newData+pgControl) {
 		t.Errorf("db1 has %q", leader.Tree("/var/lib/postgresql"))
 	}
-	leader.removeAll(oldData) // the advice
+	leader.removeAll(oldData) // as the error advises
 	leader.removeAll(newData)
-	w.rollBack().succeeds()
-	if got := leader.Content(oldData + table); got != "rows of db2" || w.plan().Phase != "" {
-		t.Errorf("db1 has %q, and the journal %+v", got, w.plan())
+	w.rollBack().expectSuccess()
+	if got := leader.Content(oldData + table); got != "rows of db2" || w.readPlan().Phase != "" {
+		t.Errorf("db1 has %q, and the procedure state %+v", got, w.readPlan())
 	}
 }
 
@@ -211,8 +216,8 @@ func TestAnUnannouncedDifferenceRollsBack(t *testing.T) {
 				m.editCatalog(data, edit)
 			}
 		}
-		w.upgrade().reports("the result differs from the plan", want)
-		w.isRolledBack()
+		w.runUpgrade().expectOutput("the result differs from the plan", want)
+		w.expectRolledBack()
 	}
 }
 
@@ -220,15 +225,15 @@ func TestWhatClientsChangeAfterTheRehearsalCounts(t *testing.T) {
 	for want, edit := range map[string]func(*census.Census){
 		"upgraded PostgreSQL":              func(c *census.Census) { c.Roles = nil },
 		"the logical slot late is missing": func(c *census.Census) { c.Slots = []census.Slot{{Name: "late"}} },
-		"has not ended its initial copy": func(c *census.Census) {
+		"has not finished its initial copy": func(c *census.Census) {
 			c.Databases[0].Subscriptions[0].Syncing = []string{"t"}
 		},
 	} {
 		w := newWorld(t, 2)
-		w.before("db1", func(m *machine) error { m.editCatalog(oldData, edit); return nil }, "CHECKPOINT")
-		w.upgrade().reports(want)
+		w.beforeProgram("db1", func(m *machine) error { m.editCatalog(oldData, edit); return nil }, "CHECKPOINT")
+		w.runUpgrade().expectOutput(want)
 		if want != "upgraded PostgreSQL" {
-			w.isRolledBack()
+			w.expectRolledBack()
 		}
 	}
 }
@@ -238,27 +243,27 @@ func TestAChangedSettingIsReported(t *testing.T) {
 	w.afterUpgrade = func(m *machine, data string) {
 		m.editCatalog(data, func(c *census.Census) { c.Settings["TimeZone"] = "CET" })
 	}
-	w.upgrade().succeeds().reports("warns: the setting TimeZone, its value: before UTC, now CET")
+	w.runUpgrade().expectSuccess().expectOutput("warns: the setting TimeZone, its value: before UTC, now CET")
 }
 
 func TestWALThatIsNotArchivedRollsBack(t *testing.T) {
 	w := newWorld(t, 2)
 	w.member("db1").Put(oldData+"/pg_wal/archive_status/000000010000000000000009.ready", "")
-	w.upgrade().reports("000000010000000000000009 is not archived")
-	w.isRolledBack()
+	w.runUpgrade().expectOutput("000000010000000000000009 is not archived")
+	w.expectRolledBack()
 }
 
-// The data of a server that still runs is not deleted, and the old data does not start beside it.
+// The data of a running server is not deleted, and the old version is not started next to it.
 func TestARollbackEndsAtAServerThatDoesNotStop(t *testing.T) {
 	w := newWorld(t, 1)
 	for range 2 {
 		w.failOnce("db1", "pg_ctl stop", "--pgdata="+newData+" ")
 	}
-	w.upgrade().reports("db1 fails at major-return")
+	w.runUpgrade().expectOutput("db1 fails at major-return")
 	m := w.member("db1")
-	if !m.has(newData+pgControl) || m.has(oldData+pgControl) || w.plan().Phase != upgrading.Returning {
-		t.Errorf("db1 has %q, and the journal %+v", m.Tree("/var/lib/postgresql"), w.plan())
+	if !m.hasFile(newData+pgControl) || m.hasFile(oldData+pgControl) || w.readPlan().Phase != upgrading.Returning {
+		t.Errorf("db1 has %q, and the procedure state %+v", m.Tree("/var/lib/postgresql"), w.readPlan())
 	}
-	w.rollBack().succeeds()
-	w.isRolledBack()
+	w.rollBack().expectSuccess()
+	w.expectRolledBack()
 }

@@ -28,7 +28,7 @@ const (
 	identifierKey    = "/service/orders/initialize"
 )
 
-// world is a cluster on PostgreSQL 15 whose Patroni and programs act on the files of fake hosts. db1 leads.
+// world is a cluster on PostgreSQL 15 whose Patroni and programs act on the files of fake hosts. db1 is the leader.
 type world struct {
 	t       *testing.T
 	cluster roletest.Cluster
@@ -39,25 +39,25 @@ type world struct {
 	intercept func(m *machine, line string) error
 	// afterUpgrade is called when pg_upgrade has made new data.
 	afterUpgrade func(m *machine, data string)
-	source       string // more fields of the old server's description of itself
-	schema       string // the same of each database
+	source       string // extra JSON fields in the description of the old server
+	schema       string // likewise, for each database
 
 	lock   sync.Mutex
 	paused bool
 	leader string
-	serial int // of system identifiers and processes
+	serial int // counter for system identifiers and process IDs
 }
 
 type machine struct {
 	*fake.Host
 	world   *world
 	name    string
-	patroni bool // runs
+	patroni bool // whether Patroni is running
 }
 
 func newWorld(t *testing.T, size int) *world {
 	w := &world{t: t, leader: "db1", schema: "{}"}
-	w.cluster, _, _ = interrupted("", "", "")
+	w.cluster, _, _ = newInterrupted("", "", "")
 	w.store = etcdtest.New(api.Member{ID: 1, Name: "db1", PeerURLs: []string{"http://10.0.0.11:2380"}})
 	w.store.Members[0].Up = true
 	w.store.Put(identifierKey, "15", 0)
@@ -69,14 +69,14 @@ func newWorld(t *testing.T, size int) *world {
 			host.Groups = append(host.Groups, "etcd")
 		}
 		w.cluster.Hosts, w.members = append(w.cluster.Hosts, host), append(w.members, m)
-		m.install()
+		m.installMocks()
 	}
-	w.want(17, "")
+	w.setVersion(17, "")
 	return w
 }
 
-// want writes the version, and the section postgres, into the inventory.
-func (w *world) want(version int, section string) {
+// setVersion writes the version, and the section postgres, into the inventory.
+func (w *world) setVersion(version int, section string) {
 	for i := range w.cluster.Hosts {
 		w.cluster.Hosts[i].Sections = map[string]string{
 			"cluster": fmt.Sprint("postgres_version: ", version), "postgres": section,
@@ -84,7 +84,7 @@ func (w *world) want(version int, section string) {
 	}
 }
 
-func (m *machine) install() {
+func (m *machine) installMocks() {
 	m.AddUser("postgres", 100, "/var/lib/postgresql", "/bin/sh")
 	m.Offer(fake.Package{Name: "postgresql-17", Version: "17.1"},
 		fake.Package{Name: "postgresql-client-17", Version: "17.1"})
@@ -135,30 +135,30 @@ func (m *machine) runJob(verb string) error {
 	return nil
 }
 
-// loop does what Patroni would have done since it was last asked.
-func (w *world) loop() {
+// runPatroniLoop does what Patroni would have done since the last request.
+func (w *world) runPatroniLoop() {
 	for _, m := range w.members {
 		data := m.Content(conf.Path)
 		if !m.patroni || w.paused {
 			continue
 		}
-		if !m.has(data+pgControl) && w.leader != "" {
-			m.clone(w.member(w.leader), data)
+		if !m.hasFile(data+pgControl) && w.leader != "" {
+			m.cloneFrom(w.member(w.leader), data)
 		}
-		if !m.has(data+pgControl) || m.control(data).System != w.store.Value(identifierKey) {
+		if !m.hasFile(data+pgControl) || m.readControl(data).System != w.store.Value(identifierKey) {
 			continue
 		}
 		if w.leader == "" {
 			w.leader = m.name
 			m.Delete(data + "/standby.signal")
 		}
-		if m.port(data) == "" {
+		if m.listenPort(data) == "" {
 			m.startServer(data, "5432")
 		}
 	}
 }
 
-func (m *machine) clone(leader *machine, data string) {
+func (m *machine) cloneFrom(leader *machine, data string) {
 	for _, file := range []string{pgControl, table, catalogFile} {
 		m.Put(data+file, leader.Content(data+file))
 	}
@@ -184,8 +184,8 @@ func (w *world) servePatroni(r modules.Request) (*modules.Response, error) {
 		w.leader = m.name
 		m.startServer(m.Content(conf.Path), "5432")
 	}
-	w.loop()
-	cluster, node := rest.Cluster{Pause: w.paused}, m.node()
+	w.runPatroniLoop()
+	cluster, node := rest.Cluster{Pause: w.paused}, m.nodeStatus()
 	for _, other := range w.members {
 		switch {
 		case other.name == w.leader:
@@ -202,20 +202,20 @@ func (w *world) servePatroni(r modules.Request) (*modules.Response, error) {
 	return &modules.Response{Status: 200, Body: body}, err
 }
 
-func (m *machine) node() rest.Node {
+func (m *machine) nodeStatus() rest.Node {
 	data := m.Content(conf.Path)
-	if m.port(data) == "" {
+	if m.listenPort(data) == "" {
 		return rest.Node{State: "stopped", Pause: m.world.paused}
 	}
-	node := rest.Node{State: "running", Role: "replica", Pause: m.world.paused, System: m.control(data).System}
+	node := rest.Node{State: "running", Role: "replica", Pause: m.world.paused, System: m.readControl(data).System}
 	if m.world.leader == m.name {
 		node.Role = "primary"
 	}
 	return node
 }
 
-// plan returns the journal's; the zero value if none is open.
-func (w *world) plan() (plan upgrading.Plan) {
+// readPlan returns the plan from the procedure state, or the zero value if no upgrade is open.
+func (w *world) readPlan() (plan upgrading.Plan) {
 	if text := w.store.Value(journalKey); text != "" {
 		if err := json.Unmarshal([]byte(text), &plan); err != nil {
 			w.t.Fatal(err)
@@ -224,39 +224,40 @@ func (w *world) plan() (plan upgrading.Plan) {
 	return plan
 }
 
-// serves expects a leader with that version's data and the whole subscription, which etcd knows by its identifier.
-func (w *world) serves(version int, leader string) {
+// expectServing expects a leader with that version's data and the complete subscription, and its system identifier in
+// etcd.
+func (w *world) expectServing(version int, leader string) {
 	w.t.Helper()
-	w.loop()
+	w.runPatroniLoop()
 	m, data := w.member(leader), "/var/lib/postgresql/"+strconv.Itoa(version)+"/orders"
-	if w.leader != leader || w.paused || m.Content(conf.Path) != data || m.port(data) != "5432" {
+	if w.leader != leader || w.paused || m.Content(conf.Path) != data || m.listenPort(data) != "5432" {
 		w.t.Fatalf("%q leads (paused: %v); %s has %s, and %s on the port %q", w.leader, w.paused, leader,
-			m.Content(conf.Path), data, m.port(data))
+			m.Content(conf.Path), data, m.listenPort(data))
 	}
-	if got := w.store.Value(identifierKey); got != m.control(data).System {
-		w.t.Errorf("etcd has the identifier %s, and the leader %s", got, m.control(data).System)
+	if got := w.store.Value(identifierKey); got != m.readControl(data).System {
+		w.t.Errorf("etcd has the identifier %s, and the leader %s", got, m.readControl(data).System)
 	}
 	m.hasSubscription(data)
 }
 
 func (m *machine) hasSubscription(data string) {
 	m.world.t.Helper()
-	s := m.catalog(data).Databases[0].Subscriptions[0]
+	s := m.readCatalog(data).Databases[0].Subscriptions[0]
 	if !s.Enabled || s.Position != "0/500" || !slices.Equal(s.Tables, []string{"16400"}) {
 		m.world.t.Errorf("the subscription in %s on %s is %+v", data, m.name, s)
 	}
 }
 
-// isRolledBack expects every member as it was before the upgrade, with nothing left of that.
-func (w *world) isRolledBack() {
+// expectRolledBack expects every member to be as before the upgrade, with no leftover files.
+func (w *world) expectRolledBack() {
 	w.t.Helper()
-	w.serves(15, "db1")
-	if plan := w.plan(); plan.Phase != "" {
-		w.t.Errorf("the journal is still open: %+v", plan)
+	w.expectServing(15, "db1")
+	if plan := w.readPlan(); plan.Phase != "" {
+		w.t.Errorf("the procedure state is still open: %+v", plan)
 	}
 	for _, m := range w.members {
-		if m.Content(oldData+table) != "rows of "+m.name || m.port(oldData) != "5432" || !m.patroni {
-			w.t.Errorf("%s has %q, and listens on %q", m.name, m.Content(oldData+table), m.port(oldData))
+		if m.Content(oldData+table) != "rows of "+m.name || m.listenPort(oldData) != "5432" || !m.patroni {
+			w.t.Errorf("%s has %q, and listens on %q", m.name, m.Content(oldData+table), m.listenPort(oldData))
 		}
 		m.hasNoLeftovers("/var/lib/postgresql/17")
 	}
