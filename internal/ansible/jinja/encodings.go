@@ -25,78 +25,85 @@ import (
 )
 
 var (
-	notASCII = regexp.MustCompile(`[^\x00-\x7e]`)
-	markup   = regexp.MustCompile(`[<>&']`)
-	salted   = regexp.MustCompile(`^[./0-9A-Za-z]{1,16}$`)
+	notASCII  = regexp.MustCompile(`[^\x00-\x7e]`)
+	markup    = regexp.MustCompile(`[<>&']`)
+	validSalt = regexp.MustCompile(`^[./0-9A-Za-z]{1,16}$`)
 )
 
 func encodingFilters() table {
 	const ofJSON = "indent sort_keys ensure_ascii separators"
 	const ofYAML = "indent width sort_keys default_flow_style explicit_start"
 	return table{
-		"b64encode": onText(func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }),
-		"b64decode": onText(func(s string) string { return string(must(base64.StdEncoding.DecodeString(s))) }),
-		"hash":      writes("hashtype", digest), "checksum": writes("", digest), "sha1": writes("", digest),
-		"md5": writes("", digest), "password_hash": writes("hashtype salt salt_size rounds", passwordHash),
-		"e": onText(html.EscapeString), "escape": onText(html.EscapeString), "urlencode": writes("", urlEncode),
-		"urldecode": onText(func(s string) string { return must(url.QueryUnescape(s)) }),
-		"strftime":  writes("second utc", timeFilter),
-		"to_json":   writes(ofJSON, toJSON), "to_nice_json": writes(ofJSON, toJSON),
-		"tojson":  writes("indent", func(c *call) string { return markup.ReplaceAllStringFunc(toJSON(c), codeUnits) }),
-		"to_yaml": writes(ofYAML, toYAML), "to_nice_yaml": writes(ofYAML, toYAML),
-		"from_json": {"", func(c *call) *yaml.Node { return must(value.FromJSON([]byte(c.text()))) }},
+		"b64encode": fromStringFunc(func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }),
+		"b64decode": fromStringFunc(func(s string) string { return string(must(base64.StdEncoding.DecodeString(s))) }),
+		"hash":      stringBuiltin("hashtype", hashFilter), "checksum": stringBuiltin("", hashFilter),
+		"sha1": stringBuiltin("", hashFilter),
+		"md5":  stringBuiltin("", hashFilter), "password_hash": stringBuiltin("hashtype salt salt_size rounds", passwordHash),
+		"e": fromStringFunc(html.EscapeString), "escape": fromStringFunc(html.EscapeString), "urlencode": stringBuiltin("",
+			urlEncode),
+		"urldecode": fromStringFunc(func(s string) string { return must(url.QueryUnescape(s)) }),
+		"strftime":  stringBuiltin("second utc", timeFilter),
+		"to_json":   stringBuiltin(ofJSON, toJSON), "to_nice_json": stringBuiltin(ofJSON, toJSON),
+		"tojson": stringBuiltin("indent", func(c *call) string {
+			return markup.ReplaceAllStringFunc(toJSON(c), escapeUTF16)
+		}),
+		"to_yaml": stringBuiltin(ofYAML, toYAML), "to_nice_yaml": stringBuiltin(ofYAML, toYAML),
+		"from_json": {"", func(c *call) *yaml.Node { return must(value.FromJSON([]byte(c.input()))) }},
 		"from_yaml": {"", fromYAML},
 	}
 }
 
-func digest(c *call) string {
-	name := c.str(0, pick(c.name == "md5", "md5", "sha1"))
+func hashFilter(c *call) string {
+	name := c.stringArg(0, ifElse(c.name == "md5", "md5", "sha1"))
 	start := map[string]func() hash.Hash{
 		"md5": md5.New, "sha1": sha1.New, "sha224": sha256.New224, "sha256": sha256.New, "sha384": sha512.New384,
 		"sha512": sha512.New,
 	}[name]
-	need(start != nil, "pgrun has no hash %q: use md5, sha1, sha256 or sha512", name)
+	failUnless(start != nil, "pgrun has no hash %q: use md5, sha1, sha256 or sha512", name)
 	h := start()
-	h.Write([]byte(c.text()))
+	h.Write([]byte(c.input()))
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// passwordHash has the rounds of passlib, which Ansible uses.
+// passwordHash uses the same default rounds as passlib, which Ansible uses.
 func passwordHash(c *call) string {
-	const mostRounds, mostHashes, mostLength = 1_000_000, 20, 256
-	name := strings.TrimSuffix(c.str(0, "sha512"), "_crypt")
-	need(name == "sha512" || name == "sha256", "password_hash has only sha512 and sha256 in pgrun")
-	salt, rounds := c.str(1, rand.Text()[:min(max(c.int(2, 16), 1), 16)]), c.int(3, pick(name == "sha512", 656000, 535000))
-	need(salted.MatchString(salt), "the salt of password_hash is at most 16 letters, digits, dots and slashes")
-	need(rounds <= mostRounds && len(c.text()) <= mostLength, "password_hash takes at most %d rounds and %d bytes",
-		mostRounds, mostLength)
-	setting := pick(name == "sha512", "$6$", "$5$") + pick(rounds == 5000, "", fmt.Sprintf("rounds=%d$", rounds)) + salt
+	const maxRounds, maxHashes, maxLength = 1_000_000, 20, 256
+	name := strings.TrimSuffix(c.stringArg(0, "sha512"), "_crypt")
+	failUnless(name == "sha512" || name == "sha256", "password_hash has only sha512 and sha256 in pgrun")
+	salt, rounds := c.stringArg(1, rand.Text()[:min(max(c.intArg(2, 16), 1), 16)]),
+		c.intArg(3, ifElse(name == "sha512", 656000, 535000))
+	failUnless(validSalt.MatchString(salt), "the salt of password_hash is at most 16 letters, digits, dots and slashes")
+	failUnless(rounds <= maxRounds && len(c.input()) <= maxLength, "password_hash takes at most %d rounds and %d bytes",
+		maxRounds, maxLength)
+	setting := ifElse(name == "sha512", "$6$", "$5$") + ifElse(rounds == 5000, "", fmt.Sprintf("rounds=%d$", rounds)) +
+		salt
 	began := time.Now()
-	made := must(pick(name == "sha512", sha512_crypt.New, sha256_crypt.New)().Generate([]byte(c.text()), []byte(setting)))
-	if c.hashes++; c.hashes <= mostHashes { // it is slow by design
+	result := must(ifElse(name == "sha512", sha512_crypt.New, sha256_crypt.New)().Generate([]byte(c.input()),
+		[]byte(setting)))
+	if c.hashes++; c.hashes <= maxHashes { // hashing is slow by design, so extend the deadline
 		c.deadline = c.deadline.Add(time.Since(began))
 	}
-	return made
+	return result
 }
 
 func urlEncode(c *call) string {
 	if c.in.Kind == yaml.ScalarNode {
-		return strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(c.text()))
+		return strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(c.input()))
 	}
 	var parts []string
-	for _, pair := range pick(isList(c.in), c.in.Content, pairs(c.in)) {
-		need(len(pair.Content) == 2, "urlencode takes a text, a mapping or pairs")
+	for _, pair := range ifElse(isList(c.in), c.in.Content, pairsOf(c.in)) {
+		failUnless(len(pair.Content) == 2, "urlencode takes a string, a mapping or pairs")
 		parts = append(parts, url.QueryEscape(Str(pair.Content[0]))+"="+url.QueryEscape(Str(pair.Content[1])))
 	}
 	return strings.Join(parts, "&")
 }
 
-func codeUnits(s string) string {
-	made := ""
+func escapeUTF16(s string) string {
+	result := ""
 	for _, unit := range utf16.Encode([]rune(s)) {
-		made += fmt.Sprintf(`\u%04x`, unit)
+		result += fmt.Sprintf(`\u%04x`, unit)
 	}
-	return made
+	return result
 }
 
 type jsonWriter struct {
@@ -106,35 +113,36 @@ type jsonWriter struct {
 }
 
 func toJSON(c *call) string {
-	indented := c.has(0) || c.name == "to_nice_json"
-	w := &jsonWriter{step: pad("", c.int(0, 4), "<", " "), comma: pick(indented, ",", ", "), colon: ": "}
-	if w.sorted = c.flag(1, c.name != "to_json"); c.has(3) {
-		w.comma, w.colon = c.defined(item(c.args[3], value.Int(0))).Value, c.defined(item(c.args[3], value.Int(1))).Value
+	indented := c.hasArg(0) || c.name == "to_nice_json"
+	w := &jsonWriter{step: padString("", c.intArg(0, 4), "<", " "), comma: ifElse(indented, ",", ", "), colon: ": "}
+	if w.sorted = c.boolArg(1, c.name != "to_json"); c.hasArg(3) {
+		w.comma, w.colon = c.requireDefined(getItem(c.args[3], value.Int(0))).Value,
+			c.requireDefined(getItem(c.args[3], value.Int(1))).Value
 	}
-	w.step = pick(indented, w.step, "")
-	w.write(c.in, pick(indented, "\n", ""))
-	return pick(c.flag(2, true), notASCII.ReplaceAllStringFunc(w.String(), codeUnits), w.String())
+	w.step = ifElse(indented, w.step, "")
+	w.writeNode(c.in, ifElse(indented, "\n", ""))
+	return ifElse(c.boolArg(2, true), notASCII.ReplaceAllStringFunc(w.String(), escapeUTF16), w.String())
 }
 
-func (w *jsonWriter) write(v *yaml.Node, line string) {
-	fits(w.Len() + len(line))
+func (w *jsonWriter) writeNode(v *yaml.Node, line string) {
+	checkSize(w.Len() + len(line))
 	if len(v.Content) == 0 {
 		w.Write(value.JSON(v))
 		return
 	}
 	if value.IsMap(v) && w.sorted {
-		v = byKey(v)
+		v = sortByKey(v)
 	}
-	w.WriteString(pick(isList(v), "[", "{"))
-	for at, entry := range pick(isList(v), v.Content, pairs(v)) {
-		w.WriteString(pick(at > 0, w.comma, "") + line + w.step)
+	w.WriteString(ifElse(isList(v), "[", "{"))
+	for at, entry := range ifElse(isList(v), v.Content, pairsOf(v)) {
+		w.WriteString(ifElse(at > 0, w.comma, "") + line + w.step)
 		if value.IsMap(v) {
-			w.WriteString(string(value.JSON(text(entry.Content[0].Value))) + w.colon)
+			w.WriteString(string(value.JSON(stringNode(entry.Content[0].Value))) + w.colon)
 			entry = entry.Content[1]
 		}
-		w.write(entry, line+w.step)
+		w.writeNode(entry, line+w.step)
 	}
-	w.WriteString(line + pick(isList(v), "]", "}"))
+	w.WriteString(line + ifElse(isList(v), "]", "}"))
 }
 
 func fromYAML(c *call) *yaml.Node {
@@ -142,19 +150,19 @@ func fromYAML(c *call) *yaml.Node {
 		return c.in
 	}
 	var document yaml.Node
-	if check(yaml.Unmarshal([]byte(c.text()), &document)); len(document.Content) == 0 {
+	if failOnError(yaml.Unmarshal([]byte(c.input()), &document)); len(document.Content) == 0 {
 		return value.Null()
 	}
 	size := 0
 	var expand func(*yaml.Node, int)
 	expand = func(n *yaml.Node, depth int) {
 		size += itemBytes
-		fits(size)
-		need(depth < deepest, "the YAML is nested too deeply, or contains itself")
-		for _, inner := range pick(n.Alias == nil, n.Content, []*yaml.Node{n.Alias}) {
+		checkSize(size)
+		failUnless(depth < maxDepth, "the YAML is nested too deeply, or contains itself")
+		for _, inner := range ifElse(n.Alias == nil, n.Content, []*yaml.Node{n.Alias}) {
 			expand(inner, depth+1)
 		}
 	}
 	expand(&document, 0)
-	return typed(document.Content[0], func(*yaml.Node) bool { return false })
+	return toTyped(document.Content[0], func(*yaml.Node) bool { return false })
 }

@@ -10,217 +10,218 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// eval returns a value, which may be undefined.
-func (r *run) eval(n *node, f *frame) *yaml.Node {
+// evalNode evaluates an expression. The result may be undefined.
+func (r *run) evalNode(n *node, f *frame) *yaml.Node {
 	if n == nil {
 		return value.Null()
 	}
 	if key := variableKey(n); key != nil {
-		v := r.lookup(allVariables, []*yaml.Node{r.whole(r.eval(key, f))}, value.Map())
-		return pick(n.kind == kindItem, item(v, value.Int(0)), value.Bool(v.Tag != tagUndefined))
+		v := r.runLookup(allVariables, []*yaml.Node{r.requireAllDefined(r.evalNode(key, f))}, value.Map())
+		return ifElse(n.kind == kindItem, getItem(v, value.Int(0)), value.Bool(v.Tag != tagUndefined))
 	}
 	switch r.at = n; n.kind {
 	case kindLiteral:
 		return n.literal
 	case kindName:
-		return r.variable(n.name, f)
+		return r.resolveVariable(n.name, f)
 	case kindCapture:
-		return r.capture(n.args[0], &frame{outer: f})
+		return r.captureOutput(n.args[0], &frame{outer: f})
 	case kindChoice:
-		if chosen := n.args[pick(r.truth(n.args[0], f), 1, 2)]; chosen != nil {
-			return r.eval(chosen, f)
+		if chosen := n.args[ifElse(r.evalCondition(n.args[0], f), 1, 2)]; chosen != nil {
+			return r.evalNode(chosen, f)
 		}
-		return &yaml.Node{Kind: yaml.ScalarNode, Tag: value.TagText, Anchor: isNothing}
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: value.TagText, Anchor: markNoElse}
 	case kindBinary:
-		return r.binary(n, f)
+		return r.evalBinary(n, f)
 	}
 	args := make([]*yaml.Node, len(n.args))
 	for at, arg := range n.args {
-		args[at] = r.eval(arg, f)
+		args[at] = r.evalNode(arg, f)
 	}
 	r.at = n
-	return r.combine(n, args, f)
+	return r.evalWithArgs(n, args, f)
 }
 
-func (r *run) combine(n *node, args []*yaml.Node, f *frame) *yaml.Node {
+func (r *run) evalWithArgs(n *node, args []*yaml.Node, f *frame) *yaml.Node {
 	switch n.kind {
 	case kindList:
-		r.spend(len(args) * itemBytes)
-		return pick(n.name == "(", tuple(args...), value.List(args...))
+		r.chargeBytes(len(args) * itemBytes)
+		return ifElse(n.name == "(", tupleNode(args...), value.List(args...))
 	case kindDict:
-		made := value.Map()
+		result := value.Map()
 		for pair := range slices.Chunk(args, 2) {
-			put(made, r.whole(pair[0]), pair[1])
+			setItem(result, r.requireAllDefined(pair[0]), pair[1])
 		}
-		return made
+		return result
 	case kindItem:
-		return item(args[0], args[1])
+		return getItem(args[0], args[1])
 	case kindSlice:
-		return r.invoke(builtin{"start stop step", slice}, &call{name: "a slice", in: args[0], args: args[1:]})
+		return r.callBuiltin(builtin{"start stop step", sliceValue}, &call{name: "a slice", in: args[0], args: args[1:]})
 	case kindUnary:
 		if n.name == "not" {
-			return value.Bool(!Truth(r.defined(args[0])))
+			return value.Bool(!Truth(r.requireDefined(args[0])))
 		}
-		return r.arithmetic(n.name, value.Int(0), r.whole(args[0]))
+		return r.evalArithmetic(n.name, value.Int(0), r.requireAllDefined(args[0]))
 	}
 	named := len(args) - len(n.keys)
-	c := &call{name: short(n.name), in: args[0], args: args[1:named], options: value.Map()}
+	c := &call{name: shortName(n.name), in: args[0], args: args[1:named], options: value.Map()}
 	for at, key := range n.keys {
 		value.Set(c.options, key, args[named+at])
 	}
-	return r.call(n, c, f)
+	return r.evalCall(n, c, f)
 }
 
-func (r *run) call(n *node, c *call, f *frame) *yaml.Node {
+func (r *run) evalCall(n *node, c *call, f *frame) *yaml.Node {
 	if n.kind == kindBuiltin {
-		return r.invoke(n.builtin, c)
+		return r.callBuiltin(n.builtin, c)
 	}
-	if m, has := r.macros[pick(n.kind == kindCall, f.get(n.name), value.Get(c.in, n.name))]; has {
-		return r.expand(m, c)
+	if m, has := r.macros[ifElse(n.kind == kindCall, f.get(n.name), value.Get(c.in, n.name))]; has {
+		return r.callMacro(m, c)
 	}
 	if c.in.Tag == tagUndefined {
 		return c.in
 	}
-	return r.invoke(r.library.find(pick(n.kind == kindCall, aFunction, "method of "+typeName(c.in)), n.name), c)
+	return r.callBuiltin(r.library.find(ifElse(n.kind == kindCall, builtinFunction, "method of "+typeName(c.in)), n.name),
+		c)
 }
 
-func (r *run) expand(m macro, c *call) *yaml.Node {
-	c.bind(m.keys)
-	defer r.enter()()
+func (r *run) callMacro(m macro, c *call) *yaml.Node {
+	c.bindArgs(m.keys)
+	defer r.enterNesting()()
 	inner := &frame{outer: m.frame}
 	for at, name := range m.keys {
 		switch {
 		case c.args[at] != nil:
 			inner.set(name, c.args[at])
 		case m.args[at+1] != nil:
-			inner.set(name, r.eval(m.args[at+1], inner))
+			inner.set(name, r.evalNode(m.args[at+1], inner))
 		default:
-			inner.set(name, undefined(name))
+			inner.set(name, undefinedNode(name))
 		}
 	}
-	return r.capture(m.args[0], inner)
+	return r.captureOutput(m.args[0], inner)
 }
 
-func (r *run) binary(n *node, f *frame) *yaml.Node {
-	a := r.defined(r.eval(n.args[0], f))
+func (r *run) evalBinary(n *node, f *frame) *yaml.Node {
+	a := r.requireDefined(r.evalNode(n.args[0], f))
 	if n.name == "and" || n.name == "or" {
 		if Truth(a) == (n.name == "or") {
 			return a
 		}
-		return r.eval(n.args[1], f)
+		return r.evalNode(n.args[1], f)
 	}
-	b := r.whole(r.eval(n.args[1], f))
-	r.whole(a)
+	b := r.requireAllDefined(r.evalNode(n.args[1], f))
+	r.requireAllDefined(a)
 	switch r.at = n; n.name {
 	case "~":
-		return r.arithmetic("+", text(Str(a)), text(Str(b)))
+		return r.evalArithmetic("+", stringNode(Str(a)), stringNode(Str(b)))
 	case "in":
-		return value.Bool(contains(b, a))
+		return value.Bool(containsValue(b, a))
 	case "==", "!=", "<", "<=", ">", ">=":
-		return value.Bool(holds(n.name, a, b))
+		return value.Bool(applyComparison(n.name, a, b))
 	}
-	return r.arithmetic(n.name, a, b)
+	return r.evalArithmetic(n.name, a, b)
 }
 
-func (r *run) variable(name string, f *frame) *yaml.Node {
+func (r *run) resolveVariable(name string, f *frame) *yaml.Node {
 	if v := f.get(name); v != nil {
 		return v
 	}
 	if r.variables[name] == nil {
-		need(name != allVariables, "pgrun has vars only as vars[name] and in name in vars")
+		failUnless(name != allVariables, "pgrun supports vars only as vars[name] and as name in vars")
 		began := time.Now()
 		v, err := r.scope.Variable(name)
-		r.deadline = r.deadline.Add(time.Since(began)) // a secret may take its time
-		r.variables[name] = r.received(name, v, err)
+		r.deadline = r.deadline.Add(time.Since(began)) // reading a secret may be slow
+		r.variables[name] = r.fromScope(name, v, err)
 	}
 	return r.variables[name]
 }
 
-// received turns an answer of the scope into a value.
-func (r *run) received(name string, v *yaml.Node, err error) *yaml.Node {
+// fromScope converts a result of the scope to a value.
+func (r *run) fromScope(name string, v *yaml.Node, err error) *yaml.Node {
 	if _, missing := errors.AsType[*UndefinedError](err); missing {
-		v = undefined(name)
+		v = undefinedNode(name)
 		r.causes[v] = err
 		return v
 	}
-	check(err)
+	failOnError(err)
 	if v == nil {
-		return undefined(name)
+		return undefinedNode(name)
 	}
 	if r.template.mutates {
-		r.weigh(v)
-		return plain(v)
+		r.findUndefined(v)
+		return plainCopy(v)
 	}
 	return v
 }
 
-func (r *run) lookup(plugin string, terms []*yaml.Node, options *yaml.Node) *yaml.Node {
-	found, err := r.scope.Lookup(plugin, plain(value.List(terms...)).Content, plain(options))
-	return r.received(plugin, value.List(found...), err)
+func (r *run) runLookup(plugin string, terms []*yaml.Node, options *yaml.Node) *yaml.Node {
+	found, err := r.scope.Lookup(plugin, plainCopy(value.List(terms...)).Content, plainCopy(options))
+	return r.fromScope(plugin, value.List(found...), err)
 }
 
-func lookup(c *call) *yaml.Node {
+func lookupFunction(c *call) *yaml.Node {
 	asList := c.name != "lookup" || Truth(value.Get(c.options, "wantlist"))
 	errs := value.Get(c.options, "errors")
 	options := value.Only(c.options, func(name string) bool { return name != "wantlist" && name != "errors" })
 	var found *yaml.Node
-	err := attempt(func() { found = c.lookup(c.str(0, ""), c.args[1:], options) })
+	err := catchFailure(func() { found = c.runLookup(c.stringArg(0, ""), c.args[1:], options) })
 	if err != nil && errs != nil && errs.Value != "strict" {
-		return pick(asList, value.List(), value.Null())
+		return ifElse(asList, value.List(), value.Null())
 	}
-	check(err)
+	failOnError(err)
 	switch {
 	case asList || len(found.Content) == 0:
 		return found
 	case len(found.Content) == 1:
 		return found.Content[0]
-	case every(found.Content, value.IsText):
-		return text(strings.Join(texts(found.Content), ","))
+	case allMatch(found.Content, value.IsText):
+		return stringNode(strings.Join(toStrings(found.Content), ","))
 	}
 	return found
 }
 
-func functions() table {
+func globalFunctions() table {
 	return table{
-		"lookup": {"*", lookup}, "query": {"*", lookup}, "q": {"*", lookup},
-		"range": {"start stop step", numbers},
-		"dict":  {"*?", dict},
+		"lookup": {"*", lookupFunction}, "query": {"*", lookupFunction}, "q": {"*", lookupFunction},
+		"range": {"start stop step", rangeFunction},
+		"dict":  {"*?", dictFunction},
 		"namespace": {"*?", func(c *call) *yaml.Node {
-			made := dict(c)
-			made.Anchor = isNamespace
-			return made
+			result := dictFunction(c)
+			result.Anchor = markNamespace
+			return result
 		}},
-		"now": {"utc fmt", now},
+		"now": {"utc fmt", nowFunction},
 	}
 }
 
-func dict(c *call) *yaml.Node {
-	made := value.Map()
+func dictFunction(c *call) *yaml.Node {
+	result := value.Map()
 	for _, from := range c.args {
-		if value.IsMap(c.defined(from)) {
-			update(made, from)
+		if value.IsMap(c.requireDefined(from)) {
+			updateMapping(result, from)
 			continue
 		}
-		for _, pair := range items(from) {
-			c.spend(0)
-			need(len(pair.Content) == 2, "%s takes a mapping, or pairs of a key and a value", c.name)
-			put(made, pair.Content[0], pair.Content[1])
+		for _, pair := range itemsOf(from) {
+			c.chargeBytes(0)
+			failUnless(len(pair.Content) == 2, "%s takes a mapping, or pairs of a key and a value", c.name)
+			setItem(result, pair.Content[0], pair.Content[1])
 		}
 	}
-	return update(made, c.options)
+	return updateMapping(result, c.options)
 }
 
-func numbers(c *call) *yaml.Node {
-	start, stop, step := c.int(0, 0), c.int(1, 0), c.int(2, 1)
+func rangeFunction(c *call) *yaml.Node {
+	start, stop, step := c.intArg(0, 0), c.intArg(1, 0), c.intArg(2, 1)
 	if c.args[1] == nil {
 		start, stop = 0, start
 	}
-	need(step != 0, "the step of range cannot be 0")
+	failUnless(step != 0, "the step of range cannot be 0")
 	count := max(0, (float64(stop)-float64(start))/float64(step))
-	c.spend(int(min(count, mostBytes)) * itemBytes)
-	made := value.List()
+	c.chargeBytes(int(min(count, maxBytes)) * itemBytes)
+	result := value.List()
 	for at := 0; float64(at) < count; at++ {
-		made.Content = append(made.Content, value.Int(start+at*step))
+		result.Content = append(result.Content, value.Int(start+at*step))
 	}
-	return made
+	return result
 }

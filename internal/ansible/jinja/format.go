@@ -21,51 +21,52 @@ var (
 	timeField    = regexp.MustCompile(`%-?.`)
 )
 
-func count(digits string) int { return must(strconv.Atoi("0" + strings.TrimPrefix(digits, "."))) }
+func parseCount(digits string) int { return must(strconv.Atoi("0" + strings.TrimPrefix(digits, "."))) }
 
-// formatted writes a value for one field of % or format, without padding.
-func formatted(v *yaml.Node, verb, flags, precision string) string {
-	fits(count(precision) * itemBytes)
+// formatField formats a value for one field of % or str.format, without padding.
+func formatField(v *yaml.Node, verb, flags, precision string) string {
+	checkSize(parseCount(precision) * itemBytes)
 	switch verb {
 	case "s", "r":
-		return fmt.Sprintf("%"+precision+"s", pick(verb == "s", Str, repr)(v))
+		return fmt.Sprintf("%"+precision+"s", ifElse(verb == "s", Str, repr)(v))
 	case "d", "i", "x", "X", "o", "b":
-		return fmt.Sprintf("%"+flags+precision+pick(verb == "i", "d", verb), bigOf(v))
+		return fmt.Sprintf("%"+flags+precision+ifElse(verb == "i", "d", verb), bigOf(v))
 	case "%":
-		return formatted(decimal(float(v)*100), "f", flags, precision) + "%"
+		return formatField(floatNode(floatOf(v)*100), "f", flags, precision) + "%"
 	}
-	need(verb != "" && strings.Contains("feEgG", verb), "pgrun has no format %q", verb)
-	return fmt.Sprintf("%"+flags+cmp.Or(precision, ".6")+verb, float(v))
+	failUnless(verb != "" && strings.Contains("feEgG", verb), "pgrun has no format %q", verb)
+	return fmt.Sprintf("%"+flags+cmp.Or(precision, ".6")+verb, floatOf(v))
 }
 
-// percent is Python's text % values.
-func (r *run) percent(format string, values *yaml.Node) string {
-	rest, size := pick(values.Anchor == isTuple, values.Content, []*yaml.Node{values}), 0
-	made := percentField.ReplaceAllStringFunc(format, func(field string) string {
+// percentFormat implements Python's % operator on strings.
+func (r *run) percentFormat(format string, values *yaml.Node) string {
+	rest, size := ifElse(values.Anchor == markTuple, values.Content, []*yaml.Node{values}), 0
+	result := percentField.ReplaceAllStringFunc(format, func(field string) string {
 		if field == "%%" {
 			return "%"
 		}
 		part := percentField.FindStringSubmatch(field)
-		v, flags := item(values, text(part[1])), part[2]
+		v, flags := getItem(values, stringNode(part[1])), part[2]
 		if part[1] == "" {
-			need(len(rest) > 0, "the format has more fields than values")
+			failUnless(len(rest) > 0, "the format has more fields than values")
 			v, rest = rest[0], rest[1:]
 		}
 		zeros := strings.Contains(flags, "0") && !strings.Contains(flags, "-") && part[5] != "s"
-		align := pick(strings.Contains(flags, "-"), "<", pick(zeros, "=", ">"))
-		s := pad(formatted(r.defined(v), part[5], flags, part[4]), count(part[3]), align, pick(zeros, "0", " "))
+		align := ifElse(strings.Contains(flags, "-"), "<", ifElse(zeros, "=", ">"))
+		s := padString(formatField(r.requireDefined(v), part[5], flags, part[4]), parseCount(part[3]), align,
+			ifElse(zeros, "0", " "))
 		size += len(s)
-		fits(size)
+		checkSize(size)
 		return s
 	})
-	need(len(rest) == 0 || value.IsMap(values), "the format has fewer fields than values")
-	return made
+	failUnless(len(rest) == 0 || value.IsMap(values), "the format has fewer fields than values")
+	return result
 }
 
-// braces is Python's str.format.
-func braces(c *call) string {
+// strFormat implements Python's str.format.
+func strFormat(c *call) string {
 	next, size := 0, 0
-	return braceField.ReplaceAllStringFunc(c.text(), func(field string) string {
+	return braceField.ReplaceAllStringFunc(c.input(), func(field string) string {
 		if field == "{{" || field == "}}" {
 			return field[:1]
 		}
@@ -75,40 +76,40 @@ func braces(c *call) string {
 			next++
 		}
 		path := strings.NewReplacer("[", ".", "]", "").Replace(part[1])
-		v := c.defined(attribute(pick(path[0] <= '9', value.List(c.args...), c.options), text(path)))
-		s := withSpec(pick(part[2] == "", v, text(pick(part[2] == "r", repr, Str)(v))), part[3])
+		v := c.requireDefined(getAttribute(ifElse(path[0] <= '9', value.List(c.args...), c.options), stringNode(path)))
+		s := formatWithSpec(ifElse(part[2] == "", v, stringNode(ifElse(part[2] == "r", repr, Str)(v))), part[3])
 		size += len(s)
-		fits(size)
+		checkSize(size)
 		return s
 	})
 }
 
-func withSpec(v *yaml.Node, spec string) string {
+func formatWithSpec(v *yaml.Node, spec string) string {
 	part := braceSpec.FindStringSubmatch(spec)
-	need(part != nil, "pgrun has no format %q", spec)
-	s := formatted(v, cmp.Or(part[8], pick(isNumber(v) && part[7] != "", "g", "s")), part[3], part[7])
+	failUnless(part != nil, "pgrun has no format %q", spec)
+	s := formatField(v, cmp.Or(part[8], ifElse(isNumber(v) && part[7] != "", "g", "s")), part[3], part[7])
 	for part[6] != "" && leadingGroup.MatchString(s) {
 		s = leadingGroup.ReplaceAllString(s, "$1,$2")
 	}
-	align := cmp.Or(part[2], pick(isNumber(v), pick(part[4] == "", ">", "="), "<"))
-	return pad(s, count(part[5]), align, cmp.Or(part[1], part[4], " "))
+	align := cmp.Or(part[2], ifElse(isNumber(v), ifElse(part[4] == "", ">", "="), "<"))
+	return padString(s, parseCount(part[5]), align, cmp.Or(part[1], part[4], " "))
 }
 
-func now(c *call) *yaml.Node {
-	need(c.has(1), "now needs a format in pgrun: write now(fmt='%%Y-%%m-%%d')")
-	return text(strftime(c.str(1, ""), time.Now(), c.flag(0, false)))
+func nowFunction(c *call) *yaml.Node {
+	failUnless(c.hasArg(1), "now needs a format in pgrun: write now(fmt='%%Y-%%m-%%d')")
+	return stringNode(strftime(c.stringArg(1, ""), time.Now(), c.boolArg(0, false)))
 }
 
 func timeFilter(c *call) string {
 	at := time.Now()
-	if c.has(0) {
-		at = time.UnixMicro(int64(must(strconv.ParseFloat(c.str(0, ""), 64)) * 1e6))
+	if c.hasArg(0) {
+		at = time.UnixMicro(int64(must(strconv.ParseFloat(c.stringArg(0, ""), 64)) * 1e6))
 	}
-	return strftime(c.text(), at, c.flag(1, false))
+	return strftime(c.input(), at, c.boolArg(1, false))
 }
 
 func strftime(format string, at time.Time, utc bool) string {
-	at = pick(utc, at.UTC(), at)
+	at = ifElse(utc, at.UTC(), at)
 	layouts := map[string]string{
 		"Y": "2006", "y": "06", "m": "01", "d": "02", "e": "_2", "H": "15", "I": "03", "M": "04", "S": "05", "p": "PM",
 		"j": "002", "a": "Mon", "A": "Monday", "b": "Jan", "B": "January", "z": "-0700", "Z": "MST",
@@ -122,7 +123,7 @@ func strftime(format string, at time.Time, utc bool) string {
 	}
 	return timeField.ReplaceAllStringFunc(format, func(field string) string {
 		s := computed[field[1:]] + at.Format(layouts[field[1:]])
-		need(s != "", "pgrun has no %s in the format of a time", field)
+		failUnless(s != "", "pgrun does not support %s in a time format", field)
 		return s
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-func scope(t *testing.T) *yaml.Node {
+func testVariables(t *testing.T) *yaml.Node {
 	t.Helper()
 	var n yaml.Node
 	text := `{tags: {Name: db-1, Role: Postgres, "pgrun:groups": "etcd,postgres", Evil: "{{ 1 + 1 }}", On: "yes"},
@@ -78,7 +78,7 @@ func TestValues(t *testing.T) {
 			t.Errorf("%s: %v", source, err)
 			continue
 		}
-		n, err := e.Eval(scope(t))
+		n, err := e.Eval(testVariables(t))
 		if err != nil {
 			t.Errorf("%s: %v", source, err)
 			continue
@@ -115,7 +115,7 @@ func TestFailures(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", source, err)
 		}
-		if _, err := e.Eval(scope(t)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := e.Eval(testVariables(t)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", source, err, want)
 		}
 	}
@@ -126,7 +126,7 @@ func TestTextWithExpressions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n, err := e.Eval(scope(t)); err != nil || n.Value != "in db-1 {{ 1 + 1 }}" || n.Tag != "!unsafe" {
+	if n, err := e.Eval(testVariables(t)); err != nil || n.Value != "in db-1 {{ 1 + 1 }}" || n.Tag != "!unsafe" {
 		t.Errorf("%v, %v", n, err)
 	}
 }

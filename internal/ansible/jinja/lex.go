@@ -21,15 +21,15 @@ var (
 	setting      = regexp.MustCompile(`\s*(\w+)\s*:\s*('[^']*'|"[^"]*"|\w+)\s*,?`)
 )
 
-// token has the text of the source, but {{, }}, {% and %} for whatever delimits tags.
+// token holds its source text, except that custom tag delimiters are normalized to {{, }}, {% and %}.
 type token struct {
 	kind         tokens.Type
 	text         string
 	line, column int
 }
 
-// lex reads the tokens, and returns how many newlines end the source.
-func (p *parser) lex(source string) int {
+// tokenize splits the source into tokens, and returns the number of trailing newlines.
+func (p *parser) tokenize(source string) int {
 	c := gonja.New()
 	c.TrimBlocks, c.KeepTrailingNewline = !p.options.KeepBlocks, true
 	source = strings.ReplaceAll(strings.ReplaceAll(source, "\r\n", "\n"), "\r", "\n")
@@ -39,25 +39,26 @@ func (p *parser) lex(source string) int {
 	if rest, has := strings.CutPrefix(source, "#jinja2:"); has {
 		var header string
 		header, source, _ = strings.Cut(rest, "\n")
-		p.header(header, c)
+		p.parseHeader(header, c)
 	}
-	newlines := endingNewlines(source)
-	source = strings.TrimSuffix(source, "\n") // Jinja drops it, and Ansible puts it back
-	// The library misreads escapes, so it gets none, and all texts are taken from the source.
+	newlines := trailingNewlines(source)
+	source = strings.TrimSuffix(source, "\n") // Jinja strips it, and Ansible restores it
+	// gonja mishandles escaped quotes, so they are masked for it, and token texts are taken from the original source.
 	stream := tokens.LexAll(escapedQuote.ReplaceAllLiteralString(source, "__"), c)
 	for !stream.End() {
-		p.add(stream.Next(), source)
+		p.addToken(stream.Next(), source)
 	}
 	if stream.IsError() {
-		fail("syntax error: a quote, parenthesis, bracket or comment is not closed, or a character is out of place")
+		failWith("syntax error: a quote, parenthesis, bracket or comment is not closed, or a character is out of place")
 	}
 	p.tokens = append(p.tokens, &token{tokens.EOF, tokenEnd, p.at.line, p.at.column})
 	return newlines
 }
 
-func (p *parser) header(line string, c *gonja.Config) {
+func (p *parser) parseHeader(line string, c *gonja.Config) {
 	p.lines = 1
-	need(strings.TrimSpace(setting.ReplaceAllString(line, "")) == "", "#jinja2: takes pairs such as trim_blocks: False")
+	failUnless(strings.TrimSpace(setting.ReplaceAllString(line, "")) == "",
+		"#jinja2: takes pairs such as trim_blocks: False")
 	flags := map[string]*bool{"trim_blocks": &c.TrimBlocks, "lstrip_blocks": &p.options.LstripBlocks}
 	texts := map[string]*string{
 		"variable_start_string": &c.VariableStartString, "variable_end_string": &c.VariableEndString,
@@ -70,29 +71,29 @@ func (p *parser) header(line string, c *gonja.Config) {
 			*flag = strings.EqualFold(given, "true")
 			continue
 		}
-		need(texts[name] != nil && given != "", "pgrun has no setting %s: %s in #jinja2:", name, pair[2])
+		failUnless(texts[name] != nil && given != "", "pgrun has no setting %s: %s in #jinja2:", name, pair[2])
 		*texts[name] = given
 	}
 }
 
-func (p *parser) add(from *tokens.Token, source string) {
-	end := from.Pos + len(from.Val) + pick(from.Type == tokens.String, 2, 0)
-	t := &token{from.Type, source[from.Pos:end], from.Line + p.lines, from.Col + pick(from.Line == 1, p.columns, 0)}
+func (p *parser) addToken(from *tokens.Token, source string) {
+	end := from.Pos + len(from.Val) + ifElse(from.Type == tokens.String, 2, 0)
+	t := &token{from.Type, source[from.Pos:end], from.Line + p.lines, from.Col + ifElse(from.Line == 1, p.columns, 0)}
 	before, skipped := p.at, source[min(p.offset, from.Pos):from.Pos]
 	p.at, p.offset = t, end
-	need(strings.TrimSpace(skipped) == "", "syntax error near %q", strings.TrimSpace(skipped))
+	failUnless(strings.TrimSpace(skipped) == "", "syntax error near %q", strings.TrimSpace(skipped))
 	switch t.kind {
 	case tokens.Data:
 		if before.kind == tokens.CommentBegin {
 			return
 		}
-		t.text = pick(p.trim, strings.TrimLeft(t.text, blanks), t.text)
+		t.text = ifElse(p.trim, strings.TrimLeft(t.text, blanks), t.text)
 	case tokens.VariableBegin, tokens.BlockBegin, tokens.CommentBegin:
 		p.stripBefore(t, before, source[:from.Pos])
-		t.text = pick(t.kind == tokens.BlockBegin, "{%", "{{")
+		t.text = ifElse(t.kind == tokens.BlockBegin, "{%", "{{")
 	case tokens.VariableEnd, tokens.BlockEnd, tokens.CommentEnd:
 		p.trim = strings.HasPrefix(strings.TrimSpace(t.text), "-")
-		t.text = pick(t.kind == tokens.BlockEnd, "%}", "}}")
+		t.text = ifElse(t.kind == tokens.BlockEnd, "%}", "}}")
 	default:
 		t.text = strings.TrimSpace(t.text)
 	}
@@ -113,15 +114,15 @@ func (p *parser) stripBefore(tag, data *token, source string) {
 	}
 }
 
-// unescape reads backslashes as Python does: those that mean nothing stay.
-func unescape(s string) string {
+// decodeEscapes decodes backslash escapes as Python does: unknown escapes are kept.
+func decodeEscapes(s string) string {
 	return escape.ReplaceAllStringFunc(s, func(found string) string {
 		if code, err := strconv.ParseUint(found[1:], 8, 16); err == nil {
 			return string(rune(code))
 		}
-		if r, _, _, err := strconv.UnquoteChar(found, pick[byte](found == `\'`, '\'', '"')); err == nil {
+		if r, _, _, err := strconv.UnquoteChar(found, ifElse[byte](found == `\'`, '\'', '"')); err == nil {
 			return string(r)
 		}
-		return pick(found == "\\\n", "", found)
+		return ifElse(found == "\\\n", "", found)
 	})
 }

@@ -17,29 +17,29 @@ import (
 )
 
 const (
-	mostBits = 14_000
-	units    = "BKMGTPEZY"
+	maxBits = 14_000
+	units   = "BKMGTPEZY"
 )
 
 var humanSize = regexp.MustCompile(`^\s*(\d*\.?\d+)\s*(?:([KMGTPEZYkmgtpezy])B?|B|(?i:bytes?))?\s*$`)
 
-func (r *run) arithmetic(operator string, a, b *yaml.Node) *yaml.Node {
+func (r *run) evalArithmetic(operator string, a, b *yaml.Node) *yaml.Node {
 	if !isNumber(a) || !isNumber(b) {
-		return r.onSequences(operator, a, b)
+		return r.sequenceArithmetic(operator, a, b)
 	}
-	need(float(b) != 0 || !strings.ContainsAny(operator, "/%"), "cannot divide by zero")
-	if isWhole(a) && isWhole(b) && operator != "/" && (operator != "**" || float(b) >= 0) {
-		return large(onWhole(operator, bigOf(a), bigOf(b)))
+	failUnless(floatOf(b) != 0 || !strings.ContainsAny(operator, "/%"), "cannot divide by zero")
+	if isInteger(a) && isInteger(b) && operator != "/" && (operator != "**" || floatOf(b) >= 0) {
+		return bigIntNode(intArithmetic(operator, bigOf(a), bigOf(b)))
 	}
-	x, y := float(a), float(b)
+	x, y := floatOf(a), floatOf(b)
 	rest := math.Mod(x, y)
-	return decimal(map[string]float64{
+	return floatNode(map[string]float64{
 		"+": x + y, "-": x - y, "*": x * y, "/": x / y, "//": math.Floor(x / y), "**": math.Pow(x, y),
-		"%": rest + pick(rest*y < 0, y, 0),
+		"%": rest + ifElse(rest*y < 0, y, 0),
 	}[operator])
 }
 
-func onWhole(operator string, a, b *big.Int) *big.Int {
+func intArithmetic(operator string, a, b *big.Int) *big.Int {
 	switch operator {
 	case "+":
 		return a.Add(a, b)
@@ -48,7 +48,7 @@ func onWhole(operator string, a, b *big.Int) *big.Int {
 	case "*":
 		return a.Mul(a, b)
 	case "**":
-		need(b.BitLen() < 32 && int64(a.BitLen()-1)*b.Int64() <= mostBits, "a number is too large")
+		failUnless(b.BitLen() < 32 && int64(a.BitLen()-1)*b.Int64() <= maxBits, "a number is too large")
 		return a.Exp(a, b, nil)
 	}
 	quotient, rest := a.QuoRem(a, b, new(big.Int))
@@ -56,149 +56,153 @@ func onWhole(operator string, a, b *big.Int) *big.Int {
 		quotient.Sub(quotient, big.NewInt(1))
 		rest.Add(rest, b)
 	}
-	return pick(operator == "%", rest, quotient)
+	return ifElse(operator == "%", rest, quotient)
 }
 
-func (r *run) onSequences(operator string, a, b *yaml.Node) *yaml.Node {
-	if operator == "*" && isWhole(a) {
+func (r *run) sequenceArithmetic(operator string, a, b *yaml.Node) *yaml.Node {
+	if operator == "*" && isInteger(a) {
 		a, b = b, a
 	}
 	size := len(a.Value) + len(a.Content)*itemBytes
 	switch operation := typeName(a) + operator + typeName(b); {
 	case operation == "str+str", operation == "list+list":
-		r.spend(size + len(b.Value) + len(b.Content)*itemBytes)
-		return pick(isList(a), value.List(slices.Concat(a.Content, b.Content)...), text(a.Value+b.Value))
+		r.chargeBytes(size + len(b.Value) + len(b.Content)*itemBytes)
+		return ifElse(isList(a), value.List(slices.Concat(a.Content, b.Content)...), stringNode(a.Value+b.Value))
 	case operation == "str*int", operation == "list*int":
-		times := min(max(0, integer(b)), mostBytes+1)
-		r.spend(size * times)
-		return pick(isList(a), value.List(slices.Repeat(a.Content, times)...), text(strings.Repeat(a.Value, times)))
+		times := min(max(0, intOf(b)), maxBytes+1)
+		r.chargeBytes(size * times)
+		return ifElse(isList(a), value.List(slices.Repeat(a.Content, times)...), stringNode(strings.Repeat(a.Value, times)))
 	case operator == "%" && value.IsText(a):
-		return text(r.percent(a.Value, b))
+		return stringNode(r.percentFormat(a.Value, b))
 	}
-	fail("%s %s %s cannot be computed: convert one, as with | int or | string", typeName(a), operator, typeName(b))
+	failWith("%s %s %s cannot be computed: convert one, as with | int or | string", typeName(a), operator, typeName(b))
 	return nil
 }
 
 func valueFilters() table {
-	otherwise := builtin{"default_value boolean!", func(c *call) *yaml.Node {
-		missing := !isDefined(c.in) || c.flag(1, false) && !Truth(c.in)
-		return pick(missing, c.or(0, text("")), c.in)
+	fallback := builtin{"default_value boolean!", func(c *call) *yaml.Node {
+		missing := !isDefined(c.in) || c.boolArg(1, false) && !Truth(c.in)
+		return ifElse(missing, c.argOr(0, stringNode("")), c.in)
 	}}
 	return table{
-		"default": otherwise, "d": otherwise,
+		"default": fallback, "d": fallback,
 		"mandatory": {"msg!", func(c *call) *yaml.Node {
-			need(isDefined(c.in), "%s", c.str(0, "the mandatory variable "+strconv.Quote(c.in.Value)+" is not defined"))
+			failUnless(isDefined(c.in), "%s", c.stringArg(0, "the mandatory variable "+strconv.Quote(c.in.Value)+
+				" is not defined"))
 			return c.in
 		}},
 		"ternary": {"true_val false_val none_val?", func(c *call) *yaml.Node {
-			return pick(value.IsNull(c.in) && c.has(2), c.args[2], c.arg(pick(Truth(c.in), 0, 1)))
+			return ifElse(value.IsNull(c.in) && c.hasArg(2), c.args[2], c.requiredArg(ifElse(Truth(c.in), 0, 1)))
 		}},
-		"bool": asks("", func(c *call) bool {
-			return slices.Contains([]string{"true", "yes", "on", "1"}, strings.ToLower(c.text()))
+		"bool": boolBuiltin("", func(c *call) bool {
+			return slices.Contains([]string{"true", "yes", "on", "1"}, strings.ToLower(c.input()))
 		}),
-		"type_debug": writes("", func(c *call) string { return typeName(c.in) }),
-		"int":        {"default base", toInt}, "float": {"default", toFloat}, "round": {"precision method", round},
+		"type_debug": stringBuiltin("", func(c *call) string { return typeName(c.in) }),
+		"int":        {"default base", toInt}, "float": {"default", toFloat}, "round": {"precision method", roundFilter},
 		"abs": {"", func(c *call) *yaml.Node {
-			return c.arithmetic(pick(float(c.in) < 0, "-", "+"), value.Int(0), c.in)
+			return c.evalArithmetic(ifElse(floatOf(c.in) < 0, "-", "+"), value.Int(0), c.in)
 		}},
-		"pow": {"y", func(c *call) *yaml.Node { return decimal(math.Pow(float(c.in), float(c.arg(0)))) }},
+		"pow": {"y", func(c *call) *yaml.Node { return floatNode(math.Pow(floatOf(c.in), floatOf(c.requiredArg(0)))) }},
 		"root": {"base", func(c *call) *yaml.Node {
-			return decimal(math.Pow(float(c.in), 1/float(c.or(0, value.Int(2)))))
+			return floatNode(math.Pow(floatOf(c.in), 1/floatOf(c.argOr(0, value.Int(2)))))
 		}},
 		"log": {"base", func(c *call) *yaml.Node {
-			x, base := float(c.in), float(c.or(0, decimal(math.E)))
+			x, base := floatOf(c.in), floatOf(c.argOr(0, floatNode(math.E)))
 			near := math.Round(math.Log10(x))
-			return decimal(pick(base == 10 && math.Pow(10, near) == x, near, math.Log(x)/math.Log(base)))
+			return floatNode(ifElse(base == 10 && math.Pow(10, near) == x, near, math.Log(x)/math.Log(base)))
 		}},
-		"human_to_bytes": {"default_unit", humanToBytes}, "human_readable": writes("isbits unit", humanReadable),
-		"random": {"start step seed", random},
+		"human_to_bytes": {"default_unit", humanToBytes}, "human_readable": stringBuiltin("isbits unit", humanReadable),
+		"random": {"start step seed", randomFilter},
 	}
 }
 
-func isDefined(v *yaml.Node) bool { return v.Tag != tagUndefined && v.Anchor != isNothing }
+func isDefined(v *yaml.Node) bool { return v.Tag != tagUndefined && v.Anchor != markNoElse }
 
 func toFloat(c *call) *yaml.Node {
 	if isNumber(c.in) {
-		return decimal(float(c.in))
+		return floatNode(floatOf(c.in))
 	}
 	f, err := strconv.ParseFloat(strings.TrimSpace(c.in.Value), 64)
 	if err != nil {
-		return c.or(0, pick(c.name == "int", value.Int(0), decimal(0)))
+		return c.argOr(0, ifElse(c.name == "int", value.Int(0), floatNode(0)))
 	}
-	return decimal(f)
+	return floatNode(f)
 }
 
 func toInt(c *call) *yaml.Node {
-	base := c.int(1, 10)
-	need(base >= 0 && base <= 36 && base != 1 && len(c.in.Value) < mostBits, "int cannot read that text in that base")
+	base := c.intArg(1, 10)
+	failUnless(base >= 0 && base <= 36 && base != 1 && len(c.in.Value) < maxBits,
+		"int cannot parse that string in that base")
 	prefix := map[int]string{2: "0b", 8: "0o", 16: "0x"}[base]
 	digits := strings.TrimPrefix(strings.ToLower(strings.TrimSpace(c.in.Value)), prefix)
-	if i, ok := new(big.Int).SetString(digits, pick(isNumber(c.in), 10, base)); ok {
-		return large(i)
+	if i, ok := new(big.Int).SetString(digits, ifElse(isNumber(c.in), 10, base)); ok {
+		return bigIntNode(i)
 	}
 	if f := toFloat(c); f != c.args[0] {
-		return large(bigOf(f))
+		return bigIntNode(bigOf(f))
 	}
 	return c.args[0]
 }
 
-func round(c *call) *yaml.Node {
-	x, precision, method := float(c.in), min(c.int(0, 0), 300), c.str(1, "common")
+func roundFilter(c *call) *yaml.Node {
+	x, precision, method := floatOf(c.in), min(c.intArg(0, 0), 300), c.stringArg(1, "common")
 	scale := math.Pow10(precision)
 	if method != "common" {
-		need(method == "ceil" || method == "floor", "the method of round is common, ceil or floor")
-		return decimal(pick(method == "ceil", math.Ceil, math.Floor)(x*scale) / scale)
+		failUnless(method == "ceil" || method == "floor", "the method of round is common, ceil or floor")
+		return floatNode(ifElse(method == "ceil", math.Ceil, math.Floor)(x*scale) / scale)
 	}
 	if precision < 0 {
 		x = math.RoundToEven(x*scale) / scale
 	}
-	made := decimal(must(strconv.ParseFloat(strconv.FormatFloat(x, 'f', max(precision, 0), 64), 64)))
-	return pick(isWhole(c.in), large(bigOf(made)), made)
+	result := floatNode(must(strconv.ParseFloat(strconv.FormatFloat(x, 'f', max(precision, 0), 64), 64)))
+	return ifElse(isInteger(c.in), bigIntNode(bigOf(result)), result)
 }
 
 func humanToBytes(c *call) *yaml.Node {
-	found := humanSize.FindStringSubmatch(c.text())
-	need(found != nil, "human_to_bytes takes a size such as 512M or 1.5 GB")
-	unit := strings.ToUpper(found[2] + c.str(0, "") + "B")[:1]
+	found := humanSize.FindStringSubmatch(c.input())
+	failUnless(found != nil, "human_to_bytes takes a size such as 512M or 1.5 GB")
+	unit := strings.ToUpper(found[2] + c.stringArg(0, "") + "B")[:1]
 	size := math.Ldexp(must(strconv.ParseFloat(found[1], 64)), 10*max(0, strings.Index(units, unit)))
-	return large(bigOf(decimal(math.RoundToEven(size))))
+	return bigIntNode(bigOf(floatNode(math.RoundToEven(size))))
 }
 
 func humanReadable(c *call) string {
-	size, at := float(c.in), strings.Index(units, strings.ToUpper(c.str(1, "?")))
+	size, at := floatOf(c.in), strings.Index(units, strings.ToUpper(c.stringArg(1, "?")))
 	if at < 0 {
 		_, exponent := math.Frexp(size)
 		at = min(max(exponent-1, 0)/10, len(units)-1)
 	}
-	unit := pick(c.flag(0, false), []string{"bits", "b"}, []string{"Bytes", "B"})
-	return strconv.FormatFloat(math.Ldexp(size, -10*at), 'f', 2, 64) + " " + pick(at == 0, unit[0], units[at:at+1]+unit[1])
+	unit := ifElse(c.boolArg(0, false), []string{"bits", "b"}, []string{"Bytes", "B"})
+	return strconv.FormatFloat(math.Ldexp(size, -10*at), 'f', 2, 64) + " " + ifElse(at == 0, unit[0], units[at:at+1]+
+		unit[1])
 }
 
-func random(c *call) *yaml.Node {
+func randomFilter(c *call) *yaml.Node {
 	below := rand.IntN
-	if c.has(2) {
-		below = seeded(c.args[2])
+	if c.hasArg(2) {
+		below = seededRandom(c.args[2])
 	}
-	if !isWhole(c.in) {
-		all := items(c.in)
-		need(len(all) > 0, "random cannot choose from an empty list")
+	if !isInteger(c.in) {
+		all := itemsOf(c.in)
+		failUnless(len(all) > 0, "random cannot choose from an empty list")
 		return all[below(len(all))]
 	}
-	start, step := c.int(0, 0), max(1, c.int(1, 1))
-	count := (integer(c.in) - start + step - 1) / step
-	need(count > 0 && count < math.MaxUint32, "random needs a range of 1 to 2**32 numbers")
+	start, step := c.intArg(0, 0), max(1, c.intArg(1, 1))
+	count := (intOf(c.in) - start + step - 1) / step
+	failUnless(count > 0 && count < math.MaxUint32, "random needs a range of 1 to 2**32 numbers")
 	return value.Int(start + step*below(count))
 }
 
-// seeded draws once as Python does, with a Mersenne Twister: a cron job keeps the minute that Ansible gave it.
-func seeded(seed *yaml.Node) func(int) int {
+// seededRandom reproduces the first draw of Python's Mersenne Twister, so that a cron job keeps the random minute that
+// Ansible chose for it.
+func seededRandom(seed *yaml.Node) func(int) int {
 	const size = 624
 	sum := sha512.Sum512([]byte(seed.Value))
 	number := new(big.Int).SetBytes(append([]byte(seed.Value), sum[:]...))
-	if isWhole(seed) {
+	if isInteger(seed) {
 		number.Abs(bigOf(seed))
 	}
-	need(number.BitLen() <= mostBits, "the seed is too long")
+	failUnless(number.BitLen() <= maxBits, "the seed is too long")
 	var key []uint32
 	for ; len(key) == 0 || number.Sign() > 0; number.Rsh(number, 32) {
 		key = append(key, uint32(new(big.Int).And(number, big.NewInt(math.MaxUint32)).Uint64()))
@@ -208,8 +212,8 @@ func seeded(seed *yaml.Node) func(int) int {
 		state[i] = 1812433253*(state[i-1]^state[i-1]>>30) + uint32(i)
 	}
 	for i := range 2*size - 1 {
-		add := pick(i < size, key[i%len(key)]+uint32(i%len(key)), -uint32(at))
-		state[at] = state[at] ^ (state[at-1]^state[at-1]>>30)*pick[uint32](i < size, 1664525, 1566083941) + add
+		add := ifElse(i < size, key[i%len(key)]+uint32(i%len(key)), -uint32(at))
+		state[at] = state[at] ^ (state[at-1]^state[at-1]>>30)*ifElse[uint32](i < size, 1664525, 1566083941) + add
 		if at++; at == size {
 			state[0], at = state[size-1], 1
 		}

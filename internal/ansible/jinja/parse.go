@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// kind says what a node is. The comments list its args; those that are left out in the source are nil.
+// kind is the type of a syntax node. The comments below list each kind's args; args omitted in the source are nil.
 type kind int
 
 const (
@@ -44,7 +44,7 @@ type node struct {
 	kind         kind
 	name         string
 	args         []*node
-	keys         []string // of the last args; a macro's parameters; an import's names and what it calls them
+	keys         []string // the names of keyword arguments, a macro's parameters, or an import's names and aliases
 	literal      *yaml.Node
 	builtin      builtin
 	line, column int
@@ -53,11 +53,11 @@ type node struct {
 type parser struct {
 	options                Options
 	tokens                 []*token
-	at                     *token // where a failure is
+	at                     *token // the position to report on failure
 	lines, columns, offset int
 	depth                  int
 	trim                   bool // the last tag ended with a minus
-	verbatim               bool // backslashes are no escapes
+	verbatim               bool // backslashes are literal, not escapes
 	mutates                bool
 	library                library
 }
@@ -71,266 +71,269 @@ func (p *parser) next() *token {
 	return p.at
 }
 
-func (p *parser) sees(texts ...string) bool {
+func (p *parser) isNext(texts ...string) bool {
 	return p.tokens[0].kind != tokens.Data && slices.Contains(texts, p.tokens[0].text)
 }
 
-func (p *parser) second() string { return p.tokens[min(1, len(p.tokens)-1)].text }
+func (p *parser) peekSecond() string { return p.tokens[min(1, len(p.tokens)-1)].text }
 
-func (p *parser) takes(texts ...string) bool { return p.sees(texts...) && p.next() != nil }
+func (p *parser) accept(texts ...string) bool { return p.isNext(texts...) && p.next() != nil }
 
 func (p *parser) expect(wanted string) {
-	if !p.takes(wanted) {
-		fail("syntax error near %q: %s is missing", p.next().text, pick(wanted == ")", "a parenthesis", wanted))
+	if !p.accept(wanted) {
+		failWith("syntax error near %q: %s is missing", p.next().text, ifElse(wanted == ")", "a parenthesis", wanted))
 	}
 }
 
-func (p *parser) name() string {
-	need(identifier.MatchString(p.next().text), "syntax error near %q: a name or a value is missing", p.at.text)
+func (p *parser) parseName() string {
+	failUnless(identifier.MatchString(p.next().text), "syntax error near %q: a name or a value is missing", p.at.text)
 	return p.at.text
 }
 
-func (p *parser) node(k kind, name string, args ...*node) *node {
+func (p *parser) newNode(k kind, name string, args ...*node) *node {
 	return &node{kind: k, name: name, args: args, line: p.at.line, column: p.at.column}
 }
 
-func (p *parser) literal(v *yaml.Node) *node {
-	n := p.node(kindLiteral, "")
+func (p *parser) newLiteral(v *yaml.Node) *node {
+	n := p.newNode(kindLiteral, "")
 	n.literal = v
 	return n
 }
 
-// nest keeps the parser's stack small.
-func (p *parser) nest() func() {
+// enterNesting limits the parser's recursion depth. Defer the function that it returns.
+func (p *parser) enterNesting() func() {
 	p.depth++
-	need(p.depth < deepest, "the template is nested too deeply")
+	failUnless(p.depth < maxDepth, "the template is nested too deeply")
 	return func() { p.depth-- }
 }
 
-// tuple reads items with commas between them. One item without a comma is itself.
-func (p *parser) tuple(item func() *node) *node {
+// parseTuple parses comma-separated items. A single item without a comma is returned unwrapped.
+func (p *parser) parseTuple(item func() *node) *node {
 	first := item()
-	if !p.sees(",") {
+	if !p.isNext(",") {
 		return first
 	}
-	n := p.node(kindList, "(", first)
-	for p.takes(",") && !p.sees(")", "}}", "%}", "in", "=") {
+	n := p.newNode(kindList, "(", first)
+	for p.accept(",") && !p.isNext(")", "}}", "%}", "in", "=") {
 		n.args = append(n.args, item())
 	}
 	return n
 }
 
-func (p *parser) until(end string, item func()) {
-	for !p.takes(end) {
-		if item(); !p.takes(",") {
+func (p *parser) parseListUntil(end string, item func()) {
+	for !p.accept(end) {
+		if item(); !p.accept(",") {
 			p.expect(end)
 			return
 		}
 	}
 }
 
-func (p *parser) expression() *node {
-	n := p.or()
-	for p.takes("if") {
-		n = p.node(kindChoice, "", p.or(), n, nil)
-		if p.takes("else") {
-			n.args[2] = p.expression()
+func (p *parser) parseExpression() *node {
+	n := p.parseOr()
+	for p.accept("if") {
+		n = p.newNode(kindChoice, "", p.parseOr(), n, nil)
+		if p.accept("else") {
+			n.args[2] = p.parseExpression()
 		}
 	}
 	return n
 }
 
-func (p *parser) binary(operand func() *node, operators ...string) *node {
+func (p *parser) parseBinary(operand func() *node, operators ...string) *node {
 	n := operand()
-	for p.takes(operators...) {
-		n = p.node(kindBinary, p.at.text, n)
+	for p.accept(operators...) {
+		n = p.newNode(kindBinary, p.at.text, n)
 		n.args = append(n.args, operand())
 	}
 	return n
 }
 
-func (p *parser) or() *node      { return p.binary(p.and, "or") }
-func (p *parser) and() *node     { return p.binary(p.not, "and") }
-func (p *parser) sum() *node     { return p.binary(p.concat, "+", "-") }
-func (p *parser) concat() *node  { return p.binary(p.product, "~") }
-func (p *parser) product() *node { return p.binary(p.power, "*", "/", "//", "%") }
-func (p *parser) power() *node   { return p.binary(func() *node { return p.filters(p.unary()) }, "**") }
+func (p *parser) parseOr() *node      { return p.parseBinary(p.parseAnd, "or") }
+func (p *parser) parseAnd() *node     { return p.parseBinary(p.parseNot, "and") }
+func (p *parser) parseSum() *node     { return p.parseBinary(p.parseConcat, "+", "-") }
+func (p *parser) parseConcat() *node  { return p.parseBinary(p.parseProduct, "~") }
+func (p *parser) parseProduct() *node { return p.parseBinary(p.parsePower, "*", "/", "//", "%") }
+func (p *parser) parsePower() *node {
+	return p.parseBinary(func() *node { return p.parseFilters(p.parseUnary()) }, "**")
+}
 
-func (p *parser) not() *node {
-	defer p.nest()()
-	if p.takes("not") {
-		return p.node(kindUnary, "not", p.not())
+func (p *parser) parseNot() *node {
+	defer p.enterNesting()()
+	if p.accept("not") {
+		return p.newNode(kindUnary, "not", p.parseNot())
 	}
-	left := p.sum()
+	left := p.parseSum()
 	n := left
-	for chained := false; p.sees("==", "!=", "<", "<=", ">", ">=", "in", "not"); chained = true {
-		negated := p.takes("not")
-		need(!negated || p.sees("in"), `syntax error near "not": in is missing`)
-		one := p.node(kindBinary, p.next().text, left)
-		left = p.sum()
+	for chained := false; p.isNext("==", "!=", "<", "<=", ">", ">=", "in", "not"); chained = true {
+		negated := p.accept("not")
+		failUnless(!negated || p.isNext("in"), `syntax error near "not": in is missing`)
+		one := p.newNode(kindBinary, p.next().text, left)
+		left = p.parseSum()
 		one.args = append(one.args, left)
-		one = pick(negated, p.node(kindUnary, "not", one), one)
-		n = pick(chained, p.node(kindBinary, "and", n, one), one)
+		one = ifElse(negated, p.newNode(kindUnary, "not", one), one)
+		n = ifElse(chained, p.newNode(kindBinary, "and", n, one), one)
 	}
 	return n
 }
 
-func (p *parser) unary() *node {
-	defer p.nest()()
-	if p.takes("-", "+") {
+func (p *parser) parseUnary() *node {
+	defer p.enterNesting()()
+	if p.accept("-", "+") {
 		sign := p.at.text
-		return p.node(kindUnary, sign, p.unary())
+		return p.newNode(kindUnary, sign, p.parseUnary())
 	}
-	return p.postfix(p.primary())
+	return p.parsePostfix(p.parsePrimary())
 }
 
-func (p *parser) primary() *node {
+func (p *parser) parsePrimary() *node {
 	switch {
-	case p.takes("("):
-		if p.takes(")") {
-			return p.node(kindList, "(")
+	case p.accept("("):
+		if p.accept(")") {
+			return p.newNode(kindList, "(")
 		}
-		n := p.tuple(p.expression)
+		n := p.parseTuple(p.parseExpression)
 		p.expect(")")
 		return n
-	case p.takes("["):
-		n := p.node(kindList, "[")
-		p.until("]", func() { n.args = append(n.args, p.expression()) })
+	case p.accept("["):
+		n := p.newNode(kindList, "[")
+		p.parseListUntil("]", func() { n.args = append(n.args, p.parseExpression()) })
 		return n
-	case p.takes("{"):
-		n := p.node(kindDict, "")
-		p.until("}", func() {
-			key := p.expression()
+	case p.accept("{"):
+		n := p.newNode(kindDict, "")
+		p.parseListUntil("}", func() {
+			key := p.parseExpression()
 			p.expect(":")
-			n.args = append(n.args, key, p.expression())
+			n.args = append(n.args, key, p.parseExpression())
 		})
 		return n
 	}
-	if v := p.constant(); v != nil {
-		return p.literal(v)
+	if v := p.parseConstant(); v != nil {
+		return p.newLiteral(v)
 	}
-	n := p.node(kindName, p.name())
-	if p.sees("(") {
+	n := p.newNode(kindName, p.parseName())
+	if p.isNext("(") {
 		n.kind, n.args = kindCall, []*node{nil}
-		p.arguments(n)
+		p.parseArguments(n)
 		p.checkLookup(n)
 	}
 	return n
 }
 
-func (p *parser) constant() *yaml.Node {
+func (p *parser) parseConstant() *yaml.Node {
 	switch next := p.tokens[0].kind; {
 	case next == tokens.String:
 		joined := ""
 		for p.tokens[0].kind == tokens.String {
 			quoted := p.next().text
-			need(strings.ContainsAny(quoted[:1], `'"`), "syntax error near %q", quoted)
+			failUnless(strings.ContainsAny(quoted[:1], `'"`), "syntax error near %q", quoted)
 			inner := quoted[1 : len(quoted)-1]
-			joined += pick(p.verbatim, inner, unescape(inner))
+			joined += ifElse(p.verbatim, inner, decodeEscapes(inner))
 		}
-		return text(joined)
+		return stringNode(joined)
 	case next == tokens.Integer:
 		return value.Int(int(must(strconv.ParseInt(p.next().text, 0, 64))))
 	case next == tokens.Float:
-		return decimal(must(strconv.ParseFloat(strings.ReplaceAll(p.next().text, "_", ""), 64)))
-	case p.takes("true", "True", "false", "False"):
+		return floatNode(must(strconv.ParseFloat(strings.ReplaceAll(p.next().text, "_", ""), 64)))
+	case p.accept("true", "True", "false", "False"):
 		return value.Bool(strings.EqualFold(p.at.text, "true"))
-	case p.takes("none", "None"):
+	case p.accept("none", "None"):
 		return value.Null()
 	}
 	return nil
 }
 
-func (p *parser) postfix(n *node) *node {
-	for p.takes(".", "[") {
+func (p *parser) parsePostfix(n *node) *node {
+	for p.accept(".", "[") {
 		switch {
 		case p.at.text == "[":
-			n = p.subscript(n)
+			n = p.parseSubscript(n)
 		case p.tokens[0].kind == tokens.Integer || p.tokens[0].kind == tokens.Float:
 			for digits := range strings.SplitSeq(p.next().text, ".") { // a.0.1
-				n = p.node(kindItem, "", n, p.literal(value.Int(must(strconv.Atoi(digits)))))
+				n = p.newNode(kindItem, "", n, p.newLiteral(value.Int(must(strconv.Atoi(digits)))))
 			}
-		case p.second() == "(":
-			n = p.node(kindMethod, p.name(), n)
-			_, changes := mutators()[n.name]
+		case p.peekSecond() == "(":
+			n = p.newNode(kindMethod, p.parseName(), n)
+			_, changes := mutatingMethods()[n.name]
 			p.mutates = p.mutates || changes
-			p.arguments(n)
+			p.parseArguments(n)
 		default:
-			n = p.node(kindItem, "", n, p.literal(text(p.name())))
+			n = p.newNode(kindItem, "", n, p.newLiteral(stringNode(p.parseName())))
 		}
 	}
 	return n
 }
 
-func (p *parser) subscript(object *node) *node {
-	n := p.node(kindItem, "", object, nil, nil, nil)
+func (p *parser) parseSubscript(object *node) *node {
+	n := p.newNode(kindItem, "", object, nil, nil, nil)
 	for at := 1; at < len(n.args); at++ {
-		if !p.sees(":", "]") {
-			n.args[at] = p.expression()
+		if !p.isNext(":", "]") {
+			n.args[at] = p.parseExpression()
 		}
-		if !p.takes(":") {
+		if !p.accept(":") {
 			break
 		}
 		n.kind = kindSlice
 	}
 	p.expect("]")
-	need(n.kind == kindSlice || n.args[1] != nil, "syntax error: [] has no key")
+	failUnless(n.kind == kindSlice || n.args[1] != nil, "syntax error: [] has no key")
 	return n
 }
 
-func (p *parser) arguments(n *node) {
+func (p *parser) parseArguments(n *node) {
 	p.expect("(")
-	p.until(")", func() {
-		if p.second() == "=" {
-			n.keys = append(n.keys, p.name())
+	p.parseListUntil(")", func() {
+		if p.peekSecond() == "=" {
+			n.keys = append(n.keys, p.parseName())
 			p.next()
 		} else {
-			need(len(n.keys) == 0, "syntax error: an argument without a name follows one with a name")
+			failUnless(len(n.keys) == 0, "syntax error: a positional argument follows a keyword argument")
 		}
-		n.args = append(n.args, p.expression())
+		n.args = append(n.args, p.parseExpression())
 	})
 }
 
-func (p *parser) filters(n *node) *node {
-	for p.takes("|", "is") {
+func (p *parser) parseFilters(n *node) *node {
+	for p.accept("|", "is") {
 		if p.at.text == "|" {
-			n = p.apply(aFilter, n)
+			n = p.parseBuiltin(builtinFilter, n)
 			continue
 		}
-		negated := p.takes("not")
-		n = p.apply(aTest, n)
-		n = pick(negated, p.node(kindUnary, "not", n), n)
+		negated := p.accept("not")
+		n = p.parseBuiltin(builtinTest, n)
+		n = ifElse(negated, p.newNode(kindUnary, "not", n), n)
 	}
 	return n
 }
 
-// apply reads a filter or a test.
-func (p *parser) apply(what string, input *node) *node {
-	n := p.node(kindBuiltin, p.name(), input)
+// parseBuiltin parses a filter or a test.
+func (p *parser) parseBuiltin(what string, input *node) *node {
+	n := p.newNode(kindBuiltin, p.parseName(), input)
 	first := p.at
-	for p.takes(".") {
-		n.name += "." + p.name()
+	for p.accept(".") {
+		n.name += "." + p.parseName()
 	}
 	p.at = first
 	n.builtin = p.library.find(what, n.name)
 	operand := []tokens.Type{
 		tokens.Name, tokens.String, tokens.Integer, tokens.Float, tokens.LeftBracket, tokens.LeftBrace,
 	}
-	if p.sees("(") {
-		p.arguments(n)
-	} else if what == aTest && slices.Contains(operand, p.tokens[0].kind) && !p.sees("else", "if", "or", "and", "is") {
-		n.args = append(n.args, p.postfix(p.primary()))
+	if p.isNext("(") {
+		p.parseArguments(n)
+	} else if what == builtinTest && slices.Contains(operand, p.tokens[0].kind) &&
+		!p.isNext("else", "if", "or", "and", "is") {
+		n.args = append(n.args, p.parsePostfix(p.parsePrimary()))
 	}
-	p.checkNamed(n)
+	p.checkNamedBuiltin(n)
 	return n
 }
 
-// checkNamed finds the filter or test that map, select and the like name.
-func (p *parser) checkNamed(n *node) {
-	at := map[string]int{"map": 1, "select": 1, "reject": 1, "selectattr": 2, "rejectattr": 2}[short(n.name)]
+// checkNamedBuiltin verifies that the filter or test passed by name to map, select and the like exists.
+func (p *parser) checkNamedBuiltin(n *node) {
+	at := map[string]int{"map": 1, "select": 1, "reject": 1, "selectattr": 2, "rejectattr": 2}[shortName(n.name)]
 	if at > 0 && at < len(n.args)-len(n.keys) && n.args[at].kind == kindLiteral {
 		p.at = &token{line: n.args[at].line, column: n.args[at].column}
-		p.library.find(pick(short(n.name) == "map", aFilter, aTest), n.args[at].literal.Value)
+		p.library.find(ifElse(shortName(n.name) == "map", builtinFilter, builtinTest), n.args[at].literal.Value)
 	}
 }
 
@@ -338,9 +341,9 @@ func isLookup(n *node) bool {
 	return n.kind == kindCall && (n.name == "lookup" || n.name == "query" || n.name == "q")
 }
 
-// checkLookup lets Uses know every plugin.
+// checkLookup requires a literal plugin name, so that Uses can list every plugin.
 func (p *parser) checkLookup(n *node) {
 	if isLookup(n) {
-		need(len(n.args)-len(n.keys) > 1 && n.args[1].kind == kindLiteral, "%s takes a plugin's name in quotes", n.name)
+		failUnless(len(n.args)-len(n.keys) > 1 && n.args[1].kind == kindLiteral, "%s takes a plugin's name in quotes", n.name)
 	}
 }

@@ -15,11 +15,11 @@ import (
 var (
 	patternPart = regexp.MustCompile(`(?s)\\.|\[\^?\]?(?:\\.|[^\]])*\]|\(\?P<\w+>|\(\?P=\w+\)|\(\??`)
 	reference   = regexp.MustCompile(`(?s)\\(?:(\d\d?)|g<(\w+)>|.)`)
-	// An inventory's replacements may double the backslash of a group.
-	doubled = regexp.MustCompile(`\\+(\d|g<)`)
+	// In an inventory, a replacement may write a group reference with a doubled backslash.
+	doubledBackslash = regexp.MustCompile(`\\+(\d|g<)`)
 )
 
-// pattern is a regular expression of Python.
+// pattern is a Python regular expression.
 type pattern struct {
 	*regexp2.Regexp
 	run    *run
@@ -27,9 +27,9 @@ type pattern struct {
 	names  map[string]int
 }
 
-func (c *call) pattern(source string, ignoreCase, multiline bool) pattern {
+func (c *call) compilePattern(source string, ignoreCase, multiline bool) pattern {
 	p := pattern{run: c.run, names: map[string]int{}}
-	// The library would number the groups with names after those without.
+	// regexp2 would number named groups after unnamed ones, so the names are removed and tracked here.
 	source = patternPart.ReplaceAllStringFunc(source, func(part string) string {
 		switch {
 		case part == "(" || strings.HasPrefix(part, "(?P<"):
@@ -42,99 +42,99 @@ func (c *call) pattern(source string, ignoreCase, multiline bool) pattern {
 		return strings.NewReplacer(`\\`, `\\`, `\Z`, `\z`, `\_`, "_").Replace(part)
 	})
 	var err error
-	p.Regexp, err = regexp2.Compile(source, pick[regexp2.RegexOptions](ignoreCase, regexp2.IgnoreCase, 0)|
-		pick[regexp2.RegexOptions](multiline, regexp2.Multiline, 0))
+	p.Regexp, err = regexp2.Compile(source, ifElse[regexp2.RegexOptions](ignoreCase, regexp2.IgnoreCase, 0)|
+		ifElse[regexp2.RegexOptions](multiline, regexp2.Multiline, 0))
 	if err != nil {
-		fail("%s", strings.Replace(err.Error(), "not enough )'s", "missing closing )", 1))
+		failWith("%s", strings.Replace(err.Error(), "not enough )'s", "missing closing )", 1))
 	}
-	p.MatchTimeout = longest
+	p.MatchTimeout = renderTimeout
 	return p
 }
 
-func (p pattern) matches(s string) iter.Seq[*regexp2.Match] {
+func (p pattern) allMatches(s string) iter.Seq[*regexp2.Match] {
 	return func(yield func(*regexp2.Match) bool) {
 		m, err := p.FindStringMatch(s)
 		for ; m != nil && yield(m); m, err = p.FindNextMatch(m) {
-			p.run.spend(itemBytes * 16)
+			p.run.chargeBytes(itemBytes * 16)
 		}
-		// The library's message has the text, which may be a secret.
-		need(err == nil, "the regular expression takes more than %s: make it simpler", longest)
+		// regexp2's error message includes the input, which may be a secret.
+		failUnless(err == nil, "the regular expression takes more than %s: make it simpler", renderTimeout)
 	}
 }
 
-// group returns what \1 or \g<name> stands for; none if the group took no part.
-func (p pattern) group(m *regexp2.Match, written string) *yaml.Node {
+// groupValue returns the group that \1 or \g<name> refers to, or None if the group did not match.
+func (p pattern) groupValue(m *regexp2.Match, written string) *yaml.Node {
 	part := reference.FindStringSubmatch(written)
-	need(part != nil, `%q names no group: write \1 or \g<name>`, written)
+	failUnless(part != nil, `%q is not a group reference: write \1 or \g<name>`, written)
 	at, err := strconv.Atoi(part[1] + part[2])
 	if err != nil {
-		at = pick(p.names[part[2]] > 0, p.names[part[2]], -1)
+		at = ifElse(p.names[part[2]] > 0, p.names[part[2]], -1)
 	}
-	need(at >= 0 && at <= p.groups, "the regular expression has no group %s", written)
+	failUnless(at >= 0 && at <= p.groups, "the regular expression has no group %s", written)
 	g := m.GroupByNumber(at)
-	return pick(len(g.Captures) == 0, value.Null(), text(g.String()))
+	return ifElse(len(g.Captures) == 0, value.Null(), stringNode(g.String()))
 }
 
 func regexReplace(c *call) string {
-	p, with := c.pattern(Str(c.arg(0)), c.flag(2, false), c.flag(3, false)), c.str(1, "")
+	p, with := c.compilePattern(Str(c.requiredArg(0)), c.boolArg(2, false), c.boolArg(3, false)), c.stringArg(1, "")
 	if c.inventory {
-		with = doubled.ReplaceAllString(with, `\$1`)
+		with = doubledBackslash.ReplaceAllString(with, `\$1`)
 	}
-	var made strings.Builder
-	all, from, left := []rune(c.text()), 0, c.int(4, 0)
-	for m := range p.matches(c.text()) {
-		made.WriteString(string(all[from:m.Index]))
-		size := made.Len()
-		made.WriteString(reference.ReplaceAllStringFunc(with, func(written string) string {
+	var result strings.Builder
+	all, from, left := []rune(c.input()), 0, c.intArg(4, 0)
+	for m := range p.allMatches(c.input()) {
+		result.WriteString(string(all[from:m.Index]))
+		size := result.Len()
+		result.WriteString(reference.ReplaceAllStringFunc(with, func(written string) string {
 			if !strings.ContainsAny(written[1:2], "g0123456789") {
-				return unescape(written)
+				return decodeEscapes(written)
 			}
-			g := p.group(m, written)
+			g := p.groupValue(m, written)
 			size += len(g.Value)
-			fits(size)
-			return pick(value.IsNull(g), "", g.Value)
+			checkSize(size)
+			return ifElse(value.IsNull(g), "", g.Value)
 		}))
-		fits(made.Len())
+		checkSize(result.Len())
 		from = m.Index + m.Length
 		if left--; left == 0 {
 			break
 		}
 	}
-	return made.String() + string(all[from:])
+	return result.String() + string(all[from:])
 }
 
 func regexSearch(c *call) *yaml.Node {
-	source, wanted := Str(c.arg(0)), c.args[1:]
+	source, wanted := Str(c.requiredArg(0)), c.args[1:]
 	c.args = nil
-	c.bind([]string{"ignorecase", "multiline"})
-	p := c.pattern(source, c.flag(0, false), c.flag(1, false))
-	for m := range p.matches(c.text()) {
-		groups := each(wanted, func(v *yaml.Node) *yaml.Node { return p.group(m, v.Value) })
-		return pick(len(wanted) == 0, text(m.String()), groups)
+	c.bindArgs([]string{"ignorecase", "multiline"})
+	p := c.compilePattern(source, c.boolArg(0, false), c.boolArg(1, false))
+	for m := range p.allMatches(c.input()) {
+		groups := mapNodes(wanted, func(v *yaml.Node) *yaml.Node { return p.groupValue(m, v.Value) })
+		return ifElse(len(wanted) == 0, stringNode(m.String()), groups)
 	}
 	return value.Null()
 }
 
 func regexFindAll(c *call) *yaml.Node {
-	p, found := c.pattern(Str(c.arg(0)), c.flag(2, false), c.flag(1, false)), value.List()
-	for m := range p.matches(c.text()) {
-		groups := tuple()
+	p, found := c.compilePattern(Str(c.requiredArg(0)), c.boolArg(2, false), c.boolArg(1, false)), value.List()
+	for m := range p.allMatches(c.input()) {
+		groups := tupleNode()
 		for _, g := range m.Groups()[min(1, p.groups):] {
-			groups.Content = append(groups.Content, text(g.String()))
+			groups.Content = append(groups.Content, stringNode(g.String()))
 		}
-		found.Content = append(found.Content, pick(p.groups > 1, groups, groups.Content[0]))
+		found.Content = append(found.Content, ifElse(p.groups > 1, groups, groups.Content[0]))
 	}
 	return found
 }
 
 func regexTest(c *call) bool {
-	need(value.IsText(c.in), "the test %s takes a text, not %s: use | string", c.name, typeName(c.in))
-	how := c.str(3, c.name)
-	p := c.pattern(Str(c.arg(0)), c.flag(1, false), c.flag(2, false))
+	failUnless(value.IsText(c.in), "the test %s takes a string, not %s: use | string", c.name, typeName(c.in))
+	how := c.stringArg(3, c.name)
+	p := c.compilePattern(Str(c.requiredArg(0)), c.boolArg(1, false), c.boolArg(2, false))
 	if how == "fullmatch" {
-		p = c.pattern("(?:"+Str(c.arg(0))+`)\Z`, c.flag(1, false), c.flag(2, false))
+		p = c.compilePattern("(?:"+Str(c.requiredArg(0))+`)\Z`, c.boolArg(1, false), c.boolArg(2, false))
 	}
-	for m := range p.matches(c.text()) {
+	for m := range p.allMatches(c.input()) {
 		return m.Index == 0 || !strings.HasSuffix(how, "match")
 	}
 	return false

@@ -11,35 +11,35 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// The limits that end a template without end.
+// Limits that stop a runaway template.
 const (
-	deepest   = 200
-	mostItems = 1_000_000
-	mostBytes = 32 << 20  // of one value
-	mostMade  = 512 << 20 // of all values that a template makes
-	itemBytes = mostBytes / mostItems
-	longest   = 2 * time.Second
+	maxDepth      = 200
+	maxItems      = 1_000_000
+	maxBytes      = 32 << 20  // per value
+	maxTotalBytes = 512 << 20 // total of all values that a template creates
+	itemBytes     = maxBytes / maxItems
+	renderTimeout = 2 * time.Second
 )
 
-// run is one evaluation of a template.
+// run holds the state of one evaluation of a template.
 type run struct {
-	scope       Scope
-	template    *Template
-	inventory   bool
-	at          *node
-	out         *output
-	depth, made int
-	hashes      int
-	deadline    time.Time
-	variables   map[string]*yaml.Node
-	causes      map[*yaml.Node]error // why the scope calls a value undefined
-	macros      map[*yaml.Node]macro
-	included    map[string]*Template
-	library     library
+	scope             Scope
+	template          *Template
+	inventory         bool
+	at                *node
+	out               *output
+	depth, totalBytes int
+	hashes            int
+	deadline          time.Time
+	variables         map[string]*yaml.Node
+	causes            map[*yaml.Node]error // why the scope reported a value as undefined
+	macros            map[*yaml.Node]macro
+	included          map[string]*Template
+	library           library
 }
 
 type output struct {
-	first *yaml.Node // it keeps its type while nothing follows
+	first *yaml.Node // keeps its type if nothing else is written
 	rest  strings.Builder
 	parts int
 }
@@ -51,7 +51,7 @@ func (o *output) String() string {
 	return Str(o.first) + o.rest.String()
 }
 
-// frame has the names that a template sets itself.
+// frame holds the variables that the template itself sets.
 type frame struct {
 	names map[string]*yaml.Node
 	outer *frame
@@ -78,34 +78,34 @@ func (f *frame) get(name string) *yaml.Node {
 	return nil
 }
 
-func (r *run) begin(t *Template) {
-	r.template, r.at, r.out, r.deadline = t, t.body, &output{}, time.Now().Add(longest)
+func (r *run) initState(t *Template) {
+	r.template, r.at, r.out, r.deadline = t, t.body, &output{}, time.Now().Add(renderTimeout)
 	r.variables, r.causes = map[string]*yaml.Node{}, map[*yaml.Node]error{}
 	r.macros, r.included = map[*yaml.Node]macro{}, map[string]*Template{}
 }
 
-// spend is called before a value of a size is made, and wherever time passes.
-func (r *run) spend(size int) {
-	r.made += size
-	fits(size)
-	need(r.made <= mostMade, "the template makes too much data: look for a loop without end")
-	need(time.Now().Before(r.deadline), "the template takes more than %s: look for a loop without end", longest)
+// chargeBytes enforces the memory and time limits. Call it before allocating a value of that size, and in slow loops.
+func (r *run) chargeBytes(size int) {
+	r.totalBytes += size
+	checkSize(size)
+	failUnless(r.totalBytes <= maxTotalBytes, "the template produces too much data: look for an endless loop")
+	failUnless(time.Now().Before(r.deadline), "the template takes more than %s: look for an endless loop", renderTimeout)
 }
 
-func fits(size int) {
-	if size < 0 || size > mostBytes {
-		fail("a value of the template is too large: the most is %d MB, or %d items", mostBytes>>20, mostItems)
+func checkSize(size int) {
+	if size < 0 || size > maxBytes {
+		failWith("a value of the template is too large: the limit is %d MB, or %d items", maxBytes>>20, maxItems)
 	}
 }
 
-// weigh fails for a value that is too large to walk, and returns the first undefined one in it.
-func (r *run) weigh(v *yaml.Node) (missing *yaml.Node) {
+// findUndefined returns the first undefined value within v. It fails if v is too large to walk.
+func (r *run) findUndefined(v *yaml.Node) (missing *yaml.Node) {
 	size := 0
 	var walk func(*yaml.Node, int)
 	walk = func(v *yaml.Node, depth int) {
 		size += len(v.Value) + itemBytes
-		fits(size)
-		need(depth < deepest, "a value is nested too deeply, or contains itself")
+		checkSize(size)
+		failUnless(depth < maxDepth, "a value is nested too deeply, or contains itself")
 		if missing == nil && v.Tag == tagUndefined {
 			missing = v
 		}
@@ -114,195 +114,196 @@ func (r *run) weigh(v *yaml.Node) (missing *yaml.Node) {
 		}
 	}
 	walk(v, 0)
-	r.spend(0)
+	r.chargeBytes(0)
 	return missing
 }
 
-func (r *run) defined(v *yaml.Node) *yaml.Node {
+func (r *run) requireDefined(v *yaml.Node) *yaml.Node {
 	if v.Tag == tagUndefined {
-		check(r.causes[v])
+		failOnError(r.causes[v])
 		if partial, is := r.scope.(Partial); is {
-			check(partial.Cause(v))
+			failOnError(partial.Cause(v))
 		}
 		panic(&UndefinedError{Name: v.Value})
 	}
 	return v
 }
 
-// whole is defined for a value and all in it.
-func (r *run) whole(v *yaml.Node) *yaml.Node {
-	if missing := r.weigh(v); missing != nil {
-		r.defined(missing)
+// requireAllDefined is like requireDefined, but also checks all nested values.
+func (r *run) requireAllDefined(v *yaml.Node) *yaml.Node {
+	if missing := r.findUndefined(v); missing != nil {
+		r.requireDefined(missing)
 	}
 	return v
 }
 
-func (r *run) truth(n *node, f *frame) bool { return Truth(r.defined(r.eval(n, f))) }
+func (r *run) evalCondition(n *node, f *frame) bool { return Truth(r.requireDefined(r.evalNode(n, f))) }
 
-func (r *run) exec(n *node, f *frame) {
+func (r *run) execNode(n *node, f *frame) {
 	if n == nil {
 		return
 	}
 	switch r.at = n; n.kind {
 	case kindOutput:
-		r.write(r.eval(n.args[0], f))
+		r.writeValue(r.evalNode(n.args[0], f))
 	case kindIf:
-		r.exec(n.args[pick(r.truth(n.args[0], f), 1, 2)], f)
+		r.execNode(n.args[ifElse(r.evalCondition(n.args[0], f), 1, 2)], f)
 	case kindFor:
-		r.loop(n, f)
+		r.execFor(n, f)
 	case kindSet:
-		r.assign(n.args[0], r.eval(n.args[1], f), f)
+		r.assignTarget(n.args[0], r.evalNode(n.args[1], f), f)
 	case kindWith:
-		r.exec(n.args[0], &frame{outer: f})
+		r.execNode(n.args[0], &frame{outer: f})
 	case kindMacro:
 		v := &yaml.Node{Kind: yaml.ScalarNode, Tag: tagMacro, Value: n.name}
 		r.macros[v] = macro{n, f}
 		f.set(n.name, v)
 	case kindInclude, kindImport:
-		r.include(n, f)
+		r.execInclude(n, f)
 	default:
-		r.spend(0)
+		r.chargeBytes(0)
 		for _, statement := range n.args {
-			r.exec(statement, f)
+			r.execNode(statement, f)
 		}
 	}
 }
 
-// write leaves out none, as Ansible does.
-func (r *run) write(v *yaml.Node) {
-	if value.IsNull(r.whole(v)) {
+// writeValue appends a value to the output. It skips None, as Ansible does.
+func (r *run) writeValue(v *yaml.Node) {
+	if value.IsNull(r.requireAllDefined(v)) {
 		return
 	}
 	if r.out.parts++; r.out.parts == 1 {
-		r.out.first = plain(v)
+		r.out.first = plainCopy(v)
 		return
 	}
-	written := Str(plain(v))
-	r.spend(len(written))
+	written := Str(plainCopy(v))
+	r.chargeBytes(len(written))
 	r.out.rest.WriteString(written)
-	fits(len(r.out.first.Value) + r.out.rest.Len())
+	checkSize(len(r.out.first.Value) + r.out.rest.Len())
 }
 
-func (r *run) enter() (leave func()) {
+func (r *run) enterNesting() (leave func()) {
 	r.depth++
-	need(r.depth < deepest, "a macro or an included template calls itself without end")
+	failUnless(r.depth < maxDepth, "a macro or an included template calls itself endlessly")
 	return func() { r.depth-- }
 }
 
-// capture returns what a body writes.
-func (r *run) capture(body *node, f *frame) *yaml.Node {
-	defer r.enter()()
+// captureOutput executes a body and returns its output.
+func (r *run) captureOutput(body *node, f *frame) *yaml.Node {
+	defer r.enterNesting()()
 	outer, inner := r.out, &output{}
 	r.out = inner
-	r.exec(body, f)
+	r.execNode(body, f)
 	r.out = outer
 	written := inner.String()
-	r.spend(len(written))
-	return text(written)
+	r.chargeBytes(len(written))
+	return stringNode(written)
 }
 
-func (r *run) assign(target *node, v *yaml.Node, f *frame) {
+func (r *run) assignTarget(target *node, v *yaml.Node, f *frame) {
 	switch target.kind {
 	case kindName:
 		f.set(target.name, v)
 	case kindItem:
-		object := r.defined(r.eval(target.args[0], f))
-		need(object.Anchor == isNamespace, "set can change an attribute only of a namespace()")
-		put(object, target.args[1].literal, v)
+		object := r.requireDefined(r.evalNode(target.args[0], f))
+		failUnless(object.Anchor == markNamespace, "set can change an attribute only of a namespace()")
+		setItem(object, target.args[1].literal, v)
 	default:
-		parts := items(r.defined(v))
-		need(len(parts) == len(target.args), "%d values cannot be unpacked into %d names", len(parts), len(target.args))
+		parts := itemsOf(r.requireDefined(v))
+		failUnless(len(parts) == len(target.args), "%d values cannot be unpacked into %d names", len(parts), len(target.args))
 		for at, part := range parts {
-			r.assign(target.args[at], part, f)
+			r.assignTarget(target.args[at], part, f)
 		}
 	}
 }
 
-func (r *run) loop(n *node, f *frame) {
+func (r *run) execFor(n *node, f *frame) {
 	with := func(item *yaml.Node) *frame {
-		r.spend(0)
+		r.chargeBytes(0)
 		inner := &frame{outer: f}
-		r.assign(n.args[0], item, inner)
+		r.assignTarget(n.args[0], item, inner)
 		return inner
 	}
-	all := slices.DeleteFunc(items(r.defined(r.eval(n.args[1], f))), func(item *yaml.Node) bool {
-		return n.args[2] != nil && !r.truth(n.args[2], with(item))
+	all := slices.DeleteFunc(itemsOf(r.requireDefined(r.evalNode(n.args[1], f))), func(item *yaml.Node) bool {
+		return n.args[2] != nil && !r.evalCondition(n.args[2], with(item))
 	})
 	for at, item := range all {
 		inner := with(item)
 		inner.set("loop", &yaml.Node{Tag: tagLoop, Line: at, Content: all})
-		r.exec(n.args[3], inner)
+		r.execNode(n.args[3], inner)
 	}
 	if len(all) == 0 {
-		r.exec(n.args[4], &frame{outer: f})
+		r.execNode(n.args[4], &frame{outer: f})
 	}
 }
 
-// ofLoop returns an attribute of the variable loop, or nil.
-func ofLoop(loop *yaml.Node, name string) *yaml.Node {
+// loopAttribute returns an attribute of the loop variable, or nil.
+func loopAttribute(loop *yaml.Node, name string) *yaml.Node {
 	at, length := loop.Line, len(loop.Content)
 	switch name {
 	case "first", "last":
-		return value.Bool(at == pick(name == "first", 0, length-1))
+		return value.Bool(at == ifElse(name == "first", 0, length-1))
 	case "previtem":
-		return pick(at > 0, loop.Content[max(at-1, 0)], nil)
+		return ifElse(at > 0, loop.Content[max(at-1, 0)], nil)
 	case "nextitem":
-		return pick(at+1 < length, loop.Content[min(at+1, length-1)], nil)
+		return ifElse(at+1 < length, loop.Content[min(at+1, length-1)], nil)
 	}
 	number, has := map[string]int{
 		"index": at + 1, "index0": at, "revindex": length - at, "revindex0": length - at - 1, "length": length,
 		"depth": 1, "depth0": 0,
 	}[name]
-	return pick(has, value.Int(number), nil)
+	return ifElse(has, value.Int(number), nil)
 }
 
-func (r *run) include(n *node, f *frame) {
-	name := Str(r.whole(r.eval(n.args[0], f)))
+func (r *run) execInclude(n *node, f *frame) {
+	name := Str(r.requireAllDefined(r.evalNode(n.args[0], f)))
 	if r.included[name] == nil {
 		source, err := r.scope.Include(name)
 		if n.name != "" && errors.Is(err, fs.ErrNotExist) {
 			return
 		}
-		check(err)
+		failOnError(err)
 		o := r.template.options
 		o.Form = InFile
 		t, err := Parse(source, o)
 		if at, ok := errors.AsType[*Error](err); ok {
-			fail("%s:%d:%d: %w", name, at.Line, at.Column, at.Err)
+			failWith("%s:%d:%d: %w", name, at.Line, at.Column, at.Err)
 		}
 		r.included[name] = t
 	}
 	inner := &frame{outer: f}
 	written := r.captureIncluded(n, name, inner)
 	if n.kind == kindInclude {
-		r.write(written)
+		r.writeValue(written)
 	}
 	exported := value.Map()
 	for key, v := range inner.names {
-		put(exported, text(key), v)
+		setItem(exported, stringNode(key), v)
 	}
 	for pair := range slices.Chunk(n.keys, 2) {
-		f.set(pair[1], pick(pair[0] == "", exported, item(exported, text(pair[0]))))
+		f.set(pair[1], ifElse(pair[0] == "", exported, getItem(exported, stringNode(pair[0]))))
 	}
 }
 
-// captureIncluded places a failure at the tag, and names the place in the innermost file.
+// captureIncluded renders an included file. A failure is reported at the include tag, and its message adds the position
+// in the innermost file.
 func (r *run) captureIncluded(tag *node, name string, f *frame) *yaml.Node {
 	var written *yaml.Node
-	err := attempt(func() { written = r.capture(r.included[name].body, f) })
+	err := catchFailure(func() { written = r.captureOutput(r.included[name].body, f) })
 	at := r.at
 	r.at = tag
 	if _, named := errors.AsType[*includedError](err); err != nil && !named {
 		panic(&includedError{name, at.line, err})
 	}
-	check(err)
+	failOnError(err)
 	return written
 }
 
-func attempt(do func()) (err error) {
+func catchFailure(do func()) (err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			err = caught(cause)
+			err = panicToError(cause)
 		}
 	}()
 	do()

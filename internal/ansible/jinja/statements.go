@@ -8,170 +8,171 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-func (p *parser) template() *node {
-	n := p.body()
-	need(p.options.Form != Bare || len(n.args) == 1, "}} ends the expression too early")
+func (p *parser) parseTemplate() *node {
+	n := p.parseBody()
+	failUnless(p.options.Form != Bare || len(n.args) == 1, "}} ends the expression too early")
 	return n
 }
 
-// body reads up to the name of one of the tags that end it.
-func (p *parser) body(ends ...string) *node {
-	defer p.nest()()
-	n, opened := p.node(kindBody, ""), p.at
+// parseBody parses statements up to and including the name of one of the end tags.
+func (p *parser) parseBody(ends ...string) *node {
+	defer p.enterNesting()()
+	n, opened := p.newNode(kindBody, ""), p.at
 	for {
 		switch t := p.next(); t.kind {
 		case tokens.EOF:
 			if len(ends) > 0 {
 				p.at = opened
-				fail("syntax error: {%% %s %%} is missing", ends[0])
+				failWith("syntax error: {%% %s %%} is missing", ends[0])
 			}
 			return n
 		case tokens.Data:
 			if t.text != "" {
-				n.args = append(n.args, p.node(kindOutput, "", p.literal(text(t.text))))
+				n.args = append(n.args, p.newNode(kindOutput, "", p.newLiteral(stringNode(t.text))))
 			}
 		case tokens.VariableBegin:
 			p.verbatim = p.options.Form == InValue
-			n.args = append(n.args, p.node(kindOutput, "", p.tuple(p.expression)))
+			n.args = append(n.args, p.newNode(kindOutput, "", p.parseTuple(p.parseExpression)))
 			p.expect("}}")
 		default:
-			if p.verbatim = false; p.takes(ends...) {
+			if p.verbatim = false; p.accept(ends...) {
 				return n
 			}
-			n.args = append(n.args, p.statement())
+			n.args = append(n.args, p.parseStatement())
 			p.expect("%}")
 		}
 	}
 }
 
-// block reads the end of a tag, and a body.
-func (p *parser) block(ends ...string) *node {
+// parseBlock parses the closing delimiter of a tag, and then a body.
+func (p *parser) parseBlock(ends ...string) *node {
 	p.expect("%}")
-	return p.body(ends...)
+	return p.parseBody(ends...)
 }
 
-func (p *parser) statement() *node {
+func (p *parser) parseStatement() *node {
 	all := map[string]func(*parser) *node{
 		"if": (*parser).ifTag, "for": (*parser).forTag, "set": (*parser).setTag, "with": (*parser).withTag,
 		"macro": (*parser).macroTag, "filter": (*parser).filterTag, "include": (*parser).includeTag,
 		"import": (*parser).importTag, "from": (*parser).importTag,
-		"raw": func(p *parser) *node { return p.block("endraw") },
+		"raw": func(p *parser) *node { return p.parseBlock("endraw") },
 	}
-	name := p.name()
+	name := p.parseName()
 	if all[name] == nil {
-		fail("the tag %q is out of place, or pgrun does not have it%s", name,
+		failWith("the tag %q is out of place, or pgrun does not have it%s", name,
 			config.DidYouMean(name, slices.Sorted(maps.Keys(all))))
 	}
 	return all[name](p)
 }
 
 func (p *parser) ifTag() *node {
-	n := p.node(kindIf, "", p.expression(), p.block("endif", "elif", "else"), nil)
+	n := p.newNode(kindIf, "", p.parseExpression(), p.parseBlock("endif", "elif", "else"), nil)
 	switch p.at.text {
 	case "elif":
 		n.args[2] = p.ifTag()
 	case "else":
-		n.args[2] = p.block("endif")
+		n.args[2] = p.parseBlock("endif")
 	}
 	return n
 }
 
-func (p *parser) target() *node {
-	defer p.nest()()
-	if p.takes("(") {
-		n := p.tuple(p.target)
+func (p *parser) parseTarget() *node {
+	defer p.enterNesting()()
+	if p.accept("(") {
+		n := p.parseTuple(p.parseTarget)
 		p.expect(")")
 		return n
 	}
-	n := p.node(kindName, p.name())
-	if p.takes(".") {
-		return p.node(kindItem, "", n, p.literal(text(p.name())))
+	n := p.newNode(kindName, p.parseName())
+	if p.accept(".") {
+		return p.newNode(kindItem, "", n, p.newLiteral(stringNode(p.parseName())))
 	}
 	return n
 }
 
 func (p *parser) forTag() *node {
-	n := p.node(kindFor, "", p.tuple(p.target), nil, nil, nil, nil)
+	n := p.newNode(kindFor, "", p.parseTuple(p.parseTarget), nil, nil, nil, nil)
 	p.expect("in")
-	n.args[1] = p.tuple(p.or)
-	if p.takes("if") {
-		n.args[2] = p.expression()
+	n.args[1] = p.parseTuple(p.parseOr)
+	if p.accept("if") {
+		n.args[2] = p.parseExpression()
 	}
-	if n.args[3] = p.block("endfor", "else"); p.at.text == "else" {
-		n.args[4] = p.block("endfor")
+	if n.args[3] = p.parseBlock("endfor", "else"); p.at.text == "else" {
+		n.args[4] = p.parseBlock("endfor")
 	}
 	return n
 }
 
 func (p *parser) setTag() *node {
-	target := p.tuple(p.target)
-	if p.takes("=") {
-		return p.node(kindSet, "", target, p.tuple(p.expression))
+	target := p.parseTuple(p.parseTarget)
+	if p.accept("=") {
+		return p.newNode(kindSet, "", target, p.parseTuple(p.parseExpression))
 	}
-	captured := p.node(kindCapture, "")
-	n := p.node(kindSet, "", target, p.filters(captured))
-	captured.args = []*node{p.block("endset")}
+	captured := p.newNode(kindCapture, "")
+	n := p.newNode(kindSet, "", target, p.parseFilters(captured))
+	captured.args = []*node{p.parseBlock("endset")}
 	return n
 }
 
 func (p *parser) filterTag() *node {
-	captured := p.node(kindCapture, "")
-	n := p.node(kindOutput, "", p.filters(p.apply(aFilter, captured)))
-	captured.args = []*node{p.block("endfilter")}
+	captured := p.newNode(kindCapture, "")
+	n := p.newNode(kindOutput, "", p.parseFilters(p.parseBuiltin(builtinFilter, captured)))
+	captured.args = []*node{p.parseBlock("endfilter")}
 	return n
 }
 
 func (p *parser) withTag() *node {
-	body := p.node(kindBody, "")
-	p.until("%}", func() {
-		target := p.target()
+	body := p.newNode(kindBody, "")
+	p.parseListUntil("%}", func() {
+		target := p.parseTarget()
 		p.expect("=")
-		body.args = append(body.args, p.node(kindSet, "", target, p.expression()))
+		body.args = append(body.args, p.newNode(kindSet, "", target, p.parseExpression()))
 	})
-	body.args = append(body.args, p.body("endwith"))
-	return p.node(kindWith, "", body)
+	body.args = append(body.args, p.parseBody("endwith"))
+	return p.newNode(kindWith, "", body)
 }
 
 func (p *parser) macroTag() *node {
-	n := p.node(kindMacro, p.name(), nil)
+	n := p.newNode(kindMacro, p.parseName(), nil)
 	p.expect("(")
-	p.until(")", func() {
-		n.keys, n.args = append(n.keys, p.name()), append(n.args, nil)
-		if p.takes("=") {
-			n.args[len(n.keys)] = p.expression()
+	p.parseListUntil(")", func() {
+		n.keys, n.args = append(n.keys, p.parseName()), append(n.args, nil)
+		if p.accept("=") {
+			n.args[len(n.keys)] = p.parseExpression()
 		}
 	})
-	n.args[0] = p.block("endmacro")
+	n.args[0] = p.parseBlock("endmacro")
 	return n
 }
 
 func (p *parser) includeTag() *node {
-	n := p.node(kindInclude, "", p.expression())
-	if p.takes("ignore") {
+	n := p.newNode(kindInclude, "", p.parseExpression())
+	if p.accept("ignore") {
 		p.expect("missing")
 		n.name = "ignore missing"
 	}
-	p.context()
+	p.parseContext()
 	return n
 }
 
 func (p *parser) importTag() *node {
 	whole := p.at.text == "import"
-	n := p.node(kindImport, "", p.expression())
-	p.expect(pick(whole, "as", "import"))
-	for more := true; more; more = !whole && p.takes(",") {
-		name := p.name()
-		if n.keys = append(n.keys, pick(whole, "", name), name); p.takes("as") {
-			n.keys[len(n.keys)-1] = p.name()
+	n := p.newNode(kindImport, "", p.parseExpression())
+	p.expect(ifElse(whole, "as", "import"))
+	for more := true; more; more = !whole && p.accept(",") {
+		name := p.parseName()
+		if n.keys = append(n.keys, ifElse(whole, "", name), name); p.accept("as") {
+			n.keys[len(n.keys)-1] = p.parseName()
 		}
 	}
-	p.context()
+	p.parseContext()
 	return n
 }
 
-// context ends a tag that names another template, which always sees the variables and may change them.
-func (p *parser) context() {
-	if p.mutates = true; p.takes("with", "without") {
+// parseContext parses the optional "with context" or "without context" of an include or import. In both cases the other
+// template sees the variables and may modify them.
+func (p *parser) parseContext() {
+	if p.mutates = true; p.accept("with", "without") {
 		p.expect("context")
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// testScope has the variables of testdata/vars.yml, and "broken", which is an error.
+// testScope has the variables in testdata/vars.yml, plus "broken", which returns an error.
 type testScope struct{ vars *yaml.Node }
 
 func newScope(t testing.TB) testScope {
@@ -39,7 +39,7 @@ func (s testScope) Lookup(plugin string, terms []*yaml.Node, _ *yaml.Node) ([]*y
 	if n := value.Get(s.vars, terms[0].Value); n != nil {
 		return []*yaml.Node{n}, nil
 	}
-	return nil, pick[error](plugin == "vars", &UndefinedError{Name: terms[0].Value}, os.ErrNotExist)
+	return nil, ifElse[error](plugin == "vars", &UndefinedError{Name: terms[0].Value}, os.ErrNotExist)
 }
 
 func (testScope) Include(name string) (string, error) {
@@ -50,7 +50,7 @@ func (testScope) Include(name string) (string, error) {
 	return string(content), err
 }
 
-func (s testScope) result(source string, form Form) (string, error) {
+func (s testScope) evalToJSON(source string, form Form) (string, error) {
 	t, err := Parse(source, Options{Form: form})
 	if err != nil {
 		return "", err
@@ -59,10 +59,10 @@ func (s testScope) result(source string, form Form) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return string(value.JSON(pick(form == InFile, text(Str(n)), n))), nil
+	return string(value.JSON(ifElse(form == InFile, stringNode(Str(n)), n))), nil
 }
 
-// The results in testdata/ansible.jsonl are those of ansible-core 2.19.11.
+// The expected results in testdata/ansible.jsonl come from ansible-core 2.19.11.
 func TestSameAsAnsible(t *testing.T) {
 	s := newScope(t)
 	for line := range strings.Lines(string(must(os.ReadFile("testdata/ansible.jsonl")))) {
@@ -71,8 +71,8 @@ func TestSameAsAnsible(t *testing.T) {
 			File, Bare, Fails bool
 			Want              json.RawMessage
 		}
-		check(json.Unmarshal([]byte(line), &c))
-		got, err := s.result(c.Source, pick(c.File, InFile, pick(c.Bare, Bare, InValue)))
+		failOnError(json.Unmarshal([]byte(line), &c))
+		got, err := s.evalToJSON(c.Source, ifElse(c.File, InFile, ifElse(c.Bare, Bare, InValue)))
 		if c.Fails != (err != nil) {
 			t.Errorf("%q: %s, %v", c.Source, got, err)
 		} else if !c.Fails && got != string(value.JSON(must(value.FromJSON(c.Want)))) {
@@ -93,13 +93,13 @@ func TestLazyAndSafe(t *testing.T) {
 		`{% include 'nothing' ignore missing %}a`:               `"a"`,
 		`{{ ('a' if false) | default('b') }}{{ 'a' if false }}`: `"b"`,
 	} {
-		if got, err := newScope(t).result(source, InValue); got != want {
+		if got, err := newScope(t).evalToJSON(source, InValue); got != want {
 			t.Errorf("%s = %s, %v; want %s", source, got, err, want)
 		}
 	}
 }
 
-func TestErrorsHavePlaces(t *testing.T) {
+func TestErrorsHavePositions(t *testing.T) {
 	for source, want := range map[string]string{
 		"a\n {{ a | lowr }}":             `2:9: pgrun has no filter "lowr"`,
 		"{{ a | select('defind') }}":     `1:15: pgrun has no test "defind"`,
@@ -114,7 +114,7 @@ func TestErrorsHavePlaces(t *testing.T) {
 		"{{ lookup(name, 'a') }}":        "name in quotes",
 		"{{ " + strings.Repeat("(", 999): "not closed",
 	} {
-		_, err := newScope(t).result(source, InFile)
+		_, err := newScope(t).evalToJSON(source, InFile)
 		at, ok := errors.AsType[*Error](err)
 		if !ok || !strings.Contains(fmt.Sprintf("%d:%d: %v", at.Line, at.Column, at), want) {
 			t.Errorf("%.40q: %#v, %v; want %s", source, at, err, want)
@@ -122,7 +122,7 @@ func TestErrorsHavePlaces(t *testing.T) {
 	}
 }
 
-func TestEndlessTemplatesEnd(t *testing.T) {
+func TestRunawayTemplatesAreStopped(t *testing.T) {
 	const often = "{% set n = namespace(v='x', l=[1]) %}{% for i in range(99) %}"
 	for source, want := range map[string]string{
 		`{{ range(10**9) }}`: "too large", `{{ 'x' * 10**10 }}`: "too large", `{{ 9 ** 999999999 }}`: "too large",
@@ -131,17 +131,17 @@ func TestEndlessTemplatesEnd(t *testing.T) {
 		often + `{% set n.l = [n.l, n.l] %}{% endfor %}{{ n.l }}`:           "too large",
 		`{% set l = [] %}{{ l.append(l) }}{{ l }}`:                          "contains itself",
 		`{{ '&a [*a]' | from_yaml }}`:                                       "contains itself",
-		`{% macro m() %}{{ m() }}{% endmacro %}{{ m() }}`:                   "without end",
-		`{% macro m(a=m()) %}{% endmacro %}{{ m() }}`:                       "without end",
-		`{% include 'itself' %}`:                                            "without end",
-		strings.Repeat(often, 9) + strings.Repeat("{% endfor %}", 9):        "without end",
+		`{% macro m() %}{{ m() }}{% endmacro %}{{ m() }}`:                   "calls itself endlessly",
+		`{% macro m(a=m()) %}{% endmacro %}{{ m() }}`:                       "calls itself endlessly",
+		`{% include 'itself' %}`:                                            "calls itself endlessly",
+		strings.Repeat(often, 9) + strings.Repeat("{% endfor %}", 9):        "endless loop",
 		`{{ ('a' * 50 ~ '!') is match('(a+)+$') }}`:                         "takes more than",
 		"{{ " + strings.Repeat("(", 999) + strings.Repeat(")", 999) + " }}": "too deeply",
 	} {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
 			began := time.Now()
-			if _, err := newScope(t).result(source, InValue); !strings.Contains(fmt.Sprint(err), want) {
+			if _, err := newScope(t).evalToJSON(source, InValue); !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("%.80s: %v after %s", source, err, time.Since(began))
 			}
 		})

@@ -13,7 +13,7 @@ import (
 
 var versionPart = regexp.MustCompile(`\d+|[a-z]+|[^\da-z.]+`)
 
-func operators() map[string]string {
+func comparisonOperators() map[string]string {
 	return map[string]string{
 		"==": "==", "=": "==", "eq": "==", "equalto": "==", "!=": "!=", "<>": "!=", "ne": "!=",
 		"<": "<", "lt": "<", "lessthan": "<", "<=": "<=", "le": "<=",
@@ -21,70 +21,73 @@ func operators() map[string]string {
 	}
 }
 
-func tests() table {
+func builtinTests() table {
 	is := func(types ...string) builtin {
-		return asks("?", func(c *call) bool { return slices.Contains(types, typeName(c.in)) })
+		return boolBuiltin("?", func(c *call) bool { return slices.Contains(types, typeName(c.in)) })
 	}
 	all := table{
-		"defined":   asks("!", func(c *call) bool { return isDefined(c.in) }),
-		"undefined": asks("!", func(c *call) bool { return !isDefined(c.in) }),
+		"defined":   boolBuiltin("!", func(c *call) bool { return isDefined(c.in) }),
+		"undefined": boolBuiltin("!", func(c *call) bool { return !isDefined(c.in) }),
 		"none":      is("NoneType"), "boolean": is("bool"), "integer": is("int"), "float": is("float"),
 		"number": is("int", "float", "bool"), "string": is("str"), "mapping": is("dict"),
 		"sequence": is("str", "list", "dict"), "iterable": is("str", "list", "dict"),
-		"true":        asks("", func(c *call) bool { return repr(c.in) == "True" }),
-		"false":       asks("", func(c *call) bool { return repr(c.in) == "False" }),
-		"sameas":      asks("other", func(c *call) bool { return repr(c.in) == repr(c.arg(0)) }),
-		"odd":         asks("", func(c *call) bool { return !divisible(c, value.Int(2)) }),
-		"even":        asks("", func(c *call) bool { return divisible(c, value.Int(2)) }),
-		"divisibleby": asks("num", func(c *call) bool { return divisible(c, c.arg(0)) }),
-		"lower":       asks("", hasCase), "upper": asks("", hasCase),
-		"in":       asks("seq", func(c *call) bool { return contains(c.arg(0), c.in) }),
-		"contains": asks("value", func(c *call) bool { return contains(c.in, c.arg(0)) }),
-		"subset":   asks("b", subset), "issubset": asks("b", subset),
-		"superset": asks("b", subset), "issuperset": asks("b", subset),
-		"any":    asks("", func(c *call) bool { return slices.ContainsFunc(items(c.in), Truth) }),
-		"all":    asks("", func(c *call) bool { return every(items(c.in), Truth) }),
-		"truthy": asks("convert_bool", truthy), "falsy": asks("convert_bool", func(c *call) bool { return !truthy(c) }),
-		"abs":   asks("", func(c *call) bool { return strings.HasPrefix(c.text(), "/") }),
-		"match": asks("pattern ignorecase multiline", regexTest), "search": asks("pattern ignorecase multiline", regexTest),
-		"regex":   asks("pattern ignorecase multiline match_type", regexTest),
-		"version": asks("version operator strict version_type", version),
-		"changed": outcome("changed", true), "change": outcome("changed", true),
-		"failed": outcome("failed", true), "failure": outcome("failed", true),
-		"succeeded": outcome("failed", false), "success": outcome("failed", false), "successful": outcome("failed", false),
-		"skipped": outcome("skipped", true), "skip": outcome("skipped", true),
-		"unreachable": outcome("unreachable", true), "reachable": outcome("unreachable", false),
+		"true":        boolBuiltin("", func(c *call) bool { return repr(c.in) == "True" }),
+		"false":       boolBuiltin("", func(c *call) bool { return repr(c.in) == "False" }),
+		"sameas":      boolBuiltin("other", func(c *call) bool { return repr(c.in) == repr(c.requiredArg(0)) }),
+		"odd":         boolBuiltin("", func(c *call) bool { return !isDivisible(c, value.Int(2)) }),
+		"even":        boolBuiltin("", func(c *call) bool { return isDivisible(c, value.Int(2)) }),
+		"divisibleby": boolBuiltin("num", func(c *call) bool { return isDivisible(c, c.requiredArg(0)) }),
+		"lower":       boolBuiltin("", hasCase), "upper": boolBuiltin("", hasCase),
+		"in":       boolBuiltin("seq", func(c *call) bool { return containsValue(c.requiredArg(0), c.in) }),
+		"contains": boolBuiltin("value", func(c *call) bool { return containsValue(c.in, c.requiredArg(0)) }),
+		"subset":   boolBuiltin("b", isSubset), "issubset": boolBuiltin("b", isSubset),
+		"superset": boolBuiltin("b", isSubset), "issuperset": boolBuiltin("b", isSubset),
+		"any":    boolBuiltin("", func(c *call) bool { return slices.ContainsFunc(itemsOf(c.in), Truth) }),
+		"all":    boolBuiltin("", func(c *call) bool { return allMatch(itemsOf(c.in), Truth) }),
+		"truthy": boolBuiltin("convert_bool", isTruthy), "falsy": boolBuiltin("convert_bool",
+			func(c *call) bool { return !isTruthy(c) }),
+		"abs":   boolBuiltin("", func(c *call) bool { return strings.HasPrefix(c.input(), "/") }),
+		"match": boolBuiltin("pattern ignorecase multiline", regexTest), "search": boolBuiltin("pattern ignorecase multiline",
+			regexTest),
+		"regex":   boolBuiltin("pattern ignorecase multiline match_type", regexTest),
+		"version": boolBuiltin("version operator strict version_type", versionTest),
+		"changed": taskResultTest("changed", true), "change": taskResultTest("changed", true),
+		"failed": taskResultTest("failed", true), "failure": taskResultTest("failed", true),
+		"succeeded": taskResultTest("failed", false), "success": taskResultTest("failed", false),
+		"successful": taskResultTest("failed", false),
+		"skipped":    taskResultTest("skipped", true), "skip": taskResultTest("skipped", true),
+		"unreachable": taskResultTest("unreachable", true), "reachable": taskResultTest("unreachable", false),
 	}
 	all["version_compare"] = all["version"]
-	for name, operator := range operators() {
-		all[name] = asks("other", func(c *call) bool { return holds(operator, c.in, c.arg(0)) })
+	for name, operator := range comparisonOperators() {
+		all[name] = boolBuiltin("other", func(c *call) bool { return applyComparison(operator, c.in, c.requiredArg(0)) })
 	}
 	return all
 }
 
-func divisible(c *call, by *yaml.Node) bool { return !Truth(c.arithmetic("%", c.in, by)) }
+func isDivisible(c *call, by *yaml.Node) bool { return !Truth(c.evalArithmetic("%", c.in, by)) }
 
-func subset(c *call) bool {
-	part, all := c.in, c.arg(0)
+func isSubset(c *call) bool {
+	part, all := c.in, c.requiredArg(0)
 	if strings.HasSuffix(c.name, "superset") {
 		part, all = all, part
 	}
-	return every(items(part), func(v *yaml.Node) bool {
-		c.spend(0)
-		return contains(all, v)
+	return allMatch(itemsOf(part), func(v *yaml.Node) bool {
+		c.chargeBytes(0)
+		return containsValue(all, v)
 	})
 }
 
-func truthy(c *call) bool {
+func isTruthy(c *call) bool {
 	yes, is := value.Boolean(c.in)
-	return pick(is && c.flag(0, false), yes, Truth(c.in))
+	return ifElse(is && c.boolArg(0, false), yes, Truth(c.in))
 }
 
-// outcome asks the result of a task.
-func outcome(key string, wanted bool) builtin {
-	return asks("?", func(c *call) bool {
+// taskResultTest creates a test on a task result, such as "is changed".
+func taskResultTest(key string, wanted bool) builtin {
+	return boolBuiltin("?", func(c *call) bool {
 		has := func(result *yaml.Node) bool { return Truth(value.Get(result, key)) }
-		results := value.Get(c.mapping(c.in), "results")
+		results := value.Get(c.requireMapping(c.in), "results")
 		if key == "changed" && value.Get(c.in, key) == nil && results != nil {
 			return slices.ContainsFunc(results.Content, has)
 		}
@@ -92,21 +95,21 @@ func outcome(key string, wanted bool) builtin {
 	})
 }
 
-func version(c *call) bool {
-	operator := operators()[c.str(1, "eq")]
-	need(operator != "", "the operator of version is one of <, <=, ==, !=, >= and >")
-	how := c.str(3, pick(c.flag(2, false), "strict", "loose"))
+func versionTest(c *call) bool {
+	operator := comparisonOperators()[c.stringArg(1, "eq")]
+	failUnless(operator != "", "the operator of version is one of <, <=, ==, !=, >= and >")
+	how := c.stringArg(3, ifElse(c.boolArg(2, false), "strict", "loose"))
 	parts := func(v *yaml.Node) *yaml.Node {
-		need(Str(v) != "", "the test version cannot compare an empty text")
-		all := each(value.Texts(versionPart.FindAllString(Str(v), -1)).Content, func(part *yaml.Node) *yaml.Node {
+		failUnless(Str(v) != "", "the test version cannot compare an empty string")
+		all := mapNodes(value.Texts(versionPart.FindAllString(Str(v), -1)).Content, func(part *yaml.Node) *yaml.Node {
 			number, err := strconv.Atoi(part.Value)
-			need(err == nil || how == "loose", "pgrun compares only numbers with dots as a %s version", how)
-			return pick(err == nil, value.Int(number), part)
+			failUnless(err == nil || how == "loose", "pgrun compares only numbers with dots as a %s version", how)
+			return ifElse(err == nil, value.Int(number), part)
 		})
 		for how != "loose" && len(all.Content) < 4 {
 			all.Content = append(all.Content, value.Int(0))
 		}
 		return all
 	}
-	return holds(operator, parts(c.in), parts(c.arg(0)))
+	return applyComparison(operator, parts(c.in), parts(c.requiredArg(0)))
 }

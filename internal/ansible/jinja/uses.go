@@ -7,94 +7,94 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
-// allVariables is the name by which a template reaches variables with computed names.
+// allVariables is the variable through which a template accesses variables by computed name.
 const allVariables = "vars"
 
-// finder collects Uses. locals are the names that are set for certain where it is.
-type finder struct {
+// usesCollector collects Uses. locals holds the names that are certain to be set at the current node.
+type usesCollector struct {
 	Uses
 	locals []string
 	steps  int
 }
 
 func usesOf(n *node) Uses {
-	var f finder
-	f.visit(n)
+	var f usesCollector
+	f.visitNodes(n)
 	return f.Uses
 }
 
-// inner visits nodes whose assignments end with them, or may not happen.
-func (f *finder) inner(names []string, nodes ...*node) {
+// visitScoped visits nodes whose assignments are local to them or may not be executed.
+func (f *usesCollector) visitScoped(names []string, nodes ...*node) {
 	before := len(f.locals)
 	f.locals = append(f.locals, names...)
-	f.visit(nodes...)
+	f.visitNodes(nodes...)
 	f.locals = f.locals[:before]
 }
 
-func (f *finder) visit(nodes ...*node) {
+func (f *usesCollector) visitNodes(nodes ...*node) {
 	for _, n := range nodes {
-		f.steps++ // a < b < c has b twice
-		need(f.steps < mostItems, "the template is too large")
+		f.steps++ // a < b < c visits b twice
+		failUnless(f.steps < maxItems, "the template is too large")
 		switch {
 		case n == nil:
 		case n.kind >= kindCapture:
-			f.statement(n)
+			f.visitStatement(n)
 		default:
-			f.expression(n)
+			f.visitExpression(n)
 		}
 	}
 }
 
-func (f *finder) statement(n *node) {
+func (f *usesCollector) visitStatement(n *node) {
 	switch n.kind {
 	case kindOutput:
 		if n.args[0].kind != kindLiteral {
-			f.visit(n.args[0])
+			f.visitNodes(n.args[0])
 		}
 	case kindFor:
-		f.visit(n.args[1])
-		f.inner(f.assigned(n.args[0]), n.args[2])
-		f.inner(append(f.assigned(n.args[0]), "loop"), n.args[3])
-		f.inner(nil, n.args[4])
+		f.visitNodes(n.args[1])
+		f.visitScoped(f.assignedNames(n.args[0]), n.args[2])
+		f.visitScoped(append(f.assignedNames(n.args[0]), "loop"), n.args[3])
+		f.visitScoped(nil, n.args[4])
 	case kindSet:
-		f.visit(n.args[1])
-		f.locals = append(f.locals, f.assigned(n.args[0])...)
+		f.visitNodes(n.args[1])
+		f.locals = append(f.locals, f.assignedNames(n.args[0])...)
 	case kindMacro:
 		f.locals = append(f.locals, n.name)
-		f.visit(n.args[1:]...)
-		f.inner(n.keys, n.args[0])
+		f.visitNodes(n.args[1:]...)
+		f.visitScoped(n.keys, n.args[0])
 	case kindInclude, kindImport:
-		f.lookup(PluginInclude, n.args)
-		f.visit(n.args...)
+		f.addLookup(PluginInclude, n.args)
+		f.visitNodes(n.args...)
 		for pair := range slices.Chunk(n.keys, 2) {
 			f.locals = append(f.locals, pair[1])
 		}
 	default:
 		for _, part := range n.args {
-			f.inner(nil, part)
+			f.visitScoped(nil, part)
 		}
 	}
 }
 
-func (f *finder) assigned(target *node) []string {
+func (f *usesCollector) assignedNames(target *node) []string {
 	switch target.kind {
 	case kindName:
 		return []string{target.name}
 	case kindItem:
-		f.visit(target.args[0])
+		f.visitNodes(target.args[0])
 		return nil
 	}
 	var names []string
 	for _, part := range target.args {
-		names = append(names, f.assigned(part)...)
+		names = append(names, f.assignedNames(part)...)
 	}
 	return names
 }
 
-func (f *finder) expression(n *node) {
+func (f *usesCollector) visitExpression(n *node) {
 	if key := variableKey(n); key != nil {
-		f.lookup(allVariables, []*node{key})
-		f.visit(key)
+		f.addLookup(allVariables, []*node{key})
+		f.visitNodes(key)
 		return
 	}
 	switch path := pathOf(n); {
@@ -113,20 +113,20 @@ func (f *finder) expression(n *node) {
 		if slices.Contains(n.keys, "files") || slices.Contains(n.keys, "paths") {
 			terms = append(terms, dictOf(n.keys, n.args[named:]))
 		}
-		f.lookup(short(n.args[1].literal.Value), terms)
+		f.addLookup(shortName(n.args[1].literal.Value), terms)
 	}
-	f.visit(n.args...)
+	f.visitNodes(n.args...)
 }
 
 func dictOf(keys []string, values []*node) *node {
 	n := &node{kind: kindDict}
 	for at, key := range keys {
-		n.args = append(n.args, &node{literal: text(key)}, values[at])
+		n.args = append(n.args, &node{literal: stringNode(key)}, values[at])
 	}
 	return n
 }
 
-// variableKey returns x of vars[x], vars.x and x in vars.
+// variableKey returns the x in vars[x], vars.x and "x in vars".
 func variableKey(n *node) *node {
 	isVars := func(at int) bool { return n.args[at].kind == kindName && n.args[at].name == allVariables }
 	switch {
@@ -138,7 +138,7 @@ func variableKey(n *node) *node {
 	return nil
 }
 
-// pathOf returns nil for anything but a variable with constant keys.
+// pathOf returns the path of a variable with constant keys, and nil for any other node.
 func pathOf(n *node) value.Path {
 	if n.kind == kindName {
 		return value.Path{n.name}
@@ -151,11 +151,11 @@ func pathOf(n *node) value.Path {
 	return nil
 }
 
-func (f *finder) lookup(plugin string, terms []*node) {
+func (f *usesCollector) addLookup(plugin string, terms []*node) {
 	l := Lookup{Plugin: plugin}
 	for _, term := range terms {
-		inner := finder{steps: f.steps}
-		inner.visit(term)
+		inner := usesCollector{steps: f.steps}
+		inner.visitNodes(term)
 		f.steps = inner.steps
 		body := &node{kind: kindOutput, args: []*node{term}}
 		l.Terms = append(l.Terms, &Template{body: body, mutates: true, uses: inner.Uses})
@@ -167,18 +167,18 @@ func patternOf(n *node) string {
 	switch {
 	case n.kind == kindLiteral:
 		return Str(n.literal)
-	case n.kind == kindBody, n.kind == kindOutput, n.kind == kindBinary && joinsTexts(n):
+	case n.kind == kindBody, n.kind == kindOutput, n.kind == kindBinary && isConcatenation(n):
 		pattern := ""
 		for _, part := range n.args {
 			next := patternOf(part)
-			pattern += pick(strings.HasSuffix(pattern, "*"), strings.TrimPrefix(next, "*"), next)
+			pattern += ifElse(strings.HasSuffix(pattern, "*"), strings.TrimPrefix(next, "*"), next)
 		}
 		return pattern
 	}
 	return "*"
 }
 
-func joinsTexts(n *node) bool {
+func isConcatenation(n *node) bool {
 	number := func(part *node) bool { return part.literal != nil && !value.IsText(part.literal) }
 	return n.name == "~" || n.name == "+" && !slices.ContainsFunc(n.args, number)
 }

@@ -10,29 +10,29 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Bundle is what a host gets for the tasks of a play: no more than they name.
+// Bundle is what a host receives to run the tasks of a play. It contains only what those tasks reference.
 type Bundle struct {
 	Host string
 	Play Play
-	// From and To are the steps to run; those before From have been run.
+	// From and To delimit the steps to run; the steps before From have already run.
 	From, To int
 	Settings Settings
-	// Batch and Hosts are those that are left of this batch of the play, and of all its hosts.
+	// Batch and Hosts are the hosts still active in this batch and in the whole play.
 	Batch, Hosts, AllHosts []string
-	Dir, Home              string // of the playbook, and of who runs pgrun
+	Dir, Home              string // the playbook directory, and the home directory of the user who runs pgrun
 
 	Supplies
-	Elects bool         // a task names pgrun_leader
-	Meets  map[int]bool // tasks that read of other hosts, by ID
-	Shares []string     // variables of the run that other hosts may read
+	Elects bool         // a task references pgrun_leader
+	Meets  map[int]bool // tasks that read other hosts' state and need a barrier, by ID
+	Shares []string     // runtime variables that other hosts may read
 
-	Delegated *Delegated // set in place of steps
+	Delegated *Delegated // set instead of From and To for a delegated task
 }
 
-// ShareAll stands in Shares for all variables that the host has set.
+// ShareAll in Shares means all variables that the host has set.
 const ShareAll = "*"
 
-// Settings are the flags that tasks follow.
+// Settings are the command-line flags that affect tasks.
 type Settings struct {
 	Selection
 	Become     bool
@@ -44,38 +44,38 @@ type Settings struct {
 // Supplies are the variables and files of a bundle.
 type Supplies struct {
 	Layers   map[Layer]*yaml.Node
-	Secrets  map[string]string // by the value of a node with variables.TagSource
-	Hidden   []string          // what no output may show
+	Secrets  map[string]string // keyed by the value of a node tagged variables.TagSource
+	Hidden   []string          // strings to mask in all output
 	Env      map[string]string
 	Files    map[string]File
-	Bodies   map[string]*Task  // what includes stand for, by key
-	VarFiles map[string]Layer  // by key
-	Broken   map[string]string // why a file that a computed name may mean cannot be read
+	Bodies   map[string]*Task  // the included tasks, by TasksKey or RoleKey
+	VarFiles map[string]Layer  // by VarsKey
+	Broken   map[string]string // read errors of files that a computed name may match, by path
 }
 
-// Withheld begins the key of a variable that the host has not got; its name follows.
+// Withheld is the prefix that, followed by its name, forms the secret key of a variable not sent to the host.
 const Withheld = "-"
 
-// File is a file or folder of the controller.
+// File is a file or directory on the controller.
 type File struct {
 	module.Source
 	Content []byte
-	Inline  bool // Content is all of it
-	Fetch   bool // the host may ask for the content
+	Inline  bool // Content holds the whole file
+	Fetch   bool // the host may request the content
 }
 
-// TasksKey names a file of tasks. Its imports depend on the role.
+// TasksKey returns the key of a task file. It includes the role, because the file's imports depend on the role.
 func TasksKey(f Frame, path string) string { return f.Role().Path + "\x00" + path }
 
-// RoleKey names what an include_role stands for.
+// RoleKey returns the key of the tasks that an include_role includes.
 func RoleKey(t *Task, a *RoleArgs) string {
 	return strings.Join([]string{t.At, a.Name, a.TasksFrom, a.VarsFrom, a.DefaultsFrom, a.HandlersFrom}, "\x00")
 }
 
-// VarsKey names a file of variables, below a name or not.
+// VarsKey returns the key of a variable file. name is the variable under which it is loaded, or "".
 func VarsKey(path, name string) string { return name + "\x00" + path }
 
-// Delegated is a task of another host, with that host's variables.
+// Delegated is a task delegated by another host, with that host's variables.
 type Delegated struct {
 	Task     *Task
 	Frame    Frame
@@ -83,46 +83,47 @@ type Delegated struct {
 	HostVars *yaml.Node
 }
 
-// Meeting is a host at a barrier.
+// Meeting is the message that a host sends when it reaches a barrier.
 type Meeting struct {
-	// Position orders the barriers of a play. Hosts may take different ways through it.
+	// Position orders the barriers of a play, because hosts may take different paths through it.
 	Position []int `json:"position"`
 	Task     int   `json:"task"`
-	Begins   bool  `json:"begins"` // it is before the task, not after it
+	Begins   bool  `json:"begins"` // the barrier is before the task, not after it
 	State    State `json:"state"`
 	Fatal    bool  `json:"fatal"`  // the task has any_errors_fatal
-	Failed   bool  `json:"failed"` // the task has, and all hosts fail with it
-	// Result is that of a task with run_once, from the host that has run it.
+	Failed   bool  `json:"failed"` // the task failed, and all hosts must fail with it
+	// Result is the result of a run_once task, sent by the host that ran it.
 	Result value.Data `json:"result"`
 }
 
-// Met is what a host learns at a barrier.
+// Met is the controller's reply to a host at a barrier.
 type Met struct {
-	First        bool     // it is the first of the hosts there
+	First        bool     // this host is the first of those at the barrier
 	Failed       string   // a host that has failed
-	Batch, Hosts []string // that are left
+	Batch, Hosts []string // the hosts that are still active
 	Stopped      bool
 	Result       value.Data
 	HostVars     *yaml.Node
 	Hidden       []string
-	Supplies     *Supplies // new ones, since a task on the controller may have changed its files
+	Supplies     *Supplies // replacement supplies, if a task on the controller may have changed files
 }
 
-// Link is a task or block that a host is in, and the item of its loop.
+// Link is a task or block that a host is currently executing, with its loop item.
 type Link struct {
 	Task  int        `json:"task"`
 	Index int        `json:"index"`
 	Item  value.Data `json:"item"`
 }
 
-// Delegation asks for a task to be run on another host. It has no parameters: the controller knows the task.
+// Delegation is a request to run a task on another host. It carries no module parameters, because the controller
+// already has the task.
 type Delegation struct {
 	To    string `json:"to"`
 	Chain []Link `json:"chain"`
 	State State  `json:"state"`
 }
 
-// Outcome is what a module has done.
+// Outcome is the result of running a module.
 type Outcome struct {
 	Result value.Data `json:"result"`
 	Why    string     `json:"why,omitempty"`
@@ -130,26 +131,26 @@ type Outcome struct {
 	Output string     `json:"output,omitempty"`
 }
 
-// Ending is how the steps of a bundle have ended.
+// Ending is the final status of running a bundle.
 type Ending struct {
 	State State  `json:"state"`
 	Meta  string `json:"meta,omitempty"` // MetaEndHost or MetaEndPlay
 	Fatal bool   `json:"fatal,omitempty"`
-	// AskedForLeader says that a task has read pgrun_leader, and Led that it was true.
+	// AskedForLeader is set if a task read pgrun_leader. Led is set if its value was true.
 	AskedForLeader bool     `json:"asked_for_leader,omitempty"`
 	Led            bool     `json:"led,omitempty"`
 	Outcome        *Outcome `json:"outcome,omitempty"` // of a delegated task
 }
 
-// Encode writes what the controller sends. Unlike JSON, gob keeps tags and places of nodes at little cost. What a
-// host sends is JSON, in which nothing is a template.
+// Encode serializes a message from the controller. It uses gob, which unlike JSON cheaply preserves the tags and
+// positions of nodes. Hosts reply in JSON, whose strings are never treated as templates.
 func Encode[T Bundle | Met](message *T) ([]byte, error) {
 	var body bytes.Buffer
 	err := gob.NewEncoder(&body).Encode(message)
 	return body.Bytes(), err
 }
 
-// Read is the reverse of Encode.
+// Read decodes a message produced by Encode.
 func Read[T Bundle | Met](body []byte) (*T, error) {
 	message := new(T)
 	return message, gob.NewDecoder(bytes.NewReader(body)).Decode(message)

@@ -13,7 +13,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// The actions that steer a play and touch no machine.
+// The control actions. They affect the play itself and change nothing on a host.
 const (
 	Assert       = "assert"
 	Debug        = "debug"
@@ -30,29 +30,29 @@ const (
 // Setup is the module that gathers facts.
 const Setup = "setup"
 
-// What meta can do.
+// The actions of the meta module.
 const (
 	MetaFlush   = "flush_handlers"
 	MetaEndHost = "end_host"
 	MetaEndPlay = "end_play"
 )
 
-// steering is embedded in the parameters of an action that package run carries out itself.
-type steering struct{}
+// controlAction is embedded in the parameters of the actions that package run executes itself.
+type controlAction struct{}
 
-func (steering) Run(context.Context, *module.Call) (module.Outcome, error) {
-	return nil, errors.New("the action runs on no machine")
+func (controlAction) Run(context.Context, *module.Call) (module.Outcome, error) {
+	return nil, errors.New("this control action cannot run as a module on a host")
 }
 
 // DebugArgs are the parameters of debug.
 type DebugArgs struct {
-	steering
+	controlAction
 	Msg       *yaml.Node `param:"msg"`
 	Var       string     `param:"var"`
 	Verbosity int        `param:"verbosity"`
 }
 
-// Validate refuses parameters that exclude each other.
+// Validate rejects mutually exclusive parameters.
 func (a *DebugArgs) Validate() error {
 	if a.Msg != nil && a.Var != "" {
 		return errors.New("debug takes msg or var, not both")
@@ -62,7 +62,7 @@ func (a *DebugArgs) Validate() error {
 
 // AssertArgs are the parameters of assert.
 type AssertArgs struct {
-	steering
+	controlAction
 	That       *yaml.Node `param:"that,required"`
 	FailMsg    *yaml.Node `param:"fail_msg|msg"`
 	SuccessMsg *yaml.Node `param:"success_msg"`
@@ -71,32 +71,32 @@ type AssertArgs struct {
 
 // FailArgs are the parameters of fail.
 type FailArgs struct {
-	steering
+	controlAction
 	Msg *yaml.Node `param:"msg"`
 }
 
 // MetaArgs are the parameters of meta.
 type MetaArgs struct {
-	steering
+	controlAction
 	What string `param:"action,required" choices:"flush_handlers,end_host,end_play,noop,reset_connection"`
 }
 
 // VarsArgs are the parameters of include_vars.
 type VarsArgs struct {
-	steering
+	controlAction
 	File string `param:"file,required"`
 	Name string `param:"name"`
 }
 
 // TasksArgs are the parameters of include_tasks and import_tasks.
 type TasksArgs struct {
-	steering
+	controlAction
 	File string `param:"file,required"`
 }
 
 // RoleArgs are the parameters of include_role and import_role.
 type RoleArgs struct {
-	steering
+	controlAction
 	Name         string `param:"name|role,required"`
 	TasksFrom    string `param:"tasks_from"`
 	VarsFrom     string `param:"vars_from"`
@@ -105,32 +105,32 @@ type RoleArgs struct {
 	Public       bool   `param:"public"`
 }
 
-func steers[T any, P interface {
+func controlSpec[T any, P interface {
 	*T
 	module.Module
 }](name, freeForm string) module.Spec {
 	return module.Spec{Names: []string{name}, FreeForm: freeForm, New: func() module.Module { return P(new(T)) }}
 }
 
-func steeringSpecs() []module.Spec {
+func controlSpecs() []module.Spec {
 	return []module.Spec{
-		steers[AssertArgs](Assert, ""), steers[DebugArgs](Debug, ""), steers[FailArgs](Fail, ""),
-		steers[RoleArgs](ImportRole, ""), steers[TasksArgs](ImportTasks, "file"),
-		steers[RoleArgs](IncludeRole, ""), steers[TasksArgs](IncludeTasks, "file"),
-		steers[VarsArgs](IncludeVars, "file"), steers[MetaArgs](Meta, "action"),
-		steers[steering](SetFact, ""), // it takes any names
+		controlSpec[AssertArgs](Assert, ""), controlSpec[DebugArgs](Debug, ""), controlSpec[FailArgs](Fail, ""),
+		controlSpec[RoleArgs](ImportRole, ""), controlSpec[TasksArgs](ImportTasks, "file"),
+		controlSpec[RoleArgs](IncludeRole, ""), controlSpec[TasksArgs](IncludeTasks, "file"),
+		controlSpec[VarsArgs](IncludeVars, "file"), controlSpec[MetaArgs](Meta, "action"),
+		controlSpec[controlAction](SetFact, ""), // accepts any parameter names
 	}
 }
 
-// Catalog is the modules that tasks can name.
+// Catalog lists the modules that tasks can use.
 type Catalog []module.Spec
 
-// NewCatalog returns all that pgrun has.
+// NewCatalog returns all modules that pgrun supports.
 func NewCatalog() Catalog {
-	return slices.Concat(steeringSpecs(), files.Specs(), system.Specs(), commands.Specs())
+	return slices.Concat(controlSpecs(), files.Specs(), system.Specs(), commands.Specs())
 }
 
-// Find returns the module of a short or full name.
+// Find looks up a module by its short or fully qualified name.
 func (c Catalog) Find(name string) (module.Spec, bool) {
 	name = strings.TrimPrefix(strings.TrimPrefix(name, "ansible.builtin."), "ansible.legacy.")
 	at := slices.IndexFunc(c, func(s module.Spec) bool { return slices.Contains(s.Names, name) })
@@ -149,7 +149,7 @@ func (c Catalog) Names() []string {
 	return names
 }
 
-// Steers reports whether a task touches no machine, so that delegate_to means nothing to it.
+// Steers reports whether a task is a control action. Those do nothing on a host, so delegate_to does not apply.
 func (t *Task) Steers() bool {
 	return slices.Contains([]string{Assert, Debug, Fail, IncludeRole, IncludeTasks, IncludeVars, Meta, SetFact}, t.Module)
 }

@@ -24,12 +24,12 @@ func (t *Task) Arguments(s *variables.Scope) (*yaml.Node, error) {
 		return nil, err
 	}
 	if !value.IsMap(more) {
-		return nil, fmt.Errorf("the parameters of %s must be a mapping: a text is not split after it is rendered", t.Module)
+		return nil, fmt.Errorf("the parameters of %s must be a mapping: a string is not split after it is rendered", t.Module)
 	}
 	return value.Join(more, args), nil
 }
 
-// Decode returns the module of a task that steers, with its rendered parameters.
+// Decode renders the parameters of a control action and decodes them into its module type.
 func Decode[M module.Module](c Catalog, t *Task, s *variables.Scope) (M, error) {
 	var none M
 	args, err := t.Arguments(s)
@@ -51,7 +51,7 @@ func Unmet(s *variables.Scope, conditions []*yaml.Node) (*yaml.Node, error) {
 		if err != nil {
 			return nil, err
 		}
-		yes, err := truth(condition, n)
+		yes, err := conditionValue(condition, n)
 		if err != nil {
 			return nil, err
 		}
@@ -62,24 +62,25 @@ func Unmet(s *variables.Scope, conditions []*yaml.Node) (*yaml.Node, error) {
 	return nil, nil
 }
 
-// truth judges the result of a condition. To Python every text is true, also "false" and "n == 4", which nobody means.
-func truth(condition, n *yaml.Node) (bool, error) {
+// conditionValue converts the result of a condition to a boolean. Python treats every non-empty string as true, even
+// "false" and "n == 4". The author never intends that, so such results are errors.
+func conditionValue(condition, n *yaml.Node) (bool, error) {
 	yes, boolean := value.Boolean(n)
 	switch braces := variables.ExpressionForm(condition) == jinja.InValue; {
 	case !value.IsText(n) || n.Value == "":
 	case braces && boolean:
 		return yes, nil
 	case braces:
-		return false, fmt.Errorf("the condition %q yields a text, not true or false: "+
+		return false, fmt.Errorf("the condition %q yields a string, not true or false: "+
 			"put {{ }} around the expression in the variable", condition.Value)
 	case boolean && !yes:
-		return false, fmt.Errorf("the condition %q yields the text %q, not true or false: add | bool",
+		return false, fmt.Errorf("the condition %q yields the string %q, not true or false: add | bool",
 			condition.Value, n.Value)
 	}
 	return jinja.Truth(n), nil
 }
 
-// Listed returns the items of a list, or else the one value.
+// Listed returns the items of a list. Any other non-null value is returned as a single item.
 func Listed(n *yaml.Node) []*yaml.Node {
 	switch {
 	case value.IsNull(n):
@@ -90,7 +91,7 @@ func Listed(n *yaml.Node) []*yaml.Node {
 	return []*yaml.Node{n}
 }
 
-// Folder returns where the files of a task are looked for first.
+// Folder returns the subdirectory that is searched first for a task's files.
 func (c Catalog) Folder(t *Task) string {
 	switch spec, _ := c.Find(t.Module); {
 	case t.Module == IncludeTasks:

@@ -8,14 +8,14 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Variables that no playbook and no inventory defines.
+// Variables that pgrun defines at run time, rather than a playbook or inventory.
 const (
 	VarFacts    = "ansible_facts"
 	VarHostVars = "hostvars"
 	VarLeader   = "pgrun_leader"
 )
 
-// FactPrefix begins the name of each fact.
+// FactPrefix is the prefix of every fact name.
 const FactPrefix = "ansible_"
 
 // factVariables returns the facts under both of their names: ansible_kernel and ansible_facts.kernel.
@@ -31,5 +31,5 @@ func factVariables(facts *yaml.Node) *yaml.Node {
 	return vars
 }
 
-// Local reports whether a name of delegate_to stands for the controller.
+// Local reports whether a delegate_to target is the controller.
 func Local(host string) bool { return slices.Contains([]string{"localhost", "127.0.0.1", "::1"}, host) }

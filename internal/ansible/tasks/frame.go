@@ -9,19 +9,19 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Frame is what a task has from all that is around it: play, roles, blocks and includes.
+// Frame is the context that a task inherits from its enclosing play, roles, blocks and includes.
 type Frame struct {
 	Keywords
 	Roles  []*Role // the innermost last
 	Vars   []Layer
 	Params []Layer
-	Items  []*yaml.Node // the variables of loops
+	Items  []*yaml.Node // loop variables
 	Dir    string
-	Rescue bool // a block around it has one
+	Rescue bool // an enclosing block has a rescue section
 }
 
-// with returns keywords with those of something inside them.
-func (k Keywords) with(inner Keywords) Keywords {
+// mergeInner combines k with the keywords of a nested task or block.
+func (k Keywords) mergeInner(inner Keywords) Keywords {
 	notify := k.Notify
 	if inner.Notify != nil {
 		notify = inner.Notify
@@ -38,7 +38,7 @@ func (k Keywords) with(inner Keywords) Keywords {
 	}
 }
 
-func added[T comparable](list []T, item T) []T {
+func appendNonZero[T comparable](list []T, item T) []T {
 	var none T
 	if item == none {
 		return list
@@ -46,26 +46,27 @@ func added[T comparable](list []T, item T) []T {
 	return append(slices.Clip(list), item)
 }
 
-// Enter returns the frame of a task or block in this one.
+// Enter returns the frame for a task or block nested in f.
 func (f Frame) Enter(t *Task) Frame {
-	f.Keywords, f.Dir = f.with(t.Keywords), cmp.Or(t.Dir, f.Dir)
-	f.Roles, f.Vars, f.Params = added(f.Roles, t.Role), added(f.Vars, t.Vars), added(f.Params, t.Params)
+	f.Keywords, f.Dir = f.mergeInner(t.Keywords), cmp.Or(t.Dir, f.Dir)
+	f.Roles, f.Vars, f.Params = appendNonZero(f.Roles, t.Role), appendNonZero(f.Vars, t.Vars),
+		appendNonZero(f.Params, t.Params)
 	return f
 }
 
-// Include returns the frame of what a task in this one includes. Of the task's keywords it has only apply.
+// Include returns the frame for the tasks that t includes. They inherit only the keywords under t's apply.
 func (f Frame) Include(t *Task) Frame {
-	f.Keywords, f.Params = f.with(t.Apply), added(f.Params, t.Params)
+	f.Keywords, f.Params = f.mergeInner(t.Apply), appendNonZero(f.Params, t.Params)
 	return f
 }
 
 // Item returns the frame for an item of a loop; vars may be nil.
 func (f Frame) Item(vars *yaml.Node) Frame {
-	f.Items = added(f.Items, vars)
+	f.Items = appendNonZero(f.Items, vars)
 	return f
 }
 
-// Role returns the innermost role, and an empty one outside of roles.
+// Role returns the innermost role, or an empty Role outside of any role.
 func (f Frame) Role() *Role {
 	if len(f.Roles) == 0 {
 		return &Role{}
@@ -73,10 +74,10 @@ func (f Frame) Role() *Role {
 	return f.Roles[len(f.Roles)-1]
 }
 
-// Search returns the folders in which the files of a module's folder are looked for.
-func (f Frame) Search(folder, playbook string) []string {
+// Search returns the base directories in which to look for files of a given subdirectory, such as templates.
+func (f Frame) Search(subdir, playbook string) []string {
 	var search []string
-	if folder == variables.FolderTasks {
+	if subdir == variables.FolderTasks {
 		search = append(search, f.Dir)
 	}
 	for _, role := range slices.Backward(f.Roles) {
@@ -85,12 +86,12 @@ func (f Frame) Search(folder, playbook string) []string {
 	return append(search, f.Dir, playbook)
 }
 
-// State is the variables that a host has gained in the run.
+// State holds the variables that a host has acquired during the run.
 type State struct {
-	Facts    value.Data `json:"facts"`    // as setup returns them
-	Set      value.Data `json:"set"`      // by set_fact and register
-	Included []Layer    `json:"included"` // by include_vars
-	Files    []Layer    `json:"files"`    // by entries of this play's vars_files whose names are computed
+	Facts    value.Data `json:"facts"`    // as returned by setup
+	Set      value.Data `json:"set"`      // from set_fact and register
+	Included []Layer    `json:"included"` // from include_vars
+	Files    []Layer    `json:"files"`    // from this play's vars_files entries with computed names
 }
 
 // Order returns the layers of variables in Ansible's order of precedence, the lowest first.
@@ -127,7 +128,7 @@ func (f Frame) roleVariables() *yaml.Node {
 	return value.Set(value.Set(vars, "role_name", name), "ansible_role_name", name)
 }
 
-// Each visits the tasks in blocks in the order of their definition, each with the frame that it is in.
+// Each visits all tasks in definition order, descending into blocks. It passes each task's enclosing frame.
 func Each(list []*Task, f Frame, visit func(*Task, Frame)) {
 	for _, t := range list {
 		if t.Module == "" {

@@ -8,9 +8,9 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Evaluate returns the variables of each item.
+// Evaluate returns the loop variables for each item.
 func (l *Loop) Evaluate(s *variables.Scope) ([]*yaml.Node, error) {
-	items, err := l.items(s)
+	items, err := l.renderItems(s)
 	if err != nil {
 		return nil, err
 	}
@@ -21,7 +21,7 @@ func (l *Loop) Evaluate(s *variables.Scope) ([]*yaml.Node, error) {
 			value.Set(value.Set(all[at], l.IndexVar, value.Int(at)), "ansible_index_var", value.Text(l.IndexVar))
 		}
 		if l.Extended {
-			value.Set(all[at], "ansible_loop", extended(items, at))
+			value.Set(all[at], "ansible_loop", extendedLoopVars(items, at))
 		}
 	}
 	return all, nil
@@ -32,10 +32,10 @@ func (l *Loop) Names() []string {
 	return []string{l.Var, l.IndexVar, "ansible_loop", "ansible_loop_var", "ansible_index_var"}
 }
 
-func (l *Loop) items(s *variables.Scope) ([]*yaml.Node, error) {
+func (l *Loop) renderItems(s *variables.Scope) ([]*yaml.Node, error) {
 	written := l.Items
 	if l.Lookup == variables.LookupFirstFound {
-		written = defined(s, written)
+		written = dropUndefined(s, written)
 	}
 	n, err := s.Render(written)
 	switch {
@@ -51,8 +51,8 @@ func (l *Loop) items(s *variables.Scope) ([]*yaml.Node, error) {
 	return s.Lookup(l.Lookup, n.Content, nil)
 }
 
-// defined leaves out the names with undefined variables, which with_first_found passes over.
-func defined(s *variables.Scope, n *yaml.Node) *yaml.Node {
+// dropUndefined removes file names that use undefined variables, because with_first_found skips them.
+func dropUndefined(s *variables.Scope, n *yaml.Node) *yaml.Node {
 	kept := *n
 	kept.Content = nil
 	for _, child := range n.Content {
@@ -61,12 +61,12 @@ func defined(s *variables.Scope, n *yaml.Node) *yaml.Node {
 				continue
 			}
 		}
-		kept.Content = append(kept.Content, defined(s, child))
+		kept.Content = append(kept.Content, dropUndefined(s, child))
 	}
 	return &kept
 }
 
-func extended(items []*yaml.Node, at int) *yaml.Node {
+func extendedLoopVars(items []*yaml.Node, at int) *yaml.Node {
 	vars, length := value.Set(value.Map(), "allitems", value.List(items...)), len(items)
 	value.Set(value.Set(vars, "index", value.Int(at+1)), "index0", value.Int(at))
 	value.Set(value.Set(vars, "revindex", value.Int(length-at)), "revindex0", value.Int(length-at-1))

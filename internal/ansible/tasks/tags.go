@@ -2,7 +2,7 @@ package tasks
 
 import "slices"
 
-// Tags with a meaning of their own, as Ansible has them.
+// Ansible's special tags.
 const (
 	TagAlways   = "always"
 	TagNever    = "never"
@@ -11,18 +11,19 @@ const (
 	TagAll      = "all"
 )
 
-// Selection is --tags and --skip-tags.
+// Selection holds the values of --tags and --skip-tags.
 type Selection struct{ Only, Skip []string }
 
-// Selects reports whether something with these tags runs.
+// Selects reports whether a task with these tags should run.
 func (s Selection) Selects(tags []string) bool {
 	if len(s.Only) == 0 {
 		s.Only = []string{TagAll}
 	}
-	return s.wanted(tags) && !s.skipped(tags)
+	return s.isWanted(tags) && !s.isSkipped(tags)
 }
 
-// Reaches reports whether a task, or one of a block, runs. A flush of handlers counts for nothing.
+// Reaches reports whether the task, or any task in the block, is selected. Meta tasks, such as handler flushes, do not
+// count.
 func (s Selection) Reaches(t *Task, inherited []string) bool {
 	tags := slices.Concat(inherited, t.Tags)
 	if t.Module != "" {
@@ -31,22 +32,22 @@ func (s Selection) Reaches(t *Task, inherited []string) bool {
 	return slices.ContainsFunc(t.Children(), func(inner *Task) bool { return s.Reaches(inner, tags) })
 }
 
-func (s Selection) wanted(tags []string) bool {
-	if overlap(tags, append([]string{TagAlways}, s.Only...)) {
+func (s Selection) isWanted(tags []string) bool {
+	if hasAnyTag(tags, append([]string{TagAlways}, s.Only...)) {
 		return true
 	}
 	everything := slices.Contains(s.Only, TagAll) || len(tags) > 0 && slices.Contains(s.Only, TagTagged)
 	return everything && !slices.Contains(tags, TagNever)
 }
 
-func (s Selection) skipped(tags []string) bool {
+func (s Selection) isSkipped(tags []string) bool {
 	if slices.Contains(s.Skip, TagAll) {
 		return !slices.Contains(tags, TagAlways) || slices.Contains(s.Skip, TagAlways)
 	}
-	return overlap(tags, s.Skip) || len(tags) > 0 && slices.Contains(s.Skip, TagTagged)
+	return hasAnyTag(tags, s.Skip) || len(tags) > 0 && slices.Contains(s.Skip, TagTagged)
 }
 
-func overlap(tags, named []string) bool {
+func hasAnyTag(tags, named []string) bool {
 	if len(tags) == 0 {
 		tags = []string{TagUntagged}
 	}

@@ -1,5 +1,5 @@
-// Package tasks is what the controller and the workers have in common of Ansible's tasks. Package taskload reads them,
-// plan finds what each host needs for them, and run carries them out in the worker.
+// Package tasks defines the Ansible task types shared by the controller and the workers. Package taskload loads tasks,
+// plan determines what each host needs for them, and run executes them in the worker.
 package tasks
 
 import (
@@ -9,44 +9,44 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Play is the tasks of a play.
+// Play holds the tasks of a play.
 type Play struct {
-	Root     *Task // has the keywords of the play; its block has the steps
+	Root     *Task // holds the play's keywords; its Block holds the steps
 	Handlers []*Task
-	// Layers of variables that all tasks of the play see.
+	// Variable layers visible to all tasks of the play.
 	Defaults, Vars, RoleVars []Layer
 	ForceHandlers            bool
 }
 
-// Layer names a mapping of variables; 0 is none.
+// Layer identifies a mapping of variables; 0 means none.
 type Layer int
 
-// The layers that come from the inventory. Those of a playbook count from 1.
+// The layers that come from the inventory. A playbook's layers are numbered from 1.
 const (
 	LayerInventory Layer = -1 - iota
 	LayerExtra
 	LayerMagic
 )
 
-// Task is a task, or a block of them. Imports and roles are blocks. All nodes are typed, and nil where the
-// playbook says nothing.
+// Task is a task or a block of tasks. Imports and roles are represented as blocks. All nodes are typed; a node is nil
+// if the playbook does not set it.
 type Task struct {
 	ID   int
 	At   string // file:line:col
-	Dir  string // of that file
+	Dir  string // the directory of that file
 	Name *yaml.Node
 	Keywords
 	Vars, Params Layer
 
-	Module   string     // its short name; "" for a block
+	Module   string     // the short name; "" for a block
 	Args     *yaml.Node // a mapping
 	MoreArgs *yaml.Node // a template that yields a mapping
 	Loop     *Loop
 	Register string
 	Listen   []string
-	Apply    Keywords // of an include, for its tasks
-	Show     bool     // the result is the output of its step
-	PlayVars bool     // an include_vars that stands for an entry of vars_files
+	Apply    Keywords // keywords that an include applies to its tasks
+	Show     bool     // show the result as the step's output
+	PlayVars bool     // an include_vars generated from a vars_files entry
 
 	Until, ChangedWhen, FailedWhen []*yaml.Node
 	Retries, Delay                 *yaml.Node
@@ -62,30 +62,30 @@ type Keywords struct {
 
 	Become, BecomeUser, CheckMode, DelegateTo, Diff *yaml.Node
 	IgnoreErrors, NoLog, Timeout                    *yaml.Node
-	// These decide where hosts wait for each other, so they are no templates.
+	// These determine where hosts wait for each other, so they cannot be templates.
 	RunOnce, AnyErrorsFatal, Linear *yaml.Node
 }
 
-// Loop is loop or with_*, and loop_control.
+// Loop holds loop or with_*, and loop_control.
 type Loop struct {
 	Items         *yaml.Node
-	Lookup        string // the plugin of with_*
+	Lookup        string // the lookup plugin of with_*
 	Var, IndexVar string
 	Label, Pause  *yaml.Node
 	Extended      bool
 }
 
-// Role is a role folder.
+// Role is a role loaded from a directory.
 type Role struct {
 	Name, Path     string
 	Defaults, Vars []Layer
-	IncludedBy     int // the ID of an include_role; its handlers count once that has run
+	IncludedBy     int // the ID of the include_role task; the role's handlers become active once it has run
 }
 
-// Includes reports whether the task stands for others that are chosen when it runs.
+// Includes reports whether the task is a dynamic include, whose tasks are chosen at run time.
 func (t *Task) Includes() bool { return t.Module == IncludeTasks || t.Module == IncludeRole }
 
-// ComputesNames reports whether the names of the task's parameters are not all written out.
+// ComputesNames reports whether any parameter name of the task comes from a template.
 func (t *Task) ComputesNames() bool {
 	for key := range value.Pairs(t.Args) {
 		if value.IsTemplate(key) {
@@ -95,7 +95,7 @@ func (t *Task) ComputesNames() bool {
 	return t.MoreArgs != nil
 }
 
-// IsExpression reports whether a parameter is written without braces.
+// IsExpression reports whether a parameter is a bare expression, written without braces.
 func (t *Task) IsExpression(parameter string, n *yaml.Node) bool {
 	return t.Module == Assert && parameter == "that" || t.Module == Debug && parameter == "var" && !value.IsTemplate(n)
 }
@@ -103,5 +103,5 @@ func (t *Task) IsExpression(parameter string, n *yaml.Node) bool {
 // Children returns the tasks of a block.
 func (t *Task) Children() []*Task { return slices.Concat(t.Block, t.Rescue, t.Always) }
 
-// Yes reports whether a keyword that is no template is true.
+// Yes reports whether a literal (non-template) keyword is true.
 func Yes(keyword *yaml.Node) bool { return keyword != nil && keyword.Value == "true" }

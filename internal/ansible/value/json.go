@@ -9,24 +9,24 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// deepest bounds the nesting of data, which may come from a host.
-const deepest = 100
+// maxDepth limits the nesting of data, which may come from an untrusted host.
+const maxDepth = 100
 
-// FromJSON reads data, with its keys in their order. No text in it is a template.
+// FromJSON parses JSON and preserves the order of keys. Its strings are never treated as templates.
 func FromJSON(text []byte) (*yaml.Node, error) {
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.UseNumber()
-	n, err := fromTokens(decoder, 0)
+	n, err := decodeValue(decoder, 0)
 	if err != nil {
 		return nil, err
 	}
 	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("text follows the JSON value")
+		return nil, errors.New("unexpected data after the JSON value")
 	}
 	return n, nil
 }
 
-func fromTokens(decoder *json.Decoder, depth int) (*yaml.Node, error) {
+func decodeValue(decoder *json.Decoder, depth int) (*yaml.Node, error) {
 	token, err := decoder.Token()
 	if err != nil {
 		return nil, err
@@ -35,17 +35,17 @@ func fromTokens(decoder *json.Decoder, depth int) (*yaml.Node, error) {
 	case bool:
 		return Bool(token), nil
 	case json.Number:
-		return number(token), nil
+		return numberNode(token), nil
 	case string:
 		return Text(token), nil
 	case json.Delim:
-		return collection(decoder, token, depth)
+		return decodeCollection(decoder, token, depth)
 	}
 	return Null(), nil
 }
 
-func collection(decoder *json.Decoder, opens json.Delim, depth int) (*yaml.Node, error) {
-	if depth > deepest {
+func decodeCollection(decoder *json.Decoder, opens json.Delim, depth int) (*yaml.Node, error) {
+	if depth > maxDepth {
 		return nil, errors.New("the data is nested too deeply")
 	}
 	n := List()
@@ -53,7 +53,7 @@ func collection(decoder *json.Decoder, opens json.Delim, depth int) (*yaml.Node,
 		n = Map()
 	}
 	for decoder.More() {
-		child, err := fromTokens(decoder, depth+1)
+		child, err := decodeValue(decoder, depth+1)
 		if err != nil {
 			return nil, err
 		}
@@ -63,7 +63,7 @@ func collection(decoder *json.Decoder, opens json.Delim, depth int) (*yaml.Node,
 	return n, err
 }
 
-// JSON writes a typed node, with its keys in their order.
+// JSON encodes a typed node and preserves the order of keys.
 func JSON(n *yaml.Node) []byte { return appendJSON(nil, n) }
 
 func appendJSON(text []byte, n *yaml.Node) []byte {
@@ -92,11 +92,11 @@ func appendQuoted(text []byte, plain string) []byte {
 	var quoted bytes.Buffer
 	encoder := json.NewEncoder(&quoted)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(plain) // every text can be written
+	_ = encoder.Encode(plain) // encoding a string cannot fail
 	return append(text, bytes.TrimSpace(quoted.Bytes())...)
 }
 
-// Data is a typed node that travels as JSON. Nothing in it is a template, whoever has sent it.
+// Data is a typed node that is sent as JSON. Its strings are never treated as templates, regardless of the sender.
 type Data struct{ Node *yaml.Node }
 
 // MarshalJSON implements json.Marshaler.

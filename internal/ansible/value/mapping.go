@@ -13,7 +13,7 @@ func Map() *yaml.Node { return &yaml.Node{Kind: yaml.MappingNode, Tag: TagMap} }
 // IsMap reports whether a node is a mapping.
 func IsMap(n *yaml.Node) bool { return n != nil && n.Kind == yaml.MappingNode }
 
-// Pairs yields the keys and values of a mapping, and nothing for another node.
+// Pairs yields the keys and values of a mapping. It yields nothing for other nodes.
 func Pairs(n *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
 	return func(yield func(key, value *yaml.Node) bool) {
 		for i := 0; IsMap(n) && i+1 < len(n.Content); i += 2 {
@@ -34,7 +34,7 @@ func Get(n *yaml.Node, name string) *yaml.Node {
 	return nil
 }
 
-// Set changes a mapping, and returns it.
+// Set sets a key of a mapping in place, and returns the mapping.
 func Set(n *yaml.Node, name string, value *yaml.Node) *yaml.Node {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if n.Content[i].Value == name {
@@ -46,7 +46,7 @@ func Set(n *yaml.Node, name string, value *yaml.Node) *yaml.Node {
 	return n
 }
 
-// Join returns a new mapping with the keys of all; later values replace earlier ones.
+// Join merges mappings into a new one; later values replace earlier ones.
 func Join(mappings ...*yaml.Node) *yaml.Node {
 	joined := Map()
 	for _, n := range mappings {
@@ -57,7 +57,7 @@ func Join(mappings ...*yaml.Node) *yaml.Node {
 	return joined
 }
 
-// Only returns a new mapping with the keys that keep chooses.
+// Only returns a new mapping with the keys for which keep returns true.
 func Only(n *yaml.Node, keep func(name string) bool) *yaml.Node {
 	kept := Map()
 	for key, value := range Pairs(n) {
@@ -68,10 +68,10 @@ func Only(n *yaml.Node, keep func(name string) bool) *yaml.Node {
 	return kept
 }
 
-// Path names a value below mappings: {"cluster", "name"}. An empty one is the whole.
+// Path addresses a value in nested mappings, e.g. {"cluster", "name"}. An empty path addresses the root.
 type Path []string
 
-// Prune returns a node without the keys that none of the paths leads through.
+// Prune returns a node with only the keys that lie on one of the paths.
 func Prune(n *yaml.Node, paths []Path) *yaml.Node {
 	if !IsMap(n) || slices.ContainsFunc(paths, func(p Path) bool { return len(p) == 0 }) {
 		return n

@@ -1,5 +1,5 @@
-// Package value has the values of Ansible's variables as YAML nodes. A typed node has one of the tags below, and
-// its text in one form: true or false, a decimal number.
+// Package value represents the values of Ansible variables as YAML nodes. A typed node has one of the tags below and a
+// canonical value, such as true, false or a decimal number.
 package value
 
 import (
@@ -17,25 +17,25 @@ const (
 	TagInt    = "!!int"
 	TagFloat  = "!!float"
 	TagText   = "!!str"
-	TagUnsafe = "!unsafe" // a text that is never rendered
+	TagUnsafe = "!unsafe" // a string that is never rendered
 	TagList   = "!!seq"
 	TagMap    = "!!map"
 )
 
-func scalar(tag, text string) *yaml.Node {
+func scalarNode(tag, text string) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: tag, Value: text}
 }
 
-// Null returns none.
-func Null() *yaml.Node { return scalar(TagNull, "null") }
+// Null returns a null node (Python's None).
+func Null() *yaml.Node { return scalarNode(TagNull, "null") }
 
-// Bool returns true or false.
-func Bool(yes bool) *yaml.Node { return scalar(TagBool, strconv.FormatBool(yes)) }
+// Bool returns a boolean node.
+func Bool(yes bool) *yaml.Node { return scalarNode(TagBool, strconv.FormatBool(yes)) }
 
-// Int returns a number.
-func Int(number int) *yaml.Node { return scalar(TagInt, strconv.Itoa(number)) }
+// Int returns an integer node.
+func Int(number int) *yaml.Node { return scalarNode(TagInt, strconv.Itoa(number)) }
 
-// Text returns a text that nothing takes for a number or a template.
+// Text returns a string node that is never interpreted as a number or a template.
 func Text(text string) *yaml.Node {
 	n := Written(text)
 	if IsTemplate(n) {
@@ -44,17 +44,17 @@ func Text(text string) *yaml.Node {
 	return n
 }
 
-// Written returns a text of the user's, which may be a template.
+// Written returns a node for a string written by the user, which may be a template.
 func Written(text string) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: TagText, Value: text, Style: yaml.DoubleQuotedStyle}
 }
 
-// List returns a list.
+// List returns a list node.
 func List(items ...*yaml.Node) *yaml.Node {
 	return &yaml.Node{Kind: yaml.SequenceNode, Tag: TagList, Content: items}
 }
 
-// Texts returns a list of texts.
+// Texts returns a list of string nodes.
 func Texts(texts []string) *yaml.Node {
 	list := List()
 	for _, text := range texts {
@@ -63,19 +63,19 @@ func Texts(texts []string) *yaml.Node {
 	return list
 }
 
-// IsTemplate reports whether a node is a text that Ansible renders.
+// IsTemplate reports whether a node is a string that Ansible would render.
 func IsTemplate(n *yaml.Node) bool {
 	return n != nil && n.Kind == yaml.ScalarNode && n.ShortTag() == TagText &&
 		(strings.Contains(n.Value, "{{") || strings.Contains(n.Value, "{%") || strings.Contains(n.Value, "{#"))
 }
 
-// IsText reports whether a typed node is a text.
+// IsText reports whether a typed node is a string.
 func IsText(n *yaml.Node) bool { return n != nil && (n.Tag == TagText || n.Tag == TagUnsafe) }
 
-// IsNull reports whether a typed node is missing or none.
+// IsNull reports whether a typed node is nil or null.
 func IsNull(n *yaml.Node) bool { return n == nil || n.Tag == TagNull }
 
-// Boolean reads a value as Ansible reads a parameter that is true or false.
+// Boolean parses a value the way Ansible parses a boolean parameter.
 func Boolean(n *yaml.Node) (yes, ok bool) {
 	switch strings.ToLower(strings.TrimSpace(n.Value)) {
 	case "true", "yes", "on", "y", "t", "1", "1.0":
@@ -86,39 +86,39 @@ func Boolean(n *yaml.Node) (yes, ok bool) {
 	return false, false
 }
 
-// Typed returns a copy of a node of a file, with the types that Ansible gives its scalars. Nodes with other
-// tags, such as the sources of secrets, stay as they are. copied, if set, sees each copy and its original.
-func Typed(n *yaml.Node, copied func(made, from *yaml.Node)) *yaml.Node {
+// Typed returns a copy of a parsed YAML node whose scalars have the types that Ansible would give them. Nodes with
+// other tags, such as secret references, are unchanged. If copied is set, it is called with each copy and its original.
+func Typed(n *yaml.Node, copied func(typed, from *yaml.Node)) *yaml.Node {
 	tag := n.ShortTag()
 	if !strings.HasPrefix(tag, "!!") && tag != TagUnsafe && tag != "!" {
 		return n
 	}
-	var made *yaml.Node
+	var typed *yaml.Node
 	switch {
 	case n.Kind == yaml.SequenceNode:
-		made = List()
+		typed = List()
 	case n.Kind == yaml.MappingNode:
-		made = Map()
+		typed = Map()
 	case tag == TagUnsafe:
-		made = Text(n.Value)
+		typed = Text(n.Value)
 	default:
-		made = typedScalar(n)
+		typed = typedScalar(n)
 	}
 	for _, child := range n.Content {
-		made.Content = append(made.Content, Typed(child, copied))
+		typed.Content = append(typed.Content, Typed(child, copied))
 	}
 	if tag == TagUnsafe {
-		Walk(made, func(n *yaml.Node) {
+		Walk(typed, func(n *yaml.Node) {
 			if IsTemplate(n) {
 				n.Tag = TagUnsafe
 			}
 		})
 	}
-	made.Line, made.Column = n.Line, n.Column
+	typed.Line, typed.Column = n.Line, n.Column
 	if copied != nil {
-		copied(made, n)
+		copied(typed, n)
 	}
-	return made
+	return typed
 }
 
 func typedScalar(n *yaml.Node) *yaml.Node {
@@ -126,21 +126,21 @@ func typedScalar(n *yaml.Node) *yaml.Node {
 	case bool:
 		return Bool(read)
 	case json.Number:
-		return number(read)
+		return numberNode(read)
 	case string:
 		return Written(read)
 	}
 	return Null()
 }
 
-func number(text json.Number) *yaml.Node {
+func numberNode(text json.Number) *yaml.Node {
 	if strings.ContainsAny(string(text), ".eE") {
-		return scalar(TagFloat, string(text))
+		return scalarNode(TagFloat, string(text))
 	}
-	return scalar(TagInt, string(text))
+	return scalarNode(TagInt, string(text))
 }
 
-// Walk visits a node and all below it.
+// Walk visits a node and all its descendants.
 func Walk(n *yaml.Node, visit func(*yaml.Node)) {
 	if n == nil {
 		return

@@ -14,30 +14,31 @@ import (
 )
 
 var (
-	int11   = regexp.MustCompile(`^[-+]?(0b[01_]+|0[0-7_]+|0|[1-9][0-9_]*|0x[0-9a-fA-F_]+)$`)
-	sixty11 = regexp.MustCompile(`^[-+]?[1-9][0-9_]*(:[0-5]?[0-9])+$`)
-	time11  = regexp.MustCompile(`^(\d{4})-(\d\d?)-(\d\d?)(?:[Tt]|[ \t]+)(\d\d?):(\d\d):(\d\d)(?:\.(\d*))?[ \t]*(?:(Z)|([-+])(\d\d?)(?::?(\d\d))?)?$`)
+	int11       = regexp.MustCompile(`^[-+]?(0b[01_]+|0[0-7_]+|0|[1-9][0-9_]*|0x[0-9a-fA-F_]+)$`)
+	base60Int11 = regexp.MustCompile(`^[-+]?[1-9][0-9_]*(:[0-5]?[0-9])+$`)
+	time11      = regexp.MustCompile(
+		`^(\d{4})-(\d\d?)-(\d\d?)(?:[Tt]|[ \t]+)(\d\d?):(\d\d):(\d\d)(?:\.(\d*))?[ \t]*(?:(Z)|([-+])(\d\d?)(?::?(\d\d))?)?$`)
 	float11 = regexp.MustCompile(`^([-+]?[0-9][0-9_]*\.[0-9_]*([eE][-+][0-9]+)?|\.[0-9][0-9_]*([eE][-+][0-9]+)?)$`)
 )
 
-// YAML11 reads a scalar by the rules of YAML 1.1, as PyYAML does: yes is true,
-// 0755 is octal, 1:30 is ninety, and 1e3 is a text.
+// YAML11 parses a scalar by the rules of YAML 1.1, as PyYAML does: yes is true, 0755 is octal, 1:30 is 90, and 1e3 is a
+// string.
 func YAML11(n *yaml.Node) any {
 	const quoted = yaml.DoubleQuotedStyle | yaml.SingleQuotedStyle | yaml.LiteralStyle | yaml.FoldedStyle
 	tagged := n.Style&yaml.TaggedStyle != 0
 	switch {
 	case tagged && n.Tag == "!!float":
 		if number, err := strconv.ParseFloat(strings.ReplaceAll(n.Value, "_", ""), 64); err == nil {
-			return python(number)
+			return pythonFloat(number)
 		}
 	case tagged && n.Tag == "!!str", !tagged && n.Style&quoted != 0:
 		return n.Value
 	}
-	return plain11(n.Value)
+	return parseUnquoted11(n.Value)
 }
 
-// plain11 reads a value without quotes.
-func plain11(text string) any {
+// parseUnquoted11 parses an unquoted YAML 1.1 scalar.
+func parseUnquoted11(text string) any {
 	switch text {
 	case "", "~", "null", "Null", "NULL":
 		return nil
@@ -52,11 +53,11 @@ func plain11(text string) any {
 		if number, ok := new(big.Int).SetString(digits, 0); ok {
 			return json.Number(number.String())
 		}
-	case sixty11.MatchString(text):
-		return sexagesimal(digits)
+	case base60Int11.MatchString(text):
+		return parseBase60(digits)
 	case float11.MatchString(text):
 		if number, err := strconv.ParseFloat(digits, 64); err == nil {
-			return python(number)
+			return pythonFloat(number)
 		}
 	case time11.MatchString(text):
 		return isoTime(time11.FindStringSubmatch(text))
@@ -64,7 +65,7 @@ func plain11(text string) any {
 	return text
 }
 
-func sexagesimal(digits string) any {
+func parseBase60(digits string) any {
 	sign, digits := strings.HasPrefix(digits, "-"), strings.TrimLeft(digits, "+-")
 	total := new(big.Int)
 	for _, part := range strings.Split(digits, ":") {
@@ -77,8 +78,8 @@ func sexagesimal(digits string) any {
 	return json.Number(total.String())
 }
 
-// python writes a float as Python does: 1.0 keeps its point.
-func python(number float64) any {
+// pythonFloat formats a float as Python does: 1.0 keeps its decimal point.
+func pythonFloat(number float64) any {
 	if size := math.Abs(number); size != 0 && (size < 1e-4 || size >= 1e16) {
 		return json.Number(strconv.FormatFloat(number, 'e', -1, 64))
 	}
@@ -89,7 +90,7 @@ func python(number float64) any {
 	return json.Number(text)
 }
 
-// isoTime writes a time as Python does: 2024-01-01T10:00:00+00:00.
+// isoTime formats a time as Python does: 2024-01-01T10:00:00+00:00.
 func isoTime(parts []string) string {
 	number := func(at int) int {
 		value, _ := strconv.Atoi(parts[at])

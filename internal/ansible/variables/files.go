@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// The folders of a role or a playbook in which Ansible looks first.
+// The subdirectories of a role or playbook that Ansible searches first.
 const (
 	FolderFiles     = "files"
 	FolderTemplates = "templates"
@@ -19,7 +19,7 @@ const (
 	FolderTasks     = "tasks"
 )
 
-// Store is the controller's files and environment, or the part of them that a host may know. Paths are absolute.
+// Store provides the controller's files and environment, or the subset that a host may see. Paths are absolute.
 type Store interface {
 	Exists(path string) bool
 	Read(path string) ([]byte, error)
@@ -27,22 +27,22 @@ type Store interface {
 	Getenv(name string) (text string, set bool)
 }
 
-// Files finds files by the names that tasks have for them.
+// Files resolves the file names used in tasks.
 type Files struct {
 	Store
-	Search []string // absolute folders: of the role, of the file with the task, and last of the playbook
-	Folder string   // of the task's module; first_found looks there
-	Home   string   // what ~ stands for
+	Search []string // absolute directories: the role's, the task file's, and finally the playbook's
+	Folder string   // the subdirectory for the task's module; first_found searches it
+	Home   string   // the expansion of ~
 }
 
-// Beside returns the files as a template sees them.
+// Beside returns a copy of f that first searches the directory of the template at path.
 func (f Files) Beside(path string) Files {
 	f.Search = slices.Insert(slices.Clone(f.Search), 0, filepath.Dir(path))
 	return f
 }
 
-// Places returns the paths that a name may stand for, in Ansible's order.
-func (f Files) Places(folder, name string) []string {
+// Places returns the candidate paths for a name, in Ansible's search order.
+func (f Files) Places(dir, name string) []string {
 	if rest, atHome := strings.CutPrefix(name, "~/"); atHome {
 		name = filepath.Join(f.Home, rest)
 	}
@@ -51,7 +51,7 @@ func (f Files) Places(folder, name string) []string {
 	}
 	var places []string
 	for _, base := range f.Search {
-		for _, place := range []string{filepath.Join(base, folder, name), filepath.Join(base, name)} {
+		for _, place := range []string{filepath.Join(base, dir, name), filepath.Join(base, name)} {
 			if !slices.Contains(places, place) {
 				places = append(places, place)
 			}
@@ -60,9 +60,9 @@ func (f Files) Places(folder, name string) []string {
 	return places
 }
 
-// Find returns the path of a name. The error wraps fs.ErrNotExist.
-func (f Files) Find(folder, name string) (string, error) {
-	places := f.Places(folder, name)
+// Find returns the first existing path for a name. The error wraps fs.ErrNotExist.
+func (f Files) Find(dir, name string) (string, error) {
+	places := f.Places(dir, name)
 	if at := slices.IndexFunc(places, f.Exists); at >= 0 && name != "" {
 		return places[at], nil
 	}
@@ -84,15 +84,15 @@ func (e *missingError) Error() string {
 func (e *missingError) Unwrap() error { return fs.ErrNotExist }
 
 // ReadNamed finds a file and reads it.
-func (f Files) ReadNamed(folder, name string) ([]byte, error) {
-	path, err := f.Find(folder, name)
+func (f Files) ReadNamed(dir, name string) ([]byte, error) {
+	path, err := f.Find(dir, name)
 	if err != nil {
 		return nil, err
 	}
 	return f.Read(path)
 }
 
-// Shown returns a path for a message: from the playbook's folder, if it lies below that.
+// Shown formats a path for a message: relative to the playbook directory, if it is inside it.
 func (f Files) Shown(path string) string {
 	if len(f.Search) == 0 {
 		return path
@@ -100,10 +100,10 @@ func (f Files) Shown(path string) string {
 	return strings.TrimPrefix(path, f.Search[len(f.Search)-1]+"/")
 }
 
-// Disk is the controller's own files and environment.
+// Disk is the Store for the controller's real files and environment.
 type Disk struct {
 	Files *config.Files
-	// Vaulted is told the content of each file that was encrypted. It may be nil.
+	// Vaulted is called with the decrypted content of each encrypted file. It may be nil.
 	Vaulted func(content []byte)
 }
 
@@ -124,7 +124,7 @@ func (d Disk) Read(path string) ([]byte, error) {
 
 // Glob implements Store.
 func (Disk) Glob(pattern string) []string {
-	paths, _ := filepath.Glob(pattern) // a pattern that is malformed matches nothing, as in Python
+	paths, _ := filepath.Glob(pattern) // a malformed pattern matches nothing, as in Python
 	return slices.DeleteFunc(paths, func(path string) bool {
 		info, err := os.Stat(path)
 		if err != nil {

@@ -12,7 +12,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// The lookups that read more than their terms.
+// The lookups that read files, variables or the environment.
 const (
 	LookupEnv        = "env"
 	LookupFile       = "file"
@@ -22,10 +22,10 @@ const (
 	LookupVars       = "vars"
 )
 
-// mostItems bounds what nested multiplies.
-const mostItems = 100_000
+// maxItems limits the size of the Cartesian product that the nested lookup builds.
+const maxItems = 100_000
 
-// call is one use of a lookup plugin.
+// call is one invocation of a lookup plugin.
 type call struct {
 	*Scope
 	terms   []*yaml.Node
@@ -38,23 +38,23 @@ type plugin struct {
 	run     func(call) ([]*yaml.Node, error)
 }
 
-func plugins() []plugin {
+func lookupPlugins() []plugin {
 	return []plugin{
-		{"dict", nil, call.dict},
-		{LookupEnv, []string{"default"}, each(call.env)},
-		{LookupFile, []string{"lstrip", "rstrip"}, each(call.file)},
-		{LookupFileglob, nil, call.fileglob},
+		{"dict", nil, call.lookupDict},
+		{LookupEnv, []string{"default"}, forEachTerm(call.lookupEnv)},
+		{LookupFile, []string{"lstrip", "rstrip"}, forEachTerm(call.lookupFile)},
+		{LookupFileglob, nil, call.lookupFileglob},
 		{LookupFirstFound, []string{"files", "paths", "skip"}, call.firstFound},
-		{"items", nil, func(c call) ([]*yaml.Node, error) { return flat(c.terms), nil }},
+		{"items", nil, func(c call) ([]*yaml.Node, error) { return flattenOnce(c.terms), nil }},
 		{"list", nil, func(c call) ([]*yaml.Node, error) { return c.terms, nil }},
-		{"nested", nil, call.nested},
-		{"subelements", nil, call.subelements},
-		{LookupTemplate, []string{"convert_data"}, each(call.template)},
-		{LookupVars, []string{"default"}, each(call.variable)},
+		{"nested", nil, call.lookupNested},
+		{"subelements", nil, call.lookupSubelements},
+		{LookupTemplate, []string{"convert_data"}, forEachTerm(call.lookupTemplate)},
+		{LookupVars, []string{"default"}, forEachTerm(call.lookupVars)},
 	}
 }
 
-// Plugin returns the short name of a lookup, or why pgrun has none of that name.
+// Plugin returns the short name of a lookup plugin, or an error if pgrun does not support it.
 func Plugin(name string) (string, error) {
 	p, err := findPlugin(name)
 	return p.name, err
@@ -63,7 +63,7 @@ func Plugin(name string) (string, error) {
 func findPlugin(name string) (plugin, error) {
 	name = strings.TrimPrefix(name, "ansible.builtin.")
 	var names []string
-	for _, p := range plugins() {
+	for _, p := range lookupPlugins() {
 		if p.name == name {
 			return p, nil
 		}
@@ -86,10 +86,10 @@ func (s *Scope) Lookup(name string, terms []*yaml.Node, options *yaml.Node) ([]*
 	return p.run(call{s, terms, options})
 }
 
-func each(one func(call, string) (*yaml.Node, error)) func(call) ([]*yaml.Node, error) {
+func forEachTerm(one func(call, string) (*yaml.Node, error)) func(call) ([]*yaml.Node, error) {
 	return func(c call) ([]*yaml.Node, error) {
 		var results []*yaml.Node
-		for _, term := range flat(c.terms) {
+		for _, term := range flattenOnce(c.terms) {
 			n, err := one(c, term.Value)
 			if err != nil {
 				return nil, err
@@ -100,8 +100,8 @@ func each(one func(call, string) (*yaml.Node, error)) func(call) ([]*yaml.Node, 
 	}
 }
 
-// flat puts the items of lists in their place.
-func flat(nodes []*yaml.Node) []*yaml.Node {
+// flattenOnce flattens one level of lists.
+func flattenOnce(nodes []*yaml.Node) []*yaml.Node {
 	var items []*yaml.Node
 	for _, n := range nodes {
 		switch {
@@ -115,36 +115,36 @@ func flat(nodes []*yaml.Node) []*yaml.Node {
 	return items
 }
 
-func flag(options *yaml.Node, name string, otherwise bool) bool {
+func boolOption(options *yaml.Node, name string, fallback bool) bool {
 	if n := value.Get(options, name); n != nil {
 		yes, _ := value.Boolean(n)
 		return yes
 	}
-	return otherwise
+	return fallback
 }
 
-func (c call) env(name string) (*yaml.Node, error) {
+func (c call) lookupEnv(name string) (*yaml.Node, error) {
 	text, set := c.Files.Getenv(name)
-	if otherwise := value.Get(c.options, "default"); !set && otherwise != nil {
-		return otherwise, nil
+	if fallback := value.Get(c.options, "default"); !set && fallback != nil {
+		return fallback, nil
 	}
 	return value.Text(text), nil
 }
 
-func (c call) file(name string) (*yaml.Node, error) {
+func (c call) lookupFile(name string) (*yaml.Node, error) {
 	const blanks = " \t\r\n\v\f"
 	content, err := c.Files.ReadNamed(FolderFiles, name)
 	text := string(content)
-	if flag(c.options, "lstrip", false) {
+	if boolOption(c.options, "lstrip", false) {
 		text = strings.TrimLeft(text, blanks)
 	}
-	if flag(c.options, "rstrip", true) {
+	if boolOption(c.options, "rstrip", true) {
 		text = strings.TrimRight(text, blanks)
 	}
 	return value.Text(text), err
 }
 
-func (c call) template(name string) (*yaml.Node, error) {
+func (c call) lookupTemplate(name string) (*yaml.Node, error) {
 	path, err := c.Files.Find(FolderTemplates, name)
 	if err != nil {
 		return nil, err
@@ -153,22 +153,22 @@ func (c call) template(name string) (*yaml.Node, error) {
 	return value.Text(text), err
 }
 
-func (c call) variable(name string) (*yaml.Node, error) {
+func (c call) lookupVars(name string) (*yaml.Node, error) {
 	n, err := c.Variable(name)
-	switch otherwise := value.Get(c.options, "default"); {
+	switch fallback := value.Get(c.options, "default"); {
 	case err != nil:
 		return nil, err
 	case n != nil:
 		return n, nil
-	case otherwise != nil:
-		return otherwise, nil
+	case fallback != nil:
+		return fallback, nil
 	}
 	return nil, &jinja.UndefinedError{Name: name}
 }
 
-func (c call) fileglob() ([]*yaml.Node, error) {
+func (c call) lookupFileglob() ([]*yaml.Node, error) {
 	var found []string
-	for _, term := range flat(c.terms) {
+	for _, term := range flattenOnce(c.terms) {
 		for _, place := range c.Files.Places(FolderFiles, term.Value) {
 			if paths := c.Files.Glob(place); len(paths) > 0 {
 				found = append(found, paths...)
@@ -179,17 +179,17 @@ func (c call) fileglob() ([]*yaml.Node, error) {
 	return value.Texts(found).Content, nil
 }
 
-// firstFound looks in the folder of the task's module, which Files.Folder names.
+// firstFound searches Files.Folder, the subdirectory for the task's module.
 func (c call) firstFound() ([]*yaml.Node, error) {
 	var names []string
-	skip := flag(c.options, "skip", false)
-	for _, term := range append(flat(c.terms), value.Map()) {
+	skip := boolOption(c.options, "skip", false)
+	for _, term := range append(flattenOnce(c.terms), value.Map()) {
 		files, options := []*yaml.Node{term}, c.options
 		if value.IsMap(term) {
 			options = value.Join(options, term)
-			files, skip = flat([]*yaml.Node{value.Get(options, "files")}), flag(options, "skip", skip)
+			files, skip = flattenOnce([]*yaml.Node{value.Get(options, "files")}), boolOption(options, "skip", skip)
 		}
-		names = append(names, below(flat([]*yaml.Node{value.Get(options, "paths")}), files)...)
+		names = append(names, joinPaths(flattenOnce([]*yaml.Node{value.Get(options, "paths")}), files)...)
 	}
 	for _, name := range names {
 		if path, err := c.Files.Find(c.Files.Folder, name); err == nil {
@@ -199,28 +199,28 @@ func (c call) firstFound() ([]*yaml.Node, error) {
 	if skip {
 		return nil, nil
 	}
-	return nil, fmt.Errorf("first_found finds none of %s", strings.Join(names, ", "))
+	return nil, fmt.Errorf("first_found found none of %s", strings.Join(names, ", "))
 }
 
-// below returns each file in each folder, and the files alone where there are no folders.
-func below(folders, files []*yaml.Node) []string {
-	if len(folders) == 0 {
-		folders = []*yaml.Node{value.Text("")}
+// joinPaths joins each directory with each file name. Without directories it returns the file names.
+func joinPaths(dirs, files []*yaml.Node) []string {
+	if len(dirs) == 0 {
+		dirs = []*yaml.Node{value.Text("")}
 	}
 	var names []string
-	for _, folder := range folders {
+	for _, dir := range dirs {
 		for _, file := range files {
 			if filepath.IsAbs(file.Value) {
 				names = append(names, file.Value)
 			} else {
-				names = append(names, filepath.Join(folder.Value, file.Value))
+				names = append(names, filepath.Join(dir.Value, file.Value))
 			}
 		}
 	}
 	return names
 }
 
-func (c call) dict() ([]*yaml.Node, error) {
+func (c call) lookupDict() ([]*yaml.Node, error) {
 	var items []*yaml.Node
 	for _, term := range c.terms {
 		if !value.IsMap(term) {
@@ -233,16 +233,16 @@ func (c call) dict() ([]*yaml.Node, error) {
 	return items, nil
 }
 
-func (c call) nested() ([]*yaml.Node, error) {
+func (c call) lookupNested() ([]*yaml.Node, error) {
 	rows := []*yaml.Node{value.List()}
 	for _, term := range c.terms {
 		var longer []*yaml.Node
 		for _, row := range rows {
-			for _, item := range flat([]*yaml.Node{term}) {
-				longer = append(longer, value.List(flat([]*yaml.Node{row, item})...))
+			for _, item := range flattenOnce([]*yaml.Node{term}) {
+				longer = append(longer, value.List(flattenOnce([]*yaml.Node{row, item})...))
 			}
-			if len(longer) > mostItems {
-				return nil, fmt.Errorf("nested yields more than %d items", mostItems)
+			if len(longer) > maxItems {
+				return nil, fmt.Errorf("nested yields more than %d items", maxItems)
 			}
 		}
 		rows = longer
@@ -250,7 +250,7 @@ func (c call) nested() ([]*yaml.Node, error) {
 	return rows, nil
 }
 
-func (c call) subelements() ([]*yaml.Node, error) {
+func (c call) lookupSubelements() ([]*yaml.Node, error) {
 	if len(c.terms) < 2 {
 		return nil, errors.New("subelements takes a list, and the key of the list in each of its items")
 	}
@@ -260,10 +260,10 @@ func (c call) subelements() ([]*yaml.Node, error) {
 		for key := range strings.SplitSeq(c.terms[1].Value, ".") {
 			inner = value.Get(inner, key)
 		}
-		if inner == nil && !flag(c.terms[len(c.terms)-1], "skip_missing", false) {
+		if inner == nil && !boolOption(c.terms[len(c.terms)-1], "skip_missing", false) {
 			return nil, fmt.Errorf("subelements: an item has no key %q", c.terms[1].Value)
 		}
-		for _, element := range flat([]*yaml.Node{inner}) {
+		for _, element := range flattenOnce([]*yaml.Node{inner}) {
 			pairs = append(pairs, value.List(item, element))
 		}
 	}

@@ -1,4 +1,4 @@
-// Package variables evaluates Ansible's variables: by precedence, and each only when a template names it.
+// Package variables evaluates Ansible variables by precedence. A variable is rendered only when a template uses it.
 package variables
 
 import (
@@ -13,40 +13,40 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// deepest bounds templates that call for each other: variables, and files that look themselves up.
-const deepest = 100
+// maxDepth limits recursion among templates: variables that use each other, and files that look themselves up.
+const maxDepth = 100
 
-// TagSource marks a secret whose value the controller has sent beside the tasks.
+// TagSource marks a reference to a secret whose value the controller sends separately from the tasks.
 const TagSource = "!source"
 
-// Scope is the variables that a template sees. It keeps what it has rendered, so it serves one task, or one
-// item of its loop, and one goroutine.
+// Scope holds the variables visible to a template. It caches rendered values, so use it for only one task or loop item,
+// and from one goroutine.
 type Scope struct {
-	// Layers are mappings of typed nodes. Each overrides those before it.
+	// Layers are mappings of typed nodes. Later layers override earlier ones.
 	Layers []*yaml.Node
-	// Special is asked for a variable before the layers; nil means that they decide. It may be nil.
+	// Special, if set, is called before the layers are searched. If it returns nil, the layers are used.
 	Special func(name string) (*yaml.Node, error)
-	// Source returns the value of a secret: !vault, !file and the like. It may be nil.
+	// Source resolves a secret reference such as !vault or !file. It may be nil.
 	Source func(n *yaml.Node) (string, error)
-	// Derived is told what a filter has made of a text. It may be nil.
+	// Derived is called with the input and output string of a filter. It may be nil.
 	Derived func(from, made string)
-	// Place returns where a node is written, "" if that is not known. It may be nil.
+	// Place returns the source position of a node, or "" if it is unknown. It may be nil.
 	Place func(n *yaml.Node) string
-	// Files are those that lookups and includes read.
+	// Files is used by lookups and includes.
 	Files Files
-	// Templates may be shared by scopes, or nil.
+	// Templates is a cache that scopes may share. It may be nil.
 	Templates *Templates
 
-	open     []*yaml.Node // templates that are being rendered
-	rendered map[*yaml.Node]rendered
+	rendering []*yaml.Node // templates that are being rendered
+	rendered  map[*yaml.Node]rendered
 }
 
 type rendered struct {
 	node *yaml.Node
-	err  error // it is undefined
+	err  error // set if the value is undefined
 }
 
-// PlacedError is an error in the template at a place.
+// PlacedError is a template error with its source position.
 type PlacedError struct {
 	Place string
 	Node  *yaml.Node // nil for a file
@@ -68,7 +68,7 @@ func IsUndefined(err error) bool {
 	return is
 }
 
-// IsSource reports whether a node stands for a secret that is kept elsewhere.
+// IsSource reports whether a node is a reference to a secret that is stored elsewhere.
 func IsSource(n *yaml.Node) bool {
 	return n.Tag == TagSource || !strings.HasPrefix(n.Tag, "!!") && config.IsSource(n)
 }
@@ -77,11 +77,11 @@ func IsSource(n *yaml.Node) bool {
 func (s *Scope) With(layers ...*yaml.Node) *Scope {
 	inner := *s
 	inner.Layers, inner.rendered = slices.Concat(s.Layers, layers), nil
-	inner.open = slices.Clip(s.open)
+	inner.rendering = slices.Clip(s.rendering)
 	return &inner
 }
 
-// Defined returns a variable as it is written, and its layer; nil if no layer has it.
+// Defined returns the unrendered value of a variable and its layer, or nil if no layer defines it.
 func (s *Scope) Defined(name string) (n, layer *yaml.Node) {
 	for _, layer := range slices.Backward(s.Layers) {
 		if n := value.Get(layer, name); n != nil {
@@ -91,18 +91,18 @@ func (s *Scope) Defined(name string) (n, layer *yaml.Node) {
 	return nil, nil
 }
 
-// Variable returns the value of a variable, nil if it is not defined. With paths, which begin below its name,
-// other keys are left out and not rendered.
+// Variable returns the value of a variable, or nil if it is undefined. If paths are given (relative to the variable),
+// other keys are omitted and not rendered.
 func (s *Scope) Variable(name string, paths ...value.Path) (*yaml.Node, error) {
-	return s.variable(name, paths, nil)
+	return s.renderVariable(name, paths, nil)
 }
 
-// causes has why items are undefined. Where it is nil, an undefined item is an error.
+// causes records why each item is undefined. With a nil map, an undefined item is an error.
 type causes map[*yaml.Node]error
 
 func (c causes) Cause(item *yaml.Node) error { return c[item] }
 
-func (s *Scope) variable(name string, paths []value.Path, missing causes) (*yaml.Node, error) {
+func (s *Scope) renderVariable(name string, paths []value.Path, missing causes) (*yaml.Node, error) {
 	if s.Special != nil {
 		n, err := s.Special(name)
 		if err != nil {
@@ -121,19 +121,19 @@ func (s *Scope) variable(name string, paths []value.Path, missing causes) (*yaml
 	case len(paths) > 0:
 		n = value.Prune(n, paths)
 	}
-	return s.render(n, missing)
+	return s.renderNode(n, missing)
 }
 
-// Render returns a typed node with all its templates rendered, and its secrets as texts. What comes out as omit
-// is left out of mappings and lists.
-func (s *Scope) Render(n *yaml.Node) (*yaml.Node, error) { return s.render(n, nil) }
+// Render returns a typed node with all templates rendered and all secrets resolved to strings. Values that render as
+// omit are dropped from mappings and lists.
+func (s *Scope) Render(n *yaml.Node) (*yaml.Node, error) { return s.renderNode(n, nil) }
 
-func (s *Scope) render(n *yaml.Node, missing causes) (*yaml.Node, error) {
+func (s *Scope) renderNode(n *yaml.Node, missing causes) (*yaml.Node, error) {
 	switch {
 	case IsSource(n):
-		return s.secret(n)
+		return s.resolveSecret(n)
 	case value.IsTemplate(n):
-		return s.evaluate(n, jinja.InValue)
+		return s.evalTemplate(n, jinja.InValue)
 	case len(n.Content) == 0:
 		return n, nil
 	}
@@ -145,7 +145,7 @@ func (s *Scope) render(n *yaml.Node, missing causes) (*yaml.Node, error) {
 	for entry := range slices.Chunk(n.Content, step) {
 		begin := len(made.Content)
 		for _, child := range entry {
-			child, err := s.item(child, missing)
+			child, err := s.renderItem(child, missing)
 			if err != nil {
 				return nil, err
 			}
@@ -158,9 +158,10 @@ func (s *Scope) render(n *yaml.Node, missing causes) (*yaml.Node, error) {
 	return made, nil
 }
 
-// item lets users | map(attribute='name') pass although another key of a user is undefined, as Ansible does.
-func (s *Scope) item(n *yaml.Node, missing causes) (*yaml.Node, error) {
-	made, err := s.render(n, missing)
+// renderItem tolerates undefined items, as Ansible does. For example, users | map(attribute='name') works even if
+// another key of a user is undefined.
+func (s *Scope) renderItem(n *yaml.Node, missing causes) (*yaml.Node, error) {
+	made, err := s.renderNode(n, missing)
 	if missing == nil || !IsUndefined(err) {
 		return made, err
 	}
@@ -169,10 +170,10 @@ func (s *Scope) item(n *yaml.Node, missing causes) (*yaml.Node, error) {
 	return made, nil
 }
 
-// IsOmit reports whether a rendered value asks to be left out.
+// IsOmit reports whether a rendered value is the omit placeholder.
 func IsOmit(n *yaml.Node) bool { return n.Value == jinja.Omit }
 
-// Text is Render for a value that is wanted as a text.
+// Text is like Render, but converts the result to a string.
 func (s *Scope) Text(n *yaml.Node) (string, error) {
 	made, err := s.Render(n)
 	if err != nil {
@@ -181,16 +182,16 @@ func (s *Scope) Text(n *yaml.Node) (string, error) {
 	return jinja.Str(made), nil
 }
 
-// Expression evaluates a text without braces, as when has it. One with braces is a template, whose result is not
-// evaluated again: a host may have supplied it.
+// Expression evaluates a bare expression, such as a when condition. A string with braces is rendered as a template. Its
+// result is not evaluated again, because a host may have supplied it.
 func (s *Scope) Expression(n *yaml.Node) (*yaml.Node, error) {
 	if !value.IsText(n) {
 		return s.Render(n)
 	}
-	return s.evaluate(n, ExpressionForm(n))
+	return s.evalTemplate(n, ExpressionForm(n))
 }
 
-// ExpressionForm returns how Expression reads a text.
+// ExpressionForm returns the form in which Expression parses a string.
 func ExpressionForm(n *yaml.Node) jinja.Form {
 	if text := strings.TrimSpace(n.Value); strings.HasPrefix(text, "{{") || strings.HasPrefix(text, "{%") {
 		return jinja.InValue
@@ -198,44 +199,44 @@ func ExpressionForm(n *yaml.Node) jinja.Form {
 	return jinja.Bare
 }
 
-func (s *Scope) secret(n *yaml.Node) (*yaml.Node, error) {
+func (s *Scope) resolveSecret(n *yaml.Node) (*yaml.Node, error) {
 	if s.Source == nil {
-		return nil, s.placed(n, errors.New("no secret can be read here"))
+		return nil, s.withPosition(n, errors.New("secrets cannot be read here"))
 	}
 	text, err := s.Source(n)
 	if err != nil {
-		return nil, s.placed(n, err)
+		return nil, s.withPosition(n, err)
 	}
 	return value.Text(text), nil
 }
 
-func (s *Scope) evaluate(n *yaml.Node, form jinja.Form) (*yaml.Node, error) {
+func (s *Scope) evalTemplate(n *yaml.Node, form jinja.Form) (*yaml.Node, error) {
 	if known, ok := s.rendered[n]; ok {
 		if known.err != nil {
-			return nil, s.placed(n, known.err)
+			return nil, s.withPosition(n, known.err)
 		}
 		return known.node, nil
 	}
-	if slices.Contains(s.open, n) || len(s.open) > deepest {
-		return nil, s.placed(n, errors.New("the variable is recursive: its value depends on itself"))
+	if slices.Contains(s.rendering, n) || len(s.rendering) > maxDepth {
+		return nil, s.withPosition(n, errors.New("the variable is recursive: its value depends on itself"))
 	}
 	t, err := s.Templates.Parse(n.Value, jinja.Options{Form: form})
 	if err != nil {
-		return nil, s.placed(n, err)
+		return nil, s.withPosition(n, err)
 	}
-	s.open = append(s.open, n)
+	s.rendering = append(s.rendering, n)
 	made, err := s.Value(t)
-	s.open = s.open[:len(s.open)-1]
-	if err == nil || IsUndefined(err) { // default and is defined may ask again and again
-		s.keep(n, rendered{made, err})
+	s.rendering = s.rendering[:len(s.rendering)-1]
+	if err == nil || IsUndefined(err) { // "default" and "is defined" may query it repeatedly
+		s.cacheResult(n, rendered{made, err})
 	}
 	if err != nil {
-		return nil, s.placed(n, err)
+		return nil, s.withPosition(n, err)
 	}
 	return made, nil
 }
 
-func (s *Scope) keep(n *yaml.Node, result rendered) {
+func (s *Scope) cacheResult(n *yaml.Node, result rendered) {
 	if s.rendered == nil {
 		s.rendered = map[*yaml.Node]rendered{}
 	}
@@ -249,15 +250,15 @@ func (s *Scope) Derive(from, made string) {
 	}
 }
 
-// Value evaluates a template that has been parsed.
+// Value evaluates a parsed template.
 func (s *Scope) Value(t *jinja.Template) (*yaml.Node, error) {
-	return t.Value(named{s, causes{}, t.Uses()})
+	return t.Value(templateScope{s, causes{}, t.Uses()})
 }
 
 // File renders a template file.
 func (s *Scope) File(path string, o jinja.Options) (string, error) {
-	if len(s.open) > deepest {
-		return "", fmt.Errorf("%s looks itself up without end", s.Files.Shown(path))
+	if len(s.rendering) > maxDepth {
+		return "", fmt.Errorf("%s looks itself up recursively", s.Files.Shown(path))
 	}
 	source, err := s.Files.Read(path)
 	if err != nil {
@@ -266,26 +267,26 @@ func (s *Scope) File(path string, o jinja.Options) (string, error) {
 	o.Form = jinja.InFile
 	t, err := s.Templates.Parse(string(source), o)
 	if err != nil {
-		return "", s.placedInFile(path, err)
+		return "", s.withFilePosition(path, err)
 	}
 	inner := s.With()
-	inner.open = append(inner.open, nil)
+	inner.rendering = append(inner.rendering, nil)
 	inner.Files = s.Files.Beside(path)
-	inner.Layers = slices.Insert(inner.Layers, 0, ofTemplate(path))
-	text, err := t.Render(named{inner, causes{}, t.Uses()})
+	inner.Layers = slices.Insert(inner.Layers, 0, templateVars(path))
+	text, err := t.Render(templateScope{inner, causes{}, t.Uses()})
 	if err != nil {
-		return "", s.placedInFile(path, err)
+		return "", s.withFilePosition(path, err)
 	}
 	return text, nil
 }
 
-// ofTemplate returns the variables that only a template file has.
-func ofTemplate(path string) *yaml.Node {
+// templateVars returns the variables that exist only in a template file.
+func templateVars(path string) *yaml.Node {
 	vars := value.Set(value.Map(), "ansible_managed", value.Text("Ansible managed"))
 	return value.Set(value.Set(vars, "template_path", value.Text(path)), "template_fullpath", value.Text(path))
 }
 
-func (s *Scope) placedInFile(path string, err error) error {
+func (s *Scope) withFilePosition(path string, err error) error {
 	place := s.Files.Shown(path)
 	if at, ok := errors.AsType[*jinja.Error](err); ok && at.Line > 0 {
 		place = fmt.Sprintf("%s:%d:%d", place, at.Line, max(at.Column, 1))
@@ -293,9 +294,9 @@ func (s *Scope) placedInFile(path string, err error) error {
 	return &PlacedError{Place: place, Err: err}
 }
 
-// placed names the innermost template, which is the one to mend, and the outermost, which called for it.
-func (s *Scope) placed(n *yaml.Node, err error) error {
-	if _, has := errors.AsType[*PlacedError](err); has && len(s.open) > 0 {
+// withPosition adds two positions to an error: the innermost template, which needs fixing, and the outermost one.
+func (s *Scope) withPosition(n *yaml.Node, err error) error {
+	if _, has := errors.AsType[*PlacedError](err); has && len(s.rendering) > 0 {
 		return err
 	}
 	placed := &PlacedError{Node: n, Err: err}
@@ -305,26 +306,26 @@ func (s *Scope) placed(n *yaml.Node, err error) error {
 	return placed
 }
 
-// named is a scope for one template. Of a mapping it renders only the keys that the template names.
-type named struct {
+// templateScope is the scope of one template. It renders only the mapping keys that the template uses.
+type templateScope struct {
 	*Scope
 	causes
 	uses jinja.Uses
 }
 
-func (n named) Variable(name string) (*yaml.Node, error) {
+func (n templateScope) Variable(name string) (*yaml.Node, error) {
 	if slices.ContainsFunc(n.uses.Lookups, func(l jinja.Lookup) bool { return l.Plugin == jinja.PluginInclude }) {
-		return n.variable(name, nil, n.causes)
+		return n.renderVariable(name, nil, n.causes)
 	}
-	return n.variable(name, Below(n.uses, name), n.causes)
+	return n.renderVariable(name, Below(n.uses, name), n.causes)
 }
 
-func (n named) Include(name string) (string, error) {
+func (n templateScope) Include(name string) (string, error) {
 	text, err := n.Files.ReadNamed(FolderTemplates, name)
 	return string(text), err
 }
 
-// Below returns the paths that a template has below a variable.
+// Below returns the paths that a template uses within a variable, relative to that variable.
 func Below(uses jinja.Uses, name string) []value.Path {
 	var paths []value.Path
 	for _, path := range uses.Variables {

@@ -9,7 +9,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// memory is a store of files by their paths.
+// memory is an in-memory Store that maps paths to contents.
 type memory map[string]string
 
 func (m memory) Exists(path string) bool          { return m[path] != "" }
@@ -17,7 +17,7 @@ func (m memory) Read(path string) ([]byte, error) { return []byte(m[path]), nil 
 func (memory) Glob(string) []string               { return nil }
 func (memory) Getenv(name string) (string, bool)  { return "/home/dba", name == "HOME" }
 
-func render(t *testing.T, vars, template string) string {
+func renderTemplate(t *testing.T, vars, template string) string {
 	t.Helper()
 	var n yaml.Node
 	if err := yaml.Unmarshal([]byte(vars), &n); err != nil {
@@ -63,18 +63,18 @@ func TestRender(t *testing.T) {
 		`{{ lookup('template', 'a.j2') }}`:                 `"port=5432 app\n"`,
 		`{{ lookup('first_found', ['no', 'files/key']) }}`: `"/play/files/key"`,
 		`{{ lookup('file', 'no', errors='ignore') }}`:      `null`,
-		`{{ lookup('template', 'itself.j2') }}`:            `looks itself up without end`,
+		`{{ lookup('template', 'itself.j2') }}`:            `looks itself up recursively`,
 		`{{ lookup('pipe', 'id') }}`:                       `error: pgrun has no lookup "pipe"`,
 	} {
-		got := render(t, vars, template)
+		got := renderTemplate(t, vars, template)
 		if got != want && (!strings.HasPrefix(got, "error: ") || !strings.Contains(got, want)) {
 			t.Errorf("%s = %.200s, want %s", template, got, want)
 		}
 	}
 }
 
-// A busy machine may reach the limit of time before that of size: both errors name the template.
-func TestVariablesThatDoubleEnd(t *testing.T) {
+// A busy machine may hit the time limit before the size limit. Both errors mention the template.
+func TestExponentialVariablesHitLimit(t *testing.T) {
 	for pattern, want := range map[string]string{
 		`"{{ vN }}{{ vN }}"`:                "the template",
 		`["{{ vN }}", "{{ vN }}"]`:          "the template",
@@ -88,7 +88,7 @@ func TestVariablesThatDoubleEnd(t *testing.T) {
 		for i := range 60 {
 			vars += fmt.Sprintf("v%d: %s\n", i+1, strings.ReplaceAll(pattern, "N", fmt.Sprint(i)))
 		}
-		if got := render(t, vars, "{{ v60 }}"); !strings.Contains(got, want) {
+		if got := renderTemplate(t, vars, "{{ v60 }}"); !strings.Contains(got, want) {
 			t.Errorf("%s: %.200s, want %s", pattern, got, want)
 		}
 	}

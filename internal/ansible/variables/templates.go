@@ -6,25 +6,25 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 )
 
-// Templates keeps what was parsed. The zero value is ready to use, also by several goroutines; nil keeps nothing.
+// Templates caches parsed templates. The zero value is ready for concurrent use. A nil *Templates caches nothing.
 type Templates struct {
 	mu     sync.Mutex
-	parsed map[source]*jinja.Template
+	parsed map[cacheKey]*jinja.Template
 }
 
-type source struct {
+type cacheKey struct {
 	text    string
 	options jinja.Options
 }
 
-// Parse is jinja.Parse, once for each text.
+// Parse is like jinja.Parse, but caches the result.
 func (c *Templates) Parse(text string, o jinja.Options) (*jinja.Template, error) {
 	if c == nil {
 		return jinja.Parse(text, o)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if t, ok := c.parsed[source{text, o}]; ok {
+	if t, ok := c.parsed[cacheKey{text, o}]; ok {
 		return t, nil
 	}
 	t, err := jinja.Parse(text, o)
@@ -32,8 +32,8 @@ func (c *Templates) Parse(text string, o jinja.Options) (*jinja.Template, error)
 		return nil, err
 	}
 	if c.parsed == nil {
-		c.parsed = map[source]*jinja.Template{}
+		c.parsed = map[cacheKey]*jinja.Template{}
 	}
-	c.parsed[source{text, o}] = t
+	c.parsed[cacheKey{text, o}] = t
 	return t, nil
 }

@@ -1,4 +1,4 @@
-// Package vault reads and writes the formats 1.1 and 1.2 of ansible-vault, and finds the password that fits.
+// Package vault reads and writes ansible-vault formats 1.1 and 1.2, and finds the matching password.
 package vault
 
 import (
@@ -16,7 +16,7 @@ import (
 	"strings"
 )
 
-// DefaultLabel is the vault id of a password that has none. It is not written into the header.
+// DefaultLabel is the vault id of a password that was given without one. It is not written to the header.
 const DefaultLabel = "default"
 
 const (
@@ -28,27 +28,28 @@ const (
 )
 
 var (
-	errDamaged = errors.New("it is damaged: lines are missing or changed; restore it, or encrypt it again")
-	errWrong   = errors.New("wrong password")
+	errDamaged       = errors.New("it is damaged: lines are missing or changed; restore it, or encrypt it again")
+	errWrongPassword = errors.New("wrong password")
 )
 
-// IsEncrypted reports whether a text begins with the header of ansible-vault.
+// IsEncrypted reports whether text starts with the ansible-vault header.
 func IsEncrypted(text []byte) bool {
 	return bytes.HasPrefix(bytes.TrimPrefix(text, []byte(bom)), []byte(magic))
 }
 
-// envelope is an encrypted text, taken apart.
+// envelope holds the parsed parts of a vault.
 type envelope struct {
 	label           string
 	salt, mac, data []byte
 }
 
-// parse takes a text apart. Below the header it has salt, HMAC and data, each a line of hex, all in hex again.
-func parse(text []byte) (envelope, error) {
+// parseEnvelope parses a vault. The body after the header is hex that encodes three more hex lines: salt, HMAC and
+// data.
+func parseEnvelope(text []byte) (envelope, error) {
 	header, body, _ := strings.Cut(strings.TrimPrefix(string(text), bom), "\n")
 	fields := strings.Split(strings.TrimSpace(header), ";")
 	if len(fields) < 3 || fields[1] != "1.1" && fields[1] != "1.2" || fields[2] != "AES256" {
-		return envelope{}, errors.New("its first line is not that of format 1.1 or 1.2: " + magic + "1.1;AES256")
+		return envelope{}, errors.New("its first line is not a header of format 1.1 or 1.2, such as " + magic + "1.1;AES256")
 	}
 	inner, err := hex.DecodeString(strings.Join(strings.Fields(body), ""))
 	if err != nil {
@@ -72,19 +73,19 @@ func parse(text []byte) (envelope, error) {
 	return e, nil
 }
 
-// Label returns the vault id in the header of an encrypted text.
+// Label returns the vault id from the header of a vault.
 func Label(text []byte) (string, error) {
-	e, err := parse(text)
+	e, err := parseEnvelope(text)
 	return e.label, err
 }
 
-// keys are derived from a password, for one text.
+// keys holds the keys derived from a password and the salt of one vault.
 type keys struct {
 	stream cipher.Stream
 	mac    []byte
 }
 
-func derive(password string, salt []byte) (keys, error) {
+func deriveKeys(password string, salt []byte) (keys, error) {
 	key, err := pbkdf2.Key(sha256.New, password, salt, iterations, 2*keySize+aes.BlockSize)
 	if err != nil {
 		return keys{}, err
@@ -96,19 +97,19 @@ func derive(password string, salt []byte) (keys, error) {
 	return keys{stream: cipher.NewCTR(block, key[2*keySize:]), mac: key[keySize : 2*keySize]}, nil
 }
 
-func (k keys) sign(data []byte) []byte {
+func (k keys) computeMAC(data []byte) []byte {
 	mac := hmac.New(sha256.New, k.mac)
 	mac.Write(data)
 	return mac.Sum(nil)
 }
 
-func (e envelope) open(password string) ([]byte, error) {
-	k, err := derive(password, e.salt)
+func (e envelope) decrypt(password string) ([]byte, error) {
+	k, err := deriveKeys(password, e.salt)
 	if err != nil {
 		return nil, err
 	}
-	if !hmac.Equal(k.sign(e.data), e.mac) {
-		return nil, errWrong
+	if !hmac.Equal(k.computeMAC(e.data), e.mac) {
+		return nil, errWrongPassword
 	}
 	plain := make([]byte, len(e.data))
 	k.stream.XORKeyStream(plain, e.data)
@@ -119,18 +120,18 @@ func (e envelope) open(password string) ([]byte, error) {
 	return plain[:len(plain)-padding], nil
 }
 
-// Encrypt returns a text in format 1.2 if it has a label, and otherwise in 1.1.
+// Encrypt encrypts plain in format 1.2 if there is a label, and in format 1.1 otherwise.
 func Encrypt(plain []byte, password, label string) ([]byte, error) {
 	salt := make([]byte, keySize)
-	_, _ = rand.Read(salt) // it never fails
-	return seal(plain, password, label, salt)
+	_, _ = rand.Read(salt) // never fails
+	return encryptWithSalt(plain, password, label, salt)
 }
 
-func seal(plain []byte, password, label string, salt []byte) ([]byte, error) {
+func encryptWithSalt(plain []byte, password, label string, salt []byte) ([]byte, error) {
 	if strings.ContainsAny(label, ";\r\n") {
-		return nil, fmt.Errorf("the vault id %q has a semicolon or a line break: choose another", label)
+		return nil, fmt.Errorf("the vault id %q contains a semicolon or a line break: choose another", label)
 	}
-	k, err := derive(password, salt)
+	k, err := deriveKeys(password, salt)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +142,7 @@ func seal(plain []byte, password, label string, salt []byte) ([]byte, error) {
 	if label != "" && label != DefaultLabel {
 		text = []byte(magic + "1.2;AES256;" + label + "\n")
 	}
-	body := hex.AppendEncode(nil, fmt.Appendf(nil, "%x\n%x\n%x", salt, k.sign(data), data))
+	body := hex.AppendEncode(nil, fmt.Appendf(nil, "%x\n%x\n%x", salt, k.computeMAC(data), data))
 	for line := range slices.Chunk(body, lineWidth) {
 		text = append(append(text, line...), '\n')
 	}

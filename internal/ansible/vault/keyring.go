@@ -9,14 +9,14 @@ import (
 	"sync"
 )
 
-// ErrNoPassword is the error of an empty Keyring.
+// ErrNoPassword is returned by an empty Keyring.
 var ErrNoPassword = errors.New("no vault password is given: add --ask-vault-pass or --vault-password-file FILE")
 
 // Key is a password with its vault id.
 type Key struct {
 	Label string
 	From  string // for messages: a file, or "the prompt"
-	// Password reads it at the first call, and never again.
+	// Password reads the password on the first call and caches the result.
 	Password func() (string, error)
 }
 
@@ -34,7 +34,7 @@ func NewKey(label, from string, read func() (string, error)) *Key {
 	})}
 }
 
-// Encrypt returns a text encrypted under the key's vault id.
+// Encrypt encrypts plain with the key's password and vault id.
 func (k *Key) Encrypt(plain []byte) ([]byte, error) {
 	password, err := k.Password()
 	if err != nil {
@@ -43,52 +43,52 @@ func (k *Key) Encrypt(plain []byte) ([]byte, error) {
 	return Encrypt(plain, password, k.Label)
 }
 
-// Keyring has the passwords that a user gives.
+// Keyring holds the vault passwords supplied by the user.
 type Keyring []*Key
 
-// Decrypt is Open without the key.
+// Decrypt is like Open, but does not return the key.
 func (r Keyring) Decrypt(text []byte) ([]byte, error) {
 	plain, _, err := r.Open(text)
 	return plain, err
 }
 
-// Open decrypts a text, and returns the key that fits. A vault id is only a hint, as in Ansible: its keys are
-// tried first, then all others. Texts that fail for the same reason give the same error.
+// Open decrypts a vault and returns the matching key. As in Ansible, the vault id is only a hint: keys with that id are
+// tried first, then all others. Vaults that fail for the same reason return the same error message.
 func (r Keyring) Open(text []byte) ([]byte, *Key, error) {
 	if len(r) == 0 {
 		return nil, nil, ErrNoPassword
 	}
-	e, err := parse(text)
+	e, err := parseEnvelope(text)
 	if err != nil {
 		return nil, nil, err
 	}
 	var tried, unread []string
-	for _, key := range r.preferring(e.label) {
+	for _, key := range r.withLabelFirst(e.label) {
 		password, err := key.Password()
 		if err != nil {
 			unread = append(unread, err.Error())
 			continue
 		}
-		if plain, err := e.open(password); !errors.Is(err, errWrong) {
+		if plain, err := e.decrypt(password); !errors.Is(err, errWrongPassword) {
 			return plain, key, err
 		}
 		tried = append(tried, key.From)
 	}
 	if len(tried) > 0 {
-		unread = append(unread, wrong(e.label, tried))
+		unread = append(unread, wrongPasswordMessage(e.label, tried))
 	}
 	return nil, nil, errors.New(strings.Join(unread, "; "))
 }
 
-func (r Keyring) preferring(label string) Keyring {
+func (r Keyring) withLabelFirst(label string) Keyring {
 	named := slices.DeleteFunc(slices.Clone(r), func(k *Key) bool { return k.Label != label })
 	return append(named, slices.DeleteFunc(slices.Clone(r), func(k *Key) bool { return k.Label == label })...)
 }
 
-func wrong(label string, tried []string) string {
+func wrongPasswordMessage(label string, tried []string) string {
 	advice := "give the right one with --ask-vault-pass or --vault-password-file FILE"
 	if label != DefaultLabel {
-		advice = fmt.Sprintf("give that of its vault id with --vault-id %s@FILE or %s@prompt", label, label)
+		advice = fmt.Sprintf("give the password for its vault id with --vault-id %s@FILE or %s@prompt", label, label)
 	}
 	return "the vault password from " + strings.Join(tried, " and from ") + " is wrong: " + advice
 }

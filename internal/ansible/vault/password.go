@@ -15,36 +15,36 @@ import (
 )
 
 const (
-	mostPassword = 1 << 20
-	// scriptTime leaves a person the time to unlock a password manager.
-	scriptTime = 2 * time.Minute
-	// blanks are what Ansible strips from a password. Other white space of Unicode is a part of it.
+	maxPasswordSize = 1 << 20
+	// scriptTimeout gives the user time to unlock a password manager.
+	scriptTimeout = 2 * time.Minute
+	// blanks are the characters that Ansible strips from a password. Other Unicode whitespace is kept.
 	blanks = " \t\n\r\v\f"
 )
 
-// IsScript reports whether a password file is run, and not read.
+// IsScript reports whether a password file is executed rather than read.
 func IsScript(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
 }
 
-// ReadPassword returns the password in a file, or what the file prints if it is executable. A script whose name
-// ends in -client is told the vault id.
+// ReadPassword returns the content of a password file, or its output if it is executable. A script whose name ends in
+// -client receives the vault id as an argument.
 func ReadPassword(ctx context.Context, path, label string) (string, error) {
 	if IsScript(path) {
 		return runScript(ctx, path, label)
 	}
 	file, err := os.Open(path)
 	if err != nil {
-		return "", errors.Unwrap(err) // the caller names the file
+		return "", errors.Unwrap(err) // the caller adds the file name
 	}
 	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, mostPassword))
+	text, err := io.ReadAll(io.LimitReader(file, maxPasswordSize))
 	return strings.Trim(string(text), blanks), err
 }
 
 func runScript(ctx context.Context, path, label string) (string, error) {
-	program, err := filepath.Abs(path) // a bare name must not be looked for in the PATH
+	program, err := filepath.Abs(path) // prevents a PATH lookup of a bare name
 	if err != nil {
 		return "", err
 	}
@@ -52,24 +52,24 @@ func runScript(ctx context.Context, path, label string) (string, error) {
 	if label != "" && strings.HasSuffix(strings.TrimSuffix(path, filepath.Ext(path)), "-client") {
 		args = []string{"--vault-id", label}
 	}
-	ctx, cancel := context.WithTimeout(ctx, scriptTime)
+	ctx, cancel := context.WithTimeout(ctx, scriptTimeout)
 	defer cancel()
 	script := exec.CommandContext(ctx, program, args...)
-	script.Stdin, script.Stderr, script.WaitDelay = os.Stdin, os.Stderr, time.Second // it may ask for a passphrase
+	script.Stdin, script.Stderr, script.WaitDelay = os.Stdin, os.Stderr, time.Second // it may prompt for a passphrase
 	out, err := script.Output()
 	var exit *exec.ExitError
 	switch {
 	case ctx.Err() != nil:
-		return "", fmt.Errorf("the script did not end within %s", scriptTime)
+		return "", fmt.Errorf("the script timed out after %s", scriptTimeout)
 	case errors.As(err, &exit):
 		return "", fmt.Errorf("the script failed: %w", err)
-	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // an agent that it started may hold its output
-		return "", fmt.Errorf("it is executable, so it is run (chmod -x it, if it is no script): %w", err)
+	case err != nil && !errors.Is(err, exec.ErrWaitDelay): // an agent that it started may keep stdout open
+		return "", fmt.Errorf("it is executable, so it was run (chmod -x it if it is not a script): %w", err)
 	}
 	return strings.Trim(string(out), "\r\n"), nil
 }
 
-// Ask asks for a password on the terminal, without showing it. Without a terminal it takes a line of the input.
+// Ask prompts for a password on the terminal, with echo off. Without a terminal it reads a line from stdin.
 func Ask(question string) (string, error) {
 	in := os.Stdin
 	if tty, err := os.Open("/dev/tty"); err == nil {
@@ -81,7 +81,7 @@ func Ask(question string) (string, error) {
 	if !term.IsTerminal(int(in.Fd())) {
 		return readLine(in)
 	}
-	// In raw mode ^C is a key, so the terminal gets its echo back.
+	// In raw mode ^C is ordinary input and does not kill the process, so echo is always restored.
 	before, err := term.MakeRaw(int(in.Fd()))
 	if err != nil {
 		return "", err
@@ -93,7 +93,7 @@ func Ask(question string) (string, error) {
 	return strings.Trim(line, blanks), errors.Join(err, term.Restore(int(in.Fd()), before))
 }
 
-// keyboard is a terminal that shows nothing. It reads no further than it must: the next answer may be typed already.
+// keyboard is a terminal without echo. It reads one byte at a time, because the next answer may already be typed.
 type keyboard struct {
 	in io.Reader
 	io.Writer
@@ -103,13 +103,13 @@ func (k keyboard) Read(into []byte) (int, error) { return k.in.Read(into[:min(1,
 
 func readLine(in io.Reader) (string, error) {
 	var line []byte
-	for next := []byte{0}; next[0] != '\n' && len(line) < mostPassword; line = append(line, next[0]) {
+	for next := []byte{0}; next[0] != '\n' && len(line) < maxPasswordSize; line = append(line, next[0]) {
 		if _, err := io.ReadFull(in, next); err != nil {
 			break
 		}
 	}
 	if len(line) == 0 {
-		return "", errors.New("there is no terminal to ask on: use --vault-password-file FILE")
+		return "", errors.New("there is no terminal to prompt on: use --vault-password-file FILE")
 	}
 	return strings.Trim(string(line), blanks), nil
 }

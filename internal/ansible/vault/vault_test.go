@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// golden returns a file that ansible-vault has encrypted.
-func golden(t *testing.T, name string) []byte {
+// readGolden returns a file that was encrypted by ansible-vault.
+func readGolden(t *testing.T, name string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", name+".vault"))
 	if err != nil {
@@ -18,21 +18,21 @@ func golden(t *testing.T, name string) []byte {
 	return text
 }
 
-func fixed(label, password string) *Key {
+func fixedKey(label, password string) *Key {
 	return NewKey(label, "file "+label, func() (string, error) { return password, nil })
 }
 
-// With the same salt, pgrun writes the very bytes that ansible-vault wrote.
-func TestBothDirectionsEqualAnsibleVault(t *testing.T) {
+// With the same salt, pgrun writes exactly the same bytes as ansible-vault.
+func TestMatchesAnsibleVault(t *testing.T) {
 	for _, c := range []struct{ name, label, password, plain string }{
 		{"1.1", DefaultLabel, "correct horse", "password: hunter2hunter2\n"},
 		{"1.2", "prod", "battery staple", "password: hunter2hunter2\n"},
 		{"block", "", "correct horse", "0123456789abcdef"},
 		{"empty", "", "correct horse", ""},
 	} {
-		text := golden(t, c.name)
+		text := readGolden(t, c.name)
 		for _, saved := range []string{string(text), bom + strings.ReplaceAll(string(text), "\n", "\r\n")} {
-			plain, err := Keyring{fixed("other", c.password)}.Decrypt([]byte(saved))
+			plain, err := Keyring{fixedKey("other", c.password)}.Decrypt([]byte(saved))
 			if err != nil {
 				t.Fatalf("%s: %v", c.name, err)
 			}
@@ -40,15 +40,15 @@ func TestBothDirectionsEqualAnsibleVault(t *testing.T) {
 				t.Errorf("%s is %q", c.name, plain)
 			}
 		}
-		e, _ := parse(text)
-		if got, _ := seal([]byte(c.plain), c.password, c.label, e.salt); string(got) != string(text) {
+		e, _ := parseEnvelope(text)
+		if got, _ := encryptWithSalt([]byte(c.plain), c.password, c.label, e.salt); string(got) != string(text) {
 			t.Errorf("%s is written as\n%s", c.name, got)
 		}
 	}
 }
 
-func TestWhatCannotBeDecrypted(t *testing.T) {
-	text, right := string(golden(t, "1.1")), Keyring{fixed("a", "correct horse")}
+func TestDecryptErrors(t *testing.T) {
+	text, right := string(readGolden(t, "1.1")), Keyring{fixedKey("a", "correct horse")}
 	missing := NewKey("", "gone", func() (string, error) { return "", errors.New("no such file") })
 	for _, c := range []struct {
 		text string
@@ -56,9 +56,9 @@ func TestWhatCannotBeDecrypted(t *testing.T) {
 		want string
 	}{
 		{text, nil, "no vault password is given"},
-		{text, Keyring{fixed("a", "x"), fixed("b", "y")}, "from file a and from file b is wrong"},
-		{string(golden(t, "1.2")), right, "--vault-id prod@FILE"},
-		{text, Keyring{fixed("a", "")}, "from file a is empty"},
+		{text, Keyring{fixedKey("a", "x"), fixedKey("b", "y")}, "from file a and from file b is wrong"},
+		{string(readGolden(t, "1.2")), right, "--vault-id prod@FILE"},
+		{text, Keyring{fixedKey("a", "")}, "from file a is empty"},
 		{text, Keyring{missing}, "from gone cannot be read: no such file"},
 		{text[:len(text)-5], right, "damaged"},
 		{text + "<<<<<<< HEAD\n", right, "damaged"},
@@ -88,7 +88,7 @@ func TestOnlyTheNeededPasswordIsReadAndOnlyOnce(t *testing.T) {
 	}
 	ring := Keyring{key("dev"), key("prod")}
 	for range 2 {
-		if _, err := ring.Decrypt(golden(t, "1.2")); err != nil {
+		if _, err := ring.Decrypt(readGolden(t, "1.2")); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// longest is the deadline of what has none in Ansible.
-const longest = 24 * time.Hour
+// maxDuration is the deadline for operations that have none in Ansible.
+const maxDuration = 24 * time.Hour
 
-// program has the parameters that command, shell and script share.
+// program holds the parameters that command, shell and script share.
 type program struct {
 	Cmd        string      `param:"cmd"`
 	Chdir      module.Path `param:"chdir"`
@@ -26,24 +26,25 @@ type program struct {
 	Executable string      `param:"executable"`
 }
 
-// needless returns the path of creates or removes that makes the run needless, and what is the case with it.
-func (p *program) needless(ctx context.Context, c *module.Call, folder string) (module.Path, string, error) {
+// skipReason checks creates and removes. If the command should be skipped, it returns the deciding path and either
+// "exists" or "does not exist".
+func (p *program) skipReason(ctx context.Context, c *module.Call, dir string) (module.Path, string, error) {
 	if p.Creates != "" {
-		if found, err := exists(ctx, c.Host, folder, string(p.Creates)); found {
+		if found, err := globExists(ctx, c.Host, dir, string(p.Creates)); found {
 			return p.Creates, "exists", nil
 		} else if err != nil {
 			return "", "", err
 		}
 	}
 	if p.Removes != "" {
-		if found, err := exists(ctx, c.Host, folder, string(p.Removes)); !found {
+		if found, err := globExists(ctx, c.Host, dir, string(p.Removes)); !found {
 			return p.Removes, "does not exist", err
 		}
 	}
 	return "", "", nil
 }
 
-// output is what a program has left.
+// output is the exit code and output of a program.
 type output struct {
 	module.Result
 	Code        int      `json:"rc"`
@@ -53,15 +54,15 @@ type output struct {
 	StderrLines []string `json:"stderr_lines"`
 }
 
-// keep takes the streams, without the characters of trim at their ends.
-func (o *output) keep(stdout, stderr, trim string) {
+// setStreams stores stdout and stderr, with the trailing characters in trim removed.
+func (o *output) setStreams(stdout, stderr, trim string) {
 	o.Stdout, o.Stderr = strings.TrimRight(stdout, trim), strings.TrimRight(stderr, trim)
-	o.StdoutLines, o.StderrLines = lines(o.Stdout), lines(o.Stderr)
+	o.StdoutLines, o.StderrLines = splitLines(o.Stdout), splitLines(o.Stderr)
 }
 
-// run runs a program. One that fails or cannot start is a result, which failed_when may judge.
-func (o *output) run(ctx context.Context, c *module.Call, run modules.Command, trim string) error {
-	run.Env, run.Verbatim, run.Deadline = environment(c).list(), true, longest
+// runCommand runs a program. If it fails or cannot start, that is recorded as a result, so failed_when can evaluate it.
+func (o *output) runCommand(ctx context.Context, c *module.Call, run modules.Command, trim string) error {
+	run.Env, run.Verbatim, run.Deadline = taskEnvironment(c).list(), true, maxDuration
 	result, err := c.Host.Exec(ctx, run)
 	var exit *modules.ExitError
 	switch {
@@ -78,11 +79,11 @@ func (o *output) run(ctx context.Context, c *module.Call, run modules.Command, t
 		return err
 	}
 	o.Changed = true
-	o.keep(string(result.Stdout), string(result.Stderr), trim)
+	o.setStreams(string(result.Stdout), string(result.Stderr), trim)
 	return nil
 }
 
-// command is the modules command and shell.
+// command implements the command and shell modules.
 type command struct {
 	program
 	Argv    []string `param:"argv"`
@@ -95,7 +96,7 @@ type command struct {
 
 type commandResult struct {
 	output
-	Said  *string    `json:"msg"` // Msg, which is there even if it is empty
+	Said  *string    `json:"msg"` // like Msg, but present even if empty
 	Cmd   value.Data `json:"cmd"`
 	Start *string    `json:"start"`
 	End   *string    `json:"end"`
@@ -105,7 +106,7 @@ type commandResult struct {
 func (m *command) Validate() error {
 	switch given := strings.TrimSpace(m.Cmd) != ""; {
 	case given && len(m.Argv) > 0:
-		return errors.New("give the command as a text or as argv, not both")
+		return errors.New("give the command as a string or as argv, not both")
 	case !given && (m.shell || len(m.Argv) == 0):
 		return errors.New("no command given")
 	}
@@ -115,18 +116,18 @@ func (m *command) Validate() error {
 func (m *command) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
 	r := &commandResult{}
 	r.Said = &r.Msg
-	r.keep("", "", "")
-	argv, err := m.arguments(ctx, c, r)
+	r.setStreams("", "", "")
+	argv, err := m.buildArgv(ctx, c, r)
 	if err != nil {
 		return nil, err
 	}
-	folder := absolute(ctx, c, m.Chdir)
+	dir := absolutePath(ctx, c, m.Chdir)
 	if m.Chdir != "" {
-		if _, err := c.Host.Lstat(ctx, folder); err != nil {
+		if _, err := c.Host.Lstat(ctx, dir); err != nil {
 			return nil, fmt.Errorf("unable to change directory before execution: %w", err)
 		}
 	}
-	name, is, err := m.needless(ctx, c, folder)
+	name, is, err := m.skipReason(ctx, c, dir)
 	switch {
 	case err != nil:
 		return nil, err
@@ -136,31 +137,31 @@ func (m *command) Run(ctx context.Context, c *module.Call) (module.Outcome, erro
 			did = "Would"
 		}
 		r.Msg = fmt.Sprintf("%s not run command since '%s' %s", did, name, is)
-		r.keep(fmt.Sprintf("skipped, since %s %s", name, is), "", "")
+		r.setStreams(fmt.Sprintf("skipped, since %s %s", name, is), "", "")
 	case c.Check:
 		r.Msg, r.Changed = "Command would have run if not in check mode", m.Creates != "" || m.Removes != ""
 		r.Skipped = !r.Changed
 	default:
-		return r, m.execute(ctx, c, r, modules.Command{Argv: argv, Dir: folder})
+		return r, m.execute(ctx, c, r, modules.Command{Argv: argv, Dir: dir})
 	}
 	return r, nil
 }
 
-// arguments returns what is run, and notes in the result what was asked for.
-func (m *command) arguments(ctx context.Context, c *module.Call, r *commandResult) (argv []string, err error) {
+// buildArgv returns the argv to run, and records the requested command in the result.
+func (m *command) buildArgv(ctx context.Context, c *module.Call, r *commandResult) (argv []string, err error) {
 	if m.shell {
 		r.Cmd.Node = value.Text(m.Cmd)
 		return []string{cmp.Or(m.Executable, "/bin/sh"), "-c", m.Cmd}, nil
 	}
 	if m.Executable != "" {
-		c.Warn("command runs no shell, so executable has no effect: use the module shell")
+		c.Warn("command runs no shell, so executable has no effect: use the shell module")
 	}
 	if argv = m.Argv; len(argv) == 0 {
 		argv, err = module.Words(m.Cmd)
 	}
 	r.Cmd.Node = value.Texts(argv)
 	if m.Expand {
-		argv = expand(ctx, c, argv)
+		argv = expandArgs(ctx, c, argv)
 	}
 	return argv, err
 }
@@ -174,15 +175,15 @@ func (m *command) execute(ctx context.Context, c *module.Call, r *commandResult,
 		trim = "\r\n"
 	}
 	start := time.Now()
-	err := r.run(ctx, c, run, trim)
+	err := r.runCommand(ctx, c, run, trim)
 	const layout = "2006-01-02 15:04:05.000000"
 	end := time.Now()
-	r.Start, r.End, r.Delta = new(start.Format(layout)), new(end.Format(layout)), new(timedelta(end.Sub(start)))
+	r.Start, r.End, r.Delta = new(start.Format(layout)), new(end.Format(layout)), new(formatTimedelta(end.Sub(start)))
 	return err
 }
 
-// timedelta writes a duration as Python does: "2 days, 0:00:01.500000".
-func timedelta(d time.Duration) string {
+// formatTimedelta formats a duration as Python does: "2 days, 0:00:01.500000".
+func formatTimedelta(d time.Duration) string {
 	const day = 24 * time.Hour
 	days, rest := d/day, d%day
 	if rest < 0 {

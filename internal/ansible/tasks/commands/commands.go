@@ -1,4 +1,4 @@
-// Package commands has Ansible's modules that run programs, ask servers and gather facts.
+// Package commands implements the Ansible modules that run programs, query servers and gather facts.
 package commands
 
 import (

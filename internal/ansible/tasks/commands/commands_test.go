@@ -20,7 +20,8 @@ import (
 	"github.com/pgrun/pgrun/modules/local"
 )
 
-// task is a run of a module. Each of want is in its result as JSON, or in its error; one that begins with ! is not.
+// task is a test case that runs a module. Each string in want must occur in the JSON result or the error; a string that
+// starts with ! must not.
 type task struct {
 	module, args string
 	want         []string
@@ -30,7 +31,7 @@ type task struct {
 	user         string
 }
 
-// oneScript is the controller's only file.
+// oneScript is a module.Sources that serves a single script.
 type oneScript struct{ module.Sources }
 
 func (oneScript) Find(name string) (module.Source, error) { return module.Source{Path: name}, nil }
@@ -69,8 +70,8 @@ func (k task) run(t *testing.T) string {
 	return string(text)
 }
 
-// play runs tasks in order, with pairs of a placeholder and its text.
-func play(t *testing.T, tasks []task, pairs ...string) {
+// runTasks runs tasks in order. pairs alternates placeholders and their replacements.
+func runTasks(t *testing.T, tasks []task, pairs ...string) {
 	t.Helper()
 	fill := strings.NewReplacer(pairs...)
 	for _, k := range tasks {
@@ -91,7 +92,7 @@ const changed, unchanged, failed = `"changed":true`, `"changed":false,"failed":f
 func TestCommand(t *testing.T) {
 	dir := t.TempDir()
 	os.WriteFile(dir+"/tool", []byte("#!/bin/sh\necho mine\n"), 0o755)
-	play(t, []task{
+	runTasks(t, []task{
 		{module: "ping", want: has(`"ping":"pong"`, unchanged)},
 		{module: "command", args: `cmd: echo a | b`, want: has(`"stdout":"a | b"`, changed, `"msg":""`, `"delta":"0:00:`)},
 		{module: "command", args: `cmd: echo $A $B ~/x`, env: has("A=1", "HOME=/h"), want: has(`"stdout":"1 $B /h/x"`)},
@@ -162,5 +163,5 @@ func TestFacts(t *testing.T) {
 			t.Errorf("no %s in the facts", want)
 		}
 	}
-	play(t, []task{{module: "setup", args: `filter: mem*`, want: has(`"ansible_memfree_mb"`, "!ansible_env")}})
+	runTasks(t, []task{{module: "setup", args: `filter: mem*`, want: has(`"ansible_memfree_mb"`, "!ansible_env")}})
 }

@@ -27,31 +27,31 @@ var (
 	checksumLine = regexp.MustCompile(`(?m)^([[:xdigit:]]+)[ \t]+\*?(?:\./)?(.*?)\r?$`)
 )
 
-// destination is where a download goes.
+// destination is the target path of a download.
 type destination struct {
-	path   string
-	folder bool
-	stat   *modules.Stat // nil for a folder, and where nothing is
+	path  string
+	isDir bool
+	stat  *modules.Stat // nil for a directory or a missing path
 }
 
 func destinationOf(ctx context.Context, c *module.Call, name module.Path) destination {
-	d := destination{path: absolute(ctx, c, name)}
+	d := destination{path: absolutePath(ctx, c, name)}
 	stat, err := c.Host.Lstat(ctx, d.path)
 	if err != nil {
-		return d // writing says what is wrong
+		return d // the later write reports the error
 	}
-	if d.folder = stat.Mode.IsDir(); stat.Mode&fs.ModeSymlink != 0 {
+	if d.isDir = stat.Mode.IsDir(); stat.Mode&fs.ModeSymlink != 0 {
 		_, err := c.Host.ReadDir(ctx, d.path)
-		d.folder = err == nil
+		d.isDir = err == nil
 	}
-	if !d.folder {
+	if !d.isDir {
 		d.stat = stat
 	}
 	return d
 }
 
-// unlessOlder lets the server answer 304 where the file is as new as its own.
-func (d destination) unlessOlder(r modules.Request, force bool) {
+// setIfModifiedSince lets the server respond with 304 if the local file is up to date.
+func (d destination) setIfModifiedSince(r modules.Request, force bool) {
 	if d.stat != nil && !force {
 		r.Header["If-Modified-Since"] = d.stat.ModTime.UTC().Format(httpTime)
 	}
@@ -66,7 +66,7 @@ type getURL struct {
 
 func newGetURL() module.Module { return &getURL{client: newClient(10)} }
 
-type download struct {
+type downloadResult struct {
 	module.Result
 	URL     string `json:"url"`
 	Dest    string `json:"dest"`
@@ -88,7 +88,7 @@ func (m *getURL) Validate() error {
 	return nil
 }
 
-func digest(algorithm string, data []byte) string {
+func hexDigest(algorithm string, data []byte) string {
 	h := map[string]func() hash.Hash{
 		"md5": md5.New, "sha1": sha1.New, "sha224": sha256.New224, "sha256": sha256.New,
 		"sha384": sha512.New384, "sha512": sha512.New,
@@ -99,7 +99,7 @@ func digest(algorithm string, data []byte) string {
 
 func (m *getURL) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
 	dest, start := destinationOf(ctx, c, m.Dest), time.Now()
-	r := &download{URL: m.URL, Dest: dest.path}
+	r := &downloadResult{URL: m.URL, Dest: dest.path}
 	defer func() {
 		r.Elapsed = int(time.Since(start).Seconds())
 		if s, err := c.Host.Lstat(ctx, r.Dest); err == nil && !s.Mode.IsDir() {
@@ -107,58 +107,60 @@ func (m *getURL) Run(ctx context.Context, c *module.Call) (module.Outcome, error
 			r.Mode = fmt.Sprintf("%04o", modules.Bits(s.Mode))
 		}
 	}()
-	algorithm, sum, err := m.expected(ctx, c)
+	algorithm, sum, err := m.expectedChecksum(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	if sum != "" && dest.stat != nil && !m.Force {
-		have, err := c.Host.ReadFile(ctx, dest.path, mostDownload)
+		have, err := c.Host.ReadFile(ctx, dest.path, maxDownloadSize)
 		if err != nil {
 			return nil, err
 		}
-		if digest(algorithm, have) == sum {
+		if hexDigest(algorithm, have) == sum {
 			r.Msg = "file already exists"
 			return r, files.Write(ctx, c, &r.Result, dest.path, have, m.Ownership)
 		}
 		m.Force = true
 	}
-	request := m.request(c, m.URL)
-	if dest.unlessOlder(request, m.Force); c.Check {
+	request := m.newRequest(c, m.URL)
+	if dest.setIfModifiedSince(request, m.Force); c.Check {
 		request.Method = "HEAD"
 	}
-	a, err := m.get(ctx, c, request)
+	a, err := m.fetchURL(ctx, c, request)
 	if err != nil {
 		return nil, err
 	}
-	if dest.folder {
-		r.Dest = path.Join(dest.path, a.filename())
+	if dest.isDir {
+		r.Dest = path.Join(dest.path, a.fileName())
 	}
-	return r, m.save(ctx, c, r, a, algorithm, sum)
+	return r, m.saveResponse(ctx, c, r, a, algorithm, sum)
 }
 
-func (m *getURL) save(ctx context.Context, c *module.Call, r *download, a answer, algorithm, sum string) error {
+func (m *getURL) saveResponse(ctx context.Context, c *module.Call, r *downloadResult, a httpResult, algorithm,
+	sum string) error {
 	if r.Status, r.Msg = a.Status, a.msg; a.Status != 200 {
 		r.Failed = a.Status != 304
 		return nil
 	}
 	if _, err := c.Host.Lstat(ctx, path.Dir(r.Dest)); err != nil {
-		return fmt.Errorf("the folder of dest must exist: %w", err)
+		return fmt.Errorf("the directory of dest must exist: %w", err)
 	}
-	if c.Check { // HEAD gives nothing to compare
+	if c.Check { // a HEAD response has no body to compare
 		r.Changed = true
 		return nil
 	}
 	if sum != "" {
-		if got := digest(algorithm, a.Body); got != sum {
+		if got := hexDigest(algorithm, a.Body); got != sum {
 			return fmt.Errorf("the checksum for %s did not match %s; it was %s. Nothing was written", r.Dest, sum, got)
 		}
 	}
-	r.Source, r.MD5 = digest("sha1", a.Body), digest("md5", a.Body)
-	return store(ctx, c, &r.Result, r.Dest, a.Body, m.Ownership)
+	r.Source, r.MD5 = hexDigest("sha1", a.Body), hexDigest("md5", a.Body)
+	return writeDownload(ctx, c, &r.Result, r.Dest, a.Body, m.Ownership)
 }
 
-// store writes a download without a diff: it may be a key.
-func store(ctx context.Context, c *module.Call, r *module.Result, name string, data []byte, o files.Ownership) error {
+// writeDownload writes a download without a diff, because it may be a key.
+func writeDownload(ctx context.Context, c *module.Call, r *module.Result, name string, data []byte,
+	o files.Ownership) error {
 	err := files.Write(ctx, c, r, name, data, o)
 	for _, change := range r.Changes {
 		change.Before, change.After = nil, nil
@@ -166,32 +168,32 @@ func store(ctx context.Context, c *module.Call, r *module.Result, name string, d
 	return err
 }
 
-// get is fetch that also knows file://.
-func (m *getURL) get(ctx context.Context, c *module.Call, r modules.Request) (answer, error) {
+// fetchURL is like sendFollowing, but also supports file:// URLs.
+func (m *getURL) fetchURL(ctx context.Context, c *module.Call, r modules.Request) (httpResult, error) {
 	name, local := strings.CutPrefix(r.URL, "file://")
 	if !local {
-		return m.fetch(ctx, c, r, true)
+		return m.sendFollowing(ctx, c, r, true)
 	}
-	data, err := c.Host.ReadFile(ctx, name, mostDownload)
-	return answer{Response: modules.Response{Status: 200, Body: data}, url: r.URL, msg: "OK"}, err
+	data, err := c.Host.ReadFile(ctx, name, maxDownloadSize)
+	return httpResult{Response: modules.Response{Status: 200, Body: data}, url: r.URL, msg: "OK"}, err
 }
 
-// expected returns the checksum that the file must have; "" for any.
-func (m *getURL) expected(ctx context.Context, c *module.Call) (algorithm, sum string, err error) {
+// expectedChecksum returns the checksum that the file must have, or "" if none is required.
+func (m *getURL) expectedChecksum(ctx context.Context, c *module.Call) (algorithm, sum string, err error) {
 	parts := checksumForm.FindStringSubmatch(m.Checksum)
 	if parts == nil {
 		return "", "", nil
 	}
 	algorithm, sum = parts[1], parts[2]
 	if strings.Contains(sum, "://") {
-		sum, err = m.published(ctx, c, sum)
+		sum, err = m.fetchChecksum(ctx, c, sum)
 	}
 	return algorithm, strings.ToLower(strings.Join(strings.Fields(sum), "")), err
 }
 
-// published returns the file's sum from a list as sha256sum writes it, or a sum that stands alone.
-func (m *getURL) published(ctx context.Context, c *module.Call, address string) (string, error) {
-	a, err := m.get(ctx, c, m.request(c, address))
+// fetchChecksum downloads the file's checksum. The response is a list in sha256sum format or a single checksum.
+func (m *getURL) fetchChecksum(ctx context.Context, c *module.Call, address string) (string, error) {
+	a, err := m.fetchURL(ctx, c, m.newRequest(c, address))
 	if err != nil {
 		return "", err
 	}
@@ -201,7 +203,7 @@ func (m *getURL) published(ctx context.Context, c *module.Call, address string) 
 	if alone := strings.Fields(string(a.Body)); len(alone) == 1 {
 		return alone[0], nil
 	}
-	at, _ := url.Parse(m.URL) // fetch reports a broken one
+	at, _ := url.Parse(m.URL) // the download itself reports an invalid URL
 	name := path.Base(cmp.Or(at, &url.URL{}).Path)
 	for _, line := range checksumLine.FindAllStringSubmatch(string(a.Body), -1) {
 		if line[2] == name {

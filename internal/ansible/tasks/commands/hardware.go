@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-func (f facts) processors() {
+func (f facts) gatherProcessors() {
 	cpus, sockets := 0, map[string]bool{}
 	for line := range strings.Lines(f.read("/proc/cpuinfo")) {
 		switch key, text, _ := strings.Cut(line, ":"); strings.TrimSpace(key) {
@@ -19,65 +19,66 @@ func (f facts) processors() {
 			sockets[text] = true
 		}
 	}
-	if f.number("processor_nproc", runtime.NumCPU()); cpus == 0 {
+	if f.setInt("processor_nproc", runtime.NumCPU()); cpus == 0 {
 		return
 	}
-	one := f.table("/proc/cpuinfo", ":")
-	cores := max(leading(one["cpu cores"]), 1)
-	f.number("processor_vcpus", cpus).number("processor_count", cmp.Or(len(sockets), cpus)).
-		number("processor_cores", cores).number("processor_threads_per_core", max(leading(one["siblings"])/cores, 1))
+	one := f.readTable("/proc/cpuinfo", ":")
+	cores := max(leadingInt(one["cpu cores"]), 1)
+	f.setInt("processor_vcpus", cpus).setInt("processor_count", cmp.Or(len(sockets), cpus)).
+		setInt("processor_cores", cores).setInt("processor_threads_per_core", max(leadingInt(one["siblings"])/cores, 1))
 }
 
-func (f facts) memory() {
-	info := f.table("/proc/meminfo", ":")
+func (f facts) gatherMemory() {
+	info := f.readTable("/proc/meminfo", ":")
 	if len(info) == 0 {
 		return
 	}
-	mb := func(name string) int { return leading(info[name]) / 1024 }
+	mb := func(name string) int { return leadingInt(info[name]) / 1024 }
 	total, free, swap, swapFree := mb("MemTotal"), mb("MemFree"), mb("SwapTotal"), mb("SwapFree")
-	f.number("memtotal_mb", total).number("memfree_mb", free).number("swaptotal_mb", swap).number("swapfree_mb", swapFree)
-	all, usable := f.below("memory_mb"), free+mb("Cached")+mb("Buffers")
-	all.below("real").number("total", total).number("used", total-free).number("free", free)
-	all.below("nocache").number("used", total-usable).number("free", usable)
-	all.below("swap").number("total", swap).number("used", swap-swapFree).number("free", swapFree).
-		number("cached", mb("SwapCached"))
+	f.setInt("memtotal_mb", total).setInt("memfree_mb", free).setInt("swaptotal_mb", swap).setInt("swapfree_mb", swapFree)
+	all, usable := f.addObject("memory_mb"), free+mb("Cached")+mb("Buffers")
+	all.addObject("real").setInt("total", total).setInt("used", total-free).setInt("free", free)
+	all.addObject("nocache").setInt("used", total-usable).setInt("free", usable)
+	all.addObject("swap").setInt("total", swap).setInt("used", swap-swapFree).setInt("free", swapFree).
+		setInt("cached", mb("SwapCached"))
 }
 
-// mounts lists the file systems on devices and servers.
-func (f facts) mounts(patience time.Duration) {
+// gatherMounts lists the device-backed and network file systems.
+func (f facts) gatherMounts(timeout time.Duration) {
 	machine, ok := f.call.Host.(modules.Machine)
 	if !ok {
 		return
 	}
-	f.push("mounts")
+	f.appendTo("mounts")
 	for line := range strings.Lines(f.read("/proc/mounts")) {
 		fields := strings.Fields(line)
 		if len(fields) < 4 || fields[2] == "none" || fields[0][0] != '/' && !strings.Contains(fields[0], ":/") {
 			continue
 		}
-		folder := strings.ReplaceAll(fields[1], `\040`, " ")
-		o := newObject().text("mount", folder).text("device", fields[0]).text("fstype", fields[2]).text("options", fields[3])
-		f.push("mounts", o.Node)
+		dir := strings.ReplaceAll(fields[1], `\040`, " ")
+		o := newObject().setString("mount", dir).setString("device", fields[0]).setString("fstype",
+			fields[2]).setString("options", fields[3])
+		f.appendTo("mounts", o.Node)
 		answered := make(chan modules.Capacity, 1)
-		go func() { // a lost NFS server never answers
-			c, _ := machine.Capacity(folder)
+		go func() { // this blocks forever if an NFS server is unreachable
+			c, _ := machine.Capacity(dir)
 			answered <- c
 		}()
 		select {
 		case c := <-answered:
-			o.capacity(c)
-		case <-time.After(patience):
-			o.text("note", "the file system does not tell its size")
+			o.setCapacity(c)
+		case <-time.After(timeout):
+			o.setString("note", "timed out reading the size of the file system")
 		}
 	}
 }
 
-func (o object) capacity(c modules.Capacity) {
+func (o object) setCapacity(c modules.Capacity) {
 	if c.BlockSize == 0 {
 		return
 	}
-	o.number("size_total", c.Blocks*c.BlockSize).number("size_available", c.FreeBlocks*c.BlockSize).
-		number("block_size", c.BlockSize).number("block_total", c.Blocks).number("block_available", c.FreeBlocks).
-		number("block_used", c.Blocks-c.FreeBlocks).number("inode_total", c.Inodes).
-		number("inode_available", c.FreeInodes).number("inode_used", c.Inodes-c.FreeInodes)
+	o.setInt("size_total", c.Blocks*c.BlockSize).setInt("size_available", c.FreeBlocks*c.BlockSize).
+		setInt("block_size", c.BlockSize).setInt("block_total", c.Blocks).setInt("block_available", c.FreeBlocks).
+		setInt("block_used", c.Blocks-c.FreeBlocks).setInt("inode_total", c.Inodes).
+		setInt("inode_available", c.FreeInodes).setInt("inode_used", c.Inodes-c.FreeInodes)
 }

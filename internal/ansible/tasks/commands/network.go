@@ -19,15 +19,15 @@ type route struct {
 	gateway netip.Addr
 }
 
-// routeTable says in which columns a file of the kernel has what.
+// routeTable describes the columns of a routing table in /proc.
 type routeTable struct {
 	path                          string
 	device, mask, gateway, metric int
 }
 
-// defaultRoute returns the one with the lowest metric.
+// defaultRoute returns the default route with the lowest metric.
 func (f facts) defaultRoute(t routeTable) (best route) {
-	lowest := uint64(math.MaxUint32) // that of the route which rejects all
+	lowest := uint64(math.MaxUint32) // the metric of the reject-all route
 	for line := range strings.Lines(f.read(t.path)) {
 		fields := strings.Fields(line)
 		if len(fields) < 10 || strings.Trim(fields[t.mask], "0") != "" {
@@ -36,7 +36,7 @@ func (f facts) defaultRoute(t routeTable) (best route) {
 		if metric, _ := strconv.ParseUint(fields[t.metric], 16, 64); metric < lowest {
 			raw, _ := hex.DecodeString(fields[t.gateway])
 			if len(raw) == net.IPv4len {
-				slices.Reverse(raw) // it is in the machine's order
+				slices.Reverse(raw) // it is in host byte order
 			}
 			gateway, _ := netip.AddrFromSlice(raw)
 			lowest, best = metric, route{fields[t.device], gateway}
@@ -45,46 +45,47 @@ func (f facts) defaultRoute(t routeTable) (best route) {
 	return best
 }
 
-func (f facts) network() {
+func (f facts) gatherNetwork() {
 	machine, ok := f.call.Host.(modules.Machine)
 	if !ok {
 		return
 	}
-	devices, _ := machine.Interfaces() // none where they cannot be read
-	f.push("all_ipv4_addresses")
-	f.push("all_ipv6_addresses")
+	devices, _ := machine.Interfaces() // empty on error
+	f.appendTo("all_ipv4_addresses")
+	f.appendTo("all_ipv6_addresses")
 	for _, device := range devices {
-		f.push("interfaces", value.Text(device.Name))
-		// An interface must not replace another fact.
+		f.appendTo("interfaces", value.Text(device.Name))
+		// An interface name must not overwrite another fact.
 		if key := strings.NewReplacer("-", "_", ":", "_").Replace(device.Name); value.Get(f.Node, key) == nil {
-			f.device(f.below(key), device)
+			f.describeDevice(f.addObject(key), device)
 		}
 	}
-	f.outward(f.below("default_ipv4"), devices, f.defaultRoute(routeTable{"/proc/net/route", 0, 7, 2, 6}))
-	f.outward(f.below("default_ipv6"), devices, f.defaultRoute(routeTable{"/proc/net/ipv6_route", 9, 1, 4, 5}))
+	f.describeRoute(f.addObject("default_ipv4"), devices, f.defaultRoute(routeTable{"/proc/net/route", 0, 7, 2, 6}))
+	f.describeRoute(f.addObject("default_ipv6"), devices, f.defaultRoute(routeTable{"/proc/net/ipv6_route", 9, 1, 4, 5}))
 }
 
-func (f facts) device(o object, device modules.Interface) {
-	o.text("device", device.Name).set("active", value.Bool(device.Flags&net.FlagUp != 0)).link(device)
+func (f facts) describeDevice(o object, device modules.Interface) {
+	o.setString("device", device.Name).set("active", value.Bool(device.Flags&net.FlagUp != 0)).setLink(device)
 	for _, p := range device.Addresses {
 		all := "all_ipv4_addresses"
 		switch {
 		case p.Addr().Is6():
 			all = "all_ipv6_addresses"
-			o.push("ipv6", newObject().address(p).Node)
+			o.appendTo("ipv6", newObject().setAddress(p).Node)
 		case value.Get(o.Node, "ipv4") == nil:
-			o.below("ipv4").address(p)
+			o.addObject("ipv4").setAddress(p)
 		default:
-			o.push("ipv4_secondaries", newObject().address(p).Node)
+			o.appendTo("ipv4_secondaries", newObject().setAddress(p).Node)
 		}
 		if !p.Addr().IsLoopback() {
-			f.push(all, value.Text(p.Addr().String()))
+			f.appendTo(all, value.Text(p.Addr().String()))
 		}
 	}
 }
 
-// outward describes the address from which a route leaves: the first in the gateway's network, or else the first.
-func (f facts) outward(o object, devices []modules.Interface, r route) {
+// describeRoute describes the source address of a route: the device's first address in the gateway's network, or else
+// its first address.
+func (f facts) describeRoute(o object, devices []modules.Interface, r route) {
 	at := slices.IndexFunc(devices, func(d modules.Interface) bool { return d.Name == r.device })
 	if at < 0 {
 		return
@@ -96,48 +97,48 @@ func (f facts) outward(o object, devices []modules.Interface, r route) {
 		return
 	}
 	near := slices.IndexFunc(own, func(p netip.Prefix) bool { return p.Contains(r.gateway) })
-	o.address(own[max(near, 0)]).text("interface", r.device).text("alias", r.device).link(devices[at])
+	o.setAddress(own[max(near, 0)]).setString("interface", r.device).setString("alias", r.device).setLink(devices[at])
 	if !r.gateway.IsUnspecified() {
-		o.text("gateway", r.gateway.String())
+		o.setString("gateway", r.gateway.String())
 	}
 }
 
-func (o object) link(device modules.Interface) {
-	o.known("macaddress", device.HardwareAddr.String()).number("mtu", device.MTU).text("type", "ether")
+func (o object) setLink(device modules.Interface) {
+	o.setNonEmpty("macaddress", device.HardwareAddr.String()).setInt("mtu", device.MTU).setString("type", "ether")
 	if device.Flags&net.FlagLoopback != 0 {
-		o.text("type", "loopback")
+		o.setString("type", "loopback")
 	}
 }
 
-func (o object) address(p netip.Prefix) object {
-	o.text("address", p.Addr().String()).text("prefix", strconv.Itoa(p.Bits()))
+func (o object) setAddress(p netip.Prefix) object {
+	o.setString("address", p.Addr().String()).setString("prefix", strconv.Itoa(p.Bits()))
 	switch {
 	case p.Addr().Is4():
 		mask, last := net.CIDRMask(p.Bits(), 32), p.Addr().As4()
 		for at := range last {
 			last[at] |= ^mask[at]
 		}
-		return o.text("netmask", net.IP(mask).String()).text("network", p.Masked().Addr().String()).
-			text("broadcast", netip.AddrFrom4(last).String())
+		return o.setString("netmask", net.IP(mask).String()).setString("network", p.Masked().Addr().String()).
+			setString("broadcast", netip.AddrFrom4(last).String())
 	case p.Addr().IsLoopback():
-		return o.text("scope", "host")
+		return o.setString("scope", "host")
 	case p.Addr().IsLinkLocalUnicast():
-		return o.text("scope", "link")
+		return o.setString("scope", "link")
 	}
-	return o.text("scope", "global")
+	return o.setString("scope", "global")
 }
 
-func (f facts) resolver() {
-	dns := f.below("dns")
+func (f facts) gatherDNS() {
+	dns := f.addObject("dns")
 	for line := range strings.Lines(f.read("/etc/resolv.conf")) {
 		switch fields := strings.Fields(line); {
 		case len(fields) < 2:
 		case fields[0] == "nameserver":
-			dns.push("nameservers", value.Text(fields[1]))
+			dns.appendTo("nameservers", value.Text(fields[1]))
 		case fields[0] == "search":
 			dns.set("search", value.Texts(fields[1:]))
 		case fields[0] == "domain":
-			dns.text("domain", fields[1])
+			dns.setString("domain", fields[1])
 		}
 	}
 }

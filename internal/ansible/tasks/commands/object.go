@@ -13,27 +13,27 @@ func newObject() object { return object{value.Map()} }
 
 func (o object) set(key string, n *yaml.Node) object { return object{value.Set(o.Node, key, n)} }
 
-func (o object) text(key, text string) object { return o.set(key, value.Text(text)) }
+func (o object) setString(key, text string) object { return o.set(key, value.Text(text)) }
 
-func (o object) number(key string, number int) object { return o.set(key, value.Int(number)) }
+func (o object) setInt(key string, number int) object { return o.set(key, value.Int(number)) }
 
-// known sets a text, unless it is empty.
-func (o object) known(key, text string) object {
+// setNonEmpty sets a string unless it is empty.
+func (o object) setNonEmpty(key, text string) object {
 	if text == "" {
 		return o
 	}
-	return o.text(key, text)
+	return o.setString(key, text)
 }
 
-// below adds a mapping, and returns it.
-func (o object) below(key string) object {
+// addObject adds a nested mapping and returns it.
+func (o object) addObject(key string) object {
 	child := newObject()
 	o.set(key, child.Node)
 	return child
 }
 
-// push adds to the list of a key.
-func (o object) push(key string, items ...*yaml.Node) {
+// appendTo appends items to the list under a key.
+func (o object) appendTo(key string, items ...*yaml.Node) {
 	if value.Get(o.Node, key) == nil {
 		o.set(key, value.List())
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/pgclient"
 )
 
-// login says where and as whom to connect.
+// login holds the PostgreSQL connection parameters.
 type login struct {
 	Database string      `param:"login_db|db"`
 	User     string      `param:"login_user|login"`
@@ -23,9 +23,9 @@ type login struct {
 	CA       module.Path `param:"ca_cert|ssl_rootcert"`
 }
 
-// complete fills in what libpq takes from the environment and from ~/.pgpass.
-func (l *login) complete(ctx context.Context, c *module.Call) *pgclient.Login {
-	env := environment(c)
+// withDefaults fills in the values that libpq would take from the environment and ~/.pgpass.
+func (l *login) withDefaults(ctx context.Context, c *module.Call) *pgclient.Login {
+	env := taskEnvironment(c)
 	if l.Socket != "" && (l.Host == "" || l.Host == "localhost") {
 		l.Host = l.Socket
 	}
@@ -35,10 +35,10 @@ func (l *login) complete(ctx context.Context, c *module.Call) *pgclient.Login {
 		Database: cmp.Or(l.Database, env["PGDATABASE"], l.User), User: l.User,
 		Password: cmp.Or(l.Password, env["PGPASSWORD"]),
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
-			return dial(ctx, c, network, address)
+			return dialAsUser(ctx, c, network, address)
 		},
 	}
-	whole.CA, _ = c.Host.ReadFile(ctx, string(l.CA), 0) // only some modes need it
+	whole.CA, _ = c.Host.ReadFile(ctx, string(l.CA), 0) // only some SSL modes need it
 	if whole.Password != "" {
 		c.Hide(whole.Password)
 		return whole
@@ -48,18 +48,18 @@ func (l *login) complete(ctx context.Context, c *module.Call) *pgclient.Login {
 	return whole
 }
 
-// session runs work in a session, and names the arguments that would mend an error.
-func (l *login) session(ctx context.Context, c *module.Call, work func(*pgclient.Conn) error) error {
-	err := l.complete(ctx, c).Session(ctx, work)
+// withSession calls work with a connection. It extends known errors with the parameter that would fix them.
+func (l *login) withSession(ctx context.Context, c *module.Call, work func(*pgclient.Conn) error) error {
+	err := l.withDefaults(ctx, c).Session(ctx, work)
 	switch {
 	case errors.Is(err, pgclient.ErrNoPassword):
 		return fmt.Errorf("%w: give login_password", err)
 	case errors.Is(err, pgclient.ErrNoCA):
-		return fmt.Errorf("%w from %s: name the authority with ca_cert", err, l.CA)
+		return fmt.Errorf("%w from %s: set ca_cert to the CA certificate", err, l.CA)
 	case errors.Is(err, pgclient.ErrNoTLS):
 		return fmt.Errorf("%w, and ssl_mode is %s", err, l.SSLMode)
 	case errors.Is(err, pgclient.ErrCopy):
-		return fmt.Errorf("%w: run psql with the module command", err)
+		return fmt.Errorf("%w: run psql with the command module", err)
 	}
 	return err
 }

@@ -19,8 +19,8 @@ var (
 		`^(?:(\S+) years? ?)?(?:(\S+) mons? ?)?(?:(\S+) days? ?)?(?:([-+]?\d+):(\d+):([\d.]+))?$`)
 )
 
-// typed returns the value that psycopg makes of a type's text. The numbers are the OIDs of pg_type.
-func typed(kind int, text string) *yaml.Node {
+// decodeValue converts a value in PostgreSQL's text format as psycopg does. The numbers are pg_type OIDs.
+func decodeValue(kind int, text string) *yaml.Node {
 	switch kind {
 	case 16:
 		return value.Bool(text == "t")
@@ -40,14 +40,14 @@ func typed(kind int, text string) *yaml.Node {
 		text = pythonInterval(text)
 	default:
 		if element := elementOf(kind); element != 0 && strings.HasPrefix(text, "{") {
-			list, _ := array(element, arrayToken.FindAllString(text, -1)[1:])
+			list, _ := parseArray(element, arrayToken.FindAllString(text, -1)[1:])
 			return list
 		}
 	}
 	return value.Text(text)
 }
 
-// elementOf returns the type in an array, or 0.
+// elementOf returns the element type of an array type, or 0.
 func elementOf(kind int) int {
 	return map[int]int{
 		1000: 16, 1005: 21, 1007: 23, 1016: 20, 1028: 26, 1021: 700, 1022: 701, 1231: 1700, 199: 114, 3807: 3802,
@@ -55,8 +55,8 @@ func elementOf(kind int) int {
 	}[kind]
 }
 
-// array reads the tokens up to the closing brace.
-func array(element int, tokens []string) (list *yaml.Node, rest []string) {
+// parseArray parses the tokens up to the closing brace.
+func parseArray(element int, tokens []string) (list *yaml.Node, rest []string) {
 	list = value.List()
 	for len(tokens) > 0 {
 		token, item := tokens[0], value.Null()
@@ -64,11 +64,11 @@ func array(element int, tokens []string) (list *yaml.Node, rest []string) {
 		case token == "}":
 			return list, tokens
 		case token == "{":
-			item, tokens = array(element, tokens)
+			item, tokens = parseArray(element, tokens)
 		case token[0] == '"':
-			item = typed(element, escaped.ReplaceAllString(token[1:len(token)-1], "$1"))
+			item = decodeValue(element, escaped.ReplaceAllString(token[1:len(token)-1], "$1"))
 		case token != "NULL":
-			item = typed(element, token)
+			item = decodeValue(element, token)
 		}
 		list.Content = append(list.Content, item)
 	}
@@ -94,16 +94,16 @@ func pythonInterval(text string) string {
 	if p == nil {
 		return text
 	}
-	clock, _ := time.ParseDuration(p[4] + "h" + p[5] + "m" + p[6] + "s") // 0 without one
+	clock, _ := time.ParseDuration(p[4] + "h" + p[5] + "m" + p[6] + "s") // 0 if there is no time part
 	for at, days := range []int{365, 30, 1} {
 		count, _ := strconv.Atoi(p[at+1])
 		clock += time.Duration(count*days) * 24 * time.Hour
 	}
-	return timedelta(clock)
+	return formatTimedelta(clock)
 }
 
-// literal writes a value as SQL that means the same whatever standard_conforming_strings is.
-func literal(n *yaml.Node) string {
+// sqlLiteral formats a value as an SQL literal that does not depend on standard_conforming_strings.
+func sqlLiteral(n *yaml.Node) string {
 	text := n.Value
 	switch {
 	case value.IsNull(n):
@@ -114,7 +114,7 @@ func literal(n *yaml.Node) string {
 		text = string(value.JSON(n))
 	case n.Tag == value.TagBool || n.Tag == value.TagInt || n.Tag == value.TagFloat:
 		if strings.HasPrefix(text, "-") {
-			return " " + text // after another minus it would begin a comment
+			return " " + text // the space keeps a preceding minus from forming a -- comment
 		}
 		return text
 	}

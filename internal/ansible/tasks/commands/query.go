@@ -21,7 +21,7 @@ var (
 	noRows      = regexp.MustCompile(`^(INSERT \d+|UPDATE|DELETE) 0$`)
 )
 
-// query is the module postgresql_query.
+// query implements the postgresql_query module.
 type query struct {
 	login
 	Query      *yaml.Node `param:"query,required"`
@@ -30,7 +30,7 @@ type query struct {
 	Autocommit bool       `param:"autocommit"`
 	SearchPath []string   `param:"search_path"`
 	Role       string     `param:"session_role"`
-	Trust      bool       `param:"trust_input"` // either is safe: session_role is always quoted
+	Trust      bool       `param:"trust_input"` // ignored: session_role is always quoted
 }
 
 func newQuery() module.Module {
@@ -47,8 +47,8 @@ type queryResult struct {
 	Rows   int          `json:"rowcount"`
 }
 
-// items returns those of a list, and any other value alone.
-func items(n *yaml.Node) []*yaml.Node {
+// asList returns the items of a list. Any other value is returned as a single item.
+func asList(n *yaml.Node) []*yaml.Node {
 	switch {
 	case n == nil:
 		return nil
@@ -64,26 +64,26 @@ func (m *query) Validate() error {
 		return errors.New("give positional_args or named_args, not both")
 	case m.Named != nil && !value.IsMap(m.Named):
 		return errors.New("named_args must be a mapping")
-	case slices.ContainsFunc(items(m.Query), func(n *yaml.Node) bool { return !value.IsText(n) || n.Value == "" }):
-		return errors.New("query must be SQL, or a list of such texts")
+	case slices.ContainsFunc(asList(m.Query), func(n *yaml.Node) bool { return !value.IsText(n) || n.Value == "" }):
+		return errors.New("query must be an SQL string, or a list of them")
 	}
 	return nil
 }
 
 func (m *query) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
-	if c.Check && (m.Autocommit || m.has(rollsBack)) {
+	if c.Check && (m.Autocommit || m.hasStatement(rollsBack)) {
 		return nil, errors.New("with autocommit, or after a ROLLBACK, check mode would commit: " +
 			"add when: not ansible_check_mode")
 	}
 	r := &queryResult{}
-	return r, m.session(ctx, c, func(p *pgclient.Conn) error {
-		if _, err := p.Query(ctx, m.opening()+m.barToCommit(c)); err != nil {
+	return r, m.withSession(ctx, c, func(p *pgclient.Conn) error {
+		if _, err := p.Query(ctx, m.setupSQL()+m.commitGuardSQL(c)); err != nil {
 			return err
 		}
 		if err := m.executeAll(ctx, p, c.Check, r); err != nil {
 			return err
 		}
-		if m.Autocommit || c.Check { // the end of the session rolls back
+		if m.Autocommit || c.Check { // closing the session rolls back
 			return nil
 		}
 		_, err := p.Query(ctx, "COMMIT")
@@ -91,29 +91,29 @@ func (m *query) Run(ctx context.Context, c *module.Call) (module.Outcome, error)
 	})
 }
 
-const uncommitted = "pgrun commits nothing in check mode"
+const commitGuardMessage = "pgrun commits nothing in check mode"
 
-// These end the transaction that check mode rolls back.
+// These match statements that end the transaction that check mode relies on rolling back.
 var (
 	commits   = regexp.MustCompile(`(?i)\b(commit|end)\b`)
 	rollsBack = regexp.MustCompile(`(?i)\b(rollback|abort)(\s+(work|transaction|and\s+no\s+chain))*\s*(;|--|/\*|$)`)
 )
 
-func (m *query) has(statement *regexp.Regexp) bool {
-	return slices.ContainsFunc(items(m.Query), func(n *yaml.Node) bool { return statement.MatchString(n.Value) })
+func (m *query) hasStatement(statement *regexp.Regexp) bool {
+	return slices.ContainsFunc(asList(m.Query), func(n *yaml.Node) bool { return statement.MatchString(n.Value) })
 }
 
-// barToCommit returns SQL that makes a COMMIT in the query fail in check mode: that is when the server reads a
-// cursor WITH HOLD.
-func (m *query) barToCommit(c *module.Call) string {
-	if !c.Check || !m.has(commits) {
+// commitGuardSQL returns SQL that makes a COMMIT in the query fail in check mode. It declares a failing cursor WITH
+// HOLD, which the server evaluates at commit.
+func (m *query) commitGuardSQL(c *module.Call) string {
+	if !c.Check || !m.hasStatement(commits) {
 		return ""
 	}
-	return "DECLARE pgrun_check CURSOR WITH HOLD FOR SELECT (pg_catalog.random() || ' " + uncommitted + "')::int;"
+	return "DECLARE pgrun_check CURSOR WITH HOLD FOR SELECT (pg_catalog.random() || ' " + commitGuardMessage + "')::int;"
 }
 
-// opening returns the SQL that prepares the session.
-func (m *query) opening() (sql string) {
+// setupSQL returns the SQL that prepares the session.
+func (m *query) setupSQL() (sql string) {
 	if !m.Autocommit {
 		sql = "BEGIN;"
 	}
@@ -121,17 +121,17 @@ func (m *query) opening() (sql string) {
 		sql += `SET ROLE "` + strings.ReplaceAll(m.Role, `"`, `""`) + `";`
 	}
 	if len(m.SearchPath) > 0 {
-		list := literal(value.Text(strings.Join(m.SearchPath, ", ")))
+		list := sqlLiteral(value.Text(strings.Join(m.SearchPath, ", ")))
 		sql += "SELECT pg_catalog.set_config('search_path', " + list + ", false);"
 	}
 	return sql
 }
 
 func (m *query) executeAll(ctx context.Context, p *pgclient.Conn, check bool, r *queryResult) error {
-	for _, sql := range items(m.Query) {
+	for _, sql := range asList(m.Query) {
 		switch err := m.execute(ctx, p, sql.Value, r); {
 		case err == nil:
-		case check && strings.Contains(err.Error(), uncommitted):
+		case check && strings.Contains(err.Error(), commitGuardMessage):
 			r.Changed, r.Msg = true, "checked up to its first COMMIT, and rolled back"
 			return nil
 		default:
@@ -142,7 +142,7 @@ func (m *query) executeAll(ctx context.Context, p *pgclient.Conn, check bool, r 
 }
 
 func (m *query) execute(ctx context.Context, p *pgclient.Conn, sql string, r *queryResult) (err error) {
-	if r.Query, err = m.bind(sql); err != nil {
+	if r.Query, err = m.bindArgs(sql); err != nil {
 		return err
 	}
 	got, err := p.Query(ctx, r.Query)
@@ -151,7 +151,7 @@ func (m *query) execute(ctx context.Context, p *pgclient.Conn, sql string, r *qu
 	}
 	r.Status, r.Last = got.Tag, value.Data{Node: rowsOf(got)}
 	r.List, r.All = append(r.List, sql), append(r.All, r.Last)
-	count, _ := strconv.Atoi(got.Tag[strings.LastIndex(got.Tag, " ")+1:]) // not every tag has one
+	count, _ := strconv.Atoi(got.Tag[strings.LastIndex(got.Tag, " ")+1:]) // not every command tag has a count
 	r.Rows += max(count, len(got.Rows))
 	if !strings.HasPrefix(got.Tag, "SELECT") && got.Tag != "SHOW" && !noRows.MatchString(got.Tag) {
 		r.Changed = true
@@ -169,7 +169,7 @@ func rowsOf(got pgclient.Reply) *yaml.Node {
 		for at, c := range got.Columns {
 			cell := value.Null()
 			if texts[at] != nil {
-				cell = typed(c.Type, *texts[at])
+				cell = decodeValue(c.Type, *texts[at])
 			}
 			value.Set(row, c.Name, cell)
 		}
@@ -178,9 +178,9 @@ func rowsOf(got pgclient.Reply) *yaml.Node {
 	return rows
 }
 
-// bind puts the arguments in the places of %s and %(name)s. Without arguments, % is no more than a character.
-func (m *query) bind(sql string) (bound string, err error) {
-	left := items(m.Positional)
+// bindArgs substitutes the arguments for %s and %(name)s. Without arguments, % is an ordinary character.
+func (m *query) bindArgs(sql string) (bound string, err error) {
+	left := asList(m.Positional)
 	if len(left) == 0 && (m.Named == nil || len(m.Named.Content) == 0) {
 		return sql, nil
 	}
@@ -195,9 +195,9 @@ func (m *query) bind(sql string) (bound string, err error) {
 			err = fmt.Errorf("there is no argument for %q; a percent sign is written %%%%", place)
 			return place
 		}
-		return literal(n)
+		return sqlLiteral(n)
 	})
-	if len(left) > 0 && len(left) < len(items(m.Positional)) {
+	if len(left) > 0 && len(left) < len(asList(m.Positional)) {
 		return "", errors.New("positional_args has more values than the query has %s")
 	}
 	return bound, err

@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/internal/pgclient/pgtest"
 )
 
-// serve answers SELECT with one row, fails on FAIL, and gives any other query itself as its tag.
-func serve(listener net.Listener, commits chan<- bool) {
+// serveFakePostgres returns one row for SELECT, fails on FAIL, and echoes any other query as its command tag.
+func serveFakePostgres(listener net.Listener, commits chan<- bool) {
 	pgtest.Server{Answer: func(_, sql string) pgtest.Reply {
 		switch {
 		case sql == "FAIL":
@@ -29,7 +29,7 @@ func serve(listener net.Listener, commits chan<- bool) {
 }
 
 func TestQuery(t *testing.T) {
-	dir, _ := os.MkdirTemp("", "pg") // the path of a socket is short
+	dir, _ := os.MkdirTemp("", "pg") // a socket path must be short
 	defer os.RemoveAll(dir)
 	listener, err := net.Listen("unix", dir+"/.s.PGSQL.5432")
 	if err != nil {
@@ -37,7 +37,7 @@ func TestQuery(t *testing.T) {
 	}
 	defer listener.Close()
 	commits := make(chan bool, 1)
-	go serve(listener, commits)
+	go serveFakePostgres(listener, commits)
 	for _, c := range []struct {
 		args           string
 		check, commits bool
@@ -61,14 +61,14 @@ func TestQuery(t *testing.T) {
 		{`query: X %s, positional_args: ["\0"]`, false, false, has("null byte")},
 	} {
 		args := c.args + ", login_unix_socket: " + dir
-		play(t, []task{{module: "postgresql_query", args: args, check: c.check, want: c.want}})
+		runTasks(t, []task{{module: "postgresql_query", args: args, check: c.check, want: c.want}})
 		if (len(commits) > 0 && <-commits) != c.commits {
 			t.Errorf("%s: commits is not %t", c.args, c.commits)
 		}
 	}
 }
 
-func TestTyped(t *testing.T) {
+func TestDecodeValue(t *testing.T) {
 	for _, c := range []struct {
 		kind       int
 		text, want string
@@ -79,7 +79,7 @@ func TestTyped(t *testing.T) {
 		{1184, "2024-01-02 03:04:05.5+00", `"2024-01-02T03:04:05.500000+00:00"`},
 		{1186, "1 mon 2 days 01:00:00.5", `"32 days, 1:00:00.500000"`}, {1186, "-00:00:01", `"-1 day, 23:59:59"`},
 	} {
-		if got := string(value.JSON(typed(c.kind, c.text))); got != c.want {
+		if got := string(value.JSON(decodeValue(c.kind, c.text))); got != c.want {
 			t.Errorf("%s: %s, want %s", c.text, got, c.want)
 		}
 	}

@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	mostDownload  = 512 << 20
-	mostRedirects = 10
-	httpTime      = "Mon, 02 Jan 2006 15:04:05 GMT"
+	maxDownloadSize = 512 << 20
+	maxRedirects    = 10
+	httpTime        = "Mon, 02 Jan 2006 15:04:05 GMT"
 )
 
-// client has the parameters that uri and get_url share.
+// client holds the parameters that uri and get_url share.
 type client struct {
 	URL       string            `param:"url,required"`
 	Headers   map[string]string `param:"headers"`
@@ -43,19 +43,19 @@ func newClient(timeout int) client {
 	return client{Agent: "ansible-httpget", Timeout: timeout, Verify: true, UseProxy: true}
 }
 
-// answer is the last response to a request. Its status is -1 where nobody answered.
-type answer struct {
+// httpResult is the final response to a request. Its status is -1 if there was no response.
+type httpResult struct {
 	modules.Response
 	url        string
 	redirected bool
 	msg        string
 }
 
-// request returns a GET with the parameters.
-func (m *client) request(c *module.Call, address string) modules.Request {
+// newRequest builds a GET request from the parameters.
+func (m *client) newRequest(c *module.Call, address string) modules.Request {
 	r := modules.Request{
 		Method: "GET", URL: address, Header: map[string]string{"User-Agent": m.Agent, "Accept-Encoding": "identity"},
-		User: m.User, Password: m.Password, Deadline: longest, Silence: seconds(m.Timeout), MaxBody: mostDownload,
+		User: m.User, Password: m.Password, Deadline: maxDuration, Silence: toDuration(m.Timeout), MaxBody: maxDownloadSize,
 		Insecure: !m.Verify, CA: string(m.CA), Cert: string(m.Cert), Key: string(cmp.Or(m.Key, m.Cert)),
 	}
 	if m.Force {
@@ -70,11 +70,12 @@ func (m *client) request(c *module.Call, address string) modules.Request {
 	return r
 }
 
-// fetch sends a request and follows its redirects, if follow is set.
-func (m *client) fetch(ctx context.Context, c *module.Call, r modules.Request, follow bool) (answer, error) {
+// sendFollowing sends a request, and follows redirects if follow is set.
+func (m *client) sendFollowing(ctx context.Context, c *module.Call, r modules.Request, follow bool) (httpResult,
+	error) {
 	at, err := url.Parse(r.URL)
 	if err != nil {
-		return answer{}, fmt.Errorf("url: %w", errors.Unwrap(err)) // without the URL, which may have a password
+		return httpResult{}, fmt.Errorf("url: %w", errors.Unwrap(err)) // omit the URL, which may contain a password
 	}
 	eager := m.ForceAuth
 	if at.User != nil && r.User == "" {
@@ -83,30 +84,31 @@ func (m *client) fetch(ctx context.Context, c *module.Call, r modules.Request, f
 	}
 	at.User = nil
 	for hops := 0; ; hops++ {
-		a := m.send(ctx, c, r, at, eager)
+		a := m.sendOnce(ctx, c, r, at, eager)
 		a.redirected = hops > 0
 		next, err := at.Parse(a.Header["Location"])
 		if err != nil {
 			return a, fmt.Errorf("%s redirects to something that is not a URL", at)
 		}
-		if !follow || hops == mostRedirects || !a.redirects(next) {
+		if !follow || hops == maxRedirects || !a.isRedirect(next) {
 			return a, context.Cause(ctx)
 		}
-		r, at = redirect(r, a.Status, at, next), next
+		r, at = redirectRequest(r, a.Status, at, next), next
 	}
 }
 
-func (a answer) redirects(to *url.URL) bool {
+func (a httpResult) isRedirect(to *url.URL) bool {
 	return slices.Contains([]int{301, 302, 303, 307, 308}, a.Status) && a.Header["Location"] != "" &&
 		(to.Scheme == "http" || to.Scheme == "https")
 }
 
-// redirect returns the request for the next address. Credentials go neither to another server nor out of TLS.
-func redirect(r modules.Request, status int, from, to *url.URL) modules.Request {
+// redirectRequest returns the request for a redirect. It drops credentials if the host changes or HTTPS is downgraded
+// to HTTP.
+func redirectRequest(r modules.Request, status int, from, to *url.URL) modules.Request {
 	r.Header = maps.Clone(r.Header)
 	if from.Host != to.Host || from.Scheme == "https" && to.Scheme != "https" {
 		r.User, r.Password, r.Socket = "", "", ""
-		maps.DeleteFunc(r.Header, func(name, _ string) bool { // any other may hold a token
+		maps.DeleteFunc(r.Header, func(name, _ string) bool { // any other header may hold a token
 			return !slices.Contains([]string{
 				"User-Agent", "Accept", "Accept-Encoding", "Content-Type", "Cache-Control", "If-Modified-Since",
 			}, name)
@@ -119,12 +121,12 @@ func redirect(r modules.Request, status int, from, to *url.URL) modules.Request 
 	return r
 }
 
-// send asks one address. Unless eager is set, the password is sent only when the server asks for it.
-func (m *client) send(ctx context.Context, c *module.Call, r modules.Request, at *url.URL, eager bool) answer {
+// sendOnce sends a request to one URL. Unless eager is set, the password is sent only after a 401 response.
+func (m *client) sendOnce(ctx context.Context, c *module.Call, r modules.Request, at *url.URL, eager bool) httpResult {
 	if r.URL = at.String(); m.UseProxy && r.Socket == "" {
 		r.Proxy = c.Proxy(at)
 	}
-	a, user := answer{url: r.URL}, r.User
+	a, user := httpResult{url: r.URL}, r.User
 	if !eager {
 		r.User = ""
 	}
@@ -135,7 +137,7 @@ func (m *client) send(ctx context.Context, c *module.Call, r modules.Request, at
 	}
 	if r.User != user && response.Status == 401 {
 		r.User = user
-		return m.send(ctx, c, r, at, true)
+		return m.sendOnce(ctx, c, r, at, true)
 	}
 	a.Response, a.msg = *response, fmt.Sprintf("OK (%s bytes)", cmp.Or(response.Header["Content-Length"], "unknown"))
 	if a.Status >= 300 {
@@ -144,9 +146,9 @@ func (m *client) send(ctx context.Context, c *module.Call, r modules.Request, at
 	return a
 }
 
-// filename returns the name of a download in a folder. A server cannot choose a path.
-func (a answer) filename() string {
-	_, parameters, _ := mime.ParseMediaType(a.Header["Content-Disposition"]) // none where it is broken
+// fileName returns the name for a download into a directory. Any directory part sent by the server is dropped.
+func (a httpResult) fileName() string {
+	_, parameters, _ := mime.ParseMediaType(a.Header["Content-Disposition"]) // empty if the header is malformed
 	name := parameters["filename"]
 	if at, err := url.Parse(a.url); err == nil {
 		name = cmp.Or(name, at.Path)

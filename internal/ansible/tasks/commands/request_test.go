@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-func echo(w http.ResponseWriter, r *http.Request) {
+func echoRequest(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	user, _, _ := r.BasicAuth()
 	w.Header().Set("Content-Type", "application/json")
@@ -21,7 +21,8 @@ func echo(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestRequests(t *testing.T) {
-	other, secure := httptest.NewServer(http.HandlerFunc(echo)), httptest.NewTLSServer(http.HandlerFunc(echo))
+	other, secure := httptest.NewServer(http.HandlerFunc(echoRequest)),
+		httptest.NewTLSServer(http.HandlerFunc(echoRequest))
 	defer other.Close()
 	defer secure.Close()
 	big := strings.Repeat("x", 3<<20)
@@ -32,7 +33,7 @@ func TestRequests(t *testing.T) {
 		case "/file":
 			http.ServeContent(w, r, "file", time.Unix(1e9, 0), strings.NewReader(big))
 		case "/sums":
-			fmt.Fprintf(w, "00  other\n%s *./file\n", digest("sha256", []byte(big)))
+			fmt.Fprintf(w, "00  other\n%s *./file\n", hexDigest("sha256", []byte(big)))
 		case "/named":
 			w.Header().Set("Content-Disposition", `attachment; filename="../up"`)
 		case "/silent":
@@ -41,14 +42,14 @@ func TestRequests(t *testing.T) {
 			if _, _, given := r.BasicAuth(); !given {
 				w.WriteHeader(http.StatusUnauthorized)
 			}
-			echo(w, r)
+			echoRequest(w, r)
 		}
 	}))
 	defer own.Close()
 	closed := httptest.NewServer(nil)
 	closed.Close()
 	port := func(s *httptest.Server) string { return s.URL[strings.LastIndex(s.URL, ":")+1:] }
-	play(t, []task{
+	runTasks(t, []task{
 		{module: "uri", args: `url: OTHER, method: post, body: {a: [1]}, body_format: json`,
 			want: has(unchanged, `"json":{"saw":"POST|||{\"a\":[1]}"}`, `"content_type"`, `!"content"`, "!skipped")},
 		{module: "uri", args: `url: OTHER, body: {a: b c}, body_format: form-urlencoded`, want: has("a=b+c")},

@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// script runs a file of the controller. As in Ansible, a shell reads the arguments.
+// script runs a script from the controller on the host. As in Ansible, a shell parses the arguments.
 type script struct{ program }
 
 func (m *script) Validate() error {
@@ -23,7 +23,7 @@ func (m *script) Validate() error {
 }
 
 func (m *script) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
-	name, is, err := m.needless(ctx, c, absolute(ctx, c, ""))
+	name, is, err := m.skipReason(ctx, c, absolutePath(ctx, c, ""))
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func (m *script) execute(ctx context.Context, c *module.Call, s module.Source, a
 	if err != nil {
 		return nil, err
 	}
-	// /tmp is more often mounted noexec.
+	// Use /var/tmp, because /tmp is more often mounted noexec.
 	file, private := path.Join("/var/tmp", "pgrun-"+rand.Text(), path.Base(s.Path)), modules.Attributes{Mode: 0o700}
 	if err := c.Host.MakeDir(ctx, path.Dir(file), private); err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (m *script) execute(ctx context.Context, c *module.Call, s module.Source, a
 	defer func() {
 		ctx := context.WithoutCancel(ctx)
 		if err := errors.Join(c.Host.Remove(ctx, file), c.Host.Remove(ctx, path.Dir(file))); err != nil {
-			c.Warn("the script's temporary folder stays: " + err.Error())
+			c.Warn("could not remove the script's temporary directory: " + err.Error())
 		}
 	}()
 	if err := c.Host.WriteFile(ctx, modules.Content{Path: file, Data: text, Attributes: private}); err != nil {
@@ -67,6 +67,7 @@ func (m *script) execute(ctx context.Context, c *module.Call, s module.Source, a
 	}
 	line := fmt.Sprintf("%s '%s' %s", m.Executable, strings.ReplaceAll(file, "'", `'\''`), args)
 	r := &output{}
-	r.keep("", "", "")
-	return r, r.run(ctx, c, modules.Command{Argv: []string{"/bin/sh", "-c", line}, Dir: absolute(ctx, c, m.Chdir)}, "")
+	r.setStreams("", "", "")
+	return r, r.runCommand(ctx, c, modules.Command{Argv: []string{"/bin/sh", "-c", line}, Dir: absolutePath(ctx, c,
+		m.Chdir)}, "")
 }

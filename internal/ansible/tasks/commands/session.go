@@ -15,10 +15,10 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// variables are an environment.
-type variables map[string]string
+// environ is a set of environment variables.
+type environ map[string]string
 
-func (v variables) add(list []string) variables {
+func (v environ) add(list []string) environ {
 	for _, pair := range list {
 		name, text, _ := strings.Cut(pair, "=")
 		v[name] = text
@@ -26,7 +26,7 @@ func (v variables) add(list []string) variables {
 	return v
 }
 
-func (v variables) list() []string {
+func (v environ) list() []string {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(v)) {
 		list = append(list, name+"="+v[name])
@@ -34,21 +34,22 @@ func (v variables) list() []string {
 	return list
 }
 
-func session(c *module.Call) (env []string, folder string) {
+func loginSession(c *module.Call) (env []string, dir string) {
 	if machine, ok := c.Host.(modules.Machine); ok {
 		return machine.Session()
 	}
 	return nil, ""
 }
 
-// environment returns that of the task's programs. Another user than that of this process gets what sudo leaves.
-func environment(c *module.Call) variables {
-	env := variables{
+// taskEnvironment returns the environment for the task's programs. If the task runs as another user than this process,
+// only the variables that sudo would preserve are passed on.
+func taskEnvironment(c *module.Call) environ {
+	env := environ{
 		"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8",
 		"HOME": c.User.Home, "USER": c.User.Name, "LOGNAME": c.User.Name, "SHELL": c.User.Shell,
 	}
-	list, _ := session(c)
-	own := variables{}.add(list)
+	list, _ := loginSession(c)
+	own := environ{}.add(list)
 	for name, text := range own {
 		if own["USER"] == c.User.Name || slices.Contains([]string{"SUDO_USER", "SUDO_UID", "SUDO_GID", "LANG"}, name) {
 			env[name] = text
@@ -57,60 +58,60 @@ func environment(c *module.Call) variables {
 	return env.add(c.Env)
 }
 
-// absolute returns a path as the task's programs see it. They start in the folder of the login, if their user
-// may read it.
-func absolute(ctx context.Context, c *module.Call, name module.Path) string {
+// absolutePath resolves a path against the working directory of the task's programs. That is the login session's
+// directory if the task's user can read it, and otherwise the user's home.
+func absolutePath(ctx context.Context, c *module.Call, name module.Path) string {
 	if path.IsAbs(string(name)) {
 		return path.Clean(string(name))
 	}
-	_, login := session(c)
-	for _, folder := range []string{login, c.User.Home} {
-		if _, err := c.Host.ReadDir(ctx, folder); err == nil && folder != "" {
-			return path.Join(folder, string(name))
+	_, login := loginSession(c)
+	for _, dir := range []string{login, c.User.Home} {
+		if _, err := c.Host.ReadDir(ctx, dir); err == nil && dir != "" {
+			return path.Join(dir, string(name))
 		}
 	}
 	return path.Join("/", string(name))
 }
 
-// exists reports whether a pattern matches a path. One that is not absolute begins at folder.
-func exists(ctx context.Context, r modules.Reader, folder, pattern string) (bool, error) {
+// globExists reports whether any path matches a pattern. A relative pattern starts at dir.
+func globExists(ctx context.Context, r modules.Reader, dir, pattern string) (bool, error) {
 	if path.IsAbs(pattern) {
-		folder = "/"
+		dir = "/"
 	}
 	first, rest, _ := strings.Cut(strings.TrimLeft(pattern, "/"), "/")
 	if first == "" {
-		_, err := r.Lstat(ctx, folder)
-		return err == nil, unlessMissing(err)
+		_, err := r.Lstat(ctx, dir)
+		return err == nil, ignoreMissing(err)
 	}
 	if !strings.ContainsAny(first, "*?[") {
-		return exists(ctx, r, path.Join(folder, first), strings.TrimLeft(rest, "/"))
+		return globExists(ctx, r, path.Join(dir, first), strings.TrimLeft(rest, "/"))
 	}
-	names, err := r.ReadDir(ctx, folder)
+	names, err := r.ReadDir(ctx, dir)
 	if err != nil {
-		return false, unlessMissing(err)
+		return false, ignoreMissing(err)
 	}
 	for _, name := range names {
-		matches, _ := path.Match(strings.ReplaceAll(first, "[!", "[^"), name) // a broken pattern matches nothing
+		matches, _ := path.Match(strings.ReplaceAll(first, "[!", "[^"), name) // a malformed pattern matches nothing
 		if !matches || name[0] == '.' && first[0] != '.' {
 			continue
 		}
-		if found, _ := exists(ctx, r, path.Join(folder, name), strings.TrimLeft(rest, "/")); found {
+		if found, _ := globExists(ctx, r, path.Join(dir, name), strings.TrimLeft(rest, "/")); found {
 			return true, nil
 		}
 	}
 	return false, nil
 }
 
-// unlessMissing drops the error of a path that is not there for the user.
-func unlessMissing(err error) error {
+// ignoreMissing drops the error for a path that is missing or inaccessible to the user.
+func ignoreMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR) {
 		return nil
 	}
 	return err
 }
 
-// dial connects as the task's user.
-func dial(ctx context.Context, c *module.Call, network, address string) (net.Conn, error) {
+// dialAsUser connects as the task's user.
+func dialAsUser(ctx context.Context, c *module.Call, network, address string) (net.Conn, error) {
 	machine, ok := c.Host.(modules.Machine)
 	if !ok {
 		return nil, errors.New("pgrun makes connections only from machines that run Linux")

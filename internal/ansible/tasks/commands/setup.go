@@ -16,18 +16,18 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
-// setup gathers facts. It takes milliseconds, so every subset gets all of them.
+// setup gathers facts. That takes only milliseconds, so it ignores gather_subset and gathers all of them.
 type setup struct {
 	Subset  []string `param:"gather_subset"`
 	Filter  []string `param:"filter"`
 	Timeout int      `param:"gather_timeout"`
 }
 
-// facts are those of a host, without their prefix.
+// facts holds the facts of a host, without the ansible_ prefix.
 type facts struct {
 	object
 	call *module.Call
-	read func(name string) string // "" for what cannot be read
+	read func(name string) string // returns "" on error
 	has  func(name string) bool
 }
 
@@ -40,12 +40,13 @@ func (m *setup) Run(ctx context.Context, c *module.Call) (module.Outcome, error)
 		return err == nil
 	}}
 	for _, gather := range []func(){
-		f.distribution, f.system, f.names, f.user, f.virtualization, f.processors, f.memory, f.network, f.resolver,
+		f.gatherDistribution, f.gatherSystem, f.gatherHostnames, f.gatherUser, f.gatherVirtualization, f.gatherProcessors,
+		f.gatherMemory, f.gatherNetwork, f.gatherDNS,
 	} {
 		gather()
 	}
-	f.mounts(seconds(cmp.Or(m.Timeout, 10)))
-	f.clock(time.Now())
+	f.gatherMounts(toDuration(cmp.Or(m.Timeout, 10)))
+	f.gatherDateTime(time.Now())
 	kept := newObject()
 	for key, n := range value.Pairs(f.Node) {
 		if len(m.Filter) == 0 || slices.ContainsFunc(m.Filter, func(pattern string) bool {
@@ -62,8 +63,8 @@ func (m *setup) Run(ctx context.Context, c *module.Call) (module.Outcome, error)
 	}{Facts: value.Data{Node: kept.Node}}, nil
 }
 
-// table reads the lines of a file as names and values.
-func (f facts) table(name, between string) map[string]string {
+// readTable parses the lines of a file as names and values.
+func (f facts) readTable(name, between string) map[string]string {
 	found := map[string]string{}
 	for line := range strings.Lines(f.read(name)) {
 		key, text, _ := strings.Cut(line, between)
@@ -72,20 +73,20 @@ func (f facts) table(name, between string) map[string]string {
 	return found
 }
 
-// leading returns the whole number at the beginning of a text, or 0.
-func leading(text string) (number int) {
+// leadingInt returns the integer at the start of a string, or 0.
+func leadingInt(text string) (number int) {
 	_, _ = fmt.Sscanf(text, "%d", &number)
 	return number
 }
 
-func (f facts) distribution() {
-	release := f.table("/etc/os-release", "=")
+func (f facts) gatherDistribution() {
+	release := f.readTable("/etc/os-release", "=")
 	id, version := release["ID"], cmp.Or(release["VERSION_ID"], "NA")
 	if id == "" {
 		return
 	}
 	if point := f.read("/etc/debian_version"); id == "debian" && strings.HasPrefix(point, version+".") {
-		f.text("distribution_minor_version", point[len(version)+1:])
+		f.setString("distribution_minor_version", point[len(version)+1:])
 		version = point
 	}
 	name := cmp.Or(map[string]string{"rhel": "RedHat", "centos": "CentOS", "almalinux": "AlmaLinux"}[id],
@@ -99,36 +100,40 @@ func (f facts) distribution() {
 	}
 	major, _, _ := strings.Cut(version, ".")
 	codename := cmp.Or(release["VERSION_CODENAME"], "NA")
-	f.text("distribution", name).text("distribution_version", version).text("distribution_major_version", major).
-		text("distribution_release", codename).text("distribution_file_variety", family).
-		text("distribution_file_path", "/etc/os-release").set("distribution_file_parsed", value.Bool(true)).
-		text("os_family", family).text("pkg_mgr", manager)
-	f.below("lsb").text("id", name).text("description", release["PRETTY_NAME"]).text("codename", codename).
-		text("release", release["VERSION_ID"]).text("major_release", major)
+	f.setString("distribution", name).setString("distribution_version", version).setString("distribution_major_version",
+		major).
+		setString("distribution_release", codename).setString("distribution_file_variety", family).
+		setString("distribution_file_path", "/etc/os-release").set("distribution_file_parsed", value.Bool(true)).
+		setString("os_family", family).setString("pkg_mgr", manager)
+	f.addObject("lsb").setString("id", name).setString("description", release["PRETTY_NAME"]).setString("codename",
+		codename).
+		setString("release", release["VERSION_ID"]).setString("major_release", major)
 }
 
-func (f facts) system() {
-	// The worker is built for the machine that it runs on.
+func (f facts) gatherSystem() {
+	// The worker binary matches the host's architecture, so GOARCH identifies it.
 	machine := cmp.Or(map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[runtime.GOARCH], runtime.GOARCH)
-	f.set("fips", value.Bool(leading(f.read("/proc/sys/crypto/fips_enabled")) == 1))
-	f.text("architecture", machine).text("machine", machine).text("userspace_bits", strconv.Itoa(strconv.IntSize)).
-		text("system", strings.ToUpper(runtime.GOOS[:1])+runtime.GOOS[1:]).
-		known("kernel", f.read("/proc/sys/kernel/osrelease")).known("kernel_version", f.read("/proc/sys/kernel/version")).
-		known("machine_id", f.read("/etc/machine-id")).known("service_mgr", f.read("/proc/1/comm"))
+	f.set("fips", value.Bool(leadingInt(f.read("/proc/sys/crypto/fips_enabled")) == 1))
+	f.setString("architecture", machine).setString("machine", machine).setString("userspace_bits",
+		strconv.Itoa(strconv.IntSize)).
+		setString("system", strings.ToUpper(runtime.GOOS[:1])+runtime.GOOS[1:]).
+		setNonEmpty("kernel", f.read("/proc/sys/kernel/osrelease")).setNonEmpty("kernel_version",
+		f.read("/proc/sys/kernel/version")).
+		setNonEmpty("machine_id", f.read("/etc/machine-id")).setNonEmpty("service_mgr", f.read("/proc/1/comm"))
 	if f.has("/run/systemd/system") {
-		f.text("service_mgr", "systemd")
+		f.setString("service_mgr", "systemd")
 	}
 	if uptime := f.read("/proc/uptime"); uptime != "" {
-		f.number("uptime_seconds", leading(uptime))
+		f.setInt("uptime_seconds", leadingInt(uptime))
 	}
-	selinux := f.below("selinux").text("status", "disabled")
+	selinux := f.addObject("selinux").setString("status", "disabled")
 	if mode := map[string]string{"0": "permissive", "1": "enforcing"}[f.read("/sys/fs/selinux/enforce")]; mode != "" {
-		selinux.text("status", "enabled").text("mode", mode)
+		selinux.setString("status", "enabled").setString("mode", mode)
 	}
 }
 
-// names takes the full name from /etc/hosts: DNS may take seconds.
-func (f facts) names() {
+// gatherHostnames takes the FQDN from /etc/hosts, because a DNS query may take seconds.
+func (f facts) gatherHostnames() {
 	node := f.read("/proc/sys/kernel/hostname")
 	if node == "" {
 		return
@@ -144,23 +149,23 @@ func (f facts) names() {
 	}
 	short, _, _ := strings.Cut(node, ".")
 	_, domain, _ := strings.Cut(full, ".")
-	f.text("hostname", short).text("nodename", node).text("fqdn", full).text("domain", domain)
+	f.setString("hostname", short).setString("nodename", node).setString("fqdn", full).setString("domain", domain)
 }
 
-func (f facts) user() {
+func (f facts) gatherUser() {
 	u := f.call.User
-	f.text("user_id", u.Name).number("user_uid", u.UID).number("user_gid", u.GID).
-		text("user_dir", u.Home).text("user_shell", u.Shell).
-		number("effective_user_id", u.UID).number("effective_group_id", u.GID)
-	env, all := f.below("env"), environment(f.call)
+	f.setString("user_id", u.Name).setInt("user_uid", u.UID).setInt("user_gid", u.GID).
+		setString("user_dir", u.Home).setString("user_shell", u.Shell).
+		setInt("effective_user_id", u.UID).setInt("effective_group_id", u.GID)
+	env, all := f.addObject("env"), taskEnvironment(f.call)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		env.text(name, all[name])
+		env.setString(name, all[name])
 	}
 }
 
-func (f facts) virtualization() {
+func (f facts) gatherVirtualization() {
 	vendor, product := f.read("/sys/class/dmi/id/sys_vendor"), f.read("/sys/class/dmi/id/product_name")
-	f.known("system_vendor", vendor).known("product_name", product)
+	f.setNonEmpty("system_vendor", vendor).setNonEmpty("product_name", product)
 	kind := f.read("/run/systemd/container")
 	if f.has("/.dockerenv") {
 		kind = cmp.Or(kind, "docker")
@@ -175,26 +180,27 @@ func (f facts) virtualization() {
 		}
 	}
 	if kind != "" {
-		f.text("virtualization_type", kind).text("virtualization_role", "guest")
+		f.setString("virtualization_type", kind).setString("virtualization_role", "guest")
 	} else if f.has("/proc/1") {
-		f.text("virtualization_type", "NA").text("virtualization_role", "NA")
+		f.setString("virtualization_type", "NA").setString("virtualization_role", "NA")
 	}
 }
 
-// clock writes the time. As in Ansible, the numbers are texts.
-func (f facts) clock(now time.Time) {
-	o := f.below("date_time")
+// gatherDateTime sets the date_time fact. As in Ansible, its numbers are strings.
+func (f facts) gatherDateTime(now time.Time) {
+	o := f.addObject("date_time")
 	for _, part := range [][2]string{
 		{"year", "2006"}, {"month", "01"}, {"day", "02"}, {"hour", "15"}, {"minute", "04"}, {"second", "05"},
 		{"weekday", "Monday"}, {"date", time.DateOnly}, {"time", time.TimeOnly}, {"tz", "MST"}, {"tz_offset", "-0700"},
 		{"iso8601_basic_short", "20060102T150405"},
 	} {
-		o.text(part[0], now.Format(part[1]))
+		o.setString(part[0], now.Format(part[1]))
 	}
 	epoch, sinceMonday := strconv.FormatInt(now.Unix(), 10), (int(now.Weekday())+6)%7
-	o.text("epoch", epoch).text("epoch_int", epoch).text("weekday_number", strconv.Itoa(int(now.Weekday()))).
-		text("weeknumber", fmt.Sprintf("%02d", (now.YearDay()+6-sinceMonday)/7)).
-		text("iso8601", now.UTC().Format(time.RFC3339)).
-		text("iso8601_micro", now.UTC().Format("2006-01-02T15:04:05.000000Z")).
-		text("iso8601_basic", strings.ReplaceAll(now.Format("20060102T150405.000000"), ".", ""))
+	o.setString("epoch", epoch).setString("epoch_int", epoch).setString("weekday_number",
+		strconv.Itoa(int(now.Weekday()))).
+		setString("weeknumber", fmt.Sprintf("%02d", (now.YearDay()+6-sinceMonday)/7)).
+		setString("iso8601", now.UTC().Format(time.RFC3339)).
+		setString("iso8601_micro", now.UTC().Format("2006-01-02T15:04:05.000000Z")).
+		setString("iso8601_basic", strings.ReplaceAll(now.Format("20060102T150405.000000"), ".", ""))
 }

@@ -42,7 +42,7 @@ func newURI() module.Module {
 	return &uri{client: newClient(30), Method: "GET", Format: "raw", Codes: []int{200}, Follow: "safe"}
 }
 
-// uriResult has a key for each header of the answer.
+// uriResult has a key for each response header.
 type uriResult struct {
 	module.Result
 	keys object
@@ -62,47 +62,47 @@ func (m *uri) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
 		return &module.Result{Skipped: true, Msg: "This action (uri) does not support check mode."}, nil
 	}
 	r := &uriResult{keys: newObject()}
-	name, is, err := (&program{Creates: m.Creates, Removes: m.Removes}).needless(ctx, c, absolute(ctx, c, ""))
+	name, is, err := (&program{Creates: m.Creates, Removes: m.Removes}).skipReason(ctx, c, absolutePath(ctx, c, ""))
 	if err != nil {
 		return nil, err
 	}
 	if name != "" {
-		r.keys.text("stdout", fmt.Sprintf("skipped, since '%s' %s", name, is))
+		r.keys.setString("stdout", fmt.Sprintf("skipped, since '%s' %s", name, is))
 		return r, nil
 	}
-	request := m.request(c, m.URL)
+	request := m.newRequest(c, m.URL)
 	request.Method = strings.ToUpper(m.Method)
-	if err := m.encode(&request); err != nil {
+	if err := m.encodeBody(&request); err != nil {
 		return nil, err
 	}
 	var dest destination
 	if m.Dest != "" {
 		dest = destinationOf(ctx, c, m.Dest)
-		dest.unlessOlder(request, m.Force)
+		dest.setIfModifiedSince(request, m.Force)
 	}
 	start := time.Now()
-	a, err := m.fetch(ctx, c, request, m.follows(request.Method))
+	a, err := m.sendFollowing(ctx, c, request, m.shouldFollow(request.Method))
 	if err != nil {
 		return nil, err
 	}
-	m.describe(r, a)
-	r.keys.number("elapsed", int(time.Since(start).Seconds()))
-	return r, m.save(ctx, c, r, a, dest)
+	m.fillResult(r, a)
+	r.keys.setInt("elapsed", int(time.Since(start).Seconds()))
+	return r, m.saveResponse(ctx, c, r, a, dest)
 }
 
-func (m *uri) follows(method string) bool {
+func (m *uri) shouldFollow(method string) bool {
 	return m.Follow != "none" && m.Follow != "no" && (m.Follow != "safe" || method == "GET" || method == "HEAD")
 }
 
-// encode sets the body. A text is sent as it is.
-func (m *uri) encode(r *modules.Request) error {
-	kind := "application/x-www-form-urlencoded" // also what Python gives a raw body
+// encodeBody sets the request body. A string is sent unchanged.
+func (m *uri) encodeBody(r *modules.Request) error {
+	kind := "application/x-www-form-urlencoded" // also Python's default for a raw body
 	switch {
 	case m.Body == nil:
 	case m.Body.Kind == yaml.ScalarNode:
 		r.Body = []byte(m.Body.Value)
 	case m.Format == "form-urlencoded":
-		text, err := form(m.Body)
+		text, err := encodeForm(m.Body)
 		if err != nil {
 			return err
 		}
@@ -119,8 +119,8 @@ func (m *uri) encode(r *modules.Request) error {
 	return nil
 }
 
-// form encodes a mapping, or a list of pairs.
-func form(body *yaml.Node) (string, error) {
+// encodeForm URL-encodes a mapping or a list of pairs.
+func encodeForm(body *yaml.Node) (string, error) {
 	flat := body.Content
 	if !value.IsMap(body) {
 		flat = nil
@@ -133,7 +133,7 @@ func form(body *yaml.Node) (string, error) {
 	}
 	var fields []string
 	for pair := range slices.Chunk(flat, 2) {
-		for _, item := range items(pair[1]) {
+		for _, item := range asList(pair[1]) {
 			if !value.IsNull(item) {
 				fields = append(fields, url.QueryEscape(pair[0].Value)+"="+url.QueryEscape(jinja.Str(item)))
 			}
@@ -142,17 +142,17 @@ func form(body *yaml.Node) (string, error) {
 	return strings.Join(fields, "&"), nil
 }
 
-func (m *uri) describe(r *uriResult, a answer) {
+func (m *uri) fillResult(r *uriResult, a httpResult) {
 	for _, name := range slices.Sorted(maps.Keys(a.Header)) {
-		// A server must not set the keys by which a task is judged.
+		// A response header must not set the keys that determine the task's status.
 		key := strings.ReplaceAll(strings.ToLower(name), "-", "_")
 		if !strings.Contains(key, "ansible_") && !slices.Contains([]string{"skipped", "rc", "unreachable"}, key) {
-			r.keys.text(key, a.Header[name])
+			r.keys.setString(key, a.Header[name])
 		}
 	}
-	r.keys.number("status", a.Status).text("url", a.url).set("redirected", value.Bool(a.redirected))
+	r.keys.setInt("status", a.Status).setString("url", a.url).set("redirected", value.Bool(a.redirected))
 	if m.Content {
-		r.keys.text("content", string(a.Body))
+		r.keys.setString("content", string(a.Body))
 	}
 	if jsonType.MatchString(a.Header["Content-Type"]) {
 		if data, err := value.FromJSON(a.Body); err == nil {
@@ -165,16 +165,16 @@ func (m *uri) describe(r *uriResult, a answer) {
 	}
 }
 
-func (m *uri) save(ctx context.Context, c *module.Call, r *uriResult, a answer, dest destination) error {
+func (m *uri) saveResponse(ctx context.Context, c *module.Call, r *uriResult, a httpResult, dest destination) error {
 	if m.Dest == "" {
 		return nil
 	}
-	if dest.folder {
-		dest.path = path.Join(dest.path, a.filename())
+	if dest.isDir {
+		dest.path = path.Join(dest.path, a.fileName())
 	}
-	if r.keys.text("path", dest.path); r.Failed || a.Status == 304 || a.Status < 0 {
+	if r.keys.setString("path", dest.path); r.Failed || a.Status == 304 || a.Status < 0 {
 		return nil
 	}
-	r.Changed = true // in Ansible also where the content is the same
-	return store(ctx, c, &r.Result, dest.path, a.Body, m.Ownership)
+	r.Changed = true // as in Ansible, even if the content is the same
+	return writeDownload(ctx, c, &r.Result, dest.path, a.Body, m.Ownership)
 }

@@ -43,7 +43,7 @@ type waitResult struct {
 	Elapsed int               `json:"elapsed"`
 }
 
-func seconds(n int) time.Duration { return time.Duration(n) * time.Second }
+func toDuration(n int) time.Duration { return time.Duration(n) * time.Second }
 
 func (m *waitFor) Validate() (err error) {
 	switch {
@@ -70,35 +70,36 @@ func (m *waitFor) Run(ctx context.Context, c *module.Call) (module.Outcome, erro
 	start := time.Now()
 	defer func() { r.Elapsed = int(time.Since(start).Seconds()) }()
 	if m.Port == nil && m.Path == "" {
-		return r, modules.Pause(ctx, seconds(m.Delay+m.Timeout))
+		return r, modules.Pause(ctx, toDuration(m.Delay+m.Timeout))
 	}
-	bounded, cancel := context.WithTimeout(ctx, seconds(m.Timeout))
+	bounded, cancel := context.WithTimeout(ctx, toDuration(m.Timeout))
 	defer cancel()
-	for pause := seconds(m.Delay); modules.Pause(bounded, pause) == nil; pause = max(seconds(m.Sleep), time.Second/20) {
-		there, err := m.look(bounded, c, r)
+	for pause := toDuration(m.Delay); modules.Pause(bounded, pause) == nil; pause = max(toDuration(m.Sleep),
+		time.Second/20) {
+		present, err := m.isPresent(bounded, c, r)
 		if bounded.Err() != nil {
 			break
 		}
 		if err != nil {
 			return nil, err
 		}
-		if there != m.leaves() {
+		if present != m.wantsAbsent() {
 			return r, nil
 		}
 	}
-	r.Failed, r.Msg = true, cmp.Or(m.Msg, "Timeout when waiting for "+m.awaited())
+	r.Failed, r.Msg = true, cmp.Or(m.Msg, "Timeout when waiting for "+m.describeTarget())
 	return r, context.Cause(ctx)
 }
 
-func (m *waitFor) leaves() bool { return m.State == "stopped" || m.State == "absent" }
+func (m *waitFor) wantsAbsent() bool { return m.State == "stopped" || m.State == "absent" }
 
-func (m *waitFor) awaited() string {
+func (m *waitFor) describeTarget() string {
 	what, gone := string(m.Path), " to be absent."
 	if m.Port != nil {
 		what, gone = fmt.Sprintf("%s:%d", m.Host, *m.Port), " to stop."
 	}
 	switch {
-	case m.leaves():
+	case m.wantsAbsent():
 		return what + gone
 	case m.Regex != nil:
 		return "search string " + *m.Regex + " in " + what
@@ -108,19 +109,19 @@ func (m *waitFor) awaited() string {
 	return what
 }
 
-// look reports whether the port or the path is there, with the text that is searched for.
-func (m *waitFor) look(ctx context.Context, c *module.Call, r *waitResult) (bool, error) {
+// isPresent reports whether the port is open or the path exists, and whether search_regex matches if it is set.
+func (m *waitFor) isPresent(ctx context.Context, c *module.Call, r *waitResult) (bool, error) {
 	if m.Port != nil {
-		return m.listens(ctx, c), nil
+		return m.isListening(ctx, c), nil
 	}
-	name := absolute(ctx, c, m.Path)
-	if m.pattern == nil || m.leaves() {
+	name := absolutePath(ctx, c, m.Path)
+	if m.pattern == nil || m.wantsAbsent() {
 		_, err := c.Host.Lstat(ctx, name)
-		return err == nil, unlessMissing(err)
+		return err == nil, ignoreMissing(err)
 	}
-	text, err := c.Host.ReadFile(ctx, name, mostDownload)
+	text, err := c.Host.ReadFile(ctx, name, maxDownloadSize)
 	if err != nil {
-		return false, unlessMissing(err)
+		return false, ignoreMissing(err)
 	}
 	found := m.pattern.FindSubmatch(text)
 	for at := 1; at < len(found); at++ {
@@ -132,15 +133,15 @@ func (m *waitFor) look(ctx context.Context, c *module.Call, r *waitResult) (bool
 	return found != nil, nil
 }
 
-func (m *waitFor) listens(ctx context.Context, c *module.Call) bool {
-	connecting, cancel := context.WithTimeout(ctx, seconds(m.ConnectTimeout))
+func (m *waitFor) isListening(ctx context.Context, c *module.Call) bool {
+	connecting, cancel := context.WithTimeout(ctx, toDuration(m.ConnectTimeout))
 	defer cancel()
-	conn, err := dial(connecting, c, "tcp", net.JoinHostPort(m.Host, strconv.Itoa(*m.Port)))
+	conn, err := dialAsUser(connecting, c, "tcp", net.JoinHostPort(m.Host, strconv.Itoa(*m.Port)))
 	if err != nil {
 		return false
 	}
 	defer conn.Close()
-	if m.pattern == nil || m.leaves() {
+	if m.pattern == nil || m.wantsAbsent() {
 		return true
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()

@@ -17,16 +17,18 @@ var (
 	lineEnd      = regexp.MustCompile(`\r\n|[\n\r\v\f]`)
 )
 
-// expand replaces those of $NAME and ~ that the task's author wrote. Others came with a value, and stay text.
-func expand(ctx context.Context, c *module.Call, argv []string) []string {
-	env := environment(c)
+// expandArgs expands $NAME and ~ only if they appear in the task's source. Those that come from a variable's value stay
+// literal.
+func expandArgs(ctx context.Context, c *module.Call, argv []string) []string {
+	env := taskEnvironment(c)
 	names := variableName.FindAllString(c.Written, -1)
-	homes := homeName.FindAllString(expression.ReplaceAllString(c.Written, ""), -1) // ~ is an operator of Jinja
+	// skip templates: ~ is a Jinja operator
+	homes := homeName.FindAllString(expression.ReplaceAllString(c.Written, ""), -1)
 	home := func(user string) string {
 		if user == "" {
 			return env["HOME"]
 		}
-		accounts, _ := modules.Accounts(ctx, c.Host) // without them the word stays
+		accounts, _ := modules.Accounts(ctx, c.Host) // on error the word is not expanded
 		if at := slices.IndexFunc(accounts, func(a modules.Account) bool { return a.Name == user }); at >= 0 {
 			return accounts[at].Home
 		}
@@ -47,8 +49,8 @@ func expand(ctx context.Context, c *module.Call, argv []string) []string {
 	return expanded
 }
 
-// lines splits a text as Python's splitlines does.
-func lines(text string) []string {
+// splitLines splits a string as Python's splitlines does.
+func splitLines(text string) []string {
 	list := lineEnd.Split(text, -1)
 	if last := len(list) - 1; list[last] == "" {
 		return list[:last]

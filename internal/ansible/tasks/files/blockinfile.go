@@ -10,7 +10,7 @@ import (
 )
 
 type blockInFile struct {
-	editing
+	editParams
 	anchor
 	State   string `param:"state" choices:"absent,present"`
 	Block   string `param:"block|content"`
@@ -23,20 +23,20 @@ type blockInFile struct {
 }
 
 func (m *blockInFile) Validate() error {
-	_, err := m.pattern()
+	_, err := m.anchorPattern()
 	return err
 }
 
 func (m *blockInFile) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
-	return m.edit(ctx, c, &edited{}, m.Create, func(before string, exists bool) (string, string, bool, error) {
+	return m.editFile(ctx, c, &editResult{}, m.Create, func(before string, exists bool) (string, string, bool, error) {
 		if m.State == "absent" && !exists {
 			return "", fmt.Sprintf("File %s not present", m.Path), true, nil
 		}
-		lines, at, err := m.without(before)
+		lines, at, err := m.removeBlock(before)
 		if err != nil {
 			return "", "", false, err
 		}
-		after, msg := strings.Join(m.with(lines, at), ""), "Block inserted"
+		after, msg := strings.Join(m.insertBlock(lines, at), ""), "Block inserted"
 		switch {
 		case !exists:
 			msg = "File created"
@@ -49,15 +49,15 @@ func (m *blockInFile) Run(ctx context.Context, c *module.Call) (module.Outcome, 
 	})
 }
 
-func (m *blockInFile) mark(word string) string {
+func (m *blockInFile) markerLine(word string) string {
 	return strings.ReplaceAll(m.Marker, "{mark}", word) + "\n"
 }
 
-// without returns the lines of a text but the block, and where the block belongs.
-func (m *blockInFile) without(text string) ([]string, int, error) {
+// removeBlock returns the lines of text without the block, and the index at which the block belongs.
+func (m *blockInFile) removeBlock(text string) ([]string, int, error) {
 	lines := splitLines(text)
 	begin, end := -1, -1
-	first, last := m.mark(m.Begin), m.mark(m.End)
+	first, last := m.markerLine(m.Begin), m.markerLine(m.End)
 	for at, line := range lines {
 		if line == first {
 			begin = at
@@ -69,9 +69,9 @@ func (m *blockInFile) without(text string) ([]string, int, error) {
 	if at := min(begin, end); at >= 0 {
 		return slices.Delete(lines, at, max(begin, end)+1), at, nil
 	}
-	re, err := m.pattern()
+	re, err := m.anchorPattern()
 	if re == nil || !multiline.MatchString(m.After+m.Before) {
-		return lines, m.beside(find(lines, re, false), len(lines)), err
+		return lines, m.insertIndex(findLine(lines, re, false), len(lines)), err
 	}
 	match := -1
 	if span := re.FindStringIndex(text); span != nil {
@@ -80,12 +80,12 @@ func (m *blockInFile) without(text string) ([]string, int, error) {
 		}
 		match = strings.Count(text[:span[0]], "\n")
 	}
-	return lines, m.beside(match, len(lines)), nil
+	return lines, m.insertIndex(match, len(lines)), nil
 }
 
-// with puts the block at an index.
-func (m *blockInFile) with(lines []string, at int) []string {
-	lines = insert(lines, at)
+// insertBlock inserts the block at an index.
+func (m *blockInFile) insertBlock(lines []string, at int) []string {
+	lines = insertLines(lines, at)
 	if m.State == "absent" {
 		return lines
 	}
@@ -94,10 +94,10 @@ func (m *blockInFile) with(lines []string, at int) []string {
 		block = append(block, "\n")
 	}
 	if m.Block != "" {
-		block = append(block, m.mark(m.Begin), strings.TrimSuffix(m.Block, "\n")+"\n", m.mark(m.End))
+		block = append(block, m.markerLine(m.Begin), strings.TrimSuffix(m.Block, "\n")+"\n", m.markerLine(m.End))
 	}
 	if m.Append && at < len(lines) && lines[at] != "\n" {
 		block = append(block, "\n")
 	}
-	return insert(lines, at, block...)
+	return insertLines(lines, at, block...)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// disk is a host with what these modules need beyond modules.Host. modules/local describes the methods.
+// disk extends modules.Host with the operations that the file modules need. See modules/local for their documentation.
 type disk interface {
 	modules.Host
 	Resolve(ctx context.Context, name string) (string, error)
@@ -40,11 +40,11 @@ type job struct {
 	result *module.Result
 }
 
-// perform calls work with the job that fills out.
-func perform(c *module.Call, out module.Outcome, work func(j job) error) (module.Outcome, error) {
+// runJob calls work with a job that records its result in out.
+func runJob(c *module.Call, out module.Outcome, work func(j job) error) (module.Outcome, error) {
 	host, ok := c.Host.(disk)
 	if !ok {
-		return nil, errors.New("this kind of host cannot run the modules for files")
+		return nil, errors.New("this kind of host cannot run the file modules")
 	}
 	err := work(job{c, host, out.Common()})
 	if err != nil && !out.Common().Failed {
@@ -53,15 +53,15 @@ func perform(c *module.Call, out module.Outcome, work func(j job) error) (module
 	return out, nil
 }
 
-// change notes a change, and makes it unless in check mode.
-func (j job) change(ctx context.Context, summary string, apply func() error) error {
+// applyChange records a change, and applies it unless in check mode.
+func (j job) applyChange(ctx context.Context, summary string, apply func() error) error {
 	return j.Make(ctx, j.result, &modules.Change{
 		Summary: summary, Apply: func(context.Context, modules.Host) error { return apply() },
 	})
 }
 
-// look describes a path; nil where nothing is.
-func (j job) look(ctx context.Context, name string) (*modules.Inode, error) {
+// inspectPath returns the inode at a path without following symlinks, or nil if the path does not exist.
+func (j job) inspectPath(ctx context.Context, name string) (*modules.Inode, error) {
 	inode, err := j.disk.Inspect(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil, nil
@@ -69,29 +69,29 @@ func (j job) look(ctx context.Context, name string) (*modules.Inode, error) {
 	return inode, err
 }
 
-// reach is look that may follow a link. It also returns the path that it describes.
-func (j job) reach(ctx context.Context, name string, follow bool) (string, *modules.Inode, error) {
-	inode, err := j.look(ctx, name)
+// resolvePath is like inspectPath, but can follow a symlink. It also returns the resolved path.
+func (j job) resolvePath(ctx context.Context, name string, follow bool) (string, *modules.Inode, error) {
+	inode, err := j.inspectPath(ctx, name)
 	if err != nil || !follow || !isLink(inode) {
 		return name, inode, err
 	}
 	if name, err = j.disk.Resolve(ctx, name); err != nil {
 		return "", nil, err
 	}
-	inode, err = j.look(ctx, name)
+	inode, err = j.inspectPath(ctx, name)
 	return name, inode, err
 }
 
-// each visits what is in a folder.
-func (j job) each(ctx context.Context, folder string, visit func(name string, inode *modules.Inode) error) error {
-	names, err := j.disk.ReadDir(ctx, folder)
+// forEachEntry visits the entries of a directory.
+func (j job) forEachEntry(ctx context.Context, dir string, visit func(name string, inode *modules.Inode) error) error {
+	names, err := j.disk.ReadDir(ctx, dir)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		name = path.Join(folder, name)
-		inode, err := j.look(ctx, name)
-		if inode != nil { // a running server removes files
+		name = path.Join(dir, name)
+		inode, err := j.inspectPath(ctx, name)
+		if inode != nil { // a running server may have removed the file
 			err = visit(name, inode)
 		}
 		if err != nil {
@@ -101,13 +101,13 @@ func (j job) each(ctx context.Context, folder string, visit func(name string, in
 	return nil
 }
 
-// expand replaces ~ in a src, which is a path of the host only with remote_src.
-func (j job) expand(ctx context.Context, name string) string {
+// expandHome expands ~ in src. This is not done during decoding, because src is a host path only with remote_src.
+func (j job) expandHome(ctx context.Context, name string) string {
 	return module.ExpandHome(name, func(user string) string {
 		if user == "" {
 			return j.User.Home
 		}
-		accounts, _ := modules.Accounts(ctx, j.disk) // without them the path stays, and is not found
+		accounts, _ := modules.Accounts(ctx, j.disk) // on error the path is not expanded, and so not found
 		for _, account := range accounts {
 			if account.Name == user {
 				return account.Home
@@ -117,23 +117,23 @@ func (j job) expand(ctx context.Context, name string) string {
 	})
 }
 
-// within reports whether a clean path is a folder or lies below it.
-func within(folder, name string) bool {
-	return strings.HasPrefix(name+"/", strings.TrimSuffix(folder, "/")+"/")
+// isWithin reports whether a clean path is dir or is inside it.
+func isWithin(dir, name string) bool {
+	return strings.HasPrefix(name+"/", strings.TrimSuffix(dir, "/")+"/")
 }
 
 func isLink(inode *modules.Inode) bool { return inode != nil && inode.Mode&fs.ModeSymlink != 0 }
 
-func isFolder(inode *modules.Inode) bool { return inode != nil && inode.Mode.IsDir() }
+func isDir(inode *modules.Inode) bool { return inode != nil && inode.Mode.IsDir() }
 
-// state names what is at a path, as the module file does.
-func state(inode *modules.Inode) string {
+// stateOf returns the state of a path as the file module names it.
+func stateOf(inode *modules.Inode) string {
 	switch {
 	case inode == nil:
 		return "absent"
 	case isLink(inode):
 		return "link"
-	case isFolder(inode):
+	case isDir(inode):
 		return "directory"
 	case inode.Links > 1:
 		return "hard"
@@ -141,8 +141,8 @@ func state(inode *modules.Inode) string {
 	return "file"
 }
 
-// sum returns the checksum of a content, in hex.
-func sum(from content, h hash.Hash) (string, error) {
+// hexChecksum returns the checksum of the content in hex.
+func hexChecksum(from content, h hash.Hash) (string, error) {
 	file, err := from.open()
 	if err != nil {
 		return "", err
@@ -152,7 +152,7 @@ func sum(from content, h hash.Hash) (string, error) {
 	return hex.EncodeToString(h.Sum(nil)), err
 }
 
-// Placed is what Ansible adds to a result whose path exists.
+// Placed holds the file attributes that Ansible adds to a result if the path exists.
 type Placed struct {
 	UID   int    `json:"uid"`
 	GID   int    `json:"gid"`
@@ -162,11 +162,11 @@ type Placed struct {
 	Size  int64  `json:"size"`
 }
 
-// placed returns the keys for a path, and its state. It returns nothing where it finds nothing.
-func (j job) placed(ctx context.Context, name string) (*Placed, string) {
-	i, _ := j.look(ctx, name) // the work is done, and does not fail for its report
+// pathAttributes returns the attributes and state of a path, or zero values if it does not exist.
+func (j job) pathAttributes(ctx context.Context, name string) (*Placed, string) {
+	i, _ := j.inspectPath(ctx, name) // the work is done, so a reporting error must not fail the task
 	if i == nil {
 		return nil, ""
 	}
-	return &Placed{i.UID, i.GID, i.Owner, i.Group, fmt.Sprintf("0%03o", modules.Bits(i.Mode)), i.Size}, state(i)
+	return &Placed{i.UID, i.GID, i.Owner, i.Group, fmt.Sprintf("0%03o", modules.Bits(i.Mode)), i.Size}, stateOf(i)
 }

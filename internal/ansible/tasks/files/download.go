@@ -12,14 +12,14 @@ import (
 )
 
 const (
-	mostDownload  = 512 << 20
-	mostRedirects = 10
+	maxDownloadSize = 512 << 20
+	maxRedirects    = 10
 )
 
-// download returns what is at a URL. Its messages leave out the password that a URL may have.
-func download(ctx context.Context, c *module.Call, address string, verify bool) ([]byte, error) {
+// downloadURL returns the content at a URL. Its errors omit any password in the URL.
+func downloadURL(ctx context.Context, c *module.Call, address string, verify bool) ([]byte, error) {
 	at := &url.URL{}
-	for range mostRedirects {
+	for range maxRedirects {
 		next, err := at.Parse(address)
 		if err != nil {
 			return nil, fmt.Errorf("src or its redirect is not a URL: %w", errors.Unwrap(err))
@@ -28,20 +28,20 @@ func download(ctx context.Context, c *module.Call, address string, verify bool) 
 		plain := *at
 		plain.User = nil
 		password, _ := at.User.Password()
-		answer, err := c.Host.Send(ctx, modules.Request{
+		response, err := c.Host.Send(ctx, modules.Request{
 			Method: "GET", URL: plain.String(), User: at.User.Username(), Password: password,
 			Header: map[string]string{"User-Agent": "ansible-httpget", "Accept-Encoding": "identity"},
-			Proxy:  c.Proxy(at), Insecure: !verify, Deadline: patience, Silence: time.Minute, MaxBody: mostDownload,
+			Proxy:  c.Proxy(at), Insecure: !verify, Deadline: commandTimeout, Silence: time.Minute, MaxBody: maxDownloadSize,
 		})
 		if err != nil {
 			return nil, err
 		}
-		if answer.Status == 200 {
-			return answer.Body, nil
+		if response.Status == 200 {
+			return response.Body, nil
 		}
-		if address = answer.Header["Location"]; answer.Status/100 != 3 || address == "" {
-			return nil, fmt.Errorf("downloading %s: HTTP Error %d: %s", &plain, answer.Status, answer.Reason)
+		if address = response.Header["Location"]; response.Status/100 != 3 || address == "" {
+			return nil, fmt.Errorf("downloading %s: HTTP Error %d: %s", &plain, response.Status, response.Reason)
 		}
 	}
-	return nil, fmt.Errorf("src redirects more than %d times", mostRedirects)
+	return nil, fmt.Errorf("src redirects more than %d times", maxRedirects)
 }

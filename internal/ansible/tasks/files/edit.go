@@ -11,39 +11,40 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// mostEdited is the size of the largest file that is edited, which happens in memory.
-const mostEdited = 256 << 20
+// maxEditSize limits the size of an edited file, because editing happens in memory.
+const maxEditSize = 256 << 20
 
-// editing has the parameters of the modules that change a part of a file.
-type editing struct {
+// editParams holds the parameters of the modules that change part of a file.
+type editParams struct {
 	Writing
 	Path module.Path `param:"path|dest|destfile|name,required"`
 }
 
-type edited struct {
+type editResult struct {
 	module.Result
 	Written
-	Said   string  `json:"msg"` // also where it is empty
+	Said   string  `json:"msg"` // like Msg, but present even if empty
 	Backup *string `json:"backup,omitempty"`
 	Found  *int    `json:"found,omitempty"`
 	RC     *int    `json:"rc,omitempty"`
 }
 
-// editor returns the new text of a file and what to say of it. With keep, a missing file stays missing.
+// editor returns the new content of a file and the result message. If keep is true, a missing file is not created.
 type editor func(before string, exists bool) (after, msg string, keep bool, err error)
 
-// edit changes the file that the path leads to. create allows a missing one.
-func (e editing) edit(ctx context.Context, c *module.Call, out *edited, create bool, f editor) (module.Outcome, error) {
-	return perform(c, out, func(j job) error {
+// editFile edits the file at the path, following symlinks. If create is true, the file may be missing.
+func (e editParams) editFile(ctx context.Context, c *module.Call, out *editResult, create bool,
+	f editor) (module.Outcome, error) {
+	return runJob(c, out, func(j job) error {
 		defer func() { out.Said = out.Msg }()
-		name, old, err := j.reach(ctx, string(e.Path), true)
+		name, old, err := j.resolvePath(ctx, string(e.Path), true)
 		var before []byte
 		switch {
 		case err != nil:
-		case isFolder(old):
+		case isDir(old):
 			out.Failed, out.RC, out.Msg = true, new(256), fmt.Sprintf("Path %s is a directory !", e.Path)
 		case old != nil:
-			before, err = j.disk.ReadFile(ctx, name, mostEdited)
+			before, err = j.disk.ReadFile(ctx, name, maxEditSize)
 		case !create:
 			out.Failed, out.RC, out.Msg = true, new(257), fmt.Sprintf("Path %s does not exist !", e.Path)
 		}
@@ -54,28 +55,29 @@ func (e editing) edit(ctx context.Context, c *module.Call, out *edited, create b
 		if out.Msg = msg; err != nil || keep && old == nil {
 			return err
 		}
-		return e.save(ctx, j, name, old, after, out)
+		return e.saveFile(ctx, j, name, old, after, out)
 	})
 }
 
-func (e editing) save(ctx context.Context, j job, name string, old *modules.Inode, after string, out *edited) error {
+func (e editParams) saveFile(ctx context.Context, j job, name string, old *modules.Inode, after string,
+	out *editResult) error {
 	if old == nil {
-		if err := j.folders(ctx, path.Dir(name), Ownership{}); err != nil {
+		if err := j.makeDirs(ctx, path.Dir(name), Ownership{}); err != nil {
 			return err
 		}
 	}
-	err := j.put(ctx, name, text([]byte(after)), e.Writing, &out.Written)
+	err := j.ensureContent(ctx, name, bytesContent([]byte(after)), e.Writing, &out.Written)
 	if out.Changed && out.Msg == "" {
 		out.Msg = "ownership, perms or SE linux context changed"
 	}
 	return err
 }
 
-// splitLines leaves each line its newline.
+// splitLines splits text into lines and keeps their newlines.
 func splitLines(text string) []string { return slices.Collect(strings.Lines(text)) }
 
-// insert puts lines before the one at an index, and ends the line before them.
-func insert(lines []string, at int, added ...string) []string {
+// insertLines inserts lines at an index, and makes sure that the preceding line ends with a newline.
+func insertLines(lines []string, at int, added ...string) []string {
 	if at > 0 && !strings.HasSuffix(lines[at-1], "\n") {
 		lines[at-1] += "\n"
 	}

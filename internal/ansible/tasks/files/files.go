@@ -1,4 +1,4 @@
-// Package files has Ansible's modules that read and write files.
+// Package files implements the Ansible modules that read and write files.
 package files
 
 import "github.com/pgrun/pgrun/internal/ansible/tasks/module"
@@ -7,10 +7,10 @@ import "github.com/pgrun/pgrun/internal/ansible/tasks/module"
 func Specs() []module.Spec {
 	return []module.Spec{
 		{Names: []string{"copy"}, Source: "src", Folder: "files", New: func() module.Module {
-			return &copyFile{placing: placing{Force: true}}
+			return &copyFile{copyParams: copyParams{Force: true}}
 		}},
 		{Names: []string{"template"}, Source: "src", Folder: "templates", New: func() module.Module {
-			return &template{placing: placing{Force: true}, TrimBlocks: true}
+			return &template{copyParams: copyParams{Force: true}, TrimBlocks: true}
 		}},
 		{Names: []string{"file"}, New: func() module.Module {
 			return &file{Follow: true, AccessFormat: timeFormat, ModifyFormat: timeFormat}

@@ -24,7 +24,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// controller has the sources in a folder. A file named vault counts as encrypted.
+// controller serves sources from a directory. A file named vault counts as encrypted.
 type controller string
 
 func (c controller) Find(name string) (module.Source, error) {
@@ -40,8 +40,8 @@ func (c controller) Find(name string) (module.Source, error) {
 	}, nil
 }
 
-func (c controller) Below(folder module.Source) (list []module.Source) {
-	_ = filepath.WalkDir(folder.Path, func(name string, _ fs.DirEntry, _ error) error {
+func (c controller) Below(dir module.Source) (list []module.Source) {
+	_ = filepath.WalkDir(dir.Path, func(name string, _ fs.DirEntry, _ error) error {
 		source, err := c.Find(strings.TrimPrefix(name, string(c)))
 		list = append(list, source)
 		return err
@@ -58,7 +58,7 @@ func (controller) Render(file module.Source, o jinja.Options) (string, error) {
 	return fmt.Sprintf("%s %v %v", data, o.KeepBlocks, o.LstripBlocks), err
 }
 
-// tree has the paths of a folder: "0644 content" for a file, "0755/" for a folder, "-> target" for a link.
+// tree describes a directory by path: "0644 content" is a file, "0755/" a directory, and "-> target" a symlink.
 type tree map[string]string
 
 func must(t *testing.T, err error) {
@@ -68,7 +68,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func (files tree) plant(t *testing.T) string {
+func (files tree) createIn(t *testing.T) string {
 	root := t.TempDir()
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		head, rest, _ := strings.Cut(files[name], " ")
@@ -86,7 +86,7 @@ func (files tree) plant(t *testing.T) string {
 	return root
 }
 
-func survey(t *testing.T, root string) tree {
+func readTree(t *testing.T, root string) tree {
 	files := tree{}
 	must(t, filepath.Walk(root, func(name string, info fs.FileInfo, err error) error {
 		key := strings.TrimPrefix(name, root+"/")
@@ -106,22 +106,22 @@ func survey(t *testing.T, root string) tree {
 	return files
 }
 
-// call returns a call in a new working folder with these files.
-func call(t *testing.T, files tree) (*module.Call, string) {
+// newCall returns a call whose working directory is new and contains these files.
+func newCall(t *testing.T, files tree) (*module.Call, string) {
 	umask := syscall.Umask(0o022)
 	t.Cleanup(func() { syscall.Umask(umask) })
-	root := files.plant(t)
+	root := files.createIn(t)
 	t.Chdir(root)
 	host, user, err := local.New(local.Options{}).As(t.Context(), "")
 	must(t, err)
 	sources := tree{"a": "0750 A", "vault": "0600 secret", "d": "0700/", "d/e": "0700/", "d/f": "0600 F"}
 	return &module.Call{
-		Host: host, User: user, Sources: controller(sources.plant(t)), Warn: func(string) {}, Hide: func(...string) {},
+		Host: host, User: user, Sources: controller(sources.createIn(t)), Warn: func(string) {}, Hide: func(...string) {},
 	}, root
 }
 
-// run runs a task, which is a module's name and the inside of a mapping.
-func run(t *testing.T, c *module.Call, task string) (module.Outcome, error) {
+// runTask runs a task, given as a module name followed by the contents of a flow mapping.
+func runTask(t *testing.T, c *module.Call, task string) (module.Outcome, error) {
 	name, args, _ := strings.Cut(task, " ")
 	var document yaml.Node
 	must(t, yaml.Unmarshal([]byte("{"+args+"}"), &document))
@@ -140,18 +140,18 @@ func run(t *testing.T, c *module.Call, task string) (module.Outcome, error) {
 
 type convergence struct {
 	task          string
-	before, after tree // after has what differs; "" is gone
+	before, after tree // after lists only the differences; "" means removed
 }
 
-// converges wants a change foreseen in check mode, made by a run, and none in the next.
-func converges(t *testing.T, cases []convergence) {
+// assertConverges asserts that check mode predicts a change, a run makes it, and a second run changes nothing.
+func assertConverges(t *testing.T, cases []convergence) {
 	for _, tc := range cases {
 		t.Run(tc.task, func(t *testing.T) {
-			c, root := call(t, tc.before)
-			want := survey(t, root)
+			c, root := newCall(t, tc.before)
+			want := readTree(t, root)
 			for pass := range 3 {
 				c.Check = pass == 0
-				out, err := run(t, c, tc.task)
+				out, err := runTask(t, c, tc.task)
 				must(t, err)
 				if changed := pass < 2 && tc.after != nil; out.Common().Changed != changed {
 					t.Errorf("pass %d: changed is not %v", pass, changed)
@@ -160,7 +160,7 @@ func converges(t *testing.T, cases []convergence) {
 					maps.Copy(want, tc.after)
 					maps.DeleteFunc(want, func(_, is string) bool { return is == "" })
 				}
-				if got := survey(t, root); !maps.Equal(got, want) {
+				if got := readTree(t, root); !maps.Equal(got, want) {
 					t.Fatalf("pass %d:\n got %q\nwant %q", pass, got, want)
 				}
 			}
@@ -170,7 +170,7 @@ func converges(t *testing.T, cases []convergence) {
 
 func TestCopy(t *testing.T) {
 	old, linked := tree{"x": "0600 old"}, tree{"x": "0600 old", "l": "-> x"}
-	converges(t, []convergence{
+	assertConverges(t, []convergence{
 		{`copy dest: x, content: ""`, nil, tree{"x": "0644 "}},
 		{`copy dest: x, content: new`, old, tree{"x": "0600 new"}},
 		{`copy dest: x, content: old, mode: 0640`, old, tree{"x": "0640 old"}},
@@ -194,7 +194,7 @@ func TestCopy(t *testing.T) {
 
 func TestFile(t *testing.T) {
 	old, full := tree{"x": "0600 old"}, tree{"x": "0600 old", "d": "0700/", "d/f": "0600 F", "d/l": "-> ../x"}
-	converges(t, []convergence{
+	assertConverges(t, []convergence{
 		{`file path: p/q, state: directory, mode: "2750"`, nil, tree{"p": "2750/", "p/q": "2750/"}},
 		{`file path: l, state: directory, mode: 0750`, tree{"d": "0700/", "l": "-> d"}, tree{"d": "0750/"}},
 		{`file path: d, recurse: yes, mode: go+rX`, full, tree{"d": "0755/", "d/f": "0644 F", "x": "0644 old"}},
@@ -238,13 +238,13 @@ func TestEdits(t *testing.T) {
 			"x": "0600 " + tc[2],
 		}})
 	}
-	converges(t, append(cases,
+	assertConverges(t, append(cases,
 		convergence{`lineinfile path: d/x, line: a, create: yes`, nil, tree{"d": "0755/", "d/x": "0644 a\n"}},
 		convergence{`lineinfile path: d/x, line: a, state: absent`, nil, nil},
 	))
 }
 
-func TestRefusalsChangeNothing(t *testing.T) {
+func TestErrorsChangeNothing(t *testing.T) {
 	for task, want := range map[string]string{
 		`copy dest: x`:                                   "either src or content",
 		`copy dest: d, content: a`:                       "dir as dest",
@@ -262,18 +262,18 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		`file path: loop/x, state: touch`:                "too many levels",
 		`lineinfile path: none, line: a`:                 "does not exist",
 		`lineinfile path: x, line: a, regexp: '^(?!#)'`:  "lookahead",
-		`replace path: x, regexp: a, replace: '\1'`:      "no group",
+		`replace path: x, regexp: a, replace: '\1'`:      "neither a group",
 		`slurp src: none`:                                "not found",
 		`unarchive src: x, dest: d, remote_src: yes`:     "x ",
 		`unarchive src: x, dest: none, remote_src: yes`:  "existing dir",
 	} {
 		t.Run(task, func(t *testing.T) {
-			c, root := call(t, tree{"x": "0600 old", "d": "0700/", "d/f": "0600 F", "loop": "-> loop"})
-			before := survey(t, root)
-			if _, err := run(t, c, task); !strings.Contains(fmt.Sprint(err), want) {
+			c, root := newCall(t, tree{"x": "0600 old", "d": "0700/", "d/f": "0600 F", "loop": "-> loop"})
+			before := readTree(t, root)
+			if _, err := runTask(t, c, task); !strings.Contains(fmt.Sprint(err), want) {
 				t.Errorf("got %v, want %q", err, want)
 			}
-			if after := survey(t, root); !maps.Equal(before, after) {
+			if after := readTree(t, root); !maps.Equal(before, after) {
 				t.Errorf("left %q", after)
 			}
 		})
@@ -292,8 +292,8 @@ func TestResults(t *testing.T) {
 		`lineinfile path: x, line: B`: {`"msg":"line added"`, `"backup":""`},
 	} {
 		t.Run(task, func(t *testing.T) {
-			c, _ := call(t, tree{"x": "0640 A", "l": "-> x"})
-			out, err := run(t, c, task)
+			c, _ := newCall(t, tree{"x": "0640 A", "l": "-> x"})
+			out, err := runTask(t, c, task)
 			must(t, err)
 			got, err := json.Marshal(out)
 			must(t, err)
@@ -307,16 +307,16 @@ func TestResults(t *testing.T) {
 }
 
 func TestVaultedSourceIsHiddenAndOldFileKept(t *testing.T) {
-	c, root := call(t, tree{"x": "0640 old"})
+	c, root := newCall(t, tree{"x": "0640 old"})
 	var hidden []string
 	c.Hide = func(secrets ...string) { hidden = append(hidden, secrets...) }
-	out, err := run(t, c, `copy dest: x, src: vault, backup: yes`)
+	out, err := runTask(t, c, `copy dest: x, src: vault, backup: yes`)
 	must(t, err)
 	change := out.Common().Changes[0]
 	if len(change.Before)+len(change.After) > 0 || !slices.Contains(hidden, "secret") {
 		t.Errorf("diff %q to %q, hidden %q", change.Before, change.After, hidden)
 	}
-	if got := survey(t, root); got[out.(*copied).BackupFile] != "0640 old" {
+	if got := readTree(t, root); got[out.(*copyResult).BackupFile] != "0640 old" {
 		t.Errorf("no backup in %q", got)
 	}
 }

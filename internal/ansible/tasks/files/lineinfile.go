@@ -12,14 +12,14 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/module"
 )
 
-// anchor has the parameters that say where new lines go.
+// anchor holds the parameters that determine where new lines are inserted.
 type anchor struct {
 	After  string `param:"insertafter"`
 	Before string `param:"insertbefore"`
 }
 
-// pattern returns nil where the place is the beginning or the end of the file.
-func (a anchor) pattern() (*regexp.Regexp, error) {
+// anchorPattern returns the regexp of insertafter or insertbefore, or nil for the start or end of the file.
+func (a anchor) anchorPattern() (*regexp.Regexp, error) {
 	switch {
 	case a.After != "" && a.Before != "":
 		return nil, errors.New("give insertafter or insertbefore, not both")
@@ -29,8 +29,8 @@ func (a anchor) pattern() (*regexp.Regexp, error) {
 	return compileLine(a.After + a.Before)
 }
 
-// beside returns the index for new lines, given that of the line that matches; -1 for none.
-func (a anchor) beside(match, lines int) int {
+// insertIndex returns the index for new lines. match is the index of the matching line, or -1 if there is none.
+func (a anchor) insertIndex(match, lines int) int {
 	switch {
 	case a.After+a.Before == "BOF":
 		return 0
@@ -43,7 +43,7 @@ func (a anchor) beside(match, lines int) int {
 }
 
 type lineInFile struct {
-	editing
+	editParams
 	anchor
 	State      string  `param:"state" choices:"absent,present"`
 	Regexp     *string `param:"regexp|regex"`
@@ -67,13 +67,13 @@ func (m *lineInFile) Validate() error {
 	case m.Backrefs && m.Regexp == nil:
 		return errors.New("backrefs needs regexp")
 	}
-	_, anchorErr := m.pattern()
-	_, err := m.search()
+	_, anchorErr := m.anchorPattern()
+	_, err := m.searchPattern()
 	return cmp.Or(anchorErr, err)
 }
 
-// search returns nil where only the line itself is looked for.
-func (m *lineInFile) search() (*regexp.Regexp, error) {
+// searchPattern returns the regexp for regexp or search_string, or nil if neither is set.
+func (m *lineInFile) searchPattern() (*regexp.Regexp, error) {
 	switch {
 	case m.Regexp != nil:
 		return compileLine(*m.Regexp)
@@ -84,26 +84,26 @@ func (m *lineInFile) search() (*regexp.Regexp, error) {
 }
 
 func (m *lineInFile) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
-	re, err := m.search()
+	re, err := m.searchPattern()
 	if err != nil {
 		return nil, err
 	}
 	if re != nil && re.String() == "" {
-		c.Warn("an empty regexp or search_string matches every line; write ^ if that is meant")
+		c.Warn("an empty regexp or search_string matches every line; write ^ if that is intended")
 	}
-	out := &edited{}
+	out := &editResult{}
 	out.Backup = &out.BackupFile
 	if m.State != "absent" {
-		return m.edit(ctx, c, out, m.Create, func(before string, _ bool) (string, string, bool, error) {
-			lines, msg, err := m.present(splitLines(before), re)
+		return m.editFile(ctx, c, out, m.Create, func(before string, _ bool) (string, string, bool, error) {
+			lines, msg, err := m.ensurePresent(splitLines(before), re)
 			return strings.Join(lines, ""), msg, msg == "", err
 		})
 	}
-	return m.edit(ctx, c, out, true, func(before string, exists bool) (string, string, bool, error) {
+	return m.editFile(ctx, c, out, true, func(before string, exists bool) (string, string, bool, error) {
 		if !exists {
 			return "", "file not present", true, nil
 		}
-		lines, unwanted := splitLines(before), m.is
+		lines, unwanted := splitLines(before), m.equalsLine
 		if re != nil {
 			unwanted = re.MatchString
 		}
@@ -115,44 +115,44 @@ func (m *lineInFile) Run(ctx context.Context, c *module.Call) (module.Outcome, e
 	})
 }
 
-func (m *lineInFile) is(line string) bool { return strings.TrimRight(line, "\r\n") == *m.Line }
+func (m *lineInFile) equalsLine(line string) bool { return strings.TrimRight(line, "\r\n") == *m.Line }
 
-func (m *lineInFile) present(lines []string, re *regexp.Regexp) ([]string, string, error) {
-	at := find(lines, re, m.FirstMatch)
+func (m *lineInFile) ensurePresent(lines []string, re *regexp.Regexp) ([]string, string, error) {
+	at := findLine(lines, re, m.FirstMatch)
 	if at < 0 {
-		return m.unmatched(lines)
+		return m.addIfMissing(lines)
 	}
 	if !m.Backrefs {
 		return setLine(lines, at, *m.Line)
 	}
-	template, err := replacement(re, *m.Line)
+	template, err := convertReplacement(re, *m.Line)
 	if err != nil {
 		return nil, "", err
 	}
 	return setLine(lines, at, string(re.ExpandString(nil, template, lines[at], re.FindStringSubmatchIndex(lines[at]))))
 }
 
-// unmatched adds the line unless it is there.
-func (m *lineInFile) unmatched(lines []string) ([]string, string, error) {
-	re, err := m.pattern()
+// addIfMissing adds the line unless it already exists.
+func (m *lineInFile) addIfMissing(lines []string) ([]string, string, error) {
+	re, err := m.anchorPattern()
 	if err != nil {
 		return nil, "", err
 	}
-	match := find(lines, re, m.FirstMatch)
+	match := findLine(lines, re, m.FirstMatch)
 	searched := lines
-	if m.FirstMatch && match >= 0 { // Ansible looks no further
+	if m.FirstMatch && match >= 0 { // Ansible stops searching here
 		searched = lines[:match+1]
 	}
 	for at, line := range slices.Backward(searched) {
-		if m.is(line) {
+		if m.equalsLine(line) {
 			return setLine(lines, at, *m.Line)
 		}
 	}
-	at := m.beside(match, len(lines))
-	if m.Backrefs || m.After != "" && at < len(lines) && m.is(lines[at]) {
+	at := m.insertIndex(match, len(lines))
+	if m.Backrefs || m.After != "" && at < len(lines) && m.equalsLine(lines[at]) {
 		return lines, "", nil
 	}
-	return insert(lines, at, *m.Line+"\n"), "line added", nil
+	return insertLines(lines, at, *m.Line+"\n"), "line added", nil
 }
 
 func setLine(lines []string, at int, line string) ([]string, string, error) {
@@ -163,8 +163,8 @@ func setLine(lines []string, at int, line string) ([]string, string, error) {
 	return lines, "line replaced", nil
 }
 
-// find returns the index of the last or first line that matches; -1 for none.
-func find(lines []string, re *regexp.Regexp, first bool) int {
+// findLine returns the index of the last (or first) matching line, or -1.
+func findLine(lines []string, re *regexp.Regexp, first bool) int {
 	found := -1
 	for at, line := range lines {
 		if re != nil && re.MatchString(line) {

@@ -8,17 +8,17 @@ import (
 )
 
 var (
-	// patternPart finds what Python and Go may read differently: escapes, classes, lookarounds, {,n} and $.
+	// patternPart matches syntax that may differ between Python and Go: escapes, classes, lookarounds, {,n} and $.
 	patternPart = regexp.MustCompile(`(?s)\\.|\[\^?\]?(?:\\.|[^\]\\])*\]|\(\?(?:<?[=!]|P=|[>(])|\{,\d+\}|\$`)
 	classPart   = regexp.MustCompile(`(?s)\\(.)|(\[)`)
 	multiline   = regexp.MustCompile(`^\(\?[a-z]*m[a-z]*\)`)
 	escape      = regexp.MustCompile(`(?s)\\(?:g<[^>]*>|0[0-7]{0,2}|[0-3][0-7]{2}|\d\d?|.|$)`)
 )
 
-// compile reads a regular expression of Python. end is what $ becomes: in Python it also matches before a
-// newline at the end.
-func compile(pattern, end string) (*regexp.Regexp, error) {
-	var lacking string
+// compilePython compiles a Python regular expression. $ is replaced with end, because in Python it also matches before
+// a trailing newline.
+func compilePython(pattern, end string) (*regexp.Regexp, error) {
+	var unsupported string
 	translated := patternPart.ReplaceAllStringFunc(pattern, func(part string) string {
 		switch {
 		case part == "$":
@@ -30,31 +30,31 @@ func compile(pattern, end string) (*regexp.Regexp, error) {
 		case part[0] == '[':
 			return "[" + classPart.ReplaceAllString(part[1:], `\$1$2`) // Python has no [:alpha:]
 		case part[0] == '(' || part[1] >= '1' && part[1] <= '9':
-			lacking = part
+			unsupported = part
 		}
 		return part
 	})
-	if lacking != "" {
+	if unsupported != "" {
 		return nil, fmt.Errorf("the regular expression %q has %s: pgrun has no lookahead, lookbehind or backreference "+
-			`in a pattern; match that text in a group, and put it back with \1`, pattern, lacking)
+			`in a pattern; match that text in a group, and reinsert it with \1`, pattern, unsupported)
 	}
 	compiled, err := regexp.Compile(translated)
 	if err != nil {
-		return nil, fmt.Errorf("pgrun cannot read the regular expression %q: %w", pattern, err)
+		return nil, fmt.Errorf("pgrun cannot parse the regular expression %q: %w", pattern, err)
 	}
 	return compiled, nil
 }
 
-// compileLine reads a pattern for one line with its newline.
-func compileLine(pattern string) (*regexp.Regexp, error) { return compile(pattern, `(?m:$)`) }
+// compileLine compiles a pattern that is matched against one line, including its newline.
+func compileLine(pattern string) (*regexp.Regexp, error) { return compilePython(pattern, `(?m:$)`) }
 
-// replacement turns Python's text with \1 and \g<name> into a template of package regexp.
-func replacement(re *regexp.Regexp, text string) (string, error) {
+// convertReplacement converts a Python replacement string with \1 and \g<name> to a template for package regexp.
+func convertReplacement(re *regexp.Regexp, text string) (string, error) {
 	var err error
 	template := escape.ReplaceAllStringFunc(strings.ReplaceAll(text, "$", "$$"), func(part string) string {
-		meaning, ok := unescape(re, part[1:])
+		meaning, ok := convertEscape(re, part[1:])
 		if !ok {
-			err = fmt.Errorf(`%s in %q is no group of the regular expression and no escape: write \\ for a backslash`,
+			err = fmt.Errorf(`%s in %q is neither a group of the regular expression nor an escape: write \\ for a backslash`,
 				part, text)
 		}
 		return meaning
@@ -62,8 +62,8 @@ func replacement(re *regexp.Regexp, text string) (string, error) {
 	return template, err
 }
 
-// unescape returns the template for what follows a backslash.
-func unescape(re *regexp.Regexp, rest string) (string, bool) {
+// convertEscape returns the regexp template for the text after a backslash.
+func convertEscape(re *regexp.Regexp, rest string) (string, bool) {
 	if rest == "" {
 		return "", false
 	}

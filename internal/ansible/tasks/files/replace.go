@@ -10,7 +10,7 @@ import (
 )
 
 type replace struct {
-	editing
+	editParams
 	Regexp   string `param:"regexp,required"`
 	Replace  string `param:"replace"`
 	After    string `param:"after"`
@@ -19,12 +19,13 @@ type replace struct {
 }
 
 func (m *replace) Validate() error {
-	_, _, _, err := m.patterns()
+	_, _, _, err := m.compilePatterns()
 	return err
 }
 
-// patterns returns what finds the part of the file, what finds the matches in it, and their template.
-func (m *replace) patterns() (section, re *regexp.Regexp, template string, err error) {
+// compilePatterns returns the regexp for the section between after and before, the regexp to replace within that
+// section, and the replacement template.
+func (m *replace) compilePatterns() (section, re *regexp.Regexp, template string, err error) {
 	between := "(?P<subsection>.*)"
 	if m.After != "" && m.Before != "" {
 		between = "(?P<subsection>.*?)"
@@ -33,21 +34,21 @@ func (m *replace) patterns() (section, re *regexp.Regexp, template string, err e
 	if multiline.MatchString(m.After) {
 		end = "$"
 	}
-	section, sectionErr := compile("(?s)"+m.After+between+m.Before, end)
-	re, err = compile("(?m)"+m.Regexp, "$")
+	section, sectionErr := compilePython("(?s)"+m.After+between+m.Before, end)
+	re, err = compilePython("(?m)"+m.Regexp, "$")
 	if err := cmp.Or(sectionErr, err); err != nil {
 		return nil, nil, "", err
 	}
-	template, err = replacement(re, m.Replace)
+	template, err = convertReplacement(re, m.Replace)
 	return section, re, template, err
 }
 
 func (m *replace) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
-	section, re, template, err := m.patterns()
+	section, re, template, err := m.compilePatterns()
 	if err != nil {
 		return nil, err
 	}
-	return m.edit(ctx, c, &edited{RC: new(0)}, false, func(before string, _ bool) (string, string, bool, error) {
+	return m.editFile(ctx, c, &editResult{RC: new(0)}, false, func(before string, _ bool) (string, string, bool, error) {
 		span := section.FindStringSubmatchIndex(before)
 		at := 2 * section.SubexpIndex("subsection")
 		if span == nil || span[at] < 0 {

@@ -30,35 +30,35 @@ type stat struct {
 	Algorithm string `param:"checksum_algorithm|checksum|checksum_algo" choices:"md5,sha1,sha224,sha256,sha384,sha512"`
 }
 
-type described struct {
+type statResult struct {
 	module.Result
 	Stat value.Data `json:"stat"`
 }
 
 func (m *stat) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
 	keys := value.Map()
-	return perform(c, &described{Stat: value.Data{Node: keys}}, func(j job) error {
-		name, inode, err := j.reach(ctx, string(m.Path), m.Follow)
+	return runJob(c, &statResult{Stat: value.Data{Node: keys}}, func(j job) error {
+		name, inode, err := j.resolvePath(ctx, string(m.Path), m.Follow)
 		if value.Set(keys, "exists", value.Bool(inode != nil)); inode == nil {
 			return err
 		}
 		value.Set(keys, "path", value.Text(string(m.Path)))
-		describe(keys, inode)
+		addStatFields(keys, inode)
 		if isLink(inode) {
-			source, _ := j.disk.Resolve(ctx, name) // a link that cannot be followed still has its target
+			source, _ := j.disk.Resolve(ctx, name) // on error, fall back to the link's target
 			value.Set(keys, "lnk_source", value.Text(cmp.Or(source, inode.Target)))
 			value.Set(keys, "lnk_target", value.Text(inode.Target))
 		}
 		if m.Mime {
-			j.mime(ctx, keys, string(m.Path))
+			j.addMimeType(ctx, keys, string(m.Path))
 		}
 		if m.Attributes {
-			j.flags(ctx, keys, name)
+			j.addAttrFlags(ctx, keys, name)
 		}
 		if !m.Checksum || !inode.Mode.IsRegular() || !inode.Readable {
 			return nil
 		}
-		checksum, err := sum(j.stored(ctx, name, inode.Size), map[string]func() hash.Hash{
+		checksum, err := hexChecksum(j.hostContent(ctx, name, inode.Size), map[string]func() hash.Hash{
 			"md5": md5.New, "sha1": sha1.New, "sha224": sha256.New224, "sha256": sha256.New,
 			"sha384": sha512.New384, "sha512": sha512.New,
 		}[m.Algorithm]())
@@ -67,14 +67,14 @@ func (m *stat) Run(ctx context.Context, c *module.Call) (module.Outcome, error) 
 	})
 }
 
-func describe(keys *yaml.Node, i *modules.Inode) {
+func addStatFields(keys *yaml.Node, i *modules.Inode) {
 	set := func(names string, node func(at int) *yaml.Node) {
 		for at, name := range strings.Fields(names) {
 			value.Set(keys, name, node(at))
 		}
 	}
 	bits := modules.Bits(i.Mode)
-	value.Set(keys, "mode", value.Text(string(octal(bits))))
+	value.Set(keys, "mode", value.Text(string(octalMode(bits))))
 	kinds := []fs.FileMode{
 		fs.ModeDir, fs.ModeDevice | fs.ModeCharDevice, fs.ModeDevice, 0,
 		fs.ModeNamedPipe, fs.ModeSymlink, fs.ModeSocket,
@@ -90,7 +90,7 @@ func describe(keys *yaml.Node, i *modules.Inode) {
 		return value.Int(numbers[at])
 	})
 	set("atime mtime ctime", func(at int) *yaml.Node {
-		return seconds([]time.Time{i.Accessed, i.ModTime, i.Changed}[at])
+		return epochSeconds([]time.Time{i.Accessed, i.ModTime, i.Changed}[at])
 	})
 	set("rusr wusr xusr rgrp wgrp xgrp roth woth xoth", func(at int) *yaml.Node {
 		return value.Bool(bits&(0o400>>at) != 0)
@@ -107,7 +107,7 @@ func describe(keys *yaml.Node, i *modules.Inode) {
 	}
 }
 
-func seconds(t time.Time) *yaml.Node {
+func epochSeconds(t time.Time) *yaml.Node {
 	number := strconv.FormatFloat(float64(t.Unix())+float64(t.Nanosecond())/1e9, 'f', -1, 64)
 	if !strings.Contains(number, ".") {
 		number += ".0"
@@ -115,29 +115,30 @@ func seconds(t time.Time) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: value.TagFloat, Value: number}
 }
 
-// ask returns the words that a program prints; none if it fails or is not installed, as in Ansible.
-func (j job) ask(ctx context.Context, argv ...string) []string {
-	said, err := j.disk.Exec(ctx, modules.Command{Argv: argv, Env: j.Env})
+// commandFields runs a program and splits its output into words. As in Ansible, it returns nothing if the program fails
+// or is not installed.
+func (j job) commandFields(ctx context.Context, argv ...string) []string {
+	output, err := j.disk.Exec(ctx, modules.Command{Argv: argv, Env: j.Env})
 	if err != nil {
 		return nil
 	}
-	return strings.Fields(string(said.Stdout))
+	return strings.Fields(string(output.Stdout))
 }
 
-func (j job) mime(ctx context.Context, keys *yaml.Node, name string) {
-	said := j.ask(ctx, "file", "--brief", "--mime", "--", name)
-	if len(said) != 2 {
-		said = []string{"unknown", "unknown"}
+func (j job) addMimeType(ctx context.Context, keys *yaml.Node, name string) {
+	output := j.commandFields(ctx, "file", "--brief", "--mime", "--", name)
+	if len(output) != 2 {
+		output = []string{"unknown", "unknown"}
 	}
-	value.Set(keys, "mimetype", value.Text(strings.TrimSuffix(said[0], ";")))
-	value.Set(keys, "charset", value.Text(strings.TrimPrefix(said[1], "charset=")))
+	value.Set(keys, "mimetype", value.Text(strings.TrimSuffix(output[0], ";")))
+	value.Set(keys, "charset", value.Text(strings.TrimPrefix(output[1], "charset=")))
 }
 
-// flags adds what chattr sets.
-func (j job) flags(ctx context.Context, keys *yaml.Node, name string) {
+// addAttrFlags adds the file attributes that chattr sets.
+func (j job) addAttrFlags(ctx context.Context, keys *yaml.Node, name string) {
 	version, flags := value.Null(), ""
-	if said := j.ask(ctx, "lsattr", "-vd", "--", name); len(said) > 2 {
-		version, flags = value.Text(said[0]), strings.ReplaceAll(said[1], "-", "")
+	if output := j.commandFields(ctx, "lsattr", "-vd", "--", name); len(output) > 2 {
+		version, flags = value.Text(output[0]), strings.ReplaceAll(output[1], "-", "")
 	}
 	known := map[rune]string{
 		'A': "noatime", 'a': "append", 'c': "compressed", 'C': "nocow", 'd': "nodump", 'D': "dirsync", 'e': "extents",
@@ -158,7 +159,7 @@ type slurp struct {
 	Src module.Path `param:"src|path,required"`
 }
 
-type slurped struct {
+type slurpResult struct {
 	module.Result
 	Content  []byte `json:"content"`
 	Source   string `json:"source"`
@@ -174,5 +175,5 @@ func (m *slurp) Run(ctx context.Context, c *module.Call) (module.Outcome, error)
 	if err != nil {
 		return nil, err
 	}
-	return &slurped{Content: append([]byte{}, data...), Source: string(m.Src), Encoding: "base64"}, nil
+	return &slurpResult{Content: append([]byte{}, data...), Source: string(m.Src), Encoding: "base64"}, nil
 }

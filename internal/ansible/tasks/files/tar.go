@@ -11,49 +11,50 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// untar unpacks an archive with the host's tar, unless that finds no difference. It returns the names in it.
-func (m *unarchive) untar(ctx context.Context, j job, archive, dest string) ([]string, error) {
+// extractTar unpacks an archive with the host's tar, unless tar --diff finds no difference. It returns the member
+// names.
+func (m *unarchive) extractTar(ctx context.Context, j job, archive, dest string) ([]string, error) {
 	archive, err := j.disk.Resolve(ctx, archive)
 	if err != nil {
 		return nil, err
 	}
-	names, err := m.members(ctx, j, archive, dest)
+	names, err := m.listMembers(ctx, j, archive, dest)
 	if err != nil {
 		return nil, err
 	}
-	said, err := m.tar(ctx, j, "--diff", archive, dest)
+	output, err := m.runTar(ctx, j, "--diff", archive, dest)
 	if exit := (*modules.ExitError)(nil); err != nil && !errors.As(err, &exit) {
 		return nil, err
 	}
-	if !m.differs(j, said.index+said.stderr) {
+	if !m.hasDifferences(j, output.index+output.stderr) {
 		return names, nil
 	}
 	return names, j.Make(ctx, j.result, &modules.Change{
-		Summary: dest + ": differs from the archive", Deadline: patience,
+		Summary: dest + ": differs from the archive", Deadline: commandTimeout,
 		Apply: func(ctx context.Context, _ modules.Host) error {
-			_, err := m.tar(ctx, j, "--extract", archive, dest)
+			_, err := m.runTar(ctx, j, "--extract", archive, dest)
 			return err
 		},
 	})
 }
 
-func (m *unarchive) members(ctx context.Context, j job, archive, dest string) ([]string, error) {
-	said, err := m.tar(ctx, j, "--list", archive, dest)
+func (m *unarchive) listMembers(ctx context.Context, j job, archive, dest string) ([]string, error) {
+	output, err := m.runTar(ctx, j, "--list", archive, dest)
 	if err != nil {
 		return nil, modules.Hint(fmt.Errorf("%s cannot be unpacked: %w", m.Src, err),
 			"src must be a zip or tar archive, and the host needs GNU tar with gzip, bzip2, xz or zstd for it")
 	}
 	var names []string
-	for line := range strings.Lines(said.index) {
+	for line := range strings.Lines(output.index) {
 		name := strings.TrimSuffix(line, "\n")
-		quoted := strings.TrimRight(name, "/") // a folder is "name"/
+		quoted := strings.TrimRight(name, "/") // a directory is listed as "name"/
 		if plain, err := strconv.Unquote(quoted); err == nil {
 			name = plain + name[len(quoted):]
 		}
-		if name = strings.TrimLeft(name, "/"); name == "" { // --strip-components took all of it
+		if name = strings.TrimLeft(name, "/"); name == "" { // --strip-components removed the whole name
 			continue
 		}
-		if _, err := j.member(ctx, dest, name); err != nil {
+		if _, err := j.memberPath(ctx, dest, name); err != nil {
 			return nil, err
 		}
 		names = append(names, name)
@@ -64,8 +65,8 @@ func (m *unarchive) members(ctx context.Context, j job, archive, dest string) ([
 	return names, nil
 }
 
-// differs reports whether tar --diff has found something that unpacking would mend.
-func (m *unarchive) differs(j job, said string) bool {
+// hasDifferences reports whether tar --diff found a difference that unpacking would fix.
+func (m *unarchive) hasDifferences(j job, output string) bool {
 	signs := []string{
 		"Mod time differs", "Size differs", "Contents differ", "Symlink differs", "File type differs",
 		"No such file or directory", "Invalid owner", "Invalid group",
@@ -79,7 +80,7 @@ func (m *unarchive) differs(j job, said string) bool {
 	if m.Mode == "" {
 		signs = append(signs, "Mode differs")
 	}
-	return slices.ContainsFunc(splitLines(said), func(line string) bool {
+	return slices.ContainsFunc(splitLines(output), func(line string) bool {
 		stripped := strings.HasPrefix(line, "tar: : ") || strings.HasPrefix(line, `tar: "": `)
 		has := func(sign string) bool { return strings.Contains(line, ": "+sign) }
 		return !stripped && slices.ContainsFunc(signs, has)
@@ -88,21 +89,21 @@ func (m *unarchive) differs(j job, said string) bool {
 
 type tarOutput struct{ index, stderr string }
 
-// tar runs the program. Its list of files goes through a file, since long output is shortened.
-func (m *unarchive) tar(ctx context.Context, j job, verb, archive, dest string) (said tarOutput, err error) {
-	index, err := j.disk.Stage(ctx, scratch, opened(nil))
+// runTar runs tar. The file list is written to a temporary file, because long command output is truncated.
+func (m *unarchive) runTar(ctx context.Context, j job, operation, archive, dest string) (output tarOutput, err error) {
+	index, err := j.disk.Stage(ctx, tempPrefix, bytesReader(nil))
 	if err != nil {
-		return said, err
+		return output, err
 	}
-	defer j.discard(ctx, index)
-	argv := []string{"tar", verb, "--directory", dest, "--index-file", index, "--show-transformed-names"}
+	defer j.removeTemp(ctx, index)
+	argv := []string{"tar", operation, "--directory", dest, "--index-file", index, "--show-transformed-names"}
 	argv = append(append(argv, m.Options...), "--quoting-style=c")
 	for _, option := range [][2]string{{"--owner=", m.Owner}, {"--group=", m.Group}} {
-		if option[1] != "" && verb != "--list" {
+		if option[1] != "" && operation != "--list" {
 			argv = append(argv, option[0]+option[1])
 		}
 	}
-	if m.KeepNewer && verb == "--extract" {
+	if m.KeepNewer && operation == "--extract" {
 		argv = append(argv, "--keep-newer-files")
 	}
 	for _, pattern := range m.Exclude {
@@ -110,14 +111,14 @@ func (m *unarchive) tar(ctx context.Context, j job, verb, archive, dest string) 
 	}
 	argv = append(append(argv, "--force-local", "--file", archive, "--"), m.Include...)
 	result, err := j.disk.Exec(ctx, modules.Command{
-		Argv: argv, Dir: dest, Env: append(slices.Clone(j.Env), "LC_ALL=C.UTF-8", "LANGUAGE="), Deadline: patience,
+		Argv: argv, Dir: dest, Env: append(slices.Clone(j.Env), "LC_ALL=C.UTF-8", "LANGUAGE="), Deadline: commandTimeout,
 	})
 	if result == nil {
-		return said, err
+		return output, err
 	}
-	listed, readErr := j.disk.ReadFile(ctx, index, mostEdited)
+	listed, readErr := j.disk.ReadFile(ctx, index, maxEditSize)
 	if readErr != nil {
-		return said, readErr
+		return output, readErr
 	}
 	return tarOutput{string(listed), string(result.Stderr)}, err
 }

@@ -8,7 +8,7 @@ import (
 )
 
 type template struct {
-	placing
+	copyParams
 	Src          string `param:"src,required"`
 	TrimBlocks   bool   `param:"trim_blocks"`
 	LstripBlocks bool   `param:"lstrip_blocks"`
@@ -24,10 +24,10 @@ func (m *template) Run(ctx context.Context, c *module.Call) (module.Outcome, err
 	if err != nil {
 		return nil, err
 	}
-	from := original{text([]byte(rendered)), source.Path, source.Mode}
+	from := sourceFile{bytesContent([]byte(rendered)), source.Path, source.Mode}
 	if from.secret = source.Vaulted; from.secret {
 		c.Hide(rendered)
 	}
-	out := &copied{}
-	return perform(c, out, func(j job) error { return m.single(ctx, j, from, out) })
+	out := &copyResult{}
+	return runJob(c, out, func(j job) error { return m.copySingle(ctx, j, from, out) })
 }

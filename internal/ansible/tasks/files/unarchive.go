@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// scratch is where temporary files go. An archive may be too large for /tmp, which Debian keeps in memory.
-const scratch = "/var/tmp/unarchive"
+// tempPrefix is the location of temporary files. An archive may be too large for /tmp, which is a tmpfs on Debian.
+const tempPrefix = "/var/tmp/unarchive"
 
 type unarchive struct {
 	Ownership
@@ -32,7 +32,7 @@ type unarchive struct {
 	ValidateCerts bool        `param:"validate_certs"`
 }
 
-type unpacked struct {
+type unarchiveResult struct {
 	module.Result
 	*Placed
 	Dest    string   `json:"dest,omitempty"`
@@ -46,40 +46,40 @@ func (m *unarchive) Validate() error {
 	if len(m.Include) > 0 && len(m.Exclude) > 0 {
 		return errors.New("give include or exclude, not both")
 	}
-	_, err := permissions(m.Mode, 0, false, 0)
+	_, err := applyMode(m.Mode, 0, false, 0)
 	return err
 }
 
 func (m *unarchive) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
-	out := &unpacked{}
-	return perform(c, out, func(j job) error {
+	out := &unarchiveResult{}
+	return runJob(c, out, func(j job) error {
 		if m.Creates != "" {
-			if _, made, err := j.reach(ctx, string(m.Creates), true); err != nil || made != nil {
+			if _, made, err := j.resolvePath(ctx, string(m.Creates), true); err != nil || made != nil {
 				out.Skipped, out.Msg = true, fmt.Sprintf("skipped, since %s exists", m.Creates)
 				return err
 			}
 		}
-		if _, dest, err := j.reach(ctx, string(m.Dest), true); !isFolder(dest) {
-			return cmp.Or(err, fmt.Errorf("dest '%s' must be an existing dir: make it first, with file", m.Dest))
+		if _, dest, err := j.resolvePath(ctx, string(m.Dest), true); !isDir(dest) {
+			return cmp.Or(err, fmt.Errorf("dest '%s' must be an existing dir: create it first with the file module", m.Dest))
 		}
-		archive := j.expand(ctx, m.Src)
+		archive := j.expandHome(ctx, m.Src)
 		if !m.Remote || strings.Contains(m.Src, "://") {
 			var err error
-			if archive, err = m.bring(ctx, j); err != nil {
+			if archive, err = m.fetchArchive(ctx, j); err != nil {
 				return err
 			}
-			defer j.discard(ctx, archive)
+			defer j.removeTemp(ctx, archive)
 		}
-		return m.unpack(ctx, j, archive, out)
+		return m.unpackArchive(ctx, j, archive, out)
 	})
 }
 
-// bring puts the archive into a temporary file.
-func (m *unarchive) bring(ctx context.Context, j job) (string, error) {
+// fetchArchive copies or downloads the archive to a temporary file.
+func (m *unarchive) fetchArchive(ctx context.Context, j job) (string, error) {
 	var data []byte
 	var err error
 	if m.Remote {
-		data, err = download(ctx, j.Call, m.Src, m.ValidateCerts)
+		data, err = downloadURL(ctx, j.Call, m.Src, m.ValidateCerts)
 	} else if source, missing := j.Sources.Find(m.Src); missing != nil {
 		err = modules.Hint(missing, "for an archive on the host or a URL, set remote_src: true")
 	} else {
@@ -88,10 +88,10 @@ func (m *unarchive) bring(ctx context.Context, j job) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return j.disk.Stage(ctx, scratch, opened(data))
+	return j.disk.Stage(ctx, tempPrefix, bytesReader(data))
 }
 
-func (m *unarchive) unpack(ctx context.Context, j job, archive string, out *unpacked) error {
+func (m *unarchive) unpackArchive(ctx context.Context, j job, archive string, out *unarchiveResult) error {
 	dest, err := j.disk.Resolve(ctx, string(m.Dest))
 	if err != nil {
 		return err
@@ -105,13 +105,13 @@ func (m *unarchive) unpack(ctx context.Context, j job, archive string, out *unpa
 	switch {
 	case zipped != nil:
 		out.Handler = "ZipArchive"
-		names, err = m.unzip(ctx, j, zipped, dest)
+		names, err = m.extractZip(ctx, j, zipped, dest)
 	case j.Check:
 		out.Skipped, out.Msg = true, "check mode skips tar archives, as Ansible does"
 		return nil
 	default:
 		out.Handler = "TgzArchive"
-		names, err = m.untar(ctx, j, archive, dest)
+		names, err = m.extractTar(ctx, j, archive, dest)
 	}
 	if err != nil {
 		return err
@@ -119,13 +119,13 @@ func (m *unarchive) unpack(ctx context.Context, j job, archive string, out *unpa
 	if m.List {
 		out.Files = names
 	}
-	err = m.ownAll(ctx, j, dest, names)
+	err = m.setMemberOwnership(ctx, j, dest, names)
 	out.Dest, out.Src = string(m.Dest), m.Src
-	out.Placed, out.State = j.placed(ctx, dest)
+	out.Placed, out.State = j.pathAttributes(ctx, dest)
 	return err
 }
 
-// openZip returns no reader for another kind of archive.
+// openZip opens a zip archive. The reader is nil if the file has another format.
 func (j job) openZip(ctx context.Context, archive string) (*zip.Reader, io.Closer, error) {
 	file, err := j.disk.Open(ctx, archive)
 	if err != nil {
@@ -133,7 +133,7 @@ func (j job) openZip(ctx context.Context, archive string) (*zip.Reader, io.Close
 	}
 	at, ok := file.(io.ReaderAt)
 	magic := make([]byte, 4)
-	if _, _ = io.ReadFull(file, magic); !ok || string(magic) != "PK\x03\x04" { // a short file is for tar to refuse
+	if _, _ = io.ReadFull(file, magic); !ok || string(magic) != "PK\x03\x04" { // leave it to tar to reject a short file
 		return nil, file, nil
 	}
 	info, err := file.Stat()
@@ -147,21 +147,23 @@ func (j job) openZip(ctx context.Context, archive string) (*zip.Reader, io.Close
 	return zipped, file, nil
 }
 
-// member returns the path of a name in an archive. Neither .. nor a link may lead it out of dest.
-func (j job) member(ctx context.Context, dest, name string) (string, error) {
+// memberPath returns the destination path of an archive member. It rejects names that escape dest through .. or a
+// symlink.
+func (j job) memberPath(ctx context.Context, dest, name string) (string, error) {
 	place := path.Join(dest, name)
 	above, err := j.disk.Resolve(ctx, path.Dir(place))
 	if err != nil {
 		return "", err
 	}
-	if slices.Contains(strings.Split(name, "/"), "..") || place != dest && !within(dest, above) {
-		return "", fmt.Errorf("%q of the archive would lie outside of %s, and is not unpacked", name, dest)
+	if slices.Contains(strings.Split(name, "/"), "..") || place != dest && !isWithin(dest, above) {
+		return "", fmt.Errorf("%q in the archive would be outside of %s, and is not unpacked", name, dest)
 	}
 	return place, nil
 }
 
-// ownAll sets the ownership of what was unpacked, and of the topmost folders, which an archive need not list.
-func (m *unarchive) ownAll(ctx context.Context, j job, dest string, names []string) error {
+// setMemberOwnership sets the ownership of the unpacked files and of the top-level directories, which an archive may
+// not list.
+func (m *unarchive) setMemberOwnership(ctx context.Context, j job, dest string, names []string) error {
 	if m.Ownership == (Ownership{}) {
 		return nil
 	}
@@ -171,15 +173,15 @@ func (m *unarchive) ownAll(ctx context.Context, j job, dest string, names []stri
 			tops = append(tops, top)
 		}
 	}
-	if j.result.Changed { // one line for each file would say nothing new
-		j = j.quiet()
+	if j.result.Changed { // a change line per file would add no information
+		j = j.unrecorded()
 	}
 	for _, name := range slices.Concat(names, slices.Compact(tops)) {
-		place, err := j.member(ctx, dest, name)
+		place, err := j.memberPath(ctx, dest, name)
 		if err != nil {
 			return err
 		}
-		if err := j.own(ctx, place, m.Ownership); err != nil {
+		if err := j.setOwnership(ctx, place, m.Ownership); err != nil {
 			return err
 		}
 	}

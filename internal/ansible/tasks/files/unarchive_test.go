@@ -17,8 +17,8 @@ import (
 	"testing"
 )
 
-// packed returns a tree of folders, files and links as a tar.gz and as a zip archive.
-func packed(t *testing.T, files tree) map[string][]byte {
+// packArchives packs a tree of directories, files and symlinks as a tar.gz and as a zip archive.
+func packArchives(t *testing.T, files tree) map[string][]byte {
 	var tarred, zipped bytes.Buffer
 	compressor := gzip.NewWriter(&tarred)
 	tw, zw := tar.NewWriter(compressor), zip.NewWriter(&zipped)
@@ -47,7 +47,7 @@ func packed(t *testing.T, files tree) map[string][]byte {
 }
 
 func TestUnarchive(t *testing.T) {
-	archives := packed(t, tree{"p/": "", "p/a b": "A", "p/q/": "", "p/z": "Z"})
+	archives := packArchives(t, tree{"p/": "", "p/a b": "A", "p/q/": "", "p/z": "Z"})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if data, ok := archives[r.URL.Path[1:]]; ok {
 			_, _ = w.Write(data)
@@ -68,12 +68,12 @@ func TestUnarchive(t *testing.T) {
 	} {
 		for kind := range strings.FieldsSeq(tc.kinds) {
 			t.Run(kind+" "+tc.args, func(t *testing.T) {
-				c, root := call(t, nil)
+				c, root := newCall(t, nil)
 				for pass := range 2 {
 					src := `src: "` + server.URL + "/moved/" + kind + `", `
-					out, err := run(t, c, `unarchive dest: ., remote_src: yes, `+src+tc.args)
+					out, err := runTask(t, c, `unarchive dest: ., remote_src: yes, `+src+tc.args)
 					must(t, err)
-					got := survey(t, root)
+					got := readTree(t, root)
 					if !maps.Equal(got, tc.want) || out.Common().Changed != (pass == 0 && len(got) > 0) {
 						t.Errorf("pass %d: %+v, %q", pass, out, got)
 					}
@@ -83,14 +83,14 @@ func TestUnarchive(t *testing.T) {
 	}
 }
 
-func TestNoPathLeavesDest(t *testing.T) {
+func TestNoPathEscapesDest(t *testing.T) {
 	for _, files := range []tree{{"../x": "new"}, {"l": "-> ..", "l/x": "new"}} {
-		for kind, data := range packed(t, files) {
+		for kind, data := range packArchives(t, files) {
 			t.Run(kind, func(t *testing.T) {
-				c, root := call(t, tree{"archive": "0600 " + string(data), "d": "0700/", "x": "0600 old"})
+				c, root := newCall(t, tree{"archive": "0600 " + string(data), "d": "0700/", "x": "0600 old"})
 				for range 2 {
-					_, err := run(t, c, `unarchive src: archive, dest: d, remote_src: yes, mode: 0777`)
-					if got := survey(t, root)["x"]; err == nil || got != "0600 old" {
+					_, err := runTask(t, c, `unarchive src: archive, dest: d, remote_src: yes, mode: 0777`)
+					if got := readTree(t, root)["x"]; err == nil || got != "0600 old" {
 						t.Errorf("%v, and the file outside is %q", err, got)
 					}
 				}

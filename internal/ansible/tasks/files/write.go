@@ -19,23 +19,23 @@ import (
 )
 
 const (
-	mostDiff = 1 << 20        // bytes of a file that a diff shows
-	patience = 24 * time.Hour // for programs, to which Ansible sets no limit
+	maxDiffSize    = 1 << 20        // the largest file, in bytes, for which a diff is shown
+	commandTimeout = 24 * time.Hour // Ansible has no timeout for these commands
 )
 
-// Write makes a file have this content and ownership. It follows a link, and the folder must exist.
+// Write ensures that a file has this content and ownership. It follows a symlink. The directory must exist.
 func Write(ctx context.Context, c *module.Call, r *module.Result, path string, content []byte, o Ownership) error {
-	_, err := perform(c, r, func(j job) error {
-		name, _, err := j.reach(ctx, path, true)
+	_, err := runJob(c, r, func(j job) error {
+		name, _, err := j.resolvePath(ctx, path, true)
 		if err != nil {
 			return err
 		}
-		return j.put(ctx, name, text(content), Writing{Ownership: o}, &Written{})
+		return j.ensureContent(ctx, name, bytesContent(content), Writing{Ownership: o}, &Written{})
 	})
 	return err
 }
 
-// Writing has the parameters of all modules that write a file.
+// Writing holds the parameters shared by all modules that write a file.
 type Writing struct {
 	Ownership
 	Backup    bool   `param:"backup"`
@@ -43,15 +43,15 @@ type Writing struct {
 	Unsafe    bool   `param:"unsafe_writes"`
 }
 
-// Written is what a result tells of the writing.
+// Written holds the result fields shared by all modules that write a file.
 type Written struct {
 	BackupFile string  `json:"backup_file,omitempty"`
-	ExitStatus int     `json:"exit_status,omitempty"` // of validate, with its output
+	ExitStatus int     `json:"exit_status,omitempty"` // exit status of the validate command; its output follows
 	Stdout     *string `json:"stdout,omitempty"`
 	Stderr     *string `json:"stderr,omitempty"`
 }
 
-// content is what a file is to have. It is opened only when it is needed.
+// content is the desired content of a file. It is opened only when needed.
 type content struct {
 	sha1   string
 	size   int64
@@ -59,17 +59,17 @@ type content struct {
 	open   func() (io.ReadCloser, error)
 }
 
-func text(data []byte) content {
+func bytesContent(data []byte) content {
 	return content{
 		sha1: fmt.Sprintf("%x", sha1.Sum(data)), size: int64(len(data)),
-		open: func() (io.ReadCloser, error) { return opened(data), nil },
+		open: func() (io.ReadCloser, error) { return bytesReader(data), nil },
 	}
 }
 
-func opened(data []byte) io.ReadCloser { return io.NopCloser(bytes.NewReader(data)) }
+func bytesReader(data []byte) io.ReadCloser { return io.NopCloser(bytes.NewReader(data)) }
 
-// stored returns the content of a file of the host, without its checksum.
-func (j job) stored(ctx context.Context, name string, size int64) content {
+// hostContent returns the content of a file on the host, without its checksum.
+func (j job) hostContent(ctx context.Context, name string, size int64) content {
 	return content{size: size, open: func() (io.ReadCloser, error) { return j.disk.Open(ctx, name) }}
 }
 
@@ -82,17 +82,17 @@ func (c content) read() ([]byte, error) {
 	return io.ReadAll(file)
 }
 
-// put makes a file have a content and an ownership. It replaces a link.
-func (j job) put(ctx context.Context, name string, from content, w Writing, out *Written) error {
-	if _, err := permissions(w.Mode, 0, false, 0); err != nil {
+// ensureContent ensures that a file has the given content and ownership. It replaces a symlink.
+func (j job) ensureContent(ctx context.Context, name string, from content, w Writing, out *Written) error {
+	if _, err := applyMode(w.Mode, 0, false, 0); err != nil {
 		return err
 	}
-	old, err := j.look(ctx, name)
+	old, err := j.inspectPath(ctx, name)
 	if err != nil {
 		return err
 	}
-	change := &modules.Change{Summary: name + ": content differs", Deadline: patience}
-	before := text(nil)
+	change := &modules.Change{Summary: name + ": content differs", Deadline: commandTimeout}
+	before := bytesContent(nil)
 	switch {
 	case old == nil:
 		change.Summary = name + ": absent"
@@ -100,23 +100,25 @@ func (j job) put(ctx context.Context, name string, from content, w Writing, out 
 	case !old.Mode.IsRegular():
 		return modules.Hint(fmt.Errorf("%s is not a regular file (%s)", name, old.Mode), "move it away")
 	case old.Readable:
-		before = j.stored(ctx, name, old.Size)
-		have, err := sum(before, sha1.New())
+		before = j.hostContent(ctx, name, old.Size)
+		have, err := hexChecksum(before, sha1.New())
 		if err != nil {
 			return err
 		}
 		if have == from.sha1 {
-			return j.own(ctx, name, w.Ownership)
+			return j.setOwnership(ctx, name, w.Ownership)
 		}
 	}
-	change.Before, change.After = diff(before, from)
-	change.Apply = func(ctx context.Context, _ modules.Host) error { return j.swap(ctx, name, old, from, w, out) }
+	change.Before, change.After = diffContents(before, from)
+	change.Apply = func(ctx context.Context, _ modules.Host) error {
+		return j.replaceAtomically(ctx, name, old, from, w, out)
+	}
 	return j.Make(ctx, j.result, change)
 }
 
-// diff returns the texts to show: none for what is secret, large, binary or unreadable.
-func diff(old, fresh content) (before, after []byte) {
-	if fresh.secret || max(old.size, fresh.size) > mostDiff {
+// diffContents returns the contents to show in a diff, or nil if they are secret, large, binary or unreadable.
+func diffContents(old, fresh content) (before, after []byte) {
+	if fresh.secret || max(old.size, fresh.size) > maxDiffSize {
 		return nil, nil
 	}
 	before, oldErr := old.read()
@@ -130,21 +132,22 @@ func diff(old, fresh content) (before, after []byte) {
 	return before, after
 }
 
-// swap writes a file beside the old one, and moves it there when it is complete and valid.
-func (j job) swap(ctx context.Context, name string, old *modules.Inode, from content, w Writing, out *Written) error {
-	temporary, err := j.stage(ctx, name, from)
+// replaceAtomically writes a temporary file in the same directory, validates it, and renames it over the old file.
+func (j job) replaceAtomically(ctx context.Context, name string, old *modules.Inode, from content, w Writing,
+	out *Written) error {
+	temporary, err := j.writeTemp(ctx, name, from)
 	if err != nil {
 		return err
 	}
-	defer j.discard(ctx, temporary)
-	if err := j.inherit(ctx, temporary, old, w.Ownership); err != nil {
+	defer j.removeTemp(ctx, temporary)
+	if err := j.inheritOwnership(ctx, temporary, old, w.Ownership); err != nil {
 		return fmt.Errorf("%s was not written: %w", name, err)
 	}
-	if err := j.validate(ctx, w.Validator, temporary, out); err != nil {
+	if err := j.runValidator(ctx, w.Validator, temporary, out); err != nil {
 		return err
 	}
 	if w.Backup && old != nil {
-		if out.BackupFile, err = j.backup(ctx, name); err != nil {
+		if out.BackupFile, err = j.backupFile(ctx, name); err != nil {
 			return err
 		}
 	}
@@ -162,10 +165,10 @@ func (j job) swap(ctx context.Context, name string, old *modules.Inode, from con
 	if err := j.disk.Overwrite(ctx, name, bytes.NewReader(data)); err != nil {
 		return err
 	}
-	return j.quiet().own(ctx, name, w.Ownership)
+	return j.unrecorded().setOwnership(ctx, name, w.Ownership)
 }
 
-func (j job) stage(ctx context.Context, name string, from content) (string, error) {
+func (j job) writeTemp(ctx context.Context, name string, from content) (string, error) {
 	file, err := from.open()
 	if err != nil {
 		return "", err
@@ -175,52 +178,53 @@ func (j job) stage(ctx context.Context, name string, from content) (string, erro
 	switch {
 	case errors.Is(err, syscall.ENOENT):
 		err = modules.Hint(fmt.Errorf("the destination directory %s does not exist", path.Dir(name)),
-			"make it first, with file and state: directory")
+			"create it first with the file module and state: directory")
 	case errors.Is(err, syscall.EACCES):
 		err = modules.Hint(err, "user %s cannot write in %s: set become: true", j.User.Name, path.Dir(name))
 	}
 	return temporary, err
 }
 
-// discard removes a temporary file, also when the run is stopped.
-func (j job) discard(ctx context.Context, name string) {
+// removeTemp removes a temporary file, even if the run has been stopped.
+func (j job) removeTemp(ctx context.Context, name string) {
 	_ = j.disk.Remove(context.WithoutCancel(ctx), name)
 }
 
-// inherit gives a new file the ownership that is asked for, and else that of the old one.
-func (j job) inherit(ctx context.Context, name string, old *modules.Inode, o Ownership) error {
+// inheritOwnership sets the requested ownership on a new file. Attributes that are not requested come from the old
+// file.
+func (j job) inheritOwnership(ctx context.Context, name string, old *modules.Inode, o Ownership) error {
 	umask := j.disk.Umask()
 	bits := 0o666 &^ umask
 	if old != nil && !isLink(old) {
 		bits = modules.Bits(old.Mode)
 		kept := modules.Attributes{Owner: strconv.Itoa(old.UID), Group: strconv.Itoa(old.GID)}
-		// Only root can give a file away.
+		// Only root can change a file's owner, so EPERM is ignored.
 		if err := j.disk.SetAttributes(ctx, name, kept); err != nil && !errors.Is(err, syscall.EPERM) {
 			return err
 		}
 	}
-	bits, err := permissions(o.Mode, bits, false, umask)
+	bits, err := applyMode(o.Mode, bits, false, umask)
 	if err != nil {
 		return err
 	}
-	o.Mode = octal(bits)
-	return j.quiet().own(ctx, name, o)
+	o.Mode = octalMode(bits)
+	return j.unrecorded().setOwnership(ctx, name, o)
 }
 
-// backup copies a file to a name of Ansible's form, which has a process ID where this has a random number.
-func (j job) backup(ctx context.Context, name string) (string, error) {
-	_, old, err := j.reach(ctx, name, true)
+// backupFile copies a file to a backup name in Ansible's format, with a random number instead of the process ID.
+func (j job) backupFile(ctx context.Context, name string) (string, error) {
+	_, old, err := j.resolvePath(ctx, name, true)
 	if old == nil {
 		return "", err
 	}
 	copied := fmt.Sprintf("%s.%d.%s~", name, 1000+rand.IntN(99000), time.Now().Format("2006-01-02@15:04:05"))
-	if err := j.swap(ctx, copied, old, j.stored(ctx, name, old.Size), Writing{}, nil); err != nil {
+	if err := j.replaceAtomically(ctx, copied, old, j.hostContent(ctx, name, old.Size), Writing{}, nil); err != nil {
 		return "", err
 	}
 	return copied, j.disk.SetTimes(ctx, copied, old.Accessed, old.ModTime)
 }
 
-func (j job) validate(ctx context.Context, line, temporary string, out *Written) error {
+func (j job) runValidator(ctx context.Context, line, temporary string, out *Written) error {
 	if line == "" {
 		return nil
 	}
@@ -234,9 +238,9 @@ func (j job) validate(ctx context.Context, line, temporary string, out *Written)
 	for at, word := range argv {
 		argv[at] = strings.NewReplacer("%%", "%", "%s", temporary).Replace(word)
 	}
-	said, err := j.disk.Exec(ctx, modules.Command{Argv: argv, Env: j.Env, Deadline: patience})
+	output, err := j.disk.Exec(ctx, modules.Command{Argv: argv, Env: j.Env, Deadline: commandTimeout})
 	if exit := (*modules.ExitError)(nil); errors.As(err, &exit) {
-		out.ExitStatus, out.Stdout, out.Stderr = exit.Code, new(string(said.Stdout)), new(string(said.Stderr))
+		out.ExitStatus, out.Stdout, out.Stderr = exit.Code, new(string(output.Stdout)), new(string(output.Stderr))
 		j.result.Failed, j.result.Msg = true, "failed to validate: "+err.Error()
 	}
 	return err

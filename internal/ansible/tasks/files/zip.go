@@ -14,23 +14,23 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// unzip unpacks what differs, and returns the names in the archive.
-func (m *unarchive) unzip(ctx context.Context, j job, archive *zip.Reader, dest string) ([]string, error) {
+// extractZip unpacks the entries that differ, and returns the member names.
+func (m *unarchive) extractZip(ctx context.Context, j job, archive *zip.Reader, dest string) ([]string, error) {
 	if slices.ContainsFunc(m.Options, func(option string) bool { return option != "-j" }) {
-		return nil, errors.New("pgrun unpacks zip archives itself, and knows only -j of extra_opts for them")
+		return nil, errors.New("pgrun unpacks zip archives itself, and supports only -j in extra_opts for them")
 	}
 	var names []string
-	each := j.quiet()
+	each := j.unrecorded()
 	for _, entry := range archive.File {
-		name := m.chosen(entry)
+		name := m.entryName(entry)
 		if name == "" {
 			continue
 		}
-		place, err := j.member(ctx, dest, name)
+		place, err := j.memberPath(ctx, dest, name)
 		if err != nil {
 			return nil, err
 		}
-		if err := m.extract(ctx, each, entry, place); err != nil {
+		if err := m.extractEntry(ctx, each, entry, place); err != nil {
 			return nil, fmt.Errorf("unpacking %s: %w", name, err)
 		}
 		names, each.result.Changes = append(names, name), nil
@@ -38,12 +38,12 @@ func (m *unarchive) unzip(ctx context.Context, j job, archive *zip.Reader, dest 
 	if !each.result.Changed {
 		return names, nil
 	}
-	return names, j.change(ctx, dest+": differs from the archive", func() error { return nil })
+	return names, j.applyChange(ctx, dest+": differs from the archive", func() error { return nil })
 }
 
-// chosen returns the name under which an entry is unpacked; "" if it is left out.
-func (m *unarchive) chosen(entry *zip.File) string {
-	matches := func(pattern string) bool { // * also stands for /
+// entryName returns the name under which an entry is unpacked, or "" if it is excluded.
+func (m *unarchive) entryName(entry *zip.File) string {
+	matches := func(pattern string) bool { // * also matches /
 		ok, _ := path.Match(strings.ReplaceAll(pattern, "/", "\x00"), strings.ReplaceAll(entry.Name, "/", "\x00"))
 		return ok
 	}
@@ -57,34 +57,34 @@ func (m *unarchive) chosen(entry *zip.File) string {
 	return entry.Name
 }
 
-func (m *unarchive) extract(ctx context.Context, j job, entry *zip.File, place string) error {
-	if err := j.folders(ctx, path.Dir(place), Ownership{}); err != nil {
+func (m *unarchive) extractEntry(ctx context.Context, j job, entry *zip.File, place string) error {
+	if err := j.makeDirs(ctx, path.Dir(place), Ownership{}); err != nil {
 		return err
 	}
 	o := m.Ownership
 	const unix = 3 // other systems store no mode
 	if entry.CreatorVersion>>8 == unix && entry.Mode().Perm() != 0 {
-		bits, _ := permissions(m.Mode, uint32(entry.Mode().Perm()), entry.Mode().IsDir(), j.disk.Umask()) // validated
-		o.Mode = octal(bits)
+		bits, _ := applyMode(m.Mode, uint32(entry.Mode().Perm()), entry.Mode().IsDir(), j.disk.Umask()) // already validated
+		o.Mode = octalMode(bits)
 	}
-	old, err := j.look(ctx, place)
+	old, err := j.inspectPath(ctx, place)
 	from := content{open: entry.Open, secret: true}
 	switch {
 	case err != nil:
 		return err
-	case entry.Mode().IsDir() && isLink(old): // its mode would be that of another folder
+	case entry.Mode().IsDir() && isLink(old): // setting the mode would affect the link's target
 		return nil
 	case entry.Mode().IsDir():
-		return j.directory(ctx, place, o)
+		return j.ensureDir(ctx, place, o)
 	case entry.Mode()&fs.ModeSymlink != 0:
-		return j.zipLink(ctx, from, place)
+		return j.extractZipLink(ctx, from, place)
 	case m.KeepNewer && old != nil && old.ModTime.After(entry.Modified):
 		return nil
 	}
-	return j.zipFile(ctx, entry, from, place, o)
+	return j.extractZipFile(ctx, entry, from, place, o)
 }
 
-func (j job) zipLink(ctx context.Context, from content, place string) error {
+func (j job) extractZipLink(ctx context.Context, from content, place string) error {
 	target, err := from.read()
 	if err != nil {
 		return err
@@ -92,12 +92,12 @@ func (j job) zipLink(ctx context.Context, from content, place string) error {
 	return j.Ensure(ctx, j.result, modules.Symlink{Path: place, Target: string(target)})
 }
 
-func (j job) zipFile(ctx context.Context, entry *zip.File, from content, place string, o Ownership) (err error) {
-	if from.sha1, err = sum(from, sha1.New()); err != nil {
+func (j job) extractZipFile(ctx context.Context, entry *zip.File, from content, place string, o Ownership) (err error) {
+	if from.sha1, err = hexChecksum(from, sha1.New()); err != nil {
 		return err
 	}
 	changes := len(j.result.Changes)
-	if err := j.put(ctx, place, from, Writing{Ownership: o}, nil); err != nil {
+	if err := j.ensureContent(ctx, place, from, Writing{Ownership: o}, nil); err != nil {
 		return err
 	}
 	if j.Check || len(j.result.Changes) == changes {

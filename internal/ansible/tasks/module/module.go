@@ -1,4 +1,4 @@
-// Package module is the contract between tasks and the modules that have Ansible's names.
+// Package module defines the interface between tasks and the Ansible-compatible modules.
 package module
 
 import (
@@ -17,77 +17,78 @@ import (
 
 // Spec describes a module.
 type Spec struct {
-	// Names has the short name first, then the others. ansible.builtin. and ansible.legacy. may stand before each.
+	// Names lists the short name first, then aliases. Each may be prefixed with ansible.builtin. or ansible.legacy.
 	Names []string
-	// New returns the parameters with their defaults. See Decode for their tags.
+	// New returns the parameter struct with its defaults. See Decode for the struct tags.
 	New func() Module
-	// FreeForm is the parameter that takes a text which is no list of key=value; "" for none.
+	// FreeForm is the parameter that receives a free-form (not key=value) argument, or "" if there is none.
 	FreeForm string
-	// Source is the parameter that names a file or folder of the controller, unless remote_src is true. It is
-	// looked for in Folder. With FreeForm it is the first word.
+	// Source is the parameter that names a file or directory on the controller, unless remote_src is true. The file is
+	// searched for in the subdirectory Folder. If Source is the FreeForm parameter, its first word is the name.
 	Source, Folder string
-	// Waits marks a module that changes nothing and may be cut short when the run is stopped.
+	// Waits marks a module that changes nothing, so it may be interrupted when the run is stopped.
 	Waits bool
 }
 
-// Module is the parameters of a task. One that has Validate() error is asked whether they fit together.
+// Module is a task's parameter struct. If it has a method Validate() error, that is called to check the combination of
+// parameters.
 type Module interface {
-	// Run returns an error for a failure with no more to say than its message.
+	// Run executes the module. It returns an error for a failure that has no result fields besides the message.
 	Run(ctx context.Context, c *Call) (Outcome, error)
 }
 
-// Outcome is a pointer to a struct that embeds Result. As JSON it is what register keeps.
+// Outcome is a pointer to a struct that embeds Result. Its JSON form is the value that register stores.
 type Outcome interface{ Common() *Result }
 
-// Result is what all modules return.
+// Result holds the fields that all modules return.
 type Result struct {
 	Changed bool   `json:"changed"`
 	Failed  bool   `json:"failed"`
 	Skipped bool   `json:"skipped,omitempty"`
 	Msg     string `json:"msg,omitempty"`
-	// Changes are those that Ensure has made or foreseen. The operator sees their summaries and diffs.
+	// Changes lists the changes that Ensure made, or would make in check mode. Their summaries and diffs are shown.
 	Changes []*modules.Change `json:"-"`
 }
 
 // Common implements Outcome.
 func (r *Result) Common() *Result { return r }
 
-// Call is what a module has for one run.
+// Call is the context of one module invocation.
 type Call struct {
-	// Host acts with the rights of User.
+	// Host acts with the privileges of User.
 	Host  modules.Host
 	User  modules.Account
 	Check bool     // change nothing
-	Env   []string // NAME=value, of the keyword environment
-	// Written is the text of the task's parameters before they were rendered.
+	Env   []string // NAME=value pairs from the environment keyword
+	// Written is the source text of the task's parameters, before rendering.
 	Written string
 	Sources Sources
 	Warn    func(what string)
 	Hide    func(secrets ...string)
 }
 
-// Sources are the files of the controller that the task names.
+// Sources provides the controller's files that the task references.
 type Sources interface {
-	// Find returns the file or folder of a name. The error wraps fs.ErrNotExist where there is none.
+	// Find resolves a name to a file or directory. The error wraps fs.ErrNotExist if there is none.
 	Find(name string) (Source, error)
-	// Below returns all files and folders below a folder, each folder before what is in it.
+	// Below lists a directory recursively. Each directory comes before its contents.
 	Below(folder Source) []Source
 	// Read may cost a round trip: compare SHA1 first.
 	Read(ctx context.Context, file Source) ([]byte, error)
-	// Render returns the result of a template, with the task's variables.
+	// Render renders a template file with the task's variables.
 	Render(file Source, o jinja.Options) (string, error)
 }
 
-// Source is a file or folder of the controller.
+// Source is a file or directory on the controller.
 type Source struct {
 	Path    string      `json:"path"`
 	Mode    fs.FileMode `json:"mode"`
 	Size    int64       `json:"size,omitempty"`
 	SHA1    string      `json:"sha1,omitempty"`    // in hex, of the decrypted content
-	Vaulted bool        `json:"vaulted,omitempty"` // no diff may show the content
+	Vaulted bool        `json:"vaulted,omitempty"` // the content must not appear in a diff
 }
 
-// Ensure checks modules in order, and makes their changes unless the call is in check mode.
+// Ensure checks modules in order, and applies their changes unless the call is in check mode.
 func (c *Call) Ensure(ctx context.Context, r *Result, list ...modules.Module) error {
 	for _, m := range list {
 		change, err := m.Check(ctx, c.Host)
@@ -101,7 +102,7 @@ func (c *Call) Ensure(ctx context.Context, r *Result, list ...modules.Module) er
 	return nil
 }
 
-// Make notes a change, and makes it unless the call is in check mode. nil is no change.
+// Make records a change, and applies it unless the call is in check mode. A nil change is ignored.
 func (c *Call) Make(ctx context.Context, r *Result, change *modules.Change) error {
 	if change == nil {
 		return nil
@@ -122,7 +123,7 @@ func (c *Call) Make(ctx context.Context, r *Result, change *modules.Change) erro
 	return nil
 }
 
-// Proxy returns the proxy that the task's environment or the login's names for an address, or "".
+// Proxy returns the proxy for a URL from the environment of the task or the login session, or "".
 func (c *Call) Proxy(at *url.URL) string {
 	var login []string
 	if machine, ok := c.Host.(modules.Machine); ok {
@@ -149,8 +150,8 @@ func (c *Call) Proxy(at *url.URL) string {
 
 // Impersonator is a host that can act as another user.
 type Impersonator interface {
-	// As returns the host with the rights of a user, who is given by name or ID; "" is who runs this process.
-	// Files that it makes belong to that user, and commands run as that user.
+	// As returns a host that acts as the given user (name or ID); "" means the user of this process. Files that it creates
+	// belong to that user, and commands run as that user.
 	As(ctx context.Context, user string) (modules.Host, modules.Account, error)
 }
 
@@ -161,7 +162,7 @@ var (
 	quoted    = regexp.MustCompile(`(?s)` + quotedPart)
 )
 
-// FirstWord cuts a word from a text as Python's shlex does.
+// FirstWord splits off the first word of a command line, as Python's shlex does.
 func FirstWord(text string) (word, rest string, err error) {
 	raw := shellWord.FindString(text)
 	if raw == "" {

@@ -15,15 +15,15 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Path is a parameter in which ~, ~user and $HOME stand for home folders.
+// Path is a parameter in which ~, ~user and $HOME expand to home directories.
 type Path string
 
-// Mode is a parameter with permissions: octal digits, or as chmod takes them. A number of YAML is written in octal.
+// Mode is a permissions parameter: octal digits or a symbolic chmod mode. A YAML integer is converted to octal digits.
 type Mode string
 
-// Fault is what is wrong with a parameter.
+// Fault is an error in a parameter.
 type Fault struct {
-	Node *yaml.Node // its key or value; nil for one that is missing
+	Node *yaml.Node // the parameter's key or value; nil if the parameter is missing
 	Err  error
 }
 
@@ -61,18 +61,18 @@ func (s Spec) Parameters() []string {
 	return names
 }
 
-// Check returns what is wrong with parameters that are not rendered yet. complete says that no more will come.
+// Check validates parameters that have not been rendered yet. complete means that no parameters will be added later.
 func (s Spec) Check(args *yaml.Node, complete bool) []*Fault {
-	_, faults := s.decode(args, decoder{early: true, open: !complete})
+	_, faults := s.decodeArgs(args, decoder{unrendered: true, partial: !complete})
 	return faults
 }
 
-// Decode returns the module with rendered parameters, converted as Ansible converts them. A field has the tag
-// `param:"name|alias,required"`, and may have `choices:"a,b"`. Its type is a kind of string, bool, int, float64,
-// a slice of these, a pointer to one (nil: not given), map[string]string, or *yaml.Node. Structs may be embedded.
-// home returns the folder of a user; "" is the task's.
+// Decode returns the module filled with rendered parameters, converted by Ansible's rules. Each field has the tag
+// `param:"name|alias,required"`, and may have `choices:"a,b"`. Its type is string-based, bool, int, float64, a slice of
+// these, a pointer to one (nil if not given), map[string]string, or *yaml.Node. Structs may be embedded. home returns a
+// user's home directory; the user "" means the task's user.
 func (s Spec) Decode(args *yaml.Node, home func(user string) string) (Module, error) {
-	m, faults := s.decode(args, decoder{home: home})
+	m, faults := s.decodeArgs(args, decoder{home: home})
 	if len(faults) > 0 {
 		return nil, faults[0]
 	}
@@ -80,17 +80,17 @@ func (s Spec) Decode(args *yaml.Node, home func(user string) string) (Module, er
 }
 
 type decoder struct {
-	early bool // values may be templates still
-	open  bool // parameters may be added
-	home  func(user string) string
+	unrendered bool // values may still be templates
+	partial    bool // more parameters may be added later
+	home       func(user string) string
 }
 
-func (s Spec) decode(args *yaml.Node, d decoder) (Module, []*Fault) {
+func (s Spec) decodeArgs(args *yaml.Node, d decoder) (Module, []*Fault) {
 	m := s.New()
 	list := parametersOf(m)
 	given := make([]bool, len(list))
 	var faults []*Fault
-	later := d.open
+	later := d.partial
 	for key, n := range value.Pairs(args) {
 		at := slices.IndexFunc(list, func(p parameter) bool { return slices.Contains(p.names, key.Value) })
 		switch {
@@ -100,23 +100,23 @@ func (s Spec) decode(args *yaml.Node, d decoder) (Module, []*Fault) {
 			continue
 		case value.IsNull(n):
 			continue
-		case d.early && Computed(n):
+		case d.unrendered && Computed(n):
 			later = true
 		default:
-			if err := d.parameter(list[at], n); err != nil {
+			if err := d.setParameter(list[at], n); err != nil {
 				faults = append(faults, &Fault{n, fmt.Errorf("%s: %w", key.Value, err)})
 			}
 		}
 		given[at] = true
 	}
-	if len(faults) > 0 || d.open {
+	if len(faults) > 0 || d.partial {
 		return m, faults
 	}
-	return m, s.complete(m, list, given, later)
+	return m, s.checkComplete(m, list, given, later)
 }
 
-// complete reports parameters that are missing, or that do not fit together.
-func (s Spec) complete(m Module, list []parameter, given []bool, later bool) []*Fault {
+// checkComplete reports missing or conflicting parameters.
+func (s Spec) checkComplete(m Module, list []parameter, given []bool, later bool) []*Fault {
 	for at, p := range list {
 		if p.required && !given[at] {
 			return []*Fault{{Err: fmt.Errorf("%s needs the parameter %s", s.Names[0], p.names[0])}}
@@ -130,15 +130,15 @@ func (s Spec) complete(m Module, list []parameter, given []bool, later bool) []*
 	return nil
 }
 
-// Computed reports whether a value has a template or a secret in it.
+// Computed reports whether a value contains a template or a secret.
 func Computed(n *yaml.Node) bool {
 	secret := !strings.HasPrefix(n.Tag, "!!") && n.Tag != value.TagUnsafe
 	return secret || value.IsTemplate(n) || slices.ContainsFunc(n.Content, Computed)
 }
 
-func (d decoder) parameter(p parameter, n *yaml.Node) error {
+func (d decoder) setParameter(p parameter, n *yaml.Node) error {
 	if len(p.choices) > 0 && n.Kind == yaml.ScalarNode && !slices.Contains(p.choices, n.Value) {
-		// YAML makes true of yes.
+		// YAML parses yes as true, so match booleans by value.
 		at := slices.IndexFunc(p.choices, func(choice string) bool {
 			yes, ok := value.Boolean(value.Text(choice))
 			return ok && n.Tag == value.TagBool && strconv.FormatBool(yes) == n.Value
@@ -148,31 +148,31 @@ func (d decoder) parameter(p parameter, n *yaml.Node) error {
 		}
 		n = value.Text(p.choices[at])
 	}
-	return d.set(p.field, n)
+	return d.setField(p.field, n)
 }
 
-func (d decoder) set(field reflect.Value, n *yaml.Node) error {
+func (d decoder) setField(field reflect.Value, n *yaml.Node) error {
 	switch {
 	case field.Type() == reflect.TypeFor[*yaml.Node]():
 		field.Set(reflect.ValueOf(n))
 	case field.Kind() == reflect.Pointer:
 		field.Set(reflect.New(field.Type().Elem()))
-		return d.set(field.Elem(), n)
+		return d.setField(field.Elem(), n)
 	case field.Kind() == reflect.Slice:
-		return d.list(field, n)
+		return d.setList(field, n)
 	case field.Kind() == reflect.Map:
 		return setMap(field, n)
 	case n.Kind != yaml.ScalarNode:
 		return errors.New("must be a single value, not a list or a mapping")
 	case field.Kind() == reflect.String:
-		field.SetString(d.text(field.Type(), n))
+		field.SetString(d.toString(field.Type(), n))
 	default:
 		return setNumber(field, n)
 	}
 	return nil
 }
 
-func (d decoder) list(field reflect.Value, n *yaml.Node) error {
+func (d decoder) setList(field reflect.Value, n *yaml.Node) error {
 	items := n.Content
 	switch {
 	case value.IsMap(n):
@@ -184,7 +184,7 @@ func (d decoder) list(field reflect.Value, n *yaml.Node) error {
 	}
 	field.Set(reflect.MakeSlice(field.Type(), len(items), len(items)))
 	for at, item := range items {
-		if err := d.set(field.Index(at), item); err != nil {
+		if err := d.setField(field.Index(at), item); err != nil {
 			return fmt.Errorf("item %d %w", at+1, err)
 		}
 	}
@@ -219,17 +219,17 @@ func setNumber(field reflect.Value, n *yaml.Node) error {
 	case field.CanFloat():
 		field.SetFloat(number)
 	case number != float64(int64(number)):
-		return fmt.Errorf("must be a whole number, not %q", n.Value)
+		return fmt.Errorf("must be an integer, not %q", n.Value)
 	default:
 		field.SetInt(int64(number))
 	}
 	return nil
 }
 
-func (d decoder) text(of reflect.Type, n *yaml.Node) string {
+func (d decoder) toString(of reflect.Type, n *yaml.Node) string {
 	switch {
 	case of == reflect.TypeFor[Mode]() && n.Tag == value.TagInt:
-		number, _ := strconv.Atoi(n.Value) // the node is typed
+		number, _ := strconv.Atoi(n.Value) // a typed integer always parses
 		return fmt.Sprintf("%04o", number)
 	case of == reflect.TypeFor[Path]() && d.home != nil:
 		return ExpandHome(n.Value, d.home)
@@ -237,7 +237,7 @@ func (d decoder) text(of reflect.Type, n *yaml.Node) string {
 	return jinja.Str(n)
 }
 
-// ExpandHome replaces ~, ~user or $HOME at the beginning of a path. home returns "" for a user that is not there.
+// ExpandHome expands ~, ~user or $HOME at the start of a path. home must return "" for an unknown user.
 func ExpandHome(path string, home func(user string) string) string {
 	first, _, _ := strings.Cut(path, "/")
 	user, tilde := strings.CutPrefix(first, "~")

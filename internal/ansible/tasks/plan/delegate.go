@@ -11,19 +11,19 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// anyHost stands for a delegate of the inventory whose name the host computes.
+// anyHost represents a delegate_to target in the inventory whose name the host computes at run time.
 const anyHost = "*"
 
-// delegation notes to whom the task may be delegated.
-func (r *reading) delegation(f tasks.Frame) {
+// recordDelegates records the hosts to which the task may be delegated.
+func (r *taskScan) recordDelegates(f tasks.Frame) {
 	if f.DelegateTo == nil || r.task.Steers() {
 		return
 	}
 	if r.targets[r.task.ID] == nil {
-		r.targets[r.task.ID] = names{}
+		r.targets[r.task.ID] = nameSet{}
 	}
-	targets, s := r.targets[r.task.ID], r.static(f)
-	to := s.known(s.Render(f.DelegateTo))
+	targets, s := r.targets[r.task.ID], r.newStaticScope(f)
+	to := s.ifKnown(s.Render(f.DelegateTo))
 	if to == nil {
 		targets[anyHost], targets["localhost"] = true, targets["localhost"] || r.texts["localhost"]
 		r.local = r.local || targets["localhost"]
@@ -33,9 +33,9 @@ func (r *reading) delegation(f tasks.Frame) {
 	r.checkDelegate(f, to)
 }
 
-func (r *reading) checkDelegate(f tasks.Frame, to *yaml.Node) {
+func (r *taskScan) checkDelegate(f tasks.Frame, to *yaml.Node) {
 	if !value.IsNull(to) && !variables.IsOmit(to) && to.Value != "" && !tasks.Local(to.Value) &&
-		r.Inventory.Host(to.Value) == nil && !r.unsure {
+		r.Inventory.Host(to.Value) == nil && !r.uncertain {
 		var known []string
 		for _, h := range r.Inventory.Hosts {
 			known = append(known, h.Name)
@@ -45,24 +45,25 @@ func (r *reading) checkDelegate(f tasks.Frame, to *yaml.Node) {
 	}
 }
 
-// Delegate returns what the delegate of a task gets, and the files that it may ask for. The host says only which
-// task is due. The delegate renders it, so a compromised host cannot have another one run what it likes.
+// Delegate returns the bundle for the delegate of a task, and the files that the delegate may request. The delegating
+// host only identifies the task, and the delegate renders it. So a compromised host cannot make another host run
+// arbitrary commands.
 func (a *Assignment) Delegate(ctx context.Context, d *tasks.Delegation, part Part) ([]byte, Files, error) {
 	p := a.planner
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	w := a.walker(ctx)
-	t, at, item, err := a.follow(w, d)
+	w := a.newWalker(ctx)
+	t, at, item, err := a.resolveChain(w, d)
 	if err != nil {
 		return nil, nil, err
 	}
 	single := *t
 	single.Loop, single.Register = nil, ""
 	at.Frame = at.Item(item)
-	r := w.leaf(&single, at)
-	state := a.host.believed(d.State)
+	r := w.visitLeaf(&single, at)
+	state := a.host.sanitizeState(d.State)
 	state.Set.Node = value.Only(state.Set.Node, func(name string) bool { return r.uses[name] })
-	b := a.bundle(w, part)
+	b := a.newBundle(w, part)
 	b.Play = tasks.Play{Defaults: w.play.Defaults, Vars: w.play.Vars, RoleVars: w.play.RoleVars}
 	b.Delegated = &tasks.Delegated{Task: &single, Frame: r.frame, State: state}
 	if words := w.words[t.ID]; words != nil {
@@ -70,11 +71,12 @@ func (a *Assignment) Delegate(ctx context.Context, d *tasks.Delegation, part Par
 	}
 	b.Hidden = append(b.Hidden, p.secretsIn(value.List(b.Delegated.HostVars, state.Set.Node, value.List(at.Items...)))...)
 	body, err := tasks.Encode(b)
-	return body, w.fetch, err
+	return body, w.fetchFile, err
 }
 
-// follow goes down to the task of a delegation, and returns its place and its item.
-func (a *Assignment) follow(w *walker, d *tasks.Delegation) (t *tasks.Task, at place, item *yaml.Node, err error) {
+// resolveChain follows the chain of a delegation, and returns the task, its location and its loop item.
+func (a *Assignment) resolveChain(w *walker, d *tasks.Delegation) (t *tasks.Task, at location, item *yaml.Node,
+	err error) {
 	t = &tasks.Task{}
 	for _, link := range d.Chain {
 		if !a.walked.inside[[2]int{t.ID, link.Task}] {
@@ -86,7 +88,7 @@ func (a *Assignment) follow(w *walker, d *tasks.Delegation) (t *tasks.Task, at p
 			at.Frame = at.Enter(t)
 		}
 		t, at.parent = a.planner.Library.Task(link.Task), t
-		if item, err = w.reading(t, at).itemOf(link); err != nil {
+		if item, err = w.newTaskScan(t, at).itemOf(link); err != nil {
 			return nil, at, nil, err
 		}
 	}
@@ -97,8 +99,9 @@ func (a *Assignment) follow(w *walker, d *tasks.Delegation) (t *tasks.Task, at p
 	return t, at, item, nil
 }
 
-// itemOf returns the variables of a loop's item. The host's word counts only where it alone knows the items.
-func (r *reading) itemOf(link tasks.Link) (*yaml.Node, error) {
+// itemOf returns the variables of a loop item. The item sent by the host is used only if the controller cannot compute
+// the items itself.
+func (r *taskScan) itemOf(link tasks.Link) (*yaml.Node, error) {
 	if r.task.Loop == nil {
 		return nil, nil
 	}

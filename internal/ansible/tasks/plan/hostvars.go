@@ -14,15 +14,15 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// answer is hostvars for a task, and the secrets in it.
-type answer struct {
+// hostVarsView holds the hostvars for a task, and the secrets that they contain.
+type hostVarsView struct {
 	vars   *yaml.Node
 	hidden []string
 }
 
-// believed returns of what a host says the variables that its tasks can have set. A compromised host cannot
-// overrule the inventory that way.
-func (h *host) believed(s tasks.State) tasks.State {
+// sanitizeState filters the state reported by a host down to the variables that its tasks can have set. This keeps a
+// compromised host from overriding the inventory.
+func (h *host) sanitizeState(s tasks.State) tasks.State {
 	foreign := func(id tasks.Layer) bool { return !slices.Contains(h.included, id) }
 	return tasks.State{
 		Facts: value.Data{Node: value.Only(s.Facts.Node, func(name string) bool {
@@ -36,15 +36,15 @@ func (h *host) believed(s tasks.State) tasks.State {
 	}
 }
 
-// hostVars returns of each host the variables that one of the words names.
-func (p *Planner) hostVars(ctx context.Context, play *taskload.Play, words names) answer {
+// hostVars returns, for each host, the variables whose names are in words.
+func (p *Planner) hostVars(ctx context.Context, play *taskload.Play, words nameSet) hostVarsView {
 	key := strings.Join(words.sorted(), "\x00")
 	if view, known := p.views[key]; known {
 		return view
 	}
 	var order []*host
 	for _, h := range p.Inventory.Hosts {
-		order = append(order, p.host(h))
+		order = append(order, p.hostFor(h))
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.hosts)) {
 		if tasks.Local(name) && !slices.Contains(order, p.hosts[name]) {
@@ -53,20 +53,21 @@ func (p *Planner) hostVars(ctx context.Context, play *taskload.Play, words names
 	}
 	all := value.Map()
 	for _, h := range order {
-		all.Content = append(all.Content, value.Text(h.Name), p.ofHost(ctx, play, h, words))
+		all.Content = append(all.Content, value.Text(h.Name), p.renderHostVars(ctx, play, h, words))
 	}
 	if p.views == nil {
-		p.views = map[string]answer{}
+		p.views = map[string]hostVarsView{}
 	}
-	p.views[key] = answer{all, p.secretsIn(all)}
+	p.views[key] = hostVarsView{all, p.secretsIn(all)}
 	return p.views[key]
 }
 
-// ofHost renders a host's variables as that host sees them outside of a play. Those that fail are undefined.
-func (p *Planner) ofHost(ctx context.Context, play *taskload.Play, h *host, words names) *yaml.Node {
+// renderHostVars renders a host's variables as that host sees them outside a play. Variables that fail to render are
+// left undefined.
+func (p *Planner) renderHostVars(ctx context.Context, play *taskload.Play, h *host, words nameSet) *yaml.Node {
 	state := h.state
 	state.Files = nil
-	layer := func(id tasks.Layer) *yaml.Node { return h.layer(p.Library, id) }
+	layer := func(id tasks.Layer) *yaml.Node { return h.layerVars(p.Library, id) }
 	s := &variables.Scope{
 		Layers:    tasks.Frame{}.Order(&tasks.Play{}, state, layer),
 		Templates: &p.Library.Templates,
@@ -83,7 +84,7 @@ func (p *Planner) ofHost(ctx context.Context, play *taskload.Play, h *host, word
 	}
 	s.Special = func(name string) (*yaml.Node, error) {
 		written, _ := s.Defined(name)
-		p.noteVaulted(written)
+		p.recordVaulted(written)
 		return nil, nil
 	}
 	vars := value.Map()
@@ -92,8 +93,8 @@ func (p *Planner) ofHost(ctx context.Context, play *taskload.Play, h *host, word
 	}
 	for _, name := range append(words.sorted(), factsOf(state, words)...) {
 		if written, _ := s.Defined(name); written != nil {
-			p.noteVaulted(written)
-			if n, err := s.Render(p.withoutUnnamed(written, words)); err == nil {
+			p.recordVaulted(written)
+			if n, err := s.Render(p.dropUnusedSecrets(written, words)); err == nil {
 				value.Set(vars, name, n)
 			}
 		}
@@ -101,7 +102,7 @@ func (p *Planner) ofHost(ctx context.Context, play *taskload.Play, h *host, word
 	return vars
 }
 
-// allButSecrets renders all variables that need no secret. One that a task does not name is not read.
+// allButSecrets renders all variables that need no secret. A secret is read only if a task references it by name.
 func (p *Planner) allButSecrets(s *variables.Scope) *yaml.Node {
 	s.Source = nil
 	s.Special = func(name string) (*yaml.Node, error) {
@@ -119,7 +120,7 @@ func (p *Planner) allButSecrets(s *variables.Scope) *yaml.Node {
 	return vars
 }
 
-func (p *Planner) noteVaulted(written *yaml.Node) {
+func (p *Planner) recordVaulted(written *yaml.Node) {
 	if written == nil {
 		return
 	}
@@ -128,13 +129,13 @@ func (p *Planner) noteVaulted(written *yaml.Node) {
 	}
 	for at, child := range written.Content {
 		if !value.IsMap(written) || at%2 == 1 {
-			p.noteVaulted(child)
+			p.recordVaulted(child)
 		}
 	}
 }
 
-// factsOf returns all facts where their names may be computed, as in 'ansible_' + interface.
-func factsOf(state tasks.State, words names) []string {
+// factsOf returns the names of all facts if the task may compute a fact name, as in 'ansible_' + interface.
+func factsOf(state tasks.State, words nameSet) []string {
 	var facts []string
 	for key := range value.Pairs(state.Facts.Node) {
 		if words[tasks.FactPrefix] || words[tasks.FactPrefix+"%s"] {
@@ -144,15 +145,15 @@ func factsOf(state tasks.State, words names) []string {
 	return facts
 }
 
-// withoutUnnamed leaves out the secrets in a mapping whose keys the task does not name.
-func (p *Planner) withoutUnnamed(n *yaml.Node, words names) *yaml.Node {
+// dropUnusedSecrets removes the secrets from a mapping whose keys the task does not reference.
+func (p *Planner) dropUnusedSecrets(n *yaml.Node, words nameSet) *yaml.Node {
 	if !value.IsMap(n) {
 		return n
 	}
 	kept := value.Map()
 	for key, inner := range value.Pairs(n) {
 		if words[key.Value] || !variables.IsSource(inner) {
-			kept.Content = append(kept.Content, key, p.withoutUnnamed(inner, words))
+			kept.Content = append(kept.Content, key, p.dropUnusedSecrets(inner, words))
 		}
 	}
 	return kept

@@ -11,9 +11,9 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
-// leniently reads a file that a computed name only may mean. Its problems become warnings: a role may have a file
-// for another distribution.
-func (r *reading) leniently(exact bool, read func()) {
+// loadLeniently calls read. If exact is false, the file is only a possible match for a computed name, so its errors
+// become warnings: a role may have a file for another distribution.
+func (r *taskScan) loadLeniently(exact bool, read func()) {
 	if exact {
 		read()
 		return
@@ -27,29 +27,29 @@ func (r *reading) leniently(exact bool, read func()) {
 	if !is {
 		return
 	}
-	// Outside of the module's own folder lie files of all kinds, which nobody means.
-	first, folder := found.Problems[0], "/"+r.Library.Catalog.Folder(r.task)+"/"
-	if r.task.Module == tasks.IncludeRole || strings.Contains("/"+first.Pos.File, folder) {
-		problems.Warn(first.Pos, "", "a task fails if its host computes the name of this file: %s", first.Message)
+	// Files outside the module's own subdirectory are probably unrelated, so they get no warning.
+	first, dir := found.Problems[0], "/"+r.Library.Catalog.Folder(r.task)+"/"
+	if r.task.Module == tasks.IncludeRole || strings.Contains("/"+first.Pos.File, dir) {
+		problems.Warn(first.Pos, "", "a task will fail if its computed file name resolves to this file: %s", first.Message)
 	}
 }
 
 func isYAML(path string) bool {
-	return slices.Contains([]string{".yml", ".yaml", ".json"}, filepath.Ext(path)) && !isFolder(path)
+	return slices.Contains([]string{".yml", ".yaml", ".json"}, filepath.Ext(path)) && !isDir(path)
 }
 
-func (r *reading) includeVars(f tasks.Frame, unsure bool) {
-	name, known := r.argument(f, "name")
+func (r *taskScan) includeVars(f tasks.Frame, uncertain bool) {
+	name, known := r.resolveArgument(f, "name")
 	if !known {
 		r.Library.Problems.Add(r.Library.Pos(r.task), "", "the name of include_vars must be known before the run")
 	}
-	file, exact := r.argument(f, "file")
-	for _, path := range r.paths(f, file, exact, unsure) {
+	file, exact := r.resolveArgument(f, "file")
+	for _, path := range r.resolvePaths(f, file, exact, uncertain) {
 		if !exact && !isYAML(path) {
 			continue
 		}
 		var id tasks.Layer
-		r.leniently(exact, func() { id = r.source.VarFile(path, name) })
+		r.loadLeniently(exact, func() { id = r.source.VarFile(path, name) })
 		if !r.source.Readable(path, name) {
 			continue
 		}
@@ -63,41 +63,41 @@ func (r *reading) includeVars(f tasks.Frame, unsure bool) {
 	}
 }
 
-func (r *reading) includeTasks(f tasks.Frame, inner place) {
-	file, exact := r.argument(f, "file")
-	inner.unsure = inner.unsure || !exact
-	for _, path := range r.paths(f, file, exact, inner.unsure) {
-		// What includes the file is not meant to be included by it.
+func (r *taskScan) includeTasks(f tasks.Frame, inner location) {
+	file, exact := r.resolveArgument(f, "file")
+	inner.uncertain = inner.uncertain || !exact
+	for _, path := range r.resolvePaths(f, file, exact, inner.uncertain) {
+		// Assume that a computed name does not refer to the including file or to main.yml.
 		written, _, _ := strings.Cut(r.task.At, ":")
 		if !exact && (!isYAML(path) || strings.HasSuffix(path, "/"+written) || filepath.Base(path) == "main.yml") {
 			continue
 		}
 		var body *tasks.Task
-		r.leniently(exact, func() { body = r.source.TasksBody(path, f) })
-		r.body(tasks.TasksKey(f, path), body, inner)
+		r.loadLeniently(exact, func() { body = r.source.TasksBody(path, f) })
+		r.visitBody(tasks.TasksKey(f, path), body, inner)
 	}
 }
 
-func (r *reading) includeRole(f tasks.Frame, inner place) {
-	s := r.static(f)
+func (r *taskScan) includeRole(f tasks.Frame, inner location) {
+	s := r.newStaticScope(f)
 	args, err := tasks.Decode[*tasks.RoleArgs](r.Library.Catalog, r.task, s.Scope)
 	if err == nil && !s.unknown {
-		r.body(tasks.RoleKey(r.task, args), r.source.RoleBody(r.task, args, f), inner)
+		r.visitBody(tasks.RoleKey(r.task, args), r.source.RoleBody(r.task, args, f), inner)
 		return
 	}
-	inner.unsure = true
+	inner.uncertain = true
 	for _, args := range r.possibleRoles(f) {
 		var body *tasks.Task
-		r.leniently(false, func() { body = r.source.RoleBody(r.task, args, f) })
-		r.body(tasks.RoleKey(r.task, args), body, inner)
+		r.loadLeniently(false, func() { body = r.source.RoleBody(r.task, args, f) })
+		r.visitBody(tasks.RoleKey(r.task, args), body, inner)
 	}
 }
 
-// possibleRoles returns the roles, and their files of tasks, that an include_role with computed names may mean.
-func (r *reading) possibleRoles(f tasks.Frame) []*tasks.RoleArgs {
+// possibleRoles returns the roles and task files that an include_role with computed names may refer to.
+func (r *taskScan) possibleRoles(f tasks.Frame) []*tasks.RoleArgs {
 	var all []*tasks.RoleArgs
-	pattern, _ := r.argument(f, "name", "role")
-	from, exact := r.argument(f, "tasks_from")
+	pattern, _ := r.resolveArgument(f, "name", "role")
+	from, exact := r.resolveArgument(f, "tasks_from")
 	for _, name := range r.source.RoleNames(f) {
 		if !config.Glob(pattern, name) {
 			continue
@@ -106,7 +106,7 @@ func (r *reading) possibleRoles(f tasks.Frame) []*tasks.RoleArgs {
 			all = append(all, &tasks.RoleArgs{Name: name, TasksFrom: from})
 			continue
 		}
-		paths, _ := filepath.Glob(filepath.Join(r.source.Folder(name), "tasks", "*")) // the pattern is sound
+		paths, _ := filepath.Glob(filepath.Join(r.source.Folder(name), "tasks", "*")) // the pattern is valid
 		for _, path := range slices.DeleteFunc(paths, func(path string) bool { return !isYAML(path) }) {
 			for _, file := range []string{filepath.Base(path), strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))} {
 				if config.Glob(from, file) {

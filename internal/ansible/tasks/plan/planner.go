@@ -1,5 +1,5 @@
-// Package plan finds, on the controller, the variables, secrets and files that a host's tasks name. It evaluates
-// conditions, loops and names of files where they do not depend on what the host will say.
+// Package plan runs on the controller and finds the variables, secrets and files that a host's tasks reference. It
+// evaluates conditions, loops and file names unless they depend on results from the host.
 package plan
 
 import (
@@ -18,82 +18,82 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Planner serves one run, and may be used by several goroutines.
+// Planner plans the plays of one run. It is safe for concurrent use.
 type Planner struct {
 	Library   *taskload.Library
 	Inventory *inventory.Inventory
 	Settings  tasks.Settings
-	NoSecrets bool // the plan is only shown
+	NoSecrets bool // do not read secrets, because the plan is only displayed
 
-	mu      sync.Mutex
-	hosts   map[string]*host
-	files   map[string]*file
-	named   names             // all variables that a task names
-	shares  names             // those that another host may read
-	meets   map[int]bool      // tasks that read of other hosts, on some host
-	secrets names             // the values of all that have been read
-	views   map[string]answer // of hostvars, while no host has said anything new
-	missing []config.Problem  // files that a task is sure to need
-	local   bool              // a task runs on the controller, and may write files there
-	changes int               // how often one has
+	mu         sync.Mutex
+	hosts      map[string]*host
+	files      map[string]*file
+	referenced nameSet                 // all variables that any task references
+	shares     nameSet                 // the variables that another host may read
+	barriers   map[int]bool            // tasks that, on at least one host, read other hosts' state
+	secrets    nameSet                 // the values of all secrets read so far
+	views      map[string]hostVarsView // cached hostvars; cleared when a host reports new state
+	missing    []config.Problem        // missing files that a task is certain to need
+	local      bool                    // a task runs on the controller, and may write files there
+	changes    int                     // how many tasks have run on the controller
 }
 
-type names map[string]bool
+type nameSet map[string]bool
 
-func (n names) sorted() []string { return slices.Sorted(maps.Keys(n)) }
+func (n nameSet) sorted() []string { return slices.Sorted(maps.Keys(n)) }
 
-// host is what the plays have in common on a host.
+// host holds the state of a host that all plays share.
 type host struct {
 	*inventory.Host
 	vars     inventory.TaskVars
-	set      names // variables that the run may set
-	anySet   bool  // set_fact computes names
+	set      nameSet // variables that the run may set
+	anySet   bool    // a set_fact has computed variable names
 	included []tasks.Layer
-	state    tasks.State // as the host has last told it
+	state    tasks.State // as last reported by the host
 }
 
-// Assignment is a play on a host.
+// Assignment is the plan of one play for one host.
 type Assignment struct {
 	planner *Planner
 	play    *taskload.Play
 	host    *host
 	walked  *walker
-	changes int // of the planner, when it was walked
+	changes int // Planner.changes at the time of the last walk
 }
 
-func (p *Planner) host(h *inventory.Host) *host {
+func (p *Planner) hostFor(h *inventory.Host) *host {
 	if p.hosts == nil {
-		p.hosts, p.files, p.meets = map[string]*host{}, map[string]*file{}, map[int]bool{}
-		p.named, p.shares, p.secrets = names{}, names{}, names{}
+		p.hosts, p.files, p.barriers = map[string]*host{}, map[string]*file{}, map[int]bool{}
+		p.referenced, p.shares, p.secrets = nameSet{}, nameSet{}, nameSet{}
 	}
 	if p.hosts[h.Name] == nil {
-		p.hosts[h.Name] = &host{Host: h, vars: p.Inventory.TaskVars(h), set: names{}}
+		p.hosts[h.Name] = &host{Host: h, vars: p.Inventory.TaskVars(h), set: nameSet{}}
 	}
 	return p.hosts[h.Name]
 }
 
-// Assign plans a play for a host. Plays come in their order. What is wrong goes to the library's problems.
+// Assign plans a play for a host. Call it for the plays in order. Errors are added to the library's problems.
 func (p *Planner) Assign(ctx context.Context, play *taskload.Play, h *inventory.Host, local bool) *Assignment {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	a := &Assignment{planner: p, play: play, host: p.host(h)}
+	a := &Assignment{planner: p, play: play, host: p.hostFor(h)}
 	p.local = p.local || local
-	a.walk(ctx)
+	a.walkUntilStable(ctx)
 	return a
 }
 
-// walk goes through the play until it finds no more variables that the run sets: a loop may use one before the
-// task that sets it.
-func (a *Assignment) walk(ctx context.Context) {
-	for known := -1; known != a.extent(); {
-		known = a.extent()
-		a.walked = a.walker(ctx)
-		a.walked.whole()
+// walkUntilStable walks the play repeatedly until it finds no new runtime variables. One pass is not enough, because a
+// loop may use a variable before the task that sets it.
+func (a *Assignment) walkUntilStable(ctx context.Context) {
+	for known := -1; known != a.progressCount(); {
+		known = a.progressCount()
+		a.walked = a.newWalker(ctx)
+		a.walked.visitPlay()
 	}
 	a.changes = a.planner.changes
 }
 
-func (a *Assignment) extent() int {
+func (a *Assignment) progressCount() int {
 	extent := len(a.host.set) + len(a.host.included) + len(a.play.Defaults) + len(a.play.RoleVars)
 	if a.host.anySet {
 		extent++
@@ -101,17 +101,17 @@ func (a *Assignment) extent() int {
 	return extent
 }
 
-// Finish reports missing files, unless the run may bring them. It returns the variables that tasks name.
+// Finish reports missing files, unless the run may create them. It returns the variables that tasks reference.
 func (p *Planner) Finish() []string {
 	for _, problem := range p.missing {
 		if !p.local {
 			p.Library.Problems.Add(problem.Pos, "", "%s", problem.Message)
 		}
 	}
-	return p.named.sorted()
+	return p.referenced.sorted()
 }
 
-// Changed says that a task has run on the controller, whose files may be others now.
+// Changed records that a task has run on the controller, so files there may have changed.
 func (p *Planner) Changed() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -119,34 +119,35 @@ func (p *Planner) Changed() {
 	clear(p.files)
 }
 
-// refresh plans anew if files may have changed, and reports whether it has.
-func (a *Assignment) refresh(ctx context.Context) bool {
+// replanIfStale plans again if files may have changed, and reports whether it did.
+func (a *Assignment) replanIfStale(ctx context.Context) bool {
 	stale := a.changes != a.planner.changes
 	if stale {
-		a.walk(ctx)
+		a.walkUntilStable(ctx)
 	}
 	return stale
 }
 
-// Part is the steps of a play that a host runs in one flight.
+// Part is the range of a play's steps that a host runs from one bundle.
 type Part struct {
 	From, To               int
 	Batch, Hosts, AllHosts []string
 }
 
-// Bundle returns what the host gets for a part.
+// Bundle returns the encoded bundle that the host receives for a part.
 func (a *Assignment) Bundle(ctx context.Context, part Part) ([]byte, error) {
 	a.planner.mu.Lock()
 	defer a.planner.mu.Unlock()
-	a.refresh(ctx)
-	b := a.bundle(a.walked, part)
-	b.Play, b.Meets, b.Shares = a.walked.play, a.planner.meets, a.shares()
-	b.Elects = a.planner.named[tasks.VarLeader]
+	a.replanIfStale(ctx)
+	b := a.newBundle(a.walked, part)
+	b.Play, b.Meets, b.Shares = a.walked.play, a.planner.barriers, a.sharedVariables()
+	b.Elects = a.planner.referenced[tasks.VarLeader]
 	return tasks.Encode(b)
 }
 
-// shares returns what the host tells the controller. Among the words for hostvars are values that other hosts have.
-func (a *Assignment) shares() []string {
+// sharedVariables returns the variables that the host must report to the controller. It drops names that this host
+// never sets, because the candidate names for hostvars also include plain values.
+func (a *Assignment) sharedVariables() []string {
 	all := a.planner.shares
 	switch {
 	case len(all) == 0:
@@ -157,28 +158,28 @@ func (a *Assignment) shares() []string {
 	return append(slices.DeleteFunc(all.sorted(), func(name string) bool { return !a.host.set[name] }), tasks.VarFacts)
 }
 
-func (a *Assignment) bundle(w *walker, part Part) *tasks.Bundle {
-	home, _ := os.UserHomeDir() // without one, no file is found below ~
+func (a *Assignment) newBundle(w *walker, part Part) *tasks.Bundle {
+	home, _ := os.UserHomeDir() // on error, paths under ~ are not found
 	return &tasks.Bundle{
 		Host: a.host.Name, From: part.From, To: part.To, Batch: part.Batch, Hosts: part.Hosts, AllHosts: part.AllHosts,
-		Settings: a.planner.Settings, Dir: a.play.Dir, Home: home, Supplies: *w.shipped(),
+		Settings: a.planner.Settings, Dir: a.play.Dir, Home: home, Supplies: *w.buildSupplies(),
 	}
 }
 
-// Told takes what a host says of its variables. Of that it keeps what its tasks can have set.
+// Told stores the variables that a host reports. It keeps only those that the host's tasks can have set.
 func (a *Assignment) Told(state tasks.State) {
 	a.planner.mu.Lock()
 	defer a.planner.mu.Unlock()
-	a.host.state, a.planner.views = a.host.believed(state), nil
+	a.host.state, a.planner.views = a.host.sanitizeState(state), nil
 }
 
-// Met adds to what a host learns at a barrier: hostvars for its task, and files that have changed.
+// Met completes and encodes the reply to a host at a barrier. It adds hostvars for the task, and changed files.
 func (a *Assignment) Met(ctx context.Context, m *tasks.Meeting, met *tasks.Met) ([]byte, error) {
 	p := a.planner
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if a.refresh(ctx) {
-		met.Supplies = a.walked.shipped()
+	if a.replanIfStale(ctx) {
+		met.Supplies = a.walked.buildSupplies()
 	}
 	if words := a.walked.words[m.Task]; m.Begins && words != nil {
 		view := p.hostVars(ctx, a.play, words)
@@ -188,21 +189,21 @@ func (a *Assignment) Met(ctx context.Context, m *tasks.Meeting, met *tasks.Met) 
 	return tasks.Encode(met)
 }
 
-// Files are those that a worker may ask for.
+// Files returns the content of a file that a worker is allowed to request.
 type Files func(path string) ([]byte, error)
 
-// ErrNotNamed is the error for a question about something that no task of the host names.
+// ErrNotNamed is returned when a host requests something that none of its tasks references.
 var ErrNotNamed = errors.New("no task of the host names it")
 
-// File returns a file that a task of the host names.
+// File returns a file that one of the host's tasks references.
 func (a *Assignment) File(path string) ([]byte, error) {
 	a.planner.mu.Lock()
 	w := a.walked
 	a.planner.mu.Unlock()
-	return w.fetch(path)
+	return w.fetchFile(path)
 }
 
-func (w *walker) fetch(path string) ([]byte, error) {
+func (w *walker) fetchFile(path string) ([]byte, error) {
 	if !w.supplies.Files[path].Fetch {
 		return nil, fmt.Errorf("%q: %w", path, ErrNotNamed)
 	}
@@ -210,7 +211,7 @@ func (w *walker) fetch(path string) ([]byte, error) {
 	return content, err
 }
 
-func (h *host) layer(l *taskload.Library, id tasks.Layer) *yaml.Node {
+func (h *host) layerVars(l *taskload.Library, id tasks.Layer) *yaml.Node {
 	switch id {
 	case tasks.LayerInventory:
 		return h.vars.Own

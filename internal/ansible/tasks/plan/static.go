@@ -14,10 +14,10 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// tagUnknown marks a variable of a loop whose items only the host knows.
+// tagUnknown marks a loop variable whose items are known only on the host.
 const tagUnknown = "!unknown"
 
-var errUnknown = errors.New("only the host will know")
+var errUnknown = errors.New("the value is known only on the host")
 
 func unknownItem(loop *tasks.Loop) *yaml.Node {
 	if loop == nil {
@@ -30,23 +30,23 @@ func unknownItem(loop *tasks.Loop) *yaml.Node {
 	return vars
 }
 
-// static is a scope with what the controller knows.
-type static struct {
+// staticScope is a scope with only the values that are known on the controller.
+type staticScope struct {
 	*variables.Scope
-	unknown bool // something else was asked for, even if the template has swallowed the error
+	unknown bool // an unknown value was requested, even if the template swallowed the error
 }
 
-func (r *reading) static(f tasks.Frame) *static {
-	s := &static{}
+func (r *taskScan) newStaticScope(f tasks.Frame) *staticScope {
+	s := &staticScope{}
 	s.Scope = &variables.Scope{
-		Layers: r.layers(f), Templates: &r.Library.Templates, Files: r.finder(f),
+		Layers: r.orderedLayers(f), Templates: &r.Library.Templates, Files: r.fileFinder(f),
 		Source: func(n *yaml.Node) (string, error) {
-			text, err := r.secret(n)
+			text, err := r.resolveSecret(n)
 			s.unknown = s.unknown || err != nil
 			return text, err
 		},
 		Special: func(name string) (*yaml.Node, error) {
-			if r.at.blind || r.computed(s.Scope, name) {
+			if r.at.unevaluated || r.isRuntimeVariable(s.Scope, name) {
 				s.unknown = true
 				return nil, errUnknown
 			}
@@ -56,18 +56,18 @@ func (r *reading) static(f tasks.Frame) *static {
 	return s
 }
 
-func (r *reading) finder(f tasks.Frame) variables.Files {
-	home, _ := os.UserHomeDir() // without one, no file is found below ~
-	folder := r.Library.Catalog.Folder(r.task)
-	return variables.Files{Store: r.walker, Search: f.Search(folder, r.source.Dir), Folder: folder, Home: home}
+func (r *taskScan) fileFinder(f tasks.Frame) variables.Files {
+	home, _ := os.UserHomeDir() // on error, paths under ~ are not found
+	dir := r.Library.Catalog.Folder(r.task)
+	return variables.Files{Store: r.walker, Search: f.Search(dir, r.source.Dir), Folder: dir, Home: home}
 }
 
-// computed reports whether the run may give a variable its value.
-func (r *reading) computed(s *variables.Scope, name string) bool {
+// isRuntimeVariable reports whether a variable may get its value during the run.
+func (r *taskScan) isRuntimeVariable(s *variables.Scope, name string) bool {
 	n, layer := s.Defined(name)
 	id, numbered := r.ids[layer]
 	switch {
-	case n != nil && !numbered: // of a loop or a role
+	case n != nil && !numbered: // a loop or role variable
 		return n.Tag == tagUnknown
 	case n != nil && (id == tasks.LayerExtra || id == tasks.LayerMagic):
 		return false
@@ -76,25 +76,25 @@ func (r *reading) computed(s *variables.Scope, name string) bool {
 		name == tasks.VarHostVars || name == tasks.VarLeader || name == "play_hosts"
 }
 
-// known returns the result of an evaluation if it is sure to be the host's, and else nil.
-func (s *static) known(n *yaml.Node, err error) *yaml.Node {
+// ifKnown returns the result of an evaluation if the host is certain to get the same result, and nil otherwise.
+func (s *staticScope) ifKnown(n *yaml.Node, err error) *yaml.Node {
 	unknown := s.unknown
 	if s.unknown = false; err != nil {
 		return nil
 	}
 	if unknown {
-		s.Scope = s.With() // it may have kept a wrong value
+		s.Scope = s.With() // drop the cache, which may hold a wrong value
 		return nil
 	}
 	return n
 }
 
-// decide says whether the conditions may hold, and whether they are sure to.
-func (r *reading) decide(f tasks.Frame) (live, sure bool) {
+// evalConditions reports whether the when conditions may be true, and whether they are certain to be.
+func (r *taskScan) evalConditions(f tasks.Frame) (live, sure bool) {
 	sure = true
 	for _, condition := range f.When {
-		s := r.static(f)
-		n := s.known(s.Expression(condition))
+		s := r.newStaticScope(f)
+		n := s.ifKnown(s.Expression(condition))
 		if n != nil && !jinja.Truth(n) {
 			return false, false
 		}
@@ -103,38 +103,38 @@ func (r *reading) decide(f tasks.Frame) (live, sure bool) {
 	return true, sure
 }
 
-// items returns the variables of each item of the task's loop; one nil without a loop.
-func (r *reading) items() []*yaml.Node {
+// loopItems returns the loop variables for each item of the task, or a single nil if it has no loop.
+func (r *taskScan) loopItems() []*yaml.Node {
 	loop := r.task.Loop
 	if loop == nil {
 		return []*yaml.Node{nil}
 	}
-	if items := r.knownItems(); items != nil && len(items.Content) <= mostItems {
+	if items := r.knownItems(); items != nil && len(items.Content) <= maxItems {
 		return items.Content
 	}
-	r.unsure = true
+	r.uncertain = true
 	if loop.Lookup == variables.LookupFirstFound || loop.Lookup == variables.LookupFileglob {
-		r.guess(r.frame, loop.Lookup)
+		r.guessFiles(r.frame, loop.Lookup)
 	}
 	return []*yaml.Node{unknownItem(loop)}
 }
 
-func (r *reading) knownItems() *yaml.Node {
-	s := r.static(r.at.Enter(r.task))
+func (r *taskScan) knownItems() *yaml.Node {
+	s := r.newStaticScope(r.at.Enter(r.task))
 	items, err := r.task.Loop.Evaluate(s.Scope)
-	return s.known(value.List(items...), err)
+	return s.ifKnown(value.List(items...), err)
 }
 
 var expression = regexp.MustCompile(`(?s)\{\{.*?\}\}`)
 
-// pattern returns a text with the expressions that are known in their place, and * for the others.
-func (r *reading) pattern(f tasks.Frame, text string) string {
+// toGlob renders the known expressions in a string and replaces the others with *.
+func (r *taskScan) toGlob(f tasks.Frame, text string) string {
 	if strings.Contains(text, "{%") {
 		return "*"
 	}
 	return expression.ReplaceAllStringFunc(text, func(part string) string {
-		s := r.static(f)
-		if n := s.known(s.Render(value.Written(part))); n != nil {
+		s := r.newStaticScope(f)
+		if n := s.ifKnown(s.Render(value.Written(part))); n != nil {
 			return jinja.Str(n)
 		}
 		t, err := r.Library.Parse(part, jinja.InValue)
@@ -145,31 +145,32 @@ func (r *reading) pattern(f tasks.Frame, text string) string {
 	})
 }
 
-// argument returns a parameter of the task, or else a pattern for it. It is "" if the task has none.
-func (r *reading) argument(f tasks.Frame, names ...string) (text string, exact bool) {
-	s, args := r.static(f), r.task.Args
+// resolveArgument returns a parameter of the task, or a glob for it if its value is unknown. It returns "" if the
+// parameter is not set.
+func (r *taskScan) resolveArgument(f tasks.Frame, names ...string) (text string, exact bool) {
+	s, args := r.newStaticScope(f), r.task.Args
 	if r.task.MoreArgs != nil {
-		more := s.known(s.Render(r.task.MoreArgs))
+		more := s.ifKnown(s.Render(r.task.MoreArgs))
 		if args = value.Join(more, args); more == nil && value.Get(args, names[0]) == nil {
 			return "*", false
 		}
 	}
 	for _, name := range names {
 		if written := value.Get(args, name); written != nil {
-			if n := s.known(s.Render(written)); n != nil {
+			if n := s.ifKnown(s.Render(written)); n != nil {
 				return strings.TrimPrefix(n.Value, jinja.Omit), true
 			}
-			return r.pattern(f, written.Value), false
+			return r.toGlob(f, written.Value), false
 		}
 	}
 	return "", true
 }
 
-// debugged follows a debug whose var is computed: the result is the name of a variable.
-func (r *reading) debugged(f tasks.Frame) {
+// scanDebugVar handles a debug task whose var is a template: the rendered value is the name of a variable.
+func (r *taskScan) scanDebugVar(f tasks.Frame) {
 	if value.IsTemplate(value.Get(r.task.Args, "var")) {
-		if name, exact := r.argument(f, "var"); exact {
-			r.variable(strings.Split(name, "."))
+		if name, exact := r.resolveArgument(f, "var"); exact {
+			r.scanVariable(strings.Split(name, "."))
 		}
 	}
 }

@@ -17,20 +17,20 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Small files go with the bundle, which saves a round trip for each. Others are fetched if they differ.
+// Small files are sent in the bundle, which saves a round trip each. The host fetches larger ones if they differ.
 const (
-	smallFile  = 32 << 10
-	mostInline = 512 << 10
+	smallFile      = 32 << 10
+	maxInlineBytes = 512 << 10
 )
 
-// file is one of the controller's, read once for all hosts.
+// file is a file on the controller. It is read once for all hosts.
 type file struct {
 	module.Source
-	content []byte // of a small one
+	content []byte // set only for small files
 	err     error
 }
 
-func (p *Planner) file(path string) *file {
+func (p *Planner) loadFile(path string) *file {
 	if f := p.files[path]; f != nil {
 		return f
 	}
@@ -51,7 +51,7 @@ func (p *Planner) file(path string) *file {
 	return f
 }
 
-// Exists implements variables.Store. The host learns that the file is there, and no more.
+// Exists implements variables.Store. It adds the file's existence to the bundle, but not its content.
 func (w *walker) Exists(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -63,9 +63,9 @@ func (w *walker) Exists(path string) bool {
 	return true
 }
 
-// Read implements variables.Store, and sends the file.
+// Read implements variables.Store, and adds the file to the bundle.
 func (w *walker) Read(path string) ([]byte, error) {
-	f := w.file(path)
+	f := w.loadFile(path)
 	content, err := f.content, f.err
 	if err == nil && f.Size > smallFile {
 		content, _, err = w.Library.Files.ReadPlain(path)
@@ -75,7 +75,7 @@ func (w *walker) Read(path string) ([]byte, error) {
 		return nil, err
 	}
 	if f.Vaulted && utf8.Valid(content) {
-		w.hide(string(content))
+		w.maskSecret(string(content))
 	}
 	w.supplies.Files[path] = tasks.File{Source: f.Source, Content: content, Inline: true}
 	return content, nil
@@ -90,37 +90,37 @@ func (w *walker) Glob(pattern string) []string {
 	return paths
 }
 
-// Getenv implements variables.Store, and sends the variable.
+// Getenv implements variables.Store, and adds the environment variable to the bundle.
 func (w *walker) Getenv(name string) (string, bool) {
 	text, set := os.LookupEnv(name)
 	if set {
 		w.supplies.Env[name] = text
 	}
 	if config.SoundsSecret(name) {
-		w.hide(text)
+		w.maskSecret(text)
 	}
 	return text, set
 }
 
-// offer lets the host have a file, or all in a folder.
-func (w *walker) offer(top string, exact bool) {
-	if isFolder(top) {
-		top += "/" // which follows a link
+// allowPath makes a file, or everything in a directory, available to the host.
+func (w *walker) allowPath(top string, exact bool) {
+	if isDir(top) {
+		top += "/" // makes WalkDir follow a symlink
 	}
-	_ = filepath.WalkDir(top, func(path string, _ fs.DirEntry, err error) error { // the function returns no error
+	_ = filepath.WalkDir(top, func(path string, _ fs.DirEntry, err error) error { // the callback never fails
 		path = filepath.Clean(path)
-		f := w.file(path)
+		f := w.loadFile(path)
 		if err == nil {
 			err = f.err
 		}
 		switch {
 		case err != nil:
 			w.supplies.Broken[path] = err.Error()
-			w.report(config.Pos{File: path}, exact, err)
+			w.reportFileError(config.Pos{File: path}, exact, err)
 		case w.supplies.Files[path].Inline:
-		case exact && f.Size <= smallFile && w.inline < mostInline && !f.Mode.IsDir():
+		case exact && f.Size <= smallFile && w.inline < maxInlineBytes && !f.Mode.IsDir():
 			w.inline += len(f.content)
-			_, _ = w.Read(path) // it has been read
+			_, _ = w.Read(path) // the first read succeeded
 		default:
 			w.supplies.Files[path] = tasks.File{Source: f.Source, Fetch: !f.Mode.IsDir()}
 		}
@@ -128,10 +128,10 @@ func (w *walker) offer(top string, exact bool) {
 	})
 }
 
-func (w *walker) hide(text string) { w.hidden[text], w.secrets[text] = true, true }
+func (w *walker) maskSecret(text string) { w.hidden[text], w.secrets[text] = true, true }
 
-// secret reads a secret, and sends it.
-func (w *walker) secret(n *yaml.Node) (string, error) {
+// resolveSecret reads a secret and adds it to the bundle.
+func (w *walker) resolveSecret(n *yaml.Node) (string, error) {
 	if w.NoSecrets {
 		return "", errUnknown
 	}
@@ -142,13 +142,13 @@ func (w *walker) secret(n *yaml.Node) (string, error) {
 		return "", err
 	}
 	w.supplies.Secrets[key] = resolved.Value
-	w.hide(resolved.Value)
+	w.maskSecret(resolved.Value)
 	return resolved.Value, nil
 }
 
-// secretsIn returns the known secrets in data, which may go from one host to another.
+// secretsIn returns the known secrets contained in data that may be passed between hosts.
 func (p *Planner) secretsIn(data *yaml.Node) []string {
-	found := names{}
+	found := nameSet{}
 	value.Walk(data, func(n *yaml.Node) {
 		for secret := range p.secrets {
 			if secret != "" && strings.Contains(n.Value, secret) {
@@ -159,9 +159,9 @@ func (p *Planner) secretsIn(data *yaml.Node) []string {
 	return found.sorted()
 }
 
-// shipped returns the supplies. Of a variable that no task names the host gets only the name, so that it is an
-// error there, not undefined, if a computed name means it.
-func (w *walker) shipped() *tasks.Supplies {
+// buildSupplies returns the supplies to send. A variable that no task references is sent without its value. If a
+// computed name resolves to it, the host then gets an error rather than an undefined variable.
+func (w *walker) buildSupplies() *tasks.Supplies {
 	s := w.supplies
 	s.Layers, s.Hidden = map[tasks.Layer]*yaml.Node{}, w.hidden.sorted()
 	ids := append([]tasks.Layer{}, w.host.included...)
@@ -169,7 +169,7 @@ func (w *walker) shipped() *tasks.Supplies {
 		ids = append(ids, id)
 	}
 	for _, id := range ids {
-		whole := w.host.layer(w.Library, id)
+		whole := w.host.layerVars(w.Library, id)
 		if whole == nil {
 			continue
 		}
@@ -177,7 +177,7 @@ func (w *walker) shipped() *tasks.Supplies {
 		for key := range value.Pairs(whole) {
 			n := &yaml.Node{Kind: yaml.ScalarNode, Tag: variables.TagSource, Value: tasks.Withheld + key.Value}
 			if kept := value.Get(named, key.Value); kept != nil {
-				n = w.portable(kept)
+				n = w.copyForHost(kept)
 			}
 			layer.Content = append(layer.Content, value.Text(key.Value), n)
 		}
@@ -186,8 +186,8 @@ func (w *walker) shipped() *tasks.Supplies {
 	return &s
 }
 
-// portable copies a node for a host. The comment of a template is its place.
-func (w *walker) portable(n *yaml.Node) *yaml.Node {
+// copyForHost copies a node to be sent to a host. Each template's LineComment holds its source position.
+func (w *walker) copyForHost(n *yaml.Node) *yaml.Node {
 	if variables.IsSource(n) {
 		return w.Library.StandIn(n)
 	}
@@ -196,7 +196,7 @@ func (w *walker) portable(n *yaml.Node) *yaml.Node {
 		made.LineComment = w.Library.Files.Pos(n).String()
 	}
 	for _, child := range n.Content {
-		made.Content = append(made.Content, w.portable(child))
+		made.Content = append(made.Content, w.copyForHost(child))
 	}
 	return made
 }

@@ -10,13 +10,14 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// How far the walk follows loops and includes, which multiply. Beyond that it takes their variables for unknown.
+// Limits on how far the walk expands loops and includes, which multiply. Beyond them, their variables are treated as
+// unknown.
 const (
-	mostItems  = 1000
-	mostVisits = 20_000
+	maxItems  = 1000
+	maxVisits = 20_000
 )
 
-// walker goes through a play for a host.
+// walker traverses a play for one host.
 type walker struct {
 	*Planner
 	ctx    context.Context
@@ -27,107 +28,108 @@ type walker struct {
 	supplies tasks.Supplies
 	needs    map[tasks.Layer][]value.Path
 	ids      map[*yaml.Node]tasks.Layer
-	hidden   names
-	inline   int           // bytes of files that go with the bundle
-	words    map[int]names // that may name variables of hostvars, by task
+	hidden   nameSet
+	inline   int             // total bytes of the files sent in the bundle
+	words    map[int]nameSet // possible variable names in hostvars, by task ID
 	inside   map[[2]int]bool
-	targets  map[int]names // of delegate_to, by task; anyHost where the host computes it
+	targets  map[int]nameSet // delegate_to targets by task ID; anyHost if computed on the host
 
-	open   []*tasks.Task // bodies that are being walked
-	blind  []*tasks.Task // those that have been walked without evaluating anything
-	visits int
+	visiting    []*tasks.Task // include bodies currently being walked
+	unevaluated []*tasks.Task // bodies and their parents that were walked without evaluation
+	visits      int
 }
 
-// place is where a task stands.
-type place struct {
+// location is the position of a task in a play.
+type location struct {
 	tasks.Frame
-	parent  *tasks.Task
-	unsure  bool // the run may not get here
-	blind   bool // nothing is evaluated
-	handler bool
+	parent      *tasks.Task
+	uncertain   bool // the run may not reach this task
+	unevaluated bool // do not evaluate anything
+	handler     bool
 }
 
-func (a *Assignment) walker(ctx context.Context) *walker {
+func (a *Assignment) newWalker(ctx context.Context) *walker {
 	return &walker{
 		Planner: a.planner, ctx: ctx, source: a.play, play: a.play.Play, host: a.host,
 		supplies: tasks.Supplies{
 			Secrets: map[string]string{}, Env: map[string]string{}, Files: map[string]tasks.File{},
 			Bodies: map[string]*tasks.Task{}, VarFiles: map[string]tasks.Layer{}, Broken: map[string]string{},
 		},
-		needs: map[tasks.Layer][]value.Path{}, ids: map[*yaml.Node]tasks.Layer{}, hidden: names{},
-		words: map[int]names{}, inside: map[[2]int]bool{}, targets: map[int]names{},
+		needs: map[tasks.Layer][]value.Path{}, ids: map[*yaml.Node]tasks.Layer{}, hidden: nameSet{},
+		words: map[int]nameSet{}, inside: map[[2]int]bool{}, targets: map[int]nameSet{},
 	}
 }
 
-func (w *walker) whole() {
+func (w *walker) visitPlay() {
 	root := w.play.Root
-	w.task(root, place{parent: &tasks.Task{}})
-	for at := 0; at < len(w.source.Handlers); at++ { // an included role may bring more
-		w.task(w.source.Handlers[at], place{Frame: tasks.Frame{}.Enter(root), parent: root, unsure: true, handler: true})
+	w.visitTask(root, location{parent: &tasks.Task{}})
+	for at := 0; at < len(w.source.Handlers); at++ { // an included role may add handlers
+		w.visitTask(w.source.Handlers[at], location{Frame: tasks.Frame{}.Enter(root), parent: root, uncertain: true,
+			handler: true})
 	}
 	w.play.Handlers = slices.Clone(w.source.Handlers)
 }
 
-func (w *walker) task(t *tasks.Task, at place) {
+func (w *walker) visitTask(t *tasks.Task, at location) {
 	w.inside[[2]int{at.parent.ID, t.ID}] = true
 	w.visits++
 	f := at.Enter(t)
 	if t.Module == "" {
-		at.Frame, at.parent, at.unsure = f, t, at.unsure || len(t.Rescue) > 0
+		at.Frame, at.parent, at.uncertain = f, t, at.uncertain || len(t.Rescue) > 0
 		for _, inner := range t.Children() {
-			w.task(inner, at)
+			w.visitTask(inner, at)
 		}
 		return
 	}
 	if at.handler || w.Settings.Selects(f.Tags) {
-		w.leaf(t, at)
+		w.visitLeaf(t, at)
 	}
 }
 
-// leaf notes all that a task names, unless a condition is known to be false.
-func (w *walker) leaf(t *tasks.Task, at place) *reading {
-	r := w.reading(t, at)
+// visitLeaf records everything that a task references, unless a condition is known to be false.
+func (w *walker) visitLeaf(t *tasks.Task, at location) *taskScan {
+	r := w.newTaskScan(t, at)
 	if t.Register != "" {
 		w.host.set[t.Register] = true
 	}
-	r.conditions(r.frame.When)
+	r.scanConditions(r.frame.When)
 	if r.uses[tasks.VarLeader] && tasks.Yes(r.frame.RunOnce) {
-		w.Library.Problems.Add(w.Library.Pos(t), "", "run_once takes the first host, whether it leads or not: "+
-			"leave it out, since pgrun_leader is true on one host of a cluster")
+		w.Library.Problems.Add(w.Library.Pos(t), "", "run_once picks the first host, which may not be the leader: leave "+
+			"it out, since pgrun_leader is true on one host of a cluster")
 	}
-	r.node(t.Name)
-	live, sure := r.decide(r.frame)
+	r.scanNode(t.Name)
+	live, sure := r.evalConditions(r.frame)
 	if t.Loop != nil && (live || t.Register != "") {
-		r.loop()
+		r.scanLoop()
 	}
 	if live {
-		r.unsure = r.unsure || !sure || r.frame.IgnoreErrors != nil
-		r.everything()
-		for _, item := range r.items() {
-			r.item(item)
+		r.uncertain = r.uncertain || !sure || r.frame.IgnoreErrors != nil
+		r.scanTask()
+		for _, item := range r.loopItems() {
+			r.scanItem(item)
 		}
 	}
-	r.lookups(r.frame, !live)
-	r.finish()
+	r.scanLookups(r.frame, !live)
+	r.recordSharing()
 	return r
 }
 
-// item notes the files of one item of the task's loop. Its variables are nil without a loop.
-func (r *reading) item(vars *yaml.Node) {
+// scanItem records the files for one loop item. vars is nil if the task has no loop.
+func (r *taskScan) scanItem(vars *yaml.Node) {
 	f := r.at.Enter(r.task).Item(vars)
-	live, sure := r.decide(f)
+	live, sure := r.evalConditions(f)
 	if live {
 		inner := r.at
-		inner.Frame, inner.parent, inner.unsure = r.at.Include(r.task).Item(vars), r.task, r.unsure || !sure
-		r.lookups(f, true)
-		r.delegation(f)
-		r.action(f, inner)
+		inner.Frame, inner.parent, inner.uncertain = r.at.Include(r.task).Item(vars), r.task, r.uncertain || !sure
+		r.scanLookups(f, true)
+		r.recordDelegates(f)
+		r.scanAction(f, inner)
 	}
-	r.lookups(f, true) // a condition has them too, and a template brings more
+	r.scanLookups(f, true) // conditions and template files may add lookups
 }
 
-// action follows what the task's module does with files. inner is the place of what it includes.
-func (r *reading) action(f tasks.Frame, inner place) {
+// scanAction records the variables and files that the task's module uses. inner is the location of any included tasks.
+func (r *taskScan) scanAction(f tasks.Frame, inner location) {
 	switch t := r.task; t.Module {
 	case tasks.SetFact:
 		for key := range value.Pairs(t.Args) {
@@ -135,29 +137,29 @@ func (r *reading) action(f tasks.Frame, inner place) {
 		}
 		r.host.anySet = r.host.anySet || t.ComputesNames()
 	case tasks.Debug:
-		r.debugged(f)
+		r.scanDebugVar(f)
 	case tasks.IncludeVars:
-		r.includeVars(f, inner.unsure)
+		r.includeVars(f, inner.uncertain)
 	case tasks.IncludeTasks:
 		r.includeTasks(f, inner)
 	case tasks.IncludeRole:
 		r.includeRole(f, inner)
 	default:
-		r.sources(f, inner.unsure)
+		r.scanSources(f, inner.uncertain)
 	}
 }
 
-// body walks what an include stands for. One that includes itself is walked once more, without evaluating anything.
-func (w *walker) body(key string, body *tasks.Task, at place) {
+// visitBody walks the tasks of an include. A recursive include is walked once more, without evaluating anything.
+func (w *walker) visitBody(key string, body *tasks.Task, at location) {
 	w.supplies.Bodies[key] = body
-	if at.blind = at.blind || slices.Contains(w.open, body) || w.visits > mostVisits; at.blind {
+	if at.unevaluated = at.unevaluated || slices.Contains(w.visiting, body) || w.visits > maxVisits; at.unevaluated {
 		w.inside[[2]int{at.parent.ID, body.ID}] = true
-		if slices.Contains(w.blind, at.parent) && slices.Contains(w.blind, body) {
+		if slices.Contains(w.unevaluated, at.parent) && slices.Contains(w.unevaluated, body) {
 			return
 		}
-		w.blind = append(w.blind, at.parent, body)
+		w.unevaluated = append(w.unevaluated, at.parent, body)
 	}
-	w.open = append(w.open, body)
-	w.task(body, at)
-	w.open = w.open[:len(w.open)-1]
+	w.visiting = append(w.visiting, body)
+	w.visitTask(body, at)
+	w.visiting = w.visiting[:len(w.visiting)-1]
 }

@@ -13,49 +13,49 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// The positions of a task: the barrier before it, what it includes, and the barrier after it.
+// The positions within a task: the barrier before it, its included tasks, and the barrier after it.
 const (
 	before = iota
 	within
 	after
 )
 
-// once reports whether one host runs the task for all.
-func (s *step) once() bool {
+// isRunOnce reports whether one host runs the task on behalf of all hosts.
+func (s *step) isRunOnce() bool {
 	if s.task.Module == tasks.Meta {
 		return value.Get(s.task.Args, "action").Value == tasks.MetaEndPlay
 	}
 	return tasks.Yes(s.frame.RunOnce) && s.task.Module != tasks.IncludeVars
 }
 
-func (s *step) delegates() bool { return s.frame.DelegateTo != nil && !s.task.Steers() }
+func (s *step) isDelegated() bool { return s.frame.DelegateTo != nil && !s.task.Steers() }
 
-// together runs the step, and waits for the other hosts before and after it where that is needed.
-func (s *step) together(ctx context.Context) error {
-	once, fatal := s.once(), tasks.Yes(s.frame.AnyErrorsFatal)
-	runs, err := s.begin(ctx, once)
+// runWithBarriers runs the step, and waits for the other hosts before and after it if necessary.
+func (s *step) runWithBarriers(ctx context.Context) error {
+	once, fatal := s.isRunOnce(), tasks.Yes(s.frame.AnyErrorsFatal)
+	runs, err := s.waitBefore(ctx, once)
 	if err != nil {
 		return err
 	}
 	if runs {
 		err = s.run(ctx)
 	}
-	_, leaves := errors.AsType[ended](err)
+	_, exits := errors.AsType[metaExit](err)
 	switch {
-	case err != nil && !isFailure(err) && (!leaves || !once):
+	case err != nil && !isFailure(err) && (!exits || !once):
 		return err
-	case once || fatal || s.delegates() || tasks.Yes(s.frame.Linear):
-		return s.end(ctx, runs, err)
+	case once || fatal || s.isDelegated() || tasks.Yes(s.frame.Linear):
+		return s.waitAfter(ctx, runs, err)
 	}
 	return err
 }
 
-// begin reports whether this host runs the step.
-func (s *step) begin(ctx context.Context, once bool) (bool, error) {
-	if !once && !s.delegates() && !s.Meets[s.task.ID] {
+// waitBefore waits at the barrier before the step, if it needs one, and reports whether this host runs the step.
+func (s *step) waitBefore(ctx context.Context, once bool) (bool, error) {
+	if !once && !s.isDelegated() && !s.Meets[s.task.ID] {
 		return true, nil
 	}
-	met, err := s.meet(ctx, tasks.Meeting{Position: s.at.at(before).position, Begins: true})
+	met, err := s.waitAtBarrier(ctx, tasks.Meeting{Position: s.at.withPosition(before).position, Begins: true})
 	if err != nil {
 		return false, err
 	}
@@ -63,52 +63,54 @@ func (s *step) begin(ctx context.Context, once bool) (bool, error) {
 	return met.First || !once, nil
 }
 
-// end tells the others how the step went, and takes what one of them has done for all.
-func (s *step) end(ctx context.Context, ran bool, own error) error {
-	once, fatal := s.once(), tasks.Yes(s.frame.AnyErrorsFatal)
-	meeting := tasks.Meeting{Position: s.at.at(after).position, Fatal: fatal, Failed: isFailure(own) && (once || fatal)}
+// waitAfter reports the step's result at the barrier after it. For run_once, it adopts the result of the host that ran
+// the step.
+func (s *step) waitAfter(ctx context.Context, ran bool, own error) error {
+	once, fatal := s.isRunOnce(), tasks.Yes(s.frame.AnyErrorsFatal)
+	meeting := tasks.Meeting{Position: s.at.withPosition(after).position, Fatal: fatal, Failed: isFailure(own) &&
+		(once || fatal)}
 	if once {
 		meeting.Result.Node = s.result
 	}
-	met, err := s.meet(ctx, meeting)
+	met, err := s.waitAtBarrier(ctx, meeting)
 	if err != nil {
 		return err
 	}
 	s.fatal = s.fatal || fatal && met.Failed != ""
 	if !ran {
-		own = s.takeOver(met)
+		own = s.adoptResult(met)
 	}
 	if own == nil && met.Failed != "" {
-		return s.failure(failed(met.Failed+" has failed (any_errors_fatal)"), nil)
+		return s.newFailure(failedOutcome(met.Failed+" has failed (any_errors_fatal)"), nil)
 	}
 	return own
 }
 
-// takeOver keeps the result of a task that another host has run for all.
-func (s *step) takeOver(met *tasks.Met) error {
+// adoptResult stores the result of a run_once task that another host ran.
+func (s *step) adoptResult(met *tasks.Met) error {
 	result := met.Result.Node
 	if value.IsMap(result) {
-		s.keep(result)
+		s.registerResult(result)
 		for _, item := range tasks.Listed(value.Get(result, "results")) {
-			s.gain(item)
+			s.storeFacts(item)
 		}
-		s.gain(result)
+		s.storeFacts(result)
 	}
 	switch {
 	case met.Failed != "":
-		return s.fail(failed(met.Failed + " has run it for all hosts, and failed"))
+		return s.reportRemoteFailure(failedOutcome(met.Failed + " ran this run_once task for all hosts, and it failed"))
 	case !value.IsMap(result):
-		return s.fail(failed("the host that ran it for all has left the run"))
-	case s.task.Module == tasks.Meta && !is(result, "skipped"):
-		return ended(tasks.MetaEndPlay)
+		return s.reportRemoteFailure(failedOutcome("the host that ran this run_once task has left the run"))
+	case s.task.Module == tasks.Meta && !hasFlag(result, "skipped"):
+		return metaExit(tasks.MetaEndPlay)
 	}
 	return nil
 }
 
-func (s *step) meet(ctx context.Context, m tasks.Meeting) (*tasks.Met, error) {
+func (s *step) waitAtBarrier(ctx context.Context, m tasks.Meeting) (*tasks.Met, error) {
 	defer s.Engine.Unbounded()()
-	m.Task, m.State = s.task.ID, s.shared()
-	body, _ := json.Marshal(m) // all of it can be written
+	m.Task, m.State = s.task.ID, s.sharedState()
+	body, _ := json.Marshal(m) // cannot fail
 	body, err := s.Ask(ctx, wire.AskMeet, body)
 	if err != nil {
 		return nil, err
@@ -128,10 +130,11 @@ func (s *step) meet(ctx context.Context, m tasks.Meeting) (*tasks.Met, error) {
 	return met, nil
 }
 
-// delegate has another host run the module. That goes on when the run is stopped, as a step here would.
-func (s *step) delegate(ctx context.Context, to string, link tasks.Link) (tasks.Outcome, error) {
+// runOnDelegate runs the module on another host. Like a local step, it is not interrupted when the run is stopped.
+func (s *step) runOnDelegate(ctx context.Context, to string, link tasks.Link) (tasks.Outcome, error) {
 	var outcome tasks.Outcome
-	body, _ := json.Marshal(tasks.Delegation{To: to, Chain: s.at.in(link).chain, State: s.shared()}) // as above
+	// cannot fail
+	body, _ := json.Marshal(tasks.Delegation{To: to, Chain: s.at.withLink(link).chain, State: s.sharedState()})
 	body, err := s.Ask(context.WithoutCancel(ctx), wire.AskDelegate, body)
 	if err == nil {
 		err = json.Unmarshal(body, &outcome)
@@ -140,7 +143,7 @@ func (s *step) delegate(ctx context.Context, to string, link tasks.Link) (tasks.
 		return outcome, fmt.Errorf("delegate_to %s: %w", to, err)
 	}
 	if !value.IsMap(outcome.Result.Node) {
-		return outcome, fmt.Errorf("delegate_to %s: it has sent no result", to)
+		return outcome, fmt.Errorf("delegate_to %s: the host returned no result", to)
 	}
 	if outcome.Why != "" {
 		outcome.Why = "on " + to + ": " + outcome.Why
@@ -148,30 +151,31 @@ func (s *step) delegate(ctx context.Context, to string, link tasks.Link) (tasks.
 	return outcome, nil
 }
 
-// forAnother runs the module of a task that another host has delegated to this one.
-func (p *play) forAnother(ctx context.Context) *tasks.Outcome {
+// runDelegated runs the module of a task that another host has delegated to this one.
+func (p *play) runDelegated(ctx context.Context) *tasks.Outcome {
 	defer p.Engine.Unbounded()()
 	d := p.Delegated
 	p.state = d.State
 	s := &step{play: p, task: d.Task, frame: d.Frame, hostVars: d.HostVars, status: func(string) {}}
-	scope := s.scope(nil)
-	s.censor(scope)
-	outcome, err := s.module(ctx, scope)
+	scope := s.newScope(nil)
+	s.applyNoLog(scope)
+	outcome, err := s.runModule(ctx, scope)
 	if err != nil {
-		outcome = outcomeOf(err)
+		outcome = errorOutcome(err)
 	}
 	return &outcome
 }
 
-// keep registers a result.
-func (s *step) keep(result *yaml.Node) {
+// registerResult stores the step's result, also in the register variable if there is one.
+func (s *step) registerResult(result *yaml.Node) {
 	if s.result = result; s.task.Register != "" {
 		value.Set(s.state.Set.Node, s.task.Register, result)
 	}
 }
 
-// gain takes the variables that a result of set_fact or setup has. Of set_fact only those count that it names.
-func (s *step) gain(result *yaml.Node) {
+// storeFacts stores the variables from a set_fact or setup result. For set_fact it accepts only those that the task
+// names.
+func (s *step) storeFacts(result *yaml.Node) {
 	for key, n := range value.Pairs(value.Get(result, tasks.VarFacts)) {
 		switch {
 		case s.task.Module == tasks.Setup:

@@ -8,17 +8,17 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 )
 
-// mostRounds bounds handlers that notify each other.
-const mostRounds = 20
+// maxHandlerRounds limits the rounds of handlers that notify each other.
+const maxHandlerRounds = 20
 
-// handlersOf returns the IDs of the last handler of a name, and of those that listen to it.
+// handlersOf returns the IDs of the last handler with the notified name, and of the handlers that listen to it.
 func (p *play) handlersOf(notified string) []int {
-	byName := map[string]int{} // a later handler replaces an earlier one of its name
-	tasks.Each(p.Play.Handlers, p.root().Frame, func(t *tasks.Task, f tasks.Frame) {
+	byName := map[string]int{} // a later handler replaces an earlier one with the same name
+	tasks.Each(p.Play.Handlers, p.rootLocation().Frame, func(t *tasks.Task, f tasks.Frame) {
 		s := &step{play: p, task: t, frame: f.Enter(t)}
 		name := t.At
 		if t.Name != nil {
-			name = title(t, s.scope(nil))
+			name = taskName(t, s.newScope(nil))
 		}
 		if by := f.Role().IncludedBy; by != 0 && !slices.Contains(p.included, by) && byName[name] != 0 {
 			return
@@ -34,33 +34,33 @@ func (p *play) handlersOf(notified string) []int {
 	return ids
 }
 
-// flush runs the handlers that have been notified, in the order of their definition.
-func (p *play) flush(ctx context.Context, at place) error {
-	root := p.root()
+// flushHandlers runs the notified handlers in definition order.
+func (p *play) flushHandlers(ctx context.Context, at location) error {
+	root := p.rootLocation()
 	root.handler, root.Rescue, root.position = true, at.Rescue, at.position
 	for round := 0; len(p.notified) > 0; round++ {
-		if round == mostRounds {
-			return errors.New("the handlers notify each other without end")
+		if round == maxHandlerRounds {
+			return errors.New("the handlers notify each other in an endless loop")
 		}
-		if err := p.handlers(ctx, p.Play.Handlers, root.at(round)); err != nil {
+		if err := p.runHandlers(ctx, p.Play.Handlers, root.withPosition(round)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p *play) handlers(ctx context.Context, list []*tasks.Task, at place) error {
+func (p *play) runHandlers(ctx context.Context, list []*tasks.Task, at location) error {
 	for i, t := range list {
 		var err error
-		switch here := at.at(i); {
+		switch here := at.withPosition(i); {
 		case t.Module == "":
 			here.Frame = at.Enter(t)
-			err = p.handlers(ctx, t.Children(), here.in(tasks.Link{Task: t.ID}))
+			err = p.runHandlers(ctx, t.Children(), here.withLink(tasks.Link{Task: t.ID}))
 		case slices.Contains(p.notified, t.ID):
 			p.notified = slices.DeleteFunc(p.notified, func(id int) bool { return id == t.ID })
 			err = context.Cause(ctx)
 			if err == nil {
-				err = p.task(ctx, t, here)
+				err = p.runTask(ctx, t, here)
 			}
 		}
 		if err != nil {

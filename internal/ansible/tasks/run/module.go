@@ -18,67 +18,67 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// module runs the task's module on this machine. Its error is one of the task's templates or keywords; what the
-// module itself fails at is a result, which failed_when and until may judge.
-func (s *step) module(ctx context.Context, scope *variables.Scope) (tasks.Outcome, error) {
+// runModule runs the task's module on this machine. It returns an error if the task's templates or keywords are
+// invalid. A failure of the module itself is returned as a result, so that failed_when and until can evaluate it.
+func (s *step) runModule(ctx context.Context, scope *variables.Scope) (tasks.Outcome, error) {
 	args, err := s.task.Arguments(scope)
 	if err != nil {
 		return tasks.Outcome{}, err
 	}
-	call, err := s.call(ctx, scope)
+	call, err := s.newCall(ctx, scope)
 	if err != nil {
 		return tasks.Outcome{}, err
 	}
-	diff, badDiff := flag(scope, s.frame.Diff, true)
-	limit, badLimit := seconds(scope, s.frame.Timeout, 0)
+	diff, badDiff := evalBool(scope, s.frame.Diff, true)
+	limit, badLimit := evalSeconds(scope, s.frame.Timeout, 0)
 	if err := cmp.Or(badDiff, badLimit); err != nil {
 		return tasks.Outcome{}, err
 	}
 	spec, _ := s.catalog.Find(s.task.Module)
-	m, err := spec.Decode(args, func(user string) string { return home(ctx, call, user) })
+	m, err := spec.Decode(args, func(user string) string { return homeDir(ctx, call, user) })
 	if err != nil {
-		return outcomeOf(err), nil
+		return errorOutcome(err), nil
 	}
 	bounded := ctx
-	if !spec.Waits { // a change that has begun is finished
+	if !spec.Waits { // a change in progress must complete
 		bounded = context.WithoutCancel(ctx)
 	}
 	if limit > 0 {
 		var cancel context.CancelFunc
-		bounded, cancel = context.WithTimeoutCause(bounded, limit, fmt.Errorf("not done after its timeout of %s", limit))
+		bounded, cancel = context.WithTimeoutCause(bounded, limit, fmt.Errorf("timed out after %s", limit))
 		defer cancel()
 	}
 	if s.Umask != nil {
 		defer s.Umask(s.Umask(sessionUmask(bounded, s.Engine.Host, call.User)))
 	}
-	returned, err := m.Run(modules.WithStatus(bounded, s.loud(s.status)), call)
+	returned, err := m.Run(modules.WithStatus(bounded, s.unlessNoLog(s.status)), call)
 	if spec.Waits && ctx.Err() != nil {
 		return tasks.Outcome{}, context.Cause(ctx)
 	}
 	if err != nil {
-		return outcomeOf(err), nil
+		return errorOutcome(err), nil
 	}
-	return s.outcome(returned, diff)
+	return s.toOutcome(returned, diff)
 }
 
-// loud returns a function that says nothing under no_log.
-func (s *step) loud(say func(string)) func(string) {
+// unlessNoLog returns the callback, or a no-op if no_log is set.
+func (s *step) unlessNoLog(callback func(string)) func(string) {
 	if s.noLog {
 		return func(string) {}
 	}
-	return say
+	return callback
 }
 
-func (s *step) call(ctx context.Context, scope *variables.Scope) (*module.Call, error) {
+func (s *step) newCall(ctx context.Context, scope *variables.Scope) (*module.Call, error) {
 	call := &module.Call{
 		Host: s.Engine.Host, User: modules.Account{Name: "root", Home: "/root"},
 		Sources: sources{s.play, scope}, Hide: s.Engine.Mask.Add,
-		Warn: s.loud(func(what string) { s.Engine.Tell(runner.Event{Event: runner.EventWarning, Why: what}) }),
+		Warn: s.unlessNoLog(func(what string) { s.Engine.Tell(runner.Event{Event: runner.EventWarning, Why: what}) }),
 	}
 	value.Walk(s.task.Args, func(n *yaml.Node) { call.Written += n.Value + "\n" })
-	user, badUser := s.user(scope)
-	check, badCheck := flag(scope, s.frame.CheckMode, s.Check)
-	env, badEnv := s.environment(scope)
+	user, badUser := s.effectiveUser(scope)
+	check, badCheck := evalBool(scope, s.frame.CheckMode, s.Check)
+	env, badEnv := s.renderEnvironment(scope)
 	err := cmp.Or(badUser, badCheck, badEnv)
 	if host, can := call.Host.(module.Impersonator); can && err == nil {
 		call.Host, call.User, err = host.As(ctx, user)
@@ -87,12 +87,12 @@ func (s *step) call(ctx context.Context, scope *variables.Scope) (*module.Call, 
 	return call, err
 }
 
-func (s *step) environment(scope *variables.Scope) ([]string, error) {
+func (s *step) renderEnvironment(scope *variables.Scope) ([]string, error) {
 	all := value.Map()
 	for _, level := range s.frame.Environment {
 		n, err := scope.Render(level)
 		if variables.IsUndefined(err) && s.task.Module == tasks.Setup {
-			continue // it may name the facts that are being gathered
+			continue // it may use the facts that are being gathered
 		}
 		if err != nil {
 			return nil, err
@@ -111,11 +111,11 @@ func (s *step) environment(scope *variables.Scope) ([]string, error) {
 	return env, nil
 }
 
-func home(ctx context.Context, call *module.Call, user string) string {
+func homeDir(ctx context.Context, call *module.Call, user string) string {
 	if user == "" {
 		return call.User.Home
 	}
-	accounts, _ := modules.Accounts(ctx, call.Host) // without them the path stays as it is
+	accounts, _ := modules.Accounts(ctx, call.Host) // on error the path is not expanded
 	for _, account := range accounts {
 		if account.Name == user {
 			return account.Home
@@ -124,8 +124,8 @@ func home(ctx context.Context, call *module.Call, user string) string {
 	return ""
 }
 
-// outcome returns what a module has returned as data, with what the operator sees of it.
-func (s *step) outcome(returned module.Outcome, diff bool) (tasks.Outcome, error) {
+// toOutcome converts a module's result to data, and adds the summary and diff that are shown to the user.
+func (s *step) toOutcome(returned module.Outcome, diff bool) (tasks.Outcome, error) {
 	var outcome tasks.Outcome
 	text, err := json.Marshal(returned)
 	if err != nil {

@@ -17,37 +17,37 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// outputLines is how much of a failed command's output is shown.
+// outputLines is the number of output lines shown for a failed command.
 const outputLines = 20
 
 func newResult(fails bool) *yaml.Node {
 	return value.Set(value.Set(value.Map(), "changed", value.Bool(false)), "failed", value.Bool(fails))
 }
 
-func is(result *yaml.Node, what string) bool { return tasks.Yes(value.Get(result, what)) }
+func hasFlag(result *yaml.Node, what string) bool { return tasks.Yes(value.Get(result, what)) }
 
-// field returns a key of a result as a text; "" if it has none.
-func field(result *yaml.Node, key string) string {
+// resultField returns a key of a result as a string, or "" if it is missing.
+func resultField(result *yaml.Node, key string) string {
 	if n := value.Get(result, key); !value.IsNull(n) {
-		return shown(n)
+		return formatValue(n)
 	}
 	return ""
 }
 
-// shown returns a value as the operator reads it.
-func shown(n *yaml.Node) string {
+// formatValue formats a value for display.
+func formatValue(n *yaml.Node) string {
 	if n.Kind == yaml.ScalarNode {
 		return jinja.Str(n)
 	}
 	var text bytes.Buffer
-	_ = json.Indent(&text, value.JSON(n), "", "  ") // it is JSON
+	_ = json.Indent(&text, value.JSON(n), "", "  ") // the input is valid JSON
 	return text.String()
 }
 
-func failed(msg string) tasks.Outcome { return said(true, value.Text(msg)) }
+func failedOutcome(msg string) tasks.Outcome { return messageOutcome(true, value.Text(msg)) }
 
-func outcomeOf(err error) tasks.Outcome {
-	outcome := failed(err.Error())
+func errorOutcome(err error) tasks.Outcome {
+	outcome := failedOutcome(err.Error())
 	if exit, ok := errors.AsType[*modules.ExitError](err); ok {
 		value.Set(value.Set(outcome.Result.Node, "rc", value.Int(exit.Code)), "stderr", value.Text(exit.Stderr))
 	}
@@ -57,8 +57,8 @@ func outcomeOf(err error) tasks.Outcome {
 	return outcome
 }
 
-// skipped returns the outcome of a task that has not run; condition may be nil.
-func skipped(why string, condition *yaml.Node) tasks.Outcome {
+// skippedOutcome returns the outcome of a skipped task; condition may be nil.
+func skippedOutcome(why string, condition *yaml.Node) tasks.Outcome {
 	result := value.Set(value.Set(value.Map(), "changed", value.Bool(false)), "skipped", value.Bool(true))
 	value.Set(result, "skip_reason", value.Text("Conditional result was False"))
 	if condition != nil {
@@ -67,42 +67,42 @@ func skipped(why string, condition *yaml.Node) tasks.Outcome {
 	return tasks.Outcome{Result: value.Data{Node: result}, Why: why}
 }
 
-// tally sums up the items of a loop.
-type tally struct {
+// loopResults aggregates the outcomes of a loop's items.
+type loopResults struct {
 	tasks.Outcome
-	results       *yaml.Node
-	changes, said []string
-	faults        []string
+	results          *yaml.Node
+	changes, outputs []string
+	failures         []string
 }
 
-func newTally() *tally { return &tally{results: value.List()} }
+func newLoopResults() *loopResults { return &loopResults{results: value.List()} }
 
-func (t *tally) add(one tasks.Outcome, item *yaml.Node, label string) {
+func (t *loopResults) add(one tasks.Outcome, item *yaml.Node, label string) {
 	result := value.Join(one.Result.Node, item)
 	t.results.Content, t.Diff = append(t.results.Content, result), t.Diff+one.Diff
 	if one.Output != "" {
-		t.said = append(t.said, label+": "+one.Output)
+		t.outputs = append(t.outputs, label+": "+one.Output)
 	}
 	switch {
-	case is(result, "failed"):
-		t.faults = append(t.faults, label+": "+strings.TrimSpace(message(one)+"\n"+lastWords(result)))
-	case is(result, "changed"):
+	case hasFlag(result, "failed"):
+		t.failures = append(t.failures, label+": "+strings.TrimSpace(failureMessage(one)+"\n"+outputTail(result)))
+	case hasFlag(result, "changed"):
 		t.changes = append(t.changes, label)
 	}
 }
 
-func (t *tally) sum() tasks.Outcome {
+func (t *loopResults) summarize() tasks.Outcome {
 	some := func(what string, yes bool) bool {
-		return slices.ContainsFunc(t.results.Content, func(result *yaml.Node) bool { return is(result, what) == yes })
+		return slices.ContainsFunc(t.results.Content, func(result *yaml.Node) bool { return hasFlag(result, what) == yes })
 	}
 	result := value.Set(value.Set(value.Map(), "results", t.results), "changed", value.Bool(some("changed", true)))
 	value.Set(value.Set(result, "skipped", value.Bool(!some("skipped", false))), "msg", value.Text("All items completed"))
-	t.Why, t.Output = strings.Join(t.changes, ", "), strings.Join(t.said, "\n")
+	t.Why, t.Output = strings.Join(t.changes, ", "), strings.Join(t.outputs, "\n")
 	switch {
-	case len(t.faults) > 0:
+	case len(t.failures) > 0:
 		value.Set(value.Set(result, "failed", value.Bool(true)), "msg", value.Text("One or more items failed"))
-		t.Why = strings.Join(t.faults, "\n")
-	case is(result, "skipped"):
+		t.Why = strings.Join(t.failures, "\n")
+	case hasFlag(result, "skipped"):
 		value.Set(result, "msg", value.Text("All items skipped"))
 		t.Why = "no item to run"
 	}
@@ -110,52 +110,52 @@ func (t *tally) sum() tasks.Outcome {
 	return t.Outcome
 }
 
-// message says why a task has failed.
-func message(o tasks.Outcome) string {
-	parts := []string{field(o.Result.Node, "msg"), o.Why}
-	if is(o.Result.Node, "failed_when_result") {
+// failureMessage returns the reason why a task failed.
+func failureMessage(o tasks.Outcome) string {
+	parts := []string{resultField(o.Result.Node, "msg"), o.Why}
+	if hasFlag(o.Result.Node, "failed_when_result") {
 		parts = append(parts, "failed_when is true")
 	}
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")
 }
 
-func lastWords(result *yaml.Node) string {
+func outputTail(result *yaml.Node) string {
 	for _, stream := range []string{"stderr", "stdout"} {
-		if text := field(result, stream); strings.TrimSpace(text) != "" {
+		if text := resultField(result, stream); strings.TrimSpace(text) != "" {
 			return modules.LastLines(text, outputLines)
 		}
 	}
 	return ""
 }
 
-// failure is a task that has failed, and has been told.
+// failure is the error for a task whose failure has already been reported.
 type failure struct {
-	task, result *yaml.Node      // for a rescue
-	told         *runner.Failure // nil where the host only stops with another
+	task, result *yaml.Node      // for a rescue section
+	reported     *runner.Failure // nil if this host stops only because another one failed
 }
 
-func (f *failure) Error() string { return field(f.result, "msg") }
+func (f *failure) Error() string { return resultField(f.result, "msg") }
 
 func isFailure(err error) bool {
 	_, ok := errors.AsType[*failure](err)
 	return ok
 }
 
-func (s *step) failure(o tasks.Outcome, told *runner.Failure) error {
+func (s *step) newFailure(o tasks.Outcome, reported *runner.Failure) error {
 	task := value.Set(value.Set(value.Map(), "name", value.Text(s.name)), "action", value.Text(s.task.Module))
-	return &failure{task: task, result: o.Result.Node, told: told}
+	return &failure{task: task, result: o.Result.Node, reported: reported}
 }
 
-// fail tells of a failure that is not the task's own doing on this host.
-func (s *step) fail(o tasks.Outcome) error {
+// reportRemoteFailure reports a failure that did not come from running the task on this host.
+func (s *step) reportRemoteFailure(o tasks.Outcome) error {
 	s.name, s.began = s.task.Module, time.Now()
 	if s.task.Name != nil {
 		s.name = s.task.Name.Value
 	}
-	return s.tell(o)
+	return s.reportOutcome(o)
 }
 
-// commandError is a failure with the command that has led to it.
+// commandError is a failure together with the command that caused it.
 type commandError struct {
 	msg  string
 	exit *modules.ExitError
@@ -167,25 +167,25 @@ func (e *commandError) Unwrap() error { return e.exit }
 
 func (s *step) errorOf(o tasks.Outcome) error {
 	if s.noLog {
-		return errors.New(s.task.At + ": the task has failed; no_log hides why")
+		return errors.New(s.task.At + ": the task failed; no_log hides the details")
 	}
-	result, msg := o.Result.Node, message(o)
+	result, msg := o.Result.Node, failureMessage(o)
 	if file, _, _ := strings.Cut(s.task.At, ":"); file != "" && !strings.HasPrefix(msg, file+":") {
 		msg = s.task.At + ": " + msg
 	}
-	exit := &modules.ExitError{Stderr: lastWords(result)}
+	exit := &modules.ExitError{Stderr: outputTail(result)}
 	if s.task.Show && value.Get(result, "rc") != nil {
-		exit.Stderr = answer(result)
+		exit.Stderr = adHocOutput(result)
 	}
-	exit.Code, _ = strconv.Atoi(field(result, "rc")) // most modules have none
+	exit.Code, _ = strconv.Atoi(resultField(result, "rc")) // most modules have no rc
 	for _, word := range tasks.Listed(value.Get(result, "cmd")) {
 		exit.Argv = append(exit.Argv, word.Value)
 	}
 	return &commandError{msg, exit}
 }
 
-// tell sends the step's event, and returns a *failure unless the play goes on.
-func (s *step) tell(o tasks.Outcome) error {
+// reportOutcome emits the step's event. It returns a *failure if the task failed and the error is not ignored.
+func (s *step) reportOutcome(o tasks.Outcome) error {
 	result := o.Result.Node
 	event := runner.Event{
 		Event: runner.EventStep, Role: s.frame.Role().Name, Step: s.name, State: stateOf(result),
@@ -194,15 +194,15 @@ func (s *step) tell(o tasks.Outcome) error {
 	if !s.noLog {
 		event.Why, event.Diff, event.Output = o.Why, o.Diff, o.Output
 		if s.task.Show && s.task.Module != tasks.Debug {
-			event.Output = answer(result)
+			event.Output = adHocOutput(result)
 		}
 	}
-	if !is(result, "failed") {
+	if !hasFlag(result, "failed") {
 		s.Engine.Tell(event)
 		return nil
 	}
-	told := s.Engine.Failure(s.errorOf(o))
-	event.Why, event.Output = "", strings.TrimSpace(told.Error+"\n"+told.Output)
+	reported := s.Engine.Failure(s.errorOf(o))
+	event.Why, event.Output = "", strings.TrimSpace(reported.Error+"\n"+reported.Output)
 	switch {
 	case s.ignore:
 		event.Output = "failed, and ignored: " + event.Output
@@ -211,26 +211,26 @@ func (s *step) tell(o tasks.Outcome) error {
 	case s.at.Rescue:
 		event.State, event.Output = runner.Unchanged, "failed, and the rescue follows: "+event.Output
 	default:
-		event.State, event.Failure, event.Output = runner.Failed, told, ""
+		event.State, event.Failure, event.Output = runner.Failed, reported, ""
 	}
 	s.Engine.Tell(event)
-	return s.failure(o, told)
+	return s.newFailure(o, reported)
 }
 
 func stateOf(result *yaml.Node) runner.State {
 	switch {
-	case is(result, "skipped"):
+	case hasFlag(result, "skipped"):
 		return runner.Skipped
-	case is(result, "changed"):
+	case hasFlag(result, "changed"):
 		return runner.Changed
 	}
 	return runner.Unchanged
 }
 
-// answer is what pgrun exec shows: the output of a command, and else the result.
-func answer(result *yaml.Node) string {
+// adHocOutput returns what pgrun exec shows: the output of a command, or the result of any other module.
+func adHocOutput(result *yaml.Node) string {
 	if value.Get(result, "rc") == nil {
-		return shown(value.Only(result, func(key string) bool { return key != "failed" }))
+		return formatValue(value.Only(result, func(key string) bool { return key != "failed" }))
 	}
-	return strings.Trim(field(result, "stdout")+"\n"+field(result, "stderr"), "\n")
+	return strings.Trim(resultField(result, "stdout")+"\n"+resultField(result, "stderr"), "\n")
 }

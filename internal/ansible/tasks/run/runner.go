@@ -1,4 +1,4 @@
-// Package run carries out tasks in the worker.
+// Package run executes tasks in the worker.
 package run
 
 import (
@@ -18,18 +18,18 @@ import (
 // Runner runs the tasks of all plays of a run on one host.
 type Runner struct {
 	Engine *engine.Engine
-	Login  string // who has logged in; "" is who runs this process
+	Login  string // the login user; "" means the user of this process
 	Check  bool
 	Ask    func(ctx context.Context, kind string, body []byte) ([]byte, error)
 	Leads  func(ctx context.Context) (bool, error)
-	// Umask sets that of the process and returns the former one. It is nil where the process is the controller's.
+	// Umask sets the process umask and returns the previous one. It is nil when running inside the controller process.
 	Umask func(mask int) int
 
 	catalog   tasks.Catalog
 	templates variables.Templates
 	state     tasks.State
-	included  []int // the includes of this play that have run, by ID
-	notified  []int // handlers of this play, by ID
+	included  []int // IDs of the includes that have run in this play
+	notified  []int // IDs of the notified handlers in this play
 }
 
 // play is a bundle that is being run.
@@ -38,62 +38,62 @@ type play struct {
 	*tasks.Bundle
 	fatal bool // the run ends for all hosts
 
-	election   election
-	asked, led bool // a task has read pgrun_leader, and found it true
+	leaderFact            leaderFact
+	leaderRead, wasLeader bool // whether a task read pgrun_leader, and whether it was true
 }
 
-// place is where in a play a task stands.
-type place struct {
+// location is the position of a task in a play.
+type location struct {
 	tasks.Frame
 	position []int
 	chain    []tasks.Link
 	handler  bool
 }
 
-func (p place) at(position ...int) place {
+func (p location) withPosition(position ...int) location {
 	p.position = slices.Concat(p.position, position)
 	return p
 }
 
-func (p place) in(link tasks.Link) place {
+func (p location) withLink(link tasks.Link) location {
 	p.chain = append(slices.Clip(p.chain), link)
 	return p
 }
 
-// ended is the error by which meta leaves a play.
-type ended string
+// metaExit is the error with which meta: end_host or end_play leaves a play.
+type metaExit string
 
-func (e ended) Error() string { return "meta: " + string(e) }
+func (e metaExit) Error() string { return "meta: " + string(e) }
 
-// Run carries out a bundle, and returns a tasks.Ending.
+// Run executes a bundle, and returns a tasks.Ending as JSON.
 func (r *Runner) Run(ctx context.Context, body []byte) ([]byte, *runner.Failure) {
 	bundle, err := tasks.Read[tasks.Bundle](body)
 	if err != nil {
 		return nil, r.Engine.Failure(err)
 	}
-	p := r.begin(bundle)
+	p := r.newPlay(bundle)
 	var ending tasks.Ending
 	err = engine.Guard(func() error {
 		if bundle.Delegated != nil {
-			ending.Outcome = p.forAnother(ctx)
+			ending.Outcome = p.runDelegated(ctx)
 			return nil
 		}
-		return p.steps(ctx)
+		return p.runSteps(ctx)
 	})
-	var told *runner.Failure
-	if meta, is := errors.AsType[ended](err); is {
+	var reported *runner.Failure
+	if meta, is := errors.AsType[metaExit](err); is {
 		ending.Meta = string(meta)
 	} else if failed, is := errors.AsType[*failure](err); is {
-		told, ending.Fatal, ending.Meta = failed.told, p.fatal, tasks.MetaEndHost
+		reported, ending.Fatal, ending.Meta = failed.reported, p.fatal, tasks.MetaEndHost
 	} else if err != nil {
-		told = r.Engine.Fail(ctx, "", "", "tasks", err)
+		reported = r.Engine.Fail(ctx, "", "", "tasks", err)
 	}
-	ending.State, ending.AskedForLeader, ending.Led = p.shared(), p.asked, p.led
-	body, _ = json.Marshal(ending) // all of it can be written
-	return body, told
+	ending.State, ending.AskedForLeader, ending.Led = p.sharedState(), p.leaderRead, p.wasLeader
+	body, _ = json.Marshal(ending) // cannot fail
+	return body, reported
 }
 
-func (r *Runner) begin(b *tasks.Bundle) *play {
+func (r *Runner) newPlay(b *tasks.Bundle) *play {
 	if r.catalog == nil {
 		r.catalog = tasks.NewCatalog()
 		r.state.Facts.Node, r.state.Set.Node = value.Map(), value.Map()
@@ -105,64 +105,65 @@ func (r *Runner) begin(b *tasks.Bundle) *play {
 	return &play{Runner: r, Bundle: b}
 }
 
-func (p *play) root() place {
-	return place{Frame: tasks.Frame{}.Enter(p.Play.Root)}.in(tasks.Link{Task: p.Play.Root.ID})
+func (p *play) rootLocation() location {
+	return location{Frame: tasks.Frame{}.Enter(p.Play.Root)}.withLink(tasks.Link{Task: p.Play.Root.ID})
 }
 
-func (p *play) steps(ctx context.Context) error {
-	p.elect(ctx)
-	err := p.list(ctx, p.Play.Root.Block[p.From:p.To], p.root().at(0))
+func (p *play) runSteps(ctx context.Context) error {
+	p.gatherLeaderFact(ctx)
+	err := p.runTasks(ctx, p.Play.Root.Block[p.From:p.To], p.rootLocation().withPosition(0))
 	if isFailure(err) && p.Play.ForceHandlers {
-		_ = p.flush(ctx, p.root().at(1)) // the host has failed already, and a handler tells its own failure
+		// the host has already failed; handlers report their own failures
+		_ = p.flushHandlers(ctx, p.rootLocation().withPosition(1))
 	}
 	return err
 }
 
-func (p *play) list(ctx context.Context, list []*tasks.Task, at place) error {
+func (p *play) runTasks(ctx context.Context, list []*tasks.Task, at location) error {
 	for i, t := range list {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if err := p.task(ctx, t, at.at(i)); err != nil {
+		if err := p.runTask(ctx, t, at.withPosition(i)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (p *play) task(ctx context.Context, t *tasks.Task, at place) error {
+func (p *play) runTask(ctx context.Context, t *tasks.Task, at location) error {
 	f := at.Enter(t)
 	switch {
 	case t.Module == "":
 		at.Frame = f
-		return p.block(ctx, t, at.in(tasks.Link{Task: t.ID}))
+		return p.runBlock(ctx, t, at.withLink(tasks.Link{Task: t.ID}))
 	case at.handler || p.Settings.Selects(f.Tags):
-		return (&step{play: p, task: t, at: at, frame: f}).together(ctx)
+		return (&step{play: p, task: t, at: at, frame: f}).runWithBarriers(ctx)
 	}
 	return nil
 }
 
-func (p *play) block(ctx context.Context, t *tasks.Task, at place) error {
-	inner := at.at(0)
+func (p *play) runBlock(ctx context.Context, t *tasks.Task, at location) error {
+	inner := at.withPosition(0)
 	inner.Rescue = at.Rescue || len(t.Rescue) > 0
-	err := p.list(ctx, t.Block, inner)
+	err := p.runTasks(ctx, t.Block, inner)
 	if failed, is := errors.AsType[*failure](err); is && len(t.Rescue) > 0 {
 		p.fatal = false
 		value.Set(value.Set(p.state.Set.Node, "ansible_failed_task", failed.task), "ansible_failed_result", failed.result)
-		err = p.list(ctx, t.Rescue, at.at(1))
+		err = p.runTasks(ctx, t.Rescue, at.withPosition(1))
 	}
 	if err != nil && !isFailure(err) {
 		return err
 	}
-	always := p.list(ctx, t.Always, at.at(2))
-	if _, leaves := errors.AsType[ended](always); always == nil || leaves && err != nil {
+	always := p.runTasks(ctx, t.Always, at.withPosition(2))
+	if _, exits := errors.AsType[metaExit](always); always == nil || exits && err != nil {
 		return err
 	}
 	return always
 }
 
-// shared returns the variables of the run that other hosts may read.
-func (p *play) shared() tasks.State {
+// sharedState returns the runtime variables that other hosts may read.
+func (p *play) sharedState() tasks.State {
 	if len(p.Shares) == 0 {
 		return tasks.State{}
 	}
@@ -170,29 +171,30 @@ func (p *play) shared() tasks.State {
 	state.Set.Node = value.Only(state.Set.Node, func(name string) bool {
 		return slices.Contains(p.Shares, name) || slices.Contains(p.Shares, tasks.ShareAll)
 	})
-	if p.Elects && p.election.err == nil { // else it is undefined for the others
-		value.Set(state.Set.Node, tasks.VarLeader, value.Bool(p.election.leads))
+	if p.Elects && p.leaderFact.err == nil { // otherwise it is undefined for other hosts
+		value.Set(state.Set.Node, tasks.VarLeader, value.Bool(p.leaderFact.isLeader))
 	}
 	return state
 }
 
-// election is what the roles have said when the fact pgrun_leader was gathered.
-type election struct {
-	leads bool
-	err   error // told where the fact is used
+// leaderFact is the result of gathering the pgrun_leader fact from the roles.
+type leaderFact struct {
+	isLeader bool
+	err      error // reported when the fact is used
 }
 
-// elect gathers the fact. It then holds, so that a block which stops Patroni on the leader also starts it again.
-func (p *play) elect(ctx context.Context) {
+// gatherLeaderFact gathers pgrun_leader. The value then stays fixed, so that a block that stops Patroni on the leader
+// also starts it again.
+func (p *play) gatherLeaderFact(ctx context.Context) {
 	if p.Elects {
-		p.election.leads, p.election.err = p.Leads(ctx)
+		p.leaderFact.isLeader, p.leaderFact.err = p.Leads(ctx)
 	}
 }
 
-func (p *play) leader() (*yaml.Node, error) {
-	if p.election.err != nil {
-		return nil, p.election.err
+func (p *play) readLeaderFact() (*yaml.Node, error) {
+	if p.leaderFact.err != nil {
+		return nil, p.leaderFact.err
 	}
-	p.asked, p.led = true, p.led || p.election.leads
-	return value.Bool(p.election.leads), nil
+	p.leaderRead, p.wasLeader = true, p.wasLeader || p.leaderFact.isLeader
+	return value.Bool(p.leaderFact.isLeader), nil
 }

@@ -13,31 +13,31 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// ansibleMinor is the release of ansible-core 2 whose behaviour tasks have.
+// ansibleMinor is the minor version of ansible-core 2 whose behaviour tasks follow.
 const ansibleMinor = 19
 
-// scope returns the variables of the step as they are now; item may be nil.
-func (s *step) scope(item *yaml.Node) *variables.Scope {
-	f, folder := s.frame.Item(item), s.catalog.Folder(s.task)
+// newScope returns a scope with the step's current variables; item may be nil.
+func (s *step) newScope(item *yaml.Node) *variables.Scope {
+	f, dir := s.frame.Item(item), s.catalog.Folder(s.task)
 	scope := &variables.Scope{
 		Layers:    f.Order(&s.Play, s.state, func(id tasks.Layer) *yaml.Node { return s.Layers[id] }),
-		Templates: &s.templates, Source: s.secret,
-		Derived: s.derived,
+		Templates: &s.templates, Source: s.resolveSecret,
+		Derived: s.maskDerived,
 		Place:   func(n *yaml.Node) string { return n.LineComment },
 		Files: variables.Files{
-			Store: store{&s.Supplies}, Search: f.Search(folder, s.Dir), Folder: folder, Home: s.Home,
+			Store: store{&s.Supplies}, Search: f.Search(dir, s.Dir), Folder: dir, Home: s.Home,
 		},
 	}
 	scope.Special = func(name string) (*yaml.Node, error) {
 		if n, _ := scope.Defined(name); n != nil {
 			return nil, nil
 		}
-		return s.magic(name)
+		return s.magicVariable(name)
 	}
 	return scope
 }
 
-func (p *play) secret(n *yaml.Node) (string, error) {
+func (p *play) resolveSecret(n *yaml.Node) (string, error) {
 	if name, withheld := strings.CutPrefix(n.Value, tasks.Withheld); withheld {
 		return "", fmt.Errorf("the variable %s was not sent to this host, since no task names it: "+
 			"write its name, or a part of it, in the expression", name)
@@ -49,15 +49,15 @@ func (p *play) secret(n *yaml.Node) (string, error) {
 	return text, nil
 }
 
-// derived hides what a filter has made of a secret, such as its hash.
-func (p *play) derived(from, made string) {
+// maskDerived masks a value that a filter derived from a secret, such as its hash.
+func (p *play) maskDerived(from, made string) {
 	if p.Engine.Masked(from) != from && p.Engine.Masked(made) == made {
 		p.Engine.Mask.Add(made)
 	}
 }
 
-// magic returns a variable that the run itself defines, or nil.
-func (s *step) magic(name string) (*yaml.Node, error) {
+// magicVariable returns one of Ansible's magic variables, or nil.
+func (s *step) magicVariable(name string) (*yaml.Node, error) {
 	switch name {
 	case tasks.VarHostVars:
 		return s.hostVars, nil
@@ -65,7 +65,7 @@ func (s *step) magic(name string) (*yaml.Node, error) {
 		if s.Delegated != nil {
 			return nil, nil
 		}
-		return s.leader()
+		return s.readLeaderFact()
 	case "ansible_user":
 		return s.loginName()
 	case "ansible_version":
@@ -98,27 +98,27 @@ func (s *step) loginName() (*yaml.Node, error) {
 	return value.Text(own.Username), nil
 }
 
-// flag evaluates a keyword that is true or false.
-func flag(scope *variables.Scope, keyword *yaml.Node, otherwise bool) (bool, error) {
+// evalBool evaluates a boolean keyword.
+func evalBool(scope *variables.Scope, keyword *yaml.Node, fallback bool) (bool, error) {
 	if keyword == nil {
-		return otherwise, nil
+		return fallback, nil
 	}
 	n, err := scope.Render(keyword)
 	if err != nil {
-		return otherwise, err
+		return fallback, err
 	}
 	yes, ok := value.Boolean(n)
 	switch {
 	case value.IsNull(n) || variables.IsOmit(n):
-		return otherwise, nil
+		return fallback, nil
 	case !ok:
-		return otherwise, fmt.Errorf("%s yields %q, not true or false", keyword.Value, n.Value)
+		return fallback, fmt.Errorf("%s yields %q, not true or false", keyword.Value, n.Value)
 	}
 	return yes, nil
 }
 
-// text evaluates a keyword that is a text; "" where it has none.
-func text(scope *variables.Scope, keyword *yaml.Node) (string, error) {
+// evalString evaluates a string keyword. It returns "" if the keyword is not set.
+func evalString(scope *variables.Scope, keyword *yaml.Node) (string, error) {
 	if keyword == nil {
 		return "", nil
 	}
@@ -132,9 +132,10 @@ func text(scope *variables.Scope, keyword *yaml.Node) (string, error) {
 	return n.Value, nil
 }
 
-// user returns as whom the step runs. The variables ansible_become and ansible_become_user beat the keywords, as in
-// Ansible; for a delegate they do not, since they are another host's.
-func (s *step) user(scope *variables.Scope) (string, error) {
+// effectiveUser returns the user that the step runs as. As in Ansible, the variables ansible_become and
+// ansible_become_user override the keywords. On a delegate the keywords win, because the variables belong to another
+// host.
+func (s *step) effectiveUser(scope *variables.Scope) (string, error) {
 	setting := func(name string, keyword *yaml.Node) *yaml.Node {
 		variable, _ := scope.Defined(name)
 		if s.Delegated != nil {
@@ -142,13 +143,13 @@ func (s *step) user(scope *variables.Scope) (string, error) {
 		}
 		return cmp.Or(variable, keyword)
 	}
-	becomes, err := flag(scope, setting("ansible_become", s.frame.Become), s.Settings.Become)
+	becomes, err := evalBool(scope, setting("ansible_become", s.frame.Become), s.Settings.Become)
 	if err != nil {
 		return "", err
 	}
 	if !becomes {
 		return s.Login, nil
 	}
-	name, err := text(scope, setting("ansible_become_user", s.frame.BecomeUser))
+	name, err := evalString(scope, setting("ansible_become_user", s.frame.BecomeUser))
 	return cmp.Or(name, s.Settings.BecomeUser, "root"), err
 }

@@ -16,68 +16,68 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// deepest bounds includes that include themselves.
-const deepest = 1000
+// maxIncludeDepth limits recursive includes.
+const maxIncludeDepth = 1000
 
-// steer runs an include or a meta. Neither is a step unless it fails, or an include is skipped.
-func (s *step) steer(ctx context.Context) error {
-	items, err := s.items()
+// runIncludeOrMeta runs an include or a meta task. It is reported as a step only if it fails or is a skipped include.
+func (s *step) runIncludeOrMeta(ctx context.Context) error {
+	items, err := s.loopItems()
 	if err != nil {
-		return s.tell(outcomeOf(err))
+		return s.reportOutcome(errorOutcome(err))
 	}
-	s.keep(skipped("the condition is false", nil).Result.Node)
-	bodies := make([]*tasks.Task, len(items)) // all conditions are judged before the first included task runs
+	s.registerResult(skippedOutcome("the condition is false", nil).Result.Node)
+	bodies := make([]*tasks.Task, len(items)) // evaluate all conditions before any included task runs
 	for index, item := range items {
-		if bodies[index], err = s.body(s.scope(item)); err != nil {
-			return s.tell(outcomeOf(err))
+		if bodies[index], err = s.resolveBody(s.newScope(item)); err != nil {
+			return s.reportOutcome(errorOutcome(err))
 		}
 	}
 	if !slices.ContainsFunc(bodies, func(body *tasks.Task) bool { return body != nil }) {
 		if s.task.Module == tasks.Meta {
 			return nil
 		}
-		return s.tell(skipped("the condition is false", nil))
+		return s.reportOutcome(skippedOutcome("the condition is false", nil))
 	}
-	s.keep(newResult(false))
+	s.registerResult(newResult(false))
 	if s.task.Module == tasks.Meta {
-		return s.meta(ctx)
+		return s.runMeta(ctx)
 	}
 	if !slices.Contains(s.included, s.task.ID) {
 		s.included = append(s.included, s.task.ID)
 	}
-	return s.include(ctx, items, bodies)
+	return s.runIncluded(ctx, items, bodies)
 }
 
-func (s *step) include(ctx context.Context, items []*yaml.Node, bodies []*tasks.Task) error {
+func (s *step) runIncluded(ctx context.Context, items []*yaml.Node, bodies []*tasks.Task) error {
 	for index, body := range bodies {
 		if body == nil {
 			continue
 		}
 		link := tasks.Link{Task: s.task.ID, Index: index, Item: value.Data{Node: items[index]}}
-		inner := s.at.at(within, index, body.ID).in(link)
+		inner := s.at.withPosition(within, index, body.ID).withLink(link)
 		inner.Frame = s.at.Include(s.task).Item(items[index])
-		if err := s.play.task(ctx, body, inner); err != nil {
+		if err := s.play.runTask(ctx, body, inner); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *step) meta(ctx context.Context) error {
+func (s *step) runMeta(ctx context.Context) error {
 	switch what := value.Get(s.task.Args, "action").Value; what {
 	case tasks.MetaFlush:
 		if s.at.handler {
-			return s.tell(outcomeOf(errors.New("a handler cannot flush the handlers")))
+			return s.reportOutcome(errorOutcome(errors.New("a handler cannot flush the handlers")))
 		}
-		return s.flush(ctx, s.at.at(within))
+		return s.flushHandlers(ctx, s.at.withPosition(within))
 	case tasks.MetaEndHost, tasks.MetaEndPlay:
-		return ended(what)
+		return metaExit(what)
 	}
 	return nil
 }
 
-// body returns what the task stands for, and nil if its condition is false.
-func (s *step) body(scope *variables.Scope) (*tasks.Task, error) {
+// resolveBody returns the tasks to include (for meta, the task itself), or nil if the condition is false.
+func (s *step) resolveBody(scope *variables.Scope) (*tasks.Task, error) {
 	unmet, err := tasks.Unmet(scope, s.frame.When)
 	switch {
 	case err != nil:
@@ -86,20 +86,20 @@ func (s *step) body(scope *variables.Scope) (*tasks.Task, error) {
 		return nil, nil
 	case s.task.Module == tasks.Meta:
 		return s.task, nil
-	case len(s.at.chain) > deepest:
-		return nil, errors.New("the include includes itself without end")
+	case len(s.at.chain) > maxIncludeDepth:
+		return nil, errors.New("the include includes itself endlessly")
 	}
-	key, name, err := s.key(scope)
+	key, name, err := s.bodyKey(scope)
 	if err != nil {
 		return nil, err
 	}
 	if s.Bodies[key] == nil {
-		return nil, notSent(name)
+		return nil, notSentError(name)
 	}
 	return s.Bodies[key], nil
 }
 
-func (s *step) key(scope *variables.Scope) (key, name string, err error) {
+func (s *step) bodyKey(scope *variables.Scope) (key, name string, err error) {
 	if s.task.Module == tasks.IncludeRole {
 		args, err := tasks.Decode[*tasks.RoleArgs](s.catalog, s.task, scope)
 		if err != nil {
@@ -115,13 +115,13 @@ func (s *step) key(scope *variables.Scope) (key, name string, err error) {
 	return tasks.TasksKey(s.frame, path), path, err
 }
 
-// action runs one that touches no machine.
-func (s *step) action(scope *variables.Scope) (tasks.Outcome, error) {
+// runControlAction runs an action that does nothing on the host, such as assert or debug.
+func (s *step) runControlAction(scope *variables.Scope) (tasks.Outcome, error) {
 	switch s.task.Module {
 	case tasks.Assert:
-		return s.assert(scope)
+		return s.runAssert(scope)
 	case tasks.Debug:
-		return s.debug(scope)
+		return s.runDebug(scope)
 	case tasks.IncludeVars:
 		return s.includeVars(scope)
 	case tasks.SetFact:
@@ -133,18 +133,17 @@ func (s *step) action(scope *variables.Scope) (tasks.Outcome, error) {
 	if err != nil {
 		return tasks.Outcome{}, err
 	}
-	return said(true, cmp.Or(args.Msg, value.Text("Failed as requested from task"))), nil
+	return messageOutcome(true, cmp.Or(args.Msg, value.Text("Failed as requested from task"))), nil
 }
 
-// said returns an outcome with a message.
-func said(fails bool, msg *yaml.Node) tasks.Outcome {
+func messageOutcome(fails bool, msg *yaml.Node) tasks.Outcome {
 	return tasks.Outcome{Result: value.Data{Node: value.Set(newResult(fails), "msg", msg)}}
 }
 
-func (s *step) assert(scope *variables.Scope) (tasks.Outcome, error) {
+func (s *step) runAssert(scope *variables.Scope) (tasks.Outcome, error) {
 	that := value.Get(s.task.Args, "that")
 	if that == nil {
-		return tasks.Outcome{}, errors.New("write the conditions of assert in the task, below that")
+		return tasks.Outcome{}, errors.New("assert needs its conditions written in the task, under the parameter \"that\"")
 	}
 	unmet, err := tasks.Unmet(scope, tasks.Listed(that))
 	if err != nil {
@@ -153,37 +152,38 @@ func (s *step) assert(scope *variables.Scope) (tasks.Outcome, error) {
 	if unmet == nil {
 		own := value.Get(s.task.Args, "success_msg")
 		msg, err := scope.Render(cmp.Or(own, value.Text("All assertions passed")))
-		outcome := said(false, msg)
+		outcome := messageOutcome(false, msg)
 		if err == nil && own != nil {
-			outcome.Output = shown(msg)
+			outcome.Output = formatValue(msg)
 		}
 		return outcome, err
 	}
 	written := cmp.Or(value.Get(s.task.Args, "fail_msg"), value.Get(s.task.Args, "msg"), value.Text("Assertion failed"))
 	msg, err := scope.Render(written)
-	outcome := said(true, msg)
+	outcome := messageOutcome(true, msg)
 	outcome.Why = "assert: " + unmet.Value
 	value.Set(value.Set(outcome.Result.Node, "assertion", value.Text(unmet.Value)), "evaluated_to", value.Bool(false))
 	return outcome, err
 }
 
-// dotted is what a computed var of debug may be: a host may have supplied it, so it is no expression.
-var dotted = regexp.MustCompile(`^[A-Za-z_]\w*(\.\w+)*$`)
+// dottedName matches the allowed values of a templated debug var. A host may have supplied the value, so it must not be
+// an arbitrary expression.
+var dottedName = regexp.MustCompile(`^[A-Za-z_]\w*(\.\w+)*$`)
 
-func (s *step) debug(scope *variables.Scope) (tasks.Outcome, error) {
+func (s *step) runDebug(scope *variables.Scope) (tasks.Outcome, error) {
 	args, err := tasks.Decode[*tasks.DebugArgs](s.catalog, s.task, scope)
 	switch {
 	case err != nil:
 		return tasks.Outcome{}, err
 	case args.Verbosity > s.Settings.Verbosity:
-		return skipped("verbosity", nil), nil
+		return skippedOutcome("verbosity", nil), nil
 	case args.Var == "":
 		msg := cmp.Or(args.Msg, value.Text("Hello world!"))
-		outcome := said(false, msg)
-		outcome.Output = shown(msg)
+		outcome := messageOutcome(false, msg)
+		outcome.Output = formatValue(msg)
 		return outcome, nil
-	case value.IsTemplate(value.Get(s.task.Args, "var")) && !dotted.MatchString(args.Var):
-		return tasks.Outcome{}, errors.New("var is the name of a variable, without {{ }}; write msg for a value")
+	case value.IsTemplate(value.Get(s.task.Args, "var")) && !dottedName.MatchString(args.Var):
+		return tasks.Outcome{}, errors.New("var must be the name of a variable, without {{ }}; use msg to print a value")
 	}
 	n, err := scope.Expression(value.Written(args.Var))
 	if variables.IsUndefined(err) {
@@ -193,7 +193,7 @@ func (s *step) debug(scope *variables.Scope) (tasks.Outcome, error) {
 		return tasks.Outcome{}, err
 	}
 	result := value.Set(newResult(false), args.Var, n)
-	return tasks.Outcome{Result: value.Data{Node: result}, Output: args.Var + ": " + shown(n)}, nil
+	return tasks.Outcome{Result: value.Data{Node: result}, Output: args.Var + ": " + formatValue(n)}, nil
 }
 
 func (s *step) includeVars(scope *variables.Scope) (tasks.Outcome, error) {
@@ -218,8 +218,8 @@ func (s *step) includeVars(scope *variables.Scope) (tasks.Outcome, error) {
 	return tasks.Outcome{Result: value.Data{Node: result}}, nil
 }
 
-// label names an item of a loop in the output.
-func (s *step) label(scope *variables.Scope, item *yaml.Node) string {
+// itemLabel returns the label of a loop item in the output.
+func (s *step) itemLabel(scope *variables.Scope, item *yaml.Node) string {
 	if s.task.Loop.Label != nil {
 		if label, err := scope.Text(s.task.Loop.Label); err == nil {
 			return label

@@ -22,11 +22,11 @@ const (
 	defaultDelay   = 5
 )
 
-// step is a task on this host.
+// step is one execution of a task on this host.
 type step struct {
 	*play
 	task     *tasks.Task
-	at       place
+	at       location
 	frame    tasks.Frame
 	hostVars *yaml.Node
 
@@ -34,53 +34,53 @@ type step struct {
 	began  time.Time
 	status func(string)
 	noLog  bool
-	ignore bool       // its failure
-	result *yaml.Node // when it has ended
+	ignore bool       // ignore_errors applies to its failure
+	result *yaml.Node // set once the step has finished
 }
 
-// run carries out the task for each item, and tells how it went.
+// run executes the task for each item, and reports the outcome.
 func (s *step) run(ctx context.Context) error {
-	scope := s.scope(nil)
-	s.name, s.began = title(s.task, scope), time.Now()
-	s.censor(scope)
+	scope := s.newScope(nil)
+	s.name, s.began = taskName(s.task, scope), time.Now()
+	s.applyNoLog(scope)
 	if s.task.Includes() || s.task.Module == tasks.Meta {
-		return s.steer(ctx)
+		return s.runIncludeOrMeta(ctx)
 	}
 	var end func()
 	s.status, end = s.Engine.Announce(s.frame.Role().Name, s.name)
 	rest := s.Engine.Unbounded()
-	outcome, err := s.loop(ctx)
+	outcome, err := s.runLoop(ctx)
 	rest()
 	end()
 	if err != nil {
 		return err
 	}
-	s.keep(outcome.Result.Node)
-	return s.tell(outcome)
+	s.registerResult(outcome.Result.Node)
+	return s.reportOutcome(outcome)
 }
 
-// title returns the name of a task. One that cannot be rendered is shown as it is written.
-func title(t *tasks.Task, scope *variables.Scope) string {
+// taskName returns the rendered name of a task, or the raw name if rendering fails.
+func taskName(t *tasks.Task, scope *variables.Scope) string {
 	if t.Name == nil {
 		return t.Module
 	}
-	name, _ := text(scope, t.Name)
+	name, _ := evalString(scope, t.Name)
 	return cmp.Or(name, t.Name.Value, t.Module)
 }
 
-// censor keeps the task's output hidden from here on, also if no_log cannot be evaluated.
-func (s *step) censor(scope *variables.Scope) {
-	hides, err := flag(scope, s.frame.NoLog, false)
+// applyNoLog evaluates no_log. If it is true or cannot be evaluated, the task's output is hidden from then on.
+func (s *step) applyNoLog(scope *variables.Scope) {
+	hides, err := evalBool(scope, s.frame.NoLog, false)
 	s.noLog = s.noLog || hides || err != nil
 }
 
-// items returns the variables of each item; one nil without a loop. The list of a task that is skipped need not
-// be defined.
-func (s *step) items() ([]*yaml.Node, error) {
+// loopItems returns the loop variables for each item, or a single nil if there is no loop. The list may be undefined if
+// the task is skipped anyway.
+func (s *step) loopItems() ([]*yaml.Node, error) {
 	if s.task.Loop == nil {
 		return []*yaml.Node{nil}, nil
 	}
-	scope := s.scope(nil)
+	scope := s.newScope(nil)
 	items, err := s.task.Loop.Evaluate(scope)
 	if err == nil {
 		return items, nil
@@ -93,90 +93,92 @@ func (s *step) items() ([]*yaml.Node, error) {
 	return nil, err
 }
 
-// loop returns an error only when the run is stopped.
-func (s *step) loop(ctx context.Context) (tasks.Outcome, error) {
-	items, err := s.items()
+// runLoop runs all items. It returns an error only if the run is stopped.
+func (s *step) runLoop(ctx context.Context) (tasks.Outcome, error) {
+	items, err := s.loopItems()
 	if err != nil {
-		s.ignore, _ = flag(s.scope(nil), s.frame.IgnoreErrors, false) // the first error is told
-		return outcomeOf(err), nil
+		s.ignore, _ = evalBool(s.newScope(nil), s.frame.IgnoreErrors, false) // the first error is the one reported
+		return errorOutcome(err), nil
 	}
 	if s.task.Loop == nil {
-		return s.item(ctx, tasks.Link{Task: s.task.ID})
+		return s.runItem(ctx, tasks.Link{Task: s.task.ID})
 	}
-	all := newTally()
+	all := newLoopResults()
 	for index, item := range items {
-		scope := s.scope(item)
-		if pause, _ := seconds(scope, s.task.Loop.Pause, 0); index > 0 { // one that is wrong is none
+		scope := s.newScope(item)
+		if pause, _ := evalSeconds(scope, s.task.Loop.Pause, 0); index > 0 { // an invalid pause counts as 0
 			if err := modules.Pause(ctx, pause); err != nil {
 				return all.Outcome, context.Cause(ctx)
 			}
 		}
-		s.censor(scope)
-		outcome, err := s.item(ctx, tasks.Link{Task: s.task.ID, Index: index, Item: value.Data{Node: item}})
+		s.applyNoLog(scope)
+		outcome, err := s.runItem(ctx, tasks.Link{Task: s.task.ID, Index: index, Item: value.Data{Node: item}})
 		if err != nil {
 			return outcome, err
 		}
-		all.add(outcome, item, s.label(scope, item))
+		all.add(outcome, item, s.itemLabel(scope, item))
 	}
-	return all.sum(), nil
+	return all.summarize(), nil
 }
 
-// item runs the task once, or until its condition holds.
-func (s *step) item(ctx context.Context, link tasks.Link) (tasks.Outcome, error) {
+// runItem runs the task for one item, with retries if it has until.
+func (s *step) runItem(ctx context.Context, link tasks.Link) (tasks.Outcome, error) {
 	if ctx.Err() != nil {
 		return tasks.Outcome{}, context.Cause(ctx)
 	}
-	outcome, err := s.attempts(ctx, link)
+	outcome, err := s.runWithRetries(ctx, link)
 	if cause := context.Cause(ctx); cause != nil && (errors.Is(err, cause) || errors.Is(err, context.Canceled)) {
 		return outcome, cause
 	}
 	if err != nil {
-		outcome = outcomeOf(err)
+		outcome = errorOutcome(err)
 	}
-	if is(outcome.Result.Node, "failed") {
-		s.ignore, _ = flag(s.scope(link.Item.Node), s.frame.IgnoreErrors, false) // the task's own error is told
+	if hasFlag(outcome.Result.Node, "failed") {
+		// the task's own error is the one reported
+		s.ignore, _ = evalBool(s.newScope(link.Item.Node), s.frame.IgnoreErrors, false)
 		return outcome, nil
 	}
-	s.gain(outcome.Result.Node)
-	if is(outcome.Result.Node, "changed") {
-		if err := s.notify(s.scope(link.Item.Node)); err != nil {
-			return outcomeOf(err), nil
+	s.storeFacts(outcome.Result.Node)
+	if hasFlag(outcome.Result.Node, "changed") {
+		if err := s.notifyHandlers(s.newScope(link.Item.Node)); err != nil {
+			return errorOutcome(err), nil
 		}
 	}
 	return outcome, nil
 }
 
-func (s *step) attempts(ctx context.Context, link tasks.Link) (tasks.Outcome, error) {
-	scope := s.scope(link.Item.Node)
+func (s *step) runWithRetries(ctx context.Context, link tasks.Link) (tasks.Outcome, error) {
+	scope := s.newScope(link.Item.Node)
 	unmet, err := tasks.Unmet(scope, s.frame.When)
 	if err != nil {
 		return tasks.Outcome{}, err
 	}
 	if unmet != nil {
-		return skipped("when: "+unmet.Value, unmet), nil
+		return skippedOutcome("when: "+unmet.Value, unmet), nil
 	}
 	if s.task.Until == nil && s.task.Retries == nil {
-		return s.attempt(ctx, link, 0)
+		return s.runAttempt(ctx, link, 0)
 	}
-	retries, badRetries := number(scope, s.task.Retries, defaultRetries)
-	delay, badDelay := seconds(scope, s.task.Delay, defaultDelay)
+	retries, badRetries := evalNumber(scope, s.task.Retries, defaultRetries)
+	delay, badDelay := evalSeconds(scope, s.task.Delay, defaultDelay)
 	if err := cmp.Or(badRetries, badDelay); err != nil {
 		return tasks.Outcome{}, err
 	}
-	return s.until(ctx, link, int(retries), delay)
+	return s.retryUntil(ctx, link, int(retries), delay)
 }
 
-func (s *step) until(ctx context.Context, link tasks.Link, retries int, delay time.Duration) (tasks.Outcome, error) {
+func (s *step) retryUntil(ctx context.Context, link tasks.Link, retries int, delay time.Duration) (tasks.Outcome,
+	error) {
 	for attempt := 1; ; attempt++ {
-		outcome, err := s.attempt(ctx, link, attempt)
+		outcome, err := s.runAttempt(ctx, link, attempt)
 		if err != nil {
 			return outcome, err
 		}
 		result := outcome.Result.Node
-		if is(result, "skipped") || s.task.Until == nil && !is(result, "failed") {
+		if hasFlag(result, "skipped") || s.task.Until == nil && !hasFlag(result, "failed") {
 			return outcome, nil
 		}
-		unmet, err := tasks.Unmet(s.scope(link.Item.Node), s.task.Until)
+		unmet, err := tasks.Unmet(s.newScope(link.Item.Node), s.task.Until)
 		if err != nil {
 			return outcome, err
 		}
@@ -184,7 +186,7 @@ func (s *step) until(ctx context.Context, link tasks.Link, retries int, delay ti
 		case s.task.Until != nil && unmet == nil:
 			return outcome, nil
 		case attempt > retries:
-			outcome.Why = fmt.Sprintf("the condition of until does not hold after %d attempts", attempt)
+			outcome.Why = fmt.Sprintf("the until condition is still false after %d attempts", attempt)
 			value.Set(value.Set(result, "failed", value.Bool(true)), "attempts", value.Int(max(retries, 1)))
 			return outcome, nil
 		}
@@ -195,12 +197,12 @@ func (s *step) until(ctx context.Context, link tasks.Link, retries int, delay ti
 	}
 }
 
-// attempt runs the module, and lets changed_when and failed_when judge its result.
-func (s *step) attempt(ctx context.Context, link tasks.Link, attempt int) (tasks.Outcome, error) {
+// runAttempt runs the module once, and applies changed_when and failed_when to its result.
+func (s *step) runAttempt(ctx context.Context, link tasks.Link, attempt int) (tasks.Outcome, error) {
 	if s.task.Module == tasks.Setup || attempt > 1 {
-		s.elect(ctx)
+		s.gatherLeaderFact(ctx)
 	}
-	outcome, err := s.act(ctx, link)
+	outcome, err := s.dispatchAction(ctx, link)
 	if err != nil {
 		return outcome, err
 	}
@@ -208,14 +210,14 @@ func (s *step) attempt(ctx context.Context, link tasks.Link, attempt int) (tasks
 	if attempt > 0 {
 		value.Set(result, "attempts", value.Int(attempt))
 	}
-	if s.keep(result); is(result, "skipped") {
+	if s.registerResult(result); hasFlag(result, "skipped") {
 		return outcome, nil
 	}
 	for i, conditions := range [][]*yaml.Node{s.task.ChangedWhen, s.task.FailedWhen} {
 		if conditions == nil {
 			continue
 		}
-		unmet, err := tasks.Unmet(s.scope(link.Item.Node), conditions)
+		unmet, err := tasks.Unmet(s.newScope(link.Item.Node), conditions)
 		if err != nil {
 			return outcome, err
 		}
@@ -226,43 +228,43 @@ func (s *step) attempt(ctx context.Context, link tasks.Link, attempt int) (tasks
 	return outcome, nil
 }
 
-func (s *step) act(ctx context.Context, link tasks.Link) (tasks.Outcome, error) {
-	scope := s.scope(link.Item.Node)
+func (s *step) dispatchAction(ctx context.Context, link tasks.Link) (tasks.Outcome, error) {
+	scope := s.newScope(link.Item.Node)
 	if s.task.Steers() {
-		return s.action(scope)
+		return s.runControlAction(scope)
 	}
-	to, err := text(scope, s.frame.DelegateTo)
+	to, err := evalString(scope, s.frame.DelegateTo)
 	switch {
 	case err != nil:
 		return tasks.Outcome{}, err
 	case to != "" && to != s.Host:
-		return s.delegate(ctx, to, link)
+		return s.runOnDelegate(ctx, to, link)
 	}
-	return s.module(ctx, scope)
+	return s.runModule(ctx, scope)
 }
 
-func number(scope *variables.Scope, keyword *yaml.Node, otherwise float64) (float64, error) {
-	written, err := text(scope, keyword)
+func evalNumber(scope *variables.Scope, keyword *yaml.Node, fallback float64) (float64, error) {
+	written, err := evalString(scope, keyword)
 	if err != nil {
 		return 0, err
 	}
 	if written == "" {
-		return otherwise, nil
+		return fallback, nil
 	}
 	n, err := strconv.ParseFloat(written, 64)
 	if err != nil {
-		return 0, fmt.Errorf("%q is no number", written)
+		return 0, fmt.Errorf("%q is not a number", written)
 	}
 	return n, nil
 }
 
-func seconds(scope *variables.Scope, keyword *yaml.Node, otherwise float64) (time.Duration, error) {
-	n, err := number(scope, keyword, otherwise)
+func evalSeconds(scope *variables.Scope, keyword *yaml.Node, fallback float64) (time.Duration, error) {
+	n, err := evalNumber(scope, keyword, fallback)
 	return time.Duration(n * float64(time.Second)), err
 }
 
-// notify notes the handlers that a change calls for.
-func (s *step) notify(scope *variables.Scope) error {
+// notifyHandlers queues the handlers that the task notifies.
+func (s *step) notifyHandlers(scope *variables.Scope) error {
 	for _, written := range s.frame.Notify {
 		n, err := scope.Render(written)
 		if err != nil {

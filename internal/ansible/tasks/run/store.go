@@ -16,7 +16,7 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// store is what the host has got of the controller's files and environment.
+// store is the part of the controller's files and environment that was sent to the host.
 type store struct{ *tasks.Supplies }
 
 func (s store) Exists(path string) bool {
@@ -29,19 +29,19 @@ func (s store) Read(path string) ([]byte, error) {
 		return nil, errors.New(why)
 	}
 	if !s.Files[path].Inline {
-		return nil, notSent(path)
+		return nil, notSentError(path)
 	}
 	return s.Files[path].Content, nil
 }
 
-func notSent(path string) error {
-	return fmt.Errorf("%s was not sent to this host: where the host computes the name of a file, "+
-		"it gets those below files, templates, tasks or vars, and those that the rest of the name matches", path)
+func notSentError(path string) error {
+	return fmt.Errorf("%s was not sent to this host: for a file name computed on the host, only files under files, "+
+		"templates, tasks or vars, and files that match the literal part of the name are sent", path)
 }
 
 func (s store) Glob(pattern string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.Files)), func(path string) bool {
-		matches, _ := filepath.Match(pattern, path) // a pattern that is malformed matches nothing
+		matches, _ := filepath.Match(pattern, path) // a malformed pattern matches nothing
 		return !matches || s.Files[path].Mode.IsDir()
 	})
 }
@@ -51,7 +51,7 @@ func (s store) Getenv(name string) (string, bool) {
 	return text, set
 }
 
-// sources are the controller's files for a module.
+// sources implements module.Sources.
 type sources struct {
 	*play
 	scope *variables.Scope
@@ -65,10 +65,10 @@ func (s sources) Find(name string) (module.Source, error) {
 	return s.Files[path].Source, err
 }
 
-func (s sources) Below(folder module.Source) []module.Source {
+func (s sources) Below(dir module.Source) []module.Source {
 	var below []module.Source
 	for _, path := range slices.Sorted(maps.Keys(s.Files)) {
-		if strings.HasPrefix(path, folder.Path+"/") {
+		if strings.HasPrefix(path, dir.Path+"/") {
 			below = append(below, s.Files[path].Source)
 		}
 	}

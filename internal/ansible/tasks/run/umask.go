@@ -15,11 +15,11 @@ var (
 	userGroups = regexp.MustCompile(`(?m)^USERGROUPS_ENAB\s+yes`)
 )
 
-// sessionUmask returns the umask that PAM gives a session of a user, in which Ansible runs its modules. On
-// Debian 13 that is 002 for a user with a group of the same name, such as postgres.
+// sessionUmask returns the umask that PAM sets for a user's session, because Ansible runs its modules in such a
+// session. On Debian 13 it is 002 for a user whose group has the same name, such as postgres.
 func sessionUmask(ctx context.Context, r modules.Reader, user modules.Account) int {
 	mask := 0o022
-	pam, _ := r.ReadFile(ctx, "/etc/pam.d/common-session", 0) // a file that is missing sets nothing
+	pam, _ := r.ReadFile(ctx, "/etc/pam.d/common-session", 0) // a missing file sets nothing
 	defs, _ := r.ReadFile(ctx, "/etc/login.defs", 0)
 	line := pamUmask.FindSubmatch(pam)
 	if line == nil {
@@ -27,7 +27,7 @@ func sessionUmask(ctx context.Context, r modules.Reader, user modules.Account) i
 	}
 	for _, found := range [][][]byte{loginUmask.FindSubmatch(defs), line} {
 		if found != nil && len(found[1]) > 0 {
-			bits, _ := strconv.ParseUint(string(found[1]), 8, 9) // too many digits give all bits
+			bits, _ := strconv.ParseUint(string(found[1]), 8, 9) // on overflow all bits are set
 			mask = int(bits)
 		}
 	}

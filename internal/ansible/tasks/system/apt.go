@@ -39,7 +39,7 @@ type aptTask struct {
 	Policy          *int        `param:"policy_rc_d"`
 }
 
-// anyPackage is the module package, which on Debian is apt.
+// anyPackage implements the package module, which is apt on Debian.
 type anyPackage struct {
 	aptTask
 	Use string `param:"use" choices:"auto,apt,ansible.builtin.apt"`
@@ -53,7 +53,7 @@ type aptResult struct {
 	Stderr          *string `json:"stderr,omitempty"`
 }
 
-// aptCounts is the line in which apt-get sums up its plan.
+// aptCounts matches apt-get's summary line.
 var aptCounts = regexp.MustCompile(`(?m)^\d+ upgraded, .*$`)
 
 func newApt() *aptTask {
@@ -63,33 +63,33 @@ func newApt() *aptTask {
 	}
 }
 
-// subjects counts the parameters that say which packages are meant.
-func (m *aptTask) subjects() int {
+// selectorCount counts how many of name, deb and upgrade are set.
+func (m *aptTask) selectorCount() int {
 	given := []bool{len(m.Names) > 0, m.Deb != "", m.Upgrade != "no"}
 	return len(slices.DeleteFunc(given, func(is bool) bool { return !is }))
 }
 
 func (m *aptTask) Validate() error {
 	switch {
-	case m.subjects() > 1:
-		return errors.New("name, deb and upgrade exclude each other: make a task of each")
+	case m.selectorCount() > 1:
+		return errors.New("name, deb and upgrade exclude each other: use a separate task for each")
 	case m.Deb != "" && m.State != present:
-		return errors.New("deb goes only with state: present; to remove the package, give its name")
+		return errors.New("deb works only with state: present; to remove the package, give its name")
 	case slices.Contains(m.Names, "*") && (m.State != latest || len(m.Names) > 1):
-		return errors.New(`the name "*" upgrades all packages: it stands alone, with state: latest`)
+		return errors.New(`the name "*" upgrades all packages: it must be the only name, with state: latest`)
 	}
-	_, err := parseWishes(m.Names)
+	_, err := parseSpecs(m.Names)
 	return err
 }
 
 func (m *aptTask) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
 	r := &aptResult{}
 	if m.Clean {
-		if err := m.clean(ctx, c, r); err != nil {
+		if err := m.cleanCache(ctx, c, r); err != nil {
 			return nil, err
 		}
 	}
-	if err := m.refresh(ctx, c, r); err != nil {
+	if err := m.refreshCache(ctx, c, r); err != nil {
 		return nil, err
 	}
 	var err error
@@ -101,28 +101,29 @@ func (m *aptTask) Run(ctx context.Context, c *module.Call) (module.Outcome, erro
 	case m.Deb != "":
 		err = m.installDeb(ctx, c, r)
 	case len(m.Names) > 0:
-		err = m.packages(ctx, c, r)
+		err = m.ensurePackages(ctx, c, r)
 	default:
-		err = m.maintain(ctx, c, r)
+		err = m.runMaintenance(ctx, c, r)
 	}
 	return r, err
 }
 
-func (m *aptTask) clean(ctx context.Context, c *module.Call, r *aptResult) error {
-	change := running("package files removed", command(c, "apt-get", "clean"))
-	change.Waits = m.subjects() > 0 // then only the packages count as a change
+func (m *aptTask) cleanCache(ctx context.Context, c *module.Call, r *aptResult) error {
+	change := commandChange("package files removed", newCommand(c, "apt-get", "clean"))
+	change.Waits = m.selectorCount() > 0 // if packages are given, only they count as a change
 	return c.Make(ctx, &r.Result, change)
 }
 
-// maintain does what a task without packages asks for. As in Ansible, it does only the first of it.
-func (m *aptTask) maintain(ctx context.Context, c *module.Call, r *aptResult) error {
+// runMaintenance handles a task without packages. As in Ansible, it performs only the first requested operation.
+func (m *aptTask) runMaintenance(ctx context.Context, c *module.Call, r *aptResult) error {
 	switch {
 	case m.UpdateCache || m.CacheValidTime > 0:
 		if r.CacheUpdated {
-			noted(&r.Result, &modules.Change{Summary: "package lists fetched"})
+			recordChange(&r.Result, &modules.Change{Summary: "package lists fetched"})
 		}
 		if m.Autoclean || m.Autoremove {
-			c.Warn("autoremove and autoclean do nothing beside update_cache, as in Ansible: make a task of each")
+			c.Warn("autoremove and autoclean are ignored together with update_cache, as in Ansible: use a separate task for " +
+				"each")
 		}
 	case m.Autoclean:
 		return m.aptGet(ctx, c, r, "autoclean")
@@ -134,13 +135,13 @@ func (m *aptTask) maintain(ctx context.Context, c *module.Call, r *aptResult) er
 	return nil
 }
 
-func (m *aptTask) session(c *module.Call) modules.AptSession {
+func (m *aptTask) newSession(c *module.Call) modules.AptSession {
 	wait := time.Duration(max(m.LockTimeout, 1)) * time.Second
 	return modules.AptSession{Env: c.Env, LockWait: wait, Policy: m.Policy}
 }
 
-// refresh fetches the package lists where they are older than the task allows.
-func (m *aptTask) refresh(ctx context.Context, c *module.Call, r *aptResult) error {
+// refreshCache updates the package lists if they are older than the task allows.
+func (m *aptTask) refreshCache(ctx context.Context, c *module.Call, r *aptResult) error {
 	before, err := cacheTime(ctx, c.Host)
 	if err != nil {
 		return err
@@ -154,7 +155,7 @@ func (m *aptTask) refresh(ctx context.Context, c *module.Call, r *aptResult) err
 		r.CacheUpdated = true
 		return nil
 	}
-	if err := m.update(ctx, c); err != nil {
+	if err := m.updateWithRetries(ctx, c); err != nil {
 		return err
 	}
 	after, err := cacheTime(ctx, c.Host)
@@ -162,13 +163,13 @@ func (m *aptTask) refresh(ctx context.Context, c *module.Call, r *aptResult) err
 	return err
 }
 
-func (m *aptTask) update(ctx context.Context, c *module.Call) error {
-	if err := needRoot(c); err != nil {
+func (m *aptTask) updateWithRetries(ctx context.Context, c *module.Call) error {
+	if err := requireRoot(c); err != nil {
 		return err
 	}
 	for try := 1; ; try++ {
-		err := m.session(c).Update(ctx, c.Host)
-		if try >= m.Retries || !exited(err, 100) {
+		err := m.newSession(c).Update(ctx, c.Host)
+		if try >= m.Retries || !hasExitCode(err, 100) {
 			return err
 		}
 		select {
@@ -179,10 +180,10 @@ func (m *aptTask) update(ctx context.Context, c *module.Call) error {
 	}
 }
 
-// cacheTime returns when the lists were fetched, by the witnesses that Ansible asks.
+// cacheTime returns when the package lists were last updated. It checks the same files as Ansible.
 func cacheTime(ctx context.Context, r modules.Reader) (time.Time, error) {
-	for _, witness := range []string{"/var/lib/apt/periodic/update-success-stamp", "/var/lib/apt/lists"} {
-		stat, err := modules.Lookup(ctx, r, witness)
+	for _, stamp := range []string{"/var/lib/apt/periodic/update-success-stamp", "/var/lib/apt/lists"} {
+		stat, err := modules.Lookup(ctx, r, stamp)
 		if err != nil {
 			return time.Time{}, err
 		}
@@ -193,73 +194,73 @@ func cacheTime(ctx context.Context, r modules.Reader) (time.Time, error) {
 	return time.Unix(0, 0), nil
 }
 
-func needRoot(c *module.Call) error {
+func requireRoot(c *module.Call) error {
 	if c.User.UID == 0 || c.Check {
 		return nil
 	}
 	return modules.Hint(errors.New("only root can change packages"), "give the task become: true")
 }
 
-// aptGet runs apt-get, or simulates it, and reads from its output whether anything changes.
-func (m *aptTask) aptGet(ctx context.Context, c *module.Call, r *aptResult, verb string, args ...string) error {
-	if err := needRoot(c); err != nil {
+// aptGet runs apt-get, or simulates it in check mode, and detects changes from its output.
+func (m *aptTask) aptGet(ctx context.Context, c *module.Call, r *aptResult, subcommand string, args ...string) error {
+	if err := requireRoot(c); err != nil {
 		return err
 	}
-	run := m.session(c).Run
+	run := m.newSession(c).Run
 	if c.Check {
-		run = m.session(c).Simulate
+		run = m.newSession(c).Simulate
 	}
-	printed, err := run(ctx, c.Host, slices.Concat([]string{verb}, m.options(verb), args)...)
+	printed, err := run(ctx, c.Host, slices.Concat([]string{subcommand}, m.buildOptions(subcommand), args)...)
 	if err != nil {
 		return err
 	}
 	r.Stdout, r.Stderr = &printed, new(string)
 	counts := aptCounts.FindString(printed)
 	switch {
-	case verb == "autoclean" && strings.Contains(printed, "Del "):
-		noted(&r.Result, &modules.Change{Summary: "old package files removed"})
-	case verb != "autoclean" && !strings.HasPrefix(counts, "0 upgraded, 0 newly installed, 0 to remove"):
+	case subcommand == "autoclean" && strings.Contains(printed, "Del "):
+		recordChange(&r.Result, &modules.Change{Summary: "old package files removed"})
+	case subcommand != "autoclean" && !strings.HasPrefix(counts, "0 upgraded, 0 newly installed, 0 to remove"):
 		plan, _, _ := strings.Cut(printed, counts)
 		if _, rest, ok := strings.Cut(plan, "Reading state information...\n"); ok {
 			plan = rest
 		}
-		noted(&r.Result, &modules.Change{Summary: strings.TrimSuffix(counts, "."), After: []byte(plan)})
+		recordChange(&r.Result, &modules.Change{Summary: strings.TrimSuffix(counts, "."), After: []byte(plan)})
 	}
 	return nil
 }
 
-// options has nothing that overrides a hold, unless the task asks for it.
-func (m *aptTask) options(verb string) []string {
+// buildOptions returns the options for apt-get. They override a package hold only if the task requests it.
+func (m *aptTask) buildOptions(subcommand string) []string {
 	var list []string
 	for option := range strings.SplitSeq(m.DpkgOptions, ",") {
-		list = flag(list, option != "", "-o", "Dpkg::Options::=--"+option)
+		list = appendIf(list, option != "", "-o", "Dpkg::Options::=--"+option)
 	}
-	list = flag(list, m.Force, "--force-yes")
-	if verb == "autoclean" {
+	list = appendIf(list, m.Force, "--force-yes")
+	if subcommand == "autoclean" {
 		return list
 	}
-	installs, removes := verb == "install", strings.HasSuffix(verb, "remove")
-	list = flag(list, m.Purge && removes, "--purge")
-	list = flag(list, m.Autoremove, "--auto-remove")
-	// An upgrade of everything leaves held packages alone, whatever the task says.
-	list = flag(list, m.ChangeHeld && (installs || verb == "remove"), "--allow-change-held-packages")
+	installs, removes := subcommand == "install", strings.HasSuffix(subcommand, "remove")
+	list = appendIf(list, m.Purge && removes, "--purge")
+	list = appendIf(list, m.Autoremove, "--auto-remove")
+	// Upgrading all packages never changes held packages, regardless of the task's parameters.
+	list = appendIf(list, m.ChangeHeld && (installs || subcommand == "remove"), "--allow-change-held-packages")
 	if removes {
 		return list
 	}
-	list = flag(list, m.NoRemove, "--no-remove")
-	list = flag(list, m.Downgrade, "--allow-downgrades")
-	list = flag(list, m.Unauthenticated, "--allow-unauthenticated")
-	list = flag(list, m.Release != "", "-t", m.Release)
-	list = flag(list, installs && m.OnlyUpgrade, "--only-upgrade")
-	list = flag(list, installs && m.State == "fixed", "--fix-broken")
+	list = appendIf(list, m.NoRemove, "--no-remove")
+	list = appendIf(list, m.Downgrade, "--allow-downgrades")
+	list = appendIf(list, m.Unauthenticated, "--allow-unauthenticated")
+	list = appendIf(list, m.Release != "", "-t", m.Release)
+	list = appendIf(list, installs && m.OnlyUpgrade, "--only-upgrade")
+	list = appendIf(list, installs && m.State == "fixed", "--fix-broken")
 	if installs && m.Recommends != nil {
 		list = append(list, "-o", "APT::Install-Recommends="+yesNo(*m.Recommends))
 	}
 	return list
 }
 
-// flag adds words to a command where they are wanted.
-func flag(argv []string, wanted bool, words ...string) []string {
+// appendIf appends words to a command if wanted is true.
+func appendIf(argv []string, wanted bool, words ...string) []string {
 	if wanted {
 		return append(argv, words...)
 	}

@@ -10,19 +10,19 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 )
 
-// installDeb installs package files with apt-get, which brings their dependencies and respects holds.
+// installDeb installs package files with apt-get, which resolves their dependencies and respects holds.
 func (m *aptTask) installDeb(ctx context.Context, c *module.Call, r *aptResult) error {
 	files := strings.Split(string(m.Deb), ",")
 	if strings.Contains(string(m.Deb), "://") {
-		made, err := output(ctx, c, "mktemp", "--directory", "--tmpdir", "pgrun-deb.XXXXXXXX")
+		made, err := commandOutput(ctx, c, "mktemp", "--directory", "--tmpdir", "pgrun-deb.XXXXXXXX")
 		if err != nil {
 			return err
 		}
-		folder := strings.TrimSpace(made)
-		files = []string{path.Join(folder, "package.deb")}
-		defer func() { _, _ = output(context.WithoutCancel(ctx), c, "rm", "-rf", "--", folder) }()
-		// apt's own helper knows the machine's proxy, and takes files of any size.
-		if _, err := output(ctx, c, "/usr/lib/apt/apt-helper", "download-file", string(m.Deb), files[0]); err != nil {
+		dir := strings.TrimSpace(made)
+		files = []string{path.Join(dir, "package.deb")}
+		defer func() { _, _ = commandOutput(context.WithoutCancel(ctx), c, "rm", "-rf", "--", dir) }()
+		// apt-helper uses the machine's proxy settings and has no size limit.
+		if _, err := commandOutput(ctx, c, "/usr/lib/apt/apt-helper", "download-file", string(m.Deb), files[0]); err != nil {
 			return err
 		}
 	}
@@ -30,19 +30,19 @@ func (m *aptTask) installDeb(ctx context.Context, c *module.Call, r *aptResult) 
 	if err != nil {
 		return err
 	}
-	var open []string
+	var pending []string
 	for _, file := range files {
-		file = below(c.User.Home, file)
-		said, err := output(ctx, c, "dpkg-deb", "--show", "--showformat=${Package}:${Architecture} ${Version}", file)
+		file = resolveAgainst(c.User.Home, file)
+		stdout, err := commandOutput(ctx, c, "dpkg-deb", "--show", "--showformat=${Package}:${Architecture} ${Version}", file)
 		if err != nil {
 			return fmt.Errorf("reading the package file: %w", err)
 		}
-		name, version, _ := strings.Cut(strings.TrimSpace(said), " ")
-		open = flag(open, !installed[name].Installed() || installed[name].Version != version, file)
+		name, version, _ := strings.Cut(strings.TrimSpace(stdout), " ")
+		pending = appendIf(pending, !installed[name].Installed() || installed[name].Version != version, file)
 	}
-	if len(open) == 0 {
+	if len(pending) == 0 {
 		return nil
 	}
-	// dpkg, which Ansible runs, removes nothing to make room for a package.
-	return m.aptGet(ctx, c, r, "install", append([]string{"--no-remove", "--"}, open...)...)
+	// Ansible uses dpkg here, which never removes conflicting packages; --no-remove matches that.
+	return m.aptGet(ctx, c, r, "install", append([]string{"--no-remove", "--"}, pending...)...)
 }

@@ -13,34 +13,34 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 )
 
-// wish is an item of the parameter name.
-type wish struct {
+// packageSpec is one item of the name parameter.
+type packageSpec struct {
 	name, relation, version string
 	have                    apt.Package
 }
 
-var wishForm = regexp.MustCompile(`^([A-Za-z0-9*?\[][\w+.:*?\[\]!-]*)(?:(>?=)([\w+.:~*?\[\]-]+))?$`)
+var specPattern = regexp.MustCompile(`^([A-Za-z0-9*?\[][\w+.:*?\[\]!-]*)(?:(>?=)([\w+.:~*?\[\]-]+))?$`)
 
-func parseWishes(names []string) ([]wish, error) {
-	var wishes []wish
+func parseSpecs(names []string) ([]packageSpec, error) {
+	var specs []packageSpec
 	for _, name := range names {
-		parts := wishForm.FindStringSubmatch(strings.TrimSpace(name))
+		parts := specPattern.FindStringSubmatch(strings.TrimSpace(name))
 		if parts == nil {
 			return nil, fmt.Errorf("%q is not a package: write name, name=version or name>=version", name)
 		}
-		wishes = append(wishes, wish{name: parts[1], relation: parts[2], version: parts[3]})
+		specs = append(specs, packageSpec{name: parts[1], relation: parts[2], version: parts[3]})
 	}
-	return wishes, nil
+	return specs, nil
 }
 
-func matches(pattern, text string) bool {
-	ok, _ := path.Match(strings.ReplaceAll(pattern, "[!", "[^"), text) // a bad pattern matches nothing
+func matchesGlob(pattern, text string) bool {
+	ok, _ := path.Match(strings.ReplaceAll(pattern, "[!", "[^"), text) // a malformed pattern matches nothing
 	return ok
 }
 
-// wishes returns the packages of the task, with patterns expanded.
-func (m *aptTask) wishes(ctx context.Context, c *module.Call) ([]wish, error) {
-	given, err := parseWishes(m.Names)
+// expandSpecs returns the packages of the task, with patterns expanded.
+func (m *aptTask) expandSpecs(ctx context.Context, c *module.Call) ([]packageSpec, error) {
+	given, err := parseSpecs(m.Names)
 	if err != nil {
 		return nil, err
 	}
@@ -48,153 +48,156 @@ func (m *aptTask) wishes(ctx context.Context, c *module.Call) ([]wish, error) {
 	if err != nil {
 		return nil, err
 	}
-	var wishes []wish
-	for _, w := range given {
-		names := []string{w.name}
-		if strings.ContainsAny(w.name, "*?[") {
-			known, err := output(ctx, c, "apt-cache", "pkgnames")
+	var specs []packageSpec
+	for _, spec := range given {
+		names := []string{spec.name}
+		if strings.ContainsAny(spec.name, "*?[") {
+			known, err := commandOutput(ctx, c, "apt-cache", "pkgnames")
 			if err != nil {
 				return nil, err
 			}
-			names = slices.DeleteFunc(strings.Fields(known), func(name string) bool { return !matches(w.name, name) })
+			names = slices.DeleteFunc(strings.Fields(known), func(name string) bool { return !matchesGlob(spec.name, name) })
 		}
 		if len(names) == 0 {
-			return nil, fmt.Errorf("no package matches %q: check the pattern, or set update_cache: true", w.name)
+			return nil, fmt.Errorf("no package matches %q: check the pattern, or set update_cache: true", spec.name)
 		}
 		for _, name := range slices.Sorted(slices.Values(names)) {
-			wishes = append(wishes, wish{name, w.relation, w.version, installed[name]})
+			specs = append(specs, packageSpec{name, spec.relation, spec.version, installed[name]})
 		}
 	}
-	return wishes, nil
+	return specs, nil
 }
 
-// allows reports whether a version is one of those that are wished for.
-func (w wish) allows(ctx context.Context, c *module.Call, version string) (bool, error) {
-	if w.relation != ">=" {
-		return w.relation == "" || matches(w.version, version), nil
+// allowsVersion reports whether a version satisfies the spec.
+func (spec packageSpec) allowsVersion(ctx context.Context, c *module.Call, version string) (bool, error) {
+	if spec.relation != ">=" {
+		return spec.relation == "" || matchesGlob(spec.version, version), nil
 	}
-	_, err := output(ctx, c, "dpkg", "--compare-versions", version, "ge", w.version)
-	if exited(err, 1) {
+	_, err := commandOutput(ctx, c, "dpkg", "--compare-versions", version, "ge", spec.version)
+	if hasExitCode(err, 1) {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-func (w wish) met(ctx context.Context, c *module.Call) (bool, error) {
-	if !w.have.Installed() {
+func (spec packageSpec) isSatisfied(ctx context.Context, c *module.Call) (bool, error) {
+	if !spec.have.Installed() {
 		return false, nil
 	}
-	return w.allows(ctx, c, w.have.Version)
+	return spec.allowsVersion(ctx, c, spec.have.Version)
 }
 
-// packages starts no program where dpkg's status says that all is well.
-func (m *aptTask) packages(ctx context.Context, c *module.Call, r *aptResult) error {
-	wishes, err := m.wishes(ctx, c)
+// ensurePackages installs or removes the named packages. It does not run apt if dpkg's status file already shows the
+// requested state.
+func (m *aptTask) ensurePackages(ctx context.Context, c *module.Call, r *aptResult) error {
+	specs, err := m.expandSpecs(ctx, c)
 	if err != nil {
 		return err
 	}
-	var open []wish
-	for _, w := range wishes {
-		met, err := w.met(ctx, c)
+	var pending []packageSpec
+	for _, spec := range specs {
+		met, err := spec.isSatisfied(ctx, c)
 		if err != nil {
 			return err
 		}
-		if m.due(w, met) {
-			open = append(open, w)
+		if m.needsApt(spec, met) {
+			pending = append(pending, spec)
 		}
 	}
 	if m.State == absent {
-		return m.remove(ctx, c, r, open)
+		return m.removePackages(ctx, c, r, pending)
 	}
-	// First, so that autoremove in the same task spares them.
-	if err := markManual(ctx, c, wishes); err != nil {
+	// Mark them first, so that autoremove in the same task does not remove them.
+	if err := markManual(ctx, c, specs); err != nil {
 		return err
 	}
-	return m.install(ctx, c, r, open)
+	return m.installPackages(ctx, c, r, pending)
 }
 
-// due reports whether apt must be asked about a package.
-func (m *aptTask) due(w wish, met bool) bool {
+// needsApt reports whether apt must be run for a package.
+func (m *aptTask) needsApt(spec packageSpec, met bool) bool {
 	switch {
 	case m.State == absent:
-		remains := !w.have.Installed() && w.have.State != "" && w.have.State != "not-installed"
-		return met || remains && (m.Purge || w.have.Interrupted())
-	case m.OnlyUpgrade && !w.have.Installed():
+		remains := !spec.have.Installed() && spec.have.State != "" && spec.have.State != "not-installed"
+		return met || remains && (m.Purge || spec.have.Interrupted())
+	case m.OnlyUpgrade && !spec.have.Installed():
 		return false
 	}
 	return !met || m.State == latest
 }
 
-func (m *aptTask) remove(ctx context.Context, c *module.Call, r *aptResult, open []wish) error {
-	if len(open) == 0 {
+func (m *aptTask) removePackages(ctx context.Context, c *module.Call, r *aptResult, pending []packageSpec) error {
+	if len(pending) == 0 {
 		return nil
 	}
-	return m.aptGet(ctx, c, r, "remove", append([]string{"--"}, namesOf(open)...)...)
+	return m.aptGet(ctx, c, r, "remove", append([]string{"--"}, namesOf(pending)...)...)
 }
 
-func namesOf(wishes []wish) []string {
+func namesOf(specs []packageSpec) []string {
 	var names []string
-	for _, w := range wishes {
-		names = append(names, w.name)
+	for _, spec := range specs {
+		names = append(names, spec.name)
 	}
 	return names
 }
 
-func (m *aptTask) install(ctx context.Context, c *module.Call, r *aptResult, open []wish) error {
-	if len(open) == 0 {
+func (m *aptTask) installPackages(ctx context.Context, c *module.Call, r *aptResult, pending []packageSpec) error {
+	if len(pending) == 0 {
 		return nil
 	}
-	offers, err := apt.Offers(ctx, c.Host, namesOf(open)...)
+	offers, err := apt.Offers(ctx, c.Host, namesOf(pending)...)
 	if err != nil {
 		return err
 	}
 	var words []string
-	for _, w := range open {
-		word, err := m.word(ctx, c, w, offers)
+	for _, spec := range pending {
+		word, err := m.installArg(ctx, c, spec, offers)
 		if err != nil {
 			return err
 		}
-		words = flag(words, word != "", word)
+		words = appendIf(words, word != "", word)
 	}
 	if len(words) == 0 {
 		return nil
 	}
-	// A name may be a virtual one, and the package that provides it is to stay as it is.
-	keeps := m.State != latest && !slices.ContainsFunc(open, func(w wish) bool { return w.have.State != "" })
-	return m.aptGet(ctx, c, r, "install", slices.Concat(flag(nil, keeps, "--no-upgrade"), []string{"--"}, words)...)
+	// A name may be a virtual package, whose installed provider must not be upgraded.
+	keeps := m.State != latest &&
+		!slices.ContainsFunc(pending, func(spec packageSpec) bool { return spec.have.State != "" })
+	return m.aptGet(ctx, c, r, "install", slices.Concat(appendIf(nil, keeps, "--no-upgrade"), []string{"--"}, words)...)
 }
 
-// word returns a package as apt-get takes it; "" for one that is the newest.
-func (m *aptTask) word(ctx context.Context, c *module.Call, w wish, offers map[string]apt.Offer) (string, error) {
-	offer, known := offers[w.name]
+// installArg returns the apt-get argument for a package, or "" if the newest version is already installed.
+func (m *aptTask) installArg(ctx context.Context, c *module.Call, spec packageSpec,
+	offers map[string]apt.Offer) (string, error) {
+	offer, known := offers[spec.name]
 	if !known {
-		alone, _, _ := strings.Cut(w.name, ":")
+		alone, _, _ := strings.Cut(spec.name, ":")
 		offer, known = offers[alone]
 	}
 	switch {
-	case !known: // apt-get would take the name for a regular expression
-		return "", modules.Hint(fmt.Errorf("%s '%s' is available", "No package matching", w.name),
+	case !known: // apt-get would treat the name as a regular expression
+		return "", modules.Hint(fmt.Errorf("%s '%s' is available", "No package matching", spec.name),
 			"check the name, or fetch the package lists with update_cache: true")
-	case w.relation == "=":
-		return w.name + "=" + w.version, nil
+	case spec.relation == "=":
+		return spec.name + "=" + spec.version, nil
 	case m.Release != "":
-		return w.name, nil
+		return spec.name, nil
 	}
-	fits, err := w.allows(ctx, c, offer.Candidate)
+	fits, err := spec.allowsVersion(ctx, c, offer.Candidate)
 	switch {
 	case err != nil:
 		return "", err
 	case !fits:
 		return "", fmt.Errorf("no available installation candidate for %s>=%s: apt offers %q",
-			w.name, w.version, offer.Candidate)
-	case w.have.Installed() && !offer.Upgradable():
+			spec.name, spec.version, offer.Candidate)
+	case spec.have.Installed() && !offer.Upgradable():
 		return "", nil
 	}
-	return w.name, nil
+	return spec.name, nil
 }
 
-// markManual keeps autoremove from taking packages that came as dependencies and are now asked for.
-func markManual(ctx context.Context, c *module.Call, wishes []wish) error {
+// markManual marks requested packages that were installed as dependencies as manual, so that autoremove keeps them.
+func markManual(ctx context.Context, c *module.Call, specs []packageSpec) error {
 	if c.Check || c.User.UID != 0 {
 		return nil
 	}
@@ -203,13 +206,13 @@ func markManual(ctx context.Context, c *module.Call, wishes []wish) error {
 		return err
 	}
 	var names []string
-	for _, w := range wishes {
-		_, rest, _ := strings.Cut(states, "Package: "+w.have.Name+"\n")
+	for _, spec := range specs {
+		_, rest, _ := strings.Cut(states, "Package: "+spec.have.Name+"\n")
 		entry, _, _ := strings.Cut(rest, "\n\n")
-		names = flag(names, w.have.Installed() && strings.Contains(entry, "Auto-Installed: 1"), w.name)
+		names = appendIf(names, spec.have.Installed() && strings.Contains(entry, "Auto-Installed: 1"), spec.name)
 	}
 	if len(names) > 0 {
-		_, err = output(ctx, c, append([]string{"apt-mark", "manual"}, names...)...)
+		_, err = commandOutput(ctx, c, append([]string{"apt-mark", "manual"}, names...)...)
 	}
 	return err
 }

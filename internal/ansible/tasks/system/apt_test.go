@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 )
 
-// aptHost has an apt-get that prints a text, to the log of its unit unless it simulates.
+// aptHost returns a host whose apt-get prints the given output. Unless it simulates, the output goes to its unit's log.
 func aptHost(printed string) *fake.Host {
 	h := fake.New()
 	h.Install(fake.Package{Name: "jq", Version: "1.6-2"}, fake.Package{Name: "less", Version: "6"},
@@ -49,9 +49,9 @@ func TestAptCommands(t *testing.T) {
 		"{name: patroni=4, allow_change_held_packages: true}": "install --allow-change-held-packages -- patroni=4",
 	} {
 		h := aptHost(oneNew)
-		expect(t, h, "apt: "+args, true)
+		checkAndRun(t, h, "apt: "+args, true)
 		log := strings.ReplaceAll(h.Log(), " -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold", "")
-		contains(t, log, "DPkg::Lock::Timeout=60 "+want+"\n")
+		assertContains(t, log, "DPkg::Lock::Timeout=60 "+want+"\n")
 		if strings.Contains(log, "policy-rc.d") {
 			t.Errorf("%s keeps services from starting:\n%s", args, log)
 		}
@@ -63,10 +63,10 @@ func TestAptHasNothingToDo(t *testing.T) {
 		"{name: [jq, patroni, jq=1.6*]}", "{name: less, state: latest}", "{name: [tree, old], state: absent}",
 		"{name: tree, state: latest, only_upgrade: true}", "{update_cache: true, cache_valid_time: 86400}",
 	} {
-		settled(t, aptHost(oneNew), "apt: "+args)
+		assertUnchanged(t, aptHost(oneNew), "apt: "+args)
 	}
 	held := aptHost("0 upgraded, 0 newly installed, 0 to remove and 1 not upgraded.\n")
-	expect(t, held, "apt: {upgrade: dist}", false)
+	checkAndRun(t, held, "apt: {upgrade: dist}", false)
 }
 
 func TestAptUpdatesOldLists(t *testing.T) {
@@ -76,24 +76,24 @@ func TestAptUpdatesOldLists(t *testing.T) {
 		h.Put("/var/lib/apt/periodic/update-success-stamp", "")
 		return "", nil
 	}, "apt-get", "update")
-	contains(t, expect(t, h, "apt: {cache_valid_time: 60}", true), `"cache_updated":true`)
+	assertContains(t, checkAndRun(t, h, "apt: {cache_valid_time: 60}", true), `"cache_updated":true`)
 }
 
-func TestAptMarksDependenciesAsWanted(t *testing.T) {
+func TestAptMarksDependenciesAsManual(t *testing.T) {
 	h := aptHost(oneNew)
 	h.Put("/var/lib/apt/extended_states", "Package: less\nAuto-Installed: 0\n\nPackage: jq\nAuto-Installed: 1\n\n")
 	h.Say("", "apt-mark")
-	expect(t, h, "package: {name: [less, jq]}", false)
-	contains(t, h.Log(), "exec apt-mark manual jq\n")
+	checkAndRun(t, h, "package: {name: [less, jq]}", false)
+	assertContains(t, h.Log(), "exec apt-mark manual jq\n")
 }
 
 func TestAptRestoresThePolicyAndHidesTheEnvironment(t *testing.T) {
 	h := aptHost(oneNew)
 	h.Put("/usr/sbin/policy-rc.d", "theirs")
-	if _, err := try(t, h, "apt: {name: tree, policy_rc_d: 101}", false, "http_proxy=http://a:b@proxy"); err != nil {
+	if _, err := runTask(t, h, "apt: {name: tree, policy_rc_d: 101}", false, "http_proxy=http://a:b@proxy"); err != nil {
 		t.Fatal(err)
 	}
-	contains(t, h.Log(), "  | exit 101\n", `  | http_proxy="http://a:b@proxy"`)
+	assertContains(t, h.Log(), "  | exit 101\n", `  | http_proxy="http://a:b@proxy"`)
 	if got := h.Content("/usr/sbin/policy-rc.d") + h.Content("/run/pgrun/apt.env"); got != "theirs" {
 		t.Errorf("left behind: %q", got)
 	}
@@ -118,12 +118,12 @@ func TestRepository(t *testing.T) {
 		})
 		task := "deb822_repository: {name: My_Repo 1.0, uris: 'http://mirror', suites: [a, b], components: main, " +
 			"enabled: true, signed_by: " + key + "}"
-		expect(t, h, task, true)
+		checkAndRun(t, h, task, true)
 		if got := h.Content(file); got != head+want+tail {
 			t.Errorf("%s gives\n%s", key, got)
 		}
-		settled(t, h, task)
-		expect(t, h, "deb822_repository: {name: My_Repo 1.0, state: absent}", true)
+		assertUnchanged(t, h, task)
+		checkAndRun(t, h, "deb822_repository: {name: My_Repo 1.0, state: absent}", true)
 		if left := h.Content(file) + h.Content("/etc/apt/keyrings/my-repo-10.asc"); left != "" {
 			t.Errorf("left behind: %s", left)
 		}

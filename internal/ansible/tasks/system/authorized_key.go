@@ -36,7 +36,7 @@ type authorizedKeyResult struct {
 	Comment   *string `json:"comment"`
 }
 
-// keyLine is a line of authorized_keys. Of one without a key, id is the text and kind is "".
+// keyLine is a line of authorized_keys. If the line has no key, id holds the whole line and kind is "".
 type keyLine struct{ options, kind, id, comment string }
 
 var (
@@ -56,7 +56,7 @@ func parseKey(line string) keyLine {
 	return keyLine{strings.TrimSpace(parts[1]), parts[2], parts[3], strings.Join(strings.Fields(parts[4]), " ")}
 }
 
-// String ends a key without a comment with a space, as Ansible does.
+// String formats the line. As in Ansible, a key without a comment has a trailing space.
 func (k keyLine) String() string {
 	if k.kind == "" {
 		return k.id
@@ -66,7 +66,7 @@ func (k keyLine) String() string {
 
 func (k keyLine) sameKey(other keyLine) bool { return k.id == other.id }
 
-// equal ignores the order of options.
+// equal compares two lines, ignoring the order of options.
 func (k keyLine) equal(other keyLine) bool {
 	for _, line := range []*keyLine{&k, &other} {
 		line.options = strings.Join(slices.Sorted(slices.Values(keyOption.FindAllString(line.options, -1))), ",")
@@ -83,9 +83,10 @@ func (m *authorizedKey) Validate() error {
 	return nil
 }
 
-// Run follows no link in the user's home: the host refuses those in folders that others can write.
+// Run does not follow symlinks in the user's home, because the host rejects symlinks in directories that other users
+// can write to.
 func (m *authorizedKey) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
-	wanted, err := m.wanted(ctx, c)
+	wanted, err := m.wantedKeys(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +96,7 @@ func (m *authorizedKey) Run(ctx context.Context, c *module.Call) (module.Outcome
 	}
 	if owner == nil && (!c.Check || m.Path == "") {
 		return nil, modules.Hint(fmt.Errorf("there is no user %s", m.User),
-			"make it with the module user; with --check, the user must exist or the task must have a path")
+			"create it with the user module; with --check, the user must exist or the task must have a path")
 	}
 	owner = cmp.Or(owner, &accountResult{})
 	file := cmp.Or(string(m.Path), path.Join(owner.Home, ".ssh/authorized_keys"))
@@ -107,19 +108,19 @@ func (m *authorizedKey) Run(ctx context.Context, c *module.Call) (module.Outcome
 	if err != nil {
 		return nil, err
 	}
-	after, changed := m.edit(before, wanted)
+	after, changed := m.editKeys(before, wanted)
 	if !changed {
 		return r, nil
 	}
-	folder := modules.Directory{Path: path.Dir(file), Attributes: owned(owner.UID, owner.GID, 0o700)}
-	if err := m.makeFolder(ctx, c, r, folder); err != nil {
+	dir := modules.Directory{Path: path.Dir(file), Attributes: ownedBy(owner.UID, owner.GID, 0o700)}
+	if err := m.makeDir(ctx, c, r, dir); err != nil {
 		return nil, err
 	}
-	keys := modules.File{Path: file, Content: after, Attributes: owned(owner.UID, owner.GID, 0o600)}
+	keys := modules.File{Path: file, Content: after, Attributes: ownedBy(owner.UID, owner.GID, 0o600)}
 	return r, c.Ensure(ctx, &r.Result, keys)
 }
 
-func (m *authorizedKey) makeFolder(ctx context.Context, c *module.Call, r module.Outcome, d modules.Directory) error {
+func (m *authorizedKey) makeDir(ctx context.Context, c *module.Call, r module.Outcome, d modules.Directory) error {
 	switch {
 	case m.ManageDir:
 		return c.Ensure(ctx, r.Common(), d)
@@ -129,7 +130,7 @@ func (m *authorizedKey) makeFolder(ctx context.Context, c *module.Call, r module
 	return modules.MakeMissingDir(ctx, c.Host, d.Path)
 }
 
-func (m *authorizedKey) wanted(ctx context.Context, c *module.Call) ([]keyLine, error) {
+func (m *authorizedKey) wantedKeys(ctx context.Context, c *module.Call) ([]keyLine, error) {
 	text := m.Key
 	if isURL(text) {
 		var err error
@@ -143,7 +144,7 @@ func (m *authorizedKey) wanted(ctx context.Context, c *module.Call) ([]keyLine, 
 			continue
 		}
 		key := parseKey(line)
-		if key.kind == "" { // it may be a private key, so it is not shown
+		if key.kind == "" { // do not print the line: it may be a private key
 			return nil, fmt.Errorf("invalid key specified: line %d is not the text of a .pub file", at+1)
 		}
 		key.options = strings.TrimSpace(*cmp.Or(m.Options, &key.options))
@@ -153,8 +154,8 @@ func (m *authorizedKey) wanted(ctx context.Context, c *module.Call) ([]keyLine, 
 	return keys, nil
 }
 
-// edit puts keys that are new or differ at the end.
-func (m *authorizedKey) edit(before string, wanted []keyLine) (after string, changed bool) {
+// editKeys returns the new file content. New and changed keys are appended at the end.
+func (m *authorizedKey) editKeys(before string, wanted []keyLine) (after string, changed bool) {
 	var old []keyLine
 	for _, line := range splitLines(before) {
 		old = append(old, parseKey(line))

@@ -32,21 +32,21 @@ func TestCrontab(t *testing.T) {
 			return "", nil
 		}, "crontab", "-u", "ann", "-")
 		task := "cron: {user: ann, " + args + "}"
-		expect(t, h, task, true)
+		checkAndRun(t, h, task, true)
 		if got := h.Content(spool); got != header+want {
 			t.Errorf("%s gives\n%s", args, got)
 		}
-		settled(t, h, task)
+		assertUnchanged(t, h, task)
 	}
 }
 
-func TestUnreadCrontabIsNotOverwritten(t *testing.T) {
+func TestUnreadableCrontabIsNotOverwritten(t *testing.T) {
 	h := fake.New()
 	h.Say("", "crontab", "-")
 	h.Fail(1, "no crontab for root", "crontab", "-l")
-	contains(t, expect(t, h, "cron: {name: a, job: b}", true), `"jobs":["a"],"envs":[]`)
+	assertContains(t, checkAndRun(t, h, "cron: {name: a, job: b}", true), `"jobs":["a"],"envs":[]`)
 	h.Fail(1, "fopen: Input/output error", "crontab", "-l")
-	if _, err := try(t, h, "cron: {name: a, job: b}", false); err == nil {
+	if _, err := runTask(t, h, "cron: {name: a, job: b}", false); err == nil {
 		t.Error("no error")
 	}
 }
@@ -54,20 +54,20 @@ func TestUnreadCrontabIsNotOverwritten(t *testing.T) {
 func TestCronFile(t *testing.T) {
 	h := fake.New()
 	h.PutDir("/etc/cron.d", modules.Attributes{})
-	expect(t, h, "cron: {name: a, job: b, hour: 2, user: ann, cron_file: pg}", true)
+	checkAndRun(t, h, "cron: {name: a, job: b, hour: 2, user: ann, cron_file: pg}", true)
 	if got := h.Content("/etc/cron.d/pg"); got != "#Ansible: a\n* 2 * * * ann b\n" {
 		t.Error(got)
 	}
-	expect(t, h, "cron: {name: a, cron_file: pg, state: absent}", true)
-	contains(t, h.Log(), "remove /etc/cron.d/pg")
+	checkAndRun(t, h, "cron: {name: a, cron_file: pg, state: absent}", true)
+	assertContains(t, h.Log(), "remove /etc/cron.d/pg")
 }
 
 func TestNoPartOfAJobAddsALine(t *testing.T) {
 	for _, part := range []string{`job: "a\nb"`, `job: a, minute: "1\n2"`, `job: a, cron_file: f, user: "root\rb"`} {
-		if _, err := try(t, fake.New(), "cron: {name: n, "+part+"}", true); err == nil {
+		if _, err := runTask(t, fake.New(), "cron: {name: n, "+part+"}", true); err == nil {
 			t.Errorf("%s is taken", part)
 		} else {
-			contains(t, err.Error(), "line break")
+			assertContains(t, err.Error(), "line break")
 		}
 	}
 }

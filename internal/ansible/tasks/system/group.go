@@ -40,8 +40,8 @@ func (m *group) Run(ctx context.Context, c *module.Call) (module.Outcome, error)
 	if err != nil {
 		return nil, err
 	}
-	if why, argv := m.plan(have); why != "" {
-		if err := c.Make(ctx, &r.Result, running(why, command(c, append(argv, "--", m.Name)...))); err != nil {
+	if why, argv := m.planCommand(have); why != "" {
+		if err := c.Make(ctx, &r.Result, commandChange(why, newCommand(c, append(argv, "--", m.Name)...))); err != nil {
 			return nil, err
 		}
 		have, err = m.find(ctx, c)
@@ -60,14 +60,15 @@ func (m *group) find(ctx context.Context, c *module.Call) (*modules.AccountGroup
 	return nil, err
 }
 
-func (m *group) plan(have *modules.AccountGroup) (why string, argv []string) {
-	number := flag(flag(nil, m.GID != nil, "--gid", given(m.GID, strconv.Itoa)), m.NonUnique, "--non-unique")
+func (m *group) planCommand(have *modules.AccountGroup) (why string, argv []string) {
+	number := appendIf(appendIf(nil, m.GID != nil, "--gid", formatOptional(m.GID, strconv.Itoa)), m.NonUnique,
+		"--non-unique")
 	switch {
 	case m.State == absent && have == nil:
 	case m.State == absent:
-		return present, flag([]string{"groupdel"}, m.Force, "--force")
+		return present, appendIf([]string{"groupdel"}, m.Force, "--force")
 	case have == nil:
-		return absent, append(flag([]string{"groupadd"}, m.System, "--system"), number...)
+		return absent, append(appendIf([]string{"groupadd"}, m.System, "--system"), number...)
 	case m.GID != nil && *m.GID != have.GID:
 		return "gid is " + strconv.Itoa(have.GID), append([]string{"groupmod"}, number...)
 	}

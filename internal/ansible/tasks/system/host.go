@@ -15,45 +15,46 @@ import (
 )
 
 const (
-	// patience bounds a program or a job of systemd. To move a home folder or to stop a database may take long.
-	patience = time.Hour
-	mostHops = 10 // of redirects and symbolic links
+	// commandTimeout limits a command or a systemd job. Moving a home directory or stopping a database can be slow.
+	commandTimeout = time.Hour
+	maxHops        = 10 // for redirects and symlinks
 )
 
-// command returns a program to be run with the task's environment. Its messages are read in English.
-func command(c *module.Call, argv ...string) modules.Command {
-	return modules.Command{Argv: argv, Env: append(append([]string{}, c.Env...), "LC_ALL=C.UTF-8"), Deadline: patience}
+// newCommand returns a command with the task's environment. It sets LC_ALL, because the output is parsed as English.
+func newCommand(c *module.Call, argv ...string) modules.Command {
+	return modules.Command{Argv: argv, Env: append(append([]string{}, c.Env...), "LC_ALL=C.UTF-8"),
+		Deadline: commandTimeout}
 }
 
-// output runs a program, also in check mode.
-func output(ctx context.Context, c *module.Call, argv ...string) (string, error) {
-	result, err := c.Host.Exec(ctx, command(c, argv...))
+// commandOutput runs a program, even in check mode, and returns its stdout.
+func commandOutput(ctx context.Context, c *module.Call, argv ...string) (string, error) {
+	result, err := c.Host.Exec(ctx, newCommand(c, argv...))
 	if err != nil {
 		return "", err
 	}
 	return string(result.Stdout), nil
 }
 
-// running returns the change that a program makes.
-func running(why string, program modules.Command) *modules.Change {
+// commandChange returns a change that is applied by running a program.
+func commandChange(why string, program modules.Command) *modules.Change {
 	return &modules.Change{Summary: why, Apply: func(ctx context.Context, h modules.Host) error {
 		_, err := h.Exec(ctx, program)
 		return err
 	}}
 }
 
-// noted records a change that is made already.
-func noted(r *module.Result, change *modules.Change) {
+// recordChange records a change that has already been made.
+func recordChange(r *module.Result, change *modules.Change) {
 	r.Changed, r.Changes = true, append(r.Changes, change)
 }
 
-// exited reports whether a program ran and failed with this code.
-func exited(err error, code int) bool {
+// hasExitCode reports whether a program ran and failed with this exit code.
+func hasExitCode(err error, code int) bool {
 	var exit *modules.ExitError
 	return errors.As(err, &exit) && exit.Code == code
 }
 
-// readText returns "" for a file that is missing.
+// readText reads a file, and returns "" if it is missing.
 func readText(ctx context.Context, r modules.Reader, name string) (string, error) {
 	text, err := r.ReadFile(ctx, name, modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -62,9 +63,9 @@ func readText(ctx context.Context, r modules.Reader, name string) (string, error
 	return string(text), err
 }
 
-// resolve returns the file that a link leads to, so that the link stays when the file is written.
-func resolve(ctx context.Context, r modules.Reader, name string) (string, error) {
-	for range mostHops {
+// resolveSymlinks returns the final target of a symlink, so that writing the file preserves the link.
+func resolveSymlinks(ctx context.Context, r modules.Reader, name string) (string, error) {
+	for range maxHops {
 		stat, err := modules.Lookup(ctx, r, name)
 		if err != nil {
 			return "", err
@@ -72,21 +73,21 @@ func resolve(ctx context.Context, r modules.Reader, name string) (string, error)
 		if stat == nil || stat.Target == "" {
 			return name, nil
 		}
-		// The host refuses to read through a link that another user could have made.
+		// This read fails if another user could have created the link, because the host refuses to follow it.
 		if _, err := readText(ctx, r, name); err != nil {
 			return "", err
 		}
-		name = below(path.Dir(name), stat.Target)
+		name = resolveAgainst(path.Dir(name), stat.Target)
 	}
 	return "", fmt.Errorf("%s: too many levels of symbolic links", name)
 }
 
-// below returns a path that is absolute, or else relative to a folder.
-func below(folder, name string) string {
+// resolveAgainst returns name if it is absolute, and otherwise joins it to dir.
+func resolveAgainst(dir, name string) string {
 	if path.IsAbs(name) {
 		return name
 	}
-	return path.Join(folder, name)
+	return path.Join(dir, name)
 }
 
 func splitLines(text string) []string {
@@ -114,18 +115,18 @@ func fetchKey(ctx context.Context, r modules.Reader, address string) (string, er
 	if err != nil {
 		return "", err
 	}
-	for range mostHops {
-		answer, err := r.Get(ctx, modules.Request{URL: at.String()})
+	for range maxHops {
+		response, err := r.Get(ctx, modules.Request{URL: at.String()})
 		if err != nil {
 			return "", fmt.Errorf("fetching the key: %w", err)
 		}
-		if answer.Status == 200 {
-			return string(answer.Body), nil
+		if response.Status == 200 {
+			return string(response.Body), nil
 		}
-		if answer.Status/100 != 3 {
-			return "", fmt.Errorf("fetching the key: %s answers with status %d", at.Redacted(), answer.Status)
+		if response.Status/100 != 3 {
+			return "", fmt.Errorf("fetching the key: %s returned status %d", at.Redacted(), response.Status)
 		}
-		if at, err = at.Parse(answer.Header["Location"]); err != nil {
+		if at, err = at.Parse(response.Header["Location"]); err != nil {
 			return "", err
 		}
 	}

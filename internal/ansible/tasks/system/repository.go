@@ -56,8 +56,8 @@ func newRepository() module.Module {
 	return &repository{State: present, Mode: "0644", Types: []string{"deb"}}
 }
 
-// slug is the name of the repository's files.
-func (m *repository) slug() string {
+// fileStem returns the base name of the repository's files.
+func (m *repository) fileStem() string {
 	return slugOthers.ReplaceAllString(slugSpaces.ReplaceAllString(strings.ToLower(m.Name), "-"), "")
 }
 
@@ -70,15 +70,15 @@ func (m *repository) Validate() error {
 	if _, err := strconv.ParseUint(string(m.Mode), 8, 12); err != nil {
 		return fmt.Errorf("mode: must be octal digits such as 0644, not %q", m.Mode)
 	}
-	if m.slug() == "" {
+	if m.fileStem() == "" {
 		return fmt.Errorf("name: %q has no letter or digit to name the file after", m.Name)
 	}
 	return nil
 }
 
 func (m *repository) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
-	r := &repositoryResult{Dest: "/etc/apt/sources.list.d/" + m.slug() + ".sources"}
-	key := keyrings + "/" + m.slug()
+	r := &repositoryResult{Dest: "/etc/apt/sources.list.d/" + m.fileStem() + ".sources"}
+	key := keyrings + "/" + m.fileStem()
 	if m.State == absent {
 		r.KeyFilename = new(key + ".gpg")
 		return r, c.Ensure(ctx, &r.Result, modules.File{Path: r.Dest, Absent: true},
@@ -87,21 +87,21 @@ func (m *repository) Run(ctx context.Context, c *module.Call) (module.Outcome, e
 	signedBy := m.SignedBy
 	if isURL(signedBy) {
 		var err error
-		if signedBy, err = m.placeKey(ctx, c, r, key); err != nil {
+		if signedBy, err = m.installKey(ctx, c, r, key); err != nil {
 			return nil, err
 		}
 	}
 	if strings.HasPrefix(signedBy, "/") {
 		r.KeyFilename = &signedBy
 	}
-	r.Repo = new(m.text(signedBy))
-	mode, _ := strconv.ParseUint(string(m.Mode), 8, 12) // validated
+	r.Repo = new(m.renderSources(signedBy))
+	mode, _ := strconv.ParseUint(string(m.Mode), 8, 12) // already validated
 	file := modules.File{Path: r.Dest, Content: *r.Repo, Attributes: modules.Attributes{Mode: fs.FileMode(mode)}}
 	return r, c.Ensure(ctx, &r.Result, file)
 }
 
-// placeKey fetches the key and returns its file, whose ending tells apt the format.
-func (m *repository) placeKey(ctx context.Context, c *module.Call, r *repositoryResult, stem string) (string, error) {
+// installKey fetches the signing key and returns the path of its file. apt detects the format from the extension.
+func (m *repository) installKey(ctx context.Context, c *module.Call, r *repositoryResult, stem string) (string, error) {
 	key, err := fetchKey(ctx, c.Host, m.SignedBy)
 	if err != nil {
 		return "", err
@@ -113,20 +113,20 @@ func (m *repository) placeKey(ctx context.Context, c *module.Call, r *repository
 	return file.Path, c.Ensure(ctx, &r.Result, modules.Directory{Path: keyrings, Attributes: modules.Root(0o755)}, file)
 }
 
-// text has the fields in Ansible's order, which is that of the parameters' names.
-func (m *repository) text(signedBy string) string {
+// renderSources returns the .sources file. As in Ansible, the fields are sorted by parameter name.
+func (m *repository) renderSources(signedBy string) string {
 	words := func(list []string) string { return strings.Join(list, " ") }
 	var text strings.Builder
 	for _, field := range [][2]string{
-		{"Allow-Downgrade-To-Insecure", given(m.AllowDowngrade, yesNo)},
-		{"Allow-Insecure", given(m.AllowInsecure, yesNo)}, {"Allow-Weak", given(m.AllowWeak, yesNo)},
-		{"Architectures", words(m.Architectures)}, {"By-Hash", given(m.ByHash, yesNo)},
-		{"Check-Date", given(m.CheckDate, yesNo)}, {"Check-Valid-Until", given(m.CheckValidUntil, yesNo)},
-		{"Components", words(m.Components)}, {"Date-Max-Future", given(m.DateMaxFuture, strconv.Itoa)},
-		{"Enabled", given(m.Enabled, yesNo)}, {"Inrelease-Path", m.InReleasePath},
-		{"Languages", words(m.Languages)}, {"X-Repolib-Name", m.Name}, {"Pdiffs", given(m.Pdiffs, yesNo)},
+		{"Allow-Downgrade-To-Insecure", formatOptional(m.AllowDowngrade, yesNo)},
+		{"Allow-Insecure", formatOptional(m.AllowInsecure, yesNo)}, {"Allow-Weak", formatOptional(m.AllowWeak, yesNo)},
+		{"Architectures", words(m.Architectures)}, {"By-Hash", formatOptional(m.ByHash, yesNo)},
+		{"Check-Date", formatOptional(m.CheckDate, yesNo)}, {"Check-Valid-Until", formatOptional(m.CheckValidUntil, yesNo)},
+		{"Components", words(m.Components)}, {"Date-Max-Future", formatOptional(m.DateMaxFuture, strconv.Itoa)},
+		{"Enabled", formatOptional(m.Enabled, yesNo)}, {"Inrelease-Path", m.InReleasePath},
+		{"Languages", words(m.Languages)}, {"X-Repolib-Name", m.Name}, {"Pdiffs", formatOptional(m.Pdiffs, yesNo)},
 		{"Signed-By", signedBy}, {"Suites", words(m.Suites)}, {"Targets", words(m.Targets)},
-		{"Trusted", given(m.Trusted, yesNo)}, {"Types", words(m.Types)}, {"URIs", words(m.URIs)},
+		{"Trusted", formatOptional(m.Trusted, yesNo)}, {"Types", words(m.Types)}, {"URIs", words(m.URIs)},
 	} {
 		switch name, value := field[0], field[1]; {
 		case strings.Contains(value, "\n"):
@@ -141,8 +141,8 @@ func (m *repository) text(signedBy string) string {
 	return text.String()
 }
 
-// given formats a parameter; "" is one that the task does not have.
-func given[T bool | int](parameter *T, format func(T) string) string {
+// formatOptional formats an optional parameter, and returns "" if it is not set.
+func formatOptional[T bool | int](parameter *T, format func(T) string) string {
 	if parameter == nil {
 		return ""
 	}

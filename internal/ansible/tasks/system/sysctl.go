@@ -22,7 +22,7 @@ type sysctl struct {
 	IgnoreErrors bool        `param:"ignoreerrors"`
 }
 
-// sysctlRefusal is a failure after which sysctl may still exit with 0.
+// sysctlRefusal matches errors after which sysctl may still exit with 0.
 var sysctlRefusal = regexp.MustCompile(`(?m)^sysctl: setting key "[^"]+": (Invalid argument|Read-only file system)$`)
 
 func newSysctl() module.Module {
@@ -33,15 +33,15 @@ func (m *sysctl) Validate() error {
 	switch name := strings.TrimSpace(m.Name); {
 	case name == "" || strings.ContainsAny(name, "=\n") || strings.Contains(name, ".."):
 		return fmt.Errorf("name: %q is not a kernel parameter", m.Name)
-	case m.State == present && m.wanted() == "":
+	case m.State == present && m.wantedValue() == "":
 		return errors.New("state: present needs the parameter value")
-	case strings.Contains(m.wanted(), "\n"):
+	case strings.Contains(m.wantedValue(), "\n"):
 		return errors.New("value: has more than one line")
 	}
 	return nil
 }
 
-func (m *sysctl) wanted() string {
+func (m *sysctl) wantedValue() string {
 	switch strings.ToLower(m.Value) {
 	case "true", "yes", "on", "y", "t":
 		return "1"
@@ -54,7 +54,7 @@ func (m *sysctl) wanted() string {
 func (m *sysctl) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
 	r := &module.Result{}
 	m.Name = strings.TrimSpace(m.Name)
-	file, err := resolve(ctx, c.Host, string(m.File))
+	file, err := resolveSymlinks(ctx, c.Host, string(m.File))
 	if err != nil {
 		return nil, err
 	}
@@ -62,27 +62,27 @@ func (m *sysctl) Run(ctx context.Context, c *module.Call) (module.Outcome, error
 	if err != nil {
 		return nil, err
 	}
-	live, _ := readText(ctx, c.Host, modules.SysctlPath(m.Name)) // what cannot be read differs
-	drifts := m.State == present && !slices.Equal(strings.Fields(live), strings.Fields(m.wanted()))
-	// Before the file, so that a value which the kernel refuses does not stay in it.
+	live, _ := readText(ctx, c.Host, modules.SysctlPath(m.Name)) // an unreadable value counts as different
+	drifts := m.State == present && !slices.Equal(strings.Fields(live), strings.Fields(m.wantedValue()))
+	// Set the live value first, so that a value that the kernel rejects is not saved in the file.
 	if drifts && m.Set {
-		if err := c.Make(ctx, r, m.program(c, "not live", "-w", m.Name+"="+m.wanted())); err != nil {
+		if err := c.Make(ctx, r, m.sysctlChange(c, "not live", "-w", m.Name+"="+m.wantedValue())); err != nil {
 			return nil, err
 		}
 	}
-	if after, differs := m.edit(before); differs {
+	if after, differs := m.editConfig(before); differs {
 		if err := c.Ensure(ctx, r, modules.File{Path: file, Content: after}); err != nil {
 			return nil, err
 		}
 	}
 	if m.Reload && (r.Changed || drifts) {
-		err = c.Make(ctx, r, m.program(c, "reload", "-p", file))
+		err = c.Make(ctx, r, m.sysctlChange(c, "reload", "-p", file))
 	}
 	return r, err
 }
 
-func (m *sysctl) program(c *module.Call, why string, args ...string) *modules.Change {
-	program := command(c, append(flag([]string{"sysctl"}, m.IgnoreErrors, "-e"), args...)...)
+func (m *sysctl) sysctlChange(c *module.Call, why string, args ...string) *modules.Change {
+	program := newCommand(c, append(appendIf([]string{"sysctl"}, m.IgnoreErrors, "-e"), args...)...)
 	return &modules.Change{Summary: why, Apply: func(ctx context.Context, h modules.Host) error {
 		result, err := h.Exec(ctx, program)
 		if err != nil {
@@ -95,8 +95,8 @@ func (m *sysctl) program(c *module.Call, why string, args ...string) *modules.Ch
 	}}
 }
 
-// edit returns the file as Ansible writes it: key=value without spaces, each key once.
-func (m *sysctl) edit(before string) (after string, differs bool) {
+// editConfig returns the file as Ansible writes it: key=value without spaces, each key once.
+func (m *sysctl) editConfig(before string) (after string, differs bool) {
 	var lines []string
 	places := map[string]int{}
 	have := ""
@@ -111,20 +111,20 @@ func (m *sysctl) edit(before string) (after string, differs bool) {
 		if _, seen := places[key]; !seen {
 			places[key], lines = len(lines), append(lines, "")
 		}
-		lines[places[key]] = key + "=" + setting // the last one is the one in effect
+		lines[places[key]] = key + "=" + setting // the last occurrence wins
 		if key == m.Name {
 			have = setting
 		}
 	}
-	at, there := places[m.Name]
+	at, existing := places[m.Name]
 	switch {
-	case m.State == absent && there:
+	case m.State == absent && existing:
 		return joinLines(slices.Delete(lines, at, at+1)), true
 	case m.State == absent:
 		return before, false
-	case !there:
+	case !existing:
 		at, lines = len(lines), append(lines, "")
 	}
-	lines[at] = m.Name + "=" + m.wanted()
-	return joinLines(lines), have != m.wanted()
+	lines[at] = m.Name + "=" + m.wantedValue()
+	return joinLines(lines), have != m.wantedValue()
 }

@@ -25,7 +25,7 @@ func TestSysctl(t *testing.T) {
 		h.Put("/proc/sys/vm/a", "0\n")
 		h.Put("/proc/sys/vm/b", "2\t3\n")
 		h.Say("", "sysctl")
-		expect(t, h, "sysctl: {"+c.args+"}", c.file != before || c.programs != "")
+		checkAndRun(t, h, "sysctl: {"+c.args+"}", c.file != before || c.programs != "")
 		programs := ""
 		for _, line := range splitLines(h.Log()) {
 			if program, ok := strings.CutPrefix(line, "exec "); ok {

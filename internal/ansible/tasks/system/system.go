@@ -1,4 +1,4 @@
-// Package system has Ansible's modules that manage packages, services, accounts and kernel settings.
+// Package system implements the Ansible modules that manage packages, services, accounts and kernel settings.
 package system
 
 import "github.com/pgrun/pgrun/internal/ansible/tasks/module"

@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 )
 
-// try runs a task, written as "module: {parameters}", as root.
-func try(t *testing.T, h modules.Host, task string, check bool, env ...string) (module.Outcome, error) {
+// runTask runs a task, written as "module: {parameters}", as root.
+func runTask(t *testing.T, h modules.Host, task string, check bool, env ...string) (module.Outcome, error) {
 	t.Helper()
 	name, args, _ := strings.Cut(task, ": ")
 	var document yaml.Node
@@ -33,13 +33,13 @@ func try(t *testing.T, h modules.Host, task string, check bool, env ...string) (
 	})
 }
 
-// expect runs a task in check mode and then for real, and returns the result as JSON. The log has the real run.
-func expect(t *testing.T, h *fake.Host, task string, changed bool) string {
+// checkAndRun runs a task in check mode and then for real, and returns the result as JSON. The log covers the real run.
+func checkAndRun(t *testing.T, h *fake.Host, task string, changed bool) string {
 	t.Helper()
 	var result []byte
 	for _, check := range []bool{true, false} {
 		h.ClearLog()
-		outcome, err := try(t, h, task, check)
+		outcome, err := runTask(t, h, task, check)
 		if err != nil {
 			t.Fatalf("%s, check %t: %v", task, check, err)
 		}
@@ -60,17 +60,17 @@ func expect(t *testing.T, h *fake.Host, task string, changed bool) string {
 	return string(result)
 }
 
-// settled asserts that a task changes nothing and starts no program.
-func settled(t *testing.T, h *fake.Host, task string) string {
+// assertUnchanged asserts that a task changes nothing and starts no program.
+func assertUnchanged(t *testing.T, h *fake.Host, task string) string {
 	t.Helper()
-	result := expect(t, h, task, false)
+	result := checkAndRun(t, h, task, false)
 	if h.Log() != "" {
 		t.Errorf("%s: with nothing to do it did\n%s", task, h.Log())
 	}
 	return result
 }
 
-func contains(t *testing.T, text string, parts ...string) {
+func assertContains(t *testing.T, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(text, part) {
@@ -79,11 +79,11 @@ func contains(t *testing.T, text string, parts ...string) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidParameters(t *testing.T) {
 	for task, want := range map[string]string{
 		"apt: {name: jq, upgrade: dist}":                        "exclude each other",
 		"apt: {name: -oDebug}":                                  "is not a package",
-		"apt: {name: '*', state: absent}":                       "stands alone",
+		"apt: {name: '*', state: absent}":                       "must be the only name",
 		"apt: {name: nosuch}":                                   "No package matching 'nosuch' is available",
 		"apt: {deb: /a.deb, state: absent}":                     "only with state: present",
 		"package: {name: jq, use: dnf}":                         "must be one of",
@@ -91,7 +91,7 @@ func TestRefusals(t *testing.T) {
 		"service: {name: nosuch, state: started}":               "Could not find the requested service nosuch: host",
 		"systemd: {state: started}":                             "need the parameter name",
 		"systemd: {name: a, scope: user}":                       "must be one of system",
-		"user: {name: a, password: \"x\\nroot:y\"}":             "no hash",
+		"user: {name: a, password: \"x\\nroot:y\"}":             "not a hash",
 		"user: {name: root, groups: nosuch}":                    "Group nosuch does not exist",
 		"group: {name: a, non_unique: true}":                    "needs the parameter gid",
 		"authorized_key: {user: root, key: /root/id.pub}":       "invalid key specified",
@@ -102,11 +102,11 @@ func TestRefusals(t *testing.T) {
 		"sysctl: {name: vm.swappiness}":                         "needs the parameter value",
 	} {
 		for _, check := range []bool{true, false} {
-			_, err := try(t, fake.New(), task, check)
+			_, err := runTask(t, fake.New(), task, check)
 			if err == nil {
 				t.Fatalf("%s: no error", task)
 			}
-			contains(t, err.Error(), want)
+			assertContains(t, err.Error(), want)
 		}
 	}
 }

@@ -24,7 +24,7 @@ type systemd struct {
 	Scope   string `param:"scope" choices:"system"`
 }
 
-// service is systemd, with parameters that only other init systems know.
+// service is the systemd module plus parameters that apply only to other init systems.
 type service struct {
 	systemd
 	Use       string `param:"use" choices:"auto,systemd,systemd_service"`
@@ -42,7 +42,7 @@ type unitResult struct {
 	Status  unitStatus `json:"status"`
 }
 
-// unitStatus has properties as systemctl show prints them, from before the task's changes.
+// unitStatus holds a unit's properties from before the task's changes, as systemctl show prints them.
 type unitStatus struct {
 	ID               string `json:"Id,omitempty"`
 	LoadState        string `json:"LoadState,omitempty"`
@@ -58,7 +58,7 @@ type unitStatus struct {
 
 func (m *service) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
 	if m.Sleep+m.Pattern+m.Runlevel+m.Arguments != "" {
-		c.Warn("sleep, pattern, runlevel and arguments mean nothing to systemd, as in Ansible: remove them")
+		c.Warn("sleep, pattern, runlevel and arguments are ignored with systemd, as in Ansible: remove them")
 	}
 	return m.systemd.Run(ctx, c)
 }
@@ -76,7 +76,7 @@ func (m *systemd) Validate() error {
 
 func (m *systemd) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
 	r := &unitResult{}
-	if err := m.reload(ctx, c); err != nil {
+	if err := m.reloadDaemon(ctx, c); err != nil {
 		return nil, err
 	}
 	if m.Name == "" {
@@ -90,99 +90,103 @@ func (m *systemd) Run(ctx context.Context, c *module.Call) (module.Outcome, erro
 		unit.Name, unit.LoadState, unit.ActiveState, unit.SubState, unit.UnitFileState, strconv.Itoa(unit.MainPID),
 		unit.InvocationID, unit.FragmentPath, strings.Join(unit.DropIns, " "), yesNo(unit.NeedsReload),
 	}
-	if unit, err = m.mask(ctx, c, r, unit); err != nil {
+	if unit, err = m.ensureMasked(ctx, c, r, unit); err != nil {
 		return nil, err
 	}
 	if r.Status.LoadState == "not-found" && (m.Enabled != nil || m.State != "") {
-		// Playbooks look for these words in failed_when.
+		// Playbooks match this wording in failed_when.
 		return nil, modules.Hint(fmt.Errorf("%s the requested service %s: host", "Could not find", m.Name),
-			"check the name; with --check, a unit that an earlier task would bring is not there yet")
+			"check the name; with --check, a unit that an earlier task would install does not exist yet")
 	}
-	if err := m.enable(ctx, c, r, unit); err != nil {
+	if err := m.ensureEnabled(ctx, c, r, unit); err != nil {
 		return nil, err
 	}
-	return r, c.Make(ctx, &r.Result, m.job(r, unit))
+	return r, c.Make(ctx, &r.Result, m.stateChange(r, unit))
 }
 
-// reload counts as no change.
-func (m *systemd) reload(ctx context.Context, c *module.Call) error {
+// reloadDaemon runs daemon-reload or daemon-reexec. Neither counts as a change.
+func (m *systemd) reloadDaemon(ctx context.Context, c *module.Call) error {
 	if c.Check {
 		return nil
 	}
 	if m.Reload {
-		bounded, cancel := context.WithTimeout(ctx, patience)
+		bounded, cancel := context.WithTimeout(ctx, commandTimeout)
 		defer cancel()
 		if err := c.Host.Job(bounded, "", "daemon-reload"); err != nil {
 			return err
 		}
 	}
 	if m.Reexec {
-		_, err := output(ctx, c, "systemctl", "daemon-reexec")
+		_, err := commandOutput(ctx, c, "systemctl", "daemon-reexec")
 		return err
 	}
 	return nil
 }
 
-// systemctl changes a unit's links. Unlike D-Bus, it keeps those of an init script in step.
-func (m *systemd) systemctl(c *module.Call, verb string) *modules.Change {
-	return running(verb, command(c, append(flag([]string{"systemctl", verb}, m.Force, "--force"), "--", m.Name)...))
+// systemctlChange enables, disables, masks or unmasks a unit. Unlike the D-Bus API, systemctl also updates the links of
+// a SysV init script.
+func (m *systemd) systemctlChange(c *module.Call, subcommand string) *modules.Change {
+	return commandChange(subcommand, newCommand(c, append(appendIf([]string{"systemctl", subcommand}, m.Force, "--force"),
+		"--", m.Name)...))
 }
 
-// mask returns the unit as it is afterwards.
-func (m *systemd) mask(ctx context.Context, c *module.Call, r *unitResult, unit *modules.Unit) (*modules.Unit, error) {
+// ensureMasked masks or unmasks the unit, and returns its new state.
+func (m *systemd) ensureMasked(ctx context.Context, c *module.Call, r *unitResult, unit *modules.Unit) (*modules.Unit,
+	error) {
 	if m.Masked == nil || *m.Masked == (cmp.Or(unit.UnitFileState, unit.LoadState) == "masked") {
 		return unit, nil
 	}
-	verb := "unmask"
+	subcommand := "unmask"
 	if *m.Masked {
-		verb = "mask"
+		subcommand = "mask"
 	}
-	if err := c.Make(ctx, &r.Result, m.systemctl(c, verb)); err != nil {
+	if err := c.Make(ctx, &r.Result, m.systemctlChange(c, subcommand)); err != nil {
 		return nil, err
 	}
 	return c.Host.Unit(ctx, m.Name)
 }
 
-func (m *systemd) enable(ctx context.Context, c *module.Call, r *unitResult, unit *modules.Unit) error {
+func (m *systemd) ensureEnabled(ctx context.Context, c *module.Call, r *unitResult, unit *modules.Unit) error {
 	if r.Enabled = m.Enabled; m.Enabled == nil {
 		return nil
 	}
 	enabled := unit.UnitFileState == "enabled" || unit.UnitFileState == "static"
-	if unit.UnitFileState == "generated" { // perhaps from an init script, about which systemd does not know
-		_, err := output(ctx, c, "systemctl", "is-enabled", "--", m.Name)
+	if unit.UnitFileState == "generated" { // may come from an init script, whose state systemd does not track
+		_, err := commandOutput(ctx, c, "systemctl", "is-enabled", "--", m.Name)
 		enabled = err == nil
 	}
 	switch {
 	case enabled == *m.Enabled:
 		return nil
 	case enabled:
-		return c.Make(ctx, &r.Result, m.systemctl(c, "disable"))
+		return c.Make(ctx, &r.Result, m.systemctlChange(c, "disable"))
 	}
-	return c.Make(ctx, &r.Result, m.systemctl(c, "enable"))
+	return c.Make(ctx, &r.Result, m.systemctlChange(c, "enable"))
 }
 
-// job returns the start, stop, restart or reload that is due.
-func (m *systemd) job(r *unitResult, unit *modules.Unit) *modules.Change {
+// stateChange returns the required start, stop, restart or reload, or nil.
+func (m *systemd) stateChange(r *unitResult, unit *modules.Unit) *modules.Change {
 	if m.State == "" {
 		return nil
 	}
 	r.State = "started"
-	verb := strings.TrimSuffix(m.State, "ed")
+	subcommand := strings.TrimSuffix(m.State, "ed")
 	switch {
 	case m.State == "stopped":
-		if r.State, verb = m.State, "stop"; !unit.Running() {
+		if r.State, subcommand = m.State, "stop"; !unit.Running() {
 			return nil
 		}
 	case !unit.Running() || unit.ActiveState == "deactivating":
-		verb = "start"
+		subcommand = "start"
 	case m.State == "started":
 		return nil
 	}
-	job := verb
+	job := subcommand
 	if m.NoBlock {
 		job += "-no-block"
 	}
-	return &modules.Change{Summary: verb, Deadline: patience, Apply: func(ctx context.Context, h modules.Host) error {
+	return &modules.Change{Summary: subcommand, Deadline: commandTimeout, Apply: func(ctx context.Context,
+		h modules.Host) error {
 		return h.Job(ctx, m.Name, job)
 	}}
 }

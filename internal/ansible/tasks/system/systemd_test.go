@@ -27,16 +27,16 @@ func TestUnits(t *testing.T) {
 		h.SetUnit(modules.Unit{Name: "a", ActiveState: c.active, UnitFileState: c.file})
 		task := "systemd: {name: a, " + c.args + "}"
 		if c.did == "" {
-			settled(t, h, task)
+			assertUnchanged(t, h, task)
 			continue
 		}
-		contains(t, expect(t, h, task, true), `"ActiveState":"`+c.active+`"`)
-		contains(t, h.Log(), c.did+"\n")
+		assertContains(t, checkAndRun(t, h, task, true), `"ActiveState":"`+c.active+`"`)
+		assertContains(t, h.Log(), c.did+"\n")
 	}
 }
 
 func TestDaemonReloadIsNoChange(t *testing.T) {
 	h := fake.New()
-	expect(t, h, "systemd_service: {daemon_reload: true}", false)
-	contains(t, h.Log(), "job daemon-reload\n")
+	checkAndRun(t, h, "systemd_service: {daemon_reload: true}", false)
+	assertContains(t, h.Log(), "job daemon-reload\n")
 }

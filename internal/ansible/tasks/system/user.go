@@ -78,7 +78,7 @@ func (m *user) Validate() error {
 	case m.Name == "" || strings.ContainsAny(m.Name, ":\n"):
 		return fmt.Errorf("name: %q is not a name that /etc/passwd can hold", m.Name)
 	case m.Password != nil && strings.ContainsAny(*m.Password, ":\n"):
-		return errors.New("password: has a colon or a line break, so it is no hash: use the filter password_hash")
+		return errors.New("password: has a colon or a line break, so it is not a hash: use the password_hash filter")
 	case m.Append && m.Groups == nil:
 		return errors.New("append needs the parameter groups")
 	}
@@ -87,7 +87,7 @@ func (m *user) Validate() error {
 
 func (m *user) Run(ctx context.Context, c *module.Call) (module.Outcome, error) {
 	r := &userResult{Name: m.Name, State: m.State}
-	m.hide(c, r)
+	m.maskSecrets(c, r)
 	have, err := findAccount(ctx, c.Host, m.Name)
 	switch {
 	case err != nil:
@@ -96,19 +96,19 @@ func (m *user) Run(ctx context.Context, c *module.Call) (module.Outcome, error) 
 		return r, nil
 	case m.State == absent:
 		r.Force, r.Remove = &m.Force, &m.Remove
-		argv := flag(flag([]string{"userdel"}, m.Force, "--force"), m.Remove, "--remove")
-		return r, c.Make(ctx, &r.Result, m.tool(c, present, argv))
-	case have == nil && c.Check: // an earlier task may bring its groups
-		noted(&r.Result, &modules.Change{Summary: absent})
+		argv := appendIf(appendIf([]string{"userdel"}, m.Force, "--force"), m.Remove, "--remove")
+		return r, c.Make(ctx, &r.Result, m.accountChange(c, present, argv))
+	case have == nil && c.Check: // an earlier task may create its groups
+		recordChange(&r.Result, &modules.Change{Summary: absent})
 		return r, nil
 	}
-	if err := m.account(ctx, c, r, have); err != nil {
+	if err := m.ensureAccount(ctx, c, r, have); err != nil {
 		return nil, err
 	}
-	return r, m.furnish(ctx, c, r)
+	return r, m.ensureHomeAndKey(ctx, c, r)
 }
 
-func (m *user) hide(c *module.Call, r *userResult) {
+func (m *user) maskSecrets(c *module.Call, r *userResult) {
 	if m.Passphrase != "" {
 		c.Hide(m.Passphrase)
 	}
@@ -119,18 +119,18 @@ func (m *user) hide(c *module.Call, r *userResult) {
 	if hash := strings.Trim(*m.Password, "!*"); hash != "" {
 		c.Hide(hash)
 		if !strings.HasPrefix(hash, "$") {
-			c.Warn("the password of " + m.Name + " is no hash, so nobody can log in with it: use password_hash")
+			c.Warn("the password of " + m.Name + " is not a hash, so nobody can log in with it: use password_hash")
 		}
 	}
 }
 
-// tool returns the change that a program of shadow-utils makes to the account.
-func (m *user) tool(c *module.Call, why string, argv []string) *modules.Change {
-	return running(why, command(c, append(argv, "--", m.Name)...))
+// accountChange returns a change that runs a shadow-utils program on the account.
+func (m *user) accountChange(c *module.Call, why string, argv []string) *modules.Change {
+	return commandChange(why, newCommand(c, append(argv, "--", m.Name)...))
 }
 
-// furnish makes what belongs to an account that exists.
-func (m *user) furnish(ctx context.Context, c *module.Call, r *userResult) error {
+// ensureHomeAndKey creates the home directory and SSH key of an existing account, if the task requests them.
+func (m *user) ensureHomeAndKey(ctx context.Context, c *module.Call, r *userResult) error {
 	have, err := findAccount(ctx, c.Host, m.Name)
 	if err != nil {
 		return err
@@ -149,26 +149,26 @@ func (m *user) furnish(ctx context.Context, c *module.Call, r *userResult) error
 	if !m.Generate {
 		return nil
 	}
-	return m.generate(ctx, c, r, m.Force)
+	return m.ensureKey(ctx, c, r, m.Force)
 }
 
-// makeHome makes the missing home folder of an account that exists. The user copies the skeleton, not root.
+// makeHome creates the missing home directory of an existing account. The skeleton is copied as the user, not as root.
 func (m *user) makeHome(ctx context.Context, c *module.Call, r *userResult) error {
-	there, err := modules.Lookup(ctx, c.Host, r.Home)
+	existing, err := modules.Lookup(ctx, c.Host, r.Home)
 	if err != nil {
 		return err
 	}
-	if there != nil {
+	if existing != nil {
 		return nil
 	}
 	mode, err := homeMode(ctx, c.Host)
 	if err != nil {
 		return err
 	}
-	fill := command(c, "cp", "-RP", "--preserve=mode,timestamps", "--", cmp.Or(m.Skeleton, "/etc/skel")+"/.", r.Home)
+	fill := newCommand(c, "cp", "-RP", "--preserve=mode,timestamps", "--", cmp.Or(m.Skeleton, "/etc/skel")+"/.", r.Home)
 	fill.User = m.Name
 	apply := func(ctx context.Context, h modules.Host) error {
-		if err := h.MakeDir(ctx, r.Home, owned(r.UID, r.GID, mode)); err != nil {
+		if err := h.MakeDir(ctx, r.Home, ownedBy(r.UID, r.GID, mode)); err != nil {
 			return err
 		}
 		if _, err := h.Exec(ctx, fill); err != nil {
@@ -176,14 +176,14 @@ func (m *user) makeHome(ctx context.Context, c *module.Call, r *userResult) erro
 		}
 		return h.SetAttributes(ctx, r.Home, modules.Attributes{Mode: mode})
 	}
-	return c.Make(ctx, &r.Result, &modules.Change{Summary: "no home folder", Apply: apply})
+	return c.Make(ctx, &r.Result, &modules.Change{Summary: "no home directory", Apply: apply})
 }
 
 func homeMode(ctx context.Context, r modules.Reader) (fs.FileMode, error) {
 	settings, err := readText(ctx, r, "/etc/login.defs")
 	mode := fs.FileMode(0o755)
 	for _, setting := range loginModes.FindAllStringSubmatch(settings, -1) {
-		bits, _ := strconv.ParseUint(setting[2], 8, 12) // octal digits
+		bits, _ := strconv.ParseUint(setting[2], 8, 12) // the regexp matches only octal digits
 		if setting[1] == "HOME_MODE" {
 			return fs.FileMode(bits), nil
 		}
@@ -192,13 +192,13 @@ func homeMode(ctx context.Context, r modules.Reader) (fs.FileMode, error) {
 	return mode, err
 }
 
-func owned(uid, gid int, mode fs.FileMode) modules.Attributes {
+func ownedBy(uid, gid int, mode fs.FileMode) modules.Attributes {
 	return modules.Attributes{Owner: strconv.Itoa(uid), Group: strconv.Itoa(gid), Mode: mode}
 }
 
-// findAccount returns nil for a user who is not there.
+// findAccount returns a user's account, or nil if it does not exist.
 func findAccount(ctx context.Context, r modules.Reader, name string) (*accountResult, error) {
-	line, err := entry(ctx, r, "/etc/passwd", name)
+	line, err := readUserEntry(ctx, r, "/etc/passwd", name)
 	if err != nil {
 		return nil, err
 	}
@@ -208,8 +208,8 @@ func findAccount(ctx context.Context, r modules.Reader, name string) (*accountRe
 	return nil, nil
 }
 
-// entry returns the fields of a user's line in /etc/passwd or /etc/shadow.
-func entry(ctx context.Context, r modules.Reader, file, name string) ([]string, error) {
+// readUserEntry returns the fields of a user's line in /etc/passwd or /etc/shadow.
+func readUserEntry(ctx context.Context, r modules.Reader, file, name string) ([]string, error) {
 	text, err := readText(ctx, r, file)
 	for _, line := range splitLines(text) {
 		if strings.HasPrefix(line, name+":") {

@@ -20,8 +20,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// keyPair is a user's SSH key. It is made here, since ssh-keygen takes a passphrase as an argument and would follow
-// the user's links as root.
+// keyPair holds the parameters of a user's SSH key. The key is generated in-process, because ssh-keygen takes the
+// passphrase as an argument and would follow the user's symlinks as root.
 type keyPair struct {
 	Generate   bool        `param:"generate_ssh_key"`
 	KeyType    string      `param:"ssh_key_type" choices:"rsa,ed25519,ecdsa"`
@@ -37,8 +37,8 @@ type keyResult struct {
 	Fingerprint string `json:"ssh_fingerprint"`
 }
 
-func (k *keyPair) generate(ctx context.Context, c *module.Call, r *userResult, force bool) error {
-	file := below(r.Home, cmp.Or(string(k.KeyFile), ".ssh/id_"+k.KeyType))
+func (k *keyPair) ensureKey(ctx context.Context, c *module.Call, r *userResult, force bool) error {
+	file := resolveAgainst(r.Home, cmp.Or(string(k.KeyFile), ".ssh/id_"+k.KeyType))
 	private, err := modules.Lookup(ctx, c.Host, file)
 	if err != nil {
 		return err
@@ -49,37 +49,39 @@ func (k *keyPair) generate(ctx context.Context, c *module.Call, r *userResult, f
 	}
 	if force || private == nil && public == "" {
 		apply := func(ctx context.Context, h modules.Host) (err error) {
-			public, err = k.write(ctx, h, file, r.accountResult)
+			public, err = k.writeKeyFiles(ctx, h, file, r.accountResult)
 			return err
 		}
 		if err := c.Make(ctx, &r.Result, &modules.Change{Summary: "new SSH key " + file, Apply: apply}); err != nil {
 			return err
 		}
 	}
-	r.keyResult = &keyResult{file, strings.TrimSpace(public), fingerprint(public)}
+	r.keyResult = &keyResult{file, strings.TrimSpace(public), keyFingerprint(public)}
 	return nil
 }
 
-// write makes the two files of a key, and returns the public one.
-func (k *keyPair) write(ctx context.Context, h modules.Host, file string, owner *accountResult) (string, error) {
+// writeKeyFiles writes the private and public key files, and returns the public key.
+func (k *keyPair) writeKeyFiles(ctx context.Context, h modules.Host, file string, owner *accountResult) (string,
+	error) {
 	hostname, err := readText(ctx, h, "/proc/sys/kernel/hostname")
 	if err != nil {
 		return "", err
 	}
-	private, public, err := k.encode(*cmp.Or(k.KeyComment, new("ansible-generated on "+strings.TrimSpace(hostname))))
+	private, public, err := k.newEncodedKey(*cmp.Or(k.KeyComment,
+		new("ansible-generated on "+strings.TrimSpace(hostname))))
 	if err != nil {
-		return "", fmt.Errorf("making an SSH key: %w", err)
+		return "", fmt.Errorf("generating an SSH key: %w", err)
 	}
-	folder, err := modules.Lookup(ctx, h, path.Dir(file))
+	dir, err := modules.Lookup(ctx, h, path.Dir(file))
 	if err != nil {
 		return "", err
 	}
-	if folder == nil {
-		if err := h.MakeDir(ctx, path.Dir(file), owned(owner.UID, owner.GID, 0o700)); err != nil {
+	if dir == nil {
+		if err := h.MakeDir(ctx, path.Dir(file), ownedBy(owner.UID, owner.GID, 0o700)); err != nil {
 			return "", err
 		}
 	}
-	content := modules.Content{Path: file, Data: private, Attributes: owned(owner.UID, owner.GID, 0o600)}
+	content := modules.Content{Path: file, Data: private, Attributes: ownedBy(owner.UID, owner.GID, 0o600)}
 	if err := h.WriteFile(ctx, content); err != nil {
 		return "", err
 	}
@@ -87,7 +89,7 @@ func (k *keyPair) write(ctx context.Context, h modules.Host, file string, owner 
 	return public, h.WriteFile(ctx, content)
 }
 
-func (k *keyPair) encode(comment string) (private []byte, public string, err error) {
+func (k *keyPair) newEncodedKey(comment string) (private []byte, public string, err error) {
 	key, err := k.newKey()
 	if err != nil {
 		return nil, "", err
@@ -109,7 +111,7 @@ func (k *keyPair) encode(comment string) (private []byte, public string, err err
 	return pem.EncodeToMemory(block), public, nil
 }
 
-// newKey has the sizes of ssh-keygen as defaults.
+// newKey generates a key. The default sizes are the same as ssh-keygen's.
 func (k *keyPair) newKey() (crypto.Signer, error) {
 	switch k.KeyType {
 	case "rsa":
@@ -126,8 +128,8 @@ func (k *keyPair) newKey() (crypto.Signer, error) {
 	return nil, fmt.Errorf("ssh_key_bits must be 256, 384 or 521 for ecdsa, not %d", k.KeyBits)
 }
 
-// fingerprint returns the line of ssh-keygen -l; "" for what is no key.
-func fingerprint(public string) string {
+// keyFingerprint returns the line that ssh-keygen -l prints, or "" if the input is not a key.
+func keyFingerprint(public string) string {
 	key, comment, _, _, err := ssh.ParseAuthorizedKey([]byte(public))
 	if err != nil {
 		return ""

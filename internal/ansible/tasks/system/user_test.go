@@ -44,8 +44,8 @@ func TestAccountChanges(t *testing.T) {
 			h.AddUser(c.Argv[len(c.Argv)-1], 1001, "/srv", "/bin/sh")
 			return "", nil
 		}, "useradd")
-		expect(t, h, task, true)
-		contains(t, h.Log(), want)
+		checkAndRun(t, h, task, true)
+		assertContains(t, h.Log(), want)
 		for line := range strings.Lines(h.Log()) {
 			if strings.HasPrefix(line, "exec") && strings.Contains(line, "$6$") {
 				t.Errorf("the hash is an argument: %s", line)
@@ -54,7 +54,7 @@ func TestAccountChanges(t *testing.T) {
 	}
 }
 
-func TestAccountsAsWanted(t *testing.T) {
+func TestAccountsUnchanged(t *testing.T) {
 	for task, want := range map[string]string{
 		"user: {name: ann, uid: 1000, group: ann, groups: adm}":           `"uid":1000,"group":1000,"comment":""`,
 		"user: {name: ann, groups: [], append: true}":                     `"home":"/home/ann"`,
@@ -63,7 +63,7 @@ func TestAccountsAsWanted(t *testing.T) {
 		"user: {name: bob, state: absent}":                                `"state":"absent"`,
 		"group: {name: dba, gid: 50}":                                     `"gid":50`,
 	} {
-		contains(t, settled(t, accountHost(), task), want)
+		assertContains(t, assertUnchanged(t, accountHost(), task), want)
 	}
 }
 
@@ -71,21 +71,21 @@ func TestMissingHome(t *testing.T) {
 	h := accountHost()
 	h.Delete("/home/ann")
 	h.Put("/etc/login.defs", "UMASK 022\nHOME_MODE\t0700\n")
-	expect(t, h, "user: {name: ann}", true)
-	contains(t, h.Log(), "exec as ann cp ", "0700")
-	settled(t, h, "user: {name: ann}")
+	checkAndRun(t, h, "user: {name: ann}", true)
+	assertContains(t, h.Log(), "exec as ann cp ", "0700")
+	assertUnchanged(t, h, "user: {name: ann}")
 }
 
 func TestGeneratedKey(t *testing.T) {
 	h := accountHost()
 	task := "user: {name: ann, generate_ssh_key: true, ssh_key_type: ed25519, " +
 		"ssh_key_comment: c, ssh_key_passphrase: p}"
-	expect(t, h, task, true)
+	checkAndRun(t, h, task, true)
 	signer, err := ssh.ParsePrivateKeyWithPassphrase([]byte(h.Content("/home/ann/.ssh/id_ed25519")), []byte("p"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	contains(t, settled(t, h, task), "256 "+ssh.FingerprintSHA256(signer.PublicKey())+" c (ED25519)")
+	assertContains(t, assertUnchanged(t, h, task), "256 "+ssh.FingerprintSHA256(signer.PublicKey())+" c (ED25519)")
 }
 
 func TestAuthorizedKeys(t *testing.T) {
@@ -103,14 +103,14 @@ func TestAuthorizedKeys(t *testing.T) {
 	} {
 		h := accountHost()
 		h.Put(file, note+first+second)
-		settled(t, h, `authorized_key: {user: ann, key: 'command="echo ssh-rsa X, y",no-pty ssh-rsa AAAA one'}`)
+		assertUnchanged(t, h, `authorized_key: {user: ann, key: 'command="echo ssh-rsa X, y",no-pty ssh-rsa AAAA one'}`)
 		task := "ansible.posix.authorized_key: {user: ann, " + args + "}"
-		expect(t, h, task, true)
+		checkAndRun(t, h, task, true)
 		if got := h.Content(file); got != want {
 			t.Errorf("%s gives\n%s", args, got)
 		}
-		contains(t, h.Log(), "0700", "0600")
-		settled(t, h, task)
+		assertContains(t, h.Log(), "0700", "0600")
+		assertUnchanged(t, h, task)
 	}
 }
 
@@ -120,10 +120,10 @@ func TestAuthorizedKeysRefuseLinks(t *testing.T) {
 	} {
 		h := accountHost()
 		h.PutLink(link, target)
-		_, err := try(t, h, "authorized_key: {user: ann, key: ssh-rsa AAAA}", false)
+		_, err := runTask(t, h, "authorized_key: {user: ann, key: ssh-rsa AAAA}", false)
 		if err == nil {
 			t.Fatalf("%s was followed:\n%s", link, h.Log())
 		}
-		contains(t, err.Error(), "symbolic link")
+		assertContains(t, err.Error(), "symbolic link")
 	}
 }

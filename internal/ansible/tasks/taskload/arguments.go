@@ -12,50 +12,50 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// action reads the module of a task and its parameters. more is the keyword args, or nil.
-func (p *Play) action(t *tasks.Task, key, n, more *yaml.Node) {
+// parseAction parses a task's module and parameters. more is the value of the args keyword, or nil.
+func (p *Play) parseAction(t *tasks.Task, key, n, more *yaml.Node) {
 	spec, _ := p.Catalog.Find(key.Value)
 	t.Module, t.Args = spec.Names[0], value.Map()
 	for _, given := range []*yaml.Node{more, n} {
 		switch {
 		case value.IsNull(given):
 		case value.IsMap(given):
-			p.join(t.Args, given)
+			p.mergeArgs(t.Args, given)
 		case given.Kind != yaml.ScalarNode:
-			p.problem(given, "the parameters of %s are a mapping, or a text of key=value", t.Module)
+			p.addProblem(given, "the parameters of %s must be a mapping or a key=value string", t.Module)
 		case (given == more || spec.FreeForm == "") && isOneExpression(given):
-			t.MoreArgs = p.checked(given)
+			t.MoreArgs = p.checkTemplates(given)
 		default:
-			p.join(t.Args, p.assignments(spec, given))
+			p.mergeArgs(t.Args, p.parseKeyValues(spec, given))
 		}
 	}
 	if t.Includes() {
-		p.apply(t)
+		p.extractApply(t)
 	}
 	p.checkArguments(t, spec, key)
 }
 
-// join keeps the keys, which have places.
-func (p *Play) join(args, more *yaml.Node) {
+// mergeArgs merges more into args. It reuses the key nodes, because they carry source positions.
+func (p *Play) mergeArgs(args, more *yaml.Node) {
 	args.Content = value.Only(args, func(name string) bool { return value.Get(more, name) == nil }).Content
 	args.Content = append(args.Content, more.Content...)
 }
 
 func isOneExpression(n *yaml.Node) bool {
-	words, _ := split(n.Value) // none, if it cannot be split
+	words, _ := splitWords(n.Value) // no words on error
 	return len(words) == 1 && strings.HasPrefix(n.Value[words[0].from:], "{{")
 }
 
 func (p *Play) checkArguments(t *tasks.Task, spec module.Spec, key *yaml.Node) {
 	for name, n := range value.Pairs(t.Args) {
-		switch p.checked(name); {
+		switch p.checkTemplates(name); {
 		case t.IsExpression(name.Value, n):
-			p.conditions(n)
+			p.parseConditions(n)
 		case t.Module == tasks.SetFact && !value.IsTemplate(name):
 			p.variableName(name, t.Module)
 			fallthrough
 		default:
-			p.checked(n)
+			p.checkTemplates(n)
 		}
 	}
 	switch t.Module {
@@ -63,43 +63,43 @@ func (p *Play) checkArguments(t *tasks.Task, spec module.Spec, key *yaml.Node) {
 		return
 	case tasks.Meta:
 		if module.Computed(t.Args) || t.MoreArgs != nil {
-			p.problem(key, "meta takes no template")
+			p.addProblem(key, "meta does not accept templates")
 		}
 	}
 	for _, fault := range spec.Check(t.Args, t.MoreArgs == nil) {
-		p.problem(cmp.Or(fault.Node, key), "%v", fault)
+		p.addProblem(cmp.Or(fault.Node, key), "%v", fault)
 	}
 }
 
-// apply takes the keywords for the included tasks out of the parameters.
-func (p *Play) apply(t *tasks.Task) {
+// extractApply moves the keywords under apply from the parameters to t.Apply.
+func (p *Play) extractApply(t *tasks.Task) {
 	for key, n := range value.Pairs(value.Get(t.Args, "apply")) {
-		if !p.keyword(&t.Apply, key.Value, n) {
-			p.unknown(key, "apply takes no keyword", inherited())
+		if !p.parseKeyword(&t.Apply, key.Value, n) {
+			p.reportUnknownKey(key, "apply takes no keyword", inheritedKeywords())
 		}
 	}
 	t.Args = value.Only(t.Args, func(name string) bool { return name != "apply" })
 }
 
-// assignments reads key=value. That happens before anything is rendered, so a value cannot bring parameters.
-func (p *Play) assignments(spec module.Spec, n *yaml.Node) *yaml.Node {
+// parseKeyValues parses key=value arguments. This happens before rendering, so a value cannot inject parameters.
+func (p *Play) parseKeyValues(spec module.Spec, n *yaml.Node) *yaml.Node {
 	args := value.Map()
 	if !value.IsText(n) { // a secret, or a command such as true
-		args.Content = []*yaml.Node{p.made(cmp.Or(spec.FreeForm, "free form"), n), n}
+		args.Content = []*yaml.Node{p.derivedString(cmp.Or(spec.FreeForm, "free form"), n), n}
 		if n.Tag == value.TagBool {
-			args.Content[1] = p.made(n.Value, n)
+			args.Content[1] = p.derivedString(n.Value, n)
 		}
 		return args
 	}
-	words, err := split(n.Value)
+	words, err := splitWords(n.Value)
 	if err != nil {
-		p.problem(n, "%v: write the parameters of %s as a mapping", err, spec.Names[0])
+		p.addProblem(n, "%v: write the parameters of %s as a mapping", err, spec.Names[0])
 	}
 	var free strings.Builder
 	end := 0
 	for _, w := range words {
-		if name, text, is := assignment(spec, n.Value[w.from:w.to]); is {
-			args.Content = append(args.Content, p.made(name, n), p.made(unquote(text), n))
+		if name, text, is := cutKeyValue(spec, n.Value[w.from:w.to]); is {
+			args.Content = append(args.Content, p.derivedString(name, n), p.derivedString(unquoteValue(text), n))
 		} else {
 			free.WriteString(n.Value[end:w.to])
 		}
@@ -108,18 +108,19 @@ func (p *Play) assignments(spec module.Spec, n *yaml.Node) *yaml.Node {
 	switch rest := strings.TrimSpace(free.String()); {
 	case rest == "":
 	case spec.FreeForm == "":
-		p.problem(n, "%s takes only key=value: write quotes around a value with blanks", spec.Names[0])
+		p.addProblem(n, "%s takes only key=value: quote values that contain spaces", spec.Names[0])
 	default:
 		if strings.HasSuffix(n.Value, "\n") && spec.FreeForm == "cmd" {
 			rest += "\n"
 		}
-		args.Content = append(args.Content, p.made(spec.FreeForm, n), p.made(rest, n))
+		args.Content = append(args.Content, p.derivedString(spec.FreeForm, n), p.derivedString(rest, n))
 	}
 	return args
 }
 
-// assignment reports whether a word is a parameter. In a command, most words with = are part of the command.
-func assignment(spec module.Spec, word string) (name, text string, is bool) {
+// cutKeyValue splits a word into name and value if it is a parameter. In a command, most words with = belong to the
+// command itself.
+func cutKeyValue(spec module.Spec, word string) (name, text string, is bool) {
 	name, text, is = strings.Cut(word, "=")
 	if spec.FreeForm == "cmd" {
 		beside := strings.Fields("chdir creates executable removes stdin stdin_add_newline strip_empty_ends")
@@ -129,20 +130,20 @@ func assignment(spec module.Spec, word string) (name, text string, is bool) {
 	return name, text, is && (identifier.MatchString(strings.ReplaceAll(name, "-", "_")) || computed)
 }
 
-// unquote takes the quotes off a value, and reads its escapes.
-func unquote(text string) string {
+// unquoteValue strips the quotes from a value and decodes its escapes.
+func unquoteValue(text string) string {
 	if len(text) > 1 && strings.ContainsRune(`"'`, rune(text[0])) && text[len(text)-1] == text[0] {
 		text = text[1 : len(text)-1]
 	}
 	return strings.NewReplacer(`\\`, `\`, `\n`, "\n", `\t`, "\t", `\r`, "\r", `\"`, `"`, `\'`, `'`).Replace(text)
 }
 
-// word is a part of a text.
-type word struct{ from, to int }
+// span is the byte range of a word in a string.
+type span struct{ from, to int }
 
-// split finds the words of a text. Blanks in quotes and in Jinja's braces part none.
-func split(text string) ([]word, error) {
-	var words []word
+// splitWords splits a string at whitespace, except inside quotes and Jinja delimiters.
+func splitWords(text string) ([]span, error) {
+	var words []span
 	for at := 0; at < len(text); at++ {
 		if strings.ContainsRune(" \t\n", rune(text[at])) {
 			continue
@@ -151,7 +152,7 @@ func split(text string) ([]word, error) {
 		if err != nil {
 			return nil, err
 		}
-		words = append(words, word{at, at + length})
+		words = append(words, span{at, at + length})
 		at += length
 	}
 	return words, nil
@@ -164,7 +165,7 @@ func wordLength(text string) (int, error) {
 		case c == '\\' && at+1 < len(text) && text[at+1] != '\n':
 			at++
 		case c == '{':
-			at += braces(text[at:])
+			at += jinjaTagEnd(text[at:])
 		case c == quote:
 			quote = 0
 		case quote != 0:
@@ -180,8 +181,8 @@ func wordLength(text string) (int, error) {
 	return len(text), nil
 }
 
-// braces returns how far it is to the last character of the Jinja that a text begins with; 0 if it begins with none.
-func braces(text string) int {
+// jinjaTagEnd returns the index of the last character of the Jinja tag at the start of text, or 0 if there is none.
+func jinjaTagEnd(text string) int {
 	for _, pair := range [][2]string{{"{{", "}}"}, {"{%", "%}"}, {"{#", "#}"}} {
 		if end := strings.Index(text, pair[1]); end > 0 && strings.HasPrefix(text, pair[0]) {
 			return end + 1

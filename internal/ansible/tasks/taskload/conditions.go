@@ -14,30 +14,31 @@ import (
 
 var (
 	embedded = regexp.MustCompile(`(?s)\{\{(.*?)\}\}`)
-	// literal is a text in quotes, whose templates may have quotes of their own; or a template outside of any.
+	// literal matches a quoted string (templates in it may contain quotes), or a template outside of quotes.
 	literal = regexp.MustCompile(`(?s)\{\{.*?\}\}|'(?:\{\{.*?\}\}|[^'\\]|\\.)*'|"(?:\{\{.*?\}\}|[^"\\]|\\.)*"`)
 )
 
-// conditions reads an expression without braces, or a list of them.
-func (l *Library) conditions(n *yaml.Node) []*yaml.Node {
+// parseConditions parses a bare expression or a list of them.
+func (l *Library) parseConditions(n *yaml.Node) []*yaml.Node {
 	list := slices.DeleteFunc(slices.Clone(tasks.Listed(n)), func(n *yaml.Node) bool { return value.IsNull(n) })
 	for _, condition := range list {
 		switch {
 		case condition.Kind != yaml.ScalarNode:
-			l.problem(condition, "a condition is a text: write quotes around one with a colon or braces in it")
+			l.addProblem(condition, "a condition must be a string: quote it if it contains a colon or braces")
 		case !value.IsText(condition):
-		case !spliced(condition):
-			l.problem(condition, "a condition is an expression already: write it without {{ }}, as in n == 4")
+		case !inlineTemplates(condition):
+			l.addProblem(condition, "a condition is already an expression: write it without {{ }}, as in n == 4")
 		default:
-			l.check(condition, variables.ExpressionForm(condition))
+			l.checkTemplate(condition, variables.ExpressionForm(condition))
 		}
 	}
 	return list
 }
 
-// spliced rewrites '{{ a }}' == b, which Ansible renders before it evaluates it, as an expression that keeps the
-// value a text. It reports false for a template outside of quotes, unless that is the whole condition.
-func spliced(condition *yaml.Node) (ok bool) {
+// inlineTemplates rewrites a condition such as '{{ a }}' == b to use string concatenation. Ansible would render it
+// first and then evaluate it; the rewrite keeps the value from being evaluated. It returns false if a template is
+// outside of quotes, unless that template is the whole condition.
+func inlineTemplates(condition *yaml.Node) (ok bool) {
 	text := strings.TrimSpace(condition.Value)
 	if condition.Tag == value.TagUnsafe || strings.HasPrefix(text, "{%") || embedded.FindString(text) == text {
 		return true

@@ -11,26 +11,26 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// expand makes a block of an import, and reads what an include with a plain name stands for.
-func (p *Play) expand(t *tasks.Task, n *yaml.Node, f tasks.Frame) {
+// expandInclude turns an import into a block, and preloads the tasks of an include with a literal name.
+func (p *Play) expandInclude(t *tasks.Task, n *yaml.Node, f tasks.Frame) {
 	imports := t.Module == tasks.ImportTasks || t.Module == tasks.ImportRole
 	if !imports && !t.Includes() {
 		return
 	}
-	p.checkIncluding(t, n, imports)
+	p.checkIncludeKeywords(t, n, imports)
 	if t.Includes() {
 		t.Params, t.Vars = t.Vars, 0
 	}
 	if t.Includes() && (module.Computed(t.Args) || t.MoreArgs != nil) {
 		return
 	}
-	args, err := p.early(t.Args, f.Enter(t))
+	args, err := p.renderEarly(t.Args, f.Enter(t))
 	if err != nil {
-		p.problem(n, "%s: %v; an include may use all variables", t.Module, err)
+		p.addProblem(n, "%s: %v; an include may use all variables", t.Module, err)
 		return
 	}
 	spec, _ := p.Catalog.Find(t.Module)
-	m, _ := spec.Decode(args, nil) // what is wrong has been told
+	m, _ := spec.Decode(args, nil) // errors were already reported
 	switch a := m.(type) {
 	case *tasks.RoleArgs:
 		p.expandRole(t, a, f, imports)
@@ -42,21 +42,22 @@ func (p *Play) expand(t *tasks.Task, n *yaml.Node, f tasks.Frame) {
 	}
 }
 
-// checkIncluding reports keywords that would have no effect.
-func (p *Play) checkIncluding(t *tasks.Task, n *yaml.Node, imports bool) {
-	idle := []string{"changed_when", "delay", "failed_when", "retries", "until"}
+// checkIncludeKeywords reports keywords that would have no effect on an include or import.
+func (p *Play) checkIncludeKeywords(t *tasks.Task, n *yaml.Node, imports bool) {
+	ineffective := []string{"changed_when", "delay", "failed_when", "retries", "until"}
 	if imports {
-		idle = append(idle, "listen", "register")
+		ineffective = append(ineffective, "listen", "register")
 	} else {
-		idle = append(idle, "become", "become_user", "check_mode", "delegate_to", "diff", "environment", "notify")
+		ineffective = append(ineffective, "become", "become_user", "check_mode", "delegate_to", "diff", "environment",
+			"notify")
 	}
 	for key := range value.Pairs(n) {
-		if slices.Contains(idle, key.Value) {
-			p.problem(key, "%s has no keyword %s: write it at the tasks, or around them in a block", t.Module, key.Value)
+		if slices.Contains(ineffective, key.Value) {
+			p.addProblem(key, "%s has no keyword %s: set it on the tasks, or on a block around them", t.Module, key.Value)
 		}
 	}
 	if imports && t.Loop != nil {
-		p.problem(n, "%s has no loops: write include in place of import", t.Module)
+		p.addProblem(n, "%s cannot loop: use include instead of import", t.Module)
 	}
 }
 
@@ -66,58 +67,58 @@ func (p *Play) expandRole(t *tasks.Task, a *tasks.RoleArgs, f tasks.Frame, impor
 		return
 	}
 	a.Public = true
-	if role := p.role(t, a, f); role != nil {
+	if role := p.loadRole(t, a, f); role != nil {
 		t.Block = []*tasks.Task{role}
 	}
 }
 
 func (p *Play) expandTasks(t *tasks.Task, a *tasks.TasksArgs, f tasks.Frame, imports bool) {
-	path, err := p.finder(f, variables.FolderTasks).Find(variables.FolderTasks, a.File)
+	path, err := p.fileFinder(f, variables.FolderTasks).Find(variables.FolderTasks, a.File)
 	switch {
 	case err != nil:
-		p.problemAt(p.Pos(t), "%v", err)
+		p.addProblemAt(p.Pos(t), "%v", err)
 	case !imports:
 		p.TasksBody(path, f)
-	case slices.Contains(p.open, path):
-		p.problemAt(p.Pos(t), "%s imports itself: write include_tasks with a condition", shown(path))
+	case slices.Contains(p.loading, path):
+		p.addProblemAt(p.Pos(t), "%s imports itself: write include_tasks with a condition", displayPath(path))
 	default:
-		t.Block = p.file(path, f.Enter(t))
+		t.Block = p.loadTaskFile(path, f.Enter(t))
 	}
 }
 
-// file reads a file of tasks.
-func (p *Play) file(path string, f tasks.Frame) []*tasks.Task {
-	n := p.Files.LoadWith(shown(path), "", p.Problems)
+// loadTaskFile loads a file of tasks.
+func (p *Play) loadTaskFile(path string, f tasks.Frame) []*tasks.Task {
+	n := p.Files.LoadWith(displayPath(path), "", p.Problems)
 	if n == nil {
-		p.faults = append(p.faults, shown(path)+" cannot be read")
+		p.faults = append(p.faults, displayPath(path)+" cannot be read")
 		return nil
 	}
-	p.open = append(p.open, path)
-	defer func() { p.open = p.open[:len(p.open)-1] }()
+	p.loading = append(p.loading, path)
+	defer func() { p.loading = p.loading[:len(p.loading)-1] }()
 	f.Dir = filepath.Dir(path)
-	return p.list(p.typed(n), f)
+	return p.parseTaskList(p.toTyped(n), f)
 }
 
-// body returns what an include stands for. It is read once, and may include itself.
-func (p *Play) body(key string, f tasks.Frame, read func() []*tasks.Task) *tasks.Task {
+// loadBody returns the tasks of an include. They are loaded only once, so they may include themselves.
+func (p *Play) loadBody(key string, f tasks.Frame, read func() []*tasks.Task) *tasks.Task {
 	if p.bodies[key] == nil {
-		body, open := p.newTask(nil, f), p.open
-		p.bodies[key], p.open = body, nil
+		body, open := p.newTask(nil, f), p.loading
+		p.bodies[key], p.loading = body, nil
 		defer p.failIfFaulty(body, len(p.faults))
 		body.Block = read()
-		p.open = open
+		p.loading = open
 	}
 	return p.bodies[key]
 }
 
-// TasksBody returns the tasks of a file that is included.
+// TasksBody returns the tasks of an included file.
 func (p *Play) TasksBody(path string, f tasks.Frame) *tasks.Task {
-	return p.body(tasks.TasksKey(f, path), f, func() []*tasks.Task { return p.file(path, f) })
+	return p.loadBody(tasks.TasksKey(f, path), f, func() []*tasks.Task { return p.loadTaskFile(path, f) })
 }
 
-// RoleBody returns the tasks of a role that is included.
+// RoleBody returns the tasks of an included role.
 func (p *Play) RoleBody(t *tasks.Task, a *tasks.RoleArgs, f tasks.Frame) *tasks.Task {
-	return p.body(tasks.RoleKey(t, a), f, func() []*tasks.Task {
-		return slices.DeleteFunc([]*tasks.Task{p.role(t, a, f)}, func(t *tasks.Task) bool { return t == nil })
+	return p.loadBody(tasks.RoleKey(t, a), f, func() []*tasks.Task {
+		return slices.DeleteFunc([]*tasks.Task{p.loadRole(t, a, f)}, func(t *tasks.Task) bool { return t == nil })
 	})
 }

@@ -16,26 +16,27 @@ import (
 
 var identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
-// inherited returns the keywords that roles, blocks and tasks have.
-func inherited() []string {
+// inheritedKeywords returns the keywords that are valid on roles, blocks and tasks.
+func inheritedKeywords() []string {
 	return strings.Fields(`any_errors_fatal become become_method become_user check_mode collections connection
 		delegate_to diff environment ignore_errors no_log notify run_once tags timeout when`)
 }
 
-// own returns the other keywords of a task.
-func own() []string {
+// taskKeywords returns the remaining keywords of a task, which are not inherited.
+func taskKeywords() []string {
 	return strings.Fields(`action args changed_when delay failed_when listen local_action loop loop_control name
 		register retries until vars`)
 }
 
-// unsupported says what to do without a keyword of Ansible's; "" for another key.
-func unsupported(key string) string {
+// unsupportedMessage returns the error message for an Ansible keyword that pgrun does not support, or "" for other
+// keys.
+func unsupportedMessage(key string) string {
 	for _, refused := range []struct{ keys, why string }{
-		{"async poll", "start long work as a unit of systemd, and wait for it with until"},
+		{"async poll", "start long-running work as a systemd unit, and wait for it with until"},
 		{"throttle", "give the task a play of its own with serial"},
 		{"remote_user port", "write ansible_user and ansible_port into the inventory"},
 		{"delegate_facts", "gather facts in a play for that host, and read them from hostvars"},
-		{"module_defaults", "write the parameters at each task; args takes a variable that has them"},
+		{"module_defaults", "set the parameters on each task; args accepts a variable that holds them"},
 		{"become_exe become_flags debugger ignore_unreachable", "leave it out"},
 		{"include", "write include_tasks or import_tasks"},
 		{"sudo sudo_user", "write become and become_user"},
@@ -47,9 +48,9 @@ func unsupported(key string) string {
 	return ""
 }
 
-// keyword reads one that is inherited, and reports whether the name is one.
-func (p *Play) keyword(k *tasks.Keywords, name string, n *yaml.Node) bool {
-	if !slices.Contains(inherited(), name) {
+// parseKeyword parses an inherited keyword. It returns false if name is not one.
+func (p *Play) parseKeyword(k *tasks.Keywords, name string, n *yaml.Node) bool {
+	if !slices.Contains(inheritedKeywords(), name) {
 		return false
 	}
 	if value.IsNull(n) {
@@ -62,77 +63,77 @@ func (p *Play) keyword(k *tasks.Keywords, name string, n *yaml.Node) bool {
 	texts := map[string]**yaml.Node{"become_user": &k.BecomeUser, "delegate_to": &k.DelegateTo, "timeout": &k.Timeout}
 	switch {
 	case flags[name] != nil && module.Computed(n):
-		*flags[name] = p.checked(n)
+		*flags[name] = p.checkTemplates(n)
 	case flags[name] != nil:
-		*flags[name] = p.literal(n, name)
+		*flags[name] = p.parseStaticBool(n, name)
 	case texts[name] != nil:
-		*texts[name] = p.scalar(n, name)
+		*texts[name] = p.parseScalar(n, name)
 	default:
-		p.otherKeyword(k, name, n)
+		p.parseOtherKeyword(k, name, n)
 	}
 	return true
 }
 
-func (p *Play) otherKeyword(k *tasks.Keywords, name string, n *yaml.Node) {
+func (p *Play) parseOtherKeyword(k *tasks.Keywords, name string, n *yaml.Node) {
 	switch name {
 	case "any_errors_fatal":
-		k.AnyErrorsFatal = p.literal(n, name)
+		k.AnyErrorsFatal = p.parseStaticBool(n, name)
 	case "run_once":
-		k.RunOnce = p.literal(n, name)
+		k.RunOnce = p.parseStaticBool(n, name)
 	case "when":
-		k.When = p.conditions(n)
+		k.When = p.parseConditions(n)
 	case "environment":
-		k.Environment = tasks.Listed(p.checked(n))
+		k.Environment = tasks.Listed(p.checkTemplates(n))
 	case "notify":
-		k.Notify = tasks.Listed(p.checked(n))
+		k.Notify = tasks.Listed(p.checkTemplates(n))
 		p.notified = append(p.notified, k.Notify...)
 	case "tags":
-		k.Tags = p.tags(n)
+		k.Tags = p.parseTags(n)
 	case "become_method":
 		if !strings.HasSuffix(n.Value, "sudo") {
-			p.problem(n, "become_method: pgrun has only sudo")
+			p.addProblem(n, "become_method: pgrun has only sudo")
 		}
 	case "connection":
-		p.connection(k, n)
-	} // collections: a module has one meaning, whichever they are
+		p.parseConnection(k, n)
+	} // collections is ignored: module names resolve the same way regardless
 }
 
-func (p *Play) connection(k *tasks.Keywords, n *yaml.Node) {
+func (p *Play) parseConnection(k *tasks.Keywords, n *yaml.Node) {
 	switch n.Value {
 	case "local":
 		k.DelegateTo = value.Text("localhost")
 	case "ssh":
 	default:
-		p.problem(n, "connection: pgrun has ssh and local")
+		p.addProblem(n, "connection: pgrun supports only ssh and local")
 	}
 }
 
-// literal reads true or false, which must be the same for all hosts.
-func (p *Play) literal(n *yaml.Node, name string) *yaml.Node {
-	known, err := p.early(n, p.frame())
+// parseStaticBool parses a boolean that must be the same for all hosts.
+func (p *Play) parseStaticBool(n *yaml.Node, name string) *yaml.Node {
+	known, err := p.renderEarly(n, p.rootFrame())
 	if err != nil {
-		p.problem(n, "%s: %v", name, err)
+		p.addProblem(n, "%s: %v", name, err)
 		return nil
 	}
 	yes, ok := value.Boolean(known)
 	if !ok {
-		p.problem(n, "%s: must be true or false", name)
+		p.addProblem(n, "%s: must be true or false", name)
 	}
 	return value.Bool(yes)
 }
 
-func (p *Play) scalar(n *yaml.Node, name string) *yaml.Node {
+func (p *Play) parseScalar(n *yaml.Node, name string) *yaml.Node {
 	if n.Kind != yaml.ScalarNode {
-		p.problem(n, "%s: must be a single value: write quotes around one that begins with {{", name)
+		p.addProblem(n, "%s: must be a single value: quote a value that begins with {{", name)
 		return nil
 	}
-	return p.checked(n)
+	return p.checkTemplates(n)
 }
 
-func (p *Play) tags(n *yaml.Node) []string {
-	known, err := p.early(n, p.frame())
+func (p *Play) parseTags(n *yaml.Node) []string {
+	known, err := p.renderEarly(n, p.rootFrame())
 	if err != nil {
-		p.problem(n, "tags: %v", err)
+		p.addProblem(n, "tags: %v", err)
 	}
 	var tags []string
 	value.Walk(known, func(n *yaml.Node) {
@@ -147,24 +148,24 @@ func (p *Play) tags(n *yaml.Node) []string {
 
 func (p *Play) variableName(n *yaml.Node, keyword string) string {
 	if !identifier.MatchString(n.Value) {
-		p.problem(n, "%s: must be the name of a variable: letters, digits and _", keyword)
+		p.addProblem(n, "%s: must be the name of a variable: letters, digits and _", keyword)
 	}
 	return n.Value
 }
 
-// taskKeyword reads one that blocks do not have.
-func (p *Play) taskKeyword(t *tasks.Task, name string, n *yaml.Node) {
+// parseTaskKeyword parses a keyword that is valid on tasks but not on blocks.
+func (p *Play) parseTaskKeyword(t *tasks.Task, name string, n *yaml.Node) {
 	switch name {
 	case "changed_when":
-		t.ChangedWhen = p.conditions(n)
+		t.ChangedWhen = p.parseConditions(n)
 	case "failed_when":
-		t.FailedWhen = p.conditions(n)
+		t.FailedWhen = p.parseConditions(n)
 	case "until":
-		t.Until = p.conditions(n)
+		t.Until = p.parseConditions(n)
 	case "retries":
-		t.Retries = p.scalar(n, name)
+		t.Retries = p.parseScalar(n, name)
 	case "delay":
-		t.Delay = p.scalar(n, name)
+		t.Delay = p.parseScalar(n, name)
 	case "register":
 		t.Register = p.variableName(n, name)
 	case "listen":
@@ -174,26 +175,26 @@ func (p *Play) taskKeyword(t *tasks.Task, name string, n *yaml.Node) {
 	}
 }
 
-// loop reads loop or with_*.
-func (p *Play) loop(t *tasks.Task, key, n, control *yaml.Node) {
+// parseLoop parses loop or with_*.
+func (p *Play) parseLoop(t *tasks.Task, key, n, control *yaml.Node) {
 	if t.Loop != nil {
-		p.problem(key, "the task has two loops: keep one")
+		p.addProblem(key, "the task has two loops: keep one")
 	}
-	t.Loop = &tasks.Loop{Items: p.checked(n), Var: "item"}
+	t.Loop = &tasks.Loop{Items: p.checkTemplates(n), Var: "item"}
 	if plugin, with := strings.CutPrefix(key.Value, "with_"); with {
 		var err error
 		if t.Loop.Lookup, err = variables.Plugin(plugin); err != nil {
-			p.problem(key, "%s: %v", key.Value, err)
+			p.addProblem(key, "%s: %v", key.Value, err)
 		}
 	} else if n.Kind != yaml.SequenceNode && !module.Computed(n) {
-		p.problem(n, `loop: must be a list, or "{{ an expression }}" that yields one`)
+		p.addProblem(n, `loop: must be a list, or "{{ an expression }}" that yields one`)
 	}
-	p.loopControl(t.Loop, control)
+	p.parseLoopControl(t.Loop, control)
 }
 
-func (p *Play) loopControl(loop *tasks.Loop, control *yaml.Node) {
+func (p *Play) parseLoopControl(loop *tasks.Loop, control *yaml.Node) {
 	if !value.IsNull(control) && !value.IsMap(control) {
-		p.problem(control, "loop_control: must be a mapping")
+		p.addProblem(control, "loop_control: must be a mapping")
 	}
 	for key, n := range value.Pairs(control) {
 		switch key.Value {
@@ -202,14 +203,14 @@ func (p *Play) loopControl(loop *tasks.Loop, control *yaml.Node) {
 		case "index_var":
 			loop.IndexVar = p.variableName(n, key.Value)
 		case "label":
-			loop.Label = p.checked(n)
+			loop.Label = p.checkTemplates(n)
 		case "pause":
-			loop.Pause = p.scalar(n, key.Value)
+			loop.Pause = p.parseScalar(n, key.Value)
 		case "extended":
-			loop.Extended = tasks.Yes(p.literal(n, key.Value))
+			loop.Extended = tasks.Yes(p.parseStaticBool(n, key.Value))
 		default:
 			known := []string{"loop_var", "index_var", "label", "pause", "extended"}
-			p.problem(key, "loop_control: unknown key %q%s", key.Value, config.DidYouMean(key.Value, known))
+			p.addProblem(key, "loop_control: unknown key %q%s", key.Value, config.DidYouMean(key.Value, known))
 		}
 	}
 }

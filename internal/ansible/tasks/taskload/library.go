@@ -1,4 +1,4 @@
-// Package taskload reads Ansible's tasks, handlers and role folders, and reports all that pgrun cannot run.
+// Package taskload loads Ansible tasks, handlers and role directories, and reports everything that pgrun cannot run.
 package taskload
 
 import (
@@ -15,36 +15,36 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// mostTasks bounds imports, which can multiply.
-const mostTasks = 50_000
+// maxTasks limits the number of tasks, which nested imports can multiply.
+const maxTasks = 50_000
 
-// Library is what has been read for a playbook.
+// Library holds everything that has been loaded for a playbook.
 type Library struct {
 	Files     *config.Files
 	Problems  *config.Problems
 	RolesPath []string
-	Own       []string // the roles that are written in Go
-	// Given are the variables that count while a playbook is read: those that no host is needed for.
+	Own       []string // the built-in roles, written in Go
+	// Given holds the variables available while the playbook is loaded, which are those that do not depend on a host.
 	Given     []*yaml.Node
 	Catalog   tasks.Catalog
 	Templates variables.Templates
-	Tags      []string // of all tasks
-	Named     []string // the variables that were read while the playbook was
+	Tags      []string // the tags of all tasks
+	Named     []string // the variables that were read while loading the playbook
 
-	tasks   []*tasks.Task
-	places  []config.Pos // of the tasks
-	faults  []string     // of the tasks that are being read
-	layers  []*yaml.Node
-	sources []*yaml.Node
-	keys    map[*yaml.Node]string // of the sources
+	tasks     []*tasks.Task
+	positions []config.Pos // parallel to tasks
+	faults    []string     // errors in the tasks currently being loaded
+	layers    []*yaml.Node
+	sources   []*yaml.Node
+	keys      map[*yaml.Node]string // the key of each node in sources
 }
 
-// NewLibrary returns an empty one.
+// NewLibrary returns an empty Library.
 func NewLibrary(files *config.Files, problems *config.Problems) *Library {
 	return &Library{Files: files, Problems: problems, Catalog: tasks.NewCatalog()}
 }
 
-// Task returns the task of an ID, or nil.
+// Task returns the task with the given ID, or nil.
 func (l *Library) Task(id int) *tasks.Task {
 	if id < 1 || id > len(l.tasks) {
 		return nil
@@ -52,10 +52,10 @@ func (l *Library) Task(id int) *tasks.Task {
 	return l.tasks[id-1]
 }
 
-// Pos returns where a task is written.
-func (l *Library) Pos(t *tasks.Task) config.Pos { return l.places[t.ID-1] }
+// Pos returns the source position of a task.
+func (l *Library) Pos(t *tasks.Task) config.Pos { return l.positions[t.ID-1] }
 
-// Layer returns the variables of a layer of the playbook, or nil.
+// Layer returns the variables of a playbook layer, or nil.
 func (l *Library) Layer(id tasks.Layer) *yaml.Node {
 	if id < 1 || int(id) > len(l.layers) {
 		return nil
@@ -71,10 +71,10 @@ func (l *Library) addLayer(vars *yaml.Node) tasks.Layer {
 	return tasks.Layer(len(l.layers))
 }
 
-// Source returns the key of a secret, and the node that says where it comes from.
+// Source returns the key of a secret and the node of its original reference.
 func (l *Library) Source(n *yaml.Node) (key string, source *yaml.Node) {
 	if n.Tag == variables.TagSource {
-		at, _ := strconv.Atoi(n.Value) // StandIn has written it
+		at, _ := strconv.Atoi(n.Value) // StandIn wrote this number
 		return n.Value, l.sources[at]
 	}
 	if l.keys == nil {
@@ -86,32 +86,32 @@ func (l *Library) Source(n *yaml.Node) (key string, source *yaml.Node) {
 	return l.keys[n], n
 }
 
-// StandIn returns what a host gets in the place of a source.
+// StandIn returns the placeholder that a host receives instead of a secret reference.
 func (l *Library) StandIn(n *yaml.Node) *yaml.Node {
 	key, _ := l.Source(n)
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: variables.TagSource, Value: key}
 }
 
-// typed returns a node as a host gets it. The comment of a text is its place.
-func (l *Library) typed(n *yaml.Node) *yaml.Node {
+// toTyped converts a node to the form that is sent to hosts. Each string's LineComment holds its source position.
+func (l *Library) toTyped(n *yaml.Node) *yaml.Node {
 	made := value.Typed(n, func(made, from *yaml.Node) {
 		l.Files.Adopt(made, from)
 		if value.IsText(made) {
 			made.LineComment = l.Files.Pos(from).String()
 		}
 		for i, child := range made.Content {
-			made.Content[i] = l.sourced(child)
+			made.Content[i] = l.replaceSecretRef(child)
 		}
 	})
-	return l.sourced(made)
+	return l.replaceSecretRef(made)
 }
 
-func (l *Library) sourced(n *yaml.Node) *yaml.Node {
+func (l *Library) replaceSecretRef(n *yaml.Node) *yaml.Node {
 	switch {
 	case n.Tag == variables.TagSource, n.Tag == value.TagUnsafe, len(n.Tag) > 1 && n.Tag[1] == '!':
 		return n
 	case !variables.IsSource(n):
-		l.problem(n, "%s is not written as the source of a secret is", n.Tag)
+		l.addProblem(n, "%s is not a valid secret reference", n.Tag)
 		return value.Null()
 	}
 	made := l.StandIn(n)
@@ -120,8 +120,8 @@ func (l *Library) sourced(n *yaml.Node) *yaml.Node {
 	return made
 }
 
-// made returns a text that stands for a part of a node.
-func (l *Library) made(text string, from *yaml.Node) *yaml.Node {
+// derivedString returns a string node for a part of another node, with that node's position.
+func (l *Library) derivedString(text string, from *yaml.Node) *yaml.Node {
 	n := value.Written(text)
 	n.Line, n.Column, n.LineComment = from.Line, from.Column, l.Files.Pos(from).String()
 	if from.Tag == value.TagUnsafe {
@@ -131,17 +131,17 @@ func (l *Library) made(text string, from *yaml.Node) *yaml.Node {
 	return n
 }
 
-func (l *Library) problem(n *yaml.Node, format string, args ...any) {
-	l.problemAt(l.Files.Pos(n), format, args...)
+func (l *Library) addProblem(n *yaml.Node, format string, args ...any) {
+	l.addProblemAt(l.Files.Pos(n), format, args...)
 }
 
-func (l *Library) problemAt(pos config.Pos, format string, args ...any) {
+func (l *Library) addProblemAt(pos config.Pos, format string, args ...any) {
 	l.Problems.Add(pos, "", format, args...)
 	l.faults = append(l.faults, pos.String()+": "+fmt.Sprintf(format, args...))
 }
 
-// failIfFaulty makes a task fail if there have been more than so many faults. A run can begin with such a task only
-// in a file that a computed name may mean.
+// failIfFaulty replaces t with a fail task if the number of faults has grown beyond before. Normally a fault prevents
+// the run; such a task survives only in a file that a computed name may match.
 func (l *Library) failIfFaulty(t *tasks.Task, before int) {
 	if len(l.faults) > before {
 		*t = tasks.Task{
@@ -152,7 +152,7 @@ func (l *Library) failIfFaulty(t *tasks.Task, before int) {
 	}
 }
 
-// Parse returns a template, or why pgrun cannot render it.
+// Parse parses a template, and returns an error if pgrun cannot render it.
 func (l *Library) Parse(text string, form jinja.Form) (*jinja.Template, error) {
 	t, err := l.Templates.Parse(text, jinja.Options{Form: form})
 	if err != nil {
@@ -169,23 +169,23 @@ func (l *Library) Parse(text string, form jinja.Form) (*jinja.Template, error) {
 	return t, nil
 }
 
-// checked returns a typed node, and reports its templates that cannot be rendered.
-func (l *Library) checked(n *yaml.Node) *yaml.Node {
+// checkTemplates reports the templates in a typed node that cannot be rendered, and returns the node.
+func (l *Library) checkTemplates(n *yaml.Node) *yaml.Node {
 	value.Walk(n, func(n *yaml.Node) {
 		if value.IsTemplate(n) {
-			l.check(n, jinja.InValue)
+			l.checkTemplate(n, jinja.InValue)
 		}
 	})
 	return n
 }
 
-func (l *Library) check(n *yaml.Node, form jinja.Form) {
+func (l *Library) checkTemplate(n *yaml.Node, form jinja.Form) {
 	if _, err := l.Parse(n.Value, form); err != nil {
-		l.problem(n, "%v", err)
+		l.addProblem(n, "%v", err)
 	}
 }
 
-// Early renders what must be known before there are hosts. below are variables that -e overrides.
+// Early renders a value at load time, before hosts are known. The layers in below have lower precedence than -e.
 func (l *Library) Early(n *yaml.Node, dir string, below ...*yaml.Node) (*yaml.Node, error) {
 	s := &variables.Scope{
 		Layers: slices.Concat(below, l.Given), Templates: &l.Templates,
@@ -197,7 +197,8 @@ func (l *Library) Early(n *yaml.Node, dir string, below ...*yaml.Node) (*yaml.No
 	}
 	made, err := s.Render(n)
 	if variables.IsUndefined(err) {
-		return nil, errors.New(err.Error() + " while the playbook is read: only -e and the play's variables count here")
+		return nil, errors.New(err.Error() + " while the playbook is read: only -e and the play's variables are available " +
+			"here")
 	}
 	return made, err
 }

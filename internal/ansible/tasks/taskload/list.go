@@ -14,7 +14,7 @@ type Listed struct {
 	Tags   []string `json:"tags,omitempty"`
 }
 
-// List returns the tasks that the tags select. What an include stands for depends on the host, and is left out.
+// List returns the tasks that the tags select. Included tasks depend on the host, so they are not listed.
 func (p *Play) List(only, skip []string) []Listed {
 	var list []Listed
 	tasks.Each([]*tasks.Task{p.Root}, tasks.Frame{}, func(t *tasks.Task, f tasks.Frame) {

@@ -12,80 +12,80 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Play is the tasks of a play, and what reads more of them: the name of an included file may depend on the host.
+// Play holds the tasks of a play. It can load more later, because the name of an included file may depend on the host.
 type Play struct {
 	tasks.Play
 	*Library
-	Dir string // of the playbook
+	Dir string // the playbook directory
 
 	node     *yaml.Node
-	asked    bool // the play has tasks, or asks for facts
+	hasTasks bool // the play has tasks, or sets gather_facts
 	bodies   map[string]*tasks.Task
 	varFiles map[string]tasks.Layer
-	applied  []string // roles with their parameters
-	open     []string // files and roles that are being read
+	applied  []string // the roles already added, with their parameters
+	loading  []string // files and roles currently being loaded
 	notified []*yaml.Node
 }
 
-// PlayKeys returns the keys of a play that are read here.
+// PlayKeys returns the play keys that this package handles.
 func PlayKeys() []string {
 	return strings.Fields(`become become_method become_user check_mode collections connection diff environment
 		force_handlers gather_facts gather_subset handlers ignore_errors no_log post_tasks pre_tasks run_once strategy
 		tasks timeout vars vars_files`)
 }
 
-// Begin reads a play up to its roles.
+// Begin loads the parts of a play that come before its roles.
 func (l *Library) Begin(n *yaml.Node, file string) *Play {
-	dir, _ := filepath.Abs(filepath.Dir(file)) // without a working folder no file is found, which is told then
+	dir, _ := filepath.Abs(filepath.Dir(file)) // on error no file is found, which is reported later
 	own := value.Map()
 	for key, v := range value.Pairs(n) {
 		if slices.Contains(PlayKeys(), key.Value) || key.Value == "any_errors_fatal" {
-			own.Content = append(own.Content, l.typed(key), l.typed(v))
+			own.Content = append(own.Content, l.toTyped(key), l.toTyped(v))
 		}
 	}
 	p := &Play{Library: l, Dir: dir, node: own, bodies: map[string]*tasks.Task{}, varFiles: map[string]tasks.Layer{}}
 	p.Root = p.newTask(n, tasks.Frame{Dir: dir})
-	p.Vars = []tasks.Layer{p.variables(value.Get(own, "vars"))}
+	p.Vars = []tasks.Layer{p.parseVars(value.Get(own, "vars"))}
 	for key, v := range value.Pairs(own) {
-		p.playKey(key.Value, v)
+		p.parsePlayKey(key.Value, v)
 	}
-	p.facts()
-	p.varsFiles()
-	p.section("pre_tasks")
+	p.addFactGathering()
+	p.loadVarsFiles()
+	p.addSection("pre_tasks")
 	return p
 }
 
-func (p *Play) playKey(name string, n *yaml.Node) {
+func (p *Play) parsePlayKey(name string, n *yaml.Node) {
 	switch name {
-	case "any_errors_fatal": // the caller reports a wrong one
+	case "any_errors_fatal": // the caller reports an invalid value
 		yes, _ := value.Boolean(n)
 		p.Root.AnyErrorsFatal = value.Bool(yes)
 	case "force_handlers":
-		p.ForceHandlers = tasks.Yes(p.literal(n, name))
+		p.ForceHandlers = tasks.Yes(p.parseStaticBool(n, name))
 	case "strategy":
 		if n.Value != "linear" && n.Value != "free" {
-			p.problem(n, "strategy: pgrun has free, which is its default, and linear")
+			p.addProblem(n, "strategy: pgrun supports only free (its default) and linear")
 		}
 		p.Root.Linear = value.Bool(n.Value == "linear")
 	default:
-		p.keyword(&p.Root.Keywords, name, n)
+		p.parseKeyword(&p.Root.Keywords, name, n)
 	}
 }
 
-func (p *Play) frame() tasks.Frame { return tasks.Frame{Dir: p.Dir} }
+func (p *Play) rootFrame() tasks.Frame { return tasks.Frame{Dir: p.Dir} }
 
-// implicit adds a step that nobody has written.
-func (p *Play) implicit(at *yaml.Node, name, module string, args *yaml.Node) *tasks.Task {
-	t := p.newTask(at, p.frame())
+// addImplicitTask adds a step that is not written in the playbook.
+func (p *Play) addImplicitTask(at *yaml.Node, name, module string, args *yaml.Node) *tasks.Task {
+	t := p.newTask(at, p.rootFrame())
 	t.Name, t.Module, t.Args = value.Text(name), module, args
 	t.Tags, t.RunOnce = []string{tasks.TagAlways}, value.Bool(false)
 	p.Root.Block = append(p.Root.Block, t)
 	return t
 }
 
-func (p *Play) facts() {
+func (p *Play) addFactGathering() {
 	if n := value.Get(p.node, "gather_facts"); n != nil {
-		if p.asked = tasks.Yes(p.literal(n, "gather_facts")); !p.asked {
+		if p.hasTasks = tasks.Yes(p.parseStaticBool(n, "gather_facts")); !p.hasTasks {
 			return
 		}
 	}
@@ -93,21 +93,21 @@ func (p *Play) facts() {
 	if subset := value.Get(p.node, "gather_subset"); subset != nil {
 		value.Set(args, "gather_subset", subset)
 	}
-	p.implicit(p.node, "Gathering Facts", tasks.Setup, args)
+	p.addImplicitTask(p.node, "Gathering Facts", tasks.Setup, args)
 }
 
-// varsFiles reads the files whose names are plain. From the first that is not, they are included by steps, which
-// keeps their order.
-func (p *Play) varsFiles() {
+// loadVarsFiles loads the vars_files entries with literal names. The first entry with a computed name and all entries
+// after it become include_vars steps, which preserves their order.
+func (p *Play) loadVarsFiles() {
 	later := false
 	for _, entry := range tasks.Listed(value.Get(p.node, "vars_files")) {
-		p.checked(entry)
+		p.checkTemplates(entry)
 		if plain := value.IsText(entry) && !value.IsTemplate(entry); plain && !later {
-			p.Vars = append(p.Vars, p.namedVars(entry, entry.Value))
+			p.Vars = append(p.Vars, p.loadNamedVars(entry, entry.Value))
 			continue
 		}
 		later = true
-		t := p.implicit(entry, "vars_files", tasks.IncludeVars, value.Set(value.Map(), "file", entry))
+		t := p.addImplicitTask(entry, "vars_files", tasks.IncludeVars, value.Set(value.Map(), "file", entry))
 		t.PlayVars = true
 		if entry.Kind == yaml.SequenceNode {
 			t.Loop = &tasks.Loop{Items: entry, Lookup: variables.LookupFirstFound, Var: "item"}
@@ -116,31 +116,31 @@ func (p *Play) varsFiles() {
 	}
 }
 
-func (p *Play) namedVars(at *yaml.Node, name string) tasks.Layer {
-	path, err := p.finder(p.frame(), variables.FolderVars).Find(variables.FolderVars, name)
+func (p *Play) loadNamedVars(at *yaml.Node, name string) tasks.Layer {
+	path, err := p.fileFinder(p.rootFrame(), variables.FolderVars).Find(variables.FolderVars, name)
 	if err != nil {
-		p.problem(at, "%v", err)
+		p.addProblem(at, "%v", err)
 		return 0
 	}
 	return p.VarFile(path, "")
 }
 
-func (p *Play) finder(f tasks.Frame, folder string) variables.Files {
-	return variables.Files{Store: variables.Disk{Files: p.Files}, Search: f.Search(folder, p.Dir)}
+func (p *Play) fileFinder(f tasks.Frame, dir string) variables.Files {
+	return variables.Files{Store: variables.Disk{Files: p.Files}, Search: f.Search(dir, p.Dir)}
 }
 
-// section adds the tasks below a key, and runs the handlers after them.
-func (p *Play) section(key string) {
+// addSection adds the tasks under a key, followed by a handler flush.
+func (p *Play) addSection(key string) {
 	n := value.Get(p.node, key)
 	if n == nil && key != "tasks" {
 		return
 	}
-	p.asked = p.asked || n != nil
-	p.Root.Block = append(p.Root.Block, p.list(n, p.frame())...)
-	p.implicit(p.node, "", tasks.Meta, value.Set(value.Map(), "action", value.Text(tasks.MetaFlush)))
+	p.hasTasks = p.hasTasks || n != nil
+	p.Root.Block = append(p.Root.Block, p.parseTaskList(n, p.rootFrame())...)
+	p.addImplicitTask(p.node, "", tasks.Meta, value.Set(value.Map(), "action", value.Text(tasks.MetaFlush)))
 }
 
-// Selected reports whether the tags let any task of the play run.
+// Selected reports whether the tags select any task of the play.
 func (p *Play) Selected(only, skip []string) bool {
 	return tasks.Selection{Only: only, Skip: skip}.Reaches(p.Root, nil)
 }
@@ -148,11 +148,11 @@ func (p *Play) Selected(only, skip []string) bool {
 // Steps returns how many steps the play has so far.
 func (p *Play) Steps() int { return len(p.Root.Block) }
 
-// End reads the rest of the play, and reports whether it has tasks.
+// End loads the rest of the play, and reports whether it has tasks.
 func (p *Play) End() bool {
-	p.section("tasks")
-	p.section("post_tasks")
-	own := p.list(value.Get(p.node, "handlers"), p.frame())
+	p.addSection("tasks")
+	p.addSection("post_tasks")
+	own := p.parseTaskList(value.Get(p.node, "handlers"), p.rootFrame())
 	var static, included []*tasks.Task
 	for _, t := range p.Handlers {
 		if t.Role != nil && t.Role.IncludedBy != 0 {
@@ -163,17 +163,19 @@ func (p *Play) End() bool {
 	}
 	p.Handlers = slices.Concat(static, own, included)
 	p.checkNotified()
-	return p.asked
+	return p.hasTasks
 }
 
-// Early renders what must be known before there are hosts, with the variables of the play.
-func (p *Play) Early(n *yaml.Node) (*yaml.Node, error) { return p.early(p.typed(n), p.frame()) }
+// Early renders a value at load time, before hosts are known, using the play's variables.
+func (p *Play) Early(n *yaml.Node) (*yaml.Node, error) {
+	return p.renderEarly(p.toTyped(n), p.rootFrame())
+}
 
-func (p *Play) early(n *yaml.Node, f tasks.Frame) (*yaml.Node, error) {
+func (p *Play) renderEarly(n *yaml.Node, f tasks.Frame) (*yaml.Node, error) {
 	return p.Library.Early(n, p.Dir, f.Order(&p.Play, tasks.State{}, p.Layer)...)
 }
 
-// Sets returns the key by which the play's own variables define a name, or nil.
+// Sets returns the key node that defines name in the play's own variables, or nil.
 func (p *Play) Sets(name string) *yaml.Node {
 	for _, id := range p.Vars {
 		if layer := p.Layer(id); layer != nil {
@@ -185,55 +187,55 @@ func (p *Play) Sets(name string) *yaml.Node {
 	return nil
 }
 
-// variables reads vars.
-func (p *Play) variables(n *yaml.Node) tasks.Layer {
+// parseVars parses the vars keyword.
+func (p *Play) parseVars(n *yaml.Node) tasks.Layer {
 	if value.IsNull(n) {
 		return 0
 	}
 	if !value.IsMap(n) {
-		p.problem(n, "vars: must be a mapping (name: value)")
+		p.addProblem(n, "vars: must be a mapping (name: value)")
 		return 0
 	}
 	return p.addLayer(n)
 }
 
-// Readable reports whether VarFile has read a file.
+// Readable reports whether VarFile has loaded a file successfully.
 func (p *Play) Readable(path, name string) bool {
 	_, known := p.varFiles[tasks.VarsKey(path, name)]
 	return known
 }
 
-// VarFile reads a file of variables, which stand below a name if there is one.
+// VarFile loads a variable file. If name is not empty, the variables are nested under it.
 func (p *Play) VarFile(path, name string) tasks.Layer {
 	key := tasks.VarsKey(path, name)
 	if id, known := p.varFiles[key]; known {
 		return id
 	}
-	vars := p.Files.LoadVars(shown(path), p.Problems)
+	vars := p.Files.LoadVars(displayPath(path), p.Problems)
 	if vars == nil {
-		p.faults = append(p.faults, shown(path)+" cannot be read")
+		p.faults = append(p.faults, displayPath(path)+" cannot be read")
 		return 0
 	}
-	if vars = p.typed(vars); name != "" {
+	if vars = p.toTyped(vars); name != "" {
 		vars = value.Set(value.Map(), name, vars)
 	}
 	p.varFiles[key] = p.addLayer(vars)
 	return p.varFiles[key]
 }
 
-// shown returns a path as the user would type it.
-func shown(path string) string {
-	here, _ := filepath.Abs(".") // without it the path stays whole
+// displayPath returns a path relative to the working directory, if it is inside it.
+func displayPath(path string) string {
+	here, _ := filepath.Abs(".") // on error the path stays absolute
 	return strings.TrimPrefix(path, here+"/")
 }
 
-// checkNotified reports names in notify that no handler has, unless more handlers may come.
+// checkNotified reports notify names that match no handler, unless more handlers may be loaded at run time.
 func (p *Play) checkNotified() {
 	var names []string
 	open := slices.ContainsFunc(p.tasks[p.Root.ID:], func(t *tasks.Task) bool {
 		return t.Includes() && slices.ContainsFunc(t.Args.Content, value.IsTemplate)
 	})
-	tasks.Each(p.Handlers, p.frame(), func(t *tasks.Task, f tasks.Frame) {
+	tasks.Each(p.Handlers, p.rootFrame(), func(t *tasks.Task, f tasks.Frame) {
 		names = append(names, t.Listen...)
 		if t.Name != nil {
 			names, open = append(names, t.Name.Value, f.Role().Name+" : "+t.Name.Value), open || value.IsTemplate(t.Name)
@@ -241,14 +243,14 @@ func (p *Play) checkNotified() {
 	})
 	for _, n := range p.notified {
 		if !open && !value.IsTemplate(n) && !slices.Contains(names, n.Value) {
-			p.problem(n, "notify: the play has no handler %q%s", n.Value, config.Suggest(n.Value, names))
+			p.addProblem(n, "notify: the play has no handler %q%s", n.Value, config.Suggest(n.Value, names))
 		}
 	}
 }
 
-// AdHoc makes the play one task, whose result is shown.
+// AdHoc sets the play to a single task whose result is shown.
 func (p *Play) AdHoc(task *yaml.Node) {
-	p.Root.Block = p.list(p.typed(value.List(task)), p.frame())
+	p.Root.Block = p.parseTaskList(p.toTyped(value.List(task)), p.rootFrame())
 	for _, t := range p.Root.Block {
 		t.Show = true
 	}

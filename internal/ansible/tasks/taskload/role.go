@@ -13,18 +13,18 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Folder returns that of a role, and "" if there is none.
-func (p *Play) Folder(name string) string { return p.folder(name, p.frame()) }
+// Folder returns the directory of a role, or "" if there is none.
+func (p *Play) Folder(name string) string { return p.findRoleDir(name, p.rootFrame()) }
 
-func (p *Play) folder(name string, f tasks.Frame) string {
+func (p *Play) findRoleDir(name string, f tasks.Frame) string {
 	for _, base := range p.rolesPath(f) {
 		path := filepath.Join(base, name)
 		if filepath.IsAbs(name) {
 			path = filepath.Clean(name)
 		}
 		for _, part := range []string{"tasks", "defaults", "vars", "handlers", "meta"} {
-			if isFolder(filepath.Join(path, part)) && name != "" {
-				path, _ = filepath.Abs(path) // it was found, so there is a working folder
+			if isDir(filepath.Join(path, part)) && name != "" {
+				path, _ = filepath.Abs(path) // cannot fail: the path was found, so the working directory exists
 				return path
 			}
 		}
@@ -40,13 +40,13 @@ func (p *Play) rolesPath(f tasks.Frame) []string {
 	return append(bases, p.Dir)
 }
 
-// RoleNames returns the names of the role folders that a task could include.
+// RoleNames returns the names of the role directories that a task could include.
 func (p *Play) RoleNames(f tasks.Frame) []string {
 	var names []string
 	for _, base := range p.rolesPath(f) {
-		entries, _ := os.ReadDir(base) // most of these folders do not exist
+		entries, _ := os.ReadDir(base) // most of these directories do not exist
 		for _, entry := range entries {
-			if p.folder(entry.Name(), f) != "" && !slices.Contains(p.Own, entry.Name()) {
+			if p.findRoleDir(entry.Name(), f) != "" && !slices.Contains(p.Own, entry.Name()) {
 				names = append(names, entry.Name())
 			}
 		}
@@ -54,97 +54,99 @@ func (p *Play) RoleNames(f tasks.Frame) []string {
 	return names
 }
 
-func isFolder(path string) bool {
+func isDir(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
 }
 
-// AddRole adds an entry of roles that is a folder.
+// AddRole adds an entry of the play's roles that refers to a role directory.
 func (p *Play) AddRole(entry *yaml.Node) {
-	p.asked = true
-	p.Root.Block = append(p.Root.Block, p.entry(p.typed(entry), p.frame()))
+	p.hasTasks = true
+	p.Root.Block = append(p.Root.Block, p.parseRoleEntry(p.toTyped(entry), p.rootFrame()))
 }
 
-// entry reads an entry of roles or of dependencies. Keys that are no keywords are the role's parameters.
-func (p *Play) entry(n *yaml.Node, f tasks.Frame) *tasks.Task {
+// parseRoleEntry parses an entry of roles or dependencies. Keys that are not keywords are role parameters.
+func (p *Play) parseRoleEntry(n *yaml.Node, f tasks.Frame) *tasks.Task {
 	t, params := p.newTask(n, f), value.Map()
 	for key, v := range value.Pairs(n) {
 		switch {
-		case key.Value == "role", key.Value == "name", p.keyword(&t.Keywords, key.Value, v):
+		case key.Value == "role", key.Value == "name", p.parseKeyword(&t.Keywords, key.Value, v):
 		case key.Value == "vars":
-			t.Vars = p.variables(v)
-		case unsupported(key.Value) != "":
-			p.problem(key, "%s", unsupported(key.Value))
+			t.Vars = p.parseVars(v)
+		case unsupportedMessage(key.Value) != "":
+			p.addProblem(key, "%s", unsupportedMessage(key.Value))
 		default:
 			params.Content = append(params.Content, key, v)
 		}
 	}
 	t.Params = p.addLayer(params)
-	name, err := p.early(cmp.Or(value.Get(n, "role"), value.Get(n, "name"), n), f)
+	name, err := p.renderEarly(cmp.Or(value.Get(n, "role"), value.Get(n, "name"), n), f)
 	if err != nil {
-		p.problem(n, "%v", err)
+		p.addProblem(n, "%v", err)
 		return t
 	}
-	// The same role with the same parameters runs once in a play.
+	// A role runs only once per play with the same parameters.
 	others := value.Only(n, func(key string) bool { return key != "role" && key != "name" })
-	folder := p.folder(name.Value, f)
-	same := folder + string(value.JSON(others))
-	if slices.Contains(p.applied, same) && !p.allowsDuplicates(folder) {
+	dir := p.findRoleDir(name.Value, f)
+	same := dir + string(value.JSON(others))
+	if slices.Contains(p.applied, same) && !p.allowsDuplicates(dir) {
 		return t
 	}
 	p.applied = append(p.applied, same)
-	if role := p.role(t, &tasks.RoleArgs{Name: name.Value, Public: true}, f); role != nil {
+	if role := p.loadRole(t, &tasks.RoleArgs{Name: name.Value, Public: true}, f); role != nil {
 		t.Block = []*tasks.Task{role}
 	}
 	return t
 }
 
-func (p *Play) allowsDuplicates(folder string) bool {
-	allows := value.Get(p.meta(folder), "allow_duplicates")
-	return allows != nil && tasks.Yes(p.literal(allows, "allow_duplicates"))
+func (p *Play) allowsDuplicates(dir string) bool {
+	allows := value.Get(p.loadRoleMeta(dir), "allow_duplicates")
+	return allows != nil && tasks.Yes(p.parseStaticBool(allows, "allow_duplicates"))
 }
 
-// role reads a role folder for the entry, import or include that names it. It returns nil if there is none.
-func (p *Play) role(by *tasks.Task, a *tasks.RoleArgs, f tasks.Frame) *tasks.Task {
-	path := p.folder(a.Name, f)
+// loadRole loads the role directory that an entry, import or include refers to. It returns nil if there is none.
+func (p *Play) loadRole(by *tasks.Task, a *tasks.RoleArgs, f tasks.Frame) *tasks.Task {
+	path := p.findRoleDir(a.Name, f)
 	switch opened := path + "\x00" + a.TasksFrom; {
 	case path == "" && slices.Contains(p.Own, a.Name):
-		p.problemAt(p.Pos(by), "%s is one of pgrun's own roles: list it below the roles of a play", a.Name)
+		p.addProblemAt(p.Pos(by), "%s is one of pgrun's own roles: list it under roles in a play", a.Name)
 		return nil
 	case path == "" && strings.Count(a.Name, ".") == 2:
-		p.problemAt(p.Pos(by), "%s is the role of a collection, and pgrun reads none: name its folder", a.Name)
+		p.addProblemAt(p.Pos(by), "%s is a role in a collection, which pgrun does not load: give the path of its directory",
+			a.Name)
 		return nil
 	case path == "":
-		p.problemAt(p.Pos(by), "there is no role %q in %s", a.Name, strings.Join(p.rolesPath(f), ", "))
+		p.addProblemAt(p.Pos(by), "there is no role %q in %s", a.Name, strings.Join(p.rolesPath(f), ", "))
 		return nil
-	case slices.Contains(p.open, opened):
-		p.problemAt(p.Pos(by), "the role %s depends on itself", a.Name)
+	case slices.Contains(p.loading, opened):
+		p.addProblemAt(p.Pos(by), "the role %s depends on itself", a.Name)
 		return nil
 	default:
-		p.open = append(p.open, opened)
-		defer func() { p.open = p.open[:len(p.open)-1] }()
+		p.loading = append(p.loading, opened)
+		defer func() { p.loading = p.loading[:len(p.loading)-1] }()
 	}
 	t := p.newTask(nil, f)
 	t.Role = &tasks.Role{Name: filepath.Base(path), Path: path}
-	t.Role.Defaults = p.roleVars(by, path, "defaults", a.DefaultsFrom)
-	t.Role.Vars = p.roleVars(by, path, "vars", a.VarsFrom)
+	t.Role.Defaults = p.loadRoleVars(by, path, "defaults", a.DefaultsFrom)
+	t.Role.Vars = p.loadRoleVars(by, path, "vars", a.VarsFrom)
 	f = f.Enter(by).Enter(t)
-	for _, dependency := range tasks.Listed(value.Get(p.meta(path), "dependencies")) {
-		t.Block = append(t.Block, p.entry(dependency, f))
+	for _, dependency := range tasks.Listed(value.Get(p.loadRoleMeta(path), "dependencies")) {
+		t.Block = append(t.Block, p.parseRoleEntry(dependency, f))
 	}
 	if a.Public {
 		p.Defaults, p.RoleVars = append(p.Defaults, t.Role.Defaults...), append(p.RoleVars, t.Role.Vars...)
 	}
 	if file := p.roleFile(by, path, "tasks", a.TasksFrom); file != "" {
-		t.Block = append(t.Block, p.file(file, f)...)
+		t.Block = append(t.Block, p.loadTaskFile(file, f)...)
 	}
 	if file := p.roleFile(by, path, "handlers", a.HandlersFrom); file != "" {
-		p.addHandlers(by, t.Role, p.file(file, f), f)
+		p.addHandlers(by, t.Role, p.loadTaskFile(file, f), f)
 	}
 	return t
 }
 
-// addHandlers gives a role's handlers its variables and parameters, and the keywords that they inherit in Ansible.
+// addHandlers adds a role's handlers, with the role's variables and parameters and the keywords that handlers inherit
+// in Ansible.
 func (p *Play) addHandlers(by *tasks.Task, role *tasks.Role, handlers []*tasks.Task, f tasks.Frame) {
 	t := p.newTask(nil, f)
 	t.Role, t.Vars, t.Params, t.Block = role, by.Vars, by.Params, handlers
@@ -157,7 +159,8 @@ func (p *Play) addHandlers(by *tasks.Task, role *tasks.Role, handlers []*tasks.T
 	p.Handlers = append(p.Handlers, t)
 }
 
-// roleFile returns the file of a part of a role; "" if the role has none, which is wrong only if it was named.
+// roleFile returns the file for a part of a role, such as tasks, or "" if it is missing. A missing file is an error
+// only if it was requested by name.
 func (p *Play) roleFile(by *tasks.Task, role, part, name string) string {
 	for _, end := range []string{".yml", ".yaml", ".json", ""} {
 		path := filepath.Join(role, part, cmp.Or(name, "main")+end)
@@ -166,18 +169,18 @@ func (p *Play) roleFile(by *tasks.Task, role, part, name string) string {
 		}
 	}
 	if name != "" {
-		p.problemAt(p.Pos(by), "%s has no file %q", shown(filepath.Join(role, part)), name)
+		p.addProblemAt(p.Pos(by), "%s has no file %q", displayPath(filepath.Join(role, part)), name)
 	}
 	return ""
 }
 
-// roleVars reads defaults or vars: a file, or a folder of files.
-func (p *Play) roleVars(by *tasks.Task, role, part, name string) []tasks.Layer {
+// loadRoleVars loads a role's defaults or vars from a file or a directory of files.
+func (p *Play) loadRoleVars(by *tasks.Task, role, part, name string) []tasks.Layer {
 	path := p.roleFile(by, role, part, name)
 	if path == "" {
 		return nil
 	}
-	if !isFolder(path) {
+	if !isDir(path) {
 		return []tasks.Layer{p.VarFile(path, "")}
 	}
 	var layers []tasks.Layer
@@ -191,12 +194,12 @@ func (p *Play) roleVars(by *tasks.Task, role, part, name string) []tasks.Layer {
 		return nil
 	})
 	if err != nil {
-		p.problemAt(p.Pos(by), "%v", err)
+		p.addProblemAt(p.Pos(by), "%v", err)
 	}
 	return layers
 }
 
-func (p *Play) meta(role string) *yaml.Node {
+func (p *Play) loadRoleMeta(role string) *yaml.Node {
 	if path := p.roleFile(nil, role, "meta", ""); role != "" && path != "" {
 		return p.Layer(p.VarFile(path, ""))
 	}
