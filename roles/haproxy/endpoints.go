@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	verbs "github.com/pgrun/pgrun/internal/hostcmd/region"
+	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"

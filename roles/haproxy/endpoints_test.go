@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	verbs "github.com/pgrun/pgrun/internal/hostcmd/region"
+	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/modules/fake"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"

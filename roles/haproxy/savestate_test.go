@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	verbs "github.com/pgrun/pgrun/internal/hostcmd/balancer"
+	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/balancer"
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 

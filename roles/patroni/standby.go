@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	verbs "github.com/pgrun/pgrun/internal/hostcmd/region"
+	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/program"
 	"github.com/pgrun/pgrun/roles/internal/upgrading"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	verbs "github.com/pgrun/pgrun/internal/hostcmd/region"
+	hostcmd "github.com/pgrun/pgrun/internal/hostcmd/region"
 	"github.com/pgrun/pgrun/roles/cluster"
 	"github.com/pgrun/pgrun/roles/internal/endpoints"
 	"github.com/pgrun/pgrun/roles/postgres"
