@@ -16,8 +16,8 @@ import (
 // aptArchives has the packages that apt has downloaded.
 const aptArchives = "/var/cache/apt/archives"
 
-// refuseDroppedFiles refuses the downloaded version of a package of postgres.packages if it lacks a file that a
-// database needs. TimescaleDB's library, for one, has the version in its name.
+// refuseDroppedFiles refuses the downloaded version of a package in postgres.packages if it lacks a file that a
+// database needs. For example, TimescaleDB's library has the version in its file name.
 func refuseDroppedFiles(ctx context.Context, t *runner.Target) error {
 	names := runner.Section[*postgres.Role](t.View).Packages
 	if len(names) == 0 || t.Check {
@@ -59,11 +59,11 @@ func checkPackage(ctx context.Context, h modules.Host, t *runner.Target, name st
 	if len(needed) == 0 {
 		return nil
 	}
-	return runner.Refusing("%s %s lacks what a database needs: %s", name, offer.Candidate, census.List(needed)).
+	return runner.Refusing("%s %s lacks files that a database needs: %s", name, offer.Candidate, census.List(needed)).
 		Because("queries would fail until the extension is updated, which a replica cannot do").
 		Next("in a maintenance window, run `apt-get install --allow-change-held-packages %s` on all members, and then "+
 			"ALTER EXTENSION with UPDATE in each database, as the first command of `psql -X`", name).
-		Next("or keep its version: take it out of postgres.packages for this run")
+		Next("or keep its version: remove it from postgres.packages for this run")
 }
 
 // listDroppedFiles returns the files of an installed package that its downloaded version does not have.
@@ -74,7 +74,7 @@ func listDroppedFiles(ctx context.Context, h modules.Host, name, version string)
 	}
 	prefix := strings.TrimSuffix(apt.ArchiveName(name, version, ""), ".deb")
 	i := slices.IndexFunc(archives, func(file string) bool { return strings.HasPrefix(file, prefix) })
-	if i < 0 { // apt keeps no copy of what is in a local directory
+	if i < 0 { // apt does not cache packages from a local directory
 		return nil, nil
 	}
 	installed, err := h.Exec(ctx, modules.Command{Argv: []string{"dpkg-query", "--listfiles", name}})

@@ -1,5 +1,5 @@
-// Package maintenance is planned work on a running cluster: restart, switchover, minor upgrade and pause, with the
-// gates before them.
+// Package maintenance implements planned work on a running cluster (restart, switchover, minor upgrade and pause) and
+// the health gates that precede it.
 package maintenance
 
 import (
@@ -25,7 +25,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Work is what planned work needs of the section patroni.
+// Work holds what maintenance needs from the patroni section.
 type Work struct {
 	member.Member
 	LongestTransaction int      // in seconds
@@ -37,33 +37,35 @@ type Work struct {
 	Restarted *bool
 }
 
-// Actions returns the planned work. Those that take a member out act on one at a time.
+// Actions returns the maintenance actions. Those that take a member out of service run on one member at a time.
 func (w Work) Actions() []runner.Action {
 	return []runner.Action{
-		{Name: "download", Due: upgradable, Alike: onOffer, Do: download},
+		{Name: "download", Due: downloadDue, Alike: availableVersions, Do: downloadPackages},
 		{
 			Name: "restart", OneByOne: true, Restarts: true, Due: w.restartDue, Rank: restartRank,
-			Early: w.Unused, Before: w.restartable, Gate: w.Healthy, Settle: member.Settle,
-			Do: outage.Watched(w.Member, w.restart),
+			Early: w.Unused, Before: w.checkRestartable, Gate: w.Healthy, Settle: member.Settle,
+			Do: outage.Watched(w.Member, w.runRestart),
 			Takes: []runner.Variable{
-				{Name: "force", What: "true, to restart PostgreSQL although nothing is due", GoesOn: "since", Valid: validTrue},
-				{Name: "since", What: "a time such as 2026-11-21T14:05Z, to restart PostgreSQL where it has not started since",
+				{Name: "force", What: "true, to restart PostgreSQL even if no restart is pending", GoesOn: "since",
+					Valid: validTrue},
+				{Name: "since", What: "a time such as 2026-11-21T14:05Z, to restart PostgreSQL on hosts where it started before " +
+					"that time",
 					Valid: validTime},
 			},
 		},
 		{
-			Name: "switchover", OneByOne: true, Once: true, Due: switchoverDue, Early: w.Unused, Before: w.quiet,
+			Name: "switchover", OneByOne: true, Once: true, Due: switchoverDue, Early: w.Unused, Before: w.checkHealthyAndIdle,
 			Gate: w.Healthy, Settle: member.Settle, Do: outage.Watched(w.Member, w.handOver),
 			Takes: []runner.Variable{{Name: "to", What: "the replica that takes over; by default the best one",
 				Valid: ValidMember}},
 		},
-		{Name: "upgrade", OneByOne: true, Due: upgradeDue, Rank: rank, Before: w.quiet, Gate: w.Healthy,
-			Settle: member.Settle, Do: outage.Watched(w.Member, w.upgrade)},
-		{Name: "close", Do: w.closing},
-		{Name: "prove", Proof: true, Do: w.prove},
-		{Name: "pause", OneByOne: true, Once: true, Due: paused(false), Before: w.Healthy, Do: w.setPause(true)},
+		{Name: "upgrade", OneByOne: true, Due: upgradeDue, Rank: memberRank, Before: w.checkHealthyAndIdle, Gate: w.Healthy,
+			Settle: member.Settle, Do: outage.Watched(w.Member, w.runUpgrade)},
+		{Name: "close", Do: w.verifyUpgrade},
+		{Name: "prove", Proof: true, Do: w.proveWritable},
+		{Name: "pause", OneByOne: true, Once: true, Due: pauseDue(false), Before: w.Healthy, Do: w.setPause(true)},
 		{
-			Name: "resume", OneByOne: true, Once: true, Due: paused(true), Before: w.resumable, Do: w.setPause(false),
+			Name: "resume", OneByOne: true, Once: true, Due: pauseDue(true), Before: w.checkResumable, Do: w.setPause(false),
 			Takes: []runner.Variable{{Name: "force",
 				What: "true, to resume although the leader is down: a replica then takes over at once", Valid: validTrue}},
 		},
@@ -86,14 +88,13 @@ func validTime(_ *runner.View, value string) error {
 
 func validTrue(_ *runner.View, value string) error {
 	if value != "true" {
-		return fmt.Errorf("%q is not true: leave the variable out if you do not want it", value)
+		return fmt.Errorf("%q is not true: omit the variable if you do not want it", value)
 	}
 	return nil
 }
 
-// restartable is the gate before a restart. A replica that is not healthy may be
-// restarted: that may repair it.
-func (w Work) restartable(ctx context.Context, o *runner.Observer) error {
+// checkRestartable is the gate before a restart. An unhealthy replica may be restarted, because that may repair it.
+func (w Work) checkRestartable(ctx context.Context, o *runner.Observer) error {
 	g, snapshot := w.InspectForGate(ctx, o)
 	g.Spared = o.Host.Name
 	if err := g.Refuse(snapshot); err != nil {
@@ -102,17 +103,17 @@ func (w Work) restartable(ctx context.Context, o *runner.Observer) error {
 	return w.Unused(ctx, o)
 }
 
-// quiet is the gate before a switchover or an upgrade. Long transactions may have begun since
-// the first gate.
-func (w Work) quiet(ctx context.Context, o *runner.Observer) error {
+// checkHealthyAndIdle is the gate before a switchover or an upgrade. Long transactions may have begun since the first
+// gate.
+func (w Work) checkHealthyAndIdle(ctx context.Context, o *runner.Observer) error {
 	if err := w.Healthy(ctx, o); err != nil {
 		return err
 	}
 	return w.Unused(ctx, o)
 }
 
-// Unused refuses while a client has a long transaction open, which would be ended, or a slot that would be lost.
-// A server that does not run has none.
+// Unused refuses if a client has a long transaction that would be terminated, or a slot that would be lost. It passes
+// if the server is not running.
 func (w Work) Unused(ctx context.Context, o *runner.Observer) error {
 	n, err := rest.Of(o.Host).Node(ctx, o)
 	if err != nil || !n.Up() {
@@ -123,11 +124,10 @@ func (w Work) Unused(ctx context.Context, o *runner.Observer) error {
 			return err
 		}
 	}
-	return w.shortTransactions(ctx, o)
+	return w.refuseLongTransactions(ctx, o)
 }
 
-// Ready is the action ready. It refuses an upgrade of a cluster that is not
-// healthy, and changes nothing.
+// Ready implements the action ready. It refuses to upgrade an unhealthy cluster, and changes nothing.
 func (w Work) Ready(ctx context.Context, t *runner.Target) error {
 	if err := w.Healthy(ctx, t.Observer); err != nil {
 		return err
@@ -135,25 +135,25 @@ func (w Work) Ready(ctx context.Context, t *runner.Target) error {
 	if err := refuseLowered(ctx, t.Observer); err != nil {
 		return err
 	}
-	if err := w.shortTransactions(ctx, t.Observer); err != nil {
+	if err := w.refuseLongTransactions(ctx, t.Observer); err != nil {
 		return err
 	}
-	return w.writes(ctx, t)
+	return w.checkWritable(ctx, t)
 }
 
-func (w Work) writes(ctx context.Context, t *runner.Target) error {
+func (w Work) checkWritable(ctx context.Context, t *runner.Target) error {
 	c, err := rest.Of(t.Host).Cluster(ctx, t)
 	if err != nil || c.Leader() != t.Host.Name || c.Standby() {
 		return err
 	}
 	return t.Ensure(ctx, w.Probe(t).Everywhere(0, func(failed []string) error {
 		return modules.Hint(health.Refuse(failed),
-			"run site.yml: it starts HAProxy, makes the role %s and lets it in; if that does not help, "+
+			"run site.yml: it starts HAProxy, creates the role %s and allows it to log in; if that does not help, "+
 				"see the statistics page of HAProxy and `patronictl list`", postgres.Probe)
 	}))
 }
 
-// transaction is the oldest one that a client has open.
+// transaction is the oldest open client transaction.
 type transaction struct {
 	PID      int     `json:"pid"`
 	User     string  `json:"user"`
@@ -162,7 +162,7 @@ type transaction struct {
 	State    string  `json:"state"`
 }
 
-func (w Work) shortTransactions(ctx context.Context, o *runner.Observer) error {
+func (w Work) refuseLongTransactions(ctx context.Context, o *runner.Observer) error {
 	const read = `SELECT coalesce((SELECT pg_catalog.json_build_object('pid', pid, 'user', usename, 'database', datname,
   'state', state, 'seconds', extract(epoch FROM pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) xact_start))
   FROM pg_catalog.pg_stat_activity
@@ -174,22 +174,22 @@ func (w Work) shortTransactions(ctx context.Context, o *runner.Observer) error {
 	if err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &oldest); err != nil {
 		return err
 	}
-	return oldest.refused(o.Host.Name, w.LongestTransaction)
+	return oldest.refuseIfLong(o.Host.Name, w.LongestTransaction)
 }
 
-func (x *transaction) refused(host string, longest int) error {
-	if x == nil || x.Seconds <= float64(longest) {
+func (x *transaction) refuseIfLong(host string, maxSeconds int) error {
+	if x == nil || x.Seconds <= float64(maxSeconds) {
 		return nil
 	}
-	return runner.Refusing("on %s a transaction of %s in %s (pid %d, %s) has been open for %.0f s, and %d s are allowed",
-		host, x.User, x.Database, x.PID, x.State, x.Seconds, longest).
-		Next("wait for it, end it, or let this run end it with -e '{patroni: {longest_transaction: %.0f}}'", x.Seconds+600)
+	return runner.Refusing("on %s a transaction of %s in %s (pid %d, %s) has been open for %.0f s, but the limit is %d s",
+		host, x.User, x.Database, x.PID, x.State, x.Seconds, maxSeconds).
+		Next("wait for it, terminate it, or let this run terminate it with -e '{patroni: {longest_transaction: %.0f}}'",
+			x.Seconds+600)
 }
 
-// closing is the action close. It checks the result of an upgrade: there is one
-// leader, all members run the same version, which is the installed one, and
-// nothing is pending.
-func (w Work) closing(ctx context.Context, t *runner.Target) error {
+// verifyUpgrade implements the action close. It checks that there is one leader, that all members run the installed
+// version, and that nothing is pending.
+func (w Work) verifyUpgrade(ctx context.Context, t *runner.Target) error {
 	g, snapshot := w.InspectForGate(ctx, t.Observer)
 	refusals := g.Refusals(snapshot)
 	refusals = append(refusals, health.Unequal(snapshot, g.Delayed...)...)
@@ -198,7 +198,7 @@ func (w Work) closing(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	s := software{packages: versions, server: packageNames(t.View)[0], node: snapshot.Nodes[t.Host.Name]}
-	behind, err := s.faults("run the rolling upgrade again")
+	behind, err := s.staleFaults("run the rolling upgrade again")
 	if err != nil {
 		return err
 	}
@@ -210,11 +210,11 @@ func (w Work) closing(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	return w.writes(ctx, t)
+	return w.checkWritable(ctx, t)
 }
 
-// reportSiteDue tells of the settings that site.yml would change now. Some follow from the
-// version: synchronous_mode auto means quorum once all members run Patroni 4.
+// reportSiteDue reports the settings that site.yml would change now. Some depend on the version: synchronous_mode auto
+// means quorum once all members run Patroni 4.
 func (w Work) reportSiteDue(ctx context.Context, t *runner.Target) error {
 	live, err := rest.Of(t.Host).Config(ctx, t)
 	if err != nil {
@@ -225,19 +225,18 @@ func (w Work) reportSiteDue(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if names := strings.Join(wanted.Differences(live), ", "); names != "" {
-		t.Report("a run of site.yml is due: it would change "+names+" in Patroni's dynamic configuration", 0)
+		t.Report("run site.yml next: it would change "+names+" in Patroni's dynamic configuration", 0)
 	}
 	return nil
 }
 
-// proofPatience is for balancers that were just reloaded: they need two checks to
-// find the leader.
-const proofPatience = 30 * time.Second
+// probeTimeout allows for load balancers that were just reloaded: they need two health checks to find the leader.
+const probeTimeout = 30 * time.Second
 
-// prove is the action prove. The leader writes through every balancer, since
-// clients may not get through although every host is as described. Balancers that
-// --limit excludes are not tried: they may be down.
-func (w Work) prove(ctx context.Context, t *runner.Target) error {
+// proveWritable implements the action prove. The leader writes through every load balancer, because clients may be
+// unable to connect even though every host is configured correctly. Load balancers excluded by --limit are skipped:
+// they may be down.
+func (w Work) proveWritable(ctx context.Context, t *runner.Target) error {
 	c, err := rest.Of(t.Host).Cluster(ctx, t)
 	if err != nil || c.Leader() != t.Host.Name || c.Standby() {
 		return err
@@ -247,30 +246,30 @@ func (w Work) prove(ctx context.Context, t *runner.Target) error {
 	if len(p.Endpoints) == 0 {
 		return nil
 	}
-	return t.Ensure(ctx, p.Everywhere(proofPatience, func(failed []string) error {
+	return t.Ensure(ctx, p.Everywhere(probeTimeout, func(failed []string) error {
 		why := strings.Join(failed, "; ")
-		return modules.Hint(errors.New(why), "the hosts are as described; %s", WhereToLook(why))
+		return modules.Hint(errors.New(why), "the hosts are configured as in the inventory; %s", WhereToLook(why))
 	}))
 }
 
-// denied matches the answer of a server that was reached. unreached matches the
-// errors of a connection that did not get there.
+// deniedError matches the errors of a server that was reached. unreachableError matches those of a connection that
+// never reached it.
 var (
-	denied = regexp.MustCompile(`pg_hba\.conf|authentication failed|no password supplied|` +
+	deniedError = regexp.MustCompile(`pg_hba\.conf|authentication failed|no password supplied|` +
 		`role .* does not exist|not permitted to log in`)
-	unreached = regexp.MustCompile(`Connection refused|timeout expired|timed out|did not end within|` +
+	unreachableError = regexp.MustCompile(`Connection refused|timeout expired|timed out|did not end within|` +
 		`No route to host|unreachable`)
 )
 
-// WhereToLook returns the advice for a proof that failed.
+// WhereToLook returns troubleshooting advice for a failed test write.
 func WhereToLook(why string) string {
 	var list []string
-	if denied.MatchString(why) {
+	if deniedError.MatchString(why) {
 		list = append(list, "see pg_hba.conf and the role "+postgres.Probe+" on the leader: "+
-			"the server was reached and did not let it in")
+			"the server was reached but rejected the login")
 	}
-	if unreached.MatchString(why) {
-		list = append(list, "see what lies between the balancer and the members (a firewall), and the balancer itself")
+	if unreachableError.MatchString(why) {
+		list = append(list, "check the network between the balancer and the members (a firewall), and the balancer itself")
 	}
 	if len(list) == 0 {
 		list = append(list, "see the statistics page of that balancer and `patronictl list`")

@@ -12,25 +12,24 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// paused returns the Due of pause and resume: the cluster must be in the state
-// that the action ends.
-func paused(is bool) func(context.Context, *runner.Observer) (string, error) {
+// pauseDue returns the Due function of pause and resume: the cluster must be in the state that the action ends.
+func pauseDue(isPaused bool) func(context.Context, *runner.Observer) (string, error) {
 	return func(ctx context.Context, o *runner.Observer) (string, error) {
 		c, err := rest.Of(o.Host).Cluster(ctx, o)
 		switch {
-		case err != nil && is && anotherAnswers(ctx, o):
-			return "", nil // that one resumes for all
-		case err != nil || c.Pause != is:
+		case err != nil && isPaused && isOtherReachable(ctx, o):
+			return "", nil // the other host resumes the whole cluster
+		case err != nil || c.Pause != isPaused:
 			return "", err
-		case is:
+		case isPaused:
 			return "Patroni is paused", nil
 		}
 		return "Patroni is not paused", nil
 	}
 }
 
-// anotherAnswers reports whether Patroni answers on another host of this run.
-func anotherAnswers(ctx context.Context, o *runner.Observer) bool {
+// isOtherReachable reports whether Patroni responds on another host in this run.
+func isOtherReachable(ctx context.Context, o *runner.Observer) bool {
 	for name := range rest.TakeSnapshot(ctx, o, o.Group("postgres")).Nodes {
 		if name != o.Host.Name && !slices.Contains(o.LeftOut, name) {
 			return true
@@ -39,17 +38,17 @@ func anotherAnswers(ctx context.Context, o *runner.Observer) bool {
 	return false
 }
 
-// setPause pauses or resumes Patroni and waits until every member that answers has
-// confirmed it. It only warns of the others, so that a dead member does not block
-// it.
+// setPause pauses or resumes Patroni, and waits until every reachable member has confirmed it. It only warns about the
+// others, so that a dead member does not block it.
 func (w Work) setPause(wanted bool) func(context.Context, *runner.Target) error {
-	verb, until := "resume Patroni", "every member that answers has resumed"
+	name, until := "resume Patroni", "every reachable member has resumed"
 	if wanted {
-		verb, until = "pause Patroni", "every member that answers has paused"
+		name, until = "pause Patroni", "every reachable member has paused"
 	}
 	return func(ctx context.Context, t *runner.Target) error {
-		var silent []string
-		err := t.Ensure(ctx, modules.Func{Name: verb, Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
+		var unreachable []string
+		err := t.Ensure(ctx, modules.Func{Name: name, Find: func(ctx context.Context, reader modules.Reader) (*modules.Change,
+			error) {
 			c, err := rest.Of(t.Host).Cluster(ctx, reader)
 			if err != nil || c.Pause == wanted {
 				return nil, err
@@ -63,7 +62,7 @@ func (w Work) setPause(wanted bool) func(context.Context, *runner.Target) error 
 			}, nil
 		}}, modules.Until{Name: until, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
-			silent = member.SortedNames(snapshot.Silent)
+			unreachable = member.SortedNames(snapshot.Silent)
 			for _, name := range member.SortedNames(snapshot.Nodes) {
 				if snapshot.Nodes[name].Pause != wanted {
 					return name + " has not read it yet", nil
@@ -71,16 +70,16 @@ func (w Work) setPause(wanted bool) func(context.Context, *runner.Target) error 
 			}
 			return "", nil
 		}})
-		if err == nil && len(silent) > 0 && !t.Check {
-			t.Warn("not confirmed by %s, since the REST API there does not answer: a Patroni that runs there reads it when it reaches etcd; see `patronictl list`", strings.Join(silent, ", "))
+		if err == nil && len(unreachable) > 0 && !t.Check {
+			t.Warn("not confirmed by %s, because the REST API there does not respond: if Patroni is running there, it reads "+
+				"the change when it reaches etcd; see `patronictl list`", strings.Join(unreachable, ", "))
 		}
 		return err
 	}
 }
 
-// resumable refuses to resume while Patroni would fail over at once, unless the
-// operator wants that.
-func (w Work) resumable(ctx context.Context, o *runner.Observer) error {
+// checkResumable refuses to resume if Patroni would fail over immediately, unless the operator forces it.
+func (w Work) checkResumable(ctx context.Context, o *runner.Observer) error {
 	if o.Given["force"] == "true" {
 		return nil
 	}

@@ -22,7 +22,7 @@ import (
 func (w Work) restartDue(ctx context.Context, o *runner.Observer) (string, error) {
 	unit, err := o.Unit(ctx, conf.Unit)
 	if err != nil || unit.ActiveState == "inactive" {
-		return "", err // what does not run needs no restart
+		return "", err // a stopped service needs no restart
 	}
 	_, stale, err := conf.Service().Stale(ctx, o)
 	if err != nil {
@@ -35,13 +35,13 @@ func (w Work) restartDue(ctx context.Context, o *runner.Observer) (string, error
 	if err != nil {
 		return "", err
 	}
-	if why, err := askedFor(o.Given, n); err != nil || why != "" {
+	if why, err := restartRequested(o.Given, n); err != nil || why != "" {
 		return why, err
 	}
 	return w.settingsDue(ctx, o, n)
 }
 
-// settingsDue says for which settings PostgreSQL needs a restart.
+// settingsDue returns a message that lists the settings for which PostgreSQL needs a restart.
 func (w Work) settingsDue(ctx context.Context, o *runner.Observer, n rest.Node) (why string, err error) {
 	names := member.SortedNames(n.Reason)
 	if !n.PendingRestart {
@@ -58,12 +58,11 @@ func (w Work) settingsDue(ctx context.Context, o *runner.Observer, n rest.Node) 
 	return "PostgreSQL needs a restart for " + strings.Join(names, ", "), nil
 }
 
-// askedFor reports whether the operator wants a restart although none is due. The
-// start time of the server shows whether it has restarted since, so an interrupted
-// run can be continued.
-func askedFor(given map[string]string, n rest.Node) (string, error) {
+// restartRequested returns a reason if the operator requests a restart that is not otherwise due. The server's start
+// time shows whether it has restarted since, so an interrupted run can be resumed.
+func restartRequested(given map[string]string, n rest.Node) (string, error) {
 	if given["force"] == "true" {
-		return "asked for (force)", nil
+		return "requested (force)", nil
 	}
 	if given["since"] == "" {
 		return "", nil
@@ -73,32 +72,32 @@ func askedFor(given map[string]string, n rest.Node) (string, error) {
 		return "", err
 	}
 	if n.Started == "" {
-		return "asked for (since), and PostgreSQL is not running", nil
+		return "requested (since), and PostgreSQL is not running", nil
 	}
 	const format = "2006-01-02 15:04:05.999999-07:00"
 	started, err := time.Parse(format, n.Started)
 	if err != nil {
-		return "", fmt.Errorf("when PostgreSQL started, as Patroni says: %w", err)
+		return "", fmt.Errorf("parse PostgreSQL's start time as reported by Patroni: %w", err)
 	}
 	if !started.Before(since) {
 		return "", nil
 	}
-	return "asked for (since): PostgreSQL has run since " + n.Started, nil
+	return "requested (since): PostgreSQL has been running since " + n.Started, nil
 }
 
-// restart is the action restart. The leader hands over first, unless it is alone
-// or must restart before the replicas.
-func (w Work) restart(ctx context.Context, t *runner.Target, out *outage.Outage) error {
+// runRestart implements the action restart. The leader switches over first, unless no replica can take over or it must
+// restart before the replicas.
+func (w Work) runRestart(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	_, stale, err := conf.Service().Stale(ctx, t)
 	if err != nil {
 		return err
 	}
-	leads, err := member.HoldsLock(ctx, t.Observer)
+	isLeader, err := member.HoldsLock(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
-	choice := health.Successor{Due: dueThen(ctx, t), Then: beforeLeader(t)}
-	if later, err := comesLater(ctx, t, leads, choice); err != nil || later {
+	choice := health.Successor{Due: predictStillDue(ctx, t), Then: predictRestarted(t)}
+	if later, err := deferLeaderRestart(ctx, t, isLeader, choice); err != nil || later {
 		return err
 	}
 	if err := w.restartMember(ctx, t, out, len(stale) > 0, choice); err != nil {
@@ -114,19 +113,19 @@ func (w Work) restart(ctx context.Context, t *runner.Target, out *outage.Outage)
 		if err != nil {
 			return err
 		}
-		return out.TellPlan(ctx, t, done, why, leads)
+		return out.TellPlan(ctx, t, done, why, isLeader)
 	}
 	*w.Restarted = true
 	warnOfRestarts(ctx, t)
-	if leads {
+	if isLeader {
 		if err := t.Ensure(ctx, out.Remember(t.View)); err != nil {
 			return err
 		}
 	}
-	return t.Ensure(ctx, w.nonePending(t))
+	return t.Ensure(ctx, w.untilNonePending(t))
 }
 
-func (w Work) nonePending(t *runner.Target) modules.Module {
+func (w Work) untilNonePending(t *runner.Target) modules.Module {
 	return modules.Until{Name: "no restart is pending", Deadline: member.Settle,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			n, err := rest.Of(t.Host).Node(ctx, reader)
@@ -147,89 +146,88 @@ func (w Work) nonePending(t *runner.Target) modules.Module {
 func (w Work) restartMember(
 	ctx context.Context, t *runner.Target, out *outage.Outage, all bool, choice health.Successor,
 ) error {
-	leads, all, err := w.handOverFirst(ctx, t, out, all, choice)
+	isLeader, all, err := w.handOverFirst(ctx, t, out, all, choice)
 	if err != nil {
 		return err
 	}
-	// A server that is down cannot be asked, and this restart may repair it.
+	// A server that is down cannot be queried, and this restart may repair it.
 	n, err := rest.Of(t.Host).Node(ctx, t)
 	if err != nil {
 		return err
 	}
 	if n.State == "running" {
-		if err := w.beforeStop(ctx, t, leads); err != nil {
+		if err := w.beforeStop(ctx, t, isLeader); err != nil {
 			return err
 		}
 	}
 	restart := w.restartPostgres(t)
 	if all {
-		restart = modules.Restart{Service: patientService(), Why: "Patroni itself must be restarted"}
+		restart = modules.Restart{Service: slowStopService(), Why: "Patroni itself must be restarted"}
 	}
-	if leads {
+	if isLeader {
 		restart = outage.Holding(t, restart, "")
 	}
-	return t.Ensure(ctx, out.During(restart), w.running(t))
+	return t.Ensure(ctx, out.During(restart), w.untilRejoined(t))
 }
 
-func (w Work) beforeStop(ctx context.Context, t *runner.Target, leads bool) error {
-	if !leads && !w.Delayed {
+func (w Work) beforeStop(ctx context.Context, t *runner.Target, isLeader bool) error {
+	if !isLeader && !w.Delayed {
 		if err := waitForLowered(ctx, t); err != nil {
 			return err
 		}
 	}
-	return t.Ensure(ctx, checkpoint(t))
+	return t.Ensure(ctx, runCheckpoint(t))
 }
 
-// alone reports whether no other member may lead: there is none, or all are tagged
-// nofailover. Such a leader restarts in place.
-func alone(o *runner.Observer, c rest.Cluster) bool {
+// isOnlyCandidate reports whether no other member can become the leader: there is none, or all are tagged nofailover.
+// Such a leader restarts in place.
+func isOnlyCandidate(o *runner.Observer, c rest.Cluster) bool {
 	return !slices.ContainsFunc(o.Group("postgres"), func(p runner.Peer) bool {
 		m, known := c.Member(p.Name)
 		return p.Name != o.Host.Name && (!known || !rest.On(m.Tags["nofailover"]))
 	})
 }
 
-// handOverFirst makes a leader hand over, unless it is alone or must restart in
-// place. It returns whether this host leads afterwards, and whether all of Patroni
-// may restart.
+// handOverFirst switches over from a leader, unless it is the only candidate or must restart in place. It returns
+// whether this host is the leader afterwards, and whether the Patroni service may restart too.
 func (w Work) handOverFirst(
 	ctx context.Context, t *runner.Target, out *outage.Outage, all bool, choice health.Successor,
-) (leads, allowed bool, err error) {
+) (isLeader, allowed bool, err error) {
 	c, err := member.Cluster(ctx, t.Observer)
-	if leads = c.Leader() == t.Host.Name; err != nil || !leads || alone(t.Observer, c) {
-		return leads, all, err
+	if isLeader = c.Leader() == t.Host.Name; err != nil || !isLeader || isOnlyCandidate(t.Observer, c) {
+		return isLeader, all, err
 	}
-	lowers, err := leaderFirst(ctx, t.Observer)
+	lowers, err := mustLeaderGoFirst(ctx, t.Observer)
 	switch {
 	case err != nil:
-		return leads, all, err
+		return isLeader, all, err
 	case lowers && all:
-		// A replica may take over only when it runs with the lower settings. So
-		// PostgreSQL restarts now, and all of Patroni after the replicas.
+		// A replica may take over only once it runs with the lower settings. So PostgreSQL restarts now, and the Patroni
+		// service after the replicas.
 		if !t.Check {
 			t.Again()
 		}
-		return leads, false, nil
+		return isLeader, false, nil
 	case lowers:
-		return leads, all, nil
+		return isLeader, all, nil
 	}
-	if err := w.switchover(ctx, t, out, choice); err != nil || t.Check {
-		return leads, all, err
+	if err := w.switchLeader(ctx, t, out, choice); err != nil || t.Check {
+		return isLeader, all, err
 	}
-	leads, err = member.HoldsLock(ctx, t.Observer)
-	return leads, all, err
+	isLeader, err = member.HoldsLock(ctx, t.Observer)
+	return isLeader, all, err
 }
 
-// patientService gives Patroni the time to stop PostgreSQL.
-func patientService() modules.Service {
+// slowStopService returns Patroni's service with a timeout long enough to stop PostgreSQL.
+func slowStopService() modules.Service {
 	s := conf.Service()
 	s.Deadline = rest.RestartDeadline + time.Minute
 	return s
 }
 
-// checkpoint makes the checkpoint of the stop short. It changes nothing.
-func checkpoint(t *runner.Target) modules.Module {
-	return modules.Always("checkpoint", modules.Change{Summary: "so that the server stops soon", Waits: true,
+// runCheckpoint shortens the shutdown checkpoint. It does not count as a change.
+func runCheckpoint(t *runner.Target) modules.Module {
+	return modules.Always("checkpoint", modules.Change{Summary: "to speed up the shutdown", Waits: true,
 		Deadline: rest.RestartDeadline, Apply: func(ctx context.Context, h modules.Host) error {
 			command := member.Server(t.View).Script(ctx, h, "postgres", "CHECKPOINT;\n", nil).Command()
 			command.Deadline = rest.RestartDeadline
@@ -252,16 +250,16 @@ func (w Work) restartPostgres(t *runner.Target) modules.Module {
 			if !errors.As(err, &refused) {
 				return err
 			}
-			if refused.Undecided() && w.started(ctx, h, t, before) == nil {
+			if refused.Undecided() && w.waitForStart(ctx, h, t, before) == nil {
 				return nil
 			}
 			return member.Logs(t.View).WithLog(ctx, h, runner.Began(ctx), err)
 		}})
 }
 
-// started waits for a server that takes longer to start than Patroni waits, or
-// that Patroni starts in its next loop. It fails as soon as that has failed too.
-func (w Work) started(ctx context.Context, h modules.Host, t *runner.Target, before rest.Node) error {
+// waitForStart waits for a server that starts too slowly for Patroni's request, or that Patroni starts in its next
+// loop. It fails as soon as that start fails too.
+func (w Work) waitForStart(ctx context.Context, h modules.Host, t *runner.Target, before rest.Node) error {
 	failed := w.WatchStart(t.View)
 	return modules.Wait(ctx, h, modules.Until{Name: "PostgreSQL has started", Deadline: rest.RestartDeadline,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
@@ -281,7 +279,7 @@ func (w Work) started(ctx context.Context, h modules.Host, t *runner.Target, bef
 		}})
 }
 
-func (w Work) running(t *runner.Target) modules.Module {
+func (w Work) untilRejoined(t *runner.Target) modules.Module {
 	failed := w.WatchStart(t.View)
 	return modules.Until{Name: "this host is a member again", Deadline: member.Settle,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
@@ -293,9 +291,9 @@ func (w Work) running(t *runner.Target) modules.Module {
 		}}
 }
 
-// dueThen says in check mode on which replicas a restart is still due when the
-// leader hands over: those of the run have restarted by then.
-func dueThen(ctx context.Context, t *runner.Target) func(name string) bool {
+// predictStillDue predicts, in check mode, which replicas still need a restart when the leader switches over. Those in
+// the run will have restarted by then.
+func predictStillDue(ctx context.Context, t *runner.Target) func(name string) bool {
 	if !t.Check {
 		return nil
 	}
@@ -306,9 +304,8 @@ func dueThen(ctx context.Context, t *runner.Target) func(name string) bool {
 	}
 }
 
-// beforeLeader says, in check mode, which replicas the run would have restarted when
-// the leader's turn comes.
-func beforeLeader(t *runner.Target) func(name string) bool {
+// predictRestarted predicts, in check mode, which replicas the run will have restarted before it reaches the leader.
+func predictRestarted(t *runner.Target) func(name string) bool {
 	if !t.Check {
 		return nil
 	}

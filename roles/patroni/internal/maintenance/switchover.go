@@ -25,7 +25,8 @@ func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 	c, err := rest.Of(o.Host).Cluster(ctx, o)
 	leader := c.Leader()
 	if leader == "" {
-		if restore := restoring.Look(ctx, o.Get, o.View); runner.IsRefused(restore) { // then the members may have stopped
+		// a restore may have stopped the members
+		if restore := restoring.Look(ctx, o.Get, o.View); runner.IsRefused(restore) {
 			return "", restore
 		}
 	}
@@ -36,19 +37,20 @@ func switchoverDue(ctx context.Context, o *runner.Observer) (string, error) {
 	case leader != "" && leader == o.Given["to"]:
 		return "", nil
 	case leader == o.Host.Name:
-		return "it leads", nil
+		return "it is the leader", nil
 	case leader == "":
 		return "", runner.Refusing("there is no leader that could hand over").
 			Next("see `patronictl list`")
 	case slices.Contains(o.LeftOut, leader):
-		return "", runner.Refuse("%s leads and is not in this run (--limit), and only the leader can hand over", leader)
+		return "", runner.Refuse("%s is the leader but is not in this run (--limit), and only the leader can hand over",
+			leader)
 	}
 	return "", nil
 }
 
-// handOver is the action switchover: this host leads, and another takes over.
+// handOver implements the action switchover on the current leader.
 func (w Work) handOver(ctx context.Context, t *runner.Target, out *outage.Outage) error {
-	if err := w.switchover(ctx, t, out, health.Successor{Named: t.Given["to"], Level: true}); err != nil {
+	if err := w.switchLeader(ctx, t, out, health.Successor{Named: t.Given["to"], Level: true}); err != nil {
 		return err
 	}
 	if successor := out.Successor; successor != "" {
@@ -66,15 +68,14 @@ func (w Work) handOver(ctx context.Context, t *runner.Target, out *outage.Outage
 	return nil
 }
 
-// switchover makes the best suitable replica the leader, and waits until this host
-// streams from it.
-func (w Work) switchover(ctx context.Context, t *runner.Target, out *outage.Outage, choice health.Successor) error {
+// switchLeader makes the best suitable replica the leader, and waits until this host streams from it.
+func (w Work) switchLeader(ctx context.Context, t *runner.Target, out *outage.Outage, choice health.Successor) error {
 	choice.Delayed = rest.Delayed(t.View)
 	if err := w.beforeSwitchover(ctx, t, choice); err != nil {
 		return err
 	}
 	var candidates []string
-	var foretold string
+	var predicted string
 	var timeline int
 	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 		snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
@@ -83,7 +84,7 @@ func (w Work) switchover(ctx context.Context, t *runner.Target, out *outage.Outa
 			return nil, snapshot.Silent[t.Host.Name]
 		}
 		if c.Leader() != t.Host.Name {
-			return nil, nil // another leads already
+			return nil, nil // another member is already the leader
 		}
 		leader, _ := c.Member(t.Host.Name)
 		timeline = leader.Timeline
@@ -91,7 +92,7 @@ func (w Work) switchover(ctx context.Context, t *runner.Target, out *outage.Outa
 		if candidates, err = choice.Choose(c, snapshot); err != nil {
 			return nil, err
 		}
-		foretold = choice.Foretold(candidates, c, snapshot)
+		predicted = choice.Foretold(candidates, c, snapshot)
 		change := w.Switchover(t.Host, t.Host.Name, t.Host.Name, candidates)
 		change.Summary += choice.Warning(candidates[0], snapshot)
 		return change, nil
@@ -100,12 +101,12 @@ func (w Work) switchover(ctx context.Context, t *runner.Target, out *outage.Outa
 	if err := t.Ensure(ctx, out.During(step)); err != nil || candidates == nil {
 		return err
 	}
-	out.Successor = foretold
+	out.Successor = predicted
 	if t.Check {
 		return nil
 	}
 	failed := w.WatchStart(t.View)
-	return t.Ensure(ctx, modules.Until{Name: "the new leader leads and this host follows", Deadline: member.Settle,
+	return t.Ensure(ctx, modules.Until{Name: "this host streams from the new leader", Deadline: member.Settle,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			if err := failed.Hopeless(ctx, reader); err != nil {
 				return "", err
@@ -118,21 +119,21 @@ func (w Work) switchover(ctx context.Context, t *runner.Target, out *outage.Outa
 		}})
 }
 
-// beforeSwitchover does what clients would have to wait for otherwise.
+// beforeSwitchover does the work that would otherwise lengthen the outage.
 func (w Work) beforeSwitchover(ctx context.Context, t *runner.Target, choice health.Successor) error {
 	if err := w.keepSlots(ctx, t, choice.Named); err != nil {
 		return err
 	}
 	// Patroni makes a checkpoint before it stops the server.
-	if err := t.Ensure(ctx, w.wholeQuorum(t, choice), checkpoint(t)); err != nil || t.Check {
+	if err := t.Ensure(ctx, w.untilFullQuorum(t, choice), runCheckpoint(t)); err != nil || t.Check {
 		return err
 	}
 	return w.Unused(ctx, t.Observer) // long transactions may have begun meanwhile
 }
 
-// wholeQuorum waits until any replica can take over. A switchover works without that, but takes
-// 2 s longer (see health.Successor).
-func (w Work) wholeQuorum(t *runner.Target, choice health.Successor) modules.Module {
+// untilFullQuorum waits until any replica can take over. A switchover works without that, but takes 2 s longer (see
+// health.Successor).
+func (w Work) untilFullQuorum(t *runner.Target, choice health.Successor) modules.Module {
 	return modules.Until{Name: "any replica can take over", Deadline: w.Timing.Loops(4), Optional: true,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
@@ -144,9 +145,9 @@ func (w Work) wholeQuorum(t *runner.Target, choice health.Successor) modules.Mod
 		}}
 }
 
-// leadersSlots returns the slots of clients on this host: those that the dynamic configuration has as permanent,
-// and those that it has not. Patroni drops the latter as soon as their client is disconnected.
-func leadersSlots(ctx context.Context, o *runner.Observer) (permanent, others []member.LiveSlot, err error) {
+// readClientSlots returns the slots of clients on this host: those that are permanent in the dynamic configuration, and
+// the others. Patroni drops the others as soon as their client disconnects.
+func readClientSlots(ctx context.Context, o *runner.Observer) (permanent, others []member.LiveSlot, err error) {
 	live, err := member.ReadSlots(ctx, o, o)
 	if err != nil {
 		return nil, nil, err
@@ -173,7 +174,7 @@ func leadersSlots(ctx context.Context, o *runner.Observer) (permanent, others []
 
 // refuseLosingSlots refuses planned work on a leader that would lose a logical slot.
 func (w Work) refuseLosingSlots(ctx context.Context, o *runner.Observer) error {
-	_, others, err := leadersSlots(ctx, o)
+	_, others, err := readClientSlots(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -187,22 +188,22 @@ func (w Work) refuseLosingSlots(ctx context.Context, o *runner.Observer) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return runner.Refusing("%s leads and has logical slots that are not permanent: %s", o.Host.Name,
+	return runner.Refusing("%s is the leader and has logical slots that are not permanent: %s", o.Host.Name,
 		strings.Join(names, ", ")).
 		Because("they would be lost, and their clients would miss changes").
-		Next("to keep them, write `patroni: {slots: {%s}}` and run site.yml", strings.Join(declarations, ", ")).
-		Next("or, to give them up, add -e '{patroni: {lose_slots: [%s]}}'", strings.Join(names, ", "))
+		Next("to keep them, set `patroni: {slots: {%s}}` and run site.yml", strings.Join(declarations, ", ")).
+		Next("or, to accept their loss, add -e '{patroni: {lose_slots: [%s]}}'", strings.Join(names, ", "))
 }
 
-// keepSlots comes before a switchover. It names the slots that end with this leader, and waits until its
-// successor has the others.
+// keepSlots runs before a switchover. It warns about the slots that will be lost, and waits until the successor has the
+// others.
 func (w Work) keepSlots(ctx context.Context, t *runner.Target, successor string) error {
-	permanent, others, err := leadersSlots(ctx, t.Observer)
+	permanent, others, err := readClientSlots(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
 	for _, s := range others {
-		t.Warn("the %s slot %s on %s is not permanent, so a switchover loses it: patroni.slots keeps a slot",
+		t.Warn("the %s slot %s on %s is not permanent, so a switchover loses it: add it to patroni.slots to keep it",
 			s.Type, s.Name, t.Host.Name)
 	}
 	if len(permanent) == 0 {
@@ -211,13 +212,13 @@ func (w Work) keepSlots(ctx context.Context, t *runner.Target, successor string)
 	return t.Ensure(ctx, w.SlotsCopied(t, successor, true))
 }
 
-// SlotsCopied waits until the replicas that could take over have the leader's permanent logical slots, or only the
-// named one. A replica gets a new one some loops later, by a restart. Unless all are needed, those that do not
-// stream are left out: they copy the slots when they are back.
+// SlotsCopied waits until the failover candidates, or only the named one, have the leader's permanent logical slots. A
+// replica gets a new slot a few loops later, through a restart. Unless all is set, replicas that are not streaming are
+// skipped: they copy the slots when they return.
 func (w Work) SlotsCopied(t *runner.Target, named string, all bool) modules.Module {
 	const name = "the replicas have the logical slots"
 	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
-		permanent, _, err := leadersSlots(ctx, t.Observer)
+		permanent, _, err := readClientSlots(ctx, t.Observer)
 		if err != nil {
 			return nil, err
 		}
@@ -225,24 +226,25 @@ func (w Work) SlotsCopied(t *runner.Target, named string, all bool) modules.Modu
 		if len(permanent) == 0 {
 			return nil, nil
 		}
-		replicas, err := successors(ctx, reader, t.View, named, all)
+		replicas, err := listSuccessors(ctx, reader, t.View, named, all)
 		if err != nil {
 			return nil, err
 		}
-		within := t.Patience + w.Timing.Loops(4)
+		timeout := t.Patience + w.Timing.Loops(4)
 		wait := func(ctx context.Context, h modules.Host) error {
 			met := func(ctx context.Context, _ modules.Reader) (string, error) {
-				return w.lackingSlot(ctx, h, t, replicas, permanent)
+				return w.findMissingSlot(ctx, h, t, replicas, permanent)
 			}
-			return modules.Wait(ctx, h, modules.Until{Name: name, Deadline: within, Met: met})
+			return modules.Wait(ctx, h, modules.Until{Name: name, Deadline: timeout, Met: met})
 		}
-		return &modules.Change{Summary: "asked", Waits: true, Deadline: within + time.Minute, Apply: wait}, nil
+		return &modules.Change{Summary: "asked", Waits: true, Deadline: timeout + time.Minute, Apply: wait}, nil
 	}
 	return modules.Func{Name: name, Find: find}
 }
 
-// successors returns the replicas that may take over from this host.
-func successors(ctx context.Context, r modules.Reader, v *runner.View, named string, all bool) ([]runner.Peer, error) {
+// listSuccessors returns the replicas that may take over from this host.
+func listSuccessors(ctx context.Context, r modules.Reader, v *runner.View, named string, all bool) ([]runner.Peer,
+	error) {
 	c, err := rest.Of(v.Host).Cluster(ctx, r)
 	return slices.DeleteFunc(v.Group("postgres"), func(p runner.Peer) bool {
 		m, known := c.Member(p.Name)
@@ -251,7 +253,7 @@ func successors(ctx context.Context, r modules.Reader, v *runner.View, named str
 	}), err
 }
 
-func (w Work) lackingSlot(
+func (w Work) findMissingSlot(
 	ctx context.Context, h modules.Host, t *runner.Target, replicas []runner.Peer, slots []member.LiveSlot,
 ) (string, error) {
 	p := w.Probe(t)
@@ -267,7 +269,7 @@ func (w Work) lackingSlot(
 			}
 		}
 		if !slices.Contains(snapshot.Senders(), rest.Sender{Name: replica.Name, State: "streaming"}) {
-			return replica.Name + " does not stream yet", nil
+			return replica.Name + " is not streaming yet", nil
 		}
 	}
 	return "", nil

@@ -16,60 +16,59 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func upgradable(ctx context.Context, o *runner.Observer) (string, error) {
+func downloadDue(ctx context.Context, o *runner.Observer) (string, error) {
 	versions, err := apt.Offers(ctx, o, packageNames(o.View)...)
 	if err != nil {
 		return "", err
 	}
-	return strings.Join(software{packages: versions}.outdated(), ", "), nil
+	return strings.Join(software{packages: versions}.listOutdated(), ", "), nil
 }
 
 func upgradeDue(ctx context.Context, o *runner.Observer) (string, error) {
-	s, err := observe(ctx, o)
+	s, err := readSoftware(ctx, o)
 	if err != nil {
 		return "", err
 	}
-	if list := s.outdated(); len(list) > 0 {
+	if list := s.listOutdated(); len(list) > 0 {
 		return strings.Join(list, ", "), nil
 	}
-	patroni, server, err := s.behind()
+	patroni, server, err := s.findStale()
 	return cmp.Or(patroni, server), err
 }
 
-// onOffer returns the available versions. The members compare them before an
-// upgrade: all must get the same.
-func onOffer(ctx context.Context, o *runner.Observer) (map[string]string, error) {
+// availableVersions returns the candidate versions. The members compare them before an upgrade, because all must get
+// the same.
+func availableVersions(ctx context.Context, o *runner.Observer) (map[string]string, error) {
 	return apt.UpstreamCandidates(ctx, o, packageNames(o.View)...)
 }
 
-// download is the action download. It fetches the packages, so that a mirror
-// cannot stop an upgrade midway.
-func download(ctx context.Context, t *runner.Target) error {
+// downloadPackages implements the action download. It fetches the packages first, so that a mirror failure cannot stop
+// an upgrade midway.
+func downloadPackages(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, apt.Packages{Names: packageNames(t.View), Latest: true, Fetch: true}); err != nil {
 		return err
 	}
 	return refuseDroppedFiles(ctx, t)
 }
 
-// upgrade is the action upgrade. It installs the newer packages, which changes
-// nothing that runs, and then restarts what has a new version.
-func (w Work) upgrade(ctx context.Context, t *runner.Target, out *outage.Outage) error {
+// runUpgrade implements the action upgrade. It installs the newer packages, which does not affect running processes,
+// and then restarts whatever has a new version.
+func (w Work) runUpgrade(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	c, err := rest.Of(t.Host).Cluster(ctx, t)
 	if err != nil {
 		return err
 	}
-	before, err := observe(ctx, t.Observer)
+	before, err := readSoftware(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
-	// The leader hands over before its packages change: if something goes wrong,
-	// it goes wrong on a replica.
-	if c.Leader() == t.Host.Name && !alone(t.Observer, c) {
-		choice := health.Successor{Suitable: before.upgraded(), Then: beforeLeader(t)}
+	// The leader switches over before its packages change, so that any failure happens on a replica.
+	if c.Leader() == t.Host.Name && !isOnlyCandidate(t.Observer, c) {
+		choice := health.Successor{Suitable: before.upgradedFilter(), Then: predictRestarted(t)}
 		if t.Check {
 			choice.Suitable = nil // the others would be upgraded by then
 		}
-		if err := w.switchover(ctx, t, out, choice); err != nil {
+		if err := w.switchLeader(ctx, t, out, choice); err != nil {
 			return err
 		}
 	}
@@ -78,36 +77,36 @@ func (w Work) upgrade(ctx context.Context, t *runner.Target, out *outage.Outage)
 	if err := t.Ensure(ctx, install); err != nil {
 		return err
 	}
-	if err := w.tellUpgrade(ctx, t, out, before, c.Leader() == t.Host.Name); err != nil {
+	if err := w.announceUpgrade(ctx, t, out, before, c.Leader() == t.Host.Name); err != nil {
 		return err
 	}
-	if err := w.runInstalled(ctx, t, out); err != nil || t.Check {
+	if err := w.restartIfStale(ctx, t, out); err != nil || t.Check {
 		return err
 	}
 	after, err := rest.Of(t.Host).Node(ctx, t)
 	if err != nil {
 		return err
 	}
-	out.Report(t, progress(before.node, after))
+	out.Report(t, describeUpgrade(before.node, after))
 	return nil
 }
 
-// tellUpgrade says in check mode what clients would notice. New packages of
-// programs that do not run end no session.
-func (w Work) tellUpgrade(
-	ctx context.Context, t *runner.Target, out *outage.Outage, before software, leads bool,
+// announceUpgrade reports, in check mode, the impact on clients. Upgrading a program that is not running terminates no
+// session.
+func (w Work) announceUpgrade(
+	ctx context.Context, t *runner.Target, out *outage.Outage, before software, isLeader bool,
 ) error {
-	if !t.Check || out.Successor == "" && before.upgraded()(before.node) {
+	if !t.Check || out.Successor == "" && before.upgradedFilter()(before.node) {
 		return nil
 	}
 	why, err := upgradeDue(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
-	return out.TellPlan(ctx, t, "upgraded", why, leads)
+	return out.TellPlan(ctx, t, "upgraded", why, isLeader)
 }
 
-func progress(before, after rest.Node) string {
+func describeUpgrade(before, after rest.Node) string {
 	var done []string
 	if before.ServerVersion != after.ServerVersion {
 		done = append(done, "PostgreSQL "+rest.VersionText(before.ServerVersion)+" -> "+rest.VersionText(after.ServerVersion))
@@ -116,46 +115,46 @@ func progress(before, after rest.Node) string {
 		done = append(done, "Patroni "+before.Patroni.Version+" -> "+after.Patroni.Version)
 	}
 	if len(done) == 0 {
-		return "packages renewed, the same versions run"
+		return "packages updated, running versions unchanged"
 	}
 	return strings.Join(done, ", ")
 }
 
-func (w Work) runInstalled(ctx context.Context, t *runner.Target, out *outage.Outage) error {
+func (w Work) restartIfStale(ctx context.Context, t *runner.Target, out *outage.Outage) error {
 	var after software
-	known, err := t.Known(ctx, "what is installed and what runs", func(ctx context.Context) (err error) {
-		after, err = observe(ctx, t.Observer)
+	known, err := t.Known(ctx, "installed and running versions", func(ctx context.Context) (err error) {
+		after, err = readSoftware(ctx, t.Observer)
 		return err
 	})
 	if err != nil || !known || t.Check {
 		return err
 	}
-	patroni, server, err := after.behind()
+	patroni, server, err := after.findStale()
 	if err != nil {
 		return err
 	}
 	if patroni != "" || server != "" {
-		if err := w.restartMember(ctx, t, out, patroni != "", health.Successor{Suitable: after.upgraded()}); err != nil {
+		if err := w.restartMember(ctx, t, out, patroni != "",
+			health.Successor{Suitable: after.upgradedFilter()}); err != nil {
 			return err
 		}
 	}
-	return t.Ensure(ctx, upToDate(t))
+	return t.Ensure(ctx, untilUpToDate(t))
 }
 
-func upToDate(t *runner.Target) modules.Module {
-	return modules.Until{Name: "the installed versions run", Deadline: member.Settle,
+func untilUpToDate(t *runner.Target) modules.Module {
+	return modules.Until{Name: "the installed versions are running", Deadline: member.Settle,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-			s, err := observe(ctx, &runner.Observer{View: t.View, Reader: reader, Facts: t.Facts})
+			s, err := readSoftware(ctx, &runner.Observer{View: t.View, Reader: reader, Facts: t.Facts})
 			if err != nil {
 				return "", err
 			}
-			patroni, server, err := s.behind()
+			patroni, server, err := s.findStale()
 			return cmp.Or(patroni, server), err
 		}}
 }
 
-// software is which versions of a member's programs are installed, available and
-// running.
+// software holds the installed, available and running versions of a member's programs.
 type software struct {
 	packages map[string]apt.Offer
 	server   string // name of the server's package
@@ -166,7 +165,7 @@ func packageNames(v *runner.View) []string {
 	return append(runner.Section[*postgres.Role](v).PackageNames(member.Major(v)), member.Packages().Names...)
 }
 
-func observe(ctx context.Context, o *runner.Observer) (software, error) {
+func readSoftware(ctx context.Context, o *runner.Observer) (software, error) {
 	names := packageNames(o.View)
 	versions, err := apt.Offers(ctx, o, names...)
 	if err != nil {
@@ -176,7 +175,7 @@ func observe(ctx context.Context, o *runner.Observer) (software, error) {
 	return software{packages: versions, server: names[0], node: node}, err
 }
 
-func (s software) outdated() []string {
+func (s software) listOutdated() []string {
 	var list []string
 	for _, name := range member.SortedNames(s.packages) {
 		if v := s.packages[name]; v.Upgradable() {
@@ -186,27 +185,26 @@ func (s software) outdated() []string {
 	return list
 }
 
-// behind says what runs in another version than the installed one: a new package
-// does not change a running server.
-func (s software) behind() (patroni, server string, err error) {
+// findStale describes the programs whose running version differs from the installed one. A new package does not affect
+// a running server.
+func (s software) findStale() (patroni, server string, err error) {
 	if installed := apt.Upstream(s.packages["patroni"].Installed); installed != s.node.Patroni.Version {
-		patroni = fmt.Sprintf("Patroni %s is installed and %s runs", installed, s.node.Patroni.Version)
+		patroni = fmt.Sprintf("Patroni %s is installed but %s is running", installed, s.node.Patroni.Version)
 	}
 	installed, err := postgres.ServerVersion(s.packages[s.server].Installed)
 	if err != nil {
 		return "", "", err
 	}
 	if s.node.ServerVersion != installed {
-		server = fmt.Sprintf("PostgreSQL %s is installed and %s runs", rest.VersionText(installed),
+		server = fmt.Sprintf("PostgreSQL %s is installed but %s is running", rest.VersionText(installed),
 			rest.VersionText(s.node.ServerVersion))
 	}
 	return patroni, server, nil
 }
 
-// upgraded returns a function that says whether another member runs the versions
-// available here. While versions are mixed, a member hands over only to one that
-// is already upgraded.
-func (s software) upgraded() func(rest.Node) bool {
+// upgradedFilter returns a function that reports whether another member runs the versions available here. While
+// versions are mixed, a leader switches over only to an upgraded member.
+func (s software) upgradedFilter() func(rest.Node) bool {
 	newest := func(name string) string { return cmp.Or(s.packages[name].Candidate, s.packages[name].Installed) }
 	version, err := postgres.ServerVersion(newest(s.server))
 	return func(n rest.Node) bool {
@@ -214,7 +212,7 @@ func (s software) upgraded() func(rest.Node) bool {
 	}
 }
 
-// Behind returns a fault for each program of this host that runs in another version than the installed one.
+// Behind returns a fault for each program on this host whose running version differs from the installed one.
 func Behind(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, error) {
 	installed, err := apt.InstalledPackages(ctx, o)
 	if err != nil {
@@ -224,12 +222,12 @@ func Behind(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, 
 	for _, name := range packageNames(o.View) {
 		s.packages[name] = apt.Offer{Installed: installed[name].Version}
 	}
-	return s.faults("run rolling-upgrade.yml")
+	return s.staleFaults("run rolling-upgrade.yml")
 }
 
-// faults is behind, with advice.
-func (s software) faults(advice string) (faults []string, err error) {
-	patroni, server, err := s.behind()
+// staleFaults returns the results of findStale, each with the advice appended.
+func (s software) staleFaults(advice string) (faults []string, err error) {
+	patroni, server, err := s.findStale()
 	for _, text := range []string{patroni, server} {
 		if text != "" {
 			faults = append(faults, text+": "+advice)

@@ -20,16 +20,16 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// passfile has the password while the source is asked.
+// passfile holds the replication password while pgrun queries the source.
 const passfile = "/run/pgrun/source-passfile"
 
-// foreign is what a server that pgrun does not manage tells a role without privileges.
-type foreign struct {
+// foreignServer is what an unprivileged role can read from a server that pgrun does not manage.
+type foreignServer struct {
 	Major       int               `json:"major"`
 	Build       string            `json:"build"`
 	Settings    map[string]string `json:"settings"`
-	Superuser   bool              `json:"superuser"` // postgres is one, and may log in
-	Slot        string            `json:"slot"`      // its wal_status; "" without one
+	Superuser   bool              `json:"superuser"` // the role postgres is a superuser and may log in
+	Slot        string            `json:"slot"`      // wal_status of the standby's slot; "" if the slot does not exist
 	Senders     []string          `json:"senders"`
 	Tablespaces []string          `json:"tablespaces"`
 	Databases   []struct {
@@ -55,8 +55,8 @@ const readForeign = `SELECT pg_catalog.json_build_object(
   WHERE datallowconn));
 `
 
-// readLibcLocales returns the versions of the C library's locales by which a database sorts; "" where the library has
-// none. C, POSIX and C.UTF-8 sort by code point everywhere.
+// readLibcLocales returns the versions of the libc locales that a database sorts by, or "" if the library has no
+// versions. It skips C, POSIX and C.UTF-8, which sort by code point everywhere.
 const readLibcLocales = `SELECT coalesce(pg_catalog.json_object_agg(locale, coalesce(version, '')), '{}') FROM (
   SELECT datcollate::pg_catalog.text AS locale, pg_catalog.pg_database_collation_actual_version(oid) AS version
   FROM pg_catalog.pg_database
@@ -67,24 +67,25 @@ const readLibcLocales = `SELECT coalesce(pg_catalog.json_object_agg(locale, coal
 WHERE locale OPERATOR(pg_catalog.!~*) '^(C|POSIX|C[.].*)$';
 `
 
-// adoption is one look at the source.
+// adoption is one inspection of the source.
 type adoption struct {
 	*runner.Target
 	host  modules.Host
 	found []string
 }
 
-func (a *adoption) add(format string, args ...any) {
+func (a *adoption) addProblem(format string, args ...any) {
 	a.found = append(a.found, fmt.Sprintf(format, args...))
 }
 
-// checkForeign refuses a source that this host could not follow, with all that is missing. It only reads there.
+// checkForeign refuses a source that this host could not replicate from, and lists all problems. It only reads from the
+// source.
 func (g Region) checkForeign(ctx context.Context, t *runner.Target) error {
-	return g.askSource(ctx, t, other(t.View)+" can be followed", (*adoption).check)
+	return g.inspectSource(ctx, t, partnerName(t.View)+" is ready for replication", (*adoption).checkSource)
 }
 
-// askSource is a step that logs in to the source, and changes nothing.
-func (g Region) askSource(ctx context.Context, t *runner.Target, name string,
+// inspectSource runs a read-only step that logs in to the source.
+func (g Region) inspectSource(ctx context.Context, t *runner.Target, name string,
 	do func(*adoption, context.Context) error,
 ) error {
 	apply := func(ctx context.Context, h modules.Host) error {
@@ -100,14 +101,14 @@ func (g Region) askSource(ctx context.Context, t *runner.Target, name string,
 		return do(&adoption{Target: t, host: h}, ctx)
 	}
 	return t.Ensure(ctx, modules.Always(name,
-		modules.Change{Summary: "it is asked", Waits: true, Deadline: 10 * time.Minute, Apply: apply}))
+		modules.Change{Summary: "query the source", Waits: true, Deadline: 10 * time.Minute, Apply: apply}))
 }
 
-// takeCensus leaves out the content of a database that the replication role may not connect to. Its unlogged
-// tables then count as having rows.
+// takeCensus skips the contents of databases that the replication role cannot connect to. Their unlogged tables are
+// then assumed to have rows.
 func (a *adoption) takeCensus(ctx context.Context) (*census.Census, error) {
 	return census.TakeUnprivileged(ctx, func(ctx context.Context, database, text string) ([]byte, error) {
-		output, err := a.ask(ctx, "target_session_attrs=primary", modules.Script{Database: database, Text: text})
+		output, err := a.querySource(ctx, "target_session_attrs=primary", modules.Script{Database: database, Text: text})
 		if database == "postgres" {
 			return output, err
 		}
@@ -124,16 +125,17 @@ func (a *adoption) compareFiles(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	needs.Slots = nil // not all of them are carried
+	needs.Slots = nil // not all slots are carried over
 	needs.Settings, _ = runner.Section[*postgres.Role](a.View).Settings()
 	missing, err := needs.MissingFiles(ctx, a.host, member.Major(a.View))
 	a.found = append(a.found, missing...)
 	return err
 }
 
-// ask logs in as the standby will, which may be by MD5. The session is pinned: a database's owner may be hostile.
-func (a *adoption) ask(ctx context.Context, options string, script modules.Script) ([]byte, error) {
-	s := source(a.View)
+// querySource logs in the same way as the standby will, which may be with MD5. It overrides the session's settings,
+// because a database owner may be hostile.
+func (a *adoption) querySource(ctx context.Context, options string, script modules.Script) ([]byte, error) {
+	s := sourceServers(a.View)
 	script.Bin = member.Server(a.View).Bin + "/psql"
 	script.Remote = fmt.Sprintf("host=%s port=%d user=%s passfile=%s sslmode=%s connect_timeout=5 %s",
 		strings.Join(s.Hosts, ","), s.Port, postgres.Replicator, passfile, s.SSLMode, "application_name=pgrun "+options)
@@ -152,27 +154,27 @@ func (a *adoption) ask(ctx context.Context, options string, script modules.Scrip
 	return result.Stdout, nil
 }
 
-func (a *adoption) check(ctx context.Context) error {
+func (a *adoption) checkSource(ctx context.Context) error {
 	var ours []string
 	for p := range a.Each("postgres") {
 		ours = append(ours, p.Address.String())
 	}
-	var s foreign
+	var s foreignServer
 	values := map[string]string{"slot": Slot(a.Cluster), "ours": "{" + strings.Join(ours, ",") + "}"}
-	text, err := a.ask(ctx, "target_session_attrs=primary", modules.Script{Text: readForeign, Values: values})
+	text, err := a.querySource(ctx, "target_session_attrs=primary", modules.Script{Text: readForeign, Values: values})
 	if err == nil {
 		err = json.Unmarshal(text, &s)
 	}
 	if err == nil {
-		_, err = a.ask(ctx, "target_session_attrs=primary replication=true", modules.Script{Text: "IDENTIFY_SYSTEM;"})
+		_, err = a.querySource(ctx, "target_session_attrs=primary replication=true", modules.Script{Text: "IDENTIFY_SYSTEM;"})
 	}
 	if err != nil {
 		return a.refuseLogin(err)
 	}
 	if s.Major != member.Major(a.View) {
-		return runner.Refusing("%s runs PostgreSQL %d, and cluster.postgres_version is %d", other(a.View), s.Major,
-			member.Major(a.View)).Because("a standby has the major version of its source").
-			Next("write postgres_version: %d, and upgrade after the adoption", s.Major)
+		return runner.Refusing("%s runs PostgreSQL %d, but cluster.postgres_version is %d", partnerName(a.View), s.Major,
+			member.Major(a.View)).Because("a standby must have the same major version as its source").
+			Next("set postgres_version: %d, and upgrade after the adoption", s.Major)
 	}
 	a.compareServer(s)
 	a.compareSettings(s)
@@ -185,23 +187,23 @@ func (a *adoption) check(ctx context.Context) error {
 	if len(a.found) == 0 {
 		return nil
 	}
-	return &runner.Refusal{What: fmt.Errorf("%s cannot follow %s yet", a.Cluster, other(a.View)),
-		Why: "pgrun changes nothing on the source, and has found these problems", Steps: a.found}
+	return &runner.Refusal{What: fmt.Errorf("%s cannot replicate from %s yet", a.Cluster, partnerName(a.View)),
+		Why: "pgrun changes nothing on the source, and found these problems", Steps: a.found}
 }
 
 func (a *adoption) refuseLogin(cause error) error {
-	refusal := runner.Refusing("%s does not let %s replicate yet", other(a.View), a.Cluster).Because("%v", cause).
+	refusal := runner.Refusing("%s does not let %s replicate yet", partnerName(a.View), a.Cluster).Because("%v", cause).
 		Next("on the source, as a superuser, with patroni.replication_password in place of PASSWORD: "+
 			"SET password_encryption = 'scram-sha-256'; CREATE ROLE %s LOGIN REPLICATION PASSWORD 'PASSWORD'; "+
-			"if that role exists, give patroni.replication_password its password", postgres.Replicator).
+			"if that role exists, set patroni.replication_password to its password", postgres.Replicator).
 		Next("%s", a.slotAdvice())
 	for p := range a.Each("postgres") {
 		refusal = refusal.Next("add to the top of its pg_hba.conf: host replication,all %s %s scram-sha-256",
 			postgres.Replicator, postgres.Single(p))
 	}
-	return refusal.Next("do that on every member; where Patroni has postgresql.pg_hba, write the lines there, " +
-		"since it rewrites the file").
-		Next("reload it, see that listen_addresses and its firewall let these hosts in, and run this again")
+	return refusal.Next("do that on every member; where Patroni has postgresql.pg_hba, add the lines there, " +
+		"because Patroni rewrites the file").
+		Next("reload it, make sure that listen_addresses and its firewall allow these hosts, and run this again")
 }
 
 func (a *adoption) slotAdvice() string {
@@ -209,49 +211,51 @@ func (a *adoption) slotAdvice() string {
 		"run `patronictl edit-config -s slots.%[1]s.type=physical` instead", Slot(a.Cluster))
 }
 
-func (a *adoption) compareServer(s foreign) {
+func (a *adoption) compareServer(s foreignServer) {
 	machine := map[string]string{"amd64": "x86_64", "arm64": "aarch64"}[a.Facts.Arch]
 	if !strings.Contains(s.Build, " on "+machine+"-") || !strings.Contains(s.Build, "linux") {
-		a.add("use hosts of the source's architecture: this one is %s, and the source is %s", machine, s.Build)
+		a.addProblem("use hosts of the source's architecture: this one is %s, and the source is %s", machine, s.Build)
 	}
 	if !s.Superuser {
-		a.add("on the source: CREATE ROLE postgres LOGIN SUPERUSER; pgrun and Patroni administer the server by that role")
+		a.addProblem("on the source: CREATE ROLE postgres LOGIN SUPERUSER; pgrun and Patroni administer the server as " +
+			"that role")
 	}
 	switch s.Slot {
 	case "":
-		a.add("%s", a.slotAdvice())
+		a.addProblem("%s", a.slotAdvice())
 	case "lost":
-		a.add("the slot has lost its WAL: SELECT pg_drop_replication_slot('%s'); then %s", Slot(a.Cluster), a.slotAdvice())
+		a.addProblem("the slot has lost its WAL: SELECT pg_drop_replication_slot('%s'); then %s", Slot(a.Cluster),
+			a.slotAdvice())
 	}
 	for _, name := range s.Senders {
 		if member.OwnsSlot(a.View, member.SlotOf(name)) {
-			a.add("rename the host %s: a replica of the source has that name, and one could confirm synchronous commits "+
+			a.addProblem("rename the host %s: a replica of the source has that name, and one could confirm synchronous commits "+
 				"for the other", name)
 		}
 	}
 	for _, location := range s.Tablespaces {
 		if !slices.Contains(runner.Section[*postgres.Role](a.View).Locations(), location) {
-			a.add("write the source's tablespace in %s to postgres.tablespaces", location)
+			a.addProblem("add the source's tablespace in %s to postgres.tablespaces", location)
 		}
 	}
 }
 
-func (a *adoption) compareSettings(s foreign) {
+func (a *adoption) compareSettings(s foreignServer) {
 	own, _ := rest.PublishedBy(a.Host)
 	for limit := range strings.FieldsSeq(own.Limits) {
 		name, value, _ := strings.Cut(limit, "=")
 		here, _ := strconv.Atoi(value)
 		if there, _ := strconv.Atoi(s.Settings[name]); there > here {
-			a.add("write %s: %d in postgres.parameters: a standby cannot have less than its source", name, there)
+			a.addProblem("set %s: %d in postgres.parameters: a standby cannot have a lower value than its source", name, there)
 		}
 	}
 	if s.Settings["wal_log_hints"] != "on" && s.Settings["data_checksums"] != "on" {
 		a.Warn("%s has no data checksums, and %s will have none either: pg_checksums adds them while a server is stopped",
-			other(a.View), a.Cluster)
+			partnerName(a.View), a.Cluster)
 	}
 }
 
-func (a *adoption) compareDatabases(ctx context.Context, s foreign) error {
+func (a *adoption) compareDatabases(ctx context.Context, s foreignServer) error {
 	libc, err := apt.InstalledVersion(ctx, a.host, "libc6")
 	if err != nil {
 		return err
@@ -265,7 +269,7 @@ func (a *adoption) compareDatabases(ctx context.Context, s foreign) error {
 	for _, db := range s.Databases {
 		for _, locale := range slices.Compact(db.Locales) {
 			if !slices.Contains(locales, plain(locale)) {
-				a.add("the database %s has the locale %s: write it to patroni.locale, or to that database in "+
+				a.addProblem("the database %s has the locale %s: add it to patroni.locale, or to that database in "+
 					"postgres.databases, so that the hosts generate it", db.Name, locale)
 			}
 		}
@@ -274,15 +278,17 @@ func (a *adoption) compareDatabases(ctx context.Context, s foreign) error {
 	return nil
 }
 
-// compareSorting covers the C library. ICU's versions are known only to a server, so they are compared after the copy.
+// compareSorting checks libc collations. Only a running server knows the ICU versions, so those are compared after the
+// clone.
 func (a *adoption) compareSorting(ctx context.Context, database, libc string) {
 	var versions map[string]string
-	text, err := a.ask(ctx, "target_session_attrs=primary", modules.Script{Database: database, Text: readLibcLocales})
+	text, err := a.querySource(ctx, "target_session_attrs=primary", modules.Script{Database: database,
+		Text: readLibcLocales})
 	if err == nil {
 		err = json.Unmarshal(text, &versions)
 	}
 	if err != nil {
-		a.add("let %s connect to the database %s, by pg_hba.conf and GRANT CONNECT, so that its extensions can be "+
+		a.addProblem("let %s connect to the database %s, with pg_hba.conf and GRANT CONNECT, so that its extensions can be "+
 			"checked: %v", postgres.Replicator, database, err)
 	}
 	for _, locale := range member.SortedNames(versions) {
@@ -291,7 +297,7 @@ func (a *adoption) compareSorting(ctx context.Context, database, libc string) {
 			library = "a C library without versions, such as musl"
 		}
 		if versions[locale] != libc && !mayReindex(a.View) {
-			a.add("the database %s sorts %s by %s, and %s has glibc %s: %s", database, locale, library, a.Host.Name, libc,
+			a.addProblem("the database %s sorts %s by %s, and %s has glibc %s: %s", database, locale, library, a.Host.Name, libc,
 				sortingAdvice)
 		}
 	}

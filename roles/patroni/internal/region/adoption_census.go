@@ -13,11 +13,11 @@ import (
 // maxCensusAge is how long the source's census is trusted to show that nothing would be lost.
 const maxCensusAge = time.Hour
 
-// sourceCensusFile is where each member keeps what only the running source can report.
+// sourceCensusFile is where each member stores the facts that only the running source can report.
 func sourceCensusFile(v *runner.View) string { return census.File(v, "adoption") }
 
-// unreplicated returns the part of a census that the WAL does not bring to a standby.
-func unreplicated(all *census.Census) *census.Census {
+// unreplicatedPart returns the part of a census that the WAL does not carry to a standby.
+func unreplicatedPart(all *census.Census) *census.Census {
 	part := &census.Census{Major: all.Major, Slots: all.Slots, Settings: all.Settings}
 	for _, d := range all.Databases {
 		if len(d.Unlogged) > 0 {
@@ -27,8 +27,8 @@ func unreplicated(all *census.Census) *census.Census {
 	return part
 }
 
-// recordSource keeps the census of a source that runs. With renew it is written even if it is the same, so that the
-// file has its time.
+// recordSource saves the census of a running source. With renew, it rewrites an unchanged file to update its
+// modification time.
 func (g Region) recordSource(ctx context.Context, t *runner.Target, renew bool) error {
 	host, err := runningSource(ctx, t, t.View)
 	if err != nil {
@@ -38,13 +38,13 @@ func (g Region) recordSource(ctx context.Context, t *runner.Target, renew bool) 
 		return nil
 	}
 	var taken *census.Census
-	err = g.askSource(ctx, t, "census of "+other(t.View), func(a *adoption, ctx context.Context) error {
+	err = g.inspectSource(ctx, t, "census of "+partnerName(t.View), func(a *adoption, ctx context.Context) error {
 		all, err := a.takeCensus(ctx)
 		if err != nil {
-			a.Warn("the slots and unlogged tables of %s are not known: %v", other(t.View), err)
-			return nil // it may be starting or stopping, and the switchover goes by the age of the last census
+			a.Warn("the slots and unlogged tables of %s are not known: %v", partnerName(t.View), err)
+			return nil // the source may be starting or stopping; the switchover checks the age of the last census
 		}
-		taken = unreplicated(all)
+		taken = unreplicatedPart(all)
 		return nil
 	})
 	if err != nil {
@@ -68,7 +68,7 @@ func (g Region) recordSource(ctx context.Context, t *runner.Target, renew bool) 
 	return t.Ensure(ctx, modules.Func{Name: "file " + file, Find: find})
 }
 
-// loadSource returns the source's last census, which is empty if there is none, and whether it is recent.
+// loadSource returns the source's last census (empty if there is none), and whether it is recent.
 func loadSource(ctx context.Context, o *runner.Observer) (last *census.Census, recent bool, err error) {
 	file, err := modules.Lookup(ctx, o, sourceCensusFile(o.View))
 	if err != nil {

@@ -24,7 +24,7 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// restOnly takes the place of the role patroni, which imports this package.
+// restOnly stands in for the role patroni, which imports this package.
 type restOnly struct{}
 
 func (*restOnly) Validate(*runner.View)                       {}
@@ -33,13 +33,13 @@ func (*restOnly) Publish(v *runner.View) any {
 	return rest.Published{REST: runner.HTTP(v.Host.Address, 8008), Limits: "max_connections=200"}
 }
 
-// adopter is the member db1 of the standby cluster shop, and the source that it follows.
+// adopter is the member db1 of the standby cluster shop, together with its source.
 type adopter struct {
 	*fake.Host
 	etcd   *etcdtest.Cluster
 	region Region
 	given  map[string]string
-	keys   string // further ones of the section cluster
+	keys   string // extra keys of the cluster section
 	roles  string // of the section postgres
 	check  bool
 	leader string
@@ -48,15 +48,15 @@ type adopter struct {
 	sorting  sorting  // of the database app
 	decoded  []string // subscriptions that write to published tables
 	cronRuns bool
-	replay   replay
+	replay   replayStatus
 
-	running  bool // the source
+	running  bool // whether the source is running
 	source   census.Census
-	server   foreign
+	server   foreignServer
 	locales  map[string]string
-	denied   string   // a database of the source
+	denied   string   // a database of the source that rejects connections
 	executed []string // the databases that were reindexed
-	broken   error    // of REINDEX
+	broken   error    // the error of REINDEX
 }
 
 const (
@@ -70,13 +70,13 @@ func plainCensus() census.Census {
 	}}
 }
 
-// newAdopter has a source that runs, and that nothing keeps from being adopted once it has stopped.
+// newAdopter returns an adopter whose source is running, and can be adopted once it has stopped.
 func newAdopter(t *testing.T) *adopter {
 	t.Helper()
 	a := &adopter{
 		Host: fake.New(), etcd: etcdtest.New(etcdtest.Three("db1", "db2", "db3")...), leader: "db1", running: true,
 		own: plainCensus(), source: plainCensus(), given: map[string]string{"to": "shop", "checkpoint": "0/3000028"},
-		replay: replay{Received: 0x30000A0, Replayed: 0x30000A0}, locales: map[string]string{"en_US.UTF-8": "2.41"},
+		replay: replayStatus{Received: 0x30000A0, Replayed: 0x30000A0}, locales: map[string]string{"en_US.UTF-8": "2.41"},
 		region: Region{Member: member.Member{Namespace: "/service"}, ReplicationPassword: config.NewSecret(`a:b\c`)},
 	}
 	const server = `{"major": 17, "build": "PostgreSQL 17.2 on x86_64-pc-linux-gnu", "superuser": true, "slot": "reserved",
@@ -101,7 +101,7 @@ func newAdopter(t *testing.T) *adopter {
 		}
 		return "", nil
 	}, serverBin+"/pg_isready")
-	a.Answer(a.psql, serverBin+"/psql")
+	a.Answer(a.runPsql, serverBin+"/psql")
 	return a
 }
 
@@ -114,7 +114,7 @@ func connectsTo(c modules.Command, database string) bool {
 	return slices.ContainsFunc(c.Argv, func(arg string) bool { return strings.HasSuffix(arg, "dbname='"+database+"'") })
 }
 
-func (a *adopter) psql(c modules.Command) (string, error) {
+func (a *adopter) runPsql(c modules.Command) (string, error) {
 	if !c.IsScript() {
 		return a.psqlOnSource(c)
 	}
@@ -122,7 +122,7 @@ func (a *adopter) psql(c modules.Command) (string, error) {
 		return output, nil
 	}
 	switch script := string(c.Stdin); {
-	case strings.Contains(script, reindex):
+	case strings.Contains(script, reindexScript):
 		if a.broken == nil {
 			a.executed, a.sorting = append(a.executed, c.Argv[len(c.Argv)-3]), sorting{}
 		}
@@ -152,8 +152,8 @@ func (a *adopter) psqlOnSource(c modules.Command) (string, error) {
 	return inJSON(a.server)
 }
 
-// run does a step on db1.
-func (a *adopter) run(t *testing.T, do step) (*roletest.Steps, error) {
+// runStep runs a step on db1.
+func (a *adopter) runStep(t *testing.T, do step) (*roletest.Steps, error) {
 	t.Helper()
 	c := roletest.Cluster{Name: "shop", Given: a.given, Registry: runner.Registry{
 		{Name: cluster.Name, New: cluster.New}, {Name: pki.Name, New: pki.New},
@@ -171,12 +171,12 @@ func (a *adopter) run(t *testing.T, do step) (*roletest.Steps, error) {
 	return steps, do(&job{Target: target, region: a.region}, t.Context())
 }
 
-func (a *adopter) site(t *testing.T) (*roletest.Steps, error) {
+func (a *adopter) runSite(t *testing.T) (*roletest.Steps, error) {
 	t.Helper()
-	return a.run(t, func(j *job, ctx context.Context) error { return j.region.CheckAdoption(ctx, j.Target) })
+	return a.runStep(t, func(j *job, ctx context.Context) error { return j.region.CheckAdoption(ctx, j.Target) })
 }
 
-// wantRefusal wants a refusal with all the strings, or without any no error.
+// wantRefusal expects a refusal that contains all the strings, or no error if none are given.
 func wantRefusal(t *testing.T, err error, texts ...string) {
 	t.Helper()
 	if len(texts) == 0 {

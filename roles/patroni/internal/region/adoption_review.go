@@ -15,34 +15,35 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// review is what a member finds when it compares its copy with itself, and with the source's last census.
-type review struct {
+// adoptionReview holds a member's findings from checking its copy of the data against this host and against the
+// source's last census.
+type adoptionReview struct {
 	*job
 	own    *census.Census
 	source *census.Census
-	recent bool // the source's census
+	recent bool // the source's census is recent
 
-	unfit    []string // why this host cannot serve the databases
-	blockers []string // what else keeps the switchover from going on
+	unfit    []string // reasons why this host cannot serve the databases
+	blockers []string // other reasons that block the switchover
 	plan     census.Plan
-	rebuilds bool // indexes
+	rebuilds bool // the switchover rebuilds indexes
 }
 
-func (r *review) announce(format string, args ...any) {
+func (r *adoptionReview) announceChange(format string, args ...any) {
 	r.plan = append(r.plan, census.Change{Text: fmt.Sprintf(format, args...)})
 }
 
-// lose announces what needs consent.
-func (r *review) lose(format string, args ...any) {
+// announceLoss adds a change that loses data, and so needs consent.
+func (r *adoptionReview) announceLoss(format string, args ...any) {
 	r.plan = append(r.plan, census.Change{Text: fmt.Sprintf(format, args...), LosesData: true})
 }
 
-func (r *review) block(format string, args ...any) {
+func (r *adoptionReview) addBlocker(format string, args ...any) {
 	r.blockers = append(r.blockers, fmt.Sprintf(format, args...))
 }
 
-// CheckAdoption is for site.yml on the standby of a server that pgrun does not manage. It keeps the source's census,
-// refuses a host that could not serve the databases, and warns of what the switchover will refuse or lose.
+// CheckAdoption runs in site.yml on the standby of a server that pgrun does not manage. It saves the source's census,
+// refuses a host that could not serve the databases, and warns about what will block the switchover or be lost in it.
 func (g Region) CheckAdoption(ctx context.Context, t *runner.Target) error {
 	if _, is := Foreign(t.View); !is {
 		return nil
@@ -57,7 +58,7 @@ func (g Region) CheckAdoption(ctx context.Context, t *runner.Target) error {
 	if err := g.recordSource(ctx, t, false); err != nil {
 		return err
 	}
-	r, err := (&job{Target: t, region: g}).review(ctx, true)
+	r, err := (&job{Target: t, region: g}).reviewAdoption(ctx, true)
 	if err != nil {
 		return err
 	}
@@ -65,50 +66,51 @@ func (g Region) CheckAdoption(ctx context.Context, t *runner.Target) error {
 		t.Warn("before the switchover: %s", blocker)
 	}
 	r.plan.Announce(t)
-	return r.refuse(r.unfit)
+	return r.refuseProblems(r.unfit)
 }
 
-// mayAdopt is the first step of the switchover, on every member. It reports all problems in one round, also while the
-// source still runs.
-func (j *job) mayAdopt(ctx context.Context) error {
+// checkAdoptionReady is the first step of the switchover, on every member. It reports all problems at once, even while
+// the source is still running.
+func (j *job) checkAdoptionReady(ctx context.Context) error {
 	if !j.Check {
 		if err := j.region.recordSource(ctx, j.Target, true); err != nil {
 			return err
 		}
 	}
-	// The first refusal stops the run, and would cut short what the other members have to report. This only reads.
+	// The first refusal cancels the run, which would cut off the other members' reports. This step only reads, so it can
+	// ignore the cancellation.
 	unstoppable := context.WithoutCancel(ctx)
 	plan, refusal := j.planAdoption(unstoppable)
 	report := func(context.Context, modules.Reader) (*modules.Change, error) { return nil, refusal }
-	if err := j.Ensure(unstoppable, modules.Func{Name: "nothing is in the way", Find: report}); err != nil {
+	if err := j.Ensure(unstoppable, modules.Func{Name: "nothing blocks the switchover", Find: report}); err != nil {
 		return err
 	}
 	if plan == nil {
 		return nil
 	}
-	j.Plan(0, "is promoted when it has replayed all WAL of %s", other(j.View))
+	j.Plan(0, "is promoted when it has replayed all WAL of %s", partnerName(j.View))
 	plan.Announce(j.Target)
 	return wouldChange(ctx, j.Target)
 }
 
-// planAdoption returns the plan on the standby leader, and nil on another member.
+// planAdoption returns the plan on the standby leader, and nil on the other members.
 func (j *job) planAdoption(ctx context.Context) (*census.Plan, error) {
-	r, err := j.review(ctx, false)
+	r, err := j.reviewAdoption(ctx, false)
 	if err != nil {
 		return nil, err
 	}
 	problems := append(r.unfit, j.tryPublishers(ctx, r.own)...)
-	leads, err := j.holdsLock(ctx)
+	isLeader, err := j.holdsLock(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if !leads {
-		return nil, r.refuse(problems)
+	if !isLeader {
+		return nil, r.refuseProblems(problems)
 	}
 	problems = append(problems, r.blockers...)
 	unproven := j.refuseUnproven(ctx)
-	if !j.Check || unproven != nil { // otherwise the plan names the losses
-		problems = append(problems, r.unagreed()...)
+	if !j.Check || unproven != nil { // otherwise the plan lists the losses
+		problems = append(problems, r.unconfirmedLosses()...)
 	}
 	last, refused := errors.AsType[*runner.Refusal](unproven)
 	switch {
@@ -116,14 +118,15 @@ func (j *job) planAdoption(ctx context.Context) (*census.Plan, error) {
 		return nil, unproven
 	case refused:
 		summary := &runner.Refusal{What: last.What, Why: last.Why}
-		problems = slices.Concat(problems, []string{"besides, " + summary.Error()}, last.Steps)
+		problems = slices.Concat(problems, []string{"also, " + summary.Error()}, last.Steps)
 	}
-	return &r.plan, r.refuse(problems)
+	return &r.plan, r.refuseProblems(problems)
 }
 
-// review takes the source's census for recent, whatever its age, if anyAge is set.
-func (j *job) review(ctx context.Context, anyAge bool) (r *review, err error) {
-	r = &review{job: j}
+// reviewAdoption collects this member's findings. With anyAge, the source's census counts as recent regardless of its
+// age.
+func (j *job) reviewAdoption(ctx context.Context, anyAge bool) (r *adoptionReview, err error) {
+	r = &adoptionReview{job: j}
 	if r.own, err = j.takeCensus(ctx, j); err != nil {
 		return nil, err
 	}
@@ -152,16 +155,16 @@ func (j *job) review(ctx context.Context, anyAge bool) (r *review, err error) {
 	return r, r.reviewCron(ctx)
 }
 
-func (r *review) refuse(problems []string) error {
+func (r *adoptionReview) refuseProblems(problems []string) error {
 	if len(problems) == 0 {
 		return nil
 	}
-	return &runner.Refusal{What: fmt.Errorf("%s cannot take over from %s yet", r.Cluster, other(r.View)),
-		Why: "pgrun has found these problems", Steps: problems}
+	return &runner.Refusal{What: fmt.Errorf("%s cannot take over from %s yet", r.Cluster, partnerName(r.View)),
+		Why: "pgrun found these problems", Steps: problems}
 }
 
-// unagreed returns the losses that still need consent, and how to give it.
-func (r *review) unagreed() (losses []string) {
+// unconfirmedLosses returns the losses that still need consent, and how to give it.
+func (r *adoptionReview) unconfirmedLosses() (losses []string) {
 	for _, change := range r.plan {
 		if change.LosesData {
 			losses = append(losses, change.Text)
@@ -170,7 +173,7 @@ func (r *review) unagreed() (losses []string) {
 	if len(losses) == 0 || r.Given["consent"] == r.Cluster {
 		return nil
 	}
-	return append(losses, "or accept what is lost, with -e consent="+r.Cluster)
+	return append(losses, "or accept these losses with -e consent="+r.Cluster)
 }
 
 func (g Region) declaresSlot(s census.Slot) bool {
@@ -178,9 +181,9 @@ func (g Region) declaresSlot(s census.Slot) bool {
 		member.LiveSlot{Name: s.Name, Type: member.Logical, Database: s.Database, Plugin: s.Plugin})
 }
 
-// reviewSlots returns the logical slots that are created again. A client that is connected loses nothing: a server
-// that stops cleanly waits until it has confirmed all changes.
-func (r *review) reviewSlots() (carried []census.Slot) {
+// reviewSlots returns the logical slots that will be recreated. A connected client loses nothing, because a clean
+// shutdown waits until the client has confirmed all changes.
+func (r *adoptionReview) reviewSlots() (carried []census.Slot) {
 	for _, slot := range r.source.Slots {
 		declared := r.region.declaresSlot(slot)
 		if declared {
@@ -190,27 +193,29 @@ func (r *review) reviewSlots() (carried []census.Slot) {
 		switch {
 		case slices.Contains(r.region.LoseSlots, slot.Name):
 		case !declared:
-			r.block("the source has the logical slot %s: write {%[1]s: {database: %s, plugin: %s}} in patroni.slots, so "+
+			r.addBlocker("the source has the logical slot %s: add {%[1]s: {database: %s, plugin: %s}} to patroni.slots, so "+
 				"that it is created before clients can write. If nobody needs it, drop it or %s",
 				slot.Name, slot.Database, slot.Plugin, giveUp)
 		case !slot.Active:
-			r.block("no client is connected to the logical slot %s, so it would miss what it has not read: connect it, and "+
+			r.addBlocker("no client is connected to the logical slot %s, so its client would miss unread changes: connect "+
+				"the client, and "+
 				"run this again while the source runs. Or stop all writes, let it read everything, and %s", slot.Name, giveUp)
 		default:
-			r.announce("the logical slot %s is created again before clients can write: keep its client connected until the "+
+			r.announceChange("the logical slot %s is recreated before clients can write: keep its client connected until the "+
 				"source has stopped, and then point it at %s", slot.Name, r.Cluster)
 		}
 	}
 	r.plan = append(r.plan, r.source.LoseSlots(r.region.LoseSlots))
 	if !r.recent && r.mayHaveSlots() {
-		r.lose("clients of logical slots may miss rows, since this member has not seen the source's slots in the last " +
+		r.announceLoss("clients of logical slots may miss rows, because this member has not seen the source's slots in " +
+			"the last " +
 			"hour: run this again while the source runs")
 	}
 	return carried
 }
 
-// unprovenSlots lists the value of lose_slots with which no slot is refused.
-func (r *review) unprovenSlots() string {
+// unprovenSlots returns the value of lose_slots with which no slot blocks the switchover.
+func (r *adoptionReview) unprovenSlots() string {
 	names := slices.Clone(r.region.LoseSlots)
 	for _, slot := range r.source.Slots {
 		if (!slot.Active || !r.region.declaresSlot(slot)) && !slices.Contains(names, slot.Name) {
@@ -220,7 +225,7 @@ func (r *review) unprovenSlots() string {
 	return strings.Join(names, ", ")
 }
 
-func (r *review) mayHaveSlots() bool {
+func (r *adoptionReview) mayHaveSlots() bool {
 	if level, known := r.source.Settings["wal_level"]; known {
 		return level == member.Logical
 	}
@@ -228,8 +233,8 @@ func (r *review) mayHaveSlots() bool {
 		slices.ContainsFunc(r.own.Databases, func(d census.Database) bool { return len(d.Publications) > 0 })
 }
 
-// reviewUnlogged takes each unlogged table to have rows, unless the source has recently reported it empty.
-func (r *review) reviewUnlogged() {
+// reviewUnlogged assumes that each unlogged table has rows, unless the source recently reported it as empty.
+func (r *adoptionReview) reviewUnlogged() {
 	empty := map[census.Object]bool{}
 	for _, d := range r.source.Databases {
 		for _, table := range d.Unlogged {
@@ -247,31 +252,33 @@ func (r *review) reviewUnlogged() {
 	}
 }
 
-// reviewPasswords leaves out the roles that get a password from the inventory.
-func (r *review) reviewPasswords() {
+// reviewPasswords skips the roles whose password comes from the inventory.
+func (r *adoptionReview) reviewPasswords() {
 	managed := []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser}
 	for _, login := range runner.Section[*postgres.Role](r.View).Logins() {
 		managed = append(managed, login.Role)
 	}
 	names := slices.DeleteFunc(r.own.MD5Roles(), func(name string) bool { return slices.Contains(managed, name) })
 	if len(names) > 0 {
-		r.lose("these roles are locked out, since their passwords are stored as md5: %s. To keep them, set the same "+
+		r.announceLoss("these roles will be locked out, because their passwords are stored as md5: %s. To keep them, set "+
+			"the same "+
 			`passwords again on the source, in psql: SET password_encryption = 'scram-sha-256'; and then \password ROLE`,
 			census.List(names))
 	}
 }
 
-func (r *review) reviewSettings() {
+func (r *adoptionReview) reviewSettings() {
 	ofMachine := []string{"shared_preload_libraries", "dynamic_library_path"}
 	there, here := &census.Census{Settings: r.source.Settings}, &census.Census{Settings: r.own.Settings}
 	for _, d := range census.Compare(there, here) {
 		if !slices.Contains(ofMachine, d.Name) {
-			r.announce("%s is %s on the source, and %s here: postgres.parameters can keep it", d.Name, d.Before, d.After)
+			r.announceChange("%s is %s on the source, and %s here: set it in postgres.parameters to keep it", d.Name, d.Before,
+				d.After)
 		}
 	}
 }
 
-// readDecoded returns the enabled subscriptions that write to published tables, or with :all to any.
+// readDecoded returns the enabled subscriptions that write to published tables or, with :all, to any table.
 const readDecoded = `SELECT pg_catalog.to_json(ARRAY(SELECT DISTINCT subname FROM pg_catalog.pg_subscription s
   JOIN pg_catalog.pg_subscription_rel ON srsubid OPERATOR(pg_catalog.=) s.oid
   WHERE subenabled AND (:'all'::pg_catalog.bool OR EXISTS (SELECT FROM pg_catalog.pg_publication_tables,
@@ -280,11 +287,12 @@ const readDecoded = `SELECT pg_catalog.to_json(ARRAY(SELECT DISTINCT subname FRO
       OPERATOR(pg_catalog.=) coalesce(pg_catalog.pg_partition_root(srrelid), srrelid)))));
 `
 
-// reviewSubscriptions is about their workers, which begin at the promotion: pg_hba.conf does not keep them out.
-func (r *review) reviewSubscriptions(ctx context.Context, d census.Database) error {
+// reviewSubscriptions checks the apply workers, which start at the promotion and are not subject to pg_hba.conf.
+func (r *adoptionReview) reviewSubscriptions(ctx context.Context, d census.Database) error {
 	for _, s := range d.Subscriptions {
 		if s.Enabled {
-			r.announce("the subscription %s in %s goes on from its position: its publisher must let in all members",
+			r.announceChange("the subscription %s in %s resumes from its position: its publisher must accept connections "+
+				"from all members",
 				s.Name, d.Name)
 		}
 	}
@@ -301,13 +309,13 @@ func (r *review) reviewSubscriptions(ctx context.Context, d census.Database) err
 		return err
 	}
 	for _, name := range names {
-		r.holdSubscription(d.Name, name, "before the logical slots exist")
+		r.requireDisabled(d.Name, name, "before the logical slots exist")
 	}
 	return nil
 }
 
-// reviewCron is about pg_cron's jobs, which pg_hba.conf does not keep out either.
-func (r *review) reviewCron(ctx context.Context) error {
+// reviewCron checks the jobs of pg_cron, which are not subject to pg_hba.conf either.
+func (r *adoptionReview) reviewCron(ctx context.Context) error {
 	if !strings.Contains(r.own.Settings["shared_preload_libraries"], "pg_cron") {
 		return nil
 	}
@@ -317,20 +325,21 @@ func (r *review) reviewCron(ctx context.Context) error {
 	if err := member.Server(r.View).Query(ctx, r, "postgres", read, nil, &launches); err != nil {
 		return err
 	}
-	const advice = "write cron.launch_active_jobs: off in postgres.parameters and run site.yml; remove it after the " +
+	const advice = "set cron.launch_active_jobs: off in postgres.parameters and run site.yml; remove it after the " +
 		"switchover"
 	switch {
 	case launches && r.rebuilds:
-		r.block("jobs of pg_cron would use indexes before they are rebuilt: %s", advice)
+		r.addBlocker("jobs of pg_cron would use indexes before they are rebuilt: %s", advice)
 	case launches && len(r.own.Slots) > 0:
-		r.announce("a job of pg_cron may write in the seconds before the logical slots exist. If their clients need its "+
+		r.announceChange("a job of pg_cron may write in the seconds before the logical slots exist. If their clients need "+
+			"its "+
 			"rows, %s", advice)
 	}
 	return nil
 }
 
-func (r *review) holdSubscription(database, name, when string) {
-	r.block("the subscription %s would write %s: on the source, in the database %s, run ALTER SUBSCRIPTION \"%s\" "+
+func (r *adoptionReview) requireDisabled(database, name, when string) {
+	r.addBlocker("the subscription %s would write %s: on the source, in the database %s, run ALTER SUBSCRIPTION \"%s\" "+
 		"DISABLE; and after the switchover ENABLE it. Its publisher keeps the changes meanwhile",
 		name, when, database, strings.ReplaceAll(name, `"`, `""`))
 }

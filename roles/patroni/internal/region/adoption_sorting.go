@@ -12,11 +12,11 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-const sortingAdvice = "its indexes on text could give wrong answers. Use hosts with the source's operating system, " +
-	"or write cluster.standby_reindex: true, which rebuilds them before clients are let in"
+const sortingAdvice = "its indexes on text could give wrong results. Use hosts with the source's operating system, " +
+	"or set cluster.standby_reindex: true, which rebuilds them before clients can connect"
 
-// withStale names the collations in use whose recorded version is not this host's, and the indexes that depend on
-// them. musl records no version. 100 is the database's default collation, and pg_depend has no rows for that.
+// withStale selects the collations in use whose recorded version differs from this host's, and the indexes that depend
+// on them. musl records no version. OID 100 is the database's default collation, which has no rows in pg_depend.
 const withStale = `WITH used AS (
   SELECT c.oid, collname, collversion FROM pg_catalog.pg_collation c WHERE EXISTS (SELECT FROM pg_catalog.pg_depend
     WHERE refclassid OPERATOR(pg_catalog.=) c.tableoid AND refobjid OPERATOR(pg_catalog.=) c.oid)
@@ -50,8 +50,8 @@ const readSorting = withStale + `SELECT pg_catalog.json_build_object(
   WHERE subenabled));
 `
 
-// reindex records the versions last, so a run that was interrupted finds the same indexes again.
-const reindex = withStale + `SELECT pg_catalog.format('REINDEX INDEX %s', indexrelid::pg_catalog.regclass)
+// reindexScript records the versions last, so that an interrupted run finds the same indexes again.
+const reindexScript = withStale + `SELECT pg_catalog.format('REINDEX INDEX %s', indexrelid::pg_catalog.regclass)
 FROM affected ORDER BY indexrelid \gexec
 ` + recordVersions
 
@@ -67,13 +67,13 @@ UPDATE pg_catalog.pg_database
 COMMIT;
 `
 
-// sorting is what of a database depends on collations that sort differently on this host.
+// sorting lists the objects of a database that depend on collations which sort differently on this host.
 type sorting struct {
 	Stale         []string `json:"stale"`
 	Indexes       int      `json:"indexes"`
-	Bytes         int64    `json:"bytes"`         // of those indexes
-	Partitioned   []string `json:"partitioned"`   // by ranges of text, which no REINDEX mends
-	Subscriptions []string `json:"subscriptions"` // enabled ones that write to those indexes
+	Bytes         int64    `json:"bytes"`         // total size of those indexes
+	Partitioned   []string `json:"partitioned"`   // tables partitioned by ranges of text, which REINDEX cannot repair
+	Subscriptions []string `json:"subscriptions"` // enabled subscriptions that write to those indexes
 }
 
 func mayReindex(v *runner.View) bool { return runner.Section[*cluster.Role](v).StandbyReindex }
@@ -83,8 +83,8 @@ func sortingOf(ctx context.Context, r modules.Reader, v *runner.View, database s
 	return s, err
 }
 
-// reviewSorting adds what follows from collations that sort differently here than where the indexes were built.
-func (r *review) reviewSorting(ctx context.Context, database string) error {
+// reviewSorting adds the consequences of collations that sort differently here than where the indexes were built.
+func (r *adoptionReview) reviewSorting(ctx context.Context, database string) error {
 	s, err := sortingOf(ctx, r, r.View, database)
 	if err != nil {
 		return err
@@ -93,49 +93,49 @@ func (r *review) reviewSorting(ctx context.Context, database string) error {
 		return nil
 	}
 	if !mayReindex(r.View) {
-		r.unfit = append(r.unfit, fmt.Sprintf("the database %s sorts differently here, by the collations %s: %s",
+		r.unfit = append(r.unfit, fmt.Sprintf("the database %s sorts differently here, because of the collations %s: %s",
 			database, census.List(s.Stale), sortingAdvice))
 		return nil
 	}
 	if s.Indexes > 0 {
 		r.rebuilds = true
-		r.announce("the switchover rebuilds %d indexes (%.0f MB) of the database %s while clients wait; until then, "+
+		r.announceChange("the switchover rebuilds %d indexes (%.0f MB) of the database %s while clients wait; until then, "+
 			"queries on the standby may miss rows", s.Indexes, float64(s.Bytes)/1e6, database)
 	}
 	if len(s.Partitioned) > 0 {
-		r.lose("rows of these tables of the database %s may be in the wrong partition afterwards, since ranges of text "+
-			"divide them: %s", database, census.List(s.Partitioned))
+		r.announceLoss("rows of these tables of the database %s may be in the wrong partition afterwards, because the "+
+			"tables are partitioned by ranges of text: %s", database, census.List(s.Partitioned))
 	}
 	for _, name := range s.Subscriptions {
-		r.holdSubscription(database, name, "before its tables are reindexed")
+		r.requireDisabled(database, name, "before its tables are reindexed")
 	}
 	return nil
 }
 
-// reindexAll rebuilds the indexes that sort differently here. The server is promoted, and clients are kept out.
+// reindexAll rebuilds the indexes that sort differently here. It runs after the promotion, while clients are blocked.
 func (j *job) reindexAll(ctx context.Context) error {
 	if !mayReindex(j.View) {
 		return nil
 	}
-	has, err := j.takeCensus(ctx, j)
+	own, err := j.takeCensus(ctx, j)
 	if err != nil {
 		return err
 	}
 	var steps []modules.Module
-	for _, d := range has.Databases {
+	for _, d := range own.Databases {
 		if d.AcceptsConnections() {
-			steps = append(steps, j.reindex(d.Name))
+			steps = append(steps, j.reindexDatabase(d.Name))
 		}
 	}
 	return j.Ensure(ctx, steps...)
 }
 
-func (j *job) reindex(database string) modules.Module {
+func (j *job) reindexDatabase(database string) modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
-		script := member.Server(j.View).Script(ctx, h, database, reindex, nil).Command()
+		script := member.Server(j.View).Script(ctx, h, database, reindexScript, nil).Command()
 		script.Deadline = procedure.LongDeadline
 		if _, err := h.Exec(ctx, script); err != nil {
-			return modules.Hint(err, "%s is promoted, and clients stay out: mend or drop that index on %s, with "+
+			return modules.Hint(err, "%s is promoted, but clients stay blocked: repair or drop that index on %s, with "+
 				"`sudo -u postgres psql`, and run this again", j.Cluster, j.Host.Name)
 		}
 		return nil

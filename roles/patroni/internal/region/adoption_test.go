@@ -45,7 +45,7 @@ func TestSourceIsCheckedBeforeTheCopy(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			a := newAdopter(t)
 			c.arrange(a)
-			_, err := a.run(t, func(j *job, ctx context.Context) error { return j.region.checkForeign(ctx, j.Target) })
+			_, err := a.runStep(t, func(j *job, ctx context.Context) error { return j.region.checkForeign(ctx, j.Target) })
 			wantRefusal(t, err, c.want...)
 			if a.Content(passfile) != "" {
 				t.Error("the password is left on the host")
@@ -109,14 +109,14 @@ func TestSwitchoverFromAStoppedSource(t *testing.T) {
 		"unlogged, no census":        {arrange: changes{withUnlogged}, age: -1, refused: "carts in app, spare in app"},
 		"md5":                        {arrange: changes{withMD5}, refused: "stored as md5: old. "},
 		"md5, consent":               {arrange: changes{withMD5, withConsent}, announced: "locked out"},
-		"slot":                       {arrange: changes{carried}, announced: "cdc is created again"},
+		"slot":                       {arrange: changes{carried}, announced: "cdc is recreated"},
 		"slot, an old census":        {arrange: changes{carried}, age: 2 * time.Hour, refused: "in the last hour"},
 		"slot, no census":            {arrange: changes{carried}, age: -1, refused: "in the last hour"},
-		"slot, not declared":         {arrange: changes{withSlot(true, ""), withConsent}, refused: "in patroni.slots"},
+		"slot, not declared":         {arrange: changes{withSlot(true, ""), withConsent}, refused: "to patroni.slots"},
 		"slot, another plugin":       {arrange: changes{withSlot(true, "wal2json")}, refused: "plugin: pgoutput}}"},
 		"slot, no client":            {arrange: changes{withSlot(false, "pgoutput"), withConsent}, refused: "slots: [cdc]"},
 		"slot, given up":             {arrange: changes{withSlot(false, ""), givesUp}, announced: "have not read: cdc"},
-		"subscription":               {arrange: changes{withSubscription, carried}, announced: "feed in app goes on"},
+		"subscription":               {arrange: changes{withSubscription, carried}, announced: "feed in app resumes"},
 		"files":                      {arrange: changes{files, withConsent}, refused: "timescaledb-2.14.2.so"},
 		"files on a replica":         {arrange: changes{files, replica}, refused: "tsearch_data/shop.stop"},
 		"another order":              {arrange: changes{withOtherOrder, withConsent}, refused: "collations de-x-icu"},
@@ -127,7 +127,7 @@ func TestSwitchoverFromAStoppedSource(t *testing.T) {
 		"pg_cron, a slot":            {arrange: changes{carried, cron(true)}, announced: "a job of pg_cron may write"},
 		"partitions by text": {
 			arrange: changes{withOtherOrder, reindexes, func(a *adopter) { a.sorting.Partitioned = []string{"names"} }},
-			refused: "divide them: names",
+			refused: "ranges of text: names",
 		},
 		"a subscription to a reindexed table": {
 			arrange: changes{withOtherOrder, reindexes, func(a *adopter) { a.sorting.Subscriptions = []string{"feed"} }},
@@ -151,11 +151,11 @@ func TestSwitchoverFromAStoppedSource(t *testing.T) {
 				change(a)
 			}
 			if c.age >= 0 {
-				_, _ = a.run(t, (*job).mayAdopt) // beside the running source, which only takes the census
+				_, _ = a.runStep(t, (*job).checkAdoptionReady) // while the source is running, this only takes the census
 				a.PutBack(censusPath, a.Content(censusPath), time.Now().Add(-c.age))
 			}
 			a.running = false
-			steps, err := a.run(t, (*job).mayAdopt)
+			steps, err := a.runStep(t, (*job).checkAdoptionReady)
 			if c.refused != "" {
 				wantRefusal(t, err, c.refused)
 				return
@@ -176,8 +176,8 @@ func TestRunningSourceIsRefusedWithAllProblems(t *testing.T) {
 		withOtherOrder(a)
 		withUnlogged(a)
 		a.check = check
-		_, err := a.run(t, (*job).mayAdopt)
-		wantRefusal(t, err, "10.0.0.5 still runs", "carts in app", "md5: old", "de-x-icu")
+		_, err := a.runStep(t, (*job).checkAdoptionReady)
+		wantRefusal(t, err, "10.0.0.5 is still running", "carts in app", "md5: old", "de-x-icu")
 		if written := a.Content(censusPath) != ""; written == check {
 			t.Errorf("check mode is %t, and the census is written: %t", check, written)
 		}
@@ -189,7 +189,7 @@ func TestSiteKeepsTheSourcesCensus(t *testing.T) {
 	withUnlogged(a)
 	site := func(changes int, warning string) {
 		t.Helper()
-		steps, err := a.site(t)
+		steps, err := a.runSite(t)
 		wantRefusal(t, err)
 		if len(steps.Changed()) != changes || !strings.Contains(strings.Join(steps.Warnings(), "\n"), warning) {
 			t.Fatalf("want %d changes and %q:\n%s%q", changes, warning, steps, steps.Warnings())
@@ -205,7 +205,7 @@ func TestSiteKeepsTheSourcesCensus(t *testing.T) {
 	site(0, "the logical slot cdc")
 
 	withOtherOrder(a)
-	_, err := a.site(t)
+	_, err := a.runSite(t)
 	wantRefusal(t, err, "sorts differently here")
 
 	a.etcd.Put("/service/shop/config", "{}", 0)
@@ -220,7 +220,7 @@ func TestReindex(t *testing.T) {
 	withOtherOrder(a)
 	reindexAll := func(want string) {
 		t.Helper()
-		_, err := a.run(t, (*job).reindexAll)
+		_, err := a.runStep(t, (*job).reindexAll)
 		if (err != nil) != (a.broken != nil) {
 			t.Fatalf("got %v, want %v", err, a.broken)
 		}
@@ -242,20 +242,20 @@ func TestClientsStayOutIfAnIndexCannotBeBuilt(t *testing.T) {
 	withOtherOrder(a)
 	a.keys, a.broken = withReindex, fake.Exit(3, "could not create unique index")
 	a.region.OwnObjects = (&restOnly{}).Apply
-	if _, err := a.run(t, (*job).keepClientsOut); err == nil {
+	if _, err := a.runStep(t, (*job).blockClients); err == nil {
 		t.Error("the promotion goes on although pg_hba.conf could not be read")
 	}
 	a.Put(file, rule)
-	_, err := a.run(t, (*job).keepClientsOut)
+	_, err := a.runStep(t, (*job).blockClients)
 	wantRefusal(t, err)
-	if _, err := a.run(t, (*job).finishPromotion); err == nil {
+	if _, err := a.runStep(t, (*job).finishPromotion); err == nil {
 		t.Fatal("the promotion ended although an index cannot be built")
 	}
 	if !strings.HasPrefix(a.Content(file), "#") {
 		t.Fatalf("pg_hba.conf has %s", a.Content(file))
 	}
 	a.broken = nil
-	if _, err := a.run(t, (*job).finishPromotion); err != nil {
+	if _, err := a.runStep(t, (*job).finishPromotion); err != nil {
 		t.Fatal(err)
 	}
 	if a.Content(file) != rule {

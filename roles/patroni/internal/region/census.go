@@ -14,20 +14,20 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Replication gives the standby the catalogs of its source. So a census of the source tells what the WAL does not
-// carry, and one of each member of the standby what that lacks outside its data directory.
+// Replication gives the standby the catalogs of its source. So a census of the source shows what the WAL does not
+// carry, and a census of each standby member shows which files it lacks outside its data directory.
 
 func (j *job) takeCensus(ctx context.Context, r modules.Reader) (*census.Census, error) {
 	return census.Take(ctx, r, member.Server(j.View))
 }
 
-// requireConsent announces a plan, and refuses it if it loses data and the operator has not agreed.
+// requireConsent announces a plan, and refuses if it loses data and the operator has not given consent.
 func (j *job) requireConsent(plan census.Plan) error {
 	plan.Announce(j.Target)
 	return plan.RequireConsent(j.Check || j.Given["consent"] != "", j.Given["to"])
 }
 
-// announceSwitchover names on the source's primary what the switchover changes or loses.
+// announceSwitchover runs on the source's primary, and lists what the switchover changes or loses.
 func (j *job) announceSwitchover(ctx context.Context) error {
 	now, err := j.takeCensus(ctx, j)
 	if err != nil {
@@ -36,11 +36,11 @@ func (j *job) announceSwitchover(ctx context.Context) error {
 	j.region.Run.announced = now
 	plan := census.Plan{now.EmptyUnlogged(), now.LoseSlots(j.region.LoseSlots)}
 	if moved := enabledSubscriptions(now); len(moved) > 0 {
-		plan = append(plan, census.Change{Text: fmt.Sprintf("these subscriptions go on in %s from where they stop here: %s",
-			other(j.View), census.List(moved))})
+		plan = append(plan, census.Change{Text: fmt.Sprintf("these subscriptions resume in %s from where they stop here: %s",
+			partnerName(j.View), census.List(moved))})
 	}
 	unagreed := j.requireConsent(plan)
-	return errors.Join(j.refuseSlotLoss(now), unagreed) // both at once
+	return errors.Join(j.refuseSlotLoss(now), unagreed) // report both at once
 }
 
 func (j *job) refuseSlotLoss(now *census.Census) error {
@@ -54,7 +54,7 @@ func (j *job) refuseSlotLoss(now *census.Census) error {
 		return nil
 	}
 	return runner.Refusing("a standby cluster has no logical slots, so the switchover loses %s",
-		strings.Join(names, ", ")).Because("their clients would miss what they have not read").
+		strings.Join(names, ", ")).Because("their clients would miss unread changes").
 		Next("stop the writes that they need, let them catch up, and add -e '{patroni: {lose_slots: [%s]}}'",
 			strings.Join(names, ", "))
 }
@@ -70,12 +70,12 @@ func enabledSubscriptions(c *census.Census) (labels []string) {
 	return labels
 }
 
-// refuseUnannounced comes last before the source stops. Clients have gone on since the plan was made.
+// refuseUnannounced is the last check before the source stops. Clients may have made changes since the plan was made.
 func (j *job) refuseUnannounced(ctx context.Context, h modules.Host) error {
 	before := j.region.Run.announced
 	if before == nil {
 		if rest.Of(j.Host).TakesWrites(ctx, h) {
-			return errors.New("it has become the primary since the plan was made")
+			return errors.New("this host has become the primary since the plan was made")
 		}
 		return nil // an interrupted run has stopped the server
 	}
@@ -84,7 +84,7 @@ func (j *job) refuseUnannounced(ctx context.Context, h modules.Host) error {
 		return err
 	}
 	var found []string
-	for _, label := range added(before.UnloggedWithData(), now.UnloggedWithData()) {
+	for _, label := range addedEntries(before.UnloggedWithData(), now.UnloggedWithData()) {
 		found = append(found, "the rows of the unlogged table "+label+" would be lost")
 	}
 	for _, slot := range now.Slots {
@@ -92,11 +92,11 @@ func (j *job) refuseUnannounced(ctx context.Context, h modules.Host) error {
 			found = append(found, "the logical slot "+slot.Name+" would be lost")
 		}
 	}
-	for _, file := range added(neededFiles(before), neededFiles(now)) {
-		found = append(found, "no member of "+other(j.View)+" was checked for "+file)
+	for _, file := range addedEntries(neededFiles(before), neededFiles(now)) {
+		found = append(found, "no member of "+partnerName(j.View)+" was checked for "+file)
 	}
-	for _, label := range added(enabledSubscriptions(before), enabledSubscriptions(now)) {
-		found = append(found, "no member of "+other(j.View)+" has tried the publisher of "+label)
+	for _, label := range addedEntries(enabledSubscriptions(before), enabledSubscriptions(now)) {
+		found = append(found, "no member of "+partnerName(j.View)+" was checked against the publisher of "+label)
 	}
 	if len(found) == 0 {
 		return nil
@@ -104,7 +104,7 @@ func (j *job) refuseUnannounced(ctx context.Context, h modules.Host) error {
 	return fmt.Errorf("the database has changed since the plan was made: %s", census.List(found))
 }
 
-func added(before, now []string) []string {
+func addedEntries(before, now []string) []string {
 	return slices.DeleteFunc(now, func(entry string) bool { return slices.Contains(before, entry) })
 }
 
@@ -115,7 +115,7 @@ func neededFiles(c *census.Census) (files []string) {
 	return files
 }
 
-// findMissingFiles returns advice for what the databases and the permanent slots need, and this member lacks.
+// findMissingFiles returns advice for each file that the databases or the permanent slots need and this member lacks.
 func (j *job) findMissingFiles(ctx context.Context, own *census.Census) ([]string, error) {
 	needs := *own
 	needs.Slots = nil
@@ -125,8 +125,9 @@ func (j *job) findMissingFiles(ctx context.Context, own *census.Census) ([]strin
 	return needs.MissingFiles(ctx, j, member.Major(j.View))
 }
 
-// refuseUnequipped is for every member of the standby: each may be the primary after the next failover.
-func (j *job) refuseUnequipped(ctx context.Context) error {
+// checkPrerequisites runs on every member of the standby cluster, because any of them may become the primary in the
+// next failover.
+func (j *job) checkPrerequisites(ctx context.Context) error {
 	if err := j.refuseCollations(ctx); err != nil {
 		return err
 	}
@@ -142,14 +143,15 @@ func (j *job) refuseUnequipped(ctx context.Context) error {
 		return nil
 	}
 	return &runner.Refusal{What: fmt.Errorf("a member of %s lacks what the databases need", j.Cluster),
-		Why: "replication brings it only the data directory", Steps: problems}
+		Why: "replication copies only the data directory", Steps: problems}
 }
 
-// announceSettings names on the standby leader the settings that clients will find changed.
+// announceSettings runs on the standby leader, and lists the settings that will change for clients.
 func (j *job) announceSettings(ctx context.Context) error {
 	source := j.PartnerSide.Settings
 	if len(source) == 0 {
-		j.Warn("the settings of %s could not be read, so they are not compared with those of %s", other(j.View), j.Cluster)
+		j.Warn("the settings of %s could not be read, so they are not compared with those of %s", partnerName(j.View),
+			j.Cluster)
 		return nil
 	}
 	own, err := readSettings(ctx, j.Observer)
@@ -163,14 +165,14 @@ func (j *job) announceSettings(ctx context.Context) error {
 		}
 	}
 	if len(differences) > 0 {
-		text := fmt.Sprintf("%s has other settings than %s, so these change: %s", j.Cluster, other(j.View),
+		text := fmt.Sprintf("%s has different settings from %s, so these change: %s", j.Cluster, partnerName(j.View),
 			strings.Join(differences, ", "))
 		census.Plan{{Text: text}}.Announce(j.Target)
 	}
 	return nil
 }
 
-// announceFailover refuses nothing: the source is lost, and this side is all that is left.
+// announceFailover only warns and never refuses: the source is lost, and only this cluster remains.
 func (j *job) announceFailover(ctx context.Context, isLeader bool) {
 	own, err := j.takeCensus(ctx, j)
 	if err != nil {
@@ -189,7 +191,8 @@ func (j *job) announceFailover(ctx context.Context, isLeader bool) {
 	}
 }
 
-// planFailover knows only what the standby does: not which unlogged tables had rows, nor the source's other slots.
+// planFailover has only the standby's information. It does not know which unlogged tables had rows, or the source's
+// other slots.
 func (j *job) planFailover(own *census.Census) (plan census.Plan) {
 	add := func(names []string, text string) {
 		if len(names) > 0 {
@@ -208,10 +211,10 @@ func (j *job) planFailover(own *census.Census) (plan census.Plan) {
 	for _, slot := range j.region.LogicalSlots {
 		slots = append(slots, slot.Name)
 	}
-	add(unlogged, "these unlogged tables are empty afterwards, since the WAL does not have their rows")
-	add(slots, "these logical slots begin anew, so their clients miss what they have not read")
+	add(unlogged, "these unlogged tables are empty afterwards, because the WAL does not contain their rows")
+	add(slots, "these logical slots are recreated, so their clients miss unread changes")
 	add(published, "subscribers of these publications lose their slots, and may have rows that "+j.Cluster+" lacks")
-	add(enabledSubscriptions(own), "these subscriptions do not get again the rows that only "+other(j.View)+
+	add(enabledSubscriptions(own), "these subscriptions do not receive again the rows that only "+partnerName(j.View)+
 		" had applied, so compare their tables with the publisher's")
 	return plan
 }

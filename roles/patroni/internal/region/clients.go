@@ -16,26 +16,27 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// A logical slot begins where it is created, and that can be only after the promotion. So the member that is about to
-// be promoted keeps clients out by its pg_hba.conf until the slots exist. Patroni writes that file anew when it starts
+// A logical slot starts at the position where it is created, and it can only be created after the promotion. So the
+// member to be promoted blocks clients in pg_hba.conf until the slots exist. Patroni rewrites that file when it starts
 // the server, and so does site.yml.
 
-// suspended begins a line of pg_hba.conf that does not count meanwhile.
-const suspended = "#pgrun: suspended for a promotion# "
+// suspendedPrefix comments out a line of pg_hba.conf while clients are blocked.
+const suspendedPrefix = "#pgrun: suspended for a promotion# "
 
 func hbaPath(v *runner.View) string { return member.Paths(v).Data + "/pg_hba.conf" }
 
-func (j *job) mustKeepClientsOut() bool { return len(j.region.LogicalSlots) > 0 || mayReindex(j.View) }
+func (j *job) mustBlockClients() bool { return len(j.region.LogicalSlots) > 0 || mayReindex(j.View) }
 
-// keepClientsOut only warns of a failure: the source is stopping, or lost, and clients wait for the promotion.
-func (j *job) keepClientsOut(ctx context.Context) error {
-	if !j.mustKeepClientsOut() {
+// blockClients usually only warns on failure: the source is stopping or lost, and clients are waiting for the
+// promotion.
+func (j *job) blockClients(ctx context.Context) error {
+	if !j.mustBlockClients() {
 		return nil
 	}
-	return j.Ensure(ctx, procedure.Always("clients are kept out", func(ctx context.Context, h modules.Host) error {
+	return j.Ensure(ctx, procedure.Always("block clients", func(ctx context.Context, h modules.Host) error {
 		err := suspendRules(ctx, h, j.View)
 		if mayReindex(j.View) {
-			return err // a write to an index that is out of order is worse than the wait
+			return err // a write to a wrongly sorted index is worse than a longer outage
 		}
 		if err != nil {
 			j.Warn("clients of %s may write before its logical slots exist: %v", j.Host.Name, err)
@@ -44,7 +45,7 @@ func (j *job) keepClientsOut(ctx context.Context) error {
 	}))
 }
 
-// suspendRules leaves only the rules for the roles of Patroni, and ends the sessions of all others.
+// suspendRules disables all rules except those for Patroni's roles, and terminates the sessions of all other roles.
 func suspendRules(ctx context.Context, h modules.Host, v *runner.View) error {
 	text, err := h.ReadFile(ctx, hbaPath(v), 0)
 	if err != nil {
@@ -55,7 +56,7 @@ func suspendRules(ctx context.Context, h modules.Host, v *runner.View) error {
 	for line := range strings.Lines(string(text)) {
 		const user = 2
 		if f := strings.Fields(line); len(f) > user && !strings.HasPrefix(line, "#") && !slices.Contains(own, f[user]) {
-			rules.WriteString(suspended)
+			rules.WriteString(suspendedPrefix)
 		}
 		rules.WriteString(line)
 	}
@@ -68,8 +69,8 @@ SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_activity
 	return loadRules(ctx, h, v, rules.String(), endSessions)
 }
 
-// letClientsIn undoes keepClientsOut, also that of an earlier run.
-func letClientsIn(ctx context.Context, t *runner.Target) error {
+// unblockClients undoes blockClients, even if an earlier run called it.
+func unblockClients(ctx context.Context, t *runner.Target) error {
 	text, err := t.ReadFile(ctx, hbaPath(t.View), 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -77,15 +78,15 @@ func letClientsIn(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if !strings.Contains(string(text), suspended) {
+	if !strings.Contains(string(text), suspendedPrefix) {
 		return nil
 	}
-	return t.Ensure(ctx, procedure.Always("clients are let in", func(ctx context.Context, h modules.Host) error {
-		return loadRules(ctx, h, t.View, strings.ReplaceAll(string(text), suspended, ""), "")
+	return t.Ensure(ctx, procedure.Always("unblock clients", func(ctx context.Context, h modules.Host) error {
+		return loadRules(ctx, h, t.View, strings.ReplaceAll(string(text), suspendedPrefix, ""), "")
 	}))
 }
 
-// loadRules writes pg_hba.conf, has a server that runs read it, and then runs a script there.
+// loadRules writes pg_hba.conf. If the server is running, it reloads the server and then runs the script.
 func loadRules(ctx context.Context, h modules.Host, v *runner.View, rules, then string) error {
 	err := h.WriteFile(ctx, modules.Content{Path: hbaPath(v), Data: []byte(rules),
 		Attributes: modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o600}})
@@ -104,14 +105,14 @@ func loadRules(ctx context.Context, h modules.Host, v *runner.View, rules, then 
 	return err
 }
 
-// finishPromotion makes on the new primary what its clients need, and then lets them in. It lets them in after a
-// failure too: there is no way back, and nobody else accepts writes.
+// finishPromotion creates what clients need on the new primary, and then unblocks them. It does so even after a
+// failure, because the promotion cannot be rolled back and no other server accepts writes.
 func (j *job) finishPromotion(ctx context.Context) error {
 	if err := j.reindexAll(ctx); err != nil {
-		return err // clients stay out, or they would write to indexes that are out of order
+		return err // clients stay blocked, or they would write to wrongly sorted indexes
 	}
 	failed := j.prepareForClients(ctx)
-	return errors.Join(failed, letClientsIn(ctx, j.Target))
+	return errors.Join(failed, unblockClients(ctx, j.Target))
 }
 
 func (j *job) prepareForClients(ctx context.Context) error {
@@ -119,12 +120,12 @@ func (j *job) prepareForClients(ctx context.Context) error {
 		return err
 	}
 	if _, is := Foreign(j.View); !is {
-		return nil // the source has made them for both sides
+		return nil // the source created these objects, and they were replicated
 	}
 	return j.region.OwnObjects(ctx, j.Target)
 }
 
-// slotTimeout is how long clients wait for the slots. Only a prepared transaction can hold one up.
+// slotTimeout is how long clients wait for the slots. Only a prepared transaction can delay their creation.
 const slotTimeout = 30 * time.Second
 
 // createSlots has Patroni create the permanent logical slots.
@@ -138,7 +139,7 @@ func (j *job) createSlots(ctx context.Context) error {
 	}
 	declared := settings.Map{}
 	for _, slot := range j.region.LogicalSlots {
-		if live.Logical && slices.Contains(live.Databases, slot.Database) { // Patroni would try for ever
+		if live.Logical && slices.Contains(live.Databases, slot.Database) { // otherwise Patroni would retry forever
 			declared[slot.Name] = settings.Map{"type": slot.Type, "database": slot.Database, "plugin": slot.Plugin}
 		}
 	}
@@ -148,15 +149,15 @@ func (j *job) createSlots(ctx context.Context) error {
 		}
 		return strings.Join(missingSlots(live, member.SortedNames(declared)), ", "), nil
 	}
-	err = j.Ensure(ctx, j.patch("permanent slots", settings.Map{member.SlotsKey: declared}),
-		modules.Until{Name: "the logical slots exist", Met: met, Every: soon, Deadline: slotTimeout, Optional: true})
+	err = j.Ensure(ctx, j.patchStep("permanent slots", settings.Map{member.SlotsKey: declared}),
+		modules.Until{Name: "the logical slots exist", Met: met, Every: fastPoll, Deadline: slotTimeout, Optional: true})
 	if err != nil {
 		return err
 	}
 	for _, slot := range j.region.LogicalSlots {
 		if len(missingSlots(live, []string{slot.Name})) > 0 {
 			j.Warn("the slot %s does not exist on %s yet, so its client misses what is written until it does: "+
-				"site.yml creates it or says why not", slot.Name, j.Host.Name)
+				"site.yml creates it or reports why it cannot", slot.Name, j.Host.Name)
 		}
 	}
 	return nil

@@ -49,8 +49,8 @@ SyslogLevel=warning
 `
 }
 
-// MayLead adds to Patroni's pre_promote, which is sh -c with a quoted script. Only a clear verdict stops a promotion:
-// none depends on pgrun's binary.
+// MayLead adds the fencing check to Patroni's pre_promote, which is sh -c with a quoted script. Only the exit status
+// ExitSuperseded blocks a promotion, so that a missing or broken pgrun binary cannot block one.
 func MayLead(v *runner.View, prePromote string) string {
 	if v.Partner().Name == "" {
 		return prePromote
@@ -59,15 +59,15 @@ func MayLead(v *runner.View, prePromote string) string {
 		program.Line(hostcmd.Superseded(), fencingPath), hostcmd.ExitSuperseded)
 }
 
-// EnsureFencing has a timer stop this member as soon as it learns that the other side has taken over. It comes after
-// program.Install.
+// EnsureFencing installs a timer that stops this member as soon as it detects that the other cluster has taken over.
+// Call it after program.Install.
 func EnsureFencing(ctx context.Context, t *runner.Target) error {
 	own := modules.Root(0o644)
 	timer := modules.File{Path: units + fenceUnit + ".timer", Content: fenceTimer, Attributes: own}
 	service := modules.File{Path: units + fenceUnit + ".service", Content: fenceService(), Attributes: own}
 	if t.Partner().Name == "" {
-		there, err := modules.Lookup(ctx, t, fencingPath)
-		if there == nil {
+		info, err := modules.Lookup(ctx, t, fencingPath)
+		if info == nil {
 			return err
 		}
 		timer.Absent, service.Absent = true, true
@@ -92,17 +92,17 @@ func EnsureFencing(ctx context.Context, t *runner.Target) error {
 // RefuseFenced refuses to start a member that is fenced.
 func RefuseFenced(ctx context.Context, t *runner.Target) error { return refuseFenced(ctx, t.Observer) }
 
-func fenced(ctx context.Context, r modules.Reader) (bool, error) {
+func isFenced(ctx context.Context, r modules.Reader) (bool, error) {
 	mark, err := modules.Lookup(ctx, r, markPath)
 	return mark != nil, err
 }
 
 func refuseFenced(ctx context.Context, o *runner.Observer) error {
-	is, err := fenced(ctx, o)
-	if !is {
+	fenced, err := isFenced(ctx, o)
+	if !fenced {
 		return err
 	}
-	return runner.Refusing("%s is fenced, since the other region has taken over by a failover", o.Cluster).
+	return runner.Refusing("%s is fenced, because the other region has taken over by a failover", o.Cluster).
 		Next("make it the standby: `pgrun region-rejoin.yml -e consent=%s`", o.Cluster).
-		Next("until then, leave its hosts out with --limit")
+		Next("until then, exclude its hosts with --limit")
 }

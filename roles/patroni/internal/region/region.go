@@ -1,8 +1,8 @@
-// Package region makes a cluster the standby of another one, or of a server that pgrun does not manage, and changes
-// which of the two takes writes. See docs/regions.md.
+// Package region makes a cluster the standby of another cluster, or of a server that pgrun does not manage, and changes
+// which of the two accepts writes. See docs/regions.md.
 //
-// Each side records in Patroni's dynamic configuration whether it follows (rest.Side). A side changes only its own
-// record, and reads that of the other through its REST API.
+// Each cluster records in Patroni's dynamic configuration whether it is the standby (rest.Side). A cluster changes only
+// its own record, and reads the other's through that cluster's REST API.
 package region
 
 import (
@@ -25,57 +25,57 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Region is what a side needs of the section patroni.
+// Region holds what the region procedures need from the patroni section.
 type Region struct {
 	member.Member
 	ReplicationPassword config.Secret
 	LoseSlots           []string
-	// Unused refuses while clients would lose more than their connections.
+	// Unused refuses if clients would lose more than their connections.
 	Unused func(context.Context, *runner.Observer) error
 	// Bootstrap returns the dynamic configuration of a new cluster.
 	Bootstrap func(context.Context, *runner.Observer) (settings.Map, error)
-	// Lead does what a leader does in site.yml.
+	// Lead performs the leader's tasks of site.yml.
 	Lead func(context.Context, *runner.Target) error
-	// OwnObjects creates the roles and functions that pgrun and its poolers log in with, on a primary.
+	// OwnObjects creates, on a primary, the roles and functions that pgrun and PgBouncer need to log in.
 	OwnObjects func(context.Context, *runner.Target) error
-	// LogicalSlots are the permanent ones of the inventory.
+	// LogicalSlots are the permanent logical slots in the inventory.
 	LogicalSlots []member.LiveSlot
 	Run          *Run
 }
 
-// Run is what a host remembers from one play to the next.
+// Run is the state that a host keeps between plays.
 type Run struct {
-	release      func(context.Context) error
-	isSwitchover bool           // a consent then names no side that is lost
-	announced    *census.Census // the source's, from which the plan was made
-	promoted     bool           // this host has become the primary in a switchover
-	source       rest.Region    // the record with which the source had stopped by then
+	releasePoolers func(context.Context) error
+	isSwitchover   bool           // in a switchover, the consent does not imply that a cluster is lost
+	announced      *census.Census // the census of the source on which the plan is based
+	promoted       bool           // this host has become the primary in a switchover
+	source         rest.Region    // the source's record at its shutdown
 }
 
 const (
-	// unmanaged is the partner in the record of a cluster that began as the standby of a server outside the inventory.
+	// unmanaged is the recorded partner of a cluster that began as the standby of a server outside the inventory.
 	unmanaged = "(unmanaged)"
 	// CopyMethod is how Patroni creates the members of a standby cluster.
 	CopyMethod = "from_source"
 	standbyKey = "standby_cluster"
-	soon       = procedure.FastPoll
+	fastPoll   = procedure.FastPoll
 )
 
-// Foreign returns the server that cluster.standby_of names, and whether it names one.
+// Foreign returns the unmanaged server in cluster.standby_of, and whether there is one.
 func Foreign(v *runner.View) (cluster.Source, bool) { return runner.Section[*cluster.Role](v).Source() }
 
-func declared(v *runner.View) bool { return runner.Section[*cluster.Role](v).StandbyOf != "" }
+func isDeclaredStandby(v *runner.View) bool { return runner.Section[*cluster.Role](v).StandbyOf != "" }
 
-// partner returns the other side as the record has it.
-func partner(v *runner.View) string {
+// partnerID returns the other cluster's name as it is stored in the record.
+func partnerID(v *runner.View) string {
 	if _, is := Foreign(v); is {
 		return unmanaged
 	}
 	return v.Partner().Name
 }
 
-// other names the other side in messages.
-func other(v *runner.View) string {
+// partnerName returns the other cluster's name for messages.
+func partnerName(v *runner.View) string {
 	if source, is := Foreign(v); is {
 		return source.String()
 	}
@@ -85,15 +85,15 @@ func other(v *runner.View) string {
 // Slot returns the name of the slot from which a standby cluster streams.
 func Slot(standby string) string { return member.SlotOf("standby_" + standby) }
 
-// source returns the servers that this cluster follows while it is the standby.
-func source(v *runner.View) cluster.Source {
+// sourceServers returns the servers that this cluster replicates from while it is the standby.
+func sourceServers(v *runner.View) cluster.Source {
 	s, is := Foreign(v)
 	if is {
 		return s
 	}
 	for _, p := range v.Partner().Group("postgres") {
-		told, _ := rest.PublishedBy(p)
-		s.Hosts, s.Port = append(s.Hosts, p.Address.String()), told.PostgresPort
+		published, _ := rest.PublishedBy(p)
+		s.Hosts, s.Port = append(s.Hosts, p.Address.String()), published.PostgresPort
 	}
 	s.SSLMode = "verify-full"
 	return s
@@ -101,46 +101,49 @@ func source(v *runner.View) cluster.Source {
 
 // Following returns the settings that make the cluster a standby.
 func Following(v *runner.View) settings.Map {
-	s := source(v)
+	s := sourceServers(v)
 	return settings.Map{standbyKey: settings.Map{
 		"host": strings.Join(s.Hosts, ","), "port": s.Port, "primary_slot_name": Slot(v.Cluster),
 		"create_replica_methods": []string{CopyMethod},
 	}}
 }
 
-// feeding returns the settings by which a primary keeps WAL for its standby, on every member that can lead.
-func feeding(v *runner.View) settings.Map {
+// partnerSlotPatch returns the settings that retain WAL for the standby cluster, on every member that can become the
+// leader.
+func partnerSlotPatch(v *runner.View) settings.Map {
 	if v.Partner().Name == "" {
 		return settings.Map{}
 	}
 	return settings.Map{member.SlotsKey: settings.Map{Slot(v.Partner().Name): settings.Map{"type": member.Physical}}}
 }
 
-// record returns the settings that change these keys of rest.Region.
-func record(v *runner.View, keys settings.Map) settings.Map {
-	return settings.Map{settings.RecordKey: settings.Map{"region": keys.With(settings.Map{"partner": partner(v)})}}
+// recordPatch returns the settings that change the given keys of rest.Region.
+func recordPatch(v *runner.View, keys settings.Map) settings.Map {
+	return settings.Map{settings.RecordKey: settings.Map{"region": keys.With(settings.Map{"partner": partnerID(v)})}}
 }
 
-// Settings returns what site.yml keeps in the dynamic configuration. It never changes which side takes writes.
+// Settings returns what site.yml maintains in the dynamic configuration. It never changes which cluster accepts writes.
 func (g Region) Settings(ctx context.Context, o *runner.Observer) (settings.Map, error) {
 	if !cluster.Replicates(o.View) {
 		return settings.Map{}, nil
 	}
-	side, _, err := g.side(ctx, o.Get, o.View)
+	side, _, err := g.readSide(ctx, o.Get, o.View)
 	if side.Standby() {
-		return record(o.View, nil).With(Following(o.View)), err
+		return recordPatch(o.View, nil).With(Following(o.View)), err
 	}
-	return record(o.View, nil).With(feeding(o.View)), err
+	return recordPatch(o.View, nil).With(partnerSlotPatch(o.View)), err
 }
 
-// side reads this cluster's record in etcd, which is never out of date, and reports whether there is a configuration.
-func (g Region) side(ctx context.Context, send api.Sender, v *runner.View) (side rest.Side, there bool, err error) {
-	const failed = "read in etcd whether %s is a standby cluster: %w"
-	kv, there, err := api.Of(v, send).Get(ctx, []byte(g.Prefix(v)+"config"))
+// readSide reads this cluster's record from etcd, where it is always current, and reports whether a configuration
+// exists.
+func (g Region) readSide(ctx context.Context, send api.Sender, v *runner.View) (side rest.Side, exists bool,
+	err error) {
+	const failed = "read from etcd whether %s is a standby cluster: %w"
+	kv, exists, err := api.Of(v, send).Get(ctx, []byte(g.Prefix(v)+"config"))
 	if err != nil {
 		return side, false, fmt.Errorf(failed, v.Cluster, err)
 	}
-	if !there {
+	if !exists {
 		return side, false, nil
 	}
 	if err := json.Unmarshal(kv.Value, &side); err != nil {
@@ -149,29 +152,29 @@ func (g Region) side(ctx context.Context, send api.Sender, v *runner.View) (side
 	return side, true, nil
 }
 
-// change patches the dynamic configuration, through another member if this one is down, and has all members read it
-// at once.
-func (g Region) change(ctx context.Context, h modules.Host, v *runner.View, patch settings.Map) error {
+// patchConfig patches the dynamic configuration, through another member if this one is down, and makes all members read
+// it immediately.
+func (g Region) patchConfig(ctx context.Context, h modules.Host, v *runner.View, patch settings.Map) error {
 	through := v.Host
 	if _, err := rest.Of(through).Node(ctx, h); err != nil {
-		for _, told := range rest.OwnSide(ctx, h, v) {
-			through = v.Group("postgres")[v.Place("postgres", told.Name)]
+		for _, reply := range rest.OwnSide(ctx, h, v) {
+			through = v.Group("postgres")[v.Place("postgres", reply.Name)]
 		}
 	}
 	if err := g.API(through).PatchConfig(ctx, h, patch); err != nil {
 		return err
 	}
-	g.wake(ctx, h, v)
+	g.wakeMembers(ctx, h, v)
 	return nil
 }
 
-// wake saves the members the rest of their loop_wait.
-func (g Region) wake(ctx context.Context, h modules.Host, v *runner.View) {
+// wakeMembers makes the members skip the rest of their loop_wait.
+func (g Region) wakeMembers(ctx context.Context, h modules.Host, v *runner.View) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	var asks []func() error
 	for p := range v.Each("postgres") {
 		asks = append(asks, func() error { return g.API(p).Wake(ctx, h) })
 	}
-	_ = parallel.Do(asks...) // one that does not answer reads it in its next loop
+	_ = parallel.Do(asks...) // a member that does not respond reads the change in its next loop
 }

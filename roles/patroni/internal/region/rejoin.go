@@ -17,9 +17,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// rejoins reports whether this is the side that gives up its data. Without a consent, as in check mode, that is the
-// one whose partner takes writes, unless it has superseded that.
-func (j *job) rejoins(ctx context.Context) bool {
+// isRejoining reports whether this is the cluster that discards its data. Without consent, as in check mode, that is
+// the cluster whose partner accepts writes, unless it has superseded that partner.
+func (j *job) isRejoining(ctx context.Context) bool {
 	if consent := j.Given["consent"]; consent != "" {
 		return consent == j.Cluster
 	}
@@ -28,9 +28,9 @@ func (j *job) rejoins(ctx context.Context) bool {
 	return writes && others.Epoch() >= j.side.Own.Epoch
 }
 
-// rejoinable refuses unless the other side has the data that counts.
-func (j *job) rejoinable(ctx context.Context) error {
-	if !j.rejoins(ctx) {
+// checkRejoin refuses unless the other cluster has the authoritative data.
+func (j *job) checkRejoin(ctx context.Context) error {
+	if !j.isRejoining(ctx) {
 		return j.refuseOpen()
 	}
 	if err := j.refuseOpen(regions.Rejoin, regions.Switchover); err != nil {
@@ -38,30 +38,32 @@ func (j *job) rejoinable(ctx context.Context) error {
 	}
 	others := rest.OtherSide(ctx, j, j.View)
 	if _, writes := others.Writer(); !writes {
-		return runner.Refusing("no member of %s answers as the primary, so the data of %s is not given up", other(j.View),
-			j.Cluster).Next("the consent names the side that becomes the standby: see `pgrun status`")
+		return runner.Refusing("no member of %s responds as the primary, so the data of %s is not discarded",
+			partnerName(j.View),
+			j.Cluster).Next("the consent names the cluster that becomes the standby: see `pgrun status`")
 	}
 	if writer, writes := rest.OwnSide(ctx, j, j.View).Writer(); writes && others.Epoch() <= j.side.Own.Epoch {
-		return runner.Refusing("%s takes writes too (%s), and no failover has superseded it", j.Cluster, writer.Name).
-			Next("if its data can be given up, stop Patroni on all its members, and run this again")
+		return runner.Refusing("%s also accepts writes (%s), and no failover has superseded it", j.Cluster, writer.Name).
+			Next("if its data can be discarded, stop Patroni on all its members, and run this again")
 	}
-	if j.open == nil && streaming(ctx, j, j.View) {
+	if j.open == nil && isStreaming(ctx, j, j.View) {
 		return nil
 	}
-	j.Plan(0, "its data is set aside, and %s is copied anew, which needs as much disk again", other(j.View))
+	j.Plan(0, "its data is set aside, and %s is cloned, which needs the same disk space again", partnerName(j.View))
 	return wouldChange(ctx, j.Target)
 }
 
-// beginRejoin opens the journal unless the side streams. The other side gives up a slot that has lost its WAL, and
-// Patroni makes it again.
+// beginRejoin opens the procedure state, unless the cluster is already streaming. The other cluster drops a slot that
+// has lost its WAL, and Patroni recreates it.
 func (j *job) beginRejoin(ctx context.Context) error {
-	if !j.rejoins(ctx) {
+	if !j.isRejoining(ctx) {
 		return j.renewSlot(ctx)
 	}
-	if !j.isJournalWriter() || j.continues(regions.Rejoin) || j.open == nil && streaming(ctx, j, j.View) {
+	if !j.isJournalWriter() || j.isOpen(regions.Rejoin) || j.open == nil && isStreaming(ctx, j, j.View) {
 		return nil
 	}
-	return j.Ensure(ctx, j.begin(regions.Rejoin, regions.Begin, j.Cluster+" is being made the standby of "+other(j.View)))
+	return j.Ensure(ctx, j.beginProcedure(regions.Rejoin, regions.Begin, j.Cluster+" is being made the standby of "+
+		partnerName(j.View)))
 }
 
 func (j *job) renewSlot(ctx context.Context) error {
@@ -73,7 +75,7 @@ func (j *job) renewSlot(ctx context.Context) error {
 SELECT pg_catalog.pg_drop_replication_slot(:'slot');
 SELECT pg_catalog.pg_create_physical_replication_slot(:'slot', true);
 `
-	name := "a new slot for " + other(j.View)
+	name := "recreate the slot for " + partnerName(j.View)
 	return j.Ensure(ctx, procedure.Always(name, func(ctx context.Context, h modules.Host) error {
 		slot := map[string]string{"slot": Slot(j.Partner().Name)}
 		_, err := h.Exec(ctx, member.Server(j.View).Script(ctx, h, "postgres", drop, slot).Command())
@@ -81,8 +83,9 @@ SELECT pg_catalog.pg_create_physical_replication_slot(:'slot', true);
 	}))
 }
 
-// running returns the installation that has the data: after a major upgrade of the other side, that is an older one.
-func (j *job) running(ctx context.Context) (postgres.Installation, error) {
+// findInstallation returns the installation that has the data. After a major upgrade of the other cluster, that is an
+// older version.
+func (j *job) findInstallation(ctx context.Context) (postgres.Installation, error) {
 	i, err := postgres.Running(ctx, j.Observer)
 	if i.Major == 0 {
 		i = postgres.Wanted(j.View)
@@ -90,19 +93,19 @@ func (j *job) running(ctx context.Context) (postgres.Installation, error) {
 	return i, err
 }
 
-func (j *job) halt(ctx context.Context) error {
-	i, err := j.running(ctx)
+func (j *job) stopMember(ctx context.Context) error {
+	i, err := j.findInstallation(ctx)
 	if err != nil {
 		return err
 	}
-	return j.Ensure(ctx, procedure.Always("Patroni and PostgreSQL stop", func(ctx context.Context, h modules.Host) error {
+	return j.Ensure(ctx, procedure.Always("stop Patroni and PostgreSQL", func(ctx context.Context, h modules.Host) error {
 		return member.StopBoth(ctx, h, i)
 	}))
 }
 
-// setAside renames the data, with its WAL and tablespaces, so that a server can still be started with it.
+// setAside renames the data directory, with its WAL and tablespaces, so that a server can still be started on it.
 func (j *job) setAside(ctx context.Context) error {
-	i, err := j.running(ctx)
+	i, err := j.findInstallation(ctx)
 	if err != nil {
 		return err
 	}
@@ -121,18 +124,19 @@ func (j *job) setAside(ctx context.Context) error {
 				return err
 			}
 		}
-		j.Report("its former data is kept in "+i.Data+suffix+": remove that when nobody needs its rows", 0)
+		j.Report("its former data is kept in "+i.Data+suffix+": remove that directory when its rows are no longer needed", 0)
 		return asPostgres(ctx, h, "mv", "--no-target-directory", "--", i.Data, i.Data+suffix)
 	}
 	if names, _ := j.ReadDir(ctx, i.Data); len(names) > 0 {
-		if err := j.Ensure(ctx, procedure.Always("the data is set aside", move)); err != nil {
+		if err := j.Ensure(ctx, procedure.Always("set the data aside", move)); err != nil {
 			return err
 		}
 	}
 	return j.Ensure(ctx, modules.File{Path: markPath, Absent: true})
 }
 
-// moveLinked renames the folder that a link of the data leads to. root does that only for a folder of the inventory.
+// moveLinked renames the target of a symlink in the data directory. It runs as root only if the inventory lists that
+// target.
 func (j *job) moveLinked(ctx context.Context, h modules.Host, link, suffix string) error {
 	stat, err := modules.Lookup(ctx, h, link)
 	if stat == nil || stat.Target == "" || strings.HasSuffix(stat.Target, suffix) {
@@ -155,14 +159,15 @@ func asPostgres(ctx context.Context, h modules.Host, argv ...string) error {
 	return err
 }
 
-// reseed has etcd forget the former data, and know the cluster as a new standby. site.yml then starts it.
-func (j *job) reseed(ctx context.Context) error {
+// reseedDCS replaces the cluster's keys in etcd with the configuration of a new standby cluster. site.yml then starts
+// it.
+func (j *job) reseedDCS(ctx context.Context) error {
 	if !j.isJournalWriter() {
 		return nil
 	}
-	const name = "etcd has a new standby cluster"
+	const name = "register a new standby cluster in etcd"
 	return j.Ensure(ctx, procedure.Always(name, func(ctx context.Context, h modules.Host) error {
-		if err := j.region.seed(ctx, h, j.Observer); err != nil {
+		if err := j.region.writeSeedConfig(ctx, h, j.Observer); err != nil {
 			return err
 		}
 		etcd, prefix := api.Of(j.View, h.Send), j.region.Prefix(j.View)

@@ -40,17 +40,17 @@ type server struct {
 
 	isReached, hasPatroni, runs, isPrimary bool
 
-	state    string // of its data, while it does not run
+	state    string // state of its data while it is stopped
 	stopped  int64  // its shutdown checkpoint
 	slots    []member.LiveSlot
 	settings map[string]string
 	// sawClientsEarly is set if pg_hba.conf let clients in while it was a primary without its logical slots.
 	sawClientsEarly bool
-	// answers come before its own, for scripts that contain the key.
+	// answers override the default output for scripts that contain the key.
 	answers map[string]fake.Answer
 }
 
-func (m *server) data() string { return "/var/lib/postgresql/17/" + m.side.name }
+func (m *server) dataDir() string { return "/var/lib/postgresql/17/" + m.side.name }
 
 func newServer(w *world, s *side, name string) *server {
 	m := &server{
@@ -59,8 +59,8 @@ func newServer(w *world, s *side, name string) *server {
 	}
 	m.AddUser("postgres", 105, "/var/lib/postgresql", "/bin/sh")
 	m.Install(fake.Package{Name: "patroni", Version: "4.0.7-1"})
-	m.Put(m.data()+"/PG_VERSION", "17\n")
-	m.Put(m.data()+"/pg_hba.conf", hbaRules)
+	m.Put(m.dataDir()+"/PG_VERSION", "17\n")
+	m.Put(m.dataDir()+"/pg_hba.conf", hbaRules)
 	m.Put("/proc/42/comm", "postgres\n")
 	m.PutDir("/run/pgrun", modules.Root(0o755))
 	m.SetUnit(modules.Unit{Name: "patroni.service", LoadState: "loaded", ActiveState: "active", UnitFileState: "enabled"})
@@ -70,44 +70,44 @@ func newServer(w *world, s *side, name string) *server {
 		m.hasPatroni = m.hasPatroni && verb != "stop"
 		return nil
 	})
-	m.Handle("*", "http*", m.route)
-	m.script(m.psql, bin+"/psql")
-	m.script(m.psql, "psql")
-	m.script(m.stop, bin+"/pg_ctl", "stop")
-	m.script(m.controlData, bin+"/pg_controldata")
-	m.script(m.fence, program.ArgvNow(w.t.Context(), m.Host, hostcmd.Fence())...)
+	m.Handle("*", "http*", m.routeRequest)
+	m.mockCommand(m.runPsql, bin+"/psql")
+	m.mockCommand(m.runPsql, "psql")
+	m.mockCommand(m.runStop, bin+"/pg_ctl", "stop")
+	m.mockCommand(m.controlData, bin+"/pg_controldata")
+	m.mockCommand(m.runFence, program.ArgvNow(w.t.Context(), m.Host, hostcmd.Fence())...)
 	m.Say("", "mv")
 	m.Say("", "ln")
 	return m
 }
 
-// script has a command act on the world, after which every Patroni runs its loop.
-func (m *server) script(answer fake.Answer, prefix ...string) {
+// mockCommand lets a command act on the world, after which every Patroni runs its loop.
+func (m *server) mockCommand(answer fake.Answer, prefix ...string) {
 	m.Answer(func(c modules.Command) (string, error) {
 		m.w.mu.Lock()
 		defer m.w.mu.Unlock()
-		defer m.w.loop()
+		defer m.w.runLoops()
 		return answer(c)
 	}, prefix...)
 }
 
-func (m *server) loop() {
-	record := m.side.record()
+func (m *server) runLoop() {
+	record := m.side.readRecord()
 	if m.hasPatroni && !record.Pause {
 		m.runs, m.isPrimary = true, m.side.leader == m.name && !record.Standby()
 	}
 	if !m.runs {
-		m.Delete(m.data() + "/postmaster.pid")
+		m.Delete(m.dataDir() + "/postmaster.pid")
 		return
 	}
-	m.Put(m.data()+"/postmaster.pid", "42\ndata\n0\n5432\n/var/run/postgresql\n")
+	m.Put(m.dataDir()+"/postmaster.pid", "42\ndata\n0\n5432\n/var/run/postgresql\n")
 	for name, slot := range record.Slots {
 		if m.isPrimary && !slices.ContainsFunc(m.slots, func(s member.LiveSlot) bool { return s.Name == name }) {
 			m.slots = append(m.slots,
 				member.LiveSlot{Name: name, Type: slot.Type, Database: slot.Database, Plugin: slot.Plugin})
 		}
 	}
-	isOpen := strings.Contains(m.Content(m.data()+"/pg_hba.conf"), "\nhostssl all all")
+	isOpen := strings.Contains(m.Content(m.dataDir()+"/pg_hba.conf"), "\nhostssl all all")
 	if m.isPrimary && len(m.logicalSlots()) == 0 && isOpen {
 		m.sawClientsEarly = true
 	}
@@ -122,7 +122,7 @@ func (m *server) logicalSlots() (slots []census.Slot) {
 	return slots
 }
 
-func (m *server) stop(modules.Command) (string, error) {
+func (m *server) runStop(modules.Command) (string, error) {
 	if m.runs && m.isPrimary {
 		m.stopped = m.side.wal
 		m.side.wal += 120
@@ -131,10 +131,10 @@ func (m *server) stop(modules.Command) (string, error) {
 	return "", nil
 }
 
-func (m *server) fence(c modules.Command) (string, error) {
+func (m *server) runFence(c modules.Command) (string, error) {
 	m.hasPatroni = false
 	m.Put(fencedMark, "now\n")
-	return m.stop(c)
+	return m.runStop(c)
 }
 
 func (m *server) controlData(modules.Command) (string, error) {
@@ -146,11 +146,11 @@ func (m *server) controlData(modules.Command) (string, error) {
 		state, controldata.LSN(m.stopped)), nil
 }
 
-// route passes a request of this host to the etcd or the Patroni at its address.
-func (m *server) route(r modules.Request) (*modules.Response, error) {
+// routeRequest passes a request from this host to the etcd or Patroni at its address.
+func (m *server) routeRequest(r modules.Request) (*modules.Response, error) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
-	defer m.w.loop()
+	defer m.w.runLoops()
 	u, err := url.Parse(r.URL)
 	if err != nil {
 		return nil, err
@@ -162,31 +162,31 @@ func (m *server) route(r modules.Request) (*modules.Response, error) {
 	if !to.hasPatroni || to.side != m.side && m.w.isCut {
 		return nil, syscall.ECONNREFUSED
 	}
-	return to.serve(r, u.Path), nil
+	return to.servePatroni(r, u.Path), nil
 }
 
-func (m *server) serve(r modules.Request, path string) *modules.Response {
+func (m *server) servePatroni(r modules.Request, path string) *modules.Response {
 	response := &modules.Response{Status: 200}
 	switch path {
 	case "/config":
 		if r.Method == "PATCH" {
-			m.side.patch(string(r.Body))
+			m.side.patchConfig(string(r.Body))
 		}
 		response.Body = []byte(m.side.etcd.Value(m.side.key("config")))
 	case "/cluster":
-		response.Body, _ = json.Marshal(m.cluster())
+		response.Body, _ = json.Marshal(m.clusterStatus())
 	case "/failover":
 		m.side.leader = m.name
 		m.side.etcd.Put(m.side.key("leader"), m.name, 0)
 	default:
-		response.Body, _ = json.Marshal(m.node())
+		response.Body, _ = json.Marshal(m.nodeStatus())
 	}
 	return response
 }
 
 func (m *server) role(asPrimary string) string {
 	switch {
-	case m.side.leader != m.name || !m.runs: // a paused Patroni gives the lock up
+	case m.side.leader != m.name || !m.runs: // a paused Patroni releases the lock
 		return "replica"
 	case m.isPrimary:
 		return asPrimary
@@ -194,23 +194,23 @@ func (m *server) role(asPrimary string) string {
 	return "standby_leader"
 }
 
-func (m *server) node() rest.Node {
-	n := rest.Node{State: "stopped", Role: m.role("primary"), Pause: m.side.record().Pause, ServerVersion: 170005,
+func (m *server) nodeStatus() rest.Node {
+	n := rest.Node{State: "stopped", Role: m.role("primary"), Pause: m.side.readRecord().Pause, ServerVersion: 170005,
 		Timeline: 1, WAL: rest.Positions{Location: m.side.wal, Replayed: m.side.wal}}
 	if m.runs {
 		n.State = "running"
 	}
-	if m.streams() {
+	if m.isStreaming() {
 		n.Replication = "streaming"
 	}
 	return n
 }
 
-func (m *server) streams() bool {
-	return m.w.receives(m.side) && m.w.member(m.w.partner(m.side).leader).runs
+func (m *server) isStreaming() bool {
+	return m.w.isReceiving(m.side) && m.w.member(m.w.partnerOf(m.side).leader).runs
 }
 
-// clusterAnswer is that of GET /cluster.
+// clusterAnswer is the response to GET /cluster.
 type clusterAnswer struct {
 	Members []memberAnswer `json:"members"`
 	Pause   bool           `json:"pause"`
@@ -223,13 +223,13 @@ type memberAnswer struct {
 	Lag   int    `json:"lag"`
 }
 
-func (m *server) cluster() clusterAnswer {
-	c := clusterAnswer{Pause: m.side.record().Pause}
+func (m *server) clusterStatus() clusterAnswer {
+	c := clusterAnswer{Pause: m.side.readRecord().Pause}
 	for _, other := range m.w.members {
 		if other.side != m.side || !other.hasPatroni {
 			continue
 		}
-		state := other.node().State
+		state := other.nodeStatus().State
 		if other.runs && other.name != m.side.leader {
 			state = "streaming"
 		}
@@ -238,7 +238,7 @@ func (m *server) cluster() clusterAnswer {
 	return c
 }
 
-func (m *server) psql(c modules.Command) (string, error) {
+func (m *server) runPsql(c modules.Command) (string, error) {
 	script := string(c.Stdin)
 	for part, answer := range m.answers {
 		if strings.Contains(script, part) {
@@ -253,16 +253,16 @@ func (m *server) psql(c modules.Command) (string, error) {
 	if output, is := censustest.Answer(&own, c); is {
 		return output, nil
 	}
-	return m.query(script), nil
+	return m.answerQuery(script), nil
 }
 
-func (m *server) query(script string) string {
+func (m *server) answerQuery(script string) string {
 	has := func(part string) bool { return strings.Contains(script, part) }
 	var output []byte
 	switch {
 	case has("pg_stat_wal_receiver"):
 		return fmt.Sprintf(`{"streams": %t, "heard": %[1]t, "received": %d, "replayed": %[2]d, "commit": 946684000}`,
-			m.streams(), m.side.wal)
+			m.isStreaming(), m.side.wal)
 	case has("'logical'"):
 		output, _ = json.Marshal(member.LiveSlots{Slots: m.slots, Logical: true, Databases: []string{"postgres", "app"}})
 	case has("pg_file_settings"):

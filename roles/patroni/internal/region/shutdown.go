@@ -15,9 +15,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// runningSource returns a host of a source that pgrun does not manage whose server answers, or "".
+// runningSource returns a host of the unmanaged source whose server responds, or "".
 func runningSource(ctx context.Context, r modules.Reader, v *runner.View) (string, error) {
-	s := source(v)
+	s := sourceServers(v)
 	for _, host := range s.Hosts {
 		runs, err := member.Answers(ctx, r, member.Server(v), "--host="+host, "--port="+strconv.Itoa(s.Port))
 		if err != nil {
@@ -30,7 +30,7 @@ func runningSource(ctx context.Context, r modules.Reader, v *runner.View) (strin
 	return "", nil
 }
 
-// refuseRunningSource refuses while any server of the source answers: a replica there could be promoted.
+// refuseRunningSource refuses while any server of the source responds, because a replica there could be promoted.
 func (j *job) refuseRunningSource(ctx context.Context, r modules.Reader) error {
 	host, err := runningSource(ctx, r, j.View)
 	if err != nil {
@@ -39,9 +39,9 @@ func (j *job) refuseRunningSource(ctx context.Context, r modules.Reader) error {
 	if host == "" {
 		return nil
 	}
-	return runner.Refusing("the source %s still runs, so %s is not promoted beside it", host, j.Cluster).
-		Next("see in `pgrun status` that %s streams and is not behind", j.Cluster).
-		Next("stop the source cleanly, and for good: `systemctl stop postgresql`, and manual in its start.conf; "+
+	return runner.Refusing("the source %s is still running, so %s is not promoted as a second primary", host, j.Cluster).
+		Next("check in `pgrun status` that %s is streaming and has no lag", j.Cluster).
+		Next("stop the source cleanly and permanently: `systemctl stop postgresql`, and set manual in its start.conf; "+
 			"under Patroni, `patronictl pause --wait`, and `%s/pg_ctl stop -D DATA` on the leader and then on the "+
 			"replicas", postgres.Wanted(j.View).Bin).
 		Next("%s", j.checkpointAdvice())
@@ -54,49 +54,49 @@ func (j *job) checkpointAdvice() string {
 
 func validCheckpoint(v *runner.View, value string) error {
 	if _, is := Foreign(v); !is {
-		return errors.New("is only for a source that pgrun does not manage: leave it out")
+		return errors.New("is only for a source that pgrun does not manage: omit it")
 	}
 	if _, err := controldata.ParseLSN(value); err != nil {
-		return fmt.Errorf("%q is no WAL location: write what pg_controldata prints, such as 0/13000028", value)
+		return fmt.Errorf("%q is not a WAL location: pass what pg_controldata prints, such as 0/13000028", value)
 	}
 	return nil
 }
 
-// refuseUnproven needs the source's own word for its end. A shutdown checkpoint here may be that of an earlier
-// restart, after which the standby could not connect again.
+// refuseUnproven requires the final checkpoint location as read on the source itself. A shutdown checkpoint in the
+// local WAL may come from an earlier restart, after which the standby failed to reconnect.
 func (j *job) refuseUnproven(ctx context.Context) error {
 	if err := j.refuseRunningSource(ctx, j); err != nil {
 		return err
 	}
 	given := j.Given["checkpoint"]
 	if given == "" {
-		return runner.Refusing("where the WAL of %s ends is not known", other(j.View)).Next("%s", j.checkpointAdvice())
+		return runner.Refusing("the end of the WAL of %s is unknown", partnerName(j.View)).Next("%s", j.checkpointAdvice())
 	}
-	is, err := readReplay(ctx, j, j.View)
+	replay, err := readReplay(ctx, j, j.View)
 	if err != nil {
 		return err
 	}
-	if past := is.Received - position(given); past <= 0 || past > longestCheckpoint {
-		return runner.Refusing("the source's last checkpoint is at %s, and the WAL of %s ends at %s", given, j.Cluster,
-			lsn(is.Received)).Because("the standby has not got all WAL, or the source has not stopped cleanly").
-			Next("start the source, and stop it cleanly when `pgrun status` is well").
+	if past := replay.Received - parsePosition(given); past <= 0 || past > maxCheckpointBytes {
+		return runner.Refusing("the source's last checkpoint is at %s, but the WAL of %s ends at %s", given, j.Cluster,
+			formatLSN(replay.Received)).Because("the standby has not received all WAL, or the source has not stopped cleanly").
+			Next("start the source, and stop it cleanly when `pgrun status` is healthy").
 			Next("if it is lost, see region-failover.yml")
 	}
 	return nil
 }
 
-// awaitShutdownOfForeign proves that all WAL of a stopped source has arrived: a server writes nothing after its
+// awaitForeignShutdown verifies that all WAL of a stopped source has arrived: a server writes nothing after its
 // shutdown checkpoint.
-func (j *job) awaitShutdownOfForeign(ctx context.Context, h modules.Host) error {
+func (j *job) awaitForeignShutdown(ctx context.Context, h modules.Host) error {
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		is, err := readReplay(ctx, r, j.View)
+		replay, err := readReplay(ctx, r, j.View)
 		if err != nil {
 			return "", err
 		}
-		if is.Streams || is.Replayed < is.Received {
-			return "it is still being replayed", nil
+		if replay.Streams || replay.Replayed < replay.Received {
+			return "replay is in progress", nil
 		}
-		last, err := j.lastRecord(ctx, h, is.Replayed)
+		last, err := j.lastRecord(ctx, h, replay.Replayed)
 		if err != nil {
 			return "", err
 		}
@@ -104,29 +104,33 @@ func (j *job) awaitShutdownOfForeign(ctx context.Context, h modules.Host) error 
 			return "", nil
 		}
 		return fmt.Sprintf("the WAL here ends at %s without a shutdown checkpoint, so the source may have more: start "+
-			"it, and stop it cleanly when %s streams; if it is lost, see region-failover.yml", lsn(is.Replayed), j.Cluster), nil
+			"it, and stop it cleanly when %s streams; if it is lost, see region-failover.yml", formatLSN(replay.Replayed),
+			j.Cluster), nil
 	}
-	err := modules.Wait(ctx, h, modules.Until{Name: "the last WAL of " + other(j.View), Met: met, Every: 3 * soon,
-		Deadline: replayWithin})
+	err := modules.Wait(ctx, h, modules.Until{Name: "the last WAL of " + partnerName(j.View), Met: met,
+		Every:    3 * fastPoll,
+		Deadline: replayTimeout})
 	if err != nil {
 		return err
 	}
 	return j.refuseUnproven(ctx)
 }
 
-// lastRecord returns pg_waldump's line of the record that ends at a position; "" if that is longer than a checkpoint.
+// lastRecord returns pg_waldump's line for the record that ends at the position, or "" if that record is longer than a
+// checkpoint.
 func (j *job) lastRecord(ctx context.Context, h modules.Host, end int64) (string, error) {
 	node, err := rest.Of(j.Host).Node(ctx, h)
 	if err != nil {
 		return "", err
 	}
 	pg := postgres.Wanted(j.View)
-	// A server that archives begins a new segment for that checkpoint, and the rest of the former one has no pages.
+	// With archiving on, the shutdown checkpoint starts a new segment, and the rest of the previous segment has no valid
+	// pages.
 	const page = 8192
-	for _, start := range []int64{end - longestCheckpoint, (end - 1) / page * page} {
+	for _, start := range []int64{end - maxCheckpointBytes, (end - 1) / page * page} {
 		result, err := h.Exec(ctx, modules.Command{User: postgres.Superuser, Argv: []string{
 			pg.Bin + "/pg_waldump", "--path=" + pg.Data + "/pg_wal", "--timeline=" + strconv.Itoa(node.Timeline),
-			"--start=" + lsn(start), "--end=" + lsn(end),
+			"--start=" + formatLSN(start), "--end=" + formatLSN(end),
 		}})
 		if _, unread := errors.AsType[*modules.ExitError](err); unread {
 			continue

@@ -15,16 +15,16 @@ func TestEndOfTheSourceMustBeProven(t *testing.T) {
 	for checkpoint, want := range map[string][]string{
 		"0/3000028": nil,
 		"":          {"-e checkpoint=LOCATION"},
-		"0/30000A0": {"has not got all WAL"}, // the standby has everything but the checkpoint
-		"0/4000028": {"has not got all WAL"},
+		"0/30000A0": {"has not received all WAL"}, // the standby has everything but the checkpoint
+		"0/4000028": {"has not received all WAL"},
 		"0/2000028": {"has not stopped cleanly"},
 	} {
 		a := newAdopter(t)
 		a.given["checkpoint"] = checkpoint
-		_, err := a.run(t, (*job).refuseUnproven)
-		wantRefusal(t, err, "still runs")
+		_, err := a.runStep(t, (*job).refuseUnproven)
+		wantRefusal(t, err, "is still running")
 		a.running = false
-		_, err = a.run(t, (*job).refuseUnproven)
+		_, err = a.runStep(t, (*job).refuseUnproven)
 		wantRefusal(t, err, want...)
 	}
 }
@@ -49,14 +49,14 @@ func TestLastRecordMustBeAShutdownCheckpoint(t *testing.T) {
 			}
 			return c.records, nil
 		}, serverBin+"/pg_waldump")
-		_, err := a.run(t, func(j *job, ctx context.Context) error {
+		_, err := a.runStep(t, func(j *job, ctx context.Context) error {
 			timeout := time.Minute
 			if !c.proven {
-				timeout = 2 * soon
+				timeout = 2 * fastPoll
 			}
 			ctx, stop := context.WithTimeout(ctx, timeout)
 			defer stop()
-			return j.awaitShutdownOfForeign(ctx, a.Host)
+			return j.awaitForeignShutdown(ctx, a.Host)
 		})
 		if (err == nil) != c.proven {
 			t.Errorf("%s: %v", name, err)
@@ -66,11 +66,11 @@ func TestLastRecordMustBeAShutdownCheckpoint(t *testing.T) {
 
 func TestCheckpointIsAWALLocation(t *testing.T) {
 	for value, valid := range map[string]bool{"0/13000028": true, "a/B": true, "13000028": false, "0/1 x": false} {
-		_, err := newAdopter(t).run(t, func(j *job, _ context.Context) error { return validCheckpoint(j.View, value) })
+		_, err := newAdopter(t).runStep(t, func(j *job, _ context.Context) error { return validCheckpoint(j.View, value) })
 		if (err == nil) != valid {
 			t.Fatalf("%s: %v", value, err)
 		}
-		if !valid && !strings.Contains(err.Error(), "no WAL location") {
+		if !valid && !strings.Contains(err.Error(), "not a WAL location") {
 			t.Errorf("%s: %v", value, err)
 		}
 	}

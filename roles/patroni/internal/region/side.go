@@ -10,29 +10,29 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// ReportSide tells the controller whether this cluster accepts writes. A member speaks for itself, and another host
-// asks the members. It needs no section of the inventory.
+// ReportSide reports to the controller whether this cluster accepts writes. A member reports its own state, and any
+// other host queries the members. It needs no inventory section.
 func ReportSide(ctx context.Context, o *runner.Observer, withSettings bool) runner.Side {
 	if !o.Host.In("postgres") {
 		writer, _ := rest.OwnSide(ctx, o, o.View).Writer()
 		return runner.Side{Primary: writer.Name, Epoch: writer.Side.Own.Epoch}
 	}
 	answers := rest.Ask(ctx, o, []runner.Peer{o.Host})
-	told, isPrimary := answers.Writer()
+	reply, isPrimary := answers.Writer()
 	if len(answers) > 0 && !isPrimary {
 		return runner.Side{}
 	}
-	if told.Side.Own.Partner == "" { // Patroni is down or has lost etcd, and its server may still run
+	if reply.Side.Own.Partner == "" { // Patroni is down or has lost etcd, but PostgreSQL may still be running
 		const read = `SELECT pg_catalog.pg_read_file('patroni.dynamic.json') WHERE NOT pg_catalog.pg_is_in_recovery();`
 		output, _ := queryWithoutSection(ctx, o, read)
-		isPrimary = json.Unmarshal(output, &told.Side) == nil || isPrimary
+		isPrimary = json.Unmarshal(output, &reply.Side) == nil || isPrimary
 	}
 	if !isPrimary {
 		return runner.Side{}
 	}
-	side := runner.Side{Primary: o.Host.Name, Epoch: told.Side.Own.Epoch}
+	side := runner.Side{Primary: o.Host.Name, Epoch: reply.Side.Own.Epoch}
 	if withSettings {
-		side.Settings, _ = readSettings(ctx, o) // the other side says so if it gets none
+		side.Settings, _ = readSettings(ctx, o) // the other cluster warns if it receives none
 	}
 	return side
 }
@@ -48,8 +48,9 @@ func queryWithoutSection(ctx context.Context, o *runner.Observer, text string) (
 	return result.Stdout, nil
 }
 
-// readSettings returns those of this host's server that the two sides could share: not those that name a host's
-// files, its role or its cluster, nor those that may hold a secret. What this session overrides is read in the files.
+// readSettings returns the server settings that both clusters could share. It omits those specific to a host's files,
+// role or cluster, and those that may hold a secret. Settings that this session overrides are read from the
+// configuration files.
 func readSettings(ctx context.Context, o *runner.Observer) (values map[string]string, err error) {
 	const read = `SELECT pg_catalog.json_object_agg(name,
   CASE WHEN source OPERATOR(pg_catalog.=) ANY ('{client, session, user, database, database user,

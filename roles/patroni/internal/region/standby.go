@@ -19,7 +19,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Refuse refuses a run of site.yml that the recorded sides do not allow.
+// Refuse refuses a run of site.yml if the inventory conflicts with the cluster's recorded role.
 func (g Region) Refuse(ctx context.Context, t *runner.Target) error {
 	if err := refuseFenced(ctx, t.Observer); err != nil {
 		return err
@@ -29,36 +29,37 @@ func (g Region) Refuse(ctx context.Context, t *runner.Target) error {
 		return nil // there is no cluster yet, or this run starts it
 	}
 	switch recorded := live.Own.Partner; {
-	case live.Standby() && recorded != "" && recorded != partner(t.View):
-		return runner.Refusing("%s is a standby cluster of %s, and the inventory no longer says so", t.Cluster, recorded).
-			Because("it would stop replicating, and still take no writes").
-			Next("put cluster.standby_of back, for either side").
-			Next("to make it a cluster of its own, first run region-switchover.yml or region-failover.yml")
-	case declared(t.View) && !live.Standby() && recorded != partner(t.View):
-		return runner.Refusing("%s has data of its own, so it cannot become a standby of %s", t.Cluster, other(t.View)).
-			Next("remove cluster.standby_of, or write it for a new cluster on other hosts").
-			Next("or, to replace that data by a copy of a cluster of the inventory, stop Patroni on all members of %s, "+
+	case live.Standby() && recorded != "" && recorded != partnerID(t.View):
+		return runner.Refusing("%s is a standby cluster of %s, but the inventory no longer declares that", t.Cluster,
+			recorded).
+			Because("it would stop replicating, and still accept no writes").
+			Next("restore cluster.standby_of, in either cluster").
+			Next("to make it an independent cluster, first run region-switchover.yml or region-failover.yml")
+	case isDeclaredStandby(t.View) && !live.Standby() && recorded != partnerID(t.View):
+		return runner.Refusing("%s has data of its own, so it cannot become a standby of %s", t.Cluster, partnerName(t.View)).
+			Next("remove cluster.standby_of, or set it for a new cluster on other hosts").
+			Next("or, to replace that data with a copy of a cluster in the inventory, stop Patroni on all members of %s, "+
 				"and run region-rejoin.yml", t.Cluster)
 	}
 	return nil
 }
 
-// Adopting reports whether this cluster follows a server that pgrun does not manage, or is about to.
+// Adopting reports whether this cluster replicates from a server that pgrun does not manage, or is about to.
 func (g Region) Adopting(ctx context.Context, t *runner.Target) (bool, error) {
 	if _, is := Foreign(t.View); !is {
 		return false, nil
 	}
 	var side rest.Side
-	var there bool
+	var exists bool
 	_, err := t.Known(ctx, "whether the cluster is a standby", func(ctx context.Context) (err error) {
-		side, there, err = g.side(ctx, t.Get, t.View)
+		side, exists, err = g.readSide(ctx, t.Get, t.View)
 		return err
 	})
-	return side.Standby() || !there, err
+	return side.Standby() || !exists, err
 }
 
-// Seed comes before Patroni starts without data. It has a new cluster begin as a standby if the inventory says so, or
-// if its partner takes writes: then it replaces a source that was lost.
+// Seed runs before Patroni starts without data. It makes a new cluster start as a standby if the inventory declares
+// that, or if its partner accepts writes, in which case the new cluster replaces a lost source.
 func (g Region) Seed(ctx context.Context, t *runner.Target) error {
 	if !cluster.Replicates(t.View) {
 		return nil
@@ -69,7 +70,7 @@ func (g Region) Seed(ctx context.Context, t *runner.Target) error {
 	}
 	if installed != "" && apt.Older(apt.Upstream(installed), "4.0") {
 		return runner.Refusing("a standby cluster and its source need Patroni 4.0 or later, and %s has %s", t.Host.Name,
-			installed).Next("take it from PGDG (apt_repo), by rolling-upgrade.yml where the cluster runs")
+			installed).Next("install it from PGDG (apt_repo); use rolling-upgrade.yml if the cluster is running")
 	}
 	has, err := postgres.HoldsData(ctx, t, postgres.Wanted(t.View).Data)
 	if err != nil {
@@ -79,55 +80,56 @@ func (g Region) Seed(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	if t.Check {
-		t.Skip(ctx, "whether the cluster begins as a standby", "not known before Patroni and etcd run")
+		t.Skip(ctx, "whether the cluster starts as a standby", "unknown until Patroni and etcd are running")
 		return nil
 	}
 	return g.seedWithoutData(ctx, t)
 }
 
 func (g Region) seedWithoutData(ctx context.Context, t *runner.Target) error {
-	_, made, err := api.Of(t.View, t.Get).Get(ctx, []byte(g.Prefix(t.View)+"initialize"))
+	_, initialized, err := api.Of(t.View, t.Get).Get(ctx, []byte(g.Prefix(t.View)+"initialize"))
 	if err != nil {
 		return err
 	}
-	side, _, err := g.side(ctx, t.Get, t.View)
+	side, _, err := g.readSide(ctx, t.Get, t.View)
 	if err != nil {
 		return err
 	}
-	if made { // this member copies its own leader
+	if initialized { // this member clones its own leader
 		return nil
 	}
 	others := rest.OtherSide(ctx, t, t.View)
-	if _, writes := others.Writer(); !writes && !declared(t.View) && !side.Standby() {
-		return refuseToFound(t.View, others)
+	if _, writes := others.Writer(); !writes && !isDeclaredStandby(t.View) && !side.Standby() {
+		return refuseBootstrap(t.View, others)
 	}
 	if err := g.awaitSource(ctx, t); err != nil {
 		return err
 	}
-	return t.Ensure(ctx, procedure.Always("the cluster begins as a standby of "+other(t.View),
-		func(ctx context.Context, h modules.Host) error { return g.seed(ctx, h, t.Observer) }))
+	return t.Ensure(ctx, procedure.Always("the cluster starts as a standby of "+partnerName(t.View),
+		func(ctx context.Context, h modules.Host) error { return g.writeSeedConfig(ctx, h, t.Observer) }))
 }
 
-// refuseToFound refuses an empty primary beside a partner that has the data of the former one.
-func refuseToFound(v *runner.View, others rest.Answers) error {
+// refuseBootstrap refuses to bootstrap an empty primary while the partner has the data of the former one.
+func refuseBootstrap(v *runner.View, others rest.Answers) error {
 	if _, has := others.Find(func(t rest.Told) bool { return t.Side.Own.Partner == v.Cluster }); !has {
 		return nil
 	}
-	return runner.Refusing("%s has no data, and %s has that of the former %[1]s and takes no writes", v.Cluster, other(v)).
-		Because("Patroni would bootstrap an empty cluster beside it").
+	return runner.Refusing("%s has no data, and %s has the data of the former %[1]s but accepts no writes", v.Cluster,
+		partnerName(v)).
+		Because("Patroni would bootstrap an empty cluster next to it").
 		Next("promote it: `pgrun region-failover.yml -e to=%s -e consent=%[1]s -l GROUP`, with the group of its hosts",
-			other(v)).
+			partnerName(v)).
 		Next("run this again, which makes %s its standby", v.Cluster)
 }
 
-// seed writes the dynamic configuration of a new standby cluster, which Patroni prefers to that of its file.
-func (g Region) seed(ctx context.Context, h modules.Host, o *runner.Observer) error {
+// writeSeedConfig writes the dynamic configuration of a new standby cluster to etcd, where it overrides Patroni's file.
+func (g Region) writeSeedConfig(ctx context.Context, h modules.Host, o *runner.Observer) error {
 	all, err := g.Bootstrap(ctx, o)
 	if err != nil {
 		return err
 	}
 	epoch := settings.Map{"epoch": rest.OtherSide(ctx, h, o.View).Epoch()}
-	text, err := json.Marshal(all.With(Following(o.View)).With(record(o.View, epoch)))
+	text, err := json.Marshal(all.With(Following(o.View)).With(recordPatch(o.View, epoch)))
 	if err != nil {
 		return err
 	}
@@ -135,7 +137,7 @@ func (g Region) seed(ctx context.Context, h modules.Host, o *runner.Observer) er
 	return err
 }
 
-// awaitSource returns when the source can be copied.
+// awaitSource waits until the source can be cloned.
 func (g Region) awaitSource(ctx context.Context, t *runner.Target) error {
 	if _, is := Foreign(t.View); is {
 		return g.checkForeign(ctx, t)
@@ -144,18 +146,19 @@ func (g Region) awaitSource(ctx context.Context, t *runner.Target) error {
 		writer, writes := rest.OtherSide(ctx, r, t.View).Writer()
 		switch {
 		case !writes:
-			return "no member of it answers as the primary: run site.yml on its hosts too, and see that " +
+			return "none of its members responds as the primary: run site.yml on its hosts too, and check that " +
 				"patroni.rest_port and postgres.port are open between the two", nil
 		case writer.Side.Own.Partner != t.Cluster:
 			return "it has no slot for this cluster yet: run site.yml on its hosts too", nil
 		}
 		return "", nil
 	}
-	return t.Ensure(ctx, modules.Until{Name: other(t.View) + " expects its standby", Met: met, Every: time.Second,
+	return t.Ensure(ctx, modules.Until{Name: partnerName(t.View) + " is ready for its standby", Met: met,
+		Every:    time.Second,
 		Deadline: 2 * t.Patience})
 }
 
-// AwaitCopy waits while the first member of a standby cluster copies the source. Until then nobody leads.
+// AwaitCopy waits while the first member of a standby cluster clones the source. Until then there is no leader.
 func AwaitCopy(ctx context.Context, t *runner.Target) error {
 	if !cluster.Replicates(t.View) || t.Check {
 		return nil
@@ -163,25 +166,25 @@ func AwaitCopy(ctx context.Context, t *runner.Target) error {
 	busy := time.Now()
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
 		all := rest.OwnSide(ctx, r, t.View)
-		_, leads := all.Find(func(told rest.Told) bool { return told.Node.HoldsLock() })
-		if copier, copies := all.Find(func(told rest.Told) bool { return told.Node.Copies() }); copies && !leads {
+		_, isLeader := all.Find(func(reply rest.Told) bool { return reply.Node.HoldsLock() })
+		if copier, copies := all.Find(func(reply rest.Told) bool { return reply.Node.Copies() }); copies && !isLeader {
 			if why := copyFailure(ctx, r, runner.Began(ctx)); why != "" {
-				return "", modules.Hopeless(fmt.Errorf("the copy of %s has failed: %s", other(t.View), why))
+				return "", modules.Hopeless(fmt.Errorf("the copy of %s has failed: %s", partnerName(t.View), why))
 			}
 			busy = time.Now()
-			return copier.Name + " copies it", nil
+			return copier.Name + " is copying it", nil
 		}
-		if leads || time.Since(busy) > 15*time.Second { // the wait for a leader tells why there is none
+		if isLeader || time.Since(busy) > 15*time.Second { // the later wait for a leader reports why there is none
 			return "", nil
 		}
-		return "Patroni starts", nil
+		return "Patroni is starting", nil
 	}
 	return t.Ensure(ctx, modules.Until{Name: "a member has the data", Met: met, Deadline: procedure.LongDeadline,
 		Every: time.Second})
 }
 
-// copyFailure returns pg_basebackup's last error once it has failed three times: the source may have been busy with
-// its own part of the run.
+// copyFailure returns pg_basebackup's last error, but only after three failures: the source may have been busy with its
+// own part of the run.
 func copyFailure(ctx context.Context, r modules.Reader, since time.Time) string {
 	logged, err := r.Query(ctx, modules.Command{Argv: []string{
 		"journalctl", "--no-pager", "--quiet", "--output=cat", "--unit=" + conf.Unit,

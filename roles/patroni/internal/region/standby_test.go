@@ -20,12 +20,12 @@ func bareRegion() region.Region {
 	}
 }
 
-// replace gives a side new hosts, without data and without Patroni.
-func (w *world) replace(s *side) {
+// replaceHosts gives a cluster new hosts, without data and without Patroni.
+func (w *world) replaceHosts(s *side) {
 	for _, m := range w.members {
 		if m.side == s {
 			m.hasPatroni, m.runs = false, false
-			for _, file := range m.Tree(m.data()) {
+			for _, file := range m.Tree(m.dataDir()) {
 				m.Delete(file)
 			}
 		}
@@ -45,16 +45,16 @@ func TestSeed(t *testing.T) {
 		isStandby bool
 		err       string
 	}{
-		"a new standby cluster": {arrange: func(w *world) { w.replace(w.milan) }, host: "db4", isStandby: true},
-		"without its source": {arrange: func(w *world) { w.replace(w.milan); w.lose(w.paris) }, host: "db4",
-			err: "no member of it answers as the primary"},
-		"a new source": {arrange: func(w *world) { w.replace(w.paris); w.replace(w.milan) }, host: "db1"},
-		"a lost source beside its standby": {arrange: func(w *world) { w.replace(w.paris) }, host: "db1",
+		"a new standby cluster": {arrange: func(w *world) { w.replaceHosts(w.milan) }, host: "db4", isStandby: true},
+		"without its source": {arrange: func(w *world) { w.replaceHosts(w.milan); w.powerOff(w.paris) }, host: "db4",
+			err: "none of its members responds as the primary"},
+		"a new source": {arrange: func(w *world) { w.replaceHosts(w.paris); w.replaceHosts(w.milan) }, host: "db1"},
+		"a lost source beside its standby": {arrange: func(w *world) { w.replaceHosts(w.paris) }, host: "db1",
 			err: "Patroni would bootstrap an empty cluster"},
 		"a lost source after the failover": {arrange: func(w *world) {
-			w.lose(w.paris)
-			w.failOver("milan").succeeds()
-			w.replace(w.paris)
+			w.powerOff(w.paris)
+			w.failOver("milan").wantSuccess()
+			w.replaceHosts(w.paris)
 		}, host: "db1", isStandby: true},
 		"an old Patroni": {arrange: func(w *world) {
 			w.member("db1").Install(fake.Package{Name: "patroni", Version: "3.0.2-1"})
@@ -63,7 +63,7 @@ func TestSeed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				c.arrange(w)
-				target, _ := w.target(c.host)
+				target, _ := w.newTarget(c.host)
 				err := bareRegion().Seed(t.Context(), target)
 				if (err != nil) != (c.err != "") {
 					t.Fatalf("the error is %v, want %q", err, c.err)
@@ -71,7 +71,7 @@ func TestSeed(t *testing.T) {
 				if c.err != "" && !strings.Contains(err.Error(), c.err) {
 					t.Errorf("the error is %v, want %q", err, c.err)
 				}
-				if got := w.member(c.host).side.record(); got.Standby() != c.isStandby {
+				if got := w.member(c.host).side.readRecord(); got.Standby() != c.isStandby {
 					t.Errorf("etcd has %+v", got)
 				}
 			})
@@ -79,11 +79,11 @@ func TestSeed(t *testing.T) {
 	}
 }
 
-func TestSiteNeverChangesTheSides(t *testing.T) {
+func TestSiteNeverChangesThePrimaryCluster(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.run(switchover, "to=milan").succeeds()
+		w.runPlaybook(switchover, "to=milan").wantSuccess()
 		for host, isStandby := range map[string]bool{"db1": true, "db4": false} {
-			target, _ := w.target(host)
+			target, _ := w.newTarget(host)
 			wanted, err := bareRegion().Settings(t.Context(), target.Observer)
 			if err != nil {
 				t.Fatal(err)
@@ -100,14 +100,17 @@ func TestSiteNeverChangesTheSides(t *testing.T) {
 
 func TestSiteIsRefused(t *testing.T) {
 	for want, arrange := range map[string]func(w *world){
-		"the inventory no longer says so": func(w *world) { w.milan.sections["cluster"] = "{name: milan}" },
-		"has data of its own":             func(w *world) { w.milan.patch(`{"standby_cluster": null, "pgrun": null}`) },
-		"milan is fenced":                 func(w *world) { w.member("db4").Put(fencedMark, "") },
+		"the inventory no longer declares that": func(w *world) { w.milan.sections["cluster"] = "{name: milan}" },
+		"has data of its own": func(w *world) {
+			w.milan.patchConfig(
+				`{"standby_cluster": null, "pgrun": null}`)
+		},
+		"milan is fenced": func(w *world) { w.member("db4").Put(fencedMark, "") },
 	} {
 		inWorld(t, func(t *testing.T, w *world) {
 			arrange(w)
-			target, _ := w.target("db4")
-			outcome{t: t, err: bareRegion().Refuse(t.Context(), target)}.isRefused(want)
+			target, _ := w.newTarget("db4")
+			outcome{t: t, err: bareRegion().Refuse(t.Context(), target)}.wantRefused(want)
 		})
 	}
 }
@@ -117,15 +120,15 @@ func TestFencingComesAndGoesWithThePartner(t *testing.T) {
 		m := w.member("db1")
 		m.PutDir("/etc/patroni", modules.Root(0o755))
 		m.SetUnit(modules.Unit{Name: "pgrun-fence.timer", LoadState: "loaded", ActiveState: "inactive"})
-		target, _ := w.target("db1")
+		target, _ := w.newTarget("db1")
 		if err := region.EnsureFencing(t.Context(), target); err != nil {
 			t.Fatal(err)
 		}
-		wantParts(t, m.Content("/etc/patroni/fencing.json"), "10.0.0.4:8008/config", "10.0.0.5:8008/config", m.data())
+		wantParts(t, m.Content("/etc/patroni/fencing.json"), "10.0.0.4:8008/config", "10.0.0.5:8008/config", m.dataDir())
 		wantParts(t, region.MayLead(target.View, "sh -c 'true'"), "superseded /etc/patroni/fencing.json; test $? -ne 6")
 
-		w.stretch()
-		target, _ = w.target("db1")
+		w.stretchParis()
+		target, _ = w.newTarget("db1")
 		if err := region.EnsureFencing(t.Context(), target); err != nil {
 			t.Fatal(err)
 		}
@@ -136,15 +139,15 @@ func TestFencingComesAndGoesWithThePartner(t *testing.T) {
 	})
 }
 
-func TestTheWaitForTheFirstCopyEndsWithItsError(t *testing.T) {
+func TestTheWaitForTheFirstCopyFailsWithItsError(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		m := w.member("db4")
-		target, _ := w.target("db4")
+		target, _ := w.newTarget("db4")
 		if err := region.AwaitCopy(t.Context(), target); err != nil {
 			t.Errorf("with a standby leader: %v", err)
 		}
 		m.Serve("GET", "http://10.0.0.4:8008/patroni", 503, `{"state": "creating replica"}`)
 		m.Say(strings.Repeat("pg_basebackup: error: no space left\n", 3), "journalctl")
-		outcome{t: t, err: region.AwaitCopy(t.Context(), target)}.fails("the copy of paris has failed", "no space left")
+		outcome{t: t, err: region.AwaitCopy(t.Context(), target)}.wantFailure("the copy of paris has failed", "no space left")
 	})
 }

@@ -11,20 +11,21 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// mostLag is how many bytes a standby cluster may be behind for a switchover: clients wait for their replay.
-const mostLag = 64 << 20
+// maxLag is the lag, in bytes, up to which a switchover is allowed. Clients wait while that WAL is replayed.
+const maxLag = 64 << 20
 
-// replay is how far this host's server has got in the WAL of its source.
-type replay struct {
-	Streams  bool    `json:"streams"`
-	Heard    bool    `json:"heard"` // of the source in the last seconds: a stream outlasts its link by a minute
+// replayStatus is this server's progress in the WAL of its source.
+type replayStatus struct {
+	Streams bool `json:"streams"`
+	// a message arrived in the last seconds; a stream stays up for a minute after the link fails
+	Heard    bool    `json:"heard"`
 	Received int64   `json:"received"`
 	Replayed int64   `json:"replayed"`
-	Known    int64   `json:"known"`  // the end of the source's WAL, as far as the server has heard of it
-	Commit   float64 `json:"commit"` // the time of the last one that it has replayed; 0 if none since its start
+	Known    int64   `json:"known"`  // the end of the source's WAL, as last reported to this server
+	Commit   float64 `json:"commit"` // time of the last replayed commit; 0 if none since the server started
 }
 
-func readReplay(ctx context.Context, r modules.Reader, v *runner.View) (is replay, err error) {
+func readReplay(ctx context.Context, r modules.Reader, v *runner.View) (replay replayStatus, err error) {
 	const read = `SELECT pg_catalog.json_build_object('streams', w.status OPERATOR(pg_catalog.=) 'streaming',
   'heard', pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) w.last_msg_receipt_time OPERATOR(pg_catalog.<) '3 s',
   'received', pg_catalog.pg_wal_lsn_diff(GREATEST(pg_catalog.pg_last_wal_receive_lsn(),
@@ -34,36 +35,37 @@ func readReplay(ctx context.Context, r modules.Reader, v *runner.View) (is repla
   'commit', extract(epoch FROM pg_catalog.pg_last_xact_replay_timestamp()))
 FROM (SELECT) one LEFT JOIN pg_catalog.pg_stat_wal_receiver w ON true;
 `
-	return is, member.Server(v).Query(ctx, r, "postgres", read, nil, &is)
+	return replay, member.Server(v).Query(ctx, r, "postgres", read, nil, &replay)
 }
 
-// lag returns by how many bytes the server is behind. The source's own word counts where it answers.
-func (is replay) lag(source rest.Answers) int64 {
+// lagBytes returns the replay lag. It uses the source's own position if the source responds.
+func (s replayStatus) lagBytes(source rest.Answers) int64 {
 	writer, _ := source.Writer()
-	return max(writer.Node.WAL.Location, is.Known, is.Received) - is.Replayed
+	return max(writer.Node.WAL.Location, s.Known, s.Received) - s.Replayed
 }
 
-func (is replay) lastCommit() time.Time { return time.UnixMicro(int64(is.Commit * 1e6)).UTC() }
+func (s replayStatus) lastCommit() time.Time { return time.UnixMicro(int64(s.Commit * 1e6)).UTC() }
 
-// behind refuses a standby leader that is not close to its source.
-func (is replay) behind(v *runner.View, source rest.Answers) error {
-	if !is.Streams {
-		refusal := runner.Refusing("%s does not stream from %s", v.Cluster, other(v)).
+// refuseLagging refuses a standby leader that is not streaming or lags too far behind.
+func (s replayStatus) refuseLagging(v *runner.View, source rest.Answers) error {
+	if !s.Streams {
+		refusal := runner.Refusing("%s is not streaming from %s", v.Cluster, partnerName(v)).
 			Next("see the end of PostgreSQL's log on %s", v.Host.Name).Next("if the source is lost, see region-failover.yml")
-		if _, is := Foreign(v); is {
+		if _, s := Foreign(v); s {
 			return refusal
 		}
-		return refusal.Next("if it no longer has the WAL, copy it anew: `pgrun region-rejoin.yml -e consent=%s`", v.Cluster)
+		return refusal.Next("if it no longer has the WAL, reinitialize the standby: `pgrun region-rejoin.yml -e consent=%s`",
+			v.Cluster)
 	}
-	if lag := is.lag(source); lag > mostLag {
-		return runner.Refusing("%s lags %.0f MB behind %s", v.Cluster, float64(lag)/1e6, other(v)).
-			Next("wait until it has caught up: look for a slow link, a job that writes much, or a long query on %s",
+	if lag := s.lagBytes(source); lag > maxLag {
+		return runner.Refusing("%s lags %.0f MB behind %s", v.Cluster, float64(lag)/1e6, partnerName(v)).
+			Next("wait until it has caught up: look for a slow link, a write-heavy job, or a long query on %s",
 				v.Host.Name)
 	}
 	return nil
 }
 
-// Fenced returns the advice for a member that is fenced, or none.
+// Fenced returns the advice for a fenced member, or nil.
 func Fenced(ctx context.Context, o *runner.Observer) []string {
 	if err := refuseFenced(ctx, o); runner.IsRefused(err) {
 		return []string{err.Error()}
@@ -71,9 +73,9 @@ func Fenced(ctx context.Context, o *runner.Observer) []string {
 	return nil
 }
 
-// Status adds what a leader knows of the other side.
+// Status adds, on a leader, the state of replication with the other cluster.
 func Status(ctx context.Context, o *runner.Observer, node rest.Node, status *runner.Status) error {
-	if partner(o.View) == "" || !node.HoldsLock() || !node.Up() {
+	if partnerID(o.View) == "" || !node.HoldsLock() || !node.Up() {
 		return nil
 	}
 	source := rest.OtherSide(ctx, o, o.View)
@@ -84,38 +86,38 @@ func Status(ctx context.Context, o *runner.Observer, node rest.Node, status *run
 		status.Faults = append(status.Faults, primaryFaults(ctx, o, source)...)
 		return nil
 	}
-	is, err := readReplay(ctx, o, o.View)
+	replay, err := readReplay(ctx, o, o.View)
 	if err != nil {
 		return err
 	}
-	status.Add("follows", other(o.View))
+	status.Add("follows", partnerName(o.View))
 	lag := "unknown"
-	if _, tells := source.Writer(); tells || is.Streams {
-		lag = fmt.Sprintf("%.1f MB", float64(is.lag(source))/1e6)
+	if _, hasWriter := source.Writer(); hasWriter || replay.Streams {
+		lag = fmt.Sprintf("%.1f MB", float64(replay.lagBytes(source))/1e6)
 	}
 	status.Add("behind source", lag)
-	if why := is.behind(o.View, source); why != nil {
+	if why := replay.refuseLagging(o.View, source); why != nil {
 		status.Faults = append(status.Faults, why.Error())
 	}
 	return nil
 }
 
-// describeSilence is for a leader that no member of the partner answers.
+// describeSilence returns the fault for a leader that cannot reach any member of the partner.
 func describeSilence(v *runner.View, node rest.Node) string {
-	risk := "whether that still accepts writes"
+	risk := "whether that cluster still accepts writes"
 	if node.TakesWrites() {
-		risk = "whether that follows, or has taken over"
+		risk = "whether that cluster is replicating or has taken over"
 	}
-	return fmt.Sprintf("%s gets no answer from any member of %s, and cannot tell %s: see `pgrun status` for both sides, "+
-		"and whether patroni.rest_port is open between them", v.Cluster, other(v), risk)
+	return fmt.Sprintf("%s cannot reach any member of %s, so it is unknown %s: check `pgrun status` for both clusters, "+
+		"and whether patroni.rest_port is open between them", v.Cluster, partnerName(v), risk)
 }
 
-// WarnOfSilence tells at the end of a run if this host is the leader, and the partner does not answer it.
+// WarnOfSilence warns at the end of a run if this host is the leader and the partner is unreachable.
 func WarnOfSilence(ctx context.Context, t *runner.Target) error {
 	if t.Check || t.Partner().Name == "" {
 		return nil
 	}
-	node, _ := rest.Of(t.Host).Node(ctx, t) // other steps report a member that does not answer
+	node, _ := rest.Of(t.Host).Node(ctx, t) // other steps report a member that does not respond
 	if node.HoldsLock() && len(rest.OtherSide(ctx, t, t.View)) == 0 {
 		t.Warn("%s", describeSilence(t.View, node))
 	}
@@ -124,8 +126,8 @@ func WarnOfSilence(ctx context.Context, t *runner.Target) error {
 
 func primaryFaults(ctx context.Context, o *runner.Observer, standby rest.Answers) (faults []string) {
 	if writer, writes := standby.Writer(); writes {
-		faults = append(faults, fmt.Sprintf("both %s and %s (%s) take writes: stop Patroni on all members of the side "+
-			"whose writes can be given up, and run region-rejoin.yml", o.Cluster, other(o.View), writer.Name))
+		faults = append(faults, fmt.Sprintf("both %s and %s (%s) accept writes: stop Patroni on all members of the cluster "+
+			"whose writes can be discarded, and run region-rejoin.yml", o.Cluster, partnerName(o.View), writer.Name))
 	}
 	if why := refuseLostSlot(ctx, o); why != nil {
 		faults = append(faults, why.Error())
@@ -142,8 +144,8 @@ func refuseLostSlot(ctx context.Context, o *runner.Observer) error {
 		if slot.Name == Slot(o.Partner().Name) && slot.Lost {
 			return runner.Refusing("%s has lost its slot %s on %s", o.Partner().Name, slot.Name, o.Host.Name).
 				Because("it was behind by more than max_slot_wal_keep_size").
-				Next("run `pgrun region-rejoin.yml -e consent=%s`, which renews the slot, and copies the data anew unless "+
-					"the standby streams", o.Partner().Name)
+				Next("run `pgrun region-rejoin.yml -e consent=%s`, which recreates the slot, and reinitializes the standby unless "+
+					"it is streaming", o.Partner().Name)
 		}
 	}
 	return err

@@ -15,20 +15,20 @@ func TestStatusOfALeader(t *testing.T) {
 	}{
 		"healthy": {arrange: func(*world) {}},
 		"no link": {func(w *world) { w.isCut = true },
-			"paris gets no answer from any member of milan", "milan gets no answer from any member of paris"},
+			"paris cannot reach any member of milan", "milan cannot reach any member of paris"},
 		"two primaries without a link": {(*world).splitBrain, "or has taken over", "or has taken over"},
-		"two primaries": {func(w *world) { w.milan.patch(`{"standby_cluster": null}`) },
+		"two primaries": {func(w *world) { w.milan.patchConfig(`{"standby_cluster": null}`) },
 			"both paris and milan (db4)", "both milan and paris (db1)"},
 		"a lost slot": {arrange: func(w *world) { w.member("db1").slots[0].Lost = true }, paris: "has lost its slot"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				c.arrange(w)
-				w.loop()
+				w.runLoops()
 				for host, want := range map[string]string{"db1": c.paris, "db4": c.milan, "db2": ""} {
-					target, steps := w.target(host)
+					target, steps := w.newTarget(host)
 					var status runner.Status
-					if err := region.Status(t.Context(), target.Observer, w.member(host).node(), &status); err != nil {
+					if err := region.Status(t.Context(), target.Observer, w.member(host).nodeStatus(), &status); err != nil {
 						t.Fatal(err)
 					}
 					if got := strings.Join(status.Faults, "\n"); !strings.Contains(got, want) || want == "" && got != "" {
@@ -48,11 +48,11 @@ func TestStatusOfALeader(t *testing.T) {
 
 func TestAPrimaryIsReportedAlsoWithoutItsPatroni(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.paris.patch(`{"pgrun": {"region": {"epoch": 5}}}`)
+		w.paris.patchConfig(`{"pgrun": {"region": {"epoch": 5}}}`)
 		for _, hasPatroni := range []bool{true, false} {
 			for _, m := range w.members {
 				m.hasPatroni = hasPatroni
-				target, _ := w.target(m.name)
+				target, _ := w.newTarget(m.name)
 				got := region.ReportSide(t.Context(), target.Observer, false)
 				if isPrimary := m.name == "db1"; (got.Primary == m.name) != isPrimary || isPrimary && got.Epoch != 5 {
 					t.Errorf("%s (Patroni runs: %t) reports %+v", m.name, hasPatroni, got)

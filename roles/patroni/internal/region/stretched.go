@@ -11,55 +11,57 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// survey is what the members of a stretched cluster say, whether they can read etcd or not.
-type survey struct {
-	writer    runner.Peer // its Name is "" if none takes writes
-	candidate string      // the member at the site that takes over with the most WAL
+// siteSurvey is what the members of a stretched cluster report, whether or not they can read etcd.
+type siteSurvey struct {
+	writer    runner.Peer // its Name is "" if no member accepts writes
+	candidate string      // the member with the most WAL at the site that takes over
 }
 
-func surveySite(ctx context.Context, r modules.Reader, o *runner.Observer) (s survey) {
+func surveySite(ctx context.Context, r modules.Reader, o *runner.Observer) (s siteSurvey) {
 	members := o.Group("postgres")
-	var most int64
-	for _, told := range rest.Ask(ctx, r, members) {
-		p := members[o.Place("postgres", told.Name)]
-		has := max(told.Node.WAL.Received, told.Node.WAL.Replayed)
+	var maxWAL int64
+	for _, reply := range rest.Ask(ctx, r, members) {
+		p := members[o.Place("postgres", reply.Name)]
+		position := max(reply.Node.WAL.Received, reply.Node.WAL.Replayed)
 		switch {
-		case !told.Node.Up():
-		case told.Node.TakesWrites():
+		case !reply.Node.Up():
+		case reply.Node.TakesWrites():
 			s.writer = p
-		case p.Site == o.Given["to"] && has > most && !rest.On(told.Node.Tags["nofailover"]):
-			s.candidate, most = p.Name, has
+		case p.Site == o.Given["to"] && position > maxWAL && !rest.On(reply.Node.Tags["nofailover"]):
+			s.candidate, maxWAL = p.Name, position
 		}
 	}
 	return s
 }
 
-// siteLost is lost for one cluster at several sites.
-func siteLost(ctx context.Context, t *runner.Target) error {
+// checkSiteFailover is checkFailover for a single cluster that spans several sites.
+func checkSiteFailover(ctx context.Context, t *runner.Target) error {
 	s, to := surveySite(ctx, t, t.Observer), t.Given["to"]
 	switch {
 	case s.writer.Name != "" && s.writer.Site == to:
 		return nil
 	case s.writer.Name != "":
-		return runner.Refusing("%s takes writes, so no member at %s is promoted beside it", s.writer.Name, to).
+		return runner.Refusing("%s accepts writes, so no member at %s is promoted as a second primary", s.writer.Name, to).
 			Next("if the sites can reach each other, run switchover.yml").
 			Next("otherwise stop Patroni and etcd at the other sites, or power their hosts off, and run this again")
 	case t.Host.Site != to:
 		return nil
 	case s.candidate == "":
-		return runner.Refusing("no member at %s runs and may lead", to).Next("see `pgrun status`")
+		return runner.Refusing("no member at %s is running and eligible for promotion", to).Next("see `pgrun status`")
 	case s.candidate != t.Host.Name:
 		return nil
 	}
-	is, err := readReplay(ctx, t, t.View)
+	replay, err := readReplay(ctx, t, t.View)
 	if err != nil {
 		return err
 	}
-	t.Plan(0, "is promoted, and etcd is founded anew at %s unless it has a quorum: %s", to, is.loss("the former leader"))
+	t.Plan(0, "is promoted, and etcd is restarted with force-new-cluster at %s unless it has a quorum: %s", to,
+		replay.describeLoss("the former leader"))
 	return wouldChange(ctx, t)
 }
 
-// promoteAtSite has the best member lead. Patroni would not by itself: it cannot know that this has all commits.
+// promoteAtSite promotes the best member. Patroni would not do so itself, because it cannot know whether that member
+// has all commits.
 func (g Region) promoteAtSite(ctx context.Context, t *runner.Target) error {
 	if t.Check || t.Host.Site != t.Given["to"] {
 		return nil
@@ -69,7 +71,7 @@ func (g Region) promoteAtSite(ctx context.Context, t *runner.Target) error {
 	}
 	promote := func(ctx context.Context, h modules.Host) error {
 		return modules.Wait(ctx, h, modules.Until{Name: "Patroni promotes it", Deadline: t.Patience,
-			Met: func(ctx context.Context, _ modules.Reader) (string, error) { return g.failOver(ctx, h, t) }})
+			Met: func(ctx context.Context, _ modules.Reader) (string, error) { return g.tryFailover(ctx, h, t) }})
 	}
 	if err := t.Ensure(ctx, procedure.Always("promotion", promote)); err != nil {
 		return err
@@ -77,8 +79,9 @@ func (g Region) promoteAtSite(ctx context.Context, t *runner.Target) error {
 	return awaitWriter(ctx, t, "the former leader")
 }
 
-// failOver asks once. The keys of the lost members would last for another ttl, since etcd has restarted.
-func (g Region) failOver(ctx context.Context, h modules.Host, t *runner.Target) (missing string, err error) {
+// tryFailover makes one attempt. It deletes the keys of the lost members, which would last for another ttl because etcd
+// has restarted.
+func (g Region) tryFailover(ctx context.Context, h modules.Host, t *runner.Target) (missing string, err error) {
 	etcd, prefix := api.Of(t.View, h.Send), g.Prefix(t.View)
 	leader, _, err := etcd.Get(ctx, []byte(prefix+"leader"))
 	if err != nil {

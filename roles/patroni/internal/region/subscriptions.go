@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 )
 
-// tryPublisher logs in as the apply worker would, and runs nothing there. The connection string has a password, so
-// it stays in psql.
+// tryPublisher logs in to the publisher as the apply worker would, and runs nothing there. The connection string
+// contains a password, so it never leaves psql.
 const tryPublisher = `SELECT subconninfo AS publisher FROM pg_catalog.pg_subscription s, pg_catalog.pg_database d
   WHERE subname OPERATOR(pg_catalog.=) :'name' AND subdbid OPERATOR(pg_catalog.=) d.oid
     AND datname OPERATOR(pg_catalog.=) pg_catalog.current_database() \gset
@@ -23,9 +23,9 @@ const tryPublisher = `SELECT subconninfo AS publisher FROM pg_catalog.pg_subscri
 \connect :publisher
 `
 
-// tryPublishers returns advice for each enabled subscription whose publisher does not let this member in.
+// tryPublishers returns advice for each enabled subscription whose publisher this member cannot connect to.
 func (j *job) tryPublishers(ctx context.Context, own *census.Census) (advice []string) {
-	if rest.Delay(j.Host) > 0 { // it is never promoted, and has the subscriptions of the past
+	if rest.Delay(j.Host) > 0 { // a delayed replica is never promoted, and its subscriptions are out of date
 		return nil
 	}
 	for _, d := range own.Databases {
@@ -36,7 +36,7 @@ func (j *job) tryPublishers(ctx context.Context, own *census.Census) (advice []s
 			script := member.Server(j.View).Script(ctx, j, d.Name, tryPublisher, map[string]string{"name": s.Name})
 			if _, err := j.Query(ctx, script.Command()); err != nil {
 				advice = append(advice, fmt.Sprintf("let %s connect to the publisher of the subscription %s in %s, or "+
-					"disable that on the source: %s", j.Host.Name, s.Name, d.Name, psqlError(err)))
+					"disable the subscription on the source: %s", j.Host.Name, s.Name, d.Name, psqlError(err)))
 			}
 		}
 	}
@@ -55,10 +55,11 @@ func psqlError(err error) string {
 	return strings.Join(strings.Fields(text), " ")
 }
 
-// subscriptionTimeout is several of the launcher's attempts, which are 5 s apart.
+// subscriptionTimeout covers several of the launcher's attempts, which are 5 s apart.
 const subscriptionTimeout = 30 * time.Second
 
-// awaitSubscriptions warns of those that have not gone on after the promotion. Their publishers keep the rows.
+// awaitSubscriptions warns about subscriptions that have not resumed after the promotion. Their publishers retain the
+// changes.
 func (j *job) awaitSubscriptions(ctx context.Context) error {
 	const read = `SELECT coalesce(pg_catalog.json_agg(subname), '[]') FROM pg_catalog.pg_subscription s WHERE subenabled
   AND NOT EXISTS (SELECT FROM pg_catalog.pg_stat_subscription w
@@ -71,13 +72,13 @@ func (j *job) awaitSubscriptions(ctx context.Context) error {
 		}
 		return strings.Join(idle, ", "), nil
 	}
-	wait := modules.Until{Name: "all subscriptions receive", Met: met, Deadline: subscriptionTimeout, Optional: true}
+	wait := modules.Until{Name: "all subscriptions are receiving", Met: met, Deadline: subscriptionTimeout, Optional: true}
 	if err := j.Ensure(ctx, wait); err != nil {
 		return err
 	}
 	if len(idle) > 0 {
 		j.Warn("these subscriptions receive nothing on %s yet, and their publishers keep the WAL meanwhile: %s; "+
-			"PostgreSQL's log there says why", j.Host.Name, census.List(idle))
+			"PostgreSQL's log there shows why", j.Host.Name, census.List(idle))
 	}
 	return nil
 }

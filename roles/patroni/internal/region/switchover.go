@@ -18,14 +18,14 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// usualGap is what clients notice of a switchover, for its plan.
-const usualGap = 10 * time.Second
+// usualOutage is the typical write outage of a switchover, as shown in the plan.
+const usualOutage = 10 * time.Second
 
-// due reports whether this side is not yet what the switchover makes of it.
-func (j *job) due() bool { return j.takesOver() == j.side.Standby() }
+// needsSwitch reports whether this cluster does not yet have its role after the switchover.
+func (j *job) needsSwitch() bool { return j.isTakingOver() == j.side.Standby() }
 
-// switchable refuses a switchover unless both sides are well.
-func (j *job) switchable(ctx context.Context) error {
+// checkSwitchover refuses a switchover unless both clusters are healthy.
+func (j *job) checkSwitchover(ctx context.Context) error {
 	j.region.Run.isSwitchover = true
 	if err := errors.Join(j.refuseOpen(regions.Switchover), refuseFenced(ctx, j.Observer)); err != nil {
 		return err
@@ -34,46 +34,47 @@ func (j *job) switchable(ctx context.Context) error {
 	case j.open != nil && j.open.Given["to"] != j.Given["to"]:
 		return j.refuseOpen()
 	case j.open != nil:
-		return j.continuable(ctx)
-	case !j.due():
+		return j.checkResumable(ctx)
+	case !j.needsSwitch():
 		return nil
 	}
 	if err := j.region.Healthy(ctx, j.Observer); err != nil {
 		return err
 	}
-	return j.mayChange(ctx)
+	return j.checkReady(ctx)
 }
 
-// continuable asks again as long as the source takes writes: the run that began may have ended hours ago.
-func (j *job) continuable(ctx context.Context) error {
+// checkResumable repeats the checks if the source still accepts writes, because the interrupted run may have ended
+// hours ago.
+func (j *job) checkResumable(ctx context.Context) error {
 	_, here := rest.OwnSide(ctx, j, j.View).Writer()
-	if _, there := rest.OtherSide(ctx, j, j.View).Writer(); j.due() && (here || there) {
-		return j.mayChange(ctx)
+	if _, there := rest.OtherSide(ctx, j, j.View).Writer(); j.needsSwitch() && (here || there) {
+		return j.checkReady(ctx)
 	}
-	j.Plan(0, "goes on with the switchover to %s", j.Given["to"])
+	j.Plan(0, "resumes the switchover to %s", j.Given["to"])
 	return wouldChange(ctx, j.Target)
 }
 
-func (j *job) mayChange(ctx context.Context) error {
+func (j *job) checkReady(ctx context.Context) error {
 	if _, is := Foreign(j.View); is {
-		return j.mayAdopt(ctx)
+		return j.checkAdoptionReady(ctx)
 	}
-	if j.takesOver() {
-		if err := j.refuseUnequipped(ctx); err != nil {
+	if j.isTakingOver() {
+		if err := j.checkPrerequisites(ctx); err != nil {
 			return err
 		}
 	}
-	leads, err := j.holdsLock(ctx)
+	isLeader, err := j.holdsLock(ctx)
 	if err != nil {
 		return err
 	}
-	if !leads {
+	if !isLeader {
 		return nil
 	}
-	if j.takesOver() {
-		err = j.mayTakeOver(ctx)
+	if j.isTakingOver() {
+		err = j.checkStandbyReady(ctx)
 	} else {
-		err = j.mayHandOver(ctx)
+		err = j.checkSourceReady(ctx)
 	}
 	if err != nil {
 		return err
@@ -81,34 +82,34 @@ func (j *job) mayChange(ctx context.Context) error {
 	return wouldChange(ctx, j.Target)
 }
 
-func (j *job) mayHandOver(ctx context.Context) error {
+func (j *job) checkSourceReady(ctx context.Context) error {
 	if !rest.OtherSide(ctx, j, j.View).Standby() {
-		return runner.Refusing("%s does not answer %s as a standby cluster", other(j.View), j.Host.Name).
-			Next("see `pgrun status`, and whether patroni.rest_port is open between the two")
+		return runner.Refusing("%s does not respond to %s as a standby cluster", partnerName(j.View), j.Host.Name).
+			Next("check `pgrun status`, and whether patroni.rest_port is open between the two")
 	}
 	if err := refuseLostSlot(ctx, j.Observer); err != nil {
 		return err
 	}
-	j.Plan(usualGap, "stops, and %s becomes the standby of %s; all sessions end", j.Cluster, other(j.View))
+	j.Plan(usualOutage, "stops, and %s becomes the standby of %s; all sessions end", j.Cluster, partnerName(j.View))
 	if err := j.announceSwitchover(ctx); err != nil {
 		return err
 	}
 	return j.region.Unused(ctx, j.Observer)
 }
 
-func (j *job) mayTakeOver(ctx context.Context) error {
-	j.Plan(0, "is promoted when it has replayed all WAL of %s", other(j.View))
+func (j *job) checkStandbyReady(ctx context.Context) error {
+	j.Plan(0, "is promoted when it has replayed all WAL of %s", partnerName(j.View))
 	if err := j.announceSettings(ctx); err != nil {
 		return err
 	}
-	is, err := readReplay(ctx, j, j.View)
+	replay, err := readReplay(ctx, j, j.View)
 	if err != nil {
 		return err
 	}
-	return is.behind(j.View, rest.OtherSide(ctx, j, j.View))
+	return replay.refuseLagging(j.View, rest.OtherSide(ctx, j, j.View))
 }
 
-// refuseCollations refuses to take writes with another sort order than the indexes were built with.
+// refuseCollations refuses a host whose sort order differs from the one that the indexes were built with.
 func (j *job) refuseCollations(ctx context.Context) error {
 	const read = `SELECT coalesce(pg_catalog.json_agg(datname), '[]') FROM pg_catalog.pg_database
   WHERE datcollversion OPERATOR(pg_catalog.<>) pg_catalog.pg_database_collation_actual_version(oid);
@@ -120,98 +121,99 @@ func (j *job) refuseCollations(ctx context.Context) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return runner.Refusing("%s has another version of the collation library than the databases %s were built with",
-		j.Host.Name, strings.Join(names, ", ")).Because("their indexes on text could give wrong answers").
-		Next("give both sides the same release of the operating system").
+	return runner.Refusing("%s has a different version of the collation library than the databases %s were built with",
+		j.Host.Name, strings.Join(names, ", ")).Because("their indexes on text could give wrong results").
+		Next("give both clusters the same release of the operating system").
 		Next("if they have it, run REINDEX and ALTER DATABASE with REFRESH COLLATION VERSION on the source")
 }
 
-// prepare opens the journals, and does all that needs no outage. It pauses the source, so that nobody takes over
-// there when its leader stops.
-func (j *job) prepare(ctx context.Context) error {
-	leads, err := j.holdsLock(ctx)
+// prepareSwitchover opens the procedure state in both clusters, and does all the work that needs no outage. It pauses
+// Patroni on the source, to prevent a failover there when the leader stops.
+func (j *job) prepareSwitchover(ctx context.Context) error {
+	isLeader, err := j.holdsLock(ctx)
 	if err != nil {
 		return err
 	}
-	if !leads || !j.due() {
+	if !isLeader || !j.needsSwitch() {
 		return nil
 	}
 	j.plan.Leader = j.Host.Name
 	what := "the writes are being switched over to " + j.Given["to"]
-	if err := j.Ensure(ctx, j.begin(regions.Switchover, regions.Prepare, what)); err != nil {
+	if err := j.Ensure(ctx, j.beginProcedure(regions.Switchover, regions.Prepare, what)); err != nil {
 		return err
 	}
-	if j.takesOver() {
+	if j.isTakingOver() {
 		return nil
 	}
 	port, err := member.ListensOn(ctx, j, member.Paths(j.View).Data)
 	if err != nil {
 		return err
 	}
-	pause := j.patch("pause Patroni", settings.Map{"pause": true})
-	if port == "" { // an interrupted run has stopped the server, and not recorded it
+	pause := j.patchStep("pause Patroni", settings.Map{"pause": true})
+	if port == "" { // an interrupted run stopped the server without recording it
 		return j.Ensure(ctx, pause)
 	}
 	return j.Ensure(ctx, procedure.Checkpoint(member.Server(j.View)), pause, procedure.UntilPaused(j.View))
 }
 
-func (j *job) patch(name string, patch settings.Map) modules.Module {
+func (j *job) patchStep(name string, patch settings.Map) modules.Module {
 	return procedure.Always(name, func(ctx context.Context, h modules.Host) error {
-		return j.region.change(ctx, h, j.View, patch)
+		return j.region.patchConfig(ctx, h, j.View, patch)
 	})
 }
 
-// demote stops the source's leader, and records that the side follows from its shutdown checkpoint on. Patroni 4.0
-// would stop it at once, without the last WAL.
-func (j *job) demote(ctx context.Context) error {
-	if !j.due() || j.plan.Leader != j.Host.Name {
+// demoteSource stops the source's leader, and records that the cluster is a standby from its shutdown checkpoint on.
+// Left to itself, Patroni 4.0 would stop the leader immediately, without sending the last WAL.
+func (j *job) demoteSource(ctx context.Context) error {
+	if !j.needsSwitch() || j.plan.Leader != j.Host.Name {
 		return nil
 	}
-	if j.takesOver() {
-		return j.keepClientsOut(ctx)
+	if j.isTakingOver() {
+		return j.blockClients(ctx)
 	}
-	return j.Ensure(ctx, procedure.Always("PostgreSQL stops, and the cluster becomes a standby",
+	return j.Ensure(ctx, procedure.Always("stop PostgreSQL, and make the cluster a standby",
 		func(ctx context.Context, h modules.Host) error {
 			err := j.refuseUnannounced(ctx, h)
 			if err != nil {
-				return j.fail(ctx, h, err)
+				return j.recordFailure(ctx, h, err)
 			}
 			began := time.Now()
-			if j.region.Run.release, err = j.Hold(ctx); err != nil {
+			if j.region.Run.releasePoolers, err = j.Hold(ctx); err != nil {
 				j.Warn("transactions of PgBouncer's clients may have been cut off: %v", err)
 			}
-			checkpoint, err := j.stop(ctx, h)
+			checkpoint, err := j.stopPrimary(ctx, h)
 			if err != nil {
-				return j.fail(ctx, h, err) // the poolers let their clients go on by themselves
+				return j.recordFailure(ctx, h, err) // PgBouncer is resumed automatically
 			}
-			stopped := record(j.View, settings.Map{"stopped": checkpoint, "stopped_ms": began.UnixMilli()})
-			return j.region.change(ctx, h, j.View, Following(j.View).With(stopped))
+			stopped := recordPatch(j.View, settings.Map{"stopped": checkpoint, "stopped_ms": began.UnixMilli()})
+			return j.region.patchConfig(ctx, h, j.View, Following(j.View).With(stopped))
 		}))
 }
 
-// sendAway has the poolers disconnect their clients, while the other side is promoted.
-func (j *job) sendAway(ctx context.Context) error {
-	if j.region.Run.release == nil || !j.side.Standby() {
+// disconnectClients makes PgBouncer disconnect its clients while the other cluster is promoted.
+func (j *job) disconnectClients(ctx context.Context) error {
+	if j.region.Run.releasePoolers == nil || !j.side.Standby() {
 		return nil
 	}
-	const name = "clients of poolers are disconnected"
+	const name = "disconnect PgBouncer's clients"
 	return j.Ensure(ctx, procedure.Always(name, func(ctx context.Context, _ modules.Host) error {
-		if err := j.region.Run.release(ctx); err != nil {
-			j.Warn("clients of PgBouncer in %s may wait, instead of connecting to %s: %v", j.Cluster, other(j.View), err)
+		if err := j.region.Run.releasePoolers(ctx); err != nil {
+			j.Warn("clients of PgBouncer in %s may wait, instead of connecting to %s: %v", j.Cluster, partnerName(j.View), err)
 		}
 		return nil
 	}))
 }
 
-// stop returns the shutdown checkpoint of the only server that could take writes.
-func (j *job) stop(ctx context.Context, h modules.Host) (checkpoint string, err error) {
+// stopPrimary stops the only server that could accept writes, and returns its shutdown checkpoint.
+func (j *job) stopPrimary(ctx context.Context, h modules.Host) (checkpoint string, err error) {
 	writer, writes := rest.OwnSide(ctx, h, j.View).Writer()
 	if !j.side.Pause || writes && writer.Name != j.Host.Name {
-		return "", errors.New("somebody has resumed Patroni, or another member leads")
+		return "", errors.New("Patroni was resumed meanwhile, or another member is the leader")
 	}
-	// The server ends only when it has archived its last WAL, and clients need not wait for that.
+	// Use --no-wait: the server exits only after archiving its last WAL, and clients need not wait for that.
 	pg := postgres.Wanted(j.View)
-	_ = asPostgres(ctx, h, pg.Bin+"/pg_ctl", "stop", "--mode=fast", "--no-wait", "--pgdata="+pg.Data) // it may be down
+	// it may already be down
+	_ = asPostgres(ctx, h, pg.Bin+"/pg_ctl", "stop", "--mode=fast", "--no-wait", "--pgdata="+pg.Data)
 	written := func(ctx context.Context, r modules.Reader) (string, error) {
 		port, _ := member.ListensOn(ctx, r, pg.Data)
 		control, err := controldata.Read(ctx, r, pg.Bin, pg.Data)
@@ -223,22 +225,23 @@ func (j *job) stop(ctx context.Context, h modules.Host) (checkpoint string, err 
 			checkpoint = control.Checkpoint.String()
 			return "", nil
 		case port == "":
-			return "", modules.Hopeless(fmt.Errorf("its data is %s, and not shut down", control.State))
+			return "", modules.Hopeless(fmt.Errorf("its data is in the state %s, but should be shut down", control.State))
 		}
 		return "it is " + control.State, nil
 	}
-	err = modules.Wait(ctx, h, modules.Until{Name: "the shutdown checkpoint", Met: written, Every: soon,
+	err = modules.Wait(ctx, h, modules.Until{Name: "the shutdown checkpoint", Met: written, Every: fastPoll,
 		Deadline: rest.RestartDeadline})
 	return checkpoint, err
 }
 
-func resumed(v *runner.View) settings.Map {
-	return settings.Map{"pause": nil}.With(record(v, settings.Map{"stopped": nil, "stopped_ms": nil}))
+func resumePatch(v *runner.View) settings.Map {
+	return settings.Map{"pause": nil}.With(recordPatch(v, settings.Map{"stopped": nil, "stopped_ms": nil}))
 }
 
-// follow resumes the former source: as the standby, or as the primary again if the other side has declined.
-func (j *job) follow(ctx context.Context) error {
-	if j.takesOver() {
+// resumeSource resumes the former source: as the standby, or as the primary again if the other cluster declined the
+// promotion.
+func (j *job) resumeSource(ctx context.Context) error {
+	if j.isTakingOver() {
 		return j.reportSwitchover(ctx)
 	}
 	if !j.isJournalWriter() {
@@ -247,43 +250,46 @@ func (j *job) follow(ctx context.Context) error {
 	promoted := j.side.Standby()
 	decided := func(ctx context.Context, r modules.Reader) (string, error) {
 		all := rest.OtherSide(ctx, r, j.View)
-		if all.Epoch() > j.side.Own.Epoch { // Patroni would rewind what the other side has not got
-			return "", runner.Refusing("%s has taken over by a failover meanwhile", other(j.View)).
-				Next("run `pgrun region-rejoin.yml -e consent=%s`, which keeps the data that is here", j.Cluster)
+		if all.Epoch() > j.side.Own.Epoch { // Patroni would rewind the WAL that the other cluster has not received
+			return "", runner.Refusing("%s has taken over by a failover meanwhile", partnerName(j.View)).
+				Next("run `pgrun region-rejoin.yml -e consent=%s`, which preserves this cluster's data", j.Cluster)
 		}
 		_, declined := all.Find(func(t rest.Told) bool { return t.Side.Own.Declined == j.side.Own.Stopped })
 		if _, promoted = all.Writer(); promoted || declined {
 			return "", nil
 		}
-		return "it neither takes writes nor has declined, so nobody can write: run this again, or, if one side is " +
+		return "it has neither been promoted nor declined, so no cluster accepts writes: run this again, or, if one " +
+			"cluster is " +
 			"lost, region-failover.yml to the other", nil
 	}
 	if j.side.Own.Stopped != "" {
-		if err := j.Ensure(ctx, modules.Until{Name: other(j.View) + " has decided", Met: decided, Every: soon}); err != nil {
+		if err := j.Ensure(ctx, modules.Until{Name: partnerName(j.View) + " has decided", Met: decided,
+			Every: fastPoll}); err != nil {
 			return err
 		}
 	}
-	resume := resumed(j.View)
+	resume := resumePatch(j.View)
 	if !promoted {
 		resume[standbyKey] = nil
-		return j.Ensure(ctx, j.patch(j.Cluster+" takes writes again", resume), j.region.Whole(j.Target))
+		return j.Ensure(ctx, j.patchStep(j.Cluster+" accepts writes again", resume), j.region.Whole(j.Target))
 	}
-	resume[member.SlotsKey] = nil // nobody reads them on a standby, and they would keep its WAL
-	return j.Ensure(ctx, j.patch("resume Patroni, as a standby cluster", resume), j.streams(), j.region.Whole(j.Target))
+	resume[member.SlotsKey] = nil // on a standby the slots are unused, and would retain WAL
+	return j.Ensure(ctx, j.patchStep("resume Patroni, as a standby cluster", resume), j.untilStreaming(),
+		j.region.Whole(j.Target))
 }
 
-// streams waits until the standby leader streams from the other side.
-func (j *job) streams() modules.Until {
+// untilStreaming waits until the standby leader streams from the other cluster.
+func (j *job) untilStreaming() modules.Until {
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		if streaming(ctx, r, j.View) {
+		if isStreaming(ctx, r, j.View) {
 			return "", nil
 		}
 		return "no member streams from it as the standby leader yet", nil
 	}
-	return modules.Until{Name: j.Cluster + " follows " + other(j.View), Met: met, Deadline: member.Settle}
+	return modules.Until{Name: j.Cluster + " streams from " + partnerName(j.View), Met: met, Deadline: member.Settle}
 }
 
-func streaming(ctx context.Context, r modules.Reader, v *runner.View) bool {
+func isStreaming(ctx context.Context, r modules.Reader, v *runner.View) bool {
 	_, streams := rest.OwnSide(ctx, r, v).Find(func(t rest.Told) bool {
 		return t.Node.HoldsLock() && t.Node.Replication == "streaming"
 	})

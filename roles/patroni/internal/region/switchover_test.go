@@ -14,35 +14,35 @@ const switchover = "region-switchover.yml"
 
 func TestSwitchoverAndBack(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.run(switchover, "to=milan", "--check").succeeds("paris becomes the standby", "db4: is promoted")
+		w.runPlaybook(switchover, "to=milan", "--check").wantSuccess("paris becomes the standby", "db4: is promoted")
 		w.wantSettled(w.paris)
 		for _, to := range []*side{w.milan, w.paris} {
-			w.run(switchover, "to="+to.name).succeeds("switched over from " + w.partner(to).name)
+			w.runPlaybook(switchover, "to="+to.name).wantSuccess("switched over from " + w.partnerOf(to).name)
 			w.wantSettled(to)
-			from := w.partner(to)
-			if _, feeds := to.record().Slots["standby_"+from.name]; !feeds || len(from.record().Slots) > 0 {
-				t.Errorf("%s has the slots %v, and %s %v", to.name, to.record().Slots, from.name, from.record().Slots)
+			from := w.partnerOf(to)
+			if _, feeds := to.readRecord().Slots["standby_"+from.name]; !feeds || len(from.readRecord().Slots) > 0 {
+				t.Errorf("%s has the slots %v, and %s %v", to.name, to.readRecord().Slots, from.name, from.readRecord().Slots)
 			}
-			if again := w.run(switchover, "to="+to.name).succeeds(); len(again.changes) > 0 {
+			if again := w.runPlaybook(switchover, "to="+to.name).wantSuccess(); len(again.changes) > 0 {
 				t.Errorf("a second run has changed %q", again.changes)
 			}
 		}
 	})
 }
 
-func TestInterruptedSwitchoverGoesOn(t *testing.T) {
+func TestInterruptedSwitchoverResumes(t *testing.T) {
 	for _, at := range regionActions(switchover)[2:] {
 		t.Run(at, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
 				w.declareSlot()
 				w.before = func(action string) bool { return action != at }
-				w.run(switchover, "to=milan").succeeds()
+				w.runPlaybook(switchover, "to=milan").wantSuccess()
 				w.before = nil
-				if w.paris.journal() == "" || w.milan.journal() == "" {
+				if w.paris.readState() == "" || w.milan.readState() == "" {
 					t.Error("a journal is not open")
 				}
-				w.run(switchover, "to=paris").isRefused("region-switchover.yml -e to=milan")
-				w.run(switchover, "to=milan").succeeds()
+				w.runPlaybook(switchover, "to=paris").wantRefused("region-switchover.yml -e to=milan")
+				w.runPlaybook(switchover, "to=milan").wantSuccess()
 				w.wantSettled(w.milan)
 				if w.member("db4").sawClientsEarly {
 					t.Error("clients could write before the slot existed")
@@ -52,30 +52,30 @@ func TestInterruptedSwitchoverGoesOn(t *testing.T) {
 	}
 }
 
-func TestSwitchoverGoesOnAfterAStopThatWasNotRecorded(t *testing.T) {
+func TestSwitchoverResumesAfterAnUnrecordedStop(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.before = func(action string) bool { return action != "region-demote" }
-		w.run(switchover, "to=milan").succeeds()
+		w.runPlaybook(switchover, "to=milan").wantSuccess()
 		w.before = nil
-		_, _ = w.member("db1").stop(modules.Command{})
-		w.loop()
-		w.run(switchover, "to=milan").succeeds()
+		_, _ = w.member("db1").runStop(modules.Command{})
+		w.runLoops()
+		w.runPlaybook(switchover, "to=milan").wantSuccess()
 		w.wantSettled(w.milan)
 	})
 }
 
-func TestSwitchoverIsGivenUp(t *testing.T) {
+func TestSwitchoverIsAborted(t *testing.T) {
 	for name, c := range map[string]struct {
 		happen func(w *world) // between the plan and the stop
 		want   string
 	}{
-		"the last WAL does not arrive": {func(w *world) { w.milan.isStalled = true }, "the replay is at"},
-		"the server crashes":           {func(w *world) { w.member("db1").state = "in production" }, "not shut down"},
-		"somebody resumes Patroni":     {func(w *world) { w.paris.patch(`{"pause": null}`) }, "resumed Patroni"},
+		"the last WAL does not arrive": {func(w *world) { w.milan.isStalled = true }, "but replay is at"},
+		"the server crashes":           {func(w *world) { w.member("db1").state = "in production" }, "should be shut down"},
+		"somebody resumes Patroni":     {func(w *world) { w.paris.patchConfig(`{"pause": null}`) }, "Patroni was resumed"},
 		"an unlogged table gets rows":  {(*world).fillUnlogged, "public.carts in app would be lost"},
 		"a slot is created":            {(*world).createSlot, "slot cdc would be lost"},
 		"a dictionary is created":      {(*world).createDictionary, "shop.stop"},
-		"a subscription is created":    {(*world).subscribe, "publisher of feed in app"},
+		"a subscription is created":    {(*world).addSubscription, "publisher of feed in app"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(_ *testing.T, w *world) {
@@ -86,7 +86,7 @@ func TestSwitchoverIsGivenUp(t *testing.T) {
 					}
 					return true
 				}
-				w.run(switchover, "to=milan", "consent=milan").fails("given up, and nothing is lost", c.want)
+				w.runPlaybook(switchover, "to=milan", "consent=milan").wantFailure("aborted with no data loss", c.want)
 				w.wantSettled(w.paris)
 			})
 		})
@@ -98,14 +98,14 @@ func TestSwitchoverIsRefused(t *testing.T) {
 		arrange func(w *world)
 		want    string
 	}{
-		"no link":           {func(w *world) { w.isCut = true }, "milan does not stream from paris"},
+		"no link":           {func(w *world) { w.isCut = true }, "milan is not streaming from paris"},
 		"a member is down":  {func(w *world) { w.member("db5").hasPatroni = false }, "db5"},
 		"a fenced member":   {func(w *world) { w.member("db2").Put(fencedMark, "") }, "paris is fenced"},
 		"a lag":             {func(w *world) { w.milan.isStalled, w.paris.wal = true, 1<<30 }, "MB behind paris"},
 		"a lost slot":       {func(w *world) { w.member("db1").slots[0].Lost = true }, "has lost its slot"},
 		"a logical slot":    {(*world).createSlot, "lose_slots: [cdc]"},
 		"unlogged rows":     {(*world).fillUnlogged, "-e consent=milan"},
-		"another collation": {func(w *world) { w.member("db5").says("datcollversion", `["app"]`) }, "collation library"},
+		"another collation": {func(w *world) { w.member("db5").mockQuery("datcollversion", `["app"]`) }, "collation library"},
 		"a replica lacks a file": {func(w *world) {
 			w.createDictionary()
 			w.member("db4").Put(stopWords, "")
@@ -115,11 +115,12 @@ func TestSwitchoverIsRefused(t *testing.T) {
 			w.member("db5").Delete(plugin)
 		}, plugin},
 		"a replica cannot reach a publisher": {func(w *world) {
-			w.subscribe()
+			w.addSubscription()
 			w.member("db5").answers[`\connect`] = func(modules.Command) (string, error) {
 				return "", fake.Exit(3, `psql:<stdin>:7: error: \connect: no pg_hba.conf entry`)
 			}
-		}, "let db5 connect to the publisher of the subscription feed in app, or disable that on the source: no pg_hba"},
+		}, "let db5 connect to the publisher of the subscription feed in app, or disable the subscription on the source: " +
+			"no pg_hba"},
 		"a restore is open": {func(w *world) {
 			w.paris.etcd.Put("/pgrun/paris/restore", `{"journal": {"procedure": "restore", "what": "it is restored"}}`, 0)
 		}, "restore is open in paris"},
@@ -127,7 +128,7 @@ func TestSwitchoverIsRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(_ *testing.T, w *world) {
 				c.arrange(w)
-				w.run(switchover, "to=milan").isRefused(c.want)
+				w.runPlaybook(switchover, "to=milan").wantRefused(c.want)
 				w.wantPrimary("db1")
 			})
 		})
@@ -138,24 +139,24 @@ func TestThePlanNamesWhatChanges(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.fillUnlogged()
 		w.createSlot()
-		w.subscribe()
+		w.addSubscription()
 		w.member("db4").settings["TimeZone"] = "Europe/Rome"
-		w.run(switchover, "to=milan").isRefused("lose_slots: [cdc]", "-e consent=milan")
+		w.runPlaybook(switchover, "to=milan").wantRefused("lose_slots: [cdc]", "-e consent=milan")
 		w.paris.sections["patroni"] = "lose_slots: [cdc]"
-		announced := []string{"public.carts in app", "lose their position", "go on in milan",
+		announced := []string{"public.carts in app", "lose their position", "resume in milan",
 			`TimeZone from "UTC" to "Europe/Rome"`}
-		w.run(switchover, "to=milan", "--check").succeeds(announced...)
+		w.runPlaybook(switchover, "to=milan", "--check").wantSuccess(announced...)
 		w.wantSettled(w.paris)
-		w.run(switchover, "to=milan", "consent=milan").succeeds(announced...)
+		w.runPlaybook(switchover, "to=milan", "consent=milan").wantSuccess(announced...)
 		w.wantSettled(w.milan)
 	})
 }
 
-// In a failover the consent names the side that takes over, and the other one may be lost.
-func TestAConsentLeavesNoJournalOpen(t *testing.T) {
+// In a failover the consent names the cluster that takes over, and the other one may be lost.
+func TestAConsentLeavesNoProcedureOpen(t *testing.T) {
 	for _, consent := range []string{"milan", "paris"} {
 		inWorld(t, func(_ *testing.T, w *world) {
-			w.run(switchover, "to=milan", "consent="+consent).succeeds()
+			w.runPlaybook(switchover, "to=milan", "consent="+consent).wantSuccess()
 			w.wantSettled(w.milan)
 		})
 	}
@@ -167,11 +168,11 @@ func TestSlotsExistBeforeClientsCanWrite(t *testing.T) {
 		leader, during := w.member("db4"), ""
 		w.before = func(action string) bool {
 			if action == "region-promote" {
-				during = leader.Content(leader.data() + "/pg_hba.conf")
+				during = leader.Content(leader.dataDir() + "/pg_hba.conf")
 			}
 			return true
 		}
-		w.run(switchover, "to=milan").succeeds()
+		w.runPlaybook(switchover, "to=milan").wantSuccess()
 		w.wantSettled(w.milan)
 		if slots := leader.logicalSlots(); len(slots) != 1 || leader.sawClientsEarly {
 			t.Errorf("the slots are %v; clients came before them: %t", slots, leader.sawClientsEarly)
@@ -184,30 +185,30 @@ func TestSlotsExistBeforeClientsCanWrite(t *testing.T) {
 	})
 }
 
-func TestClientsAreLetInIfASlotDoesNotCome(t *testing.T) {
+func TestClientsAreUnblockedIfASlotIsNotCreated(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.declareSlot()
-		w.member("db4").says("'logical'", `{"logical": true, "databases": ["app"]}`)
-		w.run(switchover, "to=milan").succeeds("the slot outbox does not exist on db4 yet")
+		w.member("db4").mockQuery("'logical'", `{"logical": true, "databases": ["app"]}`)
+		w.runPlaybook(switchover, "to=milan").wantSuccess("the slot outbox does not exist on db4 yet")
 		w.wantSettled(w.milan)
 	})
 }
 
-func TestASubscriptionThatDoesNotGoOnIsNamed(t *testing.T) {
+func TestASubscriptionThatDoesNotResumeIsReported(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
-		w.member("db4").says("pg_stat_subscription", `["feed"]`)
-		w.run(switchover, "to=milan").succeeds("receive nothing on db4 yet", "feed")
+		w.member("db4").mockQuery("pg_stat_subscription", `["feed"]`)
+		w.runPlaybook(switchover, "to=milan").wantSuccess("receive nothing on db4 yet", "feed")
 	})
 }
 
 func TestASourceThatWasSupersededMeanwhileDoesNotFollow(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.before = func(action string) bool { return action != "region-promote" }
-		w.run(switchover, "to=milan").succeeds()
+		w.runPlaybook(switchover, "to=milan").wantSuccess()
 		w.before = nil
-		w.milan.patch(`{"standby_cluster": null, "pgrun": {"region": {"epoch": 9}}}`)
-		w.run(switchover, "to=milan").fails("has taken over by a failover meanwhile")
-		if w.member("db1").runs || !w.paris.record().Pause {
+		w.milan.patchConfig(`{"standby_cluster": null, "pgrun": {"region": {"epoch": 9}}}`)
+		w.runPlaybook(switchover, "to=milan").wantFailure("has taken over by a failover meanwhile")
+		if w.member("db1").runs || !w.paris.readRecord().Pause {
 			t.Error("Patroni may rewind the former source")
 		}
 	})
@@ -218,7 +219,7 @@ const (
 	plugin    = "/usr/lib/postgresql/17/lib/pgoutput.so"
 )
 
-func (m *server) says(part, output string) {
+func (m *server) mockQuery(part, output string) {
 	m.answers[part] = func(modules.Command) (string, error) { return output, nil }
 }
 
@@ -243,6 +244,6 @@ func (w *world) createDictionary() {
 	w.catalog.Databases[0].Dictionaries = []census.Dictionary{{Name: "shop", Options: "stopwords = 'shop'"}}
 }
 
-func (w *world) subscribe() {
+func (w *world) addSubscription() {
 	w.catalog.Databases[0].Subscriptions = []census.Subscription{{Name: "feed", Enabled: true}}
 }

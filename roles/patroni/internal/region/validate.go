@@ -7,8 +7,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Validate reports what keeps either side from following the other. certified says whether all servers of this one have
-// certificates of its authority.
+// Validate reports problems that prevent either cluster from replicating from the other. certified reports whether all
+// servers of this cluster have certificates from its CA.
 func Validate(v *runner.View, certified func(*runner.View) bool) {
 	if source, is := Foreign(v); is && source.SSLMode != "prefer" && !certified(v) {
 		v.Problem("", "cluster.standby_of has sslmode=%s, with which the members then connect to each other too: give "+
@@ -19,7 +19,7 @@ func Validate(v *runner.View, certified func(*runner.View) bool) {
 		return
 	}
 	if !certified(v) {
-		v.Problem("", "%s and %s replicate over verified TLS: give each the section pki, with an authority of its own, "+
+		v.Problem("", "%s and %s replicate over verified TLS: give each the section pki, with its own CA, "+
 			"and no certificate in postgres.parameters", v.Cluster, side.Name)
 	}
 	if len(side.Group("postgres")) == 0 {
@@ -36,17 +36,18 @@ func validateAgainst(v *runner.View, p runner.Peer) {
 			"the other: rename one", v.Host.Name, p.Name, v.Partner().Name)
 	}
 	if p.Address == v.Host.Address {
-		v.Problem("", "%s and %s of %s have the same address: each side needs hosts of its own", v.Host.Name, p.Name,
+		v.Problem("", "%s and %s of %s have the same address: each cluster needs its own hosts", v.Host.Name, p.Name,
 			v.Partner().Name)
 	}
 	there, _ := runner.Published[cluster.Published](p, cluster.Name)
 	if here := member.Major(v); there.PostgresVersion != here {
-		v.Problem("", "cluster.postgres_version is %d in %s and %d in %s, and a standby cluster has the major version of "+
-			"its source: write the same for both", here, v.Cluster, there.PostgresVersion, v.Partner().Name)
+		v.Problem("", "cluster.postgres_version is %d in %s and %d in %s, but a standby cluster must have the major "+
+			"version of "+
+			"its source: set the same for both", here, v.Cluster, there.PostgresVersion, v.Partner().Name)
 	}
 	own, _ := rest.PublishedBy(v.Host)
-	if told, _ := rest.PublishedBy(p); told.Limits != own.Limits {
-		v.Problem("", "%s has %s, and %s has %s: a standby with less than its source stops, so write the same "+
-			"postgres.parameters for both", v.Cluster, own.Limits, v.Partner().Name, told.Limits)
+	if published, _ := rest.PublishedBy(p); published.Limits != own.Limits {
+		v.Problem("", "%s has %s, and %s has %s: a standby with lower values than its source stops, so set the same "+
+			"postgres.parameters for both", v.Cluster, own.Limits, v.Partner().Name, published.Limits)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func TestSidesThatCannotFollowEachOther(t *testing.T) {
+func TestClustersThatCannotReplicate(t *testing.T) {
 	for want, arrange := range map[string]func(w *world){
 		"":                        func(*world) {},
 		"same name to PostgreSQL": func(w *world) { w.member("db5").name = "DB1" },
@@ -21,7 +21,7 @@ func TestSidesThatCannotFollowEachOther(t *testing.T) {
 		w := newWorld(t)
 		w.paris.sections["cluster"] = "{name: paris, postgres_version: 17, standby_of: milan}" // so it publishes its limits
 		arrange(w)
-		view, problems := w.inventory(w.paris).View(t, "db1", "patroni")
+		view, problems := w.newInventory(w.paris).View(t, "db1", "patroni")
 		region.Validate(view, func(*runner.View) bool { return true })
 		if got := strings.Join(problems.Lines(), "\n"); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("the problems are %q, want %q", got, want)
@@ -38,16 +38,16 @@ func TestVariables(t *testing.T) {
 		{false, "region-switchable", "to", "rome", `"rome" is neither milan nor paris`},
 		{false, "region-switchable", "consent", "yes", `"yes" is neither`},
 		{false, "region-lost", "to", "milan", ""},
-		{true, "region-switchable", "to", "paris", "paris has no standby cluster"},
+		{true, "region-switchable", "to", "paris", "paris neither has nor is a standby cluster"},
 		{true, "region-lost", "to", "west", ""},
 		{true, "region-lost", "to", "north", `no member at a site "north"`},
 		{true, "region-lost", "consent", "west", "is not the name of the cluster"},
 	} {
 		w := newWorld(t)
 		if c.isStretched {
-			w.stretch()
+			w.stretchParis()
 		}
-		inventory := w.inventory(w.paris)
+		inventory := w.newInventory(w.paris)
 		view, _ := inventory.View(t, "db1", "patroni")
 		got := "the action does not take it"
 		for _, v := range inventory.Action(t, "db1", "patroni", c.action).Takes {

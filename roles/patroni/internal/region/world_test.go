@@ -28,17 +28,17 @@ import (
 )
 
 // world is paris (db1, db2) and its standby cluster milan (db4, db5), with Patroni and PostgreSQL in memory.
-// The first member of each side leads, and has its etcd.
+// The first member of each cluster is its leader, and runs its etcd.
 type world struct {
 	t            *testing.T
 	mu           sync.Mutex
 	paris, milan *side
 	members      []*server
 	catalog      census.Census // replication makes it the same everywhere
-	isCut        bool          // the sides do not reach each other
-	// overlaps counts the moments at which both sides accepted writes.
+	isCut        bool          // the clusters cannot reach each other
+	// overlaps counts the moments at which both clusters accepted writes.
 	overlaps int
-	// before, if set, is called before each action of a run, which ends there unless it returns true.
+	// before, if set, is called before each action of a run. The run stops unless it returns true.
 	before func(action string) bool
 }
 
@@ -47,7 +47,7 @@ type side struct {
 	etcd     *etcdtest.Cluster
 	leader   string
 	sections map[string]string // of the inventory
-	wal      int64             // where it ends
+	wal      int64             // end of its WAL
 	// isStalled keeps it from replaying.
 	isStalled bool
 }
@@ -66,7 +66,7 @@ func newWorld(t *testing.T) *world {
 		"pgrun": {"region": {"partner": "milan"}}}`, "db1", "db2")
 	w.milan = w.addSide("milan", "paris", `{"standby_cluster": {"host": "10.0.0.1,10.0.0.2"},
 		"pgrun": {"region": {"partner": "paris"}}}`, "db4", "db5")
-	w.loop()
+	w.runLoops()
 	return w
 }
 
@@ -92,26 +92,26 @@ func (w *world) member(name string) *server {
 	return w.members[slices.IndexFunc(w.members, func(m *server) bool { return m.name == name })]
 }
 
-func (w *world) partner(s *side) *side {
+func (w *world) partnerOf(s *side) *side {
 	if s == w.paris {
 		return w.milan
 	}
 	return w.paris
 }
 
-// recorded is a side's dynamic configuration.
+// recorded is a cluster's dynamic configuration.
 type recorded struct {
 	rest.Side
 	Slots map[string]struct{ Type, Database, Plugin string }
 }
 
-func (s *side) record() (r recorded) {
+func (s *side) readRecord() (r recorded) {
 	_ = json.Unmarshal([]byte(s.etcd.Value(s.key("config"))), &r) // a side without one has no record
 	return r
 }
 
-// patch changes the dynamic configuration as Patroni does.
-func (s *side) patch(text string) {
+// patchConfig changes the dynamic configuration as Patroni does.
+func (s *side) patchConfig(text string) {
 	merged := mergeJSON(json.RawMessage(s.etcd.Value(s.key("config"))), json.RawMessage(text))
 	s.etcd.Put(s.key("config"), string(merged), 0)
 }
@@ -133,30 +133,30 @@ func mergeJSON(old, patch json.RawMessage) json.RawMessage {
 	return merged
 }
 
-// journal returns what etcd has of an open procedure, or "".
-func (s *side) journal() string { return s.etcd.Value("/pgrun/" + s.name + "/restore") }
+// readState returns the procedure state in etcd, or "".
+func (s *side) readState() string { return s.etcd.Value("/pgrun/" + s.name + "/restore") }
 
-// loop is one round of every Patroni, and of replication.
-func (w *world) loop() {
+// runLoops is one round of every Patroni, and of replication.
+func (w *world) runLoops() {
 	for _, m := range w.members {
-		m.loop()
+		m.runLoop()
 	}
 	for _, s := range []*side{w.paris, w.milan} {
-		if w.receives(s) && !s.isStalled {
-			s.wal = w.partner(s).wal
+		if w.isReceiving(s) && !s.isStalled {
+			s.wal = w.partnerOf(s).wal
 		}
 	}
-	if len(w.primaries()) > 1 {
+	if len(w.listPrimaries()) > 1 {
 		w.overlaps++
 	}
 }
 
-func (w *world) receives(s *side) bool {
+func (w *world) isReceiving(s *side) bool {
 	leader := w.member(s.leader)
 	return leader.runs && !leader.isPrimary && !w.isCut
 }
 
-func (w *world) primaries() (names []string) {
+func (w *world) listPrimaries() (names []string) {
 	for _, m := range w.members {
 		if m.runs && m.isPrimary {
 			names = append(names, m.name)
@@ -168,30 +168,30 @@ func (w *world) primaries() (names []string) {
 // wantPrimary expects that member alone to accept writes, and that there have never been two.
 func (w *world) wantPrimary(name string) {
 	w.t.Helper()
-	if got := strings.Join(w.primaries(), " "); got != name || w.overlaps > 0 {
+	if got := strings.Join(w.listPrimaries(), " "); got != name || w.overlaps > 0 {
 		w.t.Errorf("%q accept writes, want %q; both sides did at %d moments", got, name, w.overlaps)
 	}
 }
 
-// wantSettled expects that one side follows the other, and that no procedure has left anything behind.
+// wantSettled expects one cluster to replicate from the other, and no leftovers of any procedure.
 func (w *world) wantSettled(primary *side) {
 	w.t.Helper()
 	w.wantPrimary(primary.leader)
 	for _, s := range []*side{w.paris, w.milan} {
-		r := s.record()
-		if r.Standby() == (s == primary) || r.Pause || r.Own.Stopped != "" || s.journal() != "" {
-			w.t.Errorf("%s has recorded %s, and the journal %q", s.name, s.etcd.Value(s.key("config")), s.journal())
+		r := s.readRecord()
+		if r.Standby() == (s == primary) || r.Pause || r.Own.Stopped != "" || s.readState() != "" {
+			w.t.Errorf("%s has recorded %s, and the journal %q", s.name, s.etcd.Value(s.key("config")), s.readState())
 		}
 	}
 	for _, m := range w.members {
-		if got := m.Content(m.data() + "/pg_hba.conf"); got != hbaRules {
+		if got := m.Content(m.dataDir() + "/pg_hba.conf"); got != hbaRules {
 			w.t.Errorf("pg_hba.conf of %s:\n%s", m.name, got)
 		}
 	}
 }
 
-// lose powers the members of a side off.
-func (w *world) lose(s *side) {
+// powerOff powers off the members of a cluster.
+func (w *world) powerOff(s *side) {
 	for _, m := range w.members {
 		if m.side == s {
 			m.isReached, m.hasPatroni, m.runs = false, false, false
@@ -199,7 +199,7 @@ func (w *world) lose(s *side) {
 	}
 }
 
-func registry() runner.Registry {
+func newRegistry() runner.Registry {
 	withPasswords := func() runner.Role {
 		r := patroni.New().(*patroni.Role)
 		r.SuperuserPassword, r.ReplicationPassword = config.NewSecret("super-secret"), config.NewSecret("repl-secret")
@@ -216,8 +216,8 @@ func registry() runner.Registry {
 	}
 }
 
-func (w *world) alone(s *side) roletest.Cluster {
-	c := roletest.Cluster{Name: s.name, Registry: registry()}
+func (w *world) ownInventory(s *side) roletest.Cluster {
+	c := roletest.Cluster{Name: s.name, Registry: newRegistry()}
 	for _, m := range w.members {
 		if m.side != s {
 			continue
@@ -235,34 +235,34 @@ func (w *world) alone(s *side) roletest.Cluster {
 	return c
 }
 
-// inventory is what the members of a side know. A side whose section cluster names a URI has no partner.
-func (w *world) inventory(s *side) roletest.Cluster {
-	c := w.alone(s)
+// newInventory returns the inventory as a cluster's members see it. A cluster whose standby_of is a URI has no partner.
+func (w *world) newInventory(s *side) roletest.Cluster {
+	c := w.ownInventory(s)
 	if strings.Contains(w.milan.sections["cluster"], "standby_of: \"paris\"") {
-		other := w.alone(w.partner(s))
+		other := w.ownInventory(w.partnerOf(s))
 		view, _ := other.View(w.t, other.Hosts[0].Name, "patroni")
 		c.Watch.Partner = &runner.Related{Name: other.Name, Hosts: view.Peers()}
 	}
 	return c
 }
 
-// target returns a member's, for a run that changes something.
-func (w *world) target(name string) (*runner.Target, *roletest.Steps) {
+// newTarget returns a member's target, outside check mode.
+func (w *world) newTarget(name string) (*runner.Target, *roletest.Steps) {
 	m := w.member(name)
-	return w.inventory(m.side).Target(w.t, name, "patroni", m.Host, false)
+	return w.newInventory(m.side).Target(w.t, name, "patroni", m.Host, false)
 }
 
-// outcome is that of a run.
+// outcome is the result of a run.
 type outcome struct {
 	t       *testing.T
 	err     error
 	changes []string
-	told    string // its plan, warnings and reports
+	output  string // its plan, warnings and reports
 }
 
-// run takes the reached members through the steps of a playbook's procedure.
+// runPlaybook runs the steps of a playbook's procedure on the reachable members.
 // Each of args is NAME=VALUE, or --check.
-func (w *world) run(playbook string, args ...string) outcome {
+func (w *world) runPlaybook(playbook string, args ...string) outcome {
 	given, isCheck := map[string]string{}, slices.Contains(args, "--check")
 	for _, arg := range args {
 		name, value, _ := strings.Cut(arg, "=")
@@ -270,28 +270,28 @@ func (w *world) run(playbook string, args ...string) outcome {
 	}
 	var hosts []*worker
 	for _, m := range w.members {
-		if c := w.inventory(m.side); m.isReached {
+		if c := w.newInventory(m.side); m.isReached {
 			c.Given = given
 			target, steps := c.Target(w.t, m.name, "patroni", m.Host, isCheck)
 			hosts = append(hosts, &worker{m, c.Role(w.t, m.name, "patroni"), target, steps})
 		}
 	}
-	w.tellSides(hosts)
+	w.reportSides(hosts)
 	result := outcome{t: w.t}
 	for i, action := range regionActions(playbook) {
 		if isCheck && i > 0 || w.before != nil && !w.before(action) {
 			break
 		}
-		if result.err = w.act(hosts, action); result.err != nil {
+		if result.err = w.runAction(hosts, action); result.err != nil {
 			break
 		}
 	}
 	for _, h := range hosts {
 		result.changes = append(result.changes, h.steps.Changed()...)
 		for _, line := range slices.Concat(h.steps.Planned(), h.steps.Reports()) {
-			result.told += h.name + ": " + line.Done + "\n"
+			result.output += h.name + ": " + line.Done + "\n"
 		}
-		result.told += strings.Join(append(h.steps.Warnings(), ""), "\n")
+		result.output += strings.Join(append(h.steps.Warnings(), ""), "\n")
 	}
 	return result
 }
@@ -312,8 +312,8 @@ func regionActions(playbook string) (actions []string) {
 	return actions
 }
 
-// tellSides does what the controller does before the first play.
-func (w *world) tellSides(hosts []*worker) {
+// reportSides does what the controller does before the first play.
+func (w *world) reportSides(hosts []*worker) {
 	for _, h := range hosts {
 		o := *h.target.Observer
 		o.Reader = h.Host
@@ -326,7 +326,7 @@ func (w *world) tellSides(hosts []*worker) {
 	}
 }
 
-func (w *world) act(hosts []*worker, name string) error {
+func (w *world) runAction(hosts []*worker, name string) error {
 	errs := make([]error, len(hosts))
 	var group sync.WaitGroup
 	for i, h := range hosts {
@@ -337,17 +337,17 @@ func (w *world) act(hosts []*worker, name string) error {
 	return errors.Join(errs...)
 }
 
-func (o outcome) succeeds(parts ...string) outcome {
+func (o outcome) wantSuccess(parts ...string) outcome {
 	o.t.Helper()
 	if o.err != nil {
-		o.t.Fatalf("the run has failed: %v\n%s", o.err, o.told)
+		o.t.Fatalf("the run has failed: %v\n%s", o.err, o.output)
 	}
-	wantParts(o.t, o.told, parts...)
+	wantParts(o.t, o.output, parts...)
 	return o
 }
 
-// isRefused also expects that nothing was changed.
-func (o outcome) isRefused(parts ...string) {
+// wantRefused also expects that nothing was changed.
+func (o outcome) wantRefused(parts ...string) {
 	o.t.Helper()
 	if !runner.IsRefused(o.err) || len(o.changes) > 0 {
 		o.t.Fatalf("want a refusal, got %v after the changes %q", o.err, o.changes)
@@ -355,7 +355,7 @@ func (o outcome) isRefused(parts ...string) {
 	wantParts(o.t, o.err.Error(), parts...)
 }
 
-func (o outcome) fails(parts ...string) {
+func (o outcome) wantFailure(parts ...string) {
 	o.t.Helper()
 	wantParts(o.t, cmp.Or(o.err, errors.New("no error")).Error(), parts...)
 }
