@@ -24,10 +24,10 @@ func TestExitCodes(t *testing.T) {
 		told string
 	}{
 		{"exit 0", 0, ""}, {"exit 7", 7, ""}, {"exit 0 broken", 1, "broken\n"}, {"exit 126 broken", 126, "broken\n"},
-		{"exit", 127, "needs 1 arguments"}, {"other", 127, `no verb ["other"]`}, {"", 127, "no verb"},
+		{"exit", 127, "needs 1 arguments"}, {"other", 127, `no helper command ["other"]`}, {"", 127, "no helper command"},
 	} {
 		var told strings.Builder
-		code := run(t.Context(), []helper.Command{exit}, strings.Fields(c.args), helper.Stdio{Err: &told})
+		code := runCommand(t.Context(), []helper.Command{exit}, strings.Fields(c.args), helper.Stdio{Err: &told})
 		if code != c.code || !strings.Contains(told.String(), c.told) || (told.Len() == 0) != (c.told == "") {
 			t.Errorf("%q: exit %d, %q", c.args, code, &told)
 		}
@@ -37,7 +37,7 @@ func TestExitCodes(t *testing.T) {
 // Hosts have stored these names.
 func TestNamesStayAndAreDistinct(t *testing.T) {
 	known := map[string]bool{}
-	for _, v := range table() {
+	for _, v := range allCommands() {
 		if known[v.Name] {
 			t.Errorf("two verbs are named %s", v.Name)
 		}

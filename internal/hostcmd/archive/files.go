@@ -12,33 +12,34 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// Times are in whole seconds here, and paths are relative to the data folder, in which PostgreSQL runs its commands.
+// Times are in whole seconds here. Paths are relative to the data directory, in which PostgreSQL runs its commands.
 
-// stat returns the zero value for a file that is not there.
-func stat(path string) (s unix.Stat_t, there bool) {
+// statFile returns the zero value for a missing file.
+func statFile(path string) (s unix.Stat_t, found bool) {
 	if err := unix.Stat(path, &s); err != nil {
 		return unix.Stat_t{}, false
 	}
 	return s, true
 }
 
-func exists(path string) bool {
-	_, there := stat(path)
-	return there
+func fileExists(path string) bool {
+	_, found := statFile(path)
+	return found
 }
 
-func size(path string) int64 {
-	s, _ := stat(path)
+func fileSize(path string) int64 {
+	s, _ := statFile(path)
 	return s.Size
 }
 
-func modified(path string) int64 {
-	s, _ := stat(path)
+func modTime(path string) int64 {
+	s, _ := statFile(path)
 	return s.Mtim.Sec
 }
 
-// mark makes an empty file of this moment. It only spares later calls some waiting, so it may fail.
-func mark(path string) { _ = os.WriteFile(path, nil, 0o666) }
+// touchFile creates an empty file with the current time. Errors are ignored: the file only saves later calls some
+// waiting.
+func touchFile(path string) { _ = os.WriteFile(path, nil, 0o666) }
 
 func appendTo(path, text string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o666)
@@ -50,17 +51,17 @@ func appendTo(path, text string) error {
 	return err
 }
 
-// stopping returns since when the server stops, 0 if it does not.
-func stopping() int64 {
+// stoppingSince returns when the server began to shut down, or 0 if it is not shutting down.
+func stoppingSince() int64 {
 	text, _ := os.ReadFile("postmaster.pid")
 	if !strings.Contains("\n"+string(text), "\nstopping") {
 		return 0
 	}
-	return modified("postmaster.pid")
+	return modTime("postmaster.pid")
 }
 
-// waiting returns the names of the files that are not archived yet, in order.
-func waiting() (names []string, err error) {
+// listUnarchived returns the names of the files that are not archived yet, in order.
+func listUnarchived() (names []string, err error) {
 	entries, err := os.ReadDir("pg_wal/archive_status")
 	for _, e := range entries {
 		if name, ready := strings.CutSuffix(e.Name(), ".ready"); ready && e.Name()[0] != '.' {
@@ -74,23 +75,24 @@ func isSegment(name string) bool {
 	return len(name) == 24 && strings.Trim(name, "0123456789ABCDEF") == ""
 }
 
-// hex returns 0 for what is no number.
-func hex(digits string) int64 {
+// parseHex returns 0 for an invalid number.
+func parseHex(digits string) int64 {
 	n, _ := strconv.ParseInt(digits, 16, 64)
 	return n
 }
 
-// timelineOf returns the digits of the timeline in the name of a segment or a history.
+// timelineOf returns the timeline digits in the name of a segment or history file.
 func timelineOf(name string) string { return name[:min(8, len(name))] }
 
 var switchLine = regexp.MustCompile(`(?m)^(\d+)\t([0-9A-F]+)/([0-9A-F]+)`)
 
-// switches returns the lines of a history, as the timeline and the two halves of the LSN at which it ends.
-func switches(history []byte) [][]string {
+// parseSwitches returns the lines of a history file, each as the timeline and the two halves of the LSN at which it
+// ends.
+func parseSwitches(history []byte) [][]string {
 	return switchLine.FindAllStringSubmatch(string(history), -1)
 }
 
-// dataOf returns the data folder in the path of a WAL file from the root, as Patroni gives it for a former leader.
+// dataOf returns the data directory in the absolute path of a WAL file, which Patroni passes for a former leader.
 func dataOf(file string) (data string, absolute bool) {
 	i := strings.LastIndex(file, "/pg_wal/")
 	return file[:max(i, 0)], i > 0 && file[0] == '/'
@@ -103,14 +105,14 @@ func systemIdentifier(control string) (string, error) {
 		return "", err
 	}
 	if len(text) < 8 {
-		return "", fmt.Errorf("%s is cut short", control)
+		return "", fmt.Errorf("%s is truncated", control)
 	}
 	return strconv.FormatUint(binary.NativeEndian.Uint64(text), 10), nil
 }
 
-// disk returns how many MiB are free on the disk of the WAL, and how many it has.
-func disk() (free, all float64, known bool) {
-	_, figures, _ := strings.Cut(string(output("df", "--output=avail,size", "--block-size=1M", "pg_wal/")), "\n")
+// diskSpace returns the free and total MiB of the WAL disk.
+func diskSpace() (free, all float64, known bool) {
+	_, figures, _ := strings.Cut(string(captureOutput("df", "--output=avail,size", "--block-size=1M", "pg_wal/")), "\n")
 	_, err := fmt.Sscan(figures, &free, &all)
 	return free, all, err == nil
 }

@@ -18,10 +18,11 @@ func TestGetFromSeveralRepositories(t *testing.T) {
 		{"none has it", "exit 1", "exit 1", "1 2 failed"},
 		{"the first hangs, the second fails", "exec sleep 900", "exit 103", "1 2 failed"},
 	} {
-		s.write("asked", "")
-		s.fake("pgbackrest", "case $3 in --repo=1) echo 1 >>asked; "+x.first+";; *) echo 2 >>asked; "+x.second+"; esac")
-		out, code := s.try("wal", "get", "000000010000000000000001", "pg_wal/RECOVERYXLOG")
-		got := strings.Join(strings.Fields(s.text("asked")), " ") + map[int]string{1: " failed"}[code]
+		s.writeFile("asked", "")
+		s.fakeProgram("pgbackrest", "case $3 in --repo=1) echo 1 >>asked; "+x.first+";; *) echo 2 >>asked; "+x.second+
+			"; esac")
+		out, code := s.runHelper("wal", "get", "000000010000000000000001", "pg_wal/RECOVERYXLOG")
+		got := strings.Join(strings.Fields(s.readFile("asked")), " ") + map[int]string{1: " failed"}[code]
 		if got != x.want || code < 0 || code > 1 {
 			t.Errorf("%s: %d, %q, want %q\n%s", x.name, code, got, x.want, out)
 		}
@@ -33,9 +34,9 @@ func TestGetFromSeveralRepositories(t *testing.T) {
 
 func TestOnlyRewindAsksARepositoryThatHasJustFailed(t *testing.T) {
 	s := newServer(t, 1)
-	s.fake("pgbackrest", "echo asked; exit 103")
+	s.fakeProgram("pgbackrest", "echo asked; exit 103")
 	for _, x := range [][2]string{{"pg_wal/x", "asked\n"}, {"pg_wal/x", ""}, {"/data/pg_wal/x", "asked\n"}} {
-		if out, code := s.try("wal", "get", segment(1, 0, 1), x[0]); code != 1 || out != x[1] {
+		if out, code := s.runHelper("wal", "get", segmentName(1, 0, 1), x[0]); code != 1 || out != x[1] {
 			t.Errorf("%q: %d, %q", x, code, out)
 		}
 	}
@@ -44,16 +45,16 @@ func TestOnlyRewindAsksARepositoryThatHasJustFailed(t *testing.T) {
 func TestGetFromARepositoryWithAName(t *testing.T) {
 	s := newServer(t, 1)
 	s.Repositories[0].Host = "storage.invalid"
-	s.fake("pgbackrest", "")
+	s.fakeProgram("pgbackrest", "")
 	for answer, want := range map[string]int{"127.0.0.1       STREAM storage\n127.0.0.1       DGRAM": 0, "": 1} {
-		s.fake("getent", "echo '"+answer+"'")
-		if out, code := s.try("wal", "get", segment(1, 0, 1), "/data/pg_wal/x"); code != want {
+		s.fakeProgram("getent", "echo '"+answer+"'")
+		if out, code := s.runHelper("wal", "get", segmentName(1, 0, 1), "/data/pg_wal/x"); code != want {
 			t.Errorf("%q: %d %s", answer, code, out)
 		}
 	}
 }
 
-// Only a segment that no repository has ends the recovery well.
+// Only a segment that no repository has ends the recovery normally.
 func TestGetWAL(t *testing.T) {
 	s := newServer(t, 0)
 	const files = "000000010000000000000003 pg_wal/RECOVERYXLOG"
@@ -61,20 +62,20 @@ func TestGetWAL(t *testing.T) {
 		first, second string
 		want          int
 	}{{"0", "82", 0}, {"1", "0", 0}, {"82", "0", 0}, {"1", "1", 1}, {"82", "1", 255}, {"1", "103", 255}} {
-		s.fake("pgbackrest", `
+		s.fakeProgram("pgbackrest", `
 [ "$*" = "archive-get --stanza=orders $3 --pg1-path=$(pwd -P) --no-archive-async `+files+`" ] || exit 99
 case $3 in --repo=1) exit `+x.first+` ;; --repo=3) exit `+x.second+` ;; esac`)
-		if out, code := s.try(strings.Fields("get-wal orders 1,3 " + files)...); code != x.want {
+		if out, code := s.runHelper(strings.Fields("get-wal orders 1,3 " + files)...); code != x.want {
 			t.Errorf("the repositories answer %s and %s: %d, want %d: %s", x.first, x.second, code, x.want, out)
 		}
 	}
-	s.fake("pgbackrest", "echo >>tries; kill -9 $$")
+	s.fakeProgram("pgbackrest", "echo >>tries; kill -9 $$")
 	for _, repositories := range []string{"", "1"} {
-		if out, code := s.try("get-wal", "orders", repositories, "x", "y"); code != 255 {
+		if out, code := s.runHelper("get-wal", "orders", repositories, "x", "y"); code != 255 {
 			t.Errorf("%q: %d %s", repositories, code, out)
 		}
 	}
-	if got := len(s.text("tries")); got != 5 {
+	if got := len(s.readFile("tries")); got != 5 {
 		t.Errorf("%d tries", got)
 	}
 }

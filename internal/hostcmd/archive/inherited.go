@@ -8,10 +8,10 @@ import (
 	"strconv"
 )
 
-// inherit has a new leader archive all that it still has of former timelines; pgBackRest skips what a repository has.
-// PostgreSQL takes WAL that a replica receives for archived. If the leader is lost before it has archived that, nobody
-// does, and a restore cannot pass the hole.
-func (a *archiver) inherit([]string) error {
+// archiveInherited makes a new leader archive all WAL of earlier timelines that it still has; pgBackRest skips what a
+// repository already has. PostgreSQL treats WAL that a replica receives as archived. If the leader is lost before
+// archiving it, no server does, and a restore cannot get past the gap.
+func (a *archiver) archiveInherited([]string) error {
 	if err := os.Chdir(a.Data + "/pg_wal"); err != nil {
 		return err
 	}
@@ -21,7 +21,7 @@ func (a *archiver) inherit([]string) error {
 	if len(histories) == 0 || len(segments) == 0 {
 		return nil
 	}
-	bytes := size(segments[0])
+	bytes := fileSize(segments[0])
 	if bytes == 0 {
 		return fmt.Errorf("%s is empty or gone, so the size of a segment is not known", segments[0])
 	}
@@ -29,37 +29,38 @@ func (a *archiver) inherit([]string) error {
 	if err != nil {
 		return err
 	}
-	inherited := before(history, segments, bytes)
+	inherited := inheritedSegments(history, segments, bytes)
 	slices.Reverse(inherited)
-	// If more waits than the limit, pgBackRest drops all of it. New WAL needs that room, if a repository is gone.
+	// If the queue exceeds its limit, pgBackRest drops all of it. Leave room for new WAL, in case a repository is down.
 	inherited = inherited[:min(len(inherited), int(a.QueueMB<<20/8/bytes))]
-	// Without the history of a timeline in between, a restore ends before it.
+	// If the history file of an intermediate timeline is missing, a restore stops before that timeline.
 	var begun []string
 	for _, name := range segments {
 		begun = append(begun, timelineOf(name)+".history")
 	}
 	for _, name := range append(slices.Compact(begun), inherited...) {
 		state := "archive_status/" + name
-		if os.Rename(state+".done", state+".ready") == nil || !exists(name) { // it may have been removed meanwhile
+		if os.Rename(state+".done", state+".ready") == nil || !fileExists(name) { // it may have been removed meanwhile
 			continue
 		}
-		if err := appendTo(state+".ready", ""); err != nil { // Patroni removes what a server that crashed had noted
+		if err := appendTo(state+".ready", ""); err != nil { // Patroni removes the status files of a server that crashed
 			fmt.Fprintln(os.Stderr, err)
 		}
 	}
 	return nil
 }
 
-// before returns the segments that lie before the end of their timeline, and do not wait already. The segment in which
-// a timeline ends is the first of the next one.
-func before(history []byte, segments []string, bytes int64) []string {
-	each := 1 << 32 / bytes // segments in 4 GB, which have the same 16 digits
+// inheritedSegments returns the segments that lie before the end of their timeline and are not yet queued. The segment
+// in which a timeline ends is the first segment of the next one.
+func inheritedSegments(history []byte, segments []string, bytes int64) []string {
+	each := 1 << 32 / bytes // segments per 4 GB, which share their first 16 digits
 	ends := map[int64]int64{}
-	for _, s := range switches(history) {
+	for _, s := range parseSwitches(history) {
 		timeline, _ := strconv.ParseInt(s[1], 10, 64)
-		ends[timeline] = hex(s[2])*each + hex(s[3])/bytes
+		ends[timeline] = parseHex(s[2])*each + parseHex(s[3])/bytes
 	}
 	return filter(segments, func(name string) bool {
-		return hex(name[8:16])*each+hex(name[16:]) < ends[hex(name[:8])] && !exists("archive_status/"+name+".ready")
+		return parseHex(name[8:16])*each+parseHex(name[16:]) < ends[parseHex(name[:8])] &&
+			!fileExists("archive_status/"+name+".ready")
 	})
 }

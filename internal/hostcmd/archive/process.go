@@ -8,19 +8,19 @@ import (
 	"syscall"
 )
 
-// missing is the exit code of pgBackRest's archive-get, and of a restore_command, for a file that is not archived.
-const missing = 1
+// exitMissing is the exit code of pgBackRest's archive-get, and of a restore_command, for a file that is not archived.
+const exitMissing = 1
 
-// status is an exit code whose reason has been printed, or needs none.
-type status int
+// exitStatus is an exit code whose reason was already printed, or needs no message.
+type exitStatus int
 
-func (s status) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
+func (s exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
 
 func exitCode(err error) (int, error) {
-	if code, is := errors.AsType[status](err); is {
+	if code, is := errors.AsType[exitStatus](err); is {
 		return int(code), nil
 	}
-	if _, is := errors.AsType[taken](err); is {
+	if _, is := errors.AsType[takenError](err); is {
 		return exitTaken, err
 	}
 	if err != nil {
@@ -29,7 +29,7 @@ func exitCode(err error) (int, error) {
 	return 0, nil
 }
 
-// prepareProcess gives this process the manners of a program in C.
+// prepareProcess gives this process the signal handling and default PATH of a C program.
 func prepareProcess() {
 	dieOfSignals()
 	if _, set := os.LookupEnv("PATH"); !set {
@@ -37,30 +37,31 @@ func prepareProcess() {
 	}
 }
 
-// command is a program that prints where this one does. It stays in the process group, which PostgreSQL signals.
-func command(argv ...string) *exec.Cmd {
+// newCommand returns a command that shares this process's streams. It stays in the process group, which PostgreSQL
+// signals.
+func newCommand(argv ...string) *exec.Cmd {
 	c := exec.Command(argv[0], argv[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = os.Stdin, os.Stdout, os.Stderr
 	return c
 }
 
-// run returns the exit code of a program, and -1 if it was killed or did not start.
-func run(argv ...string) int {
-	c := command(argv...)
+// runCommand returns the exit code of a program, or -1 if it was killed or did not start.
+func runCommand(argv ...string) int {
+	c := newCommand(argv...)
 	if err := c.Run(); c.ProcessState == nil {
 		fmt.Fprintln(os.Stderr, err)
 	}
 	return c.ProcessState.ExitCode()
 }
 
-// output returns what a program prints, also if it fails.
-func output(argv ...string) []byte {
+// captureOutput returns a program's standard output, even if it fails.
+func captureOutput(argv ...string) []byte {
 	out, _ := exec.Command(argv[0], argv[1:]...).Output()
 	return out
 }
 
-// become replaces this process by a program.
-func become(argv ...string) error {
+// execProgram replaces this process with a program.
+func execProgram(argv ...string) error {
 	path, err := exec.LookPath(argv[0])
 	if err != nil {
 		return err

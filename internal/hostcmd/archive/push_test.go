@@ -11,7 +11,7 @@ import (
 // minutes.
 func TestAServerThatStopsTriesOnce(t *testing.T) {
 	s := newServer(t, 1)
-	s.fake("pgbackrest", "echo >>tries; [ -e room ] || exit 104")
+	s.fakeProgram("pgbackrest", "echo >>tries; [ -e room ] || exit 104")
 	for _, x := range []struct {
 		name, state string
 		room        bool
@@ -24,17 +24,17 @@ func TestAServerThatStopsTriesOnce(t *testing.T) {
 	} {
 		earlier := time.Now().Add(-time.Minute)
 		_ = os.Chtimes(s.Locks+"-failed", earlier, earlier) // if it is there
-		s.write("postmaster.pid", "1\n/data\n"+x.state+"\n")
-		s.write("tries", "")
+		s.writeFile("postmaster.pid", "1\n/data\n"+x.state+"\n")
+		s.writeFile("tries", "")
 		if x.room {
-			s.write("room", "")
+			s.writeFile("room", "")
 		}
 		for range 3 {
-			if out, code := s.try("wal", "push", "pg_wal/"+segment(1, 0, 7)); (code == 0) != x.room {
+			if out, code := s.runHelper("wal", "push", "pg_wal/"+segmentName(1, 0, 7)); (code == 0) != x.room {
 				t.Errorf("%s: %v %s", x.name, code, out)
 			}
 		}
-		if got := len(s.text("tries")); got != x.tries {
+		if got := len(s.readFile("tries")); got != x.tries {
 			t.Errorf("%s: %d tries, want %d", x.name, got, x.tries)
 		}
 	}
@@ -43,8 +43,8 @@ func TestAServerThatStopsTriesOnce(t *testing.T) {
 func TestAServerThatStopsEndsATryThatHangs(t *testing.T) {
 	s := newServer(t, 1)
 	s.Longest = 1
-	s.fake("pgbackrest", "echo stopping >postmaster.pid; exec sleep 900") // longer than go test waits
-	if out, code := s.try("wal", "push", "pg_wal/"+segment(1, 0, 7)); code != 1 {
+	s.fakeProgram("pgbackrest", "echo stopping >postmaster.pid; exec sleep 900") // longer than go test waits
+	if out, code := s.runHelper("wal", "push", "pg_wal/"+segmentName(1, 0, 7)); code != 1 {
 		t.Errorf("%d %s", code, out)
 	}
 }
@@ -52,9 +52,10 @@ func TestAServerThatStopsEndsATryThatHangs(t *testing.T) {
 func TestAServerThatStopsDoesNotAskARepositoryThatIsGone(t *testing.T) {
 	s := newServer(t, 1)
 	s.Repositories[0].Port = closedPort(t)
-	s.fake("pgbackrest", "")
-	s.write("postmaster.pid", "1\n/data\nstopping\n")
-	if out, code := s.try("wal", "push", "pg_wal/x"); code != 1 || !strings.Contains(out, "does not take the WAL") {
+	s.fakeProgram("pgbackrest", "")
+	s.writeFile("postmaster.pid", "1\n/data\nstopping\n")
+	if out, code := s.runHelper("wal", "push", "pg_wal/x"); code != 1 ||
+		!strings.Contains(out, "does not accept the WAL") {
 		t.Errorf("%d %s", code, out)
 	}
 }
@@ -62,18 +63,18 @@ func TestAServerThatStopsDoesNotAskARepositoryThatIsGone(t *testing.T) {
 func TestExitCodeOfArchiveCommand(t *testing.T) {
 	s := newServer(t, 1)
 	for script, want := range map[string]int{"exit 0": 0, "exit 104": 104, "kill -9 $$": 1} {
-		s.fake("pgbackrest", script)
-		if out, code := s.try("wal", "push", "pg_wal/x"); code != want {
+		s.fakeProgram("pgbackrest", script)
+		if out, code := s.runHelper("wal", "push", "pg_wal/x"); code != want {
 			t.Errorf("%s: %d %s", script, code, out)
 		}
 	}
-	s.write("bin/pgbackrest", "#!/nowhere\n")
-	if out, code := s.try("wal", "push", "pg_wal/x"); code != 1 {
+	s.writeFile("bin/pgbackrest", "#!/nowhere\n")
+	if out, code := s.runHelper("wal", "push", "pg_wal/x"); code != 1 {
 		t.Errorf("pgBackRest cannot be run: %d %s", code, out)
 	}
 }
 
-// A backup host that is back takes what waits. pgBackRest would drop it all, above the limit.
+// A backup host that is back accepts the queue. Above the limit, pgBackRest would drop all of it.
 func TestQueueAfterAnOutage(t *testing.T) {
 	s := newServer(t, 1)
 	open := s.Repositories[0].Port
@@ -81,7 +82,7 @@ func TestQueueAfterAnOutage(t *testing.T) {
 		name       string
 		segments   int
 		free, port string // MiB of 10000
-		longer     int64  // than so many seconds may WAL wait
+		longer     int64  // seconds for which WAL may be queued
 		want       string
 	}{
 		{"little waits", 2, "900", open, 600, ""},
@@ -91,11 +92,11 @@ func TestQueueAfterAnOutage(t *testing.T) {
 		{"WAL waits for long", 5, "900", open, -1, "--archive-push-queue-max=128MiB"},
 		{"the host is gone", 5, "900", closedPort(t), 600, ""},
 	} {
-		s.waits(x.segments)
+		s.queueSegments(x.segments)
 		s.Repositories[0].Port, s.Overdue = x.port, x.longer
-		s.fake("df", "echo 'Avail 1M-blocks'; echo ' "+x.free+" 10000'")
-		s.fake("pgbackrest", "echo \"$@\"\ncase $* in *-timeout*) exit 1; esac")
-		out, code := s.try("wal", "push", "pg_wal/000000000000000000000001")
+		s.fakeProgram("df", "echo 'Avail 1M-blocks'; echo ' "+x.free+" 10000'")
+		s.fakeProgram("pgbackrest", "echo \"$@\"\ncase $* in *-timeout*) exit 1; esac")
+		out, code := s.runHelper("wal", "push", "pg_wal/000000000000000000000001")
 		if code != 0 || strings.Contains(out, "queue-max") != (x.want != "") || !strings.Contains(out, x.want) {
 			t.Errorf("%s: %d %s", x.name, code, out)
 		}
@@ -105,11 +106,11 @@ func TestQueueAfterAnOutage(t *testing.T) {
 func TestAFullDiskDropsNothingIfTheRepositoryIsBack(t *testing.T) {
 	s := newServer(t, 1)
 	s.Overdue = -1
-	s.waits(1)
-	s.fake("df", "echo 'Avail 1M-blocks'; echo 150 10000")
-	s.fake("pgbackrest", `echo "$@"`)
+	s.queueSegments(1)
+	s.fakeProgram("df", "echo 'Avail 1M-blocks'; echo 150 10000")
+	s.fakeProgram("pgbackrest", `echo "$@"`)
 	const want = "archive-push --stanza=orders --archive-timeout=15 pg_wal/x\n"
-	if out, code := s.try("wal", "push", "pg_wal/x"); code != 0 || out != want {
+	if out, code := s.runHelper("wal", "push", "pg_wal/x"); code != 0 || out != want {
 		t.Errorf("%d %s", code, out)
 	}
 }

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// severalRepositories has a pgBackRest that notes what it is asked for, and fails for a repository that is down.
+// severalRepositories has a pgBackRest that records its calls, and fails for a repository that is down.
 func severalRepositories(t *testing.T) *server {
 	s := newServer(t, 2)
-	s.fake("pgbackrest", `name=${1#*push-}; name=${name%.conf}
+	s.fakeProgram("pgbackrest", `name=${1#*push-}; name=${name%.conf}
 [ ! -e $name.down ] || exit 1
 out=${4#*=}/archive/orders/out
 mkdir -p "$out"
@@ -24,31 +24,31 @@ done`)
 	return s
 }
 
-// pushes archives a segment, and returns whether PostgreSQL may remove it, and how many came to which repository.
-func (s *server) pushes(file string) (done bool, archived string) {
+// pushSegment archives a segment, and returns whether PostgreSQL may remove it, and how many came to which repository.
+func (s *server) pushSegment(file string) (done bool, archived string) {
 	s.Helper()
-	s.write("archived", "")
-	out, code := s.try("push-all", file)
+	s.writeFile("archived", "")
+	out, code := s.runHelper("push-all", file)
 	s.Logf("%d %s", code, out)
 	for _, name := range []string{"backup1", "backup2"} {
-		if n := strings.Count(s.text("archived"), name); n > 0 {
+		if n := strings.Count(s.readFile("archived"), name); n > 0 {
 			archived += fmt.Sprintf("%s:%d ", name, n)
 		}
 	}
 	return code == 0, strings.TrimSpace(archived)
 }
 
-func (s *server) expect(what string, done bool, archived string) {
+func (s *server) expectPush(what string, done bool, archived string) {
 	s.Helper()
-	if gotDone, got := s.pushes(fmt.Sprintf("pg_wal/%024d", 1)); gotDone != done || got != archived {
+	if gotDone, got := s.pushSegment(fmt.Sprintf("pg_wal/%024d", 1)); gotDone != done || got != archived {
 		s.Errorf("%s: %t, %q; want %t, %q", what, gotDone, got, done, archived)
 	}
 }
 
-// logged looks for a line that tell-dropped understands.
-func (s *server) logged(end string) {
+// expectLogged looks for a line that tell-dropped understands.
+func (s *server) expectLogged(end string) {
 	s.Helper()
-	text := s.text("orders-push-all.log")
+	text := s.readFile("orders-push-all.log")
 	if !strings.Contains(text, ".000 P00   WARN: dropped WAL file 'pg_wal/000000000000000000000001' "+end+"\n") {
 		s.Error(text)
 	}
@@ -62,87 +62,87 @@ func TestSeveralRepositories(t *testing.T) {
 		}
 	}
 	another := func(number int) {
-		s.write(fmt.Sprintf("pg_wal/archive_status/%024d.ready", number), "")
-		s.write(fmt.Sprintf("pg_wal/%024d", number), "")
+		s.writeFile(fmt.Sprintf("pg_wal/archive_status/%024d.ready", number), "")
+		s.writeFile(fmt.Sprintf("pg_wal/%024d", number), "")
 	}
-	s.waits(3)
-	s.expect("both answer", true, "backup1:3 backup2:3")
-	s.write("backup2.down", "")
-	s.waits(3)
-	s.expect("one is gone", false, "backup1:3")
+	s.queueSegments(3)
+	s.expectPush("both answer", true, "backup1:3 backup2:3")
+	s.writeFile("backup2.down", "")
+	s.queueSegments(3)
+	s.expectPush("one is gone", false, "backup1:3")
 	another(4)
-	s.expect("the next segment", false, "backup1:1")
-	s.write("postmaster.pid", "1\n/data\nstopping\n")
+	s.expectPush("the next segment", false, "backup1:1")
+	s.writeFile("postmaster.pid", "1\n/data\nstopping\n")
 	another(5)
-	s.expect("the server stops, and its last segment must be somewhere", false, "backup1:1")
-	s.logged("for backup2: this server stops")
-	s.write("postmaster.pid", "1\n/data\nready\n")
-	s.waits(3)
-	if done, archived := s.pushes(s.dir + "/pg_wal/" + segment(0, 0, 1)); done || archived != "backup1:3" {
+	s.expectPush("the server stops, and its last segment must be somewhere", false, "backup1:1")
+	s.expectLogged("for backup2: this server stops")
+	s.writeFile("postmaster.pid", "1\n/data\nready\n")
+	s.queueSegments(3)
+	if done, archived := s.pushSegment(s.dir + "/pg_wal/" + segmentName(0, 0, 1)); done || archived != "backup1:3" {
 		t.Errorf("Patroni archives for a former leader: %t, %q", done, archived)
 	}
 
-	s.waits(6)
-	s.expect("too much waits, since a moment", false, "backup1:6")
+	s.queueSegments(6)
+	s.expectPush("too much waits, since a moment", false, "backup1:6")
 	fails("backup2", 9*time.Minute)
-	s.expect("too much waits, and the last failure was long ago", false, "")
+	s.expectPush("too much waits, and the last failure was long ago", false, "")
 	fails("backup2", 2*time.Minute)
-	s.expect("too much waits for minutes", true, "")
-	s.logged("for backup2: too much waits")
+	s.expectPush("too much waits for minutes", true, "")
+	s.expectLogged("for backup2: too much waits")
 	_ = os.Remove(filepath.Join(s.dir, "backup2.down"))
-	s.expect("it answers again, and was asked a moment ago", true, "")
-	s.waits(3)
-	s.expect("little waits", true, "backup1:3 backup2:3")
+	s.expectPush("it answers again, and was asked a moment ago", true, "")
+	s.queueSegments(3)
+	s.expectPush("little waits", true, "backup1:3 backup2:3")
 	if _, err := os.Stat(s.Locks + "/failing-backup2"); err == nil {
 		t.Error("it still counts as gone")
 	}
 
-	s.write("backup1.down", "")
-	s.write("backup2.down", "")
-	s.waits(6)
-	s.expect("both are gone", false, "")
+	s.writeFile("backup1.down", "")
+	s.writeFile("backup2.down", "")
+	s.queueSegments(6)
+	s.expectPush("both are gone", false, "")
 	fails("backup1", 2*time.Minute)
-	s.expect("one of them for minutes", false, "")
+	s.expectPush("one of them for minutes", false, "")
 	fails("backup1", 2*time.Minute)
 	fails("backup2", 2*time.Minute)
-	s.expect("both for minutes", true, "")
-	s.waits(9)
+	s.expectPush("both for minutes", true, "")
+	s.queueSegments(9)
 	_ = os.Remove(s.Locks + "/failing-backup2")
-	s.expect("the disk is in danger", true, "")
-	if done, _ := s.pushes(s.dir + "/pg_wal/" + segment(0, 0, 1)); done {
+	s.expectPush("the disk is in danger", true, "")
+	if done, _ := s.pushSegment(s.dir + "/pg_wal/" + segmentName(0, 0, 1)); done {
 		t.Error("what only a former leader has counts as archived")
 	}
-	s.waits(1)
+	s.queueSegments(1)
 	s.Setenv("WAL_DISK_FULL", "1")
-	s.expect("the disk is nearly full", true, "")
-	s.write("run/orders.stop", "")
-	s.expect("stopped by hand", false, "")
+	s.expectPush("the disk is nearly full", true, "")
+	s.writeFile("run/orders.stop", "")
+	s.expectPush("stopped by hand", false, "")
 }
 
 func TestAServerThatStopsTriesEachRepositoryOnce(t *testing.T) {
 	s := newServer(t, 2)
-	s.fake("pgbackrest", "case $1 in *backup2*) echo >>tries; exit 104 ;; esac")
-	s.write("postmaster.pid", "1\n/data\nstopping\n")
-	s.waits(1)
+	s.fakeProgram("pgbackrest", "case $1 in *backup2*) echo >>tries; exit 104 ;; esac")
+	s.writeFile("postmaster.pid", "1\n/data\nstopping\n")
+	s.queueSegments(1)
 	for range 3 {
-		s.expect("one is full", false, "")
+		s.expectPush("one is full", false, "")
 	}
-	if got := len(s.text("tries")); got != 1 {
+	if got := len(s.readFile("tries")); got != 1 {
 		t.Errorf("%d tries", got)
 	}
 }
 
 func TestArchiveCommandWithSeveralRepositories(t *testing.T) {
 	s := newServer(t, 2)
-	s.waits(1)
-	s.write("global/pg_control", "\x07\x00\x00\x00\x00\x00\x00\x00")
-	s.fake("df", "echo 'Avail blocks'; echo 150 10000")
-	s.fake("pgbackrest", `case $1 in *backup2*) echo "$@"; exit 104 ;; esac`)
+	s.queueSegments(1)
+	s.writeFile("global/pg_control", "\x07\x00\x00\x00\x00\x00\x00\x00")
+	s.fakeProgram("df", "echo 'Avail blocks'; echo 150 10000")
+	s.fakeProgram("pgbackrest", `case $1 in *backup2*) echo "$@"; exit 104 ;; esac`)
 	for overdue, want := range map[int64]struct{ code, wait int }{600: {1, 30}, -1: {0, 2}} {
 		s.Overdue = overdue
 		asked := fmt.Sprintf("--config=/etc/pgbackrest/push-backup2.conf --stanza=orders --archive-timeout=%d "+
 			"--spool-path=%s/archive/orders/backup2/7 archive-push pg_wal/x\n", want.wait, s.Spool)
-		if out, code := s.try("wal", "push", "pg_wal/x"); code != want.code || !strings.HasPrefix(out, asked) {
+		if out, code := s.runHelper("wal", "push", "pg_wal/x"); code != want.code || !strings.HasPrefix(out, asked) {
 			t.Errorf("the disk is full, and WAL may wait %d s: %d, %s", overdue, code, out)
 		}
 	}

@@ -9,23 +9,23 @@ import (
 	"strings"
 )
 
-// copyReplica makes a replica's data from the newest backup. It fails where the replica could not follow the leader
-// from there, and Patroni then copies the leader.
+// copyReplica creates a replica's data from the newest backup. It fails if the replica could not follow the leader from
+// that backup, and Patroni then clones the leader.
 func (a *archiver) copyReplica(args []string) error {
 	const option = "--connstring="
 	i := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, option) && arg != option })
 	if i < 0 {
 		return errors.New("there is no leader to compare with")
 	}
-	leader, err := answer("psql", "-XAtw", "-d", args[i][len(option):]+" replication=yes", "-c", "IDENTIFY_SYSTEM")
+	leader, err := checkedOutput("psql", "-XAtw", "-d", args[i][len(option):]+" replication=yes", "-c", "IDENTIFY_SYSTEM")
 	if err != nil {
 		return err
 	}
-	text, err := answer("pgbackrest", "info", "--stanza="+a.Stanza, "--output=json", "--io-timeout=10")
+	text, err := checkedOutput("pgbackrest", "info", "--stanza="+a.Stanza, "--output=json", "--io-timeout=10")
 	if err != nil {
 		return err
 	}
-	var stanzas []info
+	var stanzas []stanzaInfo
 	if err := json.Unmarshal(text, &stanzas); err != nil {
 		return fmt.Errorf("pgbackrest info: %w", err)
 	}
@@ -41,11 +41,11 @@ func (a *archiver) copyReplica(args []string) error {
 	if a.WAL != "" {
 		argv = append(argv, "--link-map=pg_wal="+a.WAL)
 	}
-	return become(argv...)
+	return execProgram(argv...)
 }
 
-// refuseNewest compares the newest backup with what the leader answers to IDENTIFY_SYSTEM.
-func (has info) refuseNewest(leader string) error {
+// refuseNewest compares the newest backup with the leader's response to IDENTIFY_SYSTEM.
+func (has stanzaInfo) refuseNewest(leader string) error {
 	system, rest, _ := strings.Cut(leader, "|")
 	timeline, _, _ := strings.Cut(rest, "|")
 	newest, same := has.Backup[len(has.Backup)-1], false
@@ -56,16 +56,16 @@ func (has info) refuseNewest(leader string) error {
 	case newest.Error:
 		return errors.New("the backup has pages with wrong checksums")
 	case !same:
-		return errors.New("the backup is of another cluster")
-	case strconv.FormatInt(hex(timelineOf(newest.Archive.Stop)), 10) != timeline:
-		return errors.New("the backup is of another timeline than the leader's")
+		return errors.New("the backup is from another cluster")
+	case strconv.FormatInt(parseHex(timelineOf(newest.Archive.Stop)), 10) != timeline:
+		return errors.New("the backup is from a different timeline than the leader's")
 	}
 	return nil
 }
 
-// answer returns what a program prints if it succeeds. Its complaints go to Patroni's log.
-func answer(argv ...string) ([]byte, error) {
-	c := command(argv...)
+// checkedOutput returns a program's standard output if it succeeds. Its errors go to Patroni's log.
+func checkedOutput(argv ...string) ([]byte, error) {
+	c := newCommand(argv...)
 	c.Stdout = nil
 	out, err := c.Output()
 	if err != nil {

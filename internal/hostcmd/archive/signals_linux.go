@@ -7,7 +7,7 @@ import (
 )
 
 // dieOfSignals lets the signals of an immediate shutdown kill this process. Go would print its stacks to the server's
-// log and exit with 2, which PostgreSQL takes for an ordinary failure. os/signal cannot give them back to the kernel.
+// log and exit with 2, which PostgreSQL treats as an ordinary failure. os/signal cannot restore the default action.
 func dieOfSignals() {
 	var byDefault [4]uint64 // a struct sigaction
 	for _, signal := range []unix.Signal{unix.SIGQUIT, unix.SIGABRT} {

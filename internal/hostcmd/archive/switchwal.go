@@ -10,12 +10,12 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// SwitchWAL takes ROLE PSQL SOCKET PORT, where ROLE is the one that Patroni gives its callbacks. On a new leader it
-// waits until the promotion has ended, for an hour at most, and begins the next WAL segment. Otherwise it exits with 1.
+// SwitchWAL takes ROLE PSQL SOCKET PORT, where ROLE is what Patroni passes to its callbacks. On a new leader it waits
+// up to an hour for the promotion to finish, and then switches to the next WAL segment. Otherwise it exits with 1.
 //
-// A leader whose disk is full dies at the end of a segment, in the middle of a record. PostgreSQL lets the
-// other members ask for the segment after it, and wait until the new leader has got there: for hours, if
-// little is written. Patroni calls them streaming meanwhile.
+// A leader whose disk is full crashes at the end of a segment, in the middle of a record. The other members then
+// request the following segment, and wait until the new leader reaches it, which takes hours if little is written.
+// Patroni reports them as streaming meanwhile.
 func SwitchWAL() helper.Command { return helper.Command{Name: "switch-wal", Needs: 4, Run: switchWAL} }
 
 func switchWAL(ctx context.Context, args []string, _ helper.Stdio) (int, error) {

@@ -13,20 +13,20 @@ import (
 	"time"
 )
 
-// A server that was promoted while another leads must not archive its timeline: each server that starts would follow
-// that one, and in the end nobody could lead. PostgreSQL archives the history of a timeline before its WAL, so nothing
-// of it gets there.
-var errStray = errors.New("another member leads: the timeline of this server is not archived")
+// A server that was promoted while another member is the leader must not archive its timeline: every server that starts
+// would follow it, until none could become the leader. PostgreSQL archives a timeline's history file before its WAL, so
+// refusing that file keeps the whole timeline out of the archive.
+var errStray = errors.New("another member is the leader: the timeline of this server is not archived")
 
-// leadership is what Patroni says of the leader.
+// leadership is what Patroni reports about the leader.
 type leadership struct {
 	answered bool
-	another  bool // a member leads, and not this one
-	timeline int  // of that member; 0 until it tells
+	another  bool // another member is the leader
+	timeline int  // that member's timeline; 0 until it reports one
 }
 
-func (a *archiver) leadership() (leadership, error) {
-	out := output("timeout", "10", "patronictl", "-c", "/etc/patroni/config.yml", "list", "-f", "json")
+func (a *archiver) queryLeadership() (leadership, error) {
+	out := captureOutput("timeout", "10", "patronictl", "-c", "/etc/patroni/config.yml", "list", "-f", "json")
 	line, _, _ := bytes.Cut(out, []byte("\n"))
 	if !json.Valid(line) {
 		return leadership{}, nil
@@ -47,27 +47,27 @@ func (a *archiver) leadership() (leadership, error) {
 	return leadership{answered: members != nil}, nil
 }
 
-// refuseStray refuses a history while another member leads. Without an answer the last one counts: PostgreSQL tries
-// again and again, and on a busy host one of the answers comes too late.
+// refuseStray refuses a history file while another member is the leader. If Patroni does not respond, its last response
+// applies: PostgreSQL retries repeatedly, and on a busy host some query will time out.
 func (a *archiver) refuseStray(history string) error {
 	refused := a.Locks + "-refused-" + path.Base(history)
-	l, err := a.leadership()
+	l, err := a.queryLeadership()
 	switch {
 	case err != nil:
 		return err
 	case l.another:
-		mark(refused)
+		touchFile(refused)
 		return errStray
 	case l.answered:
 		_ = os.Remove(refused)
-	case exists(refused):
+	case fileExists(refused):
 		return errStray
 	}
 	return nil
 }
 
-// refuseDiverged guards what Patroni archives before a former leader follows another. Only the timelines from which
-// the leader comes may get there: it may have given another one the same number.
+// refuseDiverged checks what Patroni archives before a former leader follows a new one. Only ancestors of the leader's
+// timeline may be archived, because the leader may have reused another timeline's number.
 func (a *archiver) refuseDiverged(file string) error {
 	leaders, err := a.leadersLineage()
 	if err != nil {
@@ -75,31 +75,33 @@ func (a *archiver) refuseDiverged(file string) error {
 	}
 	diverged := func(name string) bool {
 		timeline := timelineOf(name)
-		return leaders != "" && !strings.HasPrefix(leaders, lineage("pg_wal/"+timeline+".history", int(hex(timeline))))
+		return leaders != "" && !strings.HasPrefix(leaders, readLineage("pg_wal/"+timeline+".history",
+			int(parseHex(timeline))))
 	}
 	if diverged(path.Base(file)) {
 		return errStray
 	}
-	if waits, _ := waiting(); slices.ContainsFunc(waits, diverged) {
-		return os.Setenv(async, "n") // pgBackRest would archive all that waits
+	if queued, _ := listUnarchived(); slices.ContainsFunc(queued, diverged) {
+		return os.Setenv(asyncVariable, "n") // pgBackRest would archive the whole queue
 	}
 	return nil
 }
 
-// lineage returns the timelines that a history names, each with its end, and then the history's own.
-func lineage(history string, own int) string {
+// readLineage returns the timelines in a history file, each with its end, followed by the file's own timeline.
+func readLineage(history string, own int) string {
 	text, _ := os.ReadFile(history) // the first timeline has none
 	var lines strings.Builder
-	for _, s := range switches(text) {
+	for _, s := range parseSwitches(text) {
 		lines.WriteString(s[0] + "\n")
 	}
 	return lines.String() + strconv.Itoa(own) + "\t"
 }
 
-// leadersLineage returns "" if no other member leads. It is asked for each segment, so an answer is kept for a minute.
+// leadersLineage returns "" if no other member is the leader. It is called for each segment, so the result is cached
+// for a minute.
 func (a *archiver) leadersLineage() (string, error) {
 	known := a.Locks + "-leads"
-	if age(known) <= 60 {
+	if fileAge(known) <= 60 {
 		text, _ := os.ReadFile(known)
 		return string(text), nil
 	}
@@ -112,21 +114,22 @@ func (a *archiver) leadersLineage() (string, error) {
 	if timeline == 0 {
 		return "", nil
 	}
-	text := lineage(history, timeline)
+	text := readLineage(history, timeline)
 	return text, os.WriteFile(known, []byte(text), 0o666)
 }
 
-// leadersTimeline fetches the history of that timeline. It returns 0 if no other member leads.
+// leadersTimeline returns the leader's timeline and fetches its history file. It returns 0 if no other member is the
+// leader.
 func (a *archiver) leadersTimeline(history string) (int, error) {
 	timeline := 0
-	for try := range 15 { // a new leader soon says its timeline, and archives the history
+	for try := range 15 { // a new leader soon reports its timeline and archives the history file
 		if try > 0 {
 			time.Sleep(a.Retry)
 		}
-		if len(a.answering(false)) == 0 {
+		if len(a.listReachable(false)) == 0 {
 			break
 		}
-		l, err := a.leadership()
+		l, err := a.queryLeadership()
 		switch {
 		case err != nil:
 			return 0, err
@@ -143,16 +146,16 @@ func (a *archiver) leadersTimeline(history string) (int, error) {
 			break
 		}
 	}
-	return 0, status(1)
+	return 0, exitStatus(1)
 }
 
 func (a *archiver) fetchHistory(timeline int, to string) (found, failed bool) {
-	if timeline <= 1 { // the first needs none
+	if timeline <= 1 { // the first timeline has no history file
 		return timeline == 1, false
 	}
-	for _, r := range a.answering(false) {
+	for _, r := range a.listReachable(false) {
 		code := a.archiveGet(r, true, fmt.Sprintf("%08X.history", timeline), to)
-		found, failed = found || code == 0, failed || code != missing
+		found, failed = found || code == 0, failed || code != exitMissing
 	}
 	return found, failed
 }

@@ -10,13 +10,13 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// taken is the reason why a repository is another cluster's.
-type taken string
+// takenError explains why a repository belongs to another cluster.
+type takenError string
 
-func (t taken) Error() string { return string(t) }
+func (t takenError) Error() string { return string(t) }
 
-// info is what `pgbackrest info` says of a stanza.
-type info struct {
+// stanzaInfo is the output of `pgbackrest info` for a stanza.
+type stanzaInfo struct {
 	Repo []struct {
 		Key    int
 		Status *struct {
@@ -47,40 +47,40 @@ const (
 	otherError   = 99
 )
 
-// vacant is asked before applications are let into a new cluster.
-func (a *archiver) vacant([]string) error {
+// checkVacant runs before applications are admitted to a new cluster.
+func (a *archiver) checkVacant([]string) error {
 	system, err := systemIdentifier(a.Data + "/global/pg_control")
 	if err != nil {
 		return err
 	}
 	var unread []string
 	for _, r := range a.Repositories {
-		name := "the repository in the shared folder"
+		name := "the repository in the shared directory"
 		if r.Host != "" {
 			name = "the repository at " + r.Host
 		}
-		has, code, message := a.read(r)
+		has, code, message := a.readRepository(r)
 		if code == otherError {
-			why, foreign := unreadable(message)
+			why, foreign := explainUnreadable(message)
 			if foreign {
-				return taken(name + " " + why)
+				return takenError(name + " " + why)
 			}
 			unread = append(unread, name+" "+why)
 			continue
 		}
-		// pgrun makes the cluster's folder on a backup host only if that host has never had the repository.
+		// pgrun creates the cluster's directory on a backup host only if that host has never had the repository.
 		if r.Hosted && code == noStanzaPath {
-			unread = append(unread, name+" has no folder backup/"+a.Stanza+": see whether its disk is mounted")
+			unread = append(unread, name+" has no directory backup/"+a.Stanza+": check whether its disk is mounted")
 		}
 		var archived string
 		for _, db := range has.DB {
 			archived = db.System.String()
 		}
 		if len(has.Backup) > 0 && archived != system {
-			return taken(fmt.Sprintf("%[1]s has backups of another cluster under the name %[2]s "+
+			return takenError(fmt.Sprintf("%[1]s has backups of another cluster under the name %[2]s "+
 				"(its data is %[3]s, and this cluster's is %[4]s). "+
-				"If this cluster is to have the data of those backups, run `pgrun restore.yml -e latest=true`; "+
-				"if nobody needs them, move the folders archive/%[2]s and backup/%[2]s of the repository away",
+				"To restore those backups into this cluster, run `pgrun restore.yml -e latest=true`; "+
+				"if nobody needs them, move the directories archive/%[2]s and backup/%[2]s of the repository away",
 				name, a.Stanza, archived, system))
 		}
 	}
@@ -90,21 +90,22 @@ func (a *archiver) vacant([]string) error {
 	return nil
 }
 
-// read returns what a repository has, and its status: otherError without a message, if it does not answer.
-func (a *archiver) read(r Repository) (has info, code int, message string) {
-	if !r.accepts(2 * time.Second) {
-		return info{}, otherError, ""
+// readRepository returns a repository's contents and status. If it does not respond, the status is otherError with no
+// message.
+func (a *archiver) readRepository(r Repository) (has stanzaInfo, code int, message string) {
+	if !r.isReachable(2 * time.Second) {
+		return stanzaInfo{}, otherError, ""
 	}
-	text := output("timeout", "20", "pgbackrest", "info", "--stanza="+a.Stanza, fmt.Sprint("--repo=", r.Number),
+	text := captureOutput("timeout", "20", "pgbackrest", "info", "--stanza="+a.Stanza, fmt.Sprint("--repo=", r.Number),
 		"--output=json", "--io-timeout=3")
 	for i, b := range text {
-		if b < ' ' || b > '~' { // a message may show the beginning of an encrypted file
+		if b < ' ' || b > '~' { // a message may contain the beginning of an encrypted file
 			text[i] = ' '
 		}
 	}
-	var stanzas []info
+	var stanzas []stanzaInfo
 	if json.Unmarshal(text, &stanzas) != nil || len(stanzas) == 0 {
-		return info{}, otherError, ""
+		return stanzaInfo{}, otherError, ""
 	}
 	has = stanzas[0]
 	for _, repo := range has.Repo {
@@ -112,7 +113,7 @@ func (a *archiver) read(r Repository) (has info, code int, message string) {
 			return has, repo.Status.Code, repo.Status.Message
 		}
 	}
-	return info{}, otherError, ""
+	return stanzaInfo{}, otherError, ""
 }
 
 var (
@@ -123,19 +124,20 @@ var (
 	firstLine    = regexp.MustCompile(`.+`)
 )
 
-// unreadable explains pgBackRest's message, and reports whether it shows that the repository is another cluster's.
-func unreadable(message string) (why string, foreign bool) {
+// explainUnreadable explains pgBackRest's message, and reports whether it shows that the repository belongs to another
+// cluster.
+func explainUnreadable(message string) (why string, foreign bool) {
 	if accessDenied.MatchString(message) {
 		return "serves other database hosts, and may have their backups: run site.yml on the backup host too", true
 	}
 	if wrongCipher.MatchString(message) && !aboutTLS.MatchString(message) {
-		return "cannot be read with pgbackrest.cipher_pass: write the password with which it was made", true
+		return "cannot be read with pgbackrest.cipher_pass: set the password with which it was created", true
 	}
-	if s3 := s3Message.FindStringSubmatch(message); s3 != nil { // below all headers
+	if s3 := s3Message.FindStringSubmatch(message); s3 != nil { // it follows all the headers
 		message = s3[1]
 	}
 	if line := firstLine.FindString(message); line != "" {
 		return fmt.Sprintf("cannot be read (%.300s)", line), false
 	}
-	return "cannot be read: see that it runs, and that its firewall lets this host in", false
+	return "cannot be read: check that it is running, and that its firewall allows this host", false
 }

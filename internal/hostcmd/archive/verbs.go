@@ -1,10 +1,11 @@
-// Package archive holds the verbs that PostgreSQL and Patroni call to archive WAL and to fetch it.
+// Package archive holds the helper commands that PostgreSQL and Patroni call to archive and fetch WAL.
 //
-// A server that takes over first asks for WAL, and one that stops first archives what it has. A repository that is
-// gone or hangs must not hold them up, so then these fail soon: PostgreSQL keeps the segment, or streams it from
-// another server. They fail with 1, since PostgreSQL ends its archiver or its recovery at a code above 125.
+// A server requests WAL before its promotion, and archives its remaining WAL before it shuts down. A repository that is
+// down or hangs must not delay either, so the commands fail fast then: PostgreSQL keeps the segment, or streams it from
+// another server. They exit with 1, because PostgreSQL aborts its archiver or its recovery on a code above 125.
 //
-// The verbs own their process: they change its folder, and pgBackRest inherits its streams or replaces it.
+// The commands own their process: they change its working directory, and pgBackRest inherits its streams or replaces
+// it.
 package archive
 
 import (
@@ -18,76 +19,78 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// Settings are the JSON file that is the first argument of all verbs but GetWAL and SwitchWAL.
-// They are a stored format.
+// Settings is the JSON file that is the first argument of all commands except GetWAL and SwitchWAL. It is a stored
+// format.
 type Settings struct {
 	Stanza       string       `json:"stanza"`
 	Member       string       `json:"member"` // this host's name in Patroni
 	Data         string       `json:"data"`
-	WAL          string       `json:"wal,omitempty"` // the folder, if it is not in Data
-	QueueMB      int64        `json:"queue_mb"`      // how much WAL may wait
+	WAL          string       `json:"wal,omitempty"` // the WAL directory, if it is outside Data
+	QueueMB      int64        `json:"queue_mb"`      // the limit of the archive queue
 	Repositories []Repository `json:"repositories"`
 	Source       *Source      `json:"source,omitempty"`
 }
 
-// Source is the archive of the other side, which a standby cluster reads in place of its own.
+// Source is the other cluster's archive, which a standby cluster reads instead of its own.
 type Source struct {
 	Stanza       string       `json:"stanza"`
 	Repositories []Repository `json:"repositories"`
 }
 
-// SourceConfig is pgBackRest's configuration for it.
+// SourceConfig is pgBackRest's configuration file for the Source.
 const SourceConfig = "/etc/pgbackrest/source.conf"
 
 // Repository is a place where WAL is kept.
 type Repository struct {
 	Number int    `json:"number"`
-	Name   string `json:"name"`           // for as long as the repository exists, while its number may change
-	Host   string `json:"host,omitempty"` // "" for a folder
+	Name   string `json:"name"`           // stable, whereas the number may change
+	Host   string `json:"host,omitempty"` // "" for a directory
 	Port   string `json:"port,omitempty"`
 	Hosted bool   `json:"hosted,omitempty"` // on a backup host
 }
 
-// Config is where pgBackRest's configuration for archiving to this repository alone is.
+// Config returns the path of pgBackRest's configuration for archiving to this repository only.
 func (r Repository) Config() string { return "/etc/pgbackrest/push-" + r.Name + ".conf" }
 
-// Locks is the folder of pgBackRest's locks on a database host.
+// Locks is the directory of pgBackRest's locks on a database host.
 const Locks = "/run/postgresql/pgbackrest"
 
 // exitTaken is runner.ArchiveTaken.
 const exitTaken = 6
 
-// archiver is the settings, and what is the same on all hosts.
+// archiver holds the settings, and the values that are the same on all hosts.
 type archiver struct {
 	Settings
-	Locks       string // the folder of locks, and the beginning of the names of files that last until a boot
+	Locks       string // the lock directory, and the path prefix of marker files that last until a reboot
 	Spool, Logs string
-	Longest     int           // seconds for a segment of 16 MB
-	Overdue     int64         // seconds after which waiting WAL may be dropped from a full disk
-	Retry       time.Duration // between questions about the leader
+	Longest     int           // timeout in seconds for a 16 MB segment
+	Overdue     int64         // seconds after which queued WAL may be dropped from a full disk
+	Retry       time.Duration // the interval between queries for the leader
 	options     []string      // for archive-get
 }
 
-// Verbs lists the verbs of this package.
+// Verbs lists the helper commands of this package.
 func Verbs() []helper.Command {
 	return []helper.Command{WAL(), PushAll(), Inherited(), Vacant(), CopyReplica(), GetWAL(), SwitchWAL()}
 }
 
 // WAL is archive_command with `push FILE`, and restore_command with `get NAME FILE`.
-func WAL() helper.Command { return configured("wal", (*archiver).wal) }
+func WAL() helper.Command { return withSettings("wal", (*archiver).runWAL) }
 
-// PushAll archives FILE in several repositories. WAL does that itself; the archive_command of earlier releases, which
-// may be running while it is replaced, calls this.
-func PushAll() helper.Command { return configured("push-all", (*archiver).pushAllFor) }
+// PushAll archives FILE to several repositories. WAL does that itself; this is for the archive_command of earlier
+// releases, which may be running while it is replaced.
+func PushAll() helper.Command { return withSettings("push-all", (*archiver).pushAllFor) }
 
-// Inherited has a new leader archive what the former one had not.
-func Inherited() helper.Command { return configured("archive-inherited", (*archiver).inherit) }
+// Inherited makes a new leader archive the WAL that the former one did not.
+func Inherited() helper.Command {
+	return withSettings("archive-inherited", (*archiver).archiveInherited)
+}
 
-// Vacant exits with 6 if a repository is another cluster's, and otherwise with 1 if one cannot be read.
-func Vacant() helper.Command { return configured("vacant", (*archiver).vacant) }
+// Vacant exits with 6 if a repository belongs to another cluster, and otherwise with 1 if one cannot be read.
+func Vacant() helper.Command { return withSettings("vacant", (*archiver).checkVacant) }
 
 // CopyReplica is Patroni's method to create a replica from a backup.
-func CopyReplica() helper.Command { return configured("copy-replica", (*archiver).copyReplica) }
+func CopyReplica() helper.Command { return withSettings("copy-replica", (*archiver).copyReplica) }
 
 // GetWAL is the restore_command of a restored server: STANZA REPOSITORIES NAME FILE. Run it with [Crash].
 func GetWAL() helper.Command {
@@ -97,25 +100,25 @@ func GetWAL() helper.Command {
 	}}
 }
 
-// Crash is the variable with which a failure of Go's runtime, for want of memory or threads, ends in a signal.
-// PostgreSQL would take the usual exit code 2 for the end of the archive.
+// Crash is the environment variable that makes a Go runtime failure, such as running out of memory or threads, end with
+// a signal. PostgreSQL would treat the usual exit code 2 as the end of the archive.
 const Crash = "GOTRACEBACK=crash"
 
-func configured(name string, do func(*archiver, []string) error) helper.Command {
+func withSettings(name string, do func(*archiver, []string) error) helper.Command {
 	return helper.Command{Name: name, Run: func(_ context.Context, args []string, _ helper.Stdio) (int, error) {
 		prepareProcess()
 		if len(args) == 0 {
-			return 1, errors.New("the first argument must be the file with the settings")
+			return 1, errors.New("the first argument must be the settings file")
 		}
-		a, err := load(args[0])
+		a, err := loadArchiver(args[0])
 		if err != nil {
-			return 1, fmt.Errorf("%s: %w: site.yml writes it again", args[0], err)
+			return 1, fmt.Errorf("%s: %w: run site.yml to rewrite it", args[0], err)
 		}
 		return exitCode(do(a, args[1:]))
 	}}
 }
 
-func load(path string) (*archiver, error) {
+func loadArchiver(path string) (*archiver, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
@@ -128,17 +131,17 @@ func load(path string) (*archiver, error) {
 		return nil, err
 	}
 	if a.Stanza == "" || a.QueueMB <= 0 || len(a.Repositories) == 0 { // WAL would be dropped
-		return nil, errors.New("the stanza, the limit to waiting WAL or the repositories are missing")
+		return nil, errors.New("the stanza, the archive queue limit or the repositories are missing")
 	}
 	return a, nil
 }
 
-func (a *archiver) wal(args []string) error {
+func (a *archiver) runWAL(args []string) error {
 	switch {
 	case len(args) == 2 && args[0] == "push":
-		return a.push(args[1])
+		return a.pushFile(args[1])
 	case len(args) == 3 && args[0] == "get":
-		return a.get(args[1], args[2])
+		return a.getFile(args[1], args[2])
 	}
 	return errors.New("usage: wal push FILE, or wal get NAME FILE")
 }

@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// TestMain also stands for pgrun: exit codes, signals and exec show only in a process of its own.
+// TestMain also stands in for pgrun: exit codes, signals and exec can only be tested in a separate process.
 func TestMain(m *testing.M) {
 	settings := os.Getenv("TEST_ARCHIVER")
 	if settings == "" {
@@ -28,9 +28,9 @@ func TestMain(m *testing.M) {
 	}
 	prepareProcess()
 	code, err := exitCode(map[string]func([]string) error{
-		"wal": a.wal, "push-all": a.pushAllFor, "archive-inherited": a.inherit, "vacant": a.vacant,
+		"wal": a.runWAL, "push-all": a.pushAllFor, "archive-inherited": a.archiveInherited, "vacant": a.checkVacant,
 		"copy-replica": a.copyReplica,
-		"get-wal":      func(args []string) error { return status(getWAL(args, 0)) },
+		"get-wal":      func(args []string) error { return exitStatus(getWAL(args, 0)) },
 	}[os.Args[1]](os.Args[2:]))
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -38,14 +38,14 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// server is a database host in one folder. The programs that the verbs call there are fakes.
+// server is a database host in one directory. The programs that the helper commands call there are fakes.
 type server struct {
 	*testing.T
 	archiver
 	dir string
 }
 
-// newServer has so many backup hosts, which all answer.
+// newServer returns a server with the given number of backup hosts, all reachable.
 func newServer(t *testing.T, repositories int) *server {
 	dir := t.TempDir()
 	s := &server{t, archiver{
@@ -61,11 +61,11 @@ func newServer(t *testing.T, repositories int) *server {
 		host, port, _ := net.SplitHostPort(l.Addr().String())
 		s.Repositories = append(s.Repositories, Repository{n, fmt.Sprint("backup", n), host, port, true})
 	}
-	s.write("global/pg_control", "identity and more")
+	s.writeFile("global/pg_control", "identity and more")
 	return s
 }
 
-// closedPort is one on which nobody listens any more.
+// closedPort returns a port on which nothing listens any more.
 func closedPort(t *testing.T) string {
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -75,7 +75,7 @@ func closedPort(t *testing.T) string {
 	return fmt.Sprint(l.Addr().(*net.TCPAddr).Port)
 }
 
-func (s *server) write(name, text string) {
+func (s *server) writeFile(name, text string) {
 	s.Helper()
 	path := filepath.Join(s.dir, name)
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o750), os.WriteFile(path, []byte(text), 0o750)); err != nil {
@@ -83,42 +83,44 @@ func (s *server) write(name, text string) {
 	}
 }
 
-// text is "" for a file that is not there.
-func (s *server) text(name string) string {
+// readFile is "" for a file that is not there.
+func (s *server) readFile(name string) string {
 	text, _ := os.ReadFile(filepath.Join(s.dir, name))
 	return string(text)
 }
 
-func (s *server) fake(program, script string) { s.write("bin/"+program, "#!/bin/sh\n"+script+"\n") }
+func (s *server) fakeProgram(program, script string) {
+	s.writeFile("bin/"+program, "#!/bin/sh\n"+script+"\n")
+}
 
-// waits has so many segments of 16 MB wait.
-func (s *server) waits(segments int) {
+// queueSegments queues the given number of 16 MB segments.
+func (s *server) queueSegments(segments int) {
 	s.Helper()
 	if err := errors.Join(os.RemoveAll(s.dir+"/pg_wal"), os.RemoveAll(s.Spool)); err != nil {
 		s.Fatal(err)
 	}
 	for i := range segments {
-		s.segment(fmt.Sprintf("%024d", i+1), ".ready")
+		s.addSegment(fmt.Sprintf("%024d", i+1), ".ready")
 	}
 }
 
-func (s *server) segment(name, state string) {
+func (s *server) addSegment(name, state string) {
 	s.Helper()
-	s.write("pg_wal/"+name, "")
+	s.writeFile("pg_wal/"+name, "")
 	if state != "" {
-		s.write("pg_wal/archive_status/"+name+state, "")
+		s.writeFile("pg_wal/archive_status/"+name+state, "")
 	}
 	if err := os.Truncate(filepath.Join(s.dir, "pg_wal", name), 16<<20); err != nil {
 		s.Fatal(err)
 	}
 }
 
-func segment(timeline, log, number int) string {
+func segmentName(timeline, log, number int) string {
 	return fmt.Sprintf("%08X%08X%08X", timeline, log, number)
 }
 
-// command runs in the data folder, unless it has a path from the root: Patroni runs elsewhere.
-func (s *server) command(args ...string) *exec.Cmd {
+// buildCommand runs in the data directory, unless it has an absolute path: Patroni runs elsewhere.
+func (s *server) buildCommand(args ...string) *exec.Cmd {
 	settings, err := json.Marshal(s.archiver)
 	if err != nil {
 		s.Fatal(err)
@@ -131,21 +133,21 @@ func (s *server) command(args ...string) *exec.Cmd {
 	return c
 }
 
-func (s *server) try(args ...string) (out string, code int) {
-	c := s.command(args...)
+func (s *server) runHelper(args ...string) (out string, code int) {
+	c := s.buildCommand(args...)
 	text, _ := c.CombinedOutput()
 	return string(text), c.ProcessState.ExitCode()
 }
 
 // Without a limit or a repository, every segment would count as dropped or as archived.
-func TestSettingsThatAreNotWholeArchiveNothing(t *testing.T) {
+func TestIncompleteSettingsArchiveNothing(t *testing.T) {
 	s := newServer(t, 0)
 	for _, text := range []string{
 		"", "{}", `{"stanza": "orders", "queue_mb": 64}`, `{"stanza": "orders", "repositories": [{}, {}]}`,
 	} {
-		s.write("archive.json", text)
+		s.writeFile("archive.json", text)
 		code, err := WAL().Run(context.Background(), []string{s.dir + "/archive.json", "push", "pg_wal/x"}, helper.Stdio{})
-		if code != 1 || err == nil || !strings.Contains(err.Error(), "site.yml writes it again") {
+		if code != 1 || err == nil || !strings.Contains(err.Error(), "run site.yml to rewrite it") {
 			t.Errorf("%q: %d, %v", text, code, err)
 		}
 	}
@@ -153,27 +155,27 @@ func TestSettingsThatAreNotWholeArchiveNothing(t *testing.T) {
 
 func TestSettingsAreAStoredFormat(t *testing.T) {
 	s := newServer(t, 0)
-	s.write("archive.json", `{"stanza": "orders", "member": "db1", "data": "/d", "wal": "/w", "queue_mb": 64,
+	s.writeFile("archive.json", `{"stanza": "orders", "member": "db1", "data": "/d", "wal": "/w", "queue_mb": 64,
 		"repositories": [{"number": 1, "name": "backup1", "host": "10.0.0.31", "port": "8432", "hosted": true}]}`)
 	const want = "&{{orders db1 /d /w 64 [{1 backup1 10.0.0.31 8432 true}] <nil>} " +
 		"/run/postgresql/pgbackrest /var/spool/pgbackrest /var/log/pgbackrest 15 600 2s []}"
-	if a, err := load(s.dir + "/archive.json"); err != nil || fmt.Sprint(a) != want {
+	if a, err := loadArchiver(s.dir + "/archive.json"); err != nil || fmt.Sprint(a) != want {
 		t.Errorf("%v, %v", a, err)
 	}
 }
 
-// PostgreSQL signals the process group when it stops, and must not take what follows for an answer.
+// PostgreSQL signals the process group when it stops, and must not mistake the resulting exit for a normal one.
 func TestSignalsKill(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGABRT} {
 		for _, args := range [][]string{{"wal", "push", "pg_wal/x"}, {"get-wal", "orders", "1", "x", "y"}} {
 			s := newServer(t, 1)
-			s.fake("pgbackrest", "touch begun; exec sleep 900")
-			c := s.command(args...)
+			s.fakeProgram("pgbackrest", "touch begun; exec sleep 900")
+			c := s.buildCommand(args...)
 			c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 			if err := c.Start(); err != nil {
 				t.Fatal(err)
 			}
-			for end := time.Now().Add(time.Minute); !exists(s.dir+"/begun") && time.Now().Before(end); {
+			for end := time.Now().Add(time.Minute); !fileExists(s.dir+"/begun") && time.Now().Before(end); {
 				time.Sleep(5 * time.Millisecond)
 			}
 			_ = syscall.Kill(-c.Process.Pid, signal)

@@ -18,24 +18,24 @@ var droppedLine = regexp.MustCompile(`^([\d-]+ [\d:]+)\.\d+ P\d+ +` + droppedWor
 const (
 	// DroppedMetric is the time at which WAL was last dropped.
 	DroppedMetric = "pgrun_wal_dropped_timestamp_seconds"
-	recentBytes   = 16 << 20 // more than a log grows between two looks
+	recentBytes   = 16 << 20 // more than a log grows between two checks
 	droppedWords  = "WARN: dropped WAL file '"
 )
 
-// Dropped is `tell-dropped FILE LOG...`. It writes when WAL was last dropped, because too much waited
-// for the repository. PostgreSQL takes that for archived, so only these logs know.
+// Dropped is `tell-dropped FILE LOG...`. It writes the time at which WAL was last dropped because the archive queue was
+// too long. PostgreSQL treats such WAL as archived, so only these logs record the loss.
 func Dropped() helper.Command {
 	return helper.Command{Name: "tell-dropped", Run: func(_ context.Context, args []string, _ helper.Stdio) (int, error) {
 		if len(args) == 0 {
-			return broken, errors.New("tell-dropped needs a file and logs")
+			return exitBroken, errors.New("tell-dropped needs a file and logs")
 		}
-		last := former(args[0])[DroppedMetric] // the line may have left the log
+		last := readSamples(args[0])[DroppedMetric] // the line may have been rotated out of the log
 		for _, log := range args[1:] {
 			last = max(last, lastDropped(log+".1"), lastDropped(log))
 		}
 		var g gauges
 		g.add(DroppedMetric, "When WAL was last dropped that the repository lacks; 0 if never.", samples{"": last})
-		return 0, save(args[0], g.String())
+		return 0, saveFile(args[0], g.String())
 	}}
 }
 
@@ -49,13 +49,13 @@ func lastDropped(log string) (last int64) {
 		return 0
 	}
 	defer file.Close()
-	_, _ = file.Seek(-recentBytes, io.SeekEnd) // which fails for a shorter log: all of that is read
+	_, _ = file.Seek(-recentBytes, io.SeekEnd) // fails for a shorter log, which is then read in full
 	for lines, line := bufio.NewReader(file), ""; err == nil; {
 		if line, err = lines.ReadString('\n'); !strings.Contains(line, droppedWords) {
 			continue
 		}
 		if found := droppedLine.FindStringSubmatch(line); found != nil {
-			at, _ := time.ParseInLocation(time.DateTime, found[1], time.Local) // the zero time is before all
+			at, _ := time.ParseInLocation(time.DateTime, found[1], time.Local) // on error, the zero time loses to any other
 			last = max(last, at.Unix())
 		}
 	}

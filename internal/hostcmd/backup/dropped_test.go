@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// The time counts that the log has, also when its line is no longer there.
+// The time from the log is kept even after its line is gone.
 func TestDroppedWAL(t *testing.T) {
 	dir := t.TempDir()
 	log, file := filepath.Join(dir, "orders.log"), filepath.Join(dir, "dropped.prom")

@@ -17,10 +17,10 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// samples are values by their labels in braces, or by name and labels.
+// samples maps a label set in braces, optionally preceded by the metric name, to a value.
 type samples map[string]int64
 
-// gauges is a file for Prometheus.
+// gauges builds a file in Prometheus's text format.
 type gauges struct{ strings.Builder }
 
 func (g *gauges) add(name, help string, values samples) {
@@ -30,8 +30,8 @@ func (g *gauges) add(name, help string, values samples) {
 	}
 }
 
-// former returns the samples that a file has, if it can be read.
-func former(file string) samples {
+// readSamples returns the samples in a file, if it can be read.
+func readSamples(file string) samples {
 	text, _ := os.ReadFile(file)
 	all := samples{}
 	for line := range strings.Lines(string(text)) {
@@ -43,94 +43,94 @@ func former(file string) samples {
 	return all
 }
 
-// withdraw removes the metrics of a former leader: another host takes the backups now.
-func withdraw(file string) error {
+// removeMetrics removes the metrics of a former leader: another host takes the backups now.
+func removeMetrics(file string) error {
 	if err := os.Remove(file); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-func (h host) labels(more ...string) string {
+func (h host) formatLabels(more ...string) string {
 	return "{" + strings.Join(append([]string{`cluster="` + h.Stanza + `"`}, more...), ",") + "}"
 }
 
-func (h host) sample(value int64) samples { return samples{h.labels(): value} }
+func (h host) newSample(value int64) samples { return samples{h.formatLabels(): value} }
 
-// Metrics is `tell-metrics SETTINGS backup|trial`, which root runs after each backup and each trial.
-func Metrics() helper.Command { return configured("tell-metrics", host.metrics) }
+// Metrics is `tell-metrics SETTINGS backup|trial`, which root runs after each backup and each restore test.
+func Metrics() helper.Command { return withSettings("tell-metrics", host.writeMetrics) }
 
-func (h host) metrics(ctx context.Context, args []string) (int, error) {
-	if !exists(h.Metrics) {
+func (h host) writeMetrics(ctx context.Context, args []string) (int, error) {
+	if !fileExists(h.Metrics) {
 		return 0, nil // the host is not monitored
 	}
-	file, tell := h.Metrics+"/pgrun_backup.prom", h.backupMetrics
+	file, collect := h.Metrics+"/pgrun_backup.prom", h.backupMetrics
 	if slices.Contains(args, "trial") {
-		file, tell = h.Metrics+"/pgrun_backup_trial.prom", h.trialMetrics
+		file, collect = h.Metrics+"/pgrun_backup_trial.prom", h.restoreTestMetrics
 	}
 	failed := int64(1)
 	switch os.Getenv("SERVICE_RESULT") {
 	case "exec-condition":
-		return 0, withdraw(file)
+		return 0, removeMetrics(file)
 	case "success", "":
 		failed = 0
 	}
 	var g gauges
-	if err := tell(ctx, &g, failed); err != nil {
+	if err := collect(ctx, &g, failed); err != nil {
 		return 1, err
 	}
-	return 0, save(file, g.String())
+	return 0, saveFile(file, g.String())
 }
 
-func (h host) trialMetrics(ctx context.Context, g *gauges, failed int64) error {
-	g.add("pgrun_backup_verify_failed", "Whether the last trial of a backup failed.", h.sample(failed))
+func (h host) restoreTestMetrics(ctx context.Context, g *gauges, failed int64) error {
+	g.add("pgrun_backup_verify_failed", "Whether the last trial of a backup failed.", h.newSample(failed))
 	if !isFile(h.Trial.Report) {
 		return nil
 	}
-	// Not as root: that user could make the report a link to any file.
-	text, _ := h.output(ctx, h.asUser("head", "-c", "65536", h.Trial.Report)...)
+	// Do not read it as root: the backup user could make the report a symlink to any file.
+	text, _ := h.captureOutput(ctx, h.asUser("head", "-c", "65536", h.Trial.Report)...)
 	var last Report
 	if err := json.Unmarshal([]byte(text), &last); err != nil {
 		return fmt.Errorf("%s: %w", h.Trial.Report, err)
 	}
 	const name = "pgrun_backup_verified_"
-	g.add(name+"timestamp_seconds", "When a backup was last restored and checked.", h.sample(last.Ended))
-	g.add(name+"restore_seconds", "How long that restore took.", h.sample(last.Seconds))
+	g.add(name+"timestamp_seconds", "When a backup was last restored and checked.", h.newSample(last.Ended))
+	g.add(name+"restore_seconds", "How long that restore took.", h.newSample(last.Seconds))
 	if last.Age != nil {
-		g.add(name+"age_seconds", "How old the newest data was then that could be restored.", h.sample(*last.Age))
+		g.add(name+"age_seconds", "How old the newest data was then that could be restored.", h.newSample(*last.Age))
 	}
 	return nil
 }
 
 func (h host) backupMetrics(ctx context.Context, g *gauges, failed int64) error {
 	const name = "pgrun_backup_"
-	g.add(name+"last_failed", "Whether the last backup failed.", h.sample(failed))
-	has, err := h.info(ctx, h.asUser(h.infoCommand("--io-timeout=3")...))
+	g.add(name+"last_failed", "Whether the last backup failed.", h.newSample(failed))
+	has, err := h.readInfo(ctx, h.asUser(h.infoCommand("--io-timeout=3")...))
 	if err != nil {
 		return err
 	}
-	last, there := has.Last(0)
-	if !there {
+	last, found := has.Last(0)
+	if !found {
 		return nil
 	}
-	ended := samples{h.labels(`type="any"`): last.Timestamp.Stop}
+	ended := samples{h.formatLabels(`type="any"`): last.Timestamp.Stop}
 	for _, b := range has.Backups {
-		ended[h.labels("type="+strconv.Quote(b.Type))] = b.Timestamp.Stop
+		ended[h.formatLabels("type="+strconv.Quote(b.Type))] = b.Timestamp.Stop
 	}
 	g.add(name+"last_success_timestamp_seconds", "When the newest backup of a kind ended.", ended)
-	g.add(name+"size_bytes", "Size of the database in the newest backup.", h.sample(last.Info.Size))
+	g.add(name+"size_bytes", "Size of the database in the newest backup.", h.newSample(last.Info.Size))
 	g.add(name+"oldest_timestamp_seconds", "Since when the cluster can be restored.",
-		h.sample(has.Backups[0].Timestamp.Stop))
+		h.newSample(has.Backups[0].Timestamp.Stop))
 	if h.Trial.Scheduled {
-		// Backups expire, so the age of the oldest does not say for how long none was tried.
+		// Backups expire, so the age of the oldest one does not show how long there has been no restore test.
 		const first = name + "first_seen_timestamp_seconds"
-		seen := cmp.Or(former(h.Metrics + "/pgrun_backup.prom")[first+h.labels()], time.Now().Unix())
-		g.add(first, "When the host first told of a backup.", h.sample(seen))
+		seen := cmp.Or(readSamples(h.Metrics + "/pgrun_backup.prom")[first+h.formatLabels()], time.Now().Unix())
+		g.add(first, "When the host first told of a backup.", h.newSample(seen))
 	}
 	return nil
 }
 
-// isFile is false for a pipe, at which root would wait.
+// isFile is false for a named pipe, on which root would block.
 func isFile(path string) bool {
 	stat, err := os.Stat(path)
 	return err == nil && stat.Mode().IsRegular()

@@ -9,10 +9,10 @@ import (
 	"time"
 )
 
-// tells returns the value of a metric after a backup or a trial, "" if there is none.
-func (b backupHost) tells(what, file, metric string) string {
+// metricAfter returns the value of a metric after a backup or a restore test, or "" if there is none.
+func (b backupHost) metricAfter(what, file, metric string) string {
 	b.Helper()
-	b.run("tell-metrics", what)
+	b.mustRun("tell-metrics", what)
 	text, err := os.ReadFile(filepath.Join(b.dir, file))
 	if err != nil {
 		b.Fatal(err)
@@ -24,25 +24,25 @@ func (b backupHost) tells(what, file, metric string) string {
 	return string(found[1])
 }
 
-// The alert about backups that nobody tries counts from the first one on, whichever are left.
+// The alert about untested backups counts from the first backup, even after that has expired.
 func TestFirstBackupStaysKnown(t *testing.T) {
 	const first = "pgrun_backup_first_seen_timestamp_seconds"
 	b, began := newBackupHost(t), time.Now().Unix()
-	has := func(backups string) { b.write("runuser", "#!/bin/sh\necho '[{\"backup\": ["+backups+"]}]'\n") }
+	has := func(backups string) { b.writeFile("runuser", "#!/bin/sh\necho '[{\"backup\": ["+backups+"]}]'\n") }
 	has("")
-	if got := b.tells("backup", "pgrun_backup.prom", first); got != "" {
+	if got := b.metricAfter("backup", "pgrun_backup.prom", first); got != "" {
 		t.Errorf("without a backup: %s", got)
 	}
 	const backup = `{"type": "full", "timestamp": {"stop": 1000000000}, "info": {"size": 1}}`
 	has(backup)
 	var seen int64
-	if _, err := fmt.Sscan(b.tells("backup", "pgrun_backup.prom", first), &seen); err != nil || seen < began ||
+	if _, err := fmt.Sscan(b.metricAfter("backup", "pgrun_backup.prom", first), &seen); err != nil || seen < began ||
 		seen > time.Now().Unix() {
 		t.Errorf("the first backup: %d, %v", seen, err)
 	}
-	b.write("pgrun_backup.prom", first+`{cluster="orders"} 1234567890`+"\n")
+	b.writeFile("pgrun_backup.prom", first+`{cluster="orders"} 1234567890`+"\n")
 	for range 2 {
-		if got := b.tells("backup", "pgrun_backup.prom", first); got != "1234567890" {
+		if got := b.metricAfter("backup", "pgrun_backup.prom", first); got != "1234567890" {
 			t.Errorf("later: %s", got)
 		}
 	}
@@ -51,12 +51,12 @@ func TestFirstBackupStaysKnown(t *testing.T) {
 func TestMetricsOfBackups(t *testing.T) {
 	b := newBackupHost(t)
 	b.settings.Trial.Scheduled = false
-	b.write("runuser", `#!/bin/sh
+	b.writeFile("runuser", `#!/bin/sh
 echo '[{"backup": [{"type": "full", "timestamp": {"stop": 10}},
   {"type": "diff", "timestamp": {"stop": 20}, "info": {"size": 3}}]}]'
 `)
 	t.Setenv("SERVICE_RESULT", "exit-code")
-	b.run("tell-metrics", "backup")
+	b.mustRun("tell-metrics", "backup")
 	const want = `# HELP pgrun_backup_last_failed Whether the last backup failed.
 # TYPE pgrun_backup_last_failed gauge
 pgrun_backup_last_failed{cluster="orders"} 1
@@ -72,11 +72,11 @@ pgrun_backup_size_bytes{cluster="orders"} 3
 # TYPE pgrun_backup_oldest_timestamp_seconds gauge
 pgrun_backup_oldest_timestamp_seconds{cluster="orders"} 10
 `
-	if got := b.read("pgrun_backup.prom"); got != want {
+	if got := b.readFile("pgrun_backup.prom"); got != want {
 		t.Errorf("%s\nwant\n%s", got, want)
 	}
 	t.Setenv("SERVICE_RESULT", "exec-condition")
-	if b.run("tell-metrics", "backup"); b.read("pgrun_backup.prom") != "" {
+	if b.mustRun("tell-metrics", "backup"); b.readFile("pgrun_backup.prom") != "" {
 		t.Error("a former leader still tells of backups")
 	}
 }

@@ -15,45 +15,45 @@ import (
 	"github.com/pgrun/pgrun/roles/pgbackrest/repo"
 )
 
-// catchUpPause is between two backups for missing WAL. If some is missing all the time, backups every
-// hour would only slow the archive down.
+// catchUpPause is the minimum time between two backups triggered by missing WAL. If WAL keeps going missing, hourly
+// backups would only slow down archiving.
 const catchUpPause = 6 * time.Hour
 
-// Missing is `tell-missing SETTINGS`, which root runs. It writes how many segments of WAL each repository
-// lacks. A restore cannot pass the first of them, so it has a backup taken if there is none since then.
-func Missing() helper.Command { return configured("tell-missing", host.missing) }
+// Missing is `tell-missing SETTINGS`, which root runs. It writes how many WAL segments each repository lacks. A restore
+// cannot get past the first gap, so it starts a backup if none was taken after the gap.
+func Missing() helper.Command { return withSettings("tell-missing", host.reportMissing) }
 
-func (h host) missing(ctx context.Context, _ []string) (int, error) {
+func (h host) reportMissing(ctx context.Context, _ []string) (int, error) {
 	const name = "pgrun_backup_wal_"
 	file, began := h.Missing+"/pgrun_missing.prom", time.Now()
-	if h.Socket != "" && !h.leads(ctx, h.asUser()...) {
-		return 0, withdraw(file)
+	if h.Socket != "" && !h.isLeader(ctx, h.asUser()...) {
+		return 0, removeMetrics(file)
 	}
-	labels := func(number int) string { return h.labels(`repository="` + h.Repositories[number] + `"`) }
-	all, since, looked, before := samples{}, samples{}, samples{}, former(file)
-	for number := range h.Repositories { // a look that never succeeds counts from the first one on
-		looked[labels(number)] = cmp.Or(before[name+"looked_timestamp_seconds"+labels(number)], began.Unix())
+	labels := func(number int) string { return h.formatLabels(`repository="` + h.Repositories[number] + `"`) }
+	all, since, checked, before := samples{}, samples{}, samples{}, readSamples(file)
+	for number := range h.Repositories { // if no check ever succeeds, the age counts from the first attempt
+		checked[labels(number)] = cmp.Or(before[name+"looked_timestamp_seconds"+labels(number)], began.Unix())
 	}
 	publish := func() error {
 		var g gauges
 		g.add(name+"missing_segments", "Segments that a repository lacks since its oldest backup.", all)
 		g.add(name+"missing_since_last_segments", "Segments that a repository lacks since its last backup.", since)
-		g.add(name+"looked_timestamp_seconds", "When a look for missing segments last succeeded.", looked)
-		return save(file, g.String())
+		g.add(name+"looked_timestamp_seconds", "When a look for missing segments last succeeded.", checked)
+		return saveFile(file, g.String())
 	}
-	if !exists(file) { // this look may be ended from outside
+	if !fileExists(file) { // this check may be killed before it finishes
 		if err := publish(); err != nil {
 			return 1, err
 		}
 	}
 	var failed error
 	for _, number := range slices.Sorted(maps.Keys(h.Repositories)) {
-		lacks, err := h.lacks(ctx, number, began)
+		lacks, err := h.findMissingWAL(ctx, number, began)
 		if err != nil {
 			failed = errors.Join(failed, fmt.Errorf("%s: %w", h.Repositories[number], err))
 			continue
 		}
-		looked[labels(number)] = time.Now().Unix()
+		checked[labels(number)] = time.Now().Unix()
 		if lacks != nil {
 			all[labels(number)], since[labels(number)] = lacks.SinceOldest, lacks.SinceLast
 		}
@@ -64,15 +64,16 @@ func (h host) missing(ctx context.Context, _ []string) (int, error) {
 	return 0, errors.Join(failed, h.catchUp(ctx, since))
 }
 
-// lacks lists the whole archive, which has a folder for 256 segments: 100,000 segments are 400 requests to S3.
-func (h host) lacks(ctx context.Context, number int, began time.Time) (*repo.Missing, error) {
+// findMissingWAL lists the whole archive, which has one directory per 256 segments: 100,000 segments take 400 requests
+// to S3.
+func (h host) findMissingWAL(ctx context.Context, number int, began time.Time) (*repo.Missing, error) {
 	at, archive := "--repo="+strconv.Itoa(number), "archive/"+h.Stanza
-	// The list comes first: what expires meanwhile is then older than the oldest backup.
-	list, err := h.output(ctx, h.asUser("pgbackrest", "repo-ls", at, "--recurse", "--output=json", archive)...)
+	// List first: anything that expires meanwhile is then older than the oldest backup.
+	list, err := h.captureOutput(ctx, h.asUser("pgbackrest", "repo-ls", at, "--recurse", "--output=json", archive)...)
 	if err != nil {
 		return nil, err
 	}
-	has, err := h.info(ctx, h.asUser(h.infoCommand(at)...))
+	has, err := h.readInfo(ctx, h.asUser(h.infoCommand(at)...))
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +81,7 @@ func (h host) lacks(ctx context.Context, number int, began time.Time) (*repo.Mis
 		return nil, errors.New(state.Status.Message)
 	}
 	return has.Missing(list, began, func(file string) (string, error) {
-		return h.output(ctx, h.asUser("pgbackrest", "repo-get", at, archive+"/"+file)...)
+		return h.captureOutput(ctx, h.asUser("pgbackrest", "repo-get", at, archive+"/"+file)...)
 	})
 }
 
@@ -96,6 +97,7 @@ func (h host) catchUp(ctx context.Context, since samples) error {
 	if err := os.WriteFile(asked, nil, 0o644); err != nil {
 		return err
 	}
-	_ = h.command(ctx, "systemctl", "start", "--no-block", h.CatchUp).Run() // it says why, and the look is good
+	// systemctl prints its own error, and the check itself succeeded
+	_ = h.newCommand(ctx, "systemctl", "start", "--no-block", h.CatchUp).Run()
 	return nil
 }

@@ -14,59 +14,61 @@ import (
 )
 
 const (
-	codeLocked = 50 // of pgBackRest
+	codeLocked = 50 // pgBackRest's exit code
 	inRecovery = "SELECT pg_catalog.pg_is_in_recovery()"
 )
 
-// Take is `take-backup SETTINGS full|diff|incr`. It takes a backup for each repository that this host
-// fills, from a replica if one can give it. `take-backup SETTINGS leads` succeeds only on the leader.
-func Take() helper.Command { return configured("take-backup", host.take) }
+// Take is `take-backup SETTINGS full|diff|incr`. It takes a backup for each repository that this host writes to, from a
+// replica if possible. `take-backup SETTINGS leads` succeeds only on the leader.
+func Take() helper.Command { return withSettings("take-backup", host.takeBackups) }
 
-func (h host) take(ctx context.Context, args []string) (code int, _ error) {
+func (h host) takeBackups(ctx context.Context, args []string) (code int, _ error) {
 	if len(args) == 0 {
-		return broken, errors.New("take-backup needs full, diff, incr or leads")
+		return exitBroken, errors.New("take-backup needs full, diff, incr or leads")
 	}
 	if args[0] == "leads" {
-		if h.leads(ctx) {
+		if h.isLeader(ctx) {
 			return 0, nil
 		}
 		return 1, nil
 	}
 	for _, number := range slices.Sorted(maps.Keys(h.Repositories)) {
 		if h.Standby {
-			if h.backup(ctx, args[0], number, "--backup-standby") {
+			if h.runBackup(ctx, args[0], number, "--backup-standby") {
 				continue
 			}
-			fmt.Fprintln(h.Err, "No replica could give the data: the leader does.")
+			fmt.Fprintln(h.Err, "The backup from a replica failed: taking it from the leader.")
 		}
-		if !h.backup(ctx, args[0], number, "--no-backup-standby") {
+		if !h.runBackup(ctx, args[0], number, "--no-backup-standby") {
 			code = 1
 		}
 	}
 	return code, nil
 }
 
-// leads asks the server on this host. before is the command that changes the user, if any.
-func (h host) leads(ctx context.Context, before ...string) bool {
-	h.env = append([]string{"PGOPTIONS=" + modules.SessionOptions(0)}, h.env...) // those of a trial count
-	answer, _ := h.output(ctx, append(before,
+// isLeader queries the server on this host. before is the command that switches the user, if any.
+func (h host) isLeader(ctx context.Context, before ...string) bool {
+	// a restore test's own options take precedence
+	h.env = append([]string{"PGOPTIONS=" + modules.SessionOptions(0)}, h.env...)
+	answer, _ := h.captureOutput(ctx, append(before,
 		"psql", "-XAtw", "-h", h.Socket, "-p", strconv.Itoa(h.Port), "-d", "postgres", "-c", inRecovery)...)
 	return answer == "f\n"
 }
 
-// backup reports success. It waits for that of another backup host: the cluster gives one at a time.
-func (h host) backup(ctx context.Context, kind string, repository int, from string) bool {
+// runBackup reports whether the backup succeeded. It waits for another backup host's backup, because the cluster allows
+// only one at a time.
+func (h host) runBackup(ctx context.Context, kind string, repository int, from string) bool {
 	for {
-		c := h.command(ctx, "pgbackrest", "backup", "--stanza="+h.Stanza, "--type="+kind,
+		c := h.newCommand(ctx, "pgbackrest", "backup", "--stanza="+h.Stanza, "--type="+kind,
 			"--repo="+strconv.Itoa(repository), from)
 		err := c.Run()
-		if c.ProcessState == nil { // otherwise pgBackRest has said why
+		if c.ProcessState == nil { // otherwise pgBackRest has printed the error
 			fmt.Fprintln(h.Err, err)
 		}
 		if c.ProcessState.ExitCode() != codeLocked {
 			return err == nil
 		}
-		fmt.Fprintln(h.Err, "Another backup is being taken: this one waits for its end.")
+		fmt.Fprintln(h.Err, "Another backup is running: waiting for it to finish.")
 		time.Sleep(30 * time.Second)
 	}
 }

@@ -21,22 +21,22 @@ func TestTakeBackup(t *testing.T) {
 	} {
 		b := newBackupHost(t)
 		b.settings.Standby, b.settings.Repositories = x.standby, map[int]string{1: "backup1", 2: "s3"}
-		b.write("pgbackrest", "#!/bin/sh\necho \"$*\" >>calls\ncase \"$*\" in *"+x.fails+"*) exit 56 ;; esac\n")
-		c := b.command("take-backup", "diff")
+		b.writeFile("pgbackrest", "#!/bin/sh\necho \"$*\" >>calls\ncase \"$*\" in *"+x.fails+"*) exit 56 ;; esac\n")
+		c := b.buildCommand("take-backup", "diff")
 		out, _ := c.CombinedOutput()
-		calls := strings.ReplaceAll(b.read("calls"), "backup --stanza=orders --type=diff ", "")
+		calls := strings.ReplaceAll(b.readFile("calls"), "backup --stanza=orders --type=diff ", "")
 		if calls != x.want || c.ProcessState.ExitCode() != x.code {
 			t.Errorf("%+v: %v\n%s%s", x, c.ProcessState, calls, out)
 		}
 	}
 }
 
-// A lock is no reason to turn to the leader.
+// A held lock is no reason to fall back to the leader.
 func TestTakeBackupWaitsForAnother(t *testing.T) {
 	b := newBackupHost(t)
 	b.settings.Standby = true
-	b.write("pgbackrest", "#!/bin/sh\nexit 50\n")
-	c := b.command("take-backup", "full")
+	b.writeFile("pgbackrest", "#!/bin/sh\nexit 50\n")
+	c := b.buildCommand("take-backup", "full")
 	said, err := c.StderrPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +46,7 @@ func TestTakeBackupWaitsForAnother(t *testing.T) {
 	}
 	defer c.Wait()
 	defer c.Process.Kill()
-	if line, err := bufio.NewReader(said).ReadString('\n'); !strings.Contains(line, "this one waits for its end") {
+	if line, err := bufio.NewReader(said).ReadString('\n'); !strings.Contains(line, "waiting for it to finish") {
 		t.Errorf("%q, %v", line, err)
 	}
 }
@@ -54,8 +54,8 @@ func TestTakeBackupWaitsForAnother(t *testing.T) {
 func TestOnlyTheLeaderTakesBackups(t *testing.T) {
 	for psql, want := range map[string]int{"echo f": 0, "echo t": 1, "exit 2": 1} {
 		b := newBackupHost(t)
-		b.write("psql", "#!/bin/sh\n"+psql+"\n")
-		c := b.command("take-backup", "leads")
+		b.writeFile("psql", "#!/bin/sh\n"+psql+"\n")
+		c := b.buildCommand("take-backup", "leads")
 		if out, _ := c.CombinedOutput(); c.ProcessState.ExitCode() != want {
 			t.Errorf("%s: %v\n%s", psql, c.ProcessState, out)
 		}

@@ -11,17 +11,18 @@ import (
 	"time"
 )
 
-// trialOf has a trial end well whose server has a last transaction of so many seconds ago, or none.
-func trialOf(b backupHost, newest string) {
+// mockRestoreTest sets up a successful restore test whose last transaction is the given number of seconds old, or
+// absent.
+func mockRestoreTest(b backupHost, newest string) {
 	b.Helper()
-	b.write("pgbackrest", fmt.Sprintf(`#!/bin/sh
+	b.writeFile("pgbackrest", fmt.Sprintf(`#!/bin/sh
 [ "$1" = info ] && echo '[{"backup": [{"label": "20261221-083639F", "database": {"id": 1, "repo-key": 1},
   "info": {"size": 1}, "timestamp": {"stop": %d}}],
   "db": [{"id": 1, "repo-key": 1, "system-id": 7}],
   "archive": [{"max": "000000010000000000000005", "database": {"id": 1, "repo-key": 1}}]}]'
 exit 0
 `, time.Now().Unix()-7200))
-	b.write("psql", `#!/bin/sh
+	b.writeFile("psql", `#!/bin/sh
 case "$*" in
 *pg_is_in_recovery*) echo f ;;
 *pg_last_xact_replay_timestamp*) echo `+newest+` ;;
@@ -30,16 +31,16 @@ case "$*" in
 *count.sql*) cat counted || true ;;
 esac
 `)
-	b.write("runuser", "#!/bin/sh\nshift 3\nexec \"$@\"\n")
-	b.write("df", "#!/bin/sh\nprintf 'Avail\\n100000000000\\n'\n")
+	b.writeFile("runuser", "#!/bin/sh\nshift 3\nexec \"$@\"\n")
+	b.writeFile("df", "#!/bin/sh\nprintf 'Avail\\n100000000000\\n'\n")
 	for _, program := range []string{"pg_ctl", "pg_amcheck", "pg_controldata"} {
-		b.write(program, "#!/bin/sh\n")
+		b.writeFile(program, "#!/bin/sh\n")
 	}
-	b.run("try-backup")
+	b.mustRun("try-backup")
 }
 
-// Whoever reads the metric learns how much a loss of all database hosts would cost.
-func TestAgeOfWhatATrialRestores(t *testing.T) {
+// The metric shows how much data a loss of all database hosts would cost.
+func TestAgeOfRestoredData(t *testing.T) {
 	b := newBackupHost(t)
 	for _, x := range []struct {
 		name, newest string
@@ -48,32 +49,32 @@ func TestAgeOfWhatATrialRestores(t *testing.T) {
 		{"written until 45 s ago", strconv.FormatInt(time.Now().Unix()-45, 10), 45},
 		{"nothing written since the backup", "0", 7200},
 	} {
-		trialOf(b, x.newest)
-		age, err := strconv.Atoi(b.tells("trial", "pgrun_backup_trial.prom", "pgrun_backup_verified_age_seconds"))
+		mockRestoreTest(b, x.newest)
+		age, err := strconv.Atoi(b.metricAfter("trial", "pgrun_backup_trial.prom", "pgrun_backup_verified_age_seconds"))
 		if err != nil || age < x.want || age > x.want+60 {
 			t.Errorf("%s: %d, %v", x.name, age, err)
 		}
 	}
 }
 
-// A backup can be sound, and of data that somebody has deleted.
-func TestTrialComparesRows(t *testing.T) {
+// A backup can be valid even though somebody deleted its data beforehand.
+func TestRestoreTestComparesRows(t *testing.T) {
 	b := newBackupHost(t)
-	b.write("counted", "app.public.a\nCOPY 100\napp.public.b\nCOPY 10\napp.public.c\nCOPY 1\n")
-	trialOf(b, "0")
-	b.write("counted", "app.public.a\nCOPY 49\napp.public.b\nCOPY 5\n")
-	out, err := b.try("try-backup")
+	b.writeFile("counted", "app.public.a\nCOPY 100\napp.public.b\nCOPY 10\napp.public.c\nCOPY 1\n")
+	mockRestoreTest(b, "0")
+	b.writeFile("counted", "app.public.a\nCOPY 49\napp.public.b\nCOPY 5\n")
+	out, err := b.runHelper("try-backup")
 	if err != nil || !strings.Contains(out, "app.public.a (100 to 49)") || !strings.Contains(out,
 		"app.public.c (1 to no table)") || strings.Contains(out, "app.public.b") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
 
-// WAL that was dropped a moment ago is missing only when later WAL is there.
-func TestTrialAfterWALWasDropped(t *testing.T) {
+// Recently dropped WAL shows up as missing only once later WAL is archived.
+func TestRestoreTestAfterWALWasDropped(t *testing.T) {
 	b := newBackupHost(t)
-	trialOf(b, "0")
-	b.write("pgbackrest", `#!/bin/sh
+	mockRestoreTest(b, "0")
+	b.writeFile("pgbackrest", `#!/bin/sh
 case $1 in
 check) touch checked ;;
 info) echo '[{"backup": [{"label": "20261221-083639F", "database": {"id": 1, "repo-key": 1},
@@ -82,7 +83,7 @@ info) echo '[{"backup": [{"label": "20261221-083639F", "database": {"id": 1, "re
     "database": {"id": 1, "repo-key": 1}}]}]' ;;
 esac
 `)
-	if out, err := b.try("try-backup"); err == nil || !strings.Contains(out, "WAL is missing in the archive") {
+	if out, err := b.runHelper("try-backup"); err == nil || !strings.Contains(out, "WAL is missing in the archive") {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
@@ -93,8 +94,8 @@ const (
 	despite     = "--no-checksum-page-error"
 )
 
-// twoBackups is what pgBackRest tells of backups that begin in the segments 3 and 5. The newer has page checksum
-// errors. The older is sound, damaged, or foreign: of another cluster.
+// twoBackups is pgBackRest's info for backups that begin in the segments 3 and 5. The newer has page checksum errors.
+// The older is sound, damaged, or foreign (from another cluster).
 func twoBackups(older string) string {
 	const backup = `{"label":%q,"error":%t,"database":{"id":%d,"repo-key":1},"info":{"size":1},"timestamp":{"stop":%[4]d},
 		"archive":{"start":"00000001000000000000000%[4]d"},"lsn":{"start":"0/%[4]d000028","stop":"0/%[4]d000100"}}`
@@ -109,9 +110,9 @@ func twoBackups(older string) string {
 		"repo":[{"key":1,"status":{"code":0}}]}]`
 }
 
-func TestTrialOfDamagedBackups(t *testing.T) {
+func TestRestoreTestOfDamagedBackups(t *testing.T) {
 	b := newBackupHost(t)
-	trialOf(b, "0")
+	mockRestoreTest(b, "0")
 	for _, x := range []struct {
 		older, version, want string
 		copies, fails        bool
@@ -123,7 +124,7 @@ func TestTrialOfDamagedBackups(t *testing.T) {
 		{"sound", "2.60.0", newerBackup + " " + despite, true, false},
 		{"sound", "2.59.3", newerBackup, true, false},
 	} {
-		b.write("pgbackrest", `#!/bin/sh
+		b.writeFile("pgbackrest", `#!/bin/sh
 case $1 in
 version) echo pgBackRest `+x.version+` ;;
 info) echo '`+twoBackups(x.older)+`' ;;
@@ -134,7 +135,7 @@ esac
 		if x.copies {
 			arguments = []string{filepath.Join(b.dir, "copy"), "--set=" + newerBackup}
 		}
-		out, err := b.try("try-backup", arguments...)
+		out, err := b.runHelper("try-backup", arguments...)
 		if (err != nil) != x.fails {
 			t.Errorf("%+v: %v\n%s", x, err, out)
 		}
@@ -152,28 +153,28 @@ esac
 	}
 }
 
-// The program of the trial makes the copy too. It leaves the server running, and nothing if it fails.
+// The restore test's command also makes copies. It leaves the server running, and cleans up if it fails.
 func TestProgramThatCopies(t *testing.T) {
 	b := newBackupHost(t)
-	b.write("psql", "#!/bin/sh\necho f\n")
-	b.write("df", "#!/bin/sh\nprintf 'Avail\\n100000000000\\n'\n")
-	b.write("pg_ctl", "#!/bin/sh\necho \"pg_ctl $*\" >>calls\n")
-	b.write("get-wal", "#!/bin/sh\n[ $3 = 000000010000000000000001 ] && head -c 65536 /dev/zero >$4\n")
-	b.write("pg_waldump", `#!/bin/sh
+	b.writeFile("psql", "#!/bin/sh\necho f\n")
+	b.writeFile("df", "#!/bin/sh\nprintf 'Avail\\n100000000000\\n'\n")
+	b.writeFile("pg_ctl", "#!/bin/sh\necho \"pg_ctl $*\" >>calls\n")
+	b.writeFile("get-wal", "#!/bin/sh\n[ $3 = 000000010000000000000001 ] && head -c 65536 /dev/zero >$4\n")
+	b.writeFile("pg_waldump", `#!/bin/sh
 echo 'rmgr: Heap len (rec/tot): 1/1, tx: 0, lsn: 0/10028, prev 0/1, desc: INPLACE off: 4'
 echo 'rmgr: Transaction len (rec/tot): 1/1, tx: 8, lsn: 0/10090, prev 0/1, desc: COMMIT 2026-12-20 14:06:00.000000 UTC'
 `)
 	for _, failed := range []int{0, 1} {
-		b.write("pgbackrest", `#!/bin/sh
+		b.writeFile("pgbackrest", `#!/bin/sh
 [ "$1" = restore ] && { echo "$*" >>calls; exit `+strconv.Itoa(failed)+`; }
 echo '[{"backup": [{"label": "20261220-010003F", "database": {"id": 1, "repo-key": 2}, "info": {"size": 1},
     "archive": {"start": "000000010000000000000001"}},
   {"label": "20261221-010003F", "database": {"id": 1, "repo-key": 1}, "info": {"size": 1}}],
   "db": [{"id": 1, "repo-key": 1, "system-id": 7}, {"id": 1, "repo-key": 2, "system-id": 7}], "archive": []}]'
 `)
-		b.write("calls", "")
+		b.writeFile("calls", "")
 		folder := filepath.Join(b.dir, "copy")
-		out, err := b.try("try-backup", folder, "--type=time", "--set=20261220-010003F", "--repo=2",
+		out, err := b.runHelper("try-backup", folder, "--type=time", "--set=20261220-010003F", "--repo=2",
 			"--target=2026-12-20 14:05:00+00", "--target-action=promote")
 		_, left := os.Stat(folder)
 		if (err != nil) != (failed == 1) || (left != nil) != (failed == 1) {
@@ -196,13 +197,13 @@ echo '[{"backup": [{"label": "20261220-010003F", "database": {"id": 1, "repo-key
 	}
 }
 
-// The data of a trial that has failed is deleted only when its server has stopped.
-func TestTrialKeepsTheDataOfARunningServer(t *testing.T) {
+// The data of a failed restore test is deleted only once its server has stopped.
+func TestRestoreTestKeepsTheDataOfARunningServer(t *testing.T) {
 	for _, stops := range []bool{true, false} {
 		b := newBackupHost(t)
-		trialOf(b, "0")
-		b.write("pg_amcheck", "#!/bin/sh\nexit 2\n")
-		b.write("pg_ctl", `#!/bin/sh
+		mockRestoreTest(b, "0")
+		b.writeFile("pg_amcheck", "#!/bin/sh\nexit 2\n")
+		b.writeFile("pg_ctl", `#!/bin/sh
 pid=${2#--pgdata=}/postmaster.pid
 case $1 in
 start) mkdir -p "${pid%/*}" && touch "$pid" ;;
@@ -210,35 +211,35 @@ stop) `+strconv.FormatBool(stops)+` && rm "$pid" ;;
 status) test -e "$pid" ;;
 esac
 `)
-		out, err := b.try("try-backup")
+		out, err := b.runHelper("try-backup")
 		if _, gone := os.Stat(b.settings.Trial.Folder); err == nil || (gone != nil) != stops {
 			t.Errorf("the server stops: %t: %v, %v\n%s", stops, err, gone, out)
 		}
 	}
 }
 
-// The files are those of earlier releases, which the first trial after an upgrade reads.
-func TestTrialKeepsItsFiles(t *testing.T) {
+// The files have the format of earlier releases, which the first restore test after an upgrade reads.
+func TestRestoreTestKeepsItsFiles(t *testing.T) {
 	b := newBackupHost(t)
-	b.write("trial.json.rows", `{"app.public.é":"10","app.public.gone":"3"}`)
-	b.write("counted", "app.public.\xe9\nCOPY 12\n")
-	trialOf(b, "0")
+	b.writeFile("trial.json.rows", `{"app.public.é":"10","app.public.gone":"3"}`)
+	b.writeFile("counted", "app.public.\xe9\nCOPY 12\n")
+	mockRestoreTest(b, "0")
 	const end = `"behind":0,"tables":1,"rows":12,"before":13,"shrunk":["app.public.gone (3 to no table)"]}`
-	report, rows := b.read("trial.json"), b.read("trial.json.rows")
+	report, rows := b.readFile("trial.json"), b.readFile("trial.json.rows")
 	if !strings.HasSuffix(report, end) || rows != `{"app.public.é":"12"}` {
 		t.Errorf("%s\n%s", report, rows)
 	}
 }
 
 // The data may be hostile: it reaches no other server, and chooses no setting of the sessions.
-func TestTrialIsIsolated(t *testing.T) {
+func TestRestoreTestIsIsolated(t *testing.T) {
 	b := newBackupHost(t)
-	trialOf(b, "0")
-	b.write("pg_ctl", "#!/bin/sh\necho \"$*\" >>calls\n")
-	b.write("pg_amcheck", "#!/bin/sh\necho \"$PGUSER $PGCLIENTENCODING $PGOPTIONS\" >>calls\n")
-	b.write("pg_controldata", "#!/bin/sh\necho 'Data page checksum version:           1'\n")
-	b.write("pg_checksums", "#!/bin/sh\nexit 1\n")
-	if out, err := b.try("try-backup"); err == nil || !strings.Contains(out, "pg_checksums failed") {
+	mockRestoreTest(b, "0")
+	b.writeFile("pg_ctl", "#!/bin/sh\necho \"$*\" >>calls\n")
+	b.writeFile("pg_amcheck", "#!/bin/sh\necho \"$PGUSER $PGCLIENTENCODING $PGOPTIONS\" >>calls\n")
+	b.writeFile("pg_controldata", "#!/bin/sh\necho 'Data page checksum version:           1'\n")
+	b.writeFile("pg_checksums", "#!/bin/sh\nexit 1\n")
+	if out, err := b.runHelper("try-backup"); err == nil || !strings.Contains(out, "pg_checksums failed") {
 		t.Errorf("%v\n%s", err, out)
 	}
 	for _, want := range []string{
@@ -247,31 +248,32 @@ func TestTrialIsIsolated(t *testing.T) {
 		"postgres SQL_ASCII -c search_path=pg_catalog", "-c role=none", "-c transaction_timeout=0",
 		"-c session_preload_libraries= -c session_replication_role=replica -c lock_timeout=0\n",
 	} {
-		if !strings.Contains(b.read("calls"), want) {
-			t.Errorf("no %s in\n%s", want, b.read("calls"))
+		if !strings.Contains(b.readFile("calls"), want) {
+			t.Errorf("no %s in\n%s", want, b.readFile("calls"))
 		}
 	}
 }
 
-func TestTrialFails(t *testing.T) {
+func TestRestoreTestFails(t *testing.T) {
 	for want, fakes := range map[string]map[string]string{
-		"need 1.0 GB, and 0.5 GB are free": {"df": `printf 'Avail\n  500000000\n'`},
-		"there is no backup yet":           {"pgbackrest": "echo '[{}]'"},
-		"FATAL\nPostgreSQL ended in its":   {"psql": "exit 2", "pg_ctl": `echo FATAL >trial/log; [ "$1" = start ]`},
+		"need 1.0 GB, but only 0.5 GB are free": {"df": `printf 'Avail\n  500000000\n'`},
+		"there is no backup yet":                {"pgbackrest": "echo '[{}]'"},
+		"FATAL\nPostgreSQL exited during":       {"psql": "exit 2", "pg_ctl": `echo FATAL >trial/log; [ "$1" = start ]`},
 	} {
 		b := newBackupHost(t)
-		trialOf(b, "0")
-		before := b.read("trial.json")
+		mockRestoreTest(b, "0")
+		before := b.readFile("trial.json")
 		for name, text := range fakes {
-			b.write(name, "#!/bin/sh\n"+text+"\n")
+			b.writeFile(name, "#!/bin/sh\n"+text+"\n")
 		}
-		if out, err := b.try("try-backup"); err == nil || !strings.Contains(out, want) || b.read("trial.json") != before {
+		if out, err := b.runHelper("try-backup"); err == nil || !strings.Contains(out, want) ||
+			b.readFile("trial.json") != before {
 			t.Errorf("%s: %v\n%s", want, err, out)
 		}
 	}
 }
 
-func TestCopyDoesNotWaitForATrial(t *testing.T) {
+func TestCopyDoesNotWaitForARestoreTest(t *testing.T) {
 	b := newBackupHost(t)
 	lock, err := os.Create(filepath.Join(b.dir, "trial.json.lock"))
 	if err != nil {
@@ -281,7 +283,7 @@ func TestCopyDoesNotWaitForATrial(t *testing.T) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
-	out, err := b.try("try-backup", filepath.Join(b.dir, "copy"), "--type=default")
+	out, err := b.runHelper("try-backup", filepath.Join(b.dir, "copy"), "--type=default")
 	if err == nil || !strings.Contains(out, "`systemctl stop pgrun-backup-trial`") {
 		t.Errorf("%v\n%s", err, out)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// TestMain lets the test's binary stand for pgrun's.
+// TestMain lets the test binary stand in for pgrun.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == helper.Prefix {
 		os.Exit(hostcmd.Main(context.Background(), os.Args[2:], helper.Stdio{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
@@ -22,8 +22,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// backupHost runs the verbs of one, in a folder that stands for all of its own. There, the
-// programs that they call are fakes.
+// backupHost runs the helper commands of a backup host in a temporary directory. The programs that they call are fakes.
 type backupHost struct {
 	*testing.T
 	dir      string
@@ -40,51 +39,51 @@ func newBackupHost(t *testing.T) backupHost {
 			Config: dir + "/trial.conf", GetWAL: dir + "/get-wal", Major: 17, Bin: dir,
 		},
 	}}
-	b.write("systemctl", "#!/bin/sh\necho \"$@\" > started\n")
+	b.writeFile("systemctl", "#!/bin/sh\necho \"$@\" > started\n")
 	return b
 }
 
-func (b backupHost) write(name, text string) {
+func (b backupHost) writeFile(name, text string) {
 	b.Helper()
 	if err := os.WriteFile(filepath.Join(b.dir, name), []byte(text), 0o700); err != nil {
 		b.Fatal(err)
 	}
 }
 
-func (b backupHost) run(program string, arguments ...string) {
+func (b backupHost) mustRun(program string, arguments ...string) {
 	b.Helper()
-	if out, err := b.try(program, arguments...); err != nil {
+	if out, err := b.runHelper(program, arguments...); err != nil {
 		b.Fatalf("%s: %v\n%s", program, err, out)
 	}
 }
 
-// read returns "" for a file that is not there.
-func (b backupHost) read(name string) string {
+// readFile returns "" for a file that is not there.
+func (b backupHost) readFile(name string) string {
 	text, _ := os.ReadFile(filepath.Join(b.dir, name))
 	return string(text)
 }
 
-func (b backupHost) command(name string, arguments ...string) *exec.Cmd {
+func (b backupHost) buildCommand(name string, arguments ...string) *exec.Cmd {
 	text, err := json.Marshal(b.settings)
 	if err != nil {
 		b.Fatal(err)
 	}
-	b.write("settings", string(text))
+	b.writeFile("settings", string(text))
 	c := exec.CommandContext(b.Context(), os.Args[0], append([]string{helper.Prefix, name, "settings"}, arguments...)...)
 	c.Dir, c.Env = b.dir, append(os.Environ(), "PATH="+b.dir+":"+os.Getenv("PATH"))
 	return c
 }
 
-func (b backupHost) try(name string, arguments ...string) (string, error) {
-	out, err := b.command(name, arguments...).CombinedOutput()
+func (b backupHost) runHelper(name string, arguments ...string) (string, error) {
+	out, err := b.buildCommand(name, arguments...).CombinedOutput()
 	return string(out), err
 }
 
-// With another code, systemd would skip every backup in silence.
+// With any other code, systemd would silently skip every backup.
 func TestUnreadableSettingsFailTheCondition(t *testing.T) {
 	b := newBackupHost(t)
-	c := b.command("take-backup", "leads")
-	b.write("settings", "{")
+	c := b.buildCommand("take-backup", "leads")
+	b.writeFile("settings", "{")
 	if out, _ := c.CombinedOutput(); c.ProcessState.ExitCode() != 255 || !strings.Contains(string(out), "run site.yml") {
 		t.Errorf("%v\n%s", c.ProcessState, out)
 	}

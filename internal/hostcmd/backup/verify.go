@@ -16,24 +16,24 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Report is what a trial has found.
+// Report is the result of a restore test.
 type Report struct {
 	Label   string `json:"label"`
 	Ended   int64  `json:"ended"`
 	Seconds int64  `json:"seconds"` // until the restored server was up
-	Newest  int64  `json:"newest"`  // the last transaction in it, 0 if none came after the backup
-	Age     *int64 `json:"age"`     // of the newest data then, in seconds; nil in reports of earlier releases
-	Behind  int64  `json:"behind"`  // 1 if the leader could not archive its last WAL before
+	Newest  int64  `json:"newest"`  // time of the last transaction; 0 if none followed the backup
+	Age     *int64 `json:"age"`     // age of the newest data, in seconds; nil in reports of earlier releases
+	Behind  int64  `json:"behind"`  // 1 if the leader could not archive its last WAL beforehand
 	Tables  int64  `json:"tables"`
 	Rows    int64  `json:"rows"`
-	// Before are the rows of the trial before, nil for the first.
+	// Before is the row count of the previous restore test, or nil for the first.
 	Before *int64 `json:"before,omitzero"`
 	// Shrunk names the tables that have lost more than half of their rows since then.
 	Shrunk []string `json:"shrunk,omitzero"`
 }
 
-// countRows copies one column of a built-in type from each table. For count(*), the planner would run functions
-// of the table's owner as the superuser, and would need the libraries of extensions, which are not installed here.
+// countRows counts by copying one column of a built-in type from each table. For count(*), the planner would run the
+// table owner's functions as the superuser, and would need extension libraries that are not installed here.
 const countRows = `SELECT DISTINCT ON (c.oid)
     pg_catalog.format('SELECT %L', pg_catalog.translate(
         pg_catalog.concat(pg_catalog.current_database(), '.', c.oid::pg_catalog.regclass), E'\n', ' ')),
@@ -48,43 +48,43 @@ ORDER BY c.oid, attlen OPERATOR(pg_catalog.<) 0, attnum \gexec
 
 var copiedTable = regexp.MustCompile(`(?m)^(.+)\nCOPY (\d+)$`)
 
-// rows are decimal numbers by the names of tables, as they are stored beside the report.
-type rows map[string]string
+// rowCounts maps table names to row counts in decimal, as they are stored next to the report.
+type rowCounts map[string]string
 
-func (r rows) sum() (sum int64) {
+func (r rowCounts) sum() (sum int64) {
 	for _, count := range r {
-		sum += number(count)
+		sum += parseNumber(count)
 	}
 	return sum
 }
 
-// session returns the environment of the sessions: the settings of pgrun's scripts against a hostile owner,
-// and more. Event triggers, such as pgaudit's, need libraries that are not here.
-func session(major int) []string {
+// sessionEnv returns the environment for psql: pgrun's usual settings against a hostile database owner, and a few more.
+// Event triggers are disabled, because some, such as pgaudit's, need libraries that are not installed here.
+func sessionEnv(major int) []string {
 	options := modules.SessionOptions(major,
 		"session_preload_libraries=", "session_replication_role=replica", "lock_timeout=0")
-	// Names go to psql and back. Converted to another encoding, a character may come back as a backslash.
+	// Names pass through psql and back. With an encoding conversion, a character could come back as a backslash.
 	return []string{"PGOPTIONS=" + options, "PGUSER=postgres", "PGCLIENTENCODING=SQL_ASCII"}
 }
 
-func (t *trial) ask(ctx context.Context, database, option, question string) (string, error) {
+func (t *restoreTest) runPsql(ctx context.Context, database, option, query string) (string, error) {
 	database = "dbname='" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(database) + "'"
-	answer, err := t.output(ctx, "psql", "-XAtw", "-v", "ON_ERROR_STOP=1", "-h", t.folder, "-d", database, option,
-		question)
+	answer, err := t.captureOutput(ctx, "psql", "-XAtw", "-v", "ON_ERROR_STOP=1", "-h", t.dir, "-d", database, option,
+		query)
 	return strings.TrimSuffix(answer, "\n"), err
 }
 
-// checkReplay notes how far the server has come. PostgreSQL takes a missing segment for the end of the archive.
-func (t *trial) checkReplay(ctx context.Context) error {
+// checkReplay records how far recovery got. PostgreSQL treats a missing segment as the end of the archive.
+func (t *restoreTest) checkReplay(ctx context.Context) error {
 	t.report.Seconds = time.Now().Unix() - t.began.Unix()
-	newest, err := t.ask(ctx, "postgres", "-c",
+	newest, err := t.runPsql(ctx, "postgres", "-c",
 		"SELECT coalesce(extract(epoch FROM pg_catalog.pg_last_xact_replay_timestamp())::pg_catalog.int8, 0)")
 	if err != nil {
 		return err
 	}
-	t.report.Newest = number(newest)
+	t.report.Newest = parseNumber(newest)
 	t.report.Age = new(time.Now().Unix() - cmp.Or(t.report.Newest, t.backup.Timestamp.Stop))
-	end, err := t.ask(ctx, "postgres", "-c", "SELECT pg_catalog.pg_walfile_name(pg_catalog.pg_last_wal_replay_lsn())")
+	end, err := t.runPsql(ctx, "postgres", "-c", "SELECT pg_catalog.pg_walfile_name(pg_catalog.pg_last_wal_replay_lsn())")
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (t *trial) checkReplay(ctx context.Context) error {
 		until = time.Unix(t.report.Newest, 0).UTC().Format(time.ANSIC) + " UTC"
 	}
 	position := func(segment string) string { return segment[min(8, len(segment)):] } // without the timeline
-	for _, a := range t.has.Archive {
+	for _, a := range t.stanza.Archive {
 		if a.Database == t.backup.Database && position(end) < position(a.Max) {
 			return fmt.Errorf("WAL is missing in the archive, before %s: "+
 				"the cluster cannot be restored past %s, until there is a new backup", a.Max, until)
@@ -103,22 +103,22 @@ func (t *trial) checkReplay(ctx context.Context) error {
 }
 
 // checkData counts the rows, checks tables, B-tree indexes and pages, and writes the report.
-func (t *trial) checkData(ctx context.Context) error {
-	// A limit of -2 marks a database whose DROP was interrupted. A name may have several lines.
-	names, err := t.ask(ctx, "postgres", "-0c", "SELECT datname FROM pg_catalog.pg_database "+
+func (t *restoreTest) checkData(ctx context.Context) error {
+	// A limit of -2 marks a database whose DROP was interrupted. A name may contain newlines.
+	names, err := t.runPsql(ctx, "postgres", "-0c", "SELECT datname FROM pg_catalog.pg_database "+
 		"WHERE datallowconn AND datconnlimit OPERATOR(pg_catalog.<>) '-2' ORDER BY 1")
 	if err != nil {
 		return err
 	}
-	counted := rows{}
+	counted := rowCounts{}
 	for database := range strings.FieldsFuncSeq(names, func(c rune) bool { return c == 0 }) {
-		if err := t.count(ctx, database, counted); err != nil {
+		if err := t.countDatabase(ctx, database, counted); err != nil {
 			return err
 		}
 		// pg_amcheck reinstalls amcheck in pg_catalog. In another schema, a user could add a function
 		// that pg_amcheck would call as the superuser.
 		const drop = "SET client_min_messages = error; DROP EXTENSION IF EXISTS amcheck CASCADE"
-		if _, err := t.ask(ctx, database, "-c", drop); err != nil {
+		if _, err := t.runPsql(ctx, database, "-c", drop); err != nil {
 			return err
 		}
 	}
@@ -127,34 +127,34 @@ func (t *trial) checkData(ctx context.Context) error {
 	}
 	t.report.Label, t.report.Ended = t.backup.Label, time.Now().Unix()
 	t.report.Tables, t.report.Rows = int64(len(counted)), counted.sum()
-	t.compare(counted)
-	if err := store(t.Trial.Report, t.report); err != nil {
+	t.compareRows(counted)
+	if err := saveJSON(t.Trial.Report, t.report); err != nil {
 		return err
 	}
-	return store(t.Trial.Report+".rows", counted)
+	return saveJSON(t.Trial.Report+".rows", counted)
 }
 
-func (t *trial) checkPages(ctx context.Context) error {
-	amcheck := []string{t.Trial.Bin + "/pg_amcheck", "--all", "--install-missing", "--host", t.folder, "--no-password"}
-	if err := t.run(ctx, amcheck, t.pgCtl("stop", "--silent", "--mode=fast", "--timeout=600")); err != nil {
+func (t *restoreTest) checkPages(ctx context.Context) error {
+	amcheck := []string{t.Trial.Bin + "/pg_amcheck", "--all", "--install-missing", "--host", t.dir, "--no-password"}
+	if err := t.runCommands(ctx, amcheck, t.pgCtl("stop", "--silent", "--mode=fast", "--timeout=600")); err != nil {
 		return err
 	}
-	control, err := t.output(ctx, "env", "LC_ALL=C", t.Trial.Bin+"/pg_controldata", t.data())
+	control, err := t.captureOutput(ctx, "env", "LC_ALL=C", t.Trial.Bin+"/pg_controldata", t.dataDir())
 	if err != nil {
 		return err
 	}
 	if !controldata.Parse(control).Checksums {
 		return nil
 	}
-	return t.run(ctx, []string{t.Trial.Bin + "/pg_checksums", "--check", "--pgdata=" + t.data()})
+	return t.runCommands(ctx, []string{t.Trial.Bin + "/pg_checksums", "--check", "--pgdata=" + t.dataDir()})
 }
 
-func (t *trial) count(ctx context.Context, database string, into rows) error {
-	if err := save(t.folder+"/count.sql", countRows); err != nil {
+func (t *restoreTest) countDatabase(ctx context.Context, database string, into rowCounts) error {
+	if err := saveFile(t.dir+"/count.sql", countRows); err != nil {
 		return err
 	}
-	answer, err := t.ask(ctx, database, "-f", t.folder+"/count.sql")
-	if !utf8.ValidString(answer) { // read as Latin-1, such names stay the same in JSON
+	answer, err := t.runPsql(ctx, database, "-f", t.dir+"/count.sql")
+	if !utf8.ValidString(answer) { // decoded as Latin-1, such names survive a round trip through JSON
 		letters := make([]rune, len(answer))
 		for i := range letters {
 			letters[i] = rune(answer[i])
@@ -167,20 +167,20 @@ func (t *trial) count(ctx context.Context, database string, into rows) error {
 	return err
 }
 
-// compare notes what has shrunk since the trial before. A sound backup does not help if its data was
-// deleted before, and nobody notices that until the older backups have expired.
-func (t *trial) compare(now rows) {
+// compareRows records the tables that have shrunk since the previous restore test. A valid backup does not help if its
+// data was deleted earlier, and nobody notices until the older backups have expired.
+func (t *restoreTest) compareRows(now rowCounts) {
 	const named = 5
-	var before rows
-	if load(t.Trial.Report+".rows", &before) != nil {
+	var before rowCounts
+	if loadJSON(t.Trial.Report+".rows", &before) != nil {
 		return
 	}
 	shrunk := []string{}
 	largest := func(a, b string) int {
-		return cmp.Or(cmp.Compare(number(before[b]), number(before[a])), cmp.Compare(a, b))
+		return cmp.Or(cmp.Compare(parseNumber(before[b]), parseNumber(before[a])), cmp.Compare(a, b))
 	}
 	for _, table := range slices.SortedFunc(maps.Keys(before), largest) {
-		if 2*number(now[table]) < number(before[table]) {
+		if 2*parseNumber(now[table]) < parseNumber(before[table]) {
 			shrunk = append(shrunk, fmt.Sprintf("%s (%s to %s)", table, before[table], cmp.Or(now[table], "no table")))
 			fmt.Fprintln(t.Out, "Fewer than half of the rows are left:", shrunk[len(shrunk)-1])
 		}
@@ -191,10 +191,10 @@ func (t *trial) compare(now rows) {
 	t.report.Before, t.report.Shrunk = new(before.sum()), shrunk
 }
 
-func store[T Report | rows](path string, value T) error {
+func saveJSON[T Report | rowCounts](path string, value T) error {
 	text, err := json.Marshal(value)
 	if err != nil {
 		return err
 	}
-	return save(path, string(text))
+	return saveFile(path, string(text))
 }

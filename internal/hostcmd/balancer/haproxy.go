@@ -1,4 +1,4 @@
-// Package balancer holds the verbs of the hosts that run HAProxy, and keepalived or Pacemaker.
+// Package balancer holds the helper commands for hosts that run HAProxy with keepalived or Pacemaker.
 package balancer
 
 import (
@@ -15,24 +15,24 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// Verbs lists the verbs of this package.
+// Verbs lists the helper commands of this package.
 func Verbs() []helper.Command {
 	return []helper.Command{Command(), SaveState(), Check(), Agent(), Hear()}
 }
 
-// Command takes SOCKET COMMANDS. It gives HAProxy the commands at its socket, and prints the answer.
+// Command takes SOCKET COMMANDS. It sends the commands to HAProxy's socket, and prints the response.
 func Command() helper.Command {
 	return helper.Command{Name: "haproxy-command", Needs: 2, Run: printAnswer}
 }
 
 func printAnswer(_ context.Context, args []string, std helper.Stdio) (int, error) {
-	answer, err := command(args[0], strings.Join(args[1:], " "), time.Minute)
+	answer, err := sendCommand(args[0], strings.Join(args[1:], " "), time.Minute)
 	fmt.Fprint(std.Out, answer)
 	return 0, err
 }
 
-func command(socket, line string, patience time.Duration) (string, error) {
-	c, err := send("unix", socket, line+"\n", patience)
+func sendCommand(socket, line string, timeout time.Duration) (string, error) {
+	c, err := dialAndSend("unix", socket, line+"\n", timeout)
 	if err != nil {
 		return "", err
 	}
@@ -43,7 +43,7 @@ func command(socket, line string, patience time.Duration) (string, error) {
 
 // BackendsUp returns the backends of the HAProxy at a socket that have a server for new connections.
 func BackendsUp(socket string) (backends []string, err error) {
-	state, err := command(socket, "show servers state", 5*time.Second)
+	state, err := sendCommand(socket, "show servers state", 5*time.Second)
 	if err != nil {
 		return nil, err
 	}
@@ -59,26 +59,25 @@ func BackendsUp(socket string) (backends []string, err error) {
 	return backends, nil
 }
 
-// send connects and sends a message. Its patience is for reading the answer too.
-func send(network, address, message string, patience time.Duration) (net.Conn, error) {
-	dialer := net.Dialer{Deadline: time.Now().Add(patience)}
+// dialAndSend connects and sends a message. The timeout also covers reading the response.
+func dialAndSend(network, address, message string, timeout time.Duration) (net.Conn, error) {
+	dialer := net.Dialer{Deadline: time.Now().Add(timeout)}
 	c, err := dialer.Dial(network, address)
-	for errors.Is(err, syscall.EAGAIN) { // the queue of a Unix socket is full: HAProxy is busy, not gone
+	for errors.Is(err, syscall.EAGAIN) { // the Unix socket's backlog is full: HAProxy is busy, not down
 		time.Sleep(10 * time.Millisecond)
 		c, err = dialer.Dial(network, address)
 	}
 	if err != nil {
 		return nil, err
 	}
-	// A connection that fails here fails the reading too, after what it has received.
+	// If the write fails, the read fails too, after returning what was received.
 	_ = c.SetDeadline(dialer.Deadline)
 	_, _ = io.WriteString(c, message)
 	return c, nil
 }
 
-// SaveState takes SOCKET CONFIG FILE. It saves which servers are up for the process that a
-// reload starts: without it, that process takes every server for up until its first
-// check, and leads writers to a replica.
+// SaveState takes SOCKET CONFIG FILE. It saves the server states for the process that a reload starts. Without them,
+// that process treats every server as up until its first health check, and routes writers to a replica.
 func SaveState() helper.Command {
 	return helper.Command{Name: "haproxy-save-state", Needs: 3, Run: saveState}
 }
@@ -90,15 +89,15 @@ func saveState(_ context.Context, args []string, _ helper.Stdio) (int, error) {
 	if err != nil {
 		return 1, err
 	}
-	state, err := command(socket, "show servers state", 5*time.Second)
+	state, err := sendCommand(socket, "show servers state", 5*time.Second)
 	if err != nil {
 		return 1, err
 	}
 	return 0, helper.Replace(file, file+".new", stillConfigured(state, string(config)))
 }
 
-// stillConfigured leaves out the servers whose place in the configuration has changed,
-// since a saved address or port wins over the configuration's.
+// stillConfigured drops the servers whose address or ports have changed in the configuration, because saved values
+// override the configured ones.
 func stillConfigured(state, config string) string {
 	const name, address, port, checkPort, agentPort, columns = 3, 4, 18, 21, 24, 25
 	configured := map[string]bool{}
@@ -111,9 +110,9 @@ func stillConfigured(state, config string) string {
 	for line := range strings.Lines(state) {
 		f := strings.Fields(line)
 		switch {
-		case len(f) < 2 || strings.Trim(f[0], "0123456789") != "": // no server
+		case len(f) < 2 || strings.Trim(f[0], "0123456789") != "": // not a server line
 			kept.WriteString(line)
-		case len(f) != columns: // no version writes other lines yet
+		case len(f) != columns: // no current version writes such lines
 		case configured[f[name]+" "+net.JoinHostPort(f[address], f[port])+" check port "+f[checkPort]]:
 			f[agentPort] = "0" // there is no agent
 			kept.WriteString(strings.Join(f, " ") + "\n")

@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// serve answers one message on each connection, and returns its address.
-func serve(t *testing.T, network string, answer func(message string) string) string {
+// startServer answers one message on each connection, and returns its address.
+func startServer(t *testing.T, network string, answer func(message string) string) string {
 	address := map[string]string{"tcp": "127.0.0.1:0", "unix": socketPath(t)}[network]
 	listener, err := net.Listen(network, address)
 	if err != nil {
@@ -42,11 +42,11 @@ func socketPath(t *testing.T) string {
 	return filepath.Join(folder, "s")
 }
 
-func always(text string) func(string) string { return func(string) string { return text } }
+func alwaysAnswer(text string) func(string) string { return func(string) string { return text } }
 
 func TestCommand(t *testing.T) {
 	var out strings.Builder
-	socket := serve(t, "unix", strings.ToUpper)
+	socket := startServer(t, "unix", strings.ToUpper)
 	code, err := Command().Run(t.Context(), []string{socket, "show info; show stat"}, helper.Stdio{Out: &out})
 	if code != 0 || err != nil || out.String() != "SHOW INFO; SHOW STAT\n" {
 		t.Errorf("exit %d, %v, %q", code, err, &out)
@@ -56,7 +56,7 @@ func TestCommand(t *testing.T) {
 	}
 }
 
-// A busy HAProxy must not lose the addresses at once, nor be waited for without end.
+// A busy HAProxy must not lose the addresses immediately, but the wait for it is limited.
 func TestAFullQueueIsWaitedFor(t *testing.T) {
 	path := socketPath(t)
 	fd, err := syscall.Socket(syscall.AF_UNIX, syscall.SOCK_STREAM, 0)
@@ -67,9 +67,9 @@ func TestAFullQueueIsWaitedFor(t *testing.T) {
 	for c, err := net.Dial("unix", path); err == nil; c, err = net.Dial("unix", path) {
 		defer c.Close()
 	}
-	const patience = 100 * time.Millisecond
+	const timeout = 100 * time.Millisecond
 	began := time.Now()
-	if _, err := command(path, "show info", patience); err == nil || time.Since(began) < patience {
+	if _, err := sendCommand(path, "show info", timeout); err == nil || time.Since(began) < timeout {
 		t.Errorf("%v after %s", err, time.Since(began))
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// The exit codes of OCF. A plain error has its code for one, 1.
+// The OCF exit codes. A plain error exits with 1, which is OCF's generic error.
 const (
 	unimplemented = 3
 	notRunning    = 7
@@ -22,26 +22,26 @@ const (
 //go:embed agent.xml
 var metaData string
 
-// Agent takes ACTION SOCKET [ADDRESS:PORT...], the latter as Check does. It is the OCF resource agent that
-// is Pacemaker's view of HAProxy, which systemd runs on every balancer. Starting the resource tries
-// HAProxy, and stopping it leaves HAProxy alone. While the resource is here, the addresses are too.
-func Agent() helper.Command { return helper.Command{Name: "haproxy-ocf", Needs: 2, Run: act} }
+// Agent takes ACTION SOCKET [ADDRESS:PORT...], with the addresses as for Check. It is the OCF resource agent through
+// which Pacemaker monitors HAProxy, which systemd runs on every load balancer. Starting the resource checks HAProxy,
+// and stopping it leaves HAProxy running. The virtual addresses are colocated with the resource.
+func Agent() helper.Command { return helper.Command{Name: "haproxy-ocf", Needs: 2, Run: runAgent} }
 
-func act(_ context.Context, args []string, std helper.Stdio) (int, error) {
-	return agent{"/run/resource-agents/pgrun-haproxy", args[1], args[2:], time.Sleep}.do(args[0], std)
+func runAgent(_ context.Context, args []string, std helper.Stdio) (int, error) {
+	return agent{"/run/resource-agents/pgrun-haproxy", args[1], args[2:], time.Sleep}.runAction(args[0], std)
 }
 
 type agent struct {
-	started string // a file that is there while the resource is
+	started string // a file that exists while the resource is started
 	socket  string
 	others  []string
 	sleep   func(time.Duration)
 }
 
-func (a agent) do(action string, std helper.Stdio) (int, error) {
+func (a agent) runAction(action string, std helper.Stdio) (int, error) {
 	switch action {
 	case "start":
-		if err := a.alive(); err != nil {
+		if err := a.checkAlive(); err != nil {
 			return 1, err
 		}
 		if err := os.MkdirAll(filepath.Dir(a.started), 0o777); err != nil {
@@ -56,7 +56,7 @@ func (a agent) do(action string, std helper.Stdio) (int, error) {
 		if _, err := os.Stat(a.started); err != nil {
 			return notRunning, nil
 		}
-		return 0, a.monitor()
+		return 0, a.runMonitor()
 	case "meta-data":
 		fmt.Fprint(std.Out, metaData)
 	case "validate-all":
@@ -66,28 +66,28 @@ func (a agent) do(action string, std helper.Stdio) (int, error) {
 	return 0, nil
 }
 
-// alive fails if HAProxy does not answer twice in a row.
-func (a agent) alive() error {
-	if healthy(a.socket, nil) {
+// checkAlive fails if HAProxy does not respond twice in a row.
+func (a agent) checkAlive() error {
+	if isHealthy(a.socket, nil) {
 		return nil
 	}
 	a.sleep(time.Second)
-	if healthy(a.socket, nil) {
+	if isHealthy(a.socket, nil) {
 		return nil
 	}
-	return errors.New("ocf-exit-reason:HAProxy does not answer")
+	return errors.New("ocf-exit-reason:HAProxy does not respond")
 }
 
-// monitor is patient, since balancers do not find a new leader at the same moment.
-func (a agent) monitor() error {
+// runMonitor retries, because load balancers do not all detect a new leader at the same moment.
+func (a agent) runMonitor() error {
 	for range 5 {
-		if healthy(a.socket, a.others) {
+		if isHealthy(a.socket, a.others) {
 			return nil
 		}
-		if err := a.alive(); err != nil {
+		if err := a.checkAlive(); err != nil {
 			return err
 		}
 		a.sleep(2 * time.Second)
 	}
-	return errors.New("ocf-exit-reason:HAProxy does not reach the leader, and another balancer does")
+	return errors.New("ocf-exit-reason:HAProxy cannot reach the leader, but another balancer can")
 }

@@ -12,11 +12,11 @@ import (
 )
 
 func TestAgent(t *testing.T) {
-	const silent, cutOff = "ocf-exit-reason:HAProxy does not answer", "ocf-exit-reason:HAProxy does not reach the leader"
-	started, other := filepath.Join(t.TempDir(), "agents", "haproxy"), postgres(t, "S")
+	const silent, cutOff = "ocf-exit-reason:HAProxy does not respond", "ocf-exit-reason:HAProxy cannot reach the leader"
+	started, other := filepath.Join(t.TempDir(), "agents", "haproxy"), fakePostgres(t, "S")
 	for i, c := range []struct {
 		action  string
-		answers []string // of HAProxy, in turn; the last one stays
+		answers []string // HAProxy's responses, in order; the last one repeats
 		want    string   // exit code, time slept, error
 	}{
 		{"monitor", []string{withLeader}, "7 0s <nil>"},
@@ -34,11 +34,12 @@ func TestAgent(t *testing.T) {
 		{"promote", []string{""}, "3 0s <nil>"},
 	} {
 		asked, slept := 0, time.Duration(0)
-		socket := serve(t, "unix", func(string) string {
+		socket := startServer(t, "unix", func(string) string {
 			asked++
 			return c.answers[min(asked, len(c.answers))-1]
 		})
-		code, err := agent{started, socket, []string{other}, func(d time.Duration) { slept += d }}.do(c.action, helper.Stdio{})
+		code, err := agent{started, socket, []string{other}, func(d time.Duration) { slept += d }}.runAction(c.action,
+			helper.Stdio{})
 		if err != nil {
 			code = max(code, 1)
 		}

@@ -12,15 +12,14 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// Silence is the exit code of Hear when no message has come. That of an error is 2.
+// Silence is the exit code of Hear if no message arrived. An error exits with 2.
 const Silence = 1
 
-// Hear takes SECONDS 4|6 ADDRESS... It waits for a VRRP message from one of the
-// addresses, so many seconds at most. It needs root.
-func Hear() helper.Command { return helper.Command{Name: "vrrp-hear", Needs: 3, Run: listen} }
+// Hear takes SECONDS 4|6 ADDRESS... It waits up to SECONDS for a VRRP message from one of the addresses. It needs root.
+func Hear() helper.Command { return helper.Command{Name: "vrrp-hear", Needs: 3, Run: listenForVRRP} }
 
-func listen(_ context.Context, args []string, _ helper.Stdio) (int, error) {
-	patience, err := time.ParseDuration(args[0] + "s")
+func listenForVRRP(_ context.Context, args []string, _ helper.Stdio) (int, error) {
+	timeout, err := time.ParseDuration(args[0] + "s")
 	if err != nil {
 		return 2, err
 	}
@@ -29,11 +28,11 @@ func listen(_ context.Context, args []string, _ helper.Stdio) (int, error) {
 		return 2, fmt.Errorf("listening for VRRP: %w", err)
 	}
 	defer c.Close()
-	return hear(c, patience, args[2:])
+	return awaitVRRP(c, timeout, args[2:])
 }
 
-func hear(c net.PacketConn, patience time.Duration, others []string) (int, error) {
-	err := c.SetDeadline(time.Now().Add(patience))
+func awaitVRRP(c net.PacketConn, timeout time.Duration, others []string) (int, error) {
+	err := c.SetDeadline(time.Now().Add(timeout))
 	for message := make([]byte, 1500); err == nil; {
 		var from net.Addr
 		_, from, err = c.ReadFrom(message)

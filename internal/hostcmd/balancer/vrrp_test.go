@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// wire has a message of each sender, and then an error.
+// wire returns one message from each sender, and then an error.
 type wire struct {
 	net.PacketConn
 	senders []string
@@ -36,7 +36,7 @@ func TestHear(t *testing.T) {
 		{wire{end: net.ErrClosed}, 2},
 	} {
 		senders := c.wire.senders
-		code, err := hear(&c.wire, time.Second, []string{"10.0.0.12", "fd00::12"})
+		code, err := awaitVRRP(&c.wire, time.Second, []string{"10.0.0.12", "fd00::12"})
 		if code != c.code || (err != nil) != (code == 2) {
 			t.Errorf("%q: exit %d, %v", senders, code, err)
 		}

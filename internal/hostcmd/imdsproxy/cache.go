@@ -11,34 +11,34 @@ import (
 )
 
 const (
-	// pgBackRest asks anew before each request to S3 once five minutes are left. The time until
-	// then lets archiving outlast a failure of STS.
-	renewBefore = 30 * time.Minute
-	assumeFor   = 10 * time.Second
-	// After a failure STS is left alone for so long: any user can ask, as often as they like.
-	restFor = 10 * time.Second
+	// Once five minutes are left, pgBackRest fetches credentials before each request to S3. Renewing well before that lets
+	// archiving survive an STS outage.
+	renewBefore   = 30 * time.Minute
+	assumeTimeout = 10 * time.Second
+	// After a failure, STS is not called for this long, because any user can send any number of requests.
+	failureBackoff = 10 * time.Second
 )
 
-// cached is the content of the cache.
-type cached struct {
+// cacheFile is the content of the cache.
+type cacheFile struct {
 	Role string
 	aws.Temporary
 }
 
-// credentials returns those of the cache, renewed if that is due and possible.
-func (p *Proxy) credentials() (aws.Temporary, error) {
+// getCredentials returns the cached credentials, renewed if that is due and possible.
+func (p *Proxy) getCredentials() (aws.Temporary, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	known := p.read()
+	known := p.readCache()
 	if time.Until(known.Expiration) > renewBefore {
 		return known, nil
 	}
-	if time.Since(p.failed) > restFor {
-		ctx, cancel := context.WithTimeout(context.Background(), assumeFor)
+	if time.Since(p.failed) > failureBackoff {
+		ctx, cancel := context.WithTimeout(context.Background(), assumeTimeout)
 		defer cancel()
 		fresh, err := p.Assume(ctx, p.Role)
 		if err == nil {
-			p.write(fresh)
+			p.writeCache(fresh)
 			return fresh, nil
 		}
 		p.failed, p.failure = time.Now(), err
@@ -50,9 +50,9 @@ func (p *Proxy) credentials() (aws.Temporary, error) {
 	return aws.Temporary{}, p.failure
 }
 
-// read returns nothing for a cache that is missing, cut short or of another role.
-func (p *Proxy) read() aws.Temporary {
-	var known cached
+// readCache returns the zero value if the cache is missing, truncated or for another role.
+func (p *Proxy) readCache() aws.Temporary {
+	var known cacheFile
 	text, _ := os.ReadFile(p.Cache)
 	if json.Unmarshal(text, &known) != nil || known.Role != p.Role {
 		return aws.Temporary{}
@@ -60,8 +60,8 @@ func (p *Proxy) read() aws.Temporary {
 	return known.Temporary
 }
 
-func (p *Proxy) write(fresh aws.Temporary) {
-	text, _ := json.Marshal(cached{p.Role, fresh}) // texts and a time
+func (p *Proxy) writeCache(fresh aws.Temporary) {
+	text, _ := json.Marshal(cacheFile{p.Role, fresh}) // strings and a time always marshal
 	if err := os.WriteFile(p.Cache, text, 0o600); err != nil {
 		fmt.Fprintln(p.Log, "the credentials are not cached:", err)
 	}

@@ -1,5 +1,5 @@
-// Package imdsproxy stands in for EC2's metadata service before users other than root. It passes no
-// request on: all that it knows are the credentials of one role, which is not the instance's.
+// Package imdsproxy replaces EC2's metadata service for users other than root. It forwards no requests: it only serves
+// the credentials of one role, which is not the instance's role.
 package imdsproxy
 
 import (
@@ -17,17 +17,17 @@ import (
 	"github.com/pgrun/pgrun/internal/aws"
 )
 
-// Idle is how long the proxy stays without a new connection. Every request has ended by then.
+// Idle is how long the proxy keeps running without a new connection. Every request has finished by then.
 const Idle = time.Minute
 
 const (
 	rolesPath = "/latest/meta-data/iam/security-credentials"
 	ttlHeader = "X-Aws-Ec2-Metadata-Token-Ttl-Seconds"
-	// Any local user may have a token. It only keeps out programs that were tricked into fetching a URL.
+	// Any local user may get a token. It only blocks programs that were tricked into fetching a URL.
 	token = "pgrun"
 )
 
-// Proxy answers the three requests of IMDSv2 that lead to credentials.
+// Proxy serves the three IMDSv2 requests that are needed to get credentials.
 type Proxy struct {
 	Role   string // a name or an ARN
 	Cache  string // a file that only root can read
@@ -39,16 +39,17 @@ type Proxy struct {
 	failure error
 }
 
-// Serve answers until no connection has come for a while. systemd keeps the socket, and starts
-// the program again for the next one.
+// Serve handles requests until it has been idle for the given time. systemd keeps the socket open, and starts the
+// program again for the next connection.
 func (p *Proxy) Serve(listener net.Listener, idle time.Duration) error {
 	tcp, ok := listener.(*net.TCPListener)
 	if !ok {
-		return fmt.Errorf("%s is no socket of TCP", listener.Addr())
+		return fmt.Errorf("%s is not a TCP socket", listener.Addr())
 	}
-	server := http.Server{Handler: p, ReadTimeout: 5 * time.Second, WriteTimeout: 3 * assumeFor, MaxHeaderBytes: 8 << 10}
+	server := http.Server{Handler: p, ReadTimeout: 5 * time.Second, WriteTimeout: 3 * assumeTimeout,
+		MaxHeaderBytes: 8 << 10}
 	server.SetKeepAlivesEnabled(false)
-	if err := server.Serve(impatient{tcp, idle}); !errors.Is(err, errIdle) {
+	if err := server.Serve(idleListener{tcp, idle}); !errors.Is(err, errIdle) {
 		return err
 	}
 	return nil
@@ -56,13 +57,13 @@ func (p *Proxy) Serve(listener net.Listener, idle time.Duration) error {
 
 var errIdle = errors.New("idle")
 
-// impatient is a listener that gives up.
-type impatient struct {
+// idleListener is a listener whose Accept fails after an idle timeout.
+type idleListener struct {
 	*net.TCPListener
 	idle time.Duration
 }
 
-func (l impatient) Accept() (net.Conn, error) {
+func (l idleListener) Accept() (net.Conn, error) {
 	if err := l.SetDeadline(time.Now().Add(l.idle)); err != nil {
 		return nil, err
 	}
@@ -75,29 +76,29 @@ func (l impatient) Accept() (net.Conn, error) {
 
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := path.Base(p.Role)
-	switch asked := r.Method + " " + r.URL.Path; {
-	case asked == "PUT /latest/api/token":
+	switch request := r.Method + " " + r.URL.Path; {
+	case request == "PUT /latest/api/token":
 		w.Header().Set(ttlHeader, r.Header.Get(ttlHeader))
 		fmt.Fprint(w, token)
 	case r.Header.Get("X-Aws-Ec2-Metadata-Token") != token:
-		http.Error(w, "a token of IMDSv2 is required", http.StatusForbidden)
-	case asked == "GET "+rolesPath || asked == "GET "+rolesPath+"/":
+		http.Error(w, "an IMDSv2 token is required", http.StatusForbidden)
+	case request == "GET "+rolesPath || request == "GET "+rolesPath+"/":
 		fmt.Fprint(w, name)
-	case asked == "GET "+rolesPath+"/"+name:
-		p.answer(w)
+	case request == "GET "+rolesPath+"/"+name:
+		p.serveCredentials(w)
 	default:
 		http.Error(w, "only root may read the instance's metadata (pgrun's imds.root_only)", http.StatusNotFound)
 	}
 }
 
-func (p *Proxy) answer(w http.ResponseWriter) {
-	credentials, err := p.credentials()
+func (p *Proxy) serveCredentials(w http.ResponseWriter) {
+	credentials, err := p.getCredentials()
 	if err != nil {
-		// pgBackRest shows the text. It would repeat a request that gets a 5xx until its own timeout.
+		// pgBackRest shows this message. On a 5xx status it would retry until its own timeout.
 		http.Error(w, "imds.user_role: "+err.Error(), http.StatusForbidden)
 		return
 	}
-	_ = json.NewEncoder(w).Encode(struct { // fails only if the client has left
+	_ = json.NewEncoder(w).Encode(struct { // fails only if the client has disconnected
 		Code, Type string
 		aws.Temporary
 	}{"Success", "AWS-HMAC", credentials})

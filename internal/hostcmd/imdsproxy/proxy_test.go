@@ -18,7 +18,7 @@ import (
 	"github.com/pgrun/pgrun/internal/aws/awstest"
 )
 
-// issuer numbers the credentials that it gives.
+// issuer numbers the credentials that it issues.
 type issuer struct {
 	calls int
 	lasts time.Duration // 0: it refuses
@@ -29,8 +29,8 @@ func newIssuer(t *testing.T, lasts time.Duration) *issuer {
 	return &issuer{lasts: lasts, cache: filepath.Join(t.TempDir(), "credentials")}
 }
 
-// start returns a proxy as a new process has it.
-func (i *issuer) start(role string) *Proxy {
+// newProxy returns a proxy in the state of a new process.
+func (i *issuer) newProxy(role string) *Proxy {
 	assume := func(context.Context, string) (aws.Temporary, error) {
 		if i.calls++; i.lasts == 0 {
 			return aws.Temporary{}, errors.New("not allowed")
@@ -40,7 +40,7 @@ func (i *issuer) start(role string) *Proxy {
 	return &Proxy{Role: role, Cache: i.cache, Log: io.Discard, Assume: assume}
 }
 
-func ask(p *Proxy, method, path, token string) string {
+func sendRequest(p *Proxy, method, path, token string) string {
 	r, w := httptest.NewRequest(method, path, nil), httptest.NewRecorder()
 	r.Header.Set("X-aws-ec2-metadata-token", token)
 	p.ServeHTTP(w, r)
@@ -48,7 +48,7 @@ func ask(p *Proxy, method, path, token string) string {
 }
 
 func TestOnlyCredentialsAreAnswered(t *testing.T) {
-	p := newIssuer(t, time.Hour).start("arn:aws:iam::123456789012:role/db/backups")
+	p := newIssuer(t, time.Hour).newProxy("arn:aws:iam::123456789012:role/db/backups")
 	for _, c := range [][4]string{
 		{"PUT", "/latest/api/token", "", "200 " + token},
 		{"GET", rolesPath, token, "200 backups"},
@@ -59,7 +59,7 @@ func TestOnlyCredentialsAreAnswered(t *testing.T) {
 		{"GET", rolesPath + "/instance", token, "404"},
 		{"GET", "/latest/user-data", token, "404"},
 	} {
-		if got := ask(p, c[0], c[1], c[2]); !strings.HasPrefix(got, c[3]) {
+		if got := sendRequest(p, c[0], c[1], c[2]); !strings.HasPrefix(got, c[3]) {
 			t.Errorf("%s %s: %s, want %s", c[0], c[1], got, c[3])
 		}
 	}
@@ -81,7 +81,7 @@ func TestCacheOutlivesTheProcess(t *testing.T) {
 		{"expired, and STS fails", "b", 0, "403"},
 	} {
 		i.lasts = c.lasts
-		if got := ask(i.start(c.role), "GET", rolesPath+"/"+c.role, token); !strings.Contains(got, c.want) {
+		if got := sendRequest(i.newProxy(c.role), "GET", rolesPath+"/"+c.role, token); !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s, want %s", c.why, got, c.want)
 		}
 	}
@@ -92,14 +92,14 @@ func TestCacheOutlivesTheProcess(t *testing.T) {
 
 func TestFailureIsNotRepeatedAtOnce(t *testing.T) {
 	i := newIssuer(t, 0)
-	p := i.start("a")
-	ask(p, "GET", rolesPath+"/a", token)
-	if got := ask(p, "GET", rolesPath+"/a", token); i.calls != 1 || !strings.Contains(got, "not allowed") {
+	p := i.newProxy("a")
+	sendRequest(p, "GET", rolesPath+"/a", token)
+	if got := sendRequest(p, "GET", rolesPath+"/a", token); i.calls != 1 || !strings.Contains(got, "not allowed") {
 		t.Errorf("%d calls: %s", i.calls, got)
 	}
 }
 
-// The SDK is the client here, and the proxy assumes the role at a server of the test.
+// The SDK is the client here, and the proxy assumes the role at a test server.
 func TestServeUntilIdle(t *testing.T) {
 	awstest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set(ttlHeader, "60")
@@ -125,7 +125,7 @@ func TestServeUntilIdle(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, ended := newIssuer(t, 0).start("backups"), make(chan error)
+	p, ended := newIssuer(t, 0).newProxy("backups"), make(chan error)
 	p.Assume = root.AssumeHere
 	go func() { ended <- p.Serve(listener, 2*time.Second) }()
 	got, err := user.Credentials(t.Context())

@@ -1,4 +1,4 @@
-// Package metrics holds the verbs that write metrics which no exporter has.
+// Package metrics holds the helper commands that write metrics which no exporter provides.
 package metrics
 
 import (
@@ -18,11 +18,11 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Verbs lists the verbs of this package.
+// Verbs lists the helper commands of this package.
 func Verbs() []helper.Command { return []helper.Command{Kernel(), Databases()} }
 
-// Kernel takes FOLDER RELEASE, that of the running kernel. It writes into the folder
-// whether the host booted an older kernel than it had.
+// Kernel takes DIRECTORY RELEASE, where RELEASE is that of the running kernel. It writes a metric to the directory that
+// shows whether the host booted an older kernel than the newest installed one.
 func Kernel() helper.Command {
 	return helper.Command{Name: "kernel-metrics", Needs: 2, Run: olderKernel}
 }
@@ -37,12 +37,12 @@ func olderKernel(ctx context.Context, args []string, _ helper.Stdio) (int, error
 	if err != nil {
 		return 1, err
 	}
-	return 0, kernel(ctx, args[0], args[1], kernelsAt("/boot", time.Unix(time.Now().Unix()-seconds, 0)))
+	return 0, writeKernelMetric(ctx, args[0], args[1], kernelsAt("/boot", time.Unix(time.Now().Unix()-seconds, 0)))
 }
 
-// kernelsAt lists the releases that were there at the boot. One that came later waits for the next.
-func kernelsAt(folder string, boot time.Time) (releases []string) {
-	files, _ := filepath.Glob(folder + "/vmlinuz-*") // the pattern is valid
+// kernelsAt lists the kernel releases that were installed at boot time. One installed later counts from the next boot.
+func kernelsAt(dir string, boot time.Time) (releases []string) {
+	files, _ := filepath.Glob(dir + "/vmlinuz-*") // the pattern is valid
 	for _, file := range files {
 		var stat unix.Stat_t
 		if unix.Lstat(file, &stat) == nil && !time.Unix(stat.Ctim.Unix()).After(boot) {
@@ -52,10 +52,10 @@ func kernelsAt(folder string, boot time.Time) (releases []string) {
 	return releases
 }
 
-func kernel(ctx context.Context, folder, running string, had []string) error {
+func writeKernelMetric(ctx context.Context, dir, running string, installed []string) error {
 	sort := exec.CommandContext(ctx, "sort", "--version-sort", "--reverse")
-	// The file of the kernel that runs may have been replaced since.
-	sort.Stdin = strings.NewReader(strings.Join(append(had, running), "\n"))
+	// The running kernel's file may have been replaced since the boot.
+	sort.Stdin = strings.NewReader(strings.Join(append(installed, running), "\n"))
 	sorted, err := sort.Output()
 	if err != nil {
 		return fmt.Errorf("sort the kernels: %w", err)
@@ -65,27 +65,27 @@ func kernel(ctx context.Context, folder, running string, had []string) error {
 	if newest != running {
 		older = 1
 	}
-	return helper.Replace(folder+"/pgrun_kernel.prom", folder+"/pgrun_kernel.tmp", fmt.Sprintf(
+	return helper.Replace(dir+"/pgrun_kernel.prom", dir+"/pgrun_kernel.tmp", fmt.Sprintf(
 		`# HELP pgrun_kernel_older Whether the host booted an older kernel than it had.
 # TYPE pgrun_kernel_older gauge
 pgrun_kernel_older{running=%q,newest=%q} %d
 `, running, newest, older))
 }
 
-// Databases takes PSQL FILE, and the server from libpq's variables. On the leader it prints,
-// sorted, the rows that the file's query gives in each database. What fails is
-// told on standard error and left out: the metrics of the rest still count.
+// Databases takes PSQL FILE, and connects using libpq's environment variables. On the leader it runs the file's query
+// in each database and prints the sorted rows. Failures go to standard error and are skipped, so that the remaining
+// metrics are still exported.
 func Databases() helper.Command {
-	return helper.Command{Name: "database-metrics", Needs: 2, Run: databases}
+	return helper.Command{Name: "database-metrics", Needs: 2, Run: queryDatabases}
 }
 
-func databases(ctx context.Context, args []string, std helper.Stdio) (int, error) {
-	// A database belongs to its owner, who may be hostile: the session takes none of his settings and functions.
+func queryDatabases(ctx context.Context, args []string, std helper.Stdio) (int, error) {
+	// A database owner may be hostile, so the session uses none of the owner's settings or functions.
 	options := modules.SessionOptions(0, "default_transaction_read_only=on", "statement_timeout=30s", "lock_timeout=2s")
-	ask := func(database, what string) []string {
+	query := func(database, what string) []string {
 		psql := exec.CommandContext(ctx, args[0],
 			"--no-psqlrc", "--quiet", "--no-align", "--tuples-only", "--no-password", what)
-		// As an argument, a name could be taken for a connection string.
+		// The name goes in PGDATABASE, because as an argument it could be parsed as a connection string.
 		psql.Env = append(os.Environ(), "PGDATABASE="+database, "PGOPTIONS="+options,
 			"PGAPPNAME=pgrun", "PGCONNECT_TIMEOUT=5", "PGCLIENTENCODING=UTF8")
 		psql.Stderr = std.Err
@@ -95,13 +95,13 @@ func databases(ctx context.Context, args []string, std helper.Stdio) (int, error
 		}
 		return strings.FieldsFunc(string(rows), func(r rune) bool { return r == '\n' })
 	}
-	if !slices.Equal(ask("postgres", "--command=SELECT pg_catalog.pg_is_in_recovery()"), []string{"f"}) {
+	if !slices.Equal(query("postgres", "--command=SELECT pg_catalog.pg_is_in_recovery()"), []string{"f"}) {
 		return 0, nil
 	}
 	var rows []string
-	for _, database := range ask("postgres", "--command=SELECT datname FROM pg_catalog.pg_database "+
+	for _, database := range query("postgres", "--command=SELECT datname FROM pg_catalog.pg_database "+
 		"WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2") {
-		rows = append(rows, ask(database, "--file="+args[1])...)
+		rows = append(rows, query(database, "--file="+args[1])...)
 	}
 	for _, row := range slices.Sorted(slices.Values(rows)) {
 		if _, err := fmt.Fprintln(std.Out, row); err != nil {

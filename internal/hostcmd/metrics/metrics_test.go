@@ -19,27 +19,27 @@ func TestOlderKernel(t *testing.T) {
 		{"the one that runs was installed again", "6.1.0-9", "} 0\n"},
 		{"the hypervisor has the kernel", "", "} 0\n"},
 	} {
-		folder := t.TempDir()
-		err := kernel(t.Context(), folder, "6.1.0-10", strings.Fields(c.kernels))
-		if out, _ := os.ReadFile(folder + "/pgrun_kernel.prom"); err != nil || !strings.HasSuffix(string(out), c.want) {
+		dir := t.TempDir()
+		err := writeKernelMetric(t.Context(), dir, "6.1.0-10", strings.Fields(c.kernels))
+		if out, _ := os.ReadFile(dir + "/pgrun_kernel.prom"); err != nil || !strings.HasSuffix(string(out), c.want) {
 			t.Errorf("%s: %v\n%swant the end %q", c.name, err, out, c.want)
 		}
 	}
 }
 
-// A package keeps the time at which its files were built, so that one tells nothing.
+// A package keeps the build time of its files, so the modification time is useless.
 func TestAKernelThatCameAfterTheBootDoesNotCount(t *testing.T) {
-	folder, past := t.TempDir(), time.Now().Add(-time.Hour)
+	dir, past := t.TempDir(), time.Now().Add(-time.Hour)
 	for _, name := range []string{"vmlinuz-6.1.0-11", "initrd.img-6.1.0-11"} {
-		file := filepath.Join(folder, name)
+		file := filepath.Join(dir, name)
 		if os.WriteFile(file, nil, 0o600) != nil || os.Chtimes(file, past, past) != nil {
 			t.Fatal("cannot make", file)
 		}
 	}
-	if had := kernelsAt(folder, time.Now().Add(-time.Minute)); len(had) > 0 {
+	if had := kernelsAt(dir, time.Now().Add(-time.Minute)); len(had) > 0 {
 		t.Errorf("before they came: %q", had)
 	}
-	if had := kernelsAt(folder, time.Now().Add(time.Minute)); !slices.Equal(had, []string{"6.1.0-11"}) {
+	if had := kernelsAt(dir, time.Now().Add(time.Minute)); !slices.Equal(had, []string{"6.1.0-11"}) {
 		t.Errorf("after they came: %q", had)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// CopySource is Patroni's method to create a member of a standby cluster, with --datadir=, --connstring= and perhaps
-// --waldir=. The source's configuration does not come along: it is that of another host, or not with the data at all.
+// CopySource is Patroni's method to create a member of a standby cluster, with --datadir=, --connstring= and optionally
+// --waldir=. It discards the source's configuration, which is for another host or is not in the data directory at all.
 func CopySource() helper.Command {
 	run := func(ctx context.Context, args []string, std helper.Stdio) (int, error) {
 		options := map[string]string{}
@@ -38,7 +38,7 @@ func CopySource() helper.Command {
 	return helper.Command{Name: "copy-source", Needs: 1, Run: run}
 }
 
-// baseConfiguration has what initdb would have written, and the server cannot do without.
+// baseConfiguration has the essential settings that initdb would have written.
 const baseConfiguration = `# Written by pgrun for the copy of a source. Its settings belong in postgres.parameters.
 datestyle = 'iso, mdy'
 timezone = 'Etc/UTC'

@@ -19,51 +19,52 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// EndpointsTable is the table of nftables that refuses connections to the closed ports.
+// EndpointsTable is the nftables table that rejects connections to the closed ports.
 const EndpointsTable = "pgrun_endpoints"
 
 // Endpoints is the JSON file that UpdateEndpoints takes. It is a stored format.
 type Endpoints struct {
-	// Writes are the ports that are open while this side accepts writes.
+	// Writes are the ports that are open while this cluster accepts writes.
 	Writes Route `json:"writes"`
-	// Reads are open while they lead to a server.
+	// Reads are the ports that are open while their backend has a server.
 	Reads []Route `json:"reads,omitempty"`
-	// HAProxy is its admin socket. Without one, Server is the socket of this host's PostgreSQL, which all ports lead to.
+	// HAProxy is the path of HAProxy's admin socket. Without it, all ports route to this host's PostgreSQL, whose socket
+	// is Server.
 	HAProxy string `json:"haproxy,omitempty"`
 	Server  string `json:"server,omitempty"`
-	// Members are the URLs of this side's dynamic configuration, and CA the file that verifies them.
+	// Members are the URLs of this cluster's dynamic configuration, and CA is the file that verifies their certificates.
 	Members []string `json:"members,omitempty"`
 	CA      string   `json:"ca,omitempty"`
 	// Pooler is the file that describes this host's pooler, if it has one.
 	Pooler string `json:"pooler,omitempty"`
 }
 
-// Route is a backend of HAProxy with the ports that lead to it.
+// Route is an HAProxy backend with the ports that route to it.
 type Route struct {
 	Backend string `json:"backend,omitempty"`
 	Ports   []int  `json:"ports,omitempty"`
 }
 
-// UpdateEndpoints is `update-endpoints SETTINGS [now]`, which a timer runs as root. It has the kernel refuse
-// connections to the ports that lead nowhere, and prints those ports. libpq tries its next host only after a refused
-// connection: it gives up at one that a proxy accepts and then closes. With now it asks the members even while HAProxy
+// UpdateEndpoints is `update-endpoints SETTINGS [now]`, which a timer runs as root. It makes the kernel reject
+// connections to ports that have no backend, and prints those ports. libpq tries its next host only after a refused
+// connection, not after one that a proxy accepts and then closes. With now, it queries the members even while HAProxy
 // still has a primary.
 func UpdateEndpoints() helper.Command {
 	run := func(ctx context.Context, args []string, std helper.Stdio) (int, error) {
 		file, err := os.Open(args[0])
 		if err != nil {
-			return 1, fmt.Errorf("%w: site.yml writes it again", err)
+			return 1, fmt.Errorf("%w: run site.yml to rewrite it", err)
 		}
 		defer file.Close()
-		// A procedure runs this beside the timer.
+		// A procedure may run this at the same time as the timer.
 		if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX); err != nil {
 			return 1, fmt.Errorf("lock %s: %w", args[0], err)
 		}
 		var e Endpoints
 		if err := json.NewDecoder(file).Decode(&e); err != nil {
-			return 1, fmt.Errorf("%s: %w: site.yml writes it again", args[0], err)
+			return 1, fmt.Errorf("%s: %w: run site.yml to rewrite it", args[0], err)
 		}
-		closed, err := e.update(ctx, len(args) > 1)
+		closed, err := e.updatePorts(ctx, len(args) > 1)
 		if err != nil {
 			return 1, err
 		}
@@ -72,9 +73,9 @@ func UpdateEndpoints() helper.Command {
 	return helper.Command{Name: "update-endpoints", Needs: 1, Run: run}
 }
 
-// update returns the ports that are closed afterwards.
-func (e Endpoints) update(ctx context.Context, now bool) ([]int, error) {
-	// Without the table no port is closed. If nft itself is broken, the change below says so.
+// updatePorts returns the ports that are closed afterwards.
+func (e Endpoints) updatePorts(ctx context.Context, now bool) ([]int, error) {
+	// Without the table, no port is closed. If nft itself is broken, the change below reports it.
 	listed, _ := exec.CommandContext(ctx, "nft", "--stateless", "--numeric-protocol", "list", "table", "inet",
 		EndpointsTable).Output()
 	before := ClosedPorts(string(listed))
@@ -84,7 +85,7 @@ func (e Endpoints) update(ctx context.Context, now bool) ([]int, error) {
 		return closed, nil
 	}
 	load := exec.CommandContext(ctx, "nft", "--file", "-")
-	load.Stdin = strings.NewReader(ruleset(closed))
+	load.Stdin = strings.NewReader(buildRuleset(closed))
 	if out, err := load.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("nft: %w: %s", err, out)
 	}
@@ -98,7 +99,7 @@ func containsAny(list, ports []int) bool {
 	return slices.ContainsFunc(ports, func(port int) bool { return slices.Contains(list, port) })
 }
 
-// choosePorts returns those to close.
+// choosePorts returns the ports to close.
 func (e Endpoints) choosePorts(ctx context.Context, before []int, now bool) (closed []int) {
 	if e.HAProxy == "" {
 		c, err := net.DialTimeout("unix", e.Server, time.Second)
@@ -112,41 +113,42 @@ func (e Endpoints) choosePorts(ctx context.Context, before []int, now bool) (clo
 	}
 	up, err := balancer.BackendsUp(e.HAProxy)
 	if err != nil {
-		return before // it may only be busy
+		return before // HAProxy may only be busy
 	}
 	for _, route := range e.Reads {
 		if !slices.Contains(up, route.Backend) {
 			closed = append(closed, route.Ports...)
 		}
 	}
-	if e.closesWrites(ctx, slices.Contains(up, e.Writes.Backend), containsAny(before, e.Writes.Ports), now) {
+	if e.shouldCloseWrites(ctx, slices.Contains(up, e.Writes.Backend), containsAny(before, e.Writes.Ports), now) {
 		closed = append(closed, e.Writes.Ports...)
 	}
 	return closed
 }
 
-// closesWrites leaves the ports open during a failover within the side: opening them would delay its end.
-func (e Endpoints) closesWrites(ctx context.Context, hasPrimary, isClosed, now bool) bool {
+// shouldCloseWrites leaves the ports open during a failover within the cluster, because reopening them would prolong
+// the outage.
+func (e Endpoints) shouldCloseWrites(ctx context.Context, hasPrimary, isClosed, now bool) bool {
 	switch {
-	case isClosed && !hasPrimary: // a pooler would remember a failed login, and fail its next client
+	case isClosed && !hasPrimary: // PgBouncer would cache a failed login, and fail its next client
 		return true
 	case !isClosed && hasPrimary && !now:
 		return false
 	}
 	isStandby := false
-	isPrimary := anySays(ctx, e.CA, e.Members, func(s side) bool {
+	isPrimary := anyMemberMatches(ctx, e.CA, e.Members, func(s side) bool {
 		isStandby = isStandby || s.Follows != nil
 		return s.Follows == nil
 	})
 	if isPrimary || isStandby {
 		return !isPrimary
 	}
-	return !hasPrimary && !e.holdsClients(ctx) // the side is fenced, or lost
+	return !hasPrimary && !e.holdsClients(ctx) // the cluster is fenced or lost
 }
 
 var closedPort = regexp.MustCompile(`tcp dport (\d+) `)
 
-// ClosedPorts returns the ports in what nft lists of EndpointsTable.
+// ClosedPorts returns the ports in nft's listing of EndpointsTable.
 func ClosedPorts(listed string) (ports []int) {
 	for _, found := range closedPort.FindAllStringSubmatch(listed, -1) {
 		port, _ := strconv.Atoi(found[1])
@@ -155,8 +157,9 @@ func ClosedPorts(listed string) (ports []int) {
 	return ports
 }
 
-// ruleset replaces the table in one transaction. Its chain comes after a firewall's, and open connections stay.
-func ruleset(closed []int) string {
+// buildRuleset returns rules that replace the table in one transaction. The chain runs after a firewall's, and existing
+// connections stay open.
+func buildRuleset(closed []int) string {
 	text := fmt.Sprintf("table inet %s\ndelete table inet %[1]s\n", EndpointsTable)
 	if len(closed) == 0 {
 		return text

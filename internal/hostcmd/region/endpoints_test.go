@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// host has programs that record what they are given, and an nft that lists the rules that it has last loaded.
-func host(t *testing.T, closed []int, holds bool) (dir string) {
+// newHost has programs that record what they are given, and an nft that lists the rules that it has last loaded.
+func newHost(t *testing.T, closed []int, holds bool) (dir string) {
 	dir = t.TempDir()
 	for name, script := range map[string]string{
 		"nft":       `if [ "$1" = --file ]; then cat >"$DIR/rules"; else cat "$DIR/rules"; fi`,
@@ -26,14 +26,14 @@ func host(t *testing.T, closed []int, holds bool) (dir string) {
 	}
 	t.Setenv("DIR", dir)
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	write(t, dir+"/rules", []byte(ruleset(closed)))
-	write(t, dir+"/console", nil)
-	write(t, dir+"/pooler.json", []byte(`{"consoles": [["psql", "-c"]], "hold": "hold.timer"}`))
+	writeFile(t, dir+"/rules", []byte(buildRuleset(closed)))
+	writeFile(t, dir+"/console", nil)
+	writeFile(t, dir+"/pooler.json", []byte(`{"consoles": [["psql", "-c"]], "hold": "hold.timer"}`))
 	return dir
 }
 
-// listen answers each line at a socket with a text.
-func listen(t *testing.T, answer string) (socket string) {
+// listenUnix answers each line at a socket with a text.
+func listenUnix(t *testing.T, answer string) (socket string) {
 	dir, err := os.MkdirTemp("", "") // a test's own directory is too long for a socket
 	if err != nil {
 		t.Fatal(err)
@@ -53,11 +53,11 @@ func listen(t *testing.T, answer string) (socket string) {
 	return dir + "/socket"
 }
 
-// update runs the command, and returns the ports that the rules close afterwards.
-func update(t *testing.T, dir string, e Endpoints, args ...string) string {
+// runUpdate runs the command, and returns the ports that the rules close afterwards.
+func runUpdate(t *testing.T, dir string, e Endpoints, args ...string) string {
 	t.Helper()
 	text, _ := json.Marshal(e)
-	write(t, dir+"/endpoints.json", text)
+	writeFile(t, dir+"/endpoints.json", text)
 	var out strings.Builder
 	_, err := UpdateEndpoints().Run(t.Context(), append([]string{dir + "/endpoints.json"}, args...), helper.Stdio{Out: &out})
 	if err != nil {
@@ -94,17 +94,17 @@ func TestPortsOfABalancer(t *testing.T) {
 		"promoted":                     {up: "writes replicas", config: primary, before: writes, want: "[]"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir := host(t, c.before, c.holds)
+			dir := newHost(t, c.before, c.holds)
 			state := "1\n# be_id be_name srv_id srv_name srv_addr srv_op_state\n3 writes 2 db2 10.0.0.2 0\n"
 			for backend := range strings.FieldsSeq(c.up) {
 				state += "3 " + backend + " 1 db1 10.0.0.1 2\n"
 			}
-			url, ca := says(t, c.config)
+			url, ca := serveConfig(t, c.config)
 			e := Endpoints{
-				Writes: Route{"writes", writes}, Reads: []Route{{"replicas", []int{5001}}}, HAProxy: listen(t, state),
+				Writes: Route{"writes", writes}, Reads: []Route{{"replicas", []int{5001}}}, HAProxy: listenUnix(t, state),
 				Members: []string{url}, CA: ca, Pooler: dir + "/pooler.json",
 			}
-			if got := update(t, dir, e, c.args...); got != c.want {
+			if got := runUpdate(t, dir, e, c.args...); got != c.want {
 				t.Errorf("%s are closed, want %s", got, c.want)
 			}
 			console, _ := os.ReadFile(dir + "/console")
@@ -116,17 +116,17 @@ func TestPortsOfABalancer(t *testing.T) {
 }
 
 func TestPortsStayWhileHAProxyIsSilent(t *testing.T) {
-	dir := host(t, []int{5001}, false)
-	e := Endpoints{Writes: Route{"writes", []int{5000}}, HAProxy: listen(t, "")}
-	if got := update(t, dir, e); got != "[5001]" {
+	dir := newHost(t, []int{5001}, false)
+	e := Endpoints{Writes: Route{"writes", []int{5000}}, HAProxy: listenUnix(t, "")}
+	if got := runUpdate(t, dir, e); got != "[5001]" {
 		t.Errorf("%s are closed", got)
 	}
 }
 
 func TestThePortOfAPoolerBesideItsServer(t *testing.T) {
-	dir := host(t, nil, false)
-	for _, c := range [][2]string{{dir + "/gone", "[6432]"}, {listen(t, ""), "[]"}} {
-		if got := update(t, dir, Endpoints{Writes: Route{Ports: []int{6432}}, Server: c[0]}); got != c[1] {
+	dir := newHost(t, nil, false)
+	for _, c := range [][2]string{{dir + "/gone", "[6432]"}, {listenUnix(t, ""), "[]"}} {
+		if got := runUpdate(t, dir, Endpoints{Writes: Route{Ports: []int{6432}}, Server: c[0]}); got != c[1] {
 			t.Errorf("with the server at %s, %s are closed", c[0], got)
 		}
 	}

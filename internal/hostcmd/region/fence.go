@@ -20,7 +20,7 @@ type Fencing struct {
 	Bin       string   `json:"bin"`
 	Mark      string   `json:"mark"` // the file that exists while the member is fenced
 	Authority string   `json:"authority"`
-	Partner   []string `json:"partner"` // the URLs of the other side's dynamic configuration
+	Partner   []string `json:"partner"` // the URLs of the other cluster's dynamic configuration
 }
 
 // ExitSuperseded is the exit code of Superseded for a member that must not be promoted.
@@ -28,24 +28,24 @@ const ExitSuperseded = 6
 
 // Superseded is `superseded SETTINGS`, which Patroni runs before it promotes its member.
 func Superseded() helper.Command {
-	return fencing("superseded", func(ctx context.Context, f Fencing, _ []string) (int, error) {
-		ctx, cancel := context.WithTimeout(ctx, askWithin/2) // a failover within the region waits for it
+	return withFencing("superseded", func(ctx context.Context, f Fencing, _ []string) (int, error) {
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout/2) // a failover within the region waits for it
 		defer cancel()
-		if f.marked() || f.superseded(ctx) {
+		if f.isMarked() || f.isSuperseded(ctx) {
 			return ExitSuperseded, errors.New("the other region has taken over: see `pgrun status`")
 		}
 		return 0, nil
 	})
 }
 
-// Fence is `fence SETTINGS [now]`, which a timer runs as root. It stops the member for good if the other side has
-// taken over by a failover, or with now, which says that it is about to.
+// Fence is `fence SETTINGS [now]`, which a timer runs as root. It stops the member permanently if the other cluster has
+// taken over by a failover. With now, it does so unconditionally, because that failover is about to happen.
 func Fence() helper.Command {
-	return fencing("fence", func(ctx context.Context, f Fencing, args []string) (int, error) {
-		if f.marked() || IsStandby(f.Data) || len(args) == 0 && !f.superseded(ctx) {
+	return withFencing("fence", func(ctx context.Context, f Fencing, args []string) (int, error) {
+		if f.isMarked() || IsStandby(f.Data) || len(args) == 0 && !f.isSuperseded(ctx) {
 			return 0, nil
 		}
-		ended, err := f.stop(ctx)
+		ended, err := f.stopMember(ctx)
 		if err != nil {
 			return 1, err
 		}
@@ -53,7 +53,7 @@ func Fence() helper.Command {
 	})
 }
 
-func fencing(name string, do func(context.Context, Fencing, []string) (int, error)) helper.Command {
+func withFencing(name string, do func(context.Context, Fencing, []string) (int, error)) helper.Command {
 	return helper.Command{Name: name, Needs: 1, Run: func(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
 		var f Fencing
 		text, err := os.ReadFile(args[0])
@@ -61,33 +61,33 @@ func fencing(name string, do func(context.Context, Fencing, []string) (int, erro
 			err = json.Unmarshal(text, &f)
 		}
 		if err != nil {
-			return 1, fmt.Errorf("%s: %w: site.yml writes it again", args[0], err)
+			return 1, fmt.Errorf("%s: %w: run site.yml to rewrite it", args[0], err)
 		}
 		return do(ctx, f, args[1:])
 	}}
 }
 
-func (f Fencing) marked() bool {
+func (f Fencing) isMarked() bool {
 	_, err := os.Stat(f.Mark)
 	return err == nil
 }
 
-// superseded reports whether this member belongs to a primary side, and the other one is a primary with a higher
-// epoch. Data from a backup has the epoch of its time, so a standby's counts for nothing.
-func (f Fencing) superseded(ctx context.Context) bool {
+// isSuperseded reports whether this member belongs to a primary cluster, and the other cluster is a primary with a
+// higher epoch. A standby's epoch is ignored, because data restored from a backup has an old one.
+func (f Fencing) isSuperseded(ctx context.Context) bool {
 	own, err := readSide(f.Data)
 	if err != nil {
 		return false // it has no data yet
 	}
-	return own.Follows == nil && anySays(ctx, f.Authority, f.Partner, func(other side) bool {
+	return own.Follows == nil && anyMemberMatches(ctx, f.Authority, f.Partner, func(other side) bool {
 		return other.Follows == nil && other.Own.Region.Partner == f.Cluster &&
 			other.Own.Region.Epoch > own.Own.Region.Epoch
 	})
 }
 
-// stop does not leave PostgreSQL to Patroni, which may be paused or hang. A fast shutdown ends all sessions first:
-// stop returns when it was asked for.
-func (f Fencing) stop(ctx context.Context) (time.Time, error) {
+// stopMember stops PostgreSQL directly, because Patroni may be paused or hung. It returns the time at which the fast
+// shutdown was requested, since that terminates all sessions first.
+func (f Fencing) stopMember(ctx context.Context) (time.Time, error) {
 	run := func(argv ...string) error {
 		if out, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput(); err != nil {
 			return fmt.Errorf("%s: %w: %s", argv[0], err, out)
@@ -102,7 +102,7 @@ func (f Fencing) stop(ctx context.Context) (time.Time, error) {
 	ended := time.Now()
 	_ = control("stop", "--mode=fast", "--timeout=60")
 	stopped := run("systemctl", "disable", "--now", "patroni.service")
-	if control("status") == nil { // Patroni has started it once more, or it hangs
+	if control("status") == nil { // Patroni has restarted it, or it hangs
 		stopped = errors.Join(stopped, control("stop", "--mode=immediate"))
 	}
 	return ended, errors.Join(asked, stopped)

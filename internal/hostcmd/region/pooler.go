@@ -13,9 +13,9 @@ import (
 
 // Pooler is the JSON file that Endpoints.Pooler names. It is a stored format.
 type Pooler struct {
-	// Consoles has a command for each process, which postgres runs with a statement as its last argument.
+	// Consoles has one command per PgBouncer process. It runs as postgres, with a statement as its last argument.
 	Consoles [][]string `json:"consoles"`
-	// Hold is the unit that is active while the pooler makes clients wait for planned work.
+	// Hold is the unit that is active while PgBouncer is paused for maintenance.
 	Hold string `json:"hold"`
 }
 
@@ -30,9 +30,9 @@ func (e Endpoints) holdsClients(ctx context.Context) bool {
 	return unit != "" && exec.CommandContext(ctx, "systemctl", "is-active", "--quiet", unit).Run() == nil
 }
 
-// resetPooler drops all pools. Their clients would wait for a server that does not come, and a pool whose last login
-// failed would fail its first client when the ports open again. A process that is down has no pools, and one that is
-// paused refuses KILL and is reset when it is released.
+// resetPooler drops all pools. Otherwise their clients would wait for a server indefinitely, and a pool whose last
+// login failed would fail its first client when the ports reopen. A stopped process has no pools; a paused one rejects
+// KILL and is reset when it is resumed.
 func (e Endpoints) resetPooler(ctx context.Context) {
 	for _, console := range e.readPooler().Consoles {
 		listed, _ := runAtConsole(ctx, console, "SHOW DATABASES")
@@ -40,7 +40,8 @@ func (e Endpoints) resetPooler(ctx context.Context) {
 		for _, row := range rows[min(1, len(rows)):] {
 			name := `"` + strings.ReplaceAll(row[0], `"`, `""`) + `"`
 			if _, err := runAtConsole(ctx, console, "KILL "+name); err == nil {
-				_, _ = runAtConsole(context.WithoutCancel(ctx), console, "RESUME "+name) // status reports a pause
+				// if this fails, pgrun status reports the pause
+				_, _ = runAtConsole(context.WithoutCancel(ctx), console, "RESUME "+name)
 			}
 		}
 	}

@@ -1,4 +1,4 @@
-// Package region holds the verbs of a cluster that has a standby cluster, or is one.
+// Package region holds the helper commands for a cluster that has a standby cluster, or is one.
 package region
 
 import (
@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// Verbs lists the verbs of this package.
+// Verbs lists the helper commands of this package.
 func Verbs() []helper.Command {
 	return []helper.Command{Fence(), Superseded(), Primary(), CopySource(), UpdateEndpoints()}
 }
@@ -31,7 +31,7 @@ type side struct {
 	} `json:"pgrun"`
 }
 
-// readSide reads the copy that Patroni keeps with the data, which needs neither Patroni nor etcd.
+// readSide reads the copy that Patroni keeps in the data directory, so it needs neither Patroni nor etcd.
 func readSide(data string) (side, error) {
 	var s side
 	text, err := os.ReadFile(data + "/patroni.dynamic.json")
@@ -41,21 +41,21 @@ func readSide(data string) (side, error) {
 	return s, json.Unmarshal(text, &s)
 }
 
-// IsStandby reports whether the data in a folder is that of a member of a standby cluster.
+// IsStandby reports whether a data directory belongs to a member of a standby cluster.
 func IsStandby(data string) bool {
-	s, _ := readSide(data) // without a record it is none
+	s, _ := readSide(data) // without a record, it is not a standby
 	return s.Follows != nil
 }
 
-// askWithin is for a busy host far away.
-const askWithin = 4 * time.Second
+// queryTimeout allows for a busy host in a distant region.
+const queryTimeout = 4 * time.Second
 
-// anySays asks members for their dynamic configuration at once, until one meets a condition.
-func anySays(ctx context.Context, authority string, urls []string, meets func(side) bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, askWithin)
+// anyMemberMatches queries the members' dynamic configuration in parallel, and reports whether one meets the condition.
+func anyMemberMatches(ctx context.Context, caFile string, urls []string, meets func(side) bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	roots := x509.NewCertPool()
-	known, _ := os.ReadFile(authority) // without it no certificate is believed
+	known, _ := os.ReadFile(caFile) // without the file, no certificate is trusted
 	roots.AppendCertsFromPEM(known)
 	client := &http.Client{
 		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}},
@@ -64,7 +64,7 @@ func anySays(ctx context.Context, authority string, urls []string, meets func(si
 	answers := make(chan *side, len(urls))
 	for _, url := range urls {
 		go func() {
-			s, err := ask(ctx, client, url)
+			s, err := fetchSide(ctx, client, url)
 			if err != nil {
 				answers <- nil
 				return
@@ -80,7 +80,7 @@ func anySays(ctx context.Context, authority string, urls []string, meets func(si
 	return false
 }
 
-func ask(ctx context.Context, client *http.Client, url string) (s side, err error) {
+func fetchSide(ctx context.Context, client *http.Client, url string) (s side, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return s, err
@@ -91,17 +91,17 @@ func ask(ctx context.Context, client *http.Client, url string) (s side, err erro
 	}
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode != http.StatusOK {
-		return s, fmt.Errorf("%s answers %s", url, response.Status)
+		return s, fmt.Errorf("%s returned %s", url, response.Status)
 	}
 	err = json.NewDecoder(io.LimitReader(response.Body, 1<<20)).Decode(&s)
 	return s, err
 }
 
-// Primary is `primary-side AUTHORITY URL...`, a condition of units. It exits with 1 if a member says at its URL
-// that the cluster is a standby cluster. Where none answers, the unit runs and reports that.
+// Primary is `primary-side CA URL...`, a condition for systemd units. It exits with 1 if a member reports at its URL
+// that the cluster is a standby cluster. If no member responds, the unit runs and reports the problem itself.
 func Primary() helper.Command {
 	run := func(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
-		if anySays(ctx, args[0], args[1:], func(s side) bool { return s.Follows != nil }) {
+		if anyMemberMatches(ctx, args[0], args[1:], func(s side) bool { return s.Follows != nil }) {
 			return 1, nil
 		}
 		return 0, nil

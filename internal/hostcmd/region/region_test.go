@@ -12,22 +12,22 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-func write(t *testing.T, path string, text []byte) {
+func writeFile(t *testing.T, path string, text []byte) {
 	t.Helper()
 	if err := os.WriteFile(path, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// says serves a dynamic configuration, and returns its URL and the file by which it is believed.
-func says(t *testing.T, config string) (url, authority string) {
+// serveConfig serves a dynamic configuration, and returns its URL and the CA file that verifies it.
+func serveConfig(t *testing.T, config string) (url, caFile string) {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, config)
 	}))
 	t.Cleanup(server.Close)
-	authority = t.TempDir() + "/sides.crt"
-	write(t, authority, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
-	return server.URL, authority
+	caFile = t.TempDir() + "/sides.crt"
+	writeFile(t, caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}))
+	return server.URL, caFile
 }
 
 func TestSuperseded(t *testing.T) {
@@ -52,19 +52,19 @@ func TestSuperseded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			data := t.TempDir()
-			url, authority := says(t, c.other)
-			f := Fencing{Cluster: "paris", Data: data, Mark: data + "/fenced", Authority: authority, Partner: []string{url}}
+			url, caFile := serveConfig(t, c.other)
+			f := Fencing{Cluster: "paris", Data: data, Mark: data + "/fenced", Authority: caFile, Partner: []string{url}}
 			if c.own != "" {
-				write(t, data+"/patroni.dynamic.json", []byte(c.own))
+				writeFile(t, data+"/patroni.dynamic.json", []byte(c.own))
 			}
 			if c.marked {
-				write(t, f.Mark, nil)
+				writeFile(t, f.Mark, nil)
 			}
 			if c.distrusted {
-				write(t, authority, nil)
+				writeFile(t, caFile, nil)
 			}
 			text, _ := json.Marshal(f)
-			write(t, data+"/fencing.json", text)
+			writeFile(t, data+"/fencing.json", text)
 			if code, _ := Superseded().Run(t.Context(), []string{data + "/fencing.json"}, helper.Stdio{}); code != c.want {
 				t.Errorf("exit %d, want %d", code, c.want)
 			}
@@ -74,8 +74,8 @@ func TestSuperseded(t *testing.T) {
 
 func TestPrimary(t *testing.T) {
 	for config, want := range map[string]int{`{"standby_cluster": {"host": "a"}}`: 1, `{}`: 0, "no answer": 0} {
-		url, authority := says(t, config)
-		if code, _ := Primary().Run(t.Context(), []string{authority, url}, helper.Stdio{}); code != want {
+		url, caFile := serveConfig(t, config)
+		if code, _ := Primary().Run(t.Context(), []string{caFile, url}, helper.Stdio{}); code != want {
 			t.Errorf("%s: exit %d, want %d", config, code, want)
 		}
 	}
@@ -84,7 +84,7 @@ func TestPrimary(t *testing.T) {
 func TestResetConfiguration(t *testing.T) {
 	data := t.TempDir()
 	for _, name := range []string{"postgresql.base.conf", "postgresql.auto.conf"} {
-		write(t, data+"/"+name, []byte("archive_command = 'of the source'\n"))
+		writeFile(t, data+"/"+name, []byte("archive_command = 'of the source'\n"))
 	}
 	if err := resetConfiguration(data); err != nil {
 		t.Fatal(err)

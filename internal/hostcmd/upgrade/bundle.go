@@ -18,52 +18,52 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// The bundle is a tar archive. A file that pg_upgrade has linked is a hard link in it, to its name in the old data.
-// These records give the sizes between which a replica's file must lie.
+// The bundle is a tar archive. A file that pg_upgrade has linked is stored as a hard link to its name in the old data.
+// These PAX records hold the minimum and maximum size of the replica's file.
 const (
-	leastKey = "PGRUN.least"
-	mostKey  = "PGRUN.most"
+	minSizeKey = "PGRUN.least"
+	maxSizeKey = "PGRUN.most"
 )
 
 const pageSize = 8192
 
-// windowSize spans the catalogs of a large database, which are much like those of the next.
+// windowSize spans the catalogs of a large database, which are very similar to those of the next one.
 const windowSize = 32 << 20
 
 var (
-	// ownFile matches what is this member's own, or only the leader's.
+	// ownFile matches the files that are specific to a member, or that only the leader has.
 	ownFile = regexp.MustCompile(
 		`^(postgresql\..*conf|pg_ident\.conf|postmaster\..*|pg_upgrade_output\.d|pg_replslot/.*|.*/pg_internal\.init)$`)
-	// fork matches the files of a relation: its name, and the fork unless it is the main one.
-	fork = regexp.MustCompile(`^((?:base|pg_tblspc)/.*/[0-9]+)(?:_(fsm|vm))?(?:\.[0-9]+)?$`)
+	// relationFile matches the files of a relation. It captures the name, and the fork unless that is the main one.
+	relationFile = regexp.MustCompile(`^((?:base|pg_tblspc)/.*/[0-9]+)(?:_(fsm|vm))?(?:\.[0-9]+)?$`)
 )
 
 type inode struct{ device, number uint64 }
 
 func inodeOf(info fs.FileInfo) inode {
 	stat, _ := info.Sys().(*syscall.Stat_t)
-	return inode{uint64(stat.Dev), stat.Ino} // its type differs between platforms
+	return inode{uint64(stat.Dev), stat.Ino} // the type of Dev differs between platforms
 }
 
-func bundleVerb(_ context.Context, args []string, std helper.Stdio) (int, error) {
+func runBundle(_ context.Context, args []string, std helper.Stdio) (int, error) {
 	size, err := strconv.Atoi(args[3])
 	if err != nil {
 		return 1, err
 	}
-	out := &parts{folder: args[2], size: size}
+	out := &partWriter{dir: args[2], size: size}
 	packed, err := zstd.NewWriter(out, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(windowSize))
 	if err != nil {
 		return 1, err
 	}
 	b := bundler{data: args[1], old: map[inode]string{}, archive: tar.NewWriter(packed)}
-	err = walk(args[0], func(name string, info fs.FileInfo) error {
+	err = walkData(args[0], func(name string, info fs.FileInfo) error {
 		b.old[inodeOf(info)] = name
 		return nil
 	})
 	if err != nil {
 		return 1, err
 	}
-	if err := walk(b.data, b.add); err != nil {
+	if err := walkData(b.data, b.addEntry); err != nil {
 		return 1, err
 	}
 	for _, finish := range []func() error{b.archive.Close, packed.Close, out.flush} {
@@ -81,8 +81,8 @@ type bundler struct {
 	archive *tar.Writer
 }
 
-func (b bundler) add(name string, info fs.FileInfo) error {
-	if ownFile.MatchString(name) || b.unlogged(name) {
+func (b bundler) addEntry(name string, info fs.FileInfo) error {
+	if ownFile.MatchString(name) || b.isUnlogged(name) {
 		return fs.SkipDir
 	}
 	path := filepath.Join(b.data, name)
@@ -93,7 +93,7 @@ func (b bundler) add(name string, info fs.FileInfo) error {
 		header.Typeflag = tar.TypeDir
 		return b.archive.WriteHeader(header)
 	case !info.Mode().IsRegular():
-		return fmt.Errorf("%s is neither a file nor a folder", path)
+		return fmt.Errorf("%s is neither a file nor a directory", path)
 	}
 	file, err := os.Open(path)
 	if err != nil {
@@ -101,12 +101,12 @@ func (b bundler) add(name string, info fs.FileInfo) error {
 	}
 	defer file.Close()
 	if linked {
-		least, err := written(file, info.Size())
+		minSize, err := usedSize(file, info.Size())
 		if err != nil {
 			return err
 		}
 		header.Typeflag, header.Linkname = tar.TypeLink, old
-		header.PAXRecords = map[string]string{leastKey: fmt.Sprint(least), mostKey: fmt.Sprint(info.Size())}
+		header.PAXRecords = map[string]string{minSizeKey: fmt.Sprint(minSize), maxSizeKey: fmt.Sprint(info.Size())}
 		return b.archive.WriteHeader(header)
 	}
 	header.Size = info.Size()
@@ -117,9 +117,9 @@ func (b bundler) add(name string, info fs.FileInfo) error {
 	return err
 }
 
-// unlogged reports whether a file has data of an unlogged relation, of which replicas have only the init fork.
-func (b bundler) unlogged(name string) bool {
-	found := fork.FindStringSubmatch(name)
+// isUnlogged reports whether a file belongs to an unlogged relation, of which replicas have only the init fork.
+func (b bundler) isUnlogged(name string) bool {
+	found := relationFile.FindStringSubmatch(name)
 	if found == nil {
 		return false
 	}
@@ -127,9 +127,9 @@ func (b bundler) unlogged(name string) bool {
 	return err == nil
 }
 
-// written returns the size of a file without the pages of zeros at its end. A server extends a table by several pages
-// at once, and its replicas learn only of those that are used.
-func written(file io.ReaderAt, size int64) (int64, error) {
+// usedSize returns the size of a file without its trailing zero pages. A server extends a table by several pages at
+// once, but its replicas receive only those that are used.
+func usedSize(file io.ReaderAt, size int64) (int64, error) {
 	var page [pageSize]byte
 	for ; size >= pageSize; size -= pageSize {
 		if _, err := file.ReadAt(page[:], size-pageSize); err != nil {
@@ -142,14 +142,14 @@ func written(file io.ReaderAt, size int64) (int64, error) {
 	return size, nil
 }
 
-// parts writes files of one size.
-type parts struct {
-	folder      string
+// partWriter splits its input into files of a fixed size.
+type partWriter struct {
+	dir         string
 	size, count int
 	pending     bytes.Buffer
 }
 
-func (p *parts) Write(data []byte) (int, error) {
+func (p *partWriter) Write(data []byte) (int, error) {
 	p.pending.Write(data)
 	for p.pending.Len() > p.size {
 		if err := p.flush(); err != nil {
@@ -159,7 +159,7 @@ func (p *parts) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-func (p *parts) flush() error {
+func (p *partWriter) flush() error {
 	p.count++
-	return os.WriteFile(Part(p.folder, p.count-1), p.pending.Next(p.size), 0o600)
+	return os.WriteFile(Part(p.dir, p.count-1), p.pending.Next(p.size), 0o600)
 }

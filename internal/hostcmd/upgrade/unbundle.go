@@ -17,15 +17,16 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// pending is the name of the control file until all else is on disk: data with a control file is complete.
-const pending = control + ".new"
+// pendingControl is the control file's name until everything else is on disk, so that data with a control file is
+// complete.
+const pendingControl = control + ".new"
 
 type unbundler struct {
 	old, data, wal string
-	disks          []string // a folder on each file system that is written to
+	disks          []string // one directory on each file system that is written to
 }
 
-func unbundleVerb(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
+func runUnbundle(ctx context.Context, args []string, _ helper.Stdio) (int, error) {
 	u := &unbundler{old: args[0], data: args[1], wal: args[2], disks: []string{args[1]}}
 	names, _ := filepath.Glob(args[3] + "/bundle.*") // the pattern is valid
 	var all []io.Reader
@@ -37,17 +38,17 @@ func unbundleVerb(ctx context.Context, args []string, _ helper.Stdio) (int, erro
 		defer file.Close()
 		all = append(all, file)
 	}
-	if err := u.unpack(io.MultiReader(all...)); err != nil {
+	if err := u.extractAll(io.MultiReader(all...)); err != nil {
 		return 1, err
 	}
 	// Without it the replica would start as a second primary.
 	if err := os.WriteFile(u.data+"/standby.signal", nil, 0o600); err != nil {
 		return 1, err
 	}
-	if err := u.sync(ctx); err != nil {
+	if err := u.syncDisks(ctx); err != nil {
 		return 1, err
 	}
-	if err := os.Rename(filepath.Join(u.data, pending), filepath.Join(u.data, control)); err != nil {
+	if err := os.Rename(filepath.Join(u.data, pendingControl), filepath.Join(u.data, control)); err != nil {
 		return 1, err
 	}
 	return 0, syncDirectory(filepath.Dir(filepath.Join(u.data, control)))
@@ -62,7 +63,7 @@ func syncDirectory(path string) error {
 	return directory.Sync()
 }
 
-func (u *unbundler) sync(ctx context.Context) error {
+func (u *unbundler) syncDisks(ctx context.Context) error {
 	out, err := exec.CommandContext(ctx, "sync", append([]string{"--file-system"}, u.disks...)...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("sync: %w: %s", err, out)
@@ -70,7 +71,7 @@ func (u *unbundler) sync(ctx context.Context) error {
 	return nil
 }
 
-func (u *unbundler) unpack(bundle io.Reader) error {
+func (u *unbundler) extractAll(bundle io.Reader) error {
 	packed, err := zstd.NewReader(bundle)
 	if err != nil {
 		return err
@@ -92,24 +93,24 @@ func (u *unbundler) unpack(bundle io.Reader) error {
 		if err != nil {
 			return err
 		}
-		if err := u.take(header, archive); err != nil {
+		if err := u.extractEntry(header, archive); err != nil {
 			return err
 		}
 	}
 }
 
-func (u *unbundler) take(header *tar.Header, content io.Reader) error {
+func (u *unbundler) extractEntry(header *tar.Header, content io.Reader) error {
 	name, mode := header.Name, fs.FileMode(header.Mode).Perm()
 	if !filepath.IsLocal(name) || header.Typeflag == tar.TypeLink && !filepath.IsLocal(header.Linkname) {
-		return fmt.Errorf("the bundle names %q, or what it links to, outside the data", name)
+		return fmt.Errorf("the bundle entry %q or its link target is outside the data directory", name)
 	}
 	switch {
 	case header.Typeflag == tar.TypeDir:
-		return u.folder(name, mode)
+		return u.makeDir(name, mode)
 	case header.Typeflag == tar.TypeLink:
-		return u.link(header)
+		return u.linkFile(header)
 	case name == control:
-		name = pending
+		name = pendingControl
 	}
 	file, err := os.OpenFile(filepath.Join(u.data, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
@@ -119,8 +120,8 @@ func (u *unbundler) take(header *tar.Header, content io.Reader) error {
 	return errors.Join(err, file.Close())
 }
 
-// folder makes a folder, or the link to where this host has its WAL or a tablespace.
-func (u *unbundler) folder(name string, mode fs.FileMode) (err error) {
+// makeDir creates a directory, or the symlink to this host's WAL directory or to a tablespace.
+func (u *unbundler) makeDir(name string, mode fs.FileMode) (err error) {
 	path, target := filepath.Join(u.data, name), u.wal
 	switch {
 	case name == wal && u.wal != "":
@@ -137,24 +138,24 @@ func (u *unbundler) folder(name string, mode fs.FileMode) (err error) {
 	return os.Symlink(target, path)
 }
 
-// link links this member's own file. Its bytes cannot be compared, since hint bits differ between healthy members:
-// the equal shutdown checkpoint is the proof, and the size a check of that.
-func (u *unbundler) link(header *tar.Header) error {
+// linkFile hard-links this member's own file. Contents cannot be compared, because hint bits differ between healthy
+// members. The matching shutdown checkpoint is the proof of equality, and the size is a sanity check.
+func (u *unbundler) linkFile(header *tar.Header) error {
 	old, path := filepath.Join(u.old, header.Linkname), filepath.Join(u.data, header.Name)
-	least, _ := strconv.ParseInt(header.PAXRecords[leastKey], 10, 64)
-	most, _ := strconv.ParseInt(header.PAXRecords[mostKey], 10, 64)
-	found := fork.FindStringSubmatch(header.Name)
-	isMap := found != nil && found[2] != "" // a server does without, and makes it anew
+	minSize, _ := strconv.ParseInt(header.PAXRecords[minSizeKey], 10, 64)
+	maxSize, _ := strconv.ParseInt(header.PAXRecords[maxSizeKey], 10, 64)
+	found := relationFile.FindStringSubmatch(header.Name)
+	isMap := found != nil && found[2] != "" // the server works without a map, and recreates it
 	info, err := os.Lstat(old)
 	switch missing := errors.Is(err, fs.ErrNotExist); {
 	case missing && isMap:
 		return nil
-	case missing && least == 0:
+	case missing && minSize == 0:
 		return os.WriteFile(path, nil, fs.FileMode(header.Mode).Perm())
 	case err != nil:
 		return err
-	case !isMap && (info.Size() < least || info.Size() > most):
-		return fmt.Errorf("%s has %d bytes, and %d on the leader", old, info.Size(), most)
+	case !isMap && (info.Size() < minSize || info.Size() > maxSize):
+		return fmt.Errorf("%s has %d bytes, but %d on the leader", old, info.Size(), maxSize)
 	}
 	return os.Link(old, path)
 }

@@ -18,8 +18,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// pages are so many with data, and then so many of zeros.
-func pages(fill string, full, empty int) string {
+// makePages returns full pages of data, followed by empty pages of zeros.
+func makePages(fill string, full, empty int) string {
 	return strings.Repeat(fill, full*pageSize) + strings.Repeat("\x00", empty*pageSize)
 }
 
@@ -31,11 +31,11 @@ const oldSpace, newSpace = "pg_tblspc/9/PG_15_1/5/", "pg_tblspc/9/PG_17_2/5/"
 func newHost(t *testing.T, files map[string]string) host {
 	dir := t.TempDir()
 	h := host{dir, dir + "/15", dir + "/17"}
-	h.lay(t, h.old, "15", files)
+	h.writeData(t, h.old, "15", files)
 	return h
 }
 
-func (h host) lay(t *testing.T, data, major string, files map[string]string) {
+func (h host) writeData(t *testing.T, data, major string, files map[string]string) {
 	must(t, os.MkdirAll(h.dir+"/space", 0o700))
 	must(t, os.MkdirAll(data+"/pg_tblspc", 0o700))
 	must(t, os.Symlink(h.dir+"/space", data+"/pg_tblspc/9"))
@@ -46,20 +46,20 @@ func (h host) lay(t *testing.T, data, major string, files map[string]string) {
 	}
 }
 
-func run(t *testing.T, v helper.Command, args ...string) (string, error) {
+func runHelper(t *testing.T, v helper.Command, args ...string) (string, error) {
 	var out strings.Builder
 	_, err := v.Run(t.Context(), args, helper.Stdio{Out: &out})
 	return out.String(), err
 }
 
-// bundled returns the folder with the bundle of a leader after pg_upgrade --link.
-func bundled(t *testing.T) string {
+// makeBundle returns the directory with a leader's bundle after pg_upgrade --link.
+func makeBundle(t *testing.T) string {
 	linked := map[string]string{
-		"base/5/100": pages("l", 2, 3), "base/5/100_fsm": pages("f", 1, 0), "base/5/101": pages("u", 9, 0),
-		"base/5/102": pages("", 0, 1), oldSpace + "103": pages("l", 1, 0),
+		"base/5/100": makePages("l", 2, 3), "base/5/100_fsm": makePages("f", 1, 0), "base/5/101": makePages("u", 9, 0),
+		"base/5/102": makePages("", 0, 1), oldSpace + "103": makePages("l", 1, 0),
 	}
 	h := newHost(t, linked)
-	h.lay(t, h.new, "17", map[string]string{
+	h.writeData(t, h.new, "17", map[string]string{
 		"base/5/1259": "catalog", "base/5/101_init": "", "pg_wal/000000010000000000000009": "wal", newSpace + "104": "toast",
 		"postgresql.conf": "the leader's", "pg_replslot/cdc/state": "slot", "pg_upgrade_output.d/log": "log",
 	})
@@ -68,26 +68,27 @@ func bundled(t *testing.T) string {
 			must(t, os.Link(h.old+"/"+name, h.new+"/"+strings.Replace(name, oldSpace, newSpace, 1)))
 		}
 	}
-	folder := t.TempDir()
-	count, err := run(t, Bundle(), h.old, h.new, folder, "100")
+	dir := t.TempDir()
+	count, err := runHelper(t, Bundle(), h.old, h.new, dir, "100")
 	must(t, err)
 	if len(count) < 2 || count == "1\n" {
 		t.Fatalf("%q parts", count)
 	}
-	return folder
+	return dir
 }
 
-func replica(t *testing.T, table string) host {
-	return newHost(t, map[string]string{"base/5/100": table, "base/5/101_init": "", oldSpace + "103": pages("r", 1, 0)})
+func newReplica(t *testing.T, table string) host {
+	return newHost(t, map[string]string{"base/5/100": table, "base/5/101_init": "", oldSpace + "103": makePages("r", 1,
+		0)})
 }
 
 func TestAReplicaLinksItsOwnFiles(t *testing.T) {
-	h := replica(t, pages("r", 2, 0)) // it has not heard of the pages that the leader holds ready
-	_, err := run(t, Unbundle(), h.old, h.new, h.dir+"/wal", bundled(t))
+	h := newReplica(t, makePages("r", 2, 0)) // it lacks the pages that the leader has preallocated
+	_, err := runHelper(t, Unbundle(), h.old, h.new, h.dir+"/wal", makeBundle(t))
 	must(t, err)
 	const absent = "absent"
 	for name, want := range map[string]string{
-		"base/5/100": pages("r", 2, 0), newSpace + "103": pages("r", 1, 0), "base/5/102": "", "base/5/101_init": "",
+		"base/5/100": makePages("r", 2, 0), newSpace + "103": makePages("r", 1, 0), "base/5/102": "", "base/5/101_init": "",
 		"base/5/1259": "catalog", newSpace + "104": "toast", "../wal/000000010000000000000009": "wal",
 		control: "control of 17", "standby.signal": "",
 		"base/5/101": absent, "base/5/100_fsm": absent, "postgresql.conf": absent, "pg_replslot/cdc/state": absent,
@@ -113,9 +114,9 @@ func TestWhatIsNotProvenGetsNoControlFile(t *testing.T) {
 		"a missing table": func(h host, _ string) error { return os.Remove(h.old + "/" + oldSpace + "103") },
 		"a missing part":  func(_ host, bundle string) error { return os.Remove(Part(bundle, 1)) },
 	} {
-		h, bundle := replica(t, pages("r", 2, 0)), bundled(t)
+		h, bundle := newReplica(t, makePages("r", 2, 0)), makeBundle(t)
 		must(t, harm(h, bundle))
-		if _, err := run(t, Unbundle(), h.old, h.new, "", bundle); err == nil {
+		if _, err := runHelper(t, Unbundle(), h.old, h.new, "", bundle); err == nil {
 			t.Errorf("%s was taken", what)
 		}
 		if _, err := os.Stat(h.new + "/" + control); err == nil {
@@ -125,15 +126,15 @@ func TestWhatIsNotProvenGetsNoControlFile(t *testing.T) {
 }
 
 func TestDiscardLeavesTheOtherVersion(t *testing.T) {
-	h := replica(t, pages("r", 2, 0))
-	_, err := run(t, Unbundle(), h.old, h.new, h.dir+"/wal", bundled(t))
+	h := newReplica(t, makePages("r", 2, 0))
+	_, err := runHelper(t, Unbundle(), h.old, h.new, h.dir+"/wal", makeBundle(t))
 	must(t, err)
-	if _, err := run(t, Discard(), "17", h.old, ""); err == nil {
+	if _, err := runHelper(t, Discard(), "17", h.old, ""); err == nil {
 		t.Error("the data of 15 was taken for that of 17")
 	}
 	must(t, os.Remove(h.new+"/pg_tblspc/9")) // only the old data names the tablespace
 	for range 2 {
-		_, err = run(t, Discard(), "17", h.new, h.dir+"/wal", h.old)
+		_, err = runHelper(t, Discard(), "17", h.new, h.dir+"/wal", h.old)
 		must(t, err)
 	}
 	for path, stays := range map[string]bool{
@@ -159,7 +160,7 @@ func TestLastChangeIsOfALinkedTable(t *testing.T) {
 			must(t, os.Link(h.old+"/"+name, h.dir+"/"+filepath.Base(name)))
 		}
 	}
-	output, err := run(t, LastChange(), h.old)
+	output, err := runHelper(t, LastChange(), h.old)
 	must(t, err)
 	var last Change
 	must(t, json.Unmarshal([]byte(output), &last))

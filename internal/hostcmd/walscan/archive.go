@@ -25,7 +25,7 @@ type archive struct {
 	path         []branch // oldest first
 }
 
-// branch is a timeline on the way to the target.
+// branch is a timeline in the ancestry of the target.
 type branch struct {
 	timeline uint64
 	begins   controldata.LSN
@@ -46,7 +46,7 @@ func openArchive(ctx context.Context, s Search, scratch string) (*archive, error
 		fields[i], _ = strconv.ParseUint(name[i+1], 16, 32) // the pattern has checked it
 	}
 	a := &archive{Search: s, scratch: scratch}
-	first, err := a.load(ctx, s.FirstSegment)
+	first, err := a.loadFile(ctx, s.FirstSegment)
 	if err != nil {
 		return nil, err
 	}
@@ -58,11 +58,11 @@ func openArchive(ctx context.Context, s Search, scratch string) (*archive, error
 	return a, a.followTimelines(ctx, fields[0])
 }
 
-// followTimelines finds the way from the backup's timeline to that of the target, as PostgreSQL does.
+// followTimelines finds the path from the backup's timeline to the target's, as PostgreSQL does.
 func (a *archive) followTimelines(ctx context.Context, timeline uint64) error {
 	var history []byte
 	for next := max(timeline+1, uint64(a.Timeline)); a.Timeline == 0 || next == uint64(a.Timeline); next++ {
-		text, err := a.load(ctx, fmt.Sprintf("%08X.history", next))
+		text, err := a.loadFile(ctx, fmt.Sprintf("%08X.history", next))
 		if err != nil {
 			return err
 		}
@@ -86,10 +86,10 @@ func (a *archive) followTimelines(ctx context.Context, timeline uint64) error {
 	return nil
 }
 
-// load returns a file of the archive, nil if it is not there.
-func (a *archive) load(ctx context.Context, name string) ([]byte, error) {
+// loadFile returns a file from the archive, or nil if it does not exist.
+func (a *archive) loadFile(ctx context.Context, name string) ([]byte, error) {
 	file := a.scratch + "/loaded"
-	found, err := a.fetch(ctx, name, file)
+	found, err := a.fetchFile(ctx, name, file)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +100,7 @@ func (a *archive) load(ctx context.Context, name string) ([]byte, error) {
 	return os.ReadFile(file)
 }
 
-func (a *archive) fetch(ctx context.Context, name, to string) (found bool, err error) {
+func (a *archive) fetchFile(ctx context.Context, name, to string) (found bool, err error) {
 	get := exec.CommandContext(ctx, a.Get[0], append(a.Get[1:len(a.Get):len(a.Get)], name, to)...)
 	get.Dir = a.Data
 	output, err := get.CombinedOutput()
@@ -113,14 +113,14 @@ func (a *archive) fetch(ctx context.Context, name, to string) (found bool, err e
 	return true, nil
 }
 
-func (a *archive) first() uint64 { return a.firstSegment }
+func (a *archive) startSegment() uint64 { return a.firstSegment }
 
-func (a *archive) name(timeline, segment uint64) string {
+func (a *archive) segmentFileName(timeline, segment uint64) string {
 	each := 1 << 32 / a.segmentBytes
 	return fmt.Sprintf("%08X%08X%08X", timeline, segment/each, segment%each)
 }
 
-// archivedName is that of a segment in the archive. Where a timeline begins, its segment has the parent's WAL too.
+// archivedName returns a segment's name in the archive. The first segment of a timeline also contains the parent's WAL.
 func (a *archive) archivedName(segment uint64) string {
 	on := a.path[0]
 	for _, b := range a.path {
@@ -128,14 +128,17 @@ func (a *archive) archivedName(segment uint64) string {
 			on = b
 		}
 	}
-	return a.name(on.timeline, segment)
+	return a.segmentFileName(on.timeline, segment)
 }
 
-// scratchName is on timeline 1 for all segments, since pg_waldump follows no change of timeline.
-func (a *archive) scratchName(segment uint64) string { return a.scratch + "/" + a.name(1, segment) }
+// scratchName uses timeline 1 for all segments, because pg_waldump cannot follow a timeline switch.
+func (a *archive) scratchName(segment uint64) string {
+	return a.scratch + "/" + a.segmentFileName(1, segment)
+}
 
-// read adds one segment at a time. A record may continue in the next, so it goes on from the last one that it has read.
-func (a *archive) read(ctx context.Context, from, limit uint64, visit func(record) bool) error {
+// readRecords fetches one segment at a time. A record may continue in the next segment, so it resumes from the last
+// record read.
+func (a *archive) readRecords(ctx context.Context, from, limit uint64, visit func(record) bool) error {
 	oldest, next := from, from
 	removeBefore := func(segment uint64) {
 		for ; oldest < segment; oldest++ {
@@ -145,7 +148,7 @@ func (a *archive) read(ctx context.Context, from, limit uint64, visit func(recor
 	defer func() { removeBefore(next) }()
 	var last controldata.LSN
 	for more := true; more; removeBefore(uint64(last) / a.segmentBytes) {
-		found, err := a.fetch(ctx, a.archivedName(next), a.scratchName(next))
+		found, err := a.fetchFile(ctx, a.archivedName(next), a.scratchName(next))
 		if err != nil {
 			return err
 		}
@@ -154,7 +157,7 @@ func (a *archive) read(ctx context.Context, from, limit uint64, visit func(recor
 		}
 		next++
 		start := max(last, controldata.LSN(from*a.segmentBytes))
-		err = a.dump(ctx, start, controldata.LSN(next*a.segmentBytes), func(r record) bool {
+		err = a.dumpRecords(ctx, start, controldata.LSN(next*a.segmentBytes), func(r record) bool {
 			if r.lsn > last {
 				last = r.lsn
 				more = uint64(r.lsn)/a.segmentBytes < limit && visit(r)
@@ -168,8 +171,8 @@ func (a *archive) read(ctx context.Context, from, limit uint64, visit func(recor
 	return nil
 }
 
-// dump passes the records that lie wholly between two locations, until visit returns false.
-func (a *archive) dump(ctx context.Context, start, end controldata.LSN, visit func(record) bool) error {
+// dumpRecords visits the records that lie entirely between two locations, until visit returns false.
+func (a *archive) dumpRecords(ctx context.Context, start, end controldata.LSN, visit func(record) bool) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var stderr strings.Builder
@@ -188,13 +191,14 @@ func (a *archive) dump(ctx context.Context, start, end controldata.LSN, visit fu
 		return err
 	}
 	err = waldump.Wait()
-	if err == nil || strings.Contains(stderr.String(), "could not find a valid record after") { // none is complete yet
+	// no record is complete yet
+	if err == nil || strings.Contains(stderr.String(), "could not find a valid record after") {
 		return nil
 	}
 	return fmt.Errorf("the archived WAL after %s cannot be read: %w: %s", start, err, strings.TrimSpace(stderr.String()))
 }
 
-// visitLines returns io.EOF at the end of pg_waldump's output, and nil if visit has ended it.
+// visitLines returns io.EOF at the end of pg_waldump's output, and nil if visit stopped early.
 func visitLines(output io.Reader, visit func(record) bool) error {
 	for lines := bufio.NewReader(output); ; {
 		line, err := lines.ReadString('\n')

@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// record is one of the WAL, as pg_waldump describes it.
+// record is a WAL record, as pg_waldump describes it.
 type record struct {
 	lsn     controldata.LSN
 	manager string // the resource manager, such as Heap
@@ -23,7 +23,7 @@ var (
 	timestamp  = regexp.MustCompile(`(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d{6}) UTC`)
 )
 
-// parseRecord returns nil for a line that continues the one before: a name in a record may have line breaks.
+// parseRecord returns nil for a continuation line: a name in a record may contain newlines.
 func parseRecord(line string) (*record, error) {
 	if !strings.HasPrefix(line, "rmgr: ") {
 		return nil, nil
@@ -40,7 +40,7 @@ func parseRecord(line string) (*record, error) {
 	if r.manager != "Transaction" {
 		return r, nil
 	}
-	if stamp := timestamp.FindStringSubmatch(line); stamp != nil { // a second one is that of a replication origin
+	if stamp := timestamp.FindStringSubmatch(line); stamp != nil { // a second timestamp belongs to a replication origin
 		r.time, err = time.Parse(time.DateTime, stamp[1])
 	} else if r.endsTransaction() {
 		err = fmt.Errorf("pg_waldump printed no time in %.200q", line)
@@ -59,7 +59,7 @@ func (r record) isHarmless() bool {
 	case "XLOG", "Standby", "Heap2", "Btree":
 		return true
 	case "Heap":
-		return r.kind != "INPLACE" // by which DROP DATABASE marks its database invalid
+		return r.kind != "INPLACE" // DROP DATABASE uses INPLACE to mark its database invalid
 	case "Database":
 		// ALTER DATABASE SET TABLESPACE removes the old files after its commit, outside of a transaction.
 		return r.kind == "DROP" && !r.hasXID

@@ -17,22 +17,22 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// ErrUnreached is the error for an archive that cannot show what came last before the time.
+// ErrUnreached means that the archive ends too early to determine the last record before the target time.
 var ErrUnreached = errors.New("the archive has no commit after the target time")
 
-// Search is one for the end of a recovery.
+// Search is a search for the location at which a recovery should stop.
 type Search struct {
 	Data    string // the restored backup
-	Waldump string // pg_waldump of its major version
+	Waldump string // pg_waldump of the backup's major version
 	// Get is restore_command without its two arguments. It runs in Data, and exits with 1 for a missing file.
 	Get          []string
-	FirstSegment string          // of the backup
+	FirstSegment string          // the backup's first segment
 	BackupEnd    controldata.LSN // where the backup is consistent
-	Timeline     int             // that the recovery follows, 0 for the newest
+	Timeline     int             // the timeline to follow; 0 for the newest
 	Time         time.Time
 }
 
-// Verbs lists the verbs of this package.
+// Verbs lists the helper commands of this package.
 func Verbs() []helper.Command { return []helper.Command{FindStop()} }
 
 // FindStop is `find-stop DATA PG_WALDUMP FIRST_SEGMENT BACKUP_END TIMELINE TIME GET...`. It prints what Run returns.
@@ -71,8 +71,8 @@ func parseArgs(args []string) (s Search, err error) {
 	return s, err
 }
 
-// StopBefore returns the options of postgres with which a recovery ends before a record, whatever target its
-// configuration has. PostgreSQL takes even an empty target for a second one, unless the one that counts comes last.
+// StopBefore returns the postgres options that end a recovery before a record, whatever target its configuration has.
+// PostgreSQL counts even an empty target as a second one, unless the real target comes last.
 func StopBefore(stop controldata.LSN) (options []string) {
 	for _, setting := range []string{"=", "_name=", "_time=", "_xid=", "_inclusive=off", "_lsn=" + stop.String()} {
 		options = append(options, "-c", "recovery_target"+setting)
@@ -83,7 +83,7 @@ func StopBefore(stop controldata.LSN) (options []string) {
 // Run returns the location of the first record that the recovery must not replay. It bisects the archive, so it reads
 // only a few segments.
 func (s Search) Run(ctx context.Context) (controldata.LSN, error) {
-	// PostgreSQL removes this directory when it starts, if a search that was killed has left it.
+	// If a killed search leaves this directory behind, PostgreSQL removes it at startup.
 	scratch := s.Data + "/base/pgsql_tmp/pgsql_tmp.walscan"
 	if err := os.MkdirAll(scratch, 0o700); err != nil {
 		return 0, err
@@ -96,24 +96,24 @@ func (s Search) Run(ctx context.Context) (controldata.LSN, error) {
 	return s.findStop(ctx, a)
 }
 
-// wal is the segments on the way to the target, by their numbers.
-type wal interface {
-	// first returns the segment in which the backup begins.
-	first() uint64
-	// read passes the records that begin in the segments from up to limit, until visit returns false or the WAL ends.
-	read(ctx context.Context, from, limit uint64, visit func(record) bool) error
+// walReader reads the segments that lead to the target, by segment number.
+type walReader interface {
+	// startSegment returns the segment in which the backup begins.
+	startSegment() uint64
+	// readRecords visits the records that begin in the segments [from, limit), until visit returns false or the WAL ends.
+	readRecords(ctx context.Context, from, limit uint64, visit func(record) bool) error
 }
 
 const noLimit = 1 << 62
 
-func (s Search) findStop(ctx context.Context, w wal) (controldata.LSN, error) {
+func (s Search) findStop(ctx context.Context, w walReader) (controldata.LSN, error) {
 	var stop controldata.LSN
 	var reached *record
-	err := w.read(ctx, s.lastSegmentBefore(ctx, w), noLimit, func(r record) bool {
+	err := w.readRecords(ctx, s.lastSegmentBefore(ctx, w), noLimit, func(r record) bool {
 		switch {
 		case r.endsTransaction() && r.time.After(s.Time):
 			reached = &r
-		case !r.time.IsZero() && !r.time.After(s.Time): // so all before it had happened by then
+		case !r.time.IsZero() && !r.time.After(s.Time): // so everything before this record had happened by the target time
 			stop = 0
 		case stop == 0 && r.lsn >= s.BackupEnd && !r.isHarmless():
 			stop = r.lsn
@@ -126,25 +126,26 @@ func (s Search) findStop(ctx context.Context, w wal) (controldata.LSN, error) {
 	case reached == nil:
 		return 0, ErrUnreached
 	case reached.lsn < s.BackupEnd:
-		return 0, fmt.Errorf("the backup has a commit of %s, which is after the target time: "+
-			"begin with an older backup (-e set=LABEL)", reached.time.Format(time.RFC3339Nano))
+		return 0, fmt.Errorf("the backup has a commit at %s, which is after the target time: "+
+			"use an older backup (-e set=LABEL)", reached.time.Format(time.RFC3339Nano))
 	case stop == 0:
 		return reached.lsn, nil
 	}
 	return stop, nil
 }
 
-// lastSegmentBefore returns the last segment whose next commit is not after the time; the first if there is none.
-func (s Search) lastSegmentBefore(ctx context.Context, w wal) uint64 {
+// lastSegmentBefore returns the last segment whose next commit is not after the target time, or the first segment if
+// there is none.
+func (s Search) lastSegmentBefore(ctx context.Context, w walReader) uint64 {
 	isBefore := func(from, limit uint64) (before bool) {
-		// WAL that cannot be read counts as later. If the recovery needs it, findStop reports the error.
-		_ = w.read(ctx, from, limit, func(r record) bool {
+		// Unreadable WAL counts as after the target. If the recovery needs it, findStop reports the error.
+		_ = w.readRecords(ctx, from, limit, func(r record) bool {
 			before = r.endsTransaction() && !r.time.After(s.Time)
 			return !r.endsTransaction()
 		})
 		return before
 	}
-	low, step := w.first(), uint64(1)
+	low, step := w.startSegment(), uint64(1)
 	for isBefore(low+step, noLimit) {
 		low, step = low+step, 2*step
 	}

@@ -1,5 +1,6 @@
-// Package census lets a procedure prove its outcome. It takes a census of a server before its first change, announces
-// the differences that it expects, and takes another before it lets clients in:
+// Package census lets a procedure verify its outcome. A census is a snapshot of a server's catalogs. The procedure
+// takes one before its first change, announces the differences that it expects, and takes another before it admits
+// clients:
 //
 //	before, err := census.Take(ctx, t, server)
 //	plan := census.Plan{before.EmptyUnlogged(), before.LoseSlots(names)}
@@ -8,7 +9,7 @@
 //	...
 //	err = plan.Verify(before, after)
 //
-// A census reads only catalogs, and holds no password.
+// A census reads only catalogs, and contains no passwords.
 package census
 
 import (
@@ -23,18 +24,18 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Census is what a server has at one moment. Its JSON is stored on hosts: add fields, and rename none.
+// Census is a snapshot of a server's objects. Its JSON is stored on hosts, so fields may be added but not renamed.
 type Census struct {
 	Major       int          `json:"major"`
 	Databases   []Database   `json:"databases"` // all but template0
 	Roles       []Role       `json:"roles"`     // all but the predefined ones
-	Slots       []Slot       `json:"slots"`     // the logical ones
+	Slots       []Slot       `json:"slots"`     // logical slots only
 	Tablespaces []Tablespace `json:"tablespaces"`
-	// Settings are the server's that change what a query returns or what a database can use.
+	// Settings are the server settings that affect query results or what a database can use.
 	Settings map[string]string `json:"settings"`
 }
 
-// Database is one with its content. That is empty if it accepts no connections.
+// Database is a database with its content. The content is empty if it accepts no connections.
 type Database struct {
 	Name              string   `json:"name"`
 	Owner             string   `json:"owner"`
@@ -42,30 +43,30 @@ type Database struct {
 	ConnectionLimit   int      `json:"connection_limit"`
 	Locale            string   `json:"locale"` // the encoding, LC_COLLATE and LC_CTYPE
 	Privileges        []string `json:"privileges"`
-	Settings          []string `json:"settings"` // of ALTER DATABASE
+	Settings          []string `json:"settings"` // from ALTER DATABASE
 	Content
 }
 
 // invalidLimit is the connection limit of a database whose DROP DATABASE has begun.
 const invalidLimit = -2
 
-// IsInvalid reports whether DROP DATABASE has begun on it.
+// IsInvalid reports whether DROP DATABASE has begun on the database.
 func (d Database) IsInvalid() bool { return d.ConnectionLimit == invalidLimit }
 
 // AcceptsConnections reports whether a superuser can connect to it.
 func (d Database) AcceptsConnections() bool { return d.AllowsConnections && !d.IsInvalid() }
 
-// Content is what only a session in a database can read.
+// Content holds the objects that only a session in that database can read.
 type Content struct {
 	Extensions    []Extension    `json:"extensions"`
-	Libraries     []string       `json:"libraries"` // that its functions name, such as $libdir/vector
+	Libraries     []string       `json:"libraries"` // used by its functions, such as $libdir/vector
 	Dictionaries  []Dictionary   `json:"dictionaries"`
 	Subscriptions []Subscription `json:"subscriptions"`
 	Publications  []Publication  `json:"publications"`
 	Unlogged      []Unlogged     `json:"unlogged"`
 }
 
-// Extension is an installed one.
+// Extension is an installed extension.
 type Extension struct {
 	Name    string `json:"name"`
 	Version string `json:"version"`
@@ -78,7 +79,7 @@ type Dictionary struct {
 	Options  string `json:"options"` // such as: stopwords = 'english'
 }
 
-// Subscription is one of logical replication, without its connection string.
+// Subscription is a logical replication subscription, without its connection string.
 type Subscription struct {
 	Name         string   `json:"name"`
 	Origin       string   `json:"origin"` // the replication origin that holds its position
@@ -86,31 +87,31 @@ type Subscription struct {
 	Slot         string   `json:"slot"`
 	Publications []string `json:"publications"`
 	Tables       []string `json:"tables"`
-	Syncing      []string `json:"syncing"`  // the tables whose initial copy has not ended
-	Position     string   `json:"position"` // in the publisher's WAL; "" if there is none, or it may not be read
+	Syncing      []string `json:"syncing"`  // the tables whose initial copy is not finished
+	Position     string   `json:"position"` // in the publisher's WAL; "" if there is none or it is not readable
 }
 
-// Publication is one of logical replication.
+// Publication is a logical replication publication.
 type Publication struct {
 	Name      string   `json:"name"`
 	AllTables bool     `json:"all_tables"`
 	Tables    []string `json:"tables"`
 }
 
-// Unlogged is an unlogged table, or an unlogged sequence that belongs to no such table.
+// Unlogged is an unlogged table, or an unlogged sequence that no unlogged table owns.
 type Unlogged struct {
 	Name string `json:"name"`
-	// HasData is false on a replica. It is true also for a table whose rows were deleted but not yet vacuumed.
+	// HasData is false on a replica. It is also true for a table whose rows were deleted but not yet vacuumed.
 	HasData bool `json:"has_data"`
 }
 
-// Role is one with what it may do.
+// Role is a role with its attributes and memberships.
 type Role struct {
 	Name       string   `json:"name"`
 	Attributes []string `json:"attributes"` // such as LOGIN, NOINHERIT and CONNECTION LIMIT 5
-	Password   string   `json:"password"`   // md5, scram-sha-256 or none; "" if it may not be read
+	Password   string   `json:"password"`   // md5, scram-sha-256 or none; "" if it is not readable
 	MemberOf   []string `json:"member_of"`  // such as: readers (INHERIT, SET)
-	Settings   []string `json:"settings"`   // of ALTER ROLE
+	Settings   []string `json:"settings"`   // from ALTER ROLE
 }
 
 // Slot is a logical replication slot.
@@ -121,16 +122,17 @@ type Slot struct {
 	Active   bool   `json:"active"`
 }
 
-// Tablespace is one that is not built in.
+// Tablespace is a user-defined tablespace.
 type Tablespace struct {
 	Name  string `json:"name"`
 	Owner string `json:"owner"`
 }
 
-// maxFileBytes bounds a stored census.
+// maxFileBytes limits the size of a stored census.
 const maxFileBytes = 64 << 20
 
-// File returns where a host keeps the census of a procedure, for a run that continues it. etcd's values are too small.
+// File returns the path where a host stores a procedure's census, so that a later run can resume. A census is too large
+// for etcd.
 func File(v *runner.View, procedure string) string {
 	return "/var/lib/pgrun/" + v.Cluster + "." + procedure + ".census.json"
 }
@@ -158,7 +160,7 @@ func Load(ctx context.Context, r modules.Reader, file string) (*Census, error) {
 	}
 	c := &Census{}
 	if err := json.Unmarshal(text, c); err != nil {
-		return nil, fmt.Errorf("the census in %s: %w", file, err)
+		return nil, fmt.Errorf("parse the census in %s: %w", file, err)
 	}
 	return c, nil
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func sample() *census.Census {
+func sampleCensus() *census.Census {
 	return &census.Census{
 		Major: 15,
 		Databases: []census.Database{
@@ -67,25 +67,25 @@ func TestVerify(t *testing.T) {
 		{"a lost database", func(c *census.Census) { c.Databases = c.Databases[1:] }, "the database app is missing"},
 		{"an invalid database", func(c *census.Census) {
 			c.Databases[0].ConnectionLimit, c.Databases[0].Content = -2, census.Content{}
-		}, "the database app, its connections: before allowed, now refused (it is invalid)"},
+		}, "the database app differs in its connections: before allowed, now refused (it is invalid)"},
 		{"wider access", func(c *census.Census) { c.Roles[0].MemberOf = []string{"readers (INHERIT, SET)"} },
-			"the role old, its memberships: before readers (NOINHERIT, SET), now readers (INHERIT, SET)"},
+			"the role old differs in its memberships: before readers (NOINHERIT, SET), now readers (INHERIT, SET)"},
 		{"lost tables", func(c *census.Census) { feed(c).Tables = nil },
-			"the subscription feed in app, its tables: before public.a, public.b, now none"},
+			"the subscription feed in app differs in its tables: before public.a, public.b, now none"},
 		{"a lost position", func(c *census.Census) { feed(c).Position = "" },
-			"the subscription feed in app, its position: before 0/F0, now none"},
+			"the subscription feed in app differs in its position: before 0/F0, now none"},
 		{"a disabled subscription", func(c *census.Census) { feed(c).Enabled = false },
-			"the subscription feed in app, its state: before enabled, now disabled"},
+			"the subscription feed in app differs in its state: before enabled, now disabled"},
 		{"lost rows", func(c *census.Census) { c.Databases[0].Unlogged[0].HasData = false },
-			"the unlogged table public.cache in app, its data: before present, now empty"},
+			"the unlogged table public.cache in app differs in its data: before present, now empty"},
 		{"a lost slot", func(c *census.Census) { c.Slots = nil }, "the logical slot cdc is missing"},
 		{"a setting", func(c *census.Census) { c.Settings["search_path"] = "public" },
-			"the setting search_path, its value: before app,public, now public"},
+			"the setting search_path differs in its value: before app,public, now public"},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			after := sample()
+			after := sampleCensus()
 			x.change(after)
-			err := census.Plan{}.Verify(sample(), after)
+			err := census.Plan{}.Verify(sampleCensus(), after)
 			if x.want == "" {
 				must(t, err)
 				return
@@ -101,7 +101,7 @@ func TestVerify(t *testing.T) {
 }
 
 func TestPlanCoversOnlyWhatItNames(t *testing.T) {
-	before, after := sample(), sample()
+	before, after := sampleCensus(), sampleCensus()
 	plan := census.Plan{before.EmptyUnlogged(), before.LoseSlots([]string{"cdc", "absent"}), {}}
 	after.Slots, after.Databases[0].Unlogged[0].HasData = nil, false
 	must(t, plan.Verify(before, after))
@@ -113,7 +113,7 @@ func TestPlanCoversOnlyWhatItNames(t *testing.T) {
 }
 
 func TestLosingDataNeedsConsent(t *testing.T) {
-	c := sample()
+	c := sampleCensus()
 	must(t, census.Plan{c.LoseSlots([]string{"cdc"})}.RequireConsent(false, "orders"))
 	plan := census.Plan{c.EmptyUnlogged()}
 	must(t, plan.RequireConsent(true, "orders"))
@@ -127,7 +127,7 @@ func TestLosingDataNeedsConsent(t *testing.T) {
 }
 
 func TestLongListShowsTheDifference(t *testing.T) {
-	before, after := sample(), sample()
+	before, after := sampleCensus(), sampleCensus()
 	var tables []string
 	for i := range 1000 {
 		tables = append(tables, fmt.Sprintf("t%03d", i))
@@ -139,7 +139,7 @@ func TestLongListShowsTheDifference(t *testing.T) {
 }
 
 func TestMissingFiles(t *testing.T) {
-	c, h := sample(), fake.New()
+	c, h := sampleCensus(), fake.New()
 	c.Databases[0].Dictionaries = append(c.Databases[0].Dictionaries,
 		census.Dictionary{Template: "thesaurus", Options: "dictfile = 'terms', dictionary = 'english_stem'"})
 	c.Settings["dynamic_library_path"] = "$libdir:/opt/lib"
@@ -161,7 +161,7 @@ func TestMissingFiles(t *testing.T) {
 }
 
 func TestTakeSaveAndLoad(t *testing.T) {
-	h, want := fake.New(), sample()
+	h, want := fake.New(), sampleCensus()
 	h.Answer(func(c modules.Command) (string, error) {
 		if slices.Contains(c.Argv, "dbname='closed'") {
 			return "", fake.Exit(2, "not currently accepting connections")
@@ -169,7 +169,7 @@ func TestTakeSaveAndLoad(t *testing.T) {
 		if strings.Contains(string(c.Stdin), "pg_authid") {
 			return `{"passwords": {"old": "scram-sha-256"}, "settings": {"DateStyle": "ISO"}}`, nil
 		}
-		stdout, _ := censustest.Answer(sample(), c)
+		stdout, _ := censustest.Answer(sampleCensus(), c)
 		return stdout, nil
 	}, "/bin15/psql")
 	taken, err := census.Take(t.Context(), h, postgres.Server{Bin: "/bin15"})
@@ -187,7 +187,7 @@ func TestTakeSaveAndLoad(t *testing.T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v\nwant %+v", got, want)
 	}
-	if names := sample().MD5Roles(); !slices.Equal(names, []string{"old"}) {
+	if names := sampleCensus().MD5Roles(); !slices.Equal(names, []string{"old"}) {
 		t.Errorf("md5 roles that log in: %v", names)
 	}
 }

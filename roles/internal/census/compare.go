@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/internal/controldata"
 )
 
-// Kind is a kind of object that a census has, as messages name it.
+// Kind is a kind of object in a census, as it appears in messages.
 type Kind string
 
 // The kinds.
@@ -28,22 +28,22 @@ const (
 	KindSetting      Kind = "setting"
 )
 
-// Property is what can differ of an object.
+// Property is an attribute of an object that can differ between two censuses.
 type Property string
 
-// The properties that a plan may have to name.
+// The properties that a plan may need to refer to.
 const (
 	Existence   Property = "existence"
 	Connections Property = "connections" // of a database
 	Password    Property = "password"    // of a role
 	Enabled     Property = "state"       // of a subscription
 	Tables      Property = "tables"      // of a subscription or a publication
-	Position    Property = "position"    // of a subscription; it differs only if it has gone back
+	Position    Property = "position"    // of a subscription; only a move backwards is a difference
 	Data        Property = "data"        // of an unlogged table
 	Version     Property = "version"     // of an extension
 )
 
-// Object is one thing of a census. Database is empty for what belongs to the whole server.
+// Object identifies an object in a census. Database is empty for server-wide objects.
 type Object struct {
 	Kind           Kind
 	Database, Name string
@@ -57,14 +57,14 @@ func (o Object) Label() string {
 	return o.Name + " in " + o.Database
 }
 
-// Difference is one between two censuses. For Existence, Before or After is empty.
+// Difference is a difference between two censuses. For Existence, either Before or After is empty.
 type Difference struct {
 	Object
 	Property      Property
 	Before, After string
 }
 
-// IsAddition reports whether the object is new, or has got its first data.
+// IsAddition reports whether the object is new, or has received its first data.
 func (d Difference) IsAddition() bool {
 	return d.Property == Existence && d.Before == "" || d.Property == Data && d.After == hasData
 }
@@ -77,27 +77,27 @@ func (d Difference) String() string {
 	case d.Property == Existence:
 		return subject + " is new"
 	}
-	return fmt.Sprintf("%s, its %s: before %s, now %s", subject, d.Property, d.Before, d.After)
+	return fmt.Sprintf("%s differs in its %s: before %s, now %s", subject, d.Property, d.Before, d.After)
 }
 
-// properties are those of one object. A list has its sorted entries; one that is not known has none.
+// properties holds the properties of one object, each as a sorted list. An unknown property is absent.
 type properties map[Property][]string
 
 const hasData = "present"
 
-// Compare returns all differences, sorted. What a database contains is compared only if both sides could read it.
+// Compare returns all differences, sorted. A database's content is compared only if both censuses could read it.
 func Compare(before, after *Census) []Difference {
-	old, now := before.objects(), after.objects()
+	old, now := before.listObjects(), after.listObjects()
 	all := maps.Clone(old)
 	maps.Copy(all, now)
-	oldRead, nowRead := before.readDatabases(), after.readDatabases()
+	oldRead, nowRead := before.readableDatabases(), after.readableDatabases()
 	var list []Difference
 	for object := range all {
 		switch {
 		case object.Database != "" && (!oldRead[object.Database] || !nowRead[object.Database]):
 		case old[object] != nil && now[object] != nil:
 			list = append(list, compareProperties(object, old[object], now[object])...)
-		case object.Kind == KindSetting: // one side may not read it
+		case object.Kind == KindSetting: // one census may lack the privilege to read it
 		case now[object] == nil:
 			list = append(list, Difference{Object: object, Property: Existence, Before: hasData})
 		default:
@@ -114,7 +114,7 @@ func compareProperties(object Object, old, now properties) (list []Difference) {
 		if !known || slices.Equal(before, after) || property == Position && hasAdvanced(before[0], after[0]) {
 			continue
 		}
-		list = append(list, Difference{object, property, describe(before, after), describe(after, before)})
+		list = append(list, Difference{object, property, describeEntries(before, after), describeEntries(after, before)})
 	}
 	return list
 }
@@ -128,7 +128,7 @@ func hasAdvanced(before, after string) bool {
 // maxListed is how many names a message lists.
 const maxListed = 10
 
-// List joins names for a message, and counts those that are too many.
+// List joins names for a message. If there are too many, it shows the first ones and counts the rest.
 func List(names []string) string {
 	if len(names) > maxListed {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListed], ", "), len(names)-maxListed)
@@ -136,8 +136,8 @@ func List(names []string) string {
 	return cmp.Or(strings.Join(names, ", "), "none")
 }
 
-// describe lists the entries that the other side lacks first, so that a long list still shows the difference.
-func describe(entries, other []string) string {
+// describeEntries lists first the entries that other lacks, so that a truncated list still shows the difference.
+func describeEntries(entries, other []string) string {
 	var own, shared []string
 	for _, entry := range entries {
 		if _, found := slices.BinarySearch(other, entry); found {
@@ -149,7 +149,7 @@ func describe(entries, other []string) string {
 	return List(append(own, shared...))
 }
 
-func (c *Census) readDatabases() map[string]bool {
+func (c *Census) readableDatabases() map[string]bool {
 	read := map[string]bool{}
 	for _, d := range c.Databases {
 		read[d.Name] = d.AcceptsConnections()
@@ -157,27 +157,27 @@ func (c *Census) readDatabases() map[string]bool {
 	return read
 }
 
-func sorted(list []string) []string { return slices.Sorted(slices.Values(list)) }
+func sortedCopy(list []string) []string { return slices.Sorted(slices.Values(list)) }
 
-func choose(condition bool, yes, no string) []string {
+func chooseValue(condition bool, yes, no string) []string {
 	if condition {
 		return []string{yes}
 	}
 	return []string{no}
 }
 
-func (c *Census) objects() map[Object]properties {
+func (c *Census) listObjects() map[Object]properties {
 	all := map[Object]properties{}
 	for _, d := range c.Databases {
 		all[Object{Kind: KindDatabase, Name: d.Name}] = properties{
-			"owner": {d.Owner}, Connections: {d.connections()}, "locale": {d.Locale},
-			"privileges": sorted(d.Privileges), "settings": sorted(d.Settings),
+			"owner": {d.Owner}, Connections: {d.describeConnections()}, "locale": {d.Locale},
+			"privileges": sortedCopy(d.Privileges), "settings": sortedCopy(d.Settings),
 		}
 		d.addContent(all)
 	}
 	for _, r := range c.Roles {
 		role := properties{
-			"attributes": sorted(r.Attributes), "memberships": sorted(r.MemberOf), "settings": sorted(r.Settings),
+			"attributes": sortedCopy(r.Attributes), "memberships": sortedCopy(r.MemberOf), "settings": sortedCopy(r.Settings),
 		}
 		if r.Password != "" {
 			role[Password] = []string{r.Password}
@@ -191,13 +191,13 @@ func (c *Census) objects() map[Object]properties {
 		all[Object{Kind: KindTablespace, Name: t.Name}] = properties{"owner": {t.Owner}}
 	}
 	for name, value := range c.Settings {
-		// A list is the same with or without blanks after its commas.
+		// Spaces after the commas of a list are not significant.
 		all[Object{Kind: KindSetting, Name: name}] = properties{"value": {strings.ReplaceAll(value, ", ", ",")}}
 	}
 	return all
 }
 
-func (d Database) connections() string {
+func (d Database) describeConnections() string {
 	switch {
 	case d.IsInvalid():
 		return "refused (it is invalid)"
@@ -214,20 +214,20 @@ func (d Database) addContent(all map[Object]properties) {
 		all[Object{KindExtension, d.Name, e.Name}] = properties{Version: {e.Version}}
 	}
 	for _, dictionary := range d.Dictionaries {
-		all[Object{KindDictionary, d.Name, dictionary.Name}] = properties{"files": sorted(dictionary.files())}
+		all[Object{KindDictionary, d.Name, dictionary.Name}] = properties{"files": sortedCopy(dictionary.dataFiles())}
 	}
 	for _, s := range d.Subscriptions {
 		all[Object{KindSubscription, d.Name, s.Name}] = properties{
-			Enabled: choose(s.Enabled, "enabled", "disabled"), "slot": {s.Slot}, "publications": sorted(s.Publications),
-			Tables: sorted(s.Tables), Position: {s.Position},
+			Enabled: chooseValue(s.Enabled, "enabled", "disabled"), "slot": {s.Slot}, "publications": sortedCopy(s.Publications),
+			Tables: sortedCopy(s.Tables), Position: {s.Position},
 		}
 	}
 	for _, p := range d.Publications {
 		all[Object{KindPublication, d.Name, p.Name}] = properties{
-			"scope": choose(p.AllTables, "all tables", "chosen tables"), Tables: sorted(p.Tables),
+			"scope": chooseValue(p.AllTables, "all tables", "chosen tables"), Tables: sortedCopy(p.Tables),
 		}
 	}
 	for _, u := range d.Unlogged {
-		all[Object{KindUnlogged, d.Name, u.Name}] = properties{Data: choose(u.HasData, hasData, "empty")}
+		all[Object{KindUnlogged, d.Name, u.Name}] = properties{Data: chooseValue(u.HasData, hasData, "empty")}
 	}
 }

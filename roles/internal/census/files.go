@@ -12,14 +12,14 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Need is a file outside the data directory that a database needs on every member. No replication brings it there.
+// Need is a file outside the data directory that a database needs on every member. Replication does not copy it.
 type Need struct {
-	Paths  []string // any of them will do; the first is the usual one
+	Paths  []string // any one of them suffices; the first is the usual one
 	Advice string   // what needs it, and how to get it
 }
 
-// MissingFiles returns advice for each file that the databases need, and that this host lacks for a major version.
-// The advice does not name the host, so a report has it once for all members.
+// MissingFiles returns advice for each file that the databases need and that this host lacks for a major version. The
+// advice omits the host name, so that the report shows it once for all members.
 func (c *Census) MissingFiles(ctx context.Context, r modules.Reader, major int) ([]string, error) {
 	var advice []string
 	found := map[string]bool{}
@@ -28,11 +28,11 @@ func (c *Census) MissingFiles(ctx context.Context, r modules.Reader, major int) 
 			if _, known := found[file]; known {
 				continue
 			}
-			there, err := modules.Lookup(ctx, r, file)
+			info, err := modules.Lookup(ctx, r, file)
 			if err != nil {
 				return nil, err
 			}
-			found[file] = there != nil
+			found[file] = info != nil
 		}
 		if !slices.ContainsFunc(need.Paths, func(file string) bool { return found[file] }) {
 			advice = append(advice, need.Advice)
@@ -41,8 +41,8 @@ func (c *Census) MissingFiles(ctx context.Context, r modules.Reader, major int) 
 	return advice, nil
 }
 
-// Needs returns the control files of extensions, the libraries of functions and of slots, and the files of text search
-// dictionaries, where Debian's packages of a major version look for them.
+// Needs returns the control files of extensions, the libraries of functions and slots, and the files of text search
+// dictionaries, at the paths that Debian's packages of a major version use.
 func (c *Census) Needs(major int) (list []Need) {
 	share := fmt.Sprintf("/usr/share/postgresql/%d", major)
 	add := func(paths []string, format string, args ...any) {
@@ -51,16 +51,16 @@ func (c *Census) Needs(major int) (list []Need) {
 	for _, d := range c.Databases {
 		for _, e := range d.Extensions {
 			add([]string{share + "/extension/" + e.Name + ".control"},
-				"the database %s has the extension %s, and PostgreSQL %d lacks it: name its package for that version in "+
+				"the database %s has the extension %s, but PostgreSQL %d lacks it: add its package for that version to "+
 					"postgres.packages, or drop it", d.Name, e.Name, major)
 		}
 		for _, library := range d.Libraries {
 			paths := c.libraryPaths(library, major)
-			add(paths, "functions of the database %s need the library %s: name a package that has it in "+
+			add(paths, "functions of the database %s need the library %s: add a package that provides it to "+
 				"postgres.packages, or update or drop their extension", d.Name, paths[0])
 		}
 		for _, dictionary := range d.Dictionaries {
-			for _, file := range dictionary.files() {
+			for _, file := range dictionary.dataFiles() {
 				file = share + "/tsearch_data/" + file
 				add([]string{file}, "the text search dictionary %s of the database %s needs the file %s: copy it to every "+
 					"member, or drop the dictionary", dictionary.Name, d.Name, file)
@@ -69,7 +69,7 @@ func (c *Census) Needs(major int) (list []Need) {
 	}
 	for _, slot := range c.Slots {
 		paths := c.libraryPaths(slot.Plugin, major)
-		add(paths, "the logical slot %s needs the library %s: name its package in postgres.packages", slot.Name, paths[0])
+		add(paths, "the logical slot %s needs the library %s: add its package to postgres.packages", slot.Name, paths[0])
 	}
 	return list
 }
@@ -90,8 +90,8 @@ func (c *Census) libraryPaths(name string, major int) (paths []string) {
 
 var dictionaryOption = regexp.MustCompile(`"?(\w+)"? = '?([^', ]+)`)
 
-// files returns the names of those in tsearch_data that the dictionary reads.
-func (d Dictionary) files() (names []string) {
+// dataFiles returns the names of the files in tsearch_data that the dictionary reads.
+func (d Dictionary) dataFiles() (names []string) {
 	suffixes := map[string]string{
 		"stopwords": ".stop", "dictfile": ".dict", "afffile": ".affix", "synonyms": ".syn", "rules": ".rules",
 	}

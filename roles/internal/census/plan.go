@@ -12,9 +12,9 @@ import (
 // Change is a difference that a procedure expects. The zero value expects and announces nothing.
 type Change struct {
 	Kind      Kind
-	Property  Property // "" is any
-	Labels    []string // of the objects (Object.Label); nil is all of the kind
-	Text      string   // for the operator; "" if the change needs no word
+	Property  Property // "" matches any property
+	Labels    []string // see Object.Label; nil matches all objects of the kind
+	Text      string   // for the operator; "" if the change is not announced
 	LosesData bool
 }
 
@@ -23,10 +23,10 @@ func (c Change) covers(d Difference) bool {
 		(c.Labels == nil || slices.Contains(c.Labels, d.Label()))
 }
 
-// Plan is all that a procedure expects to change.
+// Plan lists everything that a procedure expects to change.
 type Plan []Change
 
-// Announce names the changes: in the plan of --check, and as warnings of a run.
+// Announce reports the changes: as the plan with --check, and as warnings otherwise.
 func (p Plan) Announce(t *runner.Target) {
 	for _, change := range p {
 		switch {
@@ -39,7 +39,7 @@ func (p Plan) Announce(t *runner.Target) {
 	}
 }
 
-// RequireConsent refuses a plan that loses data, unless the operator has given the name as the consent.
+// RequireConsent refuses a plan that loses data unless consent was given. name is the value to suggest for -e consent.
 func (p Plan) RequireConsent(given bool, name string) error {
 	var losses []string
 	for _, change := range p {
@@ -51,11 +51,11 @@ func (p Plan) RequireConsent(given bool, name string) error {
 		return nil
 	}
 	return runner.Refusing("data would be lost, which needs your consent").Because("%s", strings.Join(losses, "; ")).
-		Next("save what you need of it, and run this again with -e consent=%s", name)
+		Next("save any of it that you need, and run this again with -e consent=%s", name)
 }
 
-// Unannounced returns the differences that the plan does not name. Additions are not among them: clients write while
-// the first census is taken, and no procedure makes objects by accident.
+// Unannounced returns the differences that the plan does not cover. It ignores additions: clients are still writing
+// when the first census is taken, and no procedure creates objects by accident.
 func (p Plan) Unannounced(before, after *Census) []Difference {
 	return slices.DeleteFunc(Compare(before, after), func(d Difference) bool {
 		return d.IsAddition() || slices.ContainsFunc(p, func(c Change) bool { return c.covers(d) })
@@ -65,7 +65,7 @@ func (p Plan) Unannounced(before, after *Census) []Difference {
 // ErrUnannounced is the cause of Verify's error.
 var ErrUnannounced = errors.New("the result differs from the plan")
 
-// Verify returns an error with the unannounced differences. The caller adds what to do in its state.
+// Verify returns an error that lists the unannounced differences. The caller adds advice that fits its state.
 func (p Plan) Verify(before, after *Census) error {
 	var lines []string
 	for _, d := range p.Unannounced(before, after) {
@@ -92,17 +92,18 @@ func (c *Census) UnloggedWithData() (labels []string) {
 	return labels
 }
 
-// EmptyUnlogged is the change of a procedure that promotes a replica or a backup.
+// EmptyUnlogged returns the loss of unlogged data that results from promoting a replica or a backup.
 func (c *Census) EmptyUnlogged() Change {
 	labels := c.UnloggedWithData()
 	if len(labels) == 0 {
 		return Change{}
 	}
 	return Change{Kind: KindUnlogged, Property: Data, Labels: labels, LosesData: true,
-		Text: "these unlogged tables lose their rows, since the WAL does not have them: " + List(labels)}
+		Text: "these unlogged tables lose their rows, because the WAL does not contain them: " + List(labels)}
 }
 
-// LoseSlots is the loss of those named logical slots that exist. patroni.lose_slots is the consent to that.
+// LoseSlots returns the loss of those named logical slots that exist. Listing them in patroni.lose_slots counts as
+// consent.
 func (c *Census) LoseSlots(names []string) Change {
 	var lost []string
 	for _, slot := range c.Slots {
@@ -114,7 +115,7 @@ func (c *Census) LoseSlots(names []string) Change {
 		return Change{}
 	}
 	return Change{Kind: KindSlot, Labels: lost,
-		Text: "these logical slots lose their position, so their clients miss what they have not read: " + List(lost)}
+		Text: "these logical slots lose their position, so their clients miss unread changes: " + List(lost)}
 }
 
 // MD5Roles returns the roles that log in with a password that SCRAM cannot check.
@@ -127,7 +128,7 @@ func (c *Census) MD5Roles() (names []string) {
 	return names
 }
 
-// InvalidDatabases returns those in which DROP DATABASE has begun.
+// InvalidDatabases returns the databases on which DROP DATABASE has begun.
 func (c *Census) InvalidDatabases() (names []string) {
 	for _, d := range c.Databases {
 		if d.IsInvalid() {

@@ -1,15 +1,16 @@
 package census
 
-// The queries give the same text for the same content in every major version. The key 'census' names each.
+// The queries return the same output for the same content in every major version. The key 'census' identifies each
+// query.
 
-// countedSettings selects the rows of pg_settings that a census has.
+// countedSettings selects the rows of pg_settings that a census includes.
 const countedSettings = `name OPERATOR(pg_catalog.=) ANY ('{search_path, TimeZone, DateStyle, IntervalStyle,
   default_text_search_config, lc_monetary, lc_numeric, lc_time, standard_conforming_strings, bytea_output, array_nulls,
   default_transaction_isolation, extra_float_digits, transform_null_equals, timezone_abbreviations, wal_level,
   shared_preload_libraries, dynamic_library_path}'::pg_catalog.text[])`
 
-// ofSession selects the rows of pg_settings whose value is not the server's.
-const ofSession = `source OPERATOR(pg_catalog.=) ANY ('{client, session, user, database, database user,
+// sessionOverrides selects the rows of pg_settings whose value is not the server-wide one.
+const sessionOverrides = `source OPERATOR(pg_catalog.=) ANY ('{client, session, user, database, database user,
   global}'::pg_catalog.text[])`
 
 // The value of a custom setting may be a secret, so only its digest is read.
@@ -60,7 +61,7 @@ SELECT pg_catalog.json_build_object('census', 'cluster',
     'owner', pg_catalog.pg_get_userbyid(spcowner)) ORDER BY spcname)
   FROM pg_catalog.pg_tablespace WHERE oid OPERATOR(pg_catalog.>=) 16384),
 'settings', (SELECT pg_catalog.json_object_agg(name, reset_val) FROM pg_catalog.pg_settings
-  WHERE ` + countedSettings + ` AND NOT ` + ofSession + `));
+  WHERE ` + countedSettings + ` AND NOT ` + sessionOverrides + `));
 `
 
 const readRestricted = `SELECT pg_catalog.json_build_object('census', 'restricted',
@@ -71,10 +72,10 @@ const readRestricted = `SELECT pg_catalog.json_build_object('census', 'restricte
 'settings', (SELECT pg_catalog.json_object_agg(name, coalesce((SELECT f.setting FROM pg_catalog.pg_file_settings f
     WHERE pg_catalog.lower(f.name) OPERATOR(pg_catalog.=) pg_catalog.lower(s.name) ORDER BY seqno DESC LIMIT 1),
     boot_val))
-  FROM pg_catalog.pg_settings s WHERE ` + countedSettings + ` AND ` + ofSession + `));
+  FROM pg_catalog.pg_settings s WHERE ` + countedSettings + ` AND ` + sessionOverrides + `));
 `
 
-// No table is read: planning such a query could run functions of the table's owner as the superuser.
+// readContent reads no user tables: planning such a query could run the table owner's functions as the superuser.
 const readContent = `SELECT pg_catalog.json_build_object('census', 'content',
 'extensions', (SELECT pg_catalog.json_agg(pg_catalog.json_build_object('name', extname, 'version', extversion)
   ORDER BY extname) FROM pg_catalog.pg_extension),

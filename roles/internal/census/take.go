@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// Query runs a script in a database, and returns what psql prints. Several calls run at once.
+// Query runs a script in a database, and returns psql's output. It is called concurrently.
 type Query func(ctx context.Context, database, script string) ([]byte, error)
 
 // maxSessions is how many databases are read at once.
@@ -24,32 +24,32 @@ func Take(ctx context.Context, r modules.Reader, server postgres.Server) (*Censu
 	})
 }
 
-// TakeAsSuperuser is Take for a server that is reached in another way.
+// TakeAsSuperuser is like Take, but reaches the server through query.
 func TakeAsSuperuser(ctx context.Context, query Query) (*Census, error) {
 	c, err := TakeUnprivileged(ctx, query)
 	if err != nil {
 		return nil, err
 	}
-	var more restricted
-	if err := decode(ctx, query, "postgres", readRestricted, &more); err != nil {
+	var more restrictedData
+	if err := queryJSON(ctx, query, "postgres", readRestricted, &more); err != nil {
 		return nil, err
 	}
 	more.addTo(c)
 	return c, nil
 }
 
-// TakeUnprivileged returns what any role may read. It lacks the kinds of passwords, the positions of subscriptions,
-// and the settings that are hidden from the role or that its session overrides.
+// TakeUnprivileged returns what any role may read. It lacks the password types, the positions of subscriptions, and the
+// settings that are hidden from the role or overridden in its session.
 func TakeUnprivileged(ctx context.Context, query Query) (*Census, error) {
 	c := &Census{}
-	if err := decode(ctx, query, "postgres", readCluster, c); err != nil {
+	if err := queryJSON(ctx, query, "postgres", readCluster, c); err != nil {
 		return nil, err
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxSessions)
 	for i, database := range c.Databases {
 		if database.AcceptsConnections() {
-			group.Go(func() error { return decode(ctx, query, database.Name, readContent, &c.Databases[i].Content) })
+			group.Go(func() error { return queryJSON(ctx, query, database.Name, readContent, &c.Databases[i].Content) })
 		}
 	}
 	if err := group.Wait(); err != nil {
@@ -58,7 +58,8 @@ func TakeUnprivileged(ctx context.Context, query Query) (*Census, error) {
 	return c, nil
 }
 
-func decode[Part Census | Content | restricted](ctx context.Context, query Query, database, script string, into *Part,
+func queryJSON[Part Census | Content | restrictedData](ctx context.Context, query Query, database, script string,
+	into *Part,
 ) error {
 	output, err := query(ctx, database, script)
 	if err != nil {
@@ -70,14 +71,14 @@ func decode[Part Census | Content | restricted](ctx context.Context, query Query
 	return nil
 }
 
-// restricted is what only a superuser may read.
-type restricted struct {
-	Passwords map[string]string `json:"passwords"` // their kinds, by role
+// restrictedData is what only a superuser may read.
+type restrictedData struct {
+	Passwords map[string]string `json:"passwords"` // password types, by role
 	Positions map[string]string `json:"positions"` // by replication origin
-	Settings  map[string]string `json:"settings"`  // the server's values of those that the session overrides
+	Settings  map[string]string `json:"settings"`  // server-wide values of the settings that the session overrides
 }
 
-func (r restricted) addTo(c *Census) {
+func (r restrictedData) addTo(c *Census) {
 	for i, role := range c.Roles {
 		if kind, known := r.Passwords[role.Name]; known {
 			c.Roles[i].Password = kind

@@ -1,5 +1,5 @@
-// Package endpoints has a host refuse connections to its ports for clients while they lead nowhere, so that a client
-// whose connection string names both sides of a standby cluster goes on to the other one. See docs/regions.md.
+// Package endpoints makes a host refuse connections to its client ports while they have no backend. A client whose
+// connection string lists both a cluster and its standby cluster then tries the other one. See docs/regions.md.
 package endpoints
 
 import (
@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// SettingsPath has hostcmd.Endpoints.
+	// SettingsPath is the JSON file with hostcmd.Endpoints.
 	SettingsPath = "/etc/pgrun-endpoints.json"
-	// PoolerPath has hostcmd.Pooler.
+	// PoolerPath is the JSON file with hostcmd.Pooler.
 	PoolerPath = "/etc/pgrun-endpoints-pooler.json"
 
 	unit        = "pgrun-endpoints"
@@ -54,7 +54,7 @@ SyslogLevel=warning
 `
 }
 
-// Install has a timer keep the ports up to date.
+// Install sets up a timer that keeps the ports up to date.
 func Install(ctx context.Context, t *runner.Target, e hostcmd.Endpoints) error {
 	settings, err := jsonFile(SettingsPath, e)
 	if err != nil {
@@ -69,7 +69,7 @@ func Install(ctx context.Context, t *runner.Target, e hostcmd.Endpoints) error {
 	)
 }
 
-// DescribePooler tells the timer of this host's pooler.
+// DescribePooler writes the description of this host's PgBouncer for the timer.
 func DescribePooler(ctx context.Context, t *runner.Target, p hostcmd.Pooler) error {
 	file, err := jsonFile(PoolerPath, p)
 	if err != nil {
@@ -80,11 +80,11 @@ func DescribePooler(ctx context.Context, t *runner.Target, p hostcmd.Pooler) err
 
 func jsonFile[T hostcmd.Endpoints | hostcmd.Pooler](path string, content T) (modules.File, error) {
 	text, err := json.MarshalIndent(content, "", "  ")
-	// Only root may open it: a lock on it holds up the timer.
+	// Only root may open the file, because a lock on it blocks the timer.
 	return modules.File{Path: path, Content: string(text) + "\n", Attributes: modules.Root(0o600)}, err
 }
 
-// Remove ends the timer and opens all ports, on a host that has it.
+// Remove uninstalls the timer and opens all ports, if the timer is installed.
 func Remove(ctx context.Context, t *runner.Target) error {
 	installed, err := modules.Lookup(ctx, t, SettingsPath)
 	if err != nil {
@@ -100,8 +100,8 @@ func Remove(ctx context.Context, t *runner.Target) error {
 	}
 	steps := []modules.Module{
 		modules.Service{Name: unit + ".timer", Stopped: true, Disabled: true},
-		modules.Func{Name: "the last run of " + unit, Find: stopService},
-		modules.Always("all ports for clients are open", modules.Change{Summary: "there is no other side", Apply: open}),
+		modules.Func{Name: "stop the last run of " + unit, Find: stopService},
+		modules.Always("open all client ports", modules.Change{Summary: "there is no partner cluster", Apply: open}),
 	}
 	for _, path := range []string{timerPath, servicePath, PoolerPath, SettingsPath} {
 		steps = append(steps, modules.File{Path: path, Absent: true})
@@ -118,10 +118,10 @@ func stopService(ctx context.Context, r modules.Reader) (*modules.Change, error)
 		return nil, nil
 	}
 	stop := func(ctx context.Context, h modules.Host) error { return h.Job(ctx, unit+".service", "stop") }
-	return &modules.Change{Summary: "it could close them again", Apply: stop}, nil
+	return &modules.Change{Summary: "it could close the ports again", Apply: stop}, nil
 }
 
-// Update does at once what the timer does, and returns the ports that are closed.
+// Update runs the timer's command immediately, and returns the closed ports.
 func Update(ctx context.Context, h modules.Host) (closed []int, err error) {
 	argv := program.ArgvNow(ctx, h, hostcmd.UpdateEndpoints(), SettingsPath, "now")
 	result, err := h.Exec(ctx, modules.Command{Argv: argv, Deadline: 2 * time.Minute})
@@ -135,11 +135,11 @@ func Update(ctx context.Context, h modules.Host) (closed []int, err error) {
 	return closed, nil
 }
 
-// settleTimeout is longer than HAProxy's slowest checks need to notice a server that has gone.
+// settleTimeout is longer than HAProxy's slowest health checks need to detect a lost server.
 const settleTimeout = 15 * time.Second
 
-// Settle updates the ports until one of them is open or closed. A side that has no primary at the moment stays
-// open, so this does not fail if the time runs out.
+// Settle updates the ports until the given port is open or closed as requested. A cluster that temporarily has no
+// primary stays open, so a timeout is not an error.
 func Settle(ctx context.Context, h modules.Host, port int, open bool) error {
 	for end := time.Now().Add(settleTimeout); ; {
 		closed, err := Update(ctx, h)
@@ -161,16 +161,16 @@ func Faults(ctx context.Context, o *runner.Observer) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	const effect = ", so clients may not find the side that accepts writes: "
+	const effect = ", so clients may not find the cluster that accepts writes: "
 	if !timer.Running() {
-		return []string{unit + ".timer does not run" + effect + "run site.yml"}, nil
+		return []string{unit + ".timer is not running" + effect + "run site.yml"}, nil
 	}
 	service, err := o.Unit(ctx, unit+".service")
 	if err != nil {
 		return nil, err
 	}
 	if service.ActiveState == "failed" {
-		return []string{unit + ".service fails" + effect + "see `journalctl -u " + unit + "`"}, nil
+		return []string{unit + ".service has failed" + effect + "see `journalctl -u " + unit + "`"}, nil
 	}
 	return nil, nil
 }

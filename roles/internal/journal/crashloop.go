@@ -10,11 +10,11 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// quoted is how many lines of a unit's last life are told.
-const quoted = 5
+// maxQuotedLines is how many log lines of a unit's last run an error includes.
+const maxQuotedLines = 5
 
-// CrashLoop returns a Failed for modules.Until. It ends the wait when one of the units has failed twice
-// since the first look. Once is not enough: that process may have read its files before the run repaired them.
+// CrashLoop returns a Failed function for modules.Until. It ends the wait when one of the units has failed twice since
+// the first check. One failure is not enough: that process may have read its files before the run repaired them.
 func CrashLoop(units ...string) func(context.Context, modules.Reader) error {
 	var first time.Time
 	return func(ctx context.Context, r modules.Reader) error {
@@ -22,27 +22,27 @@ func CrashLoop(units ...string) func(context.Context, modules.Reader) error {
 			first = time.Now()
 		}
 		for _, name := range units {
-			if err := crashed(ctx, r, modules.UnitName(name), first); err != nil {
+			if err := checkCrashLoop(ctx, r, modules.UnitName(name), first); err != nil {
 				return modules.Hopeless(modules.Hint(err,
-					"remove the cause, then run pgrun again; more is in `journalctl -u %s`", name))
+					"fix the cause, then run pgrun again; for details see `journalctl -u %s`", name))
 			}
 		}
 		return nil
 	}
 }
 
-func crashed(ctx context.Context, r modules.Reader, unit string, first time.Time) error {
+func checkCrashLoop(ctx context.Context, r modules.Reader, unit string, first time.Time) error {
 	state, err := r.Unit(ctx, unit)
 	if err != nil {
-		return nil //nolint:nilerr // the wait goes on, and says what it misses
+		return nil //nolint:nilerr // the wait continues, and reports what is missing
 	}
 	since, needed := first, 2
-	if state.ActiveState == "failed" { // systemd starts it no more
+	if state.ActiveState == "failed" { // systemd no longer restarts it
 		since, needed = runner.Began(ctx), 1
 	}
 	count, last := Deaths(Read(ctx, r, unit, since), unit)
 	if count < needed {
 		return nil
 	}
-	return fmt.Errorf("%s keeps failing: %s", unit, strings.Join(last[max(0, len(last)-quoted):], "; "))
+	return fmt.Errorf("%s keeps failing: %s", unit, strings.Join(last[max(0, len(last)-maxQuotedLines):], "; "))
 }

@@ -1,5 +1,5 @@
-// Package journal reads what a unit has logged since a certain moment. Older lines may
-// tell of a fault that has been repaired.
+// Package journal reads from journald what a unit has logged since a given time. Older lines may describe a fault that
+// has since been repaired.
 package journal
 
 import (
@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Read returns a unit's last lines since a moment, which may be zero. A journal that cannot be
-// read has none: it only explains what is known otherwise.
+// Read returns a unit's last lines since the given time, which may be zero. It returns nothing if journald cannot be
+// read, because the lines only add detail to a known failure.
 func Read(ctx context.Context, r modules.Reader, unit string, since time.Time) []string {
 	argv := []string{"journalctl", "--no-pager", "--quiet", "--output=cat", "--unit=" + unit, "--lines=4000"}
 	if !since.IsZero() {
@@ -31,8 +31,7 @@ func Read(ctx context.Context, r modules.Reader, unit string, since time.Time) [
 	return lines
 }
 
-// Deaths counts how often systemd found that the unit had failed, and returns the lines of
-// the last life that ended so.
+// Deaths counts the failures of the unit that systemd logged, and returns the lines of the last failed run.
 func Deaths(lines []string, unit string) (count int, last []string) {
 	begin := 0
 	for i, line := range lines {
@@ -43,11 +42,11 @@ func Deaths(lines []string, unit string) (count int, last []string) {
 	return count, last
 }
 
-// Matching returns the last lines that match, each once.
-func Matching(lines []string, pattern *regexp.Regexp, most int) []string {
+// Matching returns the last lines that match, without duplicates.
+func Matching(lines []string, pattern *regexp.Regexp, limit int) []string {
 	var found []string
 	for _, line := range slices.Backward(lines) {
-		if len(found) < most && pattern.MatchString(line) && !slices.Contains(found, line) {
+		if len(found) < limit && pattern.MatchString(line) && !slices.Contains(found, line) {
 			found = append(found, line)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 )
 
-// host has the package locales, and these locales in its archive.
-func host(archive ...string) *fake.Host {
+// newHost returns a host with the package locales, and these locales in its archive.
+func newHost(archive ...string) *fake.Host {
 	h := fake.New()
 	h.Put(supportedPath, "de_DE.UTF-8 UTF-8\nde_DE ISO-8859-1\nde_DE@euro ISO-8859-15\nen_IN UTF-8\nen_US.UTF-8 UTF-8\n")
 	for _, source := range []string{"de_DE", "de_DE@euro", "en_IN", "en_US"} {
@@ -41,7 +41,7 @@ func TestEachSpellingIsGeneratedOnce(t *testing.T) {
 		{"de_DE.iso885915", "de_DE.iso885915", "-i de_DE -f ISO-8859-15", "\nde_DE.ISO-8859-15 ISO-8859-15\n"},
 		{"en_IN.UTF-8", "en_IN.utf8", "-i en_IN -f UTF-8", "\nen_IN.UTF-8 UTF-8\n"},
 	} {
-		h, m := host(), generated{locale: c.locale}
+		h, m := newHost(), generatedLocale{locale: c.locale}
 		change, err := m.Check(t.Context(), h)
 		if change == nil {
 			t.Fatalf("%s: no change: %v", c.locale, err)
@@ -63,7 +63,7 @@ func TestEachSpellingIsGeneratedOnce(t *testing.T) {
 
 func TestArchiveIsEnoughWhereTheServerSeesIt(t *testing.T) {
 	for _, unseen := range []bool{false, true} {
-		change, err := generated{locale: "en_US.UTF-8", unseen: unseen}.Check(t.Context(), host("en_US.utf8"))
+		change, err := generatedLocale{locale: "en_US.UTF-8", unseen: unseen}.Check(t.Context(), newHost("en_US.utf8"))
 		if err != nil || (change != nil) != unseen {
 			t.Errorf("unseen %v: %v, %v", unseen, change, err)
 		}
@@ -71,9 +71,9 @@ func TestArchiveIsEnoughWhereTheServerSeesIt(t *testing.T) {
 }
 
 func TestFailureLeavesNoLocale(t *testing.T) {
-	h := host()
+	h := newHost()
 	h.Fail(4, "No space left on device", "localedef")
-	err := generated{locale: "de_DE"}.apply(t.Context(), h)
+	err := generatedLocale{locale: "de_DE"}.compileLocale(t.Context(), h)
 	if err == nil || !strings.Contains(err.Error(), "No space") || strings.Contains(h.Log(), "mv -T") {
 		t.Errorf("%v\n%s", err, h.Log())
 	}
@@ -85,7 +85,7 @@ func TestUnknownLocalesGetANearName(t *testing.T) {
 		"klingon": "", "../locales/de_DE.UTF-8": "",
 	} {
 		var unknown *UnknownError
-		if _, err := Charmap(t.Context(), host(), locale); !errors.As(err, &unknown) || unknown.Near != near {
+		if _, err := Charmap(t.Context(), newHost(), locale); !errors.As(err, &unknown) || unknown.Near != near {
 			t.Errorf("%s: %v", locale, err)
 		}
 	}

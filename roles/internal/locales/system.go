@@ -13,17 +13,17 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// The package locales brings these.
+// The Debian package locales provides these paths.
 const (
 	supportedPath = "/usr/share/i18n/SUPPORTED"
 	sourcesDir    = "/usr/share/i18n/locales"
 	charmapsDir   = "/usr/share/i18n/charmaps"
 )
 
-// ErrNoSources says that a locale is missing, and so is the package from which it would be made.
+// ErrNoSources means that a locale is missing, and so is the package needed to generate it.
 var ErrNoSources = errors.New("the package locales is not installed")
 
-// UnknownError is about a locale that a host neither has nor can generate.
+// UnknownError reports a locale that a host neither has nor can generate.
 type UnknownError struct{ Name, Near string }
 
 func (e *UnknownError) Error() string {
@@ -33,23 +33,23 @@ func (e *UnknownError) Error() string {
 	return fmt.Sprintf("there is no locale %q (%s lists them)", e.Name, supportedPath)
 }
 
-// Has reports whether a program that starts now finds the locale.
+// Has reports whether a newly started program would find the locale.
 func Has(ctx context.Context, r modules.Reader, locale string) (bool, error) {
 	result, err := r.Query(ctx, modules.Command{Argv: []string{"locale", "-a"}, Fixed: true})
 	if err != nil {
 		return false, err
 	}
-	return among(strings.Fields(string(result.Stdout)), locale), nil
+	return containsLocale(strings.Fields(string(result.Stdout)), locale), nil
 }
 
 // Charmap returns the character set of a locale that the host has or can generate, such as UTF-8.
-// For any other the error is an *UnknownError or ErrNoSources.
+// For any other locale, the error is an *UnknownError or ErrNoSources.
 func Charmap(ctx context.Context, r modules.Reader, locale string) (string, error) {
-	how, err := findRecipe(ctx, r, locale)
+	recipe, err := findRecipe(ctx, r, locale)
 	if err == nil {
-		return how.charmap, nil
+		return recipe.charmap, nil
 	}
-	// Somebody may have compiled a locale of their own, or the name is an alias.
+	// The locale may be a custom one, or the name may be an alias.
 	result, failed := r.Query(ctx, modules.Command{Argv: []string{"locale", "charmap"}, Env: []string{"LC_ALL=" + locale}})
 	if failed != nil {
 		return "", err
@@ -60,7 +60,7 @@ func Charmap(ctx context.Context, r modules.Reader, locale string) (string, erro
 	return strings.TrimSpace(string(result.Stdout)), nil
 }
 
-// recipe is what localedef makes a locale of.
+// recipe holds the inputs from which localedef compiles a locale.
 type recipe struct {
 	name            string // as /etc/locale.gen spells it
 	source, charmap string
@@ -71,7 +71,7 @@ func findRecipe(ctx context.Context, r modules.Reader, locale string) (recipe, e
 	if err != nil {
 		return recipe{}, err
 	}
-	n, ok := parse(locale)
+	n, ok := parseName(locale)
 	source, charmap := n.language+n.modifier, supported[locale]
 	if ok && n.codeset != "" {
 		if charmap, err = findCharmap(ctx, r, n.codeset); err != nil {
@@ -80,15 +80,15 @@ func findRecipe(ctx context.Context, r modules.Reader, locale string) (recipe, e
 		n.codeset = charmap
 	}
 	if charmap != "" {
-		there, err := modules.Lookup(ctx, r, sourcesDir+"/"+source)
+		info, err := modules.Lookup(ctx, r, sourcesDir+"/"+source)
 		if err != nil {
 			return recipe{}, err
 		}
-		if there != nil {
+		if info != nil {
 			return recipe{name: n.String(), source: source, charmap: charmap}, nil
 		}
 	}
-	return recipe{}, &UnknownError{Name: locale, Near: nearest(locale, supported)}
+	return recipe{}, &UnknownError{Name: locale, Near: suggestLocale(locale, supported)}
 }
 
 // readSupported returns the character set of each locale that the distribution lists.
@@ -116,12 +116,12 @@ func findCharmap(ctx context.Context, r modules.Reader, codeset string) (string,
 	return "", err
 }
 
-// nearest prefers the locale in UTF-8, which is what a cluster has.
-func nearest(locale string, supported map[string]string) string {
-	n, _ := parse(strings.ReplaceAll(locale, "-", "_"))
+// suggestLocale returns the closest name among the UTF-8 locales, because clusters use UTF-8.
+func suggestLocale(locale string, supported map[string]string) string {
+	n, _ := parseName(strings.ReplaceAll(locale, "-", "_"))
 	inUTF8 := map[string]string{}
 	for text, charmap := range supported {
-		if other, _ := parse(text); charmap == "UTF-8" {
+		if other, _ := parseName(text); charmap == "UTF-8" {
 			inUTF8[other.language+other.modifier] = text
 		}
 	}

@@ -19,56 +19,56 @@ import (
 )
 
 const (
-	// lately has three attempts of systemd or Patroni, with the longest loop of the presets.
-	lately = 90 * time.Second
-	// justNow has two attempts to connect to the leader.
-	justNow = 30 * time.Second
+	// failureWindow covers three attempts by systemd or Patroni, with the longest loop_wait of the presets.
+	failureWindow = 90 * time.Second
+	// connectWindow covers two attempts to connect to the leader.
+	connectWindow = 30 * time.Second
 )
 
-// WhySilent returns the lasting failure of a Patroni that does not answer, if it has logged one.
+// WhySilent returns the persistent failure of an unresponsive Patroni, if it has logged one.
 func (m Member) WhySilent(ctx context.Context, r modules.Reader) error {
-	return m.dying(ctx, r, time.Now().Add(-lately))
+	return m.checkCrashLoop(ctx, r, time.Now().Add(-failureWindow))
 }
 
-// WhyDown returns the lasting failure of a server that does not run, if one was logged.
+// WhyDown returns the persistent failure of a stopped server, if one was logged.
 func (m Member) WhyDown(ctx context.Context, r modules.Reader, n rest.Node) error {
-	since := time.Now().Add(-lately)
+	since := time.Now().Add(-failureWindow)
 	if n.State == startFailed {
 		return m.WithLog(ctx, r, since, errNoStart)
 	}
 	if err := m.whyNoCopy(ctx, r); err != nil || n.Copies() {
 		return err
 	}
-	return cmp.Or(m.halfCopied(ctx, r, time.Now().Add(-justNow)), m.crashing(ctx, r, since))
+	return cmp.Or(m.checkPartialCopy(ctx, r, time.Now().Add(-connectWindow)), m.checkRecovery(ctx, r, since))
 }
 
-// whyNoCopy looks back to Patroni's start, since a big copy may take hours to fill a disk.
+// whyNoCopy reads the log back to Patroni's start, because a large copy may take hours to fill a disk.
 func (m Member) whyNoCopy(ctx context.Context, r modules.Reader) error {
-	if c := readCopies(ctx, r, time.Now().Add(-justNow)); c.failed() > 1 {
-		return c.err(m.View.Host.Name)
+	if c := readCopies(ctx, r, time.Now().Add(-connectWindow)); c.failureCount() > 1 {
+		return c.lastError(m.View.Host.Name)
 	}
 	unit, err := r.Unit(ctx, conf.Unit)
 	if err != nil {
 		return nil // the cause stays unknown
 	}
 	if c := readCopies(ctx, r, unit.Started); c.broken > 0 {
-		return c.err(m.View.Host.Name)
+		return c.lastError(m.View.Host.Name)
 	}
 	return nil
 }
 
-// WhyNoStream returns the lasting failure of a replica that runs and does not stream. Without one,
-// said has what its server has just said, which may follow from a fault of the leader.
-func (m Member) WhyNoStream(ctx context.Context, r modules.Reader) (said []string, err error) {
-	lines := m.serverLog(ctx, r, time.Now().Add(-justNow))
-	if gone := dated(lines, walGone); len(gone) > 1 {
-		return nil, m.starved(gone[len(gone)-1])
+// WhyNoStream returns the persistent failure of a replica that is running but not streaming. If there is none, it
+// returns the server's recent fatal messages, which may result from a fault on the leader.
+func (m Member) WhyNoStream(ctx context.Context, r modules.Reader) (messages []string, err error) {
+	lines := m.serverLog(ctx, r, time.Now().Add(-connectWindow))
+	if gone := datedMatches(lines, walGone); len(gone) > 1 {
+		return nil, m.walGoneError(gone[len(gone)-1])
 	}
-	return fatalAmong(dated(lines, fatalLine)), nil
+	return fatalAmong(datedMatches(lines, fatalLine)), nil
 }
 
-// WithLog adds the server's last fatal messages since a moment to an error. They are in Patroni's
-// journal until the server has opened its log, and in that log from then on.
+// WithLog adds the server's last fatal messages since the given time to an error. They are in Patroni's journald log
+// until the server has opened its own log, and in that log afterwards.
 func (m Member) WithLog(ctx context.Context, r modules.Reader, since time.Time, err error) error {
 	messages := fatalAmong(journal.Read(ctx, r, conf.Unit, since))
 	for _, message := range fatalAmong(m.serverLog(ctx, r, since)) {
@@ -77,36 +77,36 @@ func (m Member) WithLog(ctx context.Context, r modules.Reader, since time.Time, 
 		}
 	}
 	if len(messages) > 0 {
-		err = fmt.Errorf("%w; the server said: %s", err, strings.Join(messages[max(0, len(messages)-3):], "; "))
+		err = fmt.Errorf("%w; the server logged: %s", err, strings.Join(messages[max(0, len(messages)-3):], "; "))
 	}
 	return modules.Hint(err,
-		"remove the cause, then run pgrun again; more is in `journalctl -u patroni` on %s and in the server's log",
+		"fix the cause, then run pgrun again; for details see `journalctl -u patroni` on %s and the server's log",
 		m.View.Host.Name)
 }
 
-// serverLog returns the last lines since a moment of the newest logs, from PostgreSQL's default
-// folder and from pgrun's.
+// serverLog returns the last lines since the given time from the newest log in PostgreSQL's default log directory and
+// the newest in pgrun's.
 func (m Member) serverLog(ctx context.Context, r modules.Reader, since time.Time) []string {
 	var lines []string
-	for _, folder := range []string{m.Data + "/log", postgres.LogDirectory} {
-		text, written := newestLog(ctx, r, folder)
+	for _, dir := range []string{m.Data + "/log", postgres.LogDirectory} {
+		text, written := newestLog(ctx, r, dir)
 		lines = append(lines, linesSince(text, written, since)...)
 	}
 	return lines
 }
 
-// newestLog returns the end of the newest log in a folder, and when it was last written. The whole
-// log may have any size.
-func newestLog(ctx context.Context, r modules.Reader, folder string) (text string, written time.Time) {
-	names, err := r.ReadDir(ctx, folder)
+// newestLog returns the tail of the newest log in a directory, and its modification time. The whole log may be very
+// large.
+func newestLog(ctx context.Context, r modules.Reader, dir string) (text string, written time.Time) {
+	names, err := r.ReadDir(ctx, dir)
 	if err != nil {
 		return "", written
 	}
 	var newest string
 	for _, name := range names {
-		stat, err := r.Lstat(ctx, path.Join(folder, name))
+		stat, err := r.Lstat(ctx, path.Join(dir, name))
 		if err == nil && stat.Mode.IsRegular() && (newest == "" || stat.ModTime.After(written)) {
-			newest, written = path.Join(folder, name), stat.ModTime
+			newest, written = path.Join(dir, name), stat.ModTime
 		}
 	}
 	if newest == "" {
@@ -119,24 +119,24 @@ func newestLog(ctx context.Context, r modules.Reader, folder string) (text strin
 	return string(end.Stdout), written
 }
 
-// logTime matches the time and its zone at the beginning of a line of text, CSV or JSON.
+// logTime matches the timestamp and time zone at the start of a text, CSV or JSON log line.
 var logTime = regexp.MustCompile(`(?m)^.{0,20}?(\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)?) ([\w+-]+)`)
 
-// linesSince returns the lines of a log from a moment on. Of a log without times it returns all,
-// if it was written since.
+// linesSince returns the lines of a log from the given time on. For a log without timestamps, it returns all lines if
+// the file was written since then.
 func linesSince(text string, written, since time.Time) []string {
 	times := logTime.FindAllStringSubmatchIndex(text, -1)
 	if since.IsZero() || len(times) == 0 && !written.Before(since) {
 		return strings.Split(text, "\n")
 	}
 	shown := func(at []int) time.Time {
-		t, _ := time.Parse(time.DateTime, text[at[2]:at[3]]) // no date counts as old
+		t, _ := time.Parse(time.DateTime, text[at[2]:at[3]]) // an invalid date counts as old
 		return t
 	}
 	for _, at := range times {
 		t := shown(at)
 		if text[at[4]:at[5]] != "UTC" {
-			// The name of a zone is ambiguous. The last line and the file's time give its offset.
+			// Zone abbreviations are ambiguous, so the offset is derived from the last line and the file's modification time.
 			t = t.Add(written.Sub(shown(times[len(times)-1])).Round(15 * time.Minute))
 		}
 		if !t.Before(since) {
@@ -148,17 +148,17 @@ func linesSince(text string, written, since time.Time) []string {
 
 func fatalAmong(lines []string) []string { return fatalIn(strings.Join(lines, "\n")) }
 
-// fatalLine matches a fatal message in a log of text, CSV (which doubles quotes)
-// or JSON (a string with its quotes).
+// fatalLine matches a fatal message in a text log, a CSV log (which doubles quotes) or a JSON log (the string with its
+// quotes).
 var fatalLine = regexp.MustCompile(
 	`(?m)(?:FATAL|PANIC)(?::  (.+)|,[0-9A-Z]{5},"((?:[^"\n]|"")+)|".*?"message":("(?:[^"\\\n]|\\.)*"))`)
 
-// ofClient matches messages that are FATAL too but end only a client's connection.
-var ofClient = regexp.MustCompile(`^(terminating|password authentication|no pg_hba|pg_hba|role "|database "|` +
+// clientFatal matches FATAL messages that only terminate a client's connection.
+var clientFatal = regexp.MustCompile(`^(terminating|password authentication|no pg_hba|pg_hba|role "|database "|` +
 	`sorry|remaining connection|the database system is|connection |canceling|` +
 	`unsupported frontend|no PostgreSQL user|Peer auth)`)
 
-// fatalIn returns the messages in a log that ended a server.
+// fatalIn returns the messages in a log that terminated the server.
 func fatalIn(text string) []string {
 	var messages []string
 	for _, m := range fatalLine.FindAllStringSubmatch(text, -1) {
@@ -167,7 +167,7 @@ func fatalIn(text string) []string {
 			message = m[3] // not valid JSON, so it is shown as it is
 		}
 		message = strings.TrimSpace(message)
-		if !ofClient.MatchString(message) && !slices.Contains(messages, message) {
+		if !clientFatal.MatchString(message) && !slices.Contains(messages, message) {
 			messages = append(messages, message)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// Whoever is postgres can put a link in a log's place at any moment.
+// The user postgres can replace a log with a symlink at any time.
 func TestLogsOfTheServerAreReadAsPostgres(t *testing.T) {
 	h, user := fake.New(), "nobody asked"
 	h.Put("/log/today.log", "")

@@ -13,16 +13,16 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Watch watches this host's member during a wait. The operator or the run may just have removed
-// a cause, so only attempts count that fail after the first look.
+// Watch monitors this host's member during a wait. The operator or the run may just have fixed a problem, so only
+// attempts that fail after the first check count.
 type Watch struct {
 	Member
 	Loop time.Duration // Patroni's loop_wait
-	// Grace is how long the leader may refuse the connections of a copy: the same run may be
-	// about to give it this host's address, or a new password.
+	// Grace is how long the leader may refuse a copy's connections: the same run may be about to give the leader this
+	// host's address, or a new password.
 	Grace time.Duration
 
-	began time.Time // of the first look
+	began time.Time // time of the first check
 	read  time.Time // when the logs were last read
 	start failedStart
 	wal   missingWAL
@@ -30,38 +30,38 @@ type Watch struct {
 }
 
 const (
-	// tryTakes is how long a failing attempt may take until Patroni reports it.
-	tryTakes = 3 * time.Second
-	// readEvery is shorter than the pause after which systemd starts Patroni again.
+	// attemptDuration is how long a failing attempt may take until Patroni reports it.
+	attemptDuration = 3 * time.Second
+	// readEvery is shorter than the delay after which systemd restarts Patroni.
 	readEvery = 2 * time.Second
-	// copyRetry is longer than Patroni pauses between two attempts to copy, without its loop.
+	// copyRetry is longer than Patroni's pause between two copy attempts, not counting loop_wait.
 	copyRetry = 15 * time.Second
 	// walRetry is longer than PostgreSQL waits between two requests for WAL
 	// (wal_retrieve_retry_interval), even with its own default of 5 s.
 	walRetry = 6 * time.Second
 )
 
-// Failed is for modules.Until. Its error is hopeless when waiting longer would not help.
+// Failed is for modules.Until. Its error is marked as modules.Hopeless if waiting longer would not help.
 func (w *Watch) Failed(ctx context.Context, r modules.Reader) error {
 	if err := w.Hopeless(ctx, r); err != nil {
 		return err
 	}
-	if len(w.wal.said) > 0 {
-		return fmt.Errorf("the server said: %s", strings.Join(w.wal.said, "; "))
+	if len(w.wal.messages) > 0 {
+		return fmt.Errorf("the server logged: %s", strings.Join(w.wal.messages, "; "))
 	}
-	return w.copy.err(w.View.Host.Name)
+	return w.copy.lastError(w.View.Host.Name)
 }
 
-// FailedToLead is Failed for a wait for any leader. A server that does not start is no failure
-// of that wait while another member may still lead.
+// FailedToLead is like Failed, for a wait for any leader. A server that fails to start does not fail that wait while
+// another member can still become the leader.
 func (w *Watch) FailedToLead(ctx context.Context, r modules.Reader) error {
-	if _, err := rest.Of(w.View.Host).Node(ctx, r); err == nil && w.anotherMayLead(ctx, r) {
+	if _, err := rest.Of(w.View.Host).Node(ctx, r); err == nil && w.canOtherLead(ctx, r) {
 		return nil
 	}
 	return w.Failed(ctx, r)
 }
 
-func (w *Watch) anotherMayLead(ctx context.Context, r modules.Reader) bool {
+func (w *Watch) canOtherLead(ctx context.Context, r modules.Reader) bool {
 	snapshot := rest.TakeSnapshot(ctx, r, w.View.Group("postgres"))
 	for name, n := range snapshot.Nodes {
 		if name != w.View.Host.Name && n.State != startFailed {
@@ -71,69 +71,69 @@ func (w *Watch) anotherMayLead(ctx context.Context, r modules.Reader) bool {
 	return len(snapshot.Silent) > 0
 }
 
-// Hopeless returns an error that ends a wait, or none.
+// Hopeless returns an error if the wait should be aborted.
 func (w *Watch) Hopeless(ctx context.Context, r modules.Reader) error {
-	if err := w.look(ctx, r); err != nil {
+	if err := w.checkMember(ctx, r); err != nil {
 		return modules.Hopeless(err)
 	}
 	return nil
 }
 
-// CopyGoesOn reports whether a member that says that it copies may be left to it. The error is
-// that of a copy that has started over.
+// CopyGoesOn reports whether a member that reports a copy in progress can be left to finish it. It returns an error if
+// the copy has failed and restarted.
 func (w *Watch) CopyGoesOn(ctx context.Context, r modules.Reader) (bool, error) {
-	w.copy.note(readCopies(ctx, r, w.since()))
+	w.copy.updateFrom(readCopies(ctx, r, w.startTime()))
 	if w.copy.broken > 0 {
-		return false, modules.Hopeless(w.copy.err(w.View.Host.Name))
+		return false, modules.Hopeless(w.copy.lastError(w.View.Host.Name))
 	}
-	return w.copy.failed() == 0 || time.Since(w.copy.last) > w.Loop+copyRetry, nil
+	return w.copy.failureCount() == 0 || time.Since(w.copy.last) > w.Loop+copyRetry, nil
 }
 
-func (w *Watch) since() time.Time {
+func (w *Watch) startTime() time.Time {
 	if w.began.IsZero() {
 		w.began = time.Now()
 	}
-	return time.Now().Add(-time.Since(w.began)) // as the clock shows it now
+	return time.Now().Add(-time.Since(w.began)) // adjusted for changes of the wall clock
 }
 
-func (w *Watch) look(ctx context.Context, r modules.Reader) error {
-	since := w.since()
+func (w *Watch) checkMember(ctx context.Context, r modules.Reader) error {
+	since := w.startTime()
 	n, err := rest.Of(w.View.Host).Node(ctx, r)
 	if !n.Up() || n.Started != w.wal.server {
 		w.wal = missingWAL{server: n.Started}
 	}
-	if w.start.twice(n, w.Loop+tryTakes) {
+	if w.start.hasFailedTwice(n, w.Loop+attemptDuration) {
 		return w.WithLog(ctx, r, runner.Began(ctx), errNoStart)
 	}
 	if n.Up() {
 		w.copy = failedCopies{}
-		return w.starving(ctx, r, n)
+		return w.checkMissingWAL(ctx, r, n)
 	}
 	if time.Since(w.read) < readEvery {
 		return nil
 	}
 	w.read = time.Now()
 	if err != nil {
-		return w.dying(ctx, r, since)
+		return w.checkCrashLoop(ctx, r, since)
 	}
-	w.copy.note(readCopies(ctx, r, since))
-	if w.copy.lasts(w.Grace) {
-		return w.copy.err(w.View.Host.Name)
+	w.copy.updateFrom(readCopies(ctx, r, since))
+	if w.copy.isPersistent(w.Grace) {
+		return w.copy.lastError(w.View.Host.Name)
 	}
-	return cmp.Or(w.halfCopied(ctx, r, since), w.crashing(ctx, r, since))
+	return cmp.Or(w.checkPartialCopy(ctx, r, since), w.checkRecovery(ctx, r, since))
 }
 
 const startFailed = "start failed"
 
-// failedStart follows a server that does not start. Patroni tries again in each loop, and reports
-// the last attempt until then.
+// failedStart tracks a server that fails to start. Patroni retries in each loop, and reports the last attempt's state
+// in between.
 type failedStart struct {
 	since time.Time // when a failed start was first seen
 	again bool      // Patroni has tried again since
 }
 
-// twice reports whether the next attempt has failed too. n is zero if Patroni does not answer.
-func (s *failedStart) twice(n rest.Node, loop time.Duration) bool {
+// hasFailedTwice reports whether the next attempt has failed too. n is zero if Patroni does not respond.
+func (s *failedStart) hasFailedTwice(n rest.Node, loop time.Duration) bool {
 	switch {
 	case n.State == "" || n.Up() || n.Copies():
 		*s = failedStart{}
@@ -147,45 +147,45 @@ func (s *failedStart) twice(n rest.Node, loop time.Duration) bool {
 	return s.again || time.Since(s.since) >= loop
 }
 
-// failedCopies are failed copies, and when the first and the last were seen.
+// failedCopies holds the failed copies, and when the first and the last were seen.
 type failedCopies struct {
-	copies
+	copyAttempts
 	first, last time.Time
 }
 
-func (f *failedCopies) note(now copies) {
-	if now.failed() > f.failed() {
-		if f.last = time.Now(); f.failed() == 0 {
+func (f *failedCopies) updateFrom(now copyAttempts) {
+	if now.failureCount() > f.failureCount() {
+		if f.last = time.Now(); f.failureCount() == 0 {
 			f.first = f.last
 		}
 	}
-	f.copies = now
+	f.copyAttempts = now
 }
 
-// lasts reports whether the attempt after a failure has failed too.
-func (f *failedCopies) lasts(grace time.Duration) bool {
+// isPersistent reports whether the attempt after a failure has failed too.
+func (f *failedCopies) isPersistent(grace time.Duration) bool {
 	return f.broken >= 2 || f.refused >= 2 && f.last.Sub(f.first) >= grace
 }
 
-// missingWAL is what a running replica has said about WAL that no longer exists.
+// missingWAL holds what a running replica has logged about WAL that no longer exists.
 type missingWAL struct {
-	server string    // when it was started
-	asked  time.Time // when its log was last read
-	line   string
-	said   []string // its last fatal messages of any kind, such as a refused password
+	server   string    // the server's start time
+	lastRead time.Time // when its log was last read
+	line     string
+	messages []string // its last fatal messages of any kind, such as a refused password
 }
 
-// starving reports a replica that was away for too long. Such a replica asks for the missing WAL
-// again and again, so the message is current if a newer one follows the first.
-func (w *Watch) starving(ctx context.Context, r modules.Reader, n rest.Node) error {
-	if n.HoldsLock() || time.Since(w.wal.asked) < walRetry {
+// checkMissingWAL reports a replica that was offline for too long. Such a replica requests the missing WAL repeatedly,
+// so the message is current if a newer one follows the first.
+func (w *Watch) checkMissingWAL(ctx context.Context, r modules.Reader, n rest.Node) error {
+	if n.HoldsLock() || time.Since(w.wal.lastRead) < walRetry {
 		return nil
 	}
 	lines := w.serverLog(ctx, r, runner.Began(ctx))
-	w.wal.said = fatalAmong(lines)
+	w.wal.messages = fatalAmong(lines)
 	lines = slices.DeleteFunc(lines, func(line string) bool { return !walGone.MatchString(line) })
-	first := w.wal.asked.IsZero()
-	w.wal.asked = time.Now()
+	first := w.wal.lastRead.IsZero()
+	w.wal.lastRead = time.Now()
 	if len(lines) == 0 {
 		return nil
 	}
@@ -194,5 +194,5 @@ func (w *Watch) starving(ctx context.Context, r modules.Reader, n rest.Node) err
 		w.wal.line = last
 		return nil
 	}
-	return w.starved(last)
+	return w.walGoneError(last)
 }

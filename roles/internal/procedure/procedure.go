@@ -1,4 +1,4 @@
-// Package procedure has what the steps of restores, major upgrades and changes of region have in common.
+// Package procedure holds the steps that restores, major upgrades and region changes have in common.
 package procedure
 
 import (
@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// LongDeadline is for work that grows with the database.
+	// LongDeadline is the timeout for work that grows with the size of the database.
 	LongDeadline = 24 * time.Hour
-	// FastPoll is the interval of a wait during which clients cannot write.
+	// FastPoll is the polling interval for waits during which clients cannot write.
 	FastPoll = 100 * time.Millisecond
 )
 
-// Always returns a step that every run takes, so it must be safe to repeat.
+// Always returns a step that runs every time, so it must be safe to repeat.
 func Always(name string, apply func(context.Context, modules.Host) error) modules.Module {
 	return modules.Always(name, modules.Change{Deadline: LongDeadline, Apply: apply})
 }
@@ -36,8 +36,8 @@ func WouldChange(ctx context.Context, t *runner.Target, name string) error {
 	return t.Ensure(ctx, modules.Always(name, modules.Change{Summary: "see the plan"}))
 }
 
-// IsJournalWriter reports whether this host acts for its cluster where any member could: it is the first that the
-// run reaches.
+// IsJournalWriter reports whether this host performs the steps that any one member could, such as writing the procedure
+// state. That host is the first member that the run reaches.
 func IsJournalWriter(t *runner.Target) bool {
 	members := t.Group("postgres")
 	gone := t.Unreached(members)
@@ -45,7 +45,7 @@ func IsJournalWriter(t *runner.Target) bool {
 	return first >= 0 && members[first].Name == t.Host.Name
 }
 
-// Checkpoint leaves little to write for a shutdown, during which clients wait.
+// Checkpoint runs CHECKPOINT to shorten the following shutdown, during which clients wait.
 func Checkpoint(server postgres.Server) modules.Module {
 	return Always("checkpoint", func(ctx context.Context, h modules.Host) error {
 		script := server.Script(ctx, h, "postgres", "CHECKPOINT;", nil).Command()
@@ -65,26 +65,26 @@ func UntilPaused(v *runner.View) modules.Until {
 			}
 		}
 		if !nodes[v.Host.Name].TakesWrites() {
-			return "", runner.Refuse("%s does not lead any more", v.Host.Name)
+			return "", runner.Refuse("%s is no longer the leader", v.Host.Name)
 		}
 		return "", nil
 	}
 	return modules.Until{Name: "every member has paused", Met: paused, Every: FastPoll}
 }
 
-// Decode returns the state that a procedure keeps in its journal; nil if none is open, or another procedure's.
+// Decode returns a procedure's state, or nil if no procedure or a different one is open.
 func Decode[State any](j *runner.Journal, name string) (*State, error) {
 	if j == nil || j.Procedure != name {
 		return nil, nil
 	}
 	state := new(State)
 	if err := json.Unmarshal(j.Data, state); err != nil {
-		return nil, fmt.Errorf("the journal of %s in etcd: %w", name, err)
+		return nil, fmt.Errorf("the procedure state of %s in etcd: %w", name, err)
 	}
 	return state, nil
 }
 
-// Write stores a procedure's state in its journal. It refuses if the journal has changed since it was read.
+// Write stores a procedure's state in etcd. It refuses if the stored state has changed since it was read.
 func Write[State any](ctx context.Context, h modules.Host, v *runner.View, j *runner.Journal, state State) error {
 	data, err := json.Marshal(state)
 	if err != nil {

@@ -1,7 +1,6 @@
-// Package program keeps a copy of pgrun's binary at a fixed path, for the
-// services and timers that call its verbs (see package verbs). It is a copy,
-// because the worker's binary is removed after later uploads, and that of
-// --local may be anywhere.
+// Package program keeps a copy of pgrun's binary at a fixed path, for the services and timers that call its helper
+// commands (see package hostcmd). A copy is needed because the worker's binary is removed after later uploads, and with
+// --local the binary may be anywhere.
 package program
 
 import (
@@ -17,17 +16,17 @@ import (
 )
 
 const (
-	// folder is below /usr, since /var and /opt may be mounted noexec, and the group
-	// staff may be able to write to /usr/local. /usr/lib/pgrun belongs to pgrun's own package.
-	folder = "/usr/libexec/pgrun"
+	// installDir is under /usr, because /var and /opt may be mounted noexec, and the group staff may be able to write to
+	// /usr/local. /usr/lib/pgrun belongs to pgrun's own package.
+	installDir = "/usr/libexec/pgrun"
 	// Path is where the binary is. Every user can run it.
-	Path = folder + "/pgrun"
-	// originPath names the file that Path was copied from, which saves comparing the two.
-	originPath = folder + "/origin"
-	mostBytes  = 256 << 20
+	Path = installDir + "/pgrun"
+	// originPath is a symlink to the file that Path was copied from. It avoids comparing the two.
+	originPath     = installDir + "/origin"
+	maxBinaryBytes = 256 << 20
 )
 
-// Argv returns the command that runs a verb.
+// Argv returns the command line that runs a helper command.
 func Argv(v helper.Command, args ...string) []string {
 	return append([]string{Path, helper.Prefix, v.Name}, args...)
 }
@@ -38,92 +37,93 @@ func Line(v helper.Command, args ...string) string {
 	return strings.Join(Argv(v, args...), " ")
 }
 
-// Script returns a shell script that only runs a verb, for callers that take a path, or whose
-// settings could not change without a restart. args are words of the shell.
+// Script returns a shell script that only runs a helper command, for callers that take a path, or whose settings cannot
+// change without a restart. args are shell words.
 func Script(v helper.Command, args ...string) string {
 	return "#!/bin/sh\n# Written by pgrun: a change made here is lost at its next run.\nexec " + Line(v, args...) + "\n"
 }
 
-// Unless returns the line of a script that exits with a code if the binary cannot be run. The shell's own 126 or 127
-// would stop a service: PostgreSQL ends its recovery at those, and keepalived gives up its address at any but 0.
+// Unless returns a script line that exits with code if the binary is not executable. The shell's own 126 or 127 would
+// disrupt a service: PostgreSQL aborts recovery on those, and keepalived releases its address on any code but 0.
 func Unless(code int) string {
 	return fmt.Sprintf("[ -x %s ] || { echo '%s' >&2; exit %d; }\n", Path, cannotRun, code)
 }
 
 const cannotRun = Path + " cannot be run: site.yml of pgrun installs it again"
 
-// Faults says so if the binary was installed, and services cannot run it any more.
+// Faults reports a fault if the binary was installed but services can no longer run it.
 func Faults(ctx context.Context, r modules.Reader) ([]string, error) {
-	above, err := modules.Lookup(ctx, r, folder)
-	if above == nil {
+	dirInfo, err := modules.Lookup(ctx, r, installDir)
+	if dirInfo == nil {
 		return nil, err
 	}
-	there, err := modules.Lookup(ctx, r, Path)
+	info, err := modules.Lookup(ctx, r, Path)
 	if err != nil {
 		return nil, err
 	}
-	if there != nil && there.Mode&above.Mode&0o001 != 0 {
+	if info != nil && info.Mode&dirInfo.Mode&0o001 != 0 {
 		return nil, nil
 	}
 	return []string{Path + " cannot be run, and archiving, backups and the balancers' checks need it: run site.yml"}, nil
 }
 
-// ArgvNow is Argv for a command that is run at once, also where this release has not
-// installed itself yet: there it names the binary that runs the role.
+// ArgvNow is like Argv, for a command that runs immediately. If this release is not installed yet, it uses the binary
+// that is running the role.
 func ArgvNow(ctx context.Context, r modules.Reader, v helper.Command, args ...string) []string {
 	argv := Argv(v, args...)
-	if source, installed, _ := compare(ctx, r); source != "" && !installed {
+	if source, installed, _ := checkInstalled(ctx, r); source != "" && !installed {
 		argv[0] = source
 	}
 	return argv
 }
 
-// Install returns the step that makes Path the binary which runs the role. It must come
-// before whatever names Path. The file is replaced by a rename, so that
-// a verb that runs or starts meanwhile has the whole of one binary or of the other.
+// Install returns the step that copies the running binary to Path. It must precede anything that refers to Path. The
+// file is replaced by a rename, so that a helper command that runs meanwhile sees one complete binary.
 func Install() modules.Module {
-	return modules.Func{Name: "program " + Path, Find: find}
+	return modules.Func{Name: "program " + Path, Find: findChange}
 }
 
-func find(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-	source, installed, err := compare(ctx, r)
+func findChange(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+	source, installed, err := checkInstalled(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	if installed {
 		return nil, nil
 	}
-	return &modules.Change{Summary: "not this pgrun", Apply: func(ctx context.Context, h modules.Host) error {
-		return install(ctx, h, source)
+	return &modules.Change{Summary: "differs from the running pgrun", Apply: func(ctx context.Context,
+		h modules.Host) error {
+		return installBinary(ctx, h, source)
 	}}, nil
 }
 
-// compare returns the binary that runs the role, and whether Path is a copy of it that only root can change.
-func compare(ctx context.Context, r modules.Reader) (source string, installed bool, err error) {
+// checkInstalled returns the binary that is running the role, and whether Path is a copy of it that only root can
+// change.
+func checkInstalled(ctx context.Context, r modules.Reader) (source string, installed bool, err error) {
 	self, err := r.Lstat(ctx, "/proc/self/exe")
 	if err != nil {
 		return "", false, err
 	}
 	source = strings.TrimSuffix(self.Target, " (deleted)") // replaced since it was started
-	var there *modules.Stat
-	for _, path := range []string{folder, Path} {
-		if there, err = modules.Lookup(ctx, r, path); err != nil {
+	var info *modules.Stat
+	for _, path := range []string{installDir, Path} {
+		if info, err = modules.Lookup(ctx, r, path); err != nil {
 			return source, false, err
 		}
-		if there == nil || there.UID != 0 || there.Mode&^fs.ModeDir != 0o755 {
+		if info == nil || info.UID != 0 || info.Mode&^fs.ModeDir != 0o755 {
 			return source, false, nil
 		}
 	}
-	if untouched(ctx, r, source, there) {
+	if isUnchanged(ctx, r, source, info) {
 		return source, true, nil
 	}
-	installed, err = equal(ctx, r, source)
+	installed, err = isSameBinary(ctx, r, source)
 	return source, installed, err
 }
 
-// untouched reports whether the copy was made of source, and neither has changed since.
-// What cannot be read proves nothing, and the files are compared.
-func untouched(ctx context.Context, r modules.Reader, source string, copied *modules.Stat) bool {
+// isUnchanged reports whether the copy was made from source, and neither has changed since. On a read error it returns
+// false, and the caller compares the files.
+func isUnchanged(ctx context.Context, r modules.Reader, source string, copied *modules.Stat) bool {
 	origin, err := r.Lstat(ctx, originPath)
 	if err != nil {
 		return false
@@ -136,7 +136,7 @@ func untouched(ctx context.Context, r modules.Reader, source string, copied *mod
 		!original.Changed.After(copied.Changed) && !copied.Changed.After(origin.Changed)
 }
 
-func equal(ctx context.Context, r modules.Reader, source string) (bool, error) {
+func isSameBinary(ctx context.Context, r modules.Reader, source string) (bool, error) {
 	_, err := r.Query(ctx, modules.Command{Argv: []string{"cmp", "--silent", Path, source}})
 	if _, differs := errors.AsType[*modules.ExitError](err); differs {
 		return false, nil
@@ -144,23 +144,23 @@ func equal(ctx context.Context, r modules.Reader, source string) (bool, error) {
 	return err == nil, err
 }
 
-func install(ctx context.Context, h modules.Host, source string) error {
-	binary, err := h.ReadFile(ctx, source, mostBytes)
+func installBinary(ctx context.Context, h modules.Host, source string) error {
+	binary, err := h.ReadFile(ctx, source, maxBinaryBytes)
 	if err != nil {
 		return err
 	}
-	if err := h.MakeDir(ctx, folder, modules.Root(0o755)); err != nil {
+	if err := h.MakeDir(ctx, installDir, modules.Root(0o755)); err != nil {
 		return err
 	}
 	content := modules.Content{Path: Path, Data: binary, Attributes: modules.Root(0o755)}
 	err = h.WriteFile(ctx, content)
-	// The worker of another cluster on this machine does the same, and has taken the temporary file for
-	// a leftover. Whoever began last gets through, so the others wait for their turns.
+	// The worker of another cluster on this machine may be installing too, and may have removed our temporary file as a
+	// leftover. The worker that started last succeeds, so the others wait and retry.
 	for pause := time.Second; errors.Is(err, fs.ErrNotExist) && pause < 20*time.Second; pause *= 2 {
 		if err := modules.Pause(ctx, pause); err != nil {
 			return err
 		}
-		if same, _ := equal(ctx, h, source); same {
+		if same, _ := isSameBinary(ctx, h, source); same {
 			return nil
 		}
 		err = h.WriteFile(ctx, content)
@@ -168,9 +168,9 @@ func install(ctx context.Context, h modules.Host, source string) error {
 	if err != nil {
 		return err
 	}
-	_ = h.Link(ctx, originPath, source) // without it the files are compared
-	// That worker may also have put another release there meanwhile.
-	if same, _ := equal(ctx, h, source); !same {
+	_ = h.Link(ctx, originPath, source) // without the link, the files are compared
+	// That worker may also have installed another release meanwhile.
+	if same, _ := isSameBinary(ctx, h, source); !same {
 		return h.Remove(ctx, originPath)
 	}
 	return nil

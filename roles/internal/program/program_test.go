@@ -16,8 +16,8 @@ import (
 // running is the binary of a fake host's worker.
 const running = "/usr/bin/pgrun"
 
-// install reports whether there was something to do.
-func install(t *testing.T, h modules.Host) bool {
+// installBinary reports whether anything changed.
+func installBinary(t *testing.T, h modules.Host) bool {
 	t.Helper()
 	change, err := program.Install().Check(t.Context(), h)
 	if err == nil && change != nil {
@@ -31,12 +31,12 @@ func install(t *testing.T, h modules.Host) bool {
 
 func TestASecondRunDoesNotCompare(t *testing.T) {
 	h := fake.New()
-	install(t, h)
+	installBinary(t, h)
 	h.Answer(func(modules.Command) (string, error) {
 		t.Error("the files are compared")
 		return "", nil
 	}, "cmp")
-	if install(t, h) {
+	if installBinary(t, h) {
 		t.Error("installed again")
 	}
 }
@@ -51,9 +51,9 @@ func TestDriftIsRepaired(t *testing.T) {
 	} {
 		h := fake.New()
 		h.Put("/opt/older", "old program")
-		install(t, h)
+		installBinary(t, h)
 		drift(h)
-		if !install(t, h) || install(t, h) || h.Content(program.Path) != h.Content("/proc/self/exe") {
+		if !installBinary(t, h) || installBinary(t, h) || h.Content(program.Path) != h.Content("/proc/self/exe") {
 			t.Errorf("%s: the copy is %q\n%s", name, h.Content(program.Path), h.Log())
 		}
 	}
@@ -61,19 +61,19 @@ func TestDriftIsRepaired(t *testing.T) {
 
 func TestTheSameBinaryFromElsewhereIsNoChange(t *testing.T) {
 	h := fake.New()
-	install(t, h)
+	installBinary(t, h)
 	h.Put("/opt/same", h.Content(running))
 	h.PutLink("/proc/self/exe", "/opt/same (deleted)")
-	if install(t, h) {
+	if installBinary(t, h) {
 		t.Error("installed again")
 	}
 }
 
-// shared is a machine on which another worker writes the copy while this one does so for the first time.
+// shared is a machine on which another worker writes the copy during this worker's first attempt.
 type shared struct {
 	*fake.Host
 	other string // its binary
-	swept bool   // it has removed the temporary file of this one
+	swept bool   // it has removed this worker's temporary file
 }
 
 func (s *shared) WriteFile(ctx context.Context, c modules.Content) error {
@@ -92,8 +92,8 @@ func TestTwoWorkers(t *testing.T) {
 		for _, h := range []*shared{
 			{fake.New(), "the program", true}, {fake.New(), "THE PROGRAM", true}, {fake.New(), "THE PROGRAM", false},
 		} {
-			install(t, h)
-			if again := install(t, h); again == h.swept || h.Content(program.Path) != "the program" {
+			installBinary(t, h)
+			if again := installBinary(t, h); again == h.swept || h.Content(program.Path) != "the program" {
 				t.Errorf("swept %t, again %t: the copy is %q", h.swept, again, h.Content(program.Path))
 			}
 		}
@@ -101,13 +101,13 @@ func TestTwoWorkers(t *testing.T) {
 }
 
 // A switchover may come before the first site.yml of a release.
-func TestArgvNowNamesABinaryThatHasTheVerb(t *testing.T) {
+func TestArgvNowNamesABinaryThatHasTheCommand(t *testing.T) {
 	h := fake.New()
 	for _, want := range []string{running, program.Path} {
 		argv := program.ArgvNow(t.Context(), h, helper.Command{Name: "v"}, "a")
 		if !slices.Equal(argv, []string{want, "__host", "v", "a"}) {
 			t.Errorf("%q, want %s", argv, want)
 		}
-		install(t, h)
+		installBinary(t, h)
 	}
 }

@@ -1,4 +1,4 @@
-// Package regions declares the procedures that change which region takes writes.
+// Package regions declares the procedures that change which region accepts writes.
 package regions
 
 import (
@@ -6,14 +6,14 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The procedures. Each has a playbook of its name.
+// The procedures. Each has a playbook with the same name.
 const (
 	Switchover = "region-switchover"
 	Failover   = "region-failover"
 	Rejoin     = "region-rejoin"
 )
 
-// The actions. Refound is etcd's, Archive is pgBackRest's, Route is HAProxy's, and the others are Patroni's.
+// The actions. Refound belongs to etcd, Archive to pgBackRest, Route to HAProxy, and the others to Patroni.
 const (
 	Switchable = "region-switchable"
 	Prepare    = "region-prepare"
@@ -35,12 +35,12 @@ const (
 	SetAside   = "region-set-aside"
 	Reseed     = "region-reseed"
 
-	// Close is a step of all three, so that each is admitted while another is open: a switchover that cannot go on
-	// may have to end in a failover. Their first steps refuse what makes no sense.
+	// Close is a step of all three procedures, so that each may start while another is open: a stuck switchover may have
+	// to end in a failover. Their first steps refuse the combinations that make no sense.
 	Close = "region-close"
 )
 
-// Procedures returns the three.
+// Procedures returns the three procedures.
 func Procedures() []runner.Procedure {
 	of := func(name string, first runner.Scope, actions ...string) runner.Procedure {
 		p := runner.Procedure{

@@ -1,4 +1,4 @@
-// Package timestamp reads the times that an operator gives to a playbook.
+// Package timestamp parses the times that an operator passes to a playbook.
 package timestamp
 
 import (
@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Parse reads RFC 3339, and what psql and PostgreSQL's log print. It requires an offset or UTC: the operator's zone
-// may differ from the hosts', and an abbreviation such as IST has several meanings.
+// Parse accepts RFC 3339, and the formats of psql and PostgreSQL's log. It requires an offset or UTC: the operator's
+// zone may differ from the hosts', and an abbreviation such as IST is ambiguous.
 func Parse(value string) (time.Time, error) {
 	text := strings.NewReplacer(" UTC", "Z", " GMT", "Z", " +", "+", " -", "-", " ", "T").Replace(value)
 	for _, clock := range []string{"15:04:05", "15:04"} {
@@ -18,6 +18,6 @@ func Parse(value string) (time.Time, error) {
 			}
 		}
 	}
-	return time.Time{}, fmt.Errorf("%q is not a time with a zone as UTC or an offset: write it as 2026-11-21T14:05Z or "+
+	return time.Time{}, fmt.Errorf("%q is not a time with a zone (UTC or an offset): write it as 2026-11-21T14:05Z or "+
 		"2026-11-21T15:05+01:00", value)
 }

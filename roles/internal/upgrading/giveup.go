@@ -8,8 +8,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// OrReturn notes the failure of a step in the journal instead of ending with it: a host that fails leaves the run, and
-// could not return. Once no return is possible, the failure is the host's.
+// OrReturn records a step's failure in the procedure state and starts a rollback, instead of returning the failure: a
+// failed host leaves the run, and could not roll back. Once no rollback is possible, it returns the failure.
 func (p *Plan) OrReturn(ctx context.Context, t *runner.Target, failure error) error {
 	if failure == nil || ctx.Err() != nil || !p.Returns() {
 		return failure
@@ -17,7 +17,7 @@ func (p *Plan) OrReturn(ctx context.Context, t *runner.Target, failure error) er
 	return p.GiveUp(ctx, t, t.Host.Name+": "+failure.Error())
 }
 
-// GiveUp has all members return, unless the leader has committed. The first reason counts.
+// GiveUp makes all members roll back, unless the leader has committed. Only the first reason is recorded.
 func (p *Plan) GiveUp(ctx context.Context, t *runner.Target, why string) error {
 	if p.Phase == Returning {
 		return nil
@@ -29,7 +29,7 @@ func (p *Plan) GiveUp(ctx context.Context, t *runner.Target, why string) error {
 				return err
 			}
 			if now == nil || !now.Returns() {
-				return errors.New("the upgrade can no longer be given up: " + why)
+				return errors.New("the upgrade can no longer be aborted: " + why)
 			}
 			if *p = *now; p.Phase == Returning {
 				return nil
@@ -41,5 +41,5 @@ func (p *Plan) GiveUp(ctx context.Context, t *runner.Target, why string) error {
 		}
 		return err
 	}
-	return t.Ensure(ctx, modules.Always("the upgrade is given up", modules.Change{Apply: apply}))
+	return t.Ensure(ctx, modules.Always("abort the upgrade", modules.Change{Apply: apply}))
 }

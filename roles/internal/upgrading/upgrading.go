@@ -1,4 +1,4 @@
-// Package upgrading keeps in etcd's journal that a cluster is being upgraded to another major version of PostgreSQL.
+// Package upgrading stores the procedure state of a major PostgreSQL upgrade in etcd.
 package upgrading
 
 import (
@@ -13,10 +13,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Name is that of the procedure.
+// Name is the name of the procedure.
 const Name = "major-upgrade"
 
-// The actions, in their order. Repoint and Stanza are pgBackRest's, the others Patroni's.
+// The actions, in order. Repoint and Stanza belong to pgBackRest, the others to Patroni.
 const (
 	Rehearse = "major-rehearse"
 	Begin    = "major-begin"
@@ -34,12 +34,12 @@ const (
 	Clean    = "major-clean"
 	Close    = "major-close"
 
-	// These return to the old version while the new one has taken no writes.
+	// These roll back to the old version before the new one has accepted writes.
 	Return   = "major-return"
 	Rejoin   = "major-rejoin"
 	Returned = "major-returned"
 
-	// These return to the replica that was kept on the old version.
+	// These roll back to the rollback replica, which stayed on the old version.
 	Undoable = "major-undoable"
 	Undo     = "major-undo"
 	Halt     = "major-halt"
@@ -47,7 +47,7 @@ const (
 	Recopy   = "major-recopy"
 )
 
-// Procedure is a major upgrade.
+// Procedure describes the steps of a major upgrade.
 func Procedure() runner.Procedure {
 	steps := func(actions ...string) (list []runner.Step) {
 		for _, action := range actions {
@@ -66,7 +66,7 @@ func Procedure() runner.Procedure {
 	}
 	return runner.Procedure{
 		Name: Name, Playbook: "major-upgrade.yml", UndoPlaybook: "major-upgrade-undo.yml",
-		Scope: runner.AllHosts, Occupies: "postgres", Stuck: stuck,
+		Scope: runner.AllHosts, Occupies: "postgres", Stuck: adviseStuck,
 		Steps: steps(Rehearse, Begin, Detach, Stop, Convert, Link, Repoint, Lead, Return, Rejoin, Returned, Follow, Stanza,
 			Serve, Analyze, Finish, Clean, Close),
 		Undo: steps(Return, Rejoin, Returned, Undoable, Undo, Halt, Repoint, Revive, Recopy, Stanza, Close),
@@ -77,61 +77,63 @@ func Procedure() runner.Procedure {
 	}
 }
 
-// stuck advises where the way back is no longer free of loss.
-func stuck(_ *runner.View, j runner.Journal) *runner.Refusal {
-	open := runner.Refusing("%s, and that has not ended", j.What)
+// adviseStuck returns the advice for an interrupted upgrade that can no longer roll back without data loss.
+func adviseStuck(_ *runner.View, j runner.Journal) *runner.Refusal {
+	open := runner.Refusing("%s, and that is not finished", j.What)
 	switch j.Step {
-	case undoing:
+	case undoingStep:
 		return open.Next("run major-upgrade-undo.yml again")
 	case Lead:
-		return open.Next("run major-upgrade.yml again, which goes on with it").
-			Next("or, if a replica was kept, major-upgrade-undo.yml, which loses what the new version has written")
+		return open.Next("run major-upgrade.yml again, which resumes it").
+			Next("or, if there is a rollback replica, major-upgrade-undo.yml, which loses what the new version has written")
 	}
 	return nil
 }
 
-// undoing is the journal's step during an undo. It is no action, so it does not come after the step that is whole.
-const undoing = "undo"
+// undoingStep is the recorded step during an undo. It is not an action, so it does not count as coming after the step
+// marked Whole.
+const undoingStep = "undo"
 
-// Phase is how far an upgrade has got.
+// Phase is the progress of an upgrade.
 type Phase string
 
-// The phases. Only the first two can end without a loss of writes, by a return.
+// The phases. Only the first two allow a rollback that loses no writes.
 const (
 	Begun     Phase = "begun"     // the old data is intact on all members
-	Returning Phase = "returning" // nobody may commit any more
+	Returning Phase = "returning" // rolling back; a commit is no longer allowed
 	Committed Phase = "committed" // the new version may start
-	Upgraded  Phase = "upgraded"  // it serves
+	Upgraded  Phase = "upgraded"  // the new version serves clients
 	Finishing Phase = "finishing" // the old data is being removed
-	Undoing   Phase = "undoing"   // the kept replica takes over
-	Undone    Phase = "undone"    // it leads
+	Undoing   Phase = "undoing"   // the rollback replica is taking over
+	Undone    Phase = "undone"    // the rollback replica is the leader
 )
 
-// Plan is an upgrade that has begun: the data of its journal.
+// Plan is the procedure state of an upgrade that has begun.
 type Plan struct {
 	Phase  Phase  `json:"phase"`
 	From   int    `json:"from"`
 	To     int    `json:"to"`
-	Leader string `json:"leader"`         // which runs pg_upgrade
-	Kept   string `json:"kept,omitempty"` // the replica that stays on the old version
+	Leader string `json:"leader"`         // the host that runs pg_upgrade
+	Kept   string `json:"kept,omitempty"` // the rollback replica, which stays on the old version
 	// OldSystem and NewSystem are the system identifiers of the data.
 	OldSystem string `json:"old_system"`
 	NewSystem string `json:"new_system,omitempty"`
-	// Stopped is when the old version took its last writes, and Checkpoint its shutdown checkpoint.
+	// Stopped is when the old version stopped accepting writes, and Checkpoint is its shutdown checkpoint.
 	Stopped    time.Time `json:"stopped,omitzero"`
 	Checkpoint string    `json:"checkpoint,omitempty"`
-	// Converted is the checkpoint with which pg_upgrade left the new data. It moves when a server has run with that.
+	// Converted is the checkpoint at which pg_upgrade left the new data. The checkpoint advances once a server runs on
+	// that data.
 	Converted string `json:"converted,omitempty"`
-	Parts     int    `json:"parts,omitempty"` // of the bundle for the replicas; 0 has them copied anew
-	// Changed is a table's file that was written to after the shutdown checkpoint. Then no replica links.
+	Parts     int    `json:"parts,omitempty"` // number of bundle parts; with 0, the replicas are reinitialized
+	// Changed is a table file that was modified after the shutdown checkpoint. If it is set, no replica links its files.
 	Changed  string `json:"changed,omitempty"`
 	Analyzed bool   `json:"analyzed,omitempty"`
-	Failure  string `json:"failure,omitempty"` // why it returns
+	Failure  string `json:"failure,omitempty"` // the reason for the rollback
 
 	journal *runner.Journal // as this host has last read or written it
 }
 
-// Returns reports whether a return to the old version is possible, or under way.
+// Returns reports whether a lossless rollback to the old version is possible or in progress.
 func (p Plan) Returns() bool { return p.Phase == Begun || p.Phase == Returning }
 
 // Switches reports whether a host is about to start with the data of another version.
@@ -142,10 +144,10 @@ func (p Plan) Switches(host string) bool {
 	return p.Phase == Begun && p.Converted != "" && host != p.Kept
 }
 
-// Serves reports whether the version that stays may take writes.
+// Serves reports whether the remaining version may accept writes.
 func (p Plan) Serves() bool { return !p.Returns() && p.Phase != Undoing }
 
-// Left returns the system identifier of the version that is given up.
+// Left returns the system identifier of the version that is abandoned.
 func (p Plan) Left() string {
 	if p.Phase == Undone {
 		return p.NewSystem
@@ -157,7 +159,7 @@ func (p Plan) Left() string {
 func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
 	j, err := journal.Read(ctx, api.Of(v, send), v)
 	if err != nil {
-		return nil, fmt.Errorf("read the journal in etcd: %w", err)
+		return nil, fmt.Errorf("read the procedure state in etcd: %w", err)
 	}
 	p, err := procedure.Decode[Plan](j, Name)
 	if err != nil {
@@ -169,8 +171,8 @@ func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
 	return p, nil
 }
 
-// Unfinished returns why other runs are refused, if that is an upgrade. It needs no quorum, and is nil also if etcd
-// does not answer.
+// Unfinished returns the refusal for other runs if an upgrade is open. It needs no quorum, and returns nil if etcd does
+// not respond.
 func Unfinished(ctx context.Context, send api.Sender, v *runner.View) *runner.Refusal {
 	j, _ := journal.Glance(ctx, api.Of(v, send), v)
 	if j == nil || j.Procedure != Name {
@@ -179,8 +181,8 @@ func Unfinished(ctx context.Context, send api.Sender, v *runner.View) *runner.Re
 	return Procedure().Refusal(v, *j)
 }
 
-// Write keeps the plan. It refuses if another host has changed the journal since the plan was read: so either the
-// leader commits, or all return.
+// Write stores the plan. It refuses if another host has changed the procedure state since the plan was read, so either
+// the leader commits or all members roll back.
 func (p *Plan) Write(ctx context.Context, h modules.Host, o *runner.Observer) error {
 	if p.journal == nil {
 		p.journal = &runner.Journal{Procedure: Name, Owner: o.Operator}
@@ -197,10 +199,10 @@ func (p *Plan) Write(ctx context.Context, h modules.Host, o *runner.Observer) er
 	case Upgraded, Finishing:
 		j.Step = Serve
 		if p.Kept != "" {
-			j.Parked, j.What = []string{p.Kept}, p.kept()
+			j.Parked, j.What = []string{p.Kept}, p.describeRollbackReplica()
 		}
 	case Undoing, Undone:
-		j.Step, j.What = undoing, fmt.Sprintf("the upgrade to PostgreSQL %d is being undone", p.To)
+		j.Step, j.What = undoingStep, fmt.Sprintf("the upgrade to PostgreSQL %d is being undone", p.To)
 		for member := range o.Each("postgres") {
 			if member.Name != p.Kept {
 				j.Parked = append(j.Parked, member.Name)
@@ -210,7 +212,7 @@ func (p *Plan) Write(ctx context.Context, h modules.Host, o *runner.Observer) er
 	return procedure.Write(ctx, h, o.View, j, p)
 }
 
-func (p Plan) kept() string {
+func (p Plan) describeRollbackReplica() string {
 	finish := "`pgrun major-upgrade.yml -e finish=true`"
 	if p.Phase == Finishing {
 		return fmt.Sprintf("%s is being upgraded to PostgreSQL %d: %s goes on with it", p.Kept, p.To, finish)
@@ -219,7 +221,7 @@ func (p Plan) kept() string {
 		"and major-upgrade-undo.yml returns to it", p.Kept, p.From, finish, p.To)
 }
 
-// Close forgets the plan.
+// Close deletes the procedure state.
 func (p *Plan) Close(ctx context.Context, h modules.Host, v *runner.View) error {
 	return journal.Close(ctx, h, v, p.journal)
 }

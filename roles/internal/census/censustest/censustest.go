@@ -10,14 +10,14 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/census"
 )
 
-// Answer returns what psql prints on a server with that census, and whether the command is a query of a census.
+// Answer returns psql's output on a server with that census, and whether the command is a census query.
 func Answer(c *census.Census, psql modules.Command) (stdout string, isCensus bool) {
 	var output []byte
 	switch script := string(psql.Stdin); {
 	case strings.Contains(script, "'census', 'cluster'"):
 		output, _ = json.Marshal(c)
 	case strings.Contains(script, "'census', 'restricted'"):
-		output = []byte("{}") // the first answer has it all
+		output = []byte("{}") // the first response already has everything
 	case strings.Contains(script, "'census', 'content'"):
 		for _, d := range c.Databases {
 			if slices.ContainsFunc(psql.Argv, func(arg string) bool { return strings.HasSuffix(arg, "dbname='"+d.Name+"'") }) {

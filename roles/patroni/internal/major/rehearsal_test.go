@@ -58,7 +58,7 @@ func TestTheRehearsalFindsWhatTheCensusWouldStopAt(t *testing.T) {
 	w.afterUpgrade = func(m *machine, data string) {
 		m.editCatalog(data, func(c *census.Census) { c.Roles[0].MemberOf = nil })
 	}
-	w.runUpgrade().expectOutput("db1 fails at major-rehearse", "the role auditor, its memberships")
+	w.runUpgrade().expectOutput("db1 fails at major-rehearse", "the role auditor differs in its memberships")
 	w.expectRolledBack()
 }
 

@@ -207,8 +207,10 @@ func TestOldDataThatTheNewVersionWroteToNeverStarts(t *testing.T) {
 
 func TestAnUnannouncedDifferenceRollsBack(t *testing.T) {
 	for want, edit := range map[string]func(*census.Census){
-		"the role auditor, its memberships": func(c *census.Census) { c.Roles[0].MemberOf = []string{"readers (INHERIT)"} },
-		"unlogged table carts in app":       func(c *census.Census) { c.Databases[0].Unlogged[0].HasData = false },
+		"the role auditor differs in its memberships": func(c *census.Census) {
+			c.Roles[0].MemberOf = []string{"readers (INHERIT)"}
+		},
+		"unlogged table carts in app": func(c *census.Census) { c.Databases[0].Unlogged[0].HasData = false },
 	} {
 		w := newWorld(t, 2)
 		w.afterUpgrade = func(m *machine, data string) {
@@ -243,7 +245,7 @@ func TestAChangedSettingIsReported(t *testing.T) {
 	w.afterUpgrade = func(m *machine, data string) {
 		m.editCatalog(data, func(c *census.Census) { c.Settings["TimeZone"] = "CET" })
 	}
-	w.runUpgrade().expectSuccess().expectOutput("warns: the setting TimeZone, its value: before UTC, now CET")
+	w.runUpgrade().expectSuccess().expectOutput("warns: the setting TimeZone differs in its value: before UTC, now CET")
 }
 
 func TestWALThatIsNotArchivedRollsBack(t *testing.T) {

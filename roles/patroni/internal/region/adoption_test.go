@@ -115,7 +115,7 @@ func TestSwitchoverFromAStoppedSource(t *testing.T) {
 		"slot, not declared":         {arrange: changes{withSlot(true, ""), withConsent}, refused: "to patroni.slots"},
 		"slot, another plugin":       {arrange: changes{withSlot(true, "wal2json")}, refused: "plugin: pgoutput}}"},
 		"slot, no client":            {arrange: changes{withSlot(false, "pgoutput"), withConsent}, refused: "slots: [cdc]"},
-		"slot, given up":             {arrange: changes{withSlot(false, ""), givesUp}, announced: "have not read: cdc"},
+		"slot, given up":             {arrange: changes{withSlot(false, ""), givesUp}, announced: "unread changes: cdc"},
 		"subscription":               {arrange: changes{withSubscription, carried}, announced: "feed in app resumes"},
 		"files":                      {arrange: changes{files, withConsent}, refused: "timescaledb-2.14.2.so"},
 		"files on a replica":         {arrange: changes{files, replica}, refused: "tsearch_data/shop.stop"},
