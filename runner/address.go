@@ -8,8 +8,7 @@ import (
 	"strings"
 )
 
-// Address is where a service of a host answers over HTTP. As a text it is the
-// URL without a path: http://10.0.0.11:2379.
+// Address is the HTTP address of a service. Its string form is a URL without a path: http://10.0.0.11:2379.
 type Address struct {
 	Scheme string // http or https
 	Host   netip.AddrPort
@@ -40,8 +39,7 @@ func (a Address) String() string {
 // MarshalText writes the URL.
 func (a Address) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
 
-// UnmarshalText reads the URL. It refuses whatever is not an IP address and a
-// port alone.
+// UnmarshalText parses the URL. It accepts only an IP address and a port.
 func (a *Address) UnmarshalText(text []byte) error {
 	if len(text) == 0 {
 		*a = Address{}
@@ -59,7 +57,7 @@ func (a *Address) UnmarshalText(text []byte) error {
 func ParseAddress(text string) (Address, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.User != nil || u.Path != "" && u.Path != "/" || u.RawQuery != "" || u.Fragment != "" {
-		return Address{}, fmt.Errorf("%q is not the address of a service: write it as http://10.0.0.11:2379", text)
+		return Address{}, fmt.Errorf("%q is not a service address: write it as http://10.0.0.11:2379", text)
 	}
 	host, err := netip.ParseAddrPort(u.Host)
 	if err != nil || host.Addr().Zone() != "" {
@@ -68,9 +66,8 @@ func ParseAddress(text string) (Address, error) {
 	return Address{Scheme: u.Scheme, Host: host}, nil
 }
 
-// CheckPorts reports ports of a role that are none, and those that another service of the
-// host has too: TCP and UDP have their own. If two roles have the same port, the
-// problem is reported for the later one in the registry.
+// CheckPorts reports a role's ports that are invalid or that another service on the host also uses. TCP and UDP ports
+// are checked separately. A conflict is reported for the role that comes later in the registry.
 func CheckPorts(v *View, role string) {
 	taken := map[string]string{}
 	for _, c := range v.Host.Claims {

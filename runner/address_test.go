@@ -30,7 +30,7 @@ func TestAddress(t *testing.T) {
 	}
 }
 
-func TestAddressesOfNoService(t *testing.T) {
+func TestInvalidAddresses(t *testing.T) {
 	for _, text := range []string{
 		"10.0.0.1:80", "http://db1:80", "http://10.0.0.1", "http://u:p@10.0.0.1:80", "http://10.0.0.1:80/x", "http://10.0.0.1:80?a", "http://[fe80::1%25eth0]:80", "ftp://10.0.0.1:80", "http://10.0.0.1:99999",
 	} {
@@ -40,8 +40,7 @@ func TestAddressesOfNoService(t *testing.T) {
 	}
 }
 
-// Who changed nothing is told nothing: the role that comes later in the registry
-// has to give way.
+// A port conflict is reported only for the role that comes later in the registry.
 func TestCheckPorts(t *testing.T) {
 	host := runner.Peer{Claims: []runner.Claims{
 		{Role: "etcd", Ports: []runner.Port{

@@ -10,18 +10,16 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Installer is a role that installs packages. As soon as a host has its package source,
-// the packages of all its roles are installed together: that takes less time than one
-// installation for each role, and all hosts install at once.
+// Installer is a role that installs packages. Once a host has its package repository, the packages of all its roles are
+// installed together. That is faster than one installation per role, and all hosts install in parallel.
 type Installer interface {
-	// Installation returns the packages, or why they must not be installed on this
-	// host. Apply refuses for the same reasons before it installs them.
+	// Installation returns the packages, or an error if they must not be installed on this host. Apply makes the same
+	// checks before it installs them.
 	Installation(ctx context.Context, o *Observer) (modules.Module, error)
 }
 
-// Installations returns the packages of all roles that are installers, in the
-// registry's order, or the error of the first that refuses. observer returns what a
-// role may read.
+// Installations returns the packages of all Installer roles in registry order, or the first error. observer returns the
+// Observer for a role.
 func (r Registry) Installations(
 	ctx context.Context, roles map[string]Role, asked []string, observer func(role string) *Observer,
 ) ([]modules.Module, error) {
@@ -44,41 +42,41 @@ func (r Registry) Installations(
 	return list, nil
 }
 
-// Elector is a role that knows whether its host is the leader. Tasks see the answer as the fact pgrun_leader.
+// Elector is a role that can determine whether its host is the leader. Tasks see the result as the fact pgrun_leader.
 type Elector interface {
-	// Leads is asked of a role without its section, on any host. Where the role was never set up it returns false.
+	// Leads reports whether the host is the leader. It is called on any host, without the role's section, and returns
+	// false if the role was never set up there.
 	Leads(ctx context.Context, r modules.Reader) (bool, error)
 }
 
 // Login is a database role that applications and people connect as.
 type Login struct {
 	Role     string
-	Database string        // the one that it uses by default
+	Database string        // the default database
 	Password config.Secret // empty while the inventory's secrets have not been read
 }
 
-// Authority is a role that knows the certificate, in PEM, by which clients verify the
-// servers; "" where they have none.
+// Authority is a role that provides the CA certificate (PEM) that clients verify the servers with, or "" if there is
+// none.
 type Authority interface{ Authority() string }
 
-// LoginLister is a role that knows who can log in to the cluster's databases.
+// LoginLister is a role that lists the logins of the cluster's databases.
 type LoginLister interface{ Logins() []Login }
 
-// Recorder is a role that keeps the last run on a host for those who watch the host.
+// Recorder is a role that records the last run on a host, for monitoring.
 type Recorder interface {
-	// Record is called when a run ends that could change the host, whatever its roles were.
-	// The receiver has the role's defaults. It writes nothing where nobody would read it.
+	// Record is called at the end of every run that could change the host, regardless of the run's roles. The receiver
+	// holds the role's defaults. Record writes nothing if the host is not monitored.
 	Record(ctx context.Context, h modules.Host, last LastRun) error
 }
 
-// LastRun is what a run was on one host.
+// LastRun summarizes a run on one host.
 type LastRun struct {
 	User     string // who ran pgrun, and where: ann@laptop
-	Playbook string // the name of its file
+	Playbook string // file name
 	Suffix   string // see View.Suffix
 	Ended    time.Time
 	Changed  int // steps
-	// Failed is set if the host may have been left with a part of the work. It is not set if the
-	// operator stopped the run.
+	// Failed is set if the work on the host may be incomplete. It is not set if the operator stopped the run.
 	Failed bool
 }

@@ -5,51 +5,50 @@ import (
 	"errors"
 )
 
-// Certificate is one that a service of a role shows to its clients. The role pki
-// knows how to make it, which names it has, and where it is.
+// Certificate describes a certificate that a role's service presents to clients. The pki role issues it and decides its
+// names and location.
 type Certificate struct {
 	// Purpose names the certificate, and its files: "postgres".
 	Purpose string `json:"purpose"`
 	// Owner is the only user who can read the private key.
 	Owner string `json:"owner"`
-	// Through is the purpose of doors on other hosts that lead clients here. The
-	// clients then verify the name or address of that door.
+	// Through is the purpose of the endpoints on other hosts that route clients here. Clients then verify the name or
+	// address of that endpoint.
 	Through string `json:"through,omitempty"`
-	// Client lets the owner into the services that answer only members of the cluster.
-	// Whoever has the key decides who leads.
+	// Client also makes it a client certificate for services that accept only cluster members. Anyone who has its key can
+	// change the leader.
 	Client bool `json:"client,omitempty"`
-	// AddressAsName is for a service whose clients look for the address of the host among the
-	// names in its certificate.
+	// AddressAsName also lists the host's address as a name, for clients that look for it only there.
 	AddressAsName bool `json:"address_as_name,omitempty"`
-	// Name is what the certificate is for in place of the host's names and addresses. Clients of
-	// the database connect by those, and whoever breaks into this service must not pass for it.
+	// Name replaces the host's names and addresses in the certificate. Database clients verify those, so an attacker who
+	// compromises this service cannot impersonate the database.
 	Name string `json:"name,omitempty"`
 }
 
 // SigningRequest asks for a certificate.
 type SigningRequest struct {
 	Purpose string `json:"purpose"`
-	// Next asks the authority that follows the one that signs now.
+	// Next requests a signature from the next CA instead of the current one.
 	Next bool `json:"next,omitempty"`
 	// Request is a PKCS #10 request in DER. It proves that the host has the key.
 	Request []byte `json:"request"`
 }
 
-// Signer is the role that has the authority's key. It signs on the controller, and
-// with --local in the process that runs the roles.
+// Signer is the role that holds the CA key. It signs on the controller, or with --local in the process that runs the
+// roles.
 type Signer interface {
 	SecretValidator
-	// Kept are the keys of its section that are never sent to a host.
+	// Kept returns the keys of its section that are never sent to a host.
 	Kept() []string
-	// Sign returns a certificate in PEM for the host of the view. The host may be
-	// hostile: what its request says counts for nothing but the key.
+	// Sign returns a PEM certificate for the view's host. The host may be compromised, so only the public key is taken
+	// from its request.
 	Sign(ctx context.Context, v *View, request SigningRequest) ([]byte, error)
 }
 
-// ErrUnsigned is the error of Target.Sign where nobody signs.
-var ErrUnsigned = errors.New("this run has no authority that signs certificates")
+// ErrUnsigned is returned by Target.Sign when the run has no Signer.
+var ErrUnsigned = errors.New("this run has no CA to sign certificates")
 
-// Certificates are those that all roles of a peer need.
+// Certificates returns the certificates that the peer's roles need.
 func (p Peer) Certificates() []Certificate {
 	var list []Certificate
 	for _, c := range p.Claims {
@@ -58,8 +57,8 @@ func (p Peer) Certificates() []Certificate {
 	return list
 }
 
-// Sign asks the controller for a certificate, and returns it in PEM. It is called
-// only by a step's change: check mode signs nothing.
+// Sign requests a certificate from the controller and returns it as PEM. Call it only while applying a change: check
+// mode signs nothing.
 func (t *Target) Sign(ctx context.Context, request SigningRequest) ([]byte, error) {
 	return t.engine.Sign(ctx, request)
 }

@@ -2,8 +2,8 @@ package runner
 
 import "fmt"
 
-// Consent is the variable by which the operator agrees to what an action does to a cluster: its
-// name. The operator writes it, or types it after seeing the plan. Check mode needs none.
+// Consent returns the variable with which the operator confirms an action. Its value is the cluster's name, passed with
+// -e or typed after seeing the plan. Check mode needs no consent.
 func Consent() Variable {
 	return Variable{Name: "consent", What: "the name of the cluster, as your consent", Consent: true, Valid: func(v *View, name string) error {
 		if name != v.Cluster {

@@ -14,27 +14,26 @@ const (
 // The kinds of events.
 const (
 	EventStep    = "step"    // a step ended
-	EventStart   = "start"   // a step runs and takes long enough to show; again when it does or waits for something else (why)
+	EventStart   = "start"   // a slow step is running; repeated when its status (why) changes
 	EventPlay    = "play"    // a play began (controller)
 	EventDone    = "done"    // a host has done its part of the play (controller)
-	EventNote    = "note"    // something worth a line: which built-in file is used, a leftover removed
+	EventNote    = "note"    // information, such as which built-in file is used or that a leftover was removed
 	EventWarning = "warning" // about the inventory, or something that a run does not change
-	EventReport  = "report"  // a line of the report at the end; ms is the longest time between two writes
-	EventPlan    = "plan"    // what would interrupt a service, in the order of the run; ms is how long clients could not write
+	EventReport  = "report"  // a line of the final report; ms is the longest gap between two writes
+	EventPlan    = "plan"    // a planned service interruption, in run order; ms is the expected write downtime
 	EventDue     = "due"     // a restart that is due and was postponed
-	EventStatus  = "status"  // a fact (step is its name, why its value), or with the state failed a fault
-	EventCluster = "cluster" // the status of a cluster begins; ok says whether all is well (controller)
+	EventStatus  = "status"  // a fact (step is its name, why its value), or a fault if the state is failed
+	EventCluster = "cluster" // starts a cluster's status; ok is true if it is healthy (controller)
 	EventHost    = "host"    // a host connected, became unreachable or left the run
 	EventRecap   = "recap"   // the last event
 
-	// These end an attempt of an instance to configure itself, in its log: ok, or why not.
+	// These events are logged when an instance finishes an attempt to configure itself: ok, or the reason for failure.
 	EventBoot     = "boot"
 	EventConverge = "converge"
 )
 
-// Event is one thing that happened. It is sent by workers and written by
-// --output json. The controller sets host and play itself, whatever a worker
-// sends.
+// Event is one thing that happened in a run. Workers send events, and --output json prints them. The controller always
+// sets host and play itself, ignoring the worker's values.
 type Event struct {
 	Event   string   `json:"event"`
 	Host    string   `json:"host,omitempty"`
@@ -46,13 +45,13 @@ type Event struct {
 	Why     string   `json:"why,omitempty"`
 	Diff    string   `json:"diff,omitempty"`
 	Failure *Failure `json:"failure,omitempty"`
-	Output  string   `json:"output,omitempty"` // what a task has to show: a message of debug, an answer for exec
+	Output  string   `json:"output,omitempty"` // a task's output: a debug message, or the result of exec
 	MS      int64    `json:"ms,omitempty"`
-	Cause   bool     `json:"cause,omitempty"` // other faults may follow from this one
+	Cause   bool     `json:"cause,omitempty"` // this fault may be the cause of others
 	// Cluster names the watched cluster when a monitor host reports a fault in it.
 	// `pgrun status --output json` sets it on every event.
 	Cluster string `json:"cluster,omitempty"`
-	// Figures are what a report has measured, for programs: {"outage_ms": 21300, "lost": 0}.
+	// Figures are a report's measurements in machine-readable form: {"outage_ms": 21300, "lost": 0}.
 	Figures map[string]int64 `json:"figures,omitempty"`
 
 	// Only a play has these: its number, the number of plays in the run, the
@@ -62,13 +61,13 @@ type Event struct {
 	On       int  `json:"on,omitempty"`
 	OneByOne bool `json:"one_by_one,omitempty"`
 
-	// Only a recap has these. An event of a cluster has OK too.
+	// Only a recap has these fields, except that a cluster event also has OK.
 	OK    *bool             `json:"ok,omitempty"`
 	Check *bool             `json:"check,omitempty"`
 	Hosts map[string]Counts `json:"hosts,omitempty"`
 }
 
-// The kinds of failures, by the exit code that they lead to.
+// The kinds of failures, with their exit codes.
 const (
 	KindFailed      = "failed"      // 2
 	KindUnreachable = "unreachable" // 3
@@ -78,7 +77,7 @@ const (
 	KindInternal    = "internal"    // 1
 )
 
-// Failure is why a step or a host failed, with what the operator needs.
+// Failure describes why a step or a host failed, and what the operator can do.
 type Failure struct {
 	Kind   string   `json:"kind"`
 	Error  string   `json:"error"`
@@ -87,7 +86,7 @@ type Failure struct {
 	Output string   `json:"output,omitempty"` // the last 20 lines
 	Hint   string   `json:"hint,omitempty"`   // what to do
 
-	// Only a refusal has these: Error and Hint once more, in parts.
+	// Only a refusal has these fields. They repeat Error and Hint in structured form.
 	What string   `json:"what,omitempty"`
 	Why  string   `json:"why,omitempty"`
 	Next []string `json:"next,omitempty"` // steps in order; an alternative begins with "or"

@@ -2,15 +2,15 @@ package runner
 
 import "sync"
 
-// Memo keeps what roles have computed from the peers of one cluster, for the views of all its hosts.
-// The zero value is ready to use, also by several goroutines.
+// Memo caches values that roles compute from a cluster's peers. The views of all its hosts share it. The zero value is
+// ready to use, and it is safe for concurrent use.
 type Memo struct{ values sync.Map }
 
-// PerCluster returns what compute returns, and calls it once for all hosts of the cluster that ask with an
-// equal key. A role that looked at every peer for every host would take the square of the hosts.
+// PerCluster returns the result of compute, calling it only once per cluster and key. Without it, a role that inspects
+// every peer for every host would take quadratic time.
 //
-// The key is of a type of the caller's own, as that of a context's value. It holds all that compute
-// depends on beside the peers. Callers share the result, and must not change it.
+// Like a context key, the key should have a type private to the caller. It must contain everything that compute depends
+// on apart from the peers. Callers share the result and must not modify it.
 func PerCluster[K comparable, T any](v *View, key K, compute func() T) T {
 	if v.Memo == nil {
 		return compute()
@@ -24,10 +24,10 @@ func PerCluster[K comparable, T any](v *View, key K, compute func() T) T {
 	return value
 }
 
-// mostUnlike is how many peers that differ from a host are worth a message each.
-const mostUnlike = 10
+// maxUnlike is the maximum number of differing peers that get a message.
+const maxUnlike = 10
 
-// Unlike returns the first ten peers for which differs is true. It looks once for each key, as PerCluster does.
+// Unlike returns the first ten peers for which differs is true. Like PerCluster, it caches the result by key.
 func Unlike[K comparable](v *View, key K, differs func(Peer) bool) []Peer {
 	return PerCluster(v, key, func() []Peer {
 		var found []Peer
@@ -35,7 +35,7 @@ func Unlike[K comparable](v *View, key K, differs func(Peer) bool) []Peer {
 			if differs(p) {
 				found = append(found, p)
 			}
-			if len(found) == mostUnlike {
+			if len(found) == maxUnlike {
 				break
 			}
 		}
@@ -43,7 +43,7 @@ func Unlike[K comparable](v *View, key K, differs func(Peer) bool) []Peer {
 	})
 }
 
-// ServersUnlike returns the first database hosts whose role publishes something else than this host's.
+// ServersUnlike returns the first database hosts on which a role publishes different data than on this host.
 func (v *View) ServersUnlike(role string) []Peer {
 	type published struct{ role, text string }
 	own := string(v.Host.Told[role])

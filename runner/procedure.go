@@ -10,67 +10,68 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// Procedure is work of several steps on several hosts, such as a restore. A playbook puts the steps in
-// order, and each is an idempotent action that looks at live state.
+// Procedure is a multi-step operation on several hosts, such as a restore. A playbook orders the steps, and each step
+// is an idempotent action that checks live state.
 //
-// A procedure that leaves the cluster unusable if it stops halfway keeps a Journal. While that is open,
-// pgrun refuses the runs that Admits does not name.
+// A procedure that would leave the cluster unusable if it stopped halfway stores its state in a Journal. While that
+// state exists, pgrun refuses all runs that Admits does not allow.
 type Procedure struct {
 	Name string
-	// Playbook begins and continues it. UndoPlaybook, if there is one, gives it up.
+	// Playbook starts and resumes the procedure. The optional UndoPlaybook rolls it back.
 	Playbook, UndoPlaybook string
-	// Scope holds for every run that has one of the steps.
+	// Scope applies to every run that includes one of the steps.
 	Scope Scope
-	// Steps are in their order. Actions that other playbooks have too, as site.yml does, are not among them.
+	// Steps lists the steps in order. It omits actions that other playbooks, such as site.yml, also use.
 	Steps []Step
-	// Undo are the steps that give it up. Several clusters may take them in one run.
+	// Undo lists the rollback steps. One run may roll back several clusters.
 	Undo []Step
-	// Allows are other actions that an operator may need in order to go on or back.
+	// Allows lists other actions that an operator may need in order to resume or roll back.
 	Allows []Step
-	// Occupies is the group of hosts that it works on. Roles can still be applied to the others, so that
-	// they can be repaired. "" is all hosts.
+	// Occupies is the group that the procedure works on; "" means all hosts. Roles can still be applied to other hosts, so
+	// that they can be repaired.
 	Occupies string
-	// Stuck, if set, may return other advice than to continue or to undo: a host is lost, for example.
+	// Stuck, if set, may return advice other than to resume or roll back, for example when a host is lost.
 	Stuck func(v *View, j Journal) *Refusal
 }
 
-// Step is an action as a part of a procedure.
+// Step is an action that is part of a procedure.
 type Step struct {
 	Role, Action string
-	// Scope adds to that of the procedure.
+	// Scope is added to the procedure's scope.
 	Scope Scope
-	// NoReturn marks the point of no return: once the journal is at this step, undoing is no longer offered.
+	// NoReturn marks the point of no return: from this step on, rollback is no longer offered.
 	NoReturn bool
-	// Whole marks the step from which the cluster is whole again: other runs go on although the journal is open.
+	// Whole marks the step from which the cluster is fully usable again: other runs are allowed although the procedure is
+	// not finished.
 	Whole bool
 }
 
-// Scope is what a step demands of the whole run, or is granted by it.
+// Scope is a set of requirements that a step places on the whole run, and of permissions that it needs.
 type Scope uint
 
-// The scopes, which | combines.
+// The scopes. Combine them with |.
 const (
-	// AllHosts of the cluster take part. pgrun refuses --limit and --local.
+	// AllHosts requires all hosts of the cluster. pgrun refuses --limit and --local.
 	AllHosts Scope = 1 << iota
-	// OneCluster is interrupted, or gets other data. pgrun refuses a run of several.
+	// OneCluster is for a step that interrupts a cluster or replaces its data. pgrun refuses a run with several clusters.
 	OneCluster
-	// OnWatchers is for the monitor hosts that watch a cluster of the run from another one. pgrun refuses
-	// a --limit without them. The step needs a play of its own.
+	// OnWatchers is for a step on the monitor hosts of another cluster that monitor a cluster in the run. pgrun refuses a
+	// --limit without them. The step needs its own play.
 	OnWatchers
-	// SharedMachines is for a step that all clusters on a machine must take in one run (see Peer.GuestOf).
-	// Action.Alike compares the hosts of all those clusters.
+	// SharedMachines is for a step that must cover all clusters on a machine in one run (see Peer.GuestOf). Action.Alike
+	// compares the hosts of all those clusters.
 	SharedMachines
-	// MaySign has the controller sign certificates.
+	// MaySign lets the step request certificates from the controller.
 	MaySign
-	// MayStrike lets the step call Target.Strike. A host that asks for that in any other run is refused.
+	// MayStrike lets the step kill a service with Target.Strike. The controller refuses that in any other run.
 	MayStrike
-	// MayRelay lets the step call Target.Fetch. A host that asks for that in any other run is refused.
+	// MayRelay lets the step call Target.Fetch. The controller refuses that in any other run.
 	MayRelay
-	// Parks is for a step that changes Journal.Parked: the plays after it know of that.
+	// Parks is for a step that changes Journal.Parked. Later plays see the change.
 	Parks
-	// BothSides of a cluster and its standby take part. pgrun refuses a --limit that leaves one out.
+	// BothSides requires both a cluster and its standby cluster. pgrun refuses a --limit that excludes one.
 	BothSides
-	// EndsTwoPrimaries admits the run while a cluster and its partner both accept writes.
+	// EndsTwoPrimaries allows the run during a split brain, when a cluster and its partner both accept writes.
 	EndsTwoPrimaries
 )
 
@@ -79,28 +80,29 @@ type Conductor interface {
 	Procedures() []Procedure
 }
 
-// Journal says that a procedure is open in a cluster, and where. A cluster has at most one.
+// Journal is the procedure state: which procedure is in progress in a cluster, and at which step. A cluster has at most
+// one.
 type Journal struct {
 	Procedure string            `json:"procedure"`
-	Step      string            `json:"step"`            // the action that has written it last
+	Step      string            `json:"step"`            // the action that last wrote the state
 	What      string            `json:"what"`            // for the operator: "the cluster is being restored"
-	Owner     string            `json:"owner,omitempty"` // who began it, and where
-	Given     map[string]string `json:"given,omitempty"` // the variables with which it began
-	// Parked are hosts that the procedure keeps out of service. The roles of the group that it occupies leave them
-	// alone, and the others see Peer.Parked.
+	Owner     string            `json:"owner,omitempty"` // who started it, and where
+	Given     map[string]string `json:"given,omitempty"` // the variables that it was started with
+	// Parked lists the hosts that the procedure keeps out of service. The roles of the occupied group skip them, and other
+	// roles see Peer.Parked.
 	Parked   []string        `json:"parked,omitempty"`
-	Data     json.RawMessage `json:"-"` // the procedure's own: a JSON object
-	Revision int64           `json:"-"` // in the store when it was read; 0: it is new
+	Data     json.RawMessage `json:"-"` // procedure-specific data: a JSON object
+	Revision int64           `json:"-"` // the store's revision when it was read; 0 if new
 }
 
-// JournalKeeper is the role that keeps a cluster's journal.
+// JournalKeeper is the role that stores a cluster's procedure state.
 type JournalKeeper interface {
-	// Journal returns the open journal, nil for none. It gives up within seconds. Unless quorum is set, it
-	// also answers while the store takes no writes, and may then be out of date.
+	// Journal returns the procedure state, or nil if there is none. It times out within seconds. Unless quorum is set, it
+	// also works while the store accepts no writes, and may then return stale data.
 	Journal(ctx context.Context, o *Observer, quorum bool) (*Journal, error)
 }
 
-// Procedures returns those that the roles declare.
+// Procedures returns the procedures that the roles declare.
 func (r Registry) Procedures() []Procedure {
 	var all []Procedure
 	for _, entry := range r {
@@ -111,7 +113,7 @@ func (r Registry) Procedures() []Procedure {
 	return all
 }
 
-// Scope returns what an action demands of a run, as a step of procedures and by its deprecated flags.
+// Scope returns an action's scope, combined from the procedures that contain it and from its deprecated flags.
 func (r Registry) Scope(role string, a Action) (scope Scope) {
 	for flag, set := range map[Scope]bool{
 		AllHosts: a.Together, OneCluster: a.Single, OnWatchers: a.Watchers,
@@ -122,35 +124,35 @@ func (r Registry) Scope(role string, a Action) (scope Scope) {
 		}
 	}
 	for _, p := range r.Procedures() {
-		if i := find(p.Steps, role, a.Name); i >= 0 {
+		if i := indexOfStep(p.Steps, role, a.Name); i >= 0 {
 			scope |= p.Scope | p.Steps[i].Scope
 		}
-		if i := find(p.Undo, role, a.Name); i >= 0 {
+		if i := indexOfStep(p.Undo, role, a.Name); i >= 0 {
 			scope |= p.Scope&^OneCluster | p.Undo[i].Scope
 		}
 	}
 	return scope
 }
 
-func find(steps []Step, role, action string) int {
+func indexOfStep(steps []Step, role, action string) int {
 	return slices.IndexFunc(steps, func(s Step) bool { return s.Role == role && s.Action == action })
 }
 
-// Admits reports whether a run may begin while the journal is open: one that continues or undoes the procedure,
-// one that has only what it allows, or one that applies roles to hosts that it does not occupy. A step of the run
-// without an action applies its role.
+// Admits reports whether a run may start while the procedure is in progress. The run must resume or roll back the
+// procedure, contain only allowed actions, or apply roles to hosts that the procedure does not occupy. A Step without
+// an action stands for applying its role.
 func (p Procedure) Admits(run []Step, hosts []Peer) bool {
 	own, allowed, applies := false, true, false
 	for _, s := range run {
-		own = own || find(slices.Concat(p.Steps, p.Undo), s.Role, s.Action) >= 0
-		allowed = allowed && find(p.Allows, s.Role, s.Action) >= 0
+		own = own || indexOfStep(slices.Concat(p.Steps, p.Undo), s.Role, s.Action) >= 0
+		allowed = allowed && indexOfStep(p.Allows, s.Role, s.Action) >= 0
 		applies = applies || s.Action == ""
 	}
 	occupied := slices.ContainsFunc(hosts, func(host Peer) bool { return p.Occupies == "" || host.In(p.Occupies) })
 	return own || allowed || applies && !occupied
 }
 
-// Refusal says how to continue and how to undo the procedure. It is nil once the cluster is whole again.
+// Refusal explains how to resume or roll back the procedure. It returns nil once the cluster is fully usable again.
 func (p Procedure) Refusal(v *View, j Journal) *Refusal {
 	taken := p.Steps[:slices.IndexFunc(p.Steps, func(s Step) bool { return s.Action == j.Step })+1]
 	if slices.ContainsFunc(taken, func(s Step) bool { return s.Whole }) {
@@ -161,19 +163,19 @@ func (p Procedure) Refusal(v *View, j Journal) *Refusal {
 			return refusal
 		}
 	}
-	refusal := Refusing("%s, and that has not ended", j.What).
-		Next("run %s again with the same variables, which goes on with it%s", p.Playbook, j.command(p.Playbook))
+	refusal := Refusing("%s, and that has not finished", j.What).
+		Next("run %s again with the same variables to resume it%s", p.Playbook, j.commandHint(p.Playbook))
 	if p.UndoPlaybook == "" || slices.ContainsFunc(taken, func(s Step) bool { return s.NoReturn }) {
 		return refusal
 	}
-	return refusal.Next("or give it up: `pgrun %s`", p.UndoPlaybook)
+	return refusal.Next("or roll it back: `pgrun %s`", p.UndoPlaybook)
 }
 
-// plainWord needs no quotes in a shell.
+// plainWord matches words that need no shell quoting.
 var plainWord = regexp.MustCompile(`^[\w=:./+-]+$`)
 
-// command is the one that began the procedure, "" if the journal does not tell.
-func (j Journal) command(playbook string) string {
+// commandHint returns the command that started the procedure, or "" if the state has no variables.
+func (j Journal) commandHint(playbook string) string {
 	if len(j.Given) == 0 {
 		return ""
 	}

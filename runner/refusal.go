@@ -9,16 +9,16 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// RefusedError is the error of a safety gate that refused (exit code 6). Its
-// text says which gate it was, why it refused, and what to do.
+// RefusedError is returned when a safety gate refuses (exit code 6). Its message names the gate, the reason, and what
+// to do.
 type RefusedError struct{ Err error }
 
 func (e *RefusedError) Error() string { return e.Err.Error() }
 
 func (e *RefusedError) Unwrap() error { return e.Err }
 
-// Refuse returns the error of a safety gate that one short sentence explains. It ends a modules.Until, because
-// waiting does not help.
+// Refuse returns a safety gate's error with a one-sentence message. It aborts a modules.Until, because waiting does not
+// help.
 func Refuse(format string, args ...any) error {
 	return &RefusedError{Err: modules.Hopeless(fmt.Errorf(format, args...))}
 }
@@ -29,7 +29,7 @@ func IsRefused(err error) bool {
 	return errors.As(err, &refused)
 }
 
-// Refusal is like the error of Refuse, in parts. The operator sees each on a line of its own.
+// Refusal is a structured form of the error that Refuse returns. Each part is shown on its own line.
 //
 //	return runner.Refusing("%s has another system identifier", host).
 //		Because("it would not follow the leader").
@@ -40,7 +40,7 @@ type Refusal struct {
 	Steps []string // what to do, in order; an alternative begins with "or"
 }
 
-// Refusing begins a refusal with what is wrong. The format may wrap an error.
+// Refusing creates a refusal that states what is wrong. The format may wrap an error.
 func Refusing(format string, args ...any) *Refusal {
 	return &Refusal{What: fmt.Errorf(format, args...)}
 }
@@ -55,7 +55,7 @@ func (r *Refusal) Next(format string, args ...any) *Refusal {
 	return &Refusal{What: r.What, Why: r.Why, Steps: append(slices.Clip(r.Steps), fmt.Sprintf(format, args...))}
 }
 
-// Error has all parts in one line: "what: why: step; step".
+// Error joins all parts into one line: "what: why: step; step".
 func (r *Refusal) Error() string {
 	parts := []string{r.What.Error(), r.Why, strings.Join(r.Steps, "; ")}
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), ": ")

@@ -5,30 +5,29 @@ import (
 	"fmt"
 )
 
-// Entry is a line of the registry.
+// Entry registers one role.
 type Entry struct {
 	Name string
-	// Group is where the role may run: on hosts outside it a play with it is a
-	// problem. "" is everywhere.
+	// Group is the group that the role may run on; "" means any host. A play that applies it to other hosts is an error.
 	Group string
-	// Called are names that other programs have for the group.
+	// Called lists the names that other tools use for the group.
 	Called []string
-	New    func() Role // fresh, with the defaults
-	Reads  []string    // sections of other roles, on this host, that it may read
-	// Guests is set for a role that runs on guests too. It keeps their things apart by
-	// View.Suffix, and installs no packages there.
+	New    func() Role // returns a new section with the defaults
+	Reads  []string    // the other roles' sections on this host that it may read
+	// Guests is set for a role that also runs on guests. There it separates resources with View.Suffix and installs no
+	// packages.
 	Guests bool
 }
 
 // On reports whether the role may run on a host.
-func (e Entry) On(p Peer) bool { return (e.Group == "" || p.In(e.Group)) && !e.bars(p) }
+func (e Entry) On(p Peer) bool { return (e.Group == "" || p.In(e.Group)) && !e.excludesGuest(p) }
 
-func (e Entry) bars(p Peer) bool { return p.Guest() && !e.Guests }
+func (e Entry) excludesGuest(p Peer) bool { return p.Guest() && !e.Guests }
 
-// Registry is the literal table of roles.
+// Registry is the table of roles.
 type Registry []Entry
 
-// Find returns the entry of a name.
+// Find returns the entry with a name.
 func (r Registry) Find(name string) (Entry, bool) {
 	for _, e := range r {
 		if e.Name == name {
@@ -47,8 +46,7 @@ func (r Registry) Names() []string {
 	return names
 }
 
-// Groups returns the groups of the roles, each with other names that people may
-// give it, such as those of its roles.
+// Groups returns the roles' groups, each with names that users might write instead, such as the names of its roles.
 func (r Registry) Groups() map[string][]string {
 	groups := map[string][]string{}
 	for _, e := range r {
@@ -59,8 +57,8 @@ func (r Registry) Groups() map[string][]string {
 	return groups
 }
 
-// View returns what a role of a host may know. sections are the host's, of which
-// it sees its own and those that its entry reads.
+// View returns the View for a role on a host. Of the host's sections, the role sees its own and those in its entry's
+// Reads.
 func (r Registry) View(role, cluster string, host Peer, peers Peers, sections map[string]Role, report func(key, message string, warning bool)) *View {
 	seen := map[string]Role{}
 	entry, _ := r.Find(role)
@@ -69,11 +67,12 @@ func (r Registry) View(role, cluster string, host Peer, peers Peers, sections ma
 			seen[name] = section
 		}
 	}
-	return &View{Cluster: cluster, Host: host, barred: entry.bars(host), peers: peers, sections: seen, report: report}
+	return &View{Cluster: cluster, Host: host, barred: entry.excludesGuest(host), peers: peers, sections: seen,
+		report: report}
 }
 
-// Tell returns the host with what its roles publish and claim. view returns what
-// a role knows before that.
+// Tell returns the host with its roles' published data and claims filled in. view returns a role's View without that
+// data.
 func (r Registry) Tell(host Peer, sections map[string]Role, view func(role string) *View) Peer {
 	host.Told, host.Claims = map[string]json.RawMessage{}, nil
 	for _, entry := range r {
@@ -85,7 +84,7 @@ func (r Registry) Tell(host Peer, sections map[string]Role, view func(role strin
 			if value := publisher.Publish(view(entry.Name)); value != nil {
 				text, err := json.Marshal(value)
 				if err != nil {
-					panic(fmt.Sprintf("role %s publishes what is not JSON: %v", entry.Name, err))
+					panic(fmt.Sprintf("role %s publishes a value that cannot be encoded as JSON: %v", entry.Name, err))
 				}
 				host.Told[entry.Name] = text
 			}

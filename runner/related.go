@@ -5,36 +5,36 @@ import (
 	"slices"
 )
 
-// Relation is how another cluster is related to this one. Its hosts are not peers: they are in none of this
-// cluster's groups, so nothing that is open to the cluster is open to them.
+// Relation is how another cluster relates to this one. Its hosts are not peers and are in none of this cluster's
+// groups, so access granted to the cluster does not extend to them.
 type Relation int
 
-// The relations, each with what a host knows of the other cluster.
+// The relations. Each determines what a host knows about the other cluster.
 const (
-	// Watches this cluster with its monitor hosts, of which the addresses are known.
+	// Watches means that the other cluster monitors this one. The addresses of its monitor hosts are known.
 	Watches Relation = iota
-	// IsWatched by this host, which knows it as Watched says.
+	// IsWatched means that this host monitors the other cluster. The fields of Watched are known.
 	IsWatched
-	// OwnsMachine of this host, which is a guest. The name of the owning host is known.
+	// OwnsMachine means that this host is a guest on a machine of the other cluster. The owning host's name is known.
 	OwnsMachine
-	// IsGuest on the machine of this host. The name of the guest and its claims are known.
+	// IsGuest means that the other cluster has a guest on this host's machine. The guest's name and claims are known.
 	IsGuest
-	// IsPartner of this cluster: one of the two is a standby of the other, and which one is recorded state. Its hosts
-	// are known as peers are, and its authority.
+	// IsPartner means that one of the two clusters is a standby of the other; stored state determines which. The partner's
+	// CA is known, and its hosts in as much detail as peers.
 	IsPartner
 )
 
-// Related is another cluster, as far as its relation lets a host know it.
+// Related describes another cluster, in as much detail as its relation allows.
 type Related = Watched
 
-// Related returns the clusters that have a relation to this one. It is a role's one way to other clusters.
+// Related returns the clusters that have a relation to this one. It is a role's only access to other clusters.
 func (v *View) Related(relation Relation) []Related {
 	var hosts []Peer
 	switch relation {
 	case IsWatched:
 		return v.Watch.Clusters
 	case IsGuest:
-		return v.Host.guests()
+		return v.Host.guestClusters()
 	case IsPartner:
 		if v.Watch.Partner != nil {
 			return []Related{*v.Watch.Partner}
@@ -62,7 +62,7 @@ func (v *View) RelatedHosts(relation Relation) (hosts []Peer) {
 	return hosts
 }
 
-// Partner returns the other side of a cluster that has a standby or is one; its Name is "" if there is none.
+// Partner returns this cluster's standby or source cluster. Its Name is "" if there is none.
 func (v *View) Partner() Related { return append(v.Related(IsPartner), Related{})[0] }
 
 // Group returns the cluster's hosts in a group.
@@ -70,7 +70,7 @@ func (c Watched) Group(name string) []Peer {
 	return slices.DeleteFunc(slices.Clone(c.Hosts), func(p Peer) bool { return !p.In(name) })
 }
 
-// Networks returns the addresses of the cluster's hosts in a group, each as a network of its own.
+// Networks returns the addresses of the cluster's hosts in a group, as single-address prefixes.
 func (c Watched) Networks(group string) (list []netip.Prefix) {
 	for _, p := range c.Group(group) {
 		address := p.Address.Unmap().WithZone("")
@@ -79,17 +79,18 @@ func (c Watched) Networks(group string) (list []netip.Prefix) {
 	return list
 }
 
-// Replicator is a role with secrets that reach a standby cluster by replication: both sides must have the same.
+// Replicator is a role with secrets that replication copies to a standby cluster, so both clusters must use the same
+// values.
 type Replicator interface {
-	// Replicated returns their keys in the section.
+	// Replicated returns the section keys of those secrets.
 	Replicated() []string
 }
 
-// Machine names the host that owns this one's machine: itself, unless it is a guest.
+// Machine returns the name of the host that owns this machine: this host, unless it is a guest.
 func (v *View) Machine() string { return append(v.RelatedHosts(OwnsMachine), v.Host)[0].Name }
 
-// guests returns a cluster for each guest that the peer holds claims for.
-func (p Peer) guests() (clusters []Related) {
+// guestClusters returns a cluster for each guest that the peer holds claims for.
+func (p Peer) guestClusters() (clusters []Related) {
 	places := map[string]int{}
 	for _, c := range p.Claims {
 		if c.Guest == "" {
@@ -105,36 +106,35 @@ func (p Peer) guests() (clusters []Related) {
 	return clusters
 }
 
-// Watch is all that a host knows of other clusters. Their hosts are not its peers: they are in
-// none of its groups, so nothing that is open to the cluster is open to them.
+// Watch is everything a host knows about other clusters. Their hosts are not its peers and are in none of its groups,
+// so access granted to the cluster does not extend to them.
 type Watch struct {
-	// By are the monitor hosts of another cluster that watch this one.
+	// By lists the monitor hosts of another cluster that monitor this one.
 	By []netip.Addr `json:"by,omitempty"`
-	// Clusters are the others that this host watches, sorted by name.
+	// Clusters lists the other clusters that this host monitors, sorted by name.
 	Clusters []Watched `json:"clusters,omitempty"`
-	// Unread is a file of the inventory that could not be read, and that the run does without.
-	// Clusters may lack one for that reason.
+	// Unread names an inventory file that the run skipped because it was unreadable. Clusters may then be incomplete.
 	Unread string `json:"unread,omitempty"`
 	// Partner is the standby of this cluster, or its source.
 	Partner *Related `json:"partner,omitempty"`
 }
 
-// Watched is a cluster as a monitor host knows it.
+// Watched describes a cluster to a monitor host.
 type Watched struct {
 	Name  string `json:"name"`
 	Hosts []Peer `json:"hosts,omitempty"` // see Peer.Outline
-	// Authority has the certificates by which its services are verified, in PEM. While one
-	// authority replaces another it has both, and Next has the one that stays.
+	// Authority holds the CA certificates (PEM) that verify the cluster's services. During a CA rotation it holds both,
+	// and Next holds the new one.
 	Authority string `json:"authority,omitempty"`
 	Next      string `json:"next,omitempty"`
 	// InRun is set if hosts of the cluster take part in this run.
 	InRun bool `json:"in_run,omitempty"`
 }
 
-// Rotator is an Authority that can be replaced.
+// Rotator is an Authority whose CA can be rotated.
 type Rotator interface {
 	Authority
-	// NextAuthority returns the certificate, in PEM, of the one that replaces it; "" for none.
+	// NextAuthority returns the certificate (PEM) of the next CA, or "".
 	NextAuthority() string
 }
 
@@ -148,21 +148,21 @@ func (v *View) Collectors() []netip.Addr {
 	return list
 }
 
-// HasMonitor reports whether the cluster has a monitor host of its own. Only then does a look at
-// its hosts show its alerts.
+// HasMonitor reports whether the cluster has its own monitor host. Only then does the status of its hosts include its
+// alerts.
 func (v *View) HasMonitor() bool { return len(v.peers[Monitors]) > 0 }
 
-// Outline returns what a monitor host of another cluster learns of a peer: where its metrics
-// are, and what the alerts depend on.
+// Outline returns the subset of a peer that another cluster's monitor host receives: its metrics endpoints and the data
+// that alerts depend on.
 func (p Peer) Outline() Peer {
 	outline := Peer{Name: p.Name, Address: p.Address, Groups: p.Groups}
 	for _, c := range p.Claims {
-		told := Claims{Role: c.Role, Metrics: c.Metrics, Shared: c.Shared, Backups: c.Backups}
+		published := Claims{Role: c.Role, Metrics: c.Metrics, Shared: c.Shared, Backups: c.Backups}
 		if c.Archive != nil {
-			told.Archive = &Archive{}
+			published.Archive = &Archive{}
 		}
-		if told.Archive != nil || len(c.Metrics)+len(c.Shared)+len(c.Backups) > 0 {
-			outline.Claims = append(outline.Claims, told)
+		if published.Archive != nil || len(c.Metrics)+len(c.Shared)+len(c.Backups) > 0 {
+			outline.Claims = append(outline.Claims, published)
 		}
 	}
 	return outline
@@ -171,14 +171,14 @@ func (p Peer) Outline() Peer {
 // Backups is the group of the hosts that keep the cluster's backups.
 const Backups = "backup"
 
-// A guest is a host of the inventory that has no machine of its own. It uses the machine of its
-// owner, a host of another cluster. The owner has all that a machine has only once: packages,
-// firewall, clock. The guest has its own users, folders, units and lock.
+// A guest is an inventory host without its own machine. It runs on the machine of its owner, a host of another cluster.
+// The owner manages everything machine-wide: packages, firewall, clock. The guest has its own users, directories, units
+// and lock.
 
 // Guest reports whether the peer uses another host's machine.
 func (p Peer) Guest() bool { return p.GuestOf != "" }
 
-// Suffix ends the names of a guest's users, folders and units: "-orders". It is "" on other hosts.
+// Suffix returns the suffix of a guest's user, directory and unit names, such as "-orders". It is "" on other hosts.
 func (v *View) Suffix() string {
 	if !v.Host.Guest() {
 		return ""

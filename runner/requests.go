@@ -7,26 +7,25 @@ import (
 	"time"
 )
 
-// A role that claims Holds has these actions. A host whose role claims AsksToHold can ask the
-// controller for them while it interrupts the leader.
+// A role that claims Holds has these actions. A host whose role claims AsksToHold can request them from the controller
+// while it interrupts the leader.
 const (
-	// ActionHold makes clients wait.
+	// ActionHold pauses clients.
 	ActionHold = "hold"
-	// ActionRelease lets them go on.
+	// ActionRelease resumes them.
 	ActionRelease = "release"
 )
 
-// HoldLimit is how long clients wait at most. The host that holds them then lets them go on by
-// itself, whatever has died meanwhile.
+// HoldLimit is the maximum time that clients are paused. After it, the pooler's host resumes them by itself, even if
+// the controller or the requesting host has died.
 const HoldLimit = 30 * time.Second
 
-// ErrNobodyHolds is the error of Target.Hold where the run is controlled from the host
-// itself (--local), and other hosts cannot be asked.
-var ErrNobodyHolds = errors.New("with --local no other host can be asked")
+// ErrNobodyHolds is returned by Target.Hold with --local, where no other host is reachable.
+var ErrNobodyHolds = errors.New("with --local no other host can be contacted")
 
-// Hold makes the clients of the cluster's poolers wait until release is called, so that
-// they see no error while the leader is away. It is called only by a step's change. After
-// an error clients may not wait; the change can be made all the same.
+// Hold pauses the clients of the cluster's poolers until release is called, so that they see no errors while the leader
+// is down. Call it only while applying a change. After an error, clients might not be paused, but the change can still
+// be made.
 func (t *Target) Hold(ctx context.Context) (release func(context.Context) error, err error) {
 	if !slices.ContainsFunc(t.Peers(), Peer.Holds) {
 		return func(context.Context) error { return nil }, nil
@@ -34,44 +33,40 @@ func (t *Target) Hold(ctx context.Context) (release func(context.Context) error,
 	return func(ctx context.Context) error { return t.engine.Hold(ctx, ActionRelease) }, t.engine.Hold(ctx, ActionHold)
 }
 
-// Holds reports whether a service of the host can hold clients.
+// Holds reports whether a service on the host can pause clients.
 func (p Peer) Holds() bool {
 	return slices.ContainsFunc(p.Claims, func(c Claims) bool { return c.Holds })
 }
 
-// ActionStrike kills a service of its host, as a crash would. The host starts it again by
-// itself. Only a step with MayStrike asks for it.
+// ActionStrike kills a service on its host to simulate a crash. The host restarts the service by itself. Only a step
+// with MayStrike may request it.
 const ActionStrike = "strike"
 
-// Strike has another host of the cluster carry out ActionStrike: of those on which it is due,
-// the first by rank. It is called only by a step's change. The error says why nothing was
-// killed.
+// Strike kills a service on another host of the cluster: it runs ActionStrike on the lowest-ranked host on which that
+// is due. Call it only while applying a change. An error explains why nothing was killed.
 func (t *Target) Strike(ctx context.Context) error { return t.engine.Hold(ctx, ActionStrike) }
 
-// ErrNobodyOutside is the error of Target.Reach where the run is controlled from the host
-// itself (--local), so that nobody can tell whether others still reach it.
+// ErrNobodyOutside is returned by Target.Reach with --local, where reachability from outside cannot be tested.
 var ErrNobodyOutside = errors.New("this run is controlled from the host itself")
 
-// Reach asks the controller to connect to this host anew, and returns nil when it could.
-// The connection over which the host asks proves nothing: a firewall lets go on what has
-// begun. It is called only by a step's change.
+// Reach asks the controller to open a new connection to this host, and returns nil on success. The existing connection
+// proves nothing, because firewalls allow established connections. Call it only while applying a change.
 func (t *Target) Reach(ctx context.Context) error { return t.engine.Reach(ctx) }
 
-// Conducting is an Engine that has what steps of procedures need.
+// Conducting is an Engine that supports the steps of procedures.
 type Conducting interface {
 	EndRun()
 	Offer(files []string)
 	Fetch(ctx context.Context, host string, number int) ([]byte, error)
 }
 
-// ErrNoRelay is the error of Target.Fetch where no other host can be asked.
-var ErrNoRelay = errors.New("this run relays nothing between hosts")
+// ErrNoRelay is returned by Target.Fetch when no other host can be contacted.
+var ErrNoRelay = errors.New("this run cannot relay files between hosts")
 
-// MostRelayed is the size in bytes of a file that Target.Offer takes.
+// MostRelayed is the maximum size in bytes of a file passed to Target.Offer.
 const MostRelayed = 4 << 20
 
-// EndRun leaves out the plays after this one, without a failure. It is for a step with the scope OneCluster
-// or BothSides.
+// EndRun skips the plays after this one, without a failure. It is for steps with the scope OneCluster or BothSides.
 func (t *Target) EndRun() {
 	if engine, can := t.engine.(Conducting); can {
 		engine.EndRun()
@@ -85,8 +80,8 @@ func (t *Target) Offer(files []string) {
 	}
 }
 
-// Fetch returns a file that another host has offered, by its place in the offer. It goes through the controller, so
-// hosts need no way to each other. It is called only by a step's change.
+// Fetch returns a file that another host has offered, by its index in the offer. The controller relays it, so the hosts
+// need no connection to each other. Call it only while applying a change.
 func (t *Target) Fetch(ctx context.Context, host string, number int) ([]byte, error) {
 	if engine, can := t.engine.(Conducting); can {
 		return engine.Fetch(ctx, host, number)

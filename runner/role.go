@@ -7,39 +7,36 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Role is a section of the inventory that can bring its own host to the state
-// that the section describes. The struct is the section: its fields are the
-// keys, New fills in the defaults. A role touches only its own host.
+// Role is an inventory section that can bring its host to the state it describes. The struct's fields are the section's
+// keys, and Entry.New fills in the defaults. A role changes only its own host.
 type Role interface {
-	// Validate reports problems of the section; it sees no machine. It is
-	// called on the controller for every host before any is contacted.
+	// Validate reports problems in the section, without access to the machine. The controller calls it for every host
+	// before contacting any.
 	Validate(v *View)
 	// Apply brings the host to the state that the section describes. It never
 	// restarts a running service that others depend on: that is an Action.
 	Apply(ctx context.Context, t *Target) error
 }
 
-// Optional is a role that a host of its group may do without: nothing of it runs there,
-// and nobody sees it in the plays.
+// Optional is a role that some hosts of its group do not need. On those hosts it neither runs nor appears in the plays.
 type Optional interface {
 	Wanted(v *View) bool
 }
 
-// Base is a role without a group that built-in playbooks run although the inventory has no section
-// for it, as they run preflight and os. They leave out any other such role: a program's own role
-// must not change every host unasked.
+// Base is a role without a group that built-in playbooks run even if the inventory has no section for it, like
+// preflight and os. They skip other roles that have neither, so that a custom role does not change every host by
+// default.
 type Base interface {
 	BaseRole()
 }
 
-// Wants reports whether a host has anything for a role to do.
+// Wants reports whether a role has anything to do on a host.
 func Wants(role Role, v *View) bool {
 	optional, ok := role.(Optional)
 	return !v.barred && (!ok || optional.Wanted(v))
 }
 
-// WantsAction reports whether a host has anything for an action of a role to do. "" stands
-// for the role's Apply.
+// WantsAction reports whether a role's action has anything to do on a host. The name "" stands for the role's Apply.
 func WantsAction(role Role, name string, v *View) bool {
 	if !Wants(role, v) {
 		return false
@@ -48,8 +45,8 @@ func WantsAction(role Role, name string, v *View) bool {
 	return action.Wanted == nil || action.Wanted(v)
 }
 
-// Publisher is a role that tells the roles of other hosts something. What it
-// returns is marshalled as JSON; nil publishes nothing. No Secret may be in it.
+// Publisher is a role that publishes data to the roles of other hosts. The value is marshaled as JSON and must contain
+// no Secret; nil publishes nothing.
 type Publisher interface {
 	Publish(v *View) any
 }
@@ -74,18 +71,16 @@ func ActionOf(role Role, name string) (Action, bool) {
 // Action is what a role does on demand, in a play of its own.
 type Action struct {
 	Name string
-	// Wanted, if set, reports whether the host has anything for the action to do. Nobody
-	// sees the action where it is not wanted.
+	// Wanted, if set, reports whether the action has anything to do on the host. If not, the action is not shown there.
 	Wanted func(v *View) bool
 	// OneByOne lets one host of the cluster act at a time, whatever the
 	// playbook says.
 	OneByOne bool
-	// Once ends the play after one host has acted, for an action that would make
-	// itself due on the next host: a switchover.
+	// Once ends the play after one host has acted. It is for an action that would then become due on the next host, such
+	// as a switchover.
 	Once bool
-	// Unanimous ends the run for all hosts when one of them fails or refuses. It
-	// is for checks that must pass everywhere before anything is changed. A host
-	// that cannot be reached does not count.
+	// Unanimous ends the run for all hosts when one of them fails or refuses. It is for checks that must pass everywhere
+	// before anything is changed. Unreachable hosts are ignored.
 	Unanimous bool
 	// Due returns why the action is needed on this host, or "" when it is not. An
 	// action without Due is always needed.
@@ -102,12 +97,11 @@ type Action struct {
 	// Before, if set, replaces Gate before Do. Check mode warns of what Early and
 	// Before would refuse.
 	Before func(ctx context.Context, o *Observer) error
-	// Restarts marks an action that restarts a service because of changes made
-	// earlier in the same playbook. --no-restart postpones it.
+	// Restarts marks an action that restarts a service because of changes made earlier in the same playbook. --no-restart
+	// postpones it.
 	Restarts bool
-	// Proof marks an action that tries out what all hosts have set up together.
-	// It is left out in check mode, with --local, where the state of the other
-	// hosts is not known, and after a host has failed.
+	// Proof marks an end-to-end test of what all hosts have set up. It is skipped in check mode, after a host has failed,
+	// and with --local, where the state of the other hosts is unknown.
 	Proof bool
 	// Alike returns values that must be the same on all hosts of the cluster in
 	// this play, such as the version that would be installed. If they differ, the
@@ -126,73 +120,71 @@ type Action struct {
 	Signs bool
 	// Deprecated: declare a Procedure with the scope MayStrike.
 	Strikes bool
-	// Needs, if set, reports what the section lacks for this action. It sees no machine,
+	// Needs, if set, reports settings that this action requires but the section lacks. It has no access to the machine,
 	// and is called for every host of the play before any is contacted.
 	Needs func(v *View)
-	// Takes are the variables of -e that the action reads in Observer.Given.
+	// Takes lists the -e variables that the action reads from Observer.Given.
 	Takes []Variable
 	// Settle is how long Gate may take to pass after Do; 0 is 2 minutes.
 	Settle time.Duration
 	Do     func(ctx context.Context, t *Target) error
-	// Show is set in place of Do by an action that only looks. What it cannot see is a
-	// fault of its status; an error is one more.
-	// It knows no secrets: whoever looks may not have them.
+	// Show replaces Do in a read-only action. Anything it cannot read becomes a fault in its status, and so does a
+	// returned error. It gets no secrets, because the user may not have access to them.
 	Show func(ctx context.Context, o *Observer) (Status, error)
-	// SameVersion marks a status whose FactVersion must be the same on all hosts of a cluster: they
-	// speak only with their own version.
+	// SameVersion marks a status whose FactVersion must be equal on all hosts of a cluster, because different versions are
+	// incompatible.
 	SameVersion bool
 }
 
-// Variable is a variable that the operator gives an action: -e to=db2. An
-// optional one counts only where the playbook's entry names it below `with`, so
-// that a variable meant for one playbook (force) has no effect in another.
+// Variable is a variable that the operator passes to an action: -e to=db2. An optional variable takes effect only if
+// the playbook's entry lists it under `with`, so that a variable meant for one playbook (force) has no effect in
+// another.
 type Variable struct {
 	Name     string
 	What     string // its meaning, for a message: "the host to remove"
 	Required bool
 	// Consent marks the variable that Consent() returns. A playbook need not name it in `with`.
 	Consent bool
-	// Unless names a variable with which the run needs no consent, since it interrupts nothing.
+	// Unless names a variable that makes consent unnecessary, because the run then interrupts nothing.
 	Unless string
-	// Departs marks the name of a host that leaves the cluster. The run does not
-	// fail if that host cannot be reached.
+	// Departs marks a variable that names a host to remove from the cluster. The run does not fail if that host is
+	// unreachable.
 	Departs bool
-	// Survives marks the name of a cluster or a site that takes over. The run does not fail if hosts outside it
-	// cannot be reached.
+	// Survives marks a variable that names the cluster or site to fail over to. The run does not fail if hosts outside it
+	// are unreachable.
 	Survives bool
-	// GoesOn names the variable that continues an interrupted run. The operator
-	// gives it instead of this one, with the time at which that run began.
+	// GoesOn names the variable that resumes an interrupted run. The operator passes it instead of this one, set to the
+	// start time of that run.
 	GoesOn string
-	// Valid returns an error for a value that makes no sense. It sees no machine,
-	// and is called for every host of the play before any is contacted.
+	// Valid returns an error for an invalid value. It has no access to the machine, and is called for every host of the
+	// play before any is contacted.
 	Valid func(v *View, value string) error
 }
 
-// SecretValidator is a role that checks its secrets too. Validate does not know
-// them, because secrets are read last, and only for the hosts of the run.
+// SecretValidator is a role that also validates its secrets. Validate cannot do that, because secrets are read last,
+// and only for the hosts of the run.
 type SecretValidator interface {
 	ValidateSecrets(v *View)
 }
 
-// Postponer is a role whose section can say that restarts wait for an operator.
+// Postponer is a role whose section can postpone restarts until an operator runs them.
 type Postponer interface {
 	PostponesRestarts() bool
 }
 
-// TurnKeeper is the role that keeps a cluster's turn. The turn is a lease that
-// only one host of the cluster can hold at a time, however the run was started.
+// TurnKeeper is the role that provides a cluster's maintenance lock. The lock is a lease that only one host of the
+// cluster can hold at a time, however the run was started.
 type TurnKeeper interface {
-	// TakeTurn waits until this host holds the turn. rank is this host's place
-	// among those that wait at the same time. The returned context ends when the
-	// turn is found to be lost. TakeTurn writes to the cluster's store through the
-	// host, not as a step, and is never called in check mode.
+	// TakeTurn waits until this host holds the maintenance lock. rank orders the hosts that wait at the same time. The
+	// returned context is canceled when the lock is found to be lost. TakeTurn writes to the cluster's store directly
+	// through h, not as a step, and is never called in check mode.
 	TakeTurn(ctx context.Context, t *Target, h modules.Host, what string, rank int) (held context.Context, turn Turn, err error)
 }
 
-// Turn is a turn that this host holds until it calls Release.
+// Turn is the maintenance lock, which this host holds until it calls Release.
 type Turn struct {
-	// Confirm asks the store, just before a step, whether this host still holds
-	// the turn. A host that was frozen for a while may not have noticed the loss.
+	// Confirm checks with the store, just before a step, that this host still holds the lock. A host that was frozen for a
+	// while may have lost it without noticing.
 	Confirm func(ctx context.Context) error
 	Release func()
 }

@@ -2,19 +2,19 @@ package runner
 
 import "context"
 
-// Side is what a cluster that has a partner is at the moment. The controller asks both, since they may not reach
-// each other.
+// Side is the current state of a cluster that has a partner. The controller queries both clusters, since they may be
+// unable to reach each other.
 type Side struct {
 	// Primary is the host that accepts writes; "" for none.
 	Primary string `json:"primary,omitempty"`
-	// Epoch rises with each failover between the two.
+	// Epoch increases with each failover between the two clusters.
 	Epoch int64 `json:"epoch,omitempty"`
-	// Settings are those of the primary's server, in a run with the scope BothSides.
+	// Settings holds the primary's server settings, in a run with the scope BothSides.
 	Settings map[string]string `json:"settings,omitempty"`
 }
 
-// SideReporter is the role that knows whether a cluster accepts writes.
+// SideReporter is the role that determines whether a cluster accepts writes.
 type SideReporter interface {
-	// Side is asked of a role without its section, on any host, before the first play. It gives up within seconds.
+	// Side is called before the first play, on any host, without the role's section. It times out within seconds.
 	Side(ctx context.Context, o *Observer, withSettings bool) Side
 }

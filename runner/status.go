@@ -1,31 +1,30 @@
 package runner
 
-// Status is what a role says of its service on a host, for the operator to see.
+// Status is what a role reports to the operator about its service on a host.
 type Status struct {
 	// Facts are the columns of the service's table, in their order.
 	Facts []Fact
-	// Faults say what is not well, and what to do.
+	// Faults describe what is unhealthy, and what to do.
 	Faults []string
-	// Causes are faults from which those of other services and hosts may follow, such as a
-	// full disk. The operator sees them first.
+	// Causes are faults that may explain faults of other services and hosts, such as a full disk. They are shown first.
 	Causes []string
-	// Others are the faults of other clusters in the run that the host watches, by cluster.
+	// Others holds the faults of other clusters in the run that this host monitors, by cluster.
 	Others map[string][]string
-	// Notes are worth knowing of the whole cluster, and no faults. The operator sees equal ones once.
+	// Notes are information about the whole cluster, not faults. Duplicates are shown once.
 	Notes []Note
 }
 
-// Note is a sentence about a cluster: it survives the loss of a site.
+// Note is a statement about a cluster, for example that it survives the loss of a site.
 type Note struct {
 	Subject, Text string
-	// Figures say the same for programs.
+	// Figures hold the same information in machine-readable form.
 	Figures map[string]int64
 }
 
-// Fact is one thing that is so at the moment: the role is leader.
+// Fact is a current property of a service, for example role = leader.
 type Fact struct{ Name, Value string }
 
-// FactVersion is the name of the fact that tells the version of a service.
+// FactVersion is the name of the fact that holds a service's version.
 const FactVersion = "version"
 
 // Add adds a fact, unless it has no value.
@@ -38,15 +37,15 @@ func (s *Status) Add(name, value string) {
 // Monitors is the group of the hosts that collect the cluster's metrics.
 const Monitors = "monitor"
 
-// Endpoint is where a service gives its metrics, in Prometheus's text format.
+// Endpoint is where a service exposes its metrics, in Prometheus's text format.
 type Endpoint struct {
 	Job     string  `json:"job"`
 	Address Address `json:"address"`
 	Path    string  `json:"path,omitempty"` // "" is /metrics
-	// Password is set where the service asks for the password of monitoring. The others
-	// are not sent it: some speak plain text.
+	// Password is set if the service requires the monitoring password. Other services are not sent it, because some do not
+	// use TLS.
 	Password bool `json:"password,omitempty"`
-	// Certificate is the name in the service's certificate, where that is not for the address.
+	// Certificate is the name in the service's certificate, if the certificate does not cover the address.
 	Certificate string `json:"certificate,omitempty"`
 	// Labels are added to all of its metrics.
 	Labels map[string]string `json:"labels,omitempty"`

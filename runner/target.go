@@ -21,7 +21,7 @@ type Facts struct {
 	Kernel    string
 	CPUs      int
 	Memory    int64 // bytes
-	Container bool  // no machine of its own: some kernel settings cannot be written
+	Container bool  // runs in a container: some kernel settings cannot be written
 	Addresses []netip.Addr
 }
 
@@ -30,7 +30,7 @@ type Observer struct {
 	*View
 	modules.Reader
 	Facts Facts
-	// Given has the variables of -e for the actions of this run.
+	// Given holds the -e variables for the actions of this run.
 	Given map[string]string
 	// Operator is who runs pgrun, and where.
 	Operator string
@@ -42,53 +42,49 @@ type Observer struct {
 	Completes bool
 	// NoRestart is true if the run has --no-restart.
 	NoRestart bool
-	// Unattended is true if an instance of EC2 configures itself: nobody has said that a silent host is gone.
+	// Unattended is true if an EC2 instance configures itself, so no operator has confirmed that an unresponsive host is
+	// gone.
 	Unattended bool
 	// Tagged is true if the run has --tags or --skip-tags, so that checks of other roles may not have run.
 	Tagged bool
-	// Failed names the hosts of the cluster that had failed in this run when the role
-	// began: what only they could bring about does not come.
+	// Failed names the hosts of the cluster that had already failed in this run when the role started. Do not wait for
+	// anything that only they could do.
 	Failed []string
-	// LeftMeanwhile, if set, names hosts that have left the run since then. A wait asks it through AllLeft.
+	// LeftMeanwhile, if set, returns the hosts that have left the run since then. Waits use it through AllLeft.
 	LeftMeanwhile func() []string
-	// PartnerSide is what the cluster's partner was when the run began, if the run reaches both.
+	// PartnerSide is the partner cluster's state at the start of the run, if the run reaches both clusters.
 	PartnerSide Side
-	// Installations returns the packages of the roles that this run applies to the
-	// host, or the error of the first that refuses it.
+	// Installations returns the packages of the roles that this run applies to the host, or the first role's error.
 	Installations func(ctx context.Context) ([]modules.Module, error)
 }
 
-// Engine carries out the steps of a Target. Package engine implements it.
+// Engine executes the steps of a Target. Package engine implements it.
 type Engine interface {
-	// Ensure checks a module and applies its change; in check mode it only
-	// says what would change.
+	// Ensure checks a module and applies its change; in check mode it only reports what would change.
 	Ensure(ctx context.Context, m modules.Module) error
-	// Skip tells that a step was skipped and why.
+	// Skip reports that a step was skipped, and why.
 	Skip(ctx context.Context, step, why string)
-	// Pending reports whether a step that check mode left out may be the reason
-	// why a read of this role fails.
+	// Pending reports whether a change that check mode did not apply may explain a failed read by this role.
 	Pending() bool
 	// Hide keeps values out of every diff, log and error from now on.
 	Hide(values ...string)
-	// Warn tells what the operator should see though the run succeeds.
+	// Warn shows the operator a warning, even if the run succeeds.
 	Warn(what string)
-	// Foresee tells check mode what a change on another host would lead to here.
+	// Foresee records in check mode how a change on another host would affect this one.
 	Foresee(f modules.Foreseen)
 	// Again asks for this host to act once more after the others.
 	Again()
-	// Plan tells what would interrupt a service, and how long clients could not
-	// write.
+	// Plan reports a planned service interruption and the expected write downtime.
 	Plan(what string, outage time.Duration)
 	// Report adds a line to the report at the end of the run.
 	Report(done string, outage time.Duration)
-	// Measured adds a line to that report, with the figures in it.
+	// Measured adds a line with machine-readable figures to that report.
 	Measured(done string, figures map[string]int64)
 	// Sign asks for a certificate.
 	Sign(ctx context.Context, request SigningRequest) ([]byte, error)
-	// Reach asks the controller to connect to this host anew.
+	// Reach asks the controller to open a new connection to this host.
 	Reach(ctx context.Context) error
-	// Hold asks the poolers of the cluster for ActionHold or ActionRelease, or one other host
-	// for ActionStrike.
+	// Hold runs ActionHold or ActionRelease on the cluster's poolers, or ActionStrike on one other host.
 	Hold(ctx context.Context, action string) error
 }
 
@@ -96,31 +92,31 @@ type Engine interface {
 type Target struct {
 	*Observer
 	Check    bool          // report what would change, change nothing
-	Patience time.Duration // how long to wait for a state that depends on other hosts
+	Patience time.Duration // timeout for a state that depends on other hosts
 
 	engine Engine
 }
 
-// NewTarget returns a Target whose steps the engine carries out.
-func NewTarget(o *Observer, engine Engine, check bool, patience time.Duration) *Target {
-	return &Target{Observer: o, engine: engine, Check: check, Patience: patience}
+// NewTarget returns a Target whose steps the engine executes.
+func NewTarget(o *Observer, engine Engine, check bool, timeout time.Duration) *Target {
+	return &Target{Observer: o, engine: engine, Check: check, Patience: timeout}
 }
 
-// Ensure carries out the modules in order and stops at the first that fails.
+// Ensure executes the modules in order and stops at the first failure.
 func (t *Target) Ensure(ctx context.Context, list ...modules.Module) error {
 	for _, m := range list {
 		if err := ctx.Err(); err != nil {
 			return context.Cause(ctx)
 		}
-		if err := t.engine.Ensure(ctx, t.prepared(m)); err != nil {
+		if err := t.engine.Ensure(ctx, t.withRunDefaults(m)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// prepared fills in the fields of a module that depend on the run.
-func (t *Target) prepared(m modules.Module) modules.Module {
+// withRunDefaults fills in the fields of a module that depend on the run.
+func (t *Target) withRunDefaults(m modules.Module) modules.Module {
 	switch m := m.(type) {
 	case modules.Until:
 		if m.Deadline == 0 {
@@ -129,15 +125,16 @@ func (t *Target) prepared(m modules.Module) modules.Module {
 		return m
 	case modules.Service:
 		m.Foreign = func(dropIn string) {
-			t.Warn("%s on %s has the drop-in %s, which pgrun did not write: it can overrule what pgrun sets for the service; "+
-				"take it out if nobody needs it, and run `systemctl daemon-reload`", modules.UnitName(m.Name), t.Host.Name, dropIn)
+			t.Warn("%s on %s has the drop-in %s, which pgrun did not write: it can override pgrun's settings for the "+
+				"service; remove it if it is not needed, and run `systemctl daemon-reload`", modules.UnitName(m.Name), t.Host.Name,
+				dropIn)
 		}
 		return m
 	}
 	return m
 }
 
-// Skip tells the operator that a step was left out, and why.
+// Skip reports that a step was skipped, and why.
 func (t *Target) Skip(ctx context.Context, step, why string) { t.engine.Skip(ctx, step, why) }
 
 // Hide keeps derived secrets (a SCRAM verifier) out of diffs, logs and errors.
@@ -152,15 +149,14 @@ func (t *Target) Report(done string, outage time.Duration) { t.engine.Report(don
 // Measured adds a line to the report at the end of the run. Programs read its figures.
 func (t *Target) Measured(done string, figures map[string]int64) { t.engine.Measured(done, figures) }
 
-// Warn shows the operator something at the end of a run that succeeds: a step
-// that was not done, or a setting that differs from the inventory and stays
-// that way. A warning that several hosts give is shown once.
+// Warn shows a warning at the end of a successful run, for example about a step that was not done or a setting that
+// still differs from the inventory. Identical warnings from several hosts are shown once.
 func (t *Target) Warn(format string, args ...any) { t.engine.Warn(fmt.Sprintf(format, args...)) }
 
-// ActionComplete names the action that does, after the restarts, what had to wait for them.
+// ActionComplete names the action that runs after the restarts and finishes the work that depended on them.
 const ActionComplete = "complete"
 
-// AfterRestart says that a step has to wait for a restart. That is a warning, unless this run tries it again.
+// AfterRestart reports that a step has to wait for a restart. It warns unless this run retries the step.
 func (t *Target) AfterRestart(ctx context.Context, step, why string) {
 	switch {
 	case !t.Completes:
@@ -172,32 +168,30 @@ func (t *Target) AfterRestart(ctx context.Context, step, why string) {
 	}
 }
 
-// Foresee tells check mode what this host would see after a change that another
-// host of the run would make. The steps after this one then see it.
+// Foresee records in check mode what this host would see after a change on another host of the run. Later steps see
+// that state.
 func (t *Target) Foresee(f modules.Foreseen) { t.engine.Foresee(f) }
 
 // Again asks for this host to act once more when all others have acted.
 func (t *Target) Again() { t.engine.Again() }
 
-// Plan tells in check mode what would interrupt a service on this host. The
-// plan is shown in the order in which the run would act. outage is how long
-// clients could not write; 0 is not at all.
+// Plan reports in check mode a planned service interruption on this host. The plan is shown in run order. outage is the
+// expected write downtime; 0 means none.
 func (t *Target) Plan(outage time.Duration, format string, args ...any) {
 	if t.Check {
 		t.engine.Plan(fmt.Sprintf(format, args...), outage)
 	}
 }
 
-// Known calls read, which may depend on the steps before it, and returns
-// whether it succeeded. In check mode a read may fail because an earlier step
-// was left out. It is then shown as a skipped step and is not an error.
+// Known calls read, which may depend on earlier steps, and reports whether it succeeded. In check mode a read may fail
+// because an earlier change was not applied; it is then shown as a skipped step instead of an error.
 func (t *Target) Known(ctx context.Context, what string, read func(ctx context.Context) error) (bool, error) {
 	err := read(ctx)
 	if err == nil {
 		return true, nil
 	}
 	if t.Check && t.engine.Pending() && ctx.Err() == nil {
-		t.Skip(ctx, what, "not known before the steps above are made")
+		t.Skip(ctx, what, "unknown until the steps above are applied")
 		return false, nil
 	}
 	return false, fmt.Errorf("%s: %w", what, err)
@@ -206,7 +200,7 @@ func (t *Target) Known(ctx context.Context, what string, read func(ctx context.C
 // EndsForAll is the hint for a unanimous action that refuses in the middle of site.yml.
 const EndsForAll = "the run ends here for all its hosts: if the inventory has other clusters, run site.yml for them with --limit"
 
-// FailureError is an error with the kind of failure that it leads to.
+// FailureError is an error with a failure kind.
 type FailureError struct {
 	Kind string // KindUnreachable, for example
 	Hint string // what the operator can do; may be empty
@@ -220,13 +214,12 @@ func (e *FailureError) Unwrap() error { return e.Err }
 // ErrUnreachable matches a FailureError of KindUnreachable in errors.Is.
 var ErrUnreachable = errors.New("unreachable")
 
-// Is reports whether the target is ErrUnreachable, and the host could not be reached.
+// Is reports whether target is ErrUnreachable and the kind is KindUnreachable.
 func (e *FailureError) Is(target error) bool {
 	return target == ErrUnreachable && e.Kind == KindUnreachable
 }
 
-// Unreached names those of the peers that this run does not reach: --limit excludes them, or
-// they have failed.
+// Unreached returns the names of the peers that --limit excludes or that have failed in this run.
 func (o *Observer) Unreached(peers []Peer) []string {
 	var names []string
 	for _, p := range peers {
@@ -237,7 +230,7 @@ func (o *Observer) Unreached(peers []Peer) []string {
 	return names
 }
 
-// AllLeft reports whether all of the peers have left the run by now, so that nobody need wait for them.
+// AllLeft reports whether all of the peers have left the run, so that waiting for them is pointless.
 func (o *Observer) AllLeft(peers []Peer) bool {
 	left := o.Failed
 	if o.LeftMeanwhile != nil {

@@ -8,24 +8,24 @@ import (
 	"slices"
 )
 
-// Peer is a host of the cluster as the others know it.
+// Peer is a host as the other hosts of its cluster see it.
 type Peer struct {
 	Name    string     `json:"name"`
 	Address netip.Addr `json:"address"` // where cluster members reach it
 	Groups  []string   `json:"groups,omitempty"`
-	// Second is the IP address that pgrun logs in to, where that is another one than Address.
+	// Second is the IP address that pgrun logs in to, if it differs from Address.
 	Second netip.Addr `json:"second,omitzero"`
 	// GuestOf names the host of another cluster whose machine this one uses; "" for none.
 	GuestOf string `json:"guest_of,omitempty"`
-	// Site is where the host stands: a data centre, or a region. "" if the inventory does not say.
+	// Site is the host's data centre or region; "" if the inventory does not set one.
 	Site string `json:"site,omitempty"`
-	// Instance is the ID of the host's machine on EC2; "" if the inventory does not come from there.
+	// Instance is the host's EC2 instance ID; "" if the inventory does not come from EC2.
 	Instance string `json:"instance,omitempty"`
-	// Former has the addresses of earlier instances of that name, which EC2 has reported as terminated.
+	// Former lists the addresses of earlier instances with this name that EC2 reports as terminated.
 	Former []netip.Addr `json:"former,omitempty"`
-	// Parked is set while a procedure keeps the host out of service (Journal.Parked). Only workers know it.
+	// Parked is set while a procedure keeps the host out of service (Journal.Parked). It is set only on workers.
 	Parked bool `json:"-"`
-	// Told has what its roles publish, by role. Use Published to read it.
+	// Told holds the data published by the host's roles, by role. Use Published to read it.
 	Told map[string]json.RawMessage `json:"told,omitempty"`
 	// Claims has the claims of its roles, in the registry's order.
 	Claims []Claims `json:"claims,omitempty"`
@@ -34,8 +34,8 @@ type Peer struct {
 // In reports whether the peer is in a group.
 func (p Peer) In(group string) bool { return slices.Contains(p.Groups, group) }
 
-// SecondIn returns Second, and whether that lies in one of the networks while Address lies in none:
-// whoever is in them may not reach Address.
+// SecondIn returns Second, and whether the networks contain Second but not Address. Clients in those networks may be
+// unable to reach Address.
 func (p Peer) SecondIn(networks []netip.Prefix) (netip.Addr, bool) {
 	in := func(address netip.Addr) bool {
 		return slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(address) })
@@ -65,13 +65,12 @@ func Published[T any](p Peer, role string) (T, bool) {
 		return value, false
 	}
 	if err := json.Unmarshal(raw, &value); err != nil {
-		panic(fmt.Sprintf("role %s publishes another type than is read: %v", role, err))
+		panic(fmt.Sprintf("role %s publishes a different type than the caller reads: %v", role, err))
 	}
 	return value, true
 }
 
-// Peers are the hosts of a cluster by group, in the inventory's order; "" has
-// all of them.
+// Peers holds the hosts of a cluster by group, in inventory order. The key "" holds all of them.
 type Peers map[string][]Peer
 
 // NewPeers returns hosts by group.
@@ -101,7 +100,7 @@ type View struct {
 	Cluster string
 	// Watch is what the host knows of other clusters.
 	Watch Watch
-	// Memo is shared by the views of the cluster's hosts; without one PerCluster keeps nothing.
+	// Memo is shared by the views of the cluster's hosts. If it is nil, PerCluster does not cache.
 	Memo *Memo
 
 	barred   bool // the role does not run on guests, and the host is one
@@ -117,14 +116,14 @@ func NewView(cluster string, host Peer, peers []Peer, sections map[string]Role, 
 	return &View{Host: host, Cluster: cluster, peers: NewPeers(peers), sections: sections, report: report}
 }
 
-// Group returns a copy of the cluster's hosts in a group, in the inventory's order. What is asked
-// for every host, as Validate and Claims are, uses Size, Each, First and PerCluster instead.
+// Group returns a copy of the cluster's hosts in a group, in inventory order. Code that runs for every host, such as
+// Validate and Claims, should avoid the copy by using Size, Each, First or PerCluster.
 func (v *View) Group(name string) []Peer { return slices.Clone(v.peers[name]) }
 
 // Size returns how many of the cluster's hosts are in a group.
 func (v *View) Size(group string) int { return len(v.peers[group]) }
 
-// Each yields the cluster's hosts in a group, in the inventory's order; "" has all of them.
+// Each yields the cluster's hosts in a group, in inventory order. The group "" contains all hosts.
 func (v *View) Each(group string) iter.Seq[Peer] { return slices.Values(v.peers[group]) }
 
 // First returns the first host of a group, and the zero Peer if it has none.
@@ -138,7 +137,7 @@ func (v *View) First(group string) Peer {
 // Has reports whether a host of that name is in a group.
 func (v *View) Has(group, name string) bool { return v.Place(group, name) >= 0 }
 
-// Place returns that of a host in a group, from 0; -1 if it is not in it.
+// Place returns the zero-based index of a host in a group, or -1.
 func (v *View) Place(group, name string) int {
 	type places string
 	return PerCluster(v, places(group), func() map[string]int {
@@ -154,9 +153,8 @@ func (v *View) Place(group, name string) int {
 // inventory's order.
 func (v *View) Peers() []Peer { return v.Group("") }
 
-// Problem reports an error in a key of the role's section. The message says
-// what to write instead. key is relative to the section: "ttl",
-// "databases[0].name".
+// Problem reports an error in a key of the role's section. The message should explain what to write instead. key is
+// relative to the section: "ttl", "databases[0].name".
 func (v *View) Problem(key, format string, args ...any) {
 	if v.report != nil {
 		v.report(key, fmt.Sprintf(format, args...), false)

@@ -12,23 +12,22 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Access is how clients get into a cluster.
+// Access describes how clients connect to a cluster.
 type Access struct {
 	Cluster string
-	// Writes and Reads are the addresses for each, of which a client tries one after
-	// the other.
+	// Writes and Reads are the read-write and read-only endpoints. A client tries them in order.
 	Writes, Reads []runner.Door
 	Logins        []runner.Login
-	// Authority is the certificate in PEM by which clients verify the servers, or "".
+	// Authority is the CA certificate (PEM) that clients verify the servers with, or "".
 	Authority string
-	// Apart is set where clients connect to the servers themselves, which listen in another network than theirs.
+	// Apart is set if clients connect directly to the servers, but the servers listen in a different network.
 	Apart bool
-	// Partner is the cluster's standby or its source, either of which may take the writes; "" for none.
+	// Partner is the standby or source cluster, which may be the one that accepts writes; "" for none.
 	Partner string
 }
 
-// AccessTo returns how clients get into each cluster of the inventory, in its order.
-// With secrets, the logins have their passwords.
+// AccessTo returns the connection details of each cluster, in inventory order. If secrets is set, the logins include
+// their passwords.
 func AccessTo(ctx context.Context, inv *inventory.Inventory, registry runner.Registry, secrets bool, problems *config.Problems) []Access {
 	f := resolveAll(inv, registry, problems)
 	var list []Access
@@ -41,33 +40,33 @@ func AccessTo(ctx context.Context, inv *inventory.Inventory, registry runner.Reg
 		if !known {
 			i = len(list)
 			places[m.cluster] = i
-			list = append(list, Access{Cluster: m.cluster, Writes: f.doors(m, runner.DoorWrites), Reads: f.doors(m, runner.DoorReads)})
+			list = append(list, Access{Cluster: m.cluster, Writes: f.bestEndpoints(m, runner.DoorWrites),
+				Reads: f.bestEndpoints(m, runner.DoorReads)})
 		}
 		list[i].Partner = f.partners[m.cluster]
-		list[i].Apart = list[i].Apart || apart(m.peer, list[i].Writes)
+		list[i].Apart = list[i].Apart || isSeparateNetwork(m.peer, list[i].Writes)
 		if len(list[i].Logins) == 0 {
-			list[i].Logins = f.logins(ctx, m, secrets)
+			list[i].Logins = f.findLogins(ctx, m, secrets)
 		}
 		if list[i].Authority == "" {
-			list[i].Authority = f.authority(m)
+			list[i].Authority = f.caCertificate(m)
 		}
 	}
 	return list
 }
 
-// doors returns the best doors of a cluster for a purpose: an address that moves
-// with its balancer before those of the balancers, and the servers where there are
-// none.
-func (f *fleet) doors(m *member, purpose string) []runner.Door {
+// bestEndpoints returns a cluster's preferred endpoints for a purpose: a virtual IP if there is one, else the load
+// balancers, else the servers.
+func (f *fleet) bestEndpoints(m *member, purpose string) []runner.Door {
 	var doors []runner.Door
 	seen := map[runner.Door]bool{}
 	for _, p := range f.clusters[m.cluster][""] {
-		if door, ok := clientDoor(p, purpose); ok && !seen[door] {
+		if door, ok := clientEndpoint(p, purpose); ok && !seen[door] {
 			doors, seen[door] = append(doors, door), true
 		}
 	}
 	if len(doors) == 0 && purpose != runner.DoorServer {
-		return f.doors(m, runner.DoorServer)
+		return f.bestEndpoints(m, runner.DoorServer)
 	}
 	if len(doors) == 0 {
 		return nil
@@ -76,18 +75,18 @@ func (f *fleet) doors(m *member, purpose string) []runner.Door {
 	return slices.DeleteFunc(doors, func(d runner.Door) bool { return d.Compare(best) < 0 })
 }
 
-// apart reports whether clients are sent to the server of a peer, and are in its second network.
-func apart(p runner.Peer, writes []runner.Door) bool {
+// isSeparateNetwork reports whether clients connect directly to the peer's server but are in its second network.
+func isSeparateNetwork(p runner.Peer, writes []runner.Door) bool {
 	door, serves := p.Door(runner.DoorServer)
 	if !serves || len(writes) == 0 || writes[0].Purpose != runner.DoorServer {
 		return false
 	}
-	_, second := p.SecondIn(visitors(p, door))
+	_, second := p.SecondIn(allowedNetworks(p, door))
 	return second
 }
 
-// visitors returns the networks that a door is open to.
-func visitors(p runner.Peer, door runner.Door) []netip.Prefix {
+// allowedNetworks returns the networks that may connect to an endpoint.
+func allowedNetworks(p runner.Peer, door runner.Door) []netip.Prefix {
 	var networks []netip.Prefix
 	for _, port := range p.Ports() {
 		if port.Number == door.Port {
@@ -97,15 +96,15 @@ func visitors(p runner.Peer, door runner.Door) []netip.Prefix {
 	return networks
 }
 
-// clientDoor returns the best door of a peer. Where the members' address is outside the clients'
-// networks and the balancer listens on another one inside them, the door has that one.
-func clientDoor(p runner.Peer, purpose string) (runner.Door, bool) {
+// clientEndpoint returns the peer's preferred endpoint. If the cluster address is outside the client networks and the
+// load balancer also listens inside them, the endpoint uses that address instead.
+func clientEndpoint(p runner.Peer, purpose string) (runner.Door, bool) {
 	door, ok := p.Door(purpose)
 	if !ok || door.Shared || purpose == runner.DoorServer {
 		return door, ok
 	}
-	networks := visitors(p, door)
-	// Certificates have the addresses of all doors for writes.
+	networks := allowedNetworks(p, door)
+	// The certificates cover the addresses of all write endpoints.
 	for _, other := range append([]runner.Door{door}, p.Doors(runner.DoorWrites)...) {
 		if slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(other.Address) }) {
 			door.Address = other.Address
@@ -115,9 +114,8 @@ func clientDoor(p runner.Peer, purpose string) (runner.Door, bool) {
 	return door, true
 }
 
-// authority returns the certificate by which clients verify the server of a host, if
-// they reach it by TLS.
-func (f *fleet) authority(m *member) string {
+// caCertificate returns the CA certificate that clients verify a host's server with, or "" without TLS.
+func (f *fleet) caCertificate(m *member) string {
 	if door, ok := m.peer.Door(runner.DoorServer); !ok || door.Plain || len(m.peer.Certificates()) == 0 {
 		return ""
 	}
@@ -129,8 +127,8 @@ func (f *fleet) authority(m *member) string {
 	return ""
 }
 
-// logins returns those that the roles of a host's group know.
-func (f *fleet) logins(ctx context.Context, m *member, secrets bool) []runner.Login {
+// findLogins returns the database logins defined by the host's roles.
+func (f *fleet) findLogins(ctx context.Context, m *member, secrets bool) []runner.Login {
 	for _, entry := range f.registry {
 		lister, ok := m.roles[entry.Name].(runner.LoginLister)
 		if !ok || !entry.On(m.peer) {
@@ -154,7 +152,7 @@ func (f *fleet) logins(ctx context.Context, m *member, secrets bool) []runner.Lo
 	return nil
 }
 
-// Login returns the login of a role, or the first where role is empty.
+// Login returns the login of a database role, or the first login if role is empty.
 func (a Access) Login(role string) (runner.Login, bool) {
 	i := slices.IndexFunc(a.Logins, func(l runner.Login) bool { return l.Role == cmp.Or(role, l.Role) })
 	if i < 0 {
@@ -163,15 +161,15 @@ func (a Access) Login(role string) (runner.Login, bool) {
 	return a.Logins[i], true
 }
 
-// OpenPort is a port that is the same on some hosts of a cluster.
+// OpenPort is a port that one or more hosts of a cluster listen on.
 type OpenPort struct {
 	runner.Port
 	Cluster string
 	Hosts   []string // in the inventory's order
 }
 
-// Ports returns the ports that the services of all hosts listen on, by cluster
-// and number. They are what a firewall has to let through.
+// Ports returns the ports that the services of all hosts listen on, sorted by cluster and number. A firewall must allow
+// them.
 func Ports(inv *inventory.Inventory, registry runner.Registry, problems *config.Problems) []OpenPort {
 	var ports []OpenPort
 	places := map[string]int{}

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-// A host installs the packages of the roles that the run applies to it. An action does
-// not ask for them, and tags leave roles out.
-func TestHostsAreToldWhichRolesAreApplied(t *testing.T) {
+// A host installs the packages of the roles that the run applies to it. Roles that are used only for an action, or that
+// tags exclude, do not count.
+func TestSetupListsAppliedRoles(t *testing.T) {
 	const play = `
 - {hosts: db1, roles: [cluster, {role: thing, tags: [some]}]}
 - {hosts: all, roles: [{role: thing, action: agree}]}

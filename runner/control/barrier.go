@@ -7,14 +7,14 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks"
 )
 
-// barrier is where the hosts of a batch wait for each other between tasks. Hosts take different ways through a
-// play. So it waits until each of them waits somewhere or is done, and then lets those go on that are furthest back.
+// barrier synchronizes the hosts of a batch between tasks. Hosts can take different paths through a play, so the
+// barrier waits until every host is waiting or done, then releases the hosts that are furthest behind.
 type barrier struct {
-	mu      sync.Mutex
-	hosts   []string // that still run tasks, in the order of the batch
-	waiting map[string]waiter
-	told    map[string]bool // hosts whose failure the others know of
-	lost    string          // a host that has left without that
+	mu       sync.Mutex
+	hosts    []string // still running tasks, in batch order
+	waiting  map[string]waiter
+	reported map[string]bool // hosts whose failure was reported to the others
+	lost     string          // a host that failed without the others being notified
 }
 
 type waiter struct {
@@ -23,10 +23,10 @@ type waiter struct {
 }
 
 func newBarrier(hosts []string) *barrier {
-	return &barrier{hosts: slices.Clone(hosts), waiting: map[string]waiter{}, told: map[string]bool{}}
+	return &barrier{hosts: slices.Clone(hosts), waiting: map[string]waiter{}, reported: map[string]bool{}}
 }
 
-// arrive returns where the host's answer will come; nil for a host that cannot be here.
+// arrive returns the channel that releases the host, or nil if the host is already waiting or not in the batch.
 func (b *barrier) arrive(host string, m *tasks.Meeting) <-chan tasks.Met {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -34,12 +34,12 @@ func (b *barrier) arrive(host string, m *tasks.Meeting) <-chan tasks.Met {
 		return nil
 	}
 	w := waiter{m, make(chan tasks.Met, 1)}
-	b.waiting[host], b.told[host] = w, b.told[host] || m.Failed
-	b.release()
+	b.waiting[host], b.reported[host] = w, b.reported[host] || m.Failed
+	b.releaseIfReady()
 	return w.release
 }
 
-// leave is called when a host has ended its tasks, in whatever way.
+// leave is called when a host has finished its tasks, successfully or not.
 func (b *barrier) leave(host string, failed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -47,23 +47,23 @@ func (b *barrier) leave(host string, failed bool) {
 		close(w.release)
 		delete(b.waiting, host)
 	}
-	if failed && !b.told[host] {
+	if failed && !b.reported[host] {
 		b.lost = host
 	}
 	b.hosts = slices.DeleteFunc(b.hosts, func(other string) bool { return other == host })
-	b.release()
+	b.releaseIfReady()
 }
 
-func (b *barrier) release() {
+func (b *barrier) releaseIfReady() {
 	if len(b.hosts) == 0 || len(b.waiting) < len(b.hosts) {
 		return
 	}
 	first := slices.MinFunc(b.hosts, func(x, y string) int {
 		return slices.Compare(b.waiting[x].Position, b.waiting[y].Position)
 	})
-	least := b.waiting[first].Position
+	earliest := b.waiting[first].Position
 	here := slices.DeleteFunc(slices.Clone(b.hosts), func(host string) bool {
-		return !slices.Equal(b.waiting[host].Position, least)
+		return !slices.Equal(b.waiting[host].Position, earliest)
 	})
 	var met tasks.Met
 	if b.waiting[first].Fatal {

@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Catalog is what playbooks may name: the roles of a registry, and their actions.
+// Catalog returns the roles and actions of a registry that playbooks may refer to.
 func Catalog(registry runner.Registry) playbooks.Catalog {
 	var catalog playbooks.Catalog
 	for _, entry := range registry {
@@ -29,21 +29,20 @@ func Catalog(registry runner.Registry) playbooks.Catalog {
 	return catalog
 }
 
-// expand holds the playbook against the registry and the tags, and returns it with
-// plays of roles in the place of phases.
-func expand(o Options) *playbooks.Playbook {
+// expandPlaybook validates the playbook against the registry and replaces its phases with plays of roles.
+func expandPlaybook(o Options) *playbooks.Playbook {
 	catalog := Catalog(o.Registry)
 	for i, entry := range o.Registry {
-		// The status only looks, also at roles that a playbook of the user's has applied.
-		catalog[i].Unasked = !o.Shows && unasked(entry, o.Inventory)
+		// The status is read-only, so it also covers roles that a custom playbook applied.
+		catalog[i].Unasked = !o.Shows && isUnrequested(entry, o.Inventory)
 	}
 	o.Playbook.Validate(catalog, o.Problems)
 	o.Playbook = o.Playbook.Expand(catalog)
 	return o.Playbook
 }
 
-// unasked reports whether a role is a program's own that neither a group nor a section asks for.
-func unasked(entry runner.Entry, inv *inventory.Inventory) bool {
+// isUnrequested reports whether a custom role has neither a group nor a section in the inventory.
+func isUnrequested(entry runner.Entry, inv *inventory.Inventory) bool {
 	if _, base := entry.New().(runner.Base); base || entry.Group != "" {
 		return false
 	}
@@ -57,13 +56,14 @@ func checkTags(o Options) {
 	}{{"--tags", o.Tags}, {"--skip-tags", o.SkipTags}} {
 		for _, tag := range asked.tags {
 			if near, unknown := o.Playbook.UnknownTags([]string{tag})[tag]; unknown {
-				o.Problems.Add(config.Pos{}, asked.flag, "no play or role has the tag %q%s", tag, nearTag(near, o.Playbook.Tags()))
+				o.Problems.Add(config.Pos{}, asked.flag, "no play or role has the tag %q%s", tag,
+					suggestTag(near, o.Playbook.Tags()))
 			}
 		}
 	}
 }
 
-func nearTag(near string, known []string) string {
+func suggestTag(near string, known []string) string {
 	switch {
 	case near != "":
 		return " (did you mean \"" + near + "\"?)"

@@ -12,33 +12,33 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// delegate is a worker that runs the tasks which other hosts delegate to its host. It is one of its own: the
-// host's first worker may be waiting at a barrier, or the host be no part of the run.
+// delegate is a worker that runs tasks delegated to its host. It is a separate worker because the host's main worker
+// may be waiting at a barrier, or the host may not be in the run.
 type delegate struct {
 	mu   sync.Mutex // one task at a time
 	link *link
 	err  error
 }
 
-func (r *run) takeDelegation(l *link, t *tasking, body []byte) (response, error) {
+func (r *run) handleDelegation(l *link, t *taskContext, body []byte) (response, error) {
 	var d tasks.Delegation
 	if err := json.Unmarshal(body, &d); err != nil {
-		return nil, foreign("a delegation that cannot be read")
+		return nil, protocolError("a malformed delegation")
 	}
 	if r.options.Local && !tasks.Local(d.To) {
-		return inside, nil
+		return respondNoOtherHost, nil
 	}
 	return func() ([]byte, error) {
 		bundle, files, err := t.assignment.Delegate(t.ctx, &d, t.part)
 		if err != nil {
 			return nil, err
 		}
-		return r.delegated(l, d.To, &tasking{ctx: t.ctx, files: files}, bundle)
+		return r.runDelegated(l, d.To, &taskContext{ctx: t.ctx, files: files}, bundle)
 	}, nil
 }
 
-// delegated has a host run a task for another one, and returns its outcome.
-func (r *run) delegated(from *link, host string, t *tasking, bundle []byte) ([]byte, error) {
+// runDelegated runs a task on a host on behalf of another host and returns the outcome.
+func (r *run) runDelegated(from *link, host string, t *taskContext, bundle []byte) ([]byte, error) {
 	r.mu.Lock()
 	if r.delegates[host] == nil {
 		r.delegates[host] = &delegate{}
@@ -57,8 +57,8 @@ func (r *run) delegated(from *link, host string, t *tasking, bundle []byte) ([]b
 		return nil, errors.New("the run was stopped")
 	}
 	d.link.play.Store(from.play.Load())
-	d.link.tasking.Store(t)
-	defer d.link.tasking.Store(nil)
+	d.link.taskContext.Store(t)
+	defer d.link.taskContext.Store(nil)
 	reply, err := d.link.call(t.ctx, wire.Request{Tasks: true, Body: bundle})
 	if _, here := d.link.stream.(*pipes); here {
 		r.plan.planner.Changed()
@@ -70,7 +70,7 @@ func (r *run) delegated(from *link, host string, t *tasking, bundle []byte) ([]b
 }
 
 func outcomeIn(reply wire.Reply) ([]byte, error) {
-	if failure := value(reply.Done).Failure; failure != nil {
+	if failure := valueOrZero(reply.Done).Failure; failure != nil {
 		return nil, &workerFailure{failure}
 	}
 	var ending tasks.Ending
@@ -80,7 +80,7 @@ func outcomeIn(reply wire.Reply) ([]byte, error) {
 	return json.Marshal(ending.Outcome)
 }
 
-// openDelegate starts the worker. It takes the lock of a host that is no part of the run.
+// openDelegate starts a delegate worker. The worker takes the host lock if the host is not in the run.
 func (r *run) openDelegate(ctx context.Context, from, name string) (*link, error) {
 	connection := inventory.Connection{Local: true}
 	switch host := r.options.Inventory.Host(name); {
@@ -90,7 +90,7 @@ func (r *run) openDelegate(ctx context.Context, from, name string) (*link, error
 			return nil, err
 		}
 	case !tasks.Local(name):
-		return nil, errors.New("the inventory has no host of that name")
+		return nil, errors.New("the inventory has no host with that name")
 	}
 	own := r.plan.setups[from]
 	_, inRun := r.plan.setups[name]
@@ -98,11 +98,11 @@ func (r *run) openDelegate(ctx context.Context, from, name string) (*link, error
 		Host: name, Owner: own.Owner, Check: own.Check, Patience: own.Patience, TasksOnly: true,
 		Unlocked: inRun || connection.Local || r.options.Local,
 	}
-	return r.start(ctx, connection, responders{}, nil, setup)
+	return r.startWorker(ctx, connection, responders{}, nil, setup)
 }
 
-// endDelegates ends their workers.
-func (r *run) endDelegates() {
+// closeDelegates shuts down all delegate workers.
+func (r *run) closeDelegates() {
 	r.mu.Lock()
 	delegates := r.delegates
 	r.delegates = map[string]*delegate{}
@@ -110,7 +110,7 @@ func (r *run) endDelegates() {
 	for _, d := range delegates {
 		d.mu.Lock()
 		if d.link != nil {
-			d.link.end()
+			d.link.shutdown()
 		}
 		d.mu.Unlock()
 	}

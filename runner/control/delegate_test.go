@@ -10,7 +10,7 @@ import (
 	nodes "github.com/pgrun/pgrun/internal/ansible/value"
 )
 
-// A compromised host chooses neither the task, nor its delegate, nor what the controller knows of its variables.
+// A compromised host cannot choose the task, the delegate, or the controller's copy of its variables.
 func TestAHostCannotForgeADelegation(t *testing.T) {
 	l := newTaskLab(t, "site.yml", onAll(`
 - {command: "echo {{ item }} {{ n }}", delegate_to: localhost, loop: [harmless]}
@@ -21,7 +21,7 @@ func TestAHostCannotForgeADelegation(t *testing.T) {
 	}
 	play := p.Plays[0].Play.Tasks
 	root, delegated, other := play.Root.ID, play.Root.Block[0].ID, play.Root.Block[1].ID
-	a := p.assignments[assigned{play, "a"}]
+	a := p.assignments[assignmentKey{play, "a"}]
 	for name, d := range map[string]tasks.Delegation{
 		"another task":     {To: "localhost", Chain: []tasks.Link{{Task: root}, {Task: other}}},
 		"a task inside":    {To: "localhost", Chain: []tasks.Link{{Task: root}, {Task: delegated}, {Task: other}}},

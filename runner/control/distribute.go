@@ -14,14 +14,14 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// choose finds the hosts of each play among those that the run may touch.
-func (p *Plan) choose(allowed []string) []PlannedPlay {
+// selectPlays returns the plays that the tags select, each with its hosts among the allowed ones.
+func (p *Plan) selectPlays(allowed []string) []PlannedPlay {
 	may := make(map[string]bool, len(allowed))
 	for _, name := range allowed {
 		may[name] = true
 	}
 	var plays []PlannedPlay
-	builtIn := map[string][]string{} // hosts by pattern: the many built-in plays have few
+	builtIn := map[string][]string{} // hosts by pattern: the many built-in plays share a few patterns
 	for _, play := range p.options.Playbook.Plays {
 		if play = play.Select(p.options.Tags, p.options.SkipTags); play.Empty() {
 			continue
@@ -38,19 +38,19 @@ func (p *Plan) choose(allowed []string) []PlannedPlay {
 	return plays
 }
 
-// distribute gives the hosts what the plays have for them.
-func (p *Plan) distribute(plays []PlannedPlay) {
+// assignRoles records which roles and actions each host gets from the plays.
+func (p *Plan) assignRoles(plays []PlannedPlay) {
 	p.rolesOf, p.applies, p.signs = map[string][]string{}, map[string][]string{}, map[string]bool{}
 	p.completes = map[string]bool{}
 	for _, planned := range plays {
 		p.checkGroups(planned)
-		if planned = p.wanted(planned); planned.Play.Empty() {
+		if planned = p.prunePlay(planned); planned.Play.Empty() {
 			continue
 		}
 		play := planned.Play
 		p.Plays = append(p.Plays, planned)
 		for _, entry := range play.Roles {
-			signs := entry.Action == "" || p.demands(entry, runner.MaySign)
+			signs := entry.Action == "" || p.entryHasScope(entry, runner.MaySign)
 			for _, host := range planned.Hosts {
 				p.rolesOf[host] = append(p.rolesOf[host], entry.Role)
 				if entry.Action == "" {
@@ -69,12 +69,12 @@ func (p *Plan) distribute(plays []PlannedPlay) {
 		}
 	}
 	p.addLocalhost()
-	p.addHolders()
-	p.tellOutside()
-	p.tellOwners()
+	p.addPoolerRoles()
+	p.warnUngrouped()
+	p.warnMissingOwners()
 }
 
-// addLocalhost adds the host that patterns have although the inventory does not.
+// addLocalhost adds the implicit localhost, which patterns can match although it is not in the inventory.
 func (p *Plan) addLocalhost() {
 	for _, name := range []string{"localhost", "127.0.0.1"} {
 		if p.tasked[name] && !slices.Contains(p.Hosts, name) {
@@ -83,16 +83,16 @@ func (p *Plan) addLocalhost() {
 	}
 }
 
-// wanted returns a play without the roles and actions that none of its hosts wants, and
-// without the hosts that want none of them.
-func (p *Plan) wanted(planned PlannedPlay) PlannedPlay {
+// prunePlay removes the roles and actions that no host of the play needs, and the hosts that need none of them.
+func (p *Plan) prunePlay(planned PlannedPlay) PlannedPlay {
 	wants := func(host string, entry playbooks.RoleEntry) bool {
 		m := p.fleet.byName[host]
 		role, known := m.roles[entry.Role]
-		return !known || runner.WantsAction(role, entry.Action, p.fleet.view(m, entry.Role))
+		return !known || runner.WantsAction(role, entry.Action, p.fleet.roleView(m, entry.Role))
 	}
 	planned.Play.Roles = slices.DeleteFunc(slices.Clone(planned.Play.Roles), func(entry playbooks.RoleEntry) bool {
-		return p.optional(entry) && !slices.ContainsFunc(planned.Hosts, func(host string) bool { return wants(host, entry) })
+		return p.isOptional(entry) &&
+			!slices.ContainsFunc(planned.Hosts, func(host string) bool { return wants(host, entry) })
 	})
 	planned.Hosts = slices.DeleteFunc(planned.Hosts, func(host string) bool {
 		return planned.Play.Tasks == nil &&
@@ -101,7 +101,7 @@ func (p *Plan) wanted(planned PlannedPlay) PlannedPlay {
 	return planned
 }
 
-func (p *Plan) optional(entry playbooks.RoleEntry) bool {
+func (p *Plan) isOptional(entry playbooks.RoleEntry) bool {
 	role, known := p.options.Registry.Find(entry.Role)
 	if !known {
 		return false
@@ -114,24 +114,25 @@ func (p *Plan) optional(entry playbooks.RoleEntry) bool {
 func (p *Plan) hostsOf(play playbooks.Play, may map[string]bool) []string {
 	hosts, err := p.options.Inventory.Match(play.Hosts)
 	if err != nil {
-		if play.Hosts != "" { // else it was told
+		if play.Hosts != "" { // an empty pattern was reported earlier
 			p.options.Problems.Missing(play.HostsPos, "hosts", "%v", err)
 		}
 		return nil
 	}
-	return p.inside(play, slices.DeleteFunc(names(hosts), func(name string) bool {
+	return p.excludeUngrouped(play, slices.DeleteFunc(hostNames(hosts), func(name string) bool {
 		// The implicit localhost is not in all, and has no roles.
 		implicit := tasks.Local(name) && !slices.Contains(p.options.Inventory.Hosts, p.options.Inventory.Host(name))
 		if implicit && len(play.Roles) > 0 {
-			p.options.Problems.Add(play.HostsPos, "hosts", "the inventory has no host %s, which roles need", name)
+			p.options.Problems.Add(play.HostsPos, "hosts", "the inventory has no host %s, and roles run only on inventory hosts",
+				name)
 			return true
 		}
 		return !may[name] && (!implicit || p.options.Limit != "")
 	}))
 }
 
-// allowed are the hosts that the run may touch at all.
-func (p *Plan) allowed() []string {
+// allowedHosts returns the hosts that --limit and --local allow.
+func (p *Plan) allowedHosts() []string {
 	o := p.options
 	pattern := o.Limit
 	if pattern == "" {
@@ -143,20 +144,20 @@ func (p *Plan) allowed() []string {
 		return nil
 	}
 	if !o.Local {
-		return names(hosts)
+		return hostNames(hosts)
 	}
-	self, err := identify(o.Inventory, o.As)
+	self, err := identifyLocalHost(o.Inventory, o.As)
 	if err != nil {
 		o.Problems.Add(config.Pos{}, "--local", "%v", err)
 		return nil
 	}
-	if !slices.Contains(names(hosts), self) {
+	if !slices.Contains(hostNames(hosts), self) {
 		return nil
 	}
 	return []string{self}
 }
 
-func names(hosts []*inventory.Host) []string {
+func hostNames(hosts []*inventory.Host) []string {
 	list := make([]string, len(hosts))
 	for i, host := range hosts {
 		list[i] = host.Name
@@ -164,51 +165,51 @@ func names(hosts []*inventory.Host) []string {
 	return list
 }
 
-// nobody reports why a run has no hosts.
-func (p *Plan) nobody(allowed []string) {
+// reportNoHosts reports why a run has no hosts.
+func (p *Plan) reportNoHosts(allowed []string) {
 	o := p.options
 	switch {
 	case len(o.Inventory.Hosts) == 0:
 		o.Problems.Add(config.Pos{File: strings.Join(o.Inventory.Paths, ", ")}, "",
-			"the inventory has no hosts: write them below the key hosts")
+			"the inventory has no hosts: list them under the key hosts")
 	case len(allowed) == 0 && o.Local:
-		self, _ := identify(o.Inventory, o.As)
-		o.Problems.Add(config.Pos{}, "--limit", "this machine is %s, which %q leaves out", self, o.Limit)
+		self, _ := identifyLocalHost(o.Inventory, o.As)
+		o.Problems.Add(config.Pos{}, "--limit", "this machine is %s, which %q excludes", self, o.Limit)
 	case len(allowed) == 0:
 		o.Problems.Add(config.Pos{}, "--limit", "no host matches the pattern %q", o.Limit)
 	default:
-		p.noPlay(allowed)
+		p.reportNoPlay(allowed)
 	}
 }
 
-// noPlay reports why no play is for the hosts that a run has.
-func (p *Plan) noPlay(allowed []string) {
+// reportNoPlay reports why no play matches the hosts of the run.
+func (p *Plan) reportNoPlay(allowed []string) {
 	o := p.options
 	switch {
 	case len(o.Playbook.Plays) == 0:
-		o.Problems.Add(config.Pos{File: o.Playbook.Path}, "", "has nothing to run: its actions are those of roles "+
-			"with neither a group nor a section; give such a role a section in the inventory, or name it in a playbook")
+		o.Problems.Add(config.Pos{File: o.Playbook.Path}, "", "has nothing to run: its actions belong to roles that have "+
+			"neither a group nor a section; give such a role a section in the inventory, or name it in a playbook")
 	case len(p.Plays) == 0 && len(o.Tags)+len(o.SkipTags) == 0 && len(o.Playbook.Plays[0].Roles) > 0:
 		role := o.Playbook.Plays[0].Roles[0].Role
-		o.Problems.Add(config.Pos{File: o.Playbook.Path}, "", "is for the role %s, and no host of the inventory has any "+
-			"use for that: `pgrun role %[1]s` says what it needs", role)
-	case len(p.outside) > 0:
-		p.options.Problems.Add(config.Pos{}, p.flag(), "%s", p.ungrouped(p.outside, ""))
+		o.Problems.Add(config.Pos{File: o.Playbook.Path}, "", "is for the role %s, but no host in the inventory uses that "+
+			"role: `pgrun role %[1]s` shows what it needs", role)
+	case len(p.ungroupedHosts) > 0:
+		p.options.Problems.Add(config.Pos{}, p.hostFlag(), "%s", p.ungroupedMessage(p.ungroupedHosts, ""))
 	case len(p.Plays) == 0:
 		o.Problems.Add(config.Pos{}, "--tags",
 			"the tags select no role of the playbook (--list-tasks without them shows all)")
 	case o.Limit != "":
-		o.Problems.Add(config.Pos{}, "--limit", "no play is for the hosts of %q", o.Limit)
+		o.Problems.Add(config.Pos{}, "--limit", "no play matches the hosts of %q", o.Limit)
 	case o.Local:
-		o.Problems.Add(config.Pos{}, "--local", "this machine is %s, and no play is for it", allowed[0])
+		o.Problems.Add(config.Pos{}, "--local", "this machine is %s, and no play matches it", allowed[0])
 	default:
 		play := p.Plays[0].Play
 		o.Problems.Add(play.HostsPos, "hosts", "no play has any hosts: the inventory has none in %q", play.Hosts)
 	}
 }
 
-// flag is the one that chose the hosts, or "".
-func (p *Plan) flag() string {
+// hostFlag returns the flag that selected the hosts, or "".
+func (p *Plan) hostFlag() string {
 	switch {
 	case p.options.Limit != "":
 		return "--limit"
@@ -218,39 +219,37 @@ func (p *Plan) flag() string {
 	return ""
 }
 
-// inside returns the hosts of a play without those that are in none of the groups that
-// roles know, if the play is a built-in one. An inventory may have hosts of other kinds, and
-// `hosts: all` does not mean them there: a web server would get the cluster's firewall.
-func (p *Plan) inside(play playbooks.Play, hosts []string) []string {
+// excludeUngrouped removes from a built-in play the hosts that are in none of the roles' groups. An inventory may
+// contain unrelated hosts, and `hosts: all` must not give a web server the cluster's firewall.
+func (p *Plan) excludeUngrouped(play playbooks.Play, hosts []string) []string {
 	if !play.BuiltIn {
 		return hosts
 	}
-	noted := make(map[string]bool, len(p.outside))
-	for _, name := range p.outside {
+	noted := make(map[string]bool, len(p.ungroupedHosts))
+	for _, name := range p.ungroupedHosts {
 		noted[name] = true
 	}
 	return slices.DeleteFunc(hosts, func(name string) bool {
-		if p.grouped(name) {
+		if p.isInKnownGroup(name) {
 			return false
 		}
 		if !noted[name] {
-			p.outside = append(p.outside, name)
+			p.ungroupedHosts = append(p.ungroupedHosts, name)
 		}
 		return true
 	})
 }
 
-func (p *Plan) grouped(host string) bool {
+func (p *Plan) isInKnownGroup(host string) bool {
 	inv := p.options.Inventory
 	return inv.InKnownGroup(inv.Host(host))
 }
 
-// tellOutside warns of hosts that the run leaves out, unless a message about the name of
-// their group has said so.
-func (p *Plan) tellOutside() {
+// warnUngrouped warns about skipped hosts, unless a misspelled group name was already reported for them.
+func (p *Plan) warnUngrouped() {
 	inv := p.options.Inventory
-	misnamed := map[string]bool{} // by a host's groups, which many hosts share
-	hosts := slices.DeleteFunc(slices.Clone(p.outside), func(name string) bool {
+	misnamed := map[string]bool{} // keyed by group list, which many hosts share
+	hosts := slices.DeleteFunc(slices.Clone(p.ungroupedHosts), func(name string) bool {
 		groups := strings.Join(inv.Host(name).Groups, ",")
 		if _, known := misnamed[groups]; !known {
 			misnamed[groups] = inv.Misnamed(inv.Host(name))
@@ -258,19 +257,18 @@ func (p *Plan) tellOutside() {
 		return len(p.rolesOf[name]) > 0 || misnamed[groups]
 	})
 	if len(hosts) > 0 && len(p.Hosts) > 0 {
-		p.options.Problems.Warn(config.Pos{}, "", "%s", p.ungrouped(hosts, ", so the run leaves them out"))
+		p.options.Problems.Warn(config.Pos{}, "", "%s", p.ungroupedMessage(hosts, ", so the run skips them"))
 	}
 }
 
-// ungrouped says that hosts are in no group of the roles, what follows, and what to do.
-func (p *Plan) ungrouped(hosts []string, follows string) string {
-	return fmt.Sprintf("no group that pgrun sets up (%s) has %s%s: put them into one, or name them in a playbook of "+
-		"your own",
-		strings.Join(p.options.Inventory.KnownGroups(), ", "), some(hosts), follows)
+// ungroupedMessage returns the message for hosts that are in none of the roles' groups.
+func (p *Plan) ungroupedMessage(hosts []string, follows string) string {
+	return fmt.Sprintf("none of pgrun's groups (%s) contains %s%s: add them to one, or name them in your own playbook",
+		strings.Join(p.options.Inventory.KnownGroups(), ", "), joinFirstFew(hosts), follows)
 }
 
-// checkGroups reports roles of a play that have no place on its hosts: they
-// would do nothing there, or what nobody means.
+// checkGroups reports roles that a play applies to hosts outside the role's group, where they would do nothing or
+// something unintended.
 func (p *Plan) checkGroups(planned PlannedPlay) {
 	for _, entry := range planned.Play.Roles {
 		role, known := p.options.Registry.Find(entry.Role)
@@ -282,23 +280,24 @@ func (p *Plan) checkGroups(planned PlannedPlay) {
 		})
 		if len(outside) > 0 {
 			p.options.Problems.Add(entry.Pos, planned.Play.Name,
-				"the role %s runs on hosts of the group %s only, and the play has %s: write hosts: %s, or put them into the group",
-				entry.Role, role.Group, some(outside), role.Group)
+				"the role %s runs only on hosts of the group %s, but the play includes %s: write hosts: %s, or add them to the "+
+					"group",
+				entry.Role, role.Group, joinFirstFew(outside), role.Group)
 		}
 	}
 }
 
-// some names a few of many.
-func some(names []string) string {
-	const most = 5
-	if len(names) <= most {
+// joinFirstFew joins the first five names.
+func joinFirstFew(names []string) string {
+	const maxNames = 5
+	if len(names) <= maxNames {
 		return strings.Join(names, ", ")
 	}
-	return strings.Join(names[:most], ", ") + " and more"
+	return strings.Join(names[:maxNames], ", ") + " and more"
 }
 
-// validateSecrets asks a role about its section with all secrets known, and returns
-// that role. The section that others see stays without them.
+// validateSecrets validates a copy of a role's section with its secrets resolved, and returns that copy. The shared
+// section stays free of secrets.
 func (f *fleet) validateSecrets(m *member, role string, clear *yaml.Node) runner.Role {
 	entry, ok := f.registry.Find(role)
 	if !ok {
@@ -309,7 +308,7 @@ func (f *fleet) validateSecrets(m *member, role string, clear *yaml.Node) runner
 	if !ok {
 		return nil
 	}
-	config.Decode(f.inventory.Files, clear, fresh, role, &config.Problems{}) // they are known by now
-	validator.ValidateSecrets(f.view(m, role))
+	config.Decode(f.inventory.Files, clear, fresh, role, &config.Problems{}) // decoding problems were reported earlier
+	validator.ValidateSecrets(f.roleView(m, role))
 	return fresh
 }

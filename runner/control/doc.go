@@ -1,7 +1,5 @@
-// Package control carries a run out from the operator's side: it resolves the
-// inventory for every host, connects to all of them at once, gives out plays
-// and turns, and collects the events.
+// Package control is the controller side of a run: it resolves the inventory for every host, connects to all hosts in
+// parallel, dispatches plays and rolling steps, and collects the events.
 //
-// Prepare does all that can be done without contacting anything, and reports
-// every problem of the input at once. Run does the rest.
+// Prepare does everything that needs no connection, and reports all problems in the input at once. Run does the rest.
 package control

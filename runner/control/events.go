@@ -8,13 +8,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// event passes on an event of a worker. host and play come from the
-// controller's own connection, never from the worker.
-func (r *run) event(host, play string, e runner.Event) {
+// forwardEvent passes a worker's event to the operator. host and play come from the controller's own connection state,
+// never from the worker.
+func (r *run) forwardEvent(host, play string, e runner.Event) {
 	e.Host, e.Play = host, play
-	e.OK, e.Check, e.Hosts, e.Failure = nil, nil, nil, believed(e.Failure)
+	e.OK, e.Check, e.Hosts, e.Failure = nil, nil, nil, sanitizeFailure(e.Failure)
 	e.Number, e.Of, e.On, e.OneByOne = 0, 0, 0, false
-	if e.Cluster != "" && !r.plan.speaksFor(host, e.Cluster) {
+	if e.Cluster != "" && !r.plan.mayReportFor(host, e.Cluster) {
 		e.Cluster = ""
 	}
 	maps.DeleteFunc(e.Figures, func(name string, _ int64) bool { return !figureName.MatchString(name) })
@@ -25,22 +25,22 @@ func (r *run) event(host, play string, e runner.Event) {
 	}
 	r.mu.Lock()
 	if e.Event == runner.EventStep {
-		r.count(host, e)
+		r.countStep(host, e)
 	}
-	if e.Event == runner.EventStatus && e.Step == runner.FactVersion && r.same[e.Role] {
+	if e.Event == runner.EventStatus && e.Step == runner.FactVersion && r.sameVersion[e.Role] {
 		if r.versions[host] == nil {
 			r.versions[host] = map[string]string{}
 		}
 		r.versions[host][e.Role] = e.Why
 	}
 	r.mu.Unlock()
-	r.emit(e)
+	r.emitEvent(e)
 }
 
-// figureName is what pgrun's own figures are called.
+// figureName matches valid names in Event.Figures.
 var figureName = regexp.MustCompile(`^[a-z_]{1,40}$`)
 
-func (r *run) count(host string, e runner.Event) {
+func (r *run) countStep(host string, e runner.Event) {
 	counts := r.counts[host]
 	switch e.State {
 	case runner.Changed:
@@ -59,14 +59,14 @@ func (r *run) count(host string, e runner.Event) {
 	}
 }
 
-// believed returns a worker's failure. A kind that only the controller can know
-// becomes KindFailed. Every refusal has parts, the controller's own too, and nothing else has.
-func believed(f *runner.Failure) *runner.Failure {
+// sanitizeFailure normalizes a worker's failure. Kinds that only the controller may set become KindFailed. What, Why
+// and Next are set only for refusals, including the controller's own.
+func sanitizeFailure(f *runner.Failure) *runner.Failure {
 	if f == nil {
 		return nil
 	}
 	known := *f
-	if !fromWorker(f.Kind) {
+	if !isWorkerKind(f.Kind) {
 		known.Kind = runner.KindFailed
 	}
 	switch {
@@ -80,24 +80,23 @@ func believed(f *runner.Failure) *runner.Failure {
 	return &known
 }
 
-func fromWorker(kind string) bool {
+func isWorkerKind(kind string) bool {
 	return slices.Contains([]string{runner.KindFailed, runner.KindRefused, runner.KindLocked, runner.KindInternal}, kind)
 }
 
-func (r *run) emit(e runner.Event) {
+func (r *run) emitEvent(e runner.Event) {
 	r.reporting <- struct{}{}
 	defer func() { <-r.reporting }()
-	if r.operator.Report != nil && !r.over {
+	if r.operator.Report != nil && !r.muted {
 		r.operator.Report(e)
 	}
 }
 
-// silence drops all events from now on. A connection that was cut may still
-// hold some after the end of the run.
-func (r *run) silence() {
+// muteEvents drops all further events. A closed connection may still deliver some after the run has ended.
+func (r *run) muteEvents() {
 	r.reporting <- struct{}{}
 	defer func() { <-r.reporting }()
-	r.over = true
+	r.muted = true
 }
 
 func (r *run) summary() Summary {

@@ -16,23 +16,22 @@ import (
 
 // fleet is every host of the inventory with its decoded sections.
 type fleet struct {
-	inventory *inventory.Inventory
-	registry  runner.Registry
-	problems  *config.Problems
-	members   []*member
-	byName    map[string]*member
-	clusters  map[string]runner.Peers
-	memos     map[string]*runner.Memo // by cluster, of its peers as they are now
-	lost      map[string]bool         // clusters with a host that has no address
-	sections  map[place]runner.Role
-	lastRoles map[string]runner.Role // of the host that was decoded last
-	watchers  map[string]string      // by cluster, the other one whose monitor hosts watch it
-	partners  map[string]string      // by cluster, its standby or its source
+	inventory      *inventory.Inventory
+	registry       runner.Registry
+	problems       *config.Problems
+	members        []*member
+	byName         map[string]*member
+	clusters       map[string]runner.Peers
+	memos          map[string]*runner.Memo // by cluster; reset whenever the peers are regrouped
+	missingAddress map[string]bool         // clusters with a host that has no address
+	sections       map[sectionKey]runner.Role
+	lastRoles      map[string]runner.Role // of the host that was decoded last
+	watchers       map[string]string      // by cluster: the other cluster that monitors it
+	partners       map[string]string      // by cluster: its standby or source cluster
 }
 
-// place is where a section is written, nil for none. Hosts with the same section
-// share what was decoded of it.
-type place struct {
+// sectionKey identifies a role's YAML section (nil if absent). Hosts with the same section share the decoded role.
+type sectionKey struct {
 	role    string
 	section *yaml.Node
 }
@@ -43,18 +42,18 @@ type member struct {
 	cluster  string
 	peer     runner.Peer
 	roles    map[string]runner.Role
-	problems *config.Problems // of this host; nobody sees those of a host that is not involved
-	apart    bool             // the others do not know it
+	problems *config.Problems // this host's problems; discarded if the host is not involved
+	isolated bool             // not listed among the peers of its cluster
 	watch    runner.Watch
 }
 
-// resolve decodes the sections of all hosts and collects what their roles
-// publish and claim. It reports only what is wrong with the hosts that are involved.
-// It returns nil if it gives up over the number of problems.
-func resolve(inv *inventory.Inventory, registry runner.Registry, involved []*inventory.Host, problems *config.Problems) *fleet {
+// resolveFleet decodes the sections of all hosts and collects what their roles publish and claim. It reports problems
+// only for the involved hosts, and returns nil if there are too many problems.
+func resolveFleet(inv *inventory.Inventory, registry runner.Registry, involved []*inventory.Host,
+	problems *config.Problems) *fleet {
 	f := &fleet{
 		inventory: inv, registry: registry, problems: problems,
-		byName: map[string]*member{}, lost: map[string]bool{}, sections: map[place]runner.Role{},
+		byName: map[string]*member{}, missingAddress: map[string]bool{}, sections: map[sectionKey]runner.Role{},
 	}
 	inv.Involve(involved, problems)
 	inv.CheckKeys(registry.Names(), problems)
@@ -63,61 +62,62 @@ func resolve(inv *inventory.Inventory, registry runner.Registry, involved []*inv
 	if !f.decodeAll() {
 		return nil
 	}
-	f.group()
-	f.tellWatchers()
-	f.partners = partners(inv)
-	f.tellPartners()
-	f.tell()
-	f.admitGuests()
-	f.group() // again, now that peers have what their roles publish
-	f.tellPartners()
+	f.groupPeers()
+	f.setWatchers()
+	f.partners = findPartners(inv)
+	f.setPartners()
+	f.collectClaims()
+	f.mergeGuestClaims()
+	f.groupPeers() // again, now that peers have what their roles publish
+	f.setPartners()
 	f.checkPartners()
-	f.checkAuthorities()
+	f.checkSharedCA()
 	f.checkWatchers()
-	f.tellUnwatched()
+	f.warnUnmonitored()
 	return f
 }
 
-// tell collects what the roles of all hosts publish and claim. Hosts may be many and are
-// mostly alike, so each shares with the one before what is equal.
-func (f *fleet) tell() {
+// collectClaims collects what the roles of all hosts publish and claim. To save memory in large inventories, each host
+// shares equal data with the previous host.
+func (f *fleet) collectClaims() {
 	var before runner.Peer
 	for _, m := range f.members {
-		m.peer = f.registry.Tell(m.peer, m.roles, func(role string) *runner.View { return f.view(m, role) })
-		share(&m.peer, before)
+		m.peer = f.registry.Tell(m.peer, m.roles, func(role string) *runner.View { return f.roleView(m, role) })
+		shareMemory(&m.peer, before)
 		before = m.peer
 	}
 }
 
-// share lets a peer use the memory of another one for what both publish and claim.
-func share(p *runner.Peer, other runner.Peer) {
+// shareMemory makes p reuse the published data and claims of another peer where they are equal.
+func shareMemory(p *runner.Peer, other runner.Peer) {
 	if reflect.DeepEqual(p.Told, other.Told) && reflect.DeepEqual(p.Claims, other.Claims) {
 		p.Told, p.Claims = other.Told, slices.Clip(other.Claims)
 		return
 	}
 	for i := range min(len(p.Claims), len(other.Claims)) {
 		if objects := other.Claims[i].Objects; len(objects) > 0 && slices.Equal(p.Claims[i].Objects, objects) {
-			p.Claims[i].Objects = slices.Clip(objects) // pages of SQL
+			p.Claims[i].Objects = slices.Clip(objects) // these hold long SQL strings
 		}
 	}
 }
 
-// checkAuthorities reports clusters that share the authority by whose certificates their
-// members know each other: those of one could get into the other.
-func (f *fleet) checkAuthorities() {
+// checkSharedCA reports clusters that authenticate their members with the same CA: members of one cluster could access
+// the other.
+func (f *fleet) checkSharedCA() {
 	clusters := map[string]*member{}
 	for _, m := range f.members {
-		authority := f.authority(m)
-		if authority == "" || !slices.ContainsFunc(m.peer.Certificates(), func(c runner.Certificate) bool { return c.Client }) {
+		ca := f.caCertificate(m)
+		if ca == "" || !slices.ContainsFunc(m.peer.Certificates(), func(c runner.Certificate) bool { return c.Client }) {
 			continue
 		}
-		other, known := clusters[authority]
+		other, known := clusters[ca]
 		if known && other.cluster != m.cluster && (f.inventory.Involved(m.host) || f.inventory.Involved(other.host)) {
-			f.problems.Add(m.host.Pos(), "", "the clusters %s and %s have the same authority (pki.ca_certificate), so hosts of one could get into the etcd of the other: give each its own; "+
-				"`pgrun init` in an empty folder makes one", other.cluster, m.cluster)
+			f.problems.Add(m.host.Pos(), "", "the clusters %s and %s have the same CA (pki.ca_certificate), so hosts of one "+
+				"could access the etcd of the other: give each its own CA; `pgrun init` in an empty directory creates one",
+				other.cluster, m.cluster)
 			return
 		}
-		clusters[authority] = m
+		clusters[ca] = m
 	}
 }
 
@@ -126,23 +126,24 @@ func (f *fleet) decodeUnused() {
 	for _, vars := range f.inventory.Unused() {
 		for _, entry := range f.registry {
 			if _, section := config.Get(vars, entry.Name); section != nil {
-				f.section(entry, section, f.problems)
+				f.decodeSection(entry, section, f.problems)
 			}
 		}
 	}
 }
 
-// group collects the clusters' peers.
-func (f *fleet) group() {
+// groupPeers builds the peer list of each cluster.
+func (f *fleet) groupPeers() {
 	all := map[string][]*member{}
 	for _, m := range f.members {
-		if !m.apart {
+		if !m.isolated {
 			all[m.cluster] = append(all[m.cluster], m)
 		}
 	}
 	f.clusters, f.memos = map[string]runner.Peers{}, map[string]*runner.Memo{}
 	for name, members := range all {
-		peers := make([]runner.Peer, len(members)) // peers are large: a growing list would take several times the memory
+		// preallocated: peers are large, and appending would use several times the memory
+		peers := make([]runner.Peer, len(members))
 		for i, m := range members {
 			peers[i] = m.peer
 		}
@@ -150,7 +151,7 @@ func (f *fleet) group() {
 	}
 }
 
-func (f *fleet) decode(host *inventory.Host) *member {
+func (f *fleet) decodeHost(host *inventory.Host) *member {
 	m := &member{host: host, cluster: clusterName(host), roles: map[string]runner.Role{}, problems: f.problems}
 	if !f.inventory.Involved(host) {
 		m.problems = &config.Problems{}
@@ -160,12 +161,12 @@ func (f *fleet) decode(host *inventory.Host) *member {
 		m.peer.Site, m.peer.Instance, m.peer.Former = instance.Region, instance.ID, instance.Former
 	}
 	m.peer.Site = cmp.Or(clusterValue(host, "site"), m.peer.Site)
-	if login := host.LoginAddress(); login != m.peer.Address && !login.IsLoopback() { // that would be a tunnel
+	if login := host.LoginAddress(); login != m.peer.Address && !login.IsLoopback() { // a loopback address is a tunnel
 		m.peer.Second = login
 	}
 	f.inventory.Connection(host, m.problems)
 	for _, entry := range f.registry {
-		m.roles[entry.Name] = f.section(entry, host.Section(entry.Name), m.problems)
+		m.roles[entry.Name] = f.decodeSection(entry, host.Section(entry.Name), m.problems)
 	}
 	if maps.Equal(m.roles, f.lastRoles) { // roles are pointers
 		m.roles = f.lastRoles
@@ -174,24 +175,24 @@ func (f *fleet) decode(host *inventory.Host) *member {
 	return m
 }
 
-func (f *fleet) section(entry runner.Entry, n *yaml.Node, problems *config.Problems) runner.Role {
-	role, known := f.sections[place{entry.Name, n}]
+func (f *fleet) decodeSection(entry runner.Entry, n *yaml.Node, problems *config.Problems) runner.Role {
+	role, known := f.sections[sectionKey{entry.Name, n}]
 	if !known {
 		role = entry.New()
 		config.Decode(f.inventory.Files, n, role, entry.Name, problems)
-		f.sections[place{entry.Name, n}] = role
+		f.sections[sectionKey{entry.Name, n}] = role
 	}
 	return role
 }
 
-// clusterRole is the role whose section has the cluster's name.
+// clusterRole is the role whose section holds the cluster's name.
 const clusterRole = "cluster"
 
 // clusterName reads the cluster's name before the sections are decoded, because
 // it decides which hosts are peers.
 func clusterName(host *inventory.Host) string { return cmp.Or(clusterValue(host, "name"), "main") }
 
-// clusterValue returns a key of the section cluster, "" if it is not there.
+// clusterValue returns the value of a key in the cluster section, or "".
 func clusterValue(host *inventory.Host, key string) string {
 	section := host.Section(clusterRole)
 	if section == nil {
@@ -205,14 +206,14 @@ func clusterValue(host *inventory.Host, key string) string {
 	return ""
 }
 
-// view returns what a role of a host may know.
-func (f *fleet) view(m *member, role string) *runner.View {
+// roleView returns the View for one role of a host.
+func (f *fleet) roleView(m *member, role string) *runner.View {
 	report := func(key, message string, warning bool) {
 		path, pos, section := role, m.host.Pos(), m.host.Section(role)
 		if section != nil {
 			pos = f.inventory.Files.Pos(config.Find(section, key))
 		}
-		if key == "" && pos.File == "-e" { // which says nothing of what is wrong with the host
+		if key == "" && pos.File == "-e" { // the position "-e" would not identify the host
 			pos = m.host.Pos()
 		}
 		if key != "" {
@@ -232,34 +233,34 @@ func (f *fleet) view(m *member, role string) *runner.View {
 	return v
 }
 
-// involved returns the hosts whose problems stop a run: its own, and the others of their
-// clusters. An inventory may have further clusters, and hosts that pgrun cannot even reach.
-func involved(inv *inventory.Inventory, plays []PlannedPlay) []*inventory.Host {
+// involvedHosts returns the hosts whose problems abort a run: the hosts of the run and the rest of their clusters. The
+// inventory may also contain other clusters, and hosts that pgrun cannot reach.
+func involvedHosts(inv *inventory.Inventory, plays []PlannedPlay) []*inventory.Host {
 	chosen, clusters := map[string]bool{}, map[string]bool{}
-	shares := sharingOf(inv) // a mistake in the cluster of a guest would close its ports at the owner
+	shares := clusterSetsOf(inv) // an error in a guest's cluster would close the guest's ports on the owner
 	for _, planned := range plays {
 		for _, name := range planned.Hosts {
 			if !chosen[name] {
-				chosen[name], clusters[shares.set(clusterName(inv.Host(name)))] = true, true
+				chosen[name], clusters[shares.root(clusterName(inv.Host(name)))] = true, true
 			}
 		}
 	}
-	for cluster, other := range partners(inv) { // a mistake there would shut the other side out
-		if clusters[shares.set(cluster)] {
-			clusters[shares.set(other)] = true
+	for cluster, other := range findPartners(inv) { // an error in the partner cluster would lock it out of this one
+		if clusters[shares.root(cluster)] {
+			clusters[shares.root(other)] = true
 		}
 	}
 	var hosts []*inventory.Host
 	for _, host := range inv.Hosts {
-		if chosen[host.Name] || clusters[shares.set(clusterName(host))] && inv.InKnownGroup(host) {
+		if chosen[host.Name] || clusters[shares.root(clusterName(host))] && inv.InKnownGroup(host) {
 			hosts = append(hosts, host)
 		}
 	}
 	return hosts
 }
 
-// resolveAll resolves an inventory for no run in particular: all clusters count. Past a limit
-// the fleet is empty.
+// resolveAll resolves all clusters of an inventory, independently of any run. It returns an empty fleet if there are
+// too many problems.
 func resolveAll(inv *inventory.Inventory, registry runner.Registry, problems *config.Problems) *fleet {
 	inv.Groups, inv.Sections = registry.Groups(), registry.Names()
 	var hosts []*inventory.Host
@@ -268,27 +269,27 @@ func resolveAll(inv *inventory.Inventory, registry runner.Registry, problems *co
 			hosts = append(hosts, host)
 		}
 	}
-	return cmp.Or(resolve(inv, registry, hosts, problems), &fleet{})
+	return cmp.Or(resolveFleet(inv, registry, hosts, problems), &fleet{})
 }
 
-// seat is an address in a cluster, which only one host can have.
-type seat struct {
+// addressKey is an address within a cluster. It must be unique to one host.
+type addressKey struct {
 	cluster string
 	address netip.Addr
 }
 
-// decodeAll decodes the sections of all hosts, and first of those that are involved: what
-// is wrong with a section is reported where it is decoded first. It returns false if it gives up.
+// decodeAll decodes the sections of all hosts. Involved hosts come first, because a section's problems are reported
+// only when it is first decoded. It returns false if there are too many problems.
 func (f *fleet) decodeAll() bool {
-	taken := map[seat]bool{}
+	taken := map[addressKey]bool{}
 	if !f.decodeInvolved(taken) {
 		return false
 	}
 	for _, host := range f.inventory.Hosts {
 		if !f.inventory.Involved(host) {
-			m := f.decode(host)
-			at := seat{m.cluster, m.peer.Address}
-			m.apart = !at.address.IsValid() || taken[at]
+			m := f.decodeHost(host)
+			at := addressKey{m.cluster, m.peer.Address}
+			m.isolated = !at.address.IsValid() || taken[at]
 			f.byName[host.Name], taken[at] = m, true
 		}
 		f.members = append(f.members, f.byName[host.Name])
@@ -296,20 +297,20 @@ func (f *fleet) decodeAll() bool {
 	return true
 }
 
-// decodeInvolved decodes the hosts whose problems count, and checks their addresses.
-func (f *fleet) decodeInvolved(taken map[seat]bool) bool {
+// decodeInvolved decodes the involved hosts and checks their addresses.
+func (f *fleet) decodeInvolved(taken map[addressKey]bool) bool {
 	clusters, clashes := map[string][]*inventory.Host{}, 0
 	for _, host := range f.inventory.Hosts {
 		if !f.inventory.Involved(host) {
 			continue
 		}
-		if f.givesUp() || clashes == maxProblems { // each clash becomes a problem below
+		if f.shouldGiveUp() || clashes == maxProblems { // each clash becomes a problem below
 			break
 		}
-		m := f.decode(host)
-		at := seat{m.cluster, m.peer.Address}
+		m := f.decodeHost(host)
+		at := addressKey{m.cluster, m.peer.Address}
 		if !at.address.IsValid() {
-			f.lost[m.cluster] = true
+			f.missingAddress[m.cluster] = true
 		} else if taken[at] {
 			clashes++
 		}
@@ -323,14 +324,14 @@ func (f *fleet) decodeInvolved(taken map[seat]bool) bool {
 		f.giveUp()
 		return false
 	}
-	return !f.givesUp()
+	return !f.shouldGiveUp()
 }
 
-// maxProblems is where the search for problems ends. Only the first ones are printed anyway.
+// maxProblems is the number of problems at which validation stops. Only the first few are printed anyway.
 const maxProblems = 2000
 
-// givesUp reports whether there are so many problems that no more are looked for, and says so.
-func (f *fleet) givesUp() bool {
+// shouldGiveUp reports whether maxProblems is reached, and if so records that validation was cut short.
+func (f *fleet) shouldGiveUp() bool {
 	if f.problems.Count() < maxProblems {
 		return false
 	}

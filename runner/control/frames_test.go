@@ -26,7 +26,7 @@ func TestPeersFitFrames(t *testing.T) {
 		p.fleet.clusters["c"][""] = append(p.fleet.clusters["c"][""], runner.Peer{Name: "db1", Told: published})
 	}
 	conn, sum := wire.New[wire.Request, wire.Reply](strings.NewReader(""), io.Discard), 0
-	for _, peers := range p.peers("db1") {
+	for _, peers := range p.peerFrames("db1") {
 		sum += len(peers)
 		if err := conn.Send(wire.Request{Peers: peers}); err != nil {
 			t.Fatal(err)

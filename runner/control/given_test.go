@@ -15,13 +15,13 @@ const removePlay = `
 - {hosts: all, roles: [{role: thing, action: restart}]}
 `
 
-func give(extra ...string) func(*Options) {
+func withVariables(extra ...string) func(*Options) {
 	return func(o *Options) { o.Inventory = inventory.Load(o.Inventory.Paths, extra, o.Problems) }
 }
 
 func TestActionsAreGivenVariables(t *testing.T) {
 	l := newLab(t)
-	summary, problems := l.run(threeHosts, removePlay, give("host=db3"))
+	summary, problems := l.run(threeHosts, removePlay, withVariables("host=db3"))
 	if problems != "" || !summary.OK() {
 		t.Fatalf("%s %+v", problems, summary)
 	}
@@ -30,8 +30,8 @@ func TestActionsAreGivenVariables(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	for problem, adjust := range map[string]func(*Options){
-		"is missing: write -e host=NAME with the host to remove": give(),
-		"is empty": give("host="),
+		"is missing: write -e host=NAME with the host to remove": withVariables(),
+		"is empty": withVariables("host="),
 	} {
 		if _, problems := l.run(threeHosts, removePlay, adjust); !strings.Contains(problems, problem) {
 			t.Errorf("%q, want %s", problems, problem)
@@ -39,12 +39,12 @@ func TestActionsAreGivenVariables(t *testing.T) {
 	}
 }
 
-// The run goes on without the host that is removed, even in plays that need all
-// their hosts. It does not go on without any other.
-func TestHostThatDepartsMayBeGone(t *testing.T) {
+// The run continues without the host that is being removed, even in plays that need all their hosts. Any other missing
+// host stops it.
+func TestRemovedHostMayBeUnreachable(t *testing.T) {
 	l := newLab(t)
 	l.down, l.rank["db1"] = []string{"db3"}, 1
-	summary, problems := l.run(threeHosts, removePlay, give("host=db3"))
+	summary, problems := l.run(threeHosts, removePlay, withVariables("host=db3"))
 	if problems != "" || !summary.OK() || summary.Hosts["db3"].Unreachable {
 		t.Fatalf("%s %+v", problems, summary)
 	}
@@ -57,22 +57,25 @@ func TestHostThatDepartsMayBeGone(t *testing.T) {
 		t.Errorf("not told: %+v", l.events)
 	}
 	l.log, l.down = nil, []string{"db2"}
-	if summary, _ = l.run(threeHosts, removePlay, give("host=db3")); len(l.log) > 0 || !summary.Kinds[runner.KindUnreachable] {
+	if summary, _ = l.run(threeHosts, removePlay, withVariables("host=db3")); len(l.log) > 0 ||
+		!summary.Kinds[runner.KindUnreachable] {
 		t.Errorf("begun without another: %q %+v", l.log, summary)
 	}
 }
 
 // The other hosts decide whether the host may be removed, and remove it from
 // their lists.
-func TestAHostThatDepartsDoesNotDoSoAlone(t *testing.T) {
+func TestHostRemovalNeedsTheOtherHosts(t *testing.T) {
 	l := newLab(t)
 	limit := func(o *Options) { o.Limit = "db3" }
-	if _, problems := l.run(threeHosts, removePlay, func(o *Options) { give("host=db3")(o); limit(o) }); !strings.Contains(problems, "leave out --limit and --local") || len(l.log) > 0 {
+	if _, problems := l.run(threeHosts, removePlay,
+		func(o *Options) { withVariables("host=db3")(o); limit(o) }); !strings.Contains(problems,
+		"run it without --limit and --local") || len(l.log) > 0 {
 		t.Errorf("%q, did %q", problems, l.log)
 	}
 }
 
-// --limit may choose a cluster, and not a part of one.
+// --limit may select a whole cluster, but not part of one.
 func TestAClusterActsTogether(t *testing.T) {
 	inv := threeHosts + "    other: {ansible_host: 10.0.1.1, cluster: {name: another}}\n"
 	for limit, refused := range map[string]bool{"": false, "other": false, "db1,db2,db3": false, "db1,db2": true, "db1,other": true} {
@@ -83,28 +86,28 @@ func TestAClusterActsTogether(t *testing.T) {
 	}
 }
 
-func TestHostsAreToldWhomTheLimitLeavesOut(t *testing.T) {
+func TestSetupListsHostsExcludedByLimit(t *testing.T) {
 	l := newLab(t)
 	inv := threeHosts + "    other: {ansible_host: 10.0.1.1, cluster: {name: another}}\n"
 	_, problems := l.run(inv, "- {hosts: all, roles: [{role: thing, action: warn}]}\n", func(o *Options) { o.Limit = "db1,db2" })
 	if problems != "" {
 		t.Fatal(problems)
 	}
-	told := 0
+	reported := 0
 	for _, e := range l.events {
 		if e.Event == runner.EventWarning && e.Why == "left out: [db3]" {
-			told++
+			reported++
 		}
 	}
-	if told != 2 {
-		t.Errorf("told %d times: %+v", told, l.events)
+	if reported != 2 {
+		t.Errorf("told %d times: %+v", reported, l.events)
 	}
 }
 
-// The same command would start over, so the note says how to continue instead.
-func TestABrokenOffRunThatWasForcedSaysHowItGoesOn(t *testing.T) {
+// The same command would start over, so the note explains how to resume instead.
+func TestInterruptedForcedRunShowsHowToResume(t *testing.T) {
 	const play = "- {hosts: all, roles: [{role: thing, action: restart, with: [force, since]}]}\n"
-	in(t, func(t *testing.T, l *lab) { // with a clock of its own that begins in 2000
+	inSynctest(t, func(t *testing.T, l *lab) { // uses a fake clock that starts in 2000
 		for _, c := range []struct {
 			given, want string
 			err         error
@@ -115,7 +118,7 @@ func TestABrokenOffRunThatWasForcedSaysHowItGoesOn(t *testing.T) {
 		} {
 			l.fail["db1"] = c.err
 			l.events, l.rank = nil, map[string]int{"db1": 1, "db2": 2}
-			_, problems := l.run(threeHosts, play, give(c.given))
+			_, problems := l.run(threeHosts, play, withVariables(c.given))
 			if problems != "" || !slices.ContainsFunc(l.events, func(e runner.Event) bool { return e.Event == runner.EventNote && strings.Contains(e.Why, c.want) }) {
 				t.Errorf("%s: %s %+v", c.given, problems, l.events)
 			}

@@ -9,8 +9,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// A role with a group on other hosts would do nothing there, or what nobody
-// means: a database server on the balancer.
+// Outside its group, a role would do nothing or something unintended, such as install a database server on the load
+// balancer.
 func TestRolesStayInTheirGroup(t *testing.T) {
 	l := newLab(t)
 	grouped := func(o *Options) {
@@ -19,7 +19,8 @@ func TestRolesStayInTheirGroup(t *testing.T) {
 	}
 	const inv = threeHosts + "  children:\n    postgres: {hosts: {db1: {}, db2: {}}}\n"
 	_, problems := l.run(inv, "- {hosts: all, roles: [thing]}\n", grouped)
-	for _, part := range []string{"play.yml:1:", "the role thing runs on hosts of the group postgres only", "has db3", "write hosts: postgres"} {
+	for _, part := range []string{"play.yml:1:", "the role thing runs only on hosts of the group postgres", "includes db3",
+		"write hosts: postgres"} {
 		if !strings.Contains(problems, part) {
 			t.Errorf("no %q in %q", part, problems)
 		}
@@ -46,9 +47,8 @@ func (g *guarded) ValidateSecrets(v *runner.View) {
 	}
 }
 
-// What a secret holds is known at the end only; the problem has its place all
-// the same, and no host was contacted.
-func TestSecretsAreValidatedWithTheirPlace(t *testing.T) {
+// Secrets are resolved last. Their problems still have a position, and are reported before any host is contacted.
+func TestSecretProblemsHaveAPosition(t *testing.T) {
 	l := newLab(t)
 	t.Setenv("GOOD", "0123456789abcdef")
 	t.Setenv("SHORT", "x")

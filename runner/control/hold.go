@@ -13,53 +13,53 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// errSilent is the error for a pooler that does not answer.
-var errSilent = fmt.Errorf("it did not answer within %s", runner.HoldLimit)
+// errHoldTimeout is the error for a pooler that does not respond.
+var errHoldTimeout = fmt.Errorf("timed out after %s", runner.HoldLimit)
 
-// mostHolding is how often a host may ask others to hold or release clients in one run.
-const mostHolding = 20
+// maxHoldRequests is how often per run a host may request that clients be paused or resumed.
+const maxHoldRequests = 20
 
-// holder answers a host that asks the poolers of its cluster to hold clients.
-type holder struct {
-	ask   func(action string) error // nil: the run has no other host
-	may   bool                      // a role of the host asks for it
-	asked int
+// holdHandler handles a host's requests to pause and resume clients on the cluster's poolers.
+type holdHandler struct {
+	runOnPoolers func(action string) error // nil: the run has no other host
+	allowed      bool                      // a role of the host claims AsksToHold
+	asked        int
 
-	strike func() error // asks one other host for ActionStrike; nil where the run is no drill
-	struck bool
+	kill   func() error // runs ActionStrike on one other host; nil unless the run is a drill
+	killed bool
 }
 
-// take is the responder for the poolers. It answers when all of them have.
-func (h *holder) take(body []byte) (response, error) {
+// handle is the responder for pooler requests. It replies once all poolers have responded.
+func (h *holdHandler) handle(body []byte) (response, error) {
 	action := string(body)
 	if action == runner.ActionStrike {
-		return h.takeStrike()
+		return h.handleKill()
 	}
 	if action != runner.ActionHold && action != runner.ActionRelease {
-		return nil, foreign("a request to %.20q clients", action)
+		return nil, protocolError("a request to %.20q clients", action)
 	}
-	if !h.may {
-		return nil, foreign("a request to hold clients from a host whose roles never ask for it")
+	if !h.allowed {
+		return nil, protocolError("a request to pause clients from a host whose roles never do that")
 	}
-	if h.asked++; h.asked > mostHolding {
-		return nil, foreign("more than %d requests to hold clients", mostHolding)
+	if h.asked++; h.asked > maxHoldRequests {
+		return nil, protocolError("more than %d requests to pause clients", maxHoldRequests)
 	}
-	if h.ask == nil {
-		return inside, nil
+	if h.runOnPoolers == nil {
+		return respondNoOtherHost, nil
 	}
-	return func() ([]byte, error) { return nil, h.ask(action) }, nil
+	return func() ([]byte, error) { return nil, h.runOnPoolers(action) }, nil
 }
 
-// mayHold reports whether a role of the host asks poolers to hold clients.
+// mayHold reports whether a role of the host may ask poolers to pause clients.
 func (p *Plan) mayHold(host string) bool {
 	return slices.ContainsFunc(p.fleet.clusters[p.Cluster(host)][""], func(peer runner.Peer) bool {
 		return peer.Name == host && slices.ContainsFunc(peer.Claims, func(c runner.Claims) bool { return c.AsksToHold })
 	})
 }
 
-// addHolders gives the run's hosts their roles that hold clients, in clusters where a role of the run may
-// ask for that. No play need name them.
-func (p *Plan) addHolders() {
+// addPoolerRoles adds the pooler roles to the hosts of each cluster in which a role of the run may pause clients. The
+// plays do not have to list these roles.
+func (p *Plan) addPoolerRoles() {
 	asks := map[string]bool{} // by cluster
 	for _, host := range p.Hosts {
 		for _, c := range p.fleet.byName[host].peer.Claims {
@@ -77,8 +77,8 @@ func (p *Plan) addHolders() {
 	}
 }
 
-// holds lets every pooler of a host's cluster act at the same time.
-func (r *run) holds(from, action string) error {
+// runOnPoolers runs an action on all poolers of a host's cluster in parallel.
+func (r *run) runOnPoolers(from, action string) error {
 	var mu sync.Mutex
 	var group sync.WaitGroup
 	var failed []string
@@ -89,7 +89,7 @@ func (r *run) holds(from, action string) error {
 			}
 			group.Go(func() {
 				turn := wire.Action{Role: c.Role, Name: action, Ends: action == runner.ActionRelease}
-				if err := r.act(from, p.Name, turn); err != nil {
+				if err := r.runActionFor(from, p.Name, turn); err != nil {
 					mu.Lock()
 					defer mu.Unlock()
 					failed = append(failed, p.Name+": "+err.Error())
@@ -105,9 +105,9 @@ func (r *run) holds(from, action string) error {
 	return errors.New(strings.Join(failed, "; "))
 }
 
-// act has a host act for another one.
-func (r *run) act(from, host string, turn wire.Action) error {
-	reply, err := r.aside(from, host, wire.Request{Turn: &turn})
+// runActionFor runs an action on a host on behalf of another host.
+func (r *run) runActionFor(from, host string, turn wire.Action) error {
+	reply, err := r.callIdleHost(from, host, wire.Request{Turn: &turn})
 	switch {
 	case err != nil:
 		return err
@@ -119,11 +119,10 @@ func (r *run) act(from, host string, turn wire.Action) error {
 	return nil
 }
 
-// aside sends a host a request for another one, if it has no work of its own. It does so even
-// after the run was stopped, since the other host still finishes its step. If it fails, the
-// host stays in the run.
-func (r *run) aside(from, host string, request wire.Request) (wire.Reply, error) {
-	links := r.present([]string{host})
+// callIdleHost sends a request to an idle host on behalf of another host. It works even after the run was stopped,
+// because the requesting host still finishes its step. A failure does not remove the host from the run.
+func (r *run) callIdleHost(from, host string, request wire.Request) (wire.Reply, error) {
+	links := r.activeLinks([]string{host})
 	if len(links) == 0 {
 		return wire.Reply{}, errors.New("is not in this run")
 	}
@@ -132,36 +131,36 @@ func (r *run) aside(from, host string, request wire.Request) (wire.Reply, error)
 		return wire.Reply{}, errors.New("is busy")
 	}
 	defer l.calling.Unlock()
-	if asking := r.present([]string{from}); len(asking) > 0 {
+	if asking := r.activeLinks([]string{from}); len(asking) > 0 {
 		l.play.Store(asking[0].play.Load())
 	}
-	ctx, cancel := context.WithTimeoutCause(context.Background(), runner.HoldLimit, errSilent)
+	ctx, cancel := context.WithTimeoutCause(context.Background(), runner.HoldLimit, errHoldTimeout)
 	defer cancel()
-	reply, err := l.ask(ctx, r.withParked(host, request))
+	reply, err := l.callLocked(ctx, r.withClusterState(host, request))
 	if err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
-		l.cut(err) // a late reply would answer the next request
+		l.abort(err) // a late reply would be mistaken for the reply to the next request
 	}
 	return reply, err
 }
 
-// takeStrike asks the host whose service a drill kills. A drill kills once.
-func (h *holder) takeStrike() (response, error) {
-	if h.ask == nil {
-		return inside, nil
+// handleKill handles a drill's request to kill a service on another host. A drill may kill only once.
+func (h *holdHandler) handleKill() (response, error) {
+	if h.runOnPoolers == nil {
+		return respondNoOtherHost, nil
 	}
-	if h.strike == nil || h.struck || !h.may {
-		return nil, foreign("a request to kill a service, in a run that is no drill or has done so, " +
-			"or from a host that never asks for it")
+	if h.kill == nil || h.killed || !h.allowed {
+		return nil, protocolError("a request to kill a service outside a drill, for a second time, or from a host whose " +
+			"roles never do that")
 	}
-	h.struck = true
-	return func() ([]byte, error) { return nil, h.strike() }, nil
+	h.killed = true
+	return func() ([]byte, error) { return nil, h.kill() }, nil
 }
 
-// strikes reports whether an action of the playbook may kill a service of another host.
-func (p *Plan) strikes() bool {
-	for entry := range p.entries() {
-		if p.demands(entry, runner.MayStrike) {
+// mayKill reports whether an action of the playbook may kill a service on another host.
+func (p *Plan) mayKill() bool {
+	for entry := range p.roleEntries() {
+		if p.entryHasScope(entry, runner.MayStrike) {
 			return !p.options.Check
 		}
 	}
@@ -174,36 +173,36 @@ type victim struct {
 	rank       int
 }
 
-// strike has one host act for another: the first by rank of those on which the action is due.
-func (r *run) strike(from string) error {
-	due, err := r.victims(from)
+// killService runs ActionStrike on the lowest-ranked host on which it is due.
+func (r *run) killService(from string) error {
+	due, err := r.findVictims(from)
 	if err != nil {
 		return err
 	}
 	if len(due) == 0 {
-		return errors.New("no other host of this run has what is to be killed")
+		return errors.New("no other host of this run runs the service to kill")
 	}
 	v := slices.MinFunc(due, func(a, b victim) int { return cmp.Compare(a.rank, b.rank) })
-	before := r.changes(v.host)
-	if err := r.act(from, v.host, wire.Action{Role: v.role, Name: runner.ActionStrike}); err != nil {
+	before := r.changedCount(v.host)
+	if err := r.runActionFor(from, v.host, wire.Action{Role: v.role, Name: runner.ActionStrike}); err != nil {
 		return fmt.Errorf("%s: %w", v.host, err)
 	}
-	if r.changes(v.host) == before {
-		return fmt.Errorf("%s is no longer what is to be killed: run the drill again", v.host)
+	if r.changedCount(v.host) == before {
+		return fmt.Errorf("%s is no longer the right host for the kill: run the drill again", v.host)
 	}
 	return nil
 }
 
-// victims asks all other hosts of the cluster.
-func (r *run) victims(from string) ([]victim, error) {
+// findVictims surveys the other hosts of the cluster for services to kill.
+func (r *run) findVictims(from string) ([]victim, error) {
 	var due []victim
 	for _, p := range r.plan.fleet.clusters[r.plan.Cluster(from)][""] {
-		for _, role := range r.plan.struckOn(p.Name) {
+		for _, role := range r.plan.killableRoles(p.Name) {
 			if p.Name == from {
 				continue
 			}
-			reply, err := r.aside(from, p.Name, wire.Request{Survey: &wire.Action{Role: role, Name: runner.ActionStrike}})
-			answer := value(reply.Surveyed)
+			reply, err := r.callIdleHost(from, p.Name, wire.Request{Survey: &wire.Action{Role: role, Name: runner.ActionStrike}})
+			answer := valueOrZero(reply.Surveyed)
 			switch {
 			case err != nil:
 				return nil, fmt.Errorf("%s: %w", p.Name, err)
@@ -219,8 +218,8 @@ func (r *run) victims(from string) ([]victim, error) {
 	return due, nil
 }
 
-// struckOn returns the roles of a host in this run that a drill can kill.
-func (p *Plan) struckOn(host string) []string {
+// killableRoles returns the host's roles in this run that a drill can kill.
+func (p *Plan) killableRoles(host string) []string {
 	var list []string
 	for _, role := range p.rolesOf[host] {
 		entry, _ := p.options.Registry.Find(role)
@@ -231,7 +230,7 @@ func (p *Plan) struckOn(host string) []string {
 	return list
 }
 
-func (r *run) changes(host string) int {
+func (r *run) changedCount(host string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.counts[host].Changed

@@ -20,7 +20,7 @@ all:
   children: {servers: {hosts: {db1: {}}}, poolers: {hosts: {lb1: {}, lb2: {}}}}
 `
 
-// server is a role with a step that takes the leader away.
+// server is a role with a step that interrupts the leader.
 type server struct{ lab func() *lab }
 
 func (s *server) Validate(*runner.View) {}
@@ -35,14 +35,14 @@ func (s *server) Apply(ctx context.Context, t *runner.Target) error {
 		}
 		if s.lab().stop != nil {
 			close(s.lab().stop)
-			<-ctx.Done() // the step itself goes on
+			<-ctx.Done() // the step itself continues
 		}
 		s.lab().note("db1 hands over")
 		return release(step)
 	}}))
 }
 
-// pooler is a role that can hold clients.
+// pooler is a role that can pause clients.
 type pooler struct {
 	lab   func() *lab
 	fails error
@@ -73,7 +73,7 @@ func (*bystander) Validate(*runner.View) {}
 
 func (*bystander) Apply(context.Context, *runner.Target) error { return nil }
 
-func (l *lab) pool(fails error) {
+func (l *lab) addPoolers(fails error) {
 	l.more = runner.Registry{
 		{Name: "pooler", Group: "poolers", New: func() runner.Role { return &pooler{l.self, fails} }},
 		{Name: "bystander", Group: "poolers", New: func() runner.Role { return &bystander{} }},
@@ -100,7 +100,7 @@ func TestPoolersHoldClientsWhileTheLeaderIsAway(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
-			l.pool(nil)
+			l.addPoolers(nil)
 			l.down = []string{c.down}
 			if c.stopped {
 				l.stop = make(chan struct{})
@@ -117,10 +117,10 @@ func TestPoolersHoldClientsWhileTheLeaderIsAway(t *testing.T) {
 	}
 }
 
-// What a pooler cannot do is told to the host that asked, and its own work goes on.
+// A pooler's failure is reported to the requesting host, and the pooler's host stays in the run.
 func TestAPoolerThatFails(t *testing.T) {
 	l := newLab(t)
-	l.pool(errors.New("no console"))
+	l.addPoolers(errors.New("no console"))
 	l.run(pooled, "- {hosts: poolers, roles: [pooler]}\n- {hosts: servers, roles: [server]}\n", nil)
 	if got := strings.Join(l.log, ", "); !strings.Contains(got, "not held: lb1: no console; lb2: no console, db1 hands over") {
 		t.Error(got)
@@ -129,26 +129,26 @@ func TestAPoolerThatFails(t *testing.T) {
 
 // A pooler that hangs holds up the leader's host only for a while.
 func TestAPoolerThatHangs(t *testing.T) {
-	in(t, func(t *testing.T, l *lab) {
-		l.pool(nil)
+	inSynctest(t, func(t *testing.T, l *lab) {
+		l.addPoolers(nil)
 		var answer string
 		l.run(pooled, "- {hosts: poolers, roles: [pooler]}\n- {hosts: servers, roles: [server]}\n", func(o *Options) {
-			o.Transport = talkers(func(h talk) {
-				h.comesUp()
+			o.Transport = fakeTransport(func(h fakeWorker) {
+				h.completeSetup()
 				if h.host != "db1" {
-					h.say(`{"done":{}}`)
-					h.hear("turn")
-					pongs(h, 10*time.Second, func(int) (int, time.Duration) { return 1, time.Minute })
+					h.writeLine(`{"done":{}}`)
+					h.readUntil("turn")
+					answerPings(h, 10*time.Second, func(int) (int, time.Duration) { return 1, time.Minute })
 					return
 				}
-				h.say(question(wire.AskHold, "hold"))
-				h.hear("answer")
+				h.writeLine(requestFrame(wire.AskHold, "hold"))
+				h.readUntil("answer")
 				answer = h.heard.Text()
-				h.say(`{"done":{}}`)
-				h.hear("never")
+				h.writeLine(`{"done":{}}`)
+				h.readUntil("never")
 			})
 		})
-		if !strings.Contains(answer, "lb1: it did not answer within 30s; lb2: it did not answer within 30s") {
+		if !strings.Contains(answer, "lb1: timed out after 30s; lb2: timed out after 30s") {
 			t.Error(answer)
 		}
 	})
@@ -157,25 +157,25 @@ func TestAPoolerThatHangs(t *testing.T) {
 func TestRequestsToHoldClientsAreBounded(t *testing.T) {
 	const server = "all: {hosts: {db1: {ansible_host: 10.0.0.1}}, children: {servers: {hosts: {db1: {}}}}}"
 	for name, c := range map[string]struct{ inventory, line, want string }{
-		"without end":    {server, question(wire.AskHold, "hold"), "more than 20 requests to hold clients"},
-		"another action": {server, question(wire.AskHold, "restart"), `a request to "restart" clients`},
-		"without servers": {oneHost, question(wire.AskHold, "hold"),
-			"a request to hold clients from a host whose roles never ask for it"},
+		"without end":    {server, requestFrame(wire.AskHold, "hold"), "more than 20 requests to pause clients"},
+		"another action": {server, requestFrame(wire.AskHold, "restart"), `a request to "restart" clients`},
+		"without servers": {oneHost, requestFrame(wire.AskHold, "hold"),
+			"a request to pause clients from a host whose roles never do that"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
-			l.pool(nil)
+			l.addPoolers(nil)
 			summary, _ := l.run(c.inventory, onePlay, func(o *Options) {
 				first := atomic.Bool{}
-				o.Transport = talkers(func(h talk) {
+				o.Transport = fakeTransport(func(h fakeWorker) {
 					if first.Swap(true) {
 						return
 					}
-					h.comesUp()
-					for range mostHolding + 1 {
-						h.say(c.line)
+					h.completeSetup()
+					for range maxHoldRequests + 1 {
+						h.writeLine(c.line)
 					}
-					h.hear("never")
+					h.readUntil("never")
 				})
 			})
 			if last := l.events[len(l.events)-1]; summary.OK() || last.Failure == nil || !strings.Contains(last.Failure.Error, c.want) {

@@ -87,7 +87,7 @@ func TestHostileHostNeitherHangsNorForges(t *testing.T) {
 
 // The number and the length of what a host sends are limited. A real play of
 // many steps with long diffs stays within the limits.
-func TestWhatAHostSaysIsBounded(t *testing.T) {
+func TestHostOutputIsBounded(t *testing.T) {
 	const hello, ready, done = `{"hello":{}}`, `{"ready":{}}`, `{"done":{}}`
 	flood := func(line string, n int) []string {
 		return append(append([]string{hello, ready}, slices.Repeat([]string{line}, n)...), done)
@@ -100,9 +100,11 @@ func TestWhatAHostSaysIsBounded(t *testing.T) {
 		"honest": {flood(`{"event":{"event":"step","state":"changed","step":"s","diff":"`+diff+`"}}`, 300), ""},
 		// Some may be read before the play begins, and each play is counted
 		// separately.
-		"pongs":    {flood(`{"pong":true}`, 2*mostFrames+10), "frames"},
-		"reports":  {flood(`{"event":{"event":"report","why":"`+strings.Repeat("x", 900<<10)+`"}}`, mostReports+1), "the report"},
-		"warnings": {flood(`{"event":{"event":"warning","why":"`+strings.Repeat("x", 4<<10)+`"}}`, mostRemarks+1), "notes, warnings and facts"},
+		"pongs": {flood(`{"pong":true}`, 2*maxFrames+10), "frames"},
+		"reports": {flood(`{"event":{"event":"report","why":"`+strings.Repeat("x", 900<<10)+`"}}`, maxReports+1),
+			"report lines"},
+		"warnings": {flood(`{"event":{"event":"warning","why":"`+strings.Repeat("x", 4<<10)+`"}}`, maxRemarks+1),
+			"notes, warnings and facts"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -120,40 +122,40 @@ func TestWhatAHostSaysIsBounded(t *testing.T) {
 					held += len(e.Why)
 				}
 			}
-			if held > mostReports*(4<<10+20) {
+			if held > maxReports*(4<<10+20) {
 				t.Errorf("%d bytes of reports are kept", held)
 			}
 		})
 	}
 }
 
-// A host that always wants another turn does not keep the run from ending.
-func TestTurnsAreBounded(t *testing.T) {
+// A host that always asks to repeat its action does not keep the run from ending.
+func TestRepeatsAreBounded(t *testing.T) {
 	l := newLab(t)
 	turns := 0
 	summary, _ := l.run(oneHost, "- {hosts: all, roles: [{role: thing, action: restart}]}\n", func(o *Options) {
-		o.Transport = talkers(func(h talk) {
-			h.say(`{"hello":{}}`)
-			h.hear("setup")
-			h.say(`{"ready":{}}`)
+		o.Transport = fakeTransport(func(h fakeWorker) {
+			h.writeLine(`{"hello":{}}`)
+			h.readUntil("setup")
+			h.writeLine(`{"ready":{}}`)
 			for h.heard.Scan() {
 				switch text := h.heard.Text(); {
 				case strings.Contains(text, `"survey"`):
-					h.say(`{"surveyed":{"why":"due"}}`)
+					h.writeLine(`{"surveyed":{"why":"due"}}`)
 				case strings.Contains(text, `"turn"`):
 					turns++
-					h.say(`{"done":{"again":true}}`)
+					h.writeLine(`{"done":{"again":true}}`)
 				}
 			}
 		})
 	})
-	if turns != mostAgain+1 || !summary.Kinds[runner.KindUnreachable] {
+	if turns != maxRepeats+1 || !summary.Kinds[runner.KindUnreachable] {
 		t.Errorf("%d turns, kinds %v", turns, summary.Kinds)
 	}
 }
 
-// question returns the frame by which a worker asks for something.
-func question(kind, body string) string {
+// requestFrame returns the frame of a worker's request to the controller.
+func requestFrame(kind, body string) string {
 	frame, _ := json.Marshal(wire.Reply{Ask: kind, Body: []byte(body)})
 	return string(frame)
 }

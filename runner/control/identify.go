@@ -14,10 +14,9 @@ import (
 	"github.com/pgrun/pgrun/inventory"
 )
 
-// identify finds out which host of the inventory this machine is: the one that
-// --as names, otherwise the only one with an address of this machine, otherwise
-// the one with its name. Guests have the address of their owner, and need --as.
-func identify(inv *inventory.Inventory, as string) (string, error) {
+// identifyLocalHost returns the inventory host that this machine is: the one named by --as, else the only one with a
+// local address, else the one with this hostname. Guests share their owner's address, so they need --as.
+func identifyLocalHost(inv *inventory.Inventory, as string) (string, error) {
 	if as != "" {
 		if inv.Host(as) == nil {
 			return "", fmt.Errorf("--as %s: the inventory has no such host", as)
@@ -25,7 +24,7 @@ func identify(inv *inventory.Inventory, as string) (string, error) {
 		return as, nil
 	}
 	mine := localAddresses()
-	found := owning(inv, mine)
+	found := hostsWithAddress(inv, mine)
 	hostname, _ := os.Hostname()
 	short, _, _ := strings.Cut(hostname, ".")
 	if len(found) == 0 {
@@ -45,8 +44,8 @@ func identify(inv *inventory.Inventory, as string) (string, error) {
 	}
 }
 
-// owning names the hosts that have one of the addresses, and are not guests.
-func owning(inv *inventory.Inventory, mine []netip.Addr) []string {
+// hostsWithAddress returns the non-guest hosts that have one of the addresses.
+func hostsWithAddress(inv *inventory.Inventory, mine []netip.Addr) []string {
 	var found []string
 	for _, host := range inv.Hosts {
 		if clusterValue(host, guestKey) == "" && slices.Contains(mine, inv.ClusterAddress(host, &config.Problems{})) { // problems are reported later
@@ -67,8 +66,8 @@ func localAddresses() []netip.Addr {
 	return found
 }
 
-// operator is who runs pgrun, and where.
-func operator() string {
+// currentOperator returns user@hostname for this process.
+func currentOperator() string {
 	name := "unknown"
 	if u, err := user.Current(); err == nil {
 		name = u.Username
@@ -77,7 +76,7 @@ func operator() string {
 	return name + "@" + hostname
 }
 
-// owner describes this run to others that find a host locked.
-func owner(operator, playbook string) string {
+// lockOwner describes this run to other runs that find a host locked.
+func lockOwner(operator, playbook string) string {
 	return fmt.Sprintf("%s, pgrun %s, process %d, since %s", operator, playbook, os.Getpid(), time.Now().Format(time.DateTime))
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// shared has two clusters, and a host that another program looks after.
+// shared has two clusters, and a host that another tool manages.
 const shared = `
 all:
   hosts:
@@ -69,7 +69,7 @@ func TestProblemsOfHostsThatTheRunIsNotAbout(t *testing.T) {
 	}
 }
 
-// Who names a host is told what is wrong with it.
+// A host's problems are reported if a playbook names the host.
 func TestProblemsOfAHostThatAPlaybookNames(t *testing.T) {
 	l := newLab(t)
 	l.more = runner.Registry{{Name: "server", Group: "servers", New: func() runner.Role { return &server{l.self} }}}

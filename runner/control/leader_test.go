@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// elected leads while a file exists.
+// elected is the leader while a file exists.
 type elected struct {
 	clusterSection
 	file string
@@ -35,8 +35,8 @@ func TestTheLeaderIsAFactOfThePlay(t *testing.T) {
   tasks: [{debug: {msg: migration}, when: pgrun_leader}]
 `)
 	l.more = runner.Registry{{Name: "elected", New: func() runner.Role { return &elected{file: l.dir + "/leads"} }}}
-	if l.play(nil); l.said("a") != "stopped | always | False" {
-		t.Error(l.said("a"))
+	if l.play(nil); l.outputOf("a") != "stopped | always | False" {
+		t.Error(l.outputOf("a"))
 	}
 	warnings := slices.DeleteFunc(l.events, func(e runner.Event) bool { return e.Event != runner.EventWarning })
 	if len(warnings) != 1 || !strings.Contains(warnings[0].Why, "pgrun_leader was true on no host") {
@@ -50,14 +50,14 @@ func TestRemoteUserOfAPlay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a, b := plan.links["a"].User, plan.links["b"].User; a != "dba" || b != "own" {
+	if a, b := plan.connections["a"].User, plan.connections["b"].User; a != "dba" || b != "own" {
 		t.Errorf("a logs in as %q, b as %q", a, b)
 	}
 	l = newTaskLab(t, "site.yml", "- {hosts: a, remote_user: dba, tasks: []}\n- {hosts: a, remote_user: x, tasks: []}")
 	if _, err = l.plan(nil); err == nil {
 		t.Fatal("two users are taken")
 	}
-	if !strings.Contains(err.Error(), "2:3: remote_user: pgrun logs in to a once") {
+	if !strings.Contains(err.Error(), "2:3: remote_user: pgrun logs in to a only once") {
 		t.Error(err)
 	}
 }

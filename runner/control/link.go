@@ -16,35 +16,35 @@ import (
 )
 
 const (
-	pingEvery = 15 * time.Second
-	// silence is how long a worker may send nothing. It is three pings.
-	silence = 45 * time.Second
-	// answer is how long a worker may take to send its first frame.
-	answer = 30 * time.Second
-	// goodbye is how long an idle worker may take to end.
-	goodbye = 5 * time.Second
+	pingInterval = 15 * time.Second
+	// silenceTimeout is how long a worker may send nothing: three ping intervals.
+	silenceTimeout = 45 * time.Second
+	// helloTimeout is how long a worker may take to send its first frame.
+	helloTimeout = 30 * time.Second
+	// exitTimeout is how long an idle worker may take to exit.
+	exitTimeout = 5 * time.Second
 )
 
 // link is the connection to the worker on a host. It lasts for the whole run.
 type link struct {
-	host       string
-	stream     Stream
-	conn       *wire.Conn[wire.Request, wire.Reply]
-	replies    chan wire.Reply
-	lost       chan struct{} // closed when the connection ended
-	cause      error         // why, set before lost is closed
-	play       atomic.Pointer[string]
-	report     func(host, play string, e runner.Event)
-	responders responders
-	sending    chan struct{}           // held while the frames of a body are written
-	tasking    atomic.Pointer[tasking] // while the host runs tasks
-	calling    sync.Mutex              // while the worker has a request
-	doing      progress
+	host        string
+	stream      Stream
+	conn        *wire.Conn[wire.Request, wire.Reply]
+	replies     chan wire.Reply
+	lost        chan struct{} // closed when the connection ended
+	cause       error         // why it ended; set before lost is closed
+	play        atomic.Pointer[string]
+	report      func(host, play string, e runner.Event)
+	responders  responders
+	sending     chan struct{}               // held while the frames of a body are written
+	taskContext atomic.Pointer[taskContext] // set while the host runs tasks
+	calling     sync.Mutex                  // held while a request is in flight
+	progress    progress
 
-	once   sync.Once
-	closed chan struct{} // closed when this side has cut the connection
-	why    error         // set before closed is closed
-	again  int           // how often the host wanted another turn
+	once    sync.Once
+	closed  chan struct{} // closed when the controller has closed the connection
+	why     error         // set before closed is closed
+	repeats int           // how often the host asked to repeat an action
 }
 
 type reporter func(host, play string, e runner.Event)
@@ -57,13 +57,13 @@ func newLink(host string, stream Stream, may responders, more func(*link) respon
 		sending: make(chan struct{}, 1),
 	}
 	maps.Copy(may, more(l))
-	go l.listen()
-	go l.ping()
+	go l.receiveLoop()
+	go l.pingLoop()
 	return l
 }
 
-// cut closes the connection.
-func (l *link) cut(why error) {
+// abort closes the connection and records the reason.
+func (l *link) abort(why error) {
 	l.once.Do(func() {
 		l.why = why
 		close(l.closed)
@@ -71,27 +71,26 @@ func (l *link) cut(why error) {
 	_ = l.stream.Close()
 }
 
-// listen receives what the worker sends, and passes events on with the host and
-// the play. The timer for the worker's silence stops meanwhile: the output may
-// be blocked, and that is not the worker's fault.
-func (l *link) listen() {
-	timer := time.AfterFunc(silence, func() { l.cut(fmt.Errorf("no sign of life for %s", silence)) })
+// receiveLoop reads the worker's replies and forwards events with their host and play. The silence timer is paused
+// while forwarding, because blocked output is not the worker's fault.
+func (l *link) receiveLoop() {
+	timer := time.AfterFunc(silenceTimeout, func() { l.abort(fmt.Errorf("no response for %s", silenceTimeout)) })
 	defer timer.Stop()
-	received := intake{pieces: wire.Pieces{Most: wire.MaxBody}}
+	received := replyValidator{pieces: wire.Pieces{Most: wire.MaxBody}}
 	for {
-		timer.Reset(silence)
+		timer.Reset(silenceTimeout)
 		reply, err := l.conn.Receive()
 		timer.Stop()
 		if err == nil {
-			err = l.take(&reply, &received)
+			err = l.handleReply(&reply, &received)
 		}
 		if here, ok := l.stream.(interface{ abandon() }); ok && errors.Is(err, errOverdue) {
 			here.abandon()
 		}
 		if err != nil {
-			l.cause = l.explain(err)
+			l.cause = l.explainError(err)
 			close(l.lost)
-			l.cut(l.cause)
+			l.abort(l.cause)
 			return
 		}
 		switch {
@@ -103,7 +102,7 @@ func (l *link) listen() {
 			}
 			began := time.Now()
 			l.report(l.host, play, *reply.Event)
-			l.doing.wait(began)
+			l.progress.extendDeadlines(began)
 		default:
 			select {
 			case l.replies <- reply:
@@ -113,18 +112,18 @@ func (l *link) listen() {
 	}
 }
 
-// take checks a reply, and begins to answer it if it is a question.
-func (l *link) take(reply *wire.Reply, received *intake) error {
-	if err := errors.Join(received.admit(l.play.Load(), reply), l.doing.told(reply.Step, reply.Left)); err != nil {
+// handleReply validates a reply and, if it is a request from the worker, starts answering it.
+func (l *link) handleReply(reply *wire.Reply, received *replyValidator) error {
+	if err := errors.Join(received.validate(l.play.Load(), reply), l.progress.update(reply.Step, reply.Left)); err != nil {
 		return err
 	}
 	if reply.Ask == "" {
 		return nil
 	}
-	return l.answer(reply.Ask, reply.Body)
+	return l.startResponse(reply.Ask, reply.Body)
 }
 
-func (l *link) explain(err error) error {
+func (l *link) explainError(err error) error {
 	select {
 	case <-l.closed:
 		return l.why
@@ -134,35 +133,35 @@ func (l *link) explain(err error) error {
 		return err
 	}
 	if tail := l.stream.Tail(); tail != "" {
-		return fmt.Errorf("the worker ended: %s", tail)
+		return fmt.Errorf("the worker exited: %s", tail)
 	}
-	return errors.New("the connection was cut")
+	return errors.New("the connection was lost")
 }
 
-func (l *link) ping() {
-	ticker := time.NewTicker(pingEvery)
+func (l *link) pingLoop() {
+	ticker := time.NewTicker(pingInterval)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-l.lost:
 			return
 		case <-ticker.C:
-			_ = l.send(wire.Request{Ping: true}) // a broken connection ends listen
+			_ = l.send(wire.Request{Ping: true}) // receiveLoop notices a broken connection
 		}
 	}
 }
 
-// send writes a frame. A worker always reads, even while a step runs. If it
-// does not, the connection is cut.
+// send writes a frame. A worker always reads, even while a step runs, so the connection is closed if it stops reading.
 func (l *link) send(request wire.Request) error {
-	late := time.AfterFunc(silence, func() { l.cut(fmt.Errorf("it has read nothing for %s", silence)) })
+	late := time.AfterFunc(silenceTimeout,
+		func() { l.abort(fmt.Errorf("the worker has not read its input for %s", silenceTimeout)) })
 	defer late.Stop()
 	if len(request.Body) > 0 {
 		l.sending <- struct{}{}
 		defer func() { <-l.sending }()
 	}
 	for _, frame := range request.Frames() {
-		late.Reset(silence)
+		late.Reset(silenceTimeout)
 		if err := l.conn.Send(frame); err != nil {
 			return err
 		}
@@ -174,47 +173,46 @@ func (l *link) send(request wire.Request) error {
 func (l *link) call(ctx context.Context, request wire.Request) (wire.Reply, error) {
 	l.calling.Lock()
 	defer l.calling.Unlock()
-	return l.ask(ctx, request)
+	return l.callLocked(ctx, request)
 }
 
-// ask is call for who has locked calling.
-func (l *link) ask(ctx context.Context, request wire.Request) (wire.Reply, error) {
-	l.doing.begin()
-	defer l.doing.done()
+// callLocked is like call; the caller must hold l.calling.
+func (l *link) callLocked(ctx context.Context, request wire.Request) (wire.Reply, error) {
+	l.progress.begin()
+	defer l.progress.finish()
 	if err := l.send(request); err != nil {
-		return wire.Reply{}, l.unreachable(l.explain(err))
+		return wire.Reply{}, l.unreachableError(l.explainError(err))
 	}
-	return l.next(ctx)
+	return l.nextReply(ctx)
 }
 
-func (l *link) next(ctx context.Context) (wire.Reply, error) {
+func (l *link) nextReply(ctx context.Context) (wire.Reply, error) {
 	select {
 	case reply := <-l.replies:
 		return reply, nil
 	case <-l.lost:
-		return wire.Reply{}, l.unreachable(l.cause)
+		return wire.Reply{}, l.unreachableError(l.cause)
 	case <-ctx.Done():
-		if cause := context.Cause(ctx); errors.Is(cause, errSlow) {
-			return wire.Reply{}, l.unreachable(cause)
+		if cause := context.Cause(ctx); errors.Is(cause, errHelloTimeout) {
+			return wire.Reply{}, l.unreachableError(cause)
 		}
 		return wire.Reply{}, &runner.FailureError{Kind: runner.KindInterrupted, Err: ctx.Err()}
 	}
 }
 
-// end closes the worker's input and waits until it has ended, so that the next
-// run does not find the host locked.
-func (l *link) end() {
+// shutdown closes the worker's input and waits for it to exit, so that the next run does not find the host locked.
+func (l *link) shutdown() {
 	over := errors.New("the run is over")
-	defer l.cut(over)
+	defer l.abort(over)
 	go func() { // CloseWrite can block if the host reads nothing
 		if l.stream.CloseWrite() != nil {
-			l.cut(over)
+			l.abort(over)
 		}
 	}()
-	late := time.After(goodbye)
+	late := time.After(exitTimeout)
 	for {
 		select {
-		case <-l.replies: // nobody waits for this one
+		case <-l.replies: // discard the reply
 		case <-l.lost:
 			return
 		case <-late:
@@ -223,51 +221,50 @@ func (l *link) end() {
 	}
 }
 
-// stop tells the worker to finish the running step and to begin no other.
+// stop asks the worker to finish the current step and start no more.
 func (l *link) stop() {
-	l.doing.stop()
+	l.progress.stop()
 	_ = l.send(wire.Request{Stop: true}) // a lost worker stops by itself
 }
 
-func (l *link) unreachable(err error) error {
+func (l *link) unreachableError(err error) error {
 	return &runner.FailureError{
 		Kind: runner.KindUnreachable, Err: err,
-		Hint: "the host finishes the running step by itself; run pgrun again to continue from there",
+		Hint: "the host finishes the current step by itself; run pgrun again to continue from there",
 	}
 }
 
-// errSlow is the error for a worker that does not start in time.
-var errSlow = fmt.Errorf("the worker did not answer within %s", answer)
+// errHelloTimeout is the error for a worker that does not start in time.
+var errHelloTimeout = fmt.Errorf("the worker did not respond within %s", helloTimeout)
 
-// set tells the worker about its host and cluster. The worker answers only the
-// last frame.
-func (l *link) set(ctx context.Context, peers [][]runner.Peer, setup wire.Setup) error {
-	bounded, cancel := context.WithTimeoutCause(ctx, answer, errSlow)
+// sendSetup sends the peers and the setup to the worker, which replies only to the last frame.
+func (l *link) sendSetup(ctx context.Context, peers [][]runner.Peer, setup wire.Setup) error {
+	bounded, cancel := context.WithTimeoutCause(ctx, helloTimeout, errHelloTimeout)
 	defer cancel()
-	hello, err := l.next(bounded)
+	hello, err := l.nextReply(bounded)
 	if err != nil {
 		return err
 	}
 	if hello.Hello == nil {
-		return l.unreachable(fmt.Errorf("%w: the worker does not begin with hello", wire.ErrFrame))
+		return l.unreachableError(fmt.Errorf("%w: the worker did not start with hello", wire.ErrFrame))
 	}
 	for _, some := range peers {
 		if err := l.send(wire.Request{Peers: some}); err != nil {
-			return l.unreachable(l.explain(err))
+			return l.unreachableError(l.explainError(err))
 		}
 	}
-	if setup.Wait { // the lock may be held for long
+	if setup.Wait { // another run may hold the lock for a long time
 		bounded = ctx
 	}
 	if err := l.send(wire.Request{Setup: &setup}); err != nil {
-		return l.unreachable(l.explain(err))
+		return l.unreachableError(l.explainError(err))
 	}
-	reply, err := l.next(bounded)
+	reply, err := l.nextReply(bounded)
 	switch {
 	case err != nil:
 		return err
 	case reply.Ready == nil:
-		return l.unreachable(fmt.Errorf("%w: the worker does not answer the set-up", wire.ErrFrame))
+		return l.unreachableError(fmt.Errorf("%w: the worker did not reply to the setup", wire.ErrFrame))
 	case reply.Ready.Failure != nil:
 		return &workerFailure{reply.Ready.Failure}
 	}
@@ -279,9 +276,9 @@ type workerFailure struct{ failure *runner.Failure }
 
 func (e *workerFailure) Error() string { return e.failure.Error }
 
-// fits reports whether a set-up fits into a frame. A short one is not encoded
-// to find out: JSON turns one byte into six at most.
-func fits(setup *wire.Setup) bool {
+// fitsInFrame reports whether a setup fits into one frame. Small setups are not encoded to check this, since JSON
+// expands a byte to at most six.
+func fitsInFrame(setup *wire.Setup) bool {
 	sum := 0
 	for _, text := range setup.Sections {
 		sum += len(text)
@@ -296,15 +293,15 @@ func fits(setup *wire.Setup) bool {
 // peersFrame is roughly how many bytes of peers one frame holds.
 const peersFrame = wire.MaxFrame / 8
 
-// peers returns the hosts of a host's cluster, parted into frames.
-func (p *Plan) peers(host string) [][]runner.Peer {
+// peerFrames returns the hosts of a host's cluster, split into frames.
+func (p *Plan) peerFrames(host string) [][]runner.Peer {
 	if p.setups[host].TasksOnly {
 		return nil
 	}
 	var frames [][]runner.Peer
 	room := 0
 	for _, peer := range p.fleet.clusters[p.fleet.byName[host].cluster][""] {
-		size := weight(peer)
+		size := estimateSize(peer)
 		if room < size {
 			frames, room = append(frames, nil), peersFrame
 		}
@@ -315,8 +312,8 @@ func (p *Plan) peers(host string) [][]runner.Peer {
 	return frames
 }
 
-// weight estimates the length of a peer as JSON.
-func weight(p runner.Peer) int {
+// estimateSize estimates the length of a peer as JSON.
+func estimateSize(p runner.Peer) int {
 	size := 200 // names, address, groups
 	for _, text := range p.Told {
 		size += len(text)

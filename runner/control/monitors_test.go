@@ -8,7 +8,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// By default monitor hosts watch only their own cluster, which nobody expects who has one for all.
+// By default, monitor hosts monitor only their own cluster. That surprises users who have one monitor host for all
+// clusters.
 func TestClustersWithoutMonitor(t *testing.T) {
 	const inv = `
 all:
@@ -21,24 +22,25 @@ all:
     monitor: {hosts: {mon1: {}}}
 `
 	for _, c := range []struct{ inventory, limit, want string }{
-		{inv, "", "no monitor host watches stock: write `pgmonitor: {watched_by: orders}` below all"},
+		{inv, "", "no monitor host watches stock: set `pgmonitor: {watched_by: orders}` under all"},
 		{inv, "db2", "no monitor host watches stock"},
 		{inv, "db1", ""},
 		{strings.Replace(inv, "monitor: {hosts: {mon1: {}}}", "monitor: {hosts: {mon1: {}, db3: {}}}", 1), "", ""},
 		{strings.Replace(inv, "monitor: {hosts: {mon1: {}}}", "monitor: {}", 1), "", ""},
 	} {
 		l := newLab(t)
-		// So web1 is none of pgrun's.
+		// So pgrun does not manage web1.
 		l.more = runner.Registry{{Name: "server", Group: "servers", New: func() runner.Role { return &server{l.self} }}}
 		var problems *config.Problems
 		if _, err := l.prepare(c.inventory, "- {hosts: all, roles: [thing]}\n", func(o *Options) { o.Limit, problems = c.limit, o.Problems }); err != nil {
 			t.Fatal(err)
 		}
-		var told []string
+		var reported []string
 		for _, w := range problems.Warnings() {
-			told = append(told, w.String())
+			reported = append(reported, w.String())
 		}
-		if got := strings.Join(told, "\n"); c.want == "" && got != "" || !strings.Contains(got, c.want) || len(told) > 1 {
+		if got := strings.Join(reported, "\n"); c.want == "" && got != "" || !strings.Contains(got, c.want) ||
+			len(reported) > 1 {
 			t.Errorf("limit %q: %s, want %q", c.limit, got, c.want)
 		}
 	}

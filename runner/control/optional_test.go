@@ -36,8 +36,8 @@ func (p *picky) Actions() []runner.Action {
 	}}
 }
 
-// A host that does not want a role or an action is in no play for it, and nobody sees a
-// play that no host wants.
+// A host is left out of the plays for roles and actions that it does not need, and a play that no host needs is not
+// shown.
 func TestOptionalRoles(t *testing.T) {
 	const play = `
 - {name: both, hosts: all, roles: [thing, spare]}

@@ -12,10 +12,10 @@ import (
 	"github.com/pgrun/pgrun/runner/worker"
 )
 
-// How long roles wait for a state that depends on other hosts.
+// Timeouts for roles that wait for a state that depends on other hosts.
 const (
 	PatiencePushed = 2 * time.Minute
-	PatienceLocal  = 20 * time.Minute // the others may still boot
+	PatienceLocal  = 20 * time.Minute // the other hosts may still be booting
 )
 
 // Options describe a run.
@@ -27,25 +27,25 @@ type Options struct {
 	Problems  *config.Problems
 
 	Limit          string   // pattern; "": all
-	Tags, SkipTags []string // as Ansible's
+	Tags, SkipTags []string // as in Ansible
 	Check          bool     // report what would change, change nothing
-	Shows          bool     // with Check: every action only looks, so the run takes no locks
+	Shows          bool     // with Check: all actions are read-only, so the run takes no locks
 	Local          bool     // this machine is one of the hosts, and the run changes only it
 	As             string   // with Local: the name of this host; "": found by address or name
 	Patience       time.Duration
 	NoRestart      bool // postpone restarts that are due
 
-	// What tasks follow: -b, --become-user, -D and -v.
+	// Settings for tasks: -b, --become-user, -D and -v.
 	Become     bool
 	BecomeUser string
 	Diff       bool
 	Verbosity  int
 
-	// Unattended is for an instance of EC2 that configures itself; see runner.Observer.
+	// Unattended is set when an EC2 instance configures itself; see runner.Observer.
 	Unattended bool
 	// Unlisted is for an inventory whose instances are not known yet. Only keys and types are checked.
 	Unlisted bool
-	// ListOnly is for a plan that is shown and never run. No secrets are read.
+	// ListOnly is for a plan that is listed but never run. No secrets are read.
 	ListOnly bool
 
 	// Transport connects to the hosts. It may be nil with Local.
@@ -59,12 +59,11 @@ type Transport interface {
 	Open(ctx context.Context, c inventory.Connection, host string) (Stream, error)
 }
 
-// Operator is the person who follows a run.
+// Operator receives the events of a run and can stop it.
 type Operator struct {
 	// Report is called for every event, one at a time. It may be nil.
 	Report func(runner.Event)
-	// Stop ends the run when it is closed: running steps are finished and no
-	// others begin. It may be nil.
+	// Closing Stop ends the run: current steps finish and no new ones start. It may be nil.
 	Stop <-chan struct{}
 }
 
@@ -76,18 +75,17 @@ type Validator interface {
 // Stream is a worker's stdin and stdout.
 type Stream interface {
 	io.ReadWriteCloser
-	// CloseWrite ends the worker's input. The worker finishes the running step,
-	// frees the lock and ends its output.
+	// CloseWrite closes the worker's input. The worker finishes the current step, releases the lock and closes its output.
 	CloseWrite() error
 	// Tail returns the end of what the worker wrote to stderr.
 	Tail() string
 }
 
-// Summary is how a run ended.
+// Summary is the result of a run.
 type Summary struct {
 	Hosts map[string]runner.Counts
 	Check bool
-	// Kinds has the kinds of failures that happened (runner.KindFailed and so on).
+	// Kinds is the set of failure kinds that occurred (runner.KindFailed and so on).
 	Kinds map[string]bool
 }
 

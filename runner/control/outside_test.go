@@ -25,7 +25,7 @@ all:
     websites: {hosts: {web1: {}, web2: {}}}
 `
 
-// builtIn makes a playbook one that pgrun carries, for roles of which one has a group.
+// builtIn marks a playbook as built-in, and gives one of its roles a group.
 func builtIn(l *lab, limit string) func(*Options) {
 	l.more = runner.Registry{{Name: "server", Group: "servers", New: func() runner.Role { return &server{l.self} }}}
 	return func(o *Options) {
@@ -61,9 +61,9 @@ func TestBuiltInPlaybooksLeaveOtherHostsAlone(t *testing.T) {
 		if got := strings.Join(plan.Hosts, " "); got != c.hosts {
 			t.Errorf("%q: the run has %s, want %s", c.limit, got, c.hosts)
 		}
-		told := warnings()
-		if c.told == "" && told != "" || !strings.Contains(told, c.told) || strings.Count(told, "\n") > 1 {
-			t.Errorf("%q: warns %q, want %q", c.limit, told, c.told)
+		reported := warnings()
+		if c.told == "" && reported != "" || !strings.Contains(reported, c.told) || strings.Count(reported, "\n") > 1 {
+			t.Errorf("%q: warns %q, want %q", c.limit, reported, c.told)
 		}
 	}
 }
@@ -71,7 +71,7 @@ func TestBuiltInPlaybooksLeaveOtherHostsAlone(t *testing.T) {
 func TestARunOfOtherHostsAlone(t *testing.T) {
 	l := newLab(t)
 	_, problems := l.run(mixed, onePlay, builtIn(l, "websites"))
-	for _, part := range []string{"--limit: ", "web1, web2", "backup, monitor, servers", "a playbook of your own"} {
+	for _, part := range []string{"--limit: ", "web1, web2", "backup, monitor, servers", "your own playbook"} {
 		if !strings.Contains(problems, part) {
 			t.Errorf("no %q in %q", part, problems)
 		}
@@ -86,7 +86,7 @@ func TestARunOfOtherHostsAlone(t *testing.T) {
 	}
 }
 
-// Nobody waits for a host that no built-in playbook reaches.
+// Roles do not wait for a host that built-in playbooks skip.
 func TestOtherHostsAreNotLeftOutByTheLimit(t *testing.T) {
 	l := newLab(t)
 	l.run(mixed, "- {hosts: all, roles: [{role: thing, action: warn}]}\n", builtIn(l, "db1"))

@@ -14,7 +14,7 @@ func TestVariablesOfAnEntry(t *testing.T) {
 		{"whence", "to=there", `thing: download takes no variable "whence" (known: to)`},
 	} {
 		l := newLab(t)
-		summary, problems := l.run(threeHosts, strings.Replace(play, "%", c.with, 1), give(c.extra))
+		summary, problems := l.run(threeHosts, strings.Replace(play, "%", c.with, 1), withVariables(c.extra))
 		if c.want == "" && (problems != "" || !summary.OK() || !strings.Contains(strings.Join(l.log, ", "), "download db1 there")) {
 			t.Errorf("%s %s: %s, did %q", c.with, c.extra, problems, l.log)
 		}
@@ -24,7 +24,8 @@ func TestVariablesOfAnEntry(t *testing.T) {
 	}
 	// A variable that the entry does not name has no effect there.
 	l := newLab(t)
-	_, problems := l.run(threeHosts, "- {hosts: all, roles: [{role: thing, action: download}]}\n", give("to=there"))
+	_, problems := l.run(threeHosts, "- {hosts: all, roles: [{role: thing, action: download}]}\n",
+		withVariables("to=there"))
 	if !strings.Contains(problems, `unknown variable "to"`) || len(l.log) > 0 {
 		t.Errorf("%s, did %q", problems, l.log)
 	}

@@ -82,7 +82,7 @@ func TestWhatStepsOfProceduresMayDo(t *testing.T) {
 		{"park apply", "db1 applies, db2 parked true", true},
 		{"end apply", "", true},
 		{"end-unasked apply", both, true},
-		{"offer fetch", `"" it has not offered that file; "of db1" <nil>`, true},
+		{"offer fetch", `"" the host has not offered that file; "of db1" <nil>`, true},
 		{"offer fetch-unasked", "", false},
 		{"parked apply", "db1 applies, db2 parked true", true},
 		{"parked other", "", false},

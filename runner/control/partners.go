@@ -11,14 +11,14 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// standbyKey names, in the section cluster, the cluster that this one begins as a standby of. It may hold a URI
-// instead, which no name of a cluster looks like.
+// standbyKey is the key in the cluster section that names the initial source of a standby cluster. Its value is a
+// cluster name or a URI; the two cannot be confused.
 const standbyKey = "standby_of"
 
-// sources returns what each cluster that has that key is a standby of.
-func sources(inv *inventory.Inventory) map[string]string {
+// standbySources maps each standby cluster to its source.
+func standbySources(inv *inventory.Inventory) map[string]string {
 	of := map[string]string{}
-	for _, host := range slices.Backward(inv.Hosts) { // the first host counts
+	for _, host := range slices.Backward(inv.Hosts) { // the first host wins
 		if source := clusterValue(host, standbyKey); source != "" && inv.InKnownGroup(host) {
 			of[clusterName(host)] = source
 		}
@@ -26,9 +26,9 @@ func sources(inv *inventory.Inventory) map[string]string {
 	return of
 }
 
-// partners returns the other side of each cluster that is a standby of one in the inventory, or has one.
-func partners(inv *inventory.Inventory) map[string]string {
-	of, other := sources(inv), map[string]string{}
+// findPartners maps each standby cluster to its source in the inventory, and each source to its standby.
+func findPartners(inv *inventory.Inventory) map[string]string {
+	of, other := standbySources(inv), map[string]string{}
 	for _, standby := range slices.Sorted(maps.Keys(of)) {
 		source := of[standby]
 		known := slices.ContainsFunc(inv.Hosts, func(h *inventory.Host) bool { return clusterName(h) == source })
@@ -39,12 +39,12 @@ func partners(inv *inventory.Inventory) map[string]string {
 	return other
 }
 
-// tellPartners describes the other side to each host. It is called before the roles publish and claim, since that
-// depends on the other side's addresses, and again afterwards.
-func (f *fleet) tellPartners() {
+// setPartners gives each host a description of the partner cluster. It runs before the roles publish and claim, because
+// they need the partner's addresses, and again afterwards.
+func (f *fleet) setPartners() {
 	described := map[string]*runner.Related{}
 	for _, cluster := range f.partners {
-		side := f.outline(cluster)
+		side := f.outlineCluster(cluster)
 		for i, p := range side.Hosts {
 			side.Hosts[i] = f.byName[p.Name].peer
 		}
@@ -55,36 +55,37 @@ func (f *fleet) tellPartners() {
 	}
 }
 
-// checkPartners reports clusters that cannot be a standby of what they name.
+// checkPartners reports invalid values of standby_of.
 func (f *fleet) checkPartners() {
-	of := sources(f.inventory)
+	of := standbySources(f.inventory)
 	for _, cluster := range slices.Sorted(maps.Keys(of)) {
-		for _, m := range f.served(cluster) {
-			v := f.view(m, clusterRole)
+		for _, m := range f.managedMembers(cluster) {
+			v := f.roleView(m, clusterRole)
 			switch source := of[cluster]; {
 			case clusterValue(m.host, standbyKey) != source:
-				v.Problem(standbyKey, "is not the same for %s as for other hosts of %s: write it once, in a group with all "+
-					"hosts of the cluster", m.host.Name, cluster)
-			case f.partners[cluster] == "" && !strings.ContainsAny(source, ":=."): // the role judges a URI
-				f.refusePartner(v, of)
+				v.Problem(standbyKey, "differs between %s and other hosts of %s: set it once, in a group with all hosts of the "+
+					"cluster", m.host.Name, cluster)
+			case f.partners[cluster] == "" && !strings.ContainsAny(source, ":=."): // the role validates a URI
+				f.reportInvalidPartner(v, of)
 			}
 		}
 	}
 }
 
-func (f *fleet) refusePartner(v *runner.View, of map[string]string) {
+func (f *fleet) reportInvalidPartner(v *runner.View, of map[string]string) {
 	switch source := of[v.Cluster]; {
 	case source == v.Cluster:
-		v.Problem(standbyKey, "%s cannot be a standby of itself: write the key only for the hosts of the standby, and "+
-			"give them a cluster.name of their own", source)
+		v.Problem(standbyKey, "%s cannot be a standby of itself: set the key only for the hosts of the standby cluster, "+
+			"and give them a cluster.name of their own", source)
 	case of[source] == v.Cluster:
-		v.Problem(standbyKey, "%s and %s are standbys of each other, so neither would take writes: remove the key from "+
+		v.Problem(standbyKey, "%s and %s are standbys of each other, so neither would accept writes: remove the key from "+
 			"one of them", v.Cluster, source)
 	case of[source] != "":
-		v.Problem(standbyKey, "%s is a standby itself, and pgrun makes no chains or circles: name a cluster without "+
-			"that key", source)
+		v.Problem(standbyKey, "%s is a standby cluster itself, and pgrun does not support chains or cycles: name a "+
+			"cluster without this key", source)
 	case f.partners[source] != "":
-		v.Problem(standbyKey, "%s has the standby %s already, and can have only one: for more copies, add members to that",
+		v.Problem(standbyKey, "%s already has the standby cluster %s and can have only one: for more copies, add members "+
+			"to that cluster",
 			source, f.partners[source])
 	default:
 		v.Problem(standbyKey, "the inventory has no cluster %q%s: write the cluster.name of other hosts, or "+
@@ -93,13 +94,14 @@ func (f *fleet) refusePartner(v *runner.View, of map[string]string) {
 	}
 }
 
-// compareReplicated reports secrets that differ between two sides although they reach the standby by replication.
-func (p *Plan) compareReplicated(ctx context.Context) {
+// checkReplicatedSecrets reports secrets that differ between a cluster and its standby although replication copies
+// them.
+func (p *Plan) checkReplicatedSecrets(ctx context.Context) {
 	f := p.fleet
 	if p.options.Shows {
 		return
 	}
-	for _, cluster := range p.clusters(p.Hosts) {
+	for _, cluster := range p.clustersOf(p.Hosts) {
 		here, there := f.clusters[cluster]["postgres"], f.clusters[f.partners[cluster]]["postgres"]
 		if len(here) == 0 || len(there) == 0 {
 			continue
@@ -112,25 +114,26 @@ func (p *Plan) compareReplicated(ctx context.Context) {
 			}
 			for _, key := range replicator.Replicated() {
 				if f.secretsDiffer(ctx, a.host, b.host, role, key) {
-					f.view(a, role).Problem(key, "is not the same in %s and %s, and a standby has the database roles of its "+
-						"source: write it once, for the hosts of both", a.cluster, b.cluster)
+					f.roleView(a, role).Problem(key, "differs between %s and %s, but a standby cluster has the database roles of "+
+						"its source: set it once, for the hosts of both", a.cluster, b.cluster)
 				}
 			}
 		}
 	}
 }
 
-// validatePartners reports a run that lacks the other side of a cluster, where a step needs that.
+// validatePartners reports a run that excludes the partner cluster although a step needs it.
 func (p *Plan) validatePartners() {
-	if p.survivor != "" && p.options.Limit != "" && len(p.survivors()) == 0 {
-		p.options.Problems.Add(config.Pos{File: "--limit"}, "", "leaves out the database hosts of %s, which is to take over",
+	if p.survivor != "" && p.options.Limit != "" && len(p.survivorHosts()) == 0 {
+		p.options.Problems.Add(config.Pos{File: "--limit"}, "", "excludes the database hosts of %s, which is the failover "+
+			"target",
 			p.survivor)
 	}
-	for entry := range p.entries() {
-		if !p.demands(entry, runner.BothSides) || p.options.Local {
+	for entry := range p.roleEntries() {
+		if !p.entryHasScope(entry, runner.BothSides) || p.options.Local {
 			continue
 		}
-		inRun := p.clusters(p.Hosts)
+		inRun := p.clustersOf(p.Hosts)
 		for _, cluster := range inRun {
 			if other := p.fleet.partners[cluster]; other != "" && !slices.Contains(inRun, other) {
 				p.options.Problems.Add(config.Pos{File: "--limit"}, "", "%s and %s both take part in this playbook: "+
@@ -141,21 +144,22 @@ func (p *Plan) validatePartners() {
 	}
 }
 
-// mayBeLost reports whether the run does without a host that it cannot reach.
+// mayBeLost reports whether the run can continue if the host is unreachable.
 func (p *Plan) mayBeLost(host string) bool {
 	m := p.fleet.byName[host]
-	return host == p.departs || p.survivor != "" && m.cluster != p.survivor &&
+	return host == p.removedHost || p.survivor != "" && m.cluster != p.survivor &&
 		(m.peer.Site != p.survivor || p.fleet.partners[m.cluster] == p.survivor)
 }
 
-// survivors returns the database hosts of the run that may take over.
-func (p *Plan) survivors() []string {
+// survivorHosts returns the database hosts of the run that may take over.
+func (p *Plan) survivorHosts() []string {
 	return slices.DeleteFunc(slices.Clone(p.Hosts), func(host string) bool {
 		return p.mayBeLost(host) || !p.fleet.byName[host].peer.In("postgres")
 	})
 }
 
-// lacksSurvivor reports whether the run has reached none of them. Then it must not stop the others.
+// lacksSurvivor reports whether no database host of the failover target is reachable. The run must then not stop the
+// other hosts.
 func (r *run) lacksSurvivor() bool {
-	return r.plan.survivor != "" && len(r.present(r.plan.survivors())) == 0
+	return r.plan.survivor != "" && len(r.activeLinks(r.plan.survivorHosts())) == 0
 }

@@ -11,36 +11,36 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// play runs a play, batch by batch; its end is a barrier.
-func (r *run) play(ctx context.Context, planned PlannedPlay, begins runner.Event) {
-	parts := r.parts(planned.Play)
+// runPlay runs a play batch by batch, and returns when all hosts have finished it.
+func (r *run) runPlay(ctx context.Context, planned PlannedPlay, begins runner.Event) {
+	parts := r.splitPlay(planned.Play)
 	if len(parts) == 0 { // a host has failed since the plays were counted
 		return
 	}
-	begins.On = len(r.present(planned.Hosts))
-	begins.OneByOne = slices.ContainsFunc(parts, func(p part) bool { return p.oneByOne })
-	r.emit(begins)
-	batches := r.batches(planned, parts)
+	begins.On = len(r.activeLinks(planned.Hosts))
+	begins.OneByOne = slices.ContainsFunc(parts, func(p playPart) bool { return p.oneByOne })
+	r.emitEvent(begins)
+	batches := r.splitBatches(planned, parts)
 	for i, batch := range batches {
-		if !r.batch(ctx, planned, parts, batch) {
+		if !r.runBatch(ctx, planned, parts, batch) {
 			return
 		}
-		if rest := slices.Concat(batches[i+1:]...); len(rest) > 0 && len(r.present(batch)) == 0 && !r.isStopped() {
-			r.end(planned.Play, "none of "+list(batch)+" got through; not touched: "+list(rest))
+		if rest := slices.Concat(batches[i+1:]...); len(rest) > 0 && len(r.activeLinks(batch)) == 0 && !r.isStopped() {
+			r.stopWithNote(planned.Play, "none of "+joinHosts(batch)+" succeeded; not touched: "+joinHosts(rest))
 			return
 		}
 	}
-	r.fatal(planned)
+	r.stopIfFatal(planned)
 }
 
-// batch takes some hosts through the parts of a play, and reports whether the play goes on.
-func (r *run) batch(ctx context.Context, planned PlannedPlay, parts []part, hosts []string) bool {
+// runBatch runs the parts of a play on some hosts, and reports whether the play continues.
+func (r *run) runBatch(ctx context.Context, planned PlannedPlay, parts []playPart, hosts []string) bool {
 	for _, part := range parts {
-		if r.isStopped() || r.fatal(planned) {
+		if r.isStopped() || r.stopIfFatal(planned) {
 			return false
 		}
 		if part.steps == nil {
-			r.part(ctx, planned.Play, part, hosts)
+			r.runPart(ctx, planned.Play, part, hosts)
 			continue
 		}
 		ends := r.runTasks(ctx, planned, part, hosts)
@@ -52,41 +52,40 @@ func (r *run) batch(ctx context.Context, planned PlannedPlay, parts []part, host
 	return true
 }
 
-// part is what goes through a play's hosts in one flight: roles in a row, tasks, or
-// one action.
-type part struct {
+// playPart is the unit of a play that is sent to hosts in one request: consecutive roles, tasks, or one action.
+type playPart struct {
 	roles    []string
-	steps    *[2]int // of the play's tasks: from, to
+	steps    *[2]int // range of the play's tasks: from, to
 	action   *wire.Action
 	oneByOne bool
 	once     bool
-	alike    bool // hosts compare something first
-	shared   bool // also with the other clusters on their machines
-	// unanimous ends the run when a host fails that is there.
+	alike    bool // values must match across hosts first
+	shared   bool // the comparison includes other clusters on the same machines
+	// unanimous ends the run if any reachable host fails.
 	unanimous bool
-	restarts  bool // what other changes made due
-	last      bool // a host that has come through it is done with the play
+	restarts  bool // restarts services to apply earlier changes
+	last      bool // the last part of the play
 }
 
-func (r *run) parts(play playbooks.Play) []part {
-	var list []part
+func (r *run) splitPlay(play playbooks.Play) []playPart {
+	var list []playPart
 	done := 0
 	tasksUpTo := func(step int) {
 		if play.Tasks != nil && step > done {
-			list, done = append(list, part{steps: &[2]int{done, step}}), step
+			list, done = append(list, playPart{steps: &[2]int{done, step}}), step
 		}
 	}
 	for _, entry := range play.Roles {
 		tasksUpTo(entry.After)
 		if entry.Action != "" {
-			action, _ := r.action(entry)
-			if action.Proof && !r.proves() {
+			action, _ := r.lookupAction(entry)
+			if action.Proof && !r.canRunProofs() {
 				continue
 			}
-			list = append(list, part{
+			list = append(list, playPart{
 				action:   &wire.Action{Role: entry.Role, Name: entry.Action},
 				oneByOne: action.OneByOne, once: action.Once, alike: action.Alike != nil, unanimous: action.Unanimous,
-				restarts: action.Restarts, shared: r.plan.demands(entry, runner.SharedMachines),
+				restarts: action.Restarts, shared: r.plan.entryHasScope(entry, runner.SharedMachines),
 			})
 			continue
 		}
@@ -94,7 +93,7 @@ func (r *run) parts(play playbooks.Play) []part {
 			list[last].roles = append(list[last].roles, entry.Role)
 			continue
 		}
-		list = append(list, part{roles: []string{entry.Role}})
+		list = append(list, playPart{roles: []string{entry.Role}})
 	}
 	tasksUpTo(play.Steps())
 	if len(list) > 0 {
@@ -103,13 +102,12 @@ func (r *run) parts(play playbooks.Play) []part {
 	return list
 }
 
-// proves reports whether all hosts have come through, so that they can be
-// tried together.
-func (r *run) proves() bool {
+// canRunProofs reports whether actions marked Proof can run: every host must have been set up successfully.
+func (r *run) canRunProofs() bool {
 	return !r.options.Check && !r.options.Local && r.summary().OK()
 }
 
-func (r *run) action(entry playbooks.RoleEntry) (runner.Action, bool) {
+func (r *run) lookupAction(entry playbooks.RoleEntry) (runner.Action, bool) {
 	return findAction(r.options.Registry, entry)
 }
 
@@ -121,33 +119,33 @@ func findAction(registry runner.Registry, entry playbooks.RoleEntry) (runner.Act
 	return runner.ActionOf(found.New(), entry.Action)
 }
 
-func (r *run) part(ctx context.Context, play playbooks.Play, p part, hosts []string) {
-	if p.alike && !r.alike(ctx, play, p, hosts) {
+func (r *run) runPart(ctx context.Context, play playbooks.Play, p playPart, hosts []string) {
+	if p.alike && !r.checkHostsMatch(ctx, play, p, hosts) {
 		r.stop()
 		return
 	}
 	if p.oneByOne {
-		r.turns(ctx, play, p, hosts)
+		r.runRolling(ctx, play, p, hosts)
 		return
 	}
-	failed := r.failed()
-	r.ownersFirst(r.present(hosts), func(l *link) {
-		_, err := r.work(ctx, l, play, p.request(failed[r.plan.setups[l.host].Cluster]))
-		var said *workerFailure
+	failed := r.failedHosts()
+	r.forEachOwnersFirst(r.activeLinks(hosts), func(l *link) {
+		_, err := r.dispatch(ctx, l, play, p.buildRequest(failed[r.plan.setups[l.host].Cluster]))
+		var reported *workerFailure
 		switch {
 		case err == nil:
-			r.done(l, play, p)
+			r.emitDone(l, play, p)
 		case r.isStopped():
-		case p.unanimous && errors.As(err, &said):
-			r.end(play, "stopped: "+l.host+" fails, and this must hold on all hosts")
+		case p.unanimous && errors.As(err, &reported):
+			r.stopWithNote(play, "stopped: "+l.host+" failed a check that must pass on all hosts")
 		case play.AnyErrorsFatal:
-			r.end(play, "stopped: "+l.host+" failed (any_errors_fatal)")
+			r.stopWithNote(play, "stopped: "+l.host+" failed (any_errors_fatal)")
 		}
 	})
 }
 
-// request is what a host gets for a part that all hosts go through at once.
-func (p part) request(failed []string) wire.Request {
+// buildRequest returns the request for a part that runs on all hosts in parallel.
+func (p playPart) buildRequest(failed []string) wire.Request {
 	if p.action == nil {
 		return wire.Request{Apply: &wire.Apply{Roles: p.roles, Failed: failed}}
 	}
@@ -156,79 +154,80 @@ func (p part) request(failed []string) wire.Request {
 	return wire.Request{Turn: &turn}
 }
 
-// done tells that a host has come through a part, if that is the last of the play.
-func (r *run) done(l *link, play playbooks.Play, p part) {
+// emitDone reports that a host has finished the play, if p is its last part.
+func (r *run) emitDone(l *link, play playbooks.Play, p playPart) {
 	if p.last {
-		r.emit(runner.Event{Event: runner.EventDone, Host: l.host, Play: play.Name})
+		r.emitEvent(runner.Event{Event: runner.EventDone, Host: l.host, Play: play.Name})
 	}
 }
 
-// work lets a host do something and drops it from the run when it fails.
-func (r *run) work(ctx context.Context, l *link, play playbooks.Play, request wire.Request) (*wire.Done, error) {
-	reply, err := r.reply(ctx, l, play, request)
+// dispatch sends work to a host, and drops the host from the run if it fails.
+func (r *run) dispatch(ctx context.Context, l *link, play playbooks.Play, request wire.Request) (*wire.Done, error) {
+	reply, err := r.dispatchForReply(ctx, l, play, request)
 	if err != nil {
 		return nil, err
 	}
 	return reply.Done, nil
 }
 
-// reply is work that returns the whole reply, also one that tells of a failure.
-func (r *run) reply(ctx context.Context, l *link, play playbooks.Play, request wire.Request) (wire.Reply, error) {
+// dispatchForReply is like dispatch, but returns the whole reply, even on failure.
+func (r *run) dispatchForReply(ctx context.Context, l *link, play playbooks.Play, request wire.Request) (wire.Reply,
+	error) {
 	name := play.Name
 	l.play.Store(&name)
-	reply, err := l.call(ctx, r.withParked(l.host, request))
+	reply, err := l.call(ctx, r.withClusterState(l.host, request))
 	switch {
 	case err != nil:
 	case reply.Done == nil:
-		err = l.unreachable(wire.ErrFrame)
+		err = l.unreachableError(wire.ErrFrame)
 	case reply.Done.Failure != nil:
 		err = &workerFailure{reply.Done.Failure}
 	default:
-		r.noteLast(request, reply.Done)
+		r.noteEndRequest(request, reply.Done)
 		return reply, nil
 	}
-	r.fail(l, play, err)
+	r.failHost(l, play, err)
 	return reply, err
 }
 
-// turn lets a host act, and says whether it needs another turn after the
-// others.
-func (r *run) turn(ctx context.Context, l *link, play playbooks.Play, turn wire.Action) (again bool, err error) {
-	turn.Failed = r.failed()[r.plan.setups[l.host].Cluster]
-	done, err := r.work(ctx, l, play, wire.Request{Turn: &turn})
+// runRollingStep runs an action on one host, and reports whether the host must repeat it after the others.
+func (r *run) runRollingStep(ctx context.Context, l *link, play playbooks.Play, turn wire.Action) (again bool,
+	err error) {
+	turn.Failed = r.failedHosts()[r.plan.setups[l.host].Cluster]
+	done, err := r.dispatch(ctx, l, play, wire.Request{Turn: &turn})
 	if err != nil || !done.Again {
 		return false, err
 	}
-	if l.again++; l.again > mostAgain {
-		err = l.unreachable(foreign("it wants more than %d turns", mostAgain))
-		r.fail(l, play, err)
+	if l.repeats++; l.repeats > maxRepeats {
+		err = l.unreachableError(protocolError("more than %d requests to repeat an action", maxRepeats))
+		r.failHost(l, play, err)
 	}
 	return true, err
 }
 
-// fail drops a host. A failure that the worker told in a step is not told
-// again, nor is the end that a stopped run asked for.
-func (r *run) fail(l *link, play playbooks.Play, err error) {
-	var told *workerFailure
-	if !errors.As(err, &told) || !r.known(l.host, told.failure) {
-		r.drop(l.host, play.Name, err)
+// failHost drops a host from the run. It does not report a failure that a step already reported, or an interruption
+// caused by stopping the run.
+func (r *run) failHost(l *link, play playbooks.Play, err error) {
+	var reported *workerFailure
+	if !errors.As(err, &reported) || !r.isAlreadyReported(l.host, reported.failure) {
+		r.dropHost(l.host, play.Name, err)
 		return
 	}
 	r.mu.Lock()
 	delete(r.links, l.host)
 	r.mu.Unlock()
-	l.cut(err)
-	r.tellIfMembersLeft(l.host)
+	l.abort(err)
+	r.notifyIfNoMembers(l.host)
 }
 
-func (r *run) known(host string, failure *runner.Failure) bool {
+func (r *run) isAlreadyReported(host string, failure *runner.Failure) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.counts[host].Failed > 0 || r.stopped && failure.Kind == runner.KindInterrupted
 }
 
-// failed returns the hosts that have failed in this run, by cluster.
-func (r *run) failed() map[string][]string {
+// failedHosts returns the hosts that have failed in this run, by cluster.
+func (r *run) failedHosts() map[string][]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	failed := map[string][]string{}
@@ -241,8 +240,8 @@ func (r *run) failed() map[string][]string {
 	return failed
 }
 
-// present returns the links of those hosts that are still in the run.
-func (r *run) present(hosts []string) []*link {
+// activeLinks returns the links of the given hosts that are still in the run.
+func (r *run) activeLinks(hosts []string) []*link {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var list []*link
@@ -254,8 +253,8 @@ func (r *run) present(hosts []string) []*link {
 	return list
 }
 
-// each does something on hosts at once and waits for all.
-func (r *run) each(links []*link, do func(*link)) {
+// forEach calls do for all links in parallel and waits for them.
+func (r *run) forEach(links []*link, do func(*link)) {
 	var group sync.WaitGroup
 	for _, l := range links {
 		group.Go(func() { do(l) })
@@ -263,14 +262,14 @@ func (r *run) each(links []*link, do func(*link)) {
 	group.Wait()
 }
 
-// batches parts the hosts of a play as its key serial says. A play with turns
-// is never parted, because the order of the turns depends on all hosts.
-func (r *run) batches(planned PlannedPlay, parts []part) [][]string {
-	if slices.ContainsFunc(parts, func(p part) bool { return p.oneByOne }) {
+// splitBatches splits the hosts of a play according to its serial key. A rolling play is never split, because its order
+// depends on all hosts.
+func (r *run) splitBatches(planned PlannedPlay, parts []playPart) [][]string {
+	if slices.ContainsFunc(parts, func(p playPart) bool { return p.oneByOne }) {
 		return [][]string{planned.Hosts}
 	}
 	var rest []string
-	for _, l := range r.present(planned.Hosts) {
+	for _, l := range r.activeLinks(planned.Hosts) {
 		rest = append(rest, l.host)
 	}
 	var batches [][]string
@@ -281,21 +280,20 @@ func (r *run) batches(planned PlannedPlay, parts []part) [][]string {
 	return batches
 }
 
-// fatal ends the run if the play has any_errors_fatal and a host has left the
-// run.
-func (r *run) fatal(planned PlannedPlay) bool {
+// stopIfFatal ends the run if the play has any_errors_fatal and a host has left the run.
+func (r *run) stopIfFatal(planned PlannedPlay) bool {
 	if !planned.Play.AnyErrorsFatal || r.isStopped() {
 		return false
 	}
-	missing := r.missing(planned.Hosts)
+	missing := r.missingHosts(planned.Hosts)
 	if len(missing) > 0 {
-		r.end(planned.Play, "any_errors_fatal: "+list(missing)+" left the run")
+		r.stopWithNote(planned.Play, "any_errors_fatal: "+joinHosts(missing)+" left the run")
 	}
 	return len(missing) > 0
 }
 
-// end stops the run and says why.
-func (r *run) end(play playbooks.Play, why string) {
-	r.emit(runner.Event{Event: runner.EventNote, Play: play.Name, Why: why})
+// stopWithNote reports the reason and stops the run.
+func (r *run) stopWithNote(play playbooks.Play, why string) {
+	r.emitEvent(runner.Event{Event: runner.EventNote, Play: play.Name, Why: why})
 	r.stop()
 }

@@ -16,7 +16,7 @@ const convergePlay = `
 - {hosts: all, roles: [{role: thing, action: restart}]}
 `
 
-func (l *lab) left() string {
+func (l *lab) postponedRestarts() string {
 	var hosts []string
 	for _, e := range l.events {
 		if e.Event == runner.EventDue {
@@ -26,7 +26,7 @@ func (l *lab) left() string {
 	return strings.Join(hosts, ", ")
 }
 
-func TestRestartsAreLeftForAnotherTime(t *testing.T) {
+func TestRestartsArePostponed(t *testing.T) {
 	postpone := strings.Replace(threeHosts, "cluster: {name: orders}", "cluster: {name: orders, restarts: postpone}", 1)
 	const alone = "- {hosts: all, roles: [{role: thing, action: restart}]}\n"
 	for name, c := range map[string]struct {
@@ -45,15 +45,15 @@ func TestRestartsAreLeftForAnotherTime(t *testing.T) {
 			l.rank = map[string]int{"db1": 2, "db3": 1}
 			summary, problems := l.run(c.inventory, c.play, func(o *Options) { o.NoRestart = c.noRestart })
 			turns := strings.Count(strings.Join(l.log, " "), "turn")
-			if problems != "" || !summary.OK() || l.left() != c.left || (turns == 0) != (c.left != "") {
-				t.Errorf("left %q, did %q, %s %+v", l.left(), l.log, problems, summary)
+			if problems != "" || !summary.OK() || l.postponedRestarts() != c.left || (turns == 0) != (c.left != "") {
+				t.Errorf("left %q, did %q, %s %+v", l.postponedRestarts(), l.log, problems, summary)
 			}
 		})
 	}
 }
 
 // A refusal of the last host must be known before the first one acts.
-func TestEarlyGatesComeBeforeTheFirstTurn(t *testing.T) {
+func TestEarlyGatesRunBeforeTheFirstHostActs(t *testing.T) {
 	l := newLab(t)
 	l.rank = map[string]int{"db1": 2, "db3": 1}
 	l.early = map[string]error{"db1": errors.New("a transaction has been open for 600 s")}
@@ -63,7 +63,7 @@ func TestEarlyGatesComeBeforeTheFirstTurn(t *testing.T) {
 	}
 }
 
-func TestAHostMayWantAnotherTurnAfterTheOthers(t *testing.T) {
+func TestAHostMayRepeatAfterTheOthers(t *testing.T) {
 	l := newLab(t)
 	l.rank = map[string]int{"db1": 0, "db2": 1, "db3": 2}
 	l.again = map[string]bool{"db1": true}
@@ -81,7 +81,7 @@ func TestPreviewOfAPlanChangesNothing(t *testing.T) {
 	}
 }
 
-// upgrader interrupts a service, and nothing makes that due.
+// upgrader is a role whose action always interrupts a service.
 type upgrader struct{}
 
 func (upgrader) Validate(*runner.View) {}
@@ -104,7 +104,7 @@ func TestWorkThatCannotBePostponed(t *testing.T) {
 	}
 }
 
-func TestANameThatIsNullIsNone(t *testing.T) {
+func TestNullNameIsUnset(t *testing.T) {
 	for _, name := range []string{"~", "null", `""`} {
 		plan, err := newLab(t).prepare("all: {hosts: {db1: {ansible_host: 10.0.0.1, cluster: {name: "+name+"}}}}", onePlay, nil)
 		if err != nil || plan.Cluster("db1") != "main" {

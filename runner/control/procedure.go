@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// entries returns the roles and actions of the plays, each with the hosts of its play.
-func (p *Plan) entries() iter.Seq2[playbooks.RoleEntry, []string] {
+// roleEntries yields the roles and actions of the plays, each with the hosts of its play.
+func (p *Plan) roleEntries() iter.Seq2[playbooks.RoleEntry, []string] {
 	return func(yield func(playbooks.RoleEntry, []string) bool) {
 		for _, planned := range p.Plays {
 			for _, entry := range planned.Play.Roles {
@@ -27,15 +27,15 @@ func (p *Plan) entries() iter.Seq2[playbooks.RoleEntry, []string] {
 	}
 }
 
-// demands reports whether an action has a scope.
-func (p *Plan) demands(entry playbooks.RoleEntry, scope runner.Scope) bool {
+// entryHasScope reports whether an action has a scope.
+func (p *Plan) entryHasScope(entry playbooks.RoleEntry, scope runner.Scope) bool {
 	action, known := findAction(p.options.Registry, entry)
 	return known && p.options.Registry.Scope(entry.Role, action)&scope != 0
 }
 
-// intent returns what the run may change in a cluster. Tasks do not count.
-func (p *Plan) intent(cluster string) (run wire.Intent) {
-	for entry, hosts := range p.entries() {
+// intentFor returns what the run may change in a cluster, ignoring tasks.
+func (p *Plan) intentFor(cluster string) (run wire.Intent) {
+	for entry, hosts := range p.roleEntries() {
 		hosts = slices.DeleteFunc(slices.Clone(hosts), func(host string) bool { return p.Cluster(host) != cluster })
 		if action, _ := findAction(p.options.Registry, entry); len(hosts) > 0 && action.Show == nil {
 			run.Actions = append(run.Actions, wire.Action{Role: entry.Role, Name: entry.Action})
@@ -47,9 +47,9 @@ func (p *Plan) intent(cluster string) (run wire.Intent) {
 	return run
 }
 
-// journalReaders returns one host of each cluster that is to read its journal: if possible one that has a
-// part of the store, since that answers soonest. A guest has no way of its own to the store.
-func (r *run) journalReaders() []*link {
+// stateReaders picks one host per cluster to read the procedure state. It prefers a member of the store, which responds
+// fastest, and skips guests, which cannot reach the store.
+func (r *run) stateReaders() []*link {
 	registry := r.options.Registry
 	i := slices.IndexFunc(registry, func(entry runner.Entry) bool {
 		_, keeps := entry.New().(runner.JournalKeeper)
@@ -60,7 +60,7 @@ func (r *run) journalReaders() []*link {
 	}
 	var readers []*link
 	for _, hosts := range r.byCluster(r.plan.Hosts) {
-		links := slices.DeleteFunc(r.present(hosts), func(l *link) bool {
+		links := slices.DeleteFunc(r.activeLinks(hosts), func(l *link) bool {
 			return r.plan.setups[l.host].TasksOnly || r.plan.isInvited(l.host) || r.plan.fleet.byName[l.host].peer.Guest()
 		})
 		near := slices.IndexFunc(links, func(l *link) bool { return registry[i].On(r.plan.fleet.byName[l.host].peer) })
@@ -71,22 +71,22 @@ func (r *run) journalReaders() []*link {
 	return readers
 }
 
-// guardProcedures ends the run before its first play if a procedure that is open does not admit it.
+// guardProcedures ends the run before its first play if a procedure in progress does not allow it.
 func (r *run) guardProcedures(ctx context.Context) {
-	r.each(r.journalReaders(), func(l *link) {
-		intent := r.plan.intent(r.plan.Cluster(l.host))
+	r.forEach(r.stateReaders(), func(l *link) {
+		intent := r.plan.intentFor(r.plan.Cluster(l.host))
 		if len(intent.Actions) == 0 || r.isStopped() {
 			return
 		}
-		if r.askJournal(ctx, l, intent) != nil {
+		if r.queryProcedureState(ctx, l, intent) != nil {
 			r.stop()
 		}
 	})
 }
 
-// askJournal has a host read its cluster's journal, and notes which hosts are parked.
-func (r *run) askJournal(ctx context.Context, l *link, intent wire.Intent) error {
-	done, err := r.work(ctx, l, playbooks.Play{}, wire.Request{Admit: &intent})
+// queryProcedureState has a host read its cluster's procedure state, and records which hosts are parked.
+func (r *run) queryProcedureState(ctx context.Context, l *link, intent wire.Intent) error {
+	done, err := r.dispatch(ctx, l, playbooks.Play{}, wire.Request{Admit: &intent})
 	if err != nil {
 		return err
 	}
@@ -96,57 +96,58 @@ func (r *run) askJournal(ctx context.Context, l *link, intent wire.Intent) error
 	return nil
 }
 
-// afterPlay takes up what steps of procedures have changed for the run, and reports whether that goes on.
+// afterPlay picks up changes made by procedure steps, and reports whether the run continues.
 func (r *run) afterPlay(ctx context.Context, play playbooks.Play) bool {
-	parks := func(entry playbooks.RoleEntry) bool { return r.plan.demands(entry, runner.Parks) }
+	parks := func(entry playbooks.RoleEntry) bool { return r.plan.entryHasScope(entry, runner.Parks) }
 	if !r.isStopped() && slices.ContainsFunc(play.Roles, parks) {
-		r.each(r.journalReaders(), func(l *link) { _ = r.askJournal(ctx, l, wire.Intent{}) }) // it reports the error itself
+		// the error is already reported
+		r.forEach(r.stateReaders(), func(l *link) { _ = r.queryProcedureState(ctx, l, wire.Intent{}) })
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.last
+	return !r.endRequested
 }
 
-// noteLast takes a host's wish to end the run. Only a step for one cluster, or its two sides, may have it: no other
-// cluster is cut short.
-func (r *run) noteLast(request wire.Request, done *wire.Done) {
+// noteEndRequest records a host's request to end the run. Only a step scoped to one cluster, or to a cluster and its
+// standby, may request that, so no unrelated cluster is cut short.
+func (r *run) noteEndRequest(request wire.Request, done *wire.Done) {
 	if !done.Last || request.Turn == nil {
 		return
 	}
-	if r.plan.demands(playbooks.RoleEntry{Role: request.Turn.Role, Action: request.Turn.Name},
+	if r.plan.entryHasScope(playbooks.RoleEntry{Role: request.Turn.Role, Action: request.Turn.Name},
 		runner.OneCluster|runner.BothSides) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.last = true
+		r.endRequested = true
 	}
 }
 
-// relay is the responder for a file that another host of the cluster has offered.
-func (r *run) relay(to string) responder {
+// relayResponder returns the responder that fetches a file offered by another host of the cluster.
+func (r *run) relayResponder(to string) responder {
 	return func(body []byte) (response, error) {
 		var asked wire.Relay
 		if err := json.Unmarshal(body, &asked); err != nil {
-			return nil, foreign("a request for a file of another host that cannot be read")
+			return nil, protocolError("a malformed request for a file of another host")
 		}
-		if !r.plan.relays() || asked.Host == to || !slices.Contains(r.plan.Hosts, asked.Host) {
-			return nil, foreign("a request for a file of %.40q, which this run does not relay", asked.Host)
+		if !r.plan.mayRelay() || asked.Host == to || !slices.Contains(r.plan.Hosts, asked.Host) {
+			return nil, protocolError("a request for a file of %.40q, which this run does not relay", asked.Host)
 		}
-		return func() ([]byte, error) { return r.fetch(asked) }, nil
+		return func() ([]byte, error) { return r.fetchFile(asked) }, nil
 	}
 }
 
-// relays reports whether the run is of one cluster, and has a step that may fetch files.
-func (p *Plan) relays() bool {
-	for entry := range p.entries() {
-		if p.demands(entry, runner.MayRelay) {
-			return len(p.clusters(p.Hosts)) == 1
+// mayRelay reports whether the run covers a single cluster and has a step that may fetch files.
+func (p *Plan) mayRelay() bool {
+	for entry := range p.roleEntries() {
+		if p.entryHasScope(entry, runner.MayRelay) {
+			return len(p.clustersOf(p.Hosts)) == 1
 		}
 	}
 	return false
 }
 
-func (r *run) fetch(asked wire.Relay) ([]byte, error) {
-	links := r.present([]string{asked.Host})
+func (r *run) fetchFile(asked wire.Relay) ([]byte, error) {
+	links := r.activeLinks([]string{asked.Host})
 	if len(links) == 0 {
 		return nil, fmt.Errorf("%s has left the run", asked.Host)
 	}
@@ -162,23 +163,23 @@ func (r *run) fetch(asked wire.Relay) ([]byte, error) {
 	return reply.Body, nil
 }
 
-// validateSingle reports a run of several clusters with an action that is for one at a time.
-// A plan that is only listed may have several clusters.
-func (p *Plan) validateSingle() {
+// validateOneCluster reports a run that spans several clusters but has a single-cluster action. A plan that is only
+// listed may span several.
+func (p *Plan) validateOneCluster() {
 	if p.options.ListOnly {
 		return
 	}
-	for entry, hosts := range p.entries() {
-		if len(p.clusters(hosts)) > 1 && p.demands(entry, runner.OneCluster) {
+	for entry, hosts := range p.roleEntries() {
+		if len(p.clustersOf(hosts)) > 1 && p.entryHasScope(entry, runner.OneCluster) {
 			p.options.Problems.Add(config.Pos{File: "--limit"}, "",
-				"%s is for one cluster at a time, so name the one that is meant: %s", p.options.Playbook.Path, p.choices(hosts))
+				"%s runs on one cluster at a time, so select one: %s", p.options.Playbook.Path, p.limitChoices(hosts))
 			return
 		}
 	}
 }
 
-// clusters returns the names of the hosts' clusters, in the order of the hosts.
-func (p *Plan) clusters(hosts []string) []string {
+// clustersOf returns the names of the hosts' clusters, in host order.
+func (p *Plan) clustersOf(hosts []string) []string {
 	var names []string
 	for _, host := range hosts {
 		if name := p.Cluster(host); !slices.Contains(names, name) {
@@ -188,24 +189,24 @@ func (p *Plan) clusters(hosts []string) []string {
 	return names
 }
 
-// choices says how to choose each of the hosts' clusters.
-func (p *Plan) choices(hosts []string) string {
+// limitChoices lists the -l flag that selects each of the hosts' clusters.
+func (p *Plan) limitChoices(hosts []string) string {
 	var list []string
-	for _, cluster := range p.clusters(hosts) {
-		list = append(list, p.limitTo(cluster)+" ("+cluster+")")
+	for _, cluster := range p.clustersOf(hosts) {
+		list = append(list, p.limitFlag(cluster)+" ("+cluster+")")
 	}
-	return some(list)
+	return joinFirstFew(list)
 }
 
-// limitTo is the flag that chooses the hosts of some clusters, out of those of the run.
-func (p *Plan) limitTo(clusters ...string) string {
+// limitFlag returns the -l flag that selects the run's hosts in the given clusters.
+func (p *Plan) limitFlag(clusters ...string) string {
 	return "-l " + strings.Join(slices.DeleteFunc(slices.Clone(p.Hosts), func(host string) bool {
 		return !slices.Contains(clusters, p.Cluster(host))
 	}), ",")
 }
 
-// withParked tells a host with its work which hosts of its cluster are parked, and what the partner is.
-func (r *run) withParked(host string, request wire.Request) wire.Request {
+// withClusterState adds the cluster's parked hosts and the partner cluster's state to a request.
+func (r *run) withClusterState(host string, request wire.Request) wire.Request {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	request.Parked = r.parked[r.plan.Cluster(host)]

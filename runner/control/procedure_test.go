@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// store is a role that keeps a journal, and declares a procedure of the scripted role's actions.
+// store is a role that stores procedure state, and declares a procedure made of the scripted role's actions.
 type store struct {
 	lab  func() *lab
 	read func(quorum bool) (*runner.Journal, error)
@@ -72,9 +72,9 @@ func playOf(actions ...string) (text string) {
 }
 
 const (
-	goOn = "the data moves, and that has not ended: run move.yml again with the same variables, which goes on with it: " +
+	goOn = "the data moves, and that has not finished: run move.yml again with the same variables to resume it: " +
 		"`pgrun move.yml -e '{\"at\":\"it'\\''s 5\"}' -e to=b`"
-	goOnOrBack = goOn + "; or give it up: `pgrun back.yml`"
+	goOnOrBack = goOn + "; or roll it back: `pgrun back.yml`"
 )
 
 func TestAnOpenProcedureRefusesOtherRuns(t *testing.T) {
@@ -106,8 +106,8 @@ func TestAnOpenProcedureRefusesOtherRuns(t *testing.T) {
 		"whole again":      {openAt("move", "prove"), playOf(""), nil, ""},
 		"no quorum":        {noQuorum, playOf(""), nil, ""},
 		"no store":         {func(bool) (*runner.Journal, error) { return nil, errors.New("refused") }, playOf(""), nil, ""},
-		"unknown procedure": {openAt("melt", "agree"), playOf("agree"), nil, "the data moves, and that has not ended: " +
-			"this pgrun does not know the procedure melt: continue or undo it with the pgrun that began it"},
+		"unknown procedure": {openAt("melt", "agree"), playOf("agree"), nil, "the data moves, and that has not finished: " +
+			"this pgrun does not know the procedure melt: resume it or roll it back with the pgrun version that started it"},
 	} {
 		l := storeLab(t, c.read)
 		summary, problems := l.run(withStore, c.play, c.adjust)
@@ -124,7 +124,7 @@ func TestAnOpenProcedureRefusesOtherRuns(t *testing.T) {
 	}
 }
 
-func TestOneHostReadsTheJournalOnce(t *testing.T) {
+func TestOneHostReadsProcedureStateOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		play string
 		down []string
@@ -152,7 +152,7 @@ func TestStatusShowsAnOpenProcedure(t *testing.T) {
 				got = append(got, e.Why)
 			}
 		}
-		want := append([]string{"move is open at its step " + step + "; ann@desk began it"}, faults...)
+		want := append([]string{"move is in progress at step " + step + "; ann@desk started it"}, faults...)
 		if problems != "" || !slices.Equal(got, want) {
 			t.Errorf("%s: %s %q", step, problems, got)
 		}

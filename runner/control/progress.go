@@ -8,31 +8,29 @@ import (
 )
 
 const (
-	// grace is how long after its own deadline a step may end.
-	grace = time.Minute
-	// longest is the longest deadline that a worker may set. Those of apt are 35
-	// minutes.
-	longest = 2 * time.Hour
-	// whole is how long a worker may take for one request.
-	whole = 24 * time.Hour
-	// wrapUp is how long a worker that was stopped may take after the running
-	// step, for example to release the turn.
-	wrapUp = 2 * time.Minute
+	// stepGrace is how long a step may overrun its own deadline.
+	stepGrace = time.Minute
+	// maxStepTimeout is the longest deadline that a worker may set. apt steps use 35 minutes.
+	maxStepTimeout = 2 * time.Hour
+	// requestTimeout is how long a worker may take for one request.
+	requestTimeout = 24 * time.Hour
+	// cleanupTimeout is how long a stopped worker may take after its current step, for example to release the maintenance
+	// lock.
+	cleanupTimeout = 2 * time.Minute
 )
 
 // errOverdue is the error for a worker that answers pings but makes no
 // progress.
-var errOverdue = errors.New("its work makes no progress")
+var errOverdue = errors.New("the worker makes no progress")
 
-// progress limits how long a worker may take for a request. The worker tells
-// the deadline of each step, up to a limit that a compromised host cannot
-// exceed.
+// progress limits how long a worker may take for a request. The worker reports the deadline of each step, which is
+// capped so that a compromised host cannot stall the run forever.
 type progress struct {
 	mu      sync.Mutex
 	step    int64
-	due     time.Time // when the step must have ended; zero while there is no request
-	end     time.Time // when the request must have been answered
-	stopped bool      // the end is to be set by the next step that the worker tells
+	due     time.Time // deadline of the step; zero while there is no request
+	end     time.Time // deadline of the request
+	stopped bool      // the next progress report shortens the request's deadline
 }
 
 // begin is called when a request is sent.
@@ -40,27 +38,25 @@ func (p *progress) begin() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	p.step, p.due, p.end = 0, now.Add(silence+grace), now.Add(whole)
+	p.step, p.due, p.end = 0, now.Add(silenceTimeout+stepGrace), now.Add(requestTimeout)
 }
 
-// done is called when a request was answered.
-func (p *progress) done() {
+// finish is called when a request has been answered.
+func (p *progress) finish() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.due = time.Time{}
 }
 
-// stop is called when the worker was told to stop: it has time for the running
-// step only.
+// stop is called when the worker was asked to stop. It then has time for the current step only.
 func (p *progress) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stopped = true
 }
 
-// told takes the progress that a worker tells, and returns an error if it is
-// late.
-func (p *progress) told(step int64, left time.Duration) error {
+// update records the progress that a worker reports, and returns an error if the worker is overdue.
+func (p *progress) update(step int64, left time.Duration) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.due.IsZero() {
@@ -68,24 +64,23 @@ func (p *progress) told(step int64, left time.Duration) error {
 	}
 	now := time.Now()
 	if step != 0 && step != p.step {
-		p.step, p.due = step, now.Add(min(max(left, 0), longest)+grace)
+		p.step, p.due = step, now.Add(min(max(left, 0), maxStepTimeout)+stepGrace)
 	}
-	if end := p.due.Add(wrapUp); p.stopped && step != 0 && end.Before(p.end) {
+	if end := p.due.Add(cleanupTimeout); p.stopped && step != 0 && end.Before(p.end) {
 		p.end, p.stopped = end, false
 	}
 	switch {
 	case now.After(p.end):
-		return fmt.Errorf("%w: it should have ended %s ago", errOverdue, now.Sub(p.end).Round(time.Second))
+		return fmt.Errorf("%w: it should have finished %s ago", errOverdue, now.Sub(p.end).Round(time.Second))
 	case now.After(p.due):
-		return fmt.Errorf("%w: by its own deadline its step should have ended %s ago (does a disk or a network file system not answer?)",
-			errOverdue, now.Sub(p.due.Add(-grace)).Round(time.Second))
+		return fmt.Errorf("%w: its step passed its deadline %s ago (is a disk or a network file system hanging?)",
+			errOverdue, now.Sub(p.due.Add(-stepGrace)).Round(time.Second))
 	}
 	return nil
 }
 
-// wait extends the deadlines by the time since then, in which the output was
-// blocked.
-func (p *progress) wait(since time.Time) {
+// extendDeadlines extends the deadlines by the time that the output was blocked.
+func (p *progress) extendDeadlines(since time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.due.IsZero() {

@@ -14,12 +14,12 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// walled is a role with a step that asks for a new connection.
-type walled struct{ lab func() *lab }
+// firewallRole is a role with a step that asks for a new connection.
+type firewallRole struct{ lab func() *lab }
 
-func (g *walled) Validate(*runner.View) {}
+func (g *firewallRole) Validate(*runner.View) {}
 
-func (g *walled) Apply(ctx context.Context, t *runner.Target) error {
+func (g *firewallRole) Apply(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Always("firewall", modules.Change{Apply: func(ctx context.Context, _ modules.Host) error {
 		said := "reached"
 		if err := t.Reach(ctx); err != nil {
@@ -48,7 +48,7 @@ func TestANewConnectionProvesThatTheHostIsReached(t *testing.T) {
 	const play = "- {hosts: all, roles: [walled]}\n"
 	for want, err := range map[string]error{"reached": nil, "no route to host": errors.New("no route to host")} {
 		l := newLab(t)
-		l.more = runner.Registry{{Name: "walled", New: func() runner.Role { return &walled{l.self} }}}
+		l.more = runner.Registry{{Name: "walled", New: func() runner.Role { return &firewallRole{l.self} }}}
 		transport := &second{lab: l, err: err}
 		summary, problems := l.run(oneHost, play, func(o *Options) { o.Transport = transport })
 		if problems != "" || !summary.OK() || !slices.Equal(l.log, []string{want}) || transport.opened.Load() != 2 {
@@ -61,15 +61,15 @@ func TestRequestsForConnectionsAreBounded(t *testing.T) {
 	l := newLab(t)
 	summary, _ := l.run(oneHost, onePlay, func(o *Options) {
 		first := atomic.Bool{}
-		o.Transport = talkers(func(h talk) {
+		o.Transport = fakeTransport(func(h fakeWorker) {
 			if first.Swap(true) { // a connection that was asked for
 				return
 			}
-			h.comesUp()
-			for range mostReaching + 1 {
-				h.say(question(wire.AskReach, ""))
+			h.completeSetup()
+			for range maxReachRequests + 1 {
+				h.writeLine(requestFrame(wire.AskReach, ""))
 			}
-			h.hear("never")
+			h.readUntil("never")
 		})
 	})
 	if last := l.events[len(l.events)-1]; summary.OK() || last.Failure == nil || !strings.Contains(last.Failure.Error, "more than 20 requests for a new connection") {

@@ -13,25 +13,25 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// errInside is the answer where the controller runs on the host that asks, and reaches no other.
-var errInside = errors.New("the run has no other host")
+// errNoOtherHost is the reply when the controller runs on the requesting host and cannot reach any other.
+var errNoOtherHost = errors.New("the run has no other host")
 
-// response is the work for an answer. It may take long.
+// response computes the answer to a worker's request. It may take a long time.
 type response func() (body []byte, err error)
 
-// responder takes a question of one kind. Its error means that no worker would ask it.
+// responder handles one kind of worker request. An error means that a genuine worker would never send it.
 type responder func(body []byte) (response, error)
 
-// responders are what a host may ask for, by kind.
+// responders maps each kind of request that a host may send to its responder.
 type responders map[string]responder
 
-func inside() ([]byte, error) { return nil, errInside }
+func respondNoOtherHost() ([]byte, error) { return nil, errNoOtherHost }
 
-// answer begins to answer a question. What the host sends is read meanwhile.
-func (l *link) answer(kind string, body []byte) error {
+// startResponse answers a worker's request in the background, so that the host's frames are still read.
+func (l *link) startResponse(kind string, body []byte) error {
 	take, known := l.responders[kind]
 	if !known {
-		return foreign("a request for %.20q", kind)
+		return protocolError("a request for %.20q", kind)
 	}
 	respond, err := take(body)
 	if err != nil {
@@ -39,50 +39,50 @@ func (l *link) answer(kind string, body []byte) error {
 	}
 	go func() {
 		body, err := respond()
-		answer := wire.Answer{Kind: kind, Inside: errors.Is(err, errInside)}
+		answer := wire.Answer{Kind: kind, Inside: errors.Is(err, errNoOtherHost)}
 		if err != nil {
 			answer.Failed = err.Error()
 		}
-		_ = l.send(wire.Request{Answer: &answer, Body: body}) // a broken connection ends listen
+		_ = l.send(wire.Request{Answer: &answer, Body: body}) // receiveLoop notices a broken connection
 	}()
 	return nil
 }
 
 // signer answers one host's requests for certificates.
 type signer struct {
-	role  runner.Signer // with the authority's key, which the host does not get
+	role  runner.Signer // holds the CA key, which is never sent to the host
 	view  *runner.View
 	asked int
 }
 
-// take is the responder for certificates. A host may ask once for each that its roles claim. What the role refuses
-// makes the host's step fail.
-func (s *signer) take(body []byte) (response, error) {
+// handle is the responder for certificates. A host may request each certificate that its roles claim once. If the role
+// refuses to sign, the host's step fails.
+func (s *signer) handle(body []byte) (response, error) {
 	if s == nil {
-		return nil, foreign("a request for a certificate")
+		return nil, protocolError("a request for a certificate")
 	}
 	var request runner.SigningRequest
 	if err := json.Unmarshal(body, &request); err != nil {
-		return nil, foreign("a request for a certificate that cannot be read")
+		return nil, protocolError("a malformed request for a certificate")
 	}
 	if size := len(request.Purpose) + len(request.Request); size > wire.MaxSign {
-		return nil, foreign("a request for a certificate of %d bytes", size)
+		return nil, protocolError("a request for a certificate of %d bytes", size)
 	}
 	if s.asked++; s.asked > len(s.view.Host.Certificates()) {
-		return nil, foreign("more than %d requests for certificates", s.asked-1)
+		return nil, protocolError("more than %d requests for certificates", s.asked-1)
 	}
 	return func() ([]byte, error) { return s.role.Sign(context.Background(), s.view, request) }, nil
 }
 
-// takeSigner keeps the role that signs for a host, if the run may need certificates.
-func (p *Plan) takeSigner(m *member, role string, full runner.Role) {
+// addSigner stores the role that signs for a host, if the run may need certificates.
+func (p *Plan) addSigner(m *member, role string, full runner.Role) {
 	if s, ok := full.(runner.Signer); ok && !p.options.Check && p.signs[m.host.Name] {
-		p.signers[m.host.Name] = &signer{role: s, view: p.fleet.view(m, role)}
+		p.signers[m.host.Name] = &signer{role: s, view: p.fleet.roleView(m, role)}
 	}
 }
 
-// leaving returns a section without the keys that never leave the controller.
-func leaving(role runner.Role, section *yaml.Node) *yaml.Node {
+// stripControllerKeys returns a section without the keys that never leave the controller.
+func stripControllerKeys(role runner.Role, section *yaml.Node) *yaml.Node {
 	if s, ok := role.(runner.Signer); ok {
 		return config.Without(section, s.Kept()...)
 	}
@@ -90,33 +90,32 @@ func leaving(role runner.Role, section *yaml.Node) *yaml.Node {
 }
 
 const (
-	// reaching is how long a new connection may take. The host takes its rules back
-	// after a minute.
-	reaching = 40 * time.Second
-	// mostReaching is how often a host may ask for one, per run.
-	mostReaching = 20
+	// reachTimeout is how long a new connection may take. The host rolls back unconfirmed firewall rules after a minute.
+	reachTimeout = 40 * time.Second
+	// maxReachRequests is how often per run a host may request a new connection.
+	maxReachRequests = 20
 )
 
-// reacher connects to a host anew when the host asks for it.
-type reacher struct {
+// reachHandler opens a new connection to a host at the host's request.
+type reachHandler struct {
 	open  func(ctx context.Context) (Stream, error) // nil: the worker is in this process
 	asked int
 }
 
-// take is the responder for new connections.
-func (r *reacher) take([]byte) (response, error) {
-	if r.asked++; r.asked > mostReaching {
-		return nil, foreign("more than %d requests for a new connection", mostReaching)
+// handle is the responder for new connections.
+func (r *reachHandler) handle([]byte) (response, error) {
+	if r.asked++; r.asked > maxReachRequests {
+		return nil, protocolError("more than %d requests for a new connection", maxReachRequests)
 	}
 	if r.open == nil {
-		return inside, nil
+		return respondNoOtherHost, nil
 	}
-	return r.reach, nil
+	return r.probeConnection, nil
 }
 
-// reach starts a worker and ends it at once. It has taken no lock yet.
-func (r *reacher) reach() ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), reaching)
+// probeConnection starts a worker and closes it at once, before it takes any lock.
+func (r *reachHandler) probeConnection() ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), reachTimeout)
 	defer cancel()
 	stream, err := r.open(ctx)
 	if err != nil {

@@ -13,97 +13,99 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// abandon is how long a run may take to end after its context has ended.
-const abandon = 5 * time.Second
+// cancelTimeout is how long a run may take to finish after its context is canceled.
+const cancelTimeout = 5 * time.Second
 
-// run is a plan that is being carried out.
+// run is a plan being executed.
 type run struct {
 	plan     *Plan
 	options  Options
 	operator Operator
 	began    time.Time
 
-	mu        sync.Mutex
-	links     map[string]*link     // of the hosts that are still in the run
-	here      []*link              // those whose workers run in this process
-	delegates map[string]*delegate // by host
-	counts    map[string]*runner.Counts
-	kinds     map[string]bool
-	acted     map[string]bool        // clusters in which a host has had a turn
-	parked    map[string]wire.Parked // by cluster
-	sides     map[string]runner.Side // of the clusters that accept writes, and have their partner in the run
-	stopped   bool
-	last      bool     // a step has asked for the run to end after its play
-	gone      []string // hosts that cannot be reached, and that the run does without
+	mu           sync.Mutex
+	links        map[string]*link     // of the hosts that are still in the run
+	localLinks   []*link              // links whose workers run in this process
+	delegates    map[string]*delegate // by host
+	counts       map[string]*runner.Counts
+	kinds        map[string]bool
+	acted        map[string]bool        // clusters in which a host has run a rolling step
+	parked       map[string]wire.Parked // by cluster
+	sides        map[string]runner.Side // by cluster, for clusters that accept writes and whose partner is in the run
+	stopped      bool
+	endRequested bool     // a step has asked for the run to end after its play
+	gone         []string // unreachable hosts that the run continues without
 
-	same     map[string]bool              // roles that must have the same version on all hosts of a cluster
-	versions map[string]map[string]string // theirs, by host and role
+	sameVersion map[string]bool              // roles that must have the same version on all hosts of a cluster
+	versions    map[string]map[string]string // versions of those roles, by host and role
 
-	leader leaderSearch // of the play that runs
+	leader leaderSearch // for the current play
 
-	connecting context.Context // ends when the run is stopped
-	giveUp     context.CancelFunc
+	connecting    context.Context // canceled when the run is stopped
+	cancelConnect context.CancelFunc
 
 	reporting chan struct{} // Operator.Report is called by one goroutine at a time
-	over      bool          // nothing is reported any more
+	muted     bool          // no more events are reported
 }
 
-// Run carries out a plan. When ctx ends, connections are cut at once, and
-// workers finish only the running step. Run waits for a worker in this process,
-// because exiting would cut its step off.
+// Run executes a plan. When ctx is canceled, connections are closed at once and workers finish only their current step.
+// Run waits for an in-process worker, because exiting would interrupt its step.
 func Run(ctx context.Context, plan *Plan, operator Operator) Summary {
 	r := &run{
 		plan: plan, options: plan.options, operator: operator, began: time.Now(), reporting: make(chan struct{}, 1),
 		links: map[string]*link{}, counts: map[string]*runner.Counts{}, kinds: map[string]bool{}, acted: map[string]bool{},
-		same: plan.sameVersion(), versions: map[string]map[string]string{}, delegates: map[string]*delegate{},
+		sameVersion: plan.sameVersionRoles(), versions: map[string]map[string]string{}, delegates: map[string]*delegate{},
 		parked: map[string]wire.Parked{}, sides: map[string]runner.Side{},
 	}
-	r.connecting, r.giveUp = context.WithCancel(ctx)
-	defer r.giveUp()
+	r.connecting, r.cancelConnect = context.WithCancel(ctx)
+	defer r.cancelConnect()
 	for _, host := range plan.Hosts {
 		r.counts[host] = &runner.Counts{}
 	}
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		r.carryOut(ctx)
+		r.executePlan(ctx)
 	}()
-	r.watch(ctx, ended)
-	r.silence()
+	r.waitForEnd(ctx, ended)
+	r.muteEvents()
 	return r.summary()
 }
 
-func (r *run) carryOut(ctx context.Context) {
-	r.connect()
+func (r *run) executePlan(ctx context.Context) {
+	r.connectAll()
 	if r.options.Shows {
-		r.askSides(ctx)
-		r.showTwoPrimaries()
-		r.look(ctx)
-		r.each(r.present(r.plan.Hosts), (*link).end)
+		r.querySides(ctx)
+		r.reportSplitBrain()
+		r.collectStatus(ctx)
+		r.forEach(r.activeLinks(r.plan.Hosts), (*link).shutdown)
 		return
 	}
-	r.guardSides(ctx)
+	r.guardSplitBrain(ctx)
 	r.guardProcedures(ctx)
-	plays := slices.DeleteFunc(slices.Clone(r.plan.Plays), func(p PlannedPlay) bool { return len(p.Hosts) == 0 || len(r.parts(p.Play)) == 0 })
+	plays := slices.DeleteFunc(slices.Clone(r.plan.Plays), func(p PlannedPlay) bool {
+		return len(p.Hosts) == 0 ||
+			len(r.splitPlay(p.Play)) == 0
+	})
 	for i, planned := range plays {
 		if r.isStopped() {
 			break
 		}
-		left := len(r.present(planned.Hosts))
-		r.play(ctx, planned, runner.Event{Event: runner.EventPlay, Play: planned.Play.Name, Number: i + 1, Of: len(plays)})
-		r.tellLeaderless(planned.Play)
-		r.endIfNoneIsLeft(planned, left, plays[:i], plays[i+1:])
+		left := len(r.activeLinks(planned.Hosts))
+		r.runPlay(ctx, planned, runner.Event{Event: runner.EventPlay, Play: planned.Play.Name, Number: i + 1, Of: len(plays)})
+		r.warnIfNoLeader(planned.Play)
+		r.stopIfAllFailed(planned, left, plays[:i], plays[i+1:])
 		if !r.afterPlay(ctx, planned.Play) {
 			break
 		}
 	}
-	r.endDelegates()
-	r.each(r.present(r.plan.Hosts), (*link).end)
+	r.closeDelegates()
+	r.forEach(r.activeLinks(r.plan.Hosts), (*link).shutdown)
 }
 
-// watch stops the run when the operator asks for it. It returns when the run
-// has ended, or soon after ctx has.
-func (r *run) watch(ctx context.Context, ended <-chan struct{}) {
+// waitForEnd stops the run if the operator requests it. It returns when the run has ended, or soon after ctx is
+// canceled.
+func (r *run) waitForEnd(ctx context.Context, ended <-chan struct{}) {
 	select {
 	case <-ended:
 		return
@@ -119,12 +121,12 @@ func (r *run) watch(ctx context.Context, ended <-chan struct{}) {
 	select {
 	case <-ended:
 		return
-	case <-time.After(abandon):
+	case <-time.After(cancelTimeout):
 	}
 	r.mu.Lock()
-	here := slices.Clone(r.here)
+	here := slices.Clone(r.localLinks)
 	r.mu.Unlock()
-	r.each(here, func(l *link) { l.cut(context.Cause(ctx)) })
+	r.forEach(here, func(l *link) { l.abort(context.Cause(ctx)) })
 }
 
 func (r *run) interrupt() {
@@ -134,9 +136,9 @@ func (r *run) interrupt() {
 	r.stop()
 }
 
-// stop tells every worker to finish the running step and to begin no other.
+// stop asks every worker to finish its current step and start no more.
 func (r *run) stop() {
-	r.giveUp()
+	r.cancelConnect()
 	r.mu.Lock()
 	r.stopped = true
 	links := slices.Collect(maps.Values(r.links))
@@ -153,14 +155,14 @@ func (r *run) isStopped() bool {
 	return r.stopped
 }
 
-// drop removes a host from the run and reports why.
-func (r *run) drop(host, play string, err error) {
+// dropHost removes a host from the run and reports why.
+func (r *run) dropHost(host, play string, err error) {
 	failure := failureOf(err)
 	r.mu.Lock()
 	l := r.links[host]
 	if failure.Kind == runner.KindUnreachable && r.plan.mayBeLost(host) && l == nil {
 		r.mu.Unlock()
-		r.departed(host, failure)
+		r.noteUnreachable(host, failure)
 		return
 	}
 	delete(r.links, host)
@@ -174,18 +176,18 @@ func (r *run) drop(host, play string, err error) {
 	}
 	r.mu.Unlock()
 	if l != nil {
-		l.cut(err)
-		r.tellIfMembersLeft(host)
+		l.abort(err)
+		r.notifyIfNoMembers(host)
 	}
 	if failure.Kind != runner.KindInterrupted {
-		r.emit(runner.Event{Event: runner.EventHost, Host: host, Play: play, State: runner.Failed, Failure: failure})
+		r.emitEvent(runner.Event{Event: runner.EventHost, Host: host, Play: play, State: runner.Failed, Failure: failure})
 	}
 }
 
 func failureOf(err error) *runner.Failure {
-	var told *workerFailure
-	if errors.As(err, &told) {
-		return believed(told.failure)
+	var reported *workerFailure
+	if errors.As(err, &reported) {
+		return sanitizeFailure(reported.failure)
 	}
 	failure := &runner.Failure{Kind: runner.KindFailed, Error: err.Error()}
 	var known *runner.FailureError
@@ -198,23 +200,23 @@ func failureOf(err error) *runner.Failure {
 	return failure
 }
 
-// connect connects to all hosts of the run at once. If another run has locked
-// one of them, this run ends before it changes anything.
-func (r *run) connect() {
+// connectAll connects to all hosts in parallel. If another run has locked any of them, this run ends before it changes
+// anything.
+func (r *run) connectAll() {
 	var group sync.WaitGroup
 	for _, host := range r.plan.Hosts {
 		group.Go(func() {
-			r.emit(runner.Event{Event: runner.EventStart, Host: host, Step: "connect"})
-			l, err := r.open(r.connecting, host)
+			r.emitEvent(runner.Event{Event: runner.EventStart, Host: host, Step: "connect"})
+			l, err := r.openLink(r.connecting, host)
 			if err != nil {
-				r.drop(host, "", err)
+				r.dropHost(host, "", err)
 				return
 			}
 			r.mu.Lock()
 			r.links[host] = l
 			stopped := r.stopped
 			r.mu.Unlock()
-			r.emit(runner.Event{Event: runner.EventHost, Host: host, Why: "connected"})
+			r.emitEvent(runner.Event{Event: runner.EventHost, Host: host, Why: "connected"})
 			if stopped {
 				l.stop()
 			}
@@ -229,25 +231,25 @@ func (r *run) connect() {
 	}
 }
 
-func (r *run) open(ctx context.Context, host string) (*link, error) {
-	connection := r.plan.links[host]
-	again, poolers := &reacher{}, &holder{may: r.plan.mayHold(host)}
+func (r *run) openLink(ctx context.Context, host string) (*link, error) {
+	connection := r.plan.connections[host]
+	again, poolers := &reachHandler{}, &holdHandler{allowed: r.plan.mayHold(host)}
 	if !r.options.Local {
-		poolers.ask = func(action string) error { return r.holds(host, action) }
-		if r.plan.strikes() {
-			poolers.strike = func() error { return r.strike(host) }
+		poolers.runOnPoolers = func(action string) error { return r.runOnPoolers(host, action) }
+		if r.plan.mayKill() {
+			poolers.kill = func() error { return r.killService(host) }
 		}
 	}
 	if !r.options.Local && !connection.Local {
 		again.open = func(ctx context.Context) (Stream, error) { return r.options.Transport.Open(ctx, connection, host) }
 	}
-	may := responders{wire.AskSign: r.plan.signers[host].take, wire.AskReach: again.take, wire.AskHold: poolers.take}
-	may[wire.AskRelay] = r.relay(host)
-	return r.start(ctx, connection, may, r.plan.peers(host), r.plan.setups[host])
+	may := responders{wire.AskSign: r.plan.signers[host].handle, wire.AskReach: again.handle, wire.AskHold: poolers.handle}
+	may[wire.AskRelay] = r.relayResponder(host)
+	return r.startWorker(ctx, connection, may, r.plan.peerFrames(host), r.plan.setups[host])
 }
 
-// start starts a worker, and tells it about its host.
-func (r *run) start(
+// startWorker starts a worker and sends it its setup.
+func (r *run) startWorker(
 	ctx context.Context, to inventory.Connection, may responders, peers [][]runner.Peer, setup wire.Setup,
 ) (*link, error) {
 	here := r.options.Local || to.Local
@@ -259,14 +261,14 @@ func (r *run) start(
 	if err != nil {
 		return nil, err
 	}
-	l := newLink(setup.Host, stream, may, r.taskResponders, r.event)
+	l := newLink(setup.Host, stream, may, r.taskResponders, r.forwardEvent)
 	if here {
 		r.mu.Lock()
-		r.here = append(r.here, l)
+		r.localLinks = append(r.localLinks, l)
 		r.mu.Unlock()
 	}
-	if err := l.set(ctx, peers, setup); err != nil {
-		l.cut(err)
+	if err := l.sendSetup(ctx, peers, setup); err != nil {
+		l.abort(err)
 		return nil, err
 	}
 	return l, nil

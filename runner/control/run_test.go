@@ -30,9 +30,9 @@ type lab struct {
 	log    []string          // what roles and actions did, in order
 	rank   map[string]int    // of the action, by host; absent: not due
 	fail   map[string]error  // the result of Apply, by host
-	after  func(host string) // called when a host has had its turn
+	after  func(host string) // called after a host's rolling step
 	early  map[string]error  // the result of the restart's early gate, by host
-	again  map[string]bool   // hosts that want another turn, once
+	again  map[string]bool   // hosts that ask once to repeat the action
 	down   []string          // hosts that cannot be reached
 	offer  map[string]string // the version on offer, by host
 	events []runner.Event    // that the operator received
@@ -49,7 +49,8 @@ func newLab(t *testing.T) *lab {
 	return &lab{t: t, rank: map[string]int{}, fail: map[string]error{}, lock: t.TempDir(), ctx: t.Context()}
 }
 
-// self is how a role keeps the lab. A worker searches the fields of a role for secrets, and must not read the lab.
+// self lets a role refer to the lab through a function. A worker searches a role's fields for secrets, and must not
+// read the lab.
 func (l *lab) self() *lab { return l }
 
 func (l *lab) note(text string) {
@@ -244,8 +245,8 @@ all:
 // prepare returns the plan of a playbook.
 func (l *lab) prepare(inv, playbook string, adjust func(*Options)) (*Plan, error) {
 	l.t.Helper()
-	folder := l.t.TempDir()
-	invPath, playPath := filepath.Join(folder, "inventory.yml"), filepath.Join(folder, "play.yml")
+	dir := l.t.TempDir()
+	invPath, playPath := filepath.Join(dir, "inventory.yml"), filepath.Join(dir, "play.yml")
 	for path, text := range map[string]string{invPath: inv, playPath: playbook} {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			l.t.Fatal(err)
@@ -281,8 +282,7 @@ func (l *lab) run(inv, playbook string, adjust func(*Options)) (Summary, string)
 	}}), ""
 }
 
-// A proof is made in every run in which no host fails, even if nothing changes:
-// the proof of the run before may have failed.
+// A Proof action runs whenever no host fails, even if nothing changed, because it may have failed in the previous run.
 func TestProof(t *testing.T) {
 	const play = `
 - {hosts: db1, roles: [{role: thing, action: %s}]}
@@ -305,9 +305,13 @@ func TestProof(t *testing.T) {
 		}
 		summary, problems := l.run(threeHosts, fmt.Sprintf(play, c.action), c.adjust)
 		slices.Sort(l.log)
-		told := slices.ContainsFunc(l.events, func(e runner.Event) bool { return e.Event == runner.EventPlay && e.Play == "the proof" })
-		if got := strings.Join(l.log, ", "); problems != "" || summary.OK() == c.fails || got != c.want || told != (c.want != "") {
-			t.Errorf("%s: did %q, told %v: %s %+v", name, got, told, problems, summary)
+		reported := slices.ContainsFunc(l.events, func(e runner.Event) bool {
+			return e.Event == runner.EventPlay &&
+				e.Play == "the proof"
+		})
+		if got := strings.Join(l.log, ", "); problems != "" || summary.OK() == c.fails || got != c.want ||
+			reported != (c.want != "") {
+			t.Errorf("%s: did %q, told %v: %s %+v", name, got, reported, problems, summary)
 		}
 	}
 }
@@ -317,11 +321,11 @@ const restartPlay = `
 - {hosts: all, roles: [thing]}
 `
 
-func TestTurnsGoByRankAndAreSurveyedAgain(t *testing.T) {
+func TestRollingStepsFollowRankAndResurvey(t *testing.T) {
 	l := newLab(t)
 	l.rank = map[string]int{"db1": 9, "db2": 5, "db3": 1}
 	l.after = func(host string) {
-		if host == "db3" { // a failover: db2 leads now, and db1 is a replica
+		if host == "db3" { // a failover: db2 is now the leader, and db1 a replica
 			l.mu.Lock()
 			l.rank["db1"], l.rank["db2"] = 2, 9
 			l.mu.Unlock()
@@ -339,9 +343,8 @@ func TestTurnsGoByRankAndAreSurveyedAgain(t *testing.T) {
 	}
 }
 
-// serial does not change the turns, because a batch would hide the other hosts
-// from the survey.
-func TestTurnsInBatchesOfOne(t *testing.T) {
+// serial does not affect rolling steps, because a batch would hide the other hosts from the survey.
+func TestRollingStepsIgnoreSerial(t *testing.T) {
 	const play = "- {hosts: all, serial: 1, roles: [{role: thing, action: restart}]}\n"
 	l := newLab(t)
 	l.rank = map[string]int{"db1": 9, "db2": 5, "db3": 1}
@@ -373,11 +376,11 @@ func TestABatchThatIsLostEndsTheRun(t *testing.T) {
 			if len(l.log) != c.applied {
 				t.Errorf("%q", l.log)
 			}
-			told := slices.ContainsFunc(l.events, func(e runner.Event) bool {
+			reported := slices.ContainsFunc(l.events, func(e runner.Event) bool {
 				return e.Event == runner.EventNote && strings.Contains(e.Why, "not touched: db2, db3")
 			})
-			if told != (c.applied == 1) {
-				t.Errorf("told %v: %+v", told, l.events)
+			if reported != (c.applied == 1) {
+				t.Errorf("told %v: %+v", reported, l.events)
 			}
 		})
 	}
@@ -400,21 +403,21 @@ func TestFatalErrors(t *testing.T) {
 	}
 }
 
-// A host that refuses may need no repair. The refusal itself says what to do.
-func TestARefusedTurnSaysNothingOfRepair(t *testing.T) {
+// A host that refuses may need no repair. The refusal has its own advice.
+func TestRefusedRollingStepSuggestsNoRepair(t *testing.T) {
 	l := newLab(t)
 	l.rank = map[string]int{"db1": 1, "db2": 2}
 	l.fail["db2"] = runner.Refuse("db9 cannot take over")
 	summary, _ := l.run(threeHosts, restartPlay, nil)
-	told := slices.ContainsFunc(l.events, func(e runner.Event) bool {
+	reported := slices.ContainsFunc(l.events, func(e runner.Event) bool {
 		return e.Event == runner.EventNote && e.Why == "stopped at db2; done: db1; not touched: none"
 	})
-	if !told || !summary.Kinds[runner.KindRefused] {
+	if !reported || !summary.Kinds[runner.KindRefused] {
 		t.Errorf("told %+v", l.events)
 	}
 }
 
-func TestFailedTurnEndsTheRun(t *testing.T) {
+func TestFailedRollingStepEndsTheRun(t *testing.T) {
 	l := newLab(t)
 	l.rank = map[string]int{"db1": 1, "db2": 2}
 	l.fail["db1"] = errors.New("does not start")
@@ -436,20 +439,20 @@ const downloadPlay = `
 - {hosts: all, roles: [thing]}
 `
 
-func TestHostsThatAreNotAlikeEndTheRun(t *testing.T) {
+func TestMismatchedHostsEndTheRun(t *testing.T) {
 	l := newLab(t)
 	l.offer = map[string]string{"db1": "2.1", "db2": "2.0", "db3": "2.1"}
 	summary, _ := l.run(threeHosts, downloadPlay, nil)
 	if len(l.log) != 0 || !summary.Kinds[runner.KindRefused] {
 		t.Fatalf("did %q, %+v", l.log, summary)
 	}
-	want := "the hosts differ, so none of them acts: thing: 2.0 on db2; 2.1 on db1, db3"
+	want := "the hosts differ, so the action runs on none of them: thing: 2.0 on db2; 2.1 on db1, db3"
 	if !slices.ContainsFunc(l.events, func(e runner.Event) bool { return e.Failure != nil && e.Failure.Error == want }) {
 		t.Errorf("told %+v", l.events)
 	}
 }
 
-func TestHostsThatAreAlikeGoOnAndReport(t *testing.T) {
+func TestMatchingHostsContinueAndReport(t *testing.T) {
 	l := newLab(t)
 	l.offer = map[string]string{"db1": "2.1", "db2": "2.1", "db3": "2.1", "other": "3.0"}
 	inv := threeHosts + "    other: {ansible_host: 10.0.1.1, cluster: {name: another}}\n" // it is compared only with its own cluster
@@ -474,7 +477,7 @@ func TestUnanimousActions(t *testing.T) {
 		t.Errorf("went on after a refusal: %q %+v", l.log, summary)
 	}
 	if !slices.ContainsFunc(l.events, func(e runner.Event) bool {
-		return e.Event == runner.EventNote && strings.Contains(e.Why, "db2 fails")
+		return e.Event == runner.EventNote && strings.Contains(e.Why, "db2 failed a check")
 	}) {
 		t.Errorf("not told why: %+v", l.events)
 	}
@@ -500,22 +503,23 @@ func TestUnreachableHost(t *testing.T) {
 }
 
 // The roles and actions of the next plays know who has failed, and do not wait for them.
-func TestOthersAreToldWhoHasFailed(t *testing.T) {
+func TestOthersReceiveTheFailedHosts(t *testing.T) {
 	l := newLab(t)
 	l.fail["db2"], l.down = errors.New("disk full"), []string{"db3"}
 	l.run(threeHosts, "- {hosts: all, roles: [thing]}\n- {hosts: all, roles: [thing]}\n- {hosts: all, roles: [{role: thing, action: warn}]}\n", nil)
-	var told []string
+	var reported []string
 	for _, e := range l.events {
 		if e.Event == runner.EventWarning && e.Why != "left out: []" {
-			told = append(told, e.Why)
+			reported = append(reported, e.Why)
 		}
 	}
-	if slices.Sort(told); !slices.Equal(told, []string{"db1 acts without [db2 db3]", "db1 waits for nobody of [db2 db3]", "db1 waits for nobody of [db3]", "db2 waits for nobody of [db3]"}) {
-		t.Errorf("%q", told)
+	if slices.Sort(reported); !slices.Equal(reported, []string{"db1 acts without [db2 db3]",
+		"db1 waits for nobody of [db2 db3]", "db1 waits for nobody of [db3]", "db2 waits for nobody of [db3]"}) {
+		t.Errorf("%q", reported)
 	}
 }
 
-func TestFailedHostLeavesAndOthersGoOn(t *testing.T) {
+func TestFailedHostLeavesAndOthersContinue(t *testing.T) {
 	l := newLab(t)
 	l.fail["db1"] = errors.New("broken")
 	twice := "- {hosts: all, roles: [thing]}\n- {hosts: all, roles: [thing]}\n"
@@ -534,8 +538,8 @@ func TestFailedHostLeavesAndOthersGoOn(t *testing.T) {
 	}
 }
 
-// A service is not interrupted while a host is missing. The reason is why it is missing.
-func TestATurnAfterAFailure(t *testing.T) {
+// A service is not interrupted while a host is missing. The refusal explains why the host is missing.
+func TestRollingStepAfterAFailure(t *testing.T) {
 	l := newLab(t)
 	l.fail["db1"], l.rank["db2"] = errors.New("broken"), 1
 	summary, _ := l.run(threeHosts, "- {hosts: all, roles: [thing]}\n"+restartPlay, nil)

@@ -75,58 +75,58 @@ func runSides(t *testing.T, epochs map[string]int64, play string, adjust func(*O
 	if problems != "" {
 		t.Fatal(problems)
 	}
-	var told []string
+	var reported []string
 	for _, e := range l.events {
 		if e.Failure != nil {
-			told = append(told, e.Failure.Error)
+			reported = append(reported, e.Failure.Error)
 		} else if e.Event == runner.EventStatus && e.State == runner.Failed {
-			told = append(told, e.Host+": "+e.Why)
+			reported = append(reported, e.Host+": "+e.Why)
 		}
 	}
-	return l, summary, told
+	return l, summary, reported
 }
 
 func TestTwoPrimariesRefuseARun(t *testing.T) {
 	const play = "- {hosts: postgres, roles: [thing]}\n"
 	both := map[string]int64{"db1": 0, "db4": 7}
-	l, summary, told := runSides(t, both, play, nil)
-	if len(l.log) > 0 || !summary.Kinds[runner.KindRefused] || len(told) != 1 ||
-		!strings.Contains(told[0], "fence paris: `pgrun region-failover.yml -e to=milan -e consent=milan`") {
-		t.Errorf("%+v after %q: %q", summary, l.log, told)
+	l, summary, reported := runSides(t, both, play, nil)
+	if len(l.log) > 0 || !summary.Kinds[runner.KindRefused] || len(reported) != 1 ||
+		!strings.Contains(reported[0], "fence paris: `pgrun region-failover.yml -e to=milan -e consent=milan`") {
+		t.Errorf("%+v after %q: %q", summary, l.log, reported)
 	}
-	if _, _, told := runSides(t, map[string]int64{"db1": 7, "db4": 7}, play, nil); len(told) != 1 ||
-		!strings.Contains(told[0], "choose the side") {
-		t.Errorf("with one epoch: %q", told)
+	if _, _, reported := runSides(t, map[string]int64{"db1": 7, "db4": 7}, play, nil); len(reported) != 1 ||
+		!strings.Contains(reported[0], "choose the cluster") {
+		t.Errorf("with one epoch: %q", reported)
 	}
-	if _, summary, told := runSides(t, map[string]int64{"db4": 7}, play, nil); !summary.OK() {
-		t.Errorf("with one primary: %q", told)
+	if _, summary, reported := runSides(t, map[string]int64{"db4": 7}, play, nil); !summary.OK() {
+		t.Errorf("with one primary: %q", reported)
 	}
-	if _, summary, told := runSides(t, both, play, func(o *Options) { o.Limit = "db4" }); !summary.OK() {
-		t.Errorf("on one side: %q", told)
+	if _, summary, reported := runSides(t, both, play, func(o *Options) { o.Limit = "db4" }); !summary.OK() {
+		t.Errorf("on one side: %q", reported)
 	}
 }
 
 func TestTheRunThatEndsTwoPrimariesKnowsBoth(t *testing.T) {
 	const play = "- {hosts: postgres, roles: [{role: sided, action: fence}]}\n"
-	l, summary, told := runSides(t, map[string]int64{"db1": 3, "db4": 7}, play, nil)
+	l, summary, reported := runSides(t, map[string]int64{"db1": 3, "db4": 7}, play, nil)
 	if slices.Sort(l.log); !summary.OK() || !slices.Equal(l.log, []string{"db1 sees db4 at 7", "db4 sees db1 at 3"}) {
-		t.Errorf("%q, %q", l.log, told)
+		t.Errorf("%q, %q", l.log, reported)
 	}
 }
 
 func TestTwoPrimariesAreAFaultOfBothSides(t *testing.T) {
 	const play = "- {hosts: all, roles: [{role: thing, action: status}]}\n"
 	looks := func(o *Options) { o.Check, o.Shows = true, true }
-	_, _, told := runSides(t, map[string]int64{"db1": 0, "db4": 7}, play, looks)
+	_, _, reported := runSides(t, map[string]int64{"db1": 0, "db4": 7}, play, looks)
 	const fault = ": both paris (db1) and milan (db4) accept writes"
-	if len(told) != 2 || !strings.HasPrefix(told[0], "db1"+fault) || !strings.HasPrefix(told[1], "db4"+fault) {
-		t.Errorf("the faults are %q", told)
+	if len(reported) != 2 || !strings.HasPrefix(reported[0], "db1"+fault) || !strings.HasPrefix(reported[1], "db4"+fault) {
+		t.Errorf("the faults are %q", reported)
 	}
 }
 
 func TestAHostLearnsDuringItsWorkThatTheMembersHaveLeft(t *testing.T) {
-	_, summary, told := runSides(t, nil, "- {hosts: 'db1,lb1', roles: [sided]}\n", nil)
-	if summary.Kinds[runner.KindFailed] || len(told) != 1 || !summary.Kinds[runner.KindRefused] {
-		t.Errorf("%+v: %q", summary, told)
+	_, summary, reported := runSides(t, nil, "- {hosts: 'db1,lb1', roles: [sided]}\n", nil)
+	if summary.Kinds[runner.KindFailed] || len(reported) != 1 || !summary.Kinds[runner.KindRefused] {
+		t.Errorf("%+v: %q", summary, reported)
 	}
 }

@@ -62,8 +62,8 @@ func withAuthority(l *lab) runner.Registry {
 	return runner.Registry{{Name: "authority", New: func() runner.Role { return &authority{lab: l.self} }}}
 }
 
-// As it is with --local: the same code, in one process.
-func TestTheAuthoritysKeyStaysAndSigns(t *testing.T) {
+// --local behaves the same way: it runs the same code in one process.
+func TestCAKeyStaysOnTheController(t *testing.T) {
 	l := newLab(t)
 	l.more = withAuthority(l)
 	summary, problems := l.run(signing, applied, nil)
@@ -84,7 +84,7 @@ func TestCheckSignsNothing(t *testing.T) {
 	}
 }
 
-// Whoever only switches over does not need the authority's key.
+// A switchover does not need the CA key.
 func TestTheKeyIsReadOnlyToSign(t *testing.T) {
 	l := newLab(t)
 	l.more = withAuthority(l)
@@ -98,13 +98,14 @@ func TestTheKeyIsReadOnlyToSign(t *testing.T) {
 }
 
 func TestRequestsForCertificatesAreBounded(t *testing.T) {
-	long := question(wire.AskSign, `{"purpose":"`+strings.Repeat("x", 20<<10)+`"}`)
-	ask, other := question(wire.AskSign, `{"purpose":"thing","request":""}`), question(wire.AskSign, `{"purpose":"x"}`)
+	long := requestFrame(wire.AskSign, `{"purpose":"`+strings.Repeat("x", 20<<10)+`"}`)
+	ask, other := requestFrame(wire.AskSign, `{"purpose":"thing","request":""}`), requestFrame(wire.AskSign,
+		`{"purpose":"x"}`)
 	for name, c := range map[string]struct {
 		inventory string
 		play      string
 		lines     []string
-		answer    string // the last frame that the host hears of this
+		answer    string // the last frame that the host receives about it
 		cut       string
 	}{
 		"claimed":      {signing, applied, []string{ask}, `{"kind":"sign"},"body":`, ""},
@@ -118,15 +119,15 @@ func TestRequestsForCertificatesAreBounded(t *testing.T) {
 			l.more = withAuthority(l)
 			heard := ""
 			summary, _ := l.run(c.inventory, c.play, func(o *Options) {
-				o.Transport = talkers(func(h talk) {
-					h.comesUp()
+				o.Transport = fakeTransport(func(h fakeWorker) {
+					h.completeSetup()
 					for _, line := range c.lines {
-						if h.say(line); h.heard.Scan() {
+						if h.writeLine(line); h.heard.Scan() {
 							heard = h.heard.Text()
 						}
 					}
-					h.say(`{"done":{}}`)
-					h.hear("never")
+					h.writeLine(`{"done":{}}`)
+					h.readUntil("never")
 				})
 			})
 			if !strings.Contains(heard, c.answer) || summary.OK() != (c.cut == "") {

@@ -8,48 +8,48 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// look asks each host at once, and only once, for all that the plays show of it. So a host
-// that is slow holds up no other, and one that is far away takes one round trip.
-func (r *run) look(ctx context.Context) {
-	readers := r.journalReaders()
-	r.each(r.present(r.plan.Hosts), func(l *link) {
+// collectStatus sends each host a single request for its whole status, in parallel. A slow host thus delays no other,
+// and a distant host costs one round trip.
+func (r *run) collectStatus(ctx context.Context) {
+	readers := r.stateReaders()
+	r.forEach(r.activeLinks(r.plan.Hosts), func(l *link) {
 		request := wire.Request{Journal: slices.Contains(readers, l)}
-		for entry, hosts := range r.plan.entries() {
+		for entry, hosts := range r.plan.roleEntries() {
 			if slices.Contains(hosts, l.host) {
 				request.Show = append(request.Show, wire.Action{Role: entry.Role, Name: entry.Action})
 			}
 		}
-		_, _ = r.work(ctx, l, r.plan.Plays[0].Play, request) // it reports the error itself
+		_, _ = r.dispatch(ctx, l, r.plan.Plays[0].Play, request) // the error is already reported
 	})
 	r.compareVersions()
 }
 
-// sameVersion returns the roles whose hosts must all have the same version.
-func (p *Plan) sameVersion() map[string]bool {
+// sameVersionRoles returns the roles whose hosts must all have the same version.
+func (p *Plan) sameVersionRoles() map[string]bool {
 	same := map[string]bool{}
-	for entry := range p.entries() {
+	for entry := range p.roleEntries() {
 		action, _ := findAction(p.options.Registry, entry)
 		same[entry.Role] = same[entry.Role] || action.SameVersion
 	}
 	return same
 }
 
-// compareVersions tells of versions that differ in a cluster, and must not. Each host knows only
-// its own.
+// compareVersions reports versions that must match within a cluster but differ. The controller does this because each
+// host knows only its own version.
 func (r *run) compareVersions() {
 	r.mu.Lock()
 	var faults []runner.Event
 	hosts := slices.DeleteFunc(slices.Clone(r.plan.Hosts), func(host string) bool { return r.versions[host] == nil })
 	for _, members := range r.byCluster(hosts) {
-		for _, difference := range differ(members, r.versions) {
+		for _, difference := range findDifferences(members, r.versions) {
 			faults = append(faults, runner.Event{
 				Event: runner.EventStatus, Host: members[0], State: runner.Failed,
-				Why: "different versions of " + difference + ". They do not work together: run rolling-upgrade.yml",
+				Why: "different versions of " + difference + ". They are incompatible: run rolling-upgrade.yml",
 			})
 		}
 	}
 	r.mu.Unlock()
 	for _, fault := range faults {
-		r.emit(fault)
+		r.emitEvent(fault)
 	}
 }

@@ -14,9 +14,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// A run that only looks takes no lock, tells of what it cannot see, and cannot change
-// anything.
-func TestARunThatOnlyLooks(t *testing.T) {
+// A read-only run takes no lock, reports what it cannot read, and cannot change anything.
+func TestReadOnlyRun(t *testing.T) {
 	l := newLab(t)
 	inside, leave := make(chan struct{}), make(chan struct{})
 	l.rank["db1"], l.down = 1, []string{"db3"}
@@ -34,19 +33,19 @@ func TestARunThatOnlyLooks(t *testing.T) {
 	_, problems := l.run(threeHosts, "- {hosts: all, roles: [{action: status}]}\n", looks)
 	close(leave)
 	<-ended
-	var told []string
+	var reported []string
 	for _, e := range l.events {
 		switch {
 		case e.Event == runner.EventStatus:
-			told = append(told, fmt.Sprintf("%s %s %s %s %s", e.Host, e.Role, e.Step, e.Why, e.State))
+			reported = append(reported, fmt.Sprintf("%s %s %s %s %s", e.Host, e.Role, e.Step, e.Why, e.State))
 		case e.Failure != nil:
-			told = append(told, e.Host+" "+e.Failure.Error)
+			reported = append(reported, e.Host+" "+e.Failure.Error)
 		}
 	}
-	slices.Sort(told)
+	slices.Sort(reported)
 	want := []string{"db1 thing size 1 ", "db2 thing  cannot be read failed", "db2 thing size 2 ", "db3 no route to host"}
-	if problems != "" || !slices.Equal(told, want) {
-		t.Errorf("%s%q, want %q", problems, told, want)
+	if problems != "" || !slices.Equal(reported, want) {
+		t.Errorf("%s%q, want %q", problems, reported, want)
 	}
 	l.log, l.fail = nil, nil
 	summary, _ := l.run(threeHosts, "- {hosts: db2, roles: [{role: thing, action: prove}, {role: thing, action: change}]}\n", looks)
@@ -77,8 +76,8 @@ func (p *page) Actions() []runner.Action {
 	}}}
 }
 
-// Whoever looks may not have the secrets, such as when he is called at night.
-func TestSecretsOfARunThatOnlyLooks(t *testing.T) {
+// A user who checks the status, such as an on-call engineer, may not have the secrets.
+func TestReadOnlyRunNeedsNoSecrets(t *testing.T) {
 	authority := filepath.Join(t.TempDir(), "ca.crt")
 	if err := os.WriteFile(authority, []byte("a certificate\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -95,7 +94,7 @@ func TestSecretsOfARunThatOnlyLooks(t *testing.T) {
 	}
 }
 
-// A fault that explains others is known as such.
+// A fault that explains others is marked as a cause.
 func TestCausesOfFaults(t *testing.T) {
 	l := newLab(t)
 	l.more = runner.Registry{{Name: "page", New: func() runner.Role { return &page{} }}}
@@ -126,7 +125,8 @@ all:
 			faults = append(faults, e.Host+": "+e.Why)
 		}
 	}
-	const want = "db1: different versions of page: 2.54 on db1, db3; 2.55 on db2. They do not work together: run rolling-upgrade.yml"
+	const want = "db1: different versions of page: 2.54 on db1, db3; 2.55 on db2. They are incompatible: run " +
+		"rolling-upgrade.yml"
 	if problems != "" || !slices.Equal(faults, []string{want}) {
 		t.Errorf("%s%q", problems, faults)
 	}

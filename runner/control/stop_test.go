@@ -11,17 +11,17 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// unborn is a Transport that never connects, until the caller gives up.
-type unborn struct{}
+// hangingTransport is a Transport that blocks until the caller gives up.
+type hangingTransport struct{}
 
-func (unborn) Open(ctx context.Context, _ inventory.Connection, _ string) (Stream, error) {
+func (hangingTransport) Open(ctx context.Context, _ inventory.Connection, _ string) (Stream, error) {
 	<-ctx.Done()
 	return nil, context.Cause(ctx)
 }
 
-// stopped runs onePlay on a host, stops it after a minute, and returns how long
+// runAndStop runs onePlay on a host, stops it after a minute, and returns how long
 // the run took to end after that.
-func stopped(l *lab, transport Transport) (Summary, time.Duration) {
+func runAndStop(l *lab, transport Transport) (Summary, time.Duration) {
 	l.stop = make(chan struct{})
 	began := time.Now()
 	time.AfterFunc(time.Minute, func() { close(l.stop) })
@@ -31,18 +31,18 @@ func stopped(l *lab, transport Transport) (Summary, time.Duration) {
 
 func TestStopWhileConnecting(t *testing.T) {
 	cases := map[string]Transport{
-		"dialling": unborn{},
-		"the lock is waited for": talkers(func(h talk) {
-			h.say(`{"hello":{"version":"x"}}`)
-			for h.heard.Scan() && h.say(`{"pong":true}`) {
+		"dialling": hangingTransport{},
+		"the lock is waited for": fakeTransport(func(h fakeWorker) {
+			h.writeLine(`{"hello":{"version":"x"}}`)
+			for h.heard.Scan() && h.writeLine(`{"pong":true}`) {
 			}
 		}),
 	}
 	for name, transport := range cases {
 		t.Run(name, func(t *testing.T) {
-			in(t, func(t *testing.T, l *lab) {
+			inSynctest(t, func(t *testing.T, l *lab) {
 				l.wait = true
-				summary, late := stopped(l, transport)
+				summary, late := runAndStop(l, transport)
 				if late > 10*time.Second || !summary.Kinds[runner.KindInterrupted] || len(summary.Kinds) != 1 {
 					t.Errorf("%+v after %s", summary, late)
 				}
@@ -56,19 +56,19 @@ func TestStopWhileConnecting(t *testing.T) {
 
 // The running step is finished, however long it takes.
 func TestStopLetsTheStepInFlightEnd(t *testing.T) {
-	in(t, func(t *testing.T, l *lab) {
-		summary, late := stopped(l, talkers(func(h talk) {
-			h.comesUp()
+	inSynctest(t, func(t *testing.T, l *lab) {
+		summary, late := runAndStop(l, fakeTransport(func(h fakeWorker) {
+			h.completeSetup()
 			for h.heard.Scan() && !strings.Contains(h.heard.Text(), "stop") {
-				h.say(`{"pong":true,"step":1,"left":1800000000000}`)
+				h.writeLine(`{"pong":true,"step":1,"left":1800000000000}`)
 			}
-			go h.hear("never")
+			go h.readUntil("never")
 			for range 60 { // as with apt
 				time.Sleep(10 * time.Second)
-				h.say(`{"pong":true,"step":1,"left":1800000000000}`)
+				h.writeLine(`{"pong":true,"step":1,"left":1800000000000}`)
 			}
-			h.say(`{"event":{"event":"step","step":"apt","state":"changed"}}`)
-			h.say(`{"done":{"failure":{"kind":"interrupted","error":"the run was stopped"}}}`)
+			h.writeLine(`{"event":{"event":"step","step":"apt","state":"changed"}}`)
+			h.writeLine(`{"done":{"failure":{"kind":"interrupted","error":"the run was stopped"}}}`)
 		}))
 		if late < 10*time.Minute || !summary.Kinds[runner.KindInterrupted] || len(summary.Kinds) != 1 || summary.Hosts["db1"].Changed != 1 {
 			t.Errorf("%+v after %s", summary, late)
@@ -79,13 +79,13 @@ func TestStopLetsTheStepInFlightEnd(t *testing.T) {
 // After a stop only the deadline of the running step counts, whatever the host
 // begins next.
 func TestAStopIsBounded(t *testing.T) {
-	in(t, func(t *testing.T, l *lab) {
-		summary, late := stopped(l, talkers(func(h talk) {
-			h.comesUp()
-			go h.hear("never")
-			pongs(h, 15*time.Second, func(n int) (int, time.Duration) { return 1 + n/6, 10 * time.Minute })
+	inSynctest(t, func(t *testing.T, l *lab) {
+		summary, late := runAndStop(l, fakeTransport(func(h fakeWorker) {
+			h.completeSetup()
+			go h.readUntil("never")
+			answerPings(h, 15*time.Second, func(n int) (int, time.Duration) { return 1 + n/6, 10 * time.Minute })
 		}))
-		if most := 10*time.Minute + grace + wrapUp + 15*time.Second; late > most || late < 10*time.Minute {
+		if most := 10*time.Minute + stepGrace + cleanupTimeout + 15*time.Second; late > most || late < 10*time.Minute {
 			t.Errorf("ended %s after the stop, want at most %s", late, most)
 		}
 		if !summary.Kinds[runner.KindInterrupted] || !summary.Kinds[runner.KindUnreachable] {
@@ -95,41 +95,42 @@ func TestAStopIsBounded(t *testing.T) {
 }
 
 // The end of the context ends the run soon, whatever the host does.
-func TestAnEndAtOnce(t *testing.T) {
-	in(t, func(t *testing.T, l *lab) {
+func TestCancelEndsTheRunQuickly(t *testing.T) {
+	inSynctest(t, func(t *testing.T, l *lab) {
 		var cancel context.CancelFunc
 		l.ctx, cancel = context.WithCancel(t.Context())
 		time.AfterFunc(time.Minute, cancel)
 		began := time.Now()
 		summary, _ := l.run(oneHost, onePlay, func(o *Options) {
-			o.Transport = stubborn{func(h talk) {
-				h.comesUp()
-				go h.hear("never")
-				chatter(h)
+			o.Transport = slowCloseTransport{func(h fakeWorker) {
+				h.completeSetup()
+				go h.readUntil("never")
+				sendKeepalives(h)
 			}}
 		})
-		if late := time.Since(began) - time.Minute; late < 0 || late > 2*abandon || !summary.Kinds[runner.KindInterrupted] || len(summary.Hosts) != 1 {
+		if late := time.Since(began) - time.Minute; late < 0 || late > 2*cancelTimeout ||
+			!summary.Kinds[runner.KindInterrupted] || len(summary.Hosts) != 1 {
 			t.Errorf("%+v after %s", summary, late)
 		}
 		time.Sleep(10 * time.Hour) // until everything is closed
 	})
 }
 
-func TestAStoppedTurnBlamesNobody(t *testing.T) {
-	in(t, func(t *testing.T, l *lab) {
+func TestStoppedRollingStepBlamesNoHost(t *testing.T) {
+	inSynctest(t, func(t *testing.T, l *lab) {
 		l.stop = make(chan struct{})
 		summary, _ := l.run(oneHost, restartPlay, func(o *Options) {
-			o.Transport = talkers(func(h talk) {
-				h.say(`{"hello":{}}`)
-				h.hear("setup")
-				h.say(`{"ready":{}}`)
-				h.hear("survey")
-				h.say(`{"surveyed":{"why":"stale"}}`)
-				h.hear("turn")
+			o.Transport = fakeTransport(func(h fakeWorker) {
+				h.writeLine(`{"hello":{}}`)
+				h.readUntil("setup")
+				h.writeLine(`{"ready":{}}`)
+				h.readUntil("survey")
+				h.writeLine(`{"surveyed":{"why":"stale"}}`)
+				h.readUntil("turn")
 				close(l.stop)
-				h.hear("stop")
-				h.say(`{"done":{"failure":{"kind":"interrupted","error":"the run was stopped"}}}`)
-				h.hear("never")
+				h.readUntil("stop")
+				h.writeLine(`{"done":{"failure":{"kind":"interrupted","error":"the run was stopped"}}}`)
+				h.readUntil("never")
 			})
 		})
 		if !summary.Kinds[runner.KindInterrupted] || len(summary.Kinds) != 1 {
@@ -150,17 +151,17 @@ func TestAStoppedTurnBlamesNobody(t *testing.T) {
 	})
 }
 
-// stubborn is a Transport to hosts whose connection takes an hour to close.
-type stubborn struct{ talkers }
+// slowCloseTransport is a Transport to hosts whose connection takes an hour to close.
+type slowCloseTransport struct{ fakeTransport }
 
-func (s stubborn) Open(ctx context.Context, c inventory.Connection, host string) (Stream, error) {
-	stream, err := s.talkers.Open(ctx, c, host)
-	return slowly{stream}, err
+func (s slowCloseTransport) Open(ctx context.Context, c inventory.Connection, host string) (Stream, error) {
+	stream, err := s.fakeTransport.Open(ctx, c, host)
+	return slowCloseStream{stream}, err
 }
 
-type slowly struct{ Stream }
+type slowCloseStream struct{ Stream }
 
-func (s slowly) Close() error {
+func (s slowCloseStream) Close() error {
 	time.Sleep(time.Hour)
 	return s.Stream.Close()
 }

@@ -39,19 +39,19 @@ func (o *observer) Actions() []runner.Action {
 	return []runner.Action{{Name: "drill", Strikes: true, Do: do}, {Name: "harmless", Do: do}}
 }
 
-// mortal is a role whose service can be killed, on hosts with a rank.
-type mortal struct {
+// killableRole is a role whose service can be killed, on hosts with a rank.
+type killableRole struct {
 	lab   func() *lab
 	ranks map[string]int
 	early error
-	gone  bool // when it is its turn
+	gone  bool // no longer due when the kill is requested
 }
 
-func (m *mortal) Validate(*runner.View) {}
+func (m *killableRole) Validate(*runner.View) {}
 
-func (m *mortal) Apply(context.Context, *runner.Target) error { return nil }
+func (m *killableRole) Apply(context.Context, *runner.Target) error { return nil }
 
-func (m *mortal) Actions() []runner.Action {
+func (m *killableRole) Actions() []runner.Action {
 	asked := atomic.Int32{}
 	return []runner.Action{{Name: "healthy", Do: func(context.Context, *runner.Target) error { return nil }}, {
 		Name: runner.ActionStrike,
@@ -75,13 +75,14 @@ func (m *mortal) Actions() []runner.Action {
 // One host is killed: the first by rank.
 func TestADrillKillsOneHost(t *testing.T) {
 	for name, c := range map[string]struct {
-		mortal mortal
+		mortal killableRole
 		want   string
 	}{
-		"the first by rank": {mortal{ranks: map[string]int{"lb1": 1, "lb2": -1, "lb3": 0}}, "lb2 is killed"},
-		"the first of all":  {mortal{ranks: map[string]int{"lb3": 0, "lb2": 0}}, "lb2 is killed"},
-		"none is due":       {mortal{}, "not: no other host of this run has what is to be killed"},
-		"one may not":       {mortal{ranks: map[string]int{"lb1": 0}, early: runner.Refuse("a long transaction is open")}, "not: lb1: gate before strike: a long transaction is open"},
+		"the first by rank": {killableRole{ranks: map[string]int{"lb1": 1, "lb2": -1, "lb3": 0}}, "lb2 is killed"},
+		"the first of all":  {killableRole{ranks: map[string]int{"lb3": 0, "lb2": 0}}, "lb2 is killed"},
+		"none is due":       {killableRole{}, "not: no other host of this run runs the service to kill"},
+		"one may not": {killableRole{ranks: map[string]int{"lb1": 0},
+			early: runner.Refuse("a long transaction is open")}, "not: lb1: gate before strike: a long transaction is open"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
@@ -100,19 +101,19 @@ func TestADrillKillsOneHost(t *testing.T) {
 
 // A host can ask for that only in a drill, and once.
 func TestRequestsToKillAreBounded(t *testing.T) {
-	for action, want := range map[string]string{"harmless": "in a run that is no drill", "drill": "or has done so"} {
+	for action, want := range map[string]string{"harmless": "outside a drill", "drill": "for a second time"} {
 		l := newLab(t)
 		l.more = runner.Registry{{Name: "observer", Group: "servers", New: func() runner.Role { return &observer{l.self} }}}
 		summary, _ := l.run("all: {hosts: {db1: {ansible_host: 10.0.0.1}}, children: {servers: {hosts: {db1: {}}}}}",
 			"- {hosts: servers, roles: [{role: observer, action: "+action+"}]}\n", func(o *Options) {
-				o.Transport = talkers(func(h talk) {
-					h.say(`{"hello":{}}`)
-					h.hear("setup")
-					h.say(`{"ready":{}}`)
-					h.hear("turn")
-					h.say(question(wire.AskHold, "strike"))
-					h.say(question(wire.AskHold, "strike"))
-					h.hear("never")
+				o.Transport = fakeTransport(func(h fakeWorker) {
+					h.writeLine(`{"hello":{}}`)
+					h.readUntil("setup")
+					h.writeLine(`{"ready":{}}`)
+					h.readUntil("turn")
+					h.writeLine(requestFrame(wire.AskHold, "strike"))
+					h.writeLine(requestFrame(wire.AskHold, "strike"))
+					h.readUntil("never")
 				})
 			})
 		if last := l.events[len(l.events)-1]; summary.OK() || last.Failure == nil || !strings.Contains(last.Failure.Error, want) {

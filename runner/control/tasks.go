@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// assigned is the tasks of a play on a host.
-type assigned struct {
+// assignmentKey identifies the tasks of one play on one host.
+type assignmentKey struct {
 	play *taskload.Play
 	host string
 }
@@ -35,7 +35,7 @@ func (p *Plan) planTasks(ctx context.Context, plays []PlannedPlay) {
 			Become:    o.Become, BecomeUser: o.BecomeUser, Diff: o.Diff, Verbosity: o.Verbosity,
 		},
 	}
-	p.assignments, p.tasked = map[assigned]*plan.Assignment{}, map[string]bool{}
+	p.assignments, p.tasked = map[assignmentKey]*plan.Assignment{}, map[string]bool{}
 	var hosts []*inventory.Host
 	for _, planned := range plays {
 		for _, name := range planned.Hosts {
@@ -44,7 +44,7 @@ func (p *Plan) planTasks(ctx context.Context, plays []PlannedPlay) {
 			}
 			host := o.Inventory.Host(name)
 			local := o.Inventory.Connection(host, o.Problems).Local
-			p.assignments[assigned{planned.Play.Tasks, name}] = p.planner.Assign(ctx, planned.Play.Tasks, host, local)
+			p.assignments[assignmentKey{planned.Play.Tasks, name}] = p.planner.Assign(ctx, planned.Play.Tasks, host, local)
 			if !p.tasked[name] {
 				p.tasked[name], hosts = true, append(hosts, host)
 			}
@@ -53,8 +53,8 @@ func (p *Plan) planTasks(ctx context.Context, plays []PlannedPlay) {
 	o.Inventory.InvolveTasks(hosts, append(p.planner.Finish(), library.Named...), o.Problems)
 }
 
-// tasking is a host that runs tasks, with what it may ask for meanwhile.
-type tasking struct {
+// taskContext holds what is needed to answer a host's requests while it runs tasks.
+type taskContext struct {
 	ctx        context.Context
 	assignment *plan.Assignment // nil for a delegate
 	part       plan.Part
@@ -62,24 +62,24 @@ type tasking struct {
 	files      plan.Files
 }
 
-// runTasks lets the hosts of a batch go through some steps of a play. It returns those that are done with the play.
-func (r *run) runTasks(ctx context.Context, planned PlannedPlay, p part, batch []string) (ends playEnds) {
-	play, links := planned.Play, r.present(batch)
+// runTasks runs a range of a play's tasks on a batch of hosts. It returns the hosts that have finished the play.
+func (r *run) runTasks(ctx context.Context, planned PlannedPlay, p playPart, batch []string) (ends playEnds) {
+	play, links := planned.Play, r.activeLinks(batch)
 	part := plan.Part{
-		From: p.steps[0], To: p.steps[1], Batch: hostsOf(links), Hosts: hostsOf(r.present(planned.Hosts)),
+		From: p.steps[0], To: p.steps[1], Batch: hostsOf(links), Hosts: hostsOf(r.activeLinks(planned.Hosts)),
 		AllHosts: planned.Hosts,
 	}
 	b := newBarrier(part.Batch)
 	endings := make([]tasks.Ending, len(links))
-	r.each(links, func(l *link) {
-		a := r.plan.assignments[assigned{play.Tasks, l.host}]
-		ending, err := r.hostTasks(l, play, &tasking{ctx: ctx, assignment: a, part: part, barrier: b, files: a.File})
+	r.forEach(links, func(l *link) {
+		a := r.plan.assignments[assignmentKey{play.Tasks, l.host}]
+		ending, err := r.runHostTasks(l, play, &taskContext{ctx: ctx, assignment: a, part: part, barrier: b, files: a.File})
 		endings[slices.Index(links, l)] = ending
 		b.leave(l.host, err != nil)
 		if err == nil {
 			p := p
 			p.last = p.last || ending.Meta != ""
-			r.done(l, play, p)
+			r.emitDone(l, play, p)
 		}
 	})
 	for i, ending := range endings {
@@ -89,40 +89,40 @@ func (r *run) runTasks(ctx context.Context, planned PlannedPlay, p part, batch [
 		r.leader.asked, r.leader.found = r.leader.asked || ending.AskedForLeader, r.leader.found || ending.Led
 		ends.play = ends.play || ending.Meta == tasks.MetaEndPlay
 		if ending.Fatal && !r.isStopped() {
-			r.end(play, "stopped: "+list(r.missing(batch))+" failed (any_errors_fatal)")
+			r.stopWithNote(play, "stopped: "+joinHosts(r.missingHosts(batch))+" failed (any_errors_fatal)")
 		}
 	}
 	return ends
 }
 
-// endIfNoneIsLeft ends the run when all hosts of a play with tasks have failed in it, as Ansible does: a first play
-// is often a check for the others. Hosts that cannot be reached fail in the first play that has them.
-func (r *run) endIfNoneIsLeft(planned PlannedPlay, left int, earlier, later []PlannedPlay) {
-	if planned.Play.Tasks == nil || len(later) == 0 || r.isStopped() || len(r.present(planned.Hosts)) > 0 {
+// stopIfAllFailed ends the run when all hosts of a play with tasks have failed in it, as Ansible does: the first play
+// is often a precondition for the others. Unreachable hosts count as failed in the first play that includes them.
+func (r *run) stopIfAllFailed(planned PlannedPlay, left int, earlier, later []PlannedPlay) {
+	if planned.Play.Tasks == nil || len(later) == 0 || r.isStopped() || len(r.activeLinks(planned.Hosts)) > 0 {
 		return
 	}
 	first := slices.ContainsFunc(planned.Hosts, func(host string) bool {
 		return !slices.ContainsFunc(earlier, func(p PlannedPlay) bool { return slices.Contains(p.Hosts, host) })
 	})
 	if left > 0 || first {
-		r.end(planned.Play, "stopped: none of "+list(planned.Hosts)+" got through the play")
+		r.stopWithNote(planned.Play, "stopped: none of "+joinHosts(planned.Hosts)+" completed the play")
 	}
 }
 
-// leaderSearch is what the tasks of a play have found in pgrun_leader.
+// leaderSearch records whether the tasks of a play read pgrun_leader, and whether it was true on any host.
 type leaderSearch struct{ asked, found bool }
 
-// tellLeaderless warns of a play whose tasks for the leader have run nowhere.
-func (r *run) tellLeaderless(play playbooks.Play) {
+// warnIfNoLeader warns if a play's leader-only tasks ran on no host.
+func (r *run) warnIfNoLeader(play playbooks.Play) {
 	if r.leader.asked && !r.leader.found && !r.options.Local && !r.isStopped() {
 		why := "pgrun_leader was true on no host of the play " + play.Name +
-			", so its tasks for the leader have not run: pgrun status says who leads"
-		r.emit(runner.Event{Event: runner.EventWarning, Play: play.Name, Why: why})
+			", so its tasks for the leader did not run: pgrun status shows the leader"
+		r.emitEvent(runner.Event{Event: runner.EventWarning, Play: play.Name, Why: why})
 	}
 	r.leader = leaderSearch{}
 }
 
-// playEnds is what meta has ended.
+// playEnds records what meta tasks have ended: some hosts, or the whole play.
 type playEnds struct {
 	hosts []string
 	play  bool
@@ -136,59 +136,59 @@ func hostsOf(links []*link) []string {
 	return hosts
 }
 
-func (r *run) hostTasks(l *link, play playbooks.Play, t *tasking) (ending tasks.Ending, err error) {
+func (r *run) runHostTasks(l *link, play playbooks.Play, t *taskContext) (ending tasks.Ending, err error) {
 	body, err := t.assignment.Bundle(t.ctx, t.part)
 	if err != nil {
-		r.drop(l.host, play.Name, err)
+		r.dropHost(l.host, play.Name, err)
 		return ending, err
 	}
-	l.tasking.Store(t)
-	defer l.tasking.Store(nil)
-	reply, err := r.reply(t.ctx, l, play, wire.Request{Tasks: true, Body: body})
-	_ = json.Unmarshal(reply.Body, &ending) // a host that was lost has sent none
+	l.taskContext.Store(t)
+	defer l.taskContext.Store(nil)
+	reply, err := r.dispatchForReply(t.ctx, l, play, wire.Request{Tasks: true, Body: body})
+	_ = json.Unmarshal(reply.Body, &ending) // a lost host sends no body
 	t.assignment.Told(ending.State)
-	r.touched(l.host)
+	r.noteTaskRan(l.host)
 	return ending, err
 }
 
-// touched notes that a host has run a task, which may have changed the controller's files if it is the controller.
-func (r *run) touched(host string) {
-	if r.plan.links[host].Local {
+// noteTaskRan notifies the planner after a task ran on a local host, since it may have changed the controller's files.
+func (r *run) noteTaskRan(host string) {
+	if r.plan.connections[host].Local {
 		r.plan.planner.Changed()
 	}
 }
 
-// taskResponders returns what a host may ask for while it runs tasks.
+// taskResponders returns the responders for requests that a host sends while it runs tasks.
 func (r *run) taskResponders(l *link) responders {
-	during := func(take func(*link, *tasking, []byte) (response, error), delegates bool) responder {
+	during := func(take func(*link, *taskContext, []byte) (response, error), delegates bool) responder {
 		return func(body []byte) (response, error) {
-			t := l.tasking.Load()
+			t := l.taskContext.Load()
 			if t == nil || t.assignment == nil && !delegates {
-				return nil, foreign("a question of tasks from a host that runs none")
+				return nil, protocolError("a task request from a host that is not running tasks")
 			}
 			return take(l, t, body)
 		}
 	}
 	return responders{
-		wire.AskFile: during(takeFile, true), wire.AskMeet: during(r.takeMeeting, false),
-		wire.AskDelegate: during(r.takeDelegation, false),
+		wire.AskFile: during(handleFile, true), wire.AskMeet: during(r.handleBarrier, false),
+		wire.AskDelegate: during(r.handleDelegation, false),
 	}
 }
 
-func takeFile(_ *link, t *tasking, path []byte) (response, error) {
+func handleFile(_ *link, t *taskContext, path []byte) (response, error) {
 	return func() ([]byte, error) { return t.files(string(path)) }, nil
 }
 
-func (r *run) takeMeeting(l *link, t *tasking, body []byte) (response, error) {
+func (r *run) handleBarrier(l *link, t *taskContext, body []byte) (response, error) {
 	var m tasks.Meeting
 	if err := json.Unmarshal(body, &m); err != nil {
-		return nil, foreign("a barrier that cannot be read")
+		return nil, protocolError("a malformed barrier request")
 	}
 	t.assignment.Told(m.State)
-	r.touched(l.host)
+	r.noteTaskRan(l.host)
 	released := t.barrier.arrive(l.host, &m)
 	if released == nil {
-		return nil, foreign("a second barrier while it waits at one")
+		return nil, protocolError("a second barrier request while waiting at a barrier")
 	}
 	return func() ([]byte, error) {
 		met, ok := <-released
@@ -196,7 +196,7 @@ func (r *run) takeMeeting(l *link, t *tasking, body []byte) (response, error) {
 			return nil, errors.New("the host has left the play")
 		}
 		met.Stopped = r.isStopped()
-		met.Batch, met.Hosts = hostsOf(r.present(t.part.Batch)), hostsOf(r.present(t.part.Hosts))
+		met.Batch, met.Hosts = hostsOf(r.activeLinks(t.part.Batch)), hostsOf(r.activeLinks(t.part.Hosts))
 		return t.assignment.Met(t.ctx, &m, &met)
 	}, nil
 }

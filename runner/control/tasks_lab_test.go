@@ -22,7 +22,7 @@ import (
 
 const plainHosts = "[dbs]\na n=1\nb n=2\nc n=3\n"
 
-// taskLab runs a folder with site.yml on workers in this process, whose machine is this one.
+// taskLab runs a directory's site.yml on in-process workers, against this machine.
 type taskLab struct {
 	*lab
 	dir      string
@@ -30,7 +30,7 @@ type taskLab struct {
 	warnings []config.Problem
 }
 
-// newTaskLab takes the files in pairs of name and text. DIR stands for their folder.
+// newTaskLab takes the files as pairs of name and content. DIR stands for their directory.
 func newTaskLab(t *testing.T, files ...string) *taskLab {
 	t.Helper()
 	l := &taskLab{lab: newLab(t), dir: t.TempDir(), sent: map[string]*bytes.Buffer{}}
@@ -97,8 +97,8 @@ func (l *taskLab) play(adjust func(*Options), extra ...string) Summary {
 	return Run(l.ctx, plan, Operator{Stop: l.stop, Report: func(e runner.Event) { l.events = append(l.events, e) }})
 }
 
-// said returns the messages of a host's tasks, and its failures after a !.
-func (l *taskLab) said(host string) string {
+// outputOf returns the messages of a host's tasks, and its failures prefixed with !.
+func (l *taskLab) outputOf(host string) string {
 	var said []string
 	for _, e := range l.events {
 		switch {
@@ -112,8 +112,8 @@ func (l *taskLab) said(host string) string {
 	return strings.ReplaceAll(strings.Join(said, " | "), l.dir+"/", "")
 }
 
-// got returns the bodies that a host was sent, and how many of them were requests and answers.
-func (l *taskLab) got(host string) (bodies string, requests, answers int) {
+// sentTo returns the bodies that a host was sent, and how many of them were requests and answers.
+func (l *taskLab) sentTo(host string) (bodies string, requests, answers int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	conn := wire.New[wire.Reply, wire.Request](bytes.NewReader(l.sent[host].Bytes()), io.Discard)
@@ -132,7 +132,7 @@ func (l *taskLab) got(host string) (bodies string, requests, answers int) {
 	}
 }
 
-// onAll makes a playbook of tasks, which are indented by nothing.
+// onAll builds a playbook for all hosts from unindented tasks.
 func onAll(tasks string) string {
 	return "- hosts: all\n  gather_facts: false\n  tasks:\n  " + strings.ReplaceAll(strings.TrimSpace(tasks), "\n", "\n  ")
 }

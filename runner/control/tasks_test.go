@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func TestWhatTasksSay(t *testing.T) {
+func TestTaskOutput(t *testing.T) {
 	for name, c := range map[string]struct {
 		tasks string
 		files []string
@@ -108,7 +108,7 @@ func TestWhatTasksSay(t *testing.T) {
 			t.Parallel()
 			l := newTaskLab(t, append(c.files, "site.yml", onAll(c.tasks))...)
 			summary := l.play(nil)
-			if a, b := l.said("a"), l.said("b"); a != c.a || b != c.b {
+			if a, b := l.outputOf("a"), l.outputOf("b"); a != c.a || b != c.b {
 				t.Errorf("a: %s\nb: %s", a, b)
 			}
 			if summary.OK() == strings.Contains(c.a+c.b, "!") {
@@ -132,8 +132,8 @@ func TestPrecedenceOfVariables(t *testing.T) {
 		"roles/r/tasks/main.yml", "- include_vars: included.yml\n- set_fact: "+from(8)+"\n- vars: "+from(5)+
 			"\n  block: [{debug: {msg: '{{ to_"+strings.Join(levels, " }} {{ to_")+" }}'}, vars: "+from(6)+"}]",
 		"site.yml", "- {hosts: a, vars: "+from(2)+", vars_files: [files.yml], roles: [{role: r, "+from(9)[1:]+"]}")
-	if l.play(nil, from(10)); l.said("a") != strings.Join(levels, " ") {
-		t.Error(l.said("a"))
+	if l.play(nil, from(10)); l.outputOf("a") != strings.Join(levels, " ") {
+		t.Error(l.outputOf("a"))
 	}
 }
 
@@ -159,7 +159,7 @@ func TestRolesInGoRunBetweenTasks(t *testing.T) {
 		}
 	}
 	if got := strings.Join(order, " "); got != "pre h own thing task h listens post" {
-		t.Error(got, l.said("a"))
+		t.Error(got, l.outputOf("a"))
 	}
 }
 
@@ -167,8 +167,8 @@ func TestAPlayThatAllItsHostsFailEndsTheRun(t *testing.T) {
 	for first, want := range map[string]string{"a": "", "'a,c'": "next"} {
 		l := newTaskLab(t, "site.yml", "- {hosts: "+first+", tasks: [{assert: {that: n > 1}}]}\n"+
 			"- {hosts: a, tasks: [{debug: }]}\n- {hosts: b, tasks: [{debug: {msg: next}}]}")
-		if l.play(nil); l.said("b") != want {
-			t.Errorf("after %s: %q", first, l.said("b"))
+		if l.play(nil); l.outputOf("b") != want {
+			t.Errorf("after %s: %q", first, l.outputOf("b"))
 		}
 	}
 }
@@ -181,8 +181,8 @@ func TestAnIncludedRolesHandlersComeWhenItHasRun(t *testing.T) {
   tasks: [{include_role: {name: r}}, {ping: , changed_when: true, notify: [late, h, own]}]
   handlers: [{name: h, debug: {msg: play}}, {name: own, debug: {msg: own}}]
 `)
-	if l.play(nil); l.said("a") != "play | own | role | late" {
-		t.Error(l.said("a"))
+	if l.play(nil); l.outputOf("a") != "play | own | role | late" {
+		t.Error(l.outputOf("a"))
 	}
 }
 
@@ -192,8 +192,8 @@ func TestTagsChooseTasks(t *testing.T) {
 - debug: msg=plain
 - {block: [{debug: {msg: tagged}}, {debug: {msg: asked}, tags: never}], tags: t}
 - {include_tasks: in.yml, tags: always}`))
-		if l.play(func(o *Options) { o.Tags = only }); l.said("a") != want {
-			t.Errorf("%v: %s", only, l.said("a"))
+		if l.play(func(o *Options) { o.Tags = only }); l.outputOf("a") != want {
+			t.Errorf("%v: %s", only, l.outputOf("a"))
 		}
 	}
 }
@@ -209,9 +209,9 @@ func TestAPlayIsOneRoundTrip(t *testing.T) {
 	for _, fetched := range []int{1, 0} {
 		clear(l.sent)
 		summary := l.play(nil)
-		_, requests, answers := l.got("a")
+		_, requests, answers := l.sentTo("a")
 		if requests != 1 || answers != fetched || summary.Hosts["a"].Changed != 3*fetched {
-			t.Errorf("%d requests, %d answers, %+v: %s", requests, answers, summary, l.said("a"))
+			t.Errorf("%d requests, %d answers, %+v: %s", requests, answers, summary, l.outputOf("a"))
 		}
 	}
 	if copied, _ := os.ReadFile(filepath.Join(l.dir, "large")); string(copied) != large {
@@ -241,22 +241,23 @@ pair: {named: shown, other: !file ../secrets/other}`, "site.yml", onAll(`
 - {copy: {src: "{{ r.stdout }}", dest: DIR/stolen}, when: n == 3}`))
 	l.play(nil)
 	for host, want := range map[string]string{"a": "secret-of-a file-one", "b": "file-two passed-on", "c": "passed-on"} {
-		bodies, _, _ := l.got(host)
+		bodies, _, _ := l.sentTo(host)
 		for text := range strings.FieldsSeq("secret-of-a never-named other-key not-named file-one file-two passed-on") {
 			if strings.Contains(bodies, text) != strings.Contains(want, text) {
 				t.Errorf("%s should get only %s: %s", host, want, text)
 			}
 		}
 	}
-	if a, b := l.said("a"), l.said("b"); a != "*** *** | shown shown file-one" || b != "shown shown file-two | is ***" {
+	if a, b := l.outputOf("a"), l.outputOf("b"); a != "*** *** | shown shown file-one" ||
+		b != "shown shown file-two | is ***" {
 		t.Errorf("a: %s\nb: %s", a, b)
 	}
-	if !strings.Contains(l.said("c"), `the controller has no file "secrets/key"`) {
-		t.Error(l.said("c"))
+	if !strings.Contains(l.outputOf("c"), `the controller has no file "secrets/key"`) {
+		t.Error(l.outputOf("c"))
 	}
 }
 
-func TestBadTasksAreRefusedAtTheirPlace(t *testing.T) {
+func TestBadTasksAreRefusedWithAPosition(t *testing.T) {
 	for task, want := range map[string]string{
 		"- coppy: {}":                                   `4:5: pgrun has no module or keyword "coppy" (did you mean "copy"?)`,
 		"- copy: {dest: x, contnet: y}":                 `4:21: pgrun's copy has no parameter "contnet" (did you mean`,

@@ -9,9 +9,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The operator learns how far the run is: which play of how many it is, on how many
-// hosts, and which of them are done with it.
-func TestHowFarTheRunIs(t *testing.T) {
+// The operator sees the run's progress: the play's number, its number of hosts, and which hosts have finished it.
+func TestProgressEvents(t *testing.T) {
 	l := newLab(t)
 	l.rank = map[string]int{"db2": 1, "db1": 2}
 	l.fail = map[string]error{"db3": fmt.Errorf("disk full")}
@@ -22,26 +21,26 @@ func TestHowFarTheRunIs(t *testing.T) {
 - {name: apply, hosts: all, roles: [thing]}
 - {name: again, hosts: all, roles: [thing]}
 `, nil)
-	var told []string
+	var reported []string
 	for _, e := range l.events {
 		switch e.Event {
 		case runner.EventPlay:
-			told = append(told, fmt.Sprintf("%s %d/%d on %d:", e.Play, e.Number, e.Of, e.On))
+			reported = append(reported, fmt.Sprintf("%s %d/%d on %d:", e.Play, e.Number, e.Of, e.On))
 			if e.OneByOne != (e.Play == "restart") {
 				t.Errorf("%s: one by one %v", e.Play, e.OneByOne)
 			}
 		case runner.EventDone:
-			told[len(told)-1] += " " + e.Host
+			reported[len(reported)-1] += " " + e.Host
 		}
 	}
-	for i, play := range told {
+	for i, play := range reported {
 		if words := strings.Fields(play); !strings.HasPrefix(play, "restart") {
 			slices.Sort(words[4:])
-			told[i] = strings.Join(words, " ")
+			reported[i] = strings.Join(words, " ")
 		}
 	}
 	want := []string{"agree 1/4 on 3: db1 db2 db3", "restart 2/4 on 3: db2 db1", "apply 3/4 on 3: db1 db2", "again 4/4 on 2: db1 db2"}
-	if problems != "" || !slices.Equal(told, want) {
-		t.Errorf("%s\ngot  %q\nwant %q", problems, told, want)
+	if problems != "" || !slices.Equal(reported, want) {
+		t.Errorf("%s\ngot  %q\nwant %q", problems, reported, want)
 	}
 }

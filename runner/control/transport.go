@@ -88,21 +88,19 @@ func (p *pipes) Tail() string { return "" }
 // CloseWrite ends the worker's input.
 func (p *pipes) CloseWrite() error { return p.in.Close() }
 
-// Close ends the worker's input and waits for the running step, which would be
-// cut off if this process exited.
+// Close closes the worker's input and waits for the current step, which would be interrupted if this process exited.
 func (p *pipes) Close() error {
 	_ = p.in.Close()
 	_ = p.out.Close()
 	select {
 	case <-p.done:
 	case <-p.overdue:
-	case <-time.After(longest):
+	case <-time.After(maxStepTimeout):
 	}
 	return nil
 }
 
-// abandon lets Close return although the running step has not ended. It is long
-// past its deadline.
+// abandon lets Close return without waiting for the current step, which is long past its deadline.
 func (p *pipes) abandon() {
 	if p.overdue != nil {
 		close(p.overdue)

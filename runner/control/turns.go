@@ -16,7 +16,7 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// candidate is a host whose survey says that its action is due.
+// candidate is a host on which an action is due.
 type candidate struct {
 	link    *link
 	rank    int
@@ -24,13 +24,13 @@ type candidate struct {
 	refused *runner.Failure
 }
 
-// turns lets the hosts of each cluster act one at a time. Before each turn it
-// surveys all remaining hosts again, because the leader may have changed.
-func (r *run) turns(ctx context.Context, play playbooks.Play, p part, hosts []string) {
+// runRolling runs an action on the hosts of each cluster, one host at a time. It surveys the remaining hosts again
+// before each step, because the leader may have changed.
+func (r *run) runRolling(ctx context.Context, play playbooks.Play, p playPart, hosts []string) {
 	var group sync.WaitGroup
 	for _, members := range r.byCluster(hosts) {
 		group.Go(func() {
-			if !r.cluster(ctx, play, p, members) {
+			if !r.rollCluster(ctx, play, p, members) {
 				r.stop()
 			}
 		})
@@ -47,13 +47,12 @@ func (r *run) byCluster(hosts []string) map[string][]string {
 	return clusters
 }
 
-// cluster gives the hosts of one cluster their turns. It returns false if the
-// run must end.
-func (r *run) cluster(ctx context.Context, play playbooks.Play, p part, hosts []string) bool {
+// rollCluster runs an action on the hosts of one cluster, one at a time. It returns false if the run must end.
+func (r *run) rollCluster(ctx context.Context, play playbooks.Play, p playPart, hosts []string) bool {
 	done, again := map[string]bool{}, map[string]bool{}
 	for !r.isStopped() {
-		waiting := slices.DeleteFunc(r.present(hosts), func(l *link) bool { return done[l.host] })
-		due, ok := r.survey(ctx, play, p, waiting, len(done) > 0)
+		waiting := slices.DeleteFunc(r.activeLinks(hosts), func(l *link) bool { return done[l.host] })
+		due, ok := r.findCandidates(ctx, play, p, waiting, len(done) > 0)
 		if !ok {
 			return false
 		}
@@ -65,15 +64,15 @@ func (r *run) cluster(ctx context.Context, play playbooks.Play, p part, hosts []
 		if r.nothingToDo(due, waiting, play, p, hosts) {
 			return true
 		}
-		if !r.options.Check && r.mayNotBegin(due, play, p, hosts, len(done) == 0) {
+		if !r.options.Check && r.refuseIfUnsafe(due, play, p, hosts, len(done) == 0) {
 			return false
 		}
 		next := due[0]
 		turn := *p.action
-		turn.Rank, turn.Next, turn.After = next.rank, len(done) > 0, r.hasActed(next.link.host)
-		more, err := r.turn(ctx, next.link, play, turn)
+		turn.Rank, turn.Next, turn.After = next.rank, len(done) > 0, r.markActed(next.link.host)
+		more, err := r.runRollingStep(ctx, next.link, play, turn)
 		if err != nil {
-			r.stoppedAt(next.link.host, err, play, p, done, due[1:])
+			r.reportStoppedAt(next.link.host, err, play, p, done, due[1:])
 			return false
 		}
 		if p.once {
@@ -83,15 +82,14 @@ func (r *run) cluster(ctx context.Context, play playbooks.Play, p part, hosts []
 		if more {
 			again[next.link.host] = true
 		} else {
-			r.done(next.link, play, p)
+			r.emitDone(next.link, play, p)
 		}
 	}
 	return true
 }
 
-// hasActed reports whether a host of the same cluster has had a turn in this run, and
-// notes that one has now.
-func (r *run) hasActed(host string) bool {
+// markActed records that the host's cluster has run a rolling step, and reports whether it had already run one.
+func (r *run) markActed(host string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	cluster := r.plan.fleet.byName[host].cluster
@@ -100,53 +98,54 @@ func (r *run) hasActed(host string) bool {
 }
 
 // nothingToDo reports whether no host is due, or the restarts are postponed.
-func (r *run) nothingToDo(due []candidate, waiting []*link, play playbooks.Play, p part, hosts []string) bool {
+func (r *run) nothingToDo(due []candidate, waiting []*link, play playbooks.Play, p playPart, hosts []string) bool {
 	switch {
 	case len(due) == 0:
-		r.nothingDue(waiting, play, p)
-	case r.postponed(p, hosts):
-		r.leave(due, play, p)
+		r.reportNothingDue(waiting, play, p)
+	case r.isPostponed(p, hosts):
+		r.reportPostponed(due, play, p)
 	default:
 		return false
 	}
 	return true
 }
 
-// mayNotBegin refuses a turn if a host of the play has left the run. It refuses
-// the first turn also if any host would refuse to begin.
-func (r *run) mayNotBegin(due []candidate, play playbooks.Play, p part, hosts []string, first bool) bool {
-	if missing := r.missing(hosts); len(missing) > 0 {
-		r.refuse(due[0].link, play, p, missing)
+// refuseIfUnsafe refuses a rolling step if a host of the play has left the run. It also refuses the first step if any
+// host would refuse to start.
+func (r *run) refuseIfUnsafe(due []candidate, play playbooks.Play, p playPart, hosts []string, first bool) bool {
+	if missing := r.missingHosts(hosts); len(missing) > 0 {
+		r.refuseForMissing(due[0].link, play, p, missing)
 		return true
 	}
-	return first && r.refusedBefore(due, play, p)
+	return first && r.reportRefusals(due, play, p)
 }
 
-// stoppedAt tells which hosts are done, which are not, and how to continue. A
-// refusal already says what to do, and the host may not need any repair. It does not
-// know that the same command would start over.
-func (r *run) stoppedAt(host string, err error, play playbooks.Play, p part, done map[string]bool, rest []candidate) {
+// reportStoppedAt reports which hosts are done, which are not, and how to continue. A refusal has its own advice and
+// may need no repair, so advice is added to it only if the same command would start over.
+func (r *run) reportStoppedAt(host string, err error, play playbooks.Play, p playPart, done map[string]bool,
+	rest []candidate) {
 	waiting := make([]string, len(rest))
 	for i, c := range rest {
 		waiting[i] = c.link.host
 	}
-	why := fmt.Sprintf("stopped at %s; done: %s; not touched: %s", host, list(slices.Sorted(maps.Keys(done))), list(waiting))
-	var said *workerFailure
-	refused := errors.As(err, &said) && said.failure.Kind == runner.KindRefused
-	switch again := " the same command again" + r.instead(p) + ": it continues from there"; {
-	case refused && r.instead(p) == "":
+	why := fmt.Sprintf("stopped at %s; done: %s; not touched: %s", host, joinHosts(slices.Sorted(maps.Keys(done))),
+		joinHosts(waiting))
+	var reported *workerFailure
+	refused := errors.As(err, &reported) && reported.failure.Kind == runner.KindRefused
+	switch again := " the same command again" + r.resumeHint(p) + ": it continues from there"; {
+	case refused && r.resumeHint(p) == "":
 	case refused || r.isStopped():
 		why += ". Run" + again
 	default:
 		why += ". Repair " + host + ", then run" + again
 	}
-	r.emit(runner.Event{Event: runner.EventNote, Play: play.Name, Role: p.action.Role, Action: p.action.Name, Why: why})
+	r.emitEvent(runner.Event{Event: runner.EventNote, Play: play.Name, Role: p.action.Role, Action: p.action.Name,
+		Why: why})
 }
 
-// instead returns what to write instead of variables with which the same
-// command would start over.
-func (r *run) instead(p part) string {
-	action, _ := r.action(playbooks.RoleEntry{Role: p.action.Role, Action: p.action.Name})
+// resumeHint returns the variables to substitute so that the same command resumes instead of starting over.
+func (r *run) resumeHint(p playPart) string {
+	action, _ := r.lookupAction(playbooks.RoleEntry{Role: p.action.Role, Action: p.action.Name})
 	var text string
 	for _, v := range action.Takes {
 		if _, given := r.plan.given[v.Name]; given && v.GoesOn != "" {
@@ -156,37 +155,37 @@ func (r *run) instead(p part) string {
 	return text
 }
 
-func list(hosts []string) string {
+func joinHosts(hosts []string) string {
 	if len(hosts) == 0 {
 		return "none"
 	}
 	return strings.Join(hosts, ", ")
 }
 
-// nothingDue reports an unchanged step for hosts on which the action is not
-// due.
-func (r *run) nothingDue(links []*link, play playbooks.Play, p part) {
+// reportNothingDue reports an unchanged step for hosts on which the action is not due.
+func (r *run) reportNothingDue(links []*link, play playbooks.Play, p playPart) {
 	for _, l := range links {
-		r.event(l.host, play.Name, runner.Event{
+		r.forwardEvent(l.host, play.Name, runner.Event{
 			Event: runner.EventStep, Role: p.action.Role, Action: p.action.Name, Step: p.action.Name,
 			State: runner.Unchanged, Why: "nothing due",
 		})
 	}
 }
 
-// survey asks all hosts at once whether the action is due. It returns those on
-// which it is, sorted by rank and then in the inventory's order.
-func (r *run) survey(ctx context.Context, play playbooks.Play, p part, links []*link, next bool) ([]candidate, bool) {
-	surveys, ok := r.ask(ctx, play, p, links, next)
+// findCandidates returns the hosts on which the action is due, sorted by rank and then in inventory order.
+func (r *run) findCandidates(ctx context.Context, play playbooks.Play, p playPart, links []*link,
+	next bool) ([]candidate, bool) {
+	surveys, ok := r.surveyHosts(ctx, play, p, links, next)
 	if !ok {
 		return nil, false
 	}
-	return order(links, surveys), true
+	return rankCandidates(links, surveys), true
 }
 
-// ask surveys all hosts at once. A host that fails to answer leaves the run,
-// and ask returns false.
-func (r *run) ask(ctx context.Context, play playbooks.Play, p part, links []*link, next bool) ([]*wire.Surveyed, bool) {
+// surveyHosts surveys all hosts in parallel. If a host fails to answer, it is dropped from the run and the result is
+// false.
+func (r *run) surveyHosts(ctx context.Context, play playbooks.Play, p playPart, links []*link,
+	next bool) ([]*wire.Surveyed, bool) {
 	question := *p.action
 	question.Next = next
 	surveys := make([]*wire.Surveyed, len(links))
@@ -194,18 +193,18 @@ func (r *run) ask(ctx context.Context, play playbooks.Play, p part, links []*lin
 	for i, l := range links {
 		index[l] = i
 	}
-	r.each(links, func(l *link) {
+	r.forEach(links, func(l *link) {
 		l.play.Store(&play.Name)
-		reply, err := l.call(ctx, r.withParked(l.host, wire.Request{Survey: &question}))
+		reply, err := l.call(ctx, r.withClusterState(l.host, wire.Request{Survey: &question}))
 		switch {
 		case err != nil:
 		case reply.Surveyed == nil:
-			err = l.unreachable(wire.ErrFrame)
+			err = l.unreachableError(wire.ErrFrame)
 		case reply.Surveyed.Failure != nil:
 			err = &workerFailure{reply.Surveyed.Failure}
 		}
 		if err != nil {
-			r.fail(l, play, err)
+			r.failHost(l, play, err)
 			return
 		}
 		surveys[index[l]] = reply.Surveyed
@@ -213,7 +212,7 @@ func (r *run) ask(ctx context.Context, play playbooks.Play, p part, links []*lin
 	return surveys, !slices.Contains(surveys, nil)
 }
 
-func order(links []*link, surveys []*wire.Surveyed) []candidate {
+func rankCandidates(links []*link, surveys []*wire.Surveyed) []candidate {
 	var due []candidate
 	for i, s := range surveys {
 		if s.Why != "" {
@@ -224,44 +223,43 @@ func order(links []*link, surveys []*wire.Surveyed) []candidate {
 	return due
 }
 
-// missing returns the hosts of a play that have left the run.
-func (r *run) missing(hosts []string) []string {
+// missingHosts returns the hosts of a play that have left the run.
+func (r *run) missingHosts(hosts []string) []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(hosts), func(host string) bool {
 		_, present := r.links[host]
-		return present || r.mayLack(host)
+		return present || r.canSkipHost(host)
 	})
 }
 
-func (r *run) refuse(l *link, play playbooks.Play, p part, missing []string) {
-	why, hint := "cannot be reached", "bring that host back or take it out of the inventory, then run pgrun again"
+func (r *run) refuseForMissing(l *link, play playbooks.Play, p playPart, missing []string) {
+	why, hint := "is unreachable", "bring that host back or remove it from the inventory, then run pgrun again"
 	if r.allFailed(missing) {
-		why, hint = "failed earlier in this run", "repair what it reported, then run pgrun again"
+		why, hint = "failed earlier in this run", "fix the error that it reported, then run pgrun again"
 	}
-	r.event(l.host, play.Name, runner.Event{
+	r.forwardEvent(l.host, play.Name, runner.Event{
 		Event: runner.EventStep, Role: p.action.Role, Action: p.action.Name, Step: p.action.Name, State: runner.Failed,
 		Failure: &runner.Failure{
 			Kind:  runner.KindRefused,
-			Error: fmt.Sprintf("it interrupts a service, and %s %s", strings.Join(missing, ", "), why),
+			Error: fmt.Sprintf("this step interrupts a service, and %s %s", strings.Join(missing, ", "), why),
 			Hint:  hint,
 		},
 	})
 }
 
-// allFailed reports whether every one of the hosts left the run by a step that failed.
+// allFailed reports whether all of the hosts left the run because a step failed.
 func (r *run) allFailed(hosts []string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return !slices.ContainsFunc(hosts, func(host string) bool { return r.counts[host].Failed == 0 })
 }
 
-// alike compares the values that must be the same on all hosts of a cluster
-// before the first host acts. It returns false if a value differs or a host did
-// not answer.
-func (r *run) alike(ctx context.Context, play playbooks.Play, p part, hosts []string) bool {
-	links := r.present(hosts)
-	surveys, ok := r.ask(ctx, play, p, links, true)
+// checkHostsMatch compares the values that must be equal on all hosts of a cluster before the first host acts. It
+// returns false if a value differs or a host did not answer.
+func (r *run) checkHostsMatch(ctx context.Context, play playbooks.Play, p playPart, hosts []string) bool {
+	links := r.activeLinks(hosts)
+	surveys, ok := r.surveyHosts(ctx, play, p, links, true)
 	if !ok {
 		return false
 	}
@@ -271,20 +269,20 @@ func (r *run) alike(ctx context.Context, play playbooks.Play, p part, hosts []st
 	}
 	sets := r.byCluster(hosts)
 	if p.shared {
-		sets = r.plan.bySharing(hosts)
+		sets = r.plan.byClusterSet(hosts)
 	}
 	for _, members := range sets {
-		if differences := differ(members, values); len(differences) > 0 {
-			r.refuseUnlike(members[0], play, p, differences)
+		if differences := findDifferences(members, values); len(differences) > 0 {
+			r.refuseMismatch(members[0], play, p, differences)
 			ok = false
 		}
 	}
 	return ok
 }
 
-// differ returns the values that differ between hosts, sorted by name: "etcd:
-// 3.5.16 on db1, db2; 3.5.30 on db3". A host without a value is not compared.
-func differ(hosts []string, values map[string]map[string]string) []string {
+// findDifferences returns the values that differ between hosts, sorted by name: "etcd: 3.5.16 on db1, db2; 3.5.30 on
+// db3". A host without a value is not compared.
+func findDifferences(hosts []string, values map[string]map[string]string) []string {
 	found := map[string]map[string][]string{} // what, value, hosts
 	for _, host := range hosts {
 		for what, value := range values[host] {
@@ -308,14 +306,14 @@ func differ(hosts []string, values map[string]map[string]string) []string {
 	return list
 }
 
-func (r *run) refuseUnlike(host string, play playbooks.Play, p part, differences []string) {
-	r.event(host, play.Name, runner.Event{
-		Event: runner.EventStep, Role: p.action.Role, Action: p.action.Name, Step: "all hosts alike", State: runner.Failed,
+func (r *run) refuseMismatch(host string, play playbooks.Play, p playPart, differences []string) {
+	r.forwardEvent(host, play.Name, runner.Event{
+		Event: runner.EventStep, Role: p.action.Role, Action: p.action.Name, Step: "all hosts match", State: runner.Failed,
 		Failure: &runner.Failure{
 			Kind:  runner.KindRefused,
-			Error: "the hosts differ, so none of them acts: " + strings.Join(differences, "; "),
-			Hint: "where versions differ, give all of them the same package source and wait until their mirrors agree; else " +
-				"repair what is said above; then run the same command again",
+			Error: "the hosts differ, so the action runs on none of them: " + strings.Join(differences, "; "),
+			Hint: "if versions differ, give all hosts the same package repository and wait until their mirrors agree; " +
+				"otherwise fix the differences above; then run the same command again",
 		},
 	})
 }

@@ -6,24 +6,24 @@ import (
 	"testing"
 )
 
-// A turn may have effects for a moment, on other services too. So the gate of the
-// next turn may take its time, also if that is in another play.
-func TestATurnAfterAnotherMayWait(t *testing.T) {
+// A rolling step may briefly affect other services too. The next step's gate therefore gets time to pass, even in
+// another play.
+func TestRollingStepAfterAnotherMayWait(t *testing.T) {
 	l := newLab(t)
 	var after []bool
 	const play = "- {hosts: all, roles: [{role: thing, action: restart}]}\n"
 	l.run(oneHost, play+play, func(o *Options) {
-		o.Transport = talkers(func(h talk) {
-			h.say(`{"hello":{}}`)
-			h.hear("setup")
-			h.say(`{"ready":{}}`)
+		o.Transport = fakeTransport(func(h fakeWorker) {
+			h.writeLine(`{"hello":{}}`)
+			h.readUntil("setup")
+			h.writeLine(`{"ready":{}}`)
 			for h.heard.Scan() {
 				switch text := h.heard.Text(); {
 				case strings.Contains(text, `"survey"`):
-					h.say(`{"surveyed":{"why":"due"}}`)
+					h.writeLine(`{"surveyed":{"why":"due"}}`)
 				case strings.Contains(text, `"turn"`):
 					after = append(after, strings.Contains(text, `"after":true`))
-					h.say(`{"done":{}}`)
+					h.writeLine(`{"done":{}}`)
 				}
 			}
 		})

@@ -11,25 +11,25 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// own is a role of a program's own, with an action that built-in playbooks have as a phase.
-type own struct {
+// customRole is a custom role with an action that built-in playbooks run as a phase.
+type customRole struct {
 	Text string `yaml:"text"`
 }
 
-func (*own) Validate(*runner.View) {}
+func (*customRole) Validate(*runner.View) {}
 
-func (*own) Apply(context.Context, *runner.Target) error { return nil }
+func (*customRole) Apply(context.Context, *runner.Target) error { return nil }
 
-func (*own) Actions() []runner.Action {
+func (*customRole) Actions() []runner.Action {
 	return []runner.Action{{Name: "restart", Do: func(context.Context, *runner.Target) error { return nil }}}
 }
 
 // base is a role like preflight and os.
-type base struct{ own }
+type base struct{ customRole }
 
 func (*base) BaseRole() {}
 
-func TestWhenAProgramsOwnRoleRuns(t *testing.T) {
+func TestWhenACustomRoleRuns(t *testing.T) {
 	const phases = `
 - {name: apply, hosts: all, roles: [{action: apply}]}
 - {name: restarts, hosts: all, roles: [{action: restart}]}
@@ -46,13 +46,14 @@ func TestWhenAProgramsOwnRoleRuns(t *testing.T) {
 		builtIn        bool
 		want           string
 	}{
-		"no group, no section":   {role: &own{}, playbook: phases, builtIn: true},
-		"a section":              {role: &own{}, section: "own: {text: hi}", playbook: phases, builtIn: true, want: runs},
-		"an empty section":       {role: &own{}, section: "own: {}", playbook: phases, builtIn: true, want: runs},
-		"a group":                {role: &own{}, group: "postgres", playbook: phases, builtIn: true, want: runs},
+		"no group, no section": {role: &customRole{}, playbook: phases, builtIn: true},
+		"a section": {role: &customRole{}, section: "own: {text: hi}", playbook: phases, builtIn: true,
+			want: runs},
+		"an empty section":       {role: &customRole{}, section: "own: {}", playbook: phases, builtIn: true, want: runs},
+		"a group":                {role: &customRole{}, group: "postgres", playbook: phases, builtIn: true, want: runs},
 		"a base role":            {role: &base{}, playbook: phases, builtIn: true, want: runs},
-		"a playbook names it":    {role: &own{}, playbook: named, want: runs},
-		"phases of one's choice": {role: &own{}, playbook: phases, want: runs},
+		"a playbook names it":    {role: &customRole{}, playbook: named, want: runs},
+		"phases of one's choice": {role: &customRole{}, playbook: phases, want: runs},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inventory := threeHosts + "  children: {postgres: {hosts: {db1: {}, db2: {}, db3: {}}}}\n"
@@ -61,7 +62,7 @@ func TestWhenAProgramsOwnRoleRuns(t *testing.T) {
 			}
 			plan, err := newLab(t).prepare(inventory, c.playbook, func(o *Options) {
 				o.Registry = append(o.Registry,
-					runner.Entry{Name: "server", Group: "postgres", New: func() runner.Role { return &own{} }},
+					runner.Entry{Name: "server", Group: "postgres", New: func() runner.Role { return &customRole{} }},
 					runner.Entry{Name: "own", Group: c.group, New: func() runner.Role { return c.role }})
 				for i := range o.Playbook.Plays {
 					o.Playbook.Plays[i].BuiltIn = c.builtIn
@@ -82,10 +83,10 @@ func TestWhenAProgramsOwnRoleRuns(t *testing.T) {
 	}
 }
 
-func TestABuiltInPlaybookOfUnaskedRolesSaysSo(t *testing.T) {
+func TestPlaybookOfUnrequestedRolesIsReported(t *testing.T) {
 	const inventory = "all: {hosts: {db1: {ansible_host: 10.0.0.1}}}"
 	_, err := newLab(t).prepare(inventory, "- {hosts: all, roles: [{action: restart}]}", func(o *Options) {
-		o.Registry = runner.Registry{{Name: "own", New: func() runner.Role { return &own{} }}}
+		o.Registry = runner.Registry{{Name: "own", New: func() runner.Role { return &customRole{} }}}
 		o.Playbook.Plays[0].BuiltIn = true
 	})
 	if want := "neither a group nor a section"; !strings.Contains(fmt.Sprint(err), want) {

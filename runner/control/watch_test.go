@@ -9,7 +9,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// lookout tells what it knows of other clusters, and has a fault for stock whether it may or not.
+// lookout reports what it knows about other clusters, and always reports a fault for stock, even if it is not allowed
+// to.
 type lookout struct {
 	WatchedBy string `yaml:"watched_by"`
 }
@@ -26,7 +27,7 @@ func (*lookout) Actions() []runner.Action {
 	}}}
 }
 
-// Hosts of another cluster are no peers, and --limit does not change who watches whom.
+// Hosts of another cluster are not peers, and --limit does not change which cluster monitors which.
 func TestWhatHostsKnowOfOtherClusters(t *testing.T) {
 	const inv = `
 all:
@@ -48,14 +49,14 @@ all:
 		l := newLab(t)
 		l.more = runner.Registry{{Name: monitorRole, New: func() runner.Role { return &lookout{} }}}
 		_, problems := l.run(inv, "- {hosts: all, roles: [{role: pgmonitor, action: status}]}\n", func(o *Options) { o.Limit, o.Check, o.Shows = limit, true, true })
-		var told []string
+		var reported []string
 		for _, e := range l.events {
 			if e.Event == runner.EventStatus {
-				told = append(told, e.Host+" "+e.Cluster+": "+e.Why)
+				reported = append(reported, e.Host+" "+e.Cluster+": "+e.Why)
 			}
 		}
-		if slices.Sort(told); problems != "" || !slices.Equal(told, want) {
-			t.Errorf("limit %q: %s%q, want %q", limit, problems, told, want)
+		if slices.Sort(reported); problems != "" || !slices.Equal(reported, want) {
+			t.Errorf("limit %q: %s%q, want %q", limit, problems, reported, want)
 		}
 	}
 }

@@ -12,17 +12,16 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// diff returns the difference between the texts of a change, with secrets
-// masked; "" for a change without texts.
-func (e *Engine) diff(c *modules.Change) string {
+// maskedDiff returns the diff of a change with secrets masked, or "" if the change has no content.
+func (e *Engine) maskedDiff(c *modules.Change) string {
 	if c.Before == nil && c.After == nil {
 		return ""
 	}
-	before, after := e.sides(withoutKeys(string(c.Before)), withoutKeys(string(c.After)))
+	before, after := e.maskBothSides(withoutKeys(string(c.Before)), withoutKeys(string(c.After)))
 	if strings.ContainsRune(before+after, 0) {
 		return "(binary)\n"
 	}
-	return head(udiff.Unified("before", "after", before, after), wire.MaxDiff)
+	return keepHead(udiff.Unified("before", "after", before, after), wire.MaxDiff)
 }
 
 var privateKey = regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?(-----END [A-Z ]*PRIVATE KEY-----|$)`)
@@ -30,23 +29,23 @@ var privateKey = regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*PRIVATE KEY-----).*?
 // withoutKeys hides private keys, including those that pgrun does not know.
 func withoutKeys(text string) string { return privateKey.ReplaceAllString(text, "$1 *** $2") }
 
-// anotherValue replaces a secret that has been replaced.
+// anotherValue is shown in place of the old value of a changed secret.
 const anotherValue = "*** (another value)"
 
-// sides masks both texts. The masker does not know earlier secrets, so the old
-// text needs rules of its own:
+// maskBothSides masks the old and the new content. The masker does not know previous secrets, so the old content needs
+// extra rules:
 //
-//   - A value is hidden if its key sounds secret.
+//   - A value is hidden if its key looks like the name of a secret.
 //   - If the new text holds a secret, an old line is hidden that begins like the
 //     line with the secret. If a whole line is the secret, every old line that is
 //     gone is hidden.
 //   - If the new text holds a secret and pgrun did not write the old one, every
 //     old line that is gone is hidden.
-func (e *Engine) sides(before, after string) (string, string) {
+func (e *Engine) maskBothSides(before, after string) (string, string) {
 	old, masked := e.Masked(before), e.Masked(after)
 	kept, starts := e.secretLines(after)
 	if masked != after {
-		old = hideAlike(old, kept, starts, !ownText(before))
+		old = hideSimilarLines(old, kept, starts, !isWrittenByPgrun(before))
 	}
 	if old != "" {
 		old = config.HideByKey(old, anotherValue, func(line string) bool { return kept[line] || strings.Contains(line, anotherValue) })
@@ -54,22 +53,21 @@ func (e *Engine) sides(before, after string) (string, string) {
 	return old, masked
 }
 
-// ownText reports whether pgrun wrote a text, which its first line says.
-func ownText(text string) bool {
+// isWrittenByPgrun reports whether the first line marks the content as written by pgrun.
+func isWrittenByPgrun(text string) bool {
 	first, _, _ := strings.Cut(text, "\n")
 	return strings.HasPrefix(first, "#") && strings.Contains(first, "pgrun")
 }
 
-// secretLines returns the lines of a text as they are shown. For each line that
-// holds a secret it also returns what stands around the secret, by the first
-// word of the line.
-func (e *Engine) secretLines(text string) (kept map[string]bool, starts map[string]around) {
-	kept, starts = map[string]bool{}, map[string]around{}
+// secretLines returns the set of masked lines. For each line with a secret it also returns the text around the secret,
+// keyed by the line's first word.
+func (e *Engine) secretLines(text string) (kept map[string]bool, starts map[string]secretContext) {
+	kept, starts = map[string]bool{}, map[string]secretContext{}
 	for line := range strings.SplitSeq(text, "\n") {
 		covered := e.Masked(line)
 		kept[covered] = true
 		if start, rest, hidden := strings.Cut(covered, "***"); hidden && covered != line {
-			found := around{start: start}
+			found := secretContext{start: start}
 			if rest != "" && strings.ContainsRune(`"'`, rune(rest[0])) {
 				found.closing = rest[:1]
 			}
@@ -79,11 +77,10 @@ func (e *Engine) secretLines(text string) (kept map[string]bool, starts map[stri
 	return kept, starts
 }
 
-// around is what stands before a secret in its line, and the quote that closes
-// it.
-type around struct{ start, closing string }
+// secretContext is the text before a secret in its line, and the closing quote.
+type secretContext struct{ start, closing string }
 
-func hideAlike(text string, kept map[string]bool, starts map[string]around, all bool) string {
+func hideSimilarLines(text string, kept map[string]bool, starts map[string]secretContext, all bool) string {
 	_, whole := starts[""]
 	lines := strings.Split(text, "\n")
 	for i, line := range lines {
@@ -100,7 +97,7 @@ func hideAlike(text string, kept map[string]bool, starts map[string]around, all 
 }
 
 // hideLine hides all but the key of a line that begins like one with a secret.
-func hideLine(line string, starts map[string]around) (shown string, alike bool) {
+func hideLine(line string, starts map[string]secretContext) (shown string, alike bool) {
 	word := firstWord(line)
 	secret, alike := starts[word]
 	switch {
@@ -122,20 +119,19 @@ func firstWord(line string) string {
 	return line
 }
 
-// head keeps the beginning of a text that is too long. The text must be masked
-// already: the masker does not recognise half a secret.
-func head(text string, most int) string {
-	if len(strings.TrimSuffix(text, wire.CutMark)) <= most {
+// keepHead truncates a string to its beginning. The string must already be masked, because the masker does not
+// recognize half a secret.
+func keepHead(text string, maxLen int) string {
+	if len(strings.TrimSuffix(text, wire.CutMark)) <= maxLen {
 		return text
 	}
-	return strings.ToValidUTF8(text[:most], "") + wire.CutMark
+	return strings.ToValidUTF8(text[:maxLen], "") + wire.CutMark
 }
 
-// tail keeps the end of a text that is too long: commands say there what went
-// wrong.
-func tail(text string, most int) string {
-	if len(text) <= most {
+// keepTail truncates a string to its end, where commands print their errors.
+func keepTail(text string, maxLen int) string {
+	if len(text) <= maxLen {
 		return text
 	}
-	return wire.CutMark + strings.ToValidUTF8(text[len(text)-most:], "")
+	return wire.CutMark + strings.ToValidUTF8(text[len(text)-maxLen:], "")
 }

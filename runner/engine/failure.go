@@ -22,42 +22,41 @@ func (e *stepError) Error() string { return e.err.Error() }
 
 func (e *stepError) Unwrap() error { return e.err }
 
-// Failure returns an error as the operator may see it, with its kind; nil for
-// nil.
+// Failure converts an error to a masked runner.Failure with its kind. It returns nil for nil.
 func (e *Engine) Failure(err error) *runner.Failure {
 	if err == nil {
 		return nil
 	}
-	f := &runner.Failure{Kind: kindOf(err), Error: head(e.Masked(err.Error()), wire.MaxError)}
+	f := &runner.Failure{Kind: kindOf(err), Error: keepHead(e.Masked(err.Error()), wire.MaxError)}
 	var exit *modules.ExitError
 	if errors.As(err, &exit) {
 		f.Code = exit.Code
-		f.Output = tail(e.Masked(exit.Stderr), wire.MaxOutput)
-		f.Argv = e.texts(exit.Argv, wire.MaxArgv)
+		f.Output = keepTail(e.Masked(exit.Stderr), wire.MaxOutput)
+		f.Argv = e.maskList(exit.Argv, wire.MaxArgv)
 	}
-	what, why, next := partsOf(err)
+	what, why, next := splitRefusal(err)
 	if hint, ok := errors.AsType[*modules.HintError](err); ok {
-		f.Hint, next = head(e.Masked(hint.Hint), wire.MaxWhy), append(next, hint.Hint)
+		f.Hint, next = keepHead(e.Masked(hint.Hint), wire.MaxWhy), append(next, hint.Hint)
 	}
 	if f.Kind == runner.KindRefused {
-		f.What, f.Why = head(e.Masked(what), wire.MaxError), head(e.Masked(why), wire.MaxWhy)
-		f.Next = e.texts(next, wire.MaxWhy)
+		f.What, f.Why = keepHead(e.Masked(what), wire.MaxError), keepHead(e.Masked(why), wire.MaxWhy)
+		f.Next = e.maskList(next, wire.MaxWhy)
 	}
 	return f
 }
 
-// partsOf divides the text of an error as the runner.Refusal in it does. What other errors
-// have put before that begins the first part, and what they have put after it ends the last.
-func partsOf(err error) (what, why string, next []string) {
+// splitRefusal splits an error message into the parts of the runner.Refusal that it wraps. A prefix added by wrapping
+// errors goes to the first part, and a suffix to the last.
+func splitRefusal(err error) (what, why string, next []string) {
 	refusal, ok := errors.AsType[*runner.Refusal](err)
 	if !ok {
 		return err.Error(), "", nil
 	}
 	before, after, found := strings.Cut(err.Error(), refusal.Error())
-	if !found || strings.Contains(after, "\n") { // errors.Join: the next error is no part of a step
+	if !found || strings.Contains(after, "\n") { // errors.Join: the following error is not part of the advice
 		return err.Error(), "", nil
 	}
-	what, why, next = partsOf(refusal.What)
+	what, why, next = splitRefusal(refusal.What)
 	if why != "" && refusal.Why != "" {
 		why += ": "
 	}
@@ -73,14 +72,14 @@ func partsOf(err error) (what, why string, next []string) {
 	return what, why, next
 }
 
-// texts masks a list, and cuts it where it has filled the room.
-func (e *Engine) texts(words []string, room int) []string {
+// maskList masks a list of strings and truncates it to room bytes in total.
+func (e *Engine) maskList(words []string, room int) []string {
 	var list []string
 	for _, word := range words {
 		if room <= 0 {
 			return append(list, wire.CutMark)
 		}
-		word = head(e.Masked(word), room)
+		word = keepHead(e.Masked(word), room)
 		room -= len(word) + 1
 		list = append(list, word)
 	}
@@ -102,25 +101,24 @@ func kindOf(err error) string {
 	}
 }
 
-// Cause returns why a context ended, in place of the error that followed from
-// that: a question that was cut short because the run was stopped says nothing
-// about the host that was asked. The error of a step that was reported, and a
-// panic, are returned as they are.
+// Cause replaces an error with the cause of the context's cancellation, if any: a query that was aborted because the
+// run stopped does not indicate a fault of the queried host. Errors of reported steps, and panics, are returned
+// unchanged.
 func Cause(ctx context.Context, err error) error {
-	var told *stepError
+	var reported *stepError
 	var broken *panicError
 	cause := context.Cause(ctx)
-	if err != nil && cause != nil && !errors.As(err, &told) && !errors.As(err, &broken) {
+	if err != nil && cause != nil && !errors.As(err, &reported) && !errors.As(err, &broken) {
 		return cause
 	}
 	return err
 }
 
-// Fail reports an error as that of a step, if no step has reported it yet.
+// Fail reports an error as a failed step, unless a step has already reported it.
 func (e *Engine) Fail(ctx context.Context, role, action, step string, err error) *runner.Failure {
-	var told *stepError
-	if errors.As(err, &told) {
-		return told.failure
+	var reported *stepError
+	if errors.As(err, &reported) {
+		return reported.failure
 	}
 	failure := e.Failure(Cause(ctx, err))
 	if failure.Kind != runner.KindInterrupted {
@@ -129,8 +127,7 @@ func (e *Engine) Fail(ctx context.Context, role, action, step string, err error)
 	return failure
 }
 
-// Guard turns a panic of a role into an error, so that the operator learns of
-// it and the host is not left without an answer.
+// Guard turns a role's panic into an error, so that the operator sees it and the worker still replies.
 func Guard(do func() error) (err error) {
 	defer func() {
 		if r := recover(); r != nil {

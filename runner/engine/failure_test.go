@@ -43,8 +43,8 @@ func TestPartsAreMaskedAndCut(t *testing.T) {
 	long := strings.Repeat("a hush-hush ", wire.MaxError)
 	f := e.Failure(runner.Refusing("%s", long).Because("%s", long).Next("%s", long).Next("%s", long))
 	for i, text := range []string{f.What, f.Why, strings.Join(f.Next, "")} {
-		most := []int{wire.MaxError, wire.MaxWhy, wire.MaxWhy}[i] + 2*len(wire.CutMark)
-		if text == "" || len(text) > most || strings.Contains(text, "hush") {
+		maxLen := []int{wire.MaxError, wire.MaxWhy, wire.MaxWhy}[i] + 2*len(wire.CutMark)
+		if text == "" || len(text) > maxLen || strings.Contains(text, "hush") {
 			t.Errorf("part %d has %d bytes: %.40q", i, len(text), text)
 		}
 	}

@@ -10,10 +10,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// changeLimit is how long a change may take that sets no deadline.
-const changeLimit = 5 * time.Minute
+// defaultChangeTimeout applies to changes that set no deadline.
+const defaultChangeTimeout = 5 * time.Minute
 
-// steps carries out the steps of one role, or of one action.
+// steps executes the steps of one role or action.
 type steps struct {
 	*Engine
 	role   string
@@ -25,7 +25,7 @@ func (s *steps) Pending() bool { return s.Excuses(s.role) }
 func (s *steps) Hide(values ...string) { s.Mask.Add(values...) }
 
 func (s *steps) Skip(_ context.Context, step, why string) {
-	s.ended(step, runner.Event{State: runner.Skipped, Why: why}, time.Now())
+	s.reportResult(step, runner.Event{State: runner.Skipped, Why: why}, time.Now())
 }
 
 func (s *steps) Foresee(f modules.Foreseen) {
@@ -72,42 +72,42 @@ func (s *steps) Fetch(ctx context.Context, host string, number int) ([]byte, err
 }
 
 func (s *steps) Plan(what string, outage time.Duration) {
-	s.tell(runner.Event{Event: runner.EventPlan, Why: what, MS: outage.Milliseconds()})
+	s.sendEvent(runner.Event{Event: runner.EventPlan, Why: what, MS: outage.Milliseconds()})
 }
 
 func (s *steps) Warn(what string) {
-	s.tell(runner.Event{Event: runner.EventWarning, Why: what})
+	s.sendEvent(runner.Event{Event: runner.EventWarning, Why: what})
 }
 
 func (s *steps) Report(done string, outage time.Duration) {
-	s.tell(runner.Event{Event: runner.EventReport, Why: done, MS: outage.Milliseconds()})
+	s.sendEvent(runner.Event{Event: runner.EventReport, Why: done, MS: outage.Milliseconds()})
 }
 
 func (s *steps) Measured(done string, figures map[string]int64) {
-	s.tell(runner.Event{Event: runner.EventReport, Why: done, Figures: figures})
+	s.sendEvent(runner.Event{Event: runner.EventReport, Why: done, Figures: figures})
 }
 
 // Ensure checks a module and applies its change.
 func (s *steps) Ensure(ctx context.Context, m modules.Module) error {
 	began, step := time.Now(), m.String()
-	running := watch(func(status string, ms int64) {
-		s.tell(runner.Event{Event: runner.EventStart, Step: step, Why: status, MS: ms})
+	running := startAnnouncer(func(status string, ms int64) {
+		s.sendEvent(runner.Event{Event: runner.EventStart, Step: step, Why: status, MS: ms})
 	})
-	defer running.end()
-	result, err := s.ensure(modules.WithStatus(ctx, running.set), m)
-	running.end()
+	defer running.stop()
+	result, err := s.checkAndApply(modules.WithStatus(ctx, running.setStatus), m)
+	running.stop()
 	if err != nil {
-		return s.failed(ctx, step, err, began)
+		return s.reportFailure(ctx, step, err, began)
 	}
-	s.ended(step, result, began)
+	s.reportResult(step, result, began)
 	return nil
 }
 
-// ensure returns the result of a step. A change that has begun is not cut off
-// when the run is stopped: only its own deadline ends it. A wait is cut off.
-func (s *steps) ensure(ctx context.Context, m modules.Module) (runner.Event, error) {
+// checkAndApply returns the result of a step. Stopping the run cancels a wait, but not a change in progress: only the
+// change's own deadline ends that.
+func (s *steps) checkAndApply(ctx context.Context, m modules.Module) (runner.Event, error) {
 	var change *modules.Change
-	err := s.Look(ctx, "the check of what is there", func(ctx context.Context) (err error) {
+	err := s.Look(ctx, "checking the current state", func(ctx context.Context) (err error) {
 		change, err = m.Check(ctx, s.Reader())
 		return err
 	})
@@ -120,10 +120,10 @@ func (s *steps) ensure(ctx context.Context, m modules.Module) (runner.Event, err
 	case check && change.Waits:
 		return s.wouldWait(change), nil
 	}
-	result := runner.Event{State: runner.Changed, Why: change.Summary, Diff: s.diff(change)}
+	result := runner.Event{State: runner.Changed, Why: change.Summary, Diff: s.maskedDiff(change)}
 	switch {
 	case check:
-		s.unmade.add(s.role, change)
+		s.pending.add(s.role, change)
 		s.Preview.Foresee(change.Foresees)
 		return result, nil
 	case ctx.Err() != nil:
@@ -135,39 +135,39 @@ func (s *steps) ensure(ctx context.Context, m modules.Module) (runner.Event, err
 			return result, err
 		}
 	}
-	err = s.apply(ctx, change)
+	err = s.applyChange(ctx, change)
 	if left := (*modules.LeftError)(nil); errors.As(err, &left) {
 		return runner.Event{State: runner.Skipped, Why: left.Why}, nil
 	}
 	return result, err
 }
 
-// wouldWait is the result of a wait in check mode. It counts as a change if no
-// step that was left out explains it: then something is wrong now.
+// wouldWait returns the result of a wait in check mode. The wait counts as a change if no pending change explains it,
+// because then something is already wrong.
 func (s *steps) wouldWait(change *modules.Change) runner.Event {
 	result := runner.Event{State: runner.Skipped, Why: "would wait: " + change.Summary}
 	switch {
-	case s.unmade.excuses(s.role):
-		s.unmade.add(s.role, change)
+	case s.pending.mayExplainFailure(s.role):
+		s.pending.add(s.role, change)
 	case change.Unmet:
-		s.unmade.add(s.role, change)
+		s.pending.add(s.role, change)
 		result.State = runner.Changed
 	}
 	return result
 }
 
-func (s *steps) apply(ctx context.Context, change *modules.Change) error {
+func (s *steps) applyChange(ctx context.Context, change *modules.Change) error {
 	modules.EndRound(ctx)
 	limit := change.Deadline
 	if limit == 0 {
-		limit = changeLimit
+		limit = defaultChangeTimeout
 	}
 	whole := ctx
 	if !change.Waits {
 		ctx = context.WithoutCancel(ctx)
 	}
-	defer s.begin(limit)()
-	late := fmt.Errorf("not done after %s", limit)
+	defer s.beginOperation(limit)()
+	late := fmt.Errorf("timed out after %s", limit)
 	bounded, cancel := context.WithTimeoutCause(ctx, limit, late)
 	defer cancel()
 	err := change.Apply(bounded, s.Host)
@@ -180,22 +180,22 @@ func (s *steps) apply(ctx context.Context, change *modules.Change) error {
 	return err
 }
 
-func (s *steps) failed(ctx context.Context, step string, err error, began time.Time) error {
+func (s *steps) reportFailure(ctx context.Context, step string, err error, began time.Time) error {
 	if cause := context.Cause(ctx); cause != nil && (errors.Is(err, context.Canceled) || errors.Is(err, cause)) {
-		return cause // the step was cut short, it did not fail
+		return cause // the step was canceled; it did not fail
 	}
 	failure := s.Failure(err)
-	s.ended(step, runner.Event{State: runner.Failed, Failure: failure}, began)
+	s.reportResult(step, runner.Event{State: runner.Failed, Failure: failure}, began)
 	return &stepError{err: err, failure: failure}
 }
 
-func (s *steps) ended(step string, result runner.Event, began time.Time) {
+func (s *steps) reportResult(step string, result runner.Event, began time.Time) {
 	result.Event, result.Step = runner.EventStep, step
 	result.MS = time.Since(began).Milliseconds()
-	s.tell(result)
+	s.sendEvent(result)
 }
 
-func (s *steps) tell(event runner.Event) {
+func (s *steps) sendEvent(event runner.Event) {
 	event.Role, event.Action = s.role, s.action
 	s.Tell(event)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Answers returns a reporter for a run of one task. When it is closed it writes each answer
-// once, below the hosts that gave it, and failures last. Notes and warnings go to remarks at once.
+// Answers returns a reporter for a single-task run. On Close it prints each distinct result once, below the hosts that
+// returned it, with failures last. Notes and warnings are written to remarks immediately.
 //
 //	db1, db2 | changed
 //	17.6
@@ -25,7 +25,7 @@ type answers struct {
 	mu         sync.Mutex
 	view       *view
 	w, remarks io.Writer
-	last       map[string]runner.Event // of each host
+	last       map[string]runner.Event // by host
 }
 
 func (a *answers) Event(e runner.Event) {
@@ -41,7 +41,7 @@ func (a *answers) Event(e runner.Event) {
 	}
 }
 
-// answer is what hosts have in common that are shown together.
+// answer is the result of a task. Hosts with equal results are shown together.
 type answer struct {
 	rank  int // failures come last
 	word  string
@@ -50,11 +50,11 @@ type answer struct {
 	hint  string
 }
 
-// chorus is the hosts that gave one answer.
-type chorus struct {
+// answerGroup is the hosts that returned the same result.
+type answerGroup struct {
 	answer
 	hosts  []string
-	errors []string // of unreachable hosts; each names its own address
+	errors []string // of unreachable hosts; kept separate because each contains the host's address
 }
 
 func (a *answers) answerOf(e runner.Event) answer {
@@ -65,71 +65,71 @@ func (a *answers) answerOf(e runner.Event) answer {
 	case f != nil:
 		return failedAnswer(f, cmp.Or(e.Output, f.Output))
 	}
-	said := answer{word: string(e.State), text: ended(cmp.Or(e.Output, e.Why)) + a.view.diff(e.Diff)}
+	result := answer{word: string(e.State), text: withNewline(cmp.Or(e.Output, e.Why)) + a.view.formatDiff(e.Diff)}
 	switch e.State {
 	case runner.Changed:
-		said.color = yellow
+		result.color = yellow
 		if a.view.Check {
-			said.word = "to change"
+			result.word = "to change"
 		}
 	case runner.Unchanged:
-		said.word, said.color = "ok", green
+		result.word, result.color = "ok", green
 	case runner.Skipped:
-		said.color = cyan
+		result.color = cyan
 	case runner.Failed:
-		said.rank, said.color = 1, red
+		result.rank, result.color = 1, red
 	}
-	return said
+	return result
 }
 
 func failedAnswer(f *runner.Failure, output string) answer {
-	said := answer{rank: 1, text: ended(f.Error), hint: f.Hint}
-	said.word, said.color = kindWord(f.Kind)
+	result := answer{rank: 1, text: withNewline(f.Error), hint: f.Hint}
+	result.word, result.color = kindWord(f.Kind)
 	if f.Code != 0 {
-		said.word += fmt.Sprintf(" | exit code %d", f.Code)
+		result.word += fmt.Sprintf(" | exit code %d", f.Code)
 	}
 	if !strings.Contains(f.Error, strings.TrimSpace(output)) {
-		said.text += ended(output)
+		result.text += withNewline(output)
 	}
-	return said
+	return result
 }
 
-// ended returns a text with one end of line, or "".
-func ended(text string) string {
+// withNewline returns text with exactly one trailing newline, or "" if it is empty.
+func withNewline(text string) string {
 	if text = strings.TrimRight(text, "\n"); text == "" {
 		return ""
 	}
 	return text + "\n"
 }
 
-func (a *answers) choruses() []*chorus {
-	var list []*chorus
-	known := map[answer]*chorus{}
-	for _, host := range slices.SortedFunc(maps.Keys(a.last), natural) {
+func (a *answers) groupAnswers() []*answerGroup {
+	var list []*answerGroup
+	known := map[answer]*answerGroup{}
+	for _, host := range slices.SortedFunc(maps.Keys(a.last), compareNatural) {
 		e := a.last[host]
-		said := a.answerOf(e)
-		c := known[said]
+		result := a.answerOf(e)
+		c := known[result]
 		if c == nil {
-			c = &chorus{answer: said}
-			known[said], list = c, append(list, c)
+			c = &answerGroup{answer: result}
+			known[result], list = c, append(list, c)
 		}
 		c.hosts = append(c.hosts, host)
 		if e.Failure != nil && e.Failure.Kind == runner.KindUnreachable {
-			c.errors = append(c.errors, ended(e.Failure.Error))
+			c.errors = append(c.errors, withNewline(e.Failure.Error))
 		}
 	}
-	slices.SortStableFunc(list, func(x, y *chorus) int { return cmp.Compare(x.rank, y.rank) })
+	slices.SortStableFunc(list, func(x, y *answerGroup) int { return cmp.Compare(x.rank, y.rank) })
 	return list
 }
 
-// allNames names every host; many as ranges.
+// allNames lists every host, using ranges if there are many.
 func allNames(hosts []string) string {
 	const few = 8
 	if len(hosts) <= few {
 		return strings.Join(hosts, ", ")
 	}
 	var spans []string
-	for _, s := range ranges(hosts) {
+	for _, s := range toRanges(hosts) {
 		spans = append(spans, s.String())
 	}
 	return strings.Join(spans, ", ")
@@ -139,10 +139,10 @@ func (a *answers) Close() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	var blocks []string
-	for _, c := range a.choruses() {
-		block := a.view.paint(c.color, allNames(c.hosts)+" | "+c.word) + "\n"
+	for _, c := range a.groupAnswers() {
+		block := a.view.colorize(c.color, allNames(c.hosts)+" | "+c.word) + "\n"
 		block += c.text + strings.Join(slices.Compact(c.errors), "")
-		blocks = append(blocks, block+a.view.labelled("what to do: ", bold, c.hint, ""))
+		blocks = append(blocks, block+a.view.withLabel("what to do: ", bold, c.hint, ""))
 	}
 	clear(a.last)
 	if _, err := io.WriteString(a.w, strings.Join(blocks, "\n")); err != nil {

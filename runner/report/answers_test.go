@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func answered(host string, state runner.State, output string) runner.Event {
+func answerEvent(host string, state runner.State, output string) runner.Event {
 	e := step(host, "", "say it", state)
 	e.Output = output
 	return e
@@ -16,7 +16,7 @@ func answered(host string, state runner.State, output string) runner.Event {
 
 func TestEqualAnswersAreShownOnceAndFailuresLast(t *testing.T) {
 	failed := func(host string) runner.Event {
-		e := answered(host, runner.Failed, "")
+		e := answerEvent(host, runner.Failed, "")
 		e.Failure = &runner.Failure{Kind: runner.KindFailed, Error: "the command failed", Code: 2, Output: "no such file"}
 		return e
 	}
@@ -27,11 +27,11 @@ func TestEqualAnswersAreShownOnceAndFailuresLast(t *testing.T) {
 	events := []runner.Event{
 		{Event: runner.EventWarning, Why: "mind this"}, lost("a2"), lost("a1"), {Event: runner.EventPlay, Play: "all"},
 		failed("b1"), failed("b2"), lost("b2"),
-		answered("db10", runner.Changed, "17\n"), answered("db2", runner.Changed, "\x1b[31m17"),
-		answered("db3", runner.Changed, "16"), {Event: runner.EventRecap},
+		answerEvent("db10", runner.Changed, "17\n"), answerEvent("db2", runner.Changed, "\x1b[31m17"),
+		answerEvent("db3", runner.Changed, "16"), {Event: runner.EventRecap},
 	}
 	for i := range 9 {
-		events = append(events, answered(fmt.Sprint("lb", i+1), runner.Unchanged, ""))
+		events = append(events, answerEvent(fmt.Sprint("lb", i+1), runner.Unchanged, ""))
 	}
 	var out, remarks strings.Builder
 	r := Answers(&out, &remarks, Options{})
@@ -65,8 +65,8 @@ what to do: is it up?
 
 func TestOutputIsShownBelowItsStep(t *testing.T) {
 	for _, state := range []runner.State{runner.Changed, runner.Unchanged, runner.Skipped, runner.Failed} {
-		got := show(t, Options{}, []runner.Event{
-			{Event: runner.EventPlay, Play: "tasks"}, answered("db1", state, "one\x1b[2J\x07\nRECAP"),
+		got := renderEvents(t, Options{}, []runner.Event{
+			{Event: runner.EventPlay, Play: "tasks"}, answerEvent("db1", state, "one\x1b[2J\x07\nRECAP"),
 			{Event: runner.EventRecap},
 		})
 		want := "db1  say it\n" + belowStep + "one\n" + belowStep + "RECAP\n"

@@ -33,7 +33,7 @@ func TestTextIsCleaned(t *testing.T) {
 		{"\x1b]a\x1b]b\n\x1b]c\x07d", "ab\nd"},
 		{"\x1b]\x1b\\x", "x"},
 	} {
-		if got := text(c.in); got != c.want {
+		if got := cleanText(c.in); got != c.want {
 			t.Errorf("%q: got %q, want %q", c.in, got, c.want)
 		}
 	}
@@ -68,7 +68,7 @@ func hostileTexts() (texts []string) {
 
 func TestHostileTextsAreCleaned(t *testing.T) {
 	for _, hostile := range hostileTexts() {
-		if got := text(hostile); strings.ContainsAny(got, "\x1b\r\u202e") || !utf8.ValidString(got) {
+		if got := cleanText(hostile); strings.ContainsAny(got, "\x1b\r\u202e") || !utf8.ValidString(got) {
 			t.Errorf("%.8q becomes %.40q", hostile, got)
 		}
 	}
@@ -79,7 +79,7 @@ func BenchmarkHostileTexts(b *testing.B) {
 	for _, hostile := range hostileTexts() {
 		b.Run(fmt.Sprintf("%.4q", hostile), func(b *testing.B) {
 			for b.Loop() {
-				_ = text(hostile)
+				_ = cleanText(hostile)
 			}
 			if each := b.Elapsed() / time.Duration(b.N); each > 250*time.Millisecond {
 				b.Errorf("%s, allowed are 250 ms", each)
@@ -91,9 +91,9 @@ func BenchmarkHostileTexts(b *testing.B) {
 // The table must agree with Unicode's.
 func TestHarmfulCharacters(t *testing.T) {
 	for r := rune(0); r <= unicode.MaxRune; r++ {
-		want := unicode.IsControl(r) && r != '\n' && r != '\t' || unicode.Is(unicode.Bidi_Control, r) || invisible(r)
-		if harmful(r) != want {
-			t.Errorf("%U: harmful %v, want %v", r, harmful(r), want)
+		want := unicode.IsControl(r) && r != '\n' && r != '\t' || unicode.Is(unicode.Bidi_Control, r) || isInvisible(r)
+		if isHarmful(r) != want {
+			t.Errorf("%U: harmful %v, want %v", r, isHarmful(r), want)
 		}
 	}
 }
@@ -101,7 +101,7 @@ func TestHarmfulCharacters(t *testing.T) {
 func FuzzText(f *testing.F) {
 	f.Add("\x1b[31m\xff\x1b]")
 	f.Fuzz(func(t *testing.T, s string) {
-		if got := text(s); got != text(got) {
+		if got := cleanText(s); got != cleanText(got) {
 			t.Errorf("%q: not clean after once: %q", s, got)
 		}
 	})

@@ -1,18 +1,16 @@
 // Package report shows a run to its operator. Every reporter reads the same
 // ordered stream of runner.Event:
 //
-//	Terminal  shows at the bottom how far the run is and what the hosts are doing,
-//	          and above it what has happened
-//	Plain     writes lines only, for pipes, NO_COLOR and TERM=dumb; it says now and
-//	          then which long steps still run
-//	JSON      writes the events, one a line
+//	Terminal  shows the run's progress and the hosts' activity at the bottom,
+//	          and the finished steps above it
+//	Plain     writes lines only, for pipes, NO_COLOR and TERM=dumb; it periodically
+//	          lists long steps that are still running
+//	JSON      writes the events, one per line
 //	Log       writes the same with timestamps to a file that only its owner can read
 //
-// Terminal and Plain show changes, failures and notes. Equal lines of several hosts
-// are one line, which waits a few seconds for all of them; failures are shown at
-// once. Unless Verbose is set, unchanged steps are summed up in one line for each
-// play, and a play with nothing else to show prints nothing.
-// Each section at the end has about 20 lines; the rest is only counted. Text
-// from hosts is cleaned of control bytes and indented, so that no host can write a
-// line that looks like pgrun's own.
+// Terminal and Plain show changes, failures and notes. Identical lines from several hosts are merged, so a line waits a
+// few seconds for the other hosts; failures are shown at once. Unless Verbose is set, unchanged steps are summarized in
+// one line per play, and a play with nothing else to show prints nothing. Each final section shows about 20 lines and
+// counts the rest. Text from hosts is stripped of control bytes and indented, so that a host cannot forge a line of
+// pgrun's own output.
 package report

@@ -6,7 +6,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func TestExitCodeIsThatOfTheGravest(t *testing.T) {
+func TestExitCodeOfMostSevereFailure(t *testing.T) {
 	kinds := map[string]bool{}
 	for _, c := range []struct {
 		kind string

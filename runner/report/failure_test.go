@@ -37,7 +37,7 @@ PLAY patroni
 PLAY haproxy
   refused    lb1  haproxy: apply, for the same reason as db1
 `
-	got := show(t, Options{}, []runner.Event{
+	got := renderEvents(t, Options{}, []runner.Event{
 		{Event: runner.EventPlay, Play: "patroni"},
 		refused("patroni", "db1", "the members listen on 5432"), refused("patroni", "db2", "the members listen on 5432"),
 		refused("patroni", "db3", "another reason"), failed("db4"), failed("db5"),
@@ -49,22 +49,22 @@ PLAY haproxy
 	}
 }
 
-// Where hundreds of hosts fail, each in its own words, the first ones are shown in
-// full and the others are named.
+// If hundreds of hosts fail with different errors, the first ones are shown in full and the rest are only named.
 func TestManyFailures(t *testing.T) {
 	hosts := map[string]runner.Counts{}
 	var events []runner.Event
-	for _, host := range numbered("db%d", 1, 312) {
+	for _, host := range numberedHosts("db%d", 1, 312) {
 		events = append(events, runner.Event{Event: runner.EventHost, Host: host, Failure: &runner.Failure{
 			Kind: runner.KindUnreachable, Error: "dial " + host + ": i/o timeout", Hint: "is it up?",
 		}})
 		hosts[host] = runner.Counts{Unreachable: true}
 	}
 	no := false
-	got := show(t, Options{}, append(events, runner.Event{Event: runner.EventRecap, OK: &no, Check: &no, Hosts: hosts}))
+	got := renderEvents(t, Options{}, append(events, runner.Event{Event: runner.EventRecap, OK: &no, Check: &no,
+		Hosts: hosts}))
 	want := `  unreachable  db10  dial db10: i/o timeout
              what to do: is it up?
-  unreachable  db[11:312]  (--log-file and --output json say why)
+  unreachable  db[11:312]  (see --log-file or --output json for details)
 
 RECAP
   host            changed  unchanged  skipped  failed
@@ -103,7 +103,7 @@ func TestARefusalIsShownInParts(t *testing.T) {
              play:       etcd
              what to do: bring it back
 `
-	got := show(t, Options{}, []runner.Event{
+	got := renderEvents(t, Options{}, []runner.Event{
 		refused("db1", two...), refused("db2", two...), refused("db3", two...), refused("db5", two[0]),
 	})
 	if got != want {

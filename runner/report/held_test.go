@@ -29,7 +29,7 @@ func newLog(o Options) *log {
 func (l *log) after(d time.Duration) string {
 	for ; d > 0; d -= time.Second {
 		l.clock.advance(min(d, time.Second))
-		l.beat()
+		l.tick()
 	}
 	text := l.out.String()
 	l.out.Reset()
@@ -55,8 +55,7 @@ func TestEqualLinesAreOne(t *testing.T) {
 	}
 }
 
-// A line waits for hosts that have not come so far, but not for long. Hosts that come
-// even later share a line too.
+// A line waits for slower hosts, but not for long. Hosts that arrive even later share a line too.
 func TestALineWaitsForOtherHosts(t *testing.T) {
 	l := newLog(Options{})
 	l.Event(runner.Event{Event: runner.EventStart, Host: "db3", Role: "etcd", Step: "packages"})
@@ -79,7 +78,7 @@ func TestALineWaitsForOtherHosts(t *testing.T) {
 	}
 }
 
-// Nothing is shown after a failure that happened before it.
+// A failure is shown at once, after all earlier lines.
 func TestAFailureIsShownAtOnce(t *testing.T) {
 	l := newLog(Options{})
 	l.changed("directory", "db1", "db2")
@@ -92,8 +91,8 @@ func TestAFailureIsShownAtOnce(t *testing.T) {
 	}
 }
 
-// Hosts that are restarted one after the other do not look as if it were at once.
-func TestTurnsAreNotJoined(t *testing.T) {
+// Hosts that are restarted one at a time must not appear to restart together.
+func TestRollingStepsAreNotMerged(t *testing.T) {
 	l := newLog(Options{})
 	l.Event(runner.Event{Event: runner.EventPlay, Play: "restarts", Number: 1, Of: 1, On: 2, OneByOne: true})
 	want := "\nPLAY restarts  (1 of 1)\n"
@@ -151,7 +150,7 @@ func TestHostsKeepTheirOrder(t *testing.T) {
 func TestAHundredHosts(t *testing.T) {
 	l := newLog(Options{})
 	l.Event(runner.Event{Event: runner.EventPlay, Play: "etcd", Number: 1, Of: 1, On: 100})
-	hosts := numbered("db%d", 1, 100)
+	hosts := numberedHosts("db%d", 1, 100)
 	for _, host := range hosts {
 		l.Event(runner.Event{Event: runner.EventStart, Host: host, Role: "etcd", Step: "packages"})
 	}
@@ -169,15 +168,15 @@ func TestAHundredHosts(t *testing.T) {
 	}
 }
 
-// A host that sends lines without end is shown, and fills no memory.
+// A host's endless lines are printed instead of filling the memory.
 func TestAFloodIsNotKept(t *testing.T) {
-	for _, c := range []struct{ lines, size int }{{3 * mostHeld, 1}, {3 * mostHeldBytes >> 16, 1 << 16}} {
+	for _, c := range []struct{ lines, size int }{{3 * maxPending, 1}, {3 * maxPendingBytes >> 16, 1 << 16}} {
 		l := newLog(Options{Diff: true})
 		for i := range c.lines {
 			e := step("db1", "etcd", fmt.Sprint("file ", i), runner.Changed)
 			e.Diff = strings.Repeat("x", c.size)
 			l.Event(e)
-			if held := l.view.held; held.bytes > mostHeldBytes || len(held.lines) > mostHeld {
+			if held := l.view.merger; held.bytes > maxPendingBytes || len(held.lines) > maxPending {
 				t.Fatalf("%d lines with %d bytes are held", len(held.lines), held.bytes)
 			}
 		}

@@ -9,16 +9,16 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The bottom of the screen is drawn again line by line, so a status has one.
+// The bottom of the screen is redrawn line by line, so a status must be a single line.
 func TestAStatusIsOneLine(t *testing.T) {
 	term := newTerminal(&bytes.Buffer{}, func() (int, int) { return 80, 24 }, Options{})
 	term.Event(runner.Event{Event: runner.EventStart, Host: "db1", Role: "os", Step: "x", Why: "a\n\nRECAP\ndone"})
-	if got := term.bottom(80, 24); len(got) != 1 || strings.Contains(got[0], "\n") {
+	if got := term.bottomLines(80, 24); len(got) != 1 || strings.Contains(got[0], "\n") {
 		t.Errorf("got %q", got)
 	}
 }
 
-// One host can say a lot. What the others say is shown all the same.
+// A host with a lot of output does not hide the output of the others.
 func TestOneHostHidesNoOther(t *testing.T) {
 	events := []runner.Event{{Event: runner.EventPlay, Play: "etcd"}}
 	fails := func(host, why string) {
@@ -36,7 +36,7 @@ func TestOneHostHidesNoOther(t *testing.T) {
 		events = append(events, runner.Event{Event: kind, Host: "db1", Role: "etcd", Why: "the " + kind + " of db1"})
 	}
 	fails("db1", "there are two clusters")
-	shown := show(t, Options{}, append(events, runner.Event{Event: runner.EventRecap}))
+	shown := renderEvents(t, Options{}, append(events, runner.Event{Event: runner.EventRecap}))
 	for _, want := range []string{"db1   the plan of db1", "db1   the report of db1", "db1   the warning of db1", "there are two clusters"} {
 		if !strings.Contains(shown, want) {
 			t.Errorf("%q is missing in:\n%s", want, shown)

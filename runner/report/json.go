@@ -14,7 +14,7 @@ import (
 )
 
 // JSON writes each event as a line.
-func JSON(w io.Writer) Reporter { return newLines(w) }
+func JSON(w io.Writer) Reporter { return newJSONWriter(w) }
 
 // Log appends each event with its time to a file. Only the owner can read the
 // file, because it has all diffs.
@@ -23,14 +23,14 @@ func Log(path string) (Reporter, error) {
 	if err != nil {
 		return nil, fmt.Errorf("log file: %w", err)
 	}
-	l := newLines(f)
+	l := newJSONWriter(f)
 	l.log = f
 	return l, nil
 }
 
-func newLines(w io.Writer) *lines {
-	l := &lines{encoder: json.NewEncoder(w)}
-	l.encoder.SetEscapeHTML(false) // so that people can search: "->" stays as it is
+func newJSONWriter(w io.Writer) *jsonWriter {
+	l := &jsonWriter{encoder: json.NewEncoder(w)}
+	l.encoder.SetEscapeHTML(false) // keeps "->" unescaped, so that the output is searchable
 	return l
 }
 
@@ -40,7 +40,7 @@ func newLines(w io.Writer) *lines {
 func openLog(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
 	if errors.Is(err, syscall.ELOOP) {
-		return nil, fmt.Errorf("%s is a link: name the file itself", path)
+		return nil, fmt.Errorf("%s is a symbolic link: name the file itself", path)
 	}
 	if err != nil {
 		return nil, err
@@ -61,16 +61,16 @@ type stampedEvent struct {
 	runner.Event
 }
 
-// lines writes events. It keeps the first error for Close: a full disk must not
-// stop a run, but the operator must learn that events are missing.
-type lines struct {
+// jsonWriter writes events as JSON lines. It keeps the first error for Close: a full disk must not stop a run, but the
+// operator must learn that events are missing.
+type jsonWriter struct {
 	mu      sync.Mutex
 	encoder *json.Encoder
-	log     *os.File // of Log, whose events have their time
+	log     *os.File // set by Log, which adds timestamps
 	err     error
 }
 
-func (l *lines) Event(e runner.Event) {
+func (l *jsonWriter) Event(e runner.Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	stamped := stampedEvent{Event: Clean(e)}
@@ -82,7 +82,7 @@ func (l *lines) Event(e runner.Event) {
 	}
 }
 
-func (l *lines) Close() error {
+func (l *jsonWriter) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.log != nil {

@@ -61,7 +61,7 @@ func TestLogFile(t *testing.T) {
 	}
 }
 
-func TestLogFileThatCannotBe(t *testing.T) {
+func TestLogFileCannotBeOpened(t *testing.T) {
 	if _, err := Log(t.TempDir()); err == nil {
 		t.Error("a folder was taken for a log file")
 	}
@@ -71,7 +71,7 @@ type full struct{}
 
 func (full) Write([]byte) (int, error) { return 0, errors.New("disk full") }
 
-func TestWriteErrorsAreTold(t *testing.T) {
+func TestWriteErrorsAreReported(t *testing.T) {
 	for name, r := range map[string]Reporter{
 		"json": JSON(full{}), "plain": Plain(full{}, Options{}),
 		"terminal": Terminal(full{}, func() (int, int) { return 80, 24 }, Options{}),

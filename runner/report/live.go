@@ -9,115 +9,115 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// live knows how far the play is, and what each of its hosts does.
-type live struct {
+// liveState tracks the progress of the play and the activity of each host.
+type liveState struct {
 	play  runner.Event
 	order []string
-	at    map[string]*doing
+	at    map[string]*hostActivity
 }
 
-// place is where a host is in the play.
-type place int
+// hostPhase is a host's state within the play.
+type hostPhase int
 
 const (
-	atWork place = iota
+	atWork hostPhase = iota
 	done
 	gone // it has left the run
 )
 
-type doing struct {
-	what  string
-	why   string    // what the step does or waits for at the moment
-	since time.Time // when the step began; zero if it has ended
-	told  time.Time // when a log said last that it runs
-	steps int       // that have ended in this play
-	place place
+type hostActivity struct {
+	what       string
+	why        string    // the step's current status
+	since      time.Time // when the step began; zero if it has ended
+	lastLogged time.Time // when the step was last logged as running
+	steps      int       // steps finished in this play
+	phase      hostPhase
 }
 
-// event updates what a host is doing.
-func (l *live) event(e runner.Event, now time.Time) {
+// update records what a host is doing.
+func (l *liveState) update(e runner.Event, now time.Time) {
 	switch {
 	case e.Event == runner.EventPlay, e.Event == runner.EventRecap:
-		*l = live{play: e}
+		*l = liveState{play: e}
 	case e.Host == "":
 	case e.Event == runner.EventStart:
-		l.start(e, now)
+		l.startStep(e, now)
 	case e.State == runner.Failed:
-		l.ended(e.Host, "", gone)
+		l.endStep(e.Host, "", gone)
 	case e.Event == runner.EventStep:
-		l.ended(e.Host, title(e), atWork)
+		l.endStep(e.Host, stepTitle(e), atWork)
 		l.at[e.Host].steps++
 	case e.Event == runner.EventHost:
-		l.ended(e.Host, e.Why, atWork)
+		l.endStep(e.Host, e.Why, atWork)
 	case e.Event == runner.EventDone:
-		l.ended(e.Host, "", done)
+		l.endStep(e.Host, "", done)
 	}
 }
 
-// start is called when a step takes long, and again when it tells more.
-func (l *live) start(e runner.Event, now time.Time) {
-	d := l.host(e.Host)
-	if what := title(e); d.what != what || d.since.IsZero() {
-		d.what, d.since, d.told = what, now.Add(-time.Duration(e.MS)*time.Millisecond), time.Time{}
+// startStep is called when a slow step is announced, and again when its status changes.
+func (l *liveState) startStep(e runner.Event, now time.Time) {
+	d := l.activityOf(e.Host)
+	if what := stepTitle(e); d.what != what || d.since.IsZero() {
+		d.what, d.since, d.lastLogged = what, now.Add(-time.Duration(e.MS)*time.Millisecond), time.Time{}
 	}
-	d.why, d.place = line(e.Why), atWork
+	d.why, d.phase = cleanLine(e.Why), atWork
 }
 
-func (l *live) ended(host, what string, at place) {
-	d := l.host(host)
-	d.what, d.why, d.since, d.place = what, "", time.Time{}, at
+func (l *liveState) endStep(host, what string, at hostPhase) {
+	d := l.activityOf(host)
+	d.what, d.why, d.since, d.phase = what, "", time.Time{}, at
 }
 
-func (l *live) host(name string) *doing {
+func (l *liveState) activityOf(name string) *hostActivity {
 	if l.at == nil {
-		l.at = map[string]*doing{}
+		l.at = map[string]*hostActivity{}
 	}
 	if l.at[name] == nil {
 		l.order = append(l.order, name)
-		l.at[name] = &doing{}
+		l.at[name] = &hostActivity{}
 	}
 	return l.at[name]
 }
 
-// steps returns how many steps a host has ended.
-func (l *live) steps(host string) int {
+// finishedSteps returns how many steps a host has finished.
+func (l *liveState) finishedSteps(host string) int {
 	if d := l.at[host]; d != nil {
 		return d.steps
 	}
 	return 0
 }
 
-// least returns how many steps every host that is at work has ended.
-func (l *live) least() int {
-	least := math.MaxInt
+// minSteps returns the number of steps that every active host has finished.
+func (l *liveState) minSteps() int {
+	fewest := math.MaxInt
 	for _, d := range l.at {
-		if d.place == atWork {
-			least = min(least, d.steps)
+		if d.phase == atWork {
+			fewest = min(fewest, d.steps)
 		}
 	}
-	return least
+	return fewest
 }
 
-// progress says how far the run is: "play 3 of 12 (apply, etcd): 1 of 3 hosts done".
-func (l *live) progress() string {
+// formatProgress returns the run's progress: "play 3 of 12 (apply, etcd): 1 of 3 hosts done".
+func (l *liveState) formatProgress() string {
 	if l.play.Number == 0 {
 		return ""
 	}
 	text := fmt.Sprintf("play %d of %d (%s)", l.play.Number, l.play.Of, l.play.Play)
-	if hosts := l.hosts(); hosts != "" {
+	if hosts := l.formatHostCounts(); hosts != "" {
 		text += ": " + hosts
 	}
 	return text
 }
 
-// hosts says how many hosts have done the play: "1 of 3 hosts done, 1 failed".
-func (l *live) hosts() string {
+// formatHostCounts returns how many hosts have finished the play: "1 of 3 hosts done, 1 failed".
+func (l *liveState) formatHostCounts() string {
 	if l.play.On < 2 {
 		return ""
 	}
-	count := map[place]int{}
+	count := map[hostPhase]int{}
 	for _, d := range l.at {
-		count[d.place]++
+		count[d.phase]++
 	}
 	text := fmt.Sprintf("%d of %d hosts done", count[done], l.play.On)
 	if count[gone] > 0 {
@@ -127,24 +127,24 @@ func (l *live) hosts() string {
 }
 
 const (
-	// heartbeat is how long a step runs before a log says so.
-	heartbeat = 10 * time.Second
-	// slowest is the longest time until the log says so again.
-	slowest = time.Minute
+	// minHeartbeat is how long a step runs before it is logged as running.
+	minHeartbeat = 10 * time.Second
+	// maxHeartbeat is the longest interval between such log lines.
+	maxHeartbeat = time.Minute
 )
 
 // activity is what one or several hosts are doing.
 type activity struct {
-	hosts []string
-	what  string
-	since time.Time // of the host that began first; zero if the step has ended
-	why   string    // what the step does or waits for at the moment
-	whose string    // the host of which that is said
-	mixed bool      // others do or wait for something else
-	told  time.Time // when a log said last that the step runs
+	hosts      []string
+	what       string
+	since      time.Time // when the first host started; zero if the step has ended
+	why        string    // the step's current status
+	whose      string    // the host that has this status
+	mixed      bool      // other hosts have a different status
+	lastLogged time.Time // when the step was last logged as running
 }
 
-func (a *activity) add(host string, d *doing) {
+func (a *activity) add(host string, d *hostActivity) {
 	a.hosts = append(a.hosts, host)
 	if a.why == "" && d.why != "" {
 		a.why, a.whose = d.why, host
@@ -153,20 +153,20 @@ func (a *activity) add(host string, d *doing) {
 	if d.since.Before(a.since) {
 		a.since = d.since
 	}
-	if d.told.After(a.told) {
-		a.told = d.told
+	if d.lastLogged.After(a.lastLogged) {
+		a.lastLogged = d.lastLogged
 	}
 }
 
 func (a *activity) text() string {
 	if a.mixed {
-		return a.what + because(a.whose+": "+a.why)
+		return a.what + inParens(a.whose+": "+a.why)
 	}
-	return a.what + because(a.why)
+	return a.what + inParens(a.why)
 }
 
-// activities returns what the hosts are doing, with running steps first.
-func (l *live) activities() []*activity {
+// groupActivities returns what the hosts are doing, with running steps first.
+func (l *liveState) groupActivities() []*activity {
 	type key struct {
 		what string
 		idle bool
@@ -176,7 +176,7 @@ func (l *live) activities() []*activity {
 	for _, host := range l.order {
 		d := l.at[host]
 		k := key{d.what, d.since.IsZero()}
-		if d.place != atWork {
+		if d.phase != atWork {
 			continue
 		}
 		if at[k] == nil {
@@ -192,22 +192,21 @@ func (l *live) activities() []*activity {
 	return append(running, idle...)
 }
 
-// overdue returns the running steps that a log should mention now: after 10 s, then
-// ever more rarely.
-func (l *live) overdue(now time.Time) []*activity {
-	list := slices.DeleteFunc(l.activities(), func(a *activity) bool { return !a.overdue(now) })
+// dueHeartbeats returns the running steps to log now: first after 10 s, then at growing intervals.
+func (l *liveState) dueHeartbeats(now time.Time) []*activity {
+	list := slices.DeleteFunc(l.groupActivities(), func(a *activity) bool { return !a.isHeartbeatDue(now) })
 	for _, a := range list {
 		for _, host := range a.hosts {
-			l.at[host].told = now
+			l.at[host].lastLogged = now
 		}
 	}
 	return list
 }
 
-func (a *activity) overdue(now time.Time) bool {
-	last := a.told
+func (a *activity) isHeartbeatDue(now time.Time) bool {
+	last := a.lastLogged
 	if last.IsZero() {
 		last = a.since
 	}
-	return !a.since.IsZero() && now.Sub(last) >= min(max(heartbeat, last.Sub(a.since)), slowest)
+	return !a.since.IsZero() && now.Sub(last) >= min(max(minHeartbeat, last.Sub(a.since)), maxHeartbeat)
 }

@@ -12,7 +12,7 @@ import (
 
 // Only the owner can read the log, which has all diffs, even if the file
 // existed before.
-func TestLogIsItsOwnersOnly(t *testing.T) {
+func TestLogIsReadableOnlyByOwner(t *testing.T) {
 	folder := t.TempDir()
 	old, link := filepath.Join(folder, "old"), filepath.Join(folder, "link")
 	if err := os.WriteFile(old, []byte("before\n"), 0o644); err != nil {
@@ -21,7 +21,8 @@ func TestLogIsItsOwnersOnly(t *testing.T) {
 	if err := os.Symlink(old, link); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := report.Log(link); err == nil || !strings.Contains(err.Error(), "is a link: name the file itself") {
+	if _, err := report.Log(link); err == nil || !strings.Contains(err.Error(), "is a symbolic link: name the file "+
+		"itself") {
 		t.Errorf("link: %v", err)
 	}
 	for _, path := range []string{old, filepath.Join(folder, "new")} {

@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// eachHost is the number of hosts up to which each has a row of the recap.
-	// Above it, hosts with the same numbers share one.
-	eachHost = 12
-	// mostRows is how many rows there are before the other hosts are summed up.
-	mostRows = 20
+	// maxUngroupedHosts is the number of hosts up to which each gets its own recap row. Above it, hosts with equal counts
+	// share a row.
+	maxUngroupedHosts = 12
+	// maxRows is the number of rows after which the remaining hosts are summed up.
+	maxRows = 20
 )
 
-// numbers is the width of the columns after the names.
-const numbers = 2 + len("  would change  unchanged  skipped  failed")
+// countsWidth is the width of the columns after the names.
+const countsWidth = 2 + len("  would change  unchanged  skipped  failed")
 
 // recapRow is a row of the recap.
 type recapRow struct {
@@ -28,57 +28,57 @@ type recapRow struct {
 	counts runner.Counts
 }
 
-// recap returns the table of hosts, with failed ones first, and a closing line.
-func (v *view) recap(e runner.Event) string {
+// formatRecap returns the table of hosts, with failed ones first, and a closing line.
+func (v *view) formatRecap(e runner.Event) string {
 	check := e.Check != nil && *e.Check
 	rows := recapRows(e.Hosts)
 	column := len("host")
 	for _, r := range rows {
-		column = max(column, width(r.name))
+		column = max(column, displayWidth(r.name))
 	}
-	column = min(column, 34, max(len("host"), v.room(numbers)))
-	text := "\n" + v.paint(bold, "RECAP") + "\n"
+	column = min(column, 34, max(len("host"), v.columnsLeft(countsWidth)))
+	text := "\n" + v.colorize(bold, "RECAP") + "\n"
 	changed := "changed"
 	if check {
 		changed = "would change"
 	}
 	if len(rows) > 0 {
-		text += fmt.Sprintf("  %s  %*s  unchanged  skipped  failed\n", pad("host", column), len("would change"), changed)
+		text += fmt.Sprintf("  %s  %*s  unchanged  skipped  failed\n", padRight("host", column), len("would change"), changed)
 	}
 	for _, r := range rows {
-		text += v.recapRow(pad(r.name, column), r.counts)
+		text += v.recapRow(padRight(r.name, column), r.counts)
 	}
-	return text + "\n" + v.closing(e, check) + "\n"
+	return text + "\n" + v.closingLine(e, check) + "\n"
 }
 
 func recapRows(hosts map[string]runner.Counts) []recapRow {
 	var rows []recapRow
 	at := map[runner.Counts]int{}
-	for _, name := range slices.SortedFunc(maps.Keys(hosts), natural) {
+	for _, name := range slices.SortedFunc(maps.Keys(hosts), compareNatural) {
 		counts := hosts[name]
-		if i, known := at[counts]; known && len(hosts) > eachHost {
-			rows[i].hosts = append(rows[i].hosts, line(name))
+		if i, known := at[counts]; known && len(hosts) > maxUngroupedHosts {
+			rows[i].hosts = append(rows[i].hosts, cleanLine(name))
 			continue
 		}
 		at[counts] = len(rows)
-		rows = append(rows, recapRow{hosts: []string{line(name)}, counts: counts})
+		rows = append(rows, recapRow{hosts: []string{cleanLine(name)}, counts: counts})
 	}
 	slices.SortStableFunc(rows, func(a, b recapRow) int {
-		return cmp.Or(cmp.Compare(gravity(b.counts), gravity(a.counts)), cmp.Compare(len(b.hosts), len(a.hosts)))
+		return cmp.Or(cmp.Compare(severityOf(b.counts), severityOf(a.counts)), cmp.Compare(len(b.hosts), len(a.hosts)))
 	})
-	if len(rows) > mostRows {
-		rows = append(rows[:mostRows-1], sum(rows[mostRows-1:]))
+	if len(rows) > maxRows {
+		rows = append(rows[:maxRows-1], sumRows(rows[maxRows-1:]))
 	}
 	for i, r := range rows {
 		if r.name == "" {
-			rows[i].name = names(r.hosts)
+			rows[i].name = formatHosts(r.hosts)
 		}
 	}
 	return rows
 }
 
-// sum returns one row for several.
-func sum(rows []recapRow) recapRow {
+// sumRows merges several rows into one.
+func sumRows(rows []recapRow) recapRow {
 	hosts, all := 0, runner.Counts{}
 	for _, r := range rows {
 		n := len(r.hosts)
@@ -95,7 +95,7 @@ func sum(rows []recapRow) recapRow {
 }
 func (v *view) recapRow(name string, c runner.Counts) string {
 	if c.Unreachable {
-		return "  " + v.paint(bright, name) + "  " + v.paint(bright, " unreachable") + "\n"
+		return "  " + v.colorize(bright, name) + "  " + v.colorize(bright, " unreachable") + "\n"
 	}
 	paint := green
 	switch {
@@ -104,11 +104,11 @@ func (v *view) recapRow(name string, c runner.Counts) string {
 	case c.Changed > 0:
 		paint = yellow
 	}
-	return fmt.Sprintf("  %s  %12d  %9d  %7d  %6d\n", v.paint(paint, name), c.Changed, c.Unchanged, c.Skipped, c.Failed)
+	return fmt.Sprintf("  %s  %12d  %9d  %7d  %6d\n", v.colorize(paint, name), c.Changed, c.Unchanged, c.Skipped, c.Failed)
 }
 
-// closing returns how the run ended, in one line.
-func (v *view) closing(e runner.Event, check bool) string {
+// closingLine returns the result of the run in one line.
+func (v *view) closingLine(e runner.Event, check bool) string {
 	changed, bad := 0, 0
 	for _, c := range e.Hosts {
 		changed += c.Changed
@@ -116,25 +116,25 @@ func (v *view) closing(e runner.Event, check bool) string {
 			bad++
 		}
 	}
-	end := " in " + seconds(v.Now().Sub(v.began))
+	end := " in " + formatDuration(v.Now().Sub(v.began))
 	notOK := e.OK != nil && !*e.OK
 	switch {
 	case bad > 0:
-		return v.paint(red, fmt.Sprintf("failed on %s", Count(bad, "host"))) + end + because(e.Why)
+		return v.colorize(red, fmt.Sprintf("failed on %s", Count(bad, "host"))) + end + inParens(e.Why)
 	case notOK:
-		return v.paint(red, "stopped") + end + because(e.Why)
+		return v.colorize(red, "stopped") + end + inParens(e.Why)
 	case check && changed > 0:
-		return v.paint(yellow, Count(changed, "step")+" would change; nothing was changed") + end
+		return v.colorize(yellow, Count(changed, "step")+" would change; nothing was changed") + end
 	case check:
-		return v.paint(green, "nothing would change") + end
+		return v.colorize(green, "nothing would change") + end
 	case changed > 0:
-		return strings.TrimSuffix(v.paint(green, "done")+": "+Count(changed, "step")+" changed"+end+"\n"+v.Next, "\n")
+		return strings.TrimSuffix(v.colorize(green, "done")+": "+Count(changed, "step")+" changed"+end+"\n"+v.Next, "\n")
 	}
-	return v.paint(green, "done: nothing to change") + end
+	return v.colorize(green, "done: nothing to change") + end
 }
 
-// gravity orders hosts for the recap.
-func gravity(c runner.Counts) int {
+// severity orders hosts for the recap.
+func severityOf(c runner.Counts) int {
 	switch {
 	case c.Unreachable:
 		return 3

@@ -10,19 +10,18 @@ import (
 )
 
 const (
-	// mostRemarks is how many lines a section at the end of a run has.
-	mostRemarks = 20
-	// mostOfHost is how many of them a host has, where they are too many: one host
-	// must not hide what the others say.
-	mostOfHost = 5
-	// mostKept is how many remarks are kept for that. Equal ones share a line.
-	mostKept = 2000
+	// maxRemarks is the number of lines in a final section.
+	maxRemarks = 20
+	// maxRemarksPerHost limits each host's lines in an overfull section, so that one host cannot crowd out the others.
+	maxRemarksPerHost = 5
+	// maxStoredRemarks is how many remarks are stored for a section. Equal ones share a line.
+	maxStoredRemarks = 2000
 )
 
-// remarks are what is shown at the end of the run.
+// remarks collects the events for one final section.
 type remarks struct {
 	list    []runner.Event
-	more    int // that were not kept
+	more    int // number of remarks that were not stored
 	longest runner.Event
 }
 
@@ -30,7 +29,7 @@ func (r *remarks) add(e runner.Event) {
 	if e.MS > r.longest.MS {
 		r.longest = e
 	}
-	if len(r.list) == mostKept {
+	if len(r.list) == maxStoredRemarks {
 		r.more++
 		return
 	}
@@ -43,55 +42,55 @@ type remark struct {
 	text  string
 }
 
-// joined returns the remarks as lines. Warnings that are equal share one, and so do
-// neighbours if there are too many.
-func (r *remarks) joined(text func(runner.Event) string) []remark {
+// mergeLines returns the remarks as lines. Equal warnings share a line. If there are too many remarks, equal adjacent
+// ones do too.
+func (r *remarks) mergeLines(text func(runner.Event) string) []remark {
 	var list []remark
 	known := map[string]int{}
 	for _, e := range r.list {
-		said := line(text(e))
-		i, ok := known[said]
-		if ok && (e.Event == runner.EventWarning || len(r.list) > mostRemarks && i == len(list)-1) {
-			if !slices.Contains(list[i].hosts, e.Host) { // a check and a role may warn of the same
+		content := cleanLine(text(e))
+		i, ok := known[content]
+		if ok && (e.Event == runner.EventWarning || len(r.list) > maxRemarks && i == len(list)-1) {
+			if !slices.Contains(list[i].hosts, e.Host) { // a check and a role may give the same warning
 				list[i].hosts = append(list[i].hosts, e.Host)
 			}
 			continue
 		}
-		known[said] = len(list)
-		list = append(list, remark{hosts: []string{e.Host}, text: said})
+		known[content] = len(list)
+		list = append(list, remark{hosts: []string{e.Host}, text: content})
 	}
-	if len(list) <= mostRemarks {
+	if len(list) <= maxRemarks {
 		return list
 	}
 	of := map[string]int{}
 	fair := slices.DeleteFunc(slices.Clone(list), func(l remark) bool {
 		of[l.hosts[0]]++
-		return of[l.hosts[0]] > mostOfHost
+		return of[l.hosts[0]] > maxRemarksPerHost
 	})
 	r.more += len(list) - len(fair)
 	return fair
 }
 
-// section returns a title and what hosts said. Lines that are too many are counted.
-func (v *view) section(c color, title string, r remarks, text func(runner.Event) string) string {
-	list := r.joined(text)
+// formatSection returns a title and the hosts' remarks. Excess lines are only counted.
+func (v *view) formatSection(c color, title string, r remarks, text func(runner.Event) string) string {
+	list := r.mergeLines(text)
 	if len(list) == 0 {
 		return ""
 	}
 	if c == plain {
 		c = bold
 	}
-	more := max(0, len(list)-mostRemarks)
+	more := max(0, len(list)-maxRemarks)
 	list = list[:len(list)-more]
 	more += r.more
 	column := 0
 	for _, l := range list {
-		column = max(column, min(width(names(l.hosts)), 34))
+		column = max(column, min(displayWidth(formatHosts(l.hosts)), 34))
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "\n%s\n", v.paint(c, title))
+	fmt.Fprintf(&b, "\n%s\n", v.colorize(c, title))
 	for _, l := range list {
-		b.WriteString(v.remarkLine(plain, names(l.hosts), l.text, column))
+		b.WriteString(v.remarkLine(plain, formatHosts(l.hosts), l.text, column))
 	}
 	if more > 0 {
 		fmt.Fprintf(&b, "  and %d more\n", more)
@@ -101,58 +100,60 @@ func (v *view) section(c color, title string, r remarks, text func(runner.Event)
 
 func (v *view) remarkLine(c color, hosts, text string, column int) string {
 	if hosts == "" {
-		return v.indented(text, "  ")
+		return v.indentText(text, "  ")
 	}
-	under := 2 + max(column, width(hosts)) + 2
-	lines := wrap(text, v.room(under))
-	return "  " + v.paint(c, pad(hosts, column)+"  ") + strings.Join(lines, "\n"+strings.Repeat(" ", under)) + "\n"
+	under := 2 + max(column, displayWidth(hosts)) + 2
+	lines := wrapText(text, v.columnsLeft(under))
+	return "  " + v.colorize(c, padRight(hosts, column)+"  ") + strings.Join(lines, "\n"+strings.Repeat(" ", under)) + "\n"
 }
 
-// report returns what was done on each host, in the order of the run, and the
+// reportSection returns what was done on each host, in the order of the run, and the
 // longest time for which clients could not write:
 //
 //	REPORT
 //	  db2  PostgreSQL 17.11 -> 17.12
 //	  db1  PostgreSQL 17.11 -> 17.12, after a switchover to db2
-//	  longest gap between two writes: 2.3 s, in the turn of db1
-func (v *view) report() string {
-	text := v.section(plain, "REPORT", v.reports, func(e runner.Event) string { return e.Why })
+//	  longest gap between two writes: 2.3 s, during the step on db1
+func (v *view) reportSection() string {
+	text := v.formatSection(plain, "REPORT", v.reports, func(e runner.Event) string { return e.Why })
 	if longest := v.reports.longest; longest.MS > 0 {
-		text += fmt.Sprintf("  longest gap between two writes: %s, in the turn of %s\n",
-			v.paint(bold, seconds(milliseconds(longest.MS))), longest.Host)
+		text += fmt.Sprintf("  longest gap between two writes: %s, during the step on %s\n",
+			v.colorize(bold, formatDuration(fromMillis(longest.MS))), longest.Host)
 	}
 	return text
 }
 
-// plan returns what would interrupt a service, in the order of the run:
+// planSection returns what would interrupt a service, in the order of the run:
 //
 //	PLAN: what would interrupt a service, in this order
 //	  db2  PostgreSQL restarts: it needs that for max_connections
 //	  db1  PostgreSQL restarts, after a switchover to db2 (about 2.3 s without writes)
-func (v *view) plan() string {
-	return v.section(plain, "PLAN: what would interrupt a service, in this order", v.plans, func(e runner.Event) string {
-		if e.MS == 0 {
-			return e.Why
-		}
-		return e.Why + fmt.Sprintf(" (about %s without writes)", seconds(milliseconds(e.MS)))
-	})
+func (v *view) planSection() string {
+	return v.formatSection(plain, "PLAN: what would interrupt a service, in this order", v.plans,
+		func(e runner.Event) string {
+			if e.MS == 0 {
+				return e.Why
+			}
+			return e.Why + fmt.Sprintf(" (about %s without writes)", formatDuration(fromMillis(e.MS)))
+		})
 }
 
-// due returns the restarts that were postponed.
-func (v *view) due() string {
-	text := v.section(plain, "DUE: restarts that were postponed", v.dues, func(e runner.Event) string { return e.Why })
+// dueSection returns the restarts that were postponed.
+func (v *view) dueSection() string {
+	text := v.formatSection(plain, "DUE: restarts that were postponed", v.dues,
+		func(e runner.Event) string { return e.Why })
 	if text != "" {
-		text += v.indented("Run `pgrun restart.yml` with the same inventory to make them, one host at a time.", "  ")
+		text += v.indentText("Run `pgrun restart.yml` with the same inventory to perform them, one host at a time.", "  ")
 	}
 	return text
 }
 
-// warned returns the warnings of all hosts, in the order in which they came:
+// warningsSection returns the warnings of all hosts, in the order in which they came:
 //
 //	WARNINGS
-//	  db3 leads and is not in this run: roles and databases were left as they are
-func (v *view) warned() string {
-	return v.section(yellow, "WARNINGS", v.warnings, func(e runner.Event) string { return e.Why })
+//	  db3 is the leader and is not in this run: roles and databases were left as they are
+func (v *view) warningsSection() string {
+	return v.formatSection(yellow, "WARNINGS", v.warnings, func(e runner.Event) string { return e.Why })
 }
 
-func milliseconds(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
+func fromMillis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }

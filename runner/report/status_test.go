@@ -40,7 +40,7 @@ func TestStatus(t *testing.T) {
 	if err := r.Close(); err != nil {
 		t.Fatal(err)
 	}
-	const want = `orders: not well
+	const want = `orders: unhealthy
   db3      no route to host
   db1 db2  patroni: db3 does not answer
   db1      etcd: db3 is not healthy
@@ -52,7 +52,7 @@ func TestStatus(t *testing.T) {
   pki  etcd
   db1  until 2027-12-22
 
-stock: well
+stock: healthy
 
   etcd  role
   x1    leader
@@ -62,7 +62,7 @@ stock: well
 	}
 }
 
-// A replica whose disk is full does not stream, as all members say.
+// A replica with a full disk stops streaming, which all members report.
 func TestStatusBeginsWithTheCause(t *testing.T) {
 	fault := runner.Event{Event: runner.EventStatus, State: runner.Failed, Host: "db1", Role: "patroni", Why: "db2 does not stream"}
 	cause := runner.Event{Event: runner.EventStatus, State: runner.Failed, Host: "db2", Role: "preflight", Why: "/ is full", Cause: true}
@@ -70,7 +70,7 @@ func TestStatusBeginsWithTheCause(t *testing.T) {
 	r := Status(&out, Options{}, nil, []string{"db1", "db2"}, func(string) string { return "orders" })
 	r.Event(fault)
 	r.Event(cause)
-	const want = "orders: not well\n  db2  preflight: / is full\n  db1  patroni: db2 does not stream\n"
+	const want = "orders: unhealthy\n  db2  preflight: / is full\n  db1  patroni: db2 does not stream\n"
 	if err := r.Close(); err != nil || out.String() != want {
 		t.Errorf("%v\ngot\n%s\nwant\n%s", err, out.String(), want)
 	}
@@ -99,7 +99,8 @@ func TestStatusInLines(t *testing.T) {
 		out *bytes.Buffer
 	}{
 		both: {StatusJSON(&programs, []string{"db1", "db2", "x1"}, cluster), &programs},
-		clock.now.Format("15:04:05") + "  orders: not well: db2: no route to host: is it up?\n" + clock.now.Format("15:04:05") + "  stock: well\n": {
+		clock.now.Format("15:04:05") + "  orders: unhealthy: db2: no route to host: is it up?\n" +
+			clock.now.Format("15:04:05") + "  stock: healthy\n": {
 			StatusLines(&logs, Options{Now: clock.read}, []string{"db1", "db2", "x1"}, cluster), &logs,
 		},
 	} {
@@ -112,7 +113,7 @@ func TestStatusInLines(t *testing.T) {
 	}
 }
 
-func TestNotesAreToldOnceAndAreNoFaults(t *testing.T) {
+func TestNotesAreShownOnceAndAreNotFaults(t *testing.T) {
 	hosts, cluster := []string{"db1", "db2"}, func(string) string { return "orders" }
 	var text, lines strings.Builder
 	for _, r := range []Reporter{Status(&text, Options{}, nil, hosts, cluster), StatusJSON(&lines, hosts, cluster)} {
@@ -126,7 +127,7 @@ func TestNotesAreToldOnceAndAreNoFaults(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := text.String(); got != "orders: well\n\n  not without a\n" {
+	if got := text.String(); got != "orders: healthy\n\n  not without a\n" {
 		t.Errorf("text: %q", got)
 	}
 	const want = `{"event":"cluster","cluster":"orders","ok":true}

@@ -15,13 +15,13 @@ type screen struct {
 	mu     sync.Mutex
 	view   *view
 	w      io.Writer
-	err    error         // the first of writing
-	done   chan struct{} // ends the ticks
+	err    error         // the first write error
+	done   chan struct{} // stops the ticker
 	closed bool
 }
 
-// every calls tick until the screen is closed.
-func (s *screen) every(d time.Duration, tick func()) {
+// tickEvery calls tick until the screen is closed.
+func (s *screen) tickEvery(d time.Duration, tick func()) {
 	ticker := time.NewTicker(d)
 	defer ticker.Stop()
 	for {
@@ -43,7 +43,7 @@ func (s *screen) write(text string) {
 	}
 }
 
-func (s *screen) end() error {
+func (s *screen) close() error {
 	if !s.closed {
 		close(s.done)
 	}
@@ -54,7 +54,7 @@ func (s *screen) end() error {
 // Plain returns a reporter that writes lines, for logs and pipes.
 func Plain(w io.Writer, o Options) Reporter {
 	p := newPlain(w, o)
-	go p.every(time.Second, p.beat)
+	go p.tickEvery(time.Second, p.tick)
 	return p
 }
 
@@ -67,41 +67,39 @@ type plainView struct{ screen }
 func (p *plainView) Event(e runner.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.write(p.view.event(Clean(e)))
+	p.write(p.view.handleEvent(Clean(e)))
 }
 
-// beat writes the lines that have waited for other hosts, and which long steps
-// still run.
-func (p *plainView) beat() {
+// tick writes the lines that have finished waiting for other hosts, and lists long steps that are still running.
+func (p *plainView) tick() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.write(p.view.ripe())
+	p.write(p.view.readyLines())
 	now := p.view.Now()
-	for i, a := range p.view.live.overdue(now) {
-		end := seconds(now.Sub(a.since))
-		if hosts := p.view.live.hosts(); i == 0 && hosts != "" {
+	for i, a := range p.view.live.dueHeartbeats(now) {
+		end := formatDuration(now.Sub(a.since))
+		if hosts := p.view.live.formatHostCounts(); i == 0 && hosts != "" {
 			end += ", " + hosts
 		}
-		p.write(p.view.heading() + p.view.row("running", dim, names(a.hosts), a.text(), end))
+		p.write(p.view.takeHeading() + p.view.formatRow("running", dim, formatHosts(a.hosts), a.text(), end))
 	}
 }
 
 func (p *plainView) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.write(p.view.flush())
-	return p.end()
+	p.write(p.view.flushLines())
+	return p.close()
 }
 
-// redraw is the shortest time between two updates of the screen.
-const redraw = 100 * time.Millisecond
+// redrawInterval is the shortest time between two screen updates.
+const redrawInterval = 100 * time.Millisecond
 
-// Terminal returns a reporter that shows at the bottom what the hosts are doing, a
-// line for each step, and everything permanent above. size returns the terminal's
-// columns and rows.
+// Terminal returns a reporter that shows one live line per running step at the bottom, and the permanent output above.
+// size returns the terminal's columns and rows.
 func Terminal(w io.Writer, size func() (columns, rows int), o Options) Reporter {
 	t := newTerminal(w, size, o)
-	go t.every(redraw, t.tick)
+	go t.tickEvery(redrawInterval, t.tick)
 	return t
 }
 
@@ -125,7 +123,7 @@ type terminal struct {
 func (t *terminal) Event(e runner.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.pending.WriteString(t.view.event(Clean(e)))
+	t.pending.WriteString(t.view.handleEvent(Clean(e)))
 	t.dirty = true
 }
 
@@ -133,18 +131,17 @@ func (t *terminal) Event(e runner.Event) {
 func (t *terminal) tick() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	ripe := t.view.ripe()
-	t.pending.WriteString(ripe)
-	if t.closed || ripe == "" && !t.dirty && (len(t.view.live.order) == 0 || t.view.Now().Sub(t.at) < time.Second) {
+	ready := t.view.readyLines()
+	t.pending.WriteString(ready)
+	if t.closed || ready == "" && !t.dirty && (len(t.view.live.order) == 0 || t.view.Now().Sub(t.at) < time.Second) {
 		return
 	}
 	columns, rows := t.size()
-	t.draw(t.bottom(columns, rows))
+	t.draw(t.bottomLines(columns, rows))
 }
 
-// draw erases the lines at the bottom, prints the permanent text and then the
-// new lines, all in one write. The terminal does not wrap the new lines, so
-// that their number is known.
+// draw erases the bottom lines, then prints the permanent text and the new bottom lines, all in one write. Line
+// wrapping is turned off for the bottom lines, so that their number is known.
 func (t *terminal) draw(bottom []string) {
 	var b strings.Builder
 	if t.drawn > 0 {
@@ -162,29 +159,29 @@ func (t *terminal) draw(bottom []string) {
 func (t *terminal) Close() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.pending.WriteString(t.view.flush())
+	t.pending.WriteString(t.view.flushLines())
 	t.draw(nil)
-	return t.end()
+	return t.close()
 }
 
-// bottom returns how far the run is, and a line for each step that hosts are at,
-// with running ones first. The lines fill at most half of the screen.
-func (t *terminal) bottom(columns, rows int) []string {
+// bottomLines returns the run's progress and a line for each current step, running ones first. The lines fill at most
+// half of the screen.
+func (t *terminal) bottomLines(columns, rows int) []string {
 	now := t.view.Now()
-	list := t.view.live.activities()
+	list := t.view.live.groupActivities()
 	var lines []string
-	if progress := t.view.live.progress(); progress != "" {
-		lines = append(lines, t.liveLine("  ", progress, seconds(now.Sub(t.view.began)), columns))
+	if progress := t.view.live.formatProgress(); progress != "" {
+		lines = append(lines, t.liveLine("  ", progress, formatDuration(now.Sub(t.view.began)), columns))
 	}
 	shown := len(list)
 	if limit := max(1, rows/2-len(lines)); shown > limit {
 		shown = limit - 1
 	}
-	most := min(mostColumns, columns/2)
+	maxWidth := min(maxHostsWidth, columns/2)
 	for _, a := range list[:shown] {
-		left, clock := "  "+pad(cut(names(a.hosts), most), min(t.view.indent, most))+"  ", ""
+		left, clock := "  "+padRight(truncateTo(formatHosts(a.hosts), maxWidth), min(t.view.indent, maxWidth))+"  ", ""
 		if !a.since.IsZero() {
-			clock = seconds(now.Sub(a.since))
+			clock = formatDuration(now.Sub(a.since))
 		}
 		lines = append(lines, t.liveLine(left, a.text(), clock, columns))
 	}
@@ -193,18 +190,18 @@ func (t *terminal) bottom(columns, rows int) []string {
 		more += len(a.hosts)
 	}
 	if more > 0 {
-		lines = append(lines, t.view.paint(dim, "  ... and "+Count(more, "more host")))
+		lines = append(lines, t.view.colorize(dim, "  ... and "+Count(more, "more host")))
 	}
 	return lines
 }
 
-// liveLine returns a line of the bottom. It shortens the text so that the clock is
-// always visible. A line without a clock is dim.
+// liveLine returns one bottom line. It shortens the text so that the clock is always visible. A line without a clock is
+// dim.
 func (t *terminal) liveLine(left, text, clock string, columns int) string {
-	room := columns - width(left) - 1
+	room := columns - displayWidth(left) - 1
 	if clock == "" {
-		return t.view.paint(dim, left+cut(text, room))
+		return t.view.colorize(dim, left+truncateTo(text, room))
 	}
 	room -= len(clock) + 2
-	return t.view.paint(bold, left) + pad(cut(text, room), room) + "  " + clock
+	return t.view.colorize(bold, left) + padRight(truncateTo(text, room), room) + "  " + clock
 }

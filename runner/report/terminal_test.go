@@ -49,16 +49,16 @@ func TestTerminalKeepsToHalfTheScreen(t *testing.T) {
 		term.Event(step(host, "os", "x of "+host, runner.Unchanged))
 	}
 	term.Event(runner.Event{Event: runner.EventStart, Host: "f", Role: "os", Step: "long"})
-	bottom := term.bottom(80, 8)
+	bottom := term.bottomLines(80, 8)
 	if len(bottom) != 4 || !strings.Contains(bottom[0], "os: long") || bottom[3] != "  ... and 3 more hosts" {
 		t.Errorf("got %q", bottom)
 	}
-	if bottom := term.bottom(3, 1); len(bottom) != 1 {
+	if bottom := term.bottomLines(3, 1); len(bottom) != 1 {
 		t.Errorf("tiny terminal: got %q", bottom)
 	}
 }
 
-// The bottom says how far the run is, and has a line for each step that runs.
+// The bottom shows the run's progress and a line for each running step.
 func TestTerminalShowsProgress(t *testing.T) {
 	c := newClock()
 	term := newTerminal(&bytes.Buffer{}, func() (int, int) { return 80, 24 }, Options{Now: c.read})
@@ -77,11 +77,12 @@ func TestTerminalShowsProgress(t *testing.T) {
 		"  play 3 of 12 (apply, etcd): 1 of 5 hosts done, 1 failed                 4.0 s",
 		"  db1 db2  etcd: packages (40 % downloaded)                               5.0 s",
 	}
-	if got := term.bottom(80, 24); !slices.Equal(got, want) {
+	if got := term.bottomLines(80, 24); !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
 	start("db2", "60 % downloaded")
-	if got := term.bottom(80, 24)[1]; !strings.Contains(got, "db1 db2  etcd: packages (db1: 40 % downloaded) ") || !strings.HasSuffix(got, "5.0 s") {
+	if got := term.bottomLines(80, 24)[1]; !strings.Contains(got, "db1 db2  etcd: packages (db1: 40 % downloaded) ") ||
+		!strings.HasSuffix(got, "5.0 s") {
 		t.Errorf("hosts at different points: %q", got)
 	}
 }

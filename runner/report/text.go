@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// width returns how many columns of a terminal a text takes.
-func width(s string) int {
+// displayWidth returns how many terminal columns a string takes.
+func displayWidth(s string) int {
 	sum := 0
 	for _, r := range s {
 		sum += columnsOf(r)
@@ -36,8 +36,8 @@ func columnsOf(r rune) int {
 	}
 }
 
-// fitting returns how many bytes of a text fit into a width.
-func fitting(s string, room int) int {
+// bytesThatFit returns how many bytes of a string fit into a width.
+func bytesThatFit(s string, room int) int {
 	for at, r := range s {
 		if room -= columnsOf(r); room < 0 {
 			return at
@@ -46,41 +46,40 @@ func fitting(s string, room int) int {
 	return len(s)
 }
 
-// cut shortens a text to a width.
-func cut(s string, to int) string {
-	if fitting(s, to) == len(s) {
+// truncateTo shortens a string to a width.
+func truncateTo(s string, to int) string {
+	if bytesThatFit(s, to) == len(s) {
 		return s
 	}
 	if to < 1 {
 		return ""
 	}
-	return s[:fitting(s, to-1)] + "~"
+	return s[:bytesThatFit(s, to-1)] + "~"
 }
 
-func pad(s string, to int) string { return s + strings.Repeat(" ", max(0, to-width(s))) }
+func padRight(s string, to int) string { return s + strings.Repeat(" ", max(0, to-displayWidth(s))) }
 
-// narrow is the smallest room in which a text is wrapped.
-const narrow = 20
+// minWrapWidth is the smallest width at which text is wrapped.
+const minWrapWidth = 20
 
-// room returns how many columns are left after those that are used. Without a
-// limit on the length of lines that is a very large number.
-func (v *view) room(used int) int {
+// columnsLeft returns how many columns remain after the used ones, or a very large number if lines are not wrapped.
+func (v *view) columnsLeft(used int) int {
 	if v.columns == nil {
 		return math.MaxInt32
 	}
 	return v.columns() - used
 }
 
-// wrap splits a text into lines and breaks those that do not fit into the room.
-func wrap(text string, room int) []string {
+// wrapText splits text into lines and breaks those that are wider than room.
+func wrapText(text string, room int) []string {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
-	if room < narrow {
+	if room < minWrapWidth {
 		return lines
 	}
 	var wrapped []string
 	for _, l := range lines {
 		for {
-			head, tail := split(l, room)
+			head, tail := breakLine(l, room)
 			wrapped = append(wrapped, head)
 			if tail == "" {
 				break
@@ -91,10 +90,10 @@ func wrap(text string, room int) []string {
 	return wrapped
 }
 
-// split breaks a line at the last space that fits, or in a word if there is
+// breakLine breaks a line at the last space that fits, or in a word if there is
 // none.
-func split(line string, room int) (head, tail string) {
-	end := fitting(line, room)
+func breakLine(line string, room int) (head, tail string) {
+	end := bytesThatFit(line, room)
 	if end == len(line) {
 		return line, ""
 	}
@@ -104,17 +103,17 @@ func split(line string, room int) (head, tail string) {
 	return line[:end], line[end:]
 }
 
-// indented puts a prefix before each line of a text.
-func (v *view) indented(text, prefix string) string {
+// indentText puts a prefix before each line of text.
+func (v *view) indentText(text, prefix string) string {
 	var b strings.Builder
-	for _, l := range wrap(text, v.room(len(prefix))) {
+	for _, l := range wrapText(text, v.columnsLeft(len(prefix))) {
 		b.WriteString(strings.TrimRight(prefix+l, " ") + "\n")
 	}
 	return b.String()
 }
 
-// title returns "role: step" or "role action: step".
-func title(e runner.Event) string {
+// stepTitle returns "role: step" or "role action: step".
+func stepTitle(e runner.Event) string {
 	name := e.Role
 	if e.Action != "" {
 		name += " " + e.Action
@@ -128,22 +127,22 @@ func title(e runner.Event) string {
 	return name + ": " + e.Step
 }
 
-func because(why string) string {
+func inParens(why string) string {
 	if why == "" {
 		return ""
 	}
 	return " (" + why + ")"
 }
 
-// took returns how long a step took, or "" if it was less than a second.
-func took(ms int64) string {
+// formatElapsed returns how long a step took, or "" if it was less than a second.
+func formatElapsed(ms int64) string {
 	if ms < 1000 {
 		return ""
 	}
-	return seconds(milliseconds(ms))
+	return formatDuration(fromMillis(ms))
 }
 
-func seconds(d time.Duration) string {
+func formatDuration(d time.Duration) string {
 	switch {
 	case d < 10*time.Second:
 		return fmt.Sprintf("%.1f s", d.Seconds())
@@ -153,7 +152,7 @@ func seconds(d time.Duration) string {
 	return fmt.Sprintf("%d min %02d s", int(d.Minutes()), int(d.Seconds())%60)
 }
 
-// Count writes a number of things: 1 host, 2 hosts.
+// Count formats a count with its noun: 1 host, 2 hosts.
 func Count(n int, what string) string {
 	if n == 1 {
 		return "1 " + what

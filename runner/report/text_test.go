@@ -10,7 +10,7 @@ import (
 
 func TestWidth(t *testing.T) {
 	for text, want := range map[string]int{"": 0, "abc": 3, "ä": 1, "a\u0308": 1, "数据库": 6, "ｶﾅ": 2, "Ａ": 2, "🐘": 2, "a\u200db": 2} {
-		if got := width(text); got != want {
+		if got := displayWidth(text); got != want {
 			t.Errorf("%q: got %d, want %d", text, got, want)
 		}
 	}
@@ -22,14 +22,14 @@ func TestCutAndPadKnowWideCharacters(t *testing.T) {
 		to   int
 		want string
 	}{{"数据库", 6, "数据库"}, {"数据库", 5, "数据~"}, {"数据库", 4, "数~ "}, {"abc", 5, "abc  "}, {"abcdef", 3, "ab~"}, {"ab", 1, "~"}, {"ab", 0, ""}} {
-		if got := pad(cut(c.text, c.to), c.to); got != c.want {
+		if got := padRight(truncateTo(c.text, c.to), c.to); got != c.want {
 			t.Errorf("%s to %d: got %q, want %q", c.text, c.to, got, c.want)
 		}
 	}
 }
 
-// everything has events of every kind, with names and texts of any length.
-func everything() []runner.Event {
+// allEventKinds has events of every kind, with names and texts of any length.
+func allEventKinds() []runner.Event {
 	no := false
 	hosts := []string{"db1", "database-primary-frankfurt-rack-17-node-3.example.internal", "数据库服务器一", "lb\t1"}
 	text := "wartet auf ファイルを書き込む and a quorum of its members"
@@ -50,10 +50,11 @@ func TestNoLineIsWiderThanTheTerminal(t *testing.T) {
 	for _, columns := range []int{60, 80, 120, 200} {
 		var out bytes.Buffer
 		term := newTerminal(&out, func() (int, int) { return columns, 24 }, Options{})
-		for _, e := range everything() {
+		for _, e := range allEventKinds() {
 			term.Event(e)
-			for _, l := range term.bottom(columns, 24) {
-				if width(l) > columns || e.Event == runner.EventStart && !strings.Contains(l, "0.0 s") && !strings.Contains(l, "more") {
+			for _, l := range term.bottomLines(columns, 24) {
+				if displayWidth(l) > columns || e.Event == runner.EventStart && !strings.Contains(l, "0.0 s") &&
+					!strings.Contains(l, "more") {
 					t.Errorf("%d columns, live: %q", columns, l)
 				}
 			}
@@ -62,8 +63,8 @@ func TestNoLineIsWiderThanTheTerminal(t *testing.T) {
 			t.Fatal(err)
 		}
 		for l := range strings.Lines(strings.TrimPrefix(out.String(), "\r\x1b[J")) {
-			if l = strings.TrimSuffix(l, "\n"); width(l) > columns && !strings.Contains(l, "example.internal") {
-				t.Errorf("%d columns: %d: %q", columns, width(l), l)
+			if l = strings.TrimSuffix(l, "\n"); displayWidth(l) > columns && !strings.Contains(l, "example.internal") {
+				t.Errorf("%d columns: %d: %q", columns, displayWidth(l), l)
 			}
 		}
 	}

@@ -19,24 +19,24 @@ type Options struct {
 	// Now returns the time; nil is time.Now.
 	Now func() time.Time
 
-	columns func() int // where to wrap lines; nil: nowhere
+	columns func() int // the width at which to wrap lines; nil: no wrapping
 }
 
 // view turns events into permanent text. It must not be used by several
 // goroutines at once; Plain and Terminal have a lock.
 type view struct {
 	Options
-	live     live
-	held     holder
+	live     liveState
+	merger   lineMerger
 	began    time.Time // of the run
 	head     string    // the heading of the play, until it is shown
 	since    time.Time // when the play began
 	steps    map[runner.State]int
 	hosts    map[string]bool // with an unchanged or skipped step in this play
 	indent   int             // width of the column of hosts
-	failures failures
+	failures failureTracker
 	changes  bool           // a step of the run has changed something, or would
-	skipped  []runner.Event // in this play under --check, before that
+	skipped  []runner.Event // steps of this play that --check skipped before the first change
 
 	// These are shown before the recap.
 	reports  remarks
@@ -49,30 +49,29 @@ func newView(o Options) *view {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	none := failures{first: map[string]string{}, steps: map[string]int{}, hosts: map[string]int{}}
+	none := failureTracker{first: map[string]string{}, steps: map[string]int{}, hosts: map[string]int{}}
 	return &view{Options: o, began: o.Now(), failures: none}
 }
 
-// event returns the lines for an event that are shown at once. Most events have
-// none.
-func (v *view) event(e runner.Event) string {
+// handleEvent returns the lines to show immediately for an event. Most events have none.
+func (v *view) handleEvent(e runner.Event) string {
 	v.alignFor(e)
-	v.live.event(e, v.Now())
+	v.live.update(e, v.Now())
 	switch e.Event {
 	case runner.EventPlay:
-		end := v.flush() + v.endPlay()
+		end := v.flushLines() + v.endPlay()
 		v.beginPlay(e)
 		return end
 	case runner.EventStep:
-		v.tally(e)
-		return v.step(e)
+		v.countStep(e)
+		return v.formatStep(e)
 	case runner.EventHost:
-		return v.host(e)
+		return v.formatHostEvent(e)
 	case runner.EventNote:
-		return v.remark(e, "note", dim)
+		return v.formatRemark(e, "note", dim)
 	case runner.EventWarning:
 		if e.Role == "" {
-			return v.remark(e, "warning", yellow)
+			return v.formatRemark(e, "warning", yellow)
 		}
 		v.warnings.add(e) // shown at the end, where it is not lost among the steps
 	case runner.EventReport:
@@ -82,52 +81,55 @@ func (v *view) event(e runner.Event) string {
 	case runner.EventDue:
 		v.dues.add(e)
 	case runner.EventRecap:
-		return v.flush() + v.endPlay() + v.report() + v.plan() + v.due() + v.warned() + v.recap(e)
+		return v.flushLines() + v.endPlay() + v.reportSection() + v.planSection() + v.dueSection() + v.warningsSection() +
+			v.formatRecap(e)
 	}
 	return ""
 }
 
-func (v *view) step(e runner.Event) string {
-	text, output := title(e)+because(e.Why), v.output(e.Output)
+func (v *view) formatStep(e runner.Event) string {
+	text, output := stepTitle(e)+inParens(e.Why), v.formatOutput(e.Output)
 	switch e.State {
 	case runner.Failed:
-		return v.failure(e)
+		return v.formatFailure(e)
 	case runner.Changed:
 		word := "changed"
 		if v.Check {
 			word = "to change"
 		}
-		return v.firstChange() + v.hold(e, said{state: word, color: yellow, text: text, below: output + v.diff(e.Diff)})
+		return v.firstChange() + v.queueLine(e, lineContent{state: word, color: yellow, text: text, below: output +
+			v.formatDiff(e.Diff)})
 	case runner.Skipped:
-		return v.skip(e)
+		return v.formatSkipped(e)
 	case runner.Unchanged:
 		if output != "" {
-			return v.hold(e, said{state: "unchanged", color: green, text: text, below: output})
+			return v.queueLine(e, lineContent{state: "unchanged", color: green, text: text, below: output})
 		}
 		if v.Verbose {
-			return v.hold(e, said{state: "unchanged", color: green, text: title(e)})
+			return v.queueLine(e, lineContent{state: "unchanged", color: green, text: stepTitle(e)})
 		}
 	}
 	return ""
 }
 
-// skip shows a skipped step. Under --check it tells what cannot be foreseen, which matters once
-// something would change.
-func (v *view) skip(e runner.Event) string {
+// formatSkipped shows a skipped step. With --check, skipped steps are those that cannot be predicted, which matters
+// only once something would change.
+func (v *view) formatSkipped(e runner.Event) string {
 	if v.Verbose || v.Check && v.changes || e.Output != "" {
-		return v.hold(e, said{state: "skipped", color: cyan, text: title(e) + because(e.Why), below: v.output(e.Output)})
+		return v.queueLine(e, lineContent{state: "skipped", color: cyan, text: stepTitle(e) + inParens(e.Why),
+			below: v.formatOutput(e.Output)})
 	}
-	if v.Check && len(v.skipped) < mostHeld {
+	if v.Check && len(v.skipped) < maxPending {
 		v.skipped = append(v.skipped, e)
 	}
 	return ""
 }
 
-// firstChange returns the steps that the play has skipped so far.
+// firstChange records that something changed, and returns the steps that the play has skipped so far.
 func (v *view) firstChange() (text string) {
 	v.changes = true
 	for _, e := range v.skipped {
-		text += v.skip(e)
+		text += v.formatSkipped(e)
 	}
 	v.skipped = nil
 	return text
@@ -136,53 +138,52 @@ func (v *view) firstChange() (text string) {
 // belowStep is the indentation of the lines that belong to a step.
 const belowStep = "             "
 
-// output returns what a task has to show, as lines below its step.
-func (v *view) output(text string) string {
+// formatOutput returns a task's output, as lines below its step.
+func (v *view) formatOutput(text string) string {
 	if text == "" {
 		return ""
 	}
-	return v.indented(text, belowStep)
+	return v.indentText(text, belowStep)
 }
 
-func (v *view) host(e runner.Event) string {
+func (v *view) formatHostEvent(e runner.Event) string {
 	switch {
 	case e.Failure != nil:
-		return v.failure(e)
+		return v.formatFailure(e)
 	case v.Verbose && e.Why != "":
-		return v.hold(e, said{state: "host", color: dim, text: e.Why})
+		return v.queueLine(e, lineContent{state: "host", color: dim, text: e.Why})
 	}
 	return ""
 }
 
-// remark returns a note or a warning, after the lines that came before it.
-func (v *view) remark(e runner.Event, word string, c color) string {
-	text := v.flush()
+// formatRemark flushes the waiting lines, then adds a note or a warning.
+func (v *view) formatRemark(e runner.Event, word string, c color) string {
+	text := v.flushLines()
 	if e.Play != "" {
-		text += v.heading()
+		text += v.takeHeading()
 	}
-	return text + v.row(word, c, e.Host, e.Why, "")
+	return text + v.formatRow(word, c, e.Host, e.Why, "")
 }
 
 func (v *view) beginPlay(e runner.Event) {
 	v.since = v.Now()
 	v.steps, v.hosts, v.skipped = map[runner.State]int{}, map[string]bool{}, nil
-	title := v.paint(bold, "PLAY "+e.Play)
+	title := v.colorize(bold, "PLAY "+e.Play)
 	if e.Number > 0 {
-		title += "  " + v.paint(dim, fmt.Sprintf("(%d of %d)", e.Number, e.Of))
+		title += "  " + v.colorize(dim, fmt.Sprintf("(%d of %d)", e.Number, e.Of))
 	}
 	v.head = "\n" + title + "\n"
 }
 
-// heading returns the heading of the play before its first line, and "" before the others.
-// A play without lines has none.
-func (v *view) heading() string {
+// takeHeading returns the play's heading on the first call and "" afterwards, so a play without lines has no heading.
+func (v *view) takeHeading() string {
 	head := v.head
 	v.head = ""
 	return head
 }
 
-// tally counts a step for endPlay.
-func (v *view) tally(e runner.Event) {
+// countStep counts a step for endPlay.
+func (v *view) countStep(e runner.Event) {
 	if v.steps == nil { // before the first play
 		return
 	}
@@ -205,12 +206,12 @@ func (v *view) endPlay() string {
 	case skipped > 0:
 		sum += fmt.Sprintf(", %d skipped", skipped)
 	}
-	sum += fmt.Sprintf(" on %s  (%s)", Count(len(v.hosts), "host"), seconds(v.Now().Sub(v.since)))
-	return "  " + v.paint(green, sum) + "\n"
+	sum += fmt.Sprintf(" on %s  (%s)", Count(len(v.hosts), "host"), formatDuration(v.Now().Sub(v.since)))
+	return "  " + v.colorize(green, sum) + "\n"
 }
 
-// diff returns the lines of a diff, if they are to be shown.
-func (v *view) diff(diff string) string {
+// formatDiff returns the lines of a diff, if they are to be shown.
+func (v *view) formatDiff(diff string) string {
 	if !v.Diff || diff == "" {
 		return ""
 	}
@@ -226,7 +227,7 @@ func (v *view) diff(diff string) string {
 		case strings.HasPrefix(l, "@@"):
 			c = cyan
 		}
-		b.WriteString("      " + v.paint(c, l) + "\n")
+		b.WriteString("      " + v.colorize(c, l) + "\n")
 	}
 	return b.String()
 }
@@ -244,7 +245,7 @@ const (
 	bright color = "1;31"
 )
 
-func (v *view) paint(c color, s string) string {
+func (v *view) colorize(c color, s string) string {
 	if !v.Color || c == plain || s == "" {
 		return s
 	}

@@ -49,7 +49,7 @@ func aRun() []runner.Event {
 	}
 }
 
-func show(t *testing.T, o Options, events []runner.Event) string {
+func renderEvents(t *testing.T, o Options, events []runner.Event) string {
 	t.Helper()
 	c := newClock()
 	o.Now = c.read
@@ -93,7 +93,7 @@ RECAP
 
 failed on 2 hosts in 9.0 s
 `
-	if got := show(t, Options{}, aRun()); got != want {
+	if got := renderEvents(t, Options{}, aRun()); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 }
@@ -104,13 +104,14 @@ func TestOutputOnce(t *testing.T) {
 	failed.Failure = &runner.Failure{
 		Error: "start: systemctl start etcd.service exited with 1: first\nlast", Output: "first\nlast\n", Code: 1, Argv: []string{"systemctl", "start", "etcd.service"},
 	}
-	if got := show(t, Options{}, []runner.Event{failed}); strings.Count(got, "first") != 1 || strings.Contains(got, "output:") || !strings.Contains(got, "exit code:  1") {
+	if got := renderEvents(t, Options{}, []runner.Event{failed}); strings.Count(got, "first") != 1 ||
+		strings.Contains(got, "output:") || !strings.Contains(got, "exit code:  1") {
 		t.Errorf("got:\n%s", got)
 	}
 }
 
 func TestPlainVerboseWithDiff(t *testing.T) {
-	got := show(t, Options{Verbose: true, Diff: true}, aRun())
+	got := renderEvents(t, Options{Verbose: true, Diff: true}, aRun())
 	for _, want := range []string{
 		"  unchanged  db1 db2  os: hosts\n",
 		"  skipped    db1      etcd: settings (db3 does it)\n",
@@ -123,7 +124,7 @@ func TestPlainVerboseWithDiff(t *testing.T) {
 }
 
 func TestPlainInCheckMode(t *testing.T) {
-	got := show(t, Options{Check: true}, aRun())
+	got := renderEvents(t, Options{Check: true}, aRun())
 	for _, want := range []string{
 		"  to change  db1      etcd: file /etc/etcd/etcd.yml  1.5 s\n",
 		"  skipped    db1      etcd: settings (db3 does it)\n",
@@ -138,7 +139,7 @@ func TestHostsCannotForgeLines(t *testing.T) {
 	e := step("db1", "etcd", "x\n\nRECAP\n", runner.Failed)
 	e.Failure = &runner.Failure{Kind: runner.KindFailed, Error: "e\nRECAP", Output: "o\n\x1b[9ARECAP\rRECAP", Hint: "h\nRECAP", Argv: []string{"a\nRECAP"}}
 	e.Diff = "+\nRECAP"
-	for line := range strings.Lines(show(t, Options{Diff: true}, []runner.Event{e})) {
+	for line := range strings.Lines(renderEvents(t, Options{Diff: true}, []runner.Event{e})) {
 		if !strings.HasPrefix(line, "  ") {
 			t.Errorf("a line of the host's own: %q", line)
 		}
@@ -159,14 +160,16 @@ func TestClosingLine(t *testing.T) {
 		{"check", &yes, &yes, runner.Counts{Changed: 2}, "2 steps would change; nothing was changed in 1.0 s"},
 		{"interrupted", &no, &no, runner.Counts{Changed: 2}, "stopped in 1.0 s"},
 	} {
-		got := show(t, Options{}, []runner.Event{{Event: runner.EventRecap, OK: c.ok, Check: c.check, Hosts: map[string]runner.Counts{"db1": c.counts}}})
+		got := renderEvents(t, Options{}, []runner.Event{{Event: runner.EventRecap, OK: c.ok, Check: c.check,
+			Hosts: map[string]runner.Counts{"db1": c.counts}}})
 		if !strings.HasSuffix(got, "\n\n"+c.want+"\n") {
 			t.Errorf("%s: got:\n%s", c.name, got)
 		}
 		if c.name == "changed" {
 			c.want += "\nconnect"
 		}
-		got = show(t, Options{Next: "connect"}, []runner.Event{{Event: runner.EventRecap, OK: c.ok, Check: c.check, Hosts: map[string]runner.Counts{"db1": c.counts}}})
+		got = renderEvents(t, Options{Next: "connect"}, []runner.Event{{Event: runner.EventRecap, OK: c.ok, Check: c.check,
+			Hosts: map[string]runner.Counts{"db1": c.counts}}})
 		if !strings.HasSuffix(got, "\n\n"+c.want+"\n") {
 			t.Errorf("%s, with what to do next: got:\n%s", c.name, got)
 		}
@@ -180,12 +183,12 @@ func TestHeartbeat(t *testing.T) {
 	p.Event(runner.Event{Event: runner.EventStart, Host: "db1", Role: "patroni", Step: "wait for a leader"})
 	for range 25 {
 		c.advance(time.Second)
-		p.beat()
+		p.tick()
 	}
 	p.Event(step("db1", "patroni", "wait for a leader", runner.Unchanged))
 	for range 25 {
 		c.advance(time.Second)
-		p.beat()
+		p.tick()
 	}
 	want := "  running    db1  patroni: wait for a leader  10 s\n  running    db1  patroni: wait for a leader  20 s\n"
 	if out.String() != want {
@@ -193,19 +196,19 @@ func TestHeartbeat(t *testing.T) {
 	}
 }
 
-// A log says ever more rarely that a step still runs, what it waits for, and how many
-// hosts are done.
+// At growing intervals, a log shows that a step is still running, what it waits for, and how many hosts are done.
 func TestLongStepsInALog(t *testing.T) {
 	l := newLog(Options{})
 	l.Event(runner.Event{Event: runner.EventPlay, Play: "postgres", Number: 1, Of: 2, On: 3})
 	l.Event(runner.Event{Event: runner.EventDone, Host: "db3"})
 	for _, host := range []string{"db1", "db2"} {
-		l.Event(runner.Event{Event: runner.EventStart, Host: host, Role: "patroni", Step: "a leader", Why: "none so far; waits 5m0s at most", MS: 1000})
+		l.Event(runner.Event{Event: runner.EventStart, Host: host, Role: "patroni", Step: "a leader",
+			Why: "none so far; waiting up to 5m0s", MS: 1000})
 	}
 	var times []string
 	text := l.after(5 * time.Minute)
 	for line := range strings.Lines(text) {
-		rest, ok := strings.CutPrefix(line, "  running    db1 db2  patroni: a leader (none so far; waits 5m0s at most)  ")
+		rest, ok := strings.CutPrefix(line, "  running    db1 db2  patroni: a leader (none so far; waiting up to 5m0s)  ")
 		clock, done := strings.CutSuffix(rest, ", 1 of 3 hosts done\n")
 		if ok && done {
 			times = append(times, clock)
@@ -222,7 +225,7 @@ func TestWarningsOfHosts(t *testing.T) {
 	warning := runner.Event{Event: runner.EventWarning, Host: "db1", Role: "patroni", Why: "db3 leads and is not in this run"}
 	other := warning
 	other.Host = "db2"
-	shown := show(t, Options{}, []runner.Event{
+	shown := renderEvents(t, Options{}, []runner.Event{
 		{Event: runner.EventPlay, Play: "etcd"}, warning, other, warning,
 		step("db1", "etcd", "hosts", runner.Unchanged), step("db1", "etcd", "file", runner.Changed),
 		{Event: runner.EventRecap},
@@ -243,14 +246,14 @@ func quietPlay(name string, more ...runner.Event) []runner.Event {
 	}, more...)
 }
 
-func TestASecondRunIsItsRecap(t *testing.T) {
+func TestUnchangedRunShowsOnlyTheRecap(t *testing.T) {
 	events := slices.Concat(quietPlay("a"), quietPlay("b"), []runner.Event{{Event: runner.EventRecap}})
 	for _, o := range []Options{{}, {Check: true, Diff: true}} {
-		if got := show(t, o, events); !strings.HasPrefix(got, "\nRECAP\n") {
+		if got := renderEvents(t, o, events); !strings.HasPrefix(got, "\nRECAP\n") {
 			t.Errorf("%+v:\n%s", o, got)
 		}
 	}
-	if got := show(t, Options{Verbose: true}, events); !strings.Contains(got, "\nPLAY b\n  unchanged  db1") {
+	if got := renderEvents(t, Options{Verbose: true}, events); !strings.Contains(got, "\nPLAY b\n  unchanged  db1") {
 		t.Errorf("verbose:\n%s", got)
 	}
 }
@@ -266,7 +269,7 @@ func TestEveryLineHasTheHeadingOfItsPlay(t *testing.T) {
 		"warning":     {Event: runner.EventWarning, Play: "b", Why: "no host matches"},
 		"unreachable": {Event: runner.EventHost, Host: "db1", Failure: &runner.Failure{Kind: runner.KindUnreachable}},
 	} {
-		got := show(t, Options{}, slices.Concat(quietPlay("a"), quietPlay("b", e), quietPlay("c")))
+		got := renderEvents(t, Options{}, slices.Concat(quietPlay("a"), quietPlay("b", e), quietPlay("c")))
 		if !strings.HasPrefix(got, "\nPLAY b\n  "+word) || strings.Count(got, "PLAY") != 1 {
 			t.Errorf("%s:\n%s", word, got)
 		}
@@ -275,14 +278,14 @@ func TestEveryLineHasTheHeadingOfItsPlay(t *testing.T) {
 	for _, e := range quietPlay("a")[:2] {
 		l.Event(e)
 	}
-	if got, want := l.after(heartbeat), "\nPLAY a\n  running    db1  etcd: packages  10 s\n"; got != want {
+	if got, want := l.after(minHeartbeat), "\nPLAY a\n  running    db1  etcd: packages  10 s\n"; got != want {
 		t.Errorf("a long step:\n%s", got)
 	}
 }
 
 func TestCheckShowsSkippedStepsOnceSomethingWouldChange(t *testing.T) {
 	changed := step("db1", "etcd", "file", runner.Changed)
-	got := show(t, Options{Check: true}, slices.Concat(quietPlay("a"), quietPlay("b", changed), quietPlay("c")))
+	got := renderEvents(t, Options{Check: true}, slices.Concat(quietPlay("a"), quietPlay("b", changed), quietPlay("c")))
 	if !strings.HasPrefix(got, "\nPLAY b\n  skipped    db1  etcd: clock of b\n  to change  db1  etcd: file\n") ||
 		!strings.HasSuffix(got, "\nPLAY c\n  skipped    db1  etcd: clock of c\n") {
 		t.Error(got)

@@ -19,19 +19,18 @@ type Cluster struct {
 	Name     string // "" is main
 	Registry runner.Registry
 	Hosts    []Host
-	Patience time.Duration // 0 is 2 s
+	Patience time.Duration // timeout of waits; 0 is 2 s
 	Given    map[string]string
 	LeftOut  []string     // hosts that --limit excludes
 	Tagged   bool         // the run has --tags or --skip-tags
 	Failed   []string     // hosts that have failed in this run
 	Watch    runner.Watch // what all hosts know of other clusters
-	// Completes, NoRestart and Unattended are those of runner.Observer.
+	// Completes, NoRestart and Unattended are as in runner.Observer.
 	Completes, NoRestart, Unattended bool
-	// Reach answers a step that asks whether the controller still reaches the host. Nil is
-	// as with --local.
+	// Reach handles Target.Reach. If it is nil, the result is the same as with --local.
 	Reach func(ctx context.Context) error
-	// Hold answers a step that asks the cluster's poolers to hold or release clients. Nil is
-	// as with --local.
+	// Hold handles requests to pause or resume clients on the cluster's poolers. If it is nil, the result is the same as
+	// with --local.
 	Hold func(ctx context.Context, action string) error
 }
 
@@ -51,18 +50,19 @@ type Host struct {
 // Role returns a host's decoded section. The test fails if it does not decode.
 func (c Cluster) Role(t testing.TB, host, role string) runner.Role {
 	t.Helper()
-	return c.section(t, c.host(t, host), role)
+	return c.decodeSection(t, c.findHost(t, host), role)
 }
 
-// View returns what a host's role knows. Problems collects what it reports.
+// View returns the View of a host's role, and a Problems that collects what the role reports.
 func (c Cluster) View(t testing.TB, host, role string) (*runner.View, *Problems) {
 	t.Helper()
-	h := c.host(t, host)
+	h := c.findHost(t, host)
 	if _, ok := c.Registry.Find(role); !ok {
 		t.Fatalf("the registry has no role %q", role)
 	}
 	problems := &Problems{}
-	v := c.Registry.View(role, c.name(), c.peer(t, h, true), runner.NewPeers(c.peers(t, true)), c.sections(t, h), problems.add)
+	v := c.Registry.View(role, c.clusterName(), c.buildPeer(t, h, true), runner.NewPeers(c.buildPeers(t, true)),
+		c.decodeSections(t, h), problems.add)
 	v.Watch = c.Watch
 	return v, problems
 }
@@ -80,7 +80,7 @@ func (c Cluster) Validate(t testing.TB, host, role string) *Problems {
 func (c Cluster) Observer(t testing.TB, host, role string, r modules.Reader) *runner.Observer {
 	t.Helper()
 	view, _ := c.View(t, host, role)
-	facts := c.host(t, host).Facts
+	facts := c.findHost(t, host).Facts
 	if facts.OS == "" {
 		facts = runner.Facts{OS: "debian", Codename: "trixie", Version: "13", Arch: "amd64", Hostname: host, CPUs: 2, Memory: 4 << 30}
 	}
@@ -91,9 +91,10 @@ func (c Cluster) Observer(t testing.TB, host, role string, r modules.Reader) *ru
 		View: view, Reader: r, Facts: facts, Given: c.Given, LeftOut: c.LeftOut, Tagged: c.Tagged, Failed: c.Failed,
 		Completes: c.Completes, NoRestart: c.NoRestart, Unattended: c.Unattended,
 		Installations: func(ctx context.Context) ([]modules.Module, error) {
-			return c.Registry.Installations(ctx, c.sections(t, c.host(t, host)), c.rolesOn(view.Host), func(role string) *runner.Observer {
-				return c.Observer(t, host, role, r)
-			})
+			return c.Registry.Installations(ctx, c.decodeSections(t, c.findHost(t, host)), c.rolesOn(view.Host),
+				func(role string) *runner.Observer {
+					return c.Observer(t, host, role, r)
+				})
 		},
 	}
 }
@@ -109,30 +110,29 @@ func (c Cluster) rolesOn(host runner.Peer) []string {
 	return names
 }
 
-// Target returns a Target that carries out steps on h, or only checks them in
-// check mode. Steps records them.
+// Target returns a Target that executes steps on h, or only checks them in check mode. Steps records them.
 func (c Cluster) Target(t testing.TB, host, role string, h modules.Host, check bool) (*runner.Target, *Steps) {
 	t.Helper()
-	patience := c.Patience
-	if patience == 0 {
-		patience = 2 * time.Second
+	timeout := c.Patience
+	if timeout == 0 {
+		timeout = 2 * time.Second
 	}
 	steps := newSteps(h, role, check)
 	if !check {
-		steps.engine.Signer, steps.engine.Reacher, steps.engine.Holder = c.signer(t, host), c.Reach, c.Hold
+		steps.engine.Signer, steps.engine.Reacher, steps.engine.Holder = c.newSigner(t, host), c.Reach, c.Hold
 	}
-	for _, section := range c.sections(t, c.host(t, host)) {
+	for _, section := range c.decodeSections(t, c.findHost(t, host)) {
 		steps.engine.Mask.Add(config.SecretsIn(section)...)
 	}
 	observer := c.Observer(t, host, role, steps.engine.Reader())
-	if ofPgrun(c.Role(t, host, role)) {
-		steps.roleEngine = strict{steps.roleEngine}
+	if isBuiltInRole(c.Role(t, host, role)) {
+		steps.roleEngine = strictEngine{steps.roleEngine}
 	}
-	return runner.NewTarget(observer, steps, check, patience), steps
+	return runner.NewTarget(observer, steps, check, timeout), steps
 }
 
-// signer signs as the controller does, if the registry has a role for that.
-func (c Cluster) signer(t testing.TB, host string) func(context.Context, runner.SigningRequest) ([]byte, error) {
+// newSigner returns a function that signs like the controller, or nil if the registry has no Signer.
+func (c Cluster) newSigner(t testing.TB, host string) func(context.Context, runner.SigningRequest) ([]byte, error) {
 	for _, entry := range c.Registry {
 		if role, ok := c.Role(t, host, entry.Name).(runner.Signer); ok {
 			view, _ := c.View(t, host, entry.Name)
@@ -161,14 +161,14 @@ func (c Cluster) Action(t testing.TB, host, role, action string) runner.Action {
 	return found
 }
 
-func (c Cluster) name() string {
+func (c Cluster) clusterName() string {
 	if c.Name == "" {
 		return "main"
 	}
 	return c.Name
 }
 
-func (c Cluster) host(t testing.TB, name string) Host {
+func (c Cluster) findHost(t testing.TB, name string) Host {
 	t.Helper()
 	for _, h := range c.Hosts {
 		if h.Name == name {
@@ -179,16 +179,16 @@ func (c Cluster) host(t testing.TB, name string) Host {
 	return Host{}
 }
 
-func (c Cluster) peers(t testing.TB, told bool) []runner.Peer {
+func (c Cluster) buildPeers(t testing.TB, withClaims bool) []runner.Peer {
 	t.Helper()
 	peers := make([]runner.Peer, len(c.Hosts))
 	for i, h := range c.Hosts {
-		peers[i] = c.peer(t, h, told)
+		peers[i] = c.buildPeer(t, h, withClaims)
 	}
 	return peers
 }
 
-func (c Cluster) peer(t testing.TB, h Host, told bool) runner.Peer {
+func (c Cluster) buildPeer(t testing.TB, h Host, withClaims bool) runner.Peer {
 	t.Helper()
 	address, err := netip.ParseAddr(h.Address)
 	if err != nil {
@@ -196,27 +196,27 @@ func (c Cluster) peer(t testing.TB, h Host, told bool) runner.Peer {
 	}
 	peer := runner.Peer{Name: h.Name, Address: address, Groups: h.Groups, GuestOf: h.GuestOf}
 	peer.Site, peer.Instance, peer.Former = h.Site, h.Instance, h.Former
-	if !told {
+	if !withClaims {
 		return peer
 	}
-	sections := c.sections(t, h)
+	sections := c.decodeSections(t, h)
 	return c.Registry.Tell(peer, sections, func(role string) *runner.View {
-		v := c.Registry.View(role, c.name(), peer, runner.NewPeers(c.peers(t, false)), sections, nil)
+		v := c.Registry.View(role, c.clusterName(), peer, runner.NewPeers(c.buildPeers(t, false)), sections, nil)
 		v.Watch.By = c.Watch.By
 		return v
 	})
 }
 
-func (c Cluster) sections(t testing.TB, h Host) map[string]runner.Role {
+func (c Cluster) decodeSections(t testing.TB, h Host) map[string]runner.Role {
 	t.Helper()
 	sections := map[string]runner.Role{}
 	for _, entry := range c.Registry {
-		sections[entry.Name] = c.section(t, h, entry.Name)
+		sections[entry.Name] = c.decodeSection(t, h, entry.Name)
 	}
 	return sections
 }
 
-func (c Cluster) section(t testing.TB, h Host, role string) runner.Role {
+func (c Cluster) decodeSection(t testing.TB, h Host, role string) runner.Role {
 	t.Helper()
 	entry, ok := c.Registry.Find(role)
 	if !ok {
@@ -231,7 +231,7 @@ func (c Cluster) section(t testing.TB, h Host, role string) runner.Role {
 	return section
 }
 
-// Problems has what a role reports about its section.
+// Problems collects what a role reports about its section.
 type Problems struct{ lines []string }
 
 func (p *Problems) add(key, message string, warning bool) {

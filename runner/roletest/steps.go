@@ -27,8 +27,8 @@ type Report struct {
 	Gap  time.Duration // how long clients cannot write
 }
 
-// Steps records the steps of a role and everything that it tells the operator. It is the
-// runner.Engine of the role's Target.
+// Steps records the steps of a role and everything that it reports to the operator. It is the runner.Engine of the
+// role's Target.
 type Steps struct {
 	roleEngine
 	hidden   []string
@@ -46,14 +46,14 @@ type roleEngine = runner.Engine
 func newSteps(h modules.Host, role string, check bool) *Steps {
 	s := &Steps{}
 	s.roleEngine = s.engine.For(role, "")
-	s.engine.Host, s.engine.Send = h, s.record
+	s.engine.Host, s.engine.Send = h, s.recordEvent
 	if check {
 		s.engine.Preview = modules.NewPreview(h)
 	}
 	return s
 }
 
-func (s *Steps) record(e runner.Event) {
+func (s *Steps) recordEvent(e runner.Event) {
 	report := Report{Done: e.Why, Gap: time.Duration(e.MS) * time.Millisecond}
 	switch e.Event {
 	case runner.EventStep:
@@ -74,27 +74,26 @@ func (s *Steps) record(e runner.Event) {
 	}
 }
 
-// ofPgrun reports whether a role is one of pgrun's, which are held to strict. A program's own
-// role may leave owner, group and mode as they are.
-func ofPgrun(role runner.Role) bool {
+// isBuiltInRole reports whether a role is part of pgrun, and therefore checked by strictEngine. A custom role may leave
+// owner, group and mode unset.
+func isBuiltInRole(role runner.Role) bool {
 	kind := reflect.Indirect(reflect.ValueOf(role)).Type()
 	return strings.HasPrefix(kind.PkgPath(), "github.com/pgrun/pgrun/roles/")
 }
 
-// strict refuses modules whose result would depend on the state of the host
-// before.
-type strict struct{ runner.Engine }
+// strictEngine rejects modules whose result would depend on the host's previous state.
+type strictEngine struct{ runner.Engine }
 
-func (s strict) Ensure(ctx context.Context, m modules.Module) error {
-	if err := withoutAttributes(m); err != nil {
+func (s strictEngine) Ensure(ctx context.Context, m modules.Module) error {
+	if err := checkAttributes(m); err != nil {
 		return err
 	}
 	return s.Engine.Ensure(ctx, m)
 }
 
-// withoutAttributes returns an error for a file or folder without an owner, a
-// group or a mode. An existing one would keep those that it has.
-func withoutAttributes(m modules.Module) error {
+// checkAttributes returns an error for a file or directory without an owner, group or mode. An existing file would keep
+// its old ones.
+func checkAttributes(m modules.Module) error {
 	var a modules.Attributes
 	switch m := m.(type) {
 	case modules.File:
@@ -127,7 +126,7 @@ func (s *Steps) Hidden() []string { return s.hidden }
 // WantsAgain reports whether the role asked to act once more.
 func (s *Steps) WantsAgain() bool { return s.engine.Again }
 
-// Planned returns what would interrupt a service.
+// Planned returns the planned service interruptions.
 func (s *Steps) Planned() []Report { return s.plan }
 
 // Warnings returns the warnings of the role.
@@ -136,7 +135,7 @@ func (s *Steps) Warnings() []string { return s.warnings }
 // Reports returns the lines for the report at the end of the run.
 func (s *Steps) Reports() []Report { return s.reports }
 
-// Figures returns those of the last report that has any.
+// Figures returns the figures of the last report that has any.
 func (s *Steps) Figures() map[string]int64 { return s.figures }
 
 // List returns the steps.

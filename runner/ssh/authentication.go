@@ -12,17 +12,16 @@ import (
 	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
-// offer has the keys that one login tries, in order, and those that it cannot
-// try.
-type offer struct {
+// keyOffer holds the keys that one login tries, in order, and those that it cannot use.
+type keyOffer struct {
 	signers []ssh.Signer
 	names   []string // of the signers
-	left    []string // keys that were left out, with the reason
+	skipped []string // skipped keys, with the reason
 	seen    map[string]bool
-	accepts []string // methods that the server accepts, once it has said so
+	accepts []string // methods that the server accepts, once known
 }
 
-func (o *offer) add(name string, signers ...ssh.Signer) {
+func (o *keyOffer) add(name string, signers ...ssh.Signer) {
 	for _, s := range signers {
 		id := string(s.PublicKey().Marshal())
 		if o.seen[id] {
@@ -30,7 +29,7 @@ func (o *offer) add(name string, signers ...ssh.Signer) {
 		}
 		o.seen[id] = true
 		if s = withoutSHA1(s); s == nil {
-			o.left = append(o.left, name+" signs with SHA-1 only")
+			o.skipped = append(o.skipped, name+" signs with SHA-1 only")
 			continue
 		}
 		o.signers = append(o.signers, s)
@@ -38,12 +37,11 @@ func (o *offer) add(name string, signers ...ssh.Signer) {
 	}
 }
 
-// offer collects the keys for a login: first the named ones, then those of the
-// agent, then the configured or default files. The order matters, because a
-// server gives up after six tries.
-func (d *Dialer) offer(t *openssh.Target) (*offer, error) {
-	o := &offer{seen: map[string]bool{}}
-	held := d.agents.signers(t.Keys.Agent)
+// collectKeys collects the keys for a login: first the named ones, then the agent's, then the configured or default
+// files. The order matters, because a server gives up after six tries.
+func (d *Dialer) collectKeys(t *openssh.Target) (*keyOffer, error) {
+	o := &keyOffer{seen: map[string]bool{}}
+	held := d.agents.loadSigners(t.Keys.Agent)
 	for _, key := range t.Keys.Named {
 		if err := d.offerFile(o, key.File, held, true); err != nil {
 			return nil, err
@@ -64,7 +62,7 @@ func (d *Dialer) offer(t *openssh.Target) (*offer, error) {
 }
 
 // offerFile adds a key file, or the agent's signer if the file is encrypted.
-func (d *Dialer) offerFile(o *offer, path string, held []ssh.Signer, named bool) error {
+func (d *Dialer) offerFile(o *keyOffer, path string, held []ssh.Signer, named bool) error {
 	id := d.identities.load(path)
 	switch {
 	case errors.Is(id.err, fs.ErrNotExist) && !named:
@@ -73,7 +71,7 @@ func (d *Dialer) offerFile(o *offer, path string, held []ssh.Signer, named bool)
 		return &runner.FailureError{Kind: runner.KindUnreachable, Err: id.err,
 			Hint: "name a private key that you can read in ansible_ssh_private_key_file or --private-key"}
 	case id.err != nil:
-		o.left = append(o.left, id.err.Error())
+		o.skipped = append(o.skipped, id.err.Error())
 	case !id.encrypted:
 		o.add(path, id.signers...)
 	default:
@@ -85,7 +83,7 @@ func (d *Dialer) offerFile(o *offer, path string, held []ssh.Signer, named bool)
 				}
 			}
 		}
-		o.left = append(o.left, path+" needs a passphrase and the agent does not hold it (ssh-add "+path+")")
+		o.skipped = append(o.skipped, path+" needs a passphrase and the agent does not hold it (ssh-add "+path+")")
 	}
 	return nil
 }
@@ -98,22 +96,21 @@ func sameKey(a, b ssh.PublicKey) bool {
 	return string(a.Marshal()) == string(b.Marshal())
 }
 
-// methods returns the authentication methods of a login: the keys and then the
+// authMethods returns the authentication methods of a login: the keys and then the
 // password, each once.
-func (o *offer) methods(t *openssh.Target) []ssh.AuthMethod {
+func (o *keyOffer) authMethods(t *openssh.Target) []ssh.AuthMethod {
 	var list []ssh.AuthMethod
 	if len(o.signers) > 0 {
 		list = append(list, ssh.PublicKeys(o.signers...))
 	}
 	if t.Password.IsSet() {
-		list = append(list, ssh.Password(t.Password.Reveal()), ssh.KeyboardInteractive(o.answer(t)))
+		list = append(list, ssh.Password(t.Password.Reveal()), ssh.KeyboardInteractive(o.passwordChallenge(t)))
 	}
 	return list
 }
 
-// answer answers one question whose answer is not echoed with the password, and
-// refuses all others.
-func (o *offer) answer(t *openssh.Target) ssh.KeyboardInteractiveChallenge {
+// passwordChallenge answers a single non-echoed question with the password, and refuses all others.
+func (o *keyOffer) passwordChallenge(t *openssh.Target) ssh.KeyboardInteractiveChallenge {
 	asked := false
 	return func(_, _ string, questions []string, echos []bool) ([]string, error) {
 		if len(questions) == 0 {
@@ -127,36 +124,36 @@ func (o *offer) answer(t *openssh.Target) ssh.KeyboardInteractiveChallenge {
 	}
 }
 
-// refused returns the error for a failed login.
-func (o *offer) refused(t *openssh.Target, cause error) *runner.FailureError {
+// refusedError returns the error for a failed login.
+func (o *keyOffer) refusedError(t *openssh.Target, cause error) *runner.FailureError {
 	tried := append([]string(nil), o.names...)
 	if t.Password.IsSet() {
 		tried = append(tried, "the password")
 	}
-	text := "no key was there to offer"
+	text := "no key was available"
 	if len(tried) > 0 {
 		text = "tried " + strings.Join(tried, ", ")
 	}
-	if len(o.left) > 0 {
-		text += "; left out: " + strings.Join(o.left, "; ")
+	if len(o.skipped) > 0 {
+		text += "; skipped: " + strings.Join(o.skipped, "; ")
 	}
 	if len(o.accepts) > 0 {
-		text += "; the server accepts " + printable(strings.Join(o.accepts, ", "))
+		text += "; the server accepts " + toPrintable(strings.Join(o.accepts, ", "))
 	}
 	hint := fmt.Sprintf("check that %s may log in there with one of these keys; "+
 		"ansible_user, ansible_ssh_private_key_file, -u and --private-key change what is tried", t.User)
-	if len(o.left) > 0 && len(o.signers) == 0 {
+	if len(o.skipped) > 0 && len(o.signers) == 0 {
 		hint = "load the key into the agent with ssh-add, and make sure that SSH_AUTH_SOCK is set"
 	}
 	if len(o.signers) > 5 {
 		hint = "a server gives up after six keys: name the right one with --private-key or IdentityFile, and set IdentitiesOnly yes"
 	}
-	return unreachable(hint, "%s: %w: %s", t, loginError(cause), text)
+	return unreachableError(hint, "%s: %w: %s", t, loginError(cause), text)
 }
 
 // loginError returns the cause without the prefixes of the library.
 func loginError(cause error) error {
-	text := printable(cause.Error())
+	text := toPrintable(cause.Error())
 	if strings.Contains(text, "unable to authenticate") {
 		return errors.New("the login was refused")
 	}

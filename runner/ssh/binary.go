@@ -23,13 +23,12 @@ import (
 
 // Binary is the controller's own program, for each platform.
 type Binary interface {
-	// For returns the path of the binary for a platform, or an error that says
-	// where it should be.
+	// For returns the path of the binary for a platform, or an error that names the expected path.
 	For(goos, goarch string) (path string, err error)
 }
 
-// platforms returns those that a release is built for.
-func platforms() [][2]string { return [][2]string{{"linux", "amd64"}, {"linux", "arm64"}} }
+// releasePlatforms returns the platforms that a release is built for.
+func releasePlatforms() [][2]string { return [][2]string{{"linux", "amd64"}, {"linux", "arm64"}} }
 
 // platformOf translates the output of uname -sm.
 func platformOf(system, machine string) (goos, goarch string, err error) {
@@ -54,7 +53,7 @@ type binaryFile struct {
 	packed func() ([]byte, error) // gzip
 }
 
-func (b *binaries) file(path string) *binaryFile {
+func (b *binaries) fileFor(path string) *binaryFile {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if found, ok := b.files[path]; ok {
@@ -70,26 +69,26 @@ func (b *binaries) file(path string) *binaryFile {
 	return f
 }
 
-// HashAhead begins to hash the binary. A worker needs the hash to start, so
-// this is called while the first host is dialled. Further calls do nothing.
+// HashAhead starts hashing the binary in the background. Starting a worker needs the hash, so this is called while the
+// first host is dialled. Further calls do nothing.
 func (d *Dialer) HashAhead(self Binary) {
 	d.binaries.ahead.Do(func() {
-		go func() { _, _ = d.binaries.hashes(self) }() // StartWorker returns the error
+		go func() { _, _ = d.binaries.allHashes(self) }() // StartWorker returns the error
 	})
 }
 
-// hashes returns the hashes of the binaries for all platforms. A host runs the
+// allHashes returns the hashes of the binaries for all platforms. A host runs the
 // one that it has.
-func (b *binaries) hashes(self Binary) (string, error) {
+func (b *binaries) allHashes(self Binary) (string, error) {
 	var list []string
 	var missing []error
-	for _, p := range platforms() {
+	for _, p := range releasePlatforms() {
 		path, err := self.For(p[0], p[1])
 		if err != nil {
 			missing = append(missing, err)
 			continue
 		}
-		hash, err := b.file(path).hash()
+		hash, err := b.fileFor(path).hash()
 		if err != nil {
 			return "", err
 		}
@@ -114,7 +113,7 @@ func hashFile(path string) (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)), nil
 }
 
-// packFile compresses on several cores. Each makes one gzip member, and gzip -d joins them.
+// packFile compresses on several cores. Each produces one gzip member, and gzip -d concatenates them.
 func packFile(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -126,7 +125,7 @@ func packFile(path string) ([]byte, error) {
 		return nil, fmt.Errorf("compress the binary: %w", err)
 	}
 	members := make([][]byte, min(runtime.NumCPU(), 4))
-	if before := runtime.GOMAXPROCS(0); before < len(members) { // a run on few hosts keeps to one core otherwise
+	if before := runtime.GOMAXPROCS(0); before < len(members) { // a run on few hosts is otherwise limited to one core
 		runtime.GOMAXPROCS(len(members))
 		defer runtime.GOMAXPROCS(before)
 	}
@@ -148,24 +147,23 @@ func packFile(path string) ([]byte, error) {
 	return slices.Concat(members...), nil
 }
 
-// notLoaded matches what shells, sudo and loaders say of a program whose loader,
-// libraries or symbols are missing.
+// notLoaded matches the errors of shells, sudo and loaders for a program whose loader, libraries or symbols are
+// missing.
 var notLoaded = regexp.MustCompile(`not found|No such file or directory|GLIBC_`)
 
-// unloadable returns the error for a worker that is linked dynamically and did
-// not start, or nil if stderr tells of something else. The host's own words
-// mislead: the file that is "not found" is there, and its loader is not.
-func (c *Client) unloadable(exit int, stderr string) error {
+// loaderError returns the error for a dynamically linked worker that did not start, or nil if stderr shows another
+// cause. The host's message is misleading: the file that is "not found" exists, but its loader does not.
+func (c *Client) loaderError(exit int, stderr string) error {
 	if exit != 127 && !notLoaded.MatchString(stderr) {
 		return nil
 	}
-	for _, file := range c.dialer.binaries.all() {
+	for _, file := range c.dialer.binaries.allFiles() {
 		hash, err := file.hash()
 		if err != nil || !strings.Contains(stderr, hash+"/pgrun") {
 			continue
 		}
 		if loader := loaderOf(file.path); loader != "" {
-			return failed("build it without cgo, which makes it static: "+
+			return failedError("build it without cgo, which makes it static: "+
 				"CGO_ENABLED=0 go install github.com/pgrun/pgrun@latest",
 				"%s: the worker cannot start: %s is linked dynamically, and the host lacks its loader %s "+
 					"or a C library that is new enough; standard error: %s", c.target, file.path, loader, stderr)
@@ -174,7 +172,7 @@ func (c *Client) unloadable(exit int, stderr string) error {
 	return nil
 }
 
-func (b *binaries) all() []*binaryFile {
+func (b *binaries) allFiles() []*binaryFile {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Collect(maps.Values(b.files))
@@ -189,7 +187,7 @@ func loaderOf(path string) string {
 	defer program.Close()
 	for _, segment := range program.Progs {
 		if segment.Type == elf.PT_INTERP {
-			name, _ := io.ReadAll(segment.Open()) // what could be read is enough for a message
+			name, _ := io.ReadAll(segment.Open()) // a partial read is enough for a message
 			return strings.TrimRight(string(name), "\x00")
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// altered returns the system's own true, which is linked dynamically, with a name in it replaced.
-func altered(t *testing.T, name, with string) binaryOf {
+// alteredBinary returns the system's own true, which is linked dynamically, with a name in it replaced.
+func alteredBinary(t *testing.T, name, with string) binaryOf {
 	t.Helper()
 	program, err := os.ReadFile("/bin/true")
 	if err != nil {
@@ -40,7 +40,7 @@ func TestADynamicWorkerThatCannotStartSaysHowToBuildIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newServer(t)
-			client, binary := s.open(s.dialer()), altered(t, c.name, c.with)
+			client, binary := s.open(s.dialer()), alteredBinary(t, c.name, c.with)
 			for _, start := range []string{"uploaded", "cached"} {
 				failure := startFailure(t, client, binary)
 				if text := failure.Error(); !strings.Contains(text, "linked dynamically") || !strings.Contains(text, c.said) {
@@ -56,7 +56,7 @@ func TestADynamicWorkerThatCannotStartSaysHowToBuildIt(t *testing.T) {
 
 func TestOtherFailuresAreNotBlamedOnLinking(t *testing.T) {
 	for name, binary := range map[string]binaryOf{
-		"dynamic, and it starts": altered(t, "libc.so", "libc.so"),
+		"dynamic, and it starts": alteredBinary(t, "libc.so", "libc.so"),
 		"not dynamic":            workerBinary(t, "#!/no/such/shell\n"),
 	} {
 		s := newServer(t)

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// watched tells when a binary is looked up.
+// watched signals when a binary is looked up.
 type watched struct {
 	binaryOf
 	once   sync.Once

@@ -35,15 +35,15 @@ func (c *Client) Close() error { return c.conn.Close() }
 // Wait blocks until the connection has ended.
 func (c *Client) Wait() error { return c.conn.Wait() }
 
-// run starts a command on a channel of its own. The context limits only this
+// startCommand starts a command on a channel of its own. The context limits only this
 // call. If it ends before the command has started, the connection is closed,
 // because the library offers no other way to stop waiting.
-func (c *Client) run(ctx context.Context, argv ...string) (*Stream, error) {
-	return c.runPrompted(ctx, nil, argv...)
+func (c *Client) startCommand(ctx context.Context, argv ...string) (*Stream, error) {
+	return c.startPrompted(ctx, nil, argv...)
 }
 
-// runPrompted is run for a command whose sudo may ask for a password.
-func (c *Client) runPrompted(ctx context.Context, sudo *prompter, argv ...string) (*Stream, error) {
+// startPrompted is run for a command whose sudo may ask for a password.
+func (c *Client) startPrompted(ctx context.Context, sudo *prompter, argv ...string) (*Stream, error) {
 	line, err := commandLine(argv...)
 	if err != nil {
 		return nil, &runner.FailureError{Kind: runner.KindFailed, Err: err}
@@ -52,7 +52,7 @@ func (c *Client) runPrompted(ctx context.Context, sudo *prompter, argv ...string
 	session, err := whileConnected(c.conn.Wait, c.conn.NewSession)
 	if err != nil {
 		stop()
-		return nil, c.broken(ctx, "open a session", err)
+		return nil, c.connectionError(ctx, "open a session", err)
 	}
 	stream, err := newStream(session)
 	if err == nil {
@@ -63,13 +63,13 @@ func (c *Client) runPrompted(ctx context.Context, sudo *prompter, argv ...string
 	}
 	if !stop() || err != nil {
 		session.Close()
-		return nil, c.broken(ctx, "start a command", err)
+		return nil, c.connectionError(ctx, "start a command", err)
 	}
 	return stream, nil
 }
 
-// whileConnected opens a channel, and gives up when the connection has ended. The library waits for ever for a
-// channel that is opened just after that.
+// whileConnected opens a channel, and gives up when the connection ends. The library would wait forever for a channel
+// that is opened just after the connection ended.
 func whileConnected[T any](wait func() error, open func() (*T, error)) (*T, error) {
 	type outcome struct {
 		opened *T
@@ -85,32 +85,32 @@ func whileConnected[T any](wait func() error, open func() (*T, error)) (*T, erro
 	return o.opened, o.err
 }
 
-// broken returns the error for a connection that failed.
-func (c *Client) broken(ctx context.Context, doing string, err error) error {
+// connectionError returns the error for a connection that failed.
+func (c *Client) connectionError(ctx context.Context, doing string, err error) error {
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(cause, context.DeadlineExceeded) {
 		return cause
 	}
 	var refused *ssh.OpenChannelError
 	switch {
 	case ctx.Err() != nil:
-		return unreachable("the host or the network may be overloaded", "%s: %s: no answer in time", c.target, doing)
+		return unreachableError("the host or the network may be overloaded", "%s: %s: timed out", c.target, doing)
 	case errors.As(err, &refused):
-		return failed("the host's sshd has no session left for this login (MaxSessions)", "%s: %s: %s", c.target, doing, printable(refused.Message))
+		return failedError("the host's sshd has no session left for this login (MaxSessions)", "%s: %s: %s", c.target, doing,
+			toPrintable(refused.Message))
 	}
-	return unreachable("", "%s: %s: the connection ended: %s", c.target, doing, printable(fmt.Sprint(err)))
+	return unreachableError("", "%s: %s: the connection ended: %s", c.target, doing, toPrintable(fmt.Sprint(err)))
 }
 
-// newToken returns a random text that marks a line as the host's answer.
+// newToken returns a random string that marks a line as the host's answer.
 func newToken() string {
 	random := make([]byte, 16)
 	_, _ = rand.Read(random) // never fails
 	return "pgrun-" + hex.EncodeToString(random)
 }
 
-// quote turns any text into one word of a POSIX shell. fish and csh read such
-// words in the same way. No other function passes a value to a remote shell. An
-// argument cannot contain a NUL.
-func quote(word string) (string, error) {
+// quoteWord turns any string into one POSIX shell word, which fish and csh read the same way. All values passed to a
+// remote shell go through it. An argument cannot contain a NUL.
+func quoteWord(word string) (string, error) {
 	if strings.ContainsRune(word, 0) {
 		return "", fmt.Errorf("argument %q has a NUL", word)
 	}
@@ -121,7 +121,7 @@ func quote(word string) (string, error) {
 func commandLine(argv ...string) (string, error) {
 	words := make([]string, len(argv))
 	for i, word := range argv {
-		quoted, err := quote(word)
+		quoted, err := quoteWord(word)
 		if err != nil {
 			return "", err
 		}

@@ -18,25 +18,25 @@ import (
 	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
-// connect opens a connection. It tries again if a busy sshd closes the
-// connection before it has shown its key (MaxStartups).
-func (d *Dialer) connect(ctx context.Context, t *openssh.Target) (*ssh.Client, error) {
+// connectWithRetry opens a connection. It retries if a busy sshd closes the connection before presenting its host key
+// (MaxStartups).
+func (d *Dialer) connectWithRetry(ctx context.Context, t *openssh.Target) (*ssh.Client, error) {
 	wait := d.limits.retry
 	for try := 1; ; try++ {
-		client, cut, err := d.attempt(ctx, t)
-		if err == nil || !d.again(t, try, cut, err) {
+		client, cut, err := d.connectOnce(ctx, t)
+		if err == nil || !d.shouldRetry(t, try, cut, err) {
 			return client, err
 		}
 		if err := modules.Pause(ctx, wait/2+rand.N(wait)); err != nil {
 			return nil, err
 		}
-		wait = min(2*wait, d.limits.retryMost)
+		wait = min(2*wait, d.limits.maxRetryWait)
 	}
 }
 
-// again reports whether to try again: if the server closed the connection
+// shouldRetry reports whether to try again: if the server closed the connection
 // early, or if ansible_ssh_retries allows it and the host could not be reached.
-func (d *Dialer) again(t *openssh.Target, try int, cut bool, err error) bool {
+func (d *Dialer) shouldRetry(t *openssh.Target, try int, cut bool, err error) bool {
 	if cut {
 		return try < max(d.limits.retries, t.Retries+1)
 	}
@@ -44,28 +44,27 @@ func (d *Dialer) again(t *openssh.Target, try int, cut bool, err error) bool {
 	return errors.As(err, &unconnected) && try <= t.Retries
 }
 
-// attempt tries once. cut reports that the server closed the connection before
-// it had shown its key.
-func (d *Dialer) attempt(ctx context.Context, t *openssh.Target) (client *ssh.Client, cut bool, err error) {
-	// The jump host comes before the slot, because its own login needs one too.
-	through, server, err := d.through(ctx, t)
+// connectOnce makes one attempt. cut reports that the server closed the connection before presenting its host key.
+func (d *Dialer) connectOnce(ctx context.Context, t *openssh.Target) (client *ssh.Client, cut bool, err error) {
+	// Connect to the jump host before taking a slot, because its login needs a slot too.
+	through, server, err := d.lastJumpHost(ctx, t)
 	if err != nil {
 		return nil, false, err
 	}
-	release, err := d.perServer.take(ctx, server)
+	release, err := d.perServer.acquire(ctx, server)
 	if err != nil {
 		return nil, false, err
 	}
 	defer release()
-	raw, err := d.transport(ctx, t, through)
+	raw, err := d.dialTransport(ctx, t, through)
 	if err != nil {
 		return nil, errors.Is(err, syscall.ECONNRESET), err
 	}
-	client, cut, err = d.handshake(ctx, raw, t)
+	client, cut, err = d.runHandshake(ctx, raw, t)
 	if err != nil {
 		raw.Close()
 		if proxy, ok := raw.(*proxyConn); ok {
-			cut, err = proxy.explain(t, cut, err)
+			cut, err = proxy.explainError(t, cut, err)
 		}
 		return nil, cut, err
 	}
@@ -73,8 +72,8 @@ func (d *Dialer) attempt(ctx context.Context, t *openssh.Target) (client *ssh.Cl
 	return client, false, nil
 }
 
-// transport connects to the host's port, directly, through a jump host or by a command.
-func (d *Dialer) transport(ctx context.Context, t *openssh.Target, through *ssh.Client) (net.Conn, error) {
+// dialTransport connects to the host's port directly, through a jump host or through a ProxyCommand.
+func (d *Dialer) dialTransport(ctx context.Context, t *openssh.Target, through *ssh.Client) (net.Conn, error) {
 	if t.Command != "" {
 		return dialProxy(t)
 	}
@@ -86,7 +85,7 @@ func (d *Dialer) transport(ctx context.Context, t *openssh.Target, through *ssh.
 	if through != nil {
 		raw, err = dialThrough(dialCtx, through, t.Address())
 	} else {
-		dialer := net.Dialer{Control: boundSilence(d.limits.silence),
+		dialer := net.Dialer{Control: setUserTimeout(d.limits.silence),
 			KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: d.limits.keepalive, Interval: d.limits.keepalive, Count: 3}}
 		raw, err = dialer.DialContext(dialCtx, "tcp", t.Address())
 	}
@@ -96,11 +95,11 @@ func (d *Dialer) transport(ctx context.Context, t *openssh.Target, through *ssh.
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	return nil, unconnected(t, err, limit)
+	return nil, dialError(t, err, limit)
 }
 
-// unconnected returns the error for a port that could not be reached.
-func unconnected(t *openssh.Target, err error, limit time.Duration) *runner.FailureError {
+// dialError returns the error for a port that could not be reached.
+func dialError(t *openssh.Target, err error, limit time.Duration) *runner.FailureError {
 	var dns *net.DNSError
 	var refused *ssh.OpenChannelError
 	switch {
@@ -110,13 +109,14 @@ func unconnected(t *openssh.Target, err error, limit time.Duration) *runner.Fail
 		if refused.Reason == ssh.Prohibited {
 			hint = "the jump host's sshd needs AllowTcpForwarding yes (or local) for " + via.User
 		}
-		return unreachable(hint, "jump host %s did not connect to %s: %s", via, t.Address(), printable(refused.Message))
+		return unreachableError(hint, "jump host %s did not connect to %s: %s", via, t.Address(),
+			toPrintable(refused.Message))
 	case errors.As(err, &dns):
 		return noConnection("set ansible_host to an address, or correct the name",
 			"the name %q cannot be resolved: %w", t.Host, err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
 		return noConnection("check that the host is up and that no firewall drops the port; -o ConnectTimeout changes the limit",
-			"%s did not answer within %s", t.Address(), limit)
+			"%s did not respond within %s", t.Address(), limit)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return noConnection("check that sshd runs there and that ansible_port is right",
 			"%s refused the connection", t.Address())
@@ -124,14 +124,14 @@ func unconnected(t *openssh.Target, err error, limit time.Duration) *runner.Fail
 	return noConnection("", "connect to %s: %w", t.Address(), err)
 }
 
-// cutOff reports whether an error means that the other side closed the
+// isClosedByPeer reports whether an error means that the other side closed the
 // connection.
-func cutOff(err error) bool {
+func isClosedByPeer(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-// keepAlive asks the other side for a sign of life until the connection ends.
-// It closes a connection that has been silent for too long. Any answer counts.
+// keepAlive sends keepalive requests until the connection ends, and closes a connection that has been silent for too
+// long. Any reply counts.
 func keepAlive(client *ssh.Client, l limits) {
 	ended := make(chan struct{})
 	go func() {

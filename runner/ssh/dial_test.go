@@ -11,11 +11,11 @@ import (
 // ansible_ssh_retries is for a host that cannot be reached, not for one that
 // refuses the login.
 func TestWhatIsTriedAgain(t *testing.T) {
-	d := newDialer(Options{}, nobody(t), defaultLimits())
+	d := newDialer(Options{}, emptyMachine(t), defaultLimits())
 	if t1, err := d.resolver.Resolve(inventory.Connection{Address: "10.0.0.1", Retries: 3}, "db1"); err != nil || t1.Retries != 3 {
 		t.Errorf("%+v, %v", t1, err)
 	}
-	refused, login := noConnection("", "refused"), unreachable("", "no key")
+	refused, login := noConnection("", "refused"), unreachableError("", "no key")
 	for name, c := range map[string]struct {
 		retries int
 		cut     bool
@@ -31,7 +31,7 @@ func TestWhatIsTriedAgain(t *testing.T) {
 		"cancelled, 3 retries": {3, false, errors.New("cancelled"), 1},
 	} {
 		tries := 1
-		for d.again(&openssh.Target{Retries: c.retries}, tries, c.cut, c.err) {
+		for d.shouldRetry(&openssh.Target{Retries: c.retries}, tries, c.cut, c.err) {
 			tries++
 		}
 		if tries != c.tries {

@@ -20,7 +20,7 @@ type Dialer struct {
 	options    Options
 	resolver   openssh.Resolver
 	limits     limits
-	roots      []string // folders on a host that may hold the binary
+	roots      []string // directories on a host that may hold the binary
 	log        *log
 	identities *identities
 	agents     *agents
@@ -46,10 +46,11 @@ func newDialer(o Options, m openssh.Machine, l limits) *Dialer {
 		hostKeys:  map[string]*hostKeys{},
 	}
 	d.resolver = openssh.Resolver{
-		Machine: m, User: o.User, PrivateKey: o.PrivateKey, KnownHosts: o.KnownHostsFiles, Cache: new(openssh.Cache), Warn: d.log.once,
+		Machine: m, User: o.User, PrivateKey: o.PrivateKey, KnownHosts: o.KnownHostsFiles, Cache: new(openssh.Cache),
+		Warn: d.log.printOnce,
 	}
-	d.identities = &identities{warn: d.log.once}
-	d.agents = &agents{warn: d.log.once}
+	d.identities = &identities{warn: d.log.printOnce}
+	d.agents = &agents{warn: d.log.printOnce}
 	d.jumpHosts, d.binaries = &jumpHosts{}, &binaries{}
 	return d
 }
@@ -61,9 +62,8 @@ func (d *Dialer) Close() error {
 	return nil
 }
 
-// Validate checks the options, ~/.ssh/config and the private key without
-// contacting anybody. Its errors are errors of the input (exit code 4). An
-// error in one variable is an [openssh.VariableError].
+// Validate checks the options, ~/.ssh/config and the private key without connecting. Its errors are input errors (exit
+// code 4). An error in one variable is an [openssh.VariableError].
 func (d *Dialer) Validate(c inventory.Connection, name string) error {
 	if c.Local {
 		return nil
@@ -91,12 +91,12 @@ func (d *Dialer) Open(ctx context.Context, c inventory.Connection, name string) 
 	if err != nil {
 		return nil, &runner.FailureError{Kind: runner.KindFailed, Err: err}
 	}
-	release, err := d.forks.take(ctx, "")
+	release, err := d.forks.acquire(ctx, "")
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	conn, err := d.connect(ctx, t)
+	conn, err := d.connectWithRetry(ctx, t)
 	if err != nil {
 		return nil, err
 	}
@@ -118,43 +118,43 @@ func (d *Dialer) hostKeysFor(files []string) *hostKeys {
 	key := strings.Join(files, "\x00")
 	found, ok := d.hostKeys[key]
 	if !ok {
-		found = &hostKeys{files: files, acceptNew: d.options.AcceptNewHostKeys, warn: d.log.once, patience: d.limits.lock}
+		found = &hostKeys{files: files, acceptNew: d.options.AcceptNewHostKeys, warn: d.log.printOnce,
+			lockTimeout: d.limits.lock}
 		d.hostKeys[key] = found
 	}
 	return found
 }
 
-// Options are the options of the command line for connections.
+// Options are the command-line options for connections.
 type Options struct {
 	User              string   // -u: for hosts without ansible_user
 	PrivateKey        string   // --private-key: for hosts without ansible_ssh_private_key_file
 	AcceptNewHostKeys bool     // accept and remember the key of an unknown host; a changed key is still refused
-	KnownHostsFiles   []string // nil: what ~/.ssh/config says, or ~/.ssh/known_hosts and /etc/ssh/ssh_known_hosts
+	KnownHostsFiles   []string // nil: as set in ~/.ssh/config, or ~/.ssh/known_hosts and /etc/ssh/ssh_known_hosts
 	Forks             int      // how many hosts are dialled, or receive the binary, at once; 0: no limit
 
-	// BecomePassword is what sudo gets if it asks, on hosts without ansible_become_password.
+	// BecomePassword is the sudo password for hosts without ansible_become_password.
 	BecomePassword config.Secret
 
-	// Log tells the operator what was ignored, such as a Match block in
-	// ~/.ssh/config or a line of known_hosts that does not parse. It may be nil.
+	// Log reports what was ignored, such as a Match block in ~/.ssh/config or an unparsable line in known_hosts. It may be
+	// nil.
 	Log func(format string, args ...any)
 }
 
-// limits has the limit of every wait. They are fields so that tests can wait
-// for less time.
+// limits holds all timeouts. They are fields so that tests can shorten them.
 type limits struct {
-	dial      time.Duration // until TCP is connected
-	handshake time.Duration // from there until the login
-	keepalive time.Duration // between two requests for a sign of life
-	silence   time.Duration // without an answer, until the connection is closed
-	start     time.Duration // from a command until its first line, sudo included
-	install   time.Duration // the same for the command that unpacks the binary
-	stall     time.Duration // of an upload without progress
-	lock      time.Duration // for the lock of known_hosts
-	retry     time.Duration // before the second try, doubled before each further one
-	retryMost time.Duration // longest wait between two tries
-	retries   int           // tries if the server closes the connection before it has shown its key
-	perServer int           // handshakes at once with one sshd
+	dial         time.Duration // until TCP is connected
+	handshake    time.Duration // from there until the login
+	keepalive    time.Duration // between two keepalive requests
+	silence      time.Duration // without an answer, until the connection is closed
+	start        time.Duration // from a command until its first line, sudo included
+	install      time.Duration // the same for the command that unpacks the binary
+	stall        time.Duration // of an upload without progress
+	lock         time.Duration // for the lock of known_hosts
+	retry        time.Duration // before the second try, doubled before each further one
+	maxRetryWait time.Duration // longest wait between two tries
+	retries      int           // attempts if the server closes the connection before presenting its host key
+	perServer    int           // concurrent handshakes with one sshd
 }
 
 // defaultLimits returns the limits of a real run. perServer is 8 because sshd
@@ -166,7 +166,7 @@ func defaultLimits() limits {
 		keepalive: 15 * time.Second, silence: 45 * time.Second,
 		start: 30 * time.Second, install: 2 * time.Minute, stall: 30 * time.Second,
 		lock:  5 * time.Second, // others hold it for milliseconds
-		retry: 300 * time.Millisecond, retryMost: 10 * time.Second, retries: 4, perServer: 8,
+		retry: 300 * time.Millisecond, maxRetryWait: 10 * time.Second, retries: 4, perServer: 8,
 	}
 }
 
@@ -178,8 +178,8 @@ type slots struct {
 	byID map[string]chan struct{}
 }
 
-// take waits for a slot and returns the function that gives it back.
-func (s *slots) take(ctx context.Context, name string) (func(), error) {
+// acquire waits for a slot and returns the function that releases it.
+func (s *slots) acquire(ctx context.Context, name string) (func(), error) {
 	if s.size <= 0 {
 		return func() {}, nil
 	}
@@ -205,27 +205,27 @@ func (s *slots) take(ctx context.Context, name string) (func(), error) {
 type log struct {
 	write func(format string, args ...any)
 	mu    sync.Mutex
-	said  map[string]bool
+	seen  map[string]bool
 }
 
-func (l *log) once(format string, args ...any) {
+func (l *log) printOnce(format string, args ...any) {
 	if l.write == nil {
 		return
 	}
-	text := printable(fmt.Sprintf(format, args...))
+	text := toPrintable(fmt.Sprintf(format, args...))
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.said[text] {
+	if l.seen[text] {
 		return
 	}
-	if l.said == nil {
-		l.said = map[string]bool{}
+	if l.seen == nil {
+		l.seen = map[string]bool{}
 	}
-	l.said[text] = true
+	l.seen[text] = true
 	l.write("%s", text)
 }
 
-// Connection says how a host is reached.
+// Connection describes how to reach a host.
 //
 // Deprecated: Use inventory.Connection.
 type Connection = inventory.Connection

@@ -130,7 +130,7 @@ func TestKeyThatAnotherRunHasAcceptedCounts(t *testing.T) {
 	wantError(t, openError(t, d, s.connection()), runner.KindUnreachable, ssh.FingerprintSHA256(other.PublicKey()))
 }
 
-func TestLinesThatDoNotParseArePassedOver(t *testing.T) {
+func TestUnparsableLinesAreSkipped(t *testing.T) {
 	s := newServer(t)
 	file := s.known(s.hostKey.PublicKey())
 	good, _ := os.ReadFile(file)
@@ -170,7 +170,7 @@ func TestHostCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.open(s.dialer(func(o *Options, _ *openssh.Machine, _ *limits) { o.KnownHostsFiles = []string{file} }))
-	s.open(s.dialer()) // the plain key is known, so no authority is needed
+	s.open(s.dialer()) // the plain key is known, so no CA is needed
 }
 
 func TestLoginRefused(t *testing.T) {
@@ -180,7 +180,7 @@ func TestLoginRefused(t *testing.T) {
 	connection.PrivateKeyFile = key
 	wantError(t, openError(t, s.dialer(), connection), runner.KindUnreachable, key, ssh.FingerprintSHA256(signer.PublicKey()), "admin@127.0.0.1", "the server accepts publickey")
 	connection.PrivateKeyFile = ""
-	wantError(t, openError(t, s.dialer(), connection), runner.KindUnreachable, "no key was there to offer")
+	wantError(t, openError(t, s.dialer(), connection), runner.KindUnreachable, "no key was available")
 }
 
 func TestPrivateKeys(t *testing.T) {
@@ -327,9 +327,11 @@ func TestHandshakeThatHangs(t *testing.T) {
 		serve func(net.Conn)
 		part  string
 	}{
-		"silent":    {silent, "no SSH handshake within"},
-		"banner":    {func(c net.Conn) { _, _ = io.WriteString(c, "SSH-2.0-x\r\n"); silent(c) }, "no SSH handshake within"},
-		"not SSH":   {func(c net.Conn) { _, _ = io.WriteString(c, "HTTP/1.1 400 Bad Request\r\n\r\n"); c.Close() }, "ended the connection before the handshake"},
+		"silent": {staySilent, "no SSH handshake within"},
+		"banner": {func(c net.Conn) { _, _ = io.WriteString(c, "SSH-2.0-x\r\n"); staySilent(c) },
+			"no SSH handshake within"},
+		"not SSH": {func(c net.Conn) { _, _ = io.WriteString(c, "HTTP/1.1 400 Bad Request\r\n\r\n"); c.Close() },
+			"closed the connection before the handshake"},
 		"cut":       {func(c net.Conn) { c.Close() }, "MaxStartups"},
 		"noise":     {func(c net.Conn) { _, _ = io.Copy(c, endless{}) }, "handshake"},
 		"garbage":   {func(c net.Conn) { _, _ = io.WriteString(c, "SSH-2.0-x\r\n"); _, _ = io.CopyN(c, newReader(), 1<<20) }, "handshake"},
@@ -362,9 +364,9 @@ func TestHandshakeThatHangs(t *testing.T) {
 	}
 }
 
-// silent reads until the client goes. A connection that nobody holds would be closed by the garbage collector, and the client would
-// dial again.
-func silent(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
+// staySilent reads until the client disconnects. Otherwise the garbage collector would close the unreferenced
+// connection, and the client would dial again.
+func staySilent(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
 
 type endless struct{}
 
@@ -474,7 +476,7 @@ func TestSilentConnectionIsClosed(t *testing.T) {
 		l.keepalive, l.silence = 10*time.Millisecond, 3*time.Second // a busy machine answers late
 	})
 	client := s.open(d)
-	stream := start(t, client, workerBinary(t, echoWorker))
+	stream := startWorker(t, client, workerBinary(t, echoWorker))
 	silent.Store(true)
 	_, err := io.Copy(io.Discard, stream)
 	if err == nil {

@@ -10,13 +10,14 @@ import (
 	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
-// nobody returns a machine without any files of OpenSSH.
-func nobody(t *testing.T) openssh.Machine {
+// emptyMachine returns a machine without any files of OpenSSH.
+func emptyMachine(t *testing.T) openssh.Machine {
 	return openssh.Machine{User: "operator", Home: t.TempDir(), SystemConfig: "/nonexistent/ssh_config", SystemKnownHosts: "/nonexistent/known_hosts"}
 }
 
 func TestALocalHostNeedsNoConnection(t *testing.T) {
-	if err := newDialer(Options{}, nobody(t), defaultLimits()).Validate(inventory.Connection{Local: true, CommonArgs: []string{"-b"}}, "db1"); err != nil {
+	if err := newDialer(Options{}, emptyMachine(t), defaultLimits()).Validate(inventory.Connection{Local: true,
+		CommonArgs: []string{"-b"}}, "db1"); err != nil {
 		t.Error(err)
 	}
 }
@@ -34,7 +35,7 @@ func TestErrorsNameTheVariable(t *testing.T) {
 		"--private-key":                {inventory.Connection{}, Options{PrivateKey: missing}},
 	} {
 		c.connection.Address = "10.0.0.1"
-		err := newDialer(c.options, nobody(t), defaultLimits()).Validate(c.connection, "db1")
+		err := newDialer(c.options, emptyMachine(t), defaultLimits()).Validate(c.connection, "db1")
 		var variable *openssh.VariableError
 		if !errors.As(err, &variable) || variable.Variable != want || strings.Contains(err.Error(), "db1") {
 			t.Errorf("%s: %v", want, err)

@@ -3,12 +3,12 @@
 //
 //	dialer := ssh.NewDialer(ssh.Options{Forks: 50})
 //	defer dialer.Close()
-//	if err := dialer.Validate(connection, "db1"); err != nil { ... } // contacts nobody
+//	if err := dialer.Validate(connection, "db1"); err != nil { ... } // does not connect
 //	client, err := dialer.Open(ctx, connection, "db1")
 //	stream, err := client.StartWorker(ctx, self, []string{"worker"})
 //
-// An error of a host is a [runner.FailureError]. It says whether the host
-// counts as unreachable or as failed, and what the operator can do.
+// A host's error is a [runner.FailureError]. It records whether the host counts as unreachable or as failed, and what
+// the operator can do.
 //
 // Package openssh finds out where a host is and which keys to offer. Keys come
 // from files and from the agent, which is never forwarded. Host keys are always

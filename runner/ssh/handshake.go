@@ -17,10 +17,10 @@ import (
 	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
-// login is one handshake. How far it got decides what an error means.
+// login is the state of one handshake. Its progress determines how an error is explained.
 type login struct {
 	target   *openssh.Target
-	offer    *offer
+	offer    *keyOffer
 	keyError atomic.Pointer[error] // of the host key check
 	keySeen  atomic.Bool
 }
@@ -30,13 +30,12 @@ type outcome struct {
 	err    error
 }
 
-// handshake exchanges keys and logs in. The library has no deadline for that,
-// and an agent may wait until somebody touches a security key. The login
-// therefore runs in a goroutine of its own, which is abandoned when the time is
-// over.
-func (d *Dialer) handshake(ctx context.Context, raw net.Conn, t *openssh.Target) (client *ssh.Client, cut bool, err error) {
+// runHandshake exchanges keys and logs in. The library has no deadline for that, and an agent may wait for a touch on a
+// security key. The login therefore runs in its own goroutine, which is abandoned on timeout.
+func (d *Dialer) runHandshake(ctx context.Context, raw net.Conn, t *openssh.Target) (client *ssh.Client, cut bool,
+	err error) {
 	limit := d.limits.handshake
-	if t.Command != "" { // which has yet to connect
+	if t.Command != "" { // the ProxyCommand still has to connect
 		limit += cmp.Or(t.ConnectTimeout, d.limits.dial)
 	}
 	limited, cancel := context.WithTimeout(ctx, limit)
@@ -45,7 +44,7 @@ func (d *Dialer) handshake(ctx context.Context, raw net.Conn, t *openssh.Target)
 	defer stop()
 	l := &login{target: t}
 	done := make(chan outcome, 1)
-	go func() { done <- d.login(l, raw) }()
+	go func() { done <- d.logIn(l, raw) }()
 	var result outcome
 	select {
 	case result = <-done:
@@ -63,28 +62,28 @@ func (d *Dialer) handshake(ctx context.Context, raw net.Conn, t *openssh.Target)
 	case ctx.Err() != nil:
 		return nil, false, context.Cause(ctx)
 	case limited.Err() != nil:
-		return nil, false, l.late(limit)
+		return nil, false, l.timeoutError(limit)
 	}
-	return nil, cutOff(result.err) && !l.keySeen.Load(), l.explain(result.err)
+	return nil, isClosedByPeer(result.err) && !l.keySeen.Load(), l.explainError(result.err)
 }
 
-func (d *Dialer) login(l *login, raw net.Conn) outcome {
+func (d *Dialer) logIn(l *login, raw net.Conn) outcome {
 	var err error
-	if l.offer, err = d.offer(l.target); err != nil {
+	if l.offer, err = d.collectKeys(l.target); err != nil {
 		return outcome{err: err}
 	}
 	keys := d.hostKeysFor(l.target.KnownHosts)
-	ofKeys, err := keys.algorithms(l.target.KeyName)
+	ofKeys, err := keys.keyAlgorithms(l.target.KeyName)
 	if err != nil {
 		return outcome{err: err}
 	}
 	offer := l.offer
 	settings := &ssh.ClientConfig{
-		Config: algorithms(),
-		User:   l.target.User, Auth: offer.methods(l.target), HostKeyAlgorithms: ofKeys,
+		Config: secureAlgorithms(),
+		User:   l.target.User, Auth: offer.authMethods(l.target), HostKeyAlgorithms: ofKeys,
 		HostKeyCallback: func(_ string, remote net.Addr, key ssh.PublicKey) error {
 			l.keySeen.Store(true)
-			err := keys.check(l.target, remote, key)
+			err := keys.checkKey(l.target, remote, key)
 			if err != nil {
 				l.keyError.Store(&err)
 			}
@@ -103,18 +102,18 @@ func (d *Dialer) login(l *login, raw net.Conn) outcome {
 	return outcome{client: ssh.NewClient(conn, channels, requests)}
 }
 
-// late returns the error for a handshake that did not end in time.
-func (l *login) late(limit time.Duration) *runner.FailureError {
+// timeoutError returns the error for a handshake that timed out.
+func (l *login) timeoutError(limit time.Duration) *runner.FailureError {
 	if l.keySeen.Load() {
 		return noConnection("a slow DNS or PAM on the host, or an agent that waits for a confirmation, can be the cause",
-			"%s: the login did not end within %s", l.target, limit)
+			"%s: the login timed out after %s", l.target, limit)
 	}
 	return noConnection("check that it is an SSH server and not overloaded",
 		"%s is connected but sent no SSH handshake within %s", l.target.Address(), limit)
 }
 
-// explain turns an error of the library into one that helps the operator.
-func (l *login) explain(err error) error {
+// explainError turns an error of the library into one that helps the operator.
+func (l *login) explainError(err error) error {
 	var typed *runner.FailureError
 	var old *ssh.AlgorithmNegotiationError
 	if known := l.keyError.Load(); known != nil {
@@ -124,30 +123,30 @@ func (l *login) explain(err error) error {
 	case errors.As(err, &typed):
 		return typed
 	case errors.As(err, &old):
-		return l.oldServer(old)
-	case l.keySeen.Load() && l.offer != nil && !cutOff(err):
-		return l.offer.refused(l.target, err)
+		return l.negotiationError(old)
+	case l.keySeen.Load() && l.offer != nil && !isClosedByPeer(err):
+		return l.offer.refusedError(l.target, err)
 	case l.keySeen.Load():
-		return unreachable("see the host's journal (journalctl -u ssh)", "%s: the host ended the connection during the login", l.target)
-	case cutOff(err):
+		return unreachableError("see the host's log (journalctl -u ssh)",
+			"%s: the host closed the connection during the login", l.target)
+	case isClosedByPeer(err):
 		return noConnection(
 			"sshd drops connections when too many log in at once (MaxStartups) or after failed logins from this address (PerSourcePenalties)",
-			"%s ended the connection before the handshake", l.target.Address())
+			"%s closed the connection before the handshake", l.target.Address())
 	}
-	return noConnection("", "handshake with %s: %w", l.target.Address(), errors.New(printable(fmt.Sprint(err))))
+	return noConnection("", "handshake with %s: %w", l.target.Address(), errors.New(toPrintable(fmt.Sprint(err))))
 }
 
-// algorithms returns the algorithms that the library considers secure, without
+// secureAlgorithms returns the algorithms that the library considers secure, without
 // the MAC that uses SHA-1. By default the library offers insecure ones too.
-func algorithms() ssh.Config {
+func secureAlgorithms() ssh.Config {
 	secure := ssh.SupportedAlgorithms()
 	macs := slices.DeleteFunc(secure.MACs, func(name string) bool { return name == ssh.HMACSHA1 })
 	return ssh.Config{KeyExchanges: secure.KeyExchanges, Ciphers: secure.Ciphers, MACs: macs}
 }
 
-// withoutSHA1 returns a signer that signs with SHA-2 only, or nil if the key
-// cannot. The library would let an RSA key sign with SHA-1 for a server that
-// asks for it, or that does not say what it accepts.
+// withoutSHA1 returns a signer that signs with SHA-2 only, or nil if the key cannot. The library would let an RSA key
+// sign with SHA-1 if the server requests it or does not announce its algorithms.
 func withoutSHA1(signer ssh.Signer) ssh.Signer {
 	kind := signer.PublicKey().Type()
 	if kind != ssh.KeyAlgoRSA && kind != ssh.CertAlgoRSAv01 {
@@ -164,16 +163,16 @@ func withoutSHA1(signer ssh.Signer) ssh.Signer {
 	return limited
 }
 
-// oldServer returns the error for a server that has no algorithm in common with
+// negotiationError returns the error for a server that has no algorithm in common with
 // pgrun.
-func (l *login) oldServer(e *ssh.AlgorithmNegotiationError) *runner.FailureError {
+func (l *login) negotiationError(e *ssh.AlgorithmNegotiationError) *runner.FailureError {
 	offered := slices.DeleteFunc(slices.Clone(e.RequestedAlgorithms), func(name string) bool {
 		return strings.HasPrefix(name, "kex-strict-") || strings.HasPrefix(name, "ext-info-") // not algorithms
 	})
 	return noConnection("update the SSH server, or allow one of these in its sshd_config "+
 		"(KexAlgorithms, Ciphers, MACs, HostKeyAlgorithms)",
 		"%s has no %s that pgrun accepts: it offers %s; pgrun accepts %s", l.target.Address(), kindOf(e.What),
-		printable(strings.Join(offered, ", ")), strings.Join(e.SupportedAlgorithms, ", "))
+		toPrintable(strings.Join(offered, ", ")), strings.Join(e.SupportedAlgorithms, ", "))
 }
 
 // kindOf names the kind of algorithm from the library's description.

@@ -21,20 +21,20 @@ import (
 // hostKeys checks host keys against known_hosts files. The files are read once,
 // and again after another process has added to them.
 type hostKeys struct {
-	files     []string // the first takes new keys
-	acceptNew bool     // remember the key of a host that no file knows
+	files     []string // new keys are added to the first
+	acceptNew bool     // store the keys of unknown hosts
 	warn      func(format string, args ...any)
 
-	patience time.Duration // for the lock of files[0]
+	lockTimeout time.Duration // for locking files[0]
 
 	accepting sync.Mutex // held while a key is added; taken before mu
-	stuck     error      // set when files[0] could not be locked, so that other hosts do not wait too
+	lockErr   error      // set when files[0] could not be locked, so that other hosts do not wait too
 
 	mu       sync.Mutex
 	db       *skeema.HostKeyDB
 	err      error
-	origin   func(file string) string // the file that a name in db's errors stands for
-	accepted map[string]ssh.PublicKey // of this run, by host:port
+	origin   func(file string) string // maps a file name in db's errors to the original file
+	accepted map[string]ssh.PublicKey // keys accepted in this run, by host:port
 	stamp    stamp                    // of files[0]
 }
 
@@ -48,10 +48,9 @@ func (h *hostKeys) load() (*skeema.HostKeyDB, error) {
 	return h.db, h.err
 }
 
-// algorithms returns the host key algorithms to ask for. Those of known keys
-// come first, so that the server shows a key that can be compared. Certificates
-// are asked for only if a certificate authority is known.
-func (h *hostKeys) algorithms(name string) ([]string, error) {
+// keyAlgorithms returns the host key algorithms to request. Algorithms of known keys come first, so that the server
+// presents a key that can be compared. Certificates are requested only if a CA is known.
+func (h *hostKeys) keyAlgorithms(name string) ([]string, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	db, err := h.load()
@@ -75,20 +74,19 @@ func (h *hostKeys) algorithms(name string) ([]string, error) {
 	return list, nil
 }
 
-// check returns nil if the key is the host's. The handshake calls it.
-func (h *hostKeys) check(t *openssh.Target, remote net.Addr, key ssh.PublicKey) error {
-	err := h.compare(t, remote, key)
+// checkKey returns nil if the key belongs to the host. The handshake calls it.
+func (h *hostKeys) checkKey(t *openssh.Target, remote net.Addr, key ssh.PublicKey) error {
+	err := h.compareKey(t, remote, key)
 	if skeema.IsHostUnknown(err) && h.acceptNew {
-		return h.accept(t, remote, key)
+		return h.acceptKey(t, remote, key)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.explain(t, key, err)
+	return h.explainError(t, key, err)
 }
 
-// compare compares a key with the files as they were read last. Its error is
-// that of the database.
-func (h *hostKeys) compare(t *openssh.Target, remote net.Addr, key ssh.PublicKey) error {
+// compareKey compares a key with the files as last read, and returns the database's error.
+func (h *hostKeys) compareKey(t *openssh.Target, remote net.Addr, key ssh.PublicKey) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	db, err := h.load()
@@ -98,20 +96,20 @@ func (h *hostKeys) compare(t *openssh.Target, remote net.Addr, key ssh.PublicKey
 	if known, ok := h.accepted[t.KeyName]; ok && bytes.Equal(known.Marshal(), key.Marshal()) {
 		return nil
 	}
-	return db.HostKeyCallback()(t.KeyName, placeholder(remote), key)
+	return db.HostKeyCallback()(t.KeyName, parsableAddr(remote), key)
 }
 
-// placeholder returns an address that the database can parse. A connection
+// parsableAddr returns an address that the database can parse. A connection
 // through a jump host has none.
-func placeholder(remote net.Addr) net.Addr {
+func parsableAddr(remote net.Addr) net.Addr {
 	if tcp, ok := remote.(*net.TCPAddr); ok {
 		return tcp
 	}
 	return &net.TCPAddr{IP: net.IPv4zero, Port: 22}
 }
 
-// explain turns an error of the database into one that helps the operator.
-func (h *hostKeys) explain(t *openssh.Target, key ssh.PublicKey, err error) error {
+// explainError turns an error of the database into one that helps the operator.
+func (h *hostKeys) explainError(t *openssh.Target, key ssh.PublicKey, err error) error {
 	var keyError *knownhosts.KeyError
 	var revoked *knownhosts.RevokedError
 	var typed *runner.FailureError
@@ -121,29 +119,31 @@ func (h *hostKeys) explain(t *openssh.Target, key ssh.PublicKey, err error) erro
 	case errors.As(err, &typed):
 		return typed
 	case errors.As(err, &revoked):
-		return unreachable("the key must not be used any more: find out why the host still has it",
-			"%s shows a host key that was revoked: %s (%s:%d)", t.KeyName, fingerprint(key), h.origin(revoked.Revoked.Filename), revoked.Revoked.Line)
+		return unreachableError("the key must not be used any more: find out why the host still has it",
+			"%s presents a revoked host key: %s (%s:%d)", t.KeyName, formatFingerprint(key), h.origin(revoked.Revoked.Filename),
+			revoked.Revoked.Line)
 	case errors.As(err, &keyError) && len(keyError.Want) > 0:
 		var known []string
 		for _, want := range keyError.Want {
-			known = append(known, fmt.Sprintf("%s (%s:%d)", fingerprint(want.Key), h.origin(want.Filename), want.Line))
+			known = append(known, fmt.Sprintf("%s (%s:%d)", formatFingerprint(want.Key), h.origin(want.Filename), want.Line))
 		}
-		return unreachable(
+		return unreachableError(
 			fmt.Sprintf("somebody may be intercepting the connection. If the host was reinstalled: compare the fingerprint with the host's own "+
 				"(ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub, there), then ssh-keygen -R '%s' -f %s",
 				skeema.Normalize(t.KeyName), h.origin(keyError.Want[0].Filename)),
-			"the host key of %s has changed: it shows %s, but known is %s", t.KeyName, fingerprint(key), strings.Join(known, ", "))
+			"the host key of %s has changed: it presents %s, but the known key is %s", t.KeyName, formatFingerprint(key),
+			strings.Join(known, ", "))
 	case errors.As(err, &keyError):
 		host, port, _ := net.SplitHostPort(t.KeyName)
-		return unreachable(
+		return unreachableError(
 			fmt.Sprintf("compare the fingerprint with the host's own, then run again with --accept-new-host-keys, or add the key: "+
 				"ssh-keyscan -p %s %s >> %s", port, host, h.files[0]),
-			"the host key of %s is not known: it shows %s", t.KeyName, fingerprint(key))
+			"the host key of %s is not known: it presents %s", t.KeyName, formatFingerprint(key))
 	}
-	return unreachable("", "the host key of %s cannot be checked: %w", t.KeyName, err)
+	return unreachableError("", "the host key of %s cannot be checked: %w", t.KeyName, err)
 }
 
-func fingerprint(key ssh.PublicKey) string {
+func formatFingerprint(key ssh.PublicKey) string {
 	if c, ok := key.(*ssh.Certificate); ok {
 		return "certificate of " + ssh.FingerprintSHA256(c.Key) + " by " + ssh.FingerprintSHA256(c.SignatureKey)
 	}

@@ -39,7 +39,7 @@ func (i *identities) load(path string) *identity {
 	if known, ok := i.files[path]; ok {
 		return known
 	}
-	loaded := i.read(path)
+	loaded := i.readKeyFile(path)
 	if i.files == nil {
 		i.files = map[string]*identity{}
 	}
@@ -47,7 +47,7 @@ func (i *identities) load(path string) *identity {
 	return loaded
 }
 
-func (i *identities) read(path string) *identity {
+func (i *identities) readKeyFile(path string) *identity {
 	id := &identity{path: path}
 	text, err := openssh.ReadFile(path, maxKeySize)
 	if err != nil {
@@ -71,14 +71,14 @@ func (i *identities) read(path string) *identity {
 		return id
 	}
 	id.signers = []ssh.Signer{signer}
-	if certified := i.certified(path, signer); certified != nil {
+	if certified := i.certSigner(path, signer); certified != nil {
 		id.signers = []ssh.Signer{certified, signer}
 	}
 	return id
 }
 
-// certified returns a signer with the certificate beside the key, or nil.
-func (i *identities) certified(path string, signer ssh.Signer) ssh.Signer {
+// certSigner returns a signer with the certificate beside the key, or nil.
+func (i *identities) certSigner(path string, signer ssh.Signer) ssh.Signer {
 	text, err := openssh.ReadFile(path+"-cert.pub", maxKeySize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -110,9 +110,9 @@ func publicBeside(path string) ssh.PublicKey {
 	return public
 }
 
-const agentPatience = 5 * time.Second
+const agentTimeout = 5 * time.Second
 
-// agents asks each agent for its keys once per run.
+// agents queries each SSH agent for its keys once per run.
 type agents struct {
 	mu   sync.Mutex
 	keys map[string][]ssh.Signer
@@ -120,8 +120,8 @@ type agents struct {
 	warn func(format string, args ...any)
 }
 
-// signers returns the agent's keys, or none if it does not answer.
-func (a *agents) signers(socket string) []ssh.Signer {
+// loadSigners returns the agent's keys, or none if the agent does not respond.
+func (a *agents) loadSigners(socket string) []ssh.Signer {
 	if socket == "" {
 		return nil
 	}
@@ -133,7 +133,7 @@ func (a *agents) signers(socket string) []ssh.Signer {
 	if a.keys == nil {
 		a.keys = map[string][]ssh.Signer{}
 	}
-	signers, err := a.ask(socket)
+	signers, err := a.queryAgent(socket)
 	if err != nil {
 		a.warn("ssh agent ignored: %v", err)
 	}
@@ -141,12 +141,12 @@ func (a *agents) signers(socket string) []ssh.Signer {
 	return signers
 }
 
-func (a *agents) ask(socket string) ([]ssh.Signer, error) {
-	conn, err := net.DialTimeout("unix", socket, agentPatience)
+func (a *agents) queryAgent(socket string) ([]ssh.Signer, error) {
+	conn, err := net.DialTimeout("unix", socket, agentTimeout)
 	if err != nil {
 		return nil, err
 	}
-	if err := conn.SetDeadline(time.Now().Add(agentPatience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(agentTimeout)); err != nil {
 		conn.Close()
 		return nil, err
 	}

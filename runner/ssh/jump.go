@@ -30,20 +30,19 @@ type jump struct {
 	err    error
 }
 
-// through returns the connection to the last jump host before a host, or nil if
-// the host is dialled directly. server names the sshd whose limit on logins
-// counts.
-func (d *Dialer) through(ctx context.Context, t *openssh.Target) (client *ssh.Client, server string, err error) {
+// lastJumpHost returns the connection to the last jump host before a host, or nil if the host is dialled directly.
+// server names the sshd whose limit on concurrent logins applies.
+func (d *Dialer) lastJumpHost(ctx context.Context, t *openssh.Target) (client *ssh.Client, server string, err error) {
 	if len(t.Via) == 0 {
 		return nil, t.Address(), nil
 	}
 	last := *t.Via[len(t.Via)-1]
 	last.Via = t.Via[:len(t.Via)-1]
-	var way []string
+	var chain []string
 	for _, hop := range t.Via {
-		way = append(way, hop.String())
+		chain = append(chain, hop.String())
 	}
-	client, err = d.jumpHost(ctx, strings.Join(way, " "), &last)
+	client, err = d.jumpHost(ctx, strings.Join(chain, " "), &last)
 	if err != nil {
 		var typed *runner.FailureError
 		if errors.As(err, &typed) && !strings.HasPrefix(typed.Error(), "jump host") {
@@ -56,8 +55,8 @@ func (d *Dialer) through(ctx context.Context, t *openssh.Target) (client *ssh.Cl
 
 var errJumpEnded = errors.New("the connection to the jump host has ended")
 
-// dialThrough connects through a jump host. x/crypto/ssh never answers a request for a channel that it took
-// while the connection ended, so that end has to end the wait.
+// dialThrough connects through a jump host. x/crypto/ssh never answers a channel request that it accepted while the
+// connection was closing, so the wait is canceled when the connection ends.
 func dialThrough(ctx context.Context, jump *ssh.Client, address string) (net.Conn, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -72,11 +71,11 @@ func dialThrough(ctx context.Context, jump *ssh.Client, address string) (net.Con
 	return conn, err
 }
 
-// jumpHost returns the shared connection, and opens it if there is none. It is
-// opened for all hosts, so the end of one host's context does not stop that.
-func (d *Dialer) jumpHost(ctx context.Context, way string, t *openssh.Target) (*ssh.Client, error) {
-	j := d.jumpHosts.get(way, func(j *jump) {
-		j.client, j.err = d.connect(context.WithoutCancel(ctx), t)
+// jumpHost returns the shared connection, and opens it if there is none. All hosts share it, so canceling one host's
+// context does not abort the dial.
+func (d *Dialer) jumpHost(ctx context.Context, chain string, t *openssh.Target) (*ssh.Client, error) {
+	j := d.jumpHosts.getOrOpen(chain, func(j *jump) {
+		j.client, j.err = d.connectWithRetry(context.WithoutCancel(ctx), t)
 	})
 	select {
 	case <-j.ready:
@@ -86,17 +85,17 @@ func (d *Dialer) jumpHost(ctx context.Context, way string, t *openssh.Target) (*
 	}
 }
 
-func (p *jumpHosts) get(way string, open func(*jump)) *jump {
+func (p *jumpHosts) getOrOpen(chain string, open func(*jump)) *jump {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if found, ok := p.open[way]; ok {
+	if found, ok := p.open[chain]; ok {
 		return found
 	}
 	if p.open == nil {
 		p.open = map[string]*jump{}
 	}
 	j := &jump{ready: make(chan struct{})}
-	p.open[way] = j
+	p.open[chain] = j
 	go func() {
 		open(j)
 		close(j.ready)
@@ -106,18 +105,18 @@ func (p *jumpHosts) get(way string, open func(*jump)) *jump {
 			}
 			_ = j.client.Wait()
 		}
-		p.forget(way, j)
+		p.remove(chain, j)
 	}()
 	return j
 }
 
-// forget removes a connection that has ended, so that the next host opens it
+// remove removes a connection that has ended, so that the next host opens it
 // again.
-func (p *jumpHosts) forget(way string, j *jump) {
+func (p *jumpHosts) remove(chain string, j *jump) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.open[way] == j {
-		delete(p.open, way)
+	if p.open[chain] == j {
+		delete(p.open, chain)
 	}
 }
 
@@ -138,7 +137,7 @@ func (p *jumpHosts) close() {
 			if j.client != nil {
 				j.client.Close()
 			}
-		default: // get closes it once it is open
+		default: // getOrOpen closes it once it is open
 		}
 	}
 }

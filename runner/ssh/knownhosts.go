@@ -24,8 +24,7 @@ const (
 	maxKnownLine  = 60 << 10 // the library cannot read lines over 64 KiB
 )
 
-// readKnownHosts reads the files that exist. origin returns the file that a
-// name in the database's errors stands for.
+// readKnownHosts reads the files that exist. origin maps a file name in the database's errors to the original file.
 func readKnownHosts(files []string, warn func(string, ...any)) (db *skeema.HostKeyDB, origin func(string) string, err error) {
 	var there []string
 	var texts [][]byte
@@ -35,7 +34,7 @@ func readKnownHosts(files []string, warn func(string, ...any)) (db *skeema.HostK
 			continue
 		}
 		if err != nil {
-			return nil, nil, unreachable("make the file readable", "known_hosts: %w", err)
+			return nil, nil, unreachableError("make the file readable", "known_hosts: %w", err)
 		}
 		there, texts = append(there, path), append(texts, text)
 	}
@@ -45,9 +44,8 @@ func readKnownHosts(files []string, warn func(string, ...any)) (db *skeema.HostK
 	return readCleaned(there, texts, warn)
 }
 
-// readCleaned reads copies of the files without the lines that do not parse.
-// The library would reject the whole file, where OpenSSH ignores such a line. A
-// revocation that cannot be read is an error all the same.
+// readCleaned reads copies of the files without their unparsable lines. OpenSSH ignores such lines, but the library
+// would reject the whole file. An unparsable revocation is still an error.
 func readCleaned(files []string, texts [][]byte, warn func(string, ...any)) (*skeema.HostKeyDB, func(string) string, error) {
 	dir, err := os.MkdirTemp("", "pgrun-known-hosts-")
 	if err != nil {
@@ -57,7 +55,7 @@ func readCleaned(files []string, texts [][]byte, warn func(string, ...any)) (*sk
 	origins := map[string]string{}
 	var copies []string
 	for i, path := range files {
-		text, err := cleaned(path, texts[i], warn)
+		text, err := blankInvalidLines(path, texts[i], warn)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -70,14 +68,13 @@ func readCleaned(files []string, texts [][]byte, warn func(string, ...any)) (*sk
 	}
 	db, err := skeema.NewDB(copies...)
 	if err != nil {
-		return nil, nil, unreachable("correct or remove the line", "known_hosts (copies of %v): %w", files, err)
+		return nil, nil, unreachableError("correct or remove the line", "known_hosts (copies of %v): %w", files, err)
 	}
 	return db, func(name string) string { return origins[name] }, nil
 }
 
-// cleaned returns the text with empty lines in place of those that do not
-// parse, so that the others keep their numbers.
-func cleaned(path string, text []byte, warn func(string, ...any)) ([]byte, error) {
+// blankInvalidLines replaces unparsable lines with empty ones, which preserves the line numbers.
+func blankInvalidLines(path string, text []byte, warn func(string, ...any)) ([]byte, error) {
 	lines := bytes.Split(text, []byte("\n"))
 	for i, line := range lines {
 		line = bytes.TrimSpace(line)
@@ -94,10 +91,11 @@ func cleaned(path string, text []byte, warn func(string, ...any)) ([]byte, error
 			continue
 		}
 		if bytes.HasPrefix(line, []byte("@revoked")) {
-			return nil, unreachable("correct or remove the line", "%s:%d: a revocation that does not parse: %w", path, i+1, err)
+			return nil, unreachableError("correct or remove the line", "%s:%d: a revocation that does not parse: %w", path, i+1,
+				err)
 		}
 		lines[i] = nil
-		if foreignKind(err) {
+		if isUnknownKeyType(err) {
 			continue
 		}
 		warn("%s:%d: ignored: %v", path, i+1, err)
@@ -105,10 +103,9 @@ func cleaned(path string, text []byte, warn func(string, ...any)) ([]byte, error
 	return bytes.Join(lines, []byte("\n")), nil
 }
 
-// foreignKind reports whether a line is valid but has a key of a kind that
-// pgrun does not know. Newer versions of OpenSSH write such lines beside the
-// others, so they are not worth a warning.
-func foreignKind(err error) bool {
+// isUnknownKeyType reports whether a line is valid but has a key type that pgrun does not know. Newer versions of
+// OpenSSH write such lines beside the others, so they need no warning.
+func isUnknownKeyType(err error) bool {
 	return strings.Contains(err.Error(), "unknown key algorithm")
 }
 
@@ -123,29 +120,28 @@ func stampOf(path string) stamp {
 	return stamp{size: info.Size(), modified: info.ModTime().UnixNano()}
 }
 
-// accept adds the key of a host that no file knows. It locks the file against
-// other processes and reads it again if one of them has written to it, because
-// another run may have accepted a key for this host. Hosts whose keys are known
-// do not wait for the lock.
-func (h *hostKeys) accept(t *openssh.Target, remote net.Addr, key ssh.PublicKey) error {
-	if err := takesHostKeys(h.files[0]); err != nil {
-		return unreachable("name a file known_hosts in UserKnownHostsFile, or add the key yourself",
+// acceptKey adds the key of an unknown host. It locks the file against other processes and rereads it if it has
+// changed, because another run may have accepted a key for this host. Known hosts do not wait for the lock.
+func (h *hostKeys) acceptKey(t *openssh.Target, remote net.Addr, key ssh.PublicKey) error {
+	if err := checkKnownHostsFile(h.files[0]); err != nil {
+		return unreachableError("name a file known_hosts in UserKnownHostsFile, or add the key yourself",
 			"remember the host key of %s: %w", t.KeyName, err)
 	}
 	h.accepting.Lock()
 	defer h.accepting.Unlock()
-	file, err := h.lock()
+	file, err := h.openLocked()
 	if err != nil {
-		return unreachable("make it writable, or add the key yourself", "remember the host key of %s: %w", t.KeyName, err)
+		return unreachableError("make it writable, or add the key yourself", "remember the host key of %s: %w", t.KeyName,
+			err)
 	}
 	defer file.Close()
-	if err := h.again(t, remote, key); !skeema.IsHostUnknown(err) {
+	if err := h.recheckKey(t, remote, key); !skeema.IsHostUnknown(err) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		return h.explain(t, key, err)
+		return h.explainError(t, key, err)
 	}
 	if err := appendLine(file, skeema.Line([]string{skeema.Normalize(t.KeyName)}, key)); err != nil {
-		return unreachable("", "remember the host key of %s in %s: %w", t.KeyName, h.files[0], err)
+		return unreachableError("", "remember the host key of %s in %s: %w", t.KeyName, h.files[0], err)
 	}
 	h.mu.Lock()
 	h.stamp = stampOf(h.files[0])
@@ -154,28 +150,28 @@ func (h *hostKeys) accept(t *openssh.Target, remote net.Addr, key ssh.PublicKey)
 	}
 	h.accepted[t.KeyName] = key
 	h.mu.Unlock()
-	h.warn("new host key of %s: %s, added to %s", t.KeyName, fingerprint(key), h.files[0])
+	h.warn("new host key of %s: %s, added to %s", t.KeyName, formatFingerprint(key), h.files[0])
 	return nil
 }
 
-// again compares the key with what the file says now.
-func (h *hostKeys) again(t *openssh.Target, remote net.Addr, key ssh.PublicKey) error {
+// recheckKey compares the key with the current content of the file.
+func (h *hostKeys) recheckKey(t *openssh.Target, remote net.Addr, key ssh.PublicKey) error {
 	h.mu.Lock()
 	if stampOf(h.files[0]) != h.stamp {
 		h.db, h.err = nil, nil
 	}
 	h.mu.Unlock()
-	return h.compare(t, remote, key)
+	return h.compareKey(t, remote, key)
 }
 
-// errHeld is the error for a file that another program keeps locked.
-var errHeld = errors.New("another program keeps it locked")
+// errLocked is the error for a file that another program keeps locked.
+var errLocked = errors.New("another program keeps it locked")
 
-// lock opens the first file to read and append, and locks it. After one host
-// could not get the lock, the others fail at once. The caller holds accepting.
-func (h *hostKeys) lock() (*os.File, error) {
-	if h.stuck != nil {
-		return nil, h.stuck
+// openLocked opens the first file for reading and appending, and locks it. Once one host has failed to get the lock,
+// the others fail immediately. The caller must hold h.accepting.
+func (h *hostKeys) openLocked() (*os.File, error) {
+	if h.lockErr != nil {
+		return nil, h.lockErr
 	}
 	path := h.files[0]
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
@@ -185,20 +181,20 @@ func (h *hostKeys) lock() (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := flock(file, h.patience); err != nil {
+	if err := flockWithTimeout(file, h.lockTimeout); err != nil {
 		file.Close()
 		err = fmt.Errorf("lock %s: %w", path, err)
-		if errors.Is(err, errHeld) {
-			h.stuck = err
+		if errors.Is(err, errLocked) {
+			h.lockErr = err
 		}
 		return nil, err
 	}
 	return file, nil
 }
 
-// flock locks a file. It waits for the lock as long as patience says.
-func flock(file *os.File, patience time.Duration) error {
-	for late := time.Now().Add(patience); ; {
+// flockWithTimeout locks a file, waiting at most for the timeout.
+func flockWithTimeout(file *os.File, timeout time.Duration) error {
+	for late := time.Now().Add(timeout); ; {
 		err := unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 		switch {
 		case errors.Is(err, unix.EINTR):
@@ -206,9 +202,9 @@ func flock(file *os.File, patience time.Duration) error {
 		case !errors.Is(err, unix.EWOULDBLOCK):
 			return err
 		case time.Now().After(late):
-			return fmt.Errorf("%w for more than %s", errHeld, patience)
+			return fmt.Errorf("%w for more than %s", errLocked, timeout)
 		}
-		time.Sleep(20 * time.Millisecond) // flock has no wait with a deadline
+		time.Sleep(20 * time.Millisecond) // poll, because flock has no timeout
 	}
 }
 
@@ -234,12 +230,11 @@ func appendLine(file *os.File, line string) error {
 	return file.Sync()
 }
 
-// takesHostKeys returns an error for a file to which host keys must not be
-// added. UserKnownHostsFile can name any file, and in authorized_keys the line
-// would allow a login. The name of the file decides, or what it already holds.
-func takesHostKeys(path string) error {
+// checkKnownHostsFile returns an error for a file that host keys must not be added to, judging by its name or content.
+// UserKnownHostsFile can name any file, and in authorized_keys the new line would allow a login.
+func checkKnownHostsFile(path string) error {
 	resolved, err := filepath.EvalSymlinks(path)
-	if err != nil { // not there yet
+	if err != nil { // the file does not exist yet
 		resolved = path
 	}
 	switch name := filepath.Base(resolved); {
@@ -252,21 +247,21 @@ func takesHostKeys(path string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if !holdsHostKeys(text) {
+	if !hasOnlyHostKeys(text) {
 		return fmt.Errorf("%s is not called known_hosts and holds more than host keys", path)
 	}
 	return nil
 }
 
-// holdsHostKeys reports whether a text has host keys and nothing else.
-func holdsHostKeys(text []byte) bool {
+// hasOnlyHostKeys reports whether text contains host keys and nothing else.
+func hasOnlyHostKeys(text []byte) bool {
 	found := false
 	for line := range bytes.Lines(text) {
 		line = bytes.TrimSpace(line)
 		if len(line) == 0 || line[0] == '#' {
 			continue
 		}
-		if _, _, _, _, _, err := ssh.ParseKnownHosts(line); err != nil && !foreignKind(err) {
+		if _, _, _, _, _, err := ssh.ParseKnownHosts(line); err != nil && !isUnknownKeyType(err) {
 			return false
 		}
 		found = true

@@ -18,7 +18,7 @@ import (
 // inventory or in ~/.ssh/config.
 func TestNewHostKeysComeByTheFlagOnly(t *testing.T) {
 	s := newServer(t)
-	m := nobody(t)
+	m := emptyMachine(t)
 	if err := os.Mkdir(filepath.Join(m.Home, ".ssh"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func TestNewHostKeysGoToKnownHostsOnly(t *testing.T) {
 
 // HostKeyAlias is written to known_hosts, so it must be a name.
 func TestHostKeyAliasIsAName(t *testing.T) {
-	d := newDialer(Options{}, nobody(t), defaultLimits())
+	d := newDialer(Options{}, emptyMachine(t), defaultLimits())
 	for alias, fine := range map[string]bool{
 		"db1": true, "db-1.example.org": true, "10.0.0.1": true, "fd00::1": true,
 		"no-X11-forwarding,command=\"x\"": false, "@revoked": false, "-x": false, "db*": false, "a b": false, "#": false, "|1|x": false,

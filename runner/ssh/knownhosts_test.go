@@ -27,7 +27,8 @@ func TestKnownHostsOfNewerKinds(t *testing.T) {
 	}
 	for line, want := range cases {
 		var warnings []string
-		left, err := cleaned("known_hosts", []byte(line+"\n# end\n"), func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) })
+		left, err := blankInvalidLines("known_hosts", []byte(line+"\n# end\n"),
+			func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) })
 		if err != nil || string(left) != "\n# end\n" {
 			t.Errorf("%s: left %q, %v", line, left, err)
 		}
@@ -37,8 +38,7 @@ func TestKnownHostsOfNewerKinds(t *testing.T) {
 	}
 }
 
-// Hosts whose keys are known do not wait for the lock. A new host fails in
-// time, and says what it waited for.
+// Known hosts do not wait for the lock. A new host times out with an error that names the lock.
 func TestKnownHostsThatAnotherProgramKeepsLocked(t *testing.T) {
 	s, twin := newServer(t), newServer(t)
 	file := s.known(s.hostKey.PublicKey())

@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
-// How long a ProxyCommand has, after the end of its input, until SIGTERM and until SIGKILL.
+// The delays between closing a ProxyCommand's input and sending it SIGTERM and SIGKILL.
 const (
 	proxyTerm = 250 * time.Millisecond
 	proxyKill = 2 * time.Second
@@ -43,7 +43,7 @@ func startProxy(command string) (*proxyConn, error) {
 	c.command = exec.Command(cmp.Or(os.Getenv("SHELL"), "/bin/sh"), "-c", "exec "+command)
 	c.command.Stdin, c.command.Stdout, c.command.Stderr = stdin, stdout, &c.stderr
 	c.command.WaitDelay = proxyTerm // its children may keep stderr open
-	// Ctrl-C must not reach it: steps in flight need the connection to end.
+	// Ctrl-C must not reach it: running steps need the connection in order to finish.
 	c.command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := c.command.Start(); err != nil {
 		return nil, errors.Join(err, from.Close(), to.Close())
@@ -61,27 +61,27 @@ func (c *proxyConn) Close() error {
 		signal := func(s syscall.Signal) { _ = syscall.Kill(-c.command.Process.Pid, s) }
 		defer time.AfterFunc(proxyTerm, func() { signal(syscall.SIGTERM) }).Stop()
 		defer time.AfterFunc(proxyKill, func() { signal(syscall.SIGKILL) }).Stop()
-		_ = c.command.Wait() // explain reports how it ended
+		_ = c.command.Wait() // explainError reports the exit status
 		signal(syscall.SIGTERM)
 	})
 	return nil
 }
 
-// explain adds to the error of a handshake what the command, which has ended, has said. A command
-// that failed would fail again, so it does not count as cut off by a busy sshd.
-func (c *proxyConn) explain(t *openssh.Target, cut bool, err error) (bool, error) {
+// explainError adds the exited command's stderr to a handshake error. A failed command would fail again, so it is not
+// retried like a connection dropped by a busy sshd.
+func (c *proxyConn) explainError(t *openssh.Target, cut bool, err error) (bool, error) {
 	if _, unconnected := errors.AsType[*connectError](err); !unconnected {
 		return cut, err
 	}
-	const hint = "try the command in a shell: it must print the server's SSH-2.0 line, and ask nothing"
-	said := printable(c.stderr.String())
-	if said != "" {
-		said = ": " + said
+	const hint = "try the command in a shell: it must print the server's SSH-2.0 line, and must not prompt"
+	output := toPrintable(c.stderr.String())
+	if output != "" {
+		output = ": " + output
 	}
 	if code := c.command.ProcessState.ExitCode(); cut && code > 0 {
-		return false, noConnection(hint, "ProxyCommand %q ended with exit code %d%s", t.Command, code, said)
+		return false, noConnection(hint, "ProxyCommand %q exited with code %d%s", t.Command, code, output)
 	}
-	return cut, noConnection(hint, "%w, through ProxyCommand %q%s", errors.Unwrap(err), t.Command, said)
+	return cut, noConnection(hint, "%w, through ProxyCommand %q%s", errors.Unwrap(err), t.Command, output)
 }
 
 func (c *proxyConn) SetReadDeadline(t time.Time) error  { return c.from.SetReadDeadline(t) }
@@ -98,7 +98,7 @@ func (c *proxyConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4zero
 func dialProxy(t *openssh.Target) (net.Conn, error) {
 	c, err := startProxy(t.Command)
 	if err != nil {
-		return nil, unreachable("check the variable SHELL", "start ProxyCommand %q: %w", t.Command, err)
+		return nil, unreachableError("check the variable SHELL", "start ProxyCommand %q: %w", t.Command, err)
 	}
 	return c, nil
 }

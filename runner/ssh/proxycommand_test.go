@@ -76,10 +76,11 @@ func TestHostKeyIsCheckedBehindAProxyCommand(t *testing.T) {
 func TestProxyCommandThatFails(t *testing.T) {
 	s := newServer(t)
 	c, ids := byCommand(t, s, `echo "TargetNotConnected: $1" >&2; exit 254`)
-	wantError(t, openError(t, s.dialer(), c), runner.KindUnreachable, "exit code 254: TargetNotConnected: 127.0.0.1")
+	wantError(t, openError(t, s.dialer(), c), runner.KindUnreachable,
+		"exited with code 254: TargetNotConnected: 127.0.0.1")
 	wantReaped(t, ids())
 	c.CommonArgs = []string{"-o", "ProxyCommand=pgrun-no-such-program"}
-	wantError(t, openError(t, s.dialer(), c), runner.KindUnreachable, "exit code 127", "not found")
+	wantError(t, openError(t, s.dialer(), c), runner.KindUnreachable, "exited with code 127", "not found")
 }
 
 func TestProxyCommandThatHangsIsKilled(t *testing.T) {

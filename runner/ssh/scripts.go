@@ -7,25 +7,22 @@ import "strings"
 // shell other than sh would read differently. They answer with a line that
 // begins with a token of the controller.
 
-// installRoots returns the folders that may hold the binary, in the order in
-// which they are tried. Only root can write to them. /usr/local/lib is not
-// among them: on systems that began as an old Debian the group staff can write
-// there.
+// installRoots returns the directories that may hold the binary, in the order in which they are tried. Only root can
+// write to them. /usr/local/lib is excluded, because the group staff can write there on systems upgraded from an old
+// Debian.
 func installRoots() []string {
 	return []string{"/var/lib/pgrun", "/opt/pgrun", "/run/pgrun"}
 }
 
-// safeFunction is a shell function that prints those of its arguments to which
-// anybody but root and the login user can write. It needs $uid. The binary runs
-// as root and receives the secrets of the run, so nobody else may be able to
-// replace it.
+// safeFunction is a shell function that prints those of its arguments that are writable by anyone but root and the
+// login user. It needs $uid. The binary runs as root and receives the secrets of the run, so no other user may be able
+// to replace it.
 const safeFunction = `
 others() { find -L "$@" -maxdepth 0 "(" ! -user 0 ! -user "$uid" -o -perm -020 -o -perm -002 ")" 2>&1; };`
 
-// launchScript returns the script that starts the worker, or answers that the
-// binary is needed. Its arguments are the token, "root" or "user", sudo's options,
-// the folders, and the hashes of the binaries for all platforms. The rest is the
-// worker's argv, to which the script adds the hash and the token.
+// launchScript returns the script that starts the worker, or reports that the binary is missing. Its arguments are the
+// token, "root" or "user", sudo's options, the directories, and the hashes of the binaries for all platforms. The rest
+// is the worker's argv, to which the script adds the hash and the token.
 func launchScript() string {
 	return oneLine(safeFunction + `
 token=$1; as=$2; options=$3; roots=$4; sums=$5; shift 5;
@@ -43,10 +40,9 @@ if [ "$sudo" ] && ! sudo $options -- true; then echo; echo "$token" sudo; exit 0
 echo; echo "$token" need "$(uname -sm)" "$uid"`)
 }
 
-// folderScript returns the script that makes a folder for the upload, which
-// only the login user can enter. It also removes old uploads that were
-// interrupted. Its arguments are the token and how many KiB must fit.
-func folderScript() string {
+// uploadDirScript returns the script that creates an upload directory that only the login user can access. It also
+// removes old, interrupted uploads. Its arguments are the token and the required space in KiB.
+func uploadDirScript() string {
 	return oneLine(`
 token=$1; size=$2; umask 077; tried=;
 find "$HOME" -maxdepth 1 -type d -name ".pgrun-upload.*" -mmin +60 -exec rm -rf {} + 2>/dev/null;
@@ -59,12 +55,10 @@ done;
 echo; echo "$token" failed $tried`)
 }
 
-// installScript returns the script that unpacks the binary, checks it, moves it
-// into place and starts the worker. It also removes the upload and all but the
-// last three binaries. Its arguments are the token, the hash, the folder of the
-// upload, and the folders to try, or "home". The rest is the worker's argv. The
-// binary is synced to disk before it gets its name, so that a power failure
-// cannot leave an empty file under that name.
+// installScript returns the script that unpacks the binary, checks it, moves it into place and starts the worker. It
+// also removes the upload and all but the last three binaries. Its arguments are the token, the hash, the upload
+// directory, and the directories to try, or "home". The rest is the worker's argv. The binary is synced to disk before
+// it is renamed, so that a power failure cannot leave an empty file under its final name.
 func installScript() string {
 	return oneLine(safeFunction + `
 token=$1; sum=$2; upload=$3; roots=$4; shift 4; umask 022; tried=; bin=; home=; uid=$(id -u);

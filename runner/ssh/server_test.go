@@ -26,15 +26,14 @@ import (
 	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
-// server is an sshd in this process. It really runs commands. The PATH begins
-// with a folder for programs of the test.
+// server is an in-process sshd that really runs commands. Its PATH starts with a directory for the test's programs.
 type server struct {
 	t         *testing.T
 	listener  net.Listener
 	config    *ssh.ServerConfig
 	hostKey   ssh.Signer
 	login     string // the private key file that may log in
-	bin       string // the first folder of the PATH
+	bin       string // the first directory of the PATH
 	home      string
 	noSFTP    bool
 	stuckSFTP bool
@@ -110,7 +109,7 @@ func newServer(t *testing.T) *server {
 	return s
 }
 
-// program adds a script to the first folder of the PATH.
+// program adds a script to the first directory of the PATH.
 func (s *server) program(name, body string) {
 	s.t.Helper()
 	if err := os.WriteFile(filepath.Join(s.bin, name), []byte("#!/bin/sh\n"+body+"\n"), 0o755); err != nil {

@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// boundSilence lets the kernel end a connection whose data is not acknowledged.
+// setUserTimeout lets the kernel end a connection whose data is not acknowledged.
 // Otherwise a write to a host that has vanished blocks for a quarter of an
 // hour.
-func boundSilence(limit time.Duration) func(network, address string, c syscall.RawConn) error {
+func setUserTimeout(limit time.Duration) func(network, address string, c syscall.RawConn) error {
 	return func(_, _ string, c syscall.RawConn) error {
 		var set error
 		if err := c.Control(func(fd uintptr) {

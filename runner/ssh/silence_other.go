@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// boundSilence has no counterpart here: the keepalive closes the connection.
-func boundSilence(time.Duration) func(network, address string, c syscall.RawConn) error { return nil }
+// setUserTimeout does nothing on this platform: the keepalive closes the connection.
+func setUserTimeout(time.Duration) func(network, address string, c syscall.RawConn) error { return nil }

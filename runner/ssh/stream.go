@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	maxNoise = 64 << 10 // bytes before the first line of the worker
-	maxTail  = 8 << 10  // bytes of the standard error that are kept
+	maxLoginOutput = 64 << 10 // bytes before the first line of the worker
+	maxTail        = 8 << 10  // bytes of the standard error that are kept
 )
 
 // Stream is the standard input and output of a running command. The end of its
@@ -47,8 +47,7 @@ func (s *Stream) Read(p []byte) (int, error) { return s.out.Read(p) }
 // Write writes to the command's input.
 func (s *Stream) Write(p []byte) (int, error) { return s.in.Write(p) }
 
-// CloseWrite ends the command's input. A worker then finishes its step, frees
-// the lock and exits.
+// CloseWrite closes the command's input. A worker then finishes its step, releases the lock and exits.
 func (s *Stream) CloseWrite() error { return s.in.Close() }
 
 // Close closes the channel, even if the command has not ended.
@@ -61,14 +60,14 @@ func (s *Stream) Close() error {
 
 // Stderr returns the last 8 KiB of the command's standard error, without
 // control characters.
-func (s *Stream) Stderr() string { return printable(s.errors.String()) }
+func (s *Stream) Stderr() string { return toPrintable(s.errors.String()) }
 
 // Wait waits for the command to end. Read all of its output first. An exit code
 // other than 0 is a [golang.org/x/crypto/ssh.ExitError].
 func (s *Stream) Wait() error { return s.session.Wait() }
 
-// end waits for the command and returns its exit code, or -1 if there is none.
-func (s *Stream) end() int {
+// waitExitCode waits for the command and returns its exit code, or -1 if there is none.
+func (s *Stream) waitExitCode() int {
 	_, _ = io.Copy(io.Discard, s.out)
 	var exit *ssh.ExitError
 	switch err := s.Wait(); {
@@ -80,12 +79,11 @@ func (s *Stream) end() int {
 	return -1
 }
 
-// answer reads lines until one contains the token. If the line begins with the
-// token and has more text, that text is the answer. Everything before is output
-// of the login, and is returned as noise if there is no token.
-func (s *Stream) answer(token string) (string, *noise) {
-	output := &noise{last: tail{limit: maxShown}}
-	for output.read < maxNoise {
+// readAnswer reads lines until one contains the token. If the line starts with the token and has more text, that text
+// is the answer. Earlier lines are login output, which is returned if the token never appears.
+func (s *Stream) readAnswer(token string) (string, *loginOutput) {
+	output := &loginOutput{last: tail{limit: maxShown}}
+	for output.read < maxLoginOutput {
 		line, err := s.out.ReadSlice('\n')
 		output.read += len(line)
 		_, _ = output.last.Write(line)
@@ -94,7 +92,7 @@ func (s *Stream) answer(token string) (string, *noise) {
 			return "", output
 		}
 		if rest, ok := strings.CutPrefix(string(line), token+" "); ok {
-			return printable(rest), nil
+			return toPrintable(rest), nil
 		}
 		if err == nil && strings.HasSuffix(strings.TrimRight(output.last.String(), "\r\n"), token) {
 			return "", nil
@@ -103,8 +101,8 @@ func (s *Stream) answer(token string) (string, *noise) {
 	return "", output
 }
 
-// noise is what came instead of an answer.
-type noise struct {
+// loginOutput is the output that arrived instead of an answer.
+type loginOutput struct {
 	read int
 	last tail
 	err  error // nil if there was too much output
@@ -112,12 +110,12 @@ type noise struct {
 
 const maxShown = 2 << 10
 
-func (n *noise) String() string {
+func (n *loginOutput) String() string {
 	last := n.last.String()
 	if last == "" {
 		return "it wrote nothing"
 	}
-	return fmt.Sprintf("it wrote %d bytes, at the end: %s", n.read, printable(last))
+	return fmt.Sprintf("it wrote %d bytes, at the end: %s", n.read, toPrintable(last))
 }
 
 // tail keeps the end of what is written to it.
@@ -135,7 +133,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// dropThrough forgets a marker and all before it. It reports whether there was one.
+// dropThrough discards everything up to and including a marker, and reports whether the marker was found.
 func (t *tail) dropThrough(marker string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// sudoOptions returns the options of sudo for the command that has this token.
-// Only sudo turns %% into %, so an echo of the command line is no prompt.
+// sudoOptions returns the sudo options for the command with this token. Only sudo turns %% into %, so an echoed command
+// line is not mistaken for the prompt.
 func (c *Client) sudoOptions(token string) []string {
 	if !c.password.IsSet() {
 		return []string{"-n"}
@@ -38,7 +38,7 @@ func (p *prompter) Write(b []byte) (int, error) {
 	_, _ = p.stream.errors.Write(b) // never fails
 	for !p.over && p.stream.errors.dropThrough(p.prompt) {
 		p.prompts++
-		// If these fail, the command has ended, and its reader says why.
+		// These fail only if the command has exited, which its reader reports.
 		if p.prompts == 1 {
 			_, _ = io.WriteString(p.stream, p.password.Reveal()+"\n")
 			continue
@@ -49,9 +49,9 @@ func (p *prompter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// end stops answering, and reports whether sudo has rejected the password. With
-// passwd_tries=1 it does not ask again.
-func (p *prompter) end() (rejected bool) {
+// finish stops answering prompts, and reports whether sudo rejected the password. With passwd_tries=1, sudo does not
+// prompt a second time.
+func (p *prompter) finish() (rejected bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.over = true
@@ -64,29 +64,29 @@ func (c *Client) checkPassword() error {
 		return wrongPassword()
 	}
 	if strings.ContainsAny(c.password.Reveal(), "\r\n") {
-		return failed("correct ansible_become_password or the file of --become-password-file",
+		return failedError("correct ansible_become_password or the file of --become-password-file",
 			"the password for sudo has several lines, and sudo reads one")
 	}
 	return nil
 }
 
-// wrongPassword does not name the host, so that a report says it once for all.
+// wrongPassword does not name the host, so that the report merges the error for all hosts.
 func wrongPassword() *runner.FailureError {
-	return failed("give the login user's password with -K or --become-password-file; "+
+	return failedError("give the login user's password with -K or --become-password-file; "+
 		"ansible_become_password overrides both", "sudo: incorrect password; it was tried once")
 }
 
 // sudoError marks that sudo does not let the login user become root.
 type sudoError struct{ error }
 
-func withoutSudo(err error) bool {
+func isSudoError(err error) bool {
 	var refusal sudoError
 	return errors.As(err, &refusal)
 }
 
-// aboutSudo reports whether sudo refused. In any language most of its messages
-// begin with its name. The others have words of their own.
-func aboutSudo(stderr string) bool {
+// isSudoMessage reports whether stderr contains a refusal from sudo. In any locale most of its messages start with
+// "sudo"; the rest are matched by keyword.
+func isSudoMessage(stderr string) bool {
 	for _, line := range strings.Split(stderr, "\n") {
 		if strings.HasPrefix(line, "sudo") || strings.Contains(line, "sudo: not found") ||
 			strings.Contains(line, "sudoers") || strings.Contains(line, "is not allowed to execute") {
@@ -96,7 +96,7 @@ func aboutSudo(stderr string) bool {
 	return false
 }
 
-func (c *Client) noSudo(stderr string) *runner.FailureError {
+func (c *Client) explainSudoError(stderr string) *runner.FailureError {
 	const ask = "add -K (--ask-become-pass) or --become-password-file, or set ansible_become_password"
 	user := c.target.User
 	hint := fmt.Sprintf("pgrun needs root there: log in as root, or give %s a rule such as "+
@@ -107,15 +107,15 @@ func (c *Client) noSudo(stderr string) *runner.FailureError {
 		what = fmt.Errorf("%s: sudo is not installed: %s", c.target, stderr)
 		hint = fmt.Sprintf("log in as root, or install sudo and give %s a rule", user)
 	case strings.Contains(stderr, "password is required"), strings.Contains(stderr, "authentication is required"):
-		what = errors.New("sudo wants a password, and none was given") // the same for all hosts
+		what = errors.New("sudo requires a password, and none was given") // the same for all hosts
 		hint = ask + "; or give the login user a rule with NOPASSWD in /etc/sudoers.d"
 	case strings.Contains(stderr, "must have a tty"):
-		what = fmt.Errorf("%s: sudo wants a terminal (requiretty), and pgrun uses none: %s", c.target, stderr)
+		what = fmt.Errorf("%s: sudo requires a terminal (requiretty), and pgrun uses none: %s", c.target, stderr)
 		hint = fmt.Sprintf("add the line \"Defaults:%s !requiretty\" at the end of /etc/sudoers, with visudo", user)
 	case strings.Contains(stderr, "sudoers"), strings.Contains(stderr, "not allowed"):
 		what = fmt.Errorf("%s: sudo refused: %s", c.target, stderr)
-	case !c.password.IsSet(): // sudo may speak another language
-		hint += "; if sudo wants a password, " + ask
+	case !c.password.IsSet(): // sudo's messages may be in another language
+		hint += "; if sudo requires a password, " + ask
 	}
 	return &runner.FailureError{Kind: runner.KindFailed, Hint: hint, Err: sudoError{what}}
 }

@@ -13,7 +13,7 @@ import (
 
 const sudoPassword = `it's $HOME \ and more`
 
-// askingSudo lectures, and asks up to three times. It notes each try in ~/tries.
+// askingSudo prints the lecture and prompts up to three times. It records each try in ~/tries.
 const askingSudo = `
 if [ "$1" = -n ]; then echo "sudo: a password is required" >&2; exit 1; fi
 prompt=$(echo "$3" | sed s/%%/%/); shift 4
@@ -51,10 +51,10 @@ func TestPasswordReachesOnlySudo(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := serverWithSudo(t, script)
 			client, binary := s.open(s.dialer(withPassword(sudoPassword))), workerBinary(t, echoWorker)
-			talk(t, start(t, client, binary))
+			echoAndClose(t, startWorker(t, client, binary))
 			before := len(s.commands())
-			stream := start(t, client, binary)
-			talk(t, stream)
+			stream := startWorker(t, client, binary)
+			echoAndClose(t, stream)
 			if n := len(s.commands()) - before; n != 1 {
 				t.Errorf("a cached worker took %d commands, want 1", n)
 			}
@@ -82,14 +82,14 @@ func TestWrongPasswordIsTriedOnce(t *testing.T) {
 			s := serverWithSudo(t, `shift 4; exec "$@"`)
 			d, binary := s.dialer(withPassword("wrong")), workerBinary(t, echoWorker)
 			if c.cached {
-				talk(t, start(t, s.open(d), binary))
+				echoAndClose(t, startWorker(t, s.open(d), binary))
 			}
 			s.program("sudo", c.script)
 			for range 2 { // as status --watch does
 				_, err := s.open(d).StartWorker(t.Context(), binary, []string{"worker"})
-				said := wantError(t, err, runner.KindFailed, "incorrect password", "-K")
-				if strings.Contains(said.Error(), "127.") {
-					t.Errorf("it cannot be said once for all hosts: %v", said)
+				output := wantError(t, err, runner.KindFailed, "incorrect password", "-K")
+				if strings.Contains(output.Error(), "127.") {
+					t.Errorf("it cannot be said once for all hosts: %v", output)
 				}
 			}
 			if tries, _ := os.ReadFile(filepath.Join(s.home, "tries")); string(tries) != "try\n" {
@@ -127,7 +127,7 @@ func TestWhichPasswordCounts(t *testing.T) {
 				wantError(t, err, runner.KindFailed, c.failure)
 				return
 			}
-			if hello := talk(t, start(t, client, binary)); !strings.Contains(hello, d.roots[0]) {
+			if hello := echoAndClose(t, startWorker(t, client, binary)); !strings.Contains(hello, d.roots[0]) {
 				t.Errorf("not started through sudo: %s", hello)
 			}
 		})

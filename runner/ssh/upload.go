@@ -12,9 +12,9 @@ import (
 	"github.com/pkg/sftp"
 )
 
-// upload writes a file as the login user. It fails when no data moves for a
+// uploadFile writes a file as the login user. It fails when no data moves for a
 // while. A slow connection has no other limit.
-func (c *Client) upload(ctx context.Context, content []byte, path string) error {
+func (c *Client) uploadFile(ctx context.Context, content []byte, path string) error {
 	stalled, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watch := &progress{reader: bytes.NewReader(content), limit: c.dialer.limits.stall}
@@ -31,14 +31,16 @@ func (c *Client) upload(ctx context.Context, content []byte, path string) error 
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.Is(context.Cause(stalled), errStalled):
-		return unreachable("the host's disk or the network may be blocked",
+		return unreachableError("the host's disk or the network may be blocked",
 			"%s: the upload of the worker made no progress for %s", c.target, watch.limit)
 	case err == nil:
 		return nil
 	case strings.Contains(strings.ToLower(err.Error()), "no space"), strings.Contains(err.Error(), "uota"):
-		return failed("free some space there", "%s: upload the worker to %s: %s", c.target, path, printable(err.Error()))
+		return failedError("free some space there", "%s: upload the worker to %s: %s", c.target, path,
+			toPrintable(err.Error()))
 	}
-	return failed("is there space left in that folder?", "%s: upload the worker to %s: %s", c.target, path, printable(err.Error()))
+	return failedError("check the free space in that directory", "%s: upload the worker to %s: %s", c.target, path,
+		toPrintable(err.Error()))
 }
 
 var (
@@ -50,7 +52,7 @@ var (
 // every 32 KiB would cost a round trip.
 func (c *Client) uploadSFTP(content io.Reader, path string) error {
 	client, err := whileConnected(c.conn.Wait, func() (*sftp.Client, error) {
-		return sftp.NewClient(c.conn, sftp.UseConcurrentWrites(true), sftp.MaxConcurrentRequestsPerFile(mostInFlight))
+		return sftp.NewClient(c.conn, sftp.UseConcurrentWrites(true), sftp.MaxConcurrentRequestsPerFile(maxInFlight))
 	})
 	if err != nil {
 		return fmt.Errorf("%w: %w", errNoSFTP, err)
@@ -68,17 +70,17 @@ func (c *Client) uploadSFTP(content io.Reader, path string) error {
 	return file.Close()
 }
 
-const mostInFlight = 64 // packets of 32 KiB: the window of OpenSSH
+const maxInFlight = 64 // packets of 32 KiB: the window of OpenSSH
 
-// inFlight returns how many packets keep a link of 64 MB/s busy. With more, a near sshd spends half a second on
-// growing its buffers.
+// inFlight returns how many packets keep a 64 MB/s link busy. With more, a nearby sshd spends half a second growing its
+// buffers.
 func inFlight(roundTrip time.Duration) int {
-	return min(max(int(2*roundTrip/time.Millisecond), 8), mostInFlight)
+	return min(max(int(2*roundTrip/time.Millisecond), 8), maxInFlight)
 }
 
 // uploadExec is for hosts whose sshd has no SFTP.
 func (c *Client) uploadExec(ctx context.Context, content io.Reader, path string) error {
-	stream, err := c.run(ctx, "sh", "-c", `umask 077; cat >"$1"`, "pgrun", path)
+	stream, err := c.startCommand(ctx, "sh", "-c", `umask 077; cat >"$1"`, "pgrun", path)
 	if err != nil {
 		return err
 	}
@@ -89,8 +91,8 @@ func (c *Client) uploadExec(ctx context.Context, content io.Reader, path string)
 	if err := stream.CloseWrite(); err != nil {
 		return err
 	}
-	if exit := stream.end(); exit != 0 {
-		return fmt.Errorf("cat ended with exit code %d: %s", exit, stream.Stderr())
+	if exit := stream.waitExitCode(); exit != 0 {
+		return fmt.Errorf("cat exited with code %d: %s", exit, stream.Stderr())
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func (p *delay) pass(to io.WriteCloser, from io.Reader, flights *atomic.Int32) {
 func TestRoundTrips(t *testing.T) {
 	s := newServer(t)
 	d, binary := s.dialer(), workerBinary(t, echoWorker)
-	talk(t, start(t, s.open(d), binary))
+	echoAndClose(t, startWorker(t, s.open(d), binary))
 	best := int32(100)
 	for try := 0; try < 5 && best > 10; try++ {
 		best = min(best, roundTrips(t, s, d.roots, binary))
@@ -106,7 +106,7 @@ func roundTrips(t *testing.T, s *server, roots []string, binary Binary) int32 {
 	}
 	defer client.Close()
 	login := proxy.flights.Load() + 1 // TCP
-	defer start(t, client, binary).Close()
+	defer startWorker(t, client, binary).Close()
 	total := proxy.flights.Load() + 1
 	t.Logf("%d round trips to log in, %d to the worker's first line", login, total)
 	return total

@@ -17,8 +17,8 @@ import (
 	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
-// talk sends a line to an echoing worker and then ends the worker.
-func talk(t *testing.T, stream *Stream) (hello string) {
+// echoAndClose sends a line to an echoing worker and then ends the worker.
+func echoAndClose(t *testing.T, stream *Stream) (hello string) {
 	t.Helper()
 	lines := bufio.NewScanner(stream)
 	lines.Scan()
@@ -41,7 +41,7 @@ func talk(t *testing.T, stream *Stream) (hello string) {
 	return hello
 }
 
-func start(t *testing.T, c *Client, b Binary, argv ...string) *Stream {
+func startWorker(t *testing.T, c *Client, b Binary, argv ...string) *Stream {
 	t.Helper()
 	stream, err := c.StartWorker(context.Background(), b, append([]string{"worker"}, argv...))
 	if err != nil {
@@ -51,14 +51,14 @@ func start(t *testing.T, c *Client, b Binary, argv ...string) *Stream {
 	return stream
 }
 
-func TestWorkerIsBroughtOnceAndThenCached(t *testing.T) {
+func TestWorkerIsUploadedOnceAndThenCached(t *testing.T) {
 	s := newServer(t)
 	d := s.dialer()
 	binary := workerBinary(t, echoWorker+strings.Repeat("# padding\n", 200_000))
 	client := s.open(d)
 
-	hello := talk(t, start(t, client, binary))
-	hash, err := d.binaries.hashes(binaryOf{"linux/amd64": binary["linux/amd64"]})
+	hello := echoAndClose(t, startWorker(t, client, binary))
+	hash, err := d.binaries.allHashes(binaryOf{"linux/amd64": binary["linux/amd64"]})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestWorkerIsBroughtOnceAndThenCached(t *testing.T) {
 		t.Errorf("the binary: %v, %v", info, err)
 	}
 	before := len(s.commands())
-	if again := talk(t, start(t, client, binary)); again != hello {
+	if again := echoAndClose(t, startWorker(t, client, binary)); again != hello {
 		t.Errorf("second start: %q", again)
 	}
 	if n := len(s.commands()) - before; n != 1 {
@@ -81,16 +81,16 @@ func TestWorkerIsBroughtOnceAndThenCached(t *testing.T) {
 }
 
 // nothingLeft checks that uploads and unfinished files are gone.
-func nothingLeft(t *testing.T, folders ...string) {
+func nothingLeft(t *testing.T, dirs ...string) {
 	t.Helper()
-	for _, folder := range folders {
-		entries, err := os.ReadDir(folder)
+	for _, dir := range dirs {
+		entries, err := os.ReadDir(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, e := range entries {
 			if strings.HasPrefix(e.Name(), ".pgrun-upload") || strings.HasPrefix(e.Name(), ".new") {
-				t.Errorf("left over: %s/%s", folder, e.Name())
+				t.Errorf("left over: %s/%s", dir, e.Name())
 			}
 		}
 	}
@@ -100,7 +100,7 @@ func TestHostileArgumentsArriveAsTheyAre(t *testing.T) {
 	s := newServer(t)
 	binary := workerBinary(t, "#!/bin/sh\nfor last; do :; done\necho \"$last\"\nprintf '%s\\0' \"$@\"\n")
 	argv := []string{"$(touch /tmp/pwned)", "it's", "a\nb", `back\slash`, "-n", "`id`", "!x", "*", ""}
-	stream := start(t, s.open(s.dialer()), binary, argv...)
+	stream := startWorker(t, s.open(s.dialer()), binary, argv...)
 	text, err := io.ReadAll(stream)
 	if err != nil {
 		t.Fatal(err)
@@ -115,7 +115,7 @@ func TestNoiseOfALogin(t *testing.T) {
 	s := newServer(t)
 	d, binary := s.dialer(), workerBinary(t, echoWorker)
 	client := s.open(d)
-	talk(t, start(t, client, binary))
+	echoAndClose(t, startWorker(t, client, binary))
 	noise := strings.Repeat("Welcome to this system! ", 1000) // no end of line
 	s.set(func() {
 		s.exec = func(line string, c ssh.Channel) uint32 {
@@ -123,7 +123,7 @@ func TestNoiseOfALogin(t *testing.T) {
 			return s.shell(line, c)
 		}
 	})
-	talk(t, start(t, client, binary))
+	echoAndClose(t, startWorker(t, client, binary))
 
 	noise = strings.Repeat("x", 70<<10)
 	_, err := client.StartWorker(context.Background(), binary, []string{"worker"})
@@ -151,14 +151,15 @@ func wantError(t *testing.T, err error, kind string, parts ...string) *runner.Fa
 
 func TestSudoRefused(t *testing.T) {
 	cases := map[string]struct{ script, part, hint string }{
-		"password":       {`echo "sudo: a password is required" >&2; exit 1`, "wants a password", "NOPASSWD"},
-		"rust":           {`echo "sudo: interactive authentication is required" >&2; exit 1`, "wants a password", "NOPASSWD"},
+		"password": {`echo "sudo: a password is required" >&2; exit 1`, "requires a password", "NOPASSWD"},
+		"rust": {`echo "sudo: interactive authentication is required" >&2; exit 1`, "requires a password",
+			"NOPASSWD"},
 		"not in sudoers": {`echo "admin is not in the sudoers file." >&2; exit 1`, "sudo refused", "admin ALL=(ALL)"},
 		"other language": {`echo "sudo: il est nécessaire de saisir un mot de passe" >&2; exit 1`, "mot de passe", "NOPASSWD"},
 		"no such":        {`echo "sh: 1: exec: sudo: not found" >&2; exit 127`, "not installed", "install sudo"},
 		"requiretty": {
 			`echo "sudo: sorry, you must have a tty to run sudo" >&2; exit 1`,
-			"wants a terminal", "Defaults:admin !requiretty",
+			"requires a terminal", "Defaults:admin !requiretty",
 		},
 	}
 	for name, c := range cases {
@@ -174,7 +175,7 @@ func TestSudoRefused(t *testing.T) {
 			}
 			// The same with the binary in place.
 			s.program("sudo", `shift 2; exec "$@"`)
-			talk(t, start(t, client, binary))
+			echoAndClose(t, startWorker(t, client, binary))
 			s.program("sudo", c.script)
 			_, err = client.StartWorker(context.Background(), binary, []string{"worker"})
 			wantError(t, err, runner.KindFailed, c.part, c.hint)
@@ -195,7 +196,7 @@ func TestWithoutBecome(t *testing.T) {
 	}
 	defer client.Close()
 	for range 2 {
-		if hello := talk(t, start(t, client, binary)); !strings.Contains(hello, s.home+"/.cache/pgrun/bin/") {
+		if hello := echoAndClose(t, startWorker(t, client, binary)); !strings.Contains(hello, s.home+"/.cache/pgrun/bin/") {
 			t.Errorf("runs from %q", hello)
 		}
 	}
@@ -205,7 +206,7 @@ func TestRootNeedsNoSudo(t *testing.T) {
 	s := newServer(t)
 	s.program("id", "echo 0")
 	s.program("sudo", "exit 1")
-	talk(t, start(t, s.open(s.dialer()), workerBinary(t, echoWorker)))
+	echoAndClose(t, startWorker(t, s.open(s.dialer()), workerBinary(t, echoWorker)))
 }
 
 func TestPlatforms(t *testing.T) {
@@ -220,17 +221,17 @@ func TestPlatforms(t *testing.T) {
 	_, err = client.StartWorker(context.Background(), binary, []string{"worker"})
 	wantError(t, err, runner.KindFailed, "no binary for linux/arm64")
 	s.program("uname", "echo Linux x86_64")
-	talk(t, start(t, client, binary))
+	echoAndClose(t, startWorker(t, client, binary))
 }
 
 func TestUploadWithoutSFTP(t *testing.T) {
 	s := newServer(t)
 	s.set(func() { s.noSFTP = true })
-	talk(t, start(t, s.open(s.dialer()), workerBinary(t, echoWorker)))
+	echoAndClose(t, startWorker(t, s.open(s.dialer()), workerBinary(t, echoWorker)))
 	nothingLeft(t, s.home)
 }
 
-func TestUploadThatStandsStill(t *testing.T) {
+func TestStalledUpload(t *testing.T) {
 	s := newServer(t)
 	s.set(func() { s.stuckSFTP = true })
 	d := s.dialer(func(_ *Options, _ *openssh.Machine, l *limits) { l.stall = 200 * time.Millisecond })
@@ -257,13 +258,13 @@ func TestDamagedUploadIsRefused(t *testing.T) {
 	nothingLeft(t, s.home)
 }
 
-func TestNextFolderIsTried(t *testing.T) {
+func TestNextDirectoryIsTried(t *testing.T) {
 	s := newServer(t)
 	d, binary := s.dialer(), workerBinary(t, echoWorker)
-	if err := os.WriteFile(d.roots[0], nil, 0o600); err != nil { // a file where a folder should be
+	if err := os.WriteFile(d.roots[0], nil, 0o600); err != nil { // a file where a directory should be
 		t.Fatal(err)
 	}
-	if hello := talk(t, start(t, s.open(d), binary)); !strings.Contains(hello, d.roots[1]) {
+	if hello := echoAndClose(t, startWorker(t, s.open(d), binary)); !strings.Contains(hello, d.roots[1]) {
 		t.Errorf("runs from %q", hello)
 	}
 }
@@ -271,8 +272,8 @@ func TestNextFolderIsTried(t *testing.T) {
 func TestUploadsThatWereCutOffAreRemoved(t *testing.T) {
 	s := newServer(t)
 	left, fresh := filepath.Join(s.home, ".pgrun-upload.cut"), filepath.Join(s.home, ".pgrun-upload.other-run")
-	for _, folder := range []string{left, fresh} {
-		if err := os.MkdirAll(filepath.Join(folder, "below"), 0o700); err != nil {
+	for _, dir := range []string{left, fresh} {
+		if err := os.MkdirAll(filepath.Join(dir, "below"), 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -280,7 +281,7 @@ func TestUploadsThatWereCutOffAreRemoved(t *testing.T) {
 	if err := os.Chtimes(left, before, before); err != nil {
 		t.Fatal(err)
 	}
-	talk(t, start(t, s.open(s.dialer()), workerBinary(t, echoWorker)))
+	echoAndClose(t, startWorker(t, s.open(s.dialer()), workerBinary(t, echoWorker)))
 	if _, err := os.Stat(left); err == nil {
 		t.Error("an upload that was cut off is still there")
 	}
@@ -304,8 +305,8 @@ func TestLastThreeBinariesStay(t *testing.T) {
 	bin := filepath.Join(d.roots[0], "bin")
 	for i := range 5 {
 		binary := workerBinary(t, echoWorker+strings.Repeat("#\n", i))
-		talk(t, start(t, client, binary))
-		hash, err := d.binaries.hashes(binaryOf{"linux/amd64": binary["linux/amd64"]})
+		echoAndClose(t, startWorker(t, client, binary))
+		hash, err := d.binaries.allHashes(binaryOf{"linux/amd64": binary["linux/amd64"]})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -337,7 +338,8 @@ func TestWorkerThatDoesNotStart(t *testing.T) {
 		exec func(line string, c ssh.Channel) uint32
 		part string
 	}{
-		"ends":    {func(_ string, c ssh.Channel) uint32 { _, _ = io.WriteString(c.Stderr(), "boom\n"); return 7 }, "exit code 7; it wrote nothing; standard error: boom"},
+		"ends": {func(_ string, c ssh.Channel) uint32 { _, _ = io.WriteString(c.Stderr(), "boom\n"); return 7 },
+			"exited with code 7; it wrote nothing; standard error: boom"},
 		"garbage": {func(_ string, c ssh.Channel) uint32 { _, _ = io.WriteString(c, "\x1b[31mred\x00\n"); return 1 }, "red"},
 		"silent":  {func(_ string, c ssh.Channel) uint32 { _, _ = io.Copy(io.Discard, c); return 0 }, "did not start within 300ms"},
 		"drops":   {func(_ string, c ssh.Channel) uint32 { _ = c.CloseWrite(); _, _ = io.Copy(io.Discard, c); return 0 }, "did not start within 300ms"},
@@ -346,7 +348,7 @@ func TestWorkerThatDoesNotStart(t *testing.T) {
 			token := line[strings.Index(line, "pgrun-"):]
 			_, _ = io.WriteString(c, token[:len(newToken())]+" folder ../../etc\n")
 			return 0
-		}, "does not understand"},
+		}, "unexpected output"},
 	}
 	for name, c := range cases {
 		t.Run(name, func(t *testing.T) {
@@ -388,11 +390,11 @@ func TestABinaryThatOthersCanWriteIsNotRun(t *testing.T) {
 	d, client := s.dialer(), (*Client)(nil)
 	client = s.open(d)
 	binary := workerBinary(t, echoWorker)
-	hash, err := d.binaries.hashes(binaryOf{"linux/amd64": binary["linux/amd64"]})
+	hash, err := d.binaries.allHashes(binaryOf{"linux/amd64": binary["linux/amd64"]})
 	if err != nil {
 		t.Fatal(err)
 	}
-	talk(t, start(t, client, binary))
+	echoAndClose(t, startWorker(t, client, binary))
 	planted := filepath.Join(d.roots[0], "bin", hash, "pgrun")
 	if err := os.WriteFile(planted, []byte(strings.Replace(echoWorker, "hello", "planted", 1)), 0o755); err != nil {
 		t.Fatal(err)
@@ -401,7 +403,7 @@ func TestABinaryThatOthersCanWriteIsNotRun(t *testing.T) {
 		if err := os.Chmod(path, 0o775); err != nil {
 			t.Fatal(err)
 		}
-		if hello := talk(t, start(t, client, binary)); strings.HasPrefix(hello, "planted") {
+		if hello := echoAndClose(t, startWorker(t, client, binary)); strings.HasPrefix(hello, "planted") {
 			t.Errorf("%s is group-writable, and runs: %s", path, hello)
 		}
 		if err := os.Chmod(path, 0o755); err != nil {
@@ -411,17 +413,17 @@ func TestABinaryThatOthersCanWriteIsNotRun(t *testing.T) {
 }
 
 // The worker receives its hash on the first start and on later ones.
-func TestTheWorkerIsToldItsHash(t *testing.T) {
+func TestTheWorkerReceivesItsHash(t *testing.T) {
 	s := newServer(t)
 	d := s.dialer()
 	binary := workerBinary(t, "#!/bin/sh\nfor last; do :; done\necho \"$last\"\necho \"$@\"\n")
-	hash, err := d.binaries.hashes(binaryOf{"linux/amd64": binary["linux/amd64"]})
+	hash, err := d.binaries.allHashes(binaryOf{"linux/amd64": binary["linux/amd64"]})
 	if err != nil {
 		t.Fatal(err)
 	}
 	client := s.open(d)
 	for range 2 {
-		text, err := io.ReadAll(start(t, client, binary))
+		text, err := io.ReadAll(startWorker(t, client, binary))
 		if words := strings.Fields(string(text)); err != nil || len(words) != 3 || words[0] != "worker" || words[1] != hash {
 			t.Errorf("started with %q, %v", text, err)
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 func TestALongBodyCrossesInPieces(t *testing.T) {
-	for _, size := range []int{1, piece, piece + 1, 3 * piece, 5*MaxFrame + 7} {
+	for _, size := range []int{1, chunkSize, chunkSize + 1, 3 * chunkSize, 5*MaxFrame + 7} {
 		body := bytes.Repeat([]byte{0, 0xff, '"'}, size)[:size]
 		var stream bytes.Buffer
 		out, in := New[Reply, Request](nil, &stream), New[Request, Reply](&stream, nil)

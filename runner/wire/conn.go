@@ -11,14 +11,14 @@ import (
 	"io"
 )
 
-// MaxFrame is the longest frame in bytes; a longer one ends the connection.
+// MaxFrame is the maximum frame size in bytes; a larger frame ends the connection.
 const MaxFrame = 1 << 20
 
 // ErrFrame is the error for a frame that is too long or breaks the protocol.
 var ErrFrame = errors.New("broken frame")
 
-// maxHeld is how many bytes Hold keeps before it writes them.
-const maxHeld = 32 << 10
+// maxBuffered is how many bytes Hold buffers before it writes them.
+const maxBuffered = 32 << 10
 
 // Conn sends frames of one kind and receives those of another.
 type Conn[Out, In any] struct {
@@ -34,35 +34,35 @@ func New[Out, In any](r io.Reader, w io.Writer) *Conn[Out, In] {
 	return &Conn[Out, In]{lines: bufio.NewReaderSize(r, 64<<10), lock: make(chan struct{}, 1), w: w}
 }
 
-// Send writes the held frames and then this one.
+// Send writes the buffered frames and then this one.
 func (c *Conn[Out, In]) Send(message Out) error {
 	c.lock <- struct{}{}
 	defer func() { <-c.lock }()
-	if err := c.add(message); err != nil {
+	if err := c.encodeFrame(message); err != nil {
 		return err
 	}
-	return c.flush()
+	return c.flushLocked()
 }
 
-// Hold keeps a frame for the next Send or Flush. Frames that are written
-// together cost one packet instead of one each.
+// Hold buffers a frame until the next Send or Flush. Frames that are written together cost one packet instead of one
+// each.
 func (c *Conn[Out, In]) Hold(message Out) error {
 	c.lock <- struct{}{}
 	defer func() { <-c.lock }()
-	if err := c.add(message); err != nil || c.out.Len() < maxHeld {
+	if err := c.encodeFrame(message); err != nil || c.out.Len() < maxBuffered {
 		return err
 	}
-	return c.flush()
+	return c.flushLocked()
 }
 
-// Flush writes the held frames.
+// Flush writes the buffered frames.
 func (c *Conn[Out, In]) Flush() error {
 	c.lock <- struct{}{}
 	defer func() { <-c.lock }()
-	return c.flush()
+	return c.flushLocked()
 }
 
-func (c *Conn[Out, In]) add(message Out) error {
+func (c *Conn[Out, In]) encodeFrame(message Out) error {
 	before := c.out.Len()
 	encoder := json.NewEncoder(&c.out)
 	encoder.SetEscapeHTML(false)
@@ -77,13 +77,13 @@ func (c *Conn[Out, In]) add(message Out) error {
 	return nil
 }
 
-func (c *Conn[Out, In]) flush() error {
+func (c *Conn[Out, In]) flushLocked() error {
 	if c.out.Len() == 0 {
 		return nil
 	}
 	_, err := c.w.Write(c.out.Bytes())
 	c.out.Reset()
-	if c.out.Cap() > 2*maxHeld { // do not keep the memory of a rare long frame
+	if c.out.Cap() > 2*maxBuffered { // do not keep the memory of a rare long frame
 		c.out = bytes.Buffer{}
 	}
 	return err
@@ -93,7 +93,7 @@ func (c *Conn[Out, In]) flush() error {
 // closed the stream.
 func (c *Conn[Out, In]) Receive() (In, error) {
 	var message In
-	line, err := c.line()
+	line, err := c.readLine()
 	if err != nil {
 		return message, err
 	}
@@ -103,7 +103,7 @@ func (c *Conn[Out, In]) Receive() (In, error) {
 	return message, nil
 }
 
-func (c *Conn[Out, In]) line() ([]byte, error) {
+func (c *Conn[Out, In]) readLine() ([]byte, error) {
 	var line []byte
 	for {
 		part, err := c.lines.ReadSlice('\n')
@@ -124,8 +124,8 @@ func (c *Conn[Out, In]) line() ([]byte, error) {
 	}
 }
 
-// The longest texts of a worker, in bytes. JSON can turn one byte into six; the
-// texts of a failed step fit into one frame even then.
+// The maximum lengths of a worker's strings, in bytes. The strings of a failed step fit into one frame even if JSON
+// expands every byte to six.
 const (
 	MaxDiff   = 64 << 10
 	MaxError  = 16 << 10
@@ -133,8 +133,8 @@ const (
 	MaxArgv   = 16 << 10
 	MaxWhy    = 4 << 10
 	MaxStep   = 1 << 10
-	MaxSign   = 16 << 10 // a request for a certificate; one with an elliptic key has 300 bytes
+	MaxSign   = 16 << 10 // a certificate request; one with an elliptic-curve key has 300 bytes
 )
 
-// CutMark stands where a text was cut. It is not counted in the length.
+// CutMark marks where a string was truncated. It does not count toward the length limit.
 const CutMark = "... (cut)"

@@ -84,8 +84,8 @@ func TestHeldFramesLeaveWithTheNextSend(t *testing.T) {
 			t.Fatalf("got %+v, %v", got, err)
 		}
 	}
-	hold(strings.Repeat("y", maxHeld))
-	if stream.Len() < maxHeld {
-		t.Fatalf("%d bytes wait for a Send", maxHeld-stream.Len())
+	hold(strings.Repeat("y", maxBuffered))
+	if stream.Len() < maxBuffered {
+		t.Fatalf("%d bytes wait for a Send", maxBuffered-stream.Len())
 	}
 }

@@ -15,30 +15,30 @@ type Request struct {
 	Apply  *Apply        `json:"apply,omitempty"`
 	Survey *Action       `json:"survey,omitempty"`
 	Turn   *Action       `json:"turn,omitempty"`
-	Show   []Action      `json:"show,omitempty"` // actions that only look; Done answers them all
+	Show   []Action      `json:"show,omitempty"` // read-only actions; one Done answers them all
 	Stop   bool          `json:"stop,omitempty"` // begin no new step
 	Ping   bool          `json:"ping,omitempty"`
-	Tasks  bool          `json:"tasks,omitempty"` // the body has them; Done answers
+	Tasks  bool          `json:"tasks,omitempty"` // run the tasks in Body; answered by Done
 
-	Admit   *Intent `json:"admit,omitempty"`   // may the run begin? Done answers
-	Journal bool    `json:"journal,omitempty"` // with Show: tell of an open procedure too
+	Admit   *Intent `json:"admit,omitempty"`   // checks whether the run may start; answered by Done
+	Journal bool    `json:"journal,omitempty"` // with Show: also report a procedure in progress
 
-	Relay  *Relay `json:"relay,omitempty"` // Done answers, with the file as its body
-	Parked Parked `json:"parked,omitzero"` // with any work
+	Relay  *Relay `json:"relay,omitempty"` // answered by Done, with the file as the body
+	Parked Parked `json:"parked,omitzero"` // sent with every work request
 
-	Side    *SideQuery  `json:"side,omitempty"`   // does the cluster accept writes? Done answers
-	Partner runner.Side `json:"partner,omitzero"` // with any work: what the other side has answered
-	Left    []string    `json:"left,omitempty"`   // hosts that have left the run; like Stop, it may come during work
+	Side    *SideQuery  `json:"side,omitempty"`   // queries whether the cluster accepts writes; answered by Done
+	Partner runner.Side `json:"partner,omitzero"` // sent with every work request: the partner cluster's state
+	Left    []string    `json:"left,omitempty"`   // hosts that have left the run; like Stop, it may arrive during work
 
-	Answer *Answer `json:"answer,omitempty"` // to Ask
+	Answer *Answer `json:"answer,omitempty"` // the answer to Reply.Ask
 	Body   []byte  `json:"body,omitempty"`
-	More   []byte  `json:"more,omitempty"` // alone in its frame: it goes before the next body
+	More   []byte  `json:"more,omitempty"` // a leading chunk of the next Body, alone in its frame
 
-	// Deprecated: Answer has taken its place.
+	// Deprecated: Use Answer.
 	Signed *Signed `json:"signed,omitempty"`
-	// Deprecated: Answer has taken its place.
+	// Deprecated: Use Answer.
 	Reached *Reached `json:"reached,omitempty"`
-	// Deprecated: Answer has taken its place.
+	// Deprecated: Use Answer.
 	Held *Held `json:"held,omitempty"`
 }
 
@@ -50,9 +50,10 @@ type Setup struct {
 	User     string            `json:"user"`  // who runs it, and where
 	Playbook string            `json:"playbook"`
 	Sections map[string]string `json:"sections"`
-	Applies  []string          `json:"applies"` // roles that the plays apply to the host, without those of which they want an action only
+	// roles that the plays apply to the host, excluding those used only for an action
+	Applies  []string          `json:"applies"`
 	Check    bool              `json:"check,omitempty"`
-	Shows    bool              `json:"shows,omitempty"` // the run only looks, and takes no lock
+	Shows    bool              `json:"shows,omitempty"` // the run is read-only and takes no lock
 	Wait     bool              `json:"wait,omitempty"`  // wait for the lock instead of failing
 	Patience time.Duration     `json:"patience"`
 	Given    map[string]string `json:"given,omitempty"`    // variables for actions
@@ -64,9 +65,10 @@ type Setup struct {
 	NoRestart    bool `json:"no_restart,omitempty"`
 	Unattended   bool `json:"unattended,omitempty"`
 
-	// TasksOnly is set for a host without roles in this run: its metrics of the last run stay as they are.
+	// TasksOnly is set for a host without roles in this run. Its last-run metrics are not updated.
 	TasksOnly bool `json:"tasks_only,omitempty"`
-	// Unlocked is set for a worker that takes no lock: another one of this run has it, or it is on the controller.
+	// Unlocked is set for a worker that takes no lock, because another worker of this run holds it or the worker runs on
+	// the controller.
 	Unlocked bool `json:"unlocked,omitempty"`
 
 	Tagged bool         `json:"tagged,omitempty"` // the run has --tags or --skip-tags
@@ -76,14 +78,13 @@ type Setup struct {
 // Apply asks the worker to apply roles in order.
 type Apply struct {
 	Roles []string `json:"roles"`
-	// Failed names the hosts of the cluster that have failed in this run, so that
-	// nobody waits for them.
+	// Failed names the hosts of the cluster that have failed in this run, so that roles do not wait for them.
 	Failed []string `json:"failed,omitempty"`
 }
 
 // Intent is what a run may change in a cluster.
 type Intent struct {
-	Actions []Action `json:"actions"` // one without a name applies its role
+	Actions []Action `json:"actions"` // an action without a name stands for applying its role
 	Hosts   []string `json:"hosts"`
 }
 
@@ -92,7 +93,7 @@ type SideQuery struct {
 	Settings bool `json:"settings,omitempty"`
 }
 
-// Parked are the hosts that an open procedure keeps out of service, and the group whose roles leave them alone.
+// Parked lists the hosts that a procedure keeps out of service, and the group whose roles skip them.
 type Parked struct {
 	Hosts []string `json:"hosts,omitempty"`
 	Group string   `json:"group,omitempty"`
@@ -108,43 +109,41 @@ type Relay struct {
 type Action struct {
 	Role string `json:"role"`
 	Name string `json:"name"`
-	Rank int    `json:"rank,omitempty"` // for a turn: the rank that the survey returned
-	// Next is set when another host has just had its turn. The cluster may need a
-	// moment to settle.
+	Rank int    `json:"rank,omitempty"` // in Request.Turn: the rank that the survey returned
+	// Next is set when another host has just run its rolling step. The cluster may need a moment to settle.
 	Next bool `json:"next,omitempty"`
-	// After is set when a host of the cluster has had a turn earlier in the run, also
-	// for another service: members of Patroni notice when etcd restarts.
+	// After is set when a host of the cluster ran a rolling step earlier in the run, even for another service: an etcd
+	// restart affects Patroni members.
 	After bool `json:"after,omitempty"`
-	// Failed names the hosts of the cluster that have failed in this run: for a turn.
+	// Failed is set in Request.Turn. It names the hosts of the cluster that have failed in this run.
 	Failed []string `json:"failed,omitempty"`
-	// Ends is set for a turn that ends what an earlier one began. The worker carries it out
-	// even after the run was stopped.
+	// Ends is set for an action that ends what an earlier one started. The worker runs it even after the run was stopped.
 	Ends bool `json:"ends,omitempty"`
 }
 
-// Signed is a certificate, or why there is none.
+// Signed is a certificate, or the reason why it was refused.
 //
-// Deprecated: Answer has taken its place.
+// Deprecated: Use Answer.
 type Signed struct {
 	Certificate []byte `json:"certificate,omitempty"`
 	Refused     string `json:"refused,omitempty"`
 }
 
-// Reached is how a new connection to the host went.
+// Reached is the result of a new connection to the host.
 //
-// Deprecated: Answer has taken its place.
+// Deprecated: Use Answer.
 type Reached struct {
-	Failed string `json:"failed,omitempty"` // why there was none
-	// Inside is set where the controller runs on the host itself.
+	Failed string `json:"failed,omitempty"` // why the connection failed
+	// Inside is set if the controller runs on the host itself.
 	Inside bool `json:"inside,omitempty"`
 }
 
 // Held is the answer of the cluster's poolers to Hold.
 //
-// Deprecated: Answer has taken its place.
+// Deprecated: Use Answer.
 type Held struct {
-	Failed string `json:"failed,omitempty"` // which of them do not hold their clients, and why
-	// Inside is set where the controller runs on the host itself, and reaches no other.
+	Failed string `json:"failed,omitempty"` // which poolers did not pause their clients, and why
+	// Inside is set if the controller runs on the host itself and cannot reach other hosts.
 	Inside bool `json:"inside,omitempty"`
 }
 
@@ -157,15 +156,16 @@ type Reply struct {
 	Surveyed *Surveyed     `json:"surveyed,omitempty"` // answers Survey
 	Pong     bool          `json:"pong,omitempty"`
 
-	Ask  string `json:"ask,omitempty"`  // the kind of a question, while a step runs; Answer answers it
-	Body []byte `json:"body,omitempty"` // of Ask, or of the Done that ends Tasks
-	More []byte `json:"more,omitempty"` // alone in its frame: it goes before the next body
+	// the kind of a request to the controller during a step; answered by Request.Answer
+	Ask  string `json:"ask,omitempty"`
+	Body []byte `json:"body,omitempty"` // belongs to Ask, or to the Done that answers Tasks
+	More []byte `json:"more,omitempty"` // a leading chunk of the next Body, alone in its frame
 
-	// Deprecated: Ask has taken its place.
+	// Deprecated: Use Ask.
 	Sign *runner.SigningRequest `json:"sign,omitempty"`
-	// Deprecated: Ask has taken its place.
+	// Deprecated: Use Ask.
 	Reach bool `json:"reach,omitempty"`
-	// Deprecated: Ask has taken its place.
+	// Deprecated: Use Ask.
 	Hold string `json:"hold,omitempty"`
 
 	// Step counts the operations that the worker has begun. It is 0 while the
@@ -192,7 +192,7 @@ type Done struct {
 	Failure *runner.Failure `json:"failure,omitempty"`
 	// Again is set when the host has to act once more after the others.
 	Again bool `json:"again,omitempty"`
-	// Last is set when the run is to end after this play.
+	// Last is set when the run should end after this play.
 	Last bool `json:"last,omitempty"`
 	// Parked answers Admit.
 	Parked Parked `json:"parked,omitzero"`
@@ -222,52 +222,52 @@ const (
 	AskDelegate = "delegate" // a task on another host
 )
 
-// MaxBody is the longest body that a worker may send.
+// MaxBody is the largest body that a worker may send.
 const MaxBody = 64 << 20
 
-// piece is how much of a body goes into one frame. JSON makes a third more of it.
-const piece = MaxFrame / 2
+// chunkSize is how much of a body goes into one frame. Base64 in JSON adds a third.
+const chunkSize = MaxFrame / 2
 
-// Answer ends a question. The body of its frame is what was asked for.
+// Answer is the controller's response to Reply.Ask. The requested data is in the frame's Body.
 type Answer struct {
-	Kind   string `json:"kind"`             // of the question
-	Failed string `json:"failed,omitempty"` // why it cannot be had
-	// Inside is set where the controller runs on the host itself, and reaches no other.
+	Kind   string `json:"kind"`             // the kind of the request
+	Failed string `json:"failed,omitempty"` // why the request failed
+	// Inside is set if the controller runs on the host itself and cannot reach other hosts.
 	Inside bool `json:"inside,omitempty"`
 }
 
-// Frames returns the frames of a request, whose body may be longer than one.
+// Frames splits a request with a large body into frames.
 func (r Request) Frames() []Request {
 	var frames []Request
-	for ; len(r.Body) > piece; r.Body = r.Body[piece:] {
-		frames = append(frames, Request{More: r.Body[:piece]})
+	for ; len(r.Body) > chunkSize; r.Body = r.Body[chunkSize:] {
+		frames = append(frames, Request{More: r.Body[:chunkSize]})
 	}
 	return append(frames, r)
 }
 
-// Frames returns the frames of a reply, whose body may be longer than one.
+// Frames splits a reply with a large body into frames.
 func (r Reply) Frames() []Reply {
 	var frames []Reply
-	for ; len(r.Body) > piece; r.Body = r.Body[piece:] {
-		frames = append(frames, Reply{More: r.Body[:piece]})
+	for ; len(r.Body) > chunkSize; r.Body = r.Body[chunkSize:] {
+		frames = append(frames, Reply{More: r.Body[:chunkSize]})
 	}
 	return append(frames, r)
 }
 
-// Pieces collects a body that comes in several frames.
+// Pieces reassembles a body that spans several frames.
 type Pieces struct {
-	Most int // bytes; 0 is any
-	kept []byte
+	Most     int // maximum size in bytes; 0 is unlimited
+	buffered []byte
 }
 
-// Take keeps more, and puts what it has kept before a body.
+// Take buffers the chunk more. When a body arrives, it prepends the buffered chunks to it.
 func (p *Pieces) Take(more []byte, body *[]byte) error {
-	if p.Most > 0 && len(p.kept)+len(more)+len(*body) > p.Most {
+	if p.Most > 0 && len(p.buffered)+len(more)+len(*body) > p.Most {
 		return fmt.Errorf("%w: a body of more than %d MiB", ErrFrame, p.Most>>20)
 	}
-	p.kept = append(p.kept, more...)
-	if len(*body) > 0 && len(p.kept) > 0 {
-		*body, p.kept = slices.Concat(p.kept, *body), nil
+	p.buffered = append(p.buffered, more...)
+	if len(*body) > 0 && len(p.buffered) > 0 {
+		*body, p.buffered = slices.Concat(p.buffered, *body), nil
 	}
 	return nil
 }

@@ -13,14 +13,14 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-func TestTurn(t *testing.T) {
+func TestRollingStep(t *testing.T) {
 	acted := 0
 	due := func(why string) func(context.Context, *runner.Observer) (string, error) {
 		return func(context.Context, *runner.Observer) (string, error) { return why, nil }
 	}
 	do := func(ctx context.Context, t *runner.Target) error {
 		acted++
-		return t.Ensure(ctx, step("restart", nothing))
+		return t.Ensure(ctx, step("restart", doNothing))
 	}
 	closed := func(context.Context, *runner.Observer) error { return errors.New("lag of 3 GiB") }
 	cases := map[string]struct {
@@ -58,7 +58,8 @@ func TestTurn(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			acted = 0
 			c.action.Name = "act"
-			b := start(t, &scripted{actions: []runner.Action{c.action}, keep: c.keep}, filepath.Join(t.TempDir(), "lock"), 0)
+			b := startBench(t, &scripted{actions: []runner.Action{c.action}, keep: c.keep}, filepath.Join(t.TempDir(), "lock"),
+				0)
 			b.setup(false)
 			b.send(wire.Request{Turn: &wire.Action{Role: "scripted", Name: "act"}})
 			failure := b.receive().Done.Failure
@@ -84,7 +85,7 @@ func TestGateMayTakeItsTimeAfterwards(t *testing.T) {
 		return nil
 	}
 	action := runner.Action{Name: "act", Gate: gate, Do: func(context.Context, *runner.Target) error { return nil }}
-	b := start(t, &scripted{actions: []runner.Action{action}}, filepath.Join(t.TempDir(), "lock"), 0)
+	b := startBench(t, &scripted{actions: []runner.Action{action}}, filepath.Join(t.TempDir(), "lock"), 0)
 	b.setup(false)
 	b.send(wire.Request{Turn: &wire.Action{Role: "scripted", Name: "act"}})
 	if failure := b.receive().Done.Failure; failure != nil || looks != 3 {
@@ -92,7 +93,7 @@ func TestGateMayTakeItsTimeAfterwards(t *testing.T) {
 	}
 }
 
-func TestGateMayTakeItsTimeWhenAnotherHostJustHadItsTurn(t *testing.T) {
+func TestGateWaitsAfterAnotherHostActed(t *testing.T) {
 	looks := 0
 	gate := func(context.Context, *runner.Observer) error {
 		if looks++; looks == 1 {
@@ -103,7 +104,7 @@ func TestGateMayTakeItsTimeWhenAnotherHostJustHadItsTurn(t *testing.T) {
 	action := runner.Action{Name: "act", Gate: gate, Do: func(context.Context, *runner.Target) error { return nil }}
 	for _, next := range []bool{false, true} {
 		looks = 0
-		b := start(t, &scripted{actions: []runner.Action{action}}, filepath.Join(t.TempDir(), "lock"), 0)
+		b := startBench(t, &scripted{actions: []runner.Action{action}}, filepath.Join(t.TempDir(), "lock"), 0)
 		b.setup(false)
 		b.send(wire.Request{Turn: &wire.Action{Role: "scripted", Name: "act", Next: next}})
 		if failure := b.receive().Done.Failure; (failure == nil) != next {
@@ -121,7 +122,7 @@ func TestSurvey(t *testing.T) {
 			return map[string]string{"etcd": "3.5.16"}, nil
 		},
 	}
-	b := start(t, &scripted{actions: []runner.Action{action}}, filepath.Join(t.TempDir(), "lock"), 0)
+	b := startBench(t, &scripted{actions: []runner.Action{action}}, filepath.Join(t.TempDir(), "lock"), 0)
 	b.setup(false)
 	b.send(wire.Request{Survey: &wire.Action{Role: "scripted", Name: "act"}})
 	want := wire.Surveyed{Why: "older", Rank: 7, Alike: map[string]string{"etcd": "3.5.16"}}
@@ -132,12 +133,12 @@ func TestSurvey(t *testing.T) {
 
 func TestCheckOnAnEmptyMachineSkipsWhatCannotBeKnown(t *testing.T) {
 	role := &scripted{
-		apply: func(ctx context.Context, t *runner.Target) error { return t.Ensure(ctx, step("install", nothing)) },
+		apply: func(ctx context.Context, t *runner.Target) error { return t.Ensure(ctx, step("install", doNothing)) },
 		actions: []runner.Action{{Name: "act", Due: func(context.Context, *runner.Observer) (string, error) {
 			return "", errors.New("connection refused")
 		}}},
 	}
-	b := start(t, role, filepath.Join(t.TempDir(), "lock"), 0)
+	b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), 0)
 	b.setup(true)
 	b.apply()
 	b.send(wire.Request{Survey: &wire.Action{Role: "scripted", Name: "act"}})
@@ -146,9 +147,9 @@ func TestCheckOnAnEmptyMachineSkipsWhatCannotBeKnown(t *testing.T) {
 	}
 }
 
-// Before each change the worker asks whether it still holds the turn, but not
-// before a step that only reads or waits.
-func TestAStepIsNotBegunWhenTheTurnWasLost(t *testing.T) {
+// The worker confirms that it still holds the maintenance lock before each change, but not before a step that only
+// reads or waits.
+func TestNoChangeAfterMaintenanceLockIsLost(t *testing.T) {
 	asked, changed := 0, 0
 	change := func(name string, waits bool) modules.Module {
 		return modules.Func{Name: name, Find: func(context.Context, modules.Reader) (*modules.Change, error) {
@@ -169,7 +170,7 @@ func TestAStepIsNotBegunWhenTheTurnWasLost(t *testing.T) {
 		}
 		return nil
 	}}
-	b := start(t, role, filepath.Join(t.TempDir(), "lock"), 0)
+	b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), 0)
 	b.setup(false)
 	b.send(wire.Request{Turn: &wire.Action{Role: "scripted", Name: "act"}})
 	failure := b.receive().Done.Failure

@@ -15,8 +15,7 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// Each step ends at the very moment at which the operator would be told that it
-// runs. The start must not be told after the end.
+// Each step ends at the exact moment when it would be announced. The start event must not follow the end event.
 func TestAStepDoesNotBeginAfterItsEnd(t *testing.T) {
 	lock := filepath.Join(t.TempDir(), "lock")
 	synctest.Test(t, func(t *testing.T) {
@@ -27,7 +26,7 @@ func TestAStepDoesNotBeginAfterItsEnd(t *testing.T) {
 			}
 			return tt.Ensure(ctx, list...)
 		}}
-		b := start(t, role, lock, time.Hour)
+		b := startBench(t, role, lock, time.Hour)
 		b.setup(false)
 		if failure := b.apply(); failure != nil {
 			t.Fatalf("%+v", failure)
@@ -46,7 +45,7 @@ func TestAStepDoesNotBeginAfterItsEnd(t *testing.T) {
 
 // The worker reads pings while nobody reads its replies, so that no host is
 // lost while the controller's output is blocked.
-func TestPingsAreHeardWhileNobodyReads(t *testing.T) {
+func TestPingsAreReadWhileOutputIsBlocked(t *testing.T) {
 	lock := filepath.Join(t.TempDir(), "lock")
 	synctest.Test(t, func(t *testing.T) {
 		role := &scripted{apply: func(ctx context.Context, tt *runner.Target) error {
@@ -55,7 +54,7 @@ func TestPingsAreHeardWhileNobodyReads(t *testing.T) {
 			}
 			return nil
 		}}
-		b := start(t, role, lock, 45*time.Second)
+		b := startBench(t, role, lock, 45*time.Second)
 		b.setup(false)
 		b.send(wire.Request{Apply: &wire.Apply{Roles: []string{"scripted"}}})
 		for range 40 {
@@ -72,9 +71,8 @@ func TestPingsAreHeardWhileNobodyReads(t *testing.T) {
 	})
 }
 
-// Of a step that takes long the operator learns what it waits for and how long that
-// may take, whenever this is something else, but not every moment.
-func TestAWaitTellsWhatItWaitsFor(t *testing.T) {
+// A slow step reports what it waits for and its timeout whenever that changes, at a limited rate.
+func TestAWaitReportsItsStatus(t *testing.T) {
 	lock := filepath.Join(t.TempDir(), "lock")
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
@@ -100,7 +98,7 @@ func TestAWaitTellsWhatItWaitsFor(t *testing.T) {
 				},
 			}},
 		}
-		b := start(t, role, lock, time.Hour)
+		b := startBench(t, role, lock, time.Hour)
 		b.setup(false)
 		if failure := b.apply(); failure != nil {
 			t.Fatalf("%+v", failure)
@@ -116,7 +114,8 @@ func TestAWaitTellsWhatItWaitsFor(t *testing.T) {
 		want := []string{
 			"start a leader: db1 starts" + most, "start a leader: lag 3 s" + most, "start a leader: lag 2 s" + most, "start a leader: lag 1 s" + most,
 			"step a leader: db1 starts",
-			"start restart: asked for", "step gate before restart:", "start gate after restart: db2 does not stream; waits 2m0s at most",
+			"start restart: asked for", "step gate before restart:", "start gate after restart: db2 does not stream; waiting " +
+				"up to 2m0s",
 			"step gate after restart:",
 		}
 		if !slices.Equal(got, want) {

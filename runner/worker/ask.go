@@ -9,31 +9,31 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// answers are those of the controller to what a step asks it for.
+// answers carries the controller's answers to the requests of steps.
 type answers chan wire.Request
 
-// take keeps a request if it is an answer, and reports whether it is one.
-func (a answers) take(r wire.Request) bool {
+// accept stores a frame if it is an answer, and reports whether it was one.
+func (a answers) accept(r wire.Request) bool {
 	if r.Answer == nil {
 		return false
 	}
-	a.forget()
+	a.dropStale()
 	a <- r
 	return true
 }
 
-// forget drops an answer that came too late for its question.
-func (a answers) forget() {
+// dropStale drops an answer that arrived too late for its request.
+func (a answers) dropStale() {
 	select {
 	case <-a:
 	default:
 	}
 }
 
-// ask sends a question to the controller and waits for the answer. Steps run one after the other, so there is one
-// question at a time. inside is the error where the controller runs on this host and reaches no other.
-func (s *session) ask(ctx context.Context, kind string, body []byte, inside error) ([]byte, error) {
-	s.answers.forget()
+// askController sends a request to the controller and waits for the answer. Steps run sequentially, so only one request
+// is pending at a time. It returns errLocal if the controller runs on this host and cannot reach others.
+func (s *session) askController(ctx context.Context, kind string, body []byte, errLocal error) ([]byte, error) {
+	s.answers.dropStale()
 	s.box.send(wire.Reply{Ask: kind, Body: body})
 	for {
 		select {
@@ -42,7 +42,7 @@ func (s *session) ask(ctx context.Context, kind string, body []byte, inside erro
 			case r.Answer.Kind != kind:
 				continue
 			case r.Answer.Inside:
-				return nil, inside
+				return nil, errLocal
 			case r.Answer.Failed != "":
 				return nil, errors.New(r.Answer.Failed)
 			}
@@ -55,40 +55,39 @@ func (s *session) ask(ctx context.Context, kind string, body []byte, inside erro
 	}
 }
 
-// sign asks for a certificate.
-func (s *session) sign(ctx context.Context, request runner.SigningRequest) ([]byte, error) {
+func (s *session) requestCertificate(ctx context.Context, request runner.SigningRequest) ([]byte, error) {
 	body, err := json.Marshal(request)
 	if err != nil {
 		return nil, err
 	}
-	return s.ask(ctx, wire.AskSign, body, runner.ErrUnsigned)
+	return s.askController(ctx, wire.AskSign, body, runner.ErrUnsigned)
 }
 
-// reach asks the controller to connect to this host anew.
-func (s *session) reach(ctx context.Context) error {
-	_, err := s.ask(ctx, wire.AskReach, nil, runner.ErrNobodyOutside)
+// requestReach asks the controller to open a new connection to this host.
+func (s *session) requestReach(ctx context.Context) error {
+	_, err := s.askController(ctx, wire.AskReach, nil, runner.ErrNobodyOutside)
 	return err
 }
 
-// hold asks for an action of the hosts that can hold clients.
-func (s *session) hold(ctx context.Context, action string) error {
-	_, err := s.ask(ctx, wire.AskHold, []byte(action), runner.ErrNobodyHolds)
+// requestHold requests an action on the cluster's poolers.
+func (s *session) requestHold(ctx context.Context, action string) error {
+	_, err := s.askController(ctx, wire.AskHold, []byte(action), runner.ErrNobodyHolds)
 	return err
 }
 
-// fetch asks for a file that another host has offered.
-func (s *session) fetch(ctx context.Context, host string, number int) ([]byte, error) {
+// fetchFile requests a file that another host has offered.
+func (s *session) fetchFile(ctx context.Context, host string, number int) ([]byte, error) {
 	body, err := json.Marshal(wire.Relay{Host: host, Number: number})
 	if err != nil {
 		return nil, err
 	}
-	return s.ask(ctx, wire.AskRelay, body, runner.ErrNoRelay)
+	return s.askController(ctx, wire.AskRelay, body, runner.ErrNoRelay)
 }
 
-// relay answers with a file that this host has offered. Other hosts cannot name any other.
-func (s *session) relay(ctx context.Context, number int) wire.Reply {
+// serveOfferedFile replies with a file that this host has offered. Other hosts cannot request any other file.
+func (s *session) serveOfferedFile(ctx context.Context, number int) wire.Reply {
 	var body []byte
-	err := errors.New("it has not offered that file")
+	err := errors.New("the host has not offered that file")
 	if number >= 0 && number < len(s.engine.Offered) {
 		body, err = s.worker.Host.ReadFile(ctx, s.engine.Offered[number], runner.MostRelayed)
 	}

@@ -16,7 +16,7 @@ func TestARoleKnowsWhenTheRunBegan(t *testing.T) {
 		return nil
 	}}
 	before := time.Now().Add(-time.Second)
-	b := start(t, role, filepath.Join(t.TempDir(), "lock"), time.Minute)
+	b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), time.Minute)
 	b.setup(false)
 	after := time.Now()
 	if failure := b.apply(); failure != nil {

@@ -14,9 +14,9 @@ import (
 	"syscall"
 )
 
-// verify compares a program with the hash that the controller expects. A file
-// that was changed since its upload must not receive the secrets of a run.
-func verify(path, want string) error {
+// verifyHash compares a binary with the hash that the controller expects. A file that was modified after its upload
+// must not receive the secrets of a run.
+func verifyHash(path, want string) error {
 	program, err := os.Open(path)
 	if err != nil {
 		return fmt.Errorf("hash this program: %w", err)
@@ -28,14 +28,15 @@ func verify(path, want string) error {
 	}
 	if got := hex.EncodeToString(sum.Sum(nil)); got != want {
 		name, _ := os.Executable()
-		return fmt.Errorf("%s has the SHA-256 %s, not %.64s as its folder says: remove that folder, and pgrun brings the program again", name, got, want)
+		return fmt.Errorf("%s has the SHA-256 %s, not %.64s as in its directory name: remove that directory, and pgrun "+
+			"uploads the binary again", name, got, want)
 	}
 	return nil
 }
 
-// owned refuses a file that anybody but root and the user who runs pgrun can
-// change or replace, because it is run as root on the hosts.
-func owned(path string) error {
+// checkOwnership rejects a file that anyone but root and the current user can modify or replace, because it runs as
+// root on the hosts.
+func checkOwnership(path string) error {
 	target, err := filepath.EvalSymlinks(path)
 	if err != nil {
 		return err
@@ -45,15 +46,15 @@ func owned(path string) error {
 		if err != nil {
 			return err
 		}
-		if who := writers(info); who != "" {
+		if who := otherWriters(info); who != "" {
 			return fmt.Errorf("%s is run as root on the hosts, but %s can write to %s: make it yours or root's, and chmod go-w it", path, who, part)
 		}
 	}
 	return nil
 }
 
-// writers returns who else can write to a file, or "".
-func writers(info fs.FileInfo) string {
+// otherWriters returns who else can write to a file, or "".
+func otherWriters(info fs.FileInfo) string {
 	if owner, ok := info.Sys().(*syscall.Stat_t); ok && owner.Uid != 0 && int(owner.Uid) != os.Geteuid() {
 		return fmt.Sprintf("the user with the id %d", owner.Uid)
 	}
@@ -66,7 +67,7 @@ func writers(info fs.FileInfo) string {
 	return ""
 }
 
-// thisBuild returns what the Go tool wrote into this program.
+// thisBuild returns the build information of this binary.
 func thisBuild() *debug.BuildInfo {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		return info
@@ -82,11 +83,11 @@ func versionOf(info *debug.BuildInfo) string {
 	return info.Main.Version
 }
 
-// howToBuild returns the command that puts this program for another platform at path.
+// howToBuild returns the command that builds this program for another platform and stores it at path.
 func howToBuild(this *debug.BuildInfo, goos, goarch, path string) string {
 	env := fmt.Sprintf("CGO_ENABLED=0 GOOS=%s GOARCH=%s", goos, goarch)
-	if this.Main.Sum == "" { // it came from a folder, and its version may not be published
-		return fmt.Sprintf("%s go build -o %q, in the folder of its source", env, path)
+	if this.Main.Sum == "" { // built from a source directory, so the version may not be published
+		return fmt.Sprintf("%s go build -o %q, in its source directory", env, path)
 	}
 	// Go refuses GOBIN for another platform.
 	name := this.Path[strings.LastIndex(this.Path, "/")+1:]
@@ -94,8 +95,8 @@ func howToBuild(this *debug.BuildInfo, goos, goarch, path string) string {
 		env, this.Path, this.Main.Version, goos, goarch, name, path)
 }
 
-// otherVersion returns the version of the program at path, if that is known to
-// differ from this one's. Controller and worker compare no versions on the wire.
+// otherVersion returns the version of the binary at path if it is known to differ from this one. The protocol itself
+// has no version check.
 func otherVersion(this *debug.BuildInfo, path string) string {
 	other, err := buildinfo.ReadFile(path)
 	if err != nil || versionOf(this) == "" || versionOf(other) == versionOf(this) {

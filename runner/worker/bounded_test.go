@@ -16,8 +16,8 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// Every read of a role has a time limit, and the error says what was read.
-func TestEveryLookIsBounded(t *testing.T) {
+// Every read by a role has a timeout, and the error names what was read.
+func TestEveryReadHasATimeout(t *testing.T) {
 	never := func(ctx context.Context) error {
 		<-ctx.Done()
 		return fmt.Errorf("GET http://db3: %w", ctx.Err())
@@ -33,13 +33,14 @@ func TestEveryLookIsBounded(t *testing.T) {
 	}{
 		"Check": {wire.Request{Apply: &wire.Apply{Roles: []string{"scripted"}}}, &scripted{apply: func(ctx context.Context, tt *runner.Target) error {
 			return tt.Ensure(ctx, modules.Func{Name: "a", Find: func(ctx context.Context, _ modules.Reader) (*modules.Change, error) { return nil, never(ctx) }})
-		}}, "the check of what is there"},
+		}}, "checking the current state"},
 		"Due": {survey, &scripted{actions: []runner.Action{{Do: do,
 			Due: func(ctx context.Context, _ *runner.Observer) (string, error) { return "", never(ctx) }}}}, "whether it is due"},
 		"Rank": {survey, &scripted{actions: []runner.Action{{Do: do, Due: due,
 			Rank: func(ctx context.Context, _ *runner.Observer) (int, error) { return 0, never(ctx) }}}}, "rank"},
 		"Alike": {survey, &scripted{actions: []runner.Action{{Do: do, Due: due,
-			Alike: func(ctx context.Context, _ *runner.Observer) (map[string]string, error) { return nil, never(ctx) }}}}, "alike"},
+			Alike: func(ctx context.Context, _ *runner.Observer) (map[string]string, error) { return nil, never(ctx) }}}},
+			"must match"},
 		"Gate": {turn, &scripted{actions: []runner.Action{{Do: do, Due: due,
 			Gate: func(ctx context.Context, _ *runner.Observer) error { return never(ctx) }}}}, "gate before act"},
 	}
@@ -49,16 +50,17 @@ func TestEveryLookIsBounded(t *testing.T) {
 				for i := range c.role.actions {
 					c.role.actions[i].Name = "act"
 				}
-				b := start(t, c.role, filepath.Join(t.TempDir(), "lock"), time.Hour)
+				b := startBench(t, c.role, filepath.Join(t.TempDir(), "lock"), time.Hour)
 				b.setup(false)
 				began := time.Now()
 				b.send(c.request)
 				reply := b.receive()
-				failure := value(reply.Done).Failure
+				failure := valueOrZero(reply.Done).Failure
 				if reply.Surveyed != nil {
 					failure = reply.Surveyed.Failure
 				}
-				if failure == nil || !strings.Contains(failure.Error, c.says) || !strings.Contains(failure.Error, "took longer than 1m0s") {
+				if failure == nil || !strings.Contains(failure.Error, c.says) ||
+					!strings.Contains(failure.Error, "timed out after 1m0s") {
 					t.Errorf("%+v", failure)
 				}
 				if took := time.Since(began); took > engine.LookLimit+time.Second {
@@ -72,7 +74,7 @@ func TestEveryLookIsBounded(t *testing.T) {
 	}
 }
 
-func value[T any](p *T) (v T) {
+func valueOrZero[T any](p *T) (v T) {
 	if p != nil {
 		v = *p
 	}
@@ -122,7 +124,7 @@ func TestAStopBlamesNobody(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			asked := make(chan struct{})
 			role := made(asked)
-			b := start(t, role, filepath.Join(t.TempDir(), "lock"), 0)
+			b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), 0)
 			b.setup(false)
 			request := wire.Request{Turn: &wire.Action{Role: "scripted", Name: "act"}}
 			if role.apply != nil {
@@ -144,9 +146,8 @@ func TestAStopBlamesNobody(t *testing.T) {
 	}
 }
 
-// Every reply tells how long the step may take, except while there is no
-// request.
-func TestEveryReplyTellsHowLongTheStepMayTake(t *testing.T) {
+// Every reply carries the step's deadline, except while there is no request.
+func TestEveryReplyCarriesTheDeadline(t *testing.T) {
 	inside, finish := make(chan bool), make(chan bool)
 	role := &scripted{apply: func(ctx context.Context, tt *runner.Target) error {
 		return tt.Ensure(ctx, modules.Func{Name: "apt", Find: func(context.Context, modules.Reader) (*modules.Change, error) {
@@ -157,7 +158,7 @@ func TestEveryReplyTellsHowLongTheStepMayTake(t *testing.T) {
 			}}, nil
 		}})
 	}}
-	b := start(t, role, filepath.Join(t.TempDir(), "lock"), 0)
+	b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), 0)
 	b.setup(false)
 	ping := func() wire.Reply {
 		b.send(wire.Request{Ping: true})

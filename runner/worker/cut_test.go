@@ -25,7 +25,7 @@ func TestLongTextsFitAFrame(t *testing.T) {
 		}}
 		return tt.Ensure(ctx, change, broken)
 	}}
-	b := start(t, role, filepath.Join(t.TempDir(), "lock"), 0)
+	b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), 0)
 	b.setup(false)
 	failure := b.apply()
 	if failure == nil || !strings.HasSuffix(failure.Output, "the end") || failure.Argv[0] != "psql" {
@@ -36,7 +36,7 @@ func TestLongTextsFitAFrame(t *testing.T) {
 	}
 }
 
-func TestNoPartOfASecretLeavesWhereATextIsCut(t *testing.T) {
+func TestTruncationLeaksNoPartOfASecret(t *testing.T) {
 	const secret = "correct-horse-battery-staple"
 	role := &scripted{}
 	role.apply = func(ctx context.Context, tt *runner.Target) error {
@@ -49,7 +49,7 @@ func TestNoPartOfASecretLeavesWhereATextIsCut(t *testing.T) {
 		text := strings.Repeat("x", wire.MaxError-10) + secret
 		return &modules.ExitError{Argv: []string{text}, Stderr: secret + strings.Repeat("x", wire.MaxOutput-10)}
 	}
-	b := start(t, role, filepath.Join(t.TempDir(), "lock"), 0)
+	b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), 0)
 	b.setup(false)
 	failure := b.apply()
 	if failure == nil {

@@ -18,11 +18,11 @@ import (
 // findFacts reads the facts of this machine. A fact that cannot be read stays
 // empty, and the role preflight reports it.
 func findFacts() runner.Facts {
-	facts := runner.Facts{Arch: runtime.GOARCH, CPUs: runtime.NumCPU(), Memory: memory(), Addresses: addresses()}
-	release := keyValues(read("/etc/os-release"), "=")
+	facts := runner.Facts{Arch: runtime.GOARCH, CPUs: runtime.NumCPU(), Memory: totalMemory(), Addresses: localAddresses()}
+	release := keyValues(readFileOrEmpty("/etc/os-release"), "=")
 	facts.OS, facts.Version, facts.Codename = release["ID"], release["VERSION_ID"], release["VERSION_CODENAME"]
 	facts.Hostname, _ = os.Hostname()
-	facts.Container = len(read("/run/systemd/container")) > 0
+	facts.Container = len(readFileOrEmpty("/run/systemd/container")) > 0
 	var name unix.Utsname
 	if unix.Uname(&name) == nil {
 		facts.Kernel = unix.ByteSliceToString(name.Release[:])
@@ -30,17 +30,17 @@ func findFacts() runner.Facts {
 	return facts
 }
 
-// memory returns the memory of the machine, or the limit of the container if
+// totalMemory returns the memory of the machine, or the limit of the container if
 // that is lower.
-func memory() int64 {
+func totalMemory() int64 {
 	total := int64(0)
-	fields := strings.Fields(keyValues(read("/proc/meminfo"), ":")["MemTotal"])
+	fields := strings.Fields(keyValues(readFileOrEmpty("/proc/meminfo"), ":")["MemTotal"])
 	if len(fields) > 0 {
 		kib, _ := strconv.ParseInt(fields[0], 10, 64)
 		total = kib * 1024
 	}
 	for _, path := range []string{"/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"} {
-		limit, err := strconv.ParseInt(strings.TrimSpace(string(read(path))), 10, 64)
+		limit, err := strconv.ParseInt(strings.TrimSpace(string(readFileOrEmpty(path))), 10, 64)
 		if err == nil && limit > 0 && limit < total {
 			total = limit
 		}
@@ -48,7 +48,7 @@ func memory() int64 {
 	return total
 }
 
-func addresses() []netip.Addr {
+func localAddresses() []netip.Addr {
 	var found []netip.Addr
 	list, _ := net.InterfaceAddrs()
 	for _, a := range list {
@@ -59,7 +59,7 @@ func addresses() []netip.Addr {
 	return found
 }
 
-func read(path string) []byte {
+func readFileOrEmpty(path string) []byte {
 	text, _ := os.ReadFile(path) // see findFacts: a missing file is like an empty one
 	return text
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// Waiting does not bring back a host that died in the turn of another. A host that
-// answers again, or refuses connections while its service starts, is waited for.
+// Waiting does not bring back a host that died during another host's rolling step. The gate does wait for a host that
+// responds again, or that refuses connections while its service starts.
 func TestAHostThatIsGoneIsNotWaitedForLong(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault  error
@@ -40,7 +40,7 @@ func TestAHostThatIsGoneIsNotWaitedForLong(t *testing.T) {
 						return runner.Refuse("db2: %w", c.fault)
 					},
 				}}}
-				b := start(t, role, lock, time.Hour)
+				b := startBench(t, role, lock, time.Hour)
 				b.setup(false)
 				b.send(wire.Request{Turn: &wire.Action{Role: "scripted", Name: "restart"}})
 				reply := b.receive()
@@ -51,7 +51,7 @@ func TestAHostThatIsGoneIsNotWaitedForLong(t *testing.T) {
 				if waited > c.within || waited < c.within-2*time.Second {
 					t.Errorf("waited %s", waited)
 				}
-				want := fmt.Sprintf("not well %s after restart", waited.Round(time.Second))
+				want := fmt.Sprintf("still unhealthy %s after restart", waited.Round(time.Second))
 				if f := reply.Done.Failure; f == nil || !strings.Contains(f.Error, want) {
 					t.Errorf("%+v, want %q", f, want)
 				}

@@ -2,5 +2,5 @@
 
 package worker
 
-// harden is for Linux, where all workers run.
-func harden() error { return nil }
+// hardenProcess does nothing here: all workers run on Linux.
+func hardenProcess() error { return nil }

@@ -17,8 +17,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// launched starts this binary as a worker with a hash.
-func launched(t *testing.T, hash string) (first string, stderr string) {
+// launchWorker starts this binary as a worker with a hash.
+func launchWorker(t *testing.T, hash string) (first string, stderr string) {
 	t.Helper()
 	worker := exec.Command(os.Args[0], Verb, hash, "the-token")
 	in, err := worker.StdinPipe()
@@ -48,20 +48,21 @@ func launched(t *testing.T, hash string) (first string, stderr string) {
 // stream and receives no secrets.
 func TestTheWorkerKnowsItsHash(t *testing.T) {
 	sum := strings.Repeat("0", 64)
-	if first, stderr := launched(t, sum); first != "" || !strings.Contains(stderr, "not "+sum) || !strings.Contains(stderr, os.Args[0]) {
+	if first, stderr := launchWorker(t, sum); first != "" || !strings.Contains(stderr, "not "+sum) ||
+		!strings.Contains(stderr, os.Args[0]) {
 		t.Errorf("another hash: %q, stderr %q", first, stderr)
 	}
-	err := verify(os.Args[0], sum)
+	err := verifyHash(os.Args[0], sum)
 	var hash string
 	if _, scanned := fmt.Sscanf(err.Error()[strings.Index(err.Error(), "SHA-256 "):], "SHA-256 %64s", &hash); scanned != nil {
 		t.Fatal(err)
 	}
-	if first, stderr := launched(t, hash); first != "the-token" {
+	if first, stderr := launchWorker(t, hash); first != "the-token" {
 		t.Errorf("its own hash: %q, stderr %q", first, stderr)
 	}
 }
 
-func TestAProgramThatOthersCanWriteIsNotBrought(t *testing.T) {
+func TestBinaryWritableByOthersIsNotUploaded(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), "bin")
 	if err := os.Mkdir(folder, 0o755); err != nil {
 		t.Fatal(err)

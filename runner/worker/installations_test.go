@@ -26,7 +26,7 @@ func (p *packaged) Installation(_ context.Context, o *runner.Observer) (modules.
 	return modules.Func{Name: p.name}, nil
 }
 
-// Only the roles that the run applies are asked, and one refusal counts for all.
+// Only the roles that the run applies are queried, and one refusal fails the whole installation.
 func TestRolesAreAskedForTheirPackages(t *testing.T) {
 	entry := func(name string, refuses bool) runner.Entry {
 		return runner.Entry{Name: name, New: func() runner.Role { return &packaged{name: name, refuses: refuses} }}
@@ -43,7 +43,8 @@ func TestRolesAreAskedForTheirPackages(t *testing.T) {
 			got = fmt.Sprint(list, " ", err)
 			return nil
 		}}
-		b := start(t, role, filepath.Join(t.TempDir(), "lock"), 0, entry("pooler", false), entry("server", false), entry("taken", true))
+		b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), 0, entry("pooler", false), entry("server", false),
+			entry("taken", true))
 		b.send(wire.Request{Peers: []runner.Peer{{Name: "db1"}}})
 		b.send(wire.Request{Setup: &wire.Setup{Host: "db1", Owner: "alice", Sections: b.roles, Applies: c.applies, Patience: time.Second}})
 		if ready := b.receive(); ready.Ready == nil || ready.Ready.Failure != nil {

@@ -16,29 +16,30 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// LockPath is the lock of a host: one run at a time, or any number of checks.
-// The kernel frees it when the worker ends, however it ends.
+// LockPath is the host's lock file. It allows one run at a time, or any number of checks. The kernel releases the lock
+// however the worker exits.
 const LockPath = "/run/pgrun/lock"
 
-// orphaned is said of a run whose controller was killed or lost its connection.
-const orphaned = "; its controller is gone, and the host is free as soon as the present step has ended"
+// orphanedSuffix is appended to the lock owner when the controller was killed or lost its connection.
+const orphanedSuffix = "; its controller is gone, and the host is free as soon as the present step has ended"
 
-func held(f *os.File) error {
-	return &runner.FailureError{Kind: runner.KindLocked, Err: fmt.Errorf("another run holds this host: %s", readOwner(f))}
+func lockedError(f *os.File) error {
+	return &runner.FailureError{Kind: runner.KindLocked, Err: fmt.Errorf("another run has locked this host: %s",
+		readOwner(f))}
 }
 
-// takeLock locks the host, or shares the lock with other checks. If another run
-// holds the lock, takeLock fails at once, or with wait when ctx ends.
+// takeLock locks the host, or shares the lock with other checks. If another run holds the lock, takeLock fails at once
+// or, with wait, retries until ctx is canceled.
 func takeLock(ctx context.Context, path, owner string, shared, wait bool) (io.Closer, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return nil, fmt.Errorf("make the lock's folder: %w", err)
+		return nil, fmt.Errorf("create the lock directory: %w", err)
 	}
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("open the lock: %w", err)
 	}
 	for {
-		err := flock(f, shared)
+		err := tryFlock(f, shared)
 		if err == nil {
 			break
 		}
@@ -48,13 +49,13 @@ func takeLock(ctx context.Context, path, owner string, shared, wait bool) (io.Cl
 		}
 		if !wait {
 			defer f.Close()
-			return nil, held(f)
+			return nil, lockedError(f)
 		}
 		select {
 		case <-ctx.Done():
 			defer f.Close()
-			return nil, held(f)
-		case <-time.After(250 * time.Millisecond): // flock has no wait that a context can end
+			return nil, lockedError(f)
+		case <-time.After(250 * time.Millisecond): // poll, because a context cannot cancel a blocking flock
 		}
 	}
 	if shared {
@@ -67,23 +68,23 @@ func takeLock(ctx context.Context, path, owner string, shared, wait bool) (io.Cl
 	lock := &hostLock{file: f}
 	context.AfterFunc(ctx, func() {
 		if errors.Is(context.Cause(ctx), errGone) {
-			lock.rename(owner + orphaned)
+			lock.setOwner(owner + orphanedSuffix)
 		}
 	})
 	return lock, nil
 }
 
-// hostLock is a lock that was taken. It is free when Close returns: a file that
-// is closed during a write would stay locked until the write has ended.
+// hostLock is a held lock. Its mutex guarantees that the lock is released when Close returns: a file that is closed
+// during a write stays locked until the write finishes.
 type hostLock struct {
 	mu   sync.Mutex
 	file *os.File
 }
 
-func (l *hostLock) rename(owner string) {
+func (l *hostLock) setOwner(owner string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_ = writeOwner(l.file, owner) // fails if the lock was freed, and then nobody reads it
+	_ = writeOwner(l.file, owner) // fails only after the lock was released, when the owner no longer matters
 }
 
 func (l *hostLock) Close() error {
@@ -92,7 +93,7 @@ func (l *hostLock) Close() error {
 	return l.file.Close()
 }
 
-func flock(f *os.File, shared bool) error {
+func tryFlock(f *os.File, shared bool) error {
 	how := unix.LOCK_EX
 	if shared {
 		how = unix.LOCK_SH

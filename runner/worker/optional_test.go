@@ -18,7 +18,7 @@ func (u *unwanted) Wanted(*runner.View) bool { return false }
 
 // Others in the play may want the action.
 func TestAnUnwantedActionDoesNotRun(t *testing.T) {
-	b := start(t, &scripted{actions: []runner.Action{{
+	b := startBench(t, &scripted{actions: []runner.Action{{
 		Name: "act", Wanted: func(*runner.View) bool { return false },
 		Do: func(context.Context, *runner.Target) error { return errors.New("it was called") },
 	}}}, filepath.Join(t.TempDir(), "lock"), 0)
@@ -37,7 +37,8 @@ func TestAnUnwantedActionDoesNotRun(t *testing.T) {
 func TestNothingOfAnUnwantedRoleRuns(t *testing.T) {
 	fails := func(context.Context, *runner.Target) error { return errors.New("it was called") }
 	role := &unwanted{scripted{apply: fails, actions: []runner.Action{{Name: "act", Do: fails}}}}
-	b := start(t, &scripted{}, filepath.Join(t.TempDir(), "lock"), 0, runner.Entry{Name: "unwanted", New: func() runner.Role { return role }})
+	b := startBench(t, &scripted{}, filepath.Join(t.TempDir(), "lock"), 0, runner.Entry{Name: "unwanted",
+		New: func() runner.Role { return role }})
 	b.send(wire.Request{Peers: []runner.Peer{{Name: "db1"}}})
 	b.send(wire.Request{Setup: &wire.Setup{Host: "db1", Owner: "alice", Sections: b.roles, Patience: time.Second}})
 	if ready := b.receive(); ready.Ready == nil || ready.Ready.Failure != nil {

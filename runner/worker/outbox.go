@@ -8,89 +8,89 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// drain is how long the last replies may take to be written.
-const drain = 5 * time.Second
+// drainTimeout is how long the last replies may take to be written.
+const drainTimeout = 5 * time.Second
 
-// hold is how long a reply may wait for others. Nobody reads faster than that.
-const hold = 50 * time.Millisecond
+// batchDelay is how long a reply may wait to be batched with others. Users do not notice this delay.
+const batchDelay = 50 * time.Millisecond
 
 // outbox writes replies in a goroutine of its own, so that a blocked connection
 // does not hold up the running step.
 type outbox struct {
-	conn    *wire.Conn[wire.Reply, wire.Request]
-	doing   *progress
-	replies chan wire.Reply
-	gone    chan struct{}
-	once    sync.Once
-	closing chan struct{}
-	drained chan struct{}
+	conn     *wire.Conn[wire.Reply, wire.Request]
+	progress *progress
+	replies  chan wire.Reply
+	gone     chan struct{}
+	once     sync.Once
+	closing  chan struct{}
+	drained  chan struct{}
 
-	// Only pump uses these.
-	late    *time.Timer // fires when the held replies must be written
+	// Only writeLoop uses these.
+	late    *time.Timer // fires when the buffered replies must be written
 	waiting bool
 }
 
 func newOutbox(conn *wire.Conn[wire.Reply, wire.Request]) *outbox {
 	b := &outbox{
-		conn: conn, doing: &progress{}, replies: make(chan wire.Reply, 256),
+		conn: conn, progress: &progress{}, replies: make(chan wire.Reply, 256),
 		gone: make(chan struct{}), closing: make(chan struct{}), drained: make(chan struct{}),
-		late: time.NewTimer(hold),
+		late: time.NewTimer(batchDelay),
 	}
-	go b.pump()
+	go b.writeLoop()
 	return b
 }
 
-// pump writes the replies. Those that can wait are written together with the
-// next one, which mostly comes a few milliseconds later.
-func (b *outbox) pump() {
+// writeLoop writes the replies. Non-urgent ones are batched with the next reply, which usually follows within
+// milliseconds.
+func (b *outbox) writeLoop() {
 	defer close(b.drained)
 	defer b.late.Stop()
 	for {
 		select {
 		case reply := <-b.replies:
-			b.write(reply)
+			b.writeReply(reply)
 		case <-b.late.C:
 			b.flush()
 		case <-b.closing:
-			b.rest()
+			b.writeRemaining()
 			b.flush()
 			return
 		}
 	}
 }
 
-func (b *outbox) rest() {
+func (b *outbox) writeRemaining() {
 	for {
 		select {
 		case reply := <-b.replies:
-			b.write(reply)
+			b.writeReply(reply)
 		default:
 			return
 		}
 	}
 }
 
-func (b *outbox) write(reply wire.Reply) {
-	b.doing.stamp(&reply)
+func (b *outbox) writeReply(reply wire.Reply) {
+	b.progress.stampReply(&reply)
 	if !canWait(reply) {
 		for _, frame := range reply.Frames() {
-			b.done(b.conn.Send(frame))
+			b.afterFlush(b.conn.Send(frame))
 		}
 		return
 	}
 	if !b.waiting {
 		b.waiting = true
-		b.late.Reset(hold)
+		b.late.Reset(batchDelay)
 	}
 	if b.conn.Hold(reply) != nil {
 		b.abandon()
 	}
 }
 
-func (b *outbox) flush() { b.done(b.conn.Flush()) }
+func (b *outbox) flush() { b.afterFlush(b.conn.Flush()) }
 
-// done is called when all held replies were written.
-func (b *outbox) done(err error) {
+// afterFlush is called when all buffered replies were written.
+func (b *outbox) afterFlush(err error) {
 	b.waiting = false
 	b.late.Stop()
 	if err != nil {
@@ -98,8 +98,7 @@ func (b *outbox) done(err error) {
 	}
 }
 
-// canWait reports whether a reply may be written a moment later: steps that
-// changed nothing may.
+// canWait reports whether a reply may be delayed briefly. That is true for steps that changed nothing.
 func canWait(r wire.Reply) bool {
 	return r.Event != nil && (r.Event.State == runner.Unchanged || r.Event.State == runner.Skipped)
 }
@@ -117,24 +116,24 @@ func (b *outbox) send(reply wire.Reply) {
 	}
 }
 
-// offer queues a reply if there is room. It is for pongs: while the queue is
-// full, other replies show that this worker lives.
-func (b *outbox) offer(reply wire.Reply) {
+// trySend queues a reply if there is room. It is for pongs: while the queue is full, other replies show that this
+// worker is alive.
+func (b *outbox) trySend(reply wire.Reply) {
 	select {
 	case b.replies <- reply:
 	default:
 	}
 }
 
-// abandon drops all replies from now on, because nobody reads them.
+// abandon drops all further replies, because the controller no longer reads them.
 func (b *outbox) abandon() { b.once.Do(func() { close(b.gone) }) }
 
-// close waits until all replies were written, unless nobody reads them.
+// close waits until all replies are written, unless the controller no longer reads them.
 func (b *outbox) close() {
 	close(b.closing)
 	select {
 	case <-b.drained:
 	case <-b.gone:
-	case <-time.After(drain):
+	case <-time.After(drainTimeout):
 	}
 }

@@ -19,7 +19,7 @@ func (w *writes) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func quiet(step string) wire.Reply {
+func unchangedReply(step string) wire.Reply {
 	return wire.Reply{Event: &runner.Event{Event: runner.EventStep, Step: step, State: runner.Unchanged}}
 }
 
@@ -27,12 +27,12 @@ func newBox(w io.Writer) *outbox {
 	return newOutbox(wire.New[wire.Reply, wire.Request](strings.NewReader(""), w))
 }
 
-func TestQuietStepsLeaveTogetherAndInOrder(t *testing.T) {
+func TestUnchangedStepsAreBatchedInOrder(t *testing.T) {
 	const steps = 50
 	w := &writes{}
 	b := newBox(w)
 	for n := range steps {
-		b.send(quiet(strconv.Itoa(n)))
+		b.send(unchangedReply(strconv.Itoa(n)))
 	}
 	b.send(wire.Reply{Done: &wire.Done{}})
 	b.close()
@@ -52,24 +52,24 @@ func TestQuietStepsLeaveTogetherAndInOrder(t *testing.T) {
 
 // The test would hang if a held reply were written only together with the next
 // one.
-func TestAQuietStepIsToldWhileTheNextRuns(t *testing.T) {
+func TestUnchangedStepIsSentWhileTheNextRuns(t *testing.T) {
 	out, in := io.Pipe()
 	b := newBox(in)
 	defer b.abandon()
 	defer out.Close()
 	conn := wire.New[wire.Request, wire.Reply](out, io.Discard)
 	for _, step := range []string{"first", "second"} {
-		b.send(quiet(step))
+		b.send(unchangedReply(step))
 		if reply, err := conn.Receive(); err != nil || reply.Event.Step != step {
 			t.Fatalf("%+v, %v", reply, err)
 		}
 	}
 }
 
-func TestTheLastQuietStepLeaves(t *testing.T) {
+func TestLastUnchangedStepIsSent(t *testing.T) {
 	var out bytes.Buffer
 	b := newBox(&out)
-	b.send(quiet("last"))
+	b.send(unchangedReply("last"))
 	b.close()
 	if !strings.Contains(out.String(), `"last"`) {
 		t.Fatalf("left: %q", out.String())

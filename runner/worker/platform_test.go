@@ -20,7 +20,7 @@ func TestAMissingWorkerIsExplained(t *testing.T) {
 	}
 }
 
-func TestWhatGoInstallMadeIsInstalledAgainInTheSameVersion(t *testing.T) {
+func TestBuildHintUsesTheInstalledVersion(t *testing.T) {
 	this := &debug.BuildInfo{Path: "example.org/pgrun", Main: debug.Module{Version: "v1.2.3", Sum: "h1:x"}}
 	want := `CGO_ENABLED=0 GOOS=linux GOARCH=amd64 GOBIN= go install example.org/pgrun@v1.2.3 && ` +
 		`mv "$(go env GOPATH)/bin/linux_amd64/pgrun" "/go/bin/pgrun-linux-amd64"`
@@ -29,7 +29,7 @@ func TestWhatGoInstallMadeIsInstalledAgainInTheSameVersion(t *testing.T) {
 	}
 }
 
-// ofVersion writes this test's binary as one that was built of a version.
+// ofVersion writes a copy of the test binary that has another version.
 func ofVersion(t *testing.T, version string) string {
 	t.Helper()
 	program, err := os.ReadFile(os.Args[0])
@@ -38,7 +38,7 @@ func ofVersion(t *testing.T, version string) string {
 	}
 	main := thisBuild().Main
 	line := func(version string) string { return "mod\t" + main.Path + "\t" + version + "\t" }
-	version += strings.Repeat("0", len(main.Version)-len(version)) // nothing may move
+	version += strings.Repeat("0", len(main.Version)-len(version)) // keep the length, so that offsets stay valid
 	path := filepath.Join(t.TempDir(), "pgrun")
 	program = []byte(strings.ReplaceAll(string(program), line(main.Version), line(version)))
 	if err := os.WriteFile(path, program, 0o755); err != nil {

@@ -29,7 +29,7 @@ func TestAStepAsksForANewConnection(t *testing.T) {
 					return nil
 				}}))
 			}}
-			b := start(t, role, filepath.Join(t.TempDir(), "lock"), time.Minute)
+			b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), time.Minute)
 			b.setup(false)
 			b.send(wire.Request{Apply: &wire.Apply{Roles: []string{"scripted"}}})
 			if asked := b.receive(); asked.Ask != wire.AskReach {

@@ -23,7 +23,7 @@ func (k *keeper) Record(_ context.Context, _ modules.Host, last runner.LastRun) 
 	return errors.New("the disk is full")
 }
 
-// A run is recorded when it has ended on the host, however it went there.
+// A run is recorded when it ends on the host, whatever its result.
 func TestRecord(t *testing.T) {
 	changes := func(ctx context.Context, t *runner.Target) error {
 		return t.Ensure(ctx, step("a", func(context.Context) error { return nil }), step("b", nil))
@@ -45,7 +45,7 @@ func TestRecord(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var kept []runner.LastRun
-			b := start(t, &scripted{apply: c.apply}, filepath.Join(t.TempDir(), "lock"), 0,
+			b := startBench(t, &scripted{apply: c.apply}, filepath.Join(t.TempDir(), "lock"), 0,
 				runner.Entry{Name: "keeper", New: func() runner.Role { return &keeper{kept: &kept} }})
 			delete(b.roles, "keeper")
 			b.setup(c.check)
@@ -69,7 +69,7 @@ func TestRecord(t *testing.T) {
 	}
 }
 
-// Who stops a run knows that it has not ended. Whose connection is lost may not.
+// An operator who stops a run knows that it is unfinished. One who loses the connection may not.
 func TestRecordOfARunThatWasCutShort(t *testing.T) {
 	for name, lost := range map[string]bool{"stopped": false, "lost": true} {
 		t.Run(name, func(t *testing.T) {
@@ -80,7 +80,8 @@ func TestRecordOfARunThatWasCutShort(t *testing.T) {
 				<-ctx.Done()
 				return context.Cause(ctx)
 			}}
-			b := start(t, role, filepath.Join(t.TempDir(), "lock"), 0, runner.Entry{Name: "keeper", New: func() runner.Role { return &keeper{kept: &kept} }})
+			b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), 0, runner.Entry{Name: "keeper",
+				New: func() runner.Role { return &keeper{kept: &kept} }})
 			b.setup(false)
 			b.send(wire.Request{Apply: &wire.Apply{Roles: []string{"scripted"}}})
 			<-begun

@@ -9,29 +9,29 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// shows tells the status of several roles. They all look at once, and are told in their order.
-func (s *session) shows(ctx context.Context, r wire.Request) *runner.Failure {
-	s.looks = map[actionName]*look{}
-	defer func() { s.looks = nil }()
+// reportStatuses checks the status of several roles in parallel and reports the results in order.
+func (s *session) reportStatuses(ctx context.Context, r wire.Request) *runner.Failure {
+	s.statusChecks = map[actionName]*statusCheck{}
+	defer func() { s.statusChecks = nil }()
 	var j *runner.Journal
-	if !s.peer(s.setup.Host).Guest() { // each host reads it, so that none waits for another
-		j = s.journal(ctx, false)
-		s.park(s.parkedBy(j))
+	if !s.findPeer(s.setup.Host).Guest() { // each host reads the procedure state itself, so that none waits for another
+		j = s.readProcedureState(ctx, false)
+		s.setParked(s.parkedBy(j))
 	}
 	for _, a := range r.Show {
-		_ = engine.Guard(func() error { // turn meets the same error, and reports it
-			action, target, err := s.action(a)
-			if err == nil && action.Show != nil && s.wants(a) {
-				s.looks[actionName{a.Role, a.Name}] = s.look(ctx, a, action, target.Observer)
+		_ = engine.Guard(func() error { // runAction hits the same error and reports it
+			action, target, err := s.prepareAction(a)
+			if err == nil && action.Show != nil && s.wantsAction(a) {
+				s.statusChecks[actionName{a.Role, a.Name}] = s.startStatusCheck(ctx, a, action, target.Observer)
 			}
 			return err
 		})
 	}
 	if r.Journal {
-		s.showJournal(j)
+		s.reportProcedure(j)
 	}
 	for _, a := range r.Show {
-		if failure := s.turn(ctx, a); failure != nil {
+		if failure := s.runAction(ctx, a); failure != nil {
 			return failure
 		}
 	}
@@ -41,20 +41,22 @@ func (s *session) shows(ctx context.Context, r wire.Request) *runner.Failure {
 // actionName names an action of a role.
 type actionName struct{ role, action string }
 
-// look is a role's look at its service, which may still go on.
-type look struct {
-	done   chan struct{}
-	status runner.Status
-	broken error // a panic
+// statusCheck is a role's check of its service. It may still be running.
+type statusCheck struct {
+	done     chan struct{}
+	status   runner.Status
+	panicErr error // a panic
 }
 
-// look begins one. If it fails, that is a fault of the service, and not of the run: the other roles are still asked.
-func (s *session) look(ctx context.Context, a wire.Action, action runner.Action, o *runner.Observer) *look {
-	l := &look{done: make(chan struct{})}
+// startStatusCheck starts a check in the background. An error is a fault of the service, not of the run, so the other
+// roles are still checked.
+func (s *session) startStatusCheck(ctx context.Context, a wire.Action, action runner.Action,
+	o *runner.Observer) *statusCheck {
+	l := &statusCheck{done: make(chan struct{})}
 	go func() {
 		defer close(l.done)
-		l.broken = engine.Guard(func() error {
-			err := s.engine.Look(ctx, "looking at "+a.Role, func(ctx context.Context) (err error) {
+		l.panicErr = engine.Guard(func() error {
+			err := s.engine.Look(ctx, "checking "+a.Role, func(ctx context.Context) (err error) {
 				l.status, err = action.Show(ctx, o)
 				return err
 			})
@@ -67,14 +69,14 @@ func (s *session) look(ctx context.Context, a wire.Action, action runner.Action,
 	return l
 }
 
-// show tells the status of a role.
-func (s *session) show(ctx context.Context, a wire.Action, action runner.Action, o *runner.Observer) error {
-	l := s.looks[actionName{a.Role, a.Name}]
+// reportStatus reports the status of a role.
+func (s *session) reportStatus(ctx context.Context, a wire.Action, action runner.Action, o *runner.Observer) error {
+	l := s.statusChecks[actionName{a.Role, a.Name}]
 	if l == nil {
-		l = s.look(ctx, a, action, o)
+		l = s.startStatusCheck(ctx, a, action, o)
 	}
-	if <-l.done; l.broken != nil {
-		return l.broken
+	if <-l.done; l.panicErr != nil {
+		return l.panicErr
 	}
 	status := l.status
 	event := runner.Event{Event: runner.EventStatus, Role: a.Role, Action: a.Name}

@@ -8,14 +8,14 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// reportSide answers whether the cluster accepts writes.
+// reportSide replies whether the cluster accepts writes.
 func (s *session) reportSide(ctx context.Context, query wire.SideQuery) wire.Reply {
 	done := &wire.Done{}
 	for _, entry := range s.worker.Registry {
 		if reporter, is := entry.New().(runner.SideReporter); is {
 			done.Failure = s.engine.Failure(engine.Guard(func() error {
-				o := s.observer(entry.Name)
-				o.Reader = s.worker.Host // check mode would remember the answers
+				o := s.newObserver(entry.Name)
+				o.Reader = s.worker.Host // bypass check mode, which would cache the results
 				done.Side = reporter.Side(ctx, o, query.Settings)
 				return nil
 			}))

@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// asking is a role with a step that needs a certificate.
-func asking(got *[]byte) *scripted {
+// certificateRole returns a role with a step that needs a certificate.
+func certificateRole(got *[]byte) *scripted {
 	return &scripted{apply: func(ctx context.Context, t *runner.Target) error {
 		return t.Ensure(ctx, modules.Always("certificate", modules.Change{Summary: "absent", Apply: func(ctx context.Context, _ modules.Host) (err error) {
 			*got, err = t.Sign(ctx, runner.SigningRequest{Purpose: "postgres", Request: []byte("request")})
@@ -33,7 +33,7 @@ func TestCertificateComesInAFrame(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var got []byte
-			b := start(t, asking(&got), filepath.Join(t.TempDir(), "lock"), time.Minute)
+			b := startBench(t, certificateRole(&got), filepath.Join(t.TempDir(), "lock"), time.Minute)
 			b.setup(false)
 			b.send(wire.Request{Answer: &wire.Answer{Kind: wire.AskSign, Failed: "an answer that nobody asked for"}})
 			b.send(wire.Request{Apply: &wire.Apply{Roles: []string{"scripted"}}})
@@ -57,7 +57,7 @@ func TestCertificateComesInAFrame(t *testing.T) {
 // A step that waits for a certificate ends when the controller is gone.
 func TestNobodySigns(t *testing.T) {
 	var got []byte
-	b := start(t, asking(&got), filepath.Join(t.TempDir(), "lock"), 100*time.Millisecond)
+	b := startBench(t, certificateRole(&got), filepath.Join(t.TempDir(), "lock"), 100*time.Millisecond)
 	b.setup(false)
 	b.send(wire.Request{Apply: &wire.Apply{Roles: []string{"scripted"}}})
 	go b.drain()

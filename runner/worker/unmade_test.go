@@ -11,9 +11,8 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// A read that fails in check mode is an error, unless a step that was left out
-// may be the reason.
-func TestAStepThatWasLeftOutExcusesOnlyWhatMayFollowFromIt(t *testing.T) {
+// A failed read in check mode is an error, unless a pending change may explain it.
+func TestPendingChangeExcusesOnlyRelatedFailures(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		own     bool // the step belongs to the role that reads
@@ -48,7 +47,8 @@ func TestAStepThatWasLeftOutExcusesOnlyWhatMayFollowFromIt(t *testing.T) {
 				actions: []runner.Action{{Name: "act", Due: func(context.Context, *runner.Observer) (string, error) { return "", refused }}},
 			}
 			other := &scripted{apply: ensure(false)}
-			b := start(t, reads, filepath.Join(t.TempDir(), "lock"), 0, runner.Entry{Name: "other", New: func() runner.Role { return other }})
+			b := startBench(t, reads, filepath.Join(t.TempDir(), "lock"), 0, runner.Entry{Name: "other",
+				New: func() runner.Role { return other }})
 			b.setup(true)
 			b.send(wire.Request{Apply: &wire.Apply{Roles: []string{"other", "scripted"}}})
 			failure := b.receive().Done.Failure
@@ -61,8 +61,8 @@ func TestAStepThatWasLeftOutExcusesOnlyWhatMayFollowFromIt(t *testing.T) {
 	}
 }
 
-// A wait that is not over in check mode counts as a change, unless a step that
-// was left out may be the reason. That step has counted already.
+// An unfinished wait in check mode counts as a change, unless a pending change may explain it. That change was already
+// counted.
 func TestAWaitInCheckModeCountsUnlessAStepExplainsIt(t *testing.T) {
 	leader := modules.Until{Name: "leader", Met: func(context.Context, modules.Reader) (string, error) { return "", errors.New("no answer within 4s") }}
 	quorum := modules.Until{Name: "quorum", Met: func(context.Context, modules.Reader) (string, error) { return "none", nil }}
@@ -76,12 +76,12 @@ func TestAWaitInCheckModeCountsUnlessAStepExplainsIt(t *testing.T) {
 	}{
 		{"nothing was left out", []modules.Module{leader}, "leader changed"},
 		{"only the first counts", []modules.Module{leader, quorum}, "leader changed, quorum skipped"},
-		{"a file of the role", []modules.Module{step("file", nothing), leader}, "file changed, leader skipped"},
+		{"a file of the role", []modules.Module{step("file", doNothing), leader}, "file changed, leader skipped"},
 		{"what is no fault explains nothing", []modules.Module{lists, leader}, "lists skipped, leader changed"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			role := &scripted{apply: func(ctx context.Context, t *runner.Target) error { return t.Ensure(ctx, c.steps...) }}
-			b := start(t, role, filepath.Join(t.TempDir(), "lock"), 0)
+			b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), 0)
 			b.setup(true)
 			if failure := b.apply(); failure != nil {
 				t.Fatalf("%+v", failure)

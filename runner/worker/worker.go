@@ -3,10 +3,9 @@
 // is a process of its own (`pgrun worker`); with --local it runs inside the
 // controller.
 //
-// A worker begins no new step once it is told to stop, its input ends, or the
-// controller has been silent for Silence. It always finishes the step that is
-// running, then frees the lock and exits. A cut connection, a killed controller
-// and ^C therefore never leave half a step.
+// A worker starts no new step once it is asked to stop, its input ends, or the controller has been silent for Silence.
+// It always finishes the current step, then releases the lock and exits. A lost connection, a killed controller or ^C
+// therefore never leaves a step half done.
 package worker
 
 import (
@@ -30,7 +29,7 @@ import (
 	"github.com/pgrun/pgrun/runner/wire"
 )
 
-// Silence is how long a controller may send nothing. It is three of its pings.
+// Silence is how long a controller may send nothing: three ping intervals.
 const Silence = 45 * time.Second
 
 var (
@@ -43,11 +42,11 @@ type Worker struct {
 	Registry runner.Registry
 	Host     modules.Host
 	LockPath string
-	Login    string              // who has logged in, and runs tasks without become; "": who runs this process
+	Login    string              // the login user, who runs tasks without become; "": the user of this process
 	Silence  time.Duration       // 0: the constant Silence
 	Facts    func() runner.Facts // nil: the facts of this machine
 
-	umask func(int) int // set where the worker has a process of its own
+	umask func(int) int // set if the worker has its own process
 }
 
 // Serve answers a controller until the controller closes the stream.
@@ -70,7 +69,7 @@ func (w Worker) Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 	requests := make(chan wire.Request, 256)
 	ended := make(chan error, 1)
 	go func() {
-		ended <- w.receive(conn, box, requests, s, stop)
+		ended <- w.receiveLoop(conn, box, requests, s, stop)
 		close(requests)
 	}()
 	for {
@@ -84,7 +83,7 @@ func (w Worker) Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 			return errGone
 		case request, ok := <-requests:
 			if ok {
-				s.handle(run, request)
+				s.handleRequest(run, request)
 				continue
 			}
 			if err := <-ended; !errors.Is(err, io.EOF) {
@@ -95,9 +94,8 @@ func (w Worker) Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 	}
 }
 
-// receive reads frames even while a step runs, so that it can answer pings and
-// a stop takes effect at once.
-func (w Worker) receive(conn *wire.Conn[wire.Reply, wire.Request], box *outbox, requests chan<- wire.Request,
+// receiveLoop reads frames even while a step runs, so that it can answer pings and a stop takes effect at once.
+func (w Worker) receiveLoop(conn *wire.Conn[wire.Reply, wire.Request], box *outbox, requests chan<- wire.Request,
 	s *session, stop context.CancelCauseFunc,
 ) error {
 	silence := time.AfterFunc(w.Silence, func() {
@@ -110,7 +108,7 @@ func (w Worker) receive(conn *wire.Conn[wire.Reply, wire.Request], box *outbox, 
 		request, err := conn.Receive()
 		if err != nil {
 			stop(errGone)
-			time.AfterFunc(drain, box.abandon) // the controller may still read the last replies
+			time.AfterFunc(drainTimeout, box.abandon) // the controller may still read the last replies
 			return err
 		}
 		silence.Reset(w.Silence)
@@ -119,7 +117,7 @@ func (w Worker) receive(conn *wire.Conn[wire.Reply, wire.Request], box *outbox, 
 		case request.More != nil:
 			continue
 		case request.Ping:
-			box.offer(wire.Reply{Pong: true})
+			box.trySend(wire.Reply{Pong: true})
 			continue
 		case request.Stop:
 			stop(errStopped)
@@ -127,7 +125,7 @@ func (w Worker) receive(conn *wire.Conn[wire.Reply, wire.Request], box *outbox, 
 		case request.Left != nil:
 			s.left.Store(&request.Left)
 			continue
-		case s.answers.take(request):
+		case s.answers.accept(request):
 			continue
 		}
 		select {
@@ -139,17 +137,15 @@ func (w Worker) receive(conn *wire.Conn[wire.Reply, wire.Request], box *outbox, 
 	}
 }
 
-// Verb is the first argument that makes the binary a worker.
+// Verb is the subcommand that makes the binary a worker.
 const Verb = "worker"
 
-// Self stands for this binary as a worker. Only Hook returns one, and the
-// options of a controller need it: a program that forgets to call Hook does not
-// compile a controller that cannot work.
+// Self represents this binary as a worker. Only Hook returns one, and the controller's options require it, so a program
+// cannot build a controller without calling Hook.
 type Self struct{ executable string }
 
-// Hook must be the first line of main. In a process that was started as a
-// worker it serves the controller and exits; so it does with the small programs
-// that the services of a host call. Otherwise it returns the binary's Self.
+// Hook must be the first line of main. If the process was started as a worker, Hook serves the controller and exits. It
+// likewise runs the helper commands that a host's services call, and exits. Otherwise it returns the binary's Self.
 //
 // It also protects the memory of the process, which will hold all secrets of
 // the run, from core dumps and from other processes of the same user.
@@ -157,7 +153,7 @@ func Hook(registry runner.Registry) Self {
 	if len(os.Args) > 1 && os.Args[1] == helper.Prefix {
 		os.Exit(hostcmd.Main(context.Background(), os.Args[2:], helper.Stdio{In: os.Stdin, Out: os.Stdout, Err: os.Stderr}))
 	}
-	if err := harden(); err != nil {
+	if err := hardenProcess(); err != nil {
 		fmt.Fprintln(os.Stderr, "pgrun:", err)
 		os.Exit(1)
 	}
@@ -187,20 +183,19 @@ func (s Self) For(goos, goarch string) (string, error) {
 			"take it from the same release, or build it: %s",
 			goos, goarch, runtime.GOOS, runtime.GOARCH, path, howToBuild(this, goos, goarch, path))
 	}
-	if err := owned(path); err != nil {
+	if err := checkOwnership(path); err != nil {
 		return "", err
 	}
 	if other := otherVersion(this, path); other != "" {
-		return "", fmt.Errorf("%s is %s and this pgrun is %s, and only the same versions understand each other: "+
-			"take it from the same release, or build it: %s",
+		return "", fmt.Errorf("%s is %s and this pgrun is %s, but the versions must match: take it from the same release, "+
+			"or build it: %s",
 			path, other, versionOf(this), howToBuild(this, goos, goarch, path))
 	}
 	return path, nil
 }
 
-// serveStdio prints the controller's token and then serves it on stdin and
-// stdout. The token tells the controller where the output of the login ends.
-// args are the hash that this program must have, and the token.
+// serveStdio prints the controller's token, which marks the end of any login output, and then serves the controller on
+// stdin and stdout. args are the expected hash of this binary and the token.
 func serveStdio(registry runner.Registry, args []string) int {
 	if len(args) != 2 {
 		fmt.Fprintln(os.Stderr, "pgrun worker is started by pgrun itself, on the hosts of a run")
@@ -210,8 +205,8 @@ func serveStdio(registry runner.Registry, args []string) int {
 	// ignore them too.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM)
 	syscall.Umask(0o022)    // whatever the login shell has set
-	debug.SetGCPercent(300) // with a heap this small, collecting took a tenth of a quiet run
-	if err := verify("/proc/self/exe", args[0]); err != nil {
+	debug.SetGCPercent(300) // with this small heap, GC took a tenth of a run without changes
+	if err := verifyHash("/proc/self/exe", args[0]); err != nil {
 		fmt.Fprintln(os.Stderr, "pgrun worker:", err)
 		return 1
 	}

@@ -49,7 +49,7 @@ type bench struct {
 	roles  map[string]string // their sections
 }
 
-func start(t *testing.T, role *scripted, lock string, silence time.Duration, more ...runner.Entry) *bench {
+func startBench(t *testing.T, role *scripted, lock string, silence time.Duration, more ...runner.Entry) *bench {
 	t.Helper()
 	requests, in := io.Pipe()
 	out, replies := io.Pipe()
@@ -149,14 +149,15 @@ func step(name string, apply func(ctx context.Context) error) modules.Func {
 	}}
 }
 
-func nothing(context.Context) error { return nil }
+func doNothing(context.Context) error { return nil }
 
-func TestApplyTellsEachStep(t *testing.T) {
+func TestApplyReportsEachStep(t *testing.T) {
 	role := &scripted{apply: func(ctx context.Context, t *runner.Target) error {
 		t.Skip(ctx, "c", "not here")
-		return t.Ensure(ctx, step("a", nothing), step("b", nil), step("d", func(context.Context) error { return errors.New("broken") }), step("e", nothing))
+		return t.Ensure(ctx, step("a", doNothing), step("b", nil),
+			step("d", func(context.Context) error { return errors.New("broken") }), step("e", doNothing))
 	}}
-	b := start(t, role, filepath.Join(t.TempDir(), "lock"), 0)
+	b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), 0)
 	if ready := b.setup(false); ready.Ready == nil || ready.Ready.Failure != nil {
 		t.Fatalf("%+v", ready)
 	}
@@ -182,7 +183,7 @@ func TestCheckAppliesNothing(t *testing.T) {
 		}
 		return err
 	}}
-	b := start(t, role, filepath.Join(t.TempDir(), "lock"), 0)
+	b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), 0)
 	b.setup(true)
 	if failure := b.apply(); failure != nil {
 		t.Fatalf("%+v", failure)
@@ -202,7 +203,7 @@ func TestStopEndsTheStepInFlightAndNoMore(t *testing.T) {
 			return nil
 		}), step("next", func(context.Context) error { t.Error("a step was begun after stop"); return nil }))
 	}}
-	b := start(t, role, filepath.Join(t.TempDir(), "lock"), 0)
+	b := startBench(t, role, filepath.Join(t.TempDir(), "lock"), 0)
 	b.setup(false)
 	b.send(wire.Request{Apply: &wire.Apply{Roles: []string{"scripted"}}})
 	<-inside
@@ -240,7 +241,7 @@ func TestLostControllerFreesTheLockAfterTheStep(t *testing.T) {
 				}), step("next", func(context.Context) error { t.Error("begun with nobody listening"); return nil }))
 			}}
 			lock := filepath.Join(t.TempDir(), "lock")
-			b := start(t, role, lock, 50*time.Millisecond)
+			b := startBench(t, role, lock, 50*time.Millisecond)
 			b.setup(false)
 			b.send(wire.Request{Apply: &wire.Apply{Roles: []string{"scripted"}}})
 			<-inside
@@ -267,21 +268,21 @@ func TestLostControllerFreesTheLockAfterTheStep(t *testing.T) {
 	}
 }
 
-func TestSecondRunIsToldWhoHoldsTheHost(t *testing.T) {
+func TestSecondRunReportsTheLockOwner(t *testing.T) {
 	lock := filepath.Join(t.TempDir(), "lock")
 	role := &scripted{}
-	first := start(t, role, lock, 0)
+	first := startBench(t, role, lock, 0)
 	first.setup(false)
-	failure := start(t, role, lock, 0).setup(false).Ready.Failure
+	failure := startBench(t, role, lock, 0).setup(false).Ready.Failure
 	if failure == nil || failure.Kind != runner.KindLocked || !strings.Contains(failure.Error, "alice") {
 		t.Fatalf("%+v", failure)
 	}
 	_ = first.in.Close()
 	<-first.ended
-	if ready := start(t, role, lock, 0).setup(true); ready.Ready.Failure != nil {
+	if ready := startBench(t, role, lock, 0).setup(true); ready.Ready.Failure != nil {
 		t.Fatalf("a check after the run: %+v", ready.Ready.Failure)
 	}
-	if ready := start(t, role, lock, 0).setup(true); ready.Ready.Failure != nil {
+	if ready := startBench(t, role, lock, 0).setup(true); ready.Ready.Failure != nil {
 		t.Fatalf("two checks at once: %+v", ready.Ready.Failure)
 	}
 }

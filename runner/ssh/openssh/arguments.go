@@ -31,7 +31,7 @@ func (a *arguments) parse(words []string) error {
 		}
 		letter, value := word[1], word[2:]
 		if strings.IndexByte("qvTCaxA46", letter) >= 0 {
-			if err := allFlags(word); err != nil {
+			if err := checkFlags(word); err != nil {
 				return err
 			}
 			continue
@@ -42,19 +42,19 @@ func (a *arguments) parse(words []string) error {
 			}
 			value, words = words[0], words[1:]
 		}
-		if err := a.option(letter, value); err != nil {
+		if err := a.parseOption(letter, value); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// allFlags checks a group of flags without a value, such as -qC. The accepted
-// ones change nothing for pgrun. -4 and -6 would, so they are errors.
-func allFlags(word string) error {
+// checkFlags checks a group of flags without a value, such as -qC. The accepted flags have no effect on pgrun. -4 and
+// -6 would have one, so they are errors.
+func checkFlags(word string) error {
 	for _, letter := range word[1:] {
 		if letter == 'A' {
-			return errors.New("-A: pgrun never forwards the agent; leave it out")
+			return errors.New("-A: pgrun never forwards the agent; remove the option")
 		}
 		if !strings.ContainsRune("qvTCax", letter) {
 			return fmt.Errorf("-%c: %w", letter, errOption)
@@ -63,10 +63,10 @@ func allFlags(word string) error {
 	return nil
 }
 
-func (a *arguments) option(letter byte, value string) error {
+func (a *arguments) parseOption(letter byte, value string) error {
 	switch letter {
 	case 'o':
-		return a.keyword(value)
+		return a.parseKeyword(value)
 	case 'i':
 		return a.set("IdentityFile", []string{value})
 	case 'p':
@@ -87,8 +87,8 @@ func (a *arguments) option(letter byte, value string) error {
 	return fmt.Errorf("-%c: %w", letter, errOption)
 }
 
-// keyword reads the value of -o: Key=Value or Key Value.
-func (a *arguments) keyword(text string) error {
+// parseKeyword reads the value of -o: Key=Value or Key Value.
+func (a *arguments) parseKeyword(text string) error {
 	key, values, err := parseLine(text)
 	if err != nil {
 		return fmt.Errorf("-o %s: %w", text, err)
@@ -115,7 +115,7 @@ func parseLine(line string) (key string, values []string, err error) {
 	key, rest := line[:end], strings.TrimLeft(line[end:], " \t")
 	rest = strings.TrimLeft(strings.TrimPrefix(rest, "="), " \t")
 	if strings.EqualFold(key, "ProxyCommand") {
-		return key, []string{unquote(rest)}, nil
+		return key, []string{trimQuotes(rest)}, nil
 	}
 	values, err = config.WordsBeforeComment(rest)
 	return key, values, err

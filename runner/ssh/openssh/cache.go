@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// Cache keeps the ssh_config files that were read, since they count for every host of
-// a run. Without one, they are read again for each host.
+// Cache holds parsed ssh_config files, which apply to every host of a run. Without a Cache they are read again for each
+// host.
 type Cache struct {
 	mu    sync.Mutex
 	files map[string]func() ([]configLine, error)
@@ -38,8 +38,8 @@ func (c *Cache) glob(pattern string) ([]string, error) {
 	return files, nil
 }
 
-// lines returns the lines of a file. A missing file has none.
-func (c *Cache) lines(path string) ([]configLine, error) {
+// fileLines returns the lines of a file. A missing file has none.
+func (c *Cache) fileLines(path string) ([]configLine, error) {
 	if c == nil {
 		return readLines(path)
 	}

@@ -10,12 +10,13 @@ import (
 
 var (
 	token = regexp.MustCompile(`%.?`)
-	// inert means nothing to any shell, quoted or not, and is no option. OpenSSH 9.6 refuses less.
-	inert = regexp.MustCompile(`^[A-Za-z0-9_:][A-Za-z0-9_:.@%+-]*$`)
+	// shellSafe matches values that have no special meaning in any shell, quoted or not, and are not options. It is
+	// stricter than OpenSSH 9.6.
+	shellSafe = regexp.MustCompile(`^[A-Za-z0-9_:][A-Za-z0-9_:.@%+-]*$`)
 )
 
-// expandCommand replaces the tokens of a ProxyCommand. A host's name may come from whoever can tag
-// an instance, so no value may be syntax for the shell.
+// expandCommand replaces the tokens of a ProxyCommand. Anyone who can tag an instance may control a host's name, so
+// values must not contain shell syntax.
 func expandCommand(command string, t *Target) (string, error) {
 	values := map[string]string{"%h": t.Host, "%n": t.Alias, "%p": strconv.Itoa(t.Port), "%r": t.User}
 	for _, found := range token.FindAllString(command, -1) {
@@ -23,18 +24,19 @@ func expandCommand(command string, t *Target) (string, error) {
 		switch {
 		case found == "%%":
 		case !known:
-			return "", fmt.Errorf("ProxyCommand: %q is no token: write %%h, %%n, %%p, %%r, or %%%% for a percent sign", found)
-		case !inert.MatchString(value):
-			return "", fmt.Errorf("ProxyCommand: %s would be %q, which a shell could take for syntax: "+
-				"use only letters, digits and _ : . @ %% + - in it", found, value)
+			return "", fmt.Errorf("ProxyCommand: %q is not a valid token: write %%h, %%n, %%p, %%r, or %%%% for a percent sign",
+				found)
+		case !shellSafe.MatchString(value):
+			return "", fmt.Errorf("ProxyCommand: %s would be %q, which a shell could interpret as syntax: use only letters, "+
+				"digits and _ : . @ %% + - in it", found, value)
 		}
 	}
 	values["%%"] = "%"
 	return token.ReplaceAllStringFunc(command, func(found string) string { return values[found] }), nil
 }
 
-// unquote takes off the quotes around a whole ProxyCommand, and leaves those of sh -c "...".
-func unquote(command string) string {
+// trimQuotes removes the quotes around a whole ProxyCommand, but keeps those of sh -c "...".
+func trimQuotes(command string) string {
 	if strings.Count(command, `"`) == 2 && command[0] == '"' && strings.HasSuffix(command, `"`) {
 		return command[1 : len(command)-1]
 	}

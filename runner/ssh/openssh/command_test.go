@@ -31,7 +31,7 @@ func TestProxyCommandGetsItsTokens(t *testing.T) {
 	}
 }
 
-func TestTokensAreNoSyntaxOfTheShell(t *testing.T) {
+func TestTokensCannotInjectShellSyntax(t *testing.T) {
 	r := Resolver{Machine: home(t, nil)}
 	args := []string{"-o", "ProxyCommand=relay %h %r"}
 	for _, c := range "'`\"$\\;&<>|(){},*?[#~!= \n" {

@@ -22,23 +22,22 @@ const (
 	maxConfigSize = 1 << 20
 )
 
-// apply takes over the settings of a file for an alias. The file may be
-// missing.
-func (c configFiles) apply(s *settings, path, alias string) error {
+// applyFile applies a file's settings for an alias. The file may be missing.
+func (c configFiles) applyFile(s *settings, path, alias string) error {
 	active := true
-	return c.walk(s, path, alias, &active, 0)
+	return c.walkFile(s, path, alias, &active, 0)
 }
 
-func (c configFiles) walk(s *settings, path, alias string, active *bool, depth int) error {
-	lines, err := c.cache.lines(path)
+func (c configFiles) walkFile(s *settings, path, alias string, active *bool, depth int) error {
+	lines, err := c.cache.fileLines(path)
 	if err != nil {
 		return err
 	}
-	outer := *active // an Include in a Host block counts only for that host
+	outer := *active // an Include in a Host block applies only to that host
 	for _, line := range lines {
 		err := line.err
 		if err == nil {
-			err = c.line(s, line, alias, outer, active, depth)
+			err = c.applyLine(s, line, alias, outer, active, depth)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", line.where, err)
@@ -55,25 +54,25 @@ type configLine struct {
 	err         error
 }
 
-func (c configFiles) line(s *settings, l configLine, alias string, outer bool, active *bool, depth int) error {
+func (c configFiles) applyLine(s *settings, l configLine, alias string, outer bool, active *bool, depth int) error {
 	switch {
 	case strings.EqualFold(l.key, "Host"):
 		*active = outer && matchHost(l.values, alias)
 		return nil
 	case strings.EqualFold(l.key, "Match"):
-		*active = outer && c.match(l.where, l.values, alias)
+		*active = outer && c.matchCriteria(l.where, l.values, alias)
 		return nil
 	case strings.EqualFold(l.key, "Include"):
-		return c.include(s, l.path, l.values, alias, *active, depth)
+		return c.applyInclude(s, l.path, l.values, alias, *active, depth)
 	}
 	before := s.proxy
-	if err := c.keyword(s, l.where, l.key, l.values, *active); err != nil {
+	if err := c.applyKeyword(s, l.where, l.key, l.values, *active); err != nil {
 		return err
 	}
 	return checkSource(l.path, before, s.proxy)
 }
 
-// checkSource refuses a ProxyCommand that a line has set, if others could change its file.
+// checkSource rejects a ProxyCommand from a file that other users could modify.
 func checkSource(path string, before, after *proxy) error {
 	if before == after || after.command == "" {
 		return nil
@@ -84,10 +83,9 @@ func checkSource(path string, before, after *proxy) error {
 	return nil
 }
 
-// keyword takes over a line of an active block. Keywords that pgrun does not
-// know are ignored, and so is accept-new, which pgrun leaves to its own flag. A
-// ProxyCommand that pgrun cannot follow is an error.
-func (c configFiles) keyword(s *settings, where, key string, values []string, active bool) error {
+// applyKeyword applies a line of an active block. Unknown keywords are ignored, and so is accept-new, for which pgrun
+// has its own flag. An unsupported ProxyCommand is an error.
+func (c configFiles) applyKeyword(s *settings, where, key string, values []string, active bool) error {
 	if !active {
 		return nil
 	}
@@ -103,7 +101,8 @@ func (c configFiles) keyword(s *settings, where, key string, values []string, ac
 	return err
 }
 
-func (c configFiles) include(s *settings, from string, patterns []string, alias string, active bool, depth int) error {
+func (c configFiles) applyInclude(s *settings, from string, patterns []string, alias string, active bool,
+	depth int) error {
 	if depth >= maxIncludes {
 		return fmt.Errorf("more than %d files include each other", maxIncludes)
 	}
@@ -124,7 +123,7 @@ func (c configFiles) include(s *settings, from string, patterns []string, alias 
 		}
 		for _, file := range files {
 			inner := active
-			if err := c.walk(s, file, alias, &inner, depth+1); err != nil {
+			if err := c.walkFile(s, file, alias, &inner, depth+1); err != nil {
 				return err
 			}
 		}
@@ -132,9 +131,9 @@ func (c configFiles) include(s *settings, from string, patterns []string, alias 
 	return nil
 }
 
-// match decides whether a Match block applies. It understands only criteria
+// matchCriteria decides whether a Match block applies. It understands only criteria
 // about the host. A block with others, such as exec, is ignored with a warning.
-func (c configFiles) match(where string, criteria []string, alias string) bool {
+func (c configFiles) matchCriteria(where string, criteria []string, alias string) bool {
 	if len(criteria) == 1 && strings.EqualFold(criteria[0], "all") {
 		return true
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Machine is where pgrun runs: its user, and the places of OpenSSH's files.
+// Machine describes the machine that pgrun runs on: its user and the paths of OpenSSH's files.
 type Machine struct {
 	User             string
 	Home             string
@@ -35,8 +35,8 @@ func ThisMachine() Machine {
 	return m
 }
 
-// expand replaces OpenSSH's tokens and ~ in the name of a file.
-func (m Machine) expand(path string, t *Target) string {
+// expandPath replaces OpenSSH's tokens and ~ in the name of a file.
+func (m Machine) expandPath(path string, t *Target) string {
 	if strings.Contains(path, "%") {
 		path = strings.NewReplacer("%%", "%", "%d", m.Home, "%h", t.Host, "%n", t.Alias,
 			"%p", strconv.Itoa(t.Port), "%r", t.User, "%u", m.User).Replace(path)
@@ -50,7 +50,7 @@ func (m Machine) expand(path string, t *Target) string {
 func (m Machine) expandAll(paths []string, t *Target) []string {
 	var list []string
 	for _, p := range paths {
-		list = append(list, m.expand(p, t))
+		list = append(list, m.expandPath(p, t))
 	}
 	return list
 }

@@ -13,7 +13,7 @@ import (
 // proxy is a chain of jump hosts, or a command. An empty one means a direct connection.
 type proxy struct {
 	hops    []hop
-	command string // with its tokens
+	command string // tokens not yet expanded
 }
 
 // hop is a jump host in ProxyJump or ProxyCommand.
@@ -24,9 +24,9 @@ type hop struct {
 
 const maxHops = 8
 
-// leadsTo reports whether the jump host is the host itself. A ProxyJump below
-// "Host *" applies to the jump host too.
-func (p *proxy) leadsTo(t *Target) bool {
+// isSelf reports whether the jump host is the target itself. That happens because a ProxyJump under "Host *" also
+// applies to the jump host.
+func (p *proxy) isSelf(t *Target) bool {
 	if len(p.hops) != 1 {
 		return false
 	}
@@ -87,7 +87,7 @@ func parseHop(text string) (hop, error) {
 	return h, nil
 }
 
-// splitPort takes host, host:port, [v6], [v6]:port and v6.
+// splitPort accepts host, host:port, [v6], [v6]:port and v6.
 func splitPort(text string) (host, port string) {
 	if rest, ok := strings.CutPrefix(text, "["); ok {
 		host, rest, _ = strings.Cut(rest, "]")
@@ -100,8 +100,8 @@ func splitPort(text string) (host, port string) {
 	return text, ""
 }
 
-// parseProxyCommand takes ssh -W for the jump host that it means, whose connection all hosts
-// can share. Any other command is for the shell.
+// parseProxyCommand treats ssh -W as a jump host, whose connection all hosts can share. Any other command is run by the
+// shell.
 func (p *proxy) parseProxyCommand(value string) error {
 	command := strings.TrimPrefix(value, "exec ")
 	words, err := config.Words(command)
@@ -115,22 +115,22 @@ func (p *proxy) parseProxyCommand(value string) error {
 	}
 	parsed := arguments{forward: true}
 	if err = parsed.parse(words[1:]); err == nil {
-		p.hops, err = parsed.hops()
+		p.hops, err = parsed.jumpChain()
 	}
 	if err != nil {
-		return fmt.Errorf("ProxyCommand %q: pgrun does ssh -W itself, and understands only "+
-			"\"ssh -W %%h:%%p [options] [user@]host\" (%s); ProxyJump does the same", value, err.Error())
+		return fmt.Errorf("ProxyCommand %q: pgrun implements ssh -W itself, and understands only \"ssh -W %%h:%%p "+
+			"[options] [user@]host\" (%s); ProxyJump does the same", value, err.Error())
 	}
 	return nil
 }
 
-// hops returns the jump host of a ProxyCommand, after those on the way to it.
-func (a *arguments) hops() ([]hop, error) {
+// jumpChain returns the jump host of a ProxyCommand, preceded by its own jump hosts.
+func (a *arguments) jumpChain() ([]hop, error) {
 	if a.forwards != "%h:%p" && a.forwards != "[%h]:%p" {
 		return nil, errors.New("no -W %h:%p")
 	}
 	if len(a.operands) != 1 {
-		return nil, errors.New("not one host")
+		return nil, errors.New("expected exactly one host")
 	}
 	last, err := parseHop(a.operands[0])
 	if err != nil {
@@ -143,7 +143,7 @@ func (a *arguments) hops() ([]hop, error) {
 		return []hop{last}, nil
 	}
 	if a.proxy.command != "" {
-		return nil, errors.New("a ProxyCommand of its own, which belongs in ~/.ssh/config")
+		return nil, errors.New("a nested ProxyCommand, which belongs in ~/.ssh/config")
 	}
 	last.with.proxy = nil
 	return append(a.proxy.hops, last), nil

@@ -53,19 +53,19 @@ func (r Resolver) Resolve(c inventory.Connection, name string) (*Target, error) 
 	s.user = cmp.Or(c.User, r.User, s.user)
 	s.port = cmp.Or(c.Port, s.port)
 	s.connectTimeout = cmp.Or(c.Timeout, s.connectTimeout)
-	t, err := r.target(s, cmp.Or(c.Address, name), 0)
+	t, err := r.buildTarget(s, cmp.Or(c.Address, name), 0)
 	if err != nil {
 		return nil, err
 	}
 	for _, key := range keys {
-		t.Keys.Named = append(t.Keys.Named, Key{File: r.Machine.expand(key.File, t), From: key.From})
+		t.Keys.Named = append(t.Keys.Named, Key{File: r.Machine.expandPath(key.File, t), From: key.From})
 	}
 	t.Password, t.Retries = c.Password, c.Retries
 	return t, nil
 }
 
-// target takes what s leaves open from ssh_config and the defaults.
-func (r Resolver) target(s settings, alias string, depth int) (*Target, error) {
+// buildTarget completes the settings s from ssh_config and the defaults.
+func (r Resolver) buildTarget(s settings, alias string, depth int) (*Target, error) {
 	if depth > maxHops {
 		return nil, fmt.Errorf("ProxyJump: more than %d jump hosts before %s", maxHops, alias)
 	}
@@ -79,7 +79,7 @@ func (r Resolver) target(s settings, alias string, depth int) (*Target, error) {
 	if s.hostName != "" {
 		t.Host = strings.NewReplacer("%%", "%", "%h", alias).Replace(s.hostName)
 	}
-	if err := t.check(); err != nil {
+	if err := t.validate(); err != nil {
 		return nil, err
 	}
 	t.KeyName = t.Address()
@@ -87,8 +87,8 @@ func (r Resolver) target(s settings, alias string, depth int) (*Target, error) {
 		t.KeyName = net.JoinHostPort(s.hostKeyAlias, "22")
 	}
 	t.KnownHosts = r.knownHosts(t, s)
-	t.Keys = r.keys(t, s)
-	return t, r.jumps(t, s, depth)
+	t.Keys = r.resolveKeys(t, s)
+	return t, r.resolveJumps(t, s, depth)
 }
 
 func (r Resolver) readConfig(s *settings, alias string) error {
@@ -100,14 +100,14 @@ func (r Resolver) readConfig(s *settings, alias string) error {
 		if s.configFile == "none" {
 			return nil
 		}
-		return files.apply(s, r.Machine.expand(s.configFile, &Target{}), alias)
+		return files.applyFile(s, r.Machine.expandPath(s.configFile, &Target{}), alias)
 	}
 	if r.Machine.Home != "" {
-		if err := files.apply(s, filepath.Join(r.Machine.Home, ".ssh", "config"), alias); err != nil {
+		if err := files.applyFile(s, filepath.Join(r.Machine.Home, ".ssh", "config"), alias); err != nil {
 			return err
 		}
 	}
-	return files.apply(s, r.Machine.SystemConfig, alias)
+	return files.applyFile(s, r.Machine.SystemConfig, alias)
 }
 
 func (r Resolver) knownHosts(t *Target, s settings) []string {
@@ -124,14 +124,14 @@ func (r Resolver) knownHosts(t *Target, s settings) []string {
 	return r.Machine.expandAll(append(user[:len(user):len(user)], global...), t)
 }
 
-func (r Resolver) keys(t *Target, s settings) Keys {
+func (r Resolver) resolveKeys(t *Target, s settings) Keys {
 	k := Keys{Only: s.identitiesOnly != nil && *s.identitiesOnly, Agent: r.Machine.AgentSocket}
 	switch s.identityAgent {
 	case "", "SSH_AUTH_SOCK":
 	case "none":
 		k.Agent = ""
 	default:
-		k.Agent = r.Machine.expand(s.identityAgent, t)
+		k.Agent = r.Machine.expandPath(s.identityAgent, t)
 	}
 	files := s.identityFiles
 	if len(files) == 0 {
@@ -141,10 +141,10 @@ func (r Resolver) keys(t *Target, s settings) Keys {
 	return k
 }
 
-// jumps resolves the jump hosts before a host. Each has its own settings in
-// ~/.ssh/config. --private-key is tried there too, the host's own key is not.
-func (r Resolver) jumps(t *Target, s settings, depth int) error {
-	if s.proxy == nil || s.proxy.leadsTo(t) {
+// resolveJumps resolves the jump hosts before a host. Each has its own settings in ~/.ssh/config. --private-key is
+// tried on them too, but the host's own key is not.
+func (r Resolver) resolveJumps(t *Target, s settings, depth int) error {
+	if s.proxy == nil || s.proxy.isSelf(t) {
 		return nil
 	}
 	if s.proxy.command != "" {
@@ -162,7 +162,7 @@ func (r Resolver) jumps(t *Target, s settings, depth int) error {
 		}
 		h.with.identityFiles = nil
 		setOnce(&h.with.configFile, s.configFile)
-		via, err := r.target(h.with, h.alias, depth+1)
+		via, err := r.buildTarget(h.with, h.alias, depth+1)
 		if err != nil {
 			return err
 		}

@@ -155,19 +155,19 @@ Host old
 	}
 }
 
-func TestWhatIsNotKnownIsNamed(t *testing.T) {
+func TestUnsupportedOptionsAreNamed(t *testing.T) {
 	cases := map[string]struct {
 		args []string
 		part string // "": fine
 	}{
 		"common ansible":  {[]string{"-C", "-o", "ControlMaster=auto", "-o", "ControlPersist=60s", "-oServerAliveInterval=5"}, ""},
 		"blank":           {[]string{"-o", "ConnectTimeout 5", "-q"}, ""},
-		"accept-new":      {[]string{"-o", "StrictHostKeyChecking=accept-new"}, "--accept-new-host-keys lets new hosts in"},
+		"accept-new":      {[]string{"-o", "StrictHostKeyChecking=accept-new"}, "use --accept-new-host-keys for new hosts"},
 		"no checking":     {[]string{"-o", "StrictHostKeyChecking=no"}, "always checks host keys"},
 		"null":            {[]string{"-o", "UserKnownHostsFile=/dev/null"}, "always checks host keys"},
-		"unknown option":  {[]string{"-o", "Ciphers=aes128-ctr"}, "-o Ciphers: pgrun does not know it"},
-		"unknown letter":  {[]string{"-b", "10.0.0.1"}, "-b: pgrun does not know it"},
-		"in a group":      {[]string{"-q4"}, "-4: pgrun does not know it"},
+		"unknown option":  {[]string{"-o", "Ciphers=aes128-ctr"}, "-o Ciphers: not supported by pgrun"},
+		"unknown letter":  {[]string{"-b", "10.0.0.1"}, "-b: not supported by pgrun"},
+		"in a group":      {[]string{"-q4"}, "-4: not supported by pgrun"},
 		"agent":           {[]string{"-A"}, "never forwards"},
 		"agent option":    {[]string{"-o", "ForwardAgent=yes"}, "never forwards"},
 		"missing":         {[]string{"-o"}, "the value is missing"},
@@ -177,13 +177,13 @@ func TestWhatIsNotKnownIsNamed(t *testing.T) {
 		"timeout":         {[]string{"-o", "ConnectTimeout=soon"}, "not a number of seconds"},
 		"other command":   {[]string{"-o", "ProxyCommand=nc %h %p"}, ""},
 		"unforwarded":     {[]string{"-o", "ProxyCommand=ssh -W db1:22 bastion"}, "no -W %h:%p"},
-		"two hosts":       {[]string{"-o", "ProxyCommand=ssh -W %h:%p a b"}, "not one host"},
+		"two hosts":       {[]string{"-o", "ProxyCommand=ssh -W %h:%p a b"}, "expected exactly one host"},
 		"no check at hop": {[]string{"-o", `ProxyCommand="ssh -o StrictHostKeyChecking=no -W %h:%p a"`}, "always checks host keys"},
 		"shell":           {[]string{"-o", "ProxyCommand=ssh -W %h:%p a; reboot"}, "ProxyCommand"},
 		"open quote":      {[]string{"-o", "ProxyCommand=nc '%h"}, "a quote is not closed"},
-		"token":           {[]string{"-o", "ProxyCommand=nc %x"}, `"%x" is no token`},
-		"last percent":    {[]string{"-o", "ProxyCommand=nc %"}, `"%" is no token`},
-		"hop by command":  {[]string{"-o", "ProxyCommand=ssh -W %h:%p -oProxyCommand=nc a"}, "a ProxyCommand of its own"},
+		"token":           {[]string{"-o", "ProxyCommand=nc %x"}, `"%x" is not a valid token`},
+		"last percent":    {[]string{"-o", "ProxyCommand=nc %"}, `"%" is not a valid token`},
+		"hop by command":  {[]string{"-o", "ProxyCommand=ssh -W %h:%p -oProxyCommand=nc a"}, "a nested ProxyCommand"},
 		"bad hop":         {[]string{"-J", "a,@"}, "[user@]host[:port]"},
 	}
 	r := Resolver{Machine: home(t, nil)}

@@ -12,8 +12,7 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// settings has the keywords of ssh_config that pgrun knows. As in OpenSSH, the
-// first value counts.
+// settings holds the ssh_config keywords that pgrun supports. As in OpenSSH, the first value wins.
 type settings struct {
 	hostName       string
 	port           int
@@ -30,15 +29,15 @@ type settings struct {
 }
 
 // errOption is the error for an option that pgrun does not know.
-var errOption = errors.New("pgrun does not know it")
+var errOption = errors.New("not supported by pgrun")
 
-// set takes over a keyword.
+// set applies a keyword.
 func (s *settings) set(key string, values []string) error {
 	if len(values) == 0 || values[0] == "" {
 		return fmt.Errorf("%s: the value is missing", key)
 	}
 	value := values[0]
-	if text := s.text(key); text != nil {
+	if text := s.stringField(key); text != nil {
 		setOnce(text, value)
 		return nil
 	}
@@ -61,11 +60,11 @@ func (s *settings) set(key string, values []string) error {
 	case "proxyjump", "proxycommand":
 		return s.setProxy(strings.ToLower(key), strings.Join(values, " "))
 	}
-	return irrelevant(key, value)
+	return checkIgnorable(key, value)
 }
 
-// text returns the field of a keyword whose value needs no check, or nil.
-func (s *settings) text(key string) *string {
+// stringField returns the field of a keyword whose value needs no check, or nil.
+func (s *settings) stringField(key string) *string {
 	switch strings.ToLower(key) {
 	case "hostname":
 		return &s.hostName
@@ -77,13 +76,13 @@ func (s *settings) text(key string) *string {
 	return nil
 }
 
-// irrelevant accepts keywords that make no difference to pgrun, which keeps one
-// connection open, asks no questions and has a keepalive of its own.
-func irrelevant(key, value string) error {
+// checkIgnorable accepts keywords that have no effect on pgrun, which keeps one connection open, never prompts and has
+// its own keepalive.
+func checkIgnorable(key, value string) error {
 	switch strings.ToLower(key) {
 	case "forwardagent":
 		if !isNo(value) {
-			return errors.New("ForwardAgent: pgrun never forwards the agent; leave it out")
+			return errors.New("ForwardAgent: pgrun never forwards the agent; remove the option")
 		}
 		return nil
 	case "controlmaster", "controlpersist", "controlpath", "serveraliveinterval", "serveralivecountmax",
@@ -134,8 +133,8 @@ func (s *settings) setKnownHosts(key string, values []string) error {
 		return nil
 	}
 	if slices.Contains(values, "/dev/null") {
-		return errors.New("UserKnownHostsFile=/dev/null: pgrun always checks host keys; " +
-			"name a file, and --accept-new-host-keys lets new hosts in")
+		return errors.New("UserKnownHostsFile=/dev/null: pgrun always checks host keys; name a file, and use " +
+			"--accept-new-host-keys for new hosts")
 	}
 	if s.knownHosts == nil {
 		s.knownHosts = values
@@ -143,9 +142,10 @@ func (s *settings) setKnownHosts(key string, values []string) error {
 	return nil
 }
 
-// errAcceptNew is the error for StrictHostKeyChecking=accept-new. The operator
-// decides in each run whether to accept new keys, not a file.
-var errAcceptNew = errors.New("StrictHostKeyChecking=accept-new: leave it out; --accept-new-host-keys lets new hosts in")
+// errAcceptNew is the error for StrictHostKeyChecking=accept-new. Accepting new keys is the operator's decision in each
+// run, not a setting in a file.
+var errAcceptNew = errors.New("StrictHostKeyChecking=accept-new: remove the option, and use --accept-new-host-keys " +
+	"for new hosts")
 
 // checkStrict accepts only values with which host keys are checked.
 func checkStrict(value string) error {
@@ -155,8 +155,8 @@ func checkStrict(value string) error {
 	case "accept-new":
 		return errAcceptNew
 	case "no", "false", "off":
-		return fmt.Errorf("StrictHostKeyChecking=%s: pgrun always checks host keys; leave it out, "+
-			"--accept-new-host-keys lets new hosts in", value)
+		return fmt.Errorf("StrictHostKeyChecking=%s: pgrun always checks host keys; remove the option, and use "+
+			"--accept-new-host-keys for new hosts", value)
 	}
 	return fmt.Errorf("StrictHostKeyChecking: %q is not yes or ask", value)
 }

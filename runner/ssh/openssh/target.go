@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// Target is a host and the way to it.
+// Target describes a host and how to connect to it.
 type Target struct {
 	Alias          string // as the inventory or a ProxyJump names it
 	Host           string
@@ -46,9 +46,8 @@ func (t *Target) Address() string { return net.JoinHostPort(t.Host, strconv.Itoa
 // String returns user@host:port.
 func (t *Target) String() string { return t.User + "@" + t.Host + ":" + strconv.Itoa(t.Port) }
 
-// check refuses an address or a user that can only be a mistake, or an attempt
-// to forge a line of a log.
-func (t *Target) check() error {
+// validate rejects an address or user that can only be a mistake or an attempt to forge a log line.
+func (t *Target) validate() error {
 	for _, field := range [][2]string{{"address", t.Host}, {"user", t.User}} {
 		what, value := field[0], field[1]
 		if value == "" {
