@@ -10,56 +10,62 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Actions are those of a service that no client waits for, so that all hosts restart and
-// upgrade it at once: two versions of pgBackRest do not speak with each other. archive and
-// backup take backups; try restores the newest one for a trial.
+// Actions returns the role's actions. No client waits for this service, so all hosts restart and upgrade it at once:
+// different pgBackRest versions cannot talk to each other. The actions archive and backup take backups, and try runs a
+// restore test of the newest one.
 func (r *Role) Actions() []runner.Action {
-	actions := service.AtOnce(service.Actions(r.service))
+	actions := service.AtOnce(service.Actions(r.serviceSpec))
 	for i := range actions {
 		wanted := r.Wanted
 		switch actions[i].Name {
 		case "restart", "upgrade":
-			wanted = func(v *runner.View) bool { return r.Wanted(v) && r.answers(v) }
+			wanted = func(v *runner.View) bool { return r.Wanted(v) && r.runsTLSServer(v) }
 		case "ready":
-			actions[i].Do = r.idle(actions[i].Do)
+			actions[i].Do = r.withIdleCheck(actions[i].Do)
 		case "status":
-			actions[i].Show, actions[i].SameVersion = r.status, true
+			actions[i].Show, actions[i].SameVersion = r.showStatus, true
 		}
 		actions[i].Wanted = wanted
 	}
-	return append(append(actions, service.Reload(r.service),
-		runner.Action{Name: "check", Wanted: func(v *runner.View) bool { return r.fills(v) || len(r.common(v)) > 0 }, Unanimous: true, Do: r.check},
-		runner.Action{Name: "archivable", Wanted: r.fillsOneOfSeveral, Unanimous: true, Do: r.archivable},
-		runner.Action{Name: "archive", Wanted: r.Wanted, Alike: installed, Do: withLocales(r.archive)},
-		runner.Action{Name: "backup", Wanted: r.fills, Do: r.backup(true), Takes: []runner.Variable{
-			{Name: "type", What: "full, diff or incr; by default incr, which is what has changed since the last backup", Valid: validKind},
+	return append(append(actions, service.Reload(r.serviceSpec),
+		runner.Action{Name: "check", Wanted: func(v *runner.View) bool {
+			return r.takesBackups(v) ||
+				len(r.sharedRepos(v)) > 0
+		}, Unanimous: true, Do: r.runPreflight},
+		runner.Action{Name: "archivable", Wanted: r.backsUpToOneOfSeveral, Unanimous: true, Do: r.checkArchivable},
+		runner.Action{Name: "archive", Wanted: r.Wanted, Alike: installedVersion, Do: withLocales(r.ensureArchive)},
+		runner.Action{Name: "backup", Wanted: r.takesBackups, Do: r.backupAction(true), Takes: []runner.Variable{
+			{Name: "type", What: "full, diff or incr; the default is incr, which copies the changes since the last backup",
+				Valid: validateBackupType},
 		}},
-		runner.Action{Name: regions.Archive, Wanted: r.Wanted, Do: r.afterFailover},
-		runner.Action{Name: "begin-backup", Wanted: r.fills, Do: r.backup(false)},
-		runner.Action{Name: "try", Wanted: isBackupHost, Do: withLocales(onlyPrimary(r.try))},
-	), append(r.restores(), r.upgrades()...)...)
+		runner.Action{Name: regions.Archive, Wanted: r.Wanted, Do: r.archiveAfterFailover},
+		runner.Action{Name: "begin-backup", Wanted: r.takesBackups, Do: r.backupAction(false)},
+		runner.Action{Name: "try", Wanted: isBackupHost, Do: withLocales(onlyPrimary(r.runRestoreTest))},
+	), append(r.restoreActions(), r.upgradeActions()...)...)
 }
 
-// idle refuses an upgrade that would end a backup, or the archive of a guest.
-func (r *Role) idle(ready func(context.Context, *runner.Target) error) func(context.Context, *runner.Target) error {
+// withIdleCheck wraps the ready action so that it refuses an upgrade that would interrupt a backup or a guest's WAL
+// archiving.
+func (r *Role) withIdleCheck(ready func(context.Context, *runner.Target) error) func(context.Context,
+	*runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
 		if err := refuseUnknownGuests(ctx, t); err != nil {
 			return err
 		}
-		if err := ready(ctx, t); err != nil || !r.fills(t.View) {
+		if err := ready(ctx, t); err != nil || !r.takesBackups(t.View) {
 			return err
 		}
 		has, err := repo.Read(ctx, t, repo.Of(t.View))
 		if err == nil && has.Status.Lock.Backup.Held {
-			err = runner.Refusing("a backup of %s is being taken, and the upgrade would end it", t.Cluster).
-				Next("run again when `pgrun status` shows it")
+			err = runner.Refusing("a backup of %s is running, and the upgrade would interrupt it", t.Cluster).
+				Next("run again when `pgrun status` shows the new backup")
 		}
 		return err
 	}
 }
 
-// installed is compared: pgBackRest speaks only with its own version on other hosts.
-func installed(ctx context.Context, o *runner.Observer) (map[string]string, error) {
+// installedVersion returns the version to compare across hosts, since pgBackRest only talks to its own version.
+func installedVersion(ctx context.Context, o *runner.Observer) (map[string]string, error) {
 	version, err := apt.InstalledVersion(ctx, o, "pgbackrest")
 	if err != nil || version == "" {
 		return nil, err

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// From 2.59 on, pgBackRest refuses root for all but a restore, so a message that names a command names its user.
+// From 2.59 on, pgBackRest refuses to run as root except for a restore, so advice with a command must name the user.
 func TestAdviceNamesTheUser(t *testing.T) {
 	command := regexp.MustCompile("`pgbackrest (--|info|check|expire|backup|verify|start|stanza|archive|repo)")
 	for _, pattern := range []string{"*.go", "*/*.go", "internal/*/*.go", "../../internal/hostcmd/backup/*.go"} {

@@ -16,107 +16,113 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func (r *Role) service(v *runner.View) service.Service {
+func (r *Role) serviceSpec(v *runner.View) service.Service {
 	l, tls := layoutOf(v), pki.FolderOf(v).TLS(Name)
 	return service.Service{
-		Title: "pgBackRest", Packages: packages(v),
-		// 2.45 is the first with all that the configuration says.
+		Title: "pgBackRest", Packages: aptPackages(v),
+		// 2.45 is the first version that supports all the options that pgrun sets.
 		Oldest: "2.45",
 		Unit: modules.Service{
-			Name: l.unit(), Reload: []string{l.Config(), tls.Certificate, tls.Key, clientAuthority(v)},
-			RestartAtOnce: true, // whoever archives tries again
+			Name: l.serverUnit(), Reload: []string{l.Config(), tls.Certificate, tls.Key, clientCAPath(v)},
+			RestartAtOnce: true, // the archiver retries
 		},
-		DropIn: l.dropIn(), Shield: r.shield(v),
-		Well: r.observed(v).Well,
+		DropIn: l.dropIn(), Shield: r.sandboxSettings(v),
+		Well: r.statusHost(v).Well,
 	}
 }
 
-// shield lets the service of a backup host write only WAL, which database hosts archive. Whoever
-// has the certificate of one could delete backups otherwise, by pgBackRest's own command expire.
-func (r *Role) shield(v *runner.View) string {
+// sandboxSettings returns systemd settings that limit a backup host's service to writing archived WAL. Otherwise,
+// anyone with a database host's certificate could delete backups with `pgbackrest expire`.
+func (r *Role) sandboxSettings(v *runner.View) string {
 	if !v.Host.In(group) || v.Host.In("postgres") {
 		return "ProtectSystem=full\nProtectHome=yes\n"
 	}
 	others := "-/run/postgresql -/var/log/pgbackrest"
 	if v.Host.Guest() {
-		others = layoutOf(v).spool()
+		others = layoutOf(v).spoolDir()
 	}
-	return "ProtectSystem=strict\nProtectHome=yes\nReadWritePaths=" + r.archiveFolder() + " " + others + "\n"
+	return "ProtectSystem=strict\nProtectHome=yes\nReadWritePaths=" + r.archiveDir() + " " + others + "\n"
 }
 
-// Apply configures pgBackRest. The repository is made when the cluster has a leader.
+// Apply configures pgBackRest. The repository is created later, once the cluster has a leader.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.refuseLoss(ctx, t); err != nil {
 		return err
 	}
-	if err := r.install(ctx, t); err != nil {
+	if err := r.installPackages(ctx, t); err != nil {
 		return err
 	}
 	if err := pki.Ensure(ctx, t, Name); err != nil {
 		return err
 	}
-	if err := r.configure(ctx, t); err != nil {
+	if err := r.applyConfig(ctx, t); err != nil {
 		return err
 	}
 	if err := r.refuseUnreadable(ctx, t); err != nil {
 		return err
 	}
-	return t.Ensure(ctx, append(r.schedule(t.View), r.watchArchive(t.View)...)...)
+	return t.Ensure(ctx, append(r.scheduleSteps(t.View), r.gapScanSteps(t.View)...)...)
 }
 
-// configure writes pgBackRest's files, and has its service read them.
-func (r *Role) configure(ctx context.Context, t *runner.Target) error {
-	s, l := r.service(t.View), layoutOf(t.View)
-	queue, err := r.queue(ctx, t.Observer)
+// applyConfig writes pgBackRest's files and makes the service load them.
+func (r *Role) applyConfig(ctx context.Context, t *runner.Target) error {
+	s, l := r.serviceSpec(t.View), layoutOf(t.View)
+	queue, err := r.queueLimitMB(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
 	private := modules.Attributes{Owner: "root", Group: l.User(), Mode: 0o640}
 	files := []modules.Module{
 		modules.Directory{Path: l.Dir(), Attributes: modules.Root(0o755)},
-		modules.File{Path: l.Config(), Content: r.configuration(t.View, size{r.processes(t.Facts.CPUs), queue}), Attributes: private},
+		modules.File{Path: l.Config(), Content: r.renderConfig(t.View, sizing{r.processCount(t.Facts.CPUs), queue}),
+			Attributes: private},
 	}
 	if r.S3 != nil {
-		files = append(files, modules.File{Path: l.s3Authority(), Content: string(r.S3.CACertificate), Absent: r.S3.CACertificate == "", Attributes: modules.Root(0o644)})
+		files = append(files, modules.File{Path: l.s3CAPath(), Content: string(r.S3.CACertificate),
+			Absent: r.S3.CACertificate == "", Attributes: modules.Root(0o644)})
 	}
 	if t.Host.In(group) {
-		if err := r.ensureFolder(ctx, t); err != nil {
+		if err := r.ensureRepoDir(ctx, t); err != nil {
 			return err
 		}
-		files = append(files, modules.File{Path: l.trialConfig(), Content: r.trialConfiguration(t.View, size{processes: 1}), Attributes: private})
+		files = append(files, modules.File{Path: l.restoreTestConfig(), Content: r.renderRestoreTestConfig(t.View,
+			sizing{processes: 1}), Attributes: private})
 	}
-	pushes, err := r.pushFiles(ctx, t, size{r.processes(t.Facts.CPUs), queue})
+	pushes, err := r.pushFiles(ctx, t, sizing{r.processCount(t.Facts.CPUs), queue})
 	if err != nil {
 		return err
 	}
-	files = slices.Concat(files, pushes, r.sourceFiles(ctx, t), r.programs(t.View, queue), r.watchQueue(t.View))
-	if r.answers(t.View) {
+	files = slices.Concat(files, pushes, r.sourceFiles(ctx, t), r.programFiles(t.View, queue), r.droppedWALSteps(t.View))
+	if r.runsTLSServer(t.View) {
 		return s.Apply(ctx, t, files...)
 	}
-	return t.Ensure(ctx, append(files, modules.Service{Name: l.unit(), Stopped: true, Disabled: true})...)
+	return t.Ensure(ctx, append(files, modules.Service{Name: l.serverUnit(), Stopped: true, Disabled: true})...)
 }
 
-// install brings the packages and the user, unless that version of pgBackRest would not take the bucket.
-func (r *Role) install(ctx context.Context, t *runner.Target) error {
-	if !t.Check { // which has not added the source of packages
-		if err := r.S3.refuseOffered(ctx, t.Observer); err != nil {
+// installPackages installs the packages and creates the user. It refuses a pgBackRest version that does not support the
+// bucket name.
+func (r *Role) installPackages(ctx context.Context, t *runner.Target) error {
+	if !t.Check { // check mode has not added the apt repository
+		if err := r.S3.checkCandidateVersion(ctx, t.Observer); err != nil {
 			return err
 		}
 	}
-	steps := append([]modules.Module{service.Install(t.View, packages(t.View))}, layoutOf(t.View).account()...)
+	steps := append([]modules.Module{service.Install(t.View, aptPackages(t.View))},
+		layoutOf(t.View).guestAccountSteps()...)
 	if err := t.Ensure(ctx, steps...); err != nil {
 		return err
 	}
-	return r.S3.refuseInstalled(ctx, t.Observer) // apt may have had no lists before
+	return r.S3.checkInstalledVersion(ctx, t.Observer) // apt may have had no package lists earlier
 }
 
-// refuseForeign leaves a configuration alone that somebody else wrote: backups may depend on
-// it. pgBackRest would no longer read the older one of its two places.
-func refuseForeign(ctx context.Context, o *runner.Observer) error {
+// refuseForeignConfig refuses to replace a configuration that pgrun did not write, since backups may depend on it. It
+// also checks the legacy path, which pgBackRest would stop reading.
+func refuseForeignConfig(ctx context.Context, o *runner.Observer) error {
 	configPath := layoutOf(o.View).Config()
 	text, err := o.ReadFile(ctx, configPath, modules.MaxFile)
-	if err == nil && !strings.HasPrefix(string(text), written) {
-		return runner.Refuse("%s on %s was written by somebody else, and pgrun would replace it: move it away if nothing there is needed any more, and run again", configPath, o.Host.Name)
+	if err == nil && !strings.HasPrefix(string(text), fileHeader) {
+		return runner.Refuse("%s on %s was not written by pgrun and would be overwritten: move it away if it is no longer "+
+			"needed, and run again", configPath, o.Host.Name)
 	}
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -129,27 +135,28 @@ func refuseForeign(ctx context.Context, o *runner.Observer) error {
 	if err != nil || pristine {
 		return err
 	}
-	return runner.Refuse("%s on %s has been changed by somebody, and pgBackRest would no longer read it: move it away if nothing there is needed any more, and run again", packaged, o.Host.Name)
+	return runner.Refuse("%s on %s has local changes, and pgBackRest would no longer read it: move it away if it is no "+
+		"longer needed, and run again", packaged, o.Host.Name)
 }
 
-func (r *Role) processes(cpus int) int {
+func (r *Role) processCount(cpus int) int {
 	if r.Processes > 0 {
 		return r.Processes
 	}
 	return min(max(cpus/4, 1), 4)
 }
 
-// queue returns how much WAL may wait, in MiB.
-func (r *Role) queue(ctx context.Context, o *runner.Observer) (int64, error) {
+// queueLimitMB returns how much WAL may wait to be archived, in MiB.
+func (r *Role) queueLimitMB(ctx context.Context, o *runner.Observer) (int64, error) {
 	if r.QueueMaxMB > 0 || !o.Host.In("postgres") {
 		return int64(r.QueueMaxMB), nil
 	}
-	machine, err := runner.Section[*postgres.Role](o.View).Machine(ctx, o, told(o.Host).Data)
+	machine, err := runner.Section[*postgres.Role](o.View).Machine(ctx, o, hostInfoOf(o.Host).Data)
 	if err != nil {
 		return 0, fmt.Errorf("size of the disk: %w", err)
 	}
 	queue := int64(256)
-	for queue*2 <= machine.Disk>>20/4 { // a power of two, which a disk that grows a little does not change
+	for queue*2 <= machine.Disk>>20/4 { // a power of two, so slight disk growth does not change it
 		queue *= 2
 	}
 	return queue, nil

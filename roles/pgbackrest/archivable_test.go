@@ -29,7 +29,7 @@ func TestArchivable(t *testing.T) {
 		{"a new one with --tags", nothing, nil, false},
 		{"one in use with neither the leader nor backup2", full, []string{"backup2", "db1"}, false},
 	} {
-		c, _, h := restoring(t, "")
+		c, _, h := restoreFixture(t, "")
 		c.Hosts = append(c.Hosts, roletest.Host{Name: "backup2", Address: "10.0.0.32", Groups: []string{"backup"}, Sections: c.Hosts[0].Sections})
 		c.Failed, c.Tagged = x.failed, strings.HasSuffix(x.name, "--tags")
 		h.Handle("GET", "*", func(r modules.Request) (*modules.Response, error) {
@@ -50,10 +50,10 @@ func TestArchivable(t *testing.T) {
 	}
 }
 
-// In check mode, a restore leaves the empty cluster on new hosts. That is no reason to advise moving the backups away.
-func TestArchiveAfterForeseenRestore(t *testing.T) {
+// In check mode, a restore leaves the empty cluster on new hosts. pgrun must not advise moving the backups away then.
+func TestArchiveAfterRestoreInCheckMode(t *testing.T) {
 	for _, x := range []struct{ restore, check, refused bool }{{true, true, false}, {true, false, true}, {false, true, true}} {
-		c, _, h := restoring(t, "")
+		c, _, h := restoreFixture(t, "")
 		if !x.restore {
 			c.Given = nil
 		}

@@ -19,51 +19,52 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// readyPause is between two tries to find the leader.
+// readyPause is the delay between attempts to find the leader.
 const readyPause = 2 * time.Second
 
-// archive is the action archive. When the cluster has a leader, it makes the repositories for
-// it, sees that WAL arrives, and has the first backup taken.
-func (r *Role) archive(ctx context.Context, t *runner.Target) error {
-	if fills, err := r.fillsNow(ctx, t); err != nil || !fills {
+// ensureArchive implements the archive action. Once the cluster has a leader, it creates the stanza in each repository,
+// checks that WAL arrives, and takes the first backup.
+func (r *Role) ensureArchive(ctx context.Context, t *runner.Target) error {
+	if takesBackups, err := r.takesBackupsNow(ctx, t); err != nil || !takesBackups {
 		return err
 	}
-	if known, err := askable(ctx, t); err != nil || !known {
+	if known, err := canQueryRepo(ctx, t); err != nil || !known {
 		return err
 	}
-	var made bool
-	for _, p := range r.filled(t.View) {
-		if err := t.Ensure(ctx, r.stanza(t, p, &made), p.mark(r.place(p))); err != nil {
+	var created bool
+	for _, p := range r.backupTargets(t.View) {
+		if err := t.Ensure(ctx, r.stanzaStep(t, p, &created), p.markerFile(r.repoLocation(p))); err != nil {
 			return err
 		}
 	}
-	if gone := t.Unreached(t.Group("postgres")); len(gone) > 0 && !made {
-		t.Skip(ctx, arrival, "pgBackRest would ask all members, and "+strings.Join(gone, ", ")+" cannot be asked")
-	} else if err := t.Ensure(ctx, arrives(t, made)); err != nil {
+	if gone := t.Unreached(t.Group("postgres")); len(gone) > 0 && !created {
+		t.Skip(ctx, archiveCheckName, "pgBackRest would query all members, and "+strings.Join(gone, ", ")+
+			" cannot be reached")
+	} else if err := t.Ensure(ctx, archiveCheckStep(t, created)); err != nil {
 		return err
 	}
-	if err := r.needed(ctx, t); err != nil {
+	if err := r.takeUrgentBackups(ctx, t); err != nil {
 		return err
 	}
-	return t.Ensure(ctx, metrics(t.View))
+	return t.Ensure(ctx, backupMetricsStep(t.View))
 }
 
-// needed takes the backups that cannot wait for the schedule.
-func (r *Role) needed(ctx context.Context, t *runner.Target) error {
-	for _, p := range r.filled(t.View) {
-		if err := r.first(ctx, t, p); err != nil {
+// takeUrgentBackups takes the backups that cannot wait for the schedule.
+func (r *Role) takeUrgentBackups(ctx context.Context, t *runner.Target) error {
+	for _, p := range r.backupTargets(t.View) {
+		if err := r.takeFirstBackup(ctx, t, p); err != nil {
 			return err
 		}
 	}
-	if err := r.sincePromotion(ctx, t); err != nil {
+	if err := r.backUpAfterPromotion(ctx, t); err != nil {
 		return err
 	}
 	return r.coverTablespaces(ctx, t)
 }
 
-// askable reports whether pgBackRest can be asked. In check mode it may have to be installed first, and
-// a restore has not yet brought the data with which the repository is compared.
-func askable(ctx context.Context, t *runner.Target) (bool, error) {
+// canQueryRepo reports whether pgBackRest can be queried. In check mode it may not be installed yet, and a restore has
+// not yet produced the data to compare the repository with.
+func canQueryRepo(ctx context.Context, t *runner.Target) (bool, error) {
 	if !t.Check {
 		return true, nil
 	}
@@ -77,13 +78,12 @@ func askable(ctx context.Context, t *runner.Target) (bool, error) {
 	})
 }
 
-// fillsNow reports whether this host takes the backups at the moment: without backup hosts, it
-// must lead.
-func (r *Role) fillsNow(ctx context.Context, t *runner.Target) (bool, error) {
-	if !r.fills(t.View) {
+// takesBackupsNow reports whether this host currently takes the backups. Without backup hosts, only the leader does.
+func (r *Role) takesBackupsNow(ctx context.Context, t *runner.Target) (bool, error) {
+	if !r.takesBackups(t.View) {
 		return false, nil
 	}
-	if standby, err := standsBy(ctx, t); standby || t.Host.In(group) {
+	if standby, err := mayBeStandby(ctx, t); standby || t.Host.In(group) {
 		return !standby && err == nil, err
 	} else if err != nil {
 		return false, err
@@ -92,7 +92,7 @@ func (r *Role) fillsNow(ctx context.Context, t *runner.Target) (bool, error) {
 		return false, nil
 	}
 	var leader string
-	known, err := t.Known(ctx, "who leads", func(ctx context.Context) error {
+	known, err := t.Known(ctx, "the current leader", func(ctx context.Context) error {
 		c, err := rest.Of(t.Host).Cluster(ctx, t)
 		leader = c.Leader()
 		return err
@@ -100,13 +100,13 @@ func (r *Role) fillsNow(ctx context.Context, t *runner.Target) (bool, error) {
 	if err != nil || !known || leader == t.Host.Name {
 		return err == nil && known, err
 	}
-	t.Skip(ctx, "backups", leader+" leads and takes them")
+	t.Skip(ctx, "backups", leader+" is the leader and takes them")
 	return false, nil
 }
 
-// stanza makes a repository for the cluster. It refuses one that has another cluster's
-// backups under the same name.
-func (r *Role) stanza(t *runner.Target, p repository, made *bool) modules.Module {
+// stanzaStep creates the cluster's stanza in a repository. It refuses a repository that holds another cluster's backups
+// under the same name.
+func (r *Role) stanzaStep(t *runner.Target, p repository, created *bool) modules.Module {
 	return modules.Func{Name: p.String(), Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 		has, err := repo.Read(ctx, reader, repo.Of(t.View))
 		if err != nil {
@@ -122,40 +122,41 @@ func (r *Role) stanza(t *runner.Target, p repository, made *bool) modules.Module
 					"see `pgbackrest info --stanza=%s` as postgres on %s", t.Cluster, t.Host.Name)
 			}
 			members := status.Members(ctx, reader, t.View)
-			if change := upgradedElsewhere(t, has, p, members); change != nil {
-				*made = true
+			if change := standbyStanzaUpgrade(t, has, p, members); change != nil {
+				*created = true
 				return change, nil
 			}
 			return nil, status.RefuseOtherCluster(t.View, members, p, has.Current(p.number))
 		}
-		if err := r.refuseGone(ctx, reader, p, t.Host.Name); err != nil {
+		if err := r.refuseVanished(ctx, reader, p, t.Host.Name); err != nil {
 			return nil, err
 		}
-		return &modules.Change{Summary: "has nothing of this cluster yet", Deadline: t.Patience + 2*time.Minute, Apply: func(ctx context.Context, h modules.Host) error {
-			*made = true
-			return whenReady(ctx, h, t, 2*time.Minute, "stanza-create")
-		}}, nil
+		return &modules.Change{Summary: "has no stanza for this cluster yet", Deadline: t.Patience + 2*time.Minute,
+			Apply: func(ctx context.Context, h modules.Host) error {
+				*created = true
+				return runWhenReady(ctx, h, t, 2*time.Minute, "stanza-create")
+			}}, nil
 	}}
 }
 
-// whenReady runs a command of pgBackRest that needs the leader. It waits for one: with --local, this
-// host may be ready before the others.
-func whenReady(ctx context.Context, h modules.Host, t *runner.Target, deadline time.Duration, command string) error {
+// runWhenReady runs a pgBackRest command that needs the leader, and retries until there is one. With --local, this host
+// may be ready before the others.
+func runWhenReady(ctx context.Context, h modules.Host, t *runner.Target, deadline time.Duration, command string) error {
 	for end := time.Now().Add(t.Patience); ; {
 		_, err := h.Exec(ctx, repo.Of(t.View).Command(deadline, command))
 		if err == nil || !repo.Unready(err) || time.Now().After(end) {
 			return repo.Explain(err)
 		}
-		modules.Status(ctx, "no leader answers pgBackRest yet, or it is archiving; waits %s at most", t.Patience)
+		modules.Status(ctx, "pgBackRest cannot reach a leader yet, or WAL is being archived; waiting up to %s", t.Patience)
 		if err := modules.Pause(ctx, readyPause); err != nil {
 			return err
 		}
 	}
 }
 
-// first has the first backup of a repository taken. It does not wait for that of a big
-// database, which goes on by itself.
-func (r *Role) first(ctx context.Context, t *runner.Target, p repository) error {
+// takeFirstBackup takes a repository's first backup. For a large database it does not wait, and the backup continues in
+// the background.
+func (r *Role) takeFirstBackup(ctx context.Context, t *runner.Target, p repository) error {
 	var has repo.Stanza
 	known, err := t.Known(ctx, "backups in "+p.String(), func(ctx context.Context) (err error) {
 		has, err = repo.Read(ctx, t, repo.Of(t.View))
@@ -164,29 +165,29 @@ func (r *Role) first(ctx context.Context, t *runner.Target, p repository) error 
 	if err != nil || !known || has.BackedUp(p.number) {
 		return err
 	}
-	return r.take(ctx, t, "full", false)
+	return r.takeBackup(ctx, t, "full", false)
 }
 
-// fillsOneOfSeveral reports whether this host fills a repository, and the cluster has more than one.
-func (r *Role) fillsOneOfSeveral(v *runner.View) bool {
-	return r.fills(v) && (v.Size(group) > 1 || len(r.repositories(v)) > 1)
+// backsUpToOneOfSeveral reports whether this host takes backups and the cluster has more than one repository.
+func (r *Role) backsUpToOneOfSeveral(v *runner.View) bool {
+	return r.takesBackups(v) && (v.Size(group) > 1 || len(r.allRepos(v)) > 1)
 }
 
-// archivable is the action archivable. It ends the run if a repository has another cluster's backups.
-// After the database hosts are replaced, a new repository would otherwise get a backup of the empty
-// cluster, and a restore would prefer that backup.
-func (r *Role) archivable(ctx context.Context, t *runner.Target) error {
+// checkArchivable implements the archivable action. It aborts the run if a repository holds another cluster's backups.
+// Otherwise, after the database hosts are replaced, a new repository would get a backup of the empty cluster, and a
+// restore would prefer that backup.
+func (r *Role) checkArchivable(ctx context.Context, t *runner.Target) error {
 	if rest.Standby(ctx, t, t.View) {
 		return nil
 	}
-	// The error is left to the action archive, which reports it without ending the run for other hosts.
+	// Ignore the error: the archive action reports it without aborting the run on other hosts.
 	has, _ := repo.Read(ctx, t, repo.Of(t.View))
-	for _, p := range r.filled(t.View) {
+	for _, p := range r.backupTargets(t.View) {
 		var err error
 		if system := has.Current(p.number); system != "" {
 			err = status.RefuseOtherCluster(t.View, status.Members(ctx, t, t.View), p, system)
 		} else if has.Of(p.number).Empty() {
-			err = refuseUnasked(ctx, t, p)
+			err = refusePartialRun(ctx, t, p)
 		}
 		if err != nil {
 			return modules.Hint(err, runner.EndsForAll)
@@ -195,16 +196,16 @@ func (r *Role) archivable(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// refuseUnasked refuses a new repository if another backup host is missing from the run, unless the
-// leader has had its part. Either of them would end the run if the cluster had to be restored first.
-func refuseUnasked(ctx context.Context, t *runner.Target, p repository) error {
+// refusePartialRun refuses a new repository if another backup host is missing from the run, unless the run has fully
+// covered the leader. Either host would abort the run if the cluster had to be restored first.
+func refusePartialRun(ctx context.Context, t *runner.Target, p repository) error {
 	others := t.Unreached(t.Group(group))
 	if len(others) == 0 || !t.Tagged && reachesLeader(ctx, t.Observer) {
 		return nil
 	}
 	return runner.Refusing("%s is new, and the cluster may have to be restored from %s first", p,
 		strings.Join(others, ", ")).
-		Because("only a complete run on the leader can tell").
+		Because("only a complete run on the leader can determine that").
 		Next("run site.yml without --tags and --skip-tags, and include the database hosts")
 }
 
@@ -219,51 +220,52 @@ func reachesLeader(ctx context.Context, o *runner.Observer) bool {
 }
 
 const (
-	// pushDeadline is how long a segment may take to reach the repositories, as pgBackRest's
-	// own check waits (archive-timeout).
-	pushDeadline = 90 * time.Second
-	arrival      = "WAL arrives in the repositories"
+	// pushDeadline is how long a segment may take to reach the repositories. It corresponds to the archive-timeout of
+	// `pgbackrest check`.
+	pushDeadline     = 90 * time.Second
+	archiveCheckName = "WAL arrives in the repositories"
 )
 
-// arrives has the leader finish a segment of WAL, and waits until it is in all repositories. Once
-// that has succeeded, it is done again when a repository is new or the configuration has changed.
-func arrives(t *runner.Target, made bool) modules.Module {
-	triedPath := layoutOf(t.View).triedPath()
-	return modules.Func{Name: arrival, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		now, err := configured(ctx, r, t.View)
+// archiveCheckStep makes the leader switch to a new WAL segment and waits until the old one is in all repositories.
+// After one success, it runs again only when a repository is new or the configuration has changed.
+func archiveCheckStep(t *runner.Target, created bool) modules.Module {
+	digestPath := layoutOf(t.View).checkedDigestPath()
+	return modules.Func{Name: archiveCheckName, Find: func(ctx context.Context, r modules.Reader) (*modules.Change,
+		error) {
+		now, err := configDigest(ctx, r, t.View)
 		if err != nil {
 			return nil, err
 		}
-		tried, err := r.ReadFile(ctx, triedPath, modules.MaxFile)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) || !made && string(tried) == now {
+		tried, err := r.ReadFile(ctx, digestPath, modules.MaxFile)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) || !created && string(tried) == now {
 			return nil, err
 		}
 		apply := func(ctx context.Context, h modules.Host) error {
-			if err := checkArchive(ctx, h, t, made); err != nil {
+			if err := checkArchive(ctx, h, t, created); err != nil {
 				return modules.Hint(err, "see PostgreSQL's log on the leader, which has pgBackRest's error messages. "+
 					"If a lot of WAL was waiting to be archived, run this again once it has been archived")
 			}
-			return h.WriteFile(ctx, modules.Content{Path: triedPath, Data: []byte(now), Attributes: modules.Root(0o600)})
+			return h.WriteFile(ctx, modules.Content{Path: digestPath, Data: []byte(now), Attributes: modules.Root(0o600)})
 		}
-		return &modules.Change{Summary: "tried out", Waits: true, Deadline: t.Patience + 2*pushDeadline, Apply: apply}, nil
+		return &modules.Change{Summary: "tested", Waits: true, Deadline: t.Patience + 2*pushDeadline, Apply: apply}, nil
 	}}
 }
 
-// checkArchive runs pgBackRest's check. A new repository gets a second one after a timeout: a push from before
-// it existed can occupy PostgreSQL's archiver for as long as the check waits.
-func checkArchive(ctx context.Context, h modules.Host, t *runner.Target, made bool) error {
-	err := whenReady(ctx, h, t, pushDeadline, "check")
-	if made && repo.ArchiveTimeout(err) {
-		return whenReady(ctx, h, t, pushDeadline, "check")
+// checkArchive runs `pgbackrest check`. For a new repository it retries once after a timeout, because an archive-push
+// that started before the repository existed can block PostgreSQL's archiver for the whole check.
+func checkArchive(ctx context.Context, h modules.Host, t *runner.Target, created bool) error {
+	err := runWhenReady(ctx, h, t, pushDeadline, "check")
+	if created && repo.ArchiveTimeout(err) {
+		return runWhenReady(ctx, h, t, pushDeadline, "check")
 	}
 	return err
 }
 
-// configured returns a digest of the files on which the archive depends.
-func configured(ctx context.Context, r modules.Reader, v *runner.View) (string, error) {
+// configDigest returns a digest of the files that WAL archiving depends on.
+func configDigest(ctx context.Context, r modules.Reader, v *runner.View) (string, error) {
 	l, tls := layoutOf(v), pki.FolderOf(v).TLS(Name)
 	sum := sha256.New()
-	for _, path := range []string{l.Config(), l.s3Authority(), tls.Authority, tls.Certificate} {
+	for _, path := range []string{l.Config(), l.s3CAPath(), tls.Authority, tls.Certificate} {
 		text, err := r.ReadFile(ctx, path, modules.MaxFile)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", err

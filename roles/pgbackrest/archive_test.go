@@ -18,10 +18,9 @@ const (
   "db":[{"id":1,"repo-key":1,"system-id":7612345678901234567,"version":"17"}],"name":"orders","repo":[{"key":1,"status":{"code":0,"message":"ok"}}],"status":{"code":0,"lock":{"backup":{"held":false}}}}]`
 )
 
-// The first run makes the repository, sees that WAL arrives, and takes a full backup. A later
-// one does nothing.
+// The first run creates the repository, checks that WAL arrives, and takes a full backup. A later run does nothing.
 func TestArchive(t *testing.T) {
-	c, h := inventory(t, password), machine()
+	c, h := newInventory(t, password), newMachine()
 	state := nothing
 	h.Answer(func(modules.Command) (string, error) { return state, nil }, "pgbackrest", "info")
 	h.Answer(func(modules.Command) (string, error) {
@@ -48,9 +47,9 @@ func TestArchive(t *testing.T) {
 	}
 }
 
-// What a first run would do can be seen before it: pgBackRest is not there yet.
-func TestArchiveIsForeseen(t *testing.T) {
-	c, h := inventory(t, password), machine()
+// Check mode works before the first run, when pgBackRest is not installed yet.
+func TestArchiveInCheckMode(t *testing.T) {
+	c, h := newInventory(t, password), newMachine()
 	h.Answer(func(modules.Command) (string, error) { return "", fs.ErrNotExist }, "pgbackrest", "info")
 	target, steps := c.Target(t, "backup1", "pgbackrest", h, true)
 	if err := c.Role(t, "backup1", "pgbackrest").Apply(t.Context(), target); err != nil {
@@ -61,9 +60,9 @@ func TestArchiveIsForeseen(t *testing.T) {
 	}
 }
 
-// Another configuration may end the archive: site.yml sees that WAL still arrives.
-func TestArchiveIsTriedOut(t *testing.T) {
-	c, h := inventory(t, password), machine()
+// A configuration change may break archiving, so site.yml checks that WAL still arrives.
+func TestArchiveIsChecked(t *testing.T) {
+	c, h := newInventory(t, password), newMachine()
 	h.Put("/etc/pgbackrest/pgbackrest.conf", "repo1-path=/a\n")
 	h.Say(full, "pgbackrest", "info")
 	for _, x := range []struct {
@@ -98,11 +97,11 @@ func TestArchiveIsTriedOut(t *testing.T) {
 	}
 }
 
-// PostgreSQL archives from its first start. An attempt from before the repository was there may last as long
-// as pgBackRest's check waits.
-func TestNewRepositoryOutwaitsAnEarlierPush(t *testing.T) {
+// PostgreSQL archives from its first start. A push that began before the repository existed may last as long as
+// `pgbackrest check` waits.
+func TestNewRepositoryRetriesArchiveCheck(t *testing.T) {
 	for timeouts, fails := range map[int]bool{1: false, 2: true} {
-		c, h := inventory(t, password), machine()
+		c, h := newInventory(t, password), newMachine()
 		state, checks := nothing, 0
 		h.Answer(func(modules.Command) (string, error) { return state, nil }, "pgbackrest", "info")
 		h.Answer(func(modules.Command) (string, error) {
@@ -123,16 +122,16 @@ func TestNewRepositoryOutwaitsAnEarlierPush(t *testing.T) {
 	}
 }
 
-// A repository that has been made and is not there is not made anew: its disk may not be mounted.
+// A repository that has disappeared is not recreated, since its disk may just be unmounted.
 func TestArchiveUnmounted(t *testing.T) {
 	for _, x := range []struct {
 		mark    string
 		refuses bool
 	}{
 		{"/var/lib/pgbackrest\n", true},
-		{"/srv/backups\n", false}, // the operator has chosen another folder since
+		{"/srv/backups\n", false}, // the operator has since chosen another directory
 	} {
-		c, h := inventory(t, password), machine()
+		c, h := newInventory(t, password), newMachine()
 		h.Put("/etc/pgbackrest/repository-backup1", x.mark)
 		h.Say(nothing, "pgbackrest", "info")
 		h.Fail(28, "another cluster", "pgbackrest", "stanza-create")
@@ -150,7 +149,7 @@ func TestArchiveExplains(t *testing.T) {
 		"2026-12-21 08:00:00.000 P00  ERROR: [028]: backup and archive info files exist but do not match the database": "backups of another cluster",
 		"ERROR: [095]: unable to flush": "cipher_pass",
 	} {
-		c, h := inventory(t, password), machine()
+		c, h := newInventory(t, password), newMachine()
 		h.Say(nothing, "pgbackrest", "info")
 		code := 28
 		if strings.Contains(said, "[095]") {
@@ -165,13 +164,13 @@ func TestArchiveExplains(t *testing.T) {
 	}
 }
 
-// What the storage answers is told, and not that there are no backups.
+// An error from the storage is reported as such, and not as "no backups".
 func TestStorageRefuses(t *testing.T) {
 	for said, want := range map[string]string{
 		`[ProtocolError] HTTP request failed with 404 (Not Found):\n*** Request Headers ***:\nhost: s3\n<Error><Code>NoSuchBucket</Code><Message>The &#34;x&#34; does not exist.</Message></Error>`: `the storage refuses the request: The "x" does not exist. (NoSuchBucket)`,
 		`[CryptoError] unable to verify certificate presented by 's3'\n    [CryptoError] on 7 retries`:                                                                                              "cannot be read: unable to verify certificate presented by 's3'",
 	} {
-		c, h := inventory(t, password), machine()
+		c, h := newInventory(t, password), newMachine()
 		h.Say(strings.Replace(nothing, `"code":1,"message":"missing stanza path"`, `"code":99,"message":"`+strings.ReplaceAll(said, `"`, `\"`)+`"`, 1), "pgbackrest", "info")
 		target, _ := c.Target(t, "backup1", "pgbackrest", h, false)
 		if err := c.Action(t, "backup1", "pgbackrest", "archive").Do(t.Context(), target); err == nil || !strings.HasSuffix(err.Error(), want) {

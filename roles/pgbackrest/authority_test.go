@@ -16,8 +16,8 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// company returns the certificates of an authority below the root of a company, and of that root.
-func company(t *testing.T) string {
+// companyCAChain returns the certificates of an intermediate CA and of its company's root CA.
+func companyCAChain(t *testing.T) string {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -39,7 +39,7 @@ func company(t *testing.T) string {
 	return text
 }
 
-// signedBy gives all hosts a section pki.
+// signedBy gives all hosts a pki section.
 func signedBy(c roletest.Cluster, section string) roletest.Cluster {
 	for _, h := range c.Hosts {
 		h.Sections["pki"] = section
@@ -47,29 +47,29 @@ func signedBy(c roletest.Cluster, section string) roletest.Cluster {
 	return c
 }
 
-// Whoever has a certificate from anywhere below a company's root could pass for a backup host.
-func TestTheAuthorityOfACompanyOpensNoBackups(t *testing.T) {
-	below := fmt.Sprintf("ca_certificate: %q, sign_command: [vault]", company(t))
-	own := inventory(t, password).Hosts[0].Sections["pki"]
+// Anyone with a certificate under a company's root CA could impersonate a backup host.
+func TestIntermediateCARefusesBackupHost(t *testing.T) {
+	below := fmt.Sprintf("ca_certificate: %q, sign_command: [vault]", companyCAChain(t))
+	own := newInventory(t, password).Hosts[0].Sections["pki"]
 	next := strings.NewReplacer("ca_certificate", "next_certificate", "ca_key", "next_key", ", members: true", "").Replace(strings.Trim(own, "{}"))
 	for _, x := range []struct{ pki, section, want string }{
 		{own, password, ""},
-		{"{" + below + "}", password, "could pass for backup1"},
+		{"{" + below + "}", password, "could impersonate backup1"},
 		{"{" + below + ", " + next + "}", password, ""}, // rotate-ca.yml is the way out
 		{"{" + below + "}", s3("bucket: orders, endpoint: s3.example.com, region: eu, key: k, key_secret: s"), ""},
 		{"{" + below + "}", password + "\nshared_folder: /mnt/backup", ""},
 	} {
-		got := strings.Join(signedBy(inventory(t, x.section), x.pki).Validate(t, "db1", "pgbackrest").Lines(), "\n")
+		got := strings.Join(signedBy(newInventory(t, x.section), x.pki).Validate(t, "db1", "pgbackrest").Lines(), "\n")
 		if !strings.Contains(got, x.want) || x.want == "" && got != "" {
 			t.Errorf("%s: %q, want %q", x.section, got, x.want)
 		}
 	}
 }
 
-// With such an authority, pgBackRest answers nobody: the leader backs up its own data.
-func TestTheAuthorityOfACompanyBacksUpWithoutAServer(t *testing.T) {
-	section := fmt.Sprintf("{ca_certificate: %q, sign_command: [vault]}", company(t))
-	c, h := signedBy(inventory(t, password+"\nshared_folder: /mnt/backup"), section), machine()
+// With an intermediate CA, pgBackRest runs no TLS server, and the leader backs up its own data.
+func TestIntermediateCABacksUpWithoutServer(t *testing.T) {
+	section := fmt.Sprintf("{ca_certificate: %q, sign_command: [vault]}", companyCAChain(t))
+	c, h := signedBy(newInventory(t, password+"\nshared_folder: /mnt/backup"), section), newMachine()
 	h.SetUnit(modules.Unit{Name: "pgbackrest.service", LoadState: "loaded", ActiveState: "active", UnitFileState: "enabled"})
 	if steps, err := c.Apply(t, "db1", "pgbackrest", h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)

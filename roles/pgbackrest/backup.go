@@ -13,74 +13,74 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// kinds are those of pgBackRest's backups.
-func kinds() []string { return []string{"full", "diff", "incr"} }
+func backupTypes() []string { return []string{"full", "diff", "incr"} }
 
-func validKind(_ *runner.View, kind string) error {
-	if slices.Contains(kinds(), kind) {
+func validateBackupType(_ *runner.View, kind string) error {
+	if slices.Contains(backupTypes(), kind) {
 		return nil
 	}
-	return fmt.Errorf("%q is not a kind of backup; write full, diff or incr", kind)
+	return fmt.Errorf("%q is not a backup type; write full, diff or incr", kind)
 }
 
-// backupDeadline is for the backup of a big database. It goes on if the run ends before.
+// backupDeadline allows for a large database. The backup continues if the run ends earlier.
 const backupDeadline = 24 * time.Hour
 
-// backup returns an action that takes a backup now. With toEnd, it succeeds only if the backup does.
-func (r *Role) backup(toEnd bool) func(context.Context, *runner.Target) error {
+// backupAction returns an action that takes a backup now. With toEnd, the action waits for the backup and fails if the
+// backup fails.
+func (r *Role) backupAction(toEnd bool) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
-		if fills, err := r.fillsNow(ctx, t); err != nil || !fills {
+		if takesBackups, err := r.takesBackupsNow(ctx, t); err != nil || !takesBackups {
 			return err
 		}
-		return r.take(ctx, t, cmp.Or(t.Given["type"], "incr"), toEnd)
+		return r.takeBackup(ctx, t, cmp.Or(t.Given["type"], "incr"), toEnd)
 	}
 }
 
-// startsWithin is the time in which systemd has begun a backup.
-const startsWithin = 15 * time.Second
+// startTimeout is how long systemd may take to start a backup.
+const startTimeout = 15 * time.Second
 
-func newer(b repo.Backup, before repo.Stanza) bool {
+func isNewBackup(b repo.Backup, before repo.Stanza) bool {
 	old, was := before.Last(0)
 	return !was || old.Label != b.Label
 }
 
-// take has a backup taken. It waits to its end, or else as long as the run has patience.
-func (r *Role) take(ctx context.Context, t *runner.Target, kind string, toEnd bool) error {
+// takeBackup starts a backup. With toEnd it waits for completion; otherwise it waits at most for the run's timeout.
+func (r *Role) takeBackup(ctx context.Context, t *runner.Target, kind string, toEnd bool) error {
 	before, err := repo.Read(ctx, t, repo.Of(t.View))
 	if err != nil && !t.Check {
 		return err
 	}
-	name, took := layoutOf(t.View).backupUnit(kind), time.Now()
+	name, started := layoutOf(t.View).backupUnit(kind), time.Now()
 	if err := t.Ensure(ctx, modules.Always(kind+" backup", modules.Change{Summary: "started", Apply: func(ctx context.Context, h modules.Host) error {
 		return h.Job(ctx, name, "start-no-block")
 	}})); err != nil || t.Check {
 		return err
 	}
-	goesOn, deadline := false, t.Patience
+	stillRunning, deadline := false, t.Patience
 	if toEnd {
 		deadline = backupDeadline
 	}
 	if err := t.Ensure(ctx, modules.Until{Name: "the backup is complete", Deadline: deadline, Every: time.Second, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		complete, err := taken(ctx, reader, t, name, before, took)
+		complete, err := isBackupComplete(ctx, reader, t, name, before, started)
 		if err != nil || complete {
 			return "", err
 		}
-		if goesOn = !toEnd && time.Since(took) > t.Patience*3/4; goesOn {
+		if stillRunning = !toEnd && time.Since(started) > t.Patience*3/4; stillRunning {
 			return "", nil
 		}
-		return "it is being taken", nil
+		return "it is still running", nil
 	}}); err != nil {
 		return err
 	}
-	if goesOn {
-		t.Report("the "+kind+" backup goes on; `pgrun status` shows when it is complete", 0)
+	if stillRunning {
+		t.Report("the "+kind+" backup continues in the background; `pgrun status` shows when it is complete", 0)
 		return nil
 	}
-	return tellBackup(ctx, t)
+	return reportBackup(ctx, t)
 }
 
-// tellBackup reports the newest backup.
-func tellBackup(ctx context.Context, t *runner.Target) error {
+// reportBackup reports the newest backup.
+func reportBackup(ctx context.Context, t *runner.Target) error {
 	has, err := repo.Read(ctx, t, repo.Of(t.View))
 	if last, there := has.Last(0); there {
 		t.Report(fmt.Sprintf("%s backup %s of %s", last.Type, last.Label, repo.Size(last.Info.Size)), 0)
@@ -88,30 +88,31 @@ func tellBackup(ctx context.Context, t *runner.Target) error {
 	return err
 }
 
-// taken reports whether the backup that a unit began to take is complete.
-func taken(ctx context.Context, r modules.Reader, t *runner.Target, unit string, before repo.Stanza, began time.Time) (bool, error) {
-	is, err := r.Unit(ctx, unit)
-	if err != nil || is.Running() {
+// isBackupComplete reports whether the backup started by unit has completed.
+func isBackupComplete(ctx context.Context, r modules.Reader, t *runner.Target, unit string, before repo.Stanza,
+	began time.Time) (bool, error) {
+	state, err := r.Unit(ctx, unit)
+	if err != nil || state.Running() {
 		return false, err
 	}
 	now, err := repo.Read(ctx, r, repo.Of(t.View))
 	if err != nil {
 		return false, err
 	}
-	// It has failed if one of several repositories has no new backup.
-	if last, there := now.Last(0); there && newer(last, before) && is.ActiveState != "failed" {
+	// The unit fails if any one of several repositories has no new backup.
+	if last, there := now.Last(0); there && isNewBackup(last, before) && state.ActiveState != "failed" {
 		return true, nil
 	}
 	// systemd may not have started it yet.
-	if is.ActiveState == "failed" || time.Since(began) > startsWithin {
-		return false, modules.Hopeless(failure(ctx, r, t, unit, began))
+	if state.ActiveState == "failed" || time.Since(began) > startTimeout {
+		return false, modules.Hopeless(backupError(ctx, r, t, unit, began))
 	}
 	return false, nil
 }
 
-// failure says why a backup has failed, as its unit wrote it into the journal.
-func failure(ctx context.Context, r modules.Reader, t *runner.Target, unit string, began time.Time) error {
-	failed := errors.New("the backup has failed")
+// backupError returns the reason for a failed backup, from the unit's log in journald.
+func backupError(ctx context.Context, r modules.Reader, t *runner.Target, unit string, began time.Time) error {
+	failed := errors.New("the backup failed")
 	journal, err := r.Query(ctx, modules.Command{Argv: []string{"journalctl", "--no-pager", "--output=cat", "--unit=" + unit, fmt.Sprintf("--since=@%d", began.Unix()), "--lines=200"}})
 	if err == nil {
 		if why := repo.Failure(string(journal.Stdout), t.Cluster); why != nil {
@@ -125,11 +126,11 @@ func failure(ctx context.Context, r modules.Reader, t *runner.Target, unit strin
 	return modules.Hint(failed, "see `journalctl -u %s` on %s", unit, t.Host.Name)
 }
 
-// coverTablespaces takes a backup if the newest lacks a tablespace of the inventory. A trial of that one would
-// replay CREATE TABLESPACE, which names a folder that a backup host does not have.
+// coverTablespaces takes a backup if the newest one lacks a tablespace from the inventory. A restore test of that
+// backup would replay CREATE TABLESPACE with a directory that does not exist on the backup host.
 func (r *Role) coverTablespaces(ctx context.Context, t *runner.Target) error {
 	members := t.Group("postgres")
-	if len(members) == 0 || len(told(members[0]).Tablespaces) == 0 || len(t.Unreached(members)) > 0 {
+	if len(members) == 0 || len(hostInfoOf(members[0]).Tablespaces) == 0 || len(t.Unreached(members)) > 0 {
 		return nil
 	}
 	var lacks bool
@@ -140,7 +141,7 @@ func (r *Role) coverTablespaces(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 		spaces, err := repo.Tablespaces(ctx, t, repo.Of(t.View), last)
-		lacks = slices.ContainsFunc(told(members[0]).Tablespaces, func(location string) bool {
+		lacks = slices.ContainsFunc(hostInfoOf(members[0]).Tablespaces, func(location string) bool {
 			return !slices.ContainsFunc(spaces, func(s repo.Tablespace) bool { return s.Location == location })
 		})
 		return err
@@ -148,5 +149,5 @@ func (r *Role) coverTablespaces(ctx context.Context, t *runner.Target) error {
 	if err != nil || !known || !lacks {
 		return err
 	}
-	return r.take(ctx, t, "incr", false)
+	return r.takeBackup(ctx, t, "incr", false)
 }

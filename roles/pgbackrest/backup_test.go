@@ -11,17 +11,18 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 )
 
-// A backup that fails says why, and what helps.
+// A failed backup reports the reason and a remedy.
 func TestBackupFails(t *testing.T) {
 	const tried = "P00   WARN: unable to check pg-2\nP00  ERROR: [056]: unable to find primary cluster\nNo replica could give the data: the leader does.\n"
 	for _, x := range []struct{ journal, want, hint string }{
-		{"", "the backup has failed", "journalctl -u pgrun-backup@incr.service"},
+		{"", "the backup failed", "journalctl -u pgrun-backup@incr.service"},
 		{tried + "2026-12-21 08:00:00.000 P00  ERROR: [082]: WAL segment 000000010000000000000009 was not archived\n            HINT: check archive_command\n",
-			"the backup has failed: WAL segment 000000010000000000000009 was not archived", "journalctl -u pgrun-backup@incr.service"},
+			"the backup failed: WAL segment 000000010000000000000009 was not archived",
+			"journalctl -u pgrun-backup@incr.service"},
 		{"P00  ERROR: [064]: raised from local-1 protocol: unable to write '/var/lib/pgbackrest/backup/orders/1'\n", "unable to write '/var/lib/pgbackrest/backup/orders/1'", "pgbackrest expire --stanza=orders --set="},
 		{"P00  ERROR: [052]: unable to sync file 'x' after write: [28] No space left on device\n", "No space left on device", "pgbackrest expire --stanza=orders --set="},
 	} {
-		c, h := inventory(t, password), machine()
+		c, h := newInventory(t, password), newMachine()
 		h.Say(full, "pgbackrest", "info")
 		h.Say(x.journal, "journalctl")
 		unit := modules.Unit{Name: "pgrun-backup@incr.service", LoadState: "loaded", ActiveState: "inactive", UnitFileState: "static"}
@@ -40,11 +41,12 @@ func TestBackupFails(t *testing.T) {
 	}
 }
 
-// Scripts go on with a migration when backup.yml ends with 0. A restore does not wait: the operator needs site.yml next.
+// Scripts continue with a migration when backup.yml exits with 0. A restore does not wait for its backup, because the
+// operator needs to run site.yml next.
 func TestBackupThatFailsLate(t *testing.T) {
 	for action, fails := range map[string]bool{"backup": true, "begin-backup": false} {
 		synctest.Test(t, func(t *testing.T) {
-			c, h := inventory(t, password), machine()
+			c, h := newInventory(t, password), newMachine()
 			h.Say(full, "pgbackrest", "info")
 			h.Say("", "journalctl")
 			unit := modules.Unit{Name: "pgrun-backup@incr.service", LoadState: "loaded", ActiveState: "activating", UnitFileState: "static"}
@@ -53,7 +55,8 @@ func TestBackupThatFailsLate(t *testing.T) {
 			unit.ActiveState = "failed"
 			defer time.AfterFunc(time.Hour, func() { h.SetUnit(unit) }).Stop()
 			target, _ := c.Target(t, "backup1", "pgbackrest", h, false)
-			if err := c.Action(t, "backup1", "pgbackrest", action).Do(t.Context(), target); (err != nil) != fails || fails && !strings.Contains(err.Error(), "the backup has failed") {
+			if err := c.Action(t, "backup1", "pgbackrest", action).Do(t.Context(), target); (err != nil) != fails || fails &&
+				!strings.Contains(err.Error(), "the backup failed") {
 				t.Errorf("%s: %v", action, err)
 			}
 		})

@@ -18,21 +18,21 @@ const (
 	copyUnit   = "pgrun-copy.service"
 )
 
-// copies are a backup host and a moment an hour ago, to which its backup leads.
-func copies(t *testing.T) (roletest.Cluster, *fake.Host, string) {
+// copyFixture returns a backup host and a target time one hour ago that its backup can reach.
+func copyFixture(t *testing.T) (roletest.Cluster, *fake.Host, string) {
 	t.Helper()
-	c, _, h := restoring(t, "")
-	leads(h, 50*time.Hour)
+	c, _, h := restoreFixture(t, "")
+	makeLeader(h, 50*time.Hour)
 	moment := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)
 	c.Given = map[string]string{"time": moment}
 	h.Say(`{"newest": "2026-12-21T14:04:59.5+00:00"}`, "/usr/lib/postgresql/17/bin/psql")
 	return c, h, moment
 }
 
-// The report says what to type. A second copy is refused while the first is there, and then it can be deleted.
-func TestCopyBeside(t *testing.T) {
-	c, h, moment := copies(t)
-	c.Hosts = slices.Delete(c.Hosts, 1, 2) // one host leads
+// The report shows the commands to run. A second copy is refused while the first exists, and the first can be deleted.
+func TestPointInTimeCopy(t *testing.T) {
+	c, h, moment := copyFixture(t)
+	c.Hosts = slices.Delete(c.Hosts, 1, 2) // only one host is the leader
 	do := func() (*roletest.Steps, error) {
 		t.Helper()
 		target, steps := c.Target(t, "backup1", "pgbackrest", h, false)
@@ -45,20 +45,21 @@ func TestCopyBeside(t *testing.T) {
 	unit := strings.ReplaceAll(h.Content("/etc/systemd/system/"+copyUnit), moment, "MOMENT")
 	value := strings.TrimSuffix(strings.Replace(moment, "T", " ", 1), "Z") + "+00"
 	roletest.Golden(t, "copy", strings.ReplaceAll(unit, value, "VALUE"))
-	var told string
+	var reported string
 	for _, r := range steps.Reports() {
-		told += strings.ReplaceAll(r.Done, moment, "MOMENT") + "\n"
+		reported += strings.ReplaceAll(r.Done, moment, "MOMENT") + "\n"
 	}
-	const want = `a copy of the cluster runs beside it: MOMENT; last transaction: 2026-12-21T14:04:59.5Z
-to bring a table back: ssh backup1 sudo -u postgres pg_dump -Fc -h /var/lib/pgbackrest/copy --table-and-children TABLE DATABASE | ssh db1 'umask 077; cat >TABLE.dump'
+	const want = `a copy of the cluster is running: MOMENT; last transaction: 2026-12-21T14:04:59.5Z
+to recover a table: ssh backup1 sudo -u postgres pg_dump -Fc -h /var/lib/pgbackrest/copy --table-and-children TABLE DATABASE | ssh db1 'umask 077; cat >TABLE.dump'
 and, with its owner's password: ssh -t db1 pg_restore -1 -h /var/run/postgresql -p 5432 -U OWNER -d DATABASE TABLE.dump
 then: ` + "`pgrun restore-copy.yml -e end=true` stops it and deletes it\n"
-	if told != want {
-		t.Errorf("%s\nwant %s", told, want)
+	if reported != want {
+		t.Errorf("%s\nwant %s", reported, want)
 	}
 
 	h.PutDir(copyFolder, modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o700})
-	if _, err := do(); !runner.IsRefused(err) || !strings.Contains(err.Error(), "a copy of the cluster ("+moment+") has been there since 20") || !strings.Contains(err.Error(), "-e end=true") {
+	if _, err := do(); !runner.IsRefused(err) || !strings.Contains(err.Error(), "a copy of the cluster ("+moment+
+		") has existed since 20") || !strings.Contains(err.Error(), "-e end=true") {
 		t.Errorf("a second copy: %v", err)
 	}
 	c.Given = map[string]string{"end": "true"}
@@ -76,11 +77,11 @@ func TestCopyIsRefused(t *testing.T) {
 		free  string
 		want  string
 	}{
-		{nil, "100000000000", "nothing says to which moment"},
+		{nil, "100000000000", "no recovery target is given"},
 		{map[string]string{"time": "2099-11-21T14:05Z"}, "100000000000", "is in the future"},
 		{map[string]string{"set": "20261221-010003F"}, "900000000", "900 MB are free in /var/lib/pgbackrest"},
 	} {
-		c, h, _ := copies(t)
+		c, h, _ := copyFixture(t)
 		c.Given = x.given
 		h.Say("Avail\n"+x.free+"\n", "df")
 		target, _ := c.Target(t, "backup1", "pgbackrest", h, false)
@@ -90,9 +91,9 @@ func TestCopyIsRefused(t *testing.T) {
 	}
 }
 
-// What PostgreSQL says at the end of the archive is for those who know it.
-func TestCopyThatDoesNotReachItsMoment(t *testing.T) {
-	c, h, _ := copies(t)
+// PostgreSQL's message at the end of the archive is hard to understand, so pgrun explains it.
+func TestCopyWithUnreachedTarget(t *testing.T) {
+	c, h, _ := copyFixture(t)
 	c.Given = map[string]string{"xid": "700"}
 	h.OnJob(copyUnit, func(string) error {
 		return &modules.ExitError{Code: 1, Stderr: "FATAL:  recovery ended before configured recovery target was reached\nLOG:  database system is shut down"}
@@ -105,9 +106,9 @@ func TestCopyThatDoesNotReachItsMoment(t *testing.T) {
 	}
 }
 
-// Where all members are lost, the copy is still made.
+// The copy is made even if all members are lost.
 func TestCopyWithoutDatabaseHosts(t *testing.T) {
-	c, h, _ := copies(t)
+	c, h, _ := copyFixture(t)
 	for lost, want := range map[string]int{"db1": 0, "db1 db2": 1} {
 		target, steps := c.Target(t, "backup1", "pgbackrest", h, false)
 		target.Failed = strings.Fields(lost)
@@ -119,7 +120,7 @@ func TestCopyWithoutDatabaseHosts(t *testing.T) {
 
 // The copy needs a host, and one is enough.
 func TestWhereTheCopyIs(t *testing.T) {
-	c, h, _ := copies(t)
+	c, h, _ := copyFixture(t)
 	c.Hosts = append(c.Hosts, roletest.Host{Name: "backup2", Address: "10.0.0.32", Groups: []string{"backup"}, Sections: c.Hosts[2].Sections})
 	target, steps := c.Target(t, "backup2", "pgbackrest", h, false)
 	if err := c.Action(t, "backup2", "pgbackrest", "copy").Do(t.Context(), target); err != nil || len(steps.Changed()) > 0 {
@@ -132,10 +133,11 @@ func TestWhereTheCopyIs(t *testing.T) {
 	}
 }
 
-// Only the members know of earlier restores. They say what the operator has to add, so that the copy is not of another moment.
+// Only the members know about earlier restores. They report which variables the operator must add to get the right
+// timeline.
 func TestCopyFromBeforeARestore(t *testing.T) {
-	c, store, h := restoring(t, "")
-	leads(h, 50*time.Hour)
+	c, store, h := restoreFixture(t, "")
+	makeLeader(h, 50*time.Hour)
 	ago := func(d time.Duration) string { return time.Now().Add(-d).UTC().Format(time.RFC3339) }
 	h.Say("00000002.history\n00000003.history\n", "pgbackrest", "repo-ls")
 	h.Say("1\t0/9000060\tx\n2\t0/A000060\tx\n", "pgbackrest", "repo-get")
@@ -160,7 +162,7 @@ func TestCopyFromBeforeARestore(t *testing.T) {
 	}
 }
 
-// A copy that nobody ended takes the room of backups.
+// A forgotten copy takes up the space for backups.
 func TestStatusOfTheCopy(t *testing.T) {
 	for _, x := range []struct {
 		state string
@@ -168,10 +170,10 @@ func TestStatusOfTheCopy(t *testing.T) {
 		fault string
 	}{
 		{"active", time.Hour, ""},
-		{"inactive", time.Hour, "and does not run"},
-		{"active", 25 * time.Hour, "when nobody needs it any more"},
+		{"inactive", time.Hour, "and is not running"},
+		{"active", 25 * time.Hour, "when it is no longer needed"},
 	} {
-		c, h := inventory(t, password+"\nschedule: {full: '', diff: '', trial: ''}"), machine()
+		c, h := newInventory(t, password+"\nschedule: {full: '', diff: '', trial: ''}"), newMachine()
 		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
 		h.SetUnit(modules.Unit{Name: copyUnit, ActiveState: x.state, InvocationID: "1", Started: time.Now().Add(-x.age)})
 		h.Say(full, "pgbackrest", "info")

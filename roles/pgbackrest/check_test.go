@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// refusal fails unless an error is a refusal with that text, or there is neither.
-func refusal(t *testing.T, what string, err error, want string) {
+// wantCheckResult fails unless err is a refusal containing want, or both are empty.
+func wantCheckResult(t *testing.T, what string, err error, want string) {
 	t.Helper()
 	switch {
 	case err == nil:
@@ -37,7 +37,7 @@ func TestTheChecksRefuseABackupHost(t *testing.T) {
 		"a guest below an open folder": {guest: true, want: "users other than root", put: func(h *fake.Host) {
 			h.PutDir("/var/lib", modules.Root(0o777))
 		}},
-		"a guest's foreign configuration": {guest: true, want: "somebody else", put: func(h *fake.Host) {
+		"a guest's foreign configuration": {guest: true, want: "not written by pgrun", put: func(h *fake.Host) {
 			h.Put("/etc/pgbackrest-stock/pgbackrest.conf", "[global]\n")
 		}},
 		"a guest of an old version": {guest: true, want: "needs 2.45 or later", put: func(h *fake.Host) {
@@ -46,7 +46,7 @@ func TestTheChecksRefuseABackupHost(t *testing.T) {
 		"somebody else's folder": {want: "belongs to root", put: func(h *fake.Host) {
 			h.Put("/var/lib/pgbackrest/photos", "")
 		}},
-		"a repository that is gone": {want: "has been made before", put: func(h *fake.Host) {
+		"a repository that is gone": {want: "was initialized earlier", put: func(h *fake.Host) {
 			h.Put("/etc/pgbackrest/repository-backup1", "/var/lib/pgbackrest\n")
 		}},
 		"a disk that is not mounted": {want: "cannot be used", put: func(h *fake.Host) {
@@ -54,7 +54,7 @@ func TestTheChecksRefuseABackupHost(t *testing.T) {
 			h.Fail(32, "", "mountpoint")
 		}},
 	} {
-		c, h := inventory(t, password), machine()
+		c, h := newInventory(t, password), newMachine()
 		if x.guest {
 			c = withGuest(t)
 		}
@@ -63,12 +63,12 @@ func TestTheChecksRefuseABackupHost(t *testing.T) {
 		}
 		target, _ := c.Target(t, "backup1", "pgbackrest", h, false)
 		target.WithoutOwner = x.alone
-		refusal(t, name, c.Action(t, "backup1", "pgbackrest", "check").Do(t.Context(), target), x.want)
+		wantCheckResult(t, name, c.Action(t, "backup1", "pgbackrest", "check").Do(t.Context(), target), x.want)
 	}
 }
 
-// The checks ask for the installation before apt has the inventory's source, whose versions are the ones that count.
-func TestTheChecksRefuseOnlyOffersOfTheSource(t *testing.T) {
+// The checks run before apt has the inventory's repository, and only that repository's versions matter.
+func TestChecksUseInventoryAptRepo(t *testing.T) {
 	dotted := s3("bucket: a.b.c, endpoint: s3.example.com, region: eu, key: k, key_secret: s, style: path")
 	for _, x := range []struct{ section, source, offered, want string }{
 		{password, "distribution", "2.37-1", "needs 2.45 or later"},
@@ -77,11 +77,11 @@ func TestTheChecksRefuseOnlyOffersOfTheSource(t *testing.T) {
 		{dotted, "distribution", "2.55.1-1", "needs pgBackRest 2.58 or later"},
 		{dotted, "pgdg", "2.55.1-1", ""},
 	} {
-		h := machine()
+		h := newMachine()
 		h.Offer(fake.Package{Name: "pgbackrest", Version: x.offered})
-		o := withSource(inventory(t, x.section), x.source).Observer(t, "db1", "pgbackrest", h)
+		o := withSource(newInventory(t, x.section), x.source).Observer(t, "db1", "pgbackrest", h)
 		_, err := o.Installations(t.Context())
-		refusal(t, fmt.Sprint(x.source, " ", x.offered), err, x.want)
+		wantCheckResult(t, fmt.Sprint(x.source, " ", x.offered), err, x.want)
 	}
 }
 

@@ -14,13 +14,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// refusal is a check, and whether the host has it.
-type refusal struct {
+// precheck is a check, with a flag for whether it applies to this host.
+type precheck struct {
 	applies bool
-	check   act
+	check   actionFunc
 }
 
-func refuse(ctx context.Context, t *runner.Target, list []refusal) error {
+func runPrechecks(ctx context.Context, t *runner.Target, list []precheck) error {
 	for _, r := range list {
 		if !r.applies {
 			continue
@@ -32,64 +32,65 @@ func refuse(ctx context.Context, t *runner.Target, list []refusal) error {
 	return nil
 }
 
-// check is the action check: it refuses what would end an archive, before anything is changed. It also
-// refuses what Apply would, where a look at the host is enough, unless tags may leave the role out.
-func (r *Role) check(ctx context.Context, t *runner.Target) error {
+// runPreflight implements the check action. Before anything is changed, it refuses a run that would break WAL
+// archiving. Unless tags may skip the role, it also runs Apply's read-only checks.
+func (r *Role) runPreflight(ctx context.Context, t *runner.Target) error {
 	backups, applied := t.Host.In(group), !t.Tagged
-	return refuse(ctx, t, []refusal{
-		{true, func(ctx context.Context, t *runner.Target) error { return r.S3.refuseInstalled(ctx, t.Observer) }},
+	return runPrechecks(ctx, t, []precheck{
+		{true, func(ctx context.Context, t *runner.Target) error { return r.S3.checkInstalledVersion(ctx, t.Observer) }},
 		{backups, refuseShared},
 		{backups, refuseTakeover},
 		{backups, refuseUnknownGuests},
-		{backups, r.refuseAlone},
+		{backups, r.refuseUnverifiedPassword},
 		{applied, r.refuseUnmounted},
-		{applied, r.refuseOpenParents},
-		{applied && t.Host.Guest(), r.refuseGuest},
-		{applied && backups, r.refuseFolder},
-		{true, r.refuseAnotherPassword},
+		{applied, r.refuseWritableParents},
+		{applied && t.Host.Guest(), r.checkGuestInstall},
+		{applied && backups, r.checkRepoDir},
+		{true, r.refusePasswordChange},
 	})
 }
 
-// refuseLoss protects a repository and a configuration that are still needed.
-// Apply calls it because a playbook may leave out the action check.
+// refuseLoss protects a repository and a configuration that are still needed. Apply calls it because a playbook may
+// skip the check action.
 func (r *Role) refuseLoss(ctx context.Context, t *runner.Target) error {
-	return refuse(ctx, t, []refusal{
+	return runPrechecks(ctx, t, []precheck{
 		{true, r.refuseUnmounted},
-		{true, r.refuseOpenParents},
-		{true, func(ctx context.Context, t *runner.Target) error { return refuseForeign(ctx, t.Observer) }},
+		{true, r.refuseWritableParents},
+		{true, func(ctx context.Context, t *runner.Target) error { return refuseForeignConfig(ctx, t.Observer) }},
 		{t.Host.In(group), refuseTakeover},
-		{true, r.refuseAnotherPassword},
+		{true, r.refusePasswordChange},
 	})
 }
 
-// refuseFolder refuses what ensureFolder would.
-func (r *Role) refuseFolder(ctx context.Context, t *runner.Target) error {
+// checkRepoDir runs the checks of ensureRepoDir without changing anything.
+func (r *Role) checkRepoDir(ctx context.Context, t *runner.Target) error {
 	accounts, err := modules.Accounts(ctx, t)
 	if err != nil {
 		return err
 	}
-	// A user that is still to be made may get the number that the folder has.
+	// A user that does not exist yet may get the UID that owns the directory.
 	if slices.ContainsFunc(accounts, func(a modules.Account) bool { return a.Name == layoutOf(t.View).User() }) {
-		if err := r.refuseToTake(ctx, t); err != nil {
+		if err := r.refuseForeignDir(ctx, t); err != nil {
 			return err
 		}
 	}
-	_, err = r.firstFolders(ctx, t)
+	_, err = r.missingBackupDirs(ctx, t)
 	return err
 }
 
-// refuseGuest asks for the installation: on other hosts apt_repo does, which a guest does not have.
-func (r *Role) refuseGuest(ctx context.Context, t *runner.Target) error {
+// checkGuestInstall checks that the packages can be installed. On other hosts the apt_repo role does this, but a guest
+// does not run that role.
+func (r *Role) checkGuestInstall(ctx context.Context, t *runner.Target) error {
 	if _, err := r.Installation(ctx, t.Observer); err != nil {
 		return err
 	}
-	return service.RefuseWithoutOwner(ctx, t.Observer, packages(t.View))
+	return service.RefuseWithoutOwner(ctx, t.Observer, aptPackages(t.View))
 }
 
-// refuseShared refuses a backup host that another cluster has: this one's configuration and
-// certificates would end its archive and its backups.
+// refuseShared refuses a backup host that belongs to another cluster. This cluster's configuration and certificates
+// would break that cluster's archiving and backups.
 func refuseShared(ctx context.Context, t *runner.Target) error {
-	text, err := t.ReadFile(ctx, layoutOf(t.View).trialConfig(), modules.MaxFile)
+	text, err := t.ReadFile(ctx, layoutOf(t.View).restoreTestConfig(), modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -97,25 +98,25 @@ func refuseShared(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	_, known, err := runner.Section[*pki.Role](t.View).Replaced(ctx, t.View, t)
-	whose := stanzaOf(string(text))
+	ownerName := stanzaOf(string(text))
 	switch {
 	case err != nil:
 		return err
-	case whose != t.Cluster:
-		whose = "the cluster " + whose
+	case ownerName != t.Cluster:
+		ownerName = "the cluster " + ownerName
 	case known:
 		return nil
 	default:
-		whose = "another cluster named " + whose + ", with another authority (pki)"
+		ownerName = "another cluster named " + ownerName + ", with a different CA (pki)"
 	}
 	return runner.Refusing("%s has the backups of %s, and this run would stop that cluster's archiving", t.Host.Name,
-		whose).
+		ownerName).
 		Next("use another host, or share this one with cluster.guest_of").
 		Next("or, if nothing archives there any more, move %s on %s away and run again", layoutOf(t.View).Dir(), t.Host.Name)
 }
 
-// refuseUnknownGuests refuses a machine that serves a guest which the inventory lacks. A run would
-// close the guest's port, or upgrade pgBackRest without the guest's cluster.
+// refuseUnknownGuests refuses a machine that serves a guest missing from the inventory. The run would close the guest's
+// port, or upgrade pgBackRest without upgrading the guest's cluster.
 func refuseUnknownGuests(ctx context.Context, t *runner.Target) error {
 	if !t.Host.In(group) || t.Host.Guest() {
 		return nil
@@ -127,27 +128,27 @@ func refuseUnknownGuests(ctx context.Context, t *runner.Target) error {
 	for _, name := range names {
 		cluster, guests := strings.CutPrefix(name, "pgbackrest-")
 		guest := layout{repo.Client{Suffix: "-" + cluster}}
-		if !guests || slices.ContainsFunc(t.Host.Ports(), func(p runner.Port) bool { return p.Unit == guest.unit() }) {
+		if !guests || slices.ContainsFunc(t.Host.Ports(), func(p runner.Port) bool { return p.Unit == guest.serverUnit() }) {
 			continue
 		}
-		if ours, _ := modules.Lookup(ctx, t, guest.trialConfig()); ours == nil { // another program's file or folder
+		if ours, _ := modules.Lookup(ctx, t, guest.restoreTestConfig()); ours == nil { // another program's file or directory
 			continue
 		}
-		unit, err := t.Unit(ctx, guest.unit())
+		unit, err := t.Unit(ctx, guest.serverUnit())
 		if err != nil {
 			return err
 		}
 		if unit.Running() {
 			return runner.Refusing("%s also keeps the backups of the cluster %s", t.Host.Name, cluster).
-				Because("the inventory has no such guest, so this run could end its archive").
+				Because("the inventory has no such guest, so this run could break its WAL archiving").
 				Next("add that cluster to the inventory").
-				Next("or, if it no longer archives there, run `systemctl disable --now %s` on %s", guest.unit(), t.Host.Name)
+				Next("or, if it no longer archives there, run `systemctl disable --now %s` on %s", guest.serverUnit(), t.Host.Name)
 		}
 	}
 	return nil
 }
 
-// stanzaOf returns the name of the last section in a configuration, which is the cluster's.
+// stanzaOf returns the name of the last section of a configuration, which is the cluster's stanza.
 func stanzaOf(text string) string {
 	name, _, _ := strings.Cut(text[strings.LastIndex(text, "\n[")+1:], "]")
 	return strings.TrimPrefix(name, "[")

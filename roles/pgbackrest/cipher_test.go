@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// Another password would end the archive: nobody could read the repository with it. It is refused
-// before anything is changed.
+// A changed password would make the repository unreadable and break archiving. It is refused before anything is
+// changed.
 func TestAnotherPassword(t *testing.T) {
 	const other = "cipher_pass: another one of many characters"
 	crypto := strings.Replace(nothing, `"code":1,"message":"missing stanza path"`, `"code":99,"message":"[CryptoError] cipher header invalid"`, 1)
@@ -28,7 +28,7 @@ func TestAnotherPassword(t *testing.T) {
 		{"another folder", "backup1", password, other + "\nfolder: /srv/backups", full, true, false},
 		{"the former one was wrong", "backup1", other, password, crypto, true, false},
 	} {
-		c, h := inventory(t, x.before), machine()
+		c, h := newInventory(t, x.before), newMachine()
 		h.Say(x.info, "pgbackrest", "info")
 		if steps, err := c.Apply(t, x.host, "pgbackrest", h, false); err != nil {
 			t.Fatalf("%s: %v\n%s", x.name, err, steps)
@@ -44,14 +44,14 @@ func TestAnotherPassword(t *testing.T) {
 			c.Hosts[i].Sections["pgbackrest"] = x.now
 		}
 		target, _ := c.Target(t, x.host, "pgbackrest", h, false)
-		err := check(t, c, x.host, target)
+		err := runCheckAction(t, c, x.host, target)
 		if runner.IsRefused(err) != x.refuses || !x.refuses && err != nil || x.refuses && !strings.Contains(err.Error(), "cipher_pass") {
 			t.Errorf("%s: %v, want refused %t", x.name, err, x.refuses)
 		}
 	}
 }
 
-// Only another backup host knows the password of the repositories, so a new one does not begin without.
+// Only another backup host can verify the repositories' password, so a new one is not set up without it.
 func TestNewBackupHostWithLimit(t *testing.T) {
 	for _, x := range []struct {
 		name          string
@@ -68,28 +68,29 @@ func TestNewBackupHostWithLimit(t *testing.T) {
 		{"the only one", nil, []string{"db1", "db2"}, nil, false, false},
 		{"it has its repository", []string{"backup2"}, []string{"backup2"}, nil, true, false},
 	} {
-		c, h := inventory(t, password), machine()
+		c, h := newInventory(t, password), newMachine()
 		for i, name := range x.others {
 			c.Hosts = append(c.Hosts, roletest.Host{Name: name, Address: fmt.Sprint("10.0.0.", 32+i), Groups: []string{"backup"}, Sections: c.Hosts[0].Sections})
 		}
 		c.LeftOut, c.Failed = x.without, x.gone
 		if x.made {
 			h.Put("/etc/pgbackrest/repository-backup1", "/var/lib/pgbackrest\n")
-			for _, folder := range []string{"", "/backup", "/backup/orders"} {
-				h.PutDir("/var/lib/pgbackrest"+folder, modules.Attributes{Owner: "postgres", Mode: 0o750})
+			for _, dir := range []string{"", "/backup", "/backup/orders"} {
+				h.PutDir("/var/lib/pgbackrest"+dir, modules.Attributes{Owner: "postgres", Mode: 0o750})
 			}
 		}
 		target, _ := c.Target(t, "backup1", "pgbackrest", h, false)
-		if err := check(t, c, "backup1", target); runner.IsRefused(err) != x.refused || err != nil && !strings.Contains(err.Error(), "leaves out backup2") {
+		if err := runCheckAction(t, c, "backup1", target); runner.IsRefused(err) != x.refused || err != nil &&
+			!strings.Contains(err.Error(), "excludes backup2") {
 			t.Errorf("%s: %v, want refused %t", x.name, err, x.refused)
 		}
 	}
 }
 
-// The first backup host fills the repository in S3 too. Its own is not made with another password.
+// The first backup host also backs up to S3. Its own repository must not be created with a different password.
 func TestNewBackupHostBesideS3(t *testing.T) {
-	for info, refused := range map[string]bool{second(wrongPassword()): true, second(full): false} {
-		c, h := inventory(t, password+storage), machine()
+	for info, refused := range map[string]bool{asSecondRepo(wrongPassword()): true, asSecondRepo(full): false} {
+		c, h := newInventory(t, password+storage), newMachine()
 		c.Hosts = append(c.Hosts, roletest.Host{Name: "backup1", Address: "10.0.0.31", Groups: []string{"backup"}, Sections: c.Hosts[0].Sections})
 		c.LeftOut = []string{"db1", "db2"}
 		h.Say(info, "pgbackrest", "info")

@@ -14,13 +14,13 @@ const (
 	replaced = `"code":1,"message":"missing stanza path"`
 )
 
-// wrongPassword and noAnswer are what pgBackRest says of a repository.
+// wrongPassword and noAnswer return pgBackRest's status output for a repository.
 func wrongPassword() string {
 	return strings.Replace(nothing, replaced, `"code":99,"message":"[CryptoError] cipher header invalid"`, 1)
 }
 
-// encrypted is what it says without a password. It shows the first line of the file as it is.
-func encrypted() string {
+// undecryptedInfo returns pgBackRest's output without a password, which quotes the raw first line of the file.
+func undecryptedInfo() string {
 	return strings.Replace(nothing, replaced, `"code":99,"message":"[FormatError] unable to load info file '/backup.info' or '/backup.info.copy':\nFormatError: key/value found outside of section at line 1: Salted__`+"\x01\xff"+`"`, 1)
 }
 
@@ -28,8 +28,8 @@ func noAnswer() string {
 	return strings.Replace(nothing, replaced, `"code":99,"message":"[HostConnectError] timeout connecting to 's3.example.com:443'"`, 1)
 }
 
-// check runs the action where a run would.
-func check(t *testing.T, c roletest.Cluster, host string, target *runner.Target) error {
+// runCheckAction runs the check action if a real run would.
+func runCheckAction(t *testing.T, c roletest.Cluster, host string, target *runner.Target) error {
 	t.Helper()
 	action := c.Action(t, host, "pgbackrest", "check")
 	if !action.Wanted(target.View) {
@@ -38,17 +38,17 @@ func check(t *testing.T, c roletest.Cluster, host string, target *runner.Target)
 	return action.Do(t.Context(), target)
 }
 
-// second has the same of the second repository, while the first one answers.
-func second(info string) string {
+// asSecondRepo applies a status to the second repository, while the first one responds normally.
+func asSecondRepo(info string) string {
 	return strings.Replace(strings.ReplaceAll(info, `"key":1`, `"key":2`), `"repo":[`, `"repo":[{"key":1,"status":{"code":0,"message":"ok"}},`, 1)
 }
 
-// A replica has no mark of a repository in S3, and --limit may leave out the hosts that have one. So
-// it asks the repository whether the former password opens it.
+// A replica has no marker for a repository in S3, and --limit may exclude the hosts that have one. So it tests whether
+// the old password opens the repository.
 func TestAnotherPasswordOnAReplica(t *testing.T) {
 	for _, x := range []struct {
 		name, before, now string
-		info              string // with the former password
+		info              string // with the old password
 		more              string // a backup host, which has the first repository
 		without, refusal  string
 	}{
@@ -56,20 +56,26 @@ func TestAnotherPasswordOnAReplica(t *testing.T) {
 		{"--local, or db1 is gone", password + storage, another + storage, full, "", "", "cannot change"},
 		{"no longer encrypted", password + storage, "encrypt: false" + storage, full, "", "db1", "cannot change"},
 		{"a shared folder", password + "\nshared_folder: /backups", another + "\nshared_folder: /backups", full, "", "db1", "cannot change"},
-		{"beside a backup host", password + storage, another + storage, second(full), "backup1", "db1", "cannot change"},
-		{"the backup host is a new one", password + storage, another + storage, second(full), "backup1", "", "cannot change"},
-		{"no answer, and --limit", password + storage, another + storage, noAnswer(), "", "db1", "nobody can tell"},
-		{"no answer, and db1 is gone", password + storage, another + storage, noAnswer(), "", "", "nobody can tell"},
-		{"no answer, and the backup host is a new one", password + storage, another + storage, second(noAnswer()), "backup1", "", "nobody can tell"},
+		{"beside a backup host", password + storage, another + storage, asSecondRepo(full), "backup1", "db1",
+			"cannot change"},
+		{"the backup host is a new one", password + storage, another + storage, asSecondRepo(full), "backup1", "",
+			"cannot change"},
+		{"no answer, and --limit", password + storage, another + storage, noAnswer(), "", "db1",
+			"pgrun cannot check whether"},
+		{"no answer, and db1 is gone", password + storage, another + storage, noAnswer(), "", "",
+			"pgrun cannot check whether"},
+		{"no answer, and the backup host is a new one", password + storage, another + storage, asSecondRepo(noAnswer()),
+			"backup1", "", "pgrun cannot check whether"},
 		{"it joined with a wrong one", another + storage, password + storage, wrongPassword(), "", "db1", ""},
-		{"it joined without one", "encrypt: false" + storage, password + storage, encrypted(), "", "db1", ""},
-		{"the same beside a backup host", another + storage, password + storage, second(wrongPassword()), "backup1", "db1", ""},
+		{"it joined without one", "encrypt: false" + storage, password + storage, undecryptedInfo(), "", "db1", ""},
+		{"the same beside a backup host", another + storage, password + storage, asSecondRepo(wrongPassword()), "backup1",
+			"db1", ""},
 		{"nothing is archived yet", password + storage, another + storage, nothing, "", "db1", ""},
 		{"another bucket", password + storage, another + strings.Replace(storage, "orders", "other", 1), full, "", "db1", ""},
 		{"the same", password + storage, password + storage, full, "", "db1", ""},
 		{"only a backup host has it", password, another, full, "", "db1", ""},
 	} {
-		c, h := inventory(t, x.before), machine()
+		c, h := newInventory(t, x.before), newMachine()
 		if x.more != "" {
 			c.Hosts = append(c.Hosts, roletest.Host{Name: x.more, Address: "10.0.0.31", Groups: []string{"backup"}, Sections: map[string]string{"pki": c.Hosts[0].Sections["pki"], "pgbackrest": x.before}})
 		}
@@ -84,7 +90,7 @@ func TestAnotherPasswordOnAReplica(t *testing.T) {
 			c.LeftOut = []string{x.without}
 		}
 		target, _ := c.Target(t, "db2", "pgbackrest", h, true)
-		err := check(t, c, "db2", target)
+		err := runCheckAction(t, c, "db2", target)
 		if runner.IsRefused(err) != (x.refusal != "") || err != nil && !strings.Contains(err.Error(), x.refusal) {
 			t.Errorf("%s: %v, want %q", x.name, err, x.refusal)
 		}
@@ -95,8 +101,8 @@ func TestAnotherPasswordOnAReplica(t *testing.T) {
 	}
 }
 
-// A new host joins by --limit with the right password only. Until pgBackRest is there, it cannot
-// ask. If it is run again with the same password, it is refused again.
+// A new host can join with --limit only if it has the right password. It can test that only after pgBackRest is
+// installed. A second run with the same wrong password is refused again.
 func TestAnotherPasswordOnANewHost(t *testing.T) {
 	for _, x := range []struct {
 		name, info, without string
@@ -104,19 +110,19 @@ func TestAnotherPasswordOnANewHost(t *testing.T) {
 	}{
 		{"the right one", full, "db1", false},
 		{"a wrong one", wrongPassword(), "db1", true},
-		{"none, and there is one", encrypted(), "db1", true},
+		{"none, and there is one", undecryptedInfo(), "db1", true},
 		{"no answer", noAnswer(), "db1", false},
 		{"nothing is archived yet", nothing, "db1", false},
 		{"all hosts, which say it themselves", wrongPassword(), "", false},
 	} {
-		c, h := inventory(t, password+storage), machine()
+		c, h := newInventory(t, password+storage), newMachine()
 		if x.without != "" {
 			c.LeftOut = []string{x.without}
 		}
 		h.Say(x.info, "pgbackrest", "info")
 		for run := range 2 {
 			target, _ := c.Target(t, "db2", "pgbackrest", h, false)
-			if err := check(t, c, "db2", target); err != nil {
+			if err := runCheckAction(t, c, "db2", target); err != nil {
 				t.Errorf("%s, run %d: %v", x.name, run+1, err)
 			}
 			if _, err := c.Apply(t, "db2", "pgbackrest", h, false); runner.IsRefused(err) != x.refused || !x.refused && err != nil {

@@ -12,141 +12,139 @@ import (
 )
 
 const (
-	// configDir and lockDir are those of database hosts. Code for backup hosts uses layout.
-	configDir = "/etc/pgbackrest"
-	written   = "# Written by pgrun: a change made here is lost at its next run.\n"
-	lockDir   = archive.Locks
+	// configDir and lockDir apply to database hosts. Code for backup hosts uses layout.
+	configDir  = "/etc/pgbackrest"
+	fileHeader = "# Written by pgrun: a change made here is lost at its next run.\n"
+	lockDir    = archive.Locks
 )
 
-// file is a configuration of pgBackRest.
-type file struct{ strings.Builder }
+// configFile builds a pgBackRest configuration file.
+type configFile struct{ strings.Builder }
 
-func (f *file) section(name string) { fmt.Fprintf(f, "\n[%s]\n", name) }
+func (f *configFile) startSection(name string) { fmt.Fprintf(f, "\n[%s]\n", name) }
 
-func (f *file) set(option string, value any) { fmt.Fprintf(f, "%s=%v\n", option, value) }
+func (f *configFile) setOption(option string, value any) { fmt.Fprintf(f, "%s=%v\n", option, value) }
 
-// size is what settings follow from.
-type size struct {
+// sizing holds the values that depend on the size of the host.
+type sizing struct {
 	processes int
 	queueMB   int64
 }
 
-// configuration returns the configuration of a host.
-func (r *Role) configuration(v *runner.View, s size) string {
-	f := &file{}
-	f.WriteString(written)
-	r.global(f, v, s, layoutOf(v).locks())
-	for _, p := range r.repositories(v) {
-		r.describe(f, v, p)
+func (r *Role) renderConfig(v *runner.View, s sizing) string {
+	f := &configFile{}
+	f.WriteString(fileHeader)
+	r.writeGlobal(f, v, s, layoutOf(v).lockPath())
+	for _, p := range r.allRepos(v) {
+		r.writeRepo(f, v, p)
 	}
-	r.server(f, v)
-	if v.Host.In("postgres") && r.pushes(v) == nil {
-		f.set("archive-async", "y")
-		f.set("archive-push-queue-max", fmt.Sprintf("%dMiB", s.queueMB))
+	r.writeTLSServer(f, v)
+	if v.Host.In("postgres") && r.pushRepos(v) == nil {
+		f.setOption("archive-async", "y")
+		f.setOption("archive-push-queue-max", fmt.Sprintf("%dMiB", s.queueMB))
 	}
-	r.patience(f, v)
-	f.section(v.Cluster)
-	r.servers(f, v)
+	r.writeTimeouts(f, v)
+	f.startSection(v.Cluster)
+	r.writePgHosts(f, v)
 	return f.String()
 }
 
-// patience has for how many seconds commands wait for a host that is gone. The default is a minute for each try.
-func (r *Role) patience(f *file, v *runner.View) {
+// writeTimeouts sets how many seconds commands wait for an unreachable host. The default is one minute per attempt.
+func (r *Role) writeTimeouts(f *configFile, v *runner.View) {
 	wait := func(seconds int, commands ...string) {
 		for _, command := range commands {
-			f.section("global:" + command)
-			f.set("io-timeout", seconds)
+			f.startSection("global:" + command)
+			f.setOption("io-timeout", seconds)
 		}
 	}
 	if r.S3 != nil {
-		// Where storage does not answer, a command ends after nine times this. Until then nobody
-		// else can archive, also when the inventory has been corrected. Backups are more patient.
+		// If the storage does not respond, a command fails after nine times this timeout. Until then it blocks all archiving,
+		// even after the inventory has been corrected. Backups use a longer timeout.
 		wait(10, "archive-push", "archive-get")
 	} else if v.Host.In("postgres") {
-		// If a backup host loses power, a command that sends WAL to it ends after three times this. With
-		// the default it hangs for ten minutes, in which nobody looks at the limit to what waits.
+		// If a backup host loses power, archive-push fails after three times this timeout. With the default it hangs for ten
+		// minutes, and the queue limit is not enforced meanwhile.
 		wait(20, "archive-push")
 	}
-	if r.fills(v) {
-		wait(20, "backup", "check") // each backup asks all database hosts three times before it begins
+	if r.takesBackups(v) {
+		wait(20, "backup", "check") // a backup tries each database host three times before it starts
 	}
 }
 
-// global has what is the same everywhere.
-func (r *Role) global(f *file, v *runner.View, s size, locks string) {
-	f.section("global")
-	f.set("compress-type", "zst")
-	f.set("lock-path", locks)
-	f.set("log-level-console", "warn")
-	if v.Host.Guest() { // the folders of the package are the owner's; warnings are in the journal
-		f.set("log-level-file", "off")
-		f.set("spool-path", layoutOf(v).spool())
+// writeGlobal writes the options that all configurations share.
+func (r *Role) writeGlobal(f *configFile, v *runner.View, s sizing, locks string) {
+	f.startSection("global")
+	f.setOption("compress-type", "zst")
+	f.setOption("lock-path", locks)
+	f.setOption("log-level-console", "warn")
+	if v.Host.Guest() { // the package's directories belong to the machine's owner; warnings go to journald
+		f.setOption("log-level-file", "off")
+		f.setOption("spool-path", layoutOf(v).spoolDir())
 	} else {
-		f.set("log-level-file", "info")
+		f.setOption("log-level-file", "info")
 	}
-	f.set("process-max", s.processes)
-	f.set("start-fast", "y") // otherwise a backup waits for the next checkpoint
-	// A host that is gone is noticed after a minute. Otherwise what it had locked would stay so
-	// for half an hour (protocol-timeout).
-	f.set("tcp-keep-alive-idle", 30)
-	f.set("tcp-keep-alive-interval", 10)
-	f.set("tcp-keep-alive-count", 3)
+	f.setOption("process-max", s.processes)
+	f.setOption("start-fast", "y") // otherwise a backup waits for the next checkpoint
+	// Detect a dead host after one minute. Otherwise its locks would be held for half an hour (protocol-timeout).
+	f.setOption("tcp-keep-alive-idle", 30)
+	f.setOption("tcp-keep-alive-interval", 10)
+	f.setOption("tcp-keep-alive-count", 3)
 }
 
-// describe has how this host reaches a repository.
-func (r *Role) describe(f *file, v *runner.View, p repository) {
+// writeRepo writes the options that this host needs to access a repository.
+func (r *Role) writeRepo(f *configFile, v *runner.View, p repository) {
 	if p.host.Name != "" && p.host.Name != v.Host.Name {
 		if !v.Host.In("postgres") {
-			return // another backup host has it
+			return // the repository is on another backup host
 		}
-		f.set(p.key("host"), p.host.Address)
-		r.tls(f, v, p.key("host"), told(p.host).Answers)
+		f.setOption(p.optionKey("host"), p.host.Address)
+		r.writeTLS(f, v, p.optionKey("host"), hostInfoOf(p.host).Answers)
 		return
 	}
 	switch {
 	case p.host.Name != "":
-		f.set(p.key("path"), r.Folder)
+		f.setOption(p.optionKey("path"), r.Folder)
 	case p.s3:
 		if hosts := v.Group(group); !v.Host.In("postgres") && hosts[0].Name != v.Host.Name {
 			return
 		}
-		r.S3.describe(f, v, p)
+		r.S3.writeOptions(f, v, p)
 	default:
-		f.set(p.key("path"), r.SharedFolder)
+		f.setOption(p.optionKey("path"), r.SharedFolder)
 	}
 	if r.Encrypt {
-		f.set(p.key("cipher-type"), "aes-256-cbc")
-		f.set(p.key("cipher-pass"), r.CipherPass.Reveal())
+		f.setOption(p.optionKey("cipher-type"), "aes-256-cbc")
+		f.setOption(p.optionKey("cipher-pass"), r.CipherPass.Reveal())
 	}
-	f.set(p.key("bundle"), "y") // many small files would take a request each
-	f.set(p.key("retention-full-type"), "time")
-	f.set(p.key("retention-full"), r.KeepDays)
+	f.setOption(p.optionKey("bundle"), "y") // otherwise each small file needs its own request
+	f.setOption(p.optionKey("retention-full-type"), "time")
+	f.setOption(p.optionKey("retention-full"), r.KeepDays)
 }
 
-// tls has how this host shows who it is to another one.
-func (r *Role) tls(f *file, v *runner.View, prefix string, port int) {
-	r.tlsBy(f, v, prefix, port, pki.FolderOf(v).Authority())
+// writeTLS writes the TLS options that authenticate this host to another one.
+func (r *Role) writeTLS(f *configFile, v *runner.View, prefix string, port int) {
+	r.writeTLSWithCA(f, v, prefix, port, pki.FolderOf(v).Authority())
 }
 
-func (r *Role) tlsBy(f *file, v *runner.View, prefix string, port int, authority string) {
-	f.set(prefix+"-type", "tls")
-	f.set(prefix+"-port", port)
-	f.set(prefix+"-ca-file", authority)
-	f.set(prefix+"-cert-file", pki.FolderOf(v).Certificate(Name))
-	f.set(prefix+"-key-file", pki.FolderOf(v).Key(Name))
+func (r *Role) writeTLSWithCA(f *configFile, v *runner.View, prefix string, port int, caPath string) {
+	f.setOption(prefix+"-type", "tls")
+	f.setOption(prefix+"-port", port)
+	f.setOption(prefix+"-ca-file", caPath)
+	f.setOption(prefix+"-cert-file", pki.FolderOf(v).Certificate(Name))
+	f.setOption(prefix+"-key-file", pki.FolderOf(v).Key(Name))
 }
 
-// server has who may connect to this host: on a database host those that take its backups, on
-// a backup host those that archive.
-func (r *Role) server(f *file, v *runner.View) {
-	if !r.answers(v) {
+// writeTLSServer writes the TLS server options. A database host accepts the hosts that take its backups, and a backup
+// host accepts the hosts that archive WAL to it.
+func (r *Role) writeTLSServer(f *configFile, v *runner.View) {
+	if !r.runsTLSServer(v) {
 		return
 	}
-	f.set("tls-server-address", v.Host.Address)
-	f.set("tls-server-port", r.Port)
-	f.set("tls-server-ca-file", clientAuthority(v))
-	f.set("tls-server-cert-file", pki.FolderOf(v).Certificate(Name))
-	f.set("tls-server-key-file", pki.FolderOf(v).Key(Name))
+	f.setOption("tls-server-address", v.Host.Address)
+	f.setOption("tls-server-port", r.Port)
+	f.setOption("tls-server-ca-file", clientCAPath(v))
+	f.setOption("tls-server-cert-file", pki.FolderOf(v).Certificate(Name))
+	f.setOption("tls-server-key-file", pki.FolderOf(v).Key(Name))
 	from := v.Group(group)
 	if v.Host.In(group) || len(from) == 0 {
 		from = v.Group("postgres")
@@ -156,19 +154,19 @@ func (r *Role) server(f *file, v *runner.View) {
 	}
 	for _, p := range from {
 		if p.Name != v.Host.Name {
-			f.set("tls-server-auth", pki.CommonName(p.Name)+"="+v.Cluster)
+			f.setOption("tls-server-auth", pki.CommonName(p.Name)+"="+v.Cluster)
 		}
 	}
 }
 
-// servers has the PostgreSQL servers that this host can back up: its own first, and the others
-// where it takes the backups.
-func (r *Role) servers(f *file, v *runner.View) {
+// writePgHosts writes the PostgreSQL servers that this host can back up: the local one first, then the others if this
+// host takes the backups.
+func (r *Role) writePgHosts(f *configFile, v *runner.View) {
 	number := 0
-	set := func(option string, value any) { f.set(fmt.Sprintf("pg%d-%s", number, option), value) }
+	set := func(option string, value any) { f.setOption(fmt.Sprintf("pg%d-%s", number, option), value) }
 	add := func(p runner.Peer) {
 		number++
-		m := told(p)
+		m := hostInfoOf(p)
 		set("path", m.Data)
 		set("port", m.Port)
 		set("socket-path", m.Socket)
@@ -177,15 +175,15 @@ func (r *Role) servers(f *file, v *runner.View) {
 	if v.Host.In("postgres") {
 		add(v.Host)
 	}
-	if !r.fills(v) || !r.answers(v) {
+	if !r.takesBackups(v) || !r.runsTLSServer(v) {
 		return
 	}
 	for _, p := range v.Group("postgres") {
-		// A backup would wait for the replay of a delayed replica.
+		// A backup from a delayed replica would have to wait for its replay.
 		if p.Name != v.Host.Name && rest.Delay(p) == 0 && !p.Parked {
 			add(p)
 			set("host", p.Address)
-			r.tls(f, v, fmt.Sprintf("pg%d-host", number), told(p).Answers)
+			r.writeTLS(f, v, fmt.Sprintf("pg%d-host", number), hostInfoOf(p).Answers)
 		}
 	}
 }

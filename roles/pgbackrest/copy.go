@@ -20,20 +20,21 @@ import (
 )
 
 const (
-	// copyDeadline is for the copy of a big database, and for days of WAL.
+	// copyDeadline allows for restoring a large database and replaying days of WAL.
 	copyDeadline = 48 * time.Hour
-	// deleteDeadline is for its files.
+	// deleteDeadline allows for deleting the files of a large database.
 	deleteDeadline = time.Hour
 )
 
-func (r *Role) copyFolder() string { return r.Folder + "/copy" }
+func (r *Role) copyDir() string { return r.Folder + "/copy" }
 
 func (r *Role) copyOn(v *runner.View) status.Copy {
 	unit := layoutOf(v).copyUnit()
-	return status.Copy{Folder: r.copyFolder(), Unit: unit, UnitFile: units + unit}
+	return status.Copy{Folder: r.copyDir(), Unit: unit, UnitFile: unitDir + unit}
 }
 
-// copyService does not start at a boot. systemd forgets it when it has failed: nobody depends on it.
+// copyService returns the copy's unit. It does not start at boot, and systemd discards it after a failure because
+// nothing depends on it.
 func (r *Role) copyService(v *runner.View, c restore.Copy) string {
 	options := `"` + strings.Join(c.Options, `" "`) + `"`
 	return `# Written by pgrun.
@@ -42,21 +43,21 @@ Description=Copy of ` + v.Cluster + `: ` + c.Moment + `
 CollectMode=inactive-or-failed
 [Service]
 Type=forking
-PIDFile=` + r.copyFolder() + `/data/postmaster.pid
-ExecStart=` + layoutOf(v).program(backup.Try()) + ` ` + r.copyFolder() + ` ` + options + `
+PIDFile=` + r.copyDir() + `/data/postmaster.pid
+ExecStart=` + layoutOf(v).scriptPath(backup.Try()) + ` ` + r.copyDir() + ` ` + options + `
 KillMode=mixed
 KillSignal=SIGQUIT
 TimeoutStartSec=infinity
-` + r.confined(layoutOf(v))
+` + r.restoredDataSandbox(layoutOf(v))
 }
 
-// copy is the action copy: it brings the cluster as it was at a moment to a folder of its own, and
-// lets PostgreSQL run there. Who is on this host reaches it by its socket.
-func (r *Role) copy(ctx context.Context, t *runner.Target) error {
+// runCopy implements the copy action. It restores the cluster to a point in time in a separate directory and starts
+// PostgreSQL there. Local users connect through its Unix socket.
+func (r *Role) runCopy(ctx context.Context, t *runner.Target) error {
 	if t.Given["end"] != "" {
 		return r.endCopy(ctx, t)
 	}
-	if !firstReached(t.Observer) {
+	if !isFirstReachable(t.Observer) {
 		return nil
 	}
 	c, err := r.chooseCopy(ctx, t.Observer)
@@ -64,25 +65,27 @@ func (r *Role) copy(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if members := t.Group("postgres"); len(t.Unreached(members)) == len(members) {
-		t.Warn("no database host could be asked: what was written last may not be in the archive, and if the cluster was restored since the moment that you want, the copy may be of another one (-e timeline)")
+		t.Warn("no database host is reachable: the latest writes may not be in the archive, and if the cluster was " +
+			"restored after your target time, the copy may follow the wrong timeline (see -e timeline)")
 	}
 	if c.Damage != "" {
 		t.Warn("%s", c.Damage)
 	}
-	queue, err := r.queue(ctx, t.Observer)
+	queue, err := r.queueLimitMB(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
-	steps := append(r.programs(t.View, queue), // those of an earlier pgrun make no copies
-		modules.File{Path: units + layoutOf(t.View).copyUnit(), Content: r.copyService(t.View, c), Attributes: modules.Root(0o644)},
-		begins(layoutOf(t.View).copyUnit(), c))
+	steps := append(r.programFiles(t.View, queue), // the scripts of an older pgrun cannot make copies
+		modules.File{Path: unitDir + layoutOf(t.View).copyUnit(), Content: r.copyService(t.View, c),
+			Attributes: modules.Root(0o644)},
+		startCopyStep(layoutOf(t.View).copyUnit(), c))
 	if err := t.Ensure(ctx, steps...); err != nil || t.Check {
 		return err
 	}
-	return r.tellCopy(ctx, t, c)
+	return r.reportCopy(ctx, t, c)
 }
 
-// chooseCopy refuses a second copy, and one that has no room.
+// chooseCopy selects the backup to copy. It refuses if a copy already exists or the disk is too full.
 func (r *Role) chooseCopy(ctx context.Context, o *runner.Observer) (restore.Copy, error) {
 	there, err := r.copyOn(o.View).Find(ctx, o)
 	if err != nil {
@@ -98,8 +101,8 @@ func (r *Role) chooseCopy(ctx context.Context, o *runner.Observer) (restore.Copy
 	return c, c.RefuseFull(ctx, o, r.Folder)
 }
 
-// begins restores the copy and has it replay WAL, until it takes writes.
-func begins(copyUnit string, c restore.Copy) modules.Module {
+// startCopyStep restores the copy and replays WAL until it accepts writes.
+func startCopyStep(copyUnit string, c restore.Copy) modules.Module {
 	return modules.Always("copy of the cluster", modules.Change{Summary: c.Moment + ", from " + repo.Size(c.From.Info.Size) + " of " + c.From.Label, Deadline: copyDeadline, Apply: func(ctx context.Context, h modules.Host) error {
 		if err := h.Job(ctx, "", "daemon-reload"); err != nil {
 			return err
@@ -112,8 +115,8 @@ func begins(copyUnit string, c restore.Copy) modules.Module {
 	}})
 }
 
-// firstReached reports whether this is the first backup host that the run reaches: one copy is enough.
-func firstReached(o *runner.Observer) bool {
+// isFirstReachable reports whether this is the first reachable backup host. Only that host makes the copy.
+func isFirstReachable(o *runner.Observer) bool {
 	for _, p := range o.Group(group) {
 		if len(o.Unreached([]runner.Peer{p})) == 0 {
 			return p.Name == o.Host.Name
@@ -122,8 +125,8 @@ func firstReached(o *runner.Observer) bool {
 	return false
 }
 
-// needsHost reports a cluster that has no place for a copy.
-func needsHost(v *runner.View) {
+// requireBackupHost reports a problem if the cluster has no backup host to hold a copy.
+func requireBackupHost(v *runner.View) {
 	if len(v.Group(group)) == 0 {
 		v.Problem("", "a copy is made on a host of the group backup, and %s has none: add one, or use `pgbackrest restore` by hand on another host", v.Cluster)
 	}
@@ -133,10 +136,11 @@ const readCopy = `SELECT pg_catalog.json_build_object('newest', pg_catalog.pg_la
   'invalid', ARRAY(SELECT datname FROM pg_catalog.pg_database WHERE datconnlimit OPERATOR(pg_catalog.=) '-2'));
 `
 
-// tellCopy says what to type.
-func (r *Role) tellCopy(ctx context.Context, t *runner.Target, c restore.Copy) error {
+// reportCopy reports the state of the copy and the commands to use it.
+func (r *Role) reportCopy(ctx context.Context, t *runner.Target, c restore.Copy) error {
 	major := cmp.Or(c.Major, runner.Section[*cluster.Role](t.View).PostgresVersion)
-	server := postgres.Server{Bin: (&postgres.Role{}).Paths(major, "").Bin, Data: r.copyFolder() + "/data", Socket: r.copyFolder(), Port: 5432, Major: major, Account: layoutOf(t.View).User()}
+	server := postgres.Server{Bin: (&postgres.Role{}).Paths(major, "").Bin, Data: r.copyDir() + "/data",
+		Socket: r.copyDir(), Port: 5432, Major: major, Account: layoutOf(t.View).User()}
 	var state struct {
 		Newest  *time.Time
 		Invalid []string
@@ -145,26 +149,26 @@ func (r *Role) tellCopy(ctx context.Context, t *runner.Target, c restore.Copy) e
 		return err
 	}
 	if len(state.Invalid) > 0 {
-		t.Warn("these databases are invalid in the copy, since DROP DATABASE had begun at that moment: %s. To read them, "+
-			"end the copy, and make one of a moment before that command", strings.Join(state.Invalid, ", "))
+		t.Warn("these databases are invalid in the copy, because DROP DATABASE was in progress at the target: %s. To read "+
+			"them, delete the copy and make a new one with a target before that command", strings.Join(state.Invalid, ", "))
 	}
 	last := "none since the backup " + c.From.Label
 	if state.Newest != nil {
 		last = state.Newest.UTC().Format(time.RFC3339Nano)
 	}
-	t.Report(fmt.Sprintf("a copy of the cluster runs beside it: %s; last transaction: %s", c.Moment, last), 0)
-	for _, line := range r.bringsBack(t, major, restore.Leader(ctx, pki.FolderOf(t.View).Reader(t), t.View)) {
+	t.Report(fmt.Sprintf("a copy of the cluster is running: %s; last transaction: %s", c.Moment, last), 0)
+	for _, line := range r.tableRestoreCommands(t, major, restore.Leader(ctx, pki.FolderOf(t.View).Reader(t), t.View)) {
 		t.Report(line, 0)
 	}
 	t.Report("then: "+status.EndsCopy, 0)
 	return nil
 }
 
-// bringsBack are the commands that bring a table back. The second is for the table's owner: loaded by
-// the superuser, the table would run its owner's functions with all privileges.
-func (r *Role) bringsBack(t *runner.Target, major int, leader string) []string {
+// tableRestoreCommands returns the commands that recover one table. The second runs as the table's owner, because
+// loading it as the superuser would run the owner's functions with full privileges.
+func (r *Role) tableRestoreCommands(t *runner.Target, major int, leader string) []string {
 	members := t.Group("postgres")
-	server := told(members[max(0, slices.IndexFunc(members, func(p runner.Peer) bool { return p.Name == leader }))])
+	server := hostInfoOf(members[max(0, slices.IndexFunc(members, func(p runner.Peer) bool { return p.Name == leader }))])
 	leader = cmp.Or(leader, "LEADER")
 	machine, dump := t.Machine(), "sudo -u postgres pg_dump"
 	if t.Host.Guest() || len(t.Host.GuestPackages(Name)) > 0 { // the machine may have several major versions
@@ -175,7 +179,8 @@ func (r *Role) bringsBack(t *runner.Target, major int, leader string) []string {
 		table = "--table-and-children"
 	}
 	return []string{
-		fmt.Sprintf("to bring a table back: ssh %s %s -Fc -h %s %s TABLE DATABASE | ssh %s 'umask 077; cat >TABLE.dump'", machine, dump, r.copyFolder(), table, leader),
+		fmt.Sprintf("to recover a table: ssh %s %s -Fc -h %s %s TABLE DATABASE | ssh %s 'umask 077; cat >TABLE.dump'",
+			machine, dump, r.copyDir(), table, leader),
 		fmt.Sprintf("and, with its owner's password: ssh -t %s pg_restore -1 -h %s -p %d -U OWNER -d DATABASE TABLE.dump", leader, server.Socket, server.Port),
 	}
 }
@@ -194,7 +199,7 @@ func (r *Role) endCopy(ctx context.Context, t *runner.Target) error {
 		return h.Job(ctx, "", "daemon-reload")
 	}
 	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
-		folder, err := modules.Lookup(ctx, reader, c.Folder)
+		dir, err := modules.Lookup(ctx, reader, c.Folder)
 		if err != nil {
 			return nil, err
 		}
@@ -202,7 +207,7 @@ func (r *Role) endCopy(ctx context.Context, t *runner.Target) error {
 		if err != nil {
 			return nil, err
 		}
-		if folder == nil && file == nil {
+		if dir == nil && file == nil {
 			return nil, nil
 		}
 		return &modules.Change{Summary: "it is deleted", Deadline: deleteDeadline, Apply: remove}, nil

@@ -17,8 +17,8 @@ const (
 	despite     = "--no-checksum-page-error"
 )
 
-// twoBackups is what pgBackRest tells of backups that begin in the segments 3 and 5. The newer has page checksum
-// errors. The older is sound, damaged, or foreign: of another cluster.
+// twoBackups returns pgBackRest's info for backups that start in segments 3 and 5. The newer has page checksum errors.
+// The older is sound, damaged, or foreign (from another cluster).
 func twoBackups(older string) string {
 	const backup = `{"label":%q,"error":%t,"database":{"id":%d,"repo-key":1},"info":{"size":1},"timestamp":{"stop":%[4]d},
 		"archive":{"start":"00000001000000000000000%[4]d"},"lsn":{"start":"0/%[4]d000028","stop":"0/%[4]d000100"}}`
@@ -33,8 +33,8 @@ func twoBackups(older string) string {
 		"repo":[{"key":1,"status":{"code":0}}]}]`
 }
 
-// archives has the repository list these segments of timeline 1, and other files.
-func archives(h *fake.Host, segments string, others ...string) {
+// setArchived makes the repository list these segments of timeline 1, and other files.
+func setArchived(h *fake.Host, segments string, others ...string) {
 	names := append(others, "0000000100000000")
 	for number := range strings.FieldsSeq(segments) {
 		names = append(names, "00000001000000000000000"+number+"-a.zst")
@@ -47,9 +47,9 @@ func archives(h *fake.Host, segments string, others ...string) {
 	}, "pgbackrest", "repo-ls")
 }
 
-// An older backup takes the place of a damaged one only if the restored data ends at the same point.
+// An older backup replaces a damaged one only if the restored data ends at the same point.
 func TestRestoreOfDamagedBackups(t *testing.T) {
-	const passed, damaged = "the restore begins with " + olderBackup, "--stanza=orders --set=" + newerBackup + "`"
+	const passed, damaged = "the restore starts from " + olderBackup, "--stanza=orders --set=" + newerBackup + "`"
 	for _, x := range []struct{ given, older, segments, version, from, warning string }{
 		{"latest=true", "sound", "3 4 5 6", "2.60.0-1", olderBackup, passed},
 		{"xid=700", "sound", "3 4 5 6", "2.60.0-1", olderBackup, passed},
@@ -64,13 +64,13 @@ func TestRestoreOfDamagedBackups(t *testing.T) {
 		{"set=" + newerBackup, "sound", "3 4 5 6", "2.60.0-1", newerBackup + " " + despite, damaged},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c, _, h := restoring(t, "")
-			leads(h, 0)
+			c, _, h := restoreFixture(t, "")
+			makeLeader(h, 0)
 			name, value, _ := strings.Cut(x.given, "=")
 			c.Given = map[string]string{name: value}
 			h.Install(fake.Package{Name: "pgbackrest", Version: x.version})
 			h.Say(twoBackups(x.older), "pgbackrest", "info")
-			archives(h, x.segments)
+			setArchived(h, x.segments)
 			h.Say("", "/usr/lib/postgresql/17/bin/postgres")
 			var options []string
 			h.Answer(func(c modules.Command) (string, error) {
@@ -94,7 +94,7 @@ func TestRestoreOfDamagedBackups(t *testing.T) {
 			if got := strings.Join(options, " "); got != "--set="+x.from {
 				t.Errorf("%+v: %s", x, got)
 			}
-			do("db1", "restorable", "prepare") // a run that continues warns too
+			do("db1", "restorable", "prepare") // a resumed run warns too
 
 			h.Say("null", "/usr/lib/postgresql/17/bin/psql")
 			do("backup1", "copy")
@@ -106,12 +106,12 @@ func TestRestoreOfDamagedBackups(t *testing.T) {
 	}
 }
 
-// From the older backup, a restore would follow a timeline that lacks what the newer one has.
+// From the older backup, a restore would follow a timeline that lacks the newer backup's data.
 func TestDamagedBackupBesideAnotherTimeline(t *testing.T) {
-	c, _, h := restoring(t, "")
-	leads(h, 0)
+	c, _, h := restoreFixture(t, "")
+	makeLeader(h, 0)
 	h.Say(twoBackups("sound"), "pgbackrest", "info")
-	archives(h, "3 4 5 6", "00000002.history")
+	setArchived(h, "3 4 5 6", "00000002.history")
 	h.Say("1\t0/4000060\tx\n", "pgbackrest", "repo-get")
 	target, _ := c.Target(t, "db1", "pgbackrest", h, true)
 	err := c.Action(t, "db1", "pgbackrest", "restorable").Do(t.Context(), target)

@@ -10,96 +10,96 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// archiveFolder returns the folder in which a repository keeps WAL.
-func (r *Role) archiveFolder() string { return r.Folder + "/archive" }
+func (r *Role) archiveDir() string { return r.Folder + "/archive" }
 
-// ensureFolder gives the folder of the repository to pgBackRest, unless it holds what is
-// somebody else's.
-func (r *Role) ensureFolder(ctx context.Context, t *runner.Target) error {
+// ensureRepoDir creates the repository's directory, owned by pgBackRest's user. It refuses a directory that holds
+// another user's files.
+func (r *Role) ensureRepoDir(ctx context.Context, t *runner.Target) error {
 	l := layoutOf(t.View)
-	if err := r.refuseToTake(ctx, t); err != nil {
+	if err := r.refuseForeignDir(ctx, t); err != nil {
 		return err
 	}
-	forBackups, err := r.firstFolders(ctx, t)
+	forBackups, err := r.missingBackupDirs(ctx, t)
 	if err != nil {
 		return err
 	}
 	var steps []modules.Module
-	for _, folder := range append([]string{r.Folder, r.archiveFolder()}, forBackups...) {
-		steps = append(steps, modules.Directory{Path: folder, Attributes: l.owned()})
+	for _, dir := range append([]string{r.Folder, r.archiveDir()}, forBackups...) {
+		steps = append(steps, modules.Directory{Path: dir, Attributes: l.dirAttributes()})
 	}
 	return t.Ensure(ctx, steps...)
 }
 
-// refuseToTake refuses a folder that holds what is somebody else's.
-func (r *Role) refuseToTake(ctx context.Context, t *runner.Target) error {
+// refuseForeignDir refuses a non-empty directory that belongs to another user.
+func (r *Role) refuseForeignDir(ctx context.Context, t *runner.Target) error {
 	l := layoutOf(t.View)
 	owner, err := modules.SomebodyElses(ctx, t, r.Folder, l.User())
 	if err != nil {
 		return err
 	}
 	if owner != "" {
-		return runner.Refusing("pgbackrest: %s on %s belongs to %s and is not empty, so it is not given to pgBackRest",
+		return runner.Refusing("pgbackrest: %s on %s belongs to %s and is not empty, so pgrun does not change its owner",
 			r.Folder, t.Host.Name, owner).
-			Next("write another folder").
-			Next("or, if a repository of pgBackRest is in it, run `chown -R %s:%[1]s %s`", l.User(), r.Folder)
+			Next("choose another directory").
+			Next("or, if it holds a pgBackRest repository, run `chown -R %s:%[1]s %s`", l.User(), r.Folder)
 	}
 	return nil
 }
 
-// refuseOpenParents refuses a guest's repository that the user of another cluster could move away.
-func (r *Role) refuseOpenParents(ctx context.Context, t *runner.Target) error {
-	for folder := path.Dir(r.Folder); t.Host.Guest() && folder != "/"; folder = path.Dir(folder) {
-		there, err := modules.Lookup(ctx, t, folder)
+// refuseWritableParents refuses a guest's repository if another cluster's user could move it away.
+func (r *Role) refuseWritableParents(ctx context.Context, t *runner.Target) error {
+	for dir := path.Dir(r.Folder); t.Host.Guest() && dir != "/"; dir = path.Dir(dir) {
+		there, err := modules.Lookup(ctx, t, dir)
 		if err != nil {
 			return err
 		}
 		if there != nil && there.Target != "" {
 			return runner.Refusing("pgbackrest: %s is a link to %s, which another cluster may be able to replace",
-				folder, there.Target).Next("write the real path in pgbackrest.folder")
+				dir, there.Target).Next("write the real path in pgbackrest.folder")
 		}
 		if there != nil && (there.Owner != "root" || there.Mode&0o022 != 0) {
 			return runner.Refusing("pgbackrest: users other than root can write to %s, and could replace the repository %s",
-				folder, r.Folder).
+				dir, r.Folder).
 				Next("choose another pgbackrest.folder").
-				Next("or, if no other repository is there, run `chown root %s && chmod go-w %[1]s`", folder)
+				Next("or, if no other repository is there, run `chown root %s && chmod go-w %[1]s`", dir)
 		}
 	}
 	return nil
 }
 
-// firstFolders returns the folders that a new repository needs for the cluster's backups. Database hosts
-// take the cluster's empty folder as proof that it has no backups. So firstFolders refuses if this host
-// had the repository and it is gone.
-func (r *Role) firstFolders(ctx context.Context, t *runner.Target) ([]string, error) {
+// missingBackupDirs returns the directories that a new repository needs for the cluster's backups. Database hosts treat
+// an empty cluster directory as proof that there are no backups, so it refuses if this host had the repository earlier
+// and it has disappeared.
+func (r *Role) missingBackupDirs(ctx context.Context, t *runner.Target) ([]string, error) {
 	var missing []string
-	for _, folder := range []string{r.Folder + "/backup", r.Folder + "/backup/" + t.Cluster} {
-		there, err := modules.Lookup(ctx, t, folder)
+	for _, dir := range []string{r.Folder + "/backup", r.Folder + "/backup/" + t.Cluster} {
+		there, err := modules.Lookup(ctx, t, dir)
 		if err != nil {
 			return nil, err
 		}
 		if there == nil {
-			missing = append(missing, folder)
+			missing = append(missing, dir)
 		}
 	}
 	if len(missing) == 0 {
 		return nil, nil
 	}
-	return missing, r.refuseGone(ctx, t, r.filled(t.View)[0], t.Host.Name)
+	return missing, r.refuseVanished(ctx, t, r.backupTargets(t.View)[0], t.Host.Name)
 }
 
-// refuseUnmounted refuses a repository whose disk is in fstab and is not mounted: it would seem to have no backups.
+// refuseUnmounted refuses a repository whose disk is in fstab but not mounted, since it would appear to have no
+// backups.
 func (r *Role) refuseUnmounted(ctx context.Context, t *runner.Target) error {
-	folder := r.SharedFolder
+	dir := r.SharedFolder
 	if t.Host.In(group) {
-		folder = r.Folder
+		dir = r.Folder
 	}
-	if folder == "" {
+	if dir == "" {
 		return nil
 	}
-	why, err := modules.UnmountedInFstab(ctx, t, folder)
+	why, err := modules.UnmountedInFstab(ctx, t, dir)
 	if err == nil && why == "" {
-		why, err = modules.Unmounted(ctx, t, folder)
+		why, err = modules.Unmounted(ctx, t, dir)
 	}
 	if err != nil || why == "" {
 		return err
@@ -107,8 +107,8 @@ func (r *Role) refuseUnmounted(ctx context.Context, t *runner.Target) error {
 	return runner.Refuse("the repository cannot be used: %s", why)
 }
 
-// place says where a repository is.
-func (r *Role) place(p repository) string {
+// repoLocation returns the repository's directory or S3 URL.
+func (r *Role) repoLocation(p repository) string {
 	switch {
 	case p.host.Name != "":
 		return r.Folder
@@ -118,30 +118,30 @@ func (r *Role) place(p repository) string {
 	return r.SharedFolder
 }
 
-// markPath is outside the repository: it is there when the repository's disk is not.
-func (p repository) markPath() string { return p.dir + "/repository-" + p.name() }
+// markerPath is outside the repository, so the marker is visible even when the repository's disk is not mounted.
+func (p repository) markerPath() string { return p.dir + "/repository-" + p.stableName() }
 
-// mark notes that the repository has been made.
-func (p repository) mark(place string) modules.Module {
-	return modules.File{Path: p.markPath(), Content: place + "\n", Attributes: modules.Root(0o644)}
+// markerFile records that the repository has been initialized.
+func (p repository) markerFile(place string) modules.Module {
+	return modules.File{Path: p.markerPath(), Content: place + "\n", Attributes: modules.Root(0o644)}
 }
 
-// made reports whether the repository has been made in this place.
-func (p repository) made(ctx context.Context, r modules.Reader, place string) (bool, error) {
-	marked, err := r.ReadFile(ctx, p.markPath(), modules.MaxFile)
+// isInitialized reports whether the repository was initialized at this location.
+func (p repository) isInitialized(ctx context.Context, r modules.Reader, place string) (bool, error) {
+	marked, err := r.ReadFile(ctx, p.markerPath(), modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	return string(marked) == place+"\n", err
 }
 
-// refuseGone refuses to make a repository anew where there has been one. Its disk may not be
-// mounted: then all backups would seem lost, and new ones would fill the wrong disk.
-func (r *Role) refuseGone(ctx context.Context, reader modules.Reader, p repository, host string) error {
-	if made, err := p.made(ctx, reader, r.place(p)); err != nil || !made {
+// refuseVanished refuses to recreate a repository that existed earlier. Its disk may just be unmounted: all backups
+// would then seem lost, and new ones would fill the wrong disk.
+func (r *Role) refuseVanished(ctx context.Context, reader modules.Reader, p repository, host string) error {
+	if created, err := p.isInitialized(ctx, reader, r.repoLocation(p)); err != nil || !created {
 		return err
 	}
-	return runner.Refusing("%s has been made before, and now there is nothing in %s", p, r.place(p)).
-		Next("see whether its disk is mounted").
-		Next("or, if the backups are gone for good, remove %s on %s, and run again", p.markPath(), host)
+	return runner.Refusing("%s was initialized earlier, but %s is empty", p, r.repoLocation(p)).
+		Next("check that its disk is mounted").
+		Next("or, if the backups are gone for good, remove %s on %s, and run again", p.markerPath(), host)
 }

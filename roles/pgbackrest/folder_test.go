@@ -8,10 +8,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// New database hosts take the cluster's empty folder as proof that there are no backups. So the folder
-// must not be made on the wrong disk.
-func TestFolderOfRepository(t *testing.T) {
-	const folder = "/var/lib/pgbackrest/backup/orders"
+// New database hosts treat the cluster's empty directory as proof that there are no backups, so it must not be created
+// on the wrong disk.
+func TestRepositoryDir(t *testing.T) {
+	const dir = "/var/lib/pgbackrest/backup/orders"
 	for _, x := range []struct {
 		name, mark       string
 		backups, refused bool
@@ -22,19 +22,19 @@ func TestFolderOfRepository(t *testing.T) {
 		{"another folder than before", "/srv/backups", false, false},
 		{"one that is gone", "/var/lib/pgbackrest", false, true},
 	} {
-		c, h := inventory(t, password), machine()
+		c, h := newInventory(t, password), newMachine()
 		h.PutDir("/var/lib/pgbackrest", modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o750})
 		if x.mark != "" {
 			h.Put("/etc/pgbackrest/repository-backup1", x.mark+"\n")
 		}
 		if x.backups {
-			h.Put(folder+"/backup.info", "")
+			h.Put(dir+"/backup.info", "")
 		}
 		_, err := c.Apply(t, "backup1", "pgbackrest", h, false)
 		if runner.IsRefused(err) != x.refused || err != nil && !strings.Contains(err.Error(), "mounted") {
 			t.Errorf("%s: %v, want refused %t", x.name, err, x.refused)
 		}
-		for _, path := range []string{folder, "/var/lib/pgbackrest/archive"} {
+		for _, path := range []string{dir, "/var/lib/pgbackrest/archive"} {
 			if _, err := h.Lstat(t.Context(), path); (err != nil) != x.refused {
 				t.Errorf("%s: %s: %v", x.name, path, err)
 			}
@@ -42,11 +42,11 @@ func TestFolderOfRepository(t *testing.T) {
 	}
 }
 
-// A new host has no note of the repository, but its fstab may name the disk.
-func TestFolderIsNotMounted(t *testing.T) {
+// A new host has no marker for the repository, but its fstab may list the disk.
+func TestRepositoryDirNotMounted(t *testing.T) {
 	for host, section := range map[string]string{"backup1": "\nfolder: /srv/backups", "db1": "\nshared_folder: /srv/backups"} {
 		for state, refused := range map[string]bool{"failed": true, "active": false} {
-			c, h := inventory(t, password+section), machine()
+			c, h := newInventory(t, password+section), newMachine()
 			h.SetUnit(modules.Unit{Name: "srv-backups.mount", LoadState: "loaded", ActiveState: state, SourcePath: "/etc/fstab"})
 			_, err := c.Apply(t, host, "pgbackrest", h, false)
 			if runner.IsRefused(err) != refused || err != nil && !strings.Contains(err.Error(), "systemctl start srv-backups.mount") {
@@ -56,9 +56,9 @@ func TestFolderIsNotMounted(t *testing.T) {
 	}
 }
 
-// The repository's user can give this name to any folder in the repository, such as lost+found.
-func TestFolderOfRootStays(t *testing.T) {
-	c, h := inventory(t, password), machine()
+// The repository's user can give this name to any directory in the repository, such as lost+found.
+func TestRootOwnedDirStays(t *testing.T) {
+	c, h := newInventory(t, password), newMachine()
 	h.PutDir("/var/lib/pgbackrest", modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o750})
 	h.PutDir("/var/lib/pgbackrest/backup", modules.Root(0o700))
 	if steps, err := c.Apply(t, "backup1", "pgbackrest", h, false); err != nil {

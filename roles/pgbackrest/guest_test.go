@@ -14,7 +14,7 @@ import (
 // withGuest is a cluster whose backup host uses the machine of another cluster.
 func withGuest(t *testing.T) roletest.Cluster {
 	t.Helper()
-	c := inventory(t, password+"\nport: 8433\nfolder: /var/lib/pgbackrest-stock")
+	c := newInventory(t, password+"\nport: 8433\nfolder: /var/lib/pgbackrest-stock")
 	c.Name, c.Hosts[2].GuestOf = "stock", "owner"
 	for i := range c.Registry {
 		c.Registry[i].Guests = true
@@ -23,7 +23,7 @@ func withGuest(t *testing.T) roletest.Cluster {
 }
 
 func TestGuestLeavesTheOwnerAlone(t *testing.T) {
-	owner, guest, h := inventory(t, password), withGuest(t), machine()
+	owner, guest, h := newInventory(t, password), withGuest(t), newMachine()
 	if steps, err := owner.Apply(t, "backup1", "pgbackrest", h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
@@ -50,13 +50,14 @@ func TestGuestLeavesTheOwnerAlone(t *testing.T) {
 }
 
 func TestGuestInstallsNothing(t *testing.T) {
-	if _, err := withGuest(t).Apply(t, "backup1", "pgbackrest", machine(), false); !runner.IsRefused(err) || !strings.Contains(err.Error(), "only owner installs") {
+	if _, err := withGuest(t).Apply(t, "backup1", "pgbackrest", newMachine(), false); !runner.IsRefused(err) ||
+		!strings.Contains(err.Error(), "only owner installs") {
 		t.Error(err)
 	}
 }
 
-// The user of another cluster could move the repository away, and put its own in that place.
-func TestGuestBelowAFolderOfAnotherUser(t *testing.T) {
+// Another cluster's user could move the repository away and substitute its own.
+func TestGuestBelowAnotherUsersDir(t *testing.T) {
 	for name, put := range map[string]func(*fake.Host){
 		"the owner's": func(h *fake.Host) {
 			h.PutDir("/srv/backups", modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o755})
@@ -66,8 +67,8 @@ func TestGuestBelowAFolderOfAnotherUser(t *testing.T) {
 		},
 		"a link": func(h *fake.Host) { h.PutLink("/srv/backups", "/var/lib/pgbackrest") },
 	} {
-		guest, h := withGuest(t), machine()
-		if steps, err := inventory(t, password).Apply(t, "backup1", "pgbackrest", h, false); err != nil {
+		guest, h := withGuest(t), newMachine()
+		if steps, err := newInventory(t, password).Apply(t, "backup1", "pgbackrest", h, false); err != nil {
 			t.Fatalf("%v\n%s", err, steps)
 		}
 		guest.Hosts[2].Sections["pgbackrest"] = password + "\nport: 8433\nfolder: /srv/backups/of/stock"

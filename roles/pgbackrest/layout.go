@@ -6,85 +6,86 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// layout names the files and units that a host has for backups. A guest has its own.
+// layout names a host's backup files and units. A guest has a separate set.
 type layout struct{ repo.Client }
 
 func layoutOf(v *runner.View) layout { return layout{repo.Of(v)} }
 
-// getPath is the program by which a trial reads the archive.
-func (l layout) getPath() string { return l.Dir() + "/get-wal" }
+// getWALPath returns the script that a restore test uses to read the archive.
+func (l layout) getWALPath() string { return l.Dir() + "/get-wal" }
 
-func (l layout) trialConfig() string { return l.Dir() + "/trial.conf" }
+func (l layout) restoreTestConfig() string { return l.Dir() + "/trial.conf" }
 
-// s3Authority has the authority of the storage's certificate.
-func (l layout) s3Authority() string { return l.Dir() + "/s3.crt" }
+// s3CAPath returns the file with the CA certificate of the S3 storage.
+func (l layout) s3CAPath() string { return l.Dir() + "/s3.crt" }
 
-// triedPath has the digest of the configuration with which WAL last arrived.
-func (l layout) triedPath() string { return l.Dir() + "/tried" }
+// checkedDigestPath returns the file with the digest of the last configuration that passed the archive check.
+func (l layout) checkedDigestPath() string { return l.Dir() + "/tried" }
 
-// spool is pgBackRest's own default, unless the host is a guest.
-func (l layout) spool() string { return "/var/spool/pgbackrest" + l.Suffix }
+// spoolDir is pgBackRest's default, unless the host is a guest.
+func (l layout) spoolDir() string { return "/var/spool/pgbackrest" + l.Suffix }
 
-// locks is below a folder that only pgBackRest's user can write to, and that is there after a
-// boot. Anybody could take pgBackRest's own default in /tmp.
-func (l layout) locks() string {
+// lockPath is under a directory that only pgBackRest's user can write to and that exists after a reboot. Any user could
+// claim pgBackRest's default path in /tmp.
+func (l layout) lockPath() string {
 	if l.Suffix == "" {
 		return lockDir
 	}
-	return l.spool() + "/lock"
+	return l.spoolDir() + "/lock"
 }
 
-// unit answers other hosts.
-func (l layout) unit() string { return "pgbackrest" + l.Suffix + ".service" }
+// serverUnit returns the unit of the TLS server that other hosts connect to.
+func (l layout) serverUnit() string { return "pgbackrest" + l.Suffix + ".service" }
 
-// backupUnit takes a backup. Timers start it, and so does pgrun: a backup goes on when a run ends.
+// backupUnit returns the unit that takes a backup. Both the timers and pgrun start it, so a backup continues after a
+// run ends.
 func (l layout) backupUnit(kind string) string {
 	return "pgrun-backup" + l.Suffix + "@" + kind + ".service"
 }
 
-// copyUnit runs the copy of the cluster at an earlier moment.
+// copyUnit returns the unit that runs the point-in-time copy of the cluster.
 func (l layout) copyUnit() string { return "pgrun-copy" + l.Suffix + ".service" }
 
-// trial is the name of the units that try out the newest backup.
-func (l layout) trial() string { return "pgrun-backup-trial" + l.Suffix }
+// restoreTestName returns the base name of the restore test's service and timer.
+func (l layout) restoreTestName() string { return "pgrun-backup-trial" + l.Suffix }
 
-// runsAs returns the lines with which a unit runs as pgBackRest's user.
-func (l layout) runsAs() string {
-	return "User=" + l.User() + "\nGroup=" + l.User() + "\n" + l.environment()
+// userLines returns the unit file lines that run a service as pgBackRest's user.
+func (l layout) userLines() string {
+	return "User=" + l.User() + "\nGroup=" + l.User() + "\n" + l.envLines()
 }
 
-// environment returns the lines with which a unit finds the configuration.
-func (l layout) environment() (lines string) {
+// envLines returns the unit file lines that point pgBackRest to its configuration.
+func (l layout) envLines() (lines string) {
 	for _, variable := range l.Env() {
 		lines += "Environment=" + variable + "\n"
 	}
 	return lines
 }
 
-// owned is for folders that pgBackRest writes to.
-func (l layout) owned() modules.Attributes {
+// dirAttributes returns the owner and mode of the directories that pgBackRest writes to.
+func (l layout) dirAttributes() modules.Attributes {
 	return modules.Attributes{Owner: l.User(), Group: l.User(), Mode: 0o750}
 }
 
-// account makes for a guest what the package makes for other hosts.
-func (l layout) account() []modules.Module {
+// guestAccountSteps sets up for a guest what the package sets up on other hosts.
+func (l layout) guestAccountSteps() []modules.Module {
 	if l.Suffix == "" {
 		return nil
 	}
 	return []modules.Module{
-		// postgres is the owner's user, and can write to /etc/postgresql. This unit would run a program
-		// that is named there as any user, also as the guest's. An empty file masks it.
-		modules.File{Path: units + "postgresql@.service", Attributes: modules.Root(0o644)},
-		modules.User{Name: l.User(), System: true, Home: l.spool(), Shell: "/usr/sbin/nologin"},
-		modules.Directory{Path: l.spool(), Attributes: l.owned()},
+		// The postgres user belongs to the machine's owner and can write to /etc/postgresql. This unit would run a program
+		// configured there as any user, including the guest's. An empty file masks the unit.
+		modules.File{Path: unitDir + "postgresql@.service", Attributes: modules.Root(0o644)},
+		modules.User{Name: l.User(), System: true, Home: l.spoolDir(), Shell: "/usr/sbin/nologin"},
+		modules.Directory{Path: l.spoolDir(), Attributes: l.dirAttributes()},
 	}
 }
 
-// dropIn takes out the package's wait for the start, which takes three seconds.
+// dropIn returns a systemd drop-in that removes the packaged unit's three-second wait at startup.
 func (l layout) dropIn() string {
 	text := "# Written by pgrun.\n[Service]\nExecStartPost=\nLimitCORE=0\nNoNewPrivileges=yes\n"
 	if l.Suffix != "" {
-		text += l.runsAs() + "ExecStart=/usr/bin/pgbackrest server\nExecReload=/bin/kill -HUP $MAINPID\n"
+		text += l.userLines() + "ExecStart=/usr/bin/pgbackrest server\nExecReload=/bin/kill -HUP $MAINPID\n"
 	}
 	return text
 }

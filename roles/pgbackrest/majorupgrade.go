@@ -11,18 +11,19 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// upgrades are the actions of major-upgrade.yml and of its undo.
-func (r *Role) upgrades() []runner.Action {
+// upgradeActions returns the actions of major-upgrade.yml and of its rollback.
+func (r *Role) upgradeActions() []runner.Action {
 	member := func(v *runner.View) bool { return v.Host.In("postgres") && r.Wanted(v) }
 	return []runner.Action{
-		{Name: upgrading.Repoint, Wanted: member, Do: r.repoint},
-		{Name: upgrading.Stanza, Wanted: r.fills, Do: r.upgradeStanza},
+		{Name: upgrading.Repoint, Wanted: member, Do: r.switchDataPath},
+		{Name: upgrading.Stanza, Wanted: r.takesBackups, Do: r.upgradeStanza},
 	}
 }
 
-// repoint has pgBackRest use the data of the wanted version, before a server starts with it. With the former path it
-// would archive that folder's file of the same name. The leader commits only after all members have done this.
-func (r *Role) repoint(ctx context.Context, t *runner.Target) error {
+// switchDataPath points pgBackRest at the target version's data directory before a server starts on it. With the old
+// path, pgBackRest would archive the file of the same name from the old directory. The leader commits the upgrade only
+// after all members have done this.
+func (r *Role) switchDataPath(ctx context.Context, t *runner.Target) error {
 	plan, err := upgrading.Read(ctx, t.Get, t.View)
 	if err != nil {
 		return err
@@ -30,10 +31,11 @@ func (r *Role) repoint(ctx context.Context, t *runner.Target) error {
 	if plan == nil || !plan.Switches(t.Host.Name) {
 		return nil
 	}
-	return plan.OrReturn(ctx, t, r.configure(ctx, t))
+	return plan.OrReturn(ctx, t, r.applyConfig(ctx, t))
 }
 
-// upgradeStanza has the repositories archive the data that leads now. They keep the backups of the other version.
+// upgradeStanza makes the repositories archive the version that now runs on the leader. They keep the other version's
+// backups.
 func (r *Role) upgradeStanza(ctx context.Context, t *runner.Target) error {
 	plan, err := upgrading.Read(ctx, t.Get, t.View)
 	if err != nil {
@@ -42,10 +44,10 @@ func (r *Role) upgradeStanza(ctx context.Context, t *runner.Target) error {
 	if plan == nil || !plan.Serves() || plan.Phase == upgrading.Committed && slices.Contains(t.Failed, plan.Leader) {
 		return nil
 	}
-	if fills, err := r.fillsNow(ctx, t); !fills {
+	if takesBackups, err := r.takesBackupsNow(ctx, t); !takesBackups {
 		return err
 	}
-	if err := r.configure(ctx, t); err != nil {
+	if err := r.applyConfig(ctx, t); err != nil {
 		return err
 	}
 	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
@@ -53,16 +55,16 @@ func (r *Role) upgradeStanza(ctx context.Context, t *runner.Target) error {
 		if err != nil {
 			return nil, err
 		}
-		for _, p := range r.filled(t.View) {
-			// Any other identifier is that of another cluster, which the action archive refuses.
+		for _, p := range r.backupTargets(t.View) {
+			// Any other system identifier belongs to another cluster, which the archive action refuses.
 			if has.Current(p.number) == plan.Left() {
 				apply := func(ctx context.Context, h modules.Host) error {
-					return whenReady(ctx, h, t, 2*time.Minute, "stanza-upgrade")
+					return runWhenReady(ctx, h, t, 2*time.Minute, "stanza-upgrade")
 				}
 				return &modules.Change{Summary: "stanza-upgrade", Deadline: t.Patience + 2*time.Minute, Apply: apply}, nil
 			}
 		}
 		return nil, nil
 	}
-	return t.Ensure(ctx, modules.Func{Name: "the stanza is of this major version", Find: find})
+	return t.Ensure(ctx, modules.Func{Name: "the stanza matches this major version", Find: find})
 }

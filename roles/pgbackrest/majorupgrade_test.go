@@ -7,8 +7,8 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/upgrading"
 )
 
-// A member that left the run could not return to the old version.
-func TestAFailedRepointGivesTheUpgradeUp(t *testing.T) {
+// A member that dropped out of the run could not roll back to the old version.
+func TestFailedRepointRollsBackUpgrade(t *testing.T) {
 	for _, x := range []struct {
 		name, plan, want string
 		fails            bool
@@ -17,7 +17,7 @@ func TestAFailedRepointGivesTheUpgradeUp(t *testing.T) {
 		{"replica", `"phase":"begun","leader":"db2"`, `"phase":"returning"`, false},
 		{"undo", `"phase":"undoing","kept":"db1"`, `"phase":"undoing"`, true},
 	} {
-		c, store, h := restoring(t, `{"journal":{"procedure":"major-upgrade"},"converted":"0/1",`+x.plan+`}`)
+		c, store, h := restoreFixture(t, `{"journal":{"procedure":"major-upgrade"},"converted":"0/1",`+x.plan+`}`)
 		h.Put("/etc/pgbackrest", "a file where the folder belongs")
 		target, _ := c.Target(t, "db1", "pgbackrest", h, false)
 		err := c.Action(t, "db1", "pgbackrest", upgrading.Repoint).Do(t.Context(), target)

@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// missingService may take minutes for a big archive. Its timer starts no second one meanwhile. It may
-// run beside the database, which must not pay for its memory.
+// missingService is the unit that scans for missing WAL. A large archive may take minutes, and the timer starts no
+// second scan meanwhile. Its memory is limited because it may run on a database host.
 const missingService = `# Written by pgrun.
 [Unit]
 Description=Look for WAL that the repositories lack
@@ -30,31 +30,31 @@ LimitCORE=0
 NoNewPrivileges=yes
 `
 
-// missingFolder has what the last look found: for Prometheus, where it collects metrics.
-func missingFolder(v *runner.View) string {
+// missingWALDir returns the directory for the result of the last scan. On a monitored host, Prometheus collects it from
+// there.
+func missingWALDir(v *runner.View) string {
 	if v.Monitored() {
 		return pgmonitor.TextFilesOf(v)
 	}
 	return layoutOf(v).Dir()
 }
 
-// watchArchive has the host that takes the backups look for holes in the archive. A leader that is
-// lost with WAL, or a disk that loses files, tells nobody.
-func (r *Role) watchArchive(v *runner.View) []modules.Module {
-	unwanted, l := !r.fills(v), layoutOf(v)
+// gapScanSteps makes the host that takes the backups scan the archive for gaps. Nothing else reports WAL that is lost
+// with a leader, or files that a disk has lost.
+func (r *Role) gapScanSteps(v *runner.View) []modules.Module {
+	unwanted, l := !r.takesBackups(v), layoutOf(v)
 	const what = "Look for WAL that the repositories lack"
 	name := "pgrun-missing-wal" + l.Suffix
-	text := fmt.Sprintf(missingService, missingFolder(v), l.environment()+onPrimary(v), l.program(backup.Missing()))
+	text := fmt.Sprintf(missingService, missingWALDir(v), l.envLines()+primaryCondition(v), l.scriptPath(backup.Missing()))
 	return append([]modules.Module{
-		modules.File{Path: units + name + ".service", Content: text, Absent: unwanted, Attributes: modules.Root(0o644)},
-	}, scheduled(name+".timer", timer(what, "hourly", name+".service"), name+".service", unwanted)...)
+		modules.File{Path: unitDir + name + ".service", Content: text, Absent: unwanted, Attributes: modules.Root(0o644)},
+	}, timerSteps(name+".timer", renderTimer(what, "hourly", name+".service"), name+".service", unwanted)...)
 }
 
-// metrics tells Prometheus of the backups that there were before it came. Later ones do so
-// themselves.
-func metrics(v *runner.View) modules.Module {
+// backupMetricsStep exports metrics for backups taken before monitoring was set up. Later backups export their own.
+func backupMetricsStep(v *runner.View) modules.Module {
 	l := layoutOf(v)
-	tell := modules.Command{Argv: []string{l.program(backup.Metrics()), "backup"}, Env: l.Env()}
+	command := modules.Command{Argv: []string{l.scriptPath(backup.Metrics()), "backup"}, Env: l.Env()}
 	needed := func(ctx context.Context, r modules.Reader) (string, error) {
 		monitored, err := modules.Lookup(ctx, r, pgmonitor.TextFilesOf(v))
 		if err != nil || monitored == nil {
@@ -65,25 +65,25 @@ func metrics(v *runner.View) modules.Module {
 		}
 		return "there are none yet", nil
 	}
-	return modules.Run{Name: "metrics of the backups", Command: tell, Needed: needed}
+	return modules.Run{Name: "metrics of the backups", Command: command, Needed: needed}
 }
 
-const dropped = "pgrun-dropped-wal"
+const droppedUnit = "pgrun-dropped-wal"
 
-// droppedTimer has no delay as those of backups have: an alert waits for the note.
+// droppedTimer has no random delay, unlike the backup timers, because an alert depends on its result.
 const droppedTimer = `# Written by pgrun.
 [Unit]
 Description=Note of WAL that was dropped
 [Timer]
 OnCalendar=minutely
 AccuracySec=5s
-Unit=` + dropped + `.service
+Unit=` + droppedUnit + `.service
 [Install]
 WantedBy=timers.target
 `
 
-// droppedFile has the time when this host last dropped WAL: for Prometheus, or for `pgrun status`
-// where nobody collects metrics.
+// droppedFile returns the file that records when this host last dropped WAL. Prometheus reads it, or `pgrun status` if
+// there is no monitoring.
 func droppedFile(v *runner.View) string {
 	if v.Monitored() {
 		return pgmonitor.TextFiles + "/pgrun_dropped.prom"
@@ -91,20 +91,20 @@ func droppedFile(v *runner.View) string {
 	return configDir + "/dropped"
 }
 
-// watchQueue has a database host note when pgBackRest drops WAL.
-func (r *Role) watchQueue(v *runner.View) []modules.Module {
+// droppedWALSteps makes a database host record when pgBackRest drops WAL.
+func (r *Role) droppedWALSteps(v *runner.View) []modules.Module {
 	if !v.Host.In("postgres") {
 		return nil
 	}
 	logs := "/var/log/pgbackrest/" + v.Cluster
-	tell := layoutOf(v).program(backup.Dropped()) + " " + droppedFile(v)
+	command := layoutOf(v).scriptPath(backup.Dropped()) + " " + droppedFile(v)
 	service := `# Written by pgrun.
 [Unit]
 Description=Note of WAL that was dropped
 ConditionPathIsDirectory=` + path.Dir(droppedFile(v)) + `
 [Service]
 Type=oneshot
-ExecStart=` + tell + ` ` + logs + `-archive-push-async.log ` + logs + `-push-all.log
+ExecStart=` + command + ` ` + logs + `-archive-push-async.log ` + logs + `-push-all.log
 TimeoutStartSec=1min
 Nice=10
 LimitCORE=0
@@ -113,6 +113,6 @@ LogLevelMax=notice
 NoNewPrivileges=yes
 `
 	return append([]modules.Module{
-		modules.File{Path: units + dropped + ".service", Content: service, Attributes: modules.Root(0o644)},
-	}, scheduled(dropped+".timer", droppedTimer, dropped+".service", false)...)
+		modules.File{Path: unitDir + droppedUnit + ".service", Content: service, Attributes: modules.Root(0o644)},
+	}, timerSteps(droppedUnit+".timer", droppedTimer, droppedUnit+".service", false)...)
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// Only the host that takes the backups looks.
+// Only the host that takes the backups scans for missing WAL.
 func TestMissingWALIsWatched(t *testing.T) {
 	for host, want := range map[string]bool{"backup1": true, "db1": false} {
-		c, h := inventory(t, password), machine()
+		c, h := newInventory(t, password), newMachine()
 		c.Hosts = append(c.Hosts, roletest.Host{Name: "mon1", Address: "10.0.0.41", Groups: []string{"monitor"}})
 		steps, err := c.Apply(t, host, "pgbackrest", h, false)
 		if err != nil || strings.Contains(steps.String(), "changed: service pgrun-missing-wal.timer (") != want {
@@ -20,12 +20,12 @@ func TestMissingWALIsWatched(t *testing.T) {
 	}
 }
 
-// Every database host notes it, for whoever tells of it.
+// Every database host records dropped WAL, for the alert or for `pgrun status`.
 func TestDroppedWALIsNoted(t *testing.T) {
 	for file, monitored := range map[string]bool{
 		"/etc/pgbackrest/dropped": false, "/var/lib/prometheus-pgrun/node-exporter/pgrun_dropped.prom": true,
 	} {
-		c, h := inventory(t, password), machine()
+		c, h := newInventory(t, password), newMachine()
 		if monitored {
 			c.Hosts = append(c.Hosts, roletest.Host{Name: "mon1", Address: "10.0.0.41", Groups: []string{"monitor"}})
 		}

@@ -14,25 +14,25 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// program is the file by which units call a verb. Units of earlier releases name the same path, and so does
-// a backup that began under one.
-func (l layout) program(v helper.Command) string { return l.Dir() + "/" + v.Name }
+// scriptPath returns the script that units use to call a helper command. The path must not change: units from earlier
+// releases use it, as do backups started under them.
+func (l layout) scriptPath(v helper.Command) string { return l.Dir() + "/" + v.Name }
 
-// backupPrograms are those that the timers run. They must come after program.Install.
-func (r *Role) backupPrograms(v *runner.View) (files []modules.Module) {
+// backupScripts returns the scripts that the timers run. They must be written after program.Install.
+func (r *Role) backupScripts(v *runner.View) (files []modules.Module) {
 	l := layoutOf(v)
 	add := func(of helper.Command, args ...string) {
 		text := program.Script(of, append(args, `"$@"`)...)
-		files = append(files, modules.File{Path: l.program(of), Content: text, Attributes: modules.Root(0o755)})
+		files = append(files, modules.File{Path: l.scriptPath(of), Content: text, Attributes: modules.Root(0o755)})
 	}
 	if v.Host.In("postgres") {
 		add(backup.Dropped())
 	}
-	if !r.fills(v) {
+	if !r.takesBackups(v) {
 		return files
 	}
 	settings := l.Dir() + "/backups.json"
-	text, _ := json.MarshalIndent(r.backupSettings(v), "", "  ") // it has only texts and numbers
+	text, _ := json.MarshalIndent(r.backupSettings(v), "", "  ") // cannot fail: only strings and numbers
 	files = append(files, modules.File{Path: settings, Content: string(text) + "\n", Attributes: modules.Root(0o644)})
 	add(backup.Take(), settings)
 	add(backup.Metrics(), settings)
@@ -47,18 +47,18 @@ func (r *Role) backupSettings(v *runner.View) backup.Settings {
 	l, major := layoutOf(v), runner.Section[*cluster.Role](v).PostgresVersion
 	s := backup.Settings{
 		Stanza: v.Cluster, User: l.User(), Repositories: map[int]string{},
-		Standby: r.answers(v) && rest.Undelayed(v) > 1,
-		Socket:  told(v.Host).Socket, Port: told(v.Host).Port,
-		Metrics: pgmonitor.TextFilesOf(v), Missing: missingFolder(v),
+		Standby: r.runsTLSServer(v) && rest.Undelayed(v) > 1,
+		Socket:  hostInfoOf(v.Host).Socket, Port: hostInfoOf(v.Host).Port,
+		Metrics: pgmonitor.TextFilesOf(v), Missing: missingWALDir(v),
 		Trial: backup.Trial{
-			Scheduled: r.Schedule.Trial != "", Unit: l.trial(), Folder: r.trialFolder(), Report: r.reportPath(),
-			Config: l.trialConfig(), GetWAL: l.getPath(), Major: major, Bin: (&postgres.Role{}).Paths(major, "").Bin,
+			Scheduled: r.Schedule.Trial != "", Unit: l.restoreTestName(), Folder: r.restoreTestDir(), Report: r.reportPath(),
+			Config: l.restoreTestConfig(), GetWAL: l.getWALPath(), Major: major, Bin: (&postgres.Role{}).Paths(major, "").Bin,
 		},
 	}
-	for _, p := range r.filled(v) {
-		s.Repositories[p.number] = p.name()
+	for _, p := range r.backupTargets(v) {
+		s.Repositories[p.number] = p.stableName()
 	}
-	if len(r.Schedule.backups()) > 0 {
+	if len(r.Schedule.backupCalendars()) > 0 {
 		s.CatchUp = l.backupUnit("incr")
 	}
 	return s

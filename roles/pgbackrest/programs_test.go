@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// A backup that an earlier release began calls tell-metrics at its end, and timers start at any moment.
+// A backup started by an earlier release calls tell-metrics when it ends, and timers can fire at any time.
 func TestProgramsChangeOverInPlace(t *testing.T) {
-	c, h := inventory(t, password), machine()
+	c, h := newInventory(t, password), newMachine()
 	names := []string{"take-backup", "try-backup", "tell-metrics", "tell-missing"}
 	for _, name := range names {
 		h.Put("/etc/pgbackrest/"+name, "#!/usr/bin/perl\n")

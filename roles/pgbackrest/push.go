@@ -18,73 +18,74 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The programs that PostgreSQL and Patroni call. Their paths are in the settings of running servers.
+// The scripts that PostgreSQL and Patroni call. The settings of running servers contain these paths.
 const (
 	walPath       = configDir + "/wal"
 	copyPath      = configDir + "/copy-replica"
 	inheritedPath = configDir + "/archive-inherited"
 	vacantPath    = configDir + "/vacant"
-	// settingsPath has what they know of the cluster.
+	// settingsPath holds the cluster settings that these scripts read.
 	settingsPath = configDir + "/archive.json"
 )
 
-// programs are pgrun's binary and the scripts that run its verbs. A server may call one at any moment, so each file
-// comes after those that it needs, and is replaced by a rename.
-func (r *Role) programs(v *runner.View, queueMB int64) []modules.Module {
-	files := append([]modules.Module{program.Install()}, r.backupPrograms(v)...)
+// programFiles returns pgrun's binary and the scripts that run its helper commands. A server may call a script at any
+// time, so each file comes after its dependencies and is replaced atomically by a rename.
+func (r *Role) programFiles(v *runner.View, queueMB int64) []modules.Module {
+	files := append([]modules.Module{program.Install()}, r.backupScripts(v)...)
 	if v.Host.In(group) {
-		files = append(files, script(layoutOf(v).getPath(), restore.GetWAL))
+		files = append(files, scriptFile(layoutOf(v).getWALPath(), restore.GetWAL))
 	}
 	if !v.Host.In("postgres") {
 		return files
 	}
 	s := archive.Settings{
-		Stanza: v.Cluster, Member: v.Host.Name, Data: told(v.Host).Data, WAL: told(v.Host).WAL, QueueMB: queueMB,
+		Stanza: v.Cluster, Member: v.Host.Name, Data: hostInfoOf(v.Host).Data, WAL: hostInfoOf(v.Host).WAL, QueueMB: queueMB,
 	}
-	for _, p := range r.repositories(v) {
-		s.Repositories = append(s.Repositories, r.forVerbs(p))
+	for _, p := range r.allRepos(v) {
+		s.Repositories = append(s.Repositories, r.helperRepo(p))
 	}
 	if config, list := r.sourceArchive(v); config != "" {
 		s.Source = &archive.Source{Stanza: v.Partner().Name, Repositories: list}
 	} else if cluster.Replicates(v) { // a server that pgrun does not manage
 		s.Source = &archive.Source{}
 	}
-	text, _ := json.MarshalIndent(s, "", "  ") // of strings and numbers
+	text, _ := json.MarshalIndent(s, "", "  ") // cannot fail: only strings and numbers
 	files = append(files, modules.File{Path: settingsPath, Content: string(text) + "\n", Attributes: modules.Root(0o644)})
-	verbs := []helper.Command{archive.CopyReplica(), archive.WAL(), archive.Inherited(), archive.Vacant()}
-	if r.pushes(v) != nil {
-		verbs = slices.Insert(verbs, 1, archive.PushAll())
+	commands := []helper.Command{archive.CopyReplica(), archive.WAL(), archive.Inherited(), archive.Vacant()}
+	if r.pushRepos(v) != nil {
+		commands = slices.Insert(commands, 1, archive.PushAll())
 	}
-	for _, called := range verbs {
+	for _, called := range commands {
 		line := program.Unless(1) + "exec " + program.Line(called, settingsPath, `"$@"`)
-		files = append(files, script(configDir+"/"+called.Name, "#!/bin/sh\n"+written+line+"\n"))
+		files = append(files, scriptFile(configDir+"/"+called.Name, "#!/bin/sh\n"+fileHeader+line+"\n"))
 	}
 	return files
 }
 
-func script(path, text string) modules.File {
+func scriptFile(path, text string) modules.File {
 	return modules.File{Path: path, Content: text, Attributes: modules.Root(0o755)}
 }
 
-// pushes returns the repositories that a database host archives to one by one, none if there is only one. pgBackRest's
-// own way holds up all of them while one is gone, and drops WAL for all when too much waits.
-func (r *Role) pushes(v *runner.View) []repository {
-	if list := r.repositories(v); v.Host.In("postgres") && len(list) > 1 {
+// pushRepos returns the repositories that a database host archives to separately, or nil if there is only one. When
+// pgBackRest pushes to several itself, one unreachable repository blocks all of them, and a full queue drops WAL for
+// all.
+func (r *Role) pushRepos(v *runner.View) []repository {
+	if list := r.allRepos(v); v.Host.In("postgres") && len(list) > 1 {
 		return list
 	}
 	return nil
 }
 
-// pushFiles has a configuration for each repository, and removes those of former ones: they have
-// the password of the backups.
-func (r *Role) pushFiles(ctx context.Context, t *runner.Target, s size) ([]modules.Module, error) {
+// pushFiles returns one configuration per repository. It also removes the configurations of former repositories, which
+// contain the backup password.
+func (r *Role) pushFiles(ctx context.Context, t *runner.Target, s sizing) ([]modules.Module, error) {
 	private := modules.Attributes{Owner: "root", Group: postgres.Superuser, Mode: 0o640}
 	var files []modules.Module
 	var wanted []string
-	for _, p := range r.pushes(t.View) {
-		path := r.forVerbs(p).Config()
+	for _, p := range r.pushRepos(t.View) {
+		path := r.helperRepo(p).Config()
 		wanted = append(wanted, path)
-		files = append(files, modules.File{Path: path, Content: r.pushConfiguration(t.View, s, p), Attributes: private})
+		files = append(files, modules.File{Path: path, Content: r.renderPushConfig(t.View, s, p), Attributes: private})
 	}
 	dir := layoutOf(t.View).Dir()
 	there, err := t.ReadDir(ctx, dir)
@@ -100,16 +101,16 @@ func (r *Role) pushFiles(ctx context.Context, t *runner.Target, s size) ([]modul
 	return files, nil
 }
 
-// pushConfiguration is that of archive-push to one repository. It sets no limit to what waits:
-// pgBackRest would take dropped WAL for archived.
-func (r *Role) pushConfiguration(v *runner.View, s size, p repository) string {
-	f := &file{}
-	f.WriteString(written)
-	r.global(f, v, s, lockDir+"/"+p.name())
-	f.set("archive-async", "y")
-	f.set("io-timeout", 10)
-	r.describe(f, v, p)
-	f.section(v.Cluster)
-	r.servers(f, v)
+// renderPushConfig returns the archive-push configuration for one repository. It sets no queue limit, because
+// pgBackRest would treat dropped WAL as archived.
+func (r *Role) renderPushConfig(v *runner.View, s sizing, p repository) string {
+	f := &configFile{}
+	f.WriteString(fileHeader)
+	r.writeGlobal(f, v, s, lockDir+"/"+p.stableName())
+	f.setOption("archive-async", "y")
+	f.setOption("io-timeout", 10)
+	r.writeRepo(f, v, p)
+	f.startSection(v.Cluster)
+	r.writePgHosts(f, v)
 	return f.String()
 }

@@ -10,9 +10,9 @@ import (
 )
 
 func TestSeveralRepositories(t *testing.T) {
-	h := machine()
+	h := newMachine()
 	synctest.Test(t, func(t *testing.T) { // the certificates' dates are in the golden file
-		c := inventory(t, password+"\nqueue_max_mb: 64")
+		c := newInventory(t, password+"\nqueue_max_mb: 64")
 		backup2 := c.Hosts[2]
 		backup2.Name, backup2.Address = "backup2", "10.0.0.32"
 		c.Hosts = append(c.Hosts, backup2)
@@ -25,9 +25,9 @@ func TestSeveralRepositories(t *testing.T) {
 	})
 }
 
-// A running server calls the scripts while they are replaced: none may come before what it needs.
+// A running server calls the scripts while they are replaced, so each must be written after its dependencies.
 func TestWALProgramsChangeOverInOrder(t *testing.T) {
-	c, h := inventory(t, password), machine()
+	c, h := newInventory(t, password), newMachine()
 	backup2 := c.Hosts[2]
 	backup2.Name, backup2.Address = "backup2", "10.0.0.32"
 	c.Hosts = append(c.Hosts, backup2)

@@ -8,13 +8,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// repository is one of the places where backups and WAL are kept. Its number is the same on
-// all hosts of the cluster: they name it to each other.
+// repository is a location for backups and WAL. Its number is the same on all hosts of the cluster, because they use it
+// to refer to the repository.
 type repository struct {
 	number int
-	host   runner.Peer // of the group backup; the zero Peer for S3 and a shared folder
+	host   runner.Peer // the backup host; the zero Peer for S3 or a shared directory
 	s3     bool
-	dir    string // where this host keeps its mark
+	dir    string // where this host keeps the marker file
 }
 
 // String names the repository in messages.
@@ -25,11 +25,11 @@ func (p repository) String() string {
 	case p.s3:
 		return "the repository in S3"
 	}
-	return "the repository in the shared folder"
+	return "the repository in the shared directory"
 }
 
-// name is the repository's for as long as it exists. Its number changes with the inventory.
-func (p repository) name() string {
+// stableName returns a name that never changes, unlike the number, which depends on the inventory.
+func (p repository) stableName() string {
 	switch {
 	case p.host.Name != "":
 		return p.host.Name
@@ -39,11 +39,12 @@ func (p repository) name() string {
 	return "folder"
 }
 
-// key returns an option of the repository: repo1-path.
-func (p repository) key(option string) string { return fmt.Sprintf("repo%d-%s", p.number, option) }
+// optionKey returns the name of a repository option, such as repo1-path.
+func (p repository) optionKey(option string) string {
+	return fmt.Sprintf("repo%d-%s", p.number, option)
+}
 
-// repositories returns those of the cluster.
-func (r *Role) repositories(v *runner.View) []repository {
+func (r *Role) allRepos(v *runner.View) []repository {
 	var list []repository
 	dir := layoutOf(v).Dir()
 	for _, p := range v.Group(group) {
@@ -58,11 +59,11 @@ func (r *Role) repositories(v *runner.View) []repository {
 	return list
 }
 
-// filled returns the repositories that get their backups from this host: its own, and on the
-// first backup host the one in S3. Without backup hosts, the leader fills all of them.
-func (r *Role) filled(v *runner.View) []repository {
+// backupTargets returns the repositories that this host backs up to: its own and, on the first backup host, the one in
+// S3. Without backup hosts, the leader backs up to all of them.
+func (r *Role) backupTargets(v *runner.View) []repository {
 	hosts := v.Group(group)
-	return slices.DeleteFunc(r.repositories(v), func(p repository) bool {
+	return slices.DeleteFunc(r.allRepos(v), func(p repository) bool {
 		switch {
 		case len(hosts) == 0:
 			return !v.Host.In("postgres")
@@ -73,17 +74,18 @@ func (r *Role) filled(v *runner.View) []repository {
 	})
 }
 
-// fills reports whether backups are taken by this host, or by it and other members when they
-// lead.
-func (r *Role) fills(v *runner.View) bool { return v.Host.In(group) || len(r.filled(v)) > 0 }
+// takesBackups reports whether this host takes backups, either always or while it is the leader.
+func (r *Role) takesBackups(v *runner.View) bool {
+	return v.Host.In(group) || len(r.backupTargets(v)) > 0
+}
 
-// forVerbs describes a repository to the verbs that archive WAL.
-func (r *Role) forVerbs(p repository) archive.Repository {
-	at := archive.Repository{Number: p.number, Name: p.name(), Hosted: p.host.Name != ""}
+// helperRepo converts a repository for the helper commands that archive WAL.
+func (r *Role) helperRepo(p repository) archive.Repository {
+	at := archive.Repository{Number: p.number, Name: p.stableName(), Hosted: p.host.Name != ""}
 	if at.Hosted {
-		at.Host, at.Port = fmt.Sprint(p.host.Address), fmt.Sprint(told(p.host).Answers)
+		at.Host, at.Port = fmt.Sprint(p.host.Address), fmt.Sprint(hostInfoOf(p.host).Answers)
 	} else if p.s3 {
-		at.Host, at.Port = r.S3.server()
+		at.Host, at.Port = r.S3.hostPort()
 	}
 	return at
 }

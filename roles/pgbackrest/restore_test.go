@@ -24,10 +24,11 @@ const archivedSystem = "7612345678901234567"
 
 const planKey = "/pgrun/orders/restore"
 
-// restoring is an inventory whose etcd says that a host restores, and db1 in it, which has stopped. "" is no restore.
-func restoring(t *testing.T, plan string) (roletest.Cluster, *etcdtest.Cluster, *fake.Host) {
+// restoreFixture returns an inventory with a restore plan in etcd, and its stopped host db1. An empty plan means no
+// restore.
+func restoreFixture(t *testing.T, plan string) (roletest.Cluster, *etcdtest.Cluster, *fake.Host) {
 	t.Helper()
-	c, h := inventory(t, password), machine()
+	c, h := newInventory(t, password), newMachine()
 	c.Registry = append(c.Registry,
 		runner.Registry{{Name: "etcd", Group: "etcd", New: etcd.New, Reads: []string{"pki"}}, {Name: "patroni", Group: "postgres", New: patroni.New, Reads: []string{"cluster", "pki", "postgres"}}}...)
 	c.Hosts[0].Groups = []string{"etcd", "postgres"}
@@ -55,9 +56,9 @@ func restoring(t *testing.T, plan string) (roletest.Cluster, *etcdtest.Cluster, 
 	return c, store, h
 }
 
-// A run that was cut short after its copy is continued with it. If WAL is missing since then, that data would silently end there,
-// so a newer backup is copied.
-func TestRestoreGoesOnWithItsCopy(t *testing.T) {
+// A run that was interrupted after its copy resumes with that copy. If later WAL is missing, the data would silently
+// end at the gap, so a newer backup is copied.
+func TestRestoreResumesItsCopy(t *testing.T) {
 	const older, newer = "20261220-010003F", "20261221-010003F"
 	const plan = `{"host":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z"}`
 	for _, x := range []struct{ name, plan, copied, segments, want string }{
@@ -69,8 +70,8 @@ func TestRestoreGoesOnWithItsCopy(t *testing.T) {
 		{"copy of a restore that is over", "", older, "3 4 5 6", newer},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c, _, h := restoring(t, x.plan)
-			leads(h, time.Hour)
+			c, _, h := restoreFixture(t, x.plan)
+			makeLeader(h, time.Hour)
 			both := `"backup":[{"archive":{"start":"000000010000000000000003"},"database":{"id":1,"repo-key":1},"label":"` + older + `","lsn":{"start":"0/3000028"}},`
 			h.Say(strings.NewReplacer(`"backup":[`, both, `"start":"000000010000000000000003"`, `"start":"000000010000000000000005"`).Replace(full), "pgbackrest", "info")
 			names := "0000000100000000\n"
@@ -101,17 +102,18 @@ func TestRestoreGoesOnWithItsCopy(t *testing.T) {
 	}
 }
 
-// A host that was away during an undo brings its copy back, and former data is easily forgotten.
+// A host that was unreachable during an undo returns with its copy, and old data is easily forgotten.
 func TestStatusOfWhatRestoresLeave(t *testing.T) {
 	const data = "/var/lib/postgresql/17/orders"
 	for _, x := range []struct{ name, plan, want string }{
-		{"orders.restored", "", data + ".restored is left over from a restore that was given up: restore-undo.yml deletes it"},
+		{"orders.restored", "", data + ".restored is left over from an abandoned restore: restore-undo.yml deletes it"},
 		{"orders.restored", `{"host":"db1","target":"all that was archived"}`, ""},
-		{"orders.before-20261120-100000", "", data + ".before-20261120-100000 has the data from before the restore of 2026-11-20: when nobody needs it any more, delete it"},
+		{"orders.before-20261120-100000", "", data + ".before-20261120-100000 has the data from before the restore of " +
+			"2026-11-20: delete it when it is no longer needed"},
 		{"orders.before-" + time.Now().Add(-time.Hour).Format("20060102-150405"), "", ""},
 	} {
-		c, _, h := restoring(t, x.plan)
-		leads(h, time.Hour)
+		c, _, h := restoreFixture(t, x.plan)
+		makeLeader(h, time.Hour)
 		h.Put(data+"/PG_VERSION", "17")
 		h.Put("/var/lib/postgresql/17/"+x.name+"/PG_VERSION", "17")
 		s, err := c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "db1", "pgbackrest", h))
@@ -121,8 +123,8 @@ func TestStatusOfWhatRestoresLeave(t *testing.T) {
 	}
 }
 
-// leads has db1 lead, with a backup of some time ago.
-func leads(h *fake.Host, ago time.Duration) {
+// makeLeader makes db1 the leader, with a backup of the given age.
+func makeLeader(h *fake.Host, ago time.Duration) {
 	h.Handle("GET", "*", func(r modules.Request) (*modules.Response, error) {
 		body := `{"role":"primary","state":"running","database_system_identifier":"7612345678901234567"}`
 		if strings.HasSuffix(r.URL, "/cluster") {
@@ -134,10 +136,10 @@ func leads(h *fake.Host, ago time.Duration) {
 	h.Say(strings.ReplaceAll(full, "1797814820", strconv.FormatInt(time.Now().Add(-ago).Unix(), 10)), "pgbackrest", "info")
 }
 
-// Who consents without looking at the plan is told too what is lost, before anything stops.
-func TestRestoreTellsWhatIsLost(t *testing.T) {
-	c, _, h := restoring(t, "")
-	leads(h, 50*time.Hour)
+// An operator who consents without reading the plan is still told what is lost, before anything stops.
+func TestRestoreReportsWhatIsLost(t *testing.T) {
+	c, _, h := restoreFixture(t, "")
+	makeLeader(h, 50*time.Hour)
 	c.Given = map[string]string{"time": time.Now().Add(-150 * time.Minute).UTC().Format(time.RFC3339)}
 	const want = "until the members stop: the last 2 h 30 min so far"
 	target, steps := c.Target(t, "db1", "pgbackrest", h, true)
@@ -152,10 +154,10 @@ func TestRestoreTellsWhatIsLost(t *testing.T) {
 	}
 }
 
-// A time is replaced by the WAL location that has the state of that time, also when a later run ends the recovery.
+// A target time is converted to an LSN, which also applies when a later run finishes the recovery.
 func TestRestoreToATimeStopsAtALocation(t *testing.T) {
-	c, _, h := restoring(t, "")
-	leads(h, 50*time.Hour)
+	c, _, h := restoreFixture(t, "")
+	makeLeader(h, 50*time.Hour)
 	c.Given = map[string]string{"time": time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)}
 	h.Say("", "pgbackrest", "restore")
 	h.Say("", "/usr/lib/postgresql/17/bin/postgres")
@@ -172,11 +174,12 @@ func TestRestoreToATimeStopsAtALocation(t *testing.T) {
 	}
 }
 
-// A run that ended while the backup was taken is continued by the same command. Clients have written since: the data is not
-// restored once more, and other runs may start members.
+// If a run ended during the final backup, the same command resumes it. Clients have written since, so the data is not
+// restored again, and other runs may start members.
 func TestRestoreThatLacksItsBackup(t *testing.T) {
-	c, store, h := restoring(t, `{"host":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z","replaced":true}`)
-	leads(h, time.Hour)
+	c, store, h := restoreFixture(t,
+		`{"host":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z","replaced":true}`)
+	makeLeader(h, time.Hour)
 	do := func(actions ...string) {
 		t.Helper()
 		for _, action := range actions {
@@ -202,7 +205,7 @@ func TestRestoreThatLacksItsBackup(t *testing.T) {
 	if do("restorable", "prepare"); !strings.Contains(store.Value(planKey), "20261221-010003F") {
 		t.Errorf("another restore did not begin: %s", store.Value(planKey))
 	}
-	for _, ends := range []string{"complete", "undo"} { // restore-undo.yml is for those who want to restore to the same target again
+	for _, ends := range []string{"complete", "undo"} { // restore-undo.yml allows restoring to the same target again
 		store.Put(planKey, former, 0)
 		if h.ClearLog(); store.Value(planKey) == "" {
 			t.Fatal("there is no plan")
@@ -213,18 +216,20 @@ func TestRestoreThatLacksItsBackup(t *testing.T) {
 	}
 }
 
-// Months later the data may be lost. Then the run that did not end must not keep the cluster from being restored.
+// The data may be lost months later. The unfinished run must not block a new restore then.
 func TestRestoreAfterOneThatLacksItsBackup(t *testing.T) {
-	c, _, h := restoring(t, `{"host":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z","replaced":true,"followed":true}`)
+	c, _, h := restoreFixture(t,
+		`{"host":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z","replaced":true,"followed":true}`)
 	h.Handle("GET", "*", func(modules.Request) (*modules.Response, error) { return nil, syscall.ECONNREFUSED })
 	target, _ := c.Target(t, "db1", "pgbackrest", h, false)
 	err := c.Action(t, "db1", "pgbackrest", "restorable").Do(t.Context(), target)
-	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "on 2026-11-20 (all that was archived) did not end, and nobody leads the cluster now. To restore it again, run restore-undo.yml") {
+	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "on 2026-11-20 (all that was archived) did not finish, "+
+		"and the cluster has no leader now. To restore it again, run restore-undo.yml") {
 		t.Error(err)
 	}
 }
 
-// What the archive cannot have is refused before the copy, or is in the plan.
+// A target that the archive cannot contain is refused before the copy, or the plan warns about it.
 func TestRestoreBeyondTheArchive(t *testing.T) {
 	moment := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)
 	for _, x := range []struct{ target, value, written, refused, plan string }{
@@ -235,8 +240,8 @@ func TestRestoreBeyondTheArchive(t *testing.T) {
 		{"time", moment, "0/5000000", "", ""},
 		{"xid", "7", "0/5000000", "", "fails if the target is older than this backup"},
 	} {
-		c, _, h := restoring(t, "")
-		leads(h, 50*time.Hour)
+		c, _, h := restoreFixture(t, "")
+		makeLeader(h, 50*time.Hour)
 		if x.written != "" {
 			h.Put("/var/lib/postgresql/17/orders/postmaster.pid", "4711\n")
 		} else {

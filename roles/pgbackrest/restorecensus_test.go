@@ -19,17 +19,17 @@ const (
 	stopwords    = "/usr/share/postgresql/17/tsearch_data/ours.stop"
 )
 
-// restoreHost is db1, which leads and restores, with the two servers that run on it.
+// restoreHost is db1, the leader and restoring host, with the two servers that run on it.
 type restoreHost struct {
 	*fake.Host
 	t                 *testing.T
 	cluster           roletest.Cluster
 	present, restored *census.Census
 	presentSystem     string
-	told              string // the plans, reports and the warnings of all runs
+	output            string // the plans, reports and the warnings of all runs
 }
 
-func shop() *census.Census {
+func shopCensus() *census.Census {
 	return &census.Census{Databases: []census.Database{{Name: "shop", AllowsConnections: true, ConnectionLimit: -1}}}
 }
 
@@ -38,10 +38,11 @@ func anHourAgo() map[string]string {
 }
 
 func newRestoreHost(t *testing.T, target map[string]string) *restoreHost {
-	c, _, h := restoring(t, "")
+	c, _, h := restoreFixture(t, "")
 	c.Given = target
-	r := &restoreHost{Host: h, t: t, cluster: c, present: shop(), restored: shop(), presentSystem: archivedSystem}
-	leads(h, 50*time.Hour)
+	r := &restoreHost{Host: h, t: t, cluster: c, present: shopCensus(), restored: shopCensus(),
+		presentSystem: archivedSystem}
+	makeLeader(h, 50*time.Hour)
 	h.Handle("GET", "https://10.0.0.11:8008/*", func(modules.Request) (*modules.Response, error) {
 		body := `{"members":[{"name":"db1","role":"leader","state":"running"}],"role":"primary","state":"running",` +
 			`"database_system_identifier":"` + r.presentSystem + `"}`
@@ -106,8 +107,8 @@ func (r *restoreHost) psql(c modules.Command) (string, error) {
 	return "null", nil
 }
 
-// run ends at the first action that fails.
-func (r *restoreHost) run(actions ...string) error {
+// runActions stops at the first action that fails.
+func (r *restoreHost) runActions(actions ...string) error {
 	for _, action := range actions {
 		if err := r.runOn("db1", action, false); err != nil {
 			return err
@@ -119,22 +120,22 @@ func (r *restoreHost) run(actions ...string) error {
 func (r *restoreHost) runOn(host, action string, check bool) error {
 	target, steps := r.cluster.Target(r.t, host, "pgbackrest", r.Host, check)
 	err := r.cluster.Action(r.t, host, "pgbackrest", action).Do(r.t.Context(), target)
-	r.told += strings.Join(steps.Warnings(), "\n")
+	r.output += strings.Join(steps.Warnings(), "\n")
 	for _, report := range append(steps.Planned(), steps.Reports()...) {
-		r.told += report.Done + "\n"
+		r.output += report.Done + "\n"
 	}
 	return err
 }
 
-func (r *restoreHost) stop() { r.Delete(presentData + "/postmaster.pid") }
+func (r *restoreHost) stopServer() { r.Delete(presentData + "/postmaster.pid") }
 
 func (r *restoreHost) isReplaced() bool { return r.Content(presentData+"/PG_VERSION") == "restored" }
 
-func (r *restoreHost) wantTold(texts ...string) {
+func (r *restoreHost) wantReported(texts ...string) {
 	r.t.Helper()
 	for _, text := range texts {
-		if !strings.Contains(r.told, text) {
-			r.t.Errorf("nothing says %q:\n%s", text, r.told)
+		if !strings.Contains(r.output, text) {
+			r.t.Errorf("nothing says %q:\n%s", text, r.output)
 		}
 	}
 }
@@ -149,7 +150,7 @@ func TestRestorePlanNamesLosses(t *testing.T) {
 	if err := r.runOn("db1", "restorable", true); err != nil {
 		t.Fatal(err)
 	}
-	r.wantTold("debezium", "sessions in shop", "prices in shop", "sales in shop")
+	r.wantReported("debezium", "sessions in shop", "prices in shop", "sales in shop")
 }
 
 // A fault of the restored data is found before the members stop, and again before the data is replaced.
@@ -178,28 +179,28 @@ func TestRestoredDataWithFaults(t *testing.T) {
 	} {
 		r := newRestoreHost(t, anHourAgo())
 		x.prepare(r)
-		wantRefusal(t, name, r.run("prepare", "check-restored"), x.refusal)
+		wantRefusal(t, name, r.runActions("prepare", "check-restored"), x.refusal)
 		if !strings.Contains(r.Log(), "-c max_connections=700") {
 			t.Errorf("%s: the paused replica lacks the limits of its primary:\n%s", name, r.Log())
 		}
 		if x.refusal == stopwords {
 			wantRefusal(t, name, r.runOn("db2", "check-restored", false), "would not work on db2")
 		}
-		r.stop()
-		if err := r.run("restore"); r.isReplaced() != (x.refusal == "") {
+		r.stopServer()
+		if err := r.runActions("restore"); r.isReplaced() != (x.refusal == "") {
 			t.Errorf("%s: replaced: %t, %v", name, r.isReplaced(), err)
 		}
 	}
 }
 
-// A replica that cannot accept queries does not pause, and begins its timeline. No later run may go on with that.
+// A replica that cannot accept queries does not pause, and starts a new timeline. A later run must not resume with it.
 func TestPreviewThatEndsTheRecovery(t *testing.T) {
 	for _, ends := range []bool{false, true} {
 		r := newRestoreHost(t, anHourAgo())
 		if ends {
 			r.Delete(restoredData + "/recovery.signal")
 		}
-		if err := r.run("prepare"); err != nil {
+		if err := r.runActions("prepare"); err != nil {
 			t.Fatal(err)
 		}
 		if kept := r.Content(restoredData+".copied") != ""; kept == ends {
@@ -209,7 +210,7 @@ func TestPreviewThatEndsTheRecovery(t *testing.T) {
 }
 
 // A restore of all that was archived may lose only what the plan has named.
-func TestRestoreOfAllMustEqualThePresent(t *testing.T) {
+func TestFullRecoveryMustMatchCurrentData(t *testing.T) {
 	for _, lacksRole := range []bool{false, true} {
 		r := newRestoreHost(t, map[string]string{"latest": "true"})
 		r.present.Slots = []census.Slot{{Name: "debezium"}}
@@ -218,11 +219,11 @@ func TestRestoreOfAllMustEqualThePresent(t *testing.T) {
 		if !lacksRole {
 			r.restored.Roles, refusal = slices.Clone(r.present.Roles), ""
 		}
-		if err := r.run("prepare", "check-restored"); err != nil {
+		if err := r.runActions("prepare", "check-restored"); err != nil {
 			t.Fatal(err)
 		}
-		r.stop()
-		wantRefusal(t, "latest", r.run("end-recovery", "check-restored"), refusal)
+		r.stopServer()
+		wantRefusal(t, "latest", r.runActions("end-recovery", "check-restored"), refusal)
 	}
 }
 
@@ -235,19 +236,19 @@ func TestRestoreReportsItsOutcome(t *testing.T) {
 	r.restored.Databases[0].Subscriptions = []census.Subscription{
 		{Name: "moved", Enabled: true, Position: "0/7000"}, {Name: "idle", Position: "0/7000"},
 	}
-	if err := r.run("prepare"); err != nil {
+	if err := r.runActions("prepare"); err != nil {
 		t.Fatal(err)
 	}
-	r.stop()
-	if err := r.run("restore"); err != nil {
+	r.stopServer()
+	if err := r.runActions("restore"); err != nil {
 		t.Fatal(err)
 	}
-	r.present = &census.Census{} // what serves now
-	if err := r.run("finish"); err != nil {
+	r.present = &census.Census{} // the live data
+	if err := r.runActions("finish"); err != nil {
 		t.Fatal(err)
 	}
-	r.wantTold("the role later is missing", "disabled in the restored data: idle in shop.",
-		"do not send again: moved in shop.", "the database shop is missing")
+	r.wantReported("the role later is missing", "disabled in the restored data: idle in shop.",
+		"do not resend: moved in shop.", "the database shop is missing")
 	if left := strings.Join(r.Tree("/var/lib/pgrun"), " "); strings.Contains(left, "census") {
 		t.Errorf("left over: %q", left)
 	}

@@ -14,10 +14,11 @@ import (
 
 const formerWAL = "/var/lib/postgresql/17/orders/pg_wal/"
 
-// pgBackRest overwrites a history. Without the real one, nobody could get back what the lost host has archived.
+// pgBackRest overwrites history files. Without the real one, the WAL that the lost host archived could not be
+// recovered.
 func TestUndoKeepsArchivedHistories(t *testing.T) {
-	c, _, h := restoring(t, `{"host":"db9","last":"db1","target":"all that was archived","replaced":true}`)
-	h.Handle("GET", "*", down)
+	c, _, h := restoreFixture(t, `{"host":"db9","last":"db1","target":"all that was archived","replaced":true}`)
+	h.Handle("GET", "*", refuseConnection)
 	h.Say(full, "pgbackrest", "info")
 	h.Put("/var/lib/postgresql/17/orders/global/pg_control", "")
 	h.Put(formerWAL+"archive_status/x", "")
@@ -36,12 +37,12 @@ func TestUndoKeepsArchivedHistories(t *testing.T) {
 	}
 }
 
-// A member that starts takes the newest timeline in the archive for good, also one that was skipped.
+// A starting member permanently follows the newest timeline in the archive, even a skipped one.
 func TestUndoWaitsForTheLeadersHistory(t *testing.T) {
 	for after, warns := range map[time.Duration]bool{20 * time.Second: false, time.Hour: true} {
 		synctest.Test(t, func(t *testing.T) {
-			c, _, h := restoring(t, `{"host":"db9","last":"db1","target":"all that was archived"}`)
-			leads(h, time.Hour)
+			c, _, h := restoreFixture(t, `{"host":"db9","last":"db1","target":"all that was archived"}`)
+			makeLeader(h, time.Hour)
 			h.Put("/etc/patroni/config.yml", "scope: orders\nnamespace: /service\n")
 			h.Put(formerWAL+"archive_status/0000000B.history.ready", "")
 			h.Say("Database system identifier: "+archivedSystem+"\n", "/usr/lib/postgresql/17/bin/pg_controldata")
@@ -61,9 +62,9 @@ func TestUndoWaitsForTheLeadersHistory(t *testing.T) {
 	}
 }
 
-func TestUndoTellsOfAMemberThatDoesNotStart(t *testing.T) {
+func TestUndoReportsMemberThatDoesNotStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _, h := restoring(t, `{"host":"db9","last":"db1","target":"all that was archived"}`)
+		c, _, h := restoreFixture(t, `{"host":"db9","last":"db1","target":"all that was archived"}`)
 		h.Handle("GET", "*", func(r modules.Request) (*modules.Response, error) {
 			if strings.Contains(r.URL, "10.0.0.11") {
 				return &modules.Response{Status: 200, Body: []byte(`{"role":"primary","state":"running"}`)}, nil

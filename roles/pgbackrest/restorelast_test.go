@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// When the members stop, the repository may be away. Then the newest WAL is only in the former data, and a restore to latest lacks
-// it in silence.
+// The repository may be unreachable when the members stop. The newest WAL is then only in the old data, and a restore
+// to latest would silently miss it.
 func TestRestoreArchivesTheLastWAL(t *testing.T) {
 	const data, last = "/var/lib/postgresql/17/orders", "000000010000000000000009"
 	for _, x := range []struct {
@@ -34,7 +34,8 @@ func TestRestoreArchivesTheLastWAL(t *testing.T) {
 		if x.target == "time" {
 			text = x.value
 		}
-		c, _, h := restoring(t, `{"host":"db1","target":"`+text+`","began":"2026-11-20T10:00:00Z","led":`+strconv.FormatBool(x.led)+`}`)
+		c, _, h := restoreFixture(t, `{"host":"db1","target":"`+text+`","began":"2026-11-20T10:00:00Z","led":`+
+			strconv.FormatBool(x.led)+`}`)
 		c.Given = map[string]string{x.target: x.value}
 		h.Put(data+".restored/PG_VERSION", "17")
 		h.Put(data+"/pg_wal/archive_status/"+last+".ready", "")
@@ -64,18 +65,19 @@ func TestRestoreArchivesTheLastWAL(t *testing.T) {
 	}
 }
 
-// Only a leader archives what was written last. While the member that restores does not lead, the others stay up, since one of
-// them may have to.
+// Only a leader archives the latest writes. While the restoring member is not the leader, the others stay up, since one
+// of them may have to take over.
 func TestRestoreAfterAFailover(t *testing.T) {
 	for _, x := range []struct{ leads, plan, want string }{
 		{"10.0.0.11", `"led":true`, ""},
 		{"10.0.0.12", `"led":true`, "db2 has taken over since"},
-		{"nobody", `"led":true`, "db1, which restores, does not lead any more"},
+		{"nobody", `"led":true`, "db1, which runs the restore, is no longer the leader"},
 		{"nobody", `"led":true,"halted":true`, ""},
 		{"nobody", `"led":false`, ""},
 		{"10.0.0.12", `"led":false`, "db2 has taken over since"},
 	} {
-		c, _, h := restoring(t, `{"host":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z",`+x.plan+`}`)
+		c, _, h := restoreFixture(t, `{"host":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z",`+x.plan+
+			`}`)
 		h.SetUnit(modules.Unit{Name: "patroni.service", LoadState: "loaded", ActiveState: "active", UnitFileState: "enabled"})
 		h.Handle("GET", "*", func(r modules.Request) (*modules.Response, error) {
 			role := "replica"
@@ -96,7 +98,7 @@ func TestRestoreAfterAFailover(t *testing.T) {
 	}
 }
 
-// WAL that nobody has archived is a gap, which PostgreSQL takes for the end. Then the former data stays in its place.
+// Unarchived WAL is a gap, which PostgreSQL treats as the end of the archive. The old data then stays in place.
 func TestRestoreThatEndsTooEarly(t *testing.T) {
 	const data = "/var/lib/postgresql/17/orders"
 	for _, x := range []struct {
@@ -108,7 +110,7 @@ func TestRestoreThatEndsTooEarly(t *testing.T) {
 		{"only as far as there is no gap", "incomplete", "0/8000000", false},
 	} {
 		text := map[string]string{"true": "all that was archived", "incomplete": "all that was archived before the first gap"}[x.given]
-		c, _, h := restoring(t, `{"host":"db1","target":"`+text+`","began":"2026-11-20T10:00:00Z","led":true}`)
+		c, _, h := restoreFixture(t, `{"host":"db1","target":"`+text+`","began":"2026-11-20T10:00:00Z","led":true}`)
 		c.Given = map[string]string{"latest": x.given}
 		h.Put(data+".restored/PG_VERSION", "17")
 		h.Put(data+".restored.promoted", "yes")
@@ -123,7 +125,7 @@ func TestRestoreThatEndsTooEarly(t *testing.T) {
 	}
 }
 
-// Where all members are down, each may have led last.
+// If all members are down, any of them may have been the last leader.
 func TestRestoreArchivesWhatAnyMemberHas(t *testing.T) {
 	const data, last = "/var/lib/postgresql/17/orders", "000000010000000000000009"
 	for _, x := range []struct {
@@ -137,9 +139,9 @@ func TestRestoreArchivesWhatAnyMemberHas(t *testing.T) {
 		{"another cluster", "8", false, false, 0},
 		{"one leads", archivedSystem, false, true, 0},
 	} {
-		c, _, h := restoring(t, `{"host":"db2","target":"all that was archived","began":"2026-11-20T10:00:00Z"}`)
+		c, _, h := restoreFixture(t, `{"host":"db2","target":"all that was archived","began":"2026-11-20T10:00:00Z"}`)
 		if x.leads {
-			leads(h, time.Hour)
+			makeLeader(h, time.Hour)
 		} else {
 			h.Handle("GET", "*", func(modules.Request) (*modules.Response, error) { return nil, syscall.ECONNREFUSED })
 			h.Say(full, "pgbackrest", "info")
@@ -162,8 +164,8 @@ func TestRestoreArchivesWhatAnyMemberHas(t *testing.T) {
 // Clients write while the WAL since the backup is replayed. Only the rest is replayed while the members are down.
 func TestRestoreReplaysWhileTheClusterServes(t *testing.T) {
 	for given, want := range map[string]bool{"true": true, "incomplete": false} {
-		c, _, h := restoring(t, "")
-		leads(h, 50*time.Hour)
+		c, _, h := restoreFixture(t, "")
+		makeLeader(h, 50*time.Hour)
 		c.Given = map[string]string{"latest": given}
 		h.Put("/var/lib/postgresql/17/orders/postmaster.pid", "4711\n")
 		h.Answer(func(c modules.Command) (string, error) {
@@ -184,9 +186,9 @@ func TestRestoreReplaysWhileTheClusterServes(t *testing.T) {
 	}
 }
 
-// While nobody leads, a replica may have the newest data.
+// While there is no leader, a replica may have the newest data.
 func TestRestoreKeepsReplicasWithoutALeader(t *testing.T) {
-	c, _, h := restoring(t, "")
+	c, _, h := restoreFixture(t, "")
 	h.Handle("GET", "*", func(modules.Request) (*modules.Response, error) { return nil, syscall.ECONNREFUSED })
 	h.Say(full, "pgbackrest", "info")
 	c.Given = map[string]string{"latest": "true", "keep": "leader"}
@@ -196,9 +198,10 @@ func TestRestoreKeepsReplicasWithoutALeader(t *testing.T) {
 	}
 }
 
-// A replica that may not lead stops first: the one that stops last leads if the host that restores is lost.
-func TestWhoStopsLast(t *testing.T) {
-	c, _, h := restoring(t, `{"host":"db2","target":"all that was archived","began":"2026-11-20T10:00:00Z"}`)
+// A replica that may not be promoted stops first. The one that stops last becomes the leader if the restoring host is
+// lost.
+func TestShutdownOrder(t *testing.T) {
+	c, _, h := restoreFixture(t, `{"host":"db2","target":"all that was archived","began":"2026-11-20T10:00:00Z"}`)
 	for _, x := range []struct {
 		host, tags string
 		want       int

@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 )
 
-// secondLost gives a host the copy of a backup on timeline 1 from the second repository, which does not answer any more. The
-// former data is of a system and on a timeline.
+// secondLost gives a host the copy of a backup on timeline 1 from the second repository, which no longer responds.
+// system and timeline describe the old data.
 func secondLost(h *fake.Host, system string, timeline int) {
 	const data = "/var/lib/postgresql/17/orders"
 	h.Put("/etc/pgbackrest/pgbackrest.conf", "repo1-host=10.0.0.31\nrepo2-host=10.0.0.32\n")
@@ -37,7 +37,7 @@ func secondLost(h *fake.Host, system string, timeline int) {
 	}, "/usr/lib/postgresql/17/bin/pg_controldata")
 }
 
-// The recovery ends without a repository only where it would show if WAL were missing.
+// The recovery finishes without a repository only if missing WAL would be detected.
 func TestRestoreEndsWithoutARepository(t *testing.T) {
 	const all, moment = "all that was archived", "2026-11-20T09:00:00Z"
 	for _, x := range []struct {
@@ -53,7 +53,7 @@ func TestRestoreEndsWithoutARepository(t *testing.T) {
 		{"a moment", moment, archivedSystem, 1, false, true},
 		{"a moment, and the other one lacks a timeline", moment, archivedSystem, 3, true, false},
 	} {
-		c, _, h := restoring(t, fmt.Sprintf(`{"host":"db1","target":%q,"halted":true,"led":%t}`, x.target, x.led))
+		c, _, h := restoreFixture(t, fmt.Sprintf(`{"host":"db1","target":%q,"halted":true,"led":%t}`, x.target, x.led))
 		if x.target == moment {
 			c.Given = map[string]string{"time": moment}
 		}
@@ -73,7 +73,7 @@ func TestRestoreEndsWithoutARepository(t *testing.T) {
 
 // Another copy can take hours, and the members are down.
 func TestRestoreKeepsTheCopyFromALostRepository(t *testing.T) {
-	c, _, h := restoring(t, `{"host":"db1","target":"all that was archived","halted":true,"led":true}`)
+	c, _, h := restoreFixture(t, `{"host":"db1","target":"all that was archived","halted":true,"led":true}`)
 	secondLost(h, archivedSystem, 1)
 	target, steps := c.Target(t, "db1", "pgbackrest", h, false)
 	if err := c.Action(t, "db1", "pgbackrest", "prepare").Do(t.Context(), target); err != nil || strings.Contains(h.Log(), "pgbackrest restore") {

@@ -12,18 +12,20 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func down(modules.Request) (*modules.Response, error) { return nil, syscall.ECONNREFUSED }
+func refuseConnection(modules.Request) (*modules.Response, error) { return nil, syscall.ECONNREFUSED }
 
-// The leader stops last. If it is lost then, its last commits are only in the archive, also before it has replaced its data.
+// The leader stops last. If it is lost then, its last commits are only in the archive, even if it has not replaced its
+// data yet.
 func TestUndoNeedsTheArchiveOfALostLeader(t *testing.T) {
 	for without, refused := range map[string]bool{"": true, "archive": false} {
-		c, _, h := restoring(t, `{"host":"db9","last":"db1","target":"all that was archived","led":true,"halted":true}`)
-		h.Handle("GET", "*", down)
+		c, _, h := restoreFixture(t, `{"host":"db9","last":"db1","target":"all that was archived","led":true,"halted":true}`)
+		h.Handle("GET", "*", refuseConnection)
 		h.Fail(103, "unable to connect", "pgbackrest", "info")
 		c.Given = map[string]string{"without": without}
 		target, steps := c.Target(t, "db1", "pgbackrest", h, false)
 		err := c.Action(t, "db1", "pgbackrest", "undo").Do(t.Context(), target)
-		if told := strings.Contains(strings.Join(steps.Warnings(), "\n"), "db9 wrote"); runner.IsRefused(err) != refused || told == refused {
+		if reported := strings.Contains(strings.Join(steps.Warnings(), "\n"),
+			"writes of db9"); runner.IsRefused(err) != refused || reported == refused {
 			t.Errorf("without %q: %v, %q", without, err, steps.Warnings())
 		}
 	}
@@ -43,8 +45,9 @@ func TestUndoStartsTheNewestDataFirst(t *testing.T) {
 		"it may not lead":        {member{"2", "0/E000FB0", "", "nofailover: true"}, "db2"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c, _, h := restoring(t, `{"host":"db9","last":"db2","target":"all that was archived","led":true,"replaced":true}`)
-			h.Handle("GET", "*", down)
+			c, _, h := restoreFixture(t,
+				`{"host":"db9","last":"db2","target":"all that was archived","led":true,"replaced":true}`)
+			h.Handle("GET", "*", refuseConnection)
 			h.Say(full, "pgbackrest", "info")
 			h.Put("/var/lib/postgresql/17/orders/global/pg_control", "")
 			members := map[string]member{"db1": x.db1, "db2": {"2", "0/D001210", "", ""}}
@@ -69,10 +72,10 @@ func TestUndoStartsTheNewestDataFirst(t *testing.T) {
 	}
 }
 
-// A member that is passed over would be rewound, and lose what only it has.
+// A skipped member would be rewound, and lose the WAL that only it has.
 func TestUndoRefusesDataOfUnknownAge(t *testing.T) {
-	c, _, h := restoring(t, `{"host":"db9","last":"db2","target":"all that was archived","led":true}`)
-	h.Handle("GET", "*", down)
+	c, _, h := restoreFixture(t, `{"host":"db9","last":"db2","target":"all that was archived","led":true}`)
+	h.Handle("GET", "*", refuseConnection)
 	h.Put("/var/lib/postgresql/17/orders/global/pg_control", "")
 	h.Put("/etc/patroni/config.yml", "tags: {}\n")
 	h.Fail(1, "Input/output error", "/usr/lib/postgresql/17/bin/pg_controldata")
@@ -83,14 +86,15 @@ func TestUndoRefusesDataOfUnknownAge(t *testing.T) {
 }
 
 // Clients write to the restored data before the others have copied it.
-func TestUndoTellsOfWritesToTheRestoredData(t *testing.T) {
+func TestUndoReportsWritesToRestoredData(t *testing.T) {
 	for _, x := range []struct{ action, host, replaced string }{
 		{"undo", "db2", "true"}, {"restorable", "db9", "true"}, {"undo", "db9", "true"},
-		{"undo", "db9", "false"}, // after one that was interrupted
+		{"undo", "db9", "false"}, // after an interrupted undo
 	} {
-		c, store, h := restoring(t, `{"host":"`+x.host+`","target":"all that was archived","began":"2026-11-20T10:00:00Z","replaced":`+x.replaced+`}`)
+		c, store, h := restoreFixture(t, `{"host":"`+x.host+
+			`","target":"all that was archived","began":"2026-11-20T10:00:00Z","replaced":`+x.replaced+`}`)
 		store.Put("/pgrun/orders/restored", `[{"began":"2026-11-20T10:00:00Z","at":"2026-11-20T10:30:00Z"}]`, 0)
-		h.Handle("GET", "*", down)
+		h.Handle("GET", "*", refuseConnection)
 		h.Say(full, "pgbackrest", "info")
 		target, steps := c.Target(t, "db1", "pgbackrest", h, false)
 		err := c.Action(t, "db1", "pgbackrest", x.action).Do(t.Context(), target)
@@ -100,9 +104,9 @@ func TestUndoTellsOfWritesToTheRestoredData(t *testing.T) {
 	}
 }
 
-// restore.yml refuses to go on without its host.
+// restore.yml refuses to continue without the restoring host.
 func TestUndoIsAdvisedWithoutTheHost(t *testing.T) {
-	c, _, h := restoring(t, `{"host":"db9","target":"all that was archived","replaced":true}`)
+	c, _, h := restoreFixture(t, `{"host":"db9","target":"all that was archived","replaced":true}`)
 	target, _ := c.Target(t, "db1", "pgbackrest", h, false)
 	if err := plans.Look(t.Context(), h.Send, target.View); !runner.IsRefused(err) || !strings.Contains(err.Error(), "restore-undo.yml") {
 		t.Error(err)

@@ -6,7 +6,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Procedures are the restore, its copy, and the upgrade: a machine has one version of pgBackRest.
+// Procedures returns the restore, the point-in-time copy and the pgBackRest upgrade. The upgrade covers shared
+// machines, since a machine has only one pgBackRest version.
 func (*Role) Procedures() []runner.Procedure {
 	return []runner.Procedure{plans.Procedure(), {
 		Name: "restore-copy", Playbook: "restore-copy.yml", Scope: runner.OneCluster | runner.AllHosts,
@@ -17,9 +18,9 @@ func (*Role) Procedures() []runner.Procedure {
 	}}
 }
 
-// restores are the actions of restore.yml, in their order, and those of restore-undo.yml and
+// restoreActions returns the actions of restore.yml in order, followed by those of restore-undo.yml and
 // restore-copy.yml.
-func (r *Role) restores() []runner.Action {
+func (r *Role) restoreActions() []runner.Action {
 	member := func(v *runner.View) bool { return v.Host.In("postgres") && r.Wanted(v) }
 	return []runner.Action{
 		{Name: "archive-stopped", Wanted: member, Do: restore.ArchiveStopped},
@@ -32,13 +33,13 @@ func (r *Role) restores() []runner.Action {
 		{Name: "restore", Wanted: member, Unanimous: true, Do: restore.Replace},
 		{Name: "follow", Wanted: member, Unanimous: true, Do: restore.Follow},
 		{Name: "finish", Wanted: member, Unanimous: true, Do: restore.Finish},
-		// Not after a failure, so that the same command can continue.
+		// Skipped after a failure, so that the same command can resume the restore.
 		{Name: "complete", Wanted: member, Proof: true, Do: restore.Complete},
 		{Name: "undo", Wanted: member, Unanimous: true, Takes: restore.UndoVariables(), Do: restore.Undo},
 		{Name: "lead-again", Wanted: member, Unanimous: true, Do: restore.LeadAgain},
 		{Name: "rejoin", Wanted: member, Unanimous: true, Do: restore.Rejoin},
 		{Name: "forget-restore", Wanted: member, Unanimous: true, Do: restore.Forget},
-		{Name: "copyable", Wanted: member, Unanimous: true, Needs: needsHost, Do: restore.Copyable},
-		{Name: "copy", Wanted: isBackupHost, Takes: restore.CopyVariables(), Do: withLocales(r.copy)},
+		{Name: "copyable", Wanted: member, Unanimous: true, Needs: requireBackupHost, Do: restore.Copyable},
+		{Name: "copy", Wanted: isBackupHost, Takes: restore.CopyVariables(), Do: withLocales(r.runCopy)},
 	}
 }

@@ -13,11 +13,14 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// A restore whose host is gone does not go on. The others get back what they had, and the one that stopped last leads.
+// A restore whose host is gone cannot continue. The other members get their old data back, and the one that stopped
+// last becomes the leader.
 func TestRestoreWithoutItsHost(t *testing.T) {
 	const data = "/var/lib/postgresql/17/orders"
 	for _, replaced := range []string{"false", "true"} {
-		c, store, h := restoring(t, `{"host":"db9","last":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z","replaced":`+replaced+`}`)
+		c, store, h := restoreFixture(t,
+			`{"host":"db9","last":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z","replaced":`+replaced+
+				`}`)
 		runs := func() bool {
 			unit, err := h.Unit(t.Context(), "patroni.service")
 			return err == nil && unit.Running()
@@ -50,7 +53,7 @@ func TestRestoreWithoutItsHost(t *testing.T) {
 		h.Say("Database system identifier:           "+archivedSystem+"\nDatabase cluster state:               shut down\nMin recovery ending loc's timeline:   20\n", "/usr/lib/postgresql/17/bin/pg_controldata")
 		h.Fail(1, "", program.Argv(archive.GetWAL())...)
 		h.Say("00000015.history 00000016.history 00000017.history 00000018.history 00000019.history 0000001A.history 0000001B.history 0000001C.history", "pgbackrest", "repo-ls")
-		admitted := 0 // roles that get the passwords of today
+		admitted := 0 // roles that get the current passwords
 		h.Answer(func(c modules.Command) (string, error) {
 			switch text := string(c.Stdin); {
 			case strings.Contains(text, "pg_is_in_recovery"):
@@ -89,10 +92,11 @@ func TestRestoreWithoutItsHost(t *testing.T) {
 	}
 }
 
-// Without the archive, rows could be lost that were acknowledged.
+// Without the archive, acknowledged commits could be lost.
 func TestUndoWithoutTheArchive(t *testing.T) {
 	for without, refused := range map[string]bool{"": true, "archive": false} {
-		c, _, h := restoring(t, `{"host":"db9","last":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z","replaced":true}`)
+		c, _, h := restoreFixture(t,
+			`{"host":"db9","last":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z","replaced":true}`)
 		h.Handle("GET", "*", func(modules.Request) (*modules.Response, error) { return nil, syscall.ECONNREFUSED })
 		h.Fail(103, "unable to connect", "pgbackrest", "info")
 		c.Given = map[string]string{"without": without}
@@ -103,7 +107,7 @@ func TestUndoWithoutTheArchive(t *testing.T) {
 		if refused {
 			continue
 		}
-		// The lost host may come back, so this one must not take a timeline that it has begun.
+		// The lost host may return, so this one must not reuse a timeline number that it has used.
 		const data = "/var/lib/postgresql/17/orders"
 		h.Put(data+"/global/pg_control", "")
 		h.Put(data+"/pg_wal/archive_status/x", "")
@@ -115,19 +119,20 @@ func TestUndoWithoutTheArchive(t *testing.T) {
 	}
 }
 
-// If the member that restores is lost before it has replaced the data, etcd knows who may lead. Nobody takes it out of the
-// inventory at night.
+// If the restoring member is lost before it has replaced the data, etcd knows which members may be promoted. The
+// operator need not edit the inventory in an emergency.
 func TestUndoWithoutAMember(t *testing.T) {
 	for _, x := range []struct {
 		sync, leads, lost string
 		undone, ended     string
 	}{
 		{`{"leader":"db2","sync_standby":"db1"}`, "primary", "db2", "", ""},
-		{`{"leader":"db2"}`, "replica", "db2", "", "db2 may have what was written last"},
+		{`{"leader":"db2"}`, "replica", "db2", "", "db2 may have the latest writes"},
 		{`{}`, "primary", "db2", "db2 cannot be reached", ""},
 		{`{"leader":"db9"}`, "replica", "db9", "", ""}, // it is no longer in the inventory
 	} {
-		c, store, h := restoring(t, `{"host":"`+x.lost+`","target":"all that was archived","began":"2026-11-20T10:00:00Z","led":true}`)
+		c, store, h := restoreFixture(t, `{"host":"`+x.lost+
+			`","target":"all that was archived","began":"2026-11-20T10:00:00Z","led":true}`)
 		c.Failed = []string{x.lost}
 		h.Say(full, "pgbackrest", "info")
 		store.Put("/service/orders/sync", x.sync, 0)
@@ -161,8 +166,9 @@ func TestUndoWithoutAMember(t *testing.T) {
 }
 
 // The first member waits for the one that stopped after it.
-func TestLastLeadsFirst(t *testing.T) {
-	c, _, h := restoring(t, `{"host":"db9","last":"db2","target":"all that was archived","began":"2026-11-20T10:00:00Z"}`)
+func TestLastStoppedMemberStartsFirst(t *testing.T) {
+	c, _, h := restoreFixture(t,
+		`{"host":"db9","last":"db2","target":"all that was archived","began":"2026-11-20T10:00:00Z"}`)
 	target, _ := c.Target(t, "db1", "pgbackrest", h, false)
 	err := c.Action(t, "db1", "pgbackrest", "lead-again").Do(t.Context(), target)
 	if unit, failed := h.Unit(t.Context(), "patroni.service"); err != nil || failed != nil || unit.Running() {
@@ -170,19 +176,21 @@ func TestLastLeadsFirst(t *testing.T) {
 	}
 }
 
-// While the host is there, the data that it restored stays.
+// While the restoring host exists, the data that it restored stays.
 func TestRestoreThatReplacedTheData(t *testing.T) {
-	c, _, h := restoring(t, `{"host":"db2","target":"all that was archived","began":"2026-11-20T10:00:00Z","replaced":true}`)
+	c, _, h := restoreFixture(t,
+		`{"host":"db2","target":"all that was archived","began":"2026-11-20T10:00:00Z","replaced":true}`)
 	target, _ := c.Target(t, "db1", "pgbackrest", h, false)
 	if err := c.Action(t, "db1", "pgbackrest", "undo").Do(t.Context(), target); !runner.IsRefused(err) {
 		t.Errorf("undone: %v", err)
 	}
 }
 
-// Without the marks, restore.yml would restore the data a second time, and find no place for it. So they go last.
+// Without the markers, restore.yml would restore the data again and find the destination occupied. So they are removed
+// last.
 func TestUndoThatWasInterrupted(t *testing.T) {
 	const data = "/var/lib/postgresql/17/orders"
-	c, _, h := restoring(t, `{"host":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z"}`)
+	c, _, h := restoreFixture(t, `{"host":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z"}`)
 	h.Put(data+"/PG_VERSION", "restored")
 	h.Put(data+".before-20261120-100000/PG_VERSION", "former")
 	h.Put(data+".restored.copied", "yes")
@@ -193,13 +201,13 @@ func TestUndoThatWasInterrupted(t *testing.T) {
 	}
 }
 
-// An undo can also end while it removes the marks. Data that was replayed once would not stop at the target again, and data that
-// is copied anew has not been replayed.
+// An undo can also be interrupted while it removes the markers. Data that was replayed once would not stop at the
+// target again, and freshly copied data has not been replayed.
 func TestRestoreAfterHalfAnUndo(t *testing.T) {
 	const restored = "/var/lib/postgresql/17/orders.restored"
 	moment := time.Now().Add(-time.Hour).UTC().Format(time.RFC3339)
-	c, _, h := restoring(t, `{"host":"db1","target":"`+moment+`","began":"2026-11-20T10:00:00Z"}`)
-	leads(h, 50*time.Hour)
+	c, _, h := restoreFixture(t, `{"host":"db1","target":"`+moment+`","began":"2026-11-20T10:00:00Z"}`)
+	makeLeader(h, 50*time.Hour)
 	c.Given = map[string]string{"time": moment}
 	h.Put(restored+"/PG_VERSION", "17")
 	for _, stage := range []string{"copied", "replayed", "promoted"} {
@@ -220,11 +228,12 @@ func TestRestoreAfterHalfAnUndo(t *testing.T) {
 	}
 }
 
-// A restore that is given up starts all members, whoever of them may lead. While the one with the newest data recovers, another
-// would lead without that.
+// An undo starts all members, whichever of them may become the leader. While the one with the newest data recovers,
+// another could be promoted without that data.
 func TestUndoStartsAllMembers(t *testing.T) {
 	for state, starts := range map[string]bool{"running": true, "starting": false} {
-		c, _, h := restoring(t, `{"host":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z","led":true}`)
+		c, _, h := restoreFixture(t,
+			`{"host":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z","led":true}`)
 		h.Handle("GET", "*", func(modules.Request) (*modules.Response, error) {
 			return &modules.Response{Status: 200, Body: []byte(`{"role":"replica","state":"` + state + `"}`)}, nil
 		})

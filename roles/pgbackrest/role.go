@@ -1,10 +1,9 @@
-// Package pgbackrest keeps backups of a cluster, and its WAL, outside the database hosts.
+// Package pgbackrest stores a cluster's backups and WAL outside the database hosts.
 //
-// Each host of the group backup has a repository and takes the backups for it, from a replica
-// where there is one. PostgreSQL archives its WAL there from the first segment on. The hosts
-// speak TLS with the certificates of the cluster; nobody has an SSH key of another. Without
-// such a host, the leader takes the backups, and the repository is in S3 or in a folder that
-// all database hosts share.
+// Each host in the backup group has a repository and takes the backups for it, from a replica if there is one.
+// PostgreSQL archives its WAL there, starting with the first segment. The hosts connect over TLS with the cluster's
+// certificates and need no SSH keys for each other. Without a backup host, the leader takes the backups, and the
+// repository is in S3 or in a directory that all database hosts share.
 package pgbackrest
 
 import (
@@ -23,58 +22,52 @@ import (
 // Name of the role in the registry.
 const Name = "pgbackrest"
 
-// group is that of the hosts with a repository.
+// group is the inventory group of the hosts that have a repository.
 const group = runner.Backups
 
-// Role is the section pgbackrest.
+// Role is the pgbackrest section of the inventory.
 type Role struct {
-	// The password by which all repositories are encrypted (AES-256). Nobody can read a
-	// backup without it, so keep a copy outside the cluster. It cannot change while a
-	// repository exists. Required, unless encrypt is false.
+	// The password that encrypts all repositories (AES-256). Backups cannot be read without it, so keep a copy outside the
+	// cluster. It cannot change while a repository exists. Required, unless encrypt is false.
 	CipherPass config.Secret `yaml:"cipher_pass"`
 	// Whether the repositories are encrypted.
 	Encrypt bool `yaml:"encrypt"`
 	// How many days back the cluster can be restored. Older backups are deleted when there is
 	// a newer full backup of at least this age.
 	KeepDays int `yaml:"keep_days"`
-	// The folder of the repository on the hosts of the group backup. It should be on a disk
-	// of its own.
+	// The directory of the repository on the hosts of the backup group. It should be on a separate disk.
 	Folder string `yaml:"folder" config:"folder"`
-	// A repository in storage that speaks the protocol of Amazon S3, besides those on hosts of
-	// the group backup, or in place of them.
+	// A repository in S3-compatible storage, in addition to or instead of those on the hosts of the backup group.
 	S3 *S3 `yaml:"s3"`
-	// A folder for the repository that all database hosts have mounted, as of NFS. It is for
-	// clusters without a host in the group backup.
+	// A directory for the repository that all database hosts have mounted, for example over NFS. It is for clusters
+	// without a host in the backup group.
 	SharedFolder string `yaml:"shared_folder" config:"folder"`
 	// When backups are taken.
 	Schedule Schedule `yaml:"schedule"`
-	// The TCP port at which pgBackRest answers on database and backup hosts. The default is
-	// pgBackRest's own.
+	// The TCP port that pgBackRest listens on, on database and backup hosts. The default is pgBackRest's own.
 	Port int `yaml:"port"`
-	// How much WAL, in MiB, may wait on the leader while a repository cannot be reached, or takes
-	// WAL more slowly than it is written. Above this limit, WAL is dropped for that repository, so
-	// that the disk does not fill up. A repository that takes WAL again has until twice the limit,
-	// if the disk has room. If less than 5 % of the disk is free, and less than 10 GiB, all WAL that
-	// waits is dropped once some of it has waited for ten minutes. Until the next backup, a restore
-	// from that repository cannot go past the dropped WAL, and `pgrun status` says so. WAL is also
-	// missing there if another member becomes the leader while the repository cannot be reached.
-	// Other repositories get all WAL. The default, 0, is between an eighth and a quarter of the disk.
+	// How much WAL, in MiB, may queue on the leader while a repository is unreachable or too slow. Above this limit, WAL
+	// is dropped for that repository so that the disk does not fill up. Once a repository accepts WAL again, its queue may
+	// grow to twice the limit if the disk has room. If free space is below both 5 % and 10 GiB, all queued WAL is dropped
+	// once some of it has waited for ten minutes. Until the next backup, a restore from that repository cannot go past the
+	// dropped WAL, and `pgrun status` reports this. The repository also misses WAL if another member becomes the leader
+	// while it is unreachable. Other repositories get all WAL. The default, 0, is between an eighth and a quarter of the
+	// disk.
 	QueueMaxMB int `yaml:"queue_max_mb"`
-	// How many processes compress and copy at a time. 0, the default, is a quarter of the
-	// host's processors, from 1 to 4, so that the database has the others.
+	// How many processes compress and copy in parallel. The default, 0, uses a quarter of the host's CPUs (1 to 4), which
+	// leaves the rest for the database.
 	Processes int `yaml:"processes"`
 }
 
-// Schedule has a time for each kind of backup, as systemd's timers take it; "" is never.
-// Times are those of the host's time zone.
+// Schedule has a systemd calendar expression for each backup type; "" means never. Times are in the host's time zone.
 type Schedule struct {
-	// All of the data.
+	// A full backup, of all data.
 	Full string `yaml:"full"`
-	// What has changed since the last full backup.
+	// A differential backup, of the changes since the last full backup.
 	Diff string `yaml:"diff"`
-	// What has changed since the last backup of any kind.
+	// An incremental backup, of the changes since the last backup of any type.
 	Incr string `yaml:"incr"`
-	// A trial: the newest backup is restored on the backup host, started and checked.
+	// A restore test: the newest backup is restored on the backup host, started and checked.
 	Trial string `yaml:"trial"`
 }
 
@@ -86,31 +79,31 @@ func New() runner.Role {
 	}
 }
 
-// BaseRole has built-in playbooks run the role without a section too.
+// BaseRole makes the built-in playbooks run the role even if the inventory has no section for it.
 func (*Role) BaseRole() {}
 
-// Wanted reports whether the host has a part in the backups of its cluster.
+// Wanted reports whether the host takes part in its cluster's backups.
 func (r *Role) Wanted(v *runner.View) bool {
-	return v.Host.In(group) || v.Host.In("postgres") && len(r.repositories(v)) > 0
+	return v.Host.In(group) || v.Host.In("postgres") && len(r.allRepos(v)) > 0
 }
 
-// member is what a database host tells those that take the backups.
-type member struct {
+// hostInfo is what a database host publishes for the hosts that take the backups.
+type hostInfo struct {
 	Data    string `json:"data"`
 	Socket  string `json:"socket"`
 	Port    int    `json:"port"`    // of PostgreSQL
-	Answers int    `json:"answers"` // the port of pgBackRest
+	Answers int    `json:"answers"` // pgBackRest's port
 	Version int    `json:"version"` // of PostgreSQL
-	S3      string `json:"s3"`      // the repository there, "" for none
-	// WAL is the folder of postgres.wal_dir, and Tablespaces are those of postgres.tablespaces.
-	WAL         string   `json:"wal,omitempty"`
-	Tablespaces []string `json:"tablespaces,omitempty"`
-	Bucket      *place   `json:"bucket,omitempty"` // for a standby cluster
+	S3      string `json:"s3"`      // the S3 repository, or ""
+	// WAL is the directory under postgres.wal_dir. Tablespaces are the directories of postgres.tablespaces.
+	WAL         string          `json:"wal,omitempty"`
+	Tablespaces []string        `json:"tablespaces,omitempty"`
+	Bucket      *bucketLocation `json:"bucket,omitempty"` // for a standby cluster
 }
 
-// Publish tells where the data is on a database host, where pgBackRest answers, and the repository in S3.
+// Publish returns a database host's data paths, pgBackRest's port and the S3 repository.
 func (r *Role) Publish(v *runner.View) any {
-	m := member{Answers: r.Port, Version: runner.Section[*cluster.Role](v).PostgresVersion, S3: r.S3.String()}
+	m := hostInfo{Answers: r.Port, Version: runner.Section[*cluster.Role](v).PostgresVersion, S3: r.S3.String()}
 	if v.Host.In("postgres") {
 		pg := runner.Section[*postgres.Role](v)
 		paths := pg.Paths(m.Version, v.Cluster)
@@ -118,30 +111,30 @@ func (r *Role) Publish(v *runner.View) any {
 		m.WAL, m.Tablespaces = paths.WAL, pg.Locations()
 	}
 	if v.Partner().Name != "" {
-		m.Bucket = r.S3.place()
+		m.Bucket = r.S3.toLocation()
 	}
 	return m
 }
 
-func told(p runner.Peer) member {
-	m, _ := runner.Published[member](p, Name)
+func hostInfoOf(p runner.Peer) hostInfo {
+	m, _ := runner.Published[hostInfo](p, Name)
 	return m
 }
 
-// Claims returns what pgBackRest has on the host.
+// Claims returns the host resources that pgBackRest uses.
 func (r *Role) Claims(v *runner.View) runner.Claims {
 	if !r.Wanted(v) {
 		return runner.Claims{}
 	}
-	claims := runner.Claims{Packages: packages(v).Names}
-	if r.answers(v) {
+	claims := runner.Claims{Packages: aptPackages(v).Names}
+	if r.runsTLSServer(v) {
 		from := []string{group}
 		if v.Host.In(group) || v.Size(group) == 0 {
 			from = []string{"postgres"}
 		}
 		l := layoutOf(v)
-		claims.Units = []string{l.unit()}
-		claims.Ports = []runner.Port{{Number: r.Port, Key: "port", What: "pgBackRest", Unit: l.unit(), Groups: from}}
+		claims.Units = []string{l.serverUnit()}
+		claims.Ports = []runner.Port{{Number: r.Port, Key: "port", What: "pgBackRest", Unit: l.serverUnit(), Groups: from}}
 		claims.Certificates = []runner.Certificate{{Purpose: Name, Owner: l.User(), Client: true, AddressAsName: true}}
 	}
 	if v.Host.In(group) {
@@ -150,8 +143,8 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 			claims.Ports[i].Networks = v.Partner().Networks("postgres")
 		}
 	}
-	if r.fills(v) {
-		claims.Backups = r.Schedule.backups()
+	if r.takesBackups(v) {
+		claims.Backups = r.Schedule.backupCalendars()
 	}
 	if v.Host.In("postgres") {
 		claims.Archive = &runner.Archive{Push: walPath + " push %p", Get: walPath + ` get %f "%p"`, Copy: copyPath, Inherit: inheritedPath, Vacant: vacantPath}
@@ -159,30 +152,30 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return claims
 }
 
-// answers reports whether other hosts connect to pgBackRest here. Database hosts do so only to back
-// up a replica, for which strangers must not get in.
-func (r *Role) answers(v *runner.View) bool {
+// runsTLSServer reports whether other hosts connect to pgBackRest on this host. Database hosts connect to each other
+// only to back up a replica, and only if outsiders cannot get a certificate from the CA.
+func (r *Role) runsTLSServer(v *runner.View) bool {
 	certificates := runner.Section[*pki.Role](v)
 	return certificates.On() && (v.Size(group) > 0 || v.Size("postgres") > 1 && certificates.Own())
 }
 
-// Installation returns pgBackRest's packages, unless somebody else's configuration is there, or they
-// are too old for pgrun or for the bucket.
+// Installation returns pgBackRest's packages. It refuses if the host has a configuration that pgrun did not write, or
+// if the version is too old for pgrun or for the bucket.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	if r.answers(o.View) {
-		if err := r.service(o.View).RefuseOld(ctx, o); err != nil {
+	if r.runsTLSServer(o.View) {
+		if err := r.serviceSpec(o.View).RefuseOld(ctx, o); err != nil {
 			return nil, err
 		}
 	}
-	if err := r.S3.refuseComing(ctx, o); err != nil {
+	if err := r.S3.precheckCandidateVersion(ctx, o); err != nil {
 		return nil, err
 	}
-	return packages(o.View), refuseForeign(ctx, o)
+	return aptPackages(o.View), refuseForeignConfig(ctx, o)
 }
 
-// packages are pgBackRest's. A backup host tries its backups with PostgreSQL's server, which
-// does not run there otherwise.
-func packages(v *runner.View) apt.Packages {
+// aptPackages returns pgBackRest's packages. A backup host also gets the PostgreSQL server, which it runs only to check
+// backups.
+func aptPackages(v *runner.View) apt.Packages {
 	names := []string{"pgbackrest"}
 	p := apt.Packages{Hold: true, Services: []string{"pgbackrest", "postgresql"}}
 	if !v.Host.In("postgres") {

@@ -18,16 +18,17 @@ import (
 
 const password = "cipher_pass: a password of many characters"
 
-// inventory has two database hosts, and a backup host unless the section names another place.
-func inventory(t *testing.T, section string) roletest.Cluster {
+// newInventory has two database hosts, and a backup host unless the section names another repository.
+func newInventory(t *testing.T, section string) roletest.Cluster {
 	t.Helper()
 	certificate, key, err := pki.NewAuthority("orders")
 	if err != nil {
 		t.Fatal(err)
 	}
-	authority := fmt.Sprintf("{ca_certificate: %q, ca_key: %q, members: true}", certificate, key)
+	caPath := fmt.Sprintf("{ca_certificate: %q, ca_key: %q, members: true}", certificate, key)
 	host := func(name, address string, groups ...string) roletest.Host {
-		return roletest.Host{Name: name, Address: address, Groups: groups, Sections: map[string]string{"pki": authority, "pgbackrest": section}}
+		return roletest.Host{Name: name, Address: address, Groups: groups, Sections: map[string]string{"pki": caPath,
+			"pgbackrest": section}}
 	}
 	c := roletest.Cluster{
 		Name: "orders",
@@ -45,7 +46,7 @@ func inventory(t *testing.T, section string) roletest.Cluster {
 	return c
 }
 
-func machine() *fake.Host {
+func newMachine() *fake.Host {
 	h := fake.New()
 	h.Put("/etc/passwd", "root:x:0:0:root:/root:/bin/bash\npostgres:x:100:100::/var/lib/postgresql:/bin/bash\n")
 	h.Put("/etc/group", "root:x:0:\npostgres:x:100:\n")
@@ -69,7 +70,7 @@ func TestApply(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { // the certificates' dates are in the golden file
-				c, h := inventory(t, x.section), machine()
+				c, h := newInventory(t, x.section), newMachine()
 				steps, err := c.Apply(t, x.host, "pgbackrest", h, false)
 				if err != nil {
 					t.Fatalf("%v\n%s", err, steps)
@@ -83,10 +84,9 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// A host without any part in the backups is left alone, and so is a cluster without a place for
-// them.
+// The role skips a host that takes no part in the backups, and a cluster without a repository.
 func TestWanted(t *testing.T) {
-	c := inventory(t, password)
+	c := newInventory(t, password)
 	c.Hosts = append(c.Hosts, roletest.Host{Name: "lb1", Address: "10.0.0.21", Groups: []string{"balancers"}})
 	for host, want := range map[string]bool{"db1": true, "backup1": true, "lb1": false} {
 		view, _ := c.View(t, host, "pgbackrest")
@@ -107,16 +107,19 @@ func TestValidate(t *testing.T) {
 		{"encrypt: false", "db1", ""},
 		{password + "\nkeep_days: 0", "backup1", "keep_days: 0 would keep no backup"},
 		{password + "\nfolder: /etc/backups", "backup1", "folder: "},
-		{password + "\nqueue_max_mb: 3", "db1", "queue_max_mb: 3 is too little"},
+		{password + "\nqueue_max_mb: 3", "db1", "queue_max_mb: 3 is too small"},
 		{password + "\nschedule: {full: \"0 1 * * 0; rm\"}", "backup1", "schedule.full: "},
-		{password + "\ns3: {bucket: A, endpoint: \"https://s3\", region: eu}", "db1", "s3.bucket: \"A\" is not the name of a bucket\ns3.endpoint: \"https://s3\" is not a host's name"},
-		{s3("endpoint: s3.example.com, region: eu"), "db1", "s3.bucket: \"\" is not the name of a bucket\ns3.key: key and key_secret are both needed"},
+		{password + "\ns3: {bucket: A, endpoint: \"https://s3\", region: eu}", "db1",
+			"s3.bucket: \"A\" is not a valid bucket name\ns3.endpoint: \"https://s3\" is not a host name"},
+		{s3("endpoint: s3.example.com, region: eu"), "db1", "s3.bucket: \"\" is not a valid bucket name\ns3.key: key and " +
+			"key_secret are both required"},
 		{s3("bucket: orders, region: eu"), "db1", "s3.endpoint: is missing"},
-		{s3("bucket: orders, endpoint: \"http://minio:9000\", region: eu"), "db1", "s3.endpoint: \"http://minio:9000\" is without TLS"},
+		{s3("bucket: orders, endpoint: \"http://minio:9000\", region: eu"), "db1",
+			"s3.endpoint: \"http://minio:9000\" does not use TLS"},
 		{s3("bucket: orders, endpoint: \"10.0.0.9:9000\", region: eu, key: k, key_secret: s"), "db1", "s3.style: must be path"},
 		{s3("bucket: orders, endpoint: \"10.0.0.9:9000\", region: eu, key: k, key_secret: s, style: path"), "db1", ""},
 	} {
-		problems := strings.Join(inventory(t, x.section).Validate(t, x.host, "pgbackrest").Lines(), "\n")
+		problems := strings.Join(newInventory(t, x.section).Validate(t, x.host, "pgbackrest").Lines(), "\n")
 		for line := range strings.SplitSeq(x.want, "\n") {
 			if !strings.Contains(problems, line) || x.want == "" && problems != "" {
 				t.Errorf("%s on %s: %s\nwant %s", x.section, x.host, problems, x.want)
@@ -127,12 +130,13 @@ func TestValidate(t *testing.T) {
 
 func s3(section string) string { return password + "\ns3: {" + section + "}" }
 
-// A bucket that only some hosts know would keep all WAL on the others' disks.
+// If only some hosts have a bucket configured, WAL would pile up on their disks.
 func TestAnotherBucketIsRefused(t *testing.T) {
-	c := inventory(t, password)
+	c := newInventory(t, password)
 	c.Hosts[0].Sections["pgbackrest"] = s3("bucket: orders, endpoint: s3.example.com, region: eu, key: k, key_secret: s")
 	for _, host := range []string{"db1", "backup1"} {
-		if problems := c.Validate(t, host, "pgbackrest").Lines(); len(problems) != 1 || !strings.Contains(problems[0], "so write it below all") {
+		if problems := c.Validate(t, host, "pgbackrest").Lines(); len(problems) != 1 ||
+			!strings.Contains(problems[0], "so set it in the group all") {
 			t.Errorf("%s: %v", host, problems)
 		}
 	}
@@ -140,25 +144,26 @@ func TestAnotherBucketIsRefused(t *testing.T) {
 
 // PostgreSQL can archive in one way only.
 func TestAnotherArchiveIsRefused(t *testing.T) {
-	c := inventory(t, password)
+	c := newInventory(t, password)
 	c.Hosts[0].Sections["postgres"] = "parameters: {archive_command: cp %p /backup}"
 	if problems := c.Validate(t, "db1", "pgbackrest").Lines(); len(problems) != 1 || !strings.Contains(problems[0], "postgres.parameters has archive_command") {
 		t.Errorf("%v", problems)
 	}
 }
 
-// A configuration of somebody else's may be what his backups depend on.
+// Someone's backups may depend on a configuration that pgrun did not write.
 func TestForeignConfigurationStays(t *testing.T) {
-	c, h := inventory(t, password), machine()
+	c, h := newInventory(t, password), newMachine()
 	h.Put("/etc/pgbackrest/pgbackrest.conf", "[global]\nrepo1-path=/backup\n")
-	if _, err := c.Apply(t, "db1", "pgbackrest", h, false); !runner.IsRefused(err) || !strings.Contains(err.Error(), "written by somebody else") {
+	if _, err := c.Apply(t, "db1", "pgbackrest", h, false); !runner.IsRefused(err) ||
+		!strings.Contains(err.Error(), "not written by pgrun") {
 		t.Errorf("%v", err)
 	}
 }
 
-// A folder that holds somebody else's files does not become a repository.
-func TestForeignFolderStays(t *testing.T) {
-	c, h := inventory(t, password+"\nfolder: /srv/files"), machine()
+// A directory that holds another user's files does not become a repository.
+func TestForeignDirStays(t *testing.T) {
+	c, h := newInventory(t, password+"\nfolder: /srv/files"), newMachine()
 	h.PutDir("/srv/files", modules.Attributes{Owner: "alice", Group: "alice", Mode: 0o755})
 	h.Put("/srv/files/thesis.txt", "")
 	if _, err := c.Apply(t, "backup1", "pgbackrest", h, false); !runner.IsRefused(err) || !strings.Contains(err.Error(), "belongs to alice") {
@@ -166,9 +171,9 @@ func TestForeignFolderStays(t *testing.T) {
 	}
 }
 
-// A repository's files and metrics have its name.
+// A repository's files and metrics are named after it.
 func TestBackupHostNamedS3(t *testing.T) {
-	c := inventory(t, password+"\ns3: {bucket: orders, endpoint: s3.example.com, region: eu, key: k, key_secret: s}")
+	c := newInventory(t, password+"\ns3: {bucket: orders, endpoint: s3.example.com, region: eu, key: k, key_secret: s}")
 	c.Hosts = append(c.Hosts, roletest.Host{Name: "s3", Address: "10.0.0.31", Groups: []string{"backup"}, Sections: c.Hosts[0].Sections})
 	for _, host := range []string{"db1", "s3"} {
 		if problems := c.Validate(t, host, "pgbackrest").Lines(); len(problems) != 1 || !strings.Contains(problems[0], "give the host another name") {

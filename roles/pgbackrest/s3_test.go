@@ -20,9 +20,9 @@ func TestValidateS3(t *testing.T) {
 		"bucket: abc, key_type: shared, key: k, key_secret: s": "",
 		"bucket: abc, key_type: shared":                        "write key_type: auto instead",
 		"bucket: abc, key_type: auto, key_secret: s":           "s3.key_type: is auto",
-		"bucket: abc, key_type: iam":                           `s3.key_type: "iam" is not a type of key`,
+		"bucket: abc, key_type: iam":                           `s3.key_type: "iam" is not a key type`,
 	} {
-		c := inventory(t, s3("endpoint: s3.example.com, region: eu, "+section))
+		c := newInventory(t, s3("endpoint: s3.example.com, region: eu, "+section))
 		got := strings.Join(c.Validate(t, "db1", "pgbackrest").Lines(), "\n")
 		if !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("%s: %q, want %q", section, got, want)
@@ -39,8 +39,8 @@ func TestBucketWithADot(t *testing.T) {
 		{"", "2.45-1", true}, {"", "2.57.0-1", true}, {"", "2.58.0-1", false},
 		{"2.55.1-1", "2.60.0-1", true}, {"2.60.0-1", "2.60.0-1", false},
 	} {
-		c := inventory(t, s3("bucket: a.b.c, endpoint: s3.example.com, region: eu, key: k, key_secret: s, style: path"))
-		h := machine()
+		c := newInventory(t, s3("bucket: a.b.c, endpoint: s3.example.com, region: eu, key: k, key_secret: s, style: path"))
+		h := newMachine()
 		files := map[string]string{"/var/lib/dpkg/info/pgbackrest.md5sums": "pgbackrest"}
 		if x.installed != "" {
 			h.Install(fake.Package{Name: "pgbackrest", Version: x.installed, Files: files})
@@ -62,7 +62,7 @@ func TestBucketWithADot(t *testing.T) {
 }
 
 func TestInstanceRole(t *testing.T) {
-	c, h := inventory(t, s3("bucket: orders, endpoint: s3.example.com, region: eu, key_type: auto")), machine()
+	c, h := newInventory(t, s3("bucket: orders, endpoint: s3.example.com, region: eu, key_type: auto")), newMachine()
 	if steps, err := c.Apply(t, "db1", "pgbackrest", h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// A run for another cluster leaves a backup host alone, also where both clusters have one name.
+// A run for another cluster leaves a backup host alone, even if both clusters have the same name.
 func TestBackupHostOfAnotherCluster(t *testing.T) {
-	own, h := inventory(t, password), machine()
-	renamed, twin := own, inventory(t, password) // which has an authority of its own
+	own, h := newInventory(t, password), newMachine()
+	renamed, twin := own, newInventory(t, password) // twin has its own CA
 	renamed.Name = "stock"
 	check := func(c roletest.Cluster) error {
 		target, _ := c.Target(t, "backup1", "pgbackrest", h, false)

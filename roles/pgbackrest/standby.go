@@ -18,49 +18,50 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Each of two sides has its own repositories, and fills them while it takes writes. The standby reads the archive of
-// the other side where streaming does not bring it the WAL.
+// With two regions, each cluster has its own repositories and writes to them while it is the primary. The standby
+// cluster reads the other cluster's archive when streaming does not deliver the WAL.
 
-// place is where a bucket is. It has no secret.
-type place struct{ Bucket, Endpoint, Region, Folder, Style string }
+// bucketLocation locates a bucket. It contains no secrets.
+type bucketLocation struct{ Bucket, Endpoint, Region, Folder, Style string }
 
-func (s *S3) place() *place {
+func (s *S3) toLocation() *bucketLocation {
 	if s == nil {
 		return nil
 	}
-	return &place{s.Bucket, s.Endpoint, s.Region, s.Folder, s.Style}
+	return &bucketLocation{s.Bucket, s.Endpoint, s.Region, s.Folder, s.Style}
 }
 
-// sourceArchive returns the configuration by which a database host reads the other side's archive, and the
-// repositories in it. It reads a bucket with its own key and cipher_pass.
+// sourceArchive returns the configuration that a database host uses to read the partner cluster's archive, and the
+// repositories in it. For a bucket, the host uses its own key and cipher_pass.
 func (r *Role) sourceArchive(v *runner.View) (config string, list []archive.Repository) {
-	side, f := v.Partner(), &file{}
-	members := side.Group("postgres")
+	partner, f := v.Partner(), &configFile{}
+	members := partner.Group("postgres")
 	if len(members) == 0 || !v.Host.In("postgres") {
 		return "", nil
 	}
-	f.WriteString(written)
-	r.global(f, v, size{processes: 1}, lockDir)
-	for _, host := range side.Group(group) {
-		if p := (repository{number: len(list) + 1, host: host}); r.answers(v) {
-			f.set(p.key("host"), host.Address)
-			r.tlsBy(f, v, p.key("host"), told(host).Answers, pki.FolderOf(v).Sides())
-			list = append(list, r.forVerbs(p))
+	f.WriteString(fileHeader)
+	r.writeGlobal(f, v, sizing{processes: 1}, lockDir)
+	for _, host := range partner.Group(group) {
+		if p := (repository{number: len(list) + 1, host: host}); r.runsTLSServer(v) {
+			f.setOption(p.optionKey("host"), host.Address)
+			r.writeTLSWithCA(f, v, p.optionKey("host"), hostInfoOf(host).Answers, pki.FolderOf(v).Sides())
+			list = append(list, r.helperRepo(p))
 		}
 	}
-	if at := told(members[0]).Bucket; at != nil && r.S3 != nil {
+	if at := hostInfoOf(members[0]).Bucket; at != nil && r.S3 != nil {
 		s3, there, p := *r.S3, *r, repository{number: len(list) + 1, s3: true}
 		s3.Bucket, s3.Endpoint, s3.Region, s3.Folder, s3.Style = at.Bucket, at.Endpoint, at.Region, at.Folder, at.Style
 		there.S3 = &s3
-		there.describe(f, v, p)
-		list = append(list, there.forVerbs(p))
+		there.writeRepo(f, v, p)
+		list = append(list, there.helperRepo(p))
 	}
-	f.section(side.Name)
-	f.set("pg1-path", told(v.Host).Data)
+	f.startSection(partner.Name)
+	f.setOption("pg1-path", hostInfoOf(v.Host).Data)
 	return f.String(), list
 }
 
-// sourceFiles has that configuration. One of a former partner goes: it has the password of the backups.
+// sourceFiles returns the file with that configuration. A former partner's file is removed, because it contains the
+// backup password.
 func (r *Role) sourceFiles(ctx context.Context, t *runner.Target) []modules.Module {
 	text, _ := r.sourceArchive(t.View)
 	if there, _ := modules.Lookup(ctx, t, archive.SourceConfig); text == "" && there == nil || t.Host.Guest() {
@@ -71,16 +72,16 @@ func (r *Role) sourceFiles(ctx context.Context, t *runner.Target) []modules.Modu
 	return []modules.Module{file}
 }
 
-// clientAuthority returns the file by which this host's service knows its clients.
-func clientAuthority(v *runner.View) string {
+// clientCAPath returns the CA file that this host's service uses to verify clients.
+func clientCAPath(v *runner.View) string {
 	if v.Host.In(group) && v.Partner().Name != "" {
 		return pki.FolderOf(v).Sides()
 	}
 	return pki.FolderOf(v).Authority()
 }
 
-// onPrimary is the line that keeps a unit from running while the cluster is a standby.
-func onPrimary(v *runner.View) string {
+// primaryCondition returns the unit file line that skips a service while the cluster is a standby cluster.
+func primaryCondition(v *runner.View) string {
 	if !cluster.Replicates(v) {
 		return ""
 	}
@@ -88,13 +89,14 @@ func onPrimary(v *runner.View) string {
 	return "ExecCondition=" + program.Line(region.Primary(), args...) + "\n"
 }
 
-// standsBy reports whether the cluster is a standby, or may be one. With --local, its members may not answer yet.
-func standsBy(ctx context.Context, t *runner.Target) (is bool, err error) {
+// mayBeStandby reports whether the cluster is, or may be, a standby cluster. With --local, its members may not respond
+// yet.
+func mayBeStandby(ctx context.Context, t *runner.Target) (is bool, err error) {
 	if !cluster.Replicates(t.View) {
 		return false, nil
 	}
 	if members := t.Group("postgres"); len(t.Unreached(members)) == len(members) && rest.OwnSide(ctx, t, t.View) == nil {
-		t.Skip(ctx, "backups", "no member answers, so whether this side takes writes is not known")
+		t.Skip(ctx, "backups", "no member responds, so it is unknown whether this cluster is the primary")
 		return true, nil
 	}
 	known := func(ctx context.Context, r modules.Reader) (string, error) {
@@ -103,19 +105,20 @@ func standsBy(ctx context.Context, t *runner.Target) (is bool, err error) {
 		if is = all.Standby(); is || writes || t.Check {
 			return "", nil
 		}
-		return "no member leads yet", nil
+		return "there is no leader yet", nil
 	}
 	if err := t.Ensure(ctx, modules.Until{Name: "the cluster is a primary or a standby", Met: known}); err != nil {
 		return false, err
 	}
 	if is {
-		t.Skip(ctx, "backups", "this is a standby cluster, and the side that takes writes has them")
+		t.Skip(ctx, "backups", "this is a standby cluster, and the primary cluster takes them")
 	}
 	return is, nil
 }
 
-// sincePromotion takes a backup after a change of region: the archive lacks the WAL of the time as a standby.
-func (r *Role) sincePromotion(ctx context.Context, t *runner.Target) error {
+// backUpAfterPromotion takes a backup after a region switch, because the archive lacks the WAL from the time as a
+// standby cluster.
+func (r *Role) backUpAfterPromotion(ctx context.Context, t *runner.Target) error {
 	writer, _ := rest.OwnSide(ctx, t, t.View).Writer()
 	promoted := writer.Side.Own.Promoted
 	if promoted == 0 {
@@ -125,17 +128,18 @@ func (r *Role) sincePromotion(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	for _, p := range r.filled(t.View) {
+	for _, p := range r.backupTargets(t.View) {
 		if last, there := has.Last(p.number); there && last.End().Before(time.Unix(promoted, 0)) &&
 			!has.Status.Lock.Backup.Held {
-			return r.take(ctx, t, "full", false)
+			return r.takeBackup(ctx, t, "full", false)
 		}
 	}
 	return nil
 }
 
-// upgradedElsewhere returns the change for a repository of a side that was the standby during a major upgrade.
-func upgradedElsewhere(t *runner.Target, has repo.Stanza, p repository, members rest.Snapshot) *modules.Change {
+// standbyStanzaUpgrade returns the stanza-upgrade that a repository needs if its cluster was the standby cluster during
+// a major upgrade.
+func standbyStanzaUpgrade(t *runner.Target, has repo.Stanza, p repository, members rest.Snapshot) *modules.Change {
 	last, there := has.Last(p.number)
 	if t.Partner().Name == "" || !there || last.Database.Repository != p.number {
 		return nil
@@ -143,25 +147,25 @@ func upgradedElsewhere(t *runner.Target, has repo.Stanza, p repository, members 
 	for _, n := range members.Nodes {
 		if n.TakesWrites() && n.System != has.Current(p.number) && n.ServerVersion/10000 > has.Major(last) {
 			apply := func(ctx context.Context, h modules.Host) error {
-				return whenReady(ctx, h, t, 2*time.Minute, "stanza-upgrade")
+				return runWhenReady(ctx, h, t, 2*time.Minute, "stanza-upgrade")
 			}
-			return &modules.Change{Summary: fmt.Sprintf("is of PostgreSQL %d", has.Major(last)), Apply: apply,
+			return &modules.Change{Summary: fmt.Sprintf("is still for PostgreSQL %d", has.Major(last)), Apply: apply,
 				Deadline: t.Patience + 2*time.Minute}
 		}
 	}
 	return nil
 }
 
-// afterFailover is the action archive, on the side that has taken over.
-func (r *Role) afterFailover(ctx context.Context, t *runner.Target) error {
+// archiveAfterFailover runs the archive action on the cluster that has taken over.
+func (r *Role) archiveAfterFailover(ctx context.Context, t *runner.Target) error {
 	if t.Check || regions.SiteTakesOver(t.View) || t.Given["to"] != t.Cluster {
 		return nil
 	}
-	return withLocales(r.archive)(ctx, t)
+	return withLocales(r.ensureArchive)(ctx, t)
 }
 
-// unlessStandby has an action refuse a standby cluster.
-func unlessStandby(do act) act {
+// unlessStandby wraps an action so that it refuses a standby cluster.
+func unlessStandby(do actionFunc) actionFunc {
 	return func(ctx context.Context, t *runner.Target) error {
 		if err := rest.RefuseStandby(ctx, t.Observer); err != nil {
 			return err
@@ -170,10 +174,10 @@ func unlessStandby(do act) act {
 	}
 }
 
-// onlyPrimary has an action leave a standby cluster out.
-func onlyPrimary(do act) act {
+// onlyPrimary wraps an action so that it skips a standby cluster.
+func onlyPrimary(do actionFunc) actionFunc {
 	return func(ctx context.Context, t *runner.Target) error {
-		if standby, err := standsBy(ctx, t); standby {
+		if standby, err := mayBeStandby(ctx, t); standby {
 			return nil
 		} else if err != nil {
 			return err

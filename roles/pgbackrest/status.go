@@ -7,34 +7,34 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func (r *Role) status(ctx context.Context, o *runner.Observer) (runner.Status, error) {
-	return r.observed(o.View).Show(ctx, o, r.service(o.View))
+func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+	return r.statusHost(o.View).Show(ctx, o, r.serviceSpec(o.View))
 }
 
-// observed returns what the status has to know of a host.
-func (r *Role) observed(v *runner.View) status.Host {
+// statusHost describes this host to the status package.
+func (r *Role) statusHost(v *runner.View) status.Host {
 	l := layoutOf(v)
 	described := func(repositories []repository) (list []status.Repository) {
 		for _, p := range repositories {
-			gone := func(ctx context.Context, o *runner.Observer) error { return r.refuseGone(ctx, o, p, o.Host.Name) }
+			gone := func(ctx context.Context, o *runner.Observer) error { return r.refuseVanished(ctx, o, p, o.Host.Name) }
 			list = append(list, status.Repository{Number: p.number, Title: p.String(), RefuseGone: gone})
 		}
 		return list
 	}
 	h := status.Host{
-		Served: r.answers(v), Repositories: described(r.repositories(v)), Filled: described(r.filled(v)),
-		Calendars: r.Schedule.backups(), Report: r.reportPath(), Dropped: droppedFile(v), Copy: r.copyOn(v),
+		Served: r.runsTLSServer(v), Repositories: described(r.allRepos(v)), Filled: described(r.backupTargets(v)),
+		Calendars: r.Schedule.backupCalendars(), Report: r.reportPath(), Dropped: droppedFile(v), Copy: r.copyOn(v),
 	}
-	for _, t := range r.timers(v) {
+	for _, t := range r.backupTimers(v) {
 		if t.calendar != "" {
 			h.Timers = append(h.Timers, t.name)
 		}
 	}
-	for _, kind := range kinds() {
+	for _, kind := range backupTypes() {
 		h.Units = append(h.Units, status.Unit{Kind: kind, Name: l.backupUnit(kind)})
 	}
 	if v.Host.In(group) && r.Schedule.Trial != "" {
-		h.Trial = l.trial()
+		h.Trial = l.restoreTestName()
 	}
 	return h
 }

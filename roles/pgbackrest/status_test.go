@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// A backup is too old when the schedule has had a later one.
+// A backup is too old once a later one should have been taken.
 func TestOldBackups(t *testing.T) {
 	const daily, weekly = 24 * time.Hour, 7 * 24 * time.Hour
 	for _, x := range []struct {
@@ -28,7 +28,7 @@ func TestOldBackups(t *testing.T) {
 		{"{diff: ''}", weekly, 171 * time.Hour, true},
 		{"{full: '', diff: ''}", weekly, 1000 * time.Hour, false}, // taken by hand
 	} {
-		c, h := inventory(t, password+"\nschedule: "+x.schedule), machine()
+		c, h := newInventory(t, password+"\nschedule: "+x.schedule), newMachine()
 		h.SetUnit(modules.Unit{Name: "pgbackrest.service", LoadState: "loaded", ActiveState: "active", UnitFileState: "enabled"})
 		first := time.Date(2024, 1, 1, 1, 0, 0, 0, time.UTC)
 		h.Say(fmt.Sprintf("Normalized form: x\n    Next elapse: %s\n       Iter. #2: %s\n", first.Format("Mon 2006-01-02 15:04:05 MST"), first.Add(x.every).Format("Mon 2006-01-02 15:04:05 MST")), "systemd-analyze", "calendar")
@@ -42,13 +42,14 @@ func TestOldBackups(t *testing.T) {
 }
 
 // The newest backup is of use only if it can be restored.
-func TestStatusOfTheTrial(t *testing.T) {
+func TestStatusOfRestoreTest(t *testing.T) {
 	for _, x := range []struct{ report, state, fact, fault string }{
 		{"", "inactive", "{last trial none}", "<nil>"},
 		{`{"label":"20261221-010003F","ended":1797814820}`, "inactive", "{last trial 2026-12-21 01:00Z}", "<nil>"},
-		{`{"label":"20261221-010003F","ended":1797814820}`, "failed", "{last trial 2026-12-21 01:00Z}", "the last trial of a backup has failed, so it may be of no use: see `journalctl -u pgrun-backup-trial` on backup1"},
+		{`{"label":"20261221-010003F","ended":1797814820}`, "failed", "{last trial 2026-12-21 01:00Z}",
+			"the last restore test failed, so the backup may be unusable: see `journalctl -u pgrun-backup-trial` on backup1"},
 	} {
-		c, h := inventory(t, password+"\nschedule: {full: '', diff: ''}"), machine()
+		c, h := newInventory(t, password+"\nschedule: {full: '', diff: ''}"), newMachine()
 		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
 		h.SetUnit(modules.Unit{Name: "pgrun-backup-trial.service", ActiveState: x.state})
 		h.Say(full, "pgbackrest", "info")
@@ -64,7 +65,8 @@ func TestStatusOfTheTrial(t *testing.T) {
 
 // Where no other host connects to pgBackRest, it has no service that could be down.
 func TestStatusWithoutService(t *testing.T) {
-	c, h := inventory(t, s3("bucket: orders, endpoint: s3.example.com, region: eu, key: k, key_secret: s")+"\nschedule: {full: '', diff: ''}"), machine()
+	c, h := newInventory(t, s3("bucket: orders, endpoint: s3.example.com, region: eu, key: k, key_secret: s")+
+		"\nschedule: {full: '', diff: ''}"), newMachine()
 	c.Hosts = c.Hosts[:1]
 	h.Install(fake.Package{Name: "pgbackrest", Version: "2.55.1-1"})
 	h.Say(full, "pgbackrest", "info")
@@ -77,7 +79,7 @@ func TestStatusWithoutService(t *testing.T) {
 
 // A host with another version could not archive.
 func TestStatusComparesVersions(t *testing.T) {
-	if !inventory(t, password).Action(t, "db1", "pgbackrest", "status").SameVersion {
+	if !newInventory(t, password).Action(t, "db1", "pgbackrest", "status").SameVersion {
 		t.Error("different versions would only be a column")
 	}
 }
@@ -85,7 +87,7 @@ func TestStatusComparesVersions(t *testing.T) {
 // A failed backup is a fault until a later one has succeeded, of whichever kind.
 func TestStatusOfAFailedBackup(t *testing.T) {
 	for began, want := range map[int64]bool{1797814820 + 60: true, 1797814820 - 60: false} {
-		c, h := inventory(t, password+"\nschedule: {full: '', diff: ''}"), machine()
+		c, h := newInventory(t, password+"\nschedule: {full: '', diff: ''}"), newMachine()
 		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
 		h.SetUnit(modules.Unit{Name: "pgrun-backup@diff.service", ActiveState: "failed", Started: time.Unix(began, 0)})
 		h.Say(full, "pgbackrest", "info")
@@ -98,20 +100,20 @@ func TestStatusOfAFailedBackup(t *testing.T) {
 
 // A repository whose disk is not mounted is not a new one.
 func TestStatusOfARepositoryThatIsGone(t *testing.T) {
-	c, h := inventory(t, password+"\nschedule: {full: '', diff: ''}"), machine()
+	c, h := newInventory(t, password+"\nschedule: {full: '', diff: ''}"), newMachine()
 	h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
 	h.Put("/etc/pgbackrest/repository-backup1", "/var/lib/pgbackrest\n")
 	h.Say(`[{"repo": [{"key": 1, "status": {"code": 1}}]}]`, "pgbackrest", "info")
 	_, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-	if !strings.Contains(fmt.Sprint(err), "whether its disk is mounted") {
+	if !strings.Contains(fmt.Sprint(err), "check that its disk is mounted") {
 		t.Error(err)
 	}
 }
 
-// A repository that is slow costs its time once. The next status asks again.
-func TestStatusAsksOnce(t *testing.T) {
+// A slow repository is queried only once per status. The next status queries it again.
+func TestStatusQueriesOnce(t *testing.T) {
 	for text, repositories := range map[string]int32{"repo1-path=/a\n": 1, "repo1-path=/a\nrepo2-type=s3\n": 2} {
-		c, h := inventory(t, password+"\nschedule: {full: '', diff: ''}"), machine()
+		c, h := newInventory(t, password+"\nschedule: {full: '', diff: ''}"), newMachine()
 		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
 		h.SetUnit(modules.Unit{Name: "pgrun-backup@diff.service", ActiveState: "failed"})
 		h.Put(configuration, text)
@@ -132,7 +134,7 @@ func TestStatusAsksOnce(t *testing.T) {
 	}
 }
 
-// Without a monitor host, the status tells of dropped WAL until there is a later backup.
+// Without a monitor host, the status reports dropped WAL until there is a later backup.
 func TestStatusOfDroppedWAL(t *testing.T) {
 	const before, after = "1797814819", "1797814821" // the end of the backup
 	for _, x := range []struct {
@@ -145,7 +147,7 @@ func TestStatusOfDroppedWAL(t *testing.T) {
 		{"before the backup", before, full, false, false},
 		{"an alert says it", after, full, true, false},
 	} {
-		c, h := inventory(t, password), machine()
+		c, h := newInventory(t, password), newMachine()
 		if x.monitored {
 			c.Hosts = append(c.Hosts, roletest.Host{Name: "mon1", Address: "10.0.0.41", Groups: []string{"monitor"}})
 		}
@@ -155,33 +157,34 @@ func TestStatusOfDroppedWAL(t *testing.T) {
 			h.Put("/etc/pgbackrest/dropped", "# HELP\n# TYPE\npgrun_wal_dropped_timestamp_seconds "+x.noted+"\n")
 		}
 		s, err := c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "db1", "pgbackrest", h))
-		told := strings.Contains(strings.Join(s.Faults, "\n"), "no later backup in the repository on backup1")
-		if err != nil || told != x.told {
+		reported := strings.Contains(strings.Join(s.Faults, "\n"), "no later backup in the repository on backup1")
+		if err != nil || reported != x.told {
 			t.Errorf("%s: %v, %s, want it told: %t", x.name, err, s.Faults, x.told)
 		}
 	}
 }
 
-// A repository that does not answer may have a later backup. It is told once: a host that takes the
-// backups says it anyway.
+// An unreachable repository may have a later backup. It is reported only once, since a host that takes backups reports
+// it anyway.
 func TestStatusOfDroppedWALWithoutAnswer(t *testing.T) {
-	const unseen = "whether the repository on backup1 has a later backup cannot be seen: the repository cannot " +
+	const unseen = "cannot check whether the repository on backup1 has a later backup: the repository cannot " +
 		"be read: timeout"
 	for section, want := range map[string]string{password: unseen, password + storage: ""} {
-		c, h := inventory(t, section), machine()
+		c, h := newInventory(t, section), newMachine()
 		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
 		h.Say(noAnswer(), "pgbackrest", "info")
 		h.Put("/etc/pgbackrest/dropped", "# HELP\n# TYPE\npgrun_wal_dropped_timestamp_seconds 1797814821\n")
 		s, err := c.Action(t, "db1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "db1", "pgbackrest", h))
-		told := strings.Join(s.Faults, "\n")
-		if (told == "") != (want == "") || !strings.Contains(told, want) || strings.Contains(told, "no later backup") ||
+		reported := strings.Join(s.Faults, "\n")
+		if (reported == "") != (want == "") || !strings.Contains(reported, want) ||
+			strings.Contains(reported, "no later backup") ||
 			(err != nil) != (want == "") {
-			t.Errorf("%s: %q, %v", section, told, err)
+			t.Errorf("%s: %q, %v", section, reported, err)
 		}
 	}
 }
 
-// The status said that all is well, with the timers stopped and the only backup deleted.
+// The status used to report healthy with the timers stopped and the only backup deleted.
 func TestStatusOfNeglectedBackups(t *testing.T) {
 	for _, x := range []struct{ timer, folders, reference, want string }{
 		{"active", "20261221-010003F\nbackup.info\n", "null", "[]"},
@@ -189,7 +192,7 @@ func TestStatusOfNeglectedBackups(t *testing.T) {
 		{"active", "backup.info\n", "null", "[the files of the backup 20261221-010003F are gone"},
 		{"active", "20261221-010003F\n", `["20261214-010003F"]`, "[the files of the backup 20261214-010003F are gone"},
 	} {
-		c, h := inventory(t, password+"\nschedule: {full: '', diff: ''}"), machine()
+		c, h := newInventory(t, password+"\nschedule: {full: '', diff: ''}"), newMachine()
 		h.SetUnit(modules.Unit{Name: "pgbackrest.service", ActiveState: "active", UnitFileState: "enabled"})
 		h.SetUnit(modules.Unit{Name: "pgrun-backup-trial.timer", ActiveState: x.timer})
 		h.Say(strings.Replace(full, `"label":`, `"reference":`+x.reference+`,"label":`, 1), "pgbackrest", "info")

@@ -18,7 +18,7 @@ func TestStrayTimeline(t *testing.T) {
 		{"another server's", "2", "000000030000000000000009", true},
 		{"of the former major version", "1", "", false},
 	} {
-		c, _, h := restoring(t, "")
+		c, _, h := restoreFixture(t, "")
 		for _, host := range c.Hosts {
 			host.Sections["pgbackrest"] = password + "\nschedule: {full: '', diff: '', trial: ''}" // no backup is too old
 		}
@@ -40,7 +40,9 @@ func TestStrayTimeline(t *testing.T) {
 		}
 		h.Say(has, "pgbackrest", "info")
 		s, err := c.Action(t, "backup1", "pgbackrest", "status").Show(t.Context(), c.Observer(t, "backup1", "pgbackrest", h))
-		if told := strings.Contains(strings.Join(s.Faults, ""), "the archive has timeline 3, and db1 leads on 2"); err != nil || told != x.stray || len(s.Faults) > 0 != x.stray {
+		if reported := strings.Contains(strings.Join(s.Faults, ""),
+			"the archive has timeline 3, but the leader db1 is on timeline 2"); err != nil || reported != x.stray ||
+			len(s.Faults) > 0 != x.stray {
 			t.Errorf("%s: %q, %v", x.name, s.Faults, err)
 		}
 	}
@@ -48,7 +50,7 @@ func TestStrayTimeline(t *testing.T) {
 
 // After all database hosts were replaced, the newest timeline of the archive is the only copy of the last commits.
 func TestTimelineOfTheLostClusterIsNotStray(t *testing.T) {
-	c, _, h := restoring(t, "")
+	c, _, h := restoreFixture(t, "")
 	for _, host := range c.Hosts {
 		host.Sections["pgbackrest"] = password + "\nschedule: {full: '', diff: '', trial: ''}" // no backup is too old
 	}

@@ -20,8 +20,8 @@ import (
 // servedHost matches a database host in the configuration of a backup host.
 var servedHost = regexp.MustCompile(`(?m)^pg\d+-host=(.+)\n(?:pg\d+-host-type=.*\n)?pg\d+-host-port=(\d+)$`)
 
-// refuseTakeover refuses to give a backup host to other database hosts while those that it serves still run.
-// If the inventory has one of those, it is their cluster's, and hosts are only being replaced.
+// refuseTakeover refuses to assign a backup host to new database hosts while its current ones are still running. If the
+// inventory has one of the current hosts, this is the same cluster and hosts are only being replaced.
 func refuseTakeover(ctx context.Context, t *runner.Target) error {
 	config := layoutOf(t.View).Config()
 	text, err := t.ReadFile(ctx, config, modules.MaxFile)
@@ -33,7 +33,8 @@ func refuseTakeover(ctx context.Context, t *runner.Target) error {
 	}
 	var served []netip.AddrPort
 	for _, found := range servedHost.FindAllStringSubmatch(string(text), -1) {
-		if host, err := netip.ParseAddrPort(net.JoinHostPort(found[1], found[2])); err == nil { // pgrun writes no names
+		// pgrun writes only IP addresses
+		if host, err := netip.ParseAddrPort(net.JoinHostPort(found[1], found[2])); err == nil {
 			served = append(served, host)
 		}
 	}
@@ -47,8 +48,8 @@ func refuseTakeover(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, former.Stopped(t))
 }
 
-// hasArchivedData reports whether a member of the inventory runs with the data that this host's repository archives.
-// A new host with the name of a former one is let in, so all may have been replaced without a run here.
+// hasArchivedData reports whether a member in the inventory runs on the data that this host's repository archives. A
+// new host that reuses an old host's name can connect, so all hosts may have been replaced without a run on this one.
 func hasArchivedData(ctx context.Context, t *runner.Target) bool {
 	has, err := repo.Read(ctx, t, repo.Of(t.View))
 	if err != nil {

@@ -14,10 +14,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// formerHosts is how the hosts 10.0.9.* and their archive behave.
+// formerHosts simulates the hosts 10.0.9.* and their archive.
 type formerHosts struct {
 	dial     error         // nil if their port is open
-	scope    string        // of their Patroni, "" if it does not answer
+	scope    string        // their Patroni's scope, or "" if it does not respond
 	archived time.Duration // how long ago their last WAL arrived
 	next     time.Duration // when more arrives, 0 for never
 }
@@ -46,7 +46,7 @@ func (f formerHosts) simulate(h *fake.Host) {
 	}, "pgbackrest", "repo-ls")
 }
 
-var dropped = &modules.NoAnswerError{Within: time.Second}
+var errFirewalled = &modules.NoAnswerError{Within: time.Second}
 
 func TestBackupHostOfARunningCluster(t *testing.T) {
 	for name, x := range map[string]struct {
@@ -56,23 +56,26 @@ func TestBackupHostOfARunningCluster(t *testing.T) {
 		refusal  string
 		waits    time.Duration
 	}{
-		"they answer":             {refusal: "still answer (10.0.9.11, 10.0.9.12)"},
-		"only Patroni answers":    {formerHosts: formerHosts{dial: dropped, scope: "orders"}, refusal: "still answer"},
+		"they answer":             {refusal: "still respond (10.0.9.11, 10.0.9.12)"},
+		"only Patroni answers":    {formerHosts: formerHosts{dial: errFirewalled, scope: "orders"}, refusal: "still respond"},
 		"one host is replaced":    {keepsOne: true},
 		"another cluster's hosts": {formerHosts: formerHosts{scope: "stock"}},
 		"lost a moment ago":       {formerHosts: formerHosts{dial: syscall.EHOSTUNREACH}},
 		"stopped a moment ago":    {formerHosts: formerHosts{dial: syscall.ECONNREFUSED}},
-		"silent for long":         {formerHosts: formerHosts{dial: dropped, archived: time.Hour}},
-		"silent since a moment":   {formerHosts: formerHosts{dial: dropped, archived: time.Minute}, waits: 5 * time.Minute},
-		"a clock that is ahead":   {formerHosts: formerHosts{dial: dropped, archived: -time.Hour}, waits: 6 * time.Minute},
-		"the new hosts archive":   {formerHosts: formerHosts{dial: dropped, next: time.Minute}, moved: true},
-		"both have the data":      {moved: true, refusal: "still answer"},
+		"silent for long":         {formerHosts: formerHosts{dial: errFirewalled, archived: time.Hour}},
+		"silent since a moment": {formerHosts: formerHosts{dial: errFirewalled, archived: time.Minute},
+			waits: 5 * time.Minute},
+		"a clock that is ahead": {formerHosts: formerHosts{dial: errFirewalled, archived: -time.Hour},
+			waits: 6 * time.Minute},
+		"the new hosts archive": {formerHosts: formerHosts{dial: errFirewalled, next: time.Minute}, moved: true},
+		"both have the data":    {moved: true, refusal: "still respond"},
 		"behind a firewall": {
-			formerHosts: formerHosts{dial: dropped, next: 4 * time.Minute}, refusal: "still arrives", waits: 4 * time.Minute,
+			formerHosts: formerHosts{dial: errFirewalled, next: 4 * time.Minute}, refusal: "still arrives",
+			waits: 4 * time.Minute,
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c, _, h := restoring(t, "")
+			c, _, h := restoreFixture(t, "")
 			c.Hosts[0].Address, c.Hosts[1].Address = "10.0.9.11", "10.0.9.12"
 			if steps, err := c.Apply(t, "backup1", "pgbackrest", h, false); err != nil {
 				t.Fatalf("%v\n%s", err, steps)
@@ -81,12 +84,12 @@ func TestBackupHostOfARunningCluster(t *testing.T) {
 				c.Hosts[1].Address = "10.0.0.12"
 			}
 			if h.Say(full, "pgbackrest", "info"); x.moved {
-				leads(h, time.Hour)
+				makeLeader(h, time.Hour)
 			}
 			x.simulate(h)
 			began := time.Now()
 			target, _ := c.Target(t, "backup1", "pgbackrest", h, false)
-			wantRefusal(t, name, check(t, c, "backup1", target), x.refusal)
+			wantRefusal(t, name, runCheckAction(t, c, "backup1", target), x.refusal)
 			if waited := time.Since(began); (waited - x.waits).Abs() > 10*time.Second {
 				t.Errorf("%s: waited %s, want %s", name, waited, x.waits)
 			}
@@ -101,7 +104,7 @@ func TestBackupHostOfARunningCluster(t *testing.T) {
 	}
 }
 
-// wantRefusal wants no error for "".
+// wantRefusal expects a refusal containing text, or no error if text is "".
 func wantRefusal(t *testing.T, name string, err error, text string) {
 	t.Helper()
 	if text == "" {
@@ -119,7 +122,8 @@ func wantRefusal(t *testing.T, name string, err error, text string) {
 	}
 }
 
-// newHosts has bootstrapped an empty cluster ten minutes ago, and copied a backup of the former hosts.
+// newHosts returns a host that bootstrapped an empty cluster ten minutes ago and has copied a backup of the former
+// hosts.
 func newHosts(t *testing.T, former formerHosts) *restoreHost {
 	r := newRestoreHost(t, map[string]string{"latest": "true"})
 	r.presentSystem = fmt.Sprint(time.Now().Add(-10*time.Minute).Unix() << 32)
@@ -136,7 +140,7 @@ func TestRestoreOfARunningCluster(t *testing.T) {
 		ignore, refusal string
 		waits           time.Duration
 	}{
-		"it answers":                      {refusal: "still answer (10.0.9.11)"},
+		"it answers":                      {refusal: "still respond (10.0.9.11)"},
 		"its address is another host's":   {ignore: "former-hosts"},
 		"lost before the new hosts began": {formerHosts: formerHosts{dial: gone, archived: 11 * time.Minute}},
 		"lost since then": {
@@ -149,7 +153,7 @@ func TestRestoreOfARunningCluster(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r, began := newHosts(t, x.formerHosts), time.Now()
 			r.cluster.Given["ignore"] = x.ignore
-			wantRefusal(t, name, r.run("prepare"), x.refusal)
+			wantRefusal(t, name, r.runActions("prepare"), x.refusal)
 			if waited := time.Since(began); (waited - x.waits).Abs() > 10*time.Second {
 				t.Errorf("%s: waited %s, want %s", name, waited, x.waits)
 			}
@@ -162,14 +166,14 @@ func TestRestoreOfAClusterThatComesBack(t *testing.T) {
 	for _, comesBack := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newHosts(t, formerHosts{dial: syscall.EHOSTUNREACH, archived: time.Hour, next: time.Minute})
-			if err := r.run("prepare"); err != nil {
+			if err := r.runActions("prepare"); err != nil {
 				t.Fatal(err)
 			}
 			if comesBack {
 				time.Sleep(time.Hour)
 			}
-			r.stop()
-			err := r.run("end-recovery", "restore")
+			r.stopServer()
+			err := r.runActions("end-recovery", "restore")
 			if r.isReplaced() == comesBack || comesBack && r.Content(restoredData+".copied") != "" {
 				t.Errorf("comes back: %t: %v\n%s", comesBack, err, r.Log())
 			}

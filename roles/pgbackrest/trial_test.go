@@ -7,16 +7,17 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// A report that an earlier program wrote has no age.
-func TestTrialIsReported(t *testing.T) {
+// A report written by an earlier release has no age.
+func TestRestoreTestIsReported(t *testing.T) {
 	for report, want := range map[string]string{
-		`"newest": 1797842199, "age": 45`:   "last transaction: 2026-12-21T08:36:39Z; age of the newest data: 45s; tables",
-		`"newest": 1797842199`:              "last transaction: 2026-12-21T08:36:39Z; tables",
-		`"newest": 1797842199, "behind": 1`: "last transaction: 2026-12-21T08:36:39Z (the leader could not archive its last WAL before); tables",
-		`"rows": 54, "before": 111`:         "rows: 54 (-57 since the trial before)",
-		`"newest": 0, "age": 7200`:          "last transaction: none since it was taken; age of the newest data: 2h0m0s; tables",
+		`"newest": 1797842199, "age": 45`: "last transaction: 2026-12-21T08:36:39Z; age of the newest data: 45s; tables",
+		`"newest": 1797842199`:            "last transaction: 2026-12-21T08:36:39Z; tables",
+		`"newest": 1797842199, "behind": 1`: "last transaction: 2026-12-21T08:36:39Z (the leader could not archive its " +
+			"latest WAL before the test); tables",
+		`"rows": 54, "before": 111`: "rows: 54 (-57 since the previous restore test)",
+		`"newest": 0, "age": 7200`:  "last transaction: none since it was taken; age of the newest data: 2h0m0s; tables",
 	} {
-		c, h := inventory(t, password), machine()
+		c, h := newInventory(t, password), newMachine()
 		h.SetUnit(modules.Unit{Name: "pgrun-backup-trial.service", LoadState: "loaded", ActiveState: "inactive"})
 		h.Put("/var/lib/pgbackrest/trial.json", `{"label": "20261221-083639F", "seconds": 4, `+report+`}`)
 		target, steps := c.Target(t, "backup1", "pgbackrest", h, false)

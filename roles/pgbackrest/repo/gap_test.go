@@ -13,11 +13,11 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// span of segments in the archive, from the timeline, the part of 4 GB and the numbers there.
-type has struct{ timeline, log, first, last int }
+// segmentRange is a range of archived segments: the timeline, the 4 GB block, and the first and last number in it.
+type segmentRange struct{ timeline, log, first, last int }
 
-// holding returns a host whose repository has these. Timeline 2 begins in segment 8.
-func holding(there ...has) *fake.Host {
+// hostWithSegments returns a host whose repository has these segments. Timeline 2 begins in segment 8.
+func hostWithSegments(there ...segmentRange) *fake.Host {
 	folders := map[string]string{"archive/orders/17-1": "00000002.history\n"}
 	for _, h := range there {
 		name := fmt.Sprintf("%08X%08X", h.timeline, h.log)
@@ -51,19 +51,25 @@ func TestGap(t *testing.T) {
 	for _, x := range []struct {
 		name, lsn, start string
 		timeline         int
-		there            []has
+		there            []segmentRange
 		want             string
 		until            int64
 	}{
-		{"none", "0/4000028", "000000010000000000000004", 0, []has{{1, 0, 4, 7}, {2, 0, 8, 10}}, "", -1},
-		{"of the former leader", "0/4000028", "000000010000000000000004", 0, []has{{1, 0, 4, 5}, {2, 0, 8, 10}}, "000000010000000000000006", 5},
-		{"before the backup", "0/4000028", "000000010000000000000004", 0, []has{{1, 0, 1, 2}, {1, 0, 4, 7}, {2, 0, 8, 8}}, "", -1},
-		{"the former leader went on", "0/4000028", "000000010000000000000004", 0, []has{{1, 0, 4, 12}, {2, 0, 8, 8}, {2, 0, 10, 10}}, "000000020000000000000009", 8},
-		{"of another timeline", "0/4000028", "000000010000000000000004", 1, []has{{1, 0, 4, 12}, {2, 0, 8, 8}, {2, 0, 10, 10}}, "", -1},
-		{"the next 4 GB", "0/FE000028", "0000000200000000000000FE", 0, []has{{2, 0, 254, 255}, {2, 1, 0, 0}, {2, 1, 2, 2}}, "000000020000000100000001", 0},
-		{"segments of 1 GB", "0/80000028", "000000020000000000000002", 0, []has{{2, 0, 2, 3}, {2, 1, 0, 2}}, "", -1},
-		{"segments of 64 MB", "5/28", "000000020000000500000000", 0, []has{{2, 5, 0, 63}, {2, 6, 0, 2}}, "", -1},
-		{"the former leader's backup", "0/9000028", "000000010000000000000009", 0, []has{{1, 0, 4, 12}, {2, 0, 8, 12}}, "backup a does not lead to timeline 2", -1},
+		{"none", "0/4000028", "000000010000000000000004", 0, []segmentRange{{1, 0, 4, 7}, {2, 0, 8, 10}}, "", -1},
+		{"of the former leader", "0/4000028", "000000010000000000000004", 0, []segmentRange{{1, 0, 4, 5}, {2, 0, 8, 10}},
+			"000000010000000000000006", 5},
+		{"before the backup", "0/4000028", "000000010000000000000004", 0, []segmentRange{{1, 0, 1, 2}, {1, 0, 4, 7},
+			{2, 0, 8, 8}}, "", -1},
+		{"the former leader went on", "0/4000028", "000000010000000000000004", 0, []segmentRange{{1, 0, 4, 12}, {2, 0, 8, 8},
+			{2, 0, 10, 10}}, "000000020000000000000009", 8},
+		{"of another timeline", "0/4000028", "000000010000000000000004", 1, []segmentRange{{1, 0, 4, 12}, {2, 0, 8, 8},
+			{2, 0, 10, 10}}, "", -1},
+		{"the next 4 GB", "0/FE000028", "0000000200000000000000FE", 0, []segmentRange{{2, 0, 254, 255}, {2, 1, 0, 0},
+			{2, 1, 2, 2}}, "000000020000000100000001", 0},
+		{"segments of 1 GB", "0/80000028", "000000020000000000000002", 0, []segmentRange{{2, 0, 2, 3}, {2, 1, 0, 2}}, "", -1},
+		{"segments of 64 MB", "5/28", "000000020000000500000000", 0, []segmentRange{{2, 5, 0, 63}, {2, 6, 0, 2}}, "", -1},
+		{"the former leader's backup", "0/9000028", "000000010000000000000009", 0, []segmentRange{{1, 0, 4, 12},
+			{2, 0, 8, 12}}, "backup a does not lead to timeline 2", -1},
 		{"the end", "0/4000028", "000000010000000000000004", 0, nil, "", -1},
 	} {
 		var s Stanza
@@ -73,7 +79,8 @@ func TestGap(t *testing.T) {
 		if err := json.Unmarshal([]byte(text), &s); err != nil {
 			t.Fatal(err)
 		}
-		got, until, err := s.Gap(t.Context(), holding(x.there...), Client{Stanza: "orders"}, s.Backups[0], x.timeline)
+		got, until, err := s.Gap(t.Context(), hostWithSegments(x.there...), Client{Stanza: "orders"}, s.Backups[0],
+			x.timeline)
 		if err != nil {
 			got = err.Error()
 		}
@@ -85,26 +92,26 @@ func TestGap(t *testing.T) {
 
 // PostgreSQL looks for the next timeline until there is none.
 func TestGapInTheTimelines(t *testing.T) {
-	h := holding(has{1, 0, 4, 7}, has{3, 0, 8, 9})
+	h := hostWithSegments(segmentRange{1, 0, 4, 7}, segmentRange{3, 0, 8, 9})
 	h.Say("00000003.history\n0000000100000000\n", "pgbackrest", "repo-ls")
-	s, from := known()
+	s, from := stanzaWithBackup()
 	if _, _, err := s.Gap(t.Context(), h, Client{Stanza: "orders"}, from, 0); !runner.IsRefused(err) || !strings.Contains(err.Error(), "lacks 00000002.history, but has files of timeline 3") {
 		t.Errorf("%v", err)
 	}
 }
 
-// Whoever cannot ask must not say that all is there.
+// If the repository cannot be queried, the archive must not be reported as complete.
 func TestGapUnknown(t *testing.T) {
-	h := holding()
+	h := hostWithSegments()
 	h.Fail(49, "ERROR: [049]: unable to connect", "pgbackrest", "repo-ls")
-	s, from := known()
+	s, from := stanzaWithBackup()
 	if _, _, err := s.Gap(t.Context(), h, Client{Stanza: "orders"}, from, 0); err == nil || !strings.Contains(err.Error(), "unable to connect") {
 		t.Errorf("%v", err)
 	}
 }
 
-// known is a repository with a backup of timeline 1.
-func known() (s Stanza, from Backup) {
+// stanzaWithBackup returns a repository with a backup on timeline 1.
+func stanzaWithBackup() (s Stanza, from Backup) {
 	s.Archive = append(s.Archive, struct {
 		ID       string `json:"id"`
 		Database Place  `json:"database"`
@@ -116,11 +123,11 @@ func known() (s Stanza, from Backup) {
 	return s, from
 }
 
-// The restored server would end before that timeline, give its own the same number, and then read the WAL of the other.
+// The restored server would stop before that timeline, reuse its number, and then read the other timeline's WAL.
 func TestTimelineWithoutHistory(t *testing.T) {
-	s, from := known()
+	s, from := stanzaWithBackup()
 	for last, want := range map[int]string{2: "", 3: "lacks 00000003.history, but has files of timeline 3"} {
-		h := holding(has{1, 0, 4, 7}, has{2, 0, 8, 8}, has{last, 0, 9, 10})
+		h := hostWithSegments(segmentRange{1, 0, 4, 7}, segmentRange{2, 0, 8, 8}, segmentRange{last, 0, 9, 10})
 		_, _, gap := s.Gap(t.Context(), h, Client{Stanza: "orders"}, from, 0)
 		for _, err := range []error{gap, s.RefuseLostHistory(t.Context(), h, Client{Stanza: "orders"}, from, 1)} {
 			if (err == nil) != (want == "") || err != nil && (!runner.IsRefused(err) || !strings.Contains(err.Error(), want)) {

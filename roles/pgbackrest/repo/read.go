@@ -19,27 +19,27 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Read asks pgBackRest what the repositories have. It fails if it can read none of them.
+// Read runs `pgbackrest info` for all repositories. It fails only if none of them is readable.
 //
-// Each of several is asked by itself. pgBackRest takes the encryption of the first for that of all
-// (its issue 2291), and one that hangs would hold up the others.
+// Each repository is queried separately, because pgBackRest applies the first one's encryption settings to all
+// (pgBackRest issue 2291), and one that hangs would block the others.
 func Read(ctx context.Context, r modules.Reader, c Client) (Stanza, error) {
-	numbers, err := configured(ctx, r, c)
+	numbers, err := configuredRepos(ctx, r, c)
 	if err != nil {
 		return Stanza{}, err
 	}
 	if len(numbers) < 2 {
-		s, err := ask(ctx, r, c, time.Minute)
-		return s, errors.Join(err, s.unread())
+		s, err := queryInfo(ctx, r, c, time.Minute)
+		return s, errors.Join(err, s.allUnreadableError())
 	}
 	answers := make([]chan Stanza, len(numbers))
 	for i, number := range numbers {
 		answers[i] = make(chan Stanza, 1)
 		go func() {
-			s, err := ask(ctx, r, c, 20*time.Second, fmt.Sprintf("--repo=%d", number))
+			s, err := queryInfo(ctx, r, c, 20*time.Second, fmt.Sprintf("--repo=%d", number))
 			if err != nil {
 				silent := State{Number: number}
-				silent.Status.Code, silent.Status.Message = stateUnread, err.Error()
+				silent.Status.Code, silent.Status.Message = stateUnreadable, err.Error()
 				s = Stanza{Repositories: []State{silent}}
 			}
 			answers[i] <- s
@@ -47,21 +47,21 @@ func Read(ctx context.Context, r modules.Reader, c Client) (Stanza, error) {
 	}
 	var all Stanza
 	for i, number := range numbers {
-		all.add(number, <-answers[i])
+		all.mergeRepo(number, <-answers[i])
 	}
 	slices.SortStableFunc(all.Backups, func(a, b Backup) int { return cmp.Compare(a.Timestamp.Stop, b.Timestamp.Stop) })
-	return all, errors.Join(ctx.Err(), all.unread())
+	return all, errors.Join(ctx.Err(), all.allUnreadableError())
 }
 
-var numbered = regexp.MustCompile(`(?m)^repo([0-9]+)-`)
+var repoOption = regexp.MustCompile(`(?m)^repo([0-9]+)-`)
 
-// configured returns the numbers of this host's repositories.
-func configured(ctx context.Context, r modules.Reader, c Client) (numbers []int, err error) {
+// configuredRepos returns the numbers of this host's repositories.
+func configuredRepos(ctx context.Context, r modules.Reader, c Client) (numbers []int, err error) {
 	text, err := r.ReadFile(ctx, c.Config(), 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	for _, found := range numbered.FindAllSubmatch(text, -1) {
+	for _, found := range repoOption.FindAllSubmatch(text, -1) {
 		number, _ := strconv.Atoi(string(found[1]))
 		numbers = append(numbers, number)
 	}
@@ -69,8 +69,9 @@ func configured(ctx context.Context, r modules.Reader, c Client) (numbers []int,
 	return slices.Compact(numbers), err
 }
 
-func ask(ctx context.Context, r modules.Reader, c Client, within time.Duration, options ...string) (Stanza, error) {
-	result, err := r.Query(ctx, c.Command(within, "info", append([]string{"--output=json", ioTimeout}, options...)...))
+func queryInfo(ctx context.Context, r modules.Reader, c Client, timeout time.Duration, options ...string) (Stanza,
+	error) {
+	result, err := r.Query(ctx, c.Command(timeout, "info", append([]string{"--output=json", ioTimeout}, options...)...))
 	if err != nil {
 		return Stanza{}, Explain(err)
 	}
@@ -78,17 +79,18 @@ func ask(ctx context.Context, r modules.Reader, c Client, within time.Duration, 
 	if err != nil {
 		return s, err
 	}
-	for _, b := range s.Backups { // root writes labels into files, and others can write to the repository
+	for _, b := range s.Backups { // root writes labels into files, and other users can write to the repository
 		if !IsLabel(b.Label) {
-			return Stanza{}, fmt.Errorf("%.80q is not a valid backup label: somebody has changed backup.info in the repository, so find out who, and put back a trusted copy of that file", b.Label)
+			return Stanza{}, fmt.Errorf("%.80q is not a valid backup label: somebody has changed backup.info in the "+
+				"repository, so find out who, and restore a trusted copy of that file", b.Label)
 		}
 	}
 	return s, nil
 }
 
-// Parse reads the JSON that `pgbackrest info` prints of one stanza.
+// Parse parses the JSON output of `pgbackrest info` for one stanza.
 func Parse(printed []byte) (Stanza, error) {
-	// A message may show the beginning of an encrypted file, which is no JSON.
+	// A message may quote the start of an encrypted file, which is not valid JSON.
 	text := bytes.Map(func(c rune) rune { return max(c, ' ') }, printed)
 	var stanzas []Stanza
 	if json.Unmarshal(text, &stanzas) != nil || len(stanzas) != 1 {
@@ -97,8 +99,8 @@ func Parse(printed []byte) (Stanza, error) {
 	return stanzas[0], nil
 }
 
-// add takes over what one repository has.
-func (s *Stanza) add(number int, from Stanza) {
+// mergeRepo adds the contents of one repository to s.
+func (s *Stanza) mergeRepo(number int, from Stanza) {
 	s.Name = cmp.Or(s.Name, from.Name)
 	for _, known := range from.Archive {
 		if known.Database.Repository == number {
@@ -111,8 +113,8 @@ func (s *Stanza) add(number int, from Stanza) {
 	s.Status.Lock.Backup.Held = s.Status.Lock.Backup.Held || from.Status.Lock.Backup.Held
 }
 
-// unread returns why none of the repositories can be read, nil if one can.
-func (s Stanza) unread() (err error) {
+// allUnreadableError returns an error if no repository is readable.
+func (s Stanza) allUnreadableError() (err error) {
 	for _, state := range s.Repositories {
 		if err = state.Err(); err == nil {
 			return nil
@@ -121,19 +123,19 @@ func (s Stanza) unread() (err error) {
 	return err
 }
 
-// Once returns a reader that asks `pgbackrest info` once for each repository, and repeats the answer or the
-// failure. It is for one look at a host, not for a wait.
+// Once returns a reader that runs `pgbackrest info` once per repository and caches the result or error. Use it for a
+// single inspection of a host, not for polling.
 func Once(r modules.Reader) modules.Reader {
-	return &once{Reader: r, answers: map[string]func() (*modules.Result, error){}}
+	return &cachingReader{Reader: r, answers: map[string]func() (*modules.Result, error){}}
 }
 
-type once struct {
+type cachingReader struct {
 	modules.Reader
 	mu      sync.Mutex
-	answers map[string]func() (*modules.Result, error) // by the command
+	answers map[string]func() (*modules.Result, error) // keyed by command line
 }
 
-func (o *once) Query(ctx context.Context, c modules.Command) (*modules.Result, error) {
+func (o *cachingReader) Query(ctx context.Context, c modules.Command) (*modules.Result, error) {
 	if len(c.Argv) < 2 || !slices.Equal(c.Argv[:2], []string{"pgbackrest", "info"}) {
 		return o.Reader.Query(ctx, c)
 	}
@@ -144,19 +146,19 @@ func (o *once) Query(ctx context.Context, c modules.Command) (*modules.Result, e
 		answer = sync.OnceValues(func() (*modules.Result, error) { return o.Reader.Query(ctx, c) })
 		o.answers[key] = answer
 	}
-	o.mu.Unlock() // a repository that hangs does not hold up the others
+	o.mu.Unlock() // a hanging repository must not block the others
 	return answer()
 }
 
-// Tablespace is one that a backup has.
+// Tablespace is a tablespace in a backup.
 type Tablespace struct {
 	OID      uint32 `json:"oid"`
 	Location string `json:"destination"`
 }
 
-// Tablespaces returns those of a backup. pgBackRest tells them only of a backup that is named.
+// Tablespaces returns a backup's tablespaces. pgBackRest lists them only for a backup selected with --set.
 func Tablespaces(ctx context.Context, r modules.Reader, c Client, of Backup) ([]Tablespace, error) {
-	has, err := ask(ctx, r, c, 5*time.Minute, fmt.Sprintf("--repo=%d", of.Database.Repository), "--set="+of.Label)
+	has, err := queryInfo(ctx, r, c, 5*time.Minute, fmt.Sprintf("--repo=%d", of.Database.Repository), "--set="+of.Label)
 	if err != nil {
 		return nil, err
 	}
@@ -164,10 +166,10 @@ func Tablespaces(ctx context.Context, r modules.Reader, c Client, of Backup) ([]
 		if b.Label != of.Label {
 			continue
 		}
-		for i, s := range b.Tablespaces { // root makes these folders, and others can write to the repository
+		for i, s := range b.Tablespaces { // root creates these directories, and other users can write to the repository
 			if b.Tablespaces[i].Location = path.Clean(s.Location); !path.IsAbs(s.Location) {
-				return nil, fmt.Errorf("the backup %s has a tablespace in %q, which is not an absolute folder: "+
-					"use `pgbackrest restore` by hand, with --tablespace-map", b.Label, s.Location)
+				return nil, fmt.Errorf("the backup %s has a tablespace in %q, which is not an absolute path: use `pgbackrest "+
+					"restore` by hand, with --tablespace-map", b.Label, s.Location)
 			}
 		}
 		return b.Tablespaces, nil
@@ -175,11 +177,11 @@ func Tablespaces(ctx context.Context, r modules.Reader, c Client, of Backup) ([]
 	return nil, fmt.Errorf("pgbackrest info does not list the backup %s any more", of.Label)
 }
 
-// Removed returns the label of a backup, or of one that it rests on, if the repository has no folder
-// for it; "" if all are there. `pgbackrest info` reads only the list of backups.
+// Removed returns the label of b, or of a backup that b depends on, whose directory is missing from the repository. It
+// returns "" if all exist. `pgbackrest info` does not detect this, since it reads only the list of backups.
 func Removed(ctx context.Context, r modules.Reader, c Client, b Backup) (string, error) {
 	a := archive{Reader: r, client: c}
-	text, err := a.ask(ctx, b.Database.Repository, "repo-ls", "backup/"+c.Stanza)
+	text, err := a.runRepoCommand(ctx, b.Database.Repository, "repo-ls", "backup/"+c.Stanza)
 	if err != nil {
 		return "", err
 	}

@@ -1,4 +1,4 @@
-// Package repo knows what pgBackRest has in its repositories, and what its errors mean.
+// Package repo reads the contents of pgBackRest's repositories and interprets its errors.
 package repo
 
 import (
@@ -11,22 +11,22 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// The codes of a repository's state that matter here.
+// The repository status codes that pgrun handles.
 const (
-	stateMissing = 1  // it has no folder for the stanza
-	stateNoData  = 3  // the folder has no stanza in it
-	stateUnread  = 99 // it does not answer, or cannot be read
+	stateMissing    = 1  // the stanza's directory does not exist
+	stateNoData     = 3  // the directory contains no stanza
+	stateUnreadable = 99 // the repository is unreachable or unreadable
 	// ioTimeout is in seconds. pgBackRest tries nine times, and the default is a minute each.
 	ioTimeout = "--io-timeout=3"
 )
 
-// Stanza is what the repositories have of a cluster, as `pgbackrest info` tells it.
+// Stanza is a cluster's data in the repositories, as reported by `pgbackrest info`.
 type Stanza struct {
 	Name    string `json:"name"`
 	Archive []struct {
-		ID       string `json:"id"` // the name of its folder
+		ID       string `json:"id"` // the directory name
 		Database Place  `json:"database"`
-		Min, Max string // names of segments
+		Min, Max string // segment names
 	} `json:"archive"`
 	Backups      []Backup `json:"backup"` // oldest first
 	Systems      []System `json:"db"`
@@ -40,21 +40,21 @@ type Stanza struct {
 	} `json:"status"`
 }
 
-// Place says of which server something is, and in which repository.
+// Place identifies the database cluster and the repository that a backup or archive belongs to.
 type Place struct {
 	ID         int `json:"id"`
 	Repository int `json:"repo-key"`
 }
 
-// System is a cluster that the repository has known: PostgreSQL makes the identifier when the
-// cluster is founded.
+// System is a cluster in the repository's history. PostgreSQL generates the identifier when the cluster is
+// bootstrapped.
 type System struct {
 	Place
 	Identifier json.Number `json:"system-id"`
 	Version    string      `json:"version"`
 }
 
-// State is that of a repository.
+// State is the status of a repository.
 type State struct {
 	Number int `json:"key"`
 	Status struct {
@@ -63,32 +63,32 @@ type State struct {
 	} `json:"status"`
 }
 
-// Backup is a set that can be restored.
+// Backup is a backup set.
 type Backup struct {
 	Label     string                       `json:"label"`
 	Type      string                       `json:"type"`      // full, diff or incr
-	Reference []string                     `json:"reference"` // the labels of the backups that it rests on
+	Reference []string                     `json:"reference"` // the labels of the backups that it depends on
 	Database  Place                        `json:"database"`
 	Error     bool                         `json:"error"` // pages with wrong checksums
 	Archive   struct{ Start, Stop string } `json:"archive"`
 	Info      struct {
 		Size       int64 `json:"size"` // of the database
 		Repository struct {
-			Size int64 `json:"size"` // of the backup, with those that it rests on
+			Size int64 `json:"size"` // of the backup, including those that it depends on
 		} `json:"repository"`
 	} `json:"info"`
 	LSN       struct{ Start, Stop string } `json:"lsn"`       // the WAL between them belongs to the backup
 	Timestamp struct{ Start, Stop int64 }  `json:"timestamp"` // seconds since 1970
-	// Tablespaces are known only through the function of that name.
+	// Tablespaces is filled only by the Tablespaces function.
 	Tablespaces []Tablespace `json:"tablespace"`
 }
 
-var label = regexp.MustCompile(`^[0-9]{8}-[0-9]{6}F(_[0-9]{8}-[0-9]{6}[DI])?$`)
+var labelForm = regexp.MustCompile(`^[0-9]{8}-[0-9]{6}F(_[0-9]{8}-[0-9]{6}[DI])?$`)
 
-// IsLabel reports whether a text has the form in which pgBackRest names backups.
-func IsLabel(text string) bool { return label.MatchString(text) }
+// IsLabel reports whether a string has the format of a pgBackRest backup label.
+func IsLabel(text string) bool { return labelForm.MatchString(text) }
 
-// End returns when the backup was complete. The cluster can be restored to any moment after it.
+// End returns when the backup completed. The cluster can be restored to any later point in time.
 func (b Backup) End() time.Time { return time.Unix(b.Timestamp.Stop, 0) }
 
 // Of returns the state of a repository.
@@ -101,7 +101,7 @@ func (s Stanza) Of(number int) (state State) {
 	return state
 }
 
-// Current returns the identifier of the cluster that a repository archives now, "" for none.
+// Current returns the system identifier of the cluster that a repository currently archives, or "" if there is none.
 func (s Stanza) Current(number int) string {
 	for _, known := range slices.Backward(s.Systems) {
 		if known.Repository == number {
@@ -111,16 +111,16 @@ func (s Stanza) Current(number int) string {
 	return ""
 }
 
-// Prefer leaves out the backups of other clusters if there are any of this one, whose identifier is given.
+// Prefer drops the backups of other clusters if there are any with the given system identifier.
 func (s Stanza) Prefer(system string) Stanza {
-	own := slices.DeleteFunc(slices.Clone(s.Backups), func(b Backup) bool { return s.system(b.Database) != system })
+	own := slices.DeleteFunc(slices.Clone(s.Backups), func(b Backup) bool { return s.systemID(b.Database) != system })
 	if len(own) > 0 {
 		s.Backups = own
 	}
 	return s
 }
 
-// Having returns the repositories that archive the cluster of a backup.
+// Having returns the numbers of the repositories that archive the cluster that b was taken from.
 func (s Stanza) Having(b Backup) (numbers []int) {
 	of := slices.IndexFunc(s.Systems, func(known System) bool { return known.Place == b.Database })
 	for _, known := range s.Systems {
@@ -131,10 +131,12 @@ func (s Stanza) Having(b Backup) (numbers []int) {
 	return numbers
 }
 
-// SameCluster reports whether two backups are of one cluster.
-func (s Stanza) SameCluster(a, b Backup) bool { return s.system(a.Database) == s.system(b.Database) }
+// SameCluster reports whether two backups were taken from the same cluster.
+func (s Stanza) SameCluster(a, b Backup) bool {
+	return s.systemID(a.Database) == s.systemID(b.Database)
+}
 
-// Last returns the newest backup of a repository; 0 is any.
+// Last returns the newest backup in a repository, or in any repository if number is 0.
 func (s Stanza) Last(number int) (Backup, bool) {
 	for _, b := range slices.Backward(s.Backups) {
 		if number == 0 || b.Database.Repository == number {
@@ -144,10 +146,10 @@ func (s Stanza) Last(number int) (Backup, bool) {
 	return Backup{}, false
 }
 
-// Empty reports whether the repository has nothing of the cluster yet.
+// Empty reports whether the repository has no stanza for the cluster yet.
 func (s State) Empty() bool { return s.Status.Code == stateMissing || s.Status.Code == stateNoData }
 
-// Size writes a number of bytes for people.
+// Size formats a number of bytes in human-readable form.
 func Size(bytes int64) string {
 	if bytes < 1e9 {
 		return fmt.Sprintf("%d MB", (bytes+999999)/1e6)
@@ -155,8 +157,8 @@ func Size(bytes int64) string {
 	return fmt.Sprintf("%.1f GB", float64(bytes)/1e9)
 }
 
-// BackedUp reports whether a repository has a backup of the cluster that it archives now. After a major upgrade
-// it has only those of the former version.
+// BackedUp reports whether a repository has a backup of the cluster that it currently archives. Right after a major
+// upgrade, it has only backups of the old version.
 func (s Stanza) BackedUp(number int) bool {
 	last, there := s.Last(number)
 	for _, known := range slices.Backward(s.Systems) {
@@ -167,7 +169,7 @@ func (s Stanza) BackedUp(number int) bool {
 	return there
 }
 
-// Major returns the major version of PostgreSQL that a backup is of, 0 if that is not known.
+// Major returns the PostgreSQL major version of a backup, or 0 if it is unknown.
 func (s Stanza) Major(b Backup) (major int) {
 	for _, known := range s.Systems {
 		if known.Place == b.Database {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// The second repository is younger than the cluster that the backup is of; the third has it under another number.
+// The second repository is newer than the backup's cluster. The third has that cluster under another number.
 func TestHaving(t *testing.T) {
 	var s Stanza
 	text := `{"backup":[{"label":"a","database":{"id":1,"repo-key":1}}],"db":[
@@ -22,10 +22,11 @@ func TestHaving(t *testing.T) {
 
 func TestReadable(t *testing.T) {
 	for status, want := range map[string]string{
-		`{"code":0,"message":"ok"}`:                  "",
-		`{"code":2,"message":"no valid backups"}`:    "",
-		`{"code":99,"message":"[CryptoError] bad"}`:  "pgbackrest.cipher_pass",
-		`{"code":99,"message":"[HostConnect] gone"}`: "the repository cannot be read: gone (repo2 in /etc/pgbackrest/pgbackrest.conf). This repository may have WAL that no other has, so bring it back",
+		`{"code":0,"message":"ok"}`:                 "",
+		`{"code":2,"message":"no valid backups"}`:   "",
+		`{"code":99,"message":"[CryptoError] bad"}`: "pgbackrest.cipher_pass",
+		`{"code":99,"message":"[HostConnect] gone"}`: "the repository cannot be read: gone (repo2 in " +
+			"/etc/pgbackrest/pgbackrest.conf). This repository may have WAL that no other has, so make it available again",
 	} {
 		var s Stanza
 		if err := json.Unmarshal([]byte(`{"repo":[{"key":1,"status":{"code":0}},{"key":2,"status":`+status+`}]}`), &s); err != nil {

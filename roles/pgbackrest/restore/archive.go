@@ -17,49 +17,49 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// ArchiveStopped archives what a server that does not run could not. Where all members are down, any of them may have
-// led last.
+// ArchiveStopped archives the WAL that a stopped server has left unarchived. If all members are down, any of them may
+// have been the last leader.
 func ArchiveStopped(ctx context.Context, t *runner.Target) error {
-	j, err := load(ctx, t)
+	j, err := loadJob(ctx, t)
 	if err != nil {
 		return err
 	}
-	waits, err := j.left(ctx)
-	if err != nil || len(waits) == 0 {
+	pending, err := j.strandedSegments(ctx)
+	if err != nil || len(pending) == 0 {
 		return err
 	}
-	numbers, err := j.archiving(ctx)
-	if err != nil { // damaged data may be why it is restored
-		j.warnLast(err)
+	numbers, err := j.matchingRepos(ctx)
+	if err != nil { // damaged data may be the reason for the restore
+		j.warnUnarchived(err)
 		return ctx.Err()
 	}
 	if len(numbers) == 0 {
 		return nil
 	}
-	change := archived(waits, func(ctx context.Context, h modules.Host) error {
-		if err := j.pushAll(ctx, h, j.lacking(ctx, h, waits)); err != nil {
-			j.warnLast(err)
+	change := archiveChange(pending, func(ctx context.Context, h modules.Host) error {
+		if err := j.pushAll(ctx, h, j.segmentsToPush(ctx, h, pending)); err != nil {
+			j.warnUnarchived(err)
 		}
 		return ctx.Err()
 	})
 	return j.Ensure(ctx, modules.Always("last WAL of this host", *change))
 }
 
-// left returns the segments that wait while nobody leads and no server runs here.
-func (j *job) left(ctx context.Context) ([]string, error) {
-	restored, err := modules.Lookup(ctx, j, j.mark("promoted"))
-	// The timeline of restored data counts only when the restore has ended.
+// strandedSegments returns the unarchived segments if there is no leader and no server is running here.
+func (j *job) strandedSegments(ctx context.Context) ([]string, error) {
+	restored, err := modules.Lookup(ctx, j, j.markerPath("promoted"))
+	// The timeline of restored data becomes valid only when the restore has finished.
 	if err != nil || restored != nil || Leader(ctx, j, j.View) != "" {
 		return nil, err
 	}
-	if runs, err := serves(ctx, j, j.server.Data); err != nil || runs {
+	if running, err := isServerRunning(ctx, j, j.server.Data); err != nil || running {
 		return nil, err
 	}
-	return j.waiting(ctx, j)
+	return j.pendingSegments(ctx, j)
 }
 
-// archiving returns the repositories that archive the cluster of which the data here is.
-func (j *job) archiving(ctx context.Context) (numbers []int, err error) {
+// matchingRepos returns the repositories that archive the cluster that the local data belongs to.
+func (j *job) matchingRepos(ctx context.Context) (numbers []int, err error) {
 	has, err := repo.Read(ctx, j, repo.Of(j.View))
 	if err != nil {
 		return nil, err
@@ -70,75 +70,77 @@ func (j *job) archiving(ctx context.Context) (numbers []int, err error) {
 			numbers = append(numbers, state.Number)
 		}
 	}
-	if err == nil && len(numbers) == 0 { // one that cannot be read may be the cluster's
+	if err == nil && len(numbers) == 0 { // an unreadable repository may be the matching one
 		err = has.Failure()
 	}
 	return numbers, err
 }
 
-// sameCluster reports whether the restored data is of the cluster that the former data is of. Another one's archive
-// does not take this WAL.
-func (j *job) sameCluster(ctx context.Context, r modules.Reader) (bool, error) {
-	restored, err := j.systemIn(ctx, r, j.restored())
+// isSameCluster reports whether the restored and the old data have the same system identifier. Another cluster's
+// archive would reject this WAL.
+func (j *job) isSameCluster(ctx context.Context, r modules.Reader) (bool, error) {
+	restored, err := j.systemIn(ctx, r, j.restoredDir())
 	if err != nil {
 		return false, err
 	}
 	former, err := j.systemIn(ctx, r, j.server.Data)
-	if err != nil && !j.needsAll() && ctx.Err() == nil { // damaged data may be why it is restored
+	if err != nil && !j.needsAllWAL() && ctx.Err() == nil { // damaged data may be the reason for the restore
 		j.Warn("the newest WAL of this host cannot be archived: %v", err)
 		return false, nil
 	}
 	return former == restored, err
 }
 
-// push archives a segment of a server that does not run.
-const push = "/etc/pgbackrest/wal"
+// walScript archives a segment of a stopped server.
+const walScript = "/etc/pgbackrest/wal"
 
-// archiveLast archives what the former server could not, since the repository did not answer when it stopped. A
-// restore to all that was archived needs that WAL, and a later restore may.
-func (j *job) archiveLast() modules.Module {
+// archiveLastWAL archives the WAL that the old server could not, because the repository was unreachable when it
+// stopped. A restore to the end of the archive needs that WAL, and a later restore may too.
+func (j *job) archiveLastWAL() modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		if done, err := modules.Lookup(ctx, r, j.mark("promoted")); err != nil || done != nil {
+		if done, err := modules.Lookup(ctx, r, j.markerPath("promoted")); err != nil || done != nil {
 			return nil, err
 		}
 		if err := j.refuseKilled(ctx, r); err != nil {
 			return nil, err
 		}
-		waits, err := j.waiting(ctx, r)
-		if err != nil || len(waits) == 0 {
+		pending, err := j.pendingSegments(ctx, r)
+		if err != nil || len(pending) == 0 {
 			return nil, err
 		}
-		if same, err := j.sameCluster(ctx, r); err != nil || !same {
+		if same, err := j.isSameCluster(ctx, r); err != nil || !same {
 			return nil, err
 		}
-		return archived(waits, func(ctx context.Context, h modules.Host) error {
-			err := j.pushAll(ctx, h, j.lacking(ctx, h, waits))
+		return archiveChange(pending, func(ctx context.Context, h modules.Host) error {
+			err := j.pushAll(ctx, h, j.segmentsToPush(ctx, h, pending))
 			if err == nil || ctx.Err() != nil {
 				return err
 			}
-			if !j.needsAll() {
-				j.warnLast(err)
+			if !j.needsAllWAL() {
+				j.warnUnarchived(err)
 				return nil
 			}
-			return modules.Hint(runner.Refuse("the repository does not take what %s wrote last, and without it the newest "+
+			return modules.Hint(runner.Refuse("the repository does not accept the last WAL of %s, and without it the newest "+
 				"transactions would be lost: %w", j.Host.Name, err),
-				"run this again when the repository answers, or go back to the former data with restore-undo.yml")
+				"run this again when the repository responds, or roll back to the old data with restore-undo.yml")
 		}), nil
 	}
-	return modules.Func{Name: "last WAL of the former data", Find: find}
+	return modules.Func{Name: "last WAL of the old data", Find: find}
 }
 
-func archived(segments []string, apply func(context.Context, modules.Host) error) *modules.Change {
-	return &modules.Change{Summary: fmt.Sprintf("archived (segments: %d)", len(segments)), Deadline: long, Apply: apply}
+func archiveChange(segments []string, apply func(context.Context, modules.Host) error) *modules.Change {
+	return &modules.Change{Summary: fmt.Sprintf("archived (segments: %d)", len(segments)), Deadline: restoreTimeout,
+		Apply: apply}
 }
 
-func (j *job) warnLast(err error) {
-	j.Warn("the newest WAL of this host is not in the archive, so no later restore can bring back its last "+
-		"transactions: %v", err)
+func (j *job) warnUnarchived(err error) {
+	j.Warn("the newest WAL of this host is not in the archive, so no later restore can recover its last transactions: %v",
+		err)
 }
 
-// lacking returns those segments that the archive needs: of several repositories, one that fails lacks them all.
-func (j *job) lacking(ctx context.Context, r modules.Reader, segments []string) []string {
+// segmentsToPush returns the segments that still have to be archived. If a repository is unreadable, it skips those
+// that another one has.
+func (j *job) segmentsToPush(ctx context.Context, r modules.Reader, segments []string) []string {
 	has, err := repo.Read(ctx, r, repo.Of(j.View))
 	if err != nil {
 		return segments
@@ -157,91 +159,93 @@ func (j *job) lacking(ctx context.Context, r modules.Reader, segments []string) 
 	return lacking
 }
 
-// needsAll reports whether the restored data is to have all that the former leader wrote. Where nobody led, its data
-// may be damaged, and must not keep the cluster from being restored.
-func (j *job) needsAll() bool {
-	return j.plan != nil && j.plan.Led && j.target.all()
+// needsAllWAL reports whether the restored data must contain everything that the old leader wrote. It is false if there
+// was no leader: the data may then be damaged, which must not block the restore.
+func (j *job) needsAllWAL() bool {
+	return j.plan != nil && j.plan.Led && j.target.isFullRecovery()
 }
 
-// refuseKilled refuses to go on after a leader that was killed while it stopped: its last segment has not ended, so
-// that nobody archives it.
+// refuseKilled refuses to continue if the leader was killed during shutdown. Its last segment was not closed, so it is
+// never archived.
 func (j *job) refuseKilled(ctx context.Context, r modules.Reader) error {
-	if !j.needsAll() {
+	if !j.needsAllWAL() {
 		return nil
 	}
-	control, err := j.control(ctx, r, j.server.Data)
+	control, err := j.readControlData(ctx, r, j.server.Data)
 	if err != nil {
 		return err
 	}
 	if control.State != controldata.InProduction && control.State != controldata.ShuttingDown {
 		return nil
 	}
-	return modules.Hint(runner.Refuse("PostgreSQL on %s was killed while it stopped, and its newest WAL is not "+
+	return modules.Hint(runner.Refuse("PostgreSQL on %s was killed during shutdown, and its newest WAL is not "+
 		"archived: the newest transactions would be lost", j.Host.Name),
-		"go back to the former data with restore-undo.yml, which recovers it, and run this again")
+		"roll back to the old data with restore-undo.yml, which runs crash recovery, and run this again")
 }
 
-// waiting returns the segments that a server has not archived, oldest first.
-func (j *job) waiting(ctx context.Context, r modules.Reader) ([]string, error) {
-	names, err := r.ReadDir(ctx, j.walIn(ctx, r, j.server.Data)+"/archive_status")
+// pendingSegments returns the segments that the server has not archived, oldest first.
+func (j *job) pendingSegments(ctx context.Context, r modules.Reader) ([]string, error) {
+	names, err := r.ReadDir(ctx, j.walDirOf(ctx, r, j.server.Data)+"/archive_status")
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	var waits []string
+	var pending []string
 	for _, name := range names {
 		if segment, ready := strings.CutSuffix(name, ".ready"); ready {
-			waits = append(waits, segment)
+			pending = append(pending, segment)
 		}
 	}
-	slices.Sort(waits)
-	return waits, err
+	slices.Sort(pending)
+	return pending, err
 }
 
-// pushAll archives as Patroni does for a former leader. PostgreSQL does not run, so nobody else notes what is done.
+// pushAll archives segments as Patroni does for a former leader. It removes the .ready files itself, because PostgreSQL
+// is not running.
 func (j *job) pushAll(ctx context.Context, h modules.Host, segments []string) error {
 	for _, name := range segments {
 		wal := j.server.Data + "/pg_wal/"
-		if _, err := h.Exec(ctx, modules.Command{Argv: []string{push, "push", wal + name}, User: postgres.Superuser,
+		if _, err := h.Exec(ctx, modules.Command{Argv: []string{walScript, "push", wal + name}, User: postgres.Superuser,
 			Dir: j.server.Data, Deadline: 5 * time.Minute}); err != nil {
-			if len(j.lacking(ctx, h, []string{name})) > 0 {
+			if len(j.segmentsToPush(ctx, h, []string{name})) > 0 {
 				return err
 			}
 			continue
 		}
-		if err := h.Remove(ctx, j.walIn(ctx, h, j.server.Data)+"/archive_status/"+name+".ready"); err != nil {
+		if err := h.Remove(ctx, j.walDirOf(ctx, h, j.server.Data)+"/archive_status/"+name+".ready"); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// The copy asks all repositories that answered when it was made, and its recovery fails while one of them does. It
-// can do without that one where missing WAL would show: PostgreSQL fails before a target that it does not reach,
-// and refuseShort compares the end with that of the former leader.
+// The restored copy reads from all repositories that responded when it was made, and its recovery fails while any of
+// them fails. It can skip a failed repository if missing WAL would be detected: PostgreSQL fails if it does not reach
+// the target, and refuseTruncated compares the end of the WAL with the old leader's.
 
-// endIsKnown reports whether the restored data cannot end too early unnoticed, if it is of this cluster.
-func (j *job) endIsKnown() bool { return j.target.kind != "default" || j.needsAll() }
+// canDetectTruncation reports whether a recovery that ends too early would be noticed, assuming the data is from this
+// cluster.
+func (j *job) canDetectTruncation() bool { return j.target.kind != "default" || j.needsAllWAL() }
 
-// outlivesRepository reports whether a copy stays whose backup no repository lists: it may be in one that does not
-// answer, and the members would be down for as long as another copy takes.
-func (j *job) outlivesRepository(ctx context.Context) bool {
-	return j.has.Failure() != nil && j.plan.Halted && j.endIsKnown() && Leader(ctx, j, j.View) == ""
+// shouldKeepUnlistedCopy reports whether to keep a copy whose backup no repository lists. The backup may be in an
+// unreachable repository, and the members would stay down during a new copy.
+func (j *job) shouldKeepUnlistedCopy(ctx context.Context) bool {
+	return j.stanza.Failure() != nil && j.plan.Halted && j.canDetectTruncation() && Leader(ctx, j, j.View) == ""
 }
 
-// withoutLost returns the settings with which the recovery asks only the repositories that answer. There are none
-// if all answer, or if the others are needed.
-func (j *job) withoutLost(ctx context.Context, r modules.Reader) (map[string]string, error) {
-	if !j.endIsKnown() {
+// reachableRepoSettings returns settings that limit the recovery to the repositories that respond. It returns nil if
+// all respond, or if the failed ones are needed.
+func (j *job) reachableRepoSettings(ctx context.Context, r modules.Reader) (map[string]string, error) {
+	if !j.canDetectTruncation() {
 		return nil, nil
 	}
 	has, err := repo.Read(ctx, r, repo.Of(j.View))
-	if err != nil { // the recovery tries again, and says what fails
+	if err != nil { // the recovery retries and reports the error
 		return nil, ctx.Err()
 	}
 	if has.Failure() == nil {
 		return nil, nil
 	}
-	system, err := j.systemIn(ctx, r, j.restored())
+	system, err := j.systemIn(ctx, r, j.restoredDir())
 	if err != nil {
 		return nil, err
 	}
@@ -251,24 +255,24 @@ func (j *job) withoutLost(ctx context.Context, r modules.Reader) (map[string]str
 			j.archives = append(j.archives, state.Number)
 		}
 	}
-	enough, err := j.suffices(ctx, r, has, system)
+	enough, err := j.hasAllTimelines(ctx, r, has, system)
 	if err != nil {
 		return nil, err
 	}
 	if !enough || len(j.archives) == 0 {
 		return nil, nil
 	}
-	j.Warn("the recovery ends without one of the repositories: %v", has.Failure())
-	return map[string]string{"restore_command": j.getsWAL()}, nil
+	j.Warn("the recovery finishes without one of the repositories: %v", has.Failure())
+	return map[string]string{"restore_command": j.restoreCommand()}, nil
 }
 
-// suffices reports whether the repositories that answer know all timelines up to that of the former data. Otherwise
-// the restored data would stay on an earlier one, or begin one with a number that has been used.
-func (j *job) suffices(ctx context.Context, r modules.Reader, has repo.Stanza, system string) (bool, error) {
-	if same, err := j.sameCluster(ctx, r); err != nil || !same { // there is nothing to compare with
+// hasAllTimelines reports whether the reachable repositories have all timelines up to that of the old data. Otherwise
+// the restored data would stay on an earlier timeline, or reuse a timeline number.
+func (j *job) hasAllTimelines(ctx context.Context, r modules.Reader, has repo.Stanza, system string) (bool, error) {
+	if same, err := j.isSameCluster(ctx, r); err != nil || !same { // there is nothing to compare with
 		return j.target.kind != "default", err
 	}
-	from, err := j.timelineIn(ctx, r, j.restored())
+	from, err := j.timelineIn(ctx, r, j.restoredDir())
 	if err != nil {
 		return false, err
 	}
@@ -284,41 +288,41 @@ func (j *job) suffices(ctx context.Context, r modules.Reader, has repo.Stanza, s
 	return len(lacking) == 0, err
 }
 
-// timelineIn returns the timeline of the last checkpoint of the data in a folder.
+// timelineIn returns the timeline of the last checkpoint in a data directory.
 func (j *job) timelineIn(ctx context.Context, r modules.Reader, data string) (int, error) {
-	control, err := j.control(ctx, r, data)
+	control, err := j.readControlData(ctx, r, data)
 	return control.Timeline, err
 }
 
-var branched = regexp.MustCompile(`(?m)^[0-9]+\t([0-9A-F]+/[0-9A-F]+)\t[^\n]*\n*\z`)
+var lastSwitchPoint = regexp.MustCompile(`(?m)^[0-9]+\t([0-9A-F]+/[0-9A-F]+)\t[^\n]*\n*\z`)
 
-// refuseShort refuses restored data that lacks the end of the former data. PostgreSQL takes missing WAL for the end
-// of the archive, and reports no error. A leader that stops writes its last checkpoint to a new segment, and archives
-// all segments before that one.
-func (j *job) refuseShort() modules.Module {
+// refuseTruncated refuses restored data that ends before the old data does. PostgreSQL treats missing WAL as the end of
+// the archive and reports no error. At shutdown, a leader writes its last checkpoint to a new segment and archives all
+// earlier segments.
+func (j *job) refuseTruncated() modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		restored, err := modules.Lookup(ctx, r, j.restored())
+		restored, err := modules.Lookup(ctx, r, j.restoredDir())
 		if err != nil {
 			return nil, err
 		}
-		if restored == nil || !j.needsAll() {
+		if restored == nil || !j.needsAllWAL() {
 			return nil, nil
 		}
-		same, err := j.sameCluster(ctx, r)
+		same, err := j.isSameCluster(ctx, r)
 		if err != nil {
 			return nil, err
 		}
 		if !same {
 			return nil, nil
 		}
-		former, err := j.control(ctx, r, j.server.Data)
+		former, err := j.readControlData(ctx, r, j.server.Data)
 		if err != nil {
 			return nil, err
 		}
 		if former.SegmentBytes == 0 {
-			return nil, fmt.Errorf("pg_controldata of %s prints no size of WAL segments", j.server.Data)
+			return nil, fmt.Errorf("pg_controldata of %s reports no WAL segment size", j.server.Data)
 		}
-		end, err := j.ends(ctx, r)
+		end, err := j.restoredEndLSN(ctx, r)
 		if err != nil {
 			return nil, err
 		}
@@ -328,24 +332,24 @@ func (j *job) refuseShort() modules.Module {
 		}
 		return nil, modules.Hint(runner.Refuse("the restored data ends at %s, and %s has written up to %s: WAL in between "+
 			"is not in the archive, and the newest transactions would be lost", end, j.Host.Name, last),
-			"go back to the former data with restore-undo.yml. When the cluster runs, take a backup (backup.yml) and run "+
-				"this again")
+			"roll back to the old data with restore-undo.yml. When the cluster is running, take a backup (backup.yml) and "+
+				"run this again")
 	}
 	return modules.Func{Name: "end of the restored data", Find: find}
 }
 
-// ends returns the position at which the restored data has left the archive's timeline.
-func (j *job) ends(ctx context.Context, r modules.Reader) (controldata.LSN, error) {
-	number, err := j.timelineIn(ctx, r, j.restored())
+// restoredEndLSN returns the LSN at which the restored data branched off the archive's timeline.
+func (j *job) restoredEndLSN(ctx context.Context, r modules.Reader) (controldata.LSN, error) {
+	number, err := j.timelineIn(ctx, r, j.restoredDir())
 	if err != nil {
 		return 0, err
 	}
-	path := fmt.Sprintf("%s/%08X.history", j.walIn(ctx, r, j.restored()), number)
+	path := fmt.Sprintf("%s/%08X.history", j.walDirOf(ctx, r, j.restoredDir()), number)
 	text, err := r.ReadFile(ctx, path, 0)
 	if err != nil {
 		return 0, err
 	}
-	last := branched.FindSubmatch(text)
+	last := lastSwitchPoint.FindSubmatch(text)
 	if last == nil {
 		return 0, fmt.Errorf("%s does not end with a timeline: %.200q", path, text)
 	}

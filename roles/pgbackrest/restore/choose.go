@@ -15,47 +15,47 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// begins returns the backup from which the data is made.
-func (t target) begins(has repo.Stanza) (repo.Backup, error) {
+// findBackup returns the backup to restore from.
+func (t target) findBackup(has repo.Stanza) (repo.Backup, error) {
 	if len(has.Backups) == 0 {
 		return repo.Backup{}, runner.Refusing("there is no backup to restore").
-			Next("if there should be one, see whether the disk of the repository is mounted")
+			Next("if there should be one, check that the repository's disk is mounted")
 	}
 	if t.at.After(time.Now()) {
 		return repo.Backup{}, runner.Refuse("%s is in the future", t.text)
 	}
 	if t.set != "" {
-		return t.named(has)
+		return t.namedBackup(has)
 	}
 	for _, b := range slices.Backward(has.Backups) {
-		if t.leads(b) && t.follows(b) {
+		if t.descendsFrom(b) && t.isAfterBackup(b) {
 			return b, nil
 		}
 	}
 	return repo.Backup{}, runner.Refusing("the oldest backup ended at %s, and none leads to %s",
-		has.Backups[0].End().UTC().Format(time.RFC3339), t.text).Because("no data of that moment is left")
+		has.Backups[0].End().UTC().Format(time.RFC3339), t.text).Because("no data from that point in time is left")
 }
 
-// named returns the backup that the operator has chosen.
-func (t target) named(has repo.Stanza) (repo.Backup, error) {
+// namedBackup returns the backup that the operator has chosen.
+func (t target) namedBackup(has repo.Stanza) (repo.Backup, error) {
 	i := slices.IndexFunc(has.Backups, func(b repo.Backup) bool { return b.Label == t.set })
 	if i < 0 {
 		return repo.Backup{}, runner.Refuse("there is no backup %s: %s", t.set, repo.Lists)
 	}
-	if t.kind != "immediate" && !t.leads(has.Backups[i]) {
-		return repo.Backup{}, runner.Refusing("the cluster was restored since the backup %s to a moment before it, so "+
-			"that it does not lead to %s", t.set, t.text).Next("leave set out, or write it without another target")
+	if t.kind != "immediate" && !t.descendsFrom(has.Backups[i]) {
+		return repo.Backup{}, runner.Refusing("after the backup %s, the cluster was restored to an earlier point, so this "+
+			"backup does not lead to %s", t.set, t.text).Next("leave set out, or write it without another target")
 	}
-	if !t.follows(has.Backups[i]) {
-		return repo.Backup{}, runner.Refusing("the backup %s ended after that moment", t.set).
+	if !t.isAfterBackup(has.Backups[i]) {
+		return repo.Backup{}, runner.Refusing("the backup %s ended after the target", t.set).
 			Next("name an older one, or leave set out")
 	}
 	return has.Backups[i], nil
 }
 
-// follows reports whether the target is after the end of a backup. Nobody knows that of an xid or a
-// name before the WAL is replayed, but it was there when the restore began.
-func (t target) follows(b repo.Backup) bool {
+// isAfterBackup reports whether the target is after the end of a backup. For an xid or a name, that is unknown until
+// the WAL is replayed, but the target must predate the start of the restore.
+func (t target) isAfterBackup(b repo.Backup) bool {
 	switch t.kind {
 	case "time":
 		return b.End().Before(t.at)
@@ -67,13 +67,13 @@ func (t target) follows(b repo.Backup) bool {
 	return true
 }
 
-// options are those of pgBackRest. The action is what the server does at the target.
-func (t target) options(from repo.Backup, action string) []string {
+// restoreOptions returns pgBackRest's options. action is the recovery target action.
+func (t target) restoreOptions(from repo.Backup, action string) []string {
 	options := []string{"--type=" + t.kind, "--set=" + from.Label, fmt.Sprintf("--repo=%d", from.Database.Repository)}
 	if t.value != "" {
 		options = append(options, "--target="+t.value)
 	}
-	if t.timeline != "" && t.kind != "immediate" { // which follows that of the backup
+	if t.timeline != "" && t.kind != "immediate" { // immediate stays on the backup's timeline
 		options = append(options, "--target-timeline="+t.timeline)
 	}
 	if t.kind != "default" {
@@ -82,24 +82,24 @@ func (t target) options(from repo.Backup, action string) []string {
 	return options
 }
 
-// best returns the backup from which the data is made. It passes over one with page checksum errors if an older
-// one has none, and leads to the same data.
-func (t target) best(ctx context.Context, r modules.Reader, c repo.Client, has repo.Stanza) (repo.Backup, error) {
-	newest, err := t.begins(has)
+// bestBackup returns the backup to restore from. It skips one with page checksum errors if an older one has none and
+// leads to the same data.
+func (t target) bestBackup(ctx context.Context, r modules.Reader, c repo.Client, has repo.Stanza) (repo.Backup, error) {
+	newest, err := t.findBackup(has)
 	if err != nil {
 		return newest, err
 	}
-	// A name may have been used before, and PostgreSQL stops at the first restore point that has it.
+	// A name may have been used before, and PostgreSQL stops at the first restore point with that name.
 	if !newest.Error || t.set != "" || t.kind == "name" {
 		return newest, nil
 	}
 	for _, b := range slices.Backward(has.Backups) {
-		if !t.replaces(has, b, newest) {
+		if !t.canSubstitute(has, b, newest) {
 			continue
 		}
 		timeline, _ := strconv.Atoi(t.timeline) // 0 for the newest
 		joins, err := has.Joins(ctx, r, c, b, newest, timeline)
-		if runner.IsRefused(err) { // one of them is not on the way to the target
+		if runner.IsRefused(err) { // one of the two is not on the path to the target
 			continue
 		}
 		if err != nil {
@@ -108,43 +108,43 @@ func (t target) best(ctx context.Context, r modules.Reader, c repo.Client, has r
 		if joins {
 			return b, nil
 		}
-		break // older ones need the same WAL
+		break // older backups need the same WAL
 	}
 	return newest, nil
 }
 
-// replaces reports whether a backup could take the place of a damaged one, if no WAL is missing.
-func (t target) replaces(has repo.Stanza, b, damaged repo.Backup) bool {
-	return !b.Error && t.leads(b) && t.follows(b) && has.SameCluster(b, damaged)
+// canSubstitute reports whether b could be used instead of a damaged backup, provided that no WAL is missing.
+func (t target) canSubstitute(has repo.Stanza, b, damaged repo.Backup) bool {
+	return !b.Error && t.descendsFrom(b) && t.isAfterBackup(b) && has.SameCluster(b, damaged)
 }
 
-// damage says what page checksum errors mean for a restore from this backup, "" if nothing.
-func (t target) damage(has repo.Stanza, from repo.Backup) string {
+// damageWarning returns a warning about page checksum errors for a restore from this backup, or "".
+func (t target) damageWarning(has repo.Stanza, from repo.Backup) string {
 	if from.Error {
-		return fmt.Sprintf("the backup %[1]s has page checksum errors, so the restored data may have damaged pages: "+
-			"check it with pg_amcheck. `sudo -u postgres pgbackrest info --stanza=%[2]s --set=%[1]s` on a database "+
-			"host names the files. To begin with another backup, write -e set=LABEL", from.Label, has.Name)
+		return fmt.Sprintf("the backup %[1]s has page checksum errors, so the restored data may have damaged pages: check "+
+			"it with pg_amcheck. `sudo -u postgres pgbackrest info --stanza=%[2]s --set=%[1]s` on a database host names the "+
+			"files. To start from another backup, write -e set=LABEL", from.Label, has.Name)
 	}
-	newest, err := t.begins(has)
+	newest, err := t.findBackup(has)
 	if err != nil {
 		return ""
 	}
 	if !newest.Error {
 		return ""
 	}
-	return fmt.Sprintf("the backup %s has page checksum errors: the restore begins with %s, which has none, "+
-		"and replays more WAL", newest.Label, from.Label)
+	return fmt.Sprintf("the backup %s has page checksum errors: the restore starts from %s, which has none, and "+
+		"replays more WAL", newest.Label, from.Label)
 }
 
 func (j *job) warnOfDamage() {
-	if damage := j.target.damage(j.has, j.from); damage != "" {
+	if damage := j.target.damageWarning(j.stanza, j.from); damage != "" {
 		j.Warn("%s", damage)
 	}
 }
 
-// despiteDamage returns the options with which pgBackRest restores a backup that has page checksum errors. From 2.60
-// on it stops at such a file; earlier versions refuse the option.
-func despiteDamage(ctx context.Context, r modules.Reader, from repo.Backup) ([]string, error) {
+// ignoreChecksumOptions returns the options that make pgBackRest restore a backup with page checksum errors. From 2.60
+// on, it stops at such a file by default. Earlier versions reject the option.
+func ignoreChecksumOptions(ctx context.Context, r modules.Reader, from repo.Backup) ([]string, error) {
 	if !from.Error {
 		return nil, nil
 	}
@@ -159,30 +159,30 @@ func despiteDamage(ctx context.Context, r modules.Reader, from repo.Backup) ([]s
 }
 
 func (j *job) refuseGap(ctx context.Context) error {
-	// The members have stopped, and may archive only now what is missing. refuseShort looks at the end.
-	if (j.needsAll() || j.Check) && Leader(ctx, j, j.View) == "" {
+	// The members have stopped and may still archive the missing WAL. refuseTruncated checks the end later.
+	if (j.needsAllWAL() || j.Check) && Leader(ctx, j, j.View) == "" {
 		return nil
 	}
 	timeline, _ := strconv.Atoi(j.target.timeline) // 0 for the newest
-	if err := j.has.RefuseLostHistory(ctx, j, repo.Of(j.View), j.from, timeline); err != nil {
+	if err := j.stanza.RefuseLostHistory(ctx, j, repo.Of(j.View), j.from, timeline); err != nil {
 		return err
 	}
-	return j.target.refuseGap(ctx, j, repo.Of(j.View), j.has, j.from)
+	return j.target.refuseGap(ctx, j, repo.Of(j.View), j.stanza, j.from)
 }
 
-// refuseLateGap looks again after the copy, which may have taken hours, while the cluster still serves: what
-// was archived meanwhile may come after a gap. The next run copies from a later backup.
+// refuseLateGap checks for gaps again after the copy, while the cluster still serves clients. The copy may take hours,
+// and WAL archived meanwhile may follow a gap. The next run then copies a later backup.
 func (j *job) refuseLateGap(ctx context.Context) error {
 	err := j.refuseGap(ctx)
-	if runner.IsRefused(err) { // and not if the repository does not answer
-		err = errors.Join(err, j.Ensure(ctx, modules.File{Path: j.mark("copied"), Absent: true}))
+	if runner.IsRefused(err) { // keep the copy if the repository is merely unreachable
+		err = errors.Join(err, j.Ensure(ctx, modules.File{Path: j.markerPath("copied"), Absent: true}))
 	}
 	return err
 }
 
-// refuseGap refuses a restore of all that was archived if segments are missing in between: PostgreSQL would
-// end there and say nothing. It refuses a moment after the gap too, which the restore would not reach after the
-// whole copy. Any other target may be before the gap, and the restore fails if it is not.
+// refuseGap refuses a restore to the end of the archive if segments are missing, because PostgreSQL would silently stop
+// at the gap. It also refuses a target time after the gap, which would fail only after the whole copy. Other targets
+// may be before the gap, and the restore fails if they are not.
 func (t target) refuseGap(
 	ctx context.Context, r modules.Reader, c repo.Client, has repo.Stanza, from repo.Backup,
 ) error {
@@ -193,7 +193,7 @@ func (t target) refuseGap(
 	var until time.Time
 	for range 4 { // hosts archive several segments at once, so a later one may arrive first
 		var err error
-		if gap, until, err = t.gap(ctx, r, c, has, from); err != nil || gap == "" {
+		if gap, until, err = t.findGap(ctx, r, c, has, from); err != nil || gap == "" {
 			return err
 		}
 		if err := modules.Pause(ctx, 5*time.Second); err != nil {
@@ -203,21 +203,21 @@ func (t target) refuseGap(
 	if t.kind == "time" {
 		if until.IsZero() {
 			return runner.Refusing("the archive lacks the segment %s, the first that the backup %s needs", gap, from.Label).
-				Next("begin with another backup: add -e set=LABEL (%s)", repo.Lists)
+				Next("start from another backup: add -e set=LABEL (%s)", repo.Lists)
 		}
-		return runner.Refusing("the archive lacks the segment %s, so the backup %s can be brought only to a moment "+
-			"before %s", gap, from.Label, until.UTC().Format(time.RFC3339)).
-			Next("name an earlier moment, or one after the end of a later backup")
+		return runner.Refusing("the archive lacks the segment %s, so the backup %s can be restored only to a time before %s",
+			gap, from.Label, until.UTC().Format(time.RFC3339)).
+			Next("name an earlier time, or one after the end of a later backup")
 	}
 	return runner.Refusing("the archive lacks the segment %s, but has later ones", gap).
 		Because("the restored data would end there, and everything since would be lost").
 		Next("if the cluster works, run backup.yml and then this again").
-		Next("if a member is down, it may have that WAL: start it, and it archives that").
-		Next("to go only as far as the WAL has no gap, write -e latest=incomplete in place of latest=true")
+		Next("if a member is down, it may have that WAL: start it, so that it archives the WAL").
+		Next("to restore only up to the gap, write -e latest=incomplete in place of latest=true")
 }
 
-// gap returns the first missing segment if the target is behind it, and when the one before that was archived.
-func (t target) gap(
+// findGap returns the first missing segment if the target is after it, and when the preceding segment was archived.
+func (t target) findGap(
 	ctx context.Context, r modules.Reader, c repo.Client, has repo.Stanza, from repo.Backup,
 ) (missing string, until time.Time, err error) {
 	timeline, _ := strconv.Atoi(t.timeline) // 0 for the newest
@@ -225,29 +225,30 @@ func (t target) gap(
 	if t.kind != "time" {
 		return missing, until, err
 	}
-	if runner.IsRefused(err) { // the moment may be before the timeline that does not follow
+	if runner.IsRefused(err) { // the target time may be before the timeline branched off
 		return "", until, nil
 	}
-	if !t.at.After(until.Add(clocksDiffer)) {
+	if !t.at.After(until.Add(maxClockSkew)) {
 		missing = ""
 	}
 	return missing, until, err
 }
 
-// clocksDiffer is by how much the clocks of a database host and of a repository may.
-const clocksDiffer = time.Minute
+// maxClockSkew is the tolerated clock difference between a database host and a repository.
+const maxClockSkew = time.Minute
 
-// resume goes on with the backup that an earlier run has copied, though there may be a newer one: another copy
-// can take hours. The data is copied again if that backup has expired, if WAL is missing since then, or if the cluster
-// leads again.
-func (j *job) resume(ctx context.Context) error {
-	if j.plan == nil { // the marks are of a restore that is over
+// resumeCopy continues with the backup that an earlier run copied, even if there is a newer one, because a new copy can
+// take hours. The data is copied again if that backup has expired, if later WAL is missing, or if the cluster has a
+// leader again.
+func (j *job) resumeCopy(ctx context.Context) error {
+	if j.plan == nil { // any markers belong to a finished restore
 		return nil
 	}
-	if restored, err := modules.Lookup(ctx, j, j.restored()); err != nil || restored == nil { // it may be in its place
+	// it may already have been moved into place
+	if restored, err := modules.Lookup(ctx, j, j.restoredDir()); err != nil || restored == nil {
 		return err
 	}
-	label, err := j.ReadFile(ctx, j.mark("copied"), 0)
+	label, err := j.ReadFile(ctx, j.markerPath("copied"), 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -255,22 +256,22 @@ func (j *job) resume(ctx context.Context) error {
 		return err
 	}
 	newest := j.from
-	if i := slices.IndexFunc(j.has.Backups, func(b repo.Backup) bool { return b.Label == string(label) }); i >= 0 {
-		j.from = j.has.Backups[i]
-		if good, err := j.continues(ctx); err != nil || good {
+	if i := slices.IndexFunc(j.stanza.Backups, func(b repo.Backup) bool { return b.Label == string(label) }); i >= 0 {
+		j.from = j.stanza.Backups[i]
+		if good, err := j.canReuseCopy(ctx); err != nil || good {
 			return err
 		}
-	} else if j.outlivesRepository(ctx) {
+	} else if j.shouldKeepUnlistedCopy(ctx) {
 		return nil
 	}
 	j.from = newest
-	return j.Ensure(ctx, modules.File{Path: j.mark("copied"), Absent: true})
+	return j.Ensure(ctx, modules.File{Path: j.markerPath("copied"), Absent: true})
 }
 
-// continues reports whether the WAL since the copied backup leads on from that data.
-func (j *job) continues(ctx context.Context) (bool, error) {
-	promoted, err := modules.Lookup(ctx, j, j.mark("promoted"))
-	// Somebody started the members, and theirs may be the same new timeline.
+// canReuseCopy reports whether the archived WAL still continues from the copied data.
+func (j *job) canReuseCopy(ctx context.Context) (bool, error) {
+	promoted, err := modules.Lookup(ctx, j, j.markerPath("promoted"))
+	// The members were started meanwhile, and may use the same new timeline number.
 	if err != nil || promoted != nil && Leader(ctx, j, j.View) != "" {
 		return false, err
 	}

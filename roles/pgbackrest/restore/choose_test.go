@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Segment 5 is missing for so many looks.
+// Segment 5 is missing for a given number of checks.
 func TestRefuseGap(t *testing.T) {
 	var has repo.Stanza
 	if err := json.Unmarshal([]byte(`{"archive":[{"id":"17-1","database":{"id":1,"repo-key":1}}],"db":[{"id":1,"repo-key":1,"system-id":7}],

@@ -10,28 +10,29 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// promoted is what a copy is at its target: a server that takes writes.
-const promoted = "promote"
+// promoteAction is the recovery target action of a copy, which then accepts writes.
+const promoteAction = "promote"
 
-// Copy is what a copy of the cluster beside it is made from.
+// Copy describes the source of a point-in-time copy that runs next to the cluster.
 type Copy struct {
 	From    repo.Backup
-	Major   int      // of PostgreSQL in that backup; 0 if it is not known
-	Moment  string   // for people
-	Options []string // of pgBackRest
-	// Unreached says what to do when all WAL was replayed and the moment did not come.
+	Major   int      // the backup's PostgreSQL version, or 0 if unknown
+	Moment  string   // the target in human-readable form
+	Options []string // pgBackRest's options
+	// Unreached is the advice for when all WAL was replayed without reaching the target.
 	Unreached string
-	// Damage is a warning of page checksum errors, "" for none.
+	// Damage is a warning about page checksum errors, or "".
 	Damage string
 }
 
-// CopyVariables name the moment that is copied, or end the copy.
+// CopyVariables returns the variables that set the copy's target or delete the copy.
 func CopyVariables() []runner.Variable {
-	return append(Targets(), runner.Variable{Name: "end", What: "true, to stop the copy and delete it", Valid: only("true", "leave the variable out to make a copy")})
+	return append(Targets(), runner.Variable{Name: "end", What: "true, to stop the copy and delete it",
+		Valid: acceptOnly("true", "leave the variable out to make a copy")})
 }
 
-// Copyable refuses, before anything is copied, what has no data, and has the leader archive its WAL
-// up to now. The cluster stays as it is.
+// Copyable refuses a target that cannot be restored, before anything is copied. It also makes the leader archive its
+// current WAL. The cluster is not changed.
 func Copyable(ctx context.Context, t *runner.Target) error {
 	if t.Given["end"] != "" {
 		return nil
@@ -41,13 +42,13 @@ func Copyable(ctx context.Context, t *runner.Target) error {
 	if j.target, err = targetOf(t.Given); err != nil {
 		return err
 	}
-	switch err := j.choose(ctx); {
-	case errors.Is(err, errOtherMajor): // its archive has ended, and the members know nothing of it
+	switch err := j.chooseBackup(ctx); {
+	case errors.Is(err, errOtherMajor): // that version's archive is closed, and the members have no information on it
 		return nil
 	case err != nil:
 		return err
 	}
-	for _, refuse := range []func(context.Context) error{j.refuseAhead, j.refuseUnknown} {
+	for _, refuse := range []func(context.Context) error{j.refuseFutureLSN, j.refuseAmbiguousPath} {
 		if err := refuse(ctx); err != nil {
 			return err
 		}
@@ -55,24 +56,25 @@ func Copyable(ctx context.Context, t *runner.Target) error {
 	if Leader(ctx, t, t.View) != t.Host.Name {
 		return nil
 	}
-	return j.finishSegment(ctx)
+	return j.archiveCurrentWAL(ctx)
 }
 
-// refuseUnknown refuses a target to which the backup host would take another way, since only the
-// members know of earlier restores. The operator tells it.
-func (j *job) refuseUnknown(ctx context.Context) error {
+// refuseAmbiguousPath refuses a target for which the backup host would choose a different backup or timeline, because
+// only the members know about earlier restores. The operator must then specify both.
+func (j *job) refuseAmbiguousPath(ctx context.Context) error {
 	if len(j.target.past) == 0 {
 		return nil
 	}
-	if alone, err := CopyOf(ctx, j.Observer); err == nil && slices.Equal(alone.Options, j.target.options(j.from, promoted)) {
+	if alone, err := CopyOf(ctx, j.Observer); err == nil &&
+		slices.Equal(alone.Options, j.target.restoreOptions(j.from, promoteAction)) {
 		return nil
 	}
-	way := " -e set=" + j.from.Label
+	advice := " -e set=" + j.from.Label
 	if j.target.timeline != "" {
-		way = " -e timeline=" + j.target.timeline + way
+		advice = " -e timeline=" + j.target.timeline + advice
 	}
-	return runner.Refusing("the cluster was restored to an earlier moment since then, and the backup host does not "+
-		"know the way to %s", j.target.text).Next("run this again with%s added", way)
+	return runner.Refusing("the cluster has since been restored to an earlier point, and the backup host cannot "+
+		"determine the backup and timeline for %s", j.target.text).Next("run this again with%s added", advice)
 }
 
 // CopyOf chooses the backup that leads to the target.
@@ -85,24 +87,24 @@ func CopyOf(ctx context.Context, o *runner.Observer) (Copy, error) {
 	if err != nil {
 		return Copy{}, err
 	}
-	from, err := t.best(ctx, o, repo.Of(o.View), has)
+	from, err := t.bestBackup(ctx, o, repo.Of(o.View), has)
 	if err == nil {
 		err = t.refuseGap(ctx, o, repo.Of(o.View), has, from)
 	}
 	return Copy{
-		From: from, Major: has.Major(from), Moment: t.text, Options: t.options(from, promoted),
-		Unreached: t.unreached("Run this again"), Damage: t.damage(has, from),
+		From: from, Major: has.Major(from), Moment: t.text, Options: t.restoreOptions(from, promoteAction),
+		Unreached: t.unreachedAdvice("Run this again"), Damage: t.damageWarning(has, from),
 	}, err
 }
 
-// RefuseFull refuses a copy for which a folder has no room. Meanwhile, the repository there needs
-// room for the next backup.
-func (c Copy) RefuseFull(ctx context.Context, r modules.Reader, folder string) error {
-	free, err := freeAt(ctx, r, folder)
+// RefuseFull refuses a copy that does not fit in a directory. The repository on the same disk also needs room for the
+// next backup.
+func (c Copy) RefuseFull(ctx context.Context, r modules.Reader, dir string) error {
+	free, err := freeBytesAt(ctx, r, dir)
 	need := c.From.Info.Size + c.From.Info.Size/10 + c.From.Info.Repository.Size + 1e9
 	if err != nil || free >= need {
 		return err
 	}
 	return runner.Refusing("the copy and the next backup need %s, and %s are free in %s",
-		repo.Size(need), repo.Size(free), folder).Next("make room, or attach a bigger disk")
+		repo.Size(need), repo.Size(free), dir).Next("make room, or attach a bigger disk")
 }

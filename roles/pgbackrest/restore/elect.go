@@ -20,27 +20,28 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// When a restore is given up, all members run, and Patroni chooses the leader. It knows which members have every
-// acknowledged commit, and compares the WAL positions of the others.
+// When a restore is rolled back, all members start and Patroni elects the leader. Patroni knows which members have
+// every acknowledged commit, and compares the WAL positions of the others.
 
-// keeper names the host that ends the plan: one that this run reaches.
-func keeper(o *runner.Observer, plan *restoring.Plan) string {
+// cleanupHost returns the host that closes the plan. It is always one that this run can reach.
+func cleanupHost(o *runner.Observer, plan *restoring.Plan) string {
 	names := []string{plan.Keeper(o.View), plan.Last}
 	members := o.Group("postgres")
 	for _, p := range members {
 		names = append(names, p.Name)
 	}
-	away := o.Unreached(members)
+	unreachable := o.Unreached(members)
 	for _, name := range names {
-		if !slices.Contains(away, name) && slices.ContainsFunc(members, func(p runner.Peer) bool { return p.Name == name }) {
+		if !slices.Contains(unreachable, name) &&
+			slices.ContainsFunc(members, func(p runner.Peer) bool { return p.Name == name }) {
 			return name
 		}
 	}
 	return ""
 }
 
-// synchronous reports whether etcd says who may lead without losing what was acknowledged.
-func (j *job) synchronous(ctx context.Context) (bool, error) {
+// hasSyncState reports whether etcd records which members can become the leader without losing acknowledged commits.
+func (j *job) hasSyncState(ctx context.Context) (bool, error) {
 	own, err := conf.Read(ctx, j)
 	if err != nil {
 		return false, err
@@ -53,27 +54,30 @@ func (j *job) synchronous(ctx context.Context) (bool, error) {
 	return json.Unmarshal(kv.Value, &sync) == nil && sync.Leader != "", nil
 }
 
-// regains and elects are how long Patroni may take to have a member lead that may, and to choose one of all that run.
+// regainTimeout is how long Patroni may take to promote an eligible member. electionTimeout is how long it may take to
+// elect one when all are running.
 const (
-	regains = 2 * time.Minute
-	elects  = time.Minute
+	regainTimeout   = 2 * time.Minute
+	electionTimeout = time.Minute
 )
 
-// ledOrReady waits until a member leads, or until the server here has run as a replica for some time: then etcd, or the
-// position of its WAL, keeps it from leading, and Patroni needs the others. While it recovers, its position is not known,
-// and another member would lead without what only this one has.
-func (j *job) ledOrReady() modules.Until {
-	return j.ledOr(regains, func(ctx context.Context, r modules.Reader) bool {
+// waitLeaderOrReplica waits until there is a leader, or until the local server has run as a replica for a while. In
+// that case etcd or its WAL position prevents its promotion, and Patroni needs the other members. During recovery its
+// position is unknown, so another member could become the leader without the WAL that only this one has.
+func (j *job) waitLeaderOrReplica() modules.Until {
+	return j.waitLeaderOr(regainTimeout, func(ctx context.Context, r modules.Reader) bool {
 		n, err := rest.Of(j.Host).Node(ctx, r)
 		return err == nil && n.Up()
-	}, func() { j.Warn("nobody leads yet, so the other members start too") })
+	}, func() { j.Warn("there is no leader yet, so the other members start too") })
 }
 
-// ledOr waits until a member leads, or until something has held for so long.
-func (j *job) ledOr(long time.Duration, holds func(context.Context, modules.Reader) bool, otherwise func()) modules.Until {
-	leads, since := j.led(), time.Time{}
-	return modules.Until{Name: leads.Name, Deadline: leads.Deadline, Met: func(ctx context.Context, r modules.Reader) (string, error) {
-		missing, err := leads.Met(ctx, r)
+// waitLeaderOr waits until there is a leader, or until a condition has held for the given duration.
+func (j *job) waitLeaderOr(duration time.Duration, holds func(context.Context, modules.Reader) bool,
+	otherwise func()) modules.Until {
+	wait, since := j.waitForLeader(), time.Time{}
+	return modules.Until{Name: wait.Name, Deadline: wait.Deadline, Met: func(ctx context.Context,
+		r modules.Reader) (string, error) {
+		missing, err := wait.Met(ctx, r)
 		switch {
 		case missing == "" || err != nil:
 			return missing, err
@@ -81,7 +85,7 @@ func (j *job) ledOr(long time.Duration, holds func(context.Context, modules.Read
 			since = time.Time{}
 		case since.IsZero():
 			since = time.Now()
-		case time.Since(since) > long:
+		case time.Since(since) > duration:
 			otherwise()
 			return "", nil
 		}
@@ -89,11 +93,12 @@ func (j *job) ledOr(long time.Duration, holds func(context.Context, modules.Read
 	}}
 }
 
-// elect waits until Patroni has chosen a leader. Patroni chooses none while etcd names a leader that is lost for good. Then
-// elect removes that name from etcd, and the member with the newest data leads.
-func (j *job) elect(ctx context.Context) error {
+// awaitElection waits until Patroni has elected a leader. Patroni elects none while etcd names a leader that is
+// permanently lost. In that case awaitElection removes the name from etcd, and the member with the newest data becomes
+// the leader.
+func (j *job) awaitElection(ctx context.Context) error {
 	members := j.Group("postgres")
-	away, none := j.Unreached(members), false
+	unreachable, none := j.Unreached(members), false
 	run := func(ctx context.Context, r modules.Reader) bool {
 		up := 0
 		for _, n := range rest.TakeSnapshot(ctx, r, members).Nodes {
@@ -101,35 +106,36 @@ func (j *job) elect(ctx context.Context) error {
 				up++
 			}
 		}
-		return up >= len(members)-len(away)
+		return up >= len(members)-len(unreachable)
 	}
-	if err := j.Ensure(ctx, j.ledOr(elects, run, func() { none = true })); err != nil || !none {
+	if err := j.Ensure(ctx, j.waitLeaderOr(electionTimeout, run, func() { none = true })); err != nil || !none {
 		return err
 	}
 	switch {
-	case len(away) > 0:
+	case len(unreachable) > 0:
 		return runner.Refusing("no member can take over").
-			Because("%s may have what was written last, and cannot be reached", strings.Join(away, ", ")).
-			Next("bring it back, or, if it is lost for good, take it out of the inventory").
+			Because("%s may have the latest writes, and cannot be reached", strings.Join(unreachable, ", ")).
+			Next("bring it back, or, if it is lost for good, remove it from the inventory").
 			Next("then run restore-undo.yml again")
 	case !j.plan.Orphaned(j.View):
-		j.Warn("all members run, and none leads: see `pgrun status`")
+		j.Warn("all members are running, but none is the leader: see `pgrun status`")
 		return nil
 	}
-	return j.Ensure(ctx, j.forget(false), j.led())
+	return j.Ensure(ctx, j.resetPatroniState(false), j.waitForLeader())
 }
 
-// When the host that restores is lost, the member that starts first leads. The order in which they stopped does not
-// tell which has the newest data, since any may have lagged. So they compare the ends of their WAL.
+// If the restoring host is lost, the member that starts first becomes the leader. The order in which the members
+// stopped does not show which has the newest data, since any of them may have lagged. So they compare their WAL end
+// positions.
 
-// leaderless reports whether the host that restores is lost for good, and no other has taken over.
-func (j *job) leaderless(ctx context.Context) bool {
+// isLeaderless reports whether the restoring host is permanently lost and no other member has taken over.
+func (j *job) isLeaderless(ctx context.Context) bool {
 	return j.plan.Orphaned(j.View) && Leader(ctx, j, j.View) == ""
 }
 
-// first names the member that starts before the others.
-func (j *job) first(ctx context.Context) (string, error) {
-	first := keeper(j.Observer, j.plan)
+// firstToStart returns the member that starts before the others.
+func (j *job) firstToStart(ctx context.Context) (string, error) {
+	first := cleanupHost(j.Observer, j.plan)
 	if !j.plan.Orphaned(j.View) {
 		return first, nil
 	}
@@ -143,10 +149,10 @@ func (j *job) first(ctx context.Context) (string, error) {
 	return first, err
 }
 
-// tellEnd tells the other members how new the data here is.
-func (j *job) tellEnd() modules.Module {
+// publishWALEnd publishes this member's WAL end position to the other members.
+func (j *job) publishWALEnd() modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
-		end, err := j.end(ctx, h)
+		end, err := j.readWALEnd(ctx, h)
 		if err != nil {
 			return modules.Hint(runner.Refuse("%s may have the newest data, but the end of its WAL cannot be read: %w",
 				j.Host.Name, err), "run this again. If its data is damaged, move %s away first: "+
@@ -155,13 +161,14 @@ func (j *job) tellEnd() modules.Module {
 		return end.Write(ctx, h, j.View)
 	}
 	return modules.Always("end of this host's WAL",
-		modules.Change{Summary: "noted in etcd: the newest data leads", Deadline: time.Hour, Apply: apply})
+		modules.Change{Summary: "recorded in etcd: the member with the newest data becomes the leader", Deadline: time.Hour,
+			Apply: apply})
 }
 
 var recordAt = regexp.MustCompile(`lsn: ([0-9A-F]+/[0-9A-F]+)`)
 
-// end returns that of the WAL here; zero for a member that has no data, or may not lead.
-func (j *job) end(ctx context.Context, h modules.Host) (end restoring.End, err error) {
+// readWALEnd returns the end of the local WAL, or zero for a member that has no data or may not become the leader.
+func (j *job) readWALEnd(ctx context.Context, h modules.Host) (end restoring.End, err error) {
 	there, err := modules.Lookup(ctx, h, j.server.Data+"/global/pg_control")
 	if err != nil {
 		return end, err
@@ -176,21 +183,22 @@ func (j *job) end(ctx context.Context, h modules.Host) (end restoring.End, err e
 	if rest.On(own.Tags["nofailover"]) {
 		return end, nil
 	}
-	control, err := j.control(ctx, h, j.server.Data)
+	control, err := j.readControlData(ctx, h, j.server.Data)
 	if err != nil {
 		return end, err
 	}
 	timeline := lastTimeline(control)
-	position, err := j.received(ctx, h, timeline, max(control.Checkpoint, control.MinRecovery))
+	position, err := j.lastReceivedLSN(ctx, h, timeline, max(control.Checkpoint, control.MinRecovery))
 	if err != nil {
 		return end, err
 	}
 	return restoring.End{Timeline: timeline, Position: position}, nil
 }
 
-// received returns a position in the last record of WAL, if there are any after one that was replayed. pg_waldump
-// always fails at the end of the WAL, so only its output counts.
-func (j *job) received(ctx context.Context, h modules.Host, timeline int, replayed controldata.LSN) (uint64, error) {
+// lastReceivedLSN returns a position inside the last WAL record after the replayed one, if there is any. pg_waldump
+// always fails at the end of the WAL, so only its output is used.
+func (j *job) lastReceivedLSN(ctx context.Context, h modules.Host, timeline int, replayed controldata.LSN) (uint64,
+	error) {
 	result, err := h.Exec(ctx, modules.Command{Argv: []string{
 		"sh", "-c", `"$@" | tail -n 1`, "sh", j.server.Bin + "/pg_waldump",
 		"--path=" + j.server.Data + "/pg_wal", "--timeline=" + strconv.Itoa(timeline), "--start=" + replayed.String(),

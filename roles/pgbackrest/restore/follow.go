@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// readPlan returns the plan of a restore that members still have to follow, nil for none.
+// readPlan returns the plan of a restore whose data the replicas have yet to copy, or nil.
 func readPlan(ctx context.Context, o *runner.Observer) (*restoring.Plan, error) {
 	plan, err := restoring.Read(ctx, o.Get, o.View)
 	if plan != nil && plan.Followed {
@@ -23,10 +23,10 @@ func readPlan(ctx context.Context, o *runner.Observer) (*restoring.Plan, error) 
 	return plan, err
 }
 
-// Follow has the other members copy the restored data. It does not wait for the copy of a big
-// database, which goes on by itself.
+// Follow makes the other members copy the restored data. For a large database it does not wait, and the copy continues
+// in the background.
 func Follow(ctx context.Context, t *runner.Target) error {
-	j, err := load(ctx, t)
+	j, err := loadJob(ctx, t)
 	if err != nil || j.plan == nil || !j.plan.Replaced || j.plan.Followed || j.plan.Host == t.Host.Name {
 		return err
 	}
@@ -35,21 +35,22 @@ func Follow(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if !unit.Running() {
-		if err := t.Ensure(ctx, j.led(), j.away(), j.outsideAway()); err != nil {
+		if err := t.Ensure(ctx, j.waitForLeader(), j.retireOldData(), j.clearExternalDirs()); err != nil {
 			return err
 		}
 	}
-	return j.follows(ctx)
+	return j.startReplica(ctx)
 }
 
-// longestLoop is the loop_wait of Patroni's slowest preset.
-const longestLoop = 20 * time.Second
+// maxLoopWait is the loop_wait of Patroni's slowest preset.
+const maxLoopWait = 20 * time.Second
 
-// follows waits until this host's server follows, or for some time while it copies the data.
-func (j *job) follows(ctx context.Context) error {
+// startReplica starts Patroni and waits until the local server replicates. If the server is still copying the data, it
+// waits only for a limited time.
+func (j *job) startReplica(ctx context.Context) error {
 	began, copying := time.Now(), false
 	watch := memberwatch.Watch{
-		Member: memberwatch.Member{View: j.View, Data: j.server.Data}, Loop: longestLoop, Grace: j.Patience / 2,
+		Member: memberwatch.Member{View: j.View, Data: j.server.Data}, Loop: maxLoopWait, Grace: j.Patience / 2,
 	}
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
 		n, err := rest.Of(j.Host).Node(ctx, r)
@@ -69,23 +70,24 @@ func (j *job) follows(ctx context.Context) error {
 	err := j.Ensure(ctx, conf.Service(),
 		modules.Until{Name: "this host follows the restored server", Met: met, Failed: watch.Failed})
 	if err == nil && copying {
-		j.Report("still copies the restored data; `pgrun status` shows when it follows", 0)
+		j.Report("is still copying the restored data; `pgrun status` shows when it replicates", 0)
 	}
 	return err
 }
 
-// led waits for a member to lead. Until one does, the data of this host may be the last that there
-// is, and without data it would begin an empty cluster.
-func (j *job) led() modules.Until {
-	return modules.Until{Name: "a member leads", Deadline: leadsWithin, Met: func(ctx context.Context, r modules.Reader) (string, error) {
+// waitForLeader waits until there is a leader. Until then, this host may have the last copy of the data, and without
+// data it would bootstrap an empty cluster.
+func (j *job) waitForLeader() modules.Until {
+	return modules.Until{Name: "the cluster has a leader", Deadline: leaderTimeout, Met: func(ctx context.Context,
+		r modules.Reader) (string, error) {
 		if Leader(ctx, r, j.View) == "" {
-			return "nobody leads yet", nil
+			return "there is no leader yet", nil
 		}
 		return "", nil
 	}}
 }
 
-// Leader names the member whose server takes writes, "" for none.
+// Leader returns the member whose server accepts writes, or "" if there is none.
 func Leader(ctx context.Context, r modules.Reader, v *runner.View) string {
 	for name, n := range rest.TakeSnapshot(ctx, r, v.Group("postgres")).Nodes {
 		if n.TakesWrites() && n.Up() {
@@ -95,10 +97,10 @@ func Leader(ctx context.Context, r modules.Reader, v *runner.View) string {
 	return ""
 }
 
-// away moves the former data aside, or deletes it if the operator has no room for it.
-func (j *job) away() modules.Module {
+// retireOldData moves the old data aside, or deletes it with keep=leader.
+func (j *job) retireOldData() modules.Module {
 	former := j.plan.Former(j.server.Data)
-	return modules.Func{Name: "former data", Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+	return modules.Func{Name: "old data", Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		present, err := modules.Lookup(ctx, r, j.server.Data)
 		if err != nil {
 			return nil, err
@@ -116,7 +118,7 @@ func (j *job) away() modules.Module {
 			if j.Given["keep"] != "leader" {
 				return nil
 			}
-			return j.deleteFormer(ctx, h)
+			return j.deleteOldData(ctx, h)
 		}}
 		if j.Given["keep"] == "leader" {
 			change.Summary = "deleted: " + j.plan.Host + " keeps its own"
@@ -125,11 +127,10 @@ func (j *job) away() modules.Module {
 	}}
 }
 
-// Finish lets other runs start members again, when all have the restored data. The plan stays: the
-// same command goes on with the backup, and does not restore the data once more, which would lose
-// what clients have written since.
+// Finish allows other runs to start members again, once all have the restored data. The plan stays in etcd, so that
+// rerunning the command continues with the backup. Restoring again would lose what clients have written since.
 func Finish(ctx context.Context, t *runner.Target) error {
-	j, err := load(ctx, t)
+	j, err := loadJob(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -145,28 +146,28 @@ func Finish(ctx context.Context, t *runner.Target) error {
 		return j.plan.Write(ctx, h, t.View)
 	}
 	followed := modules.Always("plan in etcd", modules.Change{Summary: "all members have the restored data", Apply: apply})
-	if err := t.Ensure(ctx, append(j.unmarked(), followed)...); err != nil {
+	if err := t.Ensure(ctx, append(j.removeMarkers(), followed)...); err != nil {
 		return err
 	}
 	if t.Check {
 		return nil
 	}
 	t.Report("the cluster has the data of "+j.plan.Target, 0)
-	t.Warn("the former data is in %s on the database hosts: delete it when nobody needs it any more",
-		former+j.keptOutside(ctx))
+	t.Warn("the old data is in %s on the database hosts: delete it when it is no longer needed",
+		former+j.oldExternalDirList(ctx))
 	return nil
 }
 
-// lacksOnlyBackup reports whether the cluster has the data of the target since an earlier run, and
-// tells the operator. If that data is lost meanwhile, only the operator can know.
+// lacksOnlyBackup reports whether an earlier run has already restored the target, and warns if so. Only the operator
+// can know whether that data has been lost since.
 func (j *job) lacksOnlyBackup(ctx context.Context) (bool, error) {
 	if j.plan == nil || !j.plan.Followed {
 		return false, nil
 	}
-	earlier := fmt.Sprintf("the run that restored the cluster on %s (%s) did not end",
+	earlier := fmt.Sprintf("the run that restored the cluster on %s (%s) did not finish",
 		j.plan.Began.UTC().Format(time.DateOnly), j.plan.Target)
 	if Leader(ctx, j, j.View) == "" {
-		return true, runner.Refuse("%s, and nobody leads the cluster now. To restore it again, run restore-undo.yml, "+
+		return true, runner.Refuse("%s, and the cluster has no leader now. To restore it again, run restore-undo.yml, "+
 			"which then changes no data, and run this again", earlier)
 	}
 	if j.plan.Keeper(j.View) == j.Host.Name {
@@ -176,27 +177,27 @@ func (j *job) lacksOnlyBackup(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// Complete forgets the plan when there is a backup of the restored data.
+// Complete deletes the plan once the restored data has a backup.
 func Complete(ctx context.Context, t *runner.Target) error {
 	plan, err := restoring.Read(ctx, t.Get, t.View)
 	if err != nil || plan == nil || !plan.Followed || plan.Keeper(t.View) != t.Host.Name {
 		return err
 	}
-	return t.Ensure(ctx, over(t))
+	return t.Ensure(ctx, deletePlan(t))
 }
 
-// unmarked removes the marks and the censuses: what they say counts for one restore. Without the first, the others
-// say nothing.
-func (j *job) unmarked() []modules.Module {
+// removeMarkers removes the marker files and the censuses, which are valid for one restore only. The first marker
+// invalidates the others when it is removed.
+func (j *job) removeMarkers() []modules.Module {
 	var marks []modules.Module
-	for _, stage := range []string{"copied", "replayed", "promoted", "get-wal", unowned} {
-		marks = append(marks, modules.File{Path: j.mark(stage), Absent: true})
+	for _, stage := range []string{"copied", "replayed", "promoted", "get-wal", ownerStoppedMarker} {
+		marks = append(marks, modules.File{Path: j.markerPath(stage), Absent: true})
 	}
 	return append(marks,
-		modules.File{Path: j.presentCensus(), Absent: true}, modules.File{Path: j.restoredCensus(), Absent: true})
+		modules.File{Path: j.currentCensusPath(), Absent: true}, modules.File{Path: j.restoredCensusPath(), Absent: true})
 }
 
-func over(t *runner.Target) modules.Module {
+func deletePlan(t *runner.Target) modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		if err := api.Of(t.View, h.Send).Delete(ctx, inspectionKey(t.View)); err != nil {
 			return err

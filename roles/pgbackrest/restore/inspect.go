@@ -17,13 +17,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// One host inspects the restored data, and tells the others through etcd what it has found. Each member then checks
-// that it can serve that data: once while the cluster still serves, and once before the data is replaced.
+// One host inspects the restored data and publishes its findings through etcd. Each member then checks that it can
+// serve that data: once while the cluster is still up, and once before the data is replaced.
 
-// inspection is what the restored data needs, and what is wrong with it.
+// inspection lists what the restored data needs and what is wrong with it.
 type inspection struct {
-	Began  time.Time     `json:"began"` // as the plan has it
-	Needs  census.Census `json:"needs"` // has only what names files, each once: etcd's values are small
+	Began  time.Time     `json:"began"` // the plan's start time
+	Needs  census.Census `json:"needs"` // only entries that name files, deduplicated, because etcd values must be small
 	Faults []string      `json:"faults"`
 }
 
@@ -31,7 +31,7 @@ func inspectionKey(v *runner.View) []byte {
 	return []byte("/pgrun/" + v.Cluster + "/restore-inspection")
 }
 
-func (j *job) publish(ctx context.Context, h modules.Host, c *census.Census, faults []string) error {
+func (j *job) publishInspection(ctx context.Context, h modules.Host, c *census.Census, faults []string) error {
 	text, err := json.Marshal(inspection{Began: j.plan.Began, Needs: needsOf(c), Faults: faults})
 	if err != nil {
 		return err
@@ -40,7 +40,7 @@ func (j *job) publish(ctx context.Context, h modules.Host, c *census.Census, fau
 	return err
 }
 
-// readInspection returns nil if there is none: an earlier release may have ended the recovery.
+// readInspection returns nil if there is no inspection, as when an earlier release finished the recovery.
 func (j *job) readInspection(ctx context.Context) (*inspection, error) {
 	kv, there, err := api.Of(j.View, j.Get).Get(ctx, inspectionKey(j.View))
 	if err != nil {
@@ -64,8 +64,8 @@ func needsOf(c *census.Census) census.Census {
 	extensions, libraries, dictionaries := map[census.Extension]bool{}, map[string]bool{}, map[census.Dictionary]bool{}
 	for _, d := range c.Databases {
 		first := census.Database{Name: d.Name}
-		first.Extensions, first.Libraries = unseen(d.Extensions, extensions), unseen(d.Libraries, libraries)
-		first.Dictionaries = unseen(d.Dictionaries, dictionaries)
+		first.Extensions, first.Libraries = filterUnseen(d.Extensions, extensions), filterUnseen(d.Libraries, libraries)
+		first.Dictionaries = filterUnseen(d.Dictionaries, dictionaries)
 		if len(first.Extensions)+len(first.Libraries)+len(first.Dictionaries) > 0 {
 			needs.Databases = append(needs.Databases, first)
 		}
@@ -73,8 +73,8 @@ func needsOf(c *census.Census) census.Census {
 	return needs
 }
 
-// unseen returns the entries that are not in seen, and adds them.
-func unseen[T comparable](list []T, seen map[T]bool) (fresh []T) {
+// filterUnseen returns the entries that are not in seen, and adds them to it.
+func filterUnseen[T comparable](list []T, seen map[T]bool) (fresh []T) {
 	for _, entry := range list {
 		if !seen[entry] {
 			seen[entry], fresh = true, append(fresh, entry)
@@ -83,9 +83,10 @@ func unseen[T comparable](list []T, seen map[T]bool) (fresh []T) {
 	return fresh
 }
 
-// inspect takes the census of the server that runs alone with the restored data, and returns that data's faults.
-func (j *job) inspect(ctx context.Context, h modules.Host) (restored *census.Census, faults []string, err error) {
-	server := j.serverIn(j.restored())
+// inspectRestored takes a census of the isolated server that runs on the restored data, and returns that data's faults.
+func (j *job) inspectRestored(ctx context.Context, h modules.Host) (restored *census.Census, faults []string,
+	err error) {
+	server := j.serverIn(j.restoredDir())
 	var mu sync.Mutex
 	restored, err = census.TakeAsSuperuser(ctx, func(ctx context.Context, database, script string) ([]byte, error) {
 		result, err := h.Query(ctx, server.Script(ctx, h, database, script, nil).Command())
@@ -108,7 +109,7 @@ func (j *job) inspect(ctx context.Context, h modules.Host) (restored *census.Cen
 	if err != nil {
 		return nil, nil, err
 	}
-	dropped, err := j.halfDropped(ctx, h, restored)
+	dropped, err := j.findHalfDropped(ctx, h, restored)
 	return restored, append(faults, dropped...), err
 }
 
@@ -117,17 +118,18 @@ WHERE oid OPERATOR(pg_catalog.>=) 16384
   AND (pg_catalog.pg_stat_file(pg_catalog.concat('pg_tblspc/', oid), true)).isdir IS NULL;
 `
 
-// halfDropped names what was being dropped at the target. It is no fault of the restore if the present data has it so
-// too, or if the target is the end of the archive.
-func (j *job) halfDropped(ctx context.Context, h modules.Host, restored *census.Census) (faults []string, err error) {
+// findHalfDropped reports objects that were being dropped at the target. They are not faults of the restore if the
+// current data has them in the same state, or if the target is the end of the archive.
+func (j *job) findHalfDropped(ctx context.Context, h modules.Host, restored *census.Census) (faults []string,
+	err error) {
 	if j.target.kind == "default" {
 		return nil, nil
 	}
-	present, err := census.Load(ctx, h, j.presentCensus())
+	present, err := census.Load(ctx, h, j.currentCensusPath())
 	if err != nil {
 		return nil, err
 	}
-	const advice = "was being dropped at the target: restore to a moment before that command began"
+	const advice = "was being dropped at the target: restore to a point before that command started"
 	for _, name := range restored.InvalidDatabases() {
 		if present == nil || !slices.Contains(present.InvalidDatabases(), name) {
 			faults = append(faults, fmt.Sprintf("the database %s is invalid, since it %s", name, advice))
@@ -137,7 +139,7 @@ func (j *job) halfDropped(ctx context.Context, h modules.Host, restored *census.
 		return faults, nil
 	}
 	var lost []string
-	if err := j.serverIn(j.restored()).Query(ctx, h, "postgres", readLostTablespaces, nil, &lost); err != nil {
+	if err := j.serverIn(j.restoredDir()).Query(ctx, h, "postgres", readLostTablespaces, nil, &lost); err != nil {
 		return nil, err
 	}
 	for _, name := range lost {
@@ -146,29 +148,29 @@ func (j *job) halfDropped(ctx context.Context, h modules.Host, restored *census.
 	return faults, nil
 }
 
-// preview inspects the replayed data as a paused replica, so that a fault is found while the cluster still serves.
-// If it fails, the inspection at the end of the recovery remains.
-func (j *job) preview() modules.Module {
+// previewStep inspects the replayed data as a paused replica, so that faults are found while the cluster is still up.
+// If it fails, the inspection at the end of the recovery still runs.
+func (j *job) previewStep() modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		if err := j.inspectPaused(ctx, h); err != nil {
 			j.Warn("the restored data can be checked only after the members have stopped: %v", err)
 		}
-		if err := stopPromoting(ctx, h); err != nil {
+		if err := stopRecoveryUnit(ctx, h); err != nil {
 			return err
 		}
-		signal, err := modules.Lookup(ctx, h, j.restored()+"/recovery.signal")
+		signal, err := modules.Lookup(ctx, h, j.restoredDir()+"/recovery.signal")
 		if err != nil {
 			return err
 		}
 		if signal != nil {
 			return nil
 		}
-		// PostgreSQL pauses only if it can accept queries, and otherwise begins its timeline. This run goes on with
-		// that. A later one must not: the cluster may have used that timeline's number by then.
-		return h.Remove(ctx, j.mark("copied"))
+		// PostgreSQL pauses only if it can accept queries; otherwise it starts a new timeline. This run can continue with
+		// that timeline, but a later run must not, because the cluster may have used the number by then.
+		return h.Remove(ctx, j.markerPath("copied"))
 	}
 	return j.unlessMarked("promoted", "census of the restored data",
-		modules.Change{Summary: "while the cluster serves", Deadline: long, Apply: apply})
+		modules.Change{Summary: "while the cluster is still up", Deadline: restoreTimeout, Apply: apply})
 }
 
 const readPauseState = `SELECT pg_catalog.to_json(CASE WHEN pg_catalog.pg_is_in_recovery()
@@ -176,41 +178,43 @@ const readPauseState = `SELECT pg_catalog.to_json(CASE WHEN pg_catalog.pg_is_in_
 `
 
 func (j *job) inspectPaused(ctx context.Context, h modules.Host) error {
-	control, err := j.control(ctx, h, j.restored())
+	control, err := j.readControlData(ctx, h, j.restoredDir())
 	if err != nil {
 		return err
 	}
-	settings := map[string]string{"hot_standby": "on", "recovery_target_action": "pause", "restore_command": j.getsWAL()}
+	settings := map[string]string{"hot_standby": "on", "recovery_target_action": "pause",
+		"restore_command": j.restoreCommand()}
 	for name, value := range control.Settings { // a hot standby needs the limits of its primary
 		settings[name] = strconv.Itoa(value)
 	}
-	if err := j.startAlone(ctx, h, j.restored(), settings); err != nil {
+	if err := j.startIsolated(ctx, h, j.restoredDir(), settings); err != nil {
 		return err
 	}
 	paused := func(ctx context.Context, r modules.Reader) (string, error) {
 		var paused bool
-		if err := j.serverIn(j.restored()).Query(ctx, r, "postgres", readPauseState, nil, &paused); err != nil {
-			return "", modules.Hopeless(err) // its unit has started only when it accepts connections
+		if err := j.serverIn(j.restoredDir()).Query(ctx, r, "postgres", readPauseState, nil, &paused); err != nil {
+			return "", modules.Hopeless(err) // the unit counts as started only once the server accepts connections
 		}
 		if !paused {
-			return "it replays WAL", nil
+			return "it is replaying WAL", nil
 		}
 		return "", nil
 	}
-	until := modules.Until{Name: "the recovery has paused", Met: paused, Deadline: long, Every: 200 * time.Millisecond}
+	until := modules.Until{Name: "the recovery has paused", Met: paused, Deadline: restoreTimeout,
+		Every: 200 * time.Millisecond}
 	if err := modules.Wait(ctx, h, until); err != nil {
 		return err
 	}
-	restored, faults, err := j.inspect(ctx, h)
+	restored, faults, err := j.inspectRestored(ctx, h)
 	if err != nil {
 		return err
 	}
-	return j.publish(ctx, h, restored, faults)
+	return j.publishInspection(ctx, h, restored, faults)
 }
 
 // CheckRestored refuses restored data that has a fault, or that needs a file which this member lacks.
 func CheckRestored(ctx context.Context, t *runner.Target) error {
-	j, err := load(ctx, t)
+	j, err := loadJob(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -237,22 +241,22 @@ func (j *job) refuseFaults(ctx context.Context) error {
 		faults = found.Faults
 	}
 	for _, advice := range missing {
-		need, _, _ := strings.Cut(advice, ": ") // its remedy is site.yml, which a restore does not admit
+		need, _, _ := strings.Cut(advice, ": ") // drop the advice to run site.yml, which is blocked during a restore
 		faults = append(faults, need)
 	}
 	if len(faults) == 0 {
 		return nil
 	}
-	if j.ignores(dataFaults) {
+	if j.isIgnored(dataFaults) {
 		j.Warn("the restored data has faults on %s: %s", j.Host.Name, strings.Join(faults, "; "))
 		return nil
 	}
-	refusal := runner.Refusing("the restored data would not work on %s, so it has not replaced the present data",
+	refusal := runner.Refusing("the restored data would not work on %s, so it has not replaced the current data",
 		j.Host.Name).Because("%s", strings.Join(faults, "; "))
 	if len(missing) > 0 {
 		refusal = refusal.Next("copy those files to every member, or install their packages with apt-get; " +
 			"then run this again")
 	}
-	return refusal.Next("to give the restore up, as before another target, run `pgrun restore-undo.yml`").
-		Next("or, to have the data as it is, run this again with -e ignore=%s", dataFaults)
+	return refusal.Next("to abandon the restore, for example to choose another target, run `pgrun restore-undo.yml`").
+		Next("or, to accept the data as it is, run this again with -e ignore=%s", dataFaults)
 }

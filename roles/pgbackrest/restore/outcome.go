@@ -10,46 +10,49 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The host that restores keeps two censuses: of the present data, and of the restored data at the end of its recovery.
+// The restoring host keeps two censuses (catalog snapshots): one of the current data, and one of the restored data at
+// the end of its recovery.
 
-func (j *job) presentCensus() string  { return census.File(j.View, "restore") }
-func (j *job) restoredCensus() string { return census.File(j.View, "restored") }
+func (j *job) currentCensusPath() string  { return census.File(j.View, "restore") }
+func (j *job) restoredCensusPath() string { return census.File(j.View, "restored") }
 
-// takePresent returns the census of the server here, nil if there is none: damaged data may be why it is restored.
-func (j *job) takePresent(ctx context.Context, r modules.Reader) *census.Census {
-	if runs, _ := serves(ctx, r, j.server.Data); !runs {
+// takeCurrentCensus returns the census of the local server, or nil if it cannot be taken. Damaged data may be the
+// reason for the restore.
+func (j *job) takeCurrentCensus(ctx context.Context, r modules.Reader) *census.Census {
+	if running, _ := isServerRunning(ctx, r, j.server.Data); !running {
 		return nil
 	}
 	present, err := census.Take(ctx, r, j.server)
 	if err != nil {
-		j.Warn("what the restore changes besides rows is not known, since the present data cannot be read: %v", err)
+		j.Warn("cannot list what the restore changes besides rows, because the current data is unreadable: %v", err)
 	}
 	return present
 }
 
-// savePresent keeps that census. The restored data of all that was archived needs the same files.
-func (j *job) savePresent() modules.Module {
+// saveCurrentCensus saves that census. A restore to the end of the archive needs the same files as the current data.
+func (j *job) saveCurrentCensus() modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		present := j.takePresent(ctx, r)
+		present := j.takeCurrentCensus(ctx, r)
 		if present == nil {
 			return nil, nil
 		}
 		apply := func(ctx context.Context, h modules.Host) error {
-			if err := present.Save(ctx, h, j.presentCensus()); err != nil {
+			if err := present.Save(ctx, h, j.currentCensusPath()); err != nil {
 				return err
 			}
-			if !j.target.all() || j.newcomer {
+			if !j.target.isFullRecovery() || j.isOtherCluster {
 				return nil
 			}
-			return j.publish(ctx, h, present, nil)
+			return j.publishInspection(ctx, h, present, nil)
 		}
 		return &modules.Change{Summary: "saved", Apply: apply}, nil
 	}
-	return modules.Func{Name: "census of the present data", Find: find}
+	return modules.Func{Name: "census of the current data", Find: find}
 }
 
-// losses are what a restore changes of the present data that no backup has, or that other servers depend on.
-func (j *job) losses(present *census.Census) census.Plan {
+// expectedLosses lists what a restore changes in the current data that no backup contains or that other servers depend
+// on.
+func (j *job) expectedLosses(present *census.Census) census.Plan {
 	var slots, subscriptions, publications []string
 	for _, slot := range present.Slots {
 		slots = append(slots, slot.Name)
@@ -63,12 +66,12 @@ func (j *job) losses(present *census.Census) census.Plan {
 		}
 	}
 	plan := census.Plan{present.EmptyUnlogged(), present.LoseSlots(slots)}
-	if j.target.all() && !j.newcomer {
+	if j.target.isFullRecovery() && !j.isOtherCluster {
 		return plan
 	}
 	if len(subscriptions) > 0 {
-		plan = append(plan, census.Change{Text: "these subscriptions go back, and their publishers do not send again " +
-			"what they have sent since the target: " + census.List(subscriptions)})
+		plan = append(plan, census.Change{Text: "these subscriptions are rewound, and their publishers do not resend what " +
+			"they have sent since the target: " + census.List(subscriptions)})
 	}
 	if len(publications) > 0 {
 		plan = append(plan, census.Change{Text: "the subscribers of these publications keep the changes that this " +
@@ -77,24 +80,24 @@ func (j *job) losses(present *census.Census) census.Plan {
 	return plan
 }
 
-// notInWAL are the differences between two servers that have replayed the same WAL.
+// notInWAL returns the differences to expect between two servers that have replayed the same WAL.
 func notInWAL() census.Plan {
 	return census.Plan{{Kind: census.KindUnlogged}, {Kind: census.KindSlot}, {Kind: census.KindSetting}}
 }
 
-// recordRestored inspects the restored data at the end of its recovery. After all that the cluster has written, it
-// must have what the present data has.
+// recordRestored inspects the restored data at the end of its recovery. If all of the cluster's WAL was replayed, it
+// must match the current data.
 func (j *job) recordRestored(ctx context.Context, h modules.Host) error {
-	restored, faults, err := j.inspect(ctx, h)
+	restored, faults, err := j.inspectRestored(ctx, h)
 	if err != nil {
 		return err
 	}
-	present, err := census.Load(ctx, h, j.presentCensus())
+	present, err := census.Load(ctx, h, j.currentCensusPath())
 	if err != nil {
 		return err
 	}
-	if present != nil && j.needsAll() {
-		same, err := j.sameCluster(ctx, h)
+	if present != nil && j.needsAllWAL() {
+		same, err := j.isSameCluster(ctx, h)
 		if err != nil {
 			return err
 		}
@@ -102,22 +105,22 @@ func (j *job) recordRestored(ctx context.Context, h modules.Host) error {
 			faults = append(faults, differs.Error())
 		}
 	}
-	if err := restored.Save(ctx, h, j.restoredCensus()); err != nil {
+	if err := restored.Save(ctx, h, j.restoredCensusPath()); err != nil {
 		return err
 	}
-	return j.publish(ctx, h, restored, faults)
+	return j.publishInspection(ctx, h, restored, faults)
 }
 
-// reportOutcome says how the data that serves differs from the former, and what the operator has to do about it.
+// reportOutcome reports how the restored data differs from the old data, and what the operator has to do about it.
 func (j *job) reportOutcome(ctx context.Context) error {
-	restored, err := census.Load(ctx, j, j.restoredCensus())
+	restored, err := census.Load(ctx, j, j.restoredCensusPath())
 	if err != nil {
 		return err
 	}
 	if restored == nil {
 		return nil
 	}
-	former, err := census.Load(ctx, j, j.presentCensus())
+	former, err := census.Load(ctx, j, j.currentCensusPath())
 	if err != nil {
 		return err
 	}
@@ -128,22 +131,23 @@ func (j *job) reportOutcome(ctx context.Context) error {
 	reportChanges(j.Target, changes)
 	j.warnOfSubscriptions(former, restored, changes)
 	if invalid := restored.InvalidDatabases(); len(invalid) > 0 {
-		j.Warn("these databases are invalid, since DROP DATABASE had begun: %s. Drop them, or restore to an earlier moment",
+		j.Warn("these databases are invalid, because DROP DATABASE was in progress: %s. Drop them, or restore to an "+
+			"earlier point",
 			census.List(invalid))
 	}
-	// Clients are in already, so a difference may be theirs, and is no reason to stop.
+	// Clients are already connected and may have caused a difference, so it is only a warning.
 	serving, err := census.Take(ctx, j, j.server)
 	if err == nil {
 		err = notInWAL().Verify(restored, serving)
 	}
 	if err != nil {
-		j.Warn("the data that serves could not be shown to be the restored data; see whether a client has changed it: %v",
+		j.Warn("could not verify that the live data matches the restored data; check whether a client has changed it: %v",
 			err)
 	}
 	return ctx.Err()
 }
 
-// reportChanges names the catalog's differences from the former data. The plan has announced the others.
+// reportChanges reports catalog differences from the old data. The plan has already announced the other differences.
 func reportChanges(t *runner.Target, changes []census.Difference) {
 	var lines []string
 	for _, d := range changes {
@@ -154,14 +158,14 @@ func reportChanges(t *runner.Target, changes []census.Difference) {
 	}
 	const maxLines = 20
 	for _, line := range lines[:min(maxLines, len(lines))] {
-		t.Report("compared with the former data, "+line, 0)
+		t.Report("compared with the old data, "+line, 0)
 	}
 	if len(lines) > maxLines {
-		t.Report(fmt.Sprintf("compared with the former data, there are %d more differences", len(lines)-maxLines), 0)
+		t.Report(fmt.Sprintf("compared with the old data, there are %d more differences", len(lines)-maxLines), 0)
 	}
 }
 
-// warnOfSubscriptions names those that receive nothing, and those whose publisher may have moved on.
+// warnOfSubscriptions warns about subscriptions that are disabled or that may be behind their publisher.
 func (j *job) warnOfSubscriptions(former, restored *census.Census, changes []census.Difference) {
 	var disabled, behind []string
 	for _, d := range restored.Databases {
@@ -183,8 +187,8 @@ func (j *job) warnOfSubscriptions(former, restored *census.Census, changes []cen
 			"ALTER SUBSCRIPTION NAME ENABLE", census.List(disabled))
 	}
 	if len(behind) > 0 {
-		j.Warn("these subscriptions may lack changes that their publishers do not send again: %s. To copy the tables of "+
-			"one again, drop it, empty them, and create it again", census.List(behind))
+		j.Warn("these subscriptions may lack changes that their publishers do not resend: %s. To copy the tables of one "+
+			"again, drop it, empty them, and create it again", census.List(behind))
 	}
 }
 

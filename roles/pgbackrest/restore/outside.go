@@ -1,9 +1,9 @@
 package restore
 
-// The WAL (with postgres.wal_dir) and the tablespaces are folders outside the data, to which it has links.
-// Each such folder is treated like the data itself: it is restored to FOLDER.restored, and the former
-// one is kept as FOLDER.before-TIME. Only folders with such a suffix are ever deleted, and never what a link
-// leads to, so that no link that an interrupted run has left can lead to a loss.
+// The WAL (with postgres.wal_dir) and the tablespaces are in external directories, which the data directory links to.
+// Each is treated like the data directory: it is restored to DIR.restored, and the old one is kept as DIR.before-TIME.
+// Only directories with such a suffix are ever deleted, and links are never followed for that, so a link left by an
+// interrupted run cannot cause data loss.
 
 import (
 	"cmp"
@@ -21,73 +21,73 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-const beside = ".restored"
+const restoredSuffix = ".restored"
 
-var suffixed = regexp.MustCompile(`\.(restored|before-\d{8}-\d{6})$`)
+var restoreSuffixes = regexp.MustCompile(`\.(restored|before-\d{8}-\d{6})$`)
 
-// home is where a folder is while the cluster uses it.
-func home(folder string) string { return suffixed.ReplaceAllString(folder, "") }
+// livePath returns the path of a directory while the cluster uses it, without a restore suffix.
+func livePath(dir string) string { return restoreSuffixes.ReplaceAllString(dir, "") }
 
-// links returns those of the data in a folder. A link to WAL that the inventory does not name stays as it is:
-// the restored data does not use that folder.
-func (j *job) links(ctx context.Context, r modules.Reader, data string) ([]postgres.Link, error) {
+// externalLinks returns the tablespace and WAL links in a data directory. It ignores a WAL link whose target is not in
+// the inventory, because the restored data does not use that directory.
+func (j *job) externalLinks(ctx context.Context, r modules.Reader, data string) ([]postgres.Link, error) {
 	links, err := postgres.TablespaceLinks(ctx, r, data)
 	if err != nil || j.wal == "" {
 		return links, err
 	}
 	stat, err := modules.Lookup(ctx, r, data+"/pg_wal")
-	if stat != nil && home(path.Clean(stat.Target)) == j.wal {
+	if stat != nil && livePath(path.Clean(stat.Target)) == j.wal {
 		links = append(links, postgres.Link{Path: data + "/pg_wal", Target: path.Clean(stat.Target)})
 	}
 	return links, err
 }
 
-// walIn returns the folder with the WAL of some data. Root does not follow a link that postgres can change.
-func (j *job) walIn(ctx context.Context, r modules.Reader, data string) string {
+// walDirOf returns the WAL directory of a data directory. Root must not follow a link that postgres can change.
+func (j *job) walDirOf(ctx context.Context, r modules.Reader, data string) string {
 	if j.wal != "" {
-		if stat, err := r.Lstat(ctx, data+"/pg_wal"); err == nil && home(path.Clean(stat.Target)) == j.wal {
+		if stat, err := r.Lstat(ctx, data+"/pg_wal"); err == nil && livePath(path.Clean(stat.Target)) == j.wal {
 			return path.Clean(stat.Target)
 		}
 	}
-	return data + "/pg_wal" // an error comes again when that is used
+	return data + "/pg_wal" // any error recurs when the path is used
 }
 
-// homes returns the folders of the inventory, and those that the data in some folders has links to.
-func (j *job) homes(ctx context.Context, r modules.Reader, data ...string) ([]string, error) {
-	folders := slices.Clone(j.locations)
+// externalDirs returns the inventory's external directories, and those that the given data directories link to.
+func (j *job) externalDirs(ctx context.Context, r modules.Reader, data ...string) ([]string, error) {
+	dirs := slices.Clone(j.locations)
 	if j.wal != "" {
-		folders = append(folders, j.wal)
+		dirs = append(dirs, j.wal)
 	}
-	for _, folder := range data {
-		links, err := j.links(ctx, r, folder)
+	for _, dir := range data {
+		links, err := j.externalLinks(ctx, r, dir)
 		if err != nil {
 			return nil, err
 		}
 		for _, link := range links {
-			folders = append(folders, home(link.Target))
+			dirs = append(dirs, livePath(link.Target))
 		}
 	}
-	slices.Sort(folders)
-	return slices.Compact(folders), nil
+	slices.Sort(dirs)
+	return slices.Compact(dirs), nil
 }
 
-// filled reports whether a folder is there and has something in it.
-func filled(ctx context.Context, r modules.Reader, folder string) (bool, error) {
-	names, err := r.ReadDir(ctx, folder)
+// hasEntries reports whether a directory exists and is not empty.
+func hasEntries(ctx context.Context, r modules.Reader, dir string) (bool, error) {
+	names, err := r.ReadDir(ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	return len(names) > 0, err
 }
 
-func removeAll(ctx context.Context, h modules.Host, folders ...string) error {
-	argv := append([]string{"rm", "--recursive", "--force"}, folders...)
+func removeAll(ctx context.Context, h modules.Host, dirs ...string) error {
+	argv := append([]string{"rm", "--recursive", "--force"}, dirs...)
 	_, err := h.Exec(ctx, modules.Command{Argv: argv, Deadline: time.Hour})
 	return err
 }
 
-// relink points a link elsewhere. pgBackRest and pg_rewind want it to belong to postgres.
-func relink(ctx context.Context, h modules.Host, link postgres.Link, to string) error {
+// retargetLink points a link to a new target. pgBackRest and pg_rewind require postgres to own the link.
+func retargetLink(ctx context.Context, h modules.Host, link postgres.Link, to string) error {
 	if link.Target == to {
 		return nil
 	}
@@ -96,7 +96,7 @@ func relink(ctx context.Context, h modules.Host, link postgres.Link, to string) 
 	return err
 }
 
-// makeMissing makes those of the directories that do not exist, in order.
+// makeMissing creates the directories that do not exist, in order.
 func makeMissing(ctx context.Context, h modules.Host, directories ...string) error {
 	for _, directory := range directories {
 		there, err := modules.Lookup(ctx, h, directory)
@@ -106,59 +106,61 @@ func makeMissing(ctx context.Context, h modules.Host, directories ...string) err
 		if there != nil {
 			continue
 		}
-		if err := h.MakeDir(ctx, directory, private()); err != nil {
+		if err := h.MakeDir(ctx, directory, dataDirAttributes()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// outsideAside keeps the folders of the former data, which has been moved aside, and has its links follow.
-func (j *job) outsideAside(ctx context.Context, h modules.Host) error {
-	if present, err := modules.Lookup(ctx, h, j.server.Data); err != nil || present != nil { // they are the new data's
+// moveExternalAside moves the old data's external directories aside and updates its links. The old data directory must
+// have been moved already.
+func (j *job) moveExternalAside(ctx context.Context, h modules.Host) error {
+	// the directories already belong to the new data
+	if present, err := modules.Lookup(ctx, h, j.server.Data); err != nil || present != nil {
 		return err
 	}
-	links, err := j.links(ctx, h, j.plan.Former(j.server.Data))
+	links, err := j.externalLinks(ctx, h, j.plan.Former(j.server.Data))
 	if err != nil {
 		return err
 	}
 	for _, link := range links {
-		if err := j.keep(ctx, h, home(link.Target)); err != nil {
+		if err := j.preserveDir(ctx, h, livePath(link.Target)); err != nil {
 			return err
 		}
-		if err := relink(ctx, h, link, j.plan.Former(home(link.Target))); err != nil {
+		if err := retargetLink(ctx, h, link, j.plan.Former(livePath(link.Target))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// keep moves a folder of the former data aside, once: FOLDER.before-TIME says that this was done, even if it
-// is empty. An empty folder takes its place, since postgres may not be able to make one.
-func (j *job) keep(ctx context.Context, h modules.Host, folder string) error {
-	kept, err := modules.Lookup(ctx, h, j.plan.Former(folder))
+// preserveDir moves an external directory of the old data aside, once. DIR.before-TIME marks this as done, even if it
+// is empty. An empty directory is created in its place, since postgres may not be allowed to create one.
+func (j *job) preserveDir(ctx context.Context, h modules.Host, dir string) error {
+	kept, err := modules.Lookup(ctx, h, j.plan.Former(dir))
 	if err != nil {
 		return err
 	}
 	if kept == nil {
-		if err := j.vacate(ctx, h, folder); err != nil {
+		if err := j.vacateDir(ctx, h, dir); err != nil {
 			return err
 		}
 	}
-	return makeMissing(ctx, h, j.plan.Former(folder), folder)
+	return makeMissing(ctx, h, j.plan.Former(dir), dir)
 }
 
-// vacate moves what is in a folder aside. It fails if that place is taken.
-func (j *job) vacate(ctx context.Context, h modules.Host, folder string) error {
-	if has, err := filled(ctx, h, folder); err != nil || !has {
+// vacateDir moves a non-empty directory aside. It fails if the destination exists.
+func (j *job) vacateDir(ctx context.Context, h modules.Host, dir string) error {
+	if has, err := hasEntries(ctx, h, dir); err != nil || !has {
 		return err
 	}
-	return move(ctx, h, folder, j.plan.Former(folder))
+	return moveDir(ctx, h, dir, j.plan.Former(dir))
 }
 
-// outsideAway is for a member that is about to copy the restored data. It ends a move that was cut
-// short, and clears folders whose data folder is lost: the copy needs them empty.
-func (j *job) outsideAway() modules.Module {
+// clearExternalDirs prepares a member to copy the restored data, which needs empty external directories. It finishes an
+// interrupted move, and clears directories whose data directory is lost.
+func (j *job) clearExternalDirs() modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		present, err := modules.Lookup(ctx, r, j.server.Data)
 		if err != nil {
@@ -167,197 +169,202 @@ func (j *job) outsideAway() modules.Module {
 		if present != nil {
 			return nil, nil
 		}
-		folders, err := j.homes(ctx, r, j.plan.Former(j.server.Data))
+		dirs, err := j.externalDirs(ctx, r, j.plan.Former(j.server.Data))
 		if err != nil {
 			return nil, err
 		}
-		if len(folders) == 0 {
+		if len(dirs) == 0 {
 			return nil, nil
 		}
 		return &modules.Change{Summary: "moved aside", Apply: func(ctx context.Context, h modules.Host) error {
-			if err := j.outsideAside(ctx, h); err != nil {
+			if err := j.moveExternalAside(ctx, h); err != nil {
 				return err
 			}
-			for _, folder := range folders {
-				if err := j.vacate(ctx, h, folder); err != nil {
+			for _, dir := range dirs {
+				if err := j.vacateDir(ctx, h, dir); err != nil {
 					return err
 				}
-				if err := makeMissing(ctx, h, folder); err != nil {
+				if err := makeMissing(ctx, h, dir); err != nil {
 					return err
 				}
 			}
 			return nil
 		}}, nil
 	}
-	return modules.Func{Name: "former WAL and tablespaces", Find: find}
+	return modules.Func{Name: "old WAL and tablespaces", Find: find}
 }
 
-// deleteFormer deletes the former data with its folders, the data last: it says which they are.
-func (j *job) deleteFormer(ctx context.Context, h modules.Host) error {
+// deleteOldData deletes the old data and its external directories. The data directory goes last, because its links
+// identify the others.
+func (j *job) deleteOldData(ctx context.Context, h modules.Host) error {
 	former := j.plan.Former(j.server.Data)
-	if err := j.outsideAside(ctx, h); err != nil {
+	if err := j.moveExternalAside(ctx, h); err != nil {
 		return err
 	}
-	return j.removeWith(ctx, h, former, j.plan.Former, former)
+	return j.removeWithExternal(ctx, h, former, j.plan.Former, former)
 }
 
-// removeWith deletes the data in a folder, and before it the folders named like it beside those of some data.
-func (j *job) removeWith(ctx context.Context, h modules.Host, data string, named func(string) string, of ...string,
+// removeWithExternal deletes a data directory. It first deletes named(dir) for each external directory of the data
+// directories in of.
+func (j *job) removeWithExternal(ctx context.Context, h modules.Host, data string, named func(string) string,
+	of ...string,
 ) error {
-	folders, err := j.homes(ctx, h, of...)
+	dirs, err := j.externalDirs(ctx, h, of...)
 	if err != nil {
 		return err
 	}
-	for i, folder := range folders {
-		folders[i] = named(folder)
+	for i, dir := range dirs {
+		dirs[i] = named(dir)
 	}
-	return removeAll(ctx, h, append(folders, data)...)
+	return removeAll(ctx, h, append(dirs, data)...)
 }
 
-// outsideInPlace gives the restored data's folders the place of the former ones, which are aside.
-func (j *job) outsideInPlace(ctx context.Context, h modules.Host) error {
-	folders, err := j.homes(ctx, h, j.restored(), j.plan.Former(j.server.Data))
+// activateExternalDirs moves the restored external directories into place. The old ones must have been moved aside.
+func (j *job) activateExternalDirs(ctx context.Context, h modules.Host) error {
+	dirs, err := j.externalDirs(ctx, h, j.restoredDir(), j.plan.Former(j.server.Data))
 	if err != nil {
 		return err
 	}
-	for _, folder := range folders {
-		if err := j.takePlace(ctx, h, folder); err != nil {
+	for _, dir := range dirs {
+		if err := j.activateDir(ctx, h, dir); err != nil {
 			return err
 		}
 	}
-	links, err := j.links(ctx, h, j.restored())
+	links, err := j.externalLinks(ctx, h, j.restoredDir())
 	if err != nil {
 		return err
 	}
 	for _, link := range links {
-		folder := home(link.Target)
-		if has, err := filled(ctx, h, folder); err != nil || !has {
+		dir := livePath(link.Target)
+		if has, err := hasEntries(ctx, h, dir); err != nil || !has {
 			return cmp.Or(err, runner.Refuse("the restored data is no longer in %s: run restore-undo.yml, "+
-				"and then this again", folder+beside))
+				"and then this again", dir+restoredSuffix))
 		}
-		if err := relink(ctx, h, link, folder); err != nil {
+		if err := retargetLink(ctx, h, link, dir); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// takePlace renames FOLDER.restored to FOLDER. An empty one is of a tablespace that the restored data does not have.
-func (j *job) takePlace(ctx context.Context, h modules.Host, folder string) error {
-	has, err := filled(ctx, h, folder+beside)
+// activateDir renames DIR.restored to DIR. An empty DIR.restored belongs to a tablespace that the restored data does
+// not have.
+func (j *job) activateDir(ctx context.Context, h modules.Host, dir string) error {
+	has, err := hasEntries(ctx, h, dir+restoredSuffix)
 	if err != nil {
 		return err
 	}
 	if !has {
-		return h.Remove(ctx, folder+beside)
+		return h.Remove(ctx, dir+restoredSuffix)
 	}
-	if err := j.vacate(ctx, h, folder); err != nil {
+	if err := j.vacateDir(ctx, h, dir); err != nil {
 		return err
 	}
-	if err := h.Remove(ctx, folder); err != nil {
+	if err := h.Remove(ctx, dir); err != nil {
 		return err
 	}
-	return move(ctx, h, folder+beside, folder)
+	return moveDir(ctx, h, dir+restoredSuffix, dir)
 }
 
-// outsideBack gives the folders of the former data their place again, before the data itself goes back.
-func (j *job) outsideBack(ctx context.Context, h modules.Host) error {
+// rollBackExternalDirs moves the old external directories back into place. It runs before the data directory is moved
+// back.
+func (j *job) rollBackExternalDirs(ctx context.Context, h modules.Host) error {
 	former := j.plan.Former(j.server.Data)
-	folders, err := j.homes(ctx, h, former, j.restored())
+	dirs, err := j.externalDirs(ctx, h, former, j.restoredDir())
 	if err != nil {
 		return err
 	}
-	for _, folder := range folders {
-		if err := j.giveBack(ctx, h, folder); err != nil {
+	for _, dir := range dirs {
+		if err := j.rollBackDir(ctx, h, dir); err != nil {
 			return err
 		}
 	}
-	links, err := j.links(ctx, h, former)
+	links, err := j.externalLinks(ctx, h, former)
 	if err != nil {
 		return err
 	}
 	for _, link := range links {
-		if err := relink(ctx, h, link, home(link.Target)); err != nil {
+		if err := retargetLink(ctx, h, link, livePath(link.Target)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// giveBack renames FOLDER.before-TIME to FOLDER. While that is there, what is in FOLDER is not the former data's.
-func (j *job) giveBack(ctx context.Context, h modules.Host, folder string) error {
-	kept, err := modules.Lookup(ctx, h, j.plan.Former(folder))
+// rollBackDir renames DIR.before-TIME to DIR. While DIR.before-TIME exists, DIR does not hold the old data.
+func (j *job) rollBackDir(ctx context.Context, h modules.Host, dir string) error {
+	kept, err := modules.Lookup(ctx, h, j.plan.Former(dir))
 	if err != nil {
 		return err
 	}
 	if kept == nil {
-		return j.withdraw(ctx, h, folder)
+		return j.clearNewTablespace(ctx, h, dir)
 	}
-	if err := putBeside(ctx, h, folder); err != nil {
+	if err := deactivateDir(ctx, h, dir); err != nil {
 		return err
 	}
-	return move(ctx, h, j.plan.Former(folder), folder)
+	return moveDir(ctx, h, j.plan.Former(dir), dir)
 }
 
-// withdraw empties the folder of a tablespace that only the restored data has.
-func (j *job) withdraw(ctx context.Context, h modules.Host, folder string) error {
+// clearNewTablespace empties the directory of a tablespace that only the restored data has.
+func (j *job) clearNewTablespace(ctx context.Context, h modules.Host, dir string) error {
 	uses := func(data string) (bool, error) {
-		links, err := j.links(ctx, h, data)
-		return slices.ContainsFunc(links, func(l postgres.Link) bool { return home(l.Target) == folder }), err
+		links, err := j.externalLinks(ctx, h, data)
+		return slices.ContainsFunc(links, func(l postgres.Link) bool { return livePath(l.Target) == dir }), err
 	}
 	former, err := uses(j.plan.Former(j.server.Data))
 	if err != nil {
 		return err
 	}
-	restored, err := uses(j.restored())
+	restored, err := uses(j.restoredDir())
 	if err != nil {
 		return err
 	}
 	if former || !restored {
 		return nil
 	}
-	placed, err := tookPlace(ctx, h, folder)
+	placed, err := holdsRestoredTablespace(ctx, h, dir)
 	if err != nil {
 		return err
 	}
 	if placed {
-		if err := putBeside(ctx, h, folder); err != nil {
+		if err := deactivateDir(ctx, h, dir); err != nil {
 			return err
 		}
 	}
-	return makeMissing(ctx, h, folder)
+	return makeMissing(ctx, h, dir)
 }
 
-// tookPlace reports whether a folder has a restored tablespace, and nothing else.
-func tookPlace(ctx context.Context, r modules.Reader, folder string) (bool, error) {
-	if has, err := filled(ctx, r, folder+beside); err != nil || has {
+// holdsRestoredTablespace reports whether a directory holds a restored tablespace and nothing else.
+func holdsRestoredTablespace(ctx context.Context, r modules.Reader, dir string) (bool, error) {
+	if has, err := hasEntries(ctx, r, dir+restoredSuffix); err != nil || has {
 		return false, err
 	}
-	names, err := r.ReadDir(ctx, folder)
+	names, err := r.ReadDir(ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	return len(names) == 1 && strings.HasPrefix(names[0], "PG_"), err
 }
 
-// putBeside takes a folder of the restored data out of its place.
-func putBeside(ctx context.Context, h modules.Host, folder string) error {
-	has, err := filled(ctx, h, folder)
+// deactivateDir renames a restored DIR back to DIR.restored.
+func deactivateDir(ctx context.Context, h modules.Host, dir string) error {
+	has, err := hasEntries(ctx, h, dir)
 	if err != nil {
 		return err
 	}
 	if !has {
-		return h.Remove(ctx, folder)
+		return h.Remove(ctx, dir)
 	}
-	if err := removeAll(ctx, h, folder+beside); err != nil {
+	if err := removeAll(ctx, h, dir+restoredSuffix); err != nil {
 		return err
 	}
-	return move(ctx, h, folder, folder+beside)
+	return moveDir(ctx, h, dir, dir+restoredSuffix)
 }
 
-// keptOutside names the folders beside the former data's, for the operator.
-func (j *job) keptOutside(ctx context.Context) string {
-	links, _ := j.links(ctx, j, j.plan.Former(j.server.Data)) // without them the message is shorter
+// oldExternalDirList lists the old data's external directories for a message.
+func (j *job) oldExternalDirList(ctx context.Context) string {
+	links, _ := j.externalLinks(ctx, j, j.plan.Former(j.server.Data)) // on error, the message just omits them
 	var text strings.Builder
 	for _, link := range links {
 		text.WriteString(", " + link.Target)

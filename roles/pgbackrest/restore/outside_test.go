@@ -19,15 +19,15 @@ const pgdata = "/pg/17/orders"
 
 var errCut = errors.New("the run is cut short")
 
-// disks is a host whose commands move, link and delete, until the run is cut short.
+// disks is a host whose commands move, link and delete files until the run is interrupted.
 type disks struct {
 	*fake.Host
 	t    *testing.T
 	j    *job
-	left int // commands until then; negative is never
+	left int // commands until the interruption; negative means never
 }
 
-// twoClusters has former and restored data. Both have WAL and the tablespace 1, and each has one of its own.
+// twoClusters has old and restored data. Both have WAL and tablespace 1, and each has one more tablespace.
 func twoClusters(t *testing.T) *disks {
 	d := &disks{Host: fake.New(), t: t, left: -1}
 	d.AddUser(postgres.Superuser, 105, "/var/lib/postgresql", "/bin/sh")
@@ -36,26 +36,26 @@ func twoClusters(t *testing.T) *disks {
 		server: postgres.Server{Data: pgdata}, wal: "/wal/17/orders", locations: []string{"/ts/both", "/ts/unused"},
 		plan: &restoring.Plan{Began: time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC)},
 	}
-	for suffix, own := range map[string]string{"": "/ts/former", beside: "/ts/new"} {
+	for suffix, own := range map[string]string{"": "/ts/former", restoredSuffix: "/ts/new"} {
 		d.Put(pgdata+suffix+"/whose", "data"+suffix)
-		for link, folder := range map[string]string{"pg_wal": d.j.wal, "pg_tblspc/1": "/ts/both", "pg_tblspc/2": own} {
-			d.Put(folder+suffix+"/PG_17", "data"+suffix)
-			d.PutLink(pgdata+suffix+"/"+link, folder+suffix)
+		for link, dir := range map[string]string{"pg_wal": d.j.wal, "pg_tblspc/1": "/ts/both", "pg_tblspc/2": own} {
+			d.Put(dir+suffix+"/PG_17", "data"+suffix)
+			d.PutLink(pgdata+suffix+"/"+link, dir+suffix)
 		}
 	}
 	for _, empty := range []string{"/ts/new", "/ts/unused", "/ts/unused.restored", "/ts/former.restored"} {
-		d.PutDir(empty, private())
+		d.PutDir(empty, dataDirAttributes())
 	}
 	for name, do := range map[string]func(args []string){
 		"mv": func(args []string) {
 			if there, _ := modules.Lookup(t.Context(), d, args[1]); there == nil {
-				d.move(args[0], args[1])
+				d.moveTree(args[0], args[1])
 			}
 		},
 		"ln": func(args []string) { d.Delete(args[1]); d.PutLink(args[1], args[0]) },
 		"rm": func(args []string) {
 			for _, name := range args {
-				d.move(name, "")
+				d.moveTree(name, "")
 			}
 		},
 	} {
@@ -70,8 +70,8 @@ func twoClusters(t *testing.T) *disks {
 	return d
 }
 
-// move moves a tree, or deletes it if to is "".
-func (d *disks) move(from, to string) {
+// moveTree moves a tree, or deletes it if to is "".
+func (d *disks) moveTree(from, to string) {
 	stat, _ := modules.Lookup(d.t.Context(), d, from)
 	switch {
 	case stat == nil:
@@ -79,13 +79,13 @@ func (d *disks) move(from, to string) {
 	case stat.Mode.IsDir():
 		names, _ := d.ReadDir(d.t.Context(), from)
 		if to != "" {
-			d.PutDir(to, private())
+			d.PutDir(to, dataDirAttributes())
 		}
 		for _, name := range names {
 			if to == "" {
-				d.move(from+"/"+name, "")
+				d.moveTree(from+"/"+name, "")
 			} else {
-				d.move(from+"/"+name, to+"/"+name)
+				d.moveTree(from+"/"+name, to+"/"+name)
 			}
 		}
 	case to == "":
@@ -97,8 +97,8 @@ func (d *disks) move(from, to string) {
 	d.Delete(from)
 }
 
-// run applies a step, and reports whether it got to its end within so many commands.
-func (d *disks) run(step modules.Module, commands int) bool {
+// runStep applies a step, and reports whether it finished within the given number of commands.
+func (d *disks) runStep(step modules.Module, commands int) bool {
 	d.t.Helper()
 	d.left = commands
 	change, err := step.Check(d.t.Context(), d)
@@ -111,19 +111,19 @@ func (d *disks) run(step modules.Module, commands int) bool {
 	return err == nil
 }
 
-func (d *disks) undo(commands int) bool {
+func (d *disks) runUndo(commands int) bool {
 	d.t.Helper()
-	steps, err := d.j.back(d.t.Context())
+	steps, err := d.j.rollbackSteps(d.t.Context())
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	return len(steps) == 0 || d.run(steps[len(steps)-1], commands)
+	return len(steps) == 0 || d.runStep(steps[len(steps)-1], commands)
 }
 
-// whole fails unless the data in a folder and all that its links lead to have one origin, and this suffix.
-func (d *disks) whole(suffix, origin string) {
+// wantConsistent fails unless a data directory and all its link targets have the given suffix and origin.
+func (d *disks) wantConsistent(suffix, origin string) {
 	d.t.Helper()
-	links, err := d.j.links(context.Background(), d, pgdata+suffix)
+	links, err := d.j.externalLinks(context.Background(), d, pgdata+suffix)
 	if err != nil {
 		d.t.Fatal(err)
 	}
@@ -131,61 +131,62 @@ func (d *disks) whole(suffix, origin string) {
 		d.t.Fatalf("%s is not the %s, or has the links %v\n%s", pgdata+suffix, origin, links, d.Log())
 	}
 	for _, link := range links {
-		if got := d.Content(link.Target + "/PG_17"); got != origin || link.Target != home(link.Target)+suffix {
+		if got := d.Content(link.Target + "/PG_17"); got != origin || link.Target != livePath(link.Target)+suffix {
 			d.t.Fatalf("%s leads to %s, which has %q and not the %s\n%s", link.Path, link.Target, got, origin, d.Log())
 		}
 	}
 }
 
-func (d *disks) empty(folders ...string) {
+func (d *disks) wantEmpty(dirs ...string) {
 	d.t.Helper()
-	for _, folder := range folders {
-		if names, err := d.ReadDir(d.t.Context(), folder); err != nil || len(names) > 0 {
-			d.t.Fatalf("%s has %q (%v), want an empty folder\n%s", folder, names, err, d.Log())
+	for _, dir := range dirs {
+		if names, err := d.ReadDir(d.t.Context(), dir); err != nil || len(names) > 0 {
+			d.t.Fatalf("%s has %q (%v), want an empty folder\n%s", dir, names, err, d.Log())
 		}
 	}
 }
 
-func TestASwapThatIsCutShortGoesOn(t *testing.T) {
+func TestInterruptedSwapResumes(t *testing.T) {
 	for n, ended := 0, false; !ended; n++ {
 		d := twoClusters(t)
-		ended = d.run(d.j.swap(), n)
-		d.run(d.j.swap(), -1)
-		d.whole("", "data.restored")
-		d.whole(d.j.plan.Former(""), "data")
-		d.empty("/ts/former", "/ts/unused")
+		ended = d.runStep(d.j.swapStep(), n)
+		d.runStep(d.j.swapStep(), -1)
+		d.wantConsistent("", "data.restored")
+		d.wantConsistent(d.j.plan.Former(""), "data")
+		d.wantEmpty("/ts/former", "/ts/unused")
 	}
 }
 
-func TestAnUndoLosesNothingWhereverRunsAreCutShort(t *testing.T) {
+func TestInterruptedUndoLosesNothing(t *testing.T) {
 	for n, swapped := 0, false; !swapped; n++ {
 		for m, undone := 0, false; !undone; m++ {
 			d := twoClusters(t)
-			swapped = d.run(d.j.swap(), n)
-			undone = d.undo(m)
-			d.undo(-1)
-			d.run(d.j.discard(), -1)
-			d.whole("", "data")
-			d.empty("/ts/new", "/ts/unused")
-			if tree := strings.Join(d.Tree("/"), "\n"); strings.Contains(tree, beside) || strings.Contains(tree, ".before-") {
+			swapped = d.runStep(d.j.swapStep(), n)
+			undone = d.runUndo(m)
+			d.runUndo(-1)
+			d.runStep(d.j.discardStep(), -1)
+			d.wantConsistent("", "data")
+			d.wantEmpty("/ts/new", "/ts/unused")
+			if tree := strings.Join(d.Tree("/"), "\n"); strings.Contains(tree, restoredSuffix) ||
+				strings.Contains(tree, ".before-") {
 				t.Fatalf("cut after %d and %d commands, this is left:\n%s", n, m, tree)
 			}
 		}
 	}
 }
 
-// The WAL names the folder of a tablespace that is younger than the backup.
+// The WAL contains the directory of a tablespace that was created after the backup.
 func TestTheRestoredServerSeesNoTablespaceOfTheCluster(t *testing.T) {
 	d := twoClusters(t)
 	d.Delete("/ts/former.restored")
-	options, err := d.j.apart(t.Context(), d, d.j.restored())
+	options, err := d.j.bindMountOptions(t.Context(), d, d.j.restoredDir())
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, folder := range []string{"/ts/both", "/ts/former", "/ts/new", "/ts/unused"} {
-		if !slices.Contains(options, `--property=BindPaths="`+folder+`.restored":"`+folder+`"`) {
-			t.Errorf("%s is not hidden: %q", folder, options)
+	for _, dir := range []string{"/ts/both", "/ts/former", "/ts/new", "/ts/unused"} {
+		if !slices.Contains(options, `--property=BindPaths="`+dir+`.restored":"`+dir+`"`) {
+			t.Errorf("%s is not hidden: %q", dir, options)
 		}
 	}
-	d.empty("/ts/former.restored")
+	d.wantEmpty("/ts/former.restored")
 }

@@ -15,39 +15,39 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// long is for a copy of the whole database, and for replaying days of WAL.
-const long = 48 * time.Hour
+// restoreTimeout allows for copying the whole database and replaying days of WAL.
+const restoreTimeout = 48 * time.Hour
 
-// Prepare restores the data beside the present data on one host, and replays the WAL up to the
-// target. The cluster serves meanwhile.
+// Prepare restores the data next to the current data on one host, and replays the WAL up to the target. The cluster
+// stays up meanwhile.
 func Prepare(ctx context.Context, t *runner.Target) error {
-	j, err := load(ctx, t)
+	j, err := loadJob(ctx, t)
 	if err != nil {
 		return err
 	}
 	if j.plan != nil && j.plan.Replaced {
 		return nil
 	}
-	host, err := j.host(ctx)
+	host, err := j.restoringHost(ctx)
 	if err != nil {
 		return err
 	}
 	if host != t.Host.Name {
 		return nil
 	}
-	for _, begin := range []func(context.Context) error{j.choose, j.resume, j.finishSegment, j.refuseGap} {
+	for _, begin := range []func(context.Context) error{j.chooseBackup, j.resumeCopy, j.archiveCurrentWAL, j.refuseGap} {
 		if err := begin(ctx); err != nil {
 			return err
 		}
 	}
-	if j.plan != nil { // Restorable has warned of a restore that begins
+	if j.plan != nil { // for a new restore, Restorable has already warned
 		j.warnOfDamage()
 	}
-	steps, err := j.stale(ctx)
+	steps, err := j.removeStaleMarkers(ctx)
 	if err != nil {
 		return err
 	}
-	if err := t.Ensure(ctx, append(steps, program.Install(), j.begin(), j.copy())...); err != nil {
+	if err := t.Ensure(ctx, append(steps, program.Install(), j.createPlan(), j.copyStep())...); err != nil {
 		return err
 	}
 	if t.Check {
@@ -56,29 +56,29 @@ func Prepare(ctx context.Context, t *runner.Target) error {
 	return j.prepareCopy(ctx)
 }
 
-// prepareCopy does with the copied backup all that needs no outage.
+// prepareCopy runs all steps on the copied backup that need no downtime.
 func (j *job) prepareCopy(ctx context.Context) error {
 	if err := j.awaitOtherCluster(ctx); err != nil {
 		return err
 	}
-	if err := j.replay(ctx); err != nil {
+	if err := j.replayWAL(ctx); err != nil {
 		return err
 	}
-	steps := []modules.Module{j.savePresent()}
-	if j.target.kind != "default" && !j.newcomer && Leader(ctx, j, j.View) != "" {
-		steps = append(steps, j.preview())
+	steps := []modules.Module{j.saveCurrentCensus()}
+	if j.target.kind != "default" && !j.isOtherCluster && Leader(ctx, j, j.View) != "" {
+		steps = append(steps, j.previewStep())
 	}
 	return j.Ensure(ctx, steps...)
 }
 
-// stale removes marks that no restored data belongs to: those of an earlier restore, or of data that
-// somebody deleted.
-func (j *job) stale(ctx context.Context) ([]modules.Module, error) {
+// removeStaleMarkers removes markers that belong to no restored data: they are from an earlier restore, or the data was
+// deleted.
+func (j *job) removeStaleMarkers(ctx context.Context) ([]modules.Module, error) {
 	if j.plan == nil {
-		return j.unmarked(), nil
+		return j.removeMarkers(), nil
 	}
-	for _, folder := range []string{j.restored(), j.plan.Former(j.server.Data)} {
-		there, err := modules.Lookup(ctx, j, folder)
+	for _, dir := range []string{j.restoredDir(), j.plan.Former(j.server.Data)} {
+		there, err := modules.Lookup(ctx, j, dir)
 		if err != nil {
 			return nil, err
 		}
@@ -86,39 +86,43 @@ func (j *job) stale(ctx context.Context) ([]modules.Module, error) {
 			return nil, nil
 		}
 	}
-	return j.unmarked(), nil
+	return j.removeMarkers(), nil
 }
 
-// begin writes down that this host restores.
-func (j *job) begin() modules.Module {
+// createPlan records in etcd that this host runs the restore.
+func (j *job) createPlan() modules.Module {
 	return modules.Func{Name: "plan in etcd", Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		if j.plan != nil {
 			return nil, nil
 		}
-		plan := restoring.Plan{Host: j.Host.Name, Target: j.target.text, Began: time.Now(), To: j.target.surely(j.from), Led: Leader(ctx, r, j.View) == j.Host.Name}
-		return &modules.Change{Summary: "restore to " + plan.Target + ": " + j.lost(plan.Began), Apply: func(ctx context.Context, h modules.Host) error {
-			j.plan = &plan
-			return plan.Begin(ctx, h, j.Observer)
-		}}, nil
+		plan := restoring.Plan{Host: j.Host.Name, Target: j.target.text, Began: time.Now(),
+			To: j.target.identicalUntil(j.from), Led: Leader(ctx, r, j.View) == j.Host.Name}
+		return &modules.Change{Summary: "restore to " + plan.Target + ": " + j.describeLoss(plan.Began),
+			Apply: func(ctx context.Context, h modules.Host) error {
+				j.plan = &plan
+				return plan.Begin(ctx, h, j.Observer)
+			}}, nil
 	}}
 }
 
-// finishSegment has a server that leads archive the WAL up to now. A recovery that is to end at a
-// moment needs a transaction after it, or it fails.
-func (j *job) finishSegment(ctx context.Context) error {
+// archiveCurrentWAL makes the leader archive all WAL written so far. A recovery to a target time fails unless there is
+// a transaction after that time.
+func (j *job) archiveCurrentWAL(ctx context.Context) error {
 	pid, err := modules.Lookup(ctx, j, j.server.Data+"/postmaster.pid")
-	if err != nil || pid == nil || j.newcomer || j.target.kind == "immediate" {
+	if err != nil || pid == nil || j.isOtherCluster || j.target.kind == "immediate" {
 		return err
 	}
-	replays := true
-	if err := j.server.Query(ctx, j, "postgres", "SELECT pg_catalog.to_json(pg_catalog.pg_is_in_recovery());\n", nil, &replays); err != nil || replays {
-		j.Warn("PostgreSQL on %s does not lead, or does not answer: what was written last may not be in the archive", j.Host.Name)
+	inRecovery := true
+	if err := j.server.Query(ctx, j, "postgres", "SELECT pg_catalog.to_json(pg_catalog.pg_is_in_recovery());\n", nil,
+		&inRecovery); err != nil || inRecovery {
+		j.Warn("PostgreSQL on %s is not the primary, or does not respond: the latest writes may not be in the archive",
+			j.Host.Name)
 		return ctx.Err()
 	}
 	return j.Ensure(ctx, modules.Always("WAL up to now is archived", modules.Change{Waits: true, Summary: "before the restore", Deadline: 5 * time.Minute, Apply: func(ctx context.Context, h modules.Host) error {
 		const transaction = "SELECT pg_catalog.pg_current_xact_id();\n"
-		if j.has.Failure() != nil {
-			return j.archivedSomewhere(ctx, h, transaction)
+		if j.stanza.Failure() != nil {
+			return j.archiveToAnyRepo(ctx, h, transaction)
 		}
 		if _, err := h.Exec(ctx, j.server.Script(ctx, h, "postgres", transaction, nil).Command()); err != nil {
 			return err
@@ -128,18 +132,18 @@ func (j *job) finishSegment(ctx context.Context) error {
 	}}))
 }
 
-// archivedSomewhere waits until one repository has the WAL up to now. pgBackRest would wait for all.
-func (j *job) archivedSomewhere(ctx context.Context, h modules.Host, transaction string) error {
+// archiveToAnyRepo waits until one repository has the current WAL. pgBackRest would wait for all of them.
+func (j *job) archiveToAnyRepo(ctx context.Context, h modules.Host, transaction string) error {
 	result, err := h.Exec(ctx, j.server.Script(ctx, h, "postgres", transaction+"SELECT pg_catalog.pg_walfile_name(pg_catalog.pg_switch_wal());\n", nil).Command())
 	if err != nil {
 		return err
 	}
 	lines := strings.Fields(string(result.Stdout))
 	if len(lines) != 2 || len(lines[1]) != 24 {
-		return fmt.Errorf("psql printed %q and not the name of a segment", result.Stdout)
+		return fmt.Errorf("psql printed %q instead of a WAL segment name", result.Stdout)
 	}
 	return modules.Wait(ctx, h, modules.Until{Name: "the archive has " + lines[1], Deadline: 3 * time.Minute, Met: func(ctx context.Context, r modules.Reader) (string, error) {
-		lacking, err := j.has.Lacking(ctx, r, repo.Of(j.View), j.has.Current(j.from.Database.Repository), lines[1:])
+		lacking, err := j.stanza.Lacking(ctx, r, repo.Of(j.View), j.stanza.Current(j.from.Database.Repository), lines[1:])
 		if err != nil || len(lacking) == 0 {
 			return "", err
 		}
@@ -147,10 +151,10 @@ func (j *job) archivedSomewhere(ctx context.Context, h modules.Host, transaction
 	}})
 }
 
-// unlessMarked returns a step that is due until the restored data has the mark of a stage.
+// unlessMarked returns a step that is skipped once the restored data has the marker of the given stage.
 func (j *job) unlessMarked(stage, name string, change modules.Change) modules.Module {
 	return modules.Func{Name: name, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		marked, err := modules.Lookup(ctx, r, j.mark(stage))
+		marked, err := modules.Lookup(ctx, r, j.markerPath(stage))
 		if err != nil {
 			return nil, err
 		}
@@ -161,60 +165,63 @@ func (j *job) unlessMarked(stage, name string, change modules.Change) modules.Mo
 	}}
 }
 
-func (j *job) writeMark(ctx context.Context, h modules.Host, stage, text string) error {
-	return h.WriteFile(ctx, modules.Content{Path: j.mark(stage), Data: []byte(text), Attributes: modules.Root(0o600)})
+func (j *job) writeMarker(ctx context.Context, h modules.Host, stage, text string) error {
+	return h.WriteFile(ctx, modules.Content{Path: j.markerPath(stage), Data: []byte(text),
+		Attributes: modules.Root(0o600)})
 }
 
-// copy restores the files. A copy that was cut short is continued.
-func (j *job) copy() modules.Module {
-	return j.unlessMarked("copied", "copy of the backup in "+j.restored(),
-		modules.Change{Summary: repo.Size(j.from.Info.Size) + " of " + j.from.Label, Deadline: long, Apply: j.copyBackup})
+// copyStep restores the files. It resumes an interrupted copy.
+func (j *job) copyStep() modules.Module {
+	return j.unlessMarked("copied", "copy of the backup in "+j.restoredDir(),
+		modules.Change{Summary: repo.Size(j.from.Info.Size) + " of " + j.from.Label, Deadline: restoreTimeout,
+			Apply: j.copyBackup})
 }
 
 func (j *job) copyBackup(ctx context.Context, h modules.Host) error {
-	despite, err := despiteDamage(ctx, h, j.from)
+	checksumOptions, err := ignoreChecksumOptions(ctx, h, j.from)
 	if err != nil {
 		return err
 	}
 	if err := j.resetCopy(ctx, h); err != nil {
 		return err
 	}
-	outside, err := j.mapped(ctx, h)
+	outside, err := j.mapExternalDirs(ctx, h)
 	if err != nil {
 		return err
 	}
 	argv := append([]string{
-		"pgbackrest", "restore", "--stanza=" + j.Cluster, "--pg1-path=" + j.restored(), "--delta",
-		"--log-level-console=error", "--recovery-option=restore_command=" + j.getsWAL(),
-	}, slices.Concat(j.target.options(j.from, "shutdown"), despite, outside)...)
-	if _, err := h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser, Deadline: long}); err != nil {
-		return modules.Hint(repo.Explain(err), "if the repository failed, run this again when it is back: the copy is "+
-			"continued. The cluster has not been touched; restore-undo.yml gives the restore up")
+		"pgbackrest", "restore", "--stanza=" + j.Cluster, "--pg1-path=" + j.restoredDir(), "--delta",
+		"--log-level-console=error", "--recovery-option=restore_command=" + j.restoreCommand(),
+	}, slices.Concat(j.target.restoreOptions(j.from, "shutdown"), checksumOptions, outside)...)
+	if _, err := h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser, Deadline: restoreTimeout}); err != nil {
+		return modules.Hint(repo.Explain(err), "if the repository failed, run this again when it is back: the copy "+
+			"resumes. The cluster has not been touched; restore-undo.yml abandons the restore")
 	}
-	return j.writeMark(ctx, h, "copied", j.from.Label)
+	return j.writeMarker(ctx, h, "copied", j.from.Label)
 }
 
-// resetCopy stops and removes what an earlier run has left, but for the files that pgBackRest continues with.
+// resetCopy stops and removes what an earlier run has left, except for the files that pgBackRest can reuse.
 func (j *job) resetCopy(ctx context.Context, h modules.Host) error {
-	if err := stopPromoting(ctx, h); err != nil { // of a restore that was given up halfway
+	if err := stopRecoveryUnit(ctx, h); err != nil { // left by a restore that was abandoned halfway
 		return err
 	}
-	if err := refuseServing(ctx, h, j.restored()); err != nil {
+	if err := refuseServing(ctx, h, j.restoredDir()); err != nil {
 		return err
 	}
-	// Marks of an earlier copy would say that this one needs no more. A server that was killed leaves its PID file.
-	for _, file := range []string{j.mark("replayed"), j.mark("promoted"), j.restored() + "/postmaster.pid"} {
+	// Markers from an earlier copy would make this one look finished. A killed server leaves its PID file behind.
+	for _, file := range []string{j.markerPath("replayed"), j.markerPath("promoted"), j.restoredDir() +
+		"/postmaster.pid"} {
 		if err := h.Remove(ctx, file); err != nil {
 			return err
 		}
 	}
-	return h.MakeDir(ctx, j.restored(), private())
+	return h.MakeDir(ctx, j.restoredDir(), dataDirAttributes())
 }
 
-// numbers are those of the repositories, as get-wal takes them.
-func (j *job) numbers() string {
+// repoList returns the repository numbers in the format that get-wal expects.
+func (j *job) repoList() string {
 	return strings.Trim(strings.ReplaceAll(fmt.Sprint(j.archives), " ", ","), "[]")
 }
 
-// mark is a file beside the restored data that says how far it is.
-func (j *job) mark(stage string) string { return j.restored() + "." + stage }
+// markerPath returns the file, next to the restored data, that marks a stage as done.
+func (j *job) markerPath(stage string) string { return j.restoredDir() + "." + stage }

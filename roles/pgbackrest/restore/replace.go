@@ -13,12 +13,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// leadsWithin is the time for a server to start and to lead.
-const leadsWithin = 5 * time.Minute
+// leaderTimeout is how long a server may take to start and become the leader.
+const leaderTimeout = 5 * time.Minute
 
-// EndRecovery begins the timeline of the restored data, beside the former data, when the members have stopped.
+// EndRecovery starts the new timeline on the restored data, next to the old data, after the members have stopped.
 func EndRecovery(ctx context.Context, t *runner.Target) error {
-	j, err := load(ctx, t)
+	j, err := loadJob(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -29,12 +29,12 @@ func EndRecovery(ctx context.Context, t *runner.Target) error {
 }
 
 func (j *job) recoverySteps() []modules.Module {
-	// An earlier release may have prepared the restore, without the program.
-	return []modules.Module{program.Install(), j.archiveLast(), j.promote(), j.refuseShort()}
+	// An earlier release may have prepared the restore without installing the binary.
+	return []modules.Module{program.Install(), j.archiveLastWAL(), j.promoteStep(), j.refuseTruncated()}
 }
 
-// replace passes the point of no return. It repeats the steps before that, which a playbook may leave out.
-func (j *job) replace(ctx context.Context) error {
+// replaceData passes the point of no return. It repeats the preceding steps, since a playbook may skip them.
+func (j *job) replaceData(ctx context.Context) error {
 	if err := j.Ensure(ctx, j.recoverySteps()...); err != nil {
 		return err
 	}
@@ -50,12 +50,12 @@ func (j *job) replace(ctx context.Context) error {
 			return err
 		}
 	}
-	return j.Ensure(ctx, j.swap(), j.forget(true))
+	return j.Ensure(ctx, j.swapStep(), j.resetPatroniState(true))
 }
 
-// Replace puts the restored data in the place of the former, and has Patroni lead with it.
+// Replace replaces the old data with the restored data, and starts Patroni on it as the leader.
 func Replace(ctx context.Context, t *runner.Target) error {
-	j, err := load(ctx, t)
+	j, err := loadJob(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -63,62 +63,66 @@ func Replace(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	if !j.plan.Replaced {
-		if err := j.replace(ctx); err != nil {
+		if err := j.replaceData(ctx); err != nil {
 			return err
 		}
 	}
-	err = t.Ensure(ctx, conf.Service(), modules.Until{Name: "the restored server leads", Deadline: leadsWithin, Met: func(ctx context.Context, r modules.Reader) (string, error) {
-		n, err := rest.Of(t.Host).Node(ctx, r)
-		if err == nil && !n.TakesWrites() && Leader(ctx, r, t.View) == "" { // another may have taken over since
-			return "it is " + n.Role + " (" + n.State + ")", nil
-		}
-		return "", err
-	}})
-	back := "" // an undo needs another member
+	err = t.Ensure(ctx, conf.Service(), modules.Until{Name: "the restored server is the leader", Deadline: leaderTimeout,
+		Met: func(ctx context.Context, r modules.Reader) (string, error) {
+			n, err := rest.Of(t.Host).Node(ctx, r)
+			if err == nil && !n.TakesWrites() && Leader(ctx, r, t.View) == "" { // another may have taken over since
+				return "it is " + n.Role + " (" + n.State + ")", nil
+			}
+			return "", err
+		}})
+	back := "" // a rollback needs another member
 	if len(t.Group("postgres")) > 1 {
-		back = ". If the restored data can never start, stop Patroni there, take the host out of the inventory, and run restore-undo.yml"
+		back = ". If the restored data can never start, stop Patroni there, remove the host from the inventory, and run " +
+			"restore-undo.yml"
 	}
 	return modules.Hint(err, "see PostgreSQL's log and `journalctl -u patroni` on %s, and run this again%s", t.Host.Name, back)
 }
 
-// swap moves the former data aside, and the restored data to its place.
-func (j *job) swap() modules.Module {
+// swapStep moves the old data aside and the restored data into its place.
+func (j *job) swapStep() modules.Module {
 	return modules.Func{Name: "restored data in " + j.server.Data, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		restored, err := modules.Lookup(ctx, r, j.restored())
+		restored, err := modules.Lookup(ctx, r, j.restoredDir())
 		if err != nil {
 			return nil, err
 		}
 		if restored == nil {
 			return nil, j.refuseMissing(ctx, r)
 		}
-		return &modules.Change{Summary: "the former data goes to " + j.plan.Former(j.server.Data), Apply: func(ctx context.Context, h modules.Host) error {
-			for _, step := range []func(context.Context, modules.Host) error{j.moveAside, j.outsideAside, j.outsideInPlace} {
-				if err := step(ctx, h); err != nil {
-					return err
+		return &modules.Change{Summary: "the old data moves to " + j.plan.Former(j.server.Data),
+			Apply: func(ctx context.Context, h modules.Host) error {
+				for _, step := range []func(context.Context, modules.Host) error{j.moveAside, j.moveExternalAside,
+					j.activateExternalDirs} {
+					if err := step(ctx, h); err != nil {
+						return err
+					}
 				}
-			}
-			return move(ctx, h, j.restored(), j.server.Data)
-		}}, nil
+				return moveDir(ctx, h, j.restoredDir(), j.server.Data)
+			}}, nil
 	}}
 }
 
-// refuseMissing refuses to go on without the restored data, unless it is in its place already.
+// refuseMissing refuses to continue without the restored data, unless it is already in place.
 func (j *job) refuseMissing(ctx context.Context, r modules.Reader) error {
 	former, err := modules.Lookup(ctx, r, j.plan.Former(j.server.Data))
 	if err != nil || former != nil {
 		return err
 	}
-	return runner.Refusing("the restored data is no longer in %s", j.restored()).
+	return runner.Refusing("the restored data is no longer in %s", j.restoredDir()).
 		Next("run restore-undo.yml, and then this again")
 }
 
-// private is who may read the data.
-func private() modules.Attributes {
+// dataDirAttributes returns the owner and mode of a data directory.
+func dataDirAttributes() modules.Attributes {
 	return modules.Attributes{Owner: postgres.Superuser, Group: postgres.Superuser, Mode: 0o700}
 }
 
-// moveAside keeps the former data. Where there is none, an empty folder takes its place, which says
-// that this was done.
+// moveAside renames the old data directory. If there is none, it creates an empty directory at the destination to mark
+// the step as done.
 func (j *job) moveAside(ctx context.Context, h modules.Host) error {
 	present, err := modules.Lookup(ctx, h, j.server.Data)
 	if err != nil {
@@ -129,15 +133,15 @@ func (j *job) moveAside(ctx context.Context, h modules.Host) error {
 		if err != nil || kept != nil {
 			return err
 		}
-		return h.MakeDir(ctx, j.plan.Former(j.server.Data), private())
+		return h.MakeDir(ctx, j.plan.Former(j.server.Data), dataDirAttributes())
 	}
 	if err := refuseServing(ctx, h, j.server.Data); err != nil {
 		return err
 	}
-	return move(ctx, h, j.server.Data, j.plan.Former(j.server.Data))
+	return moveDir(ctx, h, j.server.Data, j.plan.Former(j.server.Data))
 }
 
-func move(ctx context.Context, h modules.Host, from, to string) error {
+func moveDir(ctx context.Context, h modules.Host, from, to string) error {
 	if _, err := h.Exec(ctx, modules.Command{Argv: []string{"mv", "--no-target-directory", "--no-clobber", from, to}}); err != nil {
 		return err
 	}
@@ -146,7 +150,7 @@ func move(ctx context.Context, h modules.Host, from, to string) error {
 		return err
 	}
 	if left != nil {
-		return errors.New(to + " is there already: move it away")
+		return errors.New(to + " already exists: move it away")
 	}
 	return nil
 }

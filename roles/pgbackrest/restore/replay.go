@@ -20,39 +20,40 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// replay brings the restored data to the target while the cluster serves. If that is all that was archived, it brings
-// it to the present position of the leader, and the members are down only for what clients write after that.
-func (j *job) replay(ctx context.Context) error {
+// replayWAL replays the restored data to the target while the cluster is still up. If the target is the end of the
+// archive, it replays to the leader's current position, so the downtime covers only the WAL written after that.
+func (j *job) replayWAL(ctx context.Context) error {
 	if err := j.refuseLateGap(ctx); err != nil {
 		return err
 	}
 	if j.target.kind != "default" {
-		return j.Ensure(ctx, j.replayed())
+		return j.Ensure(ctx, j.replayToTarget())
 	}
-	written := j.current(ctx)
-	if written == "" || j.newcomer || !j.target.all() {
+	written := j.currentLSN(ctx)
+	if written == "" || j.isOtherCluster || !j.target.isFullRecovery() {
 		return nil
 	}
-	if err := j.finishSegment(ctx); err != nil { // up to that position
+	if err := j.archiveCurrentWAL(ctx); err != nil { // up to that position
 		return err
 	}
-	return j.Ensure(ctx, modules.Always("WAL of the restored data", modules.Change{Summary: "up to " + written + ", where the leader is now", Deadline: long, Apply: func(ctx context.Context, h modules.Host) error {
-		return j.recover(ctx, h, onlyUntil(written)...)
+	return j.Ensure(ctx, modules.Always("WAL of the restored data", modules.Change{Summary: "up to " + written +
+		", where the leader is now", Deadline: restoreTimeout, Apply: func(ctx context.Context, h modules.Host) error {
+		return j.runRecovery(ctx, h, stopAtOptions(written)...)
 	}}))
 }
 
-// onlyUntil are options with which a recovery ends at a position. Patroni writes empty targets to the configuration, and
-// PostgreSQL takes even those for several targets, unless the one that counts comes last.
-func onlyUntil(position string) (options []string) {
+// stopAtOptions returns options that end a recovery at an LSN. Patroni writes empty recovery targets to the
+// configuration, and PostgreSQL rejects even those as multiple targets unless the real one comes last.
+func stopAtOptions(position string) (options []string) {
 	for _, setting := range []string{"=", "_name=", "_time=", "_xid=", "_action=shutdown", "_lsn=" + position} {
 		options = append(options, "-c", "recovery_target"+setting)
 	}
 	return options
 }
 
-// replayed brings the data to a target before the end of the archive, once: PostgreSQL would not stop there again.
-// For a time, the mark has the location at which the recovery stops.
-func (j *job) replayed() modules.Module {
+// replayToTarget replays to a target before the end of the archive. It runs only once, since PostgreSQL would not stop
+// there again. For a time target, the marker holds the LSN at which the recovery stops.
+func (j *job) replayToTarget() modules.Module {
 	apply := func(ctx context.Context, h modules.Host) error {
 		var location string
 		var options []string
@@ -63,26 +64,26 @@ func (j *job) replayed() modules.Module {
 			}
 			location, options = stop.String(), walscan.StopBefore(stop)
 		}
-		if err := j.recover(ctx, h, options...); err != nil {
+		if err := j.runRecovery(ctx, h, options...); err != nil {
 			return err
 		}
-		return j.writeMark(ctx, h, "replayed", location)
+		return j.writeMarker(ctx, h, "replayed", location)
 	}
 	return j.unlessMarked("replayed", "WAL of the restored data",
-		modules.Change{Summary: "up to " + j.target.text, Deadline: long, Apply: apply})
+		modules.Change{Summary: "up to " + j.target.text, Deadline: restoreTimeout, Apply: apply})
 }
 
-// findStop returns the first WAL record that the data of the target time must not have.
+// findStop returns the LSN of the first WAL record that must not be replayed for the target time.
 func (j *job) findStop(ctx context.Context, h modules.Host) (controldata.LSN, error) {
 	timeline, _ := strconv.Atoi(j.target.timeline) // 0 for the newest
 	search := walscan.Search{
-		Data: j.restored(), Waldump: j.server.Bin + "/pg_waldump",
-		Get:          program.Argv(archive.GetWAL(), j.Cluster, j.numbers()),
+		Data: j.restoredDir(), Waldump: j.server.Bin + "/pg_waldump",
+		Get:          program.Argv(archive.GetWAL(), j.Cluster, j.repoList()),
 		FirstSegment: j.from.Archive.Start, BackupEnd: controldata.LSN(repo.Position(j.from.LSN.Stop)),
 		Timeline: timeline, Time: j.target.at,
 	}
 	result, err := h.Exec(ctx, modules.Command{
-		Argv: program.Argv(walscan.FindStop(), search.Args()...), User: postgres.Superuser, Deadline: long,
+		Argv: program.Argv(walscan.FindStop(), search.Args()...), User: postgres.Superuser, Deadline: restoreTimeout,
 	})
 	if err != nil {
 		return 0, j.explainReplay(err)
@@ -90,92 +91,92 @@ func (j *job) findStop(ctx context.Context, h modules.Host) (controldata.LSN, er
 	return controldata.ParseLSN(strings.TrimSpace(string(result.Stdout)))
 }
 
-// stopOptions returns those with which a later start of the replayed data stops where the first has.
+// stopOptions returns the options that make a later start of the replayed data stop at the same LSN as the first.
 func (j *job) stopOptions(ctx context.Context, r modules.Reader) ([]string, error) {
-	location, err := r.ReadFile(ctx, j.mark("replayed"), 0)
+	location, err := r.ReadFile(ctx, j.markerPath("replayed"), 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	if len(location) == 0 { // the configuration has the target
+	if len(location) == 0 { // the target is in the configuration
 		return nil, nil
 	}
 	stop, err := controldata.ParseLSN(string(location))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", j.mark("replayed"), err)
+		return nil, fmt.Errorf("%s: %w", j.markerPath("replayed"), err)
 	}
 	return walscan.StopBefore(stop), nil
 }
 
-// recover runs PostgreSQL until it has reached a position, where it ends by itself. Nobody can connect to it.
-func (j *job) recover(ctx context.Context, h modules.Host, options ...string) error {
-	settings := j.alone()
-	settings["listen_addresses"], settings["unix_socket_directories"] = "", j.restored()
-	settings["restore_command"] = j.getsWAL() // a repository may have been lost since the copy
-	return j.explainReplay(j.runApart(ctx, h, append(j.postgres(j.restored(), settings), options...)))
+// runRecovery runs PostgreSQL until it reaches the target and exits. It accepts no connections.
+func (j *job) runRecovery(ctx context.Context, h modules.Host, options ...string) error {
+	settings := j.isolatedSettings()
+	settings["listen_addresses"], settings["unix_socket_directories"] = "", j.restoredDir()
+	settings["restore_command"] = j.restoreCommand() // a repository may have been lost since the copy
+	return j.explainReplay(j.runSandboxed(ctx, h, append(j.postgresArgv(j.restoredDir(), settings), options...)))
 }
 
-// explainReplay says what to do after WAL could not be read or replayed.
+// explainReplay adds advice to an error from reading or replaying WAL.
 func (j *job) explainReplay(err error) error {
-	unreached := j.target.unreached("Give the restore up with restore-undo.yml; then run restore.yml")
+	unreached := j.target.unreachedAdvice("Abandon the restore with restore-undo.yml; then run restore.yml")
 	if Unreached(err) {
 		return modules.Hint(fmt.Errorf("the archive ended before %s", j.target.text), "the cluster has not been touched, and %s", unreached)
 	}
 	return modules.Hint(err, "the cluster has not been touched. If WAL could not be restored, the repository failed: run this again. If the target was not reached, %s", unreached)
 }
 
-// runApart runs a server on the restored data to its end. Where there are tablespaces, that takes a unit,
-// which hides those of the cluster from it.
-func (j *job) runApart(ctx context.Context, h modules.Host, argv []string) error {
-	apart, err := j.apart(ctx, h, j.restored())
+// runSandboxed runs a server on the restored data until it exits. With tablespaces, it uses a systemd unit that hides
+// the live cluster's tablespaces from the server.
+func (j *job) runSandboxed(ctx context.Context, h modules.Host, argv []string) error {
+	mounts, err := j.bindMountOptions(ctx, h, j.restoredDir())
 	if err != nil {
 		return err
 	}
-	if len(apart) == 0 {
-		_, err = h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser, Deadline: long})
+	if len(mounts) == 0 {
+		_, err = h.Exec(ctx, modules.Command{Argv: argv, User: postgres.Superuser, Deadline: restoreTimeout})
 		return err
 	}
-	if err := stopPromoting(ctx, h); err != nil { // of a run that died
+	if err := stopRecoveryUnit(ctx, h); err != nil { // left by a run that crashed
 		return err
 	}
-	const log = "/run/" + promoting + ".log" // --pipe would need D-Bus
+	const log = "/run/" + recoveryUnit + ".log" // --pipe would need D-Bus
 	defer func() { _ = h.Remove(context.WithoutCancel(ctx), log) }()
 	unit := []string{
-		"systemd-run", "--quiet", "--collect", "--unit=" + promoting, "--uid=" + postgres.Superuser,
+		"systemd-run", "--quiet", "--collect", "--unit=" + recoveryUnit, "--uid=" + postgres.Superuser,
 		"--gid=" + postgres.Superuser, "--property=Type=oneshot", "--property=StandardError=truncate:" + log,
 		"--property=TimeoutStopSec=infinity", "--property=KillSignal=SIGINT",
 	}
-	_, err = h.Exec(ctx, modules.Command{Argv: slices.Concat(unit, apart, argv), Deadline: long})
+	_, err = h.Exec(ctx, modules.Command{Argv: slices.Concat(unit, mounts, argv), Deadline: restoreTimeout})
 	if exit := (*modules.ExitError)(nil); errors.As(err, &exit) {
-		if said, err := h.Query(ctx, modules.Command{Argv: []string{"tail", "-c", "4096", log}}); err == nil {
-			exit.Stderr += string(said.Stdout)
+		if output, err := h.Query(ctx, modules.Command{Argv: []string{"tail", "-c", "4096", log}}); err == nil {
+			exit.Stderr += string(output.Stdout)
 		}
 	}
 	return err
 }
 
-// Unreached reports whether PostgreSQL has ended because the archive does not have the target.
+// Unreached reports whether PostgreSQL exited because the archive does not contain the target.
 func Unreached(err error) bool {
 	var exit *modules.ExitError
 	return errors.As(err, &exit) && (strings.Contains(exit.Stderr, walscan.ErrUnreached.Error()) ||
 		strings.Contains(exit.Stderr, "recovery ended before configured recovery target was reached"))
 }
 
-// alone are settings for a server that only replays WAL, beside another one. The restored
-// configuration is that of the server from which the backup was taken.
-func (j *job) alone() map[string]string {
+// isolatedSettings returns the settings for a server that only replays WAL, next to the live one. The restored
+// configuration comes from the server that was backed up.
+func (j *job) isolatedSettings() map[string]string {
 	return map[string]string{
-		"hot_standby": "off", // otherwise it would need as many connections as the leader had
+		"hot_standby": "off", // otherwise it would need the leader's max_connections
 		"port":        fmt.Sprint(j.server.Port), "ssl": "off", "logging_collector": "off", "log_destination": "stderr",
-		"max_logical_replication_workers": "0",   // subscriptions would take changes that the former data still needs
-		"max_wal_size":                    "1GB", // the leader needs the room
+		"max_logical_replication_workers": "0",   // subscriptions would consume changes that the old data still needs
+		"max_wal_size":                    "1GB", // the leader needs the disk space
 		"shared_buffers":                  "256MB", "huge_pages": "off", "archive_mode": "off", "synchronous_standby_names": "", "primary_conninfo": "",
 	}
 }
 
-func (j *job) postgres(data string, settings map[string]string) []string {
+func (j *job) postgresArgv(data string, settings map[string]string) []string {
 	argv := []string{j.server.Bin + "/postgres", "-D", data}
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		argv = append(argv, "-c", name+"="+settings[name])
@@ -183,8 +184,9 @@ func (j *job) postgres(data string, settings map[string]string) []string {
 	return argv
 }
 
-// mapped makes the folders beside those in use, and returns the options with which pgBackRest restores to them.
-func (j *job) mapped(ctx context.Context, h modules.Host) (options []string, err error) {
+// mapExternalDirs creates DIR.restored for each external directory, and returns the options that make pgBackRest
+// restore to them.
+func (j *job) mapExternalDirs(ctx context.Context, h modules.Host) (options []string, err error) {
 	spaces, err := repo.Tablespaces(ctx, h, repo.Of(j.View), j.from)
 	if err != nil {
 		return nil, err
@@ -192,35 +194,35 @@ func (j *job) mapped(ctx context.Context, h modules.Host) (options []string, err
 	var wanted []string
 	for _, s := range spaces {
 		wanted = append(wanted, s.Location)
-		options = append(options, fmt.Sprintf("--tablespace-map=%d=%s", s.OID, s.Location+beside))
+		options = append(options, fmt.Sprintf("--tablespace-map=%d=%s", s.OID, s.Location+restoredSuffix))
 	}
 	if j.wal != "" {
-		wanted, options = append(wanted, j.wal), append(options, "--link-map=pg_wal="+j.wal+beside)
+		wanted, options = append(wanted, j.wal), append(options, "--link-map=pg_wal="+j.wal+restoredSuffix)
 	}
-	if err := j.clearBeside(ctx, h, wanted); err != nil {
+	if err := j.clearRestoredDirs(ctx, h, wanted); err != nil {
 		return nil, err
 	}
-	for _, folder := range wanted {
-		if err := h.MakeDir(ctx, folder+beside, private()); err != nil {
+	for _, dir := range wanted {
+		if err := h.MakeDir(ctx, dir+restoredSuffix, dataDirAttributes()); err != nil {
 			return nil, err
 		}
 	}
 	return options, nil
 }
 
-// clearBeside deletes what an earlier copy or replay has left, unless pgBackRest continues with it.
-func (j *job) clearBeside(ctx context.Context, h modules.Host, wanted []string) error {
-	continued, err := filled(ctx, h, j.restored())
+// clearRestoredDirs deletes what an earlier copy or replay has left, unless pgBackRest can reuse it.
+func (j *job) clearRestoredDirs(ctx context.Context, h modules.Host, wanted []string) error {
+	continued, err := hasEntries(ctx, h, j.restoredDir())
 	if err != nil {
 		return err
 	}
-	known, err := j.homes(ctx, h, j.server.Data, j.restored())
+	known, err := j.externalDirs(ctx, h, j.server.Data, j.restoredDir())
 	if err != nil {
 		return err
 	}
-	for _, folder := range slices.Concat(known, wanted) {
-		if !continued || !slices.Contains(wanted, folder) {
-			if err := removeAll(ctx, h, folder+beside); err != nil {
+	for _, dir := range slices.Concat(known, wanted) {
+		if !continued || !slices.Contains(wanted, dir) {
+			if err := removeAll(ctx, h, dir+restoredSuffix); err != nil {
 				return err
 			}
 		}
@@ -228,51 +230,51 @@ func (j *job) clearBeside(ctx context.Context, h modules.Host, wanted []string) 
 	return nil
 }
 
-// apart returns the options of systemd-run with which a server on the restored data finds FOLDER.restored
-// in place of each tablespace's folder. CREATE TABLESPACE has its folder in the WAL: replayed as it is, it
-// would have that server write into the files of the running cluster.
-func (j *job) apart(ctx context.Context, h modules.Host, data string) (options []string, err error) {
-	if data != j.restored() {
+// bindMountOptions returns systemd-run options that mount DIR.restored over each tablespace directory for the restored
+// server. The WAL record of CREATE TABLESPACE contains the real path, so replaying it without the mount would write
+// into the live cluster's files.
+func (j *job) bindMountOptions(ctx context.Context, h modules.Host, data string) (options []string, err error) {
+	if data != j.restoredDir() {
 		return nil, nil
 	}
-	folders, err := j.homes(ctx, h, j.server.Data, data)
+	dirs, err := j.externalDirs(ctx, h, j.server.Data, data)
 	if err != nil {
 		return nil, err
 	}
-	for _, folder := range slices.DeleteFunc(folders, func(folder string) bool { return folder == j.wal }) {
-		hide, err := j.hidden(ctx, h, folder)
+	for _, dir := range slices.DeleteFunc(dirs, func(dir string) bool { return dir == j.wal }) {
+		hide, err := j.prepareBindMount(ctx, h, dir)
 		if err != nil {
 			return nil, err
 		}
 		if hide {
-			options = append(options, fmt.Sprintf("--property=BindPaths=%q:%q", folder+beside, folder))
+			options = append(options, fmt.Sprintf("--property=BindPaths=%q:%q", dir+restoredSuffix, dir))
 		}
 	}
 	return options, nil
 }
 
-// hidden reports whether the restored server must not see a folder, and makes both ends of that mount.
-// It may see one that only it uses: an earlier replay has created a tablespace there.
-func (j *job) hidden(ctx context.Context, h modules.Host, folder string) (bool, error) {
-	used, err := j.homes(ctx, h, j.server.Data)
+// prepareBindMount reports whether a directory must be hidden from the restored server, and creates both ends of the
+// mount. A directory that only the restored data uses stays visible: an earlier replay created a tablespace there.
+func (j *job) prepareBindMount(ctx context.Context, h modules.Host, dir string) (bool, error) {
+	used, err := j.externalDirs(ctx, h, j.server.Data)
 	if err != nil {
 		return false, err
 	}
-	own, err := modules.Lookup(ctx, h, folder+beside)
+	own, err := modules.Lookup(ctx, h, dir+restoredSuffix)
 	if err != nil {
 		return false, err
 	}
-	if own == nil && !slices.Contains(used, folder) {
+	if own == nil && !slices.Contains(used, dir) {
 		return false, nil
 	}
-	return true, makeMissing(ctx, h, folder+beside, folder)
+	return true, makeMissing(ctx, h, dir+restoredSuffix, dir)
 }
 
-// dropUncommitted removes what is left of a CREATE TABLESPACE that was replayed without its commit, as by a
-// restore to a moment just before it. pgBackRest takes no backup of data with such a link.
+// dropUncommitted removes the remains of a CREATE TABLESPACE that was replayed without its commit, as in a restore to
+// just before it. pgBackRest refuses to back up data with such a link.
 func (j *job) dropUncommitted(ctx context.Context, h modules.Host, data string) error {
 	links, err := postgres.TablespaceLinks(ctx, h, data)
-	if err != nil || len(links) == 0 || data != j.restored() {
+	if err != nil || len(links) == 0 || data != j.restoredDir() {
 		return err
 	}
 	var known []string
@@ -284,11 +286,11 @@ func (j *job) dropUncommitted(ctx context.Context, h modules.Host, data string) 
 		if slices.Contains(known, path.Base(link.Path)) {
 			continue
 		}
-		own := home(link.Target) + beside
+		own := livePath(link.Target) + restoredSuffix
 		names, _ := h.ReadDir(ctx, own) // there may be none
 		for _, name := range names {
 			if strings.HasPrefix(name, "PG_") {
-				_ = h.Remove(ctx, own+"/"+name) // only if it is empty; it would be in the way of the next CREATE
+				_ = h.Remove(ctx, own+"/"+name) // succeeds only if it is empty; it would block the next CREATE
 			}
 		}
 		if err := h.Remove(ctx, link.Path); err != nil {

@@ -19,18 +19,18 @@ import (
 type job struct {
 	*runner.Target
 	target target
-	has    repo.Stanza
+	stanza repo.Stanza
 	from   repo.Backup
-	// archives are the numbers of the repositories that may have the WAL since then.
+	// archives are the numbers of the repositories that may have the WAL written since the backup.
 	archives []int
-	// newcomer is set on hosts whose cluster is not the one in the repository: that one's data
-	// is brought to them.
-	newcomer bool
-	// written is up to where the leader here has written WAL, "" if none leads here.
-	written string
-	plan    *restoring.Plan // nil before the restore has begun
-	server  postgres.Server
-	// wal is the folder of postgres.wal_dir, "" for none, and locations are those of postgres.tablespaces.
+	// isOtherCluster is set if the repository holds a different cluster than the one on these hosts. The restore brings
+	// that cluster's data here.
+	isOtherCluster bool
+	// leaderLSN is the local server's current WAL position, or "" if it is not the leader.
+	leaderLSN string
+	plan      *restoring.Plan // nil before the restore has begun
+	server    postgres.Server
+	// wal is the directory under postgres.wal_dir, or "". locations are the directories of postgres.tablespaces.
 	wal       string
 	locations []string
 }
@@ -40,10 +40,10 @@ func newJob(t *runner.Target, plan *restoring.Plan) *job {
 	return &job{Target: t, plan: plan, server: pg.Server(), wal: pg.WAL, locations: locations}
 }
 
-// restored is where the data is restored, beside the present data.
-func (j *job) restored() string { return j.server.Data + beside }
+// restoredDir returns the directory that the data is restored to, next to the current data.
+func (j *job) restoredDir() string { return j.server.Data + restoredSuffix }
 
-func load(ctx context.Context, t *runner.Target) (*job, error) {
+func loadJob(ctx context.Context, t *runner.Target) (*job, error) {
 	j := newJob(t, nil)
 	var err error
 	if j.target, err = targetOf(t.Given); err != nil {
@@ -56,18 +56,18 @@ func load(ctx context.Context, t *runner.Target) (*job, error) {
 	case j.plan == nil:
 	case j.plan.Target == j.target.text:
 		j.target.began = j.plan.Began
-	case j.plan.Followed: // an earlier one, which lacks only its backup
+	case j.plan.Followed: // an earlier restore, which lacks only its backup
 		j.plan = nil
 	default:
-		return nil, runner.Refusing("a restore to another target has not ended").
-			Next("run restore.yml for %s first, or go back with restore-undo.yml", j.plan.Target)
+		return nil, runner.Refusing("a restore to another target has not finished").
+			Next("run restore.yml for %s first, or roll back with restore-undo.yml", j.plan.Target)
 	}
 	return j, nil
 }
 
-// Restorable refuses, before anything is changed, what could not be restored.
+// Restorable refuses a restore that cannot succeed, before anything is changed.
 func Restorable(ctx context.Context, t *runner.Target) error {
-	j, err := load(ctx, t)
+	j, err := loadJob(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -76,8 +76,8 @@ func Restorable(ctx context.Context, t *runner.Target) error {
 	}
 	if missing := t.Unreached(t.Group("postgres")); len(missing) > 0 {
 		return runner.Refusing("%s cannot be reached", strings.Join(missing, ", ")).
-			Because("with its old data it could lead again later").
-			Next("bring it back, or switch it off and take it out of the inventory").Next("then run this again")
+			Because("it could later become the leader with its old data").
+			Next("bring it back, or switch it off and remove it from the inventory").Next("then run this again")
 	}
 	if err := j.refuseOrphaned(ctx); err != nil || j.plan != nil && j.plan.Replaced {
 		return err
@@ -85,70 +85,70 @@ func Restorable(ctx context.Context, t *runner.Target) error {
 	if err := refusePaused(ctx, t.Observer); err != nil {
 		return err
 	}
-	if err := j.choose(ctx); err != nil {
+	if err := j.chooseBackup(ctx); err != nil {
 		return err
 	}
 	for _, refuse := range []func(context.Context) error{
-		j.refuseDeletion, j.refuseAhead, j.refuseMount, j.refuseOutside, j.refuseFull,
+		j.refuseDeletion, j.refuseFutureLSN, j.refuseMount, j.checkExternalDirs, j.refuseFull,
 	} {
 		if err := refuse(ctx); err != nil {
 			return err
 		}
 	}
-	return j.foresee(ctx)
+	return j.announcePlan(ctx)
 }
 
-// refuseOrphaned refuses to go on with a restore whose host is gone, unless another member leads
-// with the restored data: the others would stop, or lose their data, for nothing.
+// refuseOrphaned refuses to continue a restore whose host is gone, unless another member is the leader with the
+// restored data. The others would stop, or lose their data, for nothing.
 func (j *job) refuseOrphaned(ctx context.Context) error {
 	if j.plan == nil || !j.plan.Orphaned(j.View) || j.plan.Replaced && Leader(ctx, j, j.View) != "" {
 		return nil
 	}
-	return j.adviseUndo(ctx, "%s, which restored the data, is no longer in the inventory: go back to the former data "+
-		"of the others with restore-undo.yml, and then run this again", j.plan.Host)
+	return j.adviseUndo(ctx, "%s, which restored the data, is no longer in the inventory: roll back to the other "+
+		"members' old data with restore-undo.yml, and then run this again", j.plan.Host)
 }
 
-// choose finds the backup from which the data is made.
-func (j *job) choose(ctx context.Context) error {
+// chooseBackup selects the backup to restore from.
+func (j *job) chooseBackup(ctx context.Context) error {
 	has, err := repo.Read(ctx, j, repo.Of(j.View))
 	if err != nil {
 		return err
 	}
-	if err := j.refuseUnread(ctx, has); err != nil {
+	if err := j.refuseUnreadableRepo(ctx, has); err != nil {
 		return err
 	}
 	past, err := restoring.ReadPast(ctx, j.Get, j.View)
 	if err != nil {
 		return err
 	}
-	if j.target, err = j.target.along(j.earlier(past, has)); err != nil {
+	if j.target, err = j.target.withTimeline(j.earlierRestores(past, has)); err != nil {
 		return err
 	}
 	if err := j.refuseOtherMajor(has); err != nil {
 		return err
 	}
-	system := j.system(ctx)
+	system := j.currentSystemID(ctx)
 	has = has.Prefer(system)
-	if j.from, err = j.target.best(ctx, j, repo.Of(j.View), has); err != nil {
+	if j.from, err = j.target.bestBackup(ctx, j, repo.Of(j.View), has); err != nil {
 		return err
 	}
-	j.has, j.archives = has, has.Having(j.from)
+	j.stanza, j.archives = has, has.Having(j.from)
 	if err := j.refuseGap(ctx); err != nil {
 		return err
 	}
-	j.newcomer = system != "" && system != has.Current(j.from.Database.Repository)
-	if j.newcomer && j.target.all() { // nothing here tells how far the archive should reach
+	j.isOtherCluster = system != "" && system != has.Current(j.from.Database.Repository)
+	if j.isOtherCluster && j.target.isFullRecovery() { // nothing on these hosts shows where the archive should end
 		return has.Readable()
 	}
 	return nil
 }
 
-// system returns the identifier of the cluster's present data, "" for none.
-func (j *job) system(ctx context.Context) (system string) {
+// currentSystemID returns the system identifier of the cluster's current data, or "" if there is none.
+func (j *job) currentSystemID(ctx context.Context) (system string) {
 	for _, n := range rest.TakeSnapshot(ctx, j, j.Group("postgres")).Nodes {
 		system = cmp.Or(system, n.System)
 	}
-	if system == "" { // no member runs
+	if system == "" { // no member is running
 		system, _ = j.systemIn(ctx, j, j.server.Data)
 	}
 	return system
@@ -156,34 +156,34 @@ func (j *job) system(ctx context.Context) (system string) {
 
 var errOtherMajor = errors.New("the target needs a backup of another major version")
 
-// refuseOtherMajor refuses a target on the other side of a major upgrade.
+// refuseOtherMajor refuses a target whose backup is from another major version.
 func (j *job) refuseOtherMajor(has repo.Stanza) error {
-	from, _ := j.target.begins(has) // the choice reports that there is none
+	from, _ := j.target.findBackup(has) // chooseBackup reports a missing backup
 	major := has.Major(from)
 	if major == 0 || major == j.server.Major {
 		return nil
 	}
-	return runner.Refusing("%w: %s is of PostgreSQL %d, and the cluster has %d", errOtherMajor, from.Label, major,
-		j.server.Major).Next("to take tables from it, run restore-copy.yml with the same target").
+	return runner.Refusing("%w: %s is from PostgreSQL %d, and the cluster has %d", errOtherMajor, from.Label, major,
+		j.server.Major).Next("to recover tables from it, run restore-copy.yml with the same target").
 		Next("or see \"Backups from before\" in docs/major-upgrade.md")
 }
 
-// refuseUnread refuses to go on without a repository if nobody could tell that the restored data ends too early.
-func (j *job) refuseUnread(ctx context.Context, has repo.Stanza) error {
-	if j.target.all() && Leader(ctx, j, j.View) == "" && !j.needsAll() {
+// refuseUnreadableRepo refuses to continue without a repository if a recovery that ends too early would go unnoticed.
+func (j *job) refuseUnreadableRepo(ctx context.Context, has repo.Stanza) error {
+	if j.target.isFullRecovery() && Leader(ctx, j, j.View) == "" && !j.needsAllWAL() {
 		return has.Readable()
 	}
 	err := has.Failure()
 	if err != nil && !runner.IsRefused(err) {
-		j.Warn("the restore goes on without one of the repositories: %v", err)
+		j.Warn("the restore continues without one of the repositories: %v", err)
 		return nil
 	}
 	return err
 }
 
-// host returns the host that restores: the leader, or, where nobody leads, the one that the
-// operator names, or the first.
-func (j *job) host(ctx context.Context) (string, error) {
+// restoringHost returns the host that runs the restore: the leader or, if there is none, the host that the operator
+// names or the first member.
+func (j *job) restoringHost(ctx context.Context) (string, error) {
 	if j.plan != nil {
 		return j.plan.Host, nil
 	}
@@ -197,7 +197,7 @@ func (j *job) host(ctx context.Context) (string, error) {
 	for _, p := range members {
 		switch delayed := rest.Delay(p) > 0; {
 		case delayed && p.Name == name:
-			return "", runner.Refusing("%s is a delayed replica, which never leads", name).Next("name another host")
+			return "", runner.Refusing("%s is a delayed replica, which never becomes the leader", name).Next("name another host")
 		case !delayed && (name == "" || p.Name == name):
 			return p.Name, nil
 		}
@@ -205,52 +205,52 @@ func (j *job) host(ctx context.Context) (string, error) {
 	return "", runner.Refuse("%q is not a database host of %s", name, j.Cluster)
 }
 
-// foresee tells in check mode what would happen.
-func (j *job) foresee(ctx context.Context) error {
-	host, err := j.host(ctx)
+// announcePlan reports in check mode what the restore would do.
+func (j *job) announcePlan(ctx context.Context) error {
+	host, err := j.restoringHost(ctx)
 	if err != nil {
 		return err
 	}
 	if host != j.Host.Name {
 		return nil
 	}
-	if j.plan == nil { // otherwise Prepare knows which backup it goes on with
+	if j.plan == nil { // otherwise Prepare warns, since it knows which backup is resumed
 		j.warnOfDamage()
 	}
 	whose := j.Cluster
-	if j.newcomer {
+	if j.isOtherCluster {
 		whose = "another cluster that had this name"
 	}
-	j.Plan(0, "the data is brought to %s, from a backup of %s that ended at %s (%s): %s%s", j.target.text, whose,
-		j.from.End().UTC().Format(time.RFC3339), repo.Size(j.from.Info.Size), j.lost(time.Now()), j.doubt())
-	if j.newcomer {
-		j.Plan(0, "the restore is refused after the copy if that cluster still answers or archives")
+	j.Plan(0, "the data is restored to %s, from a backup of %s that ended at %s (%s): %s%s", j.target.text, whose,
+		j.from.End().UTC().Format(time.RFC3339), repo.Size(j.from.Info.Size), j.describeLoss(time.Now()), j.describeRisk())
+	if j.isOtherCluster {
+		j.Plan(0, "the restore is refused after the copy if that cluster still responds or archives WAL")
 	}
-	if present := j.takePresent(ctx, j); present != nil {
-		j.losses(present).Announce(j.Target)
+	if present := j.takeCurrentCensus(ctx, j); present != nil {
+		j.expectedLosses(present).Announce(j.Target)
 	}
-	j.Plan(time.Minute, "all members of %s stop, the restored data takes the place of %s, and the replicas copy it; "+
-		"the former data stays in %s.before-...", j.Cluster, j.server.Data, j.server.Data)
+	j.Plan(time.Minute, "all members of %s stop, the restored data replaces %s, and the replicas copy it; the old data "+
+		"stays in %s.before-...", j.Cluster, j.server.Data, j.server.Data)
 	return nil
 }
 
-// lost says what the restored data lacks. Clients write until the members stop.
-func (j *job) lost(now time.Time) string {
-	since, most := j.target.surely(j.from), ""
+// describeLoss describes what the restored data lacks. Clients can write until the members stop.
+func (j *job) describeLoss(now time.Time) string {
+	since, qualifier := j.target.identicalUntil(j.from), ""
 	switch {
-	case j.newcomer:
-		return "the present data of " + j.Cluster + " is replaced"
+	case j.isOtherCluster:
+		return "the current data of " + j.Cluster + " is replaced"
 	case since.IsZero():
 		return "what was not archived is lost"
 	case j.target.kind != "immediate" && !since.Equal(j.target.at):
-		most = "at most "
+		qualifier = "at most "
 	}
 	return fmt.Sprintf("the cluster loses everything written after that until the members stop: %sthe last %s so far",
-		most, span(now.Sub(since)))
+		qualifier, formatDuration(now.Sub(since)))
 }
 
-// span writes a duration for people.
-func span(d time.Duration) string {
+// formatDuration formats a duration in human-readable form.
+func formatDuration(d time.Duration) string {
 	hours := int(d.Hours())
 	switch {
 	case d < 2*time.Minute:

@@ -8,9 +8,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func TestLost(t *testing.T) {
+func TestDescribeLoss(t *testing.T) {
 	now := time.Date(2026, 12, 9, 3, 0, 0, 0, time.UTC)
-	has := backups(now.Add(-50*time.Hour), now.Add(-26*time.Hour))
+	has := stanzaWithBackups(now.Add(-50*time.Hour), now.Add(-26*time.Hour))
 	for given, want := range map[string]string{
 		"time=2026-12-09T02:58:30Z":           "stop: the last 90 s so far",
 		"time=2026-12-09T02:15:00Z":           "stop: the last 45 min so far",
@@ -19,7 +19,7 @@ func TestLost(t *testing.T) {
 		"set=20261207-010000F":                "stop: the last 2 days 2 h so far",
 		"latest=true":                         "what was not archived is lost",
 		"latest=true set=20261207-010000F":    "what was not archived is lost",
-		"time=2026-12-08T12:00:00Z newcomer=": "the present data of orders is replaced",
+		"time=2026-12-08T12:00:00Z newcomer=": "the current data of orders is replaced",
 	} {
 		fields := map[string]string{}
 		for _, word := range strings.Fields(given) {
@@ -28,15 +28,15 @@ func TestLost(t *testing.T) {
 		}
 		_, newcomer := fields["newcomer"]
 		j := &job{Target: &runner.Target{Observer: &runner.Observer{View: &runner.View{Cluster: "orders"}}},
-			newcomer: newcomer}
+			isOtherCluster: newcomer}
 		var err error
 		if j.target, err = targetOf(fields); err != nil {
 			t.Fatal(err)
 		}
-		if j.from, err = j.target.begins(has); err != nil {
+		if j.from, err = j.target.findBackup(has); err != nil {
 			t.Fatal(err)
 		}
-		if got := j.lost(now); !strings.HasSuffix(got, want) {
+		if got := j.describeLoss(now); !strings.HasSuffix(got, want) {
 			t.Errorf("%s: %s\nwant %s", given, got, want)
 		}
 	}

@@ -20,36 +20,36 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// stopped is Patroni, stopped for as long as the restore takes: it must not come back at a boot.
-func stopped() modules.Service {
+// stopPatroni stops and disables Patroni, so that a reboot during the restore does not start it.
+func stopPatroni() modules.Service {
 	return modules.Service{Name: conf.Unit, Stopped: true, Disabled: true, Deadline: rest.RestartDeadline}
 }
 
-// HaltDue says whether a member still runs with the former data.
+// HaltDue returns the reason to stop a member that still runs on the old data, or "".
 func HaltDue(ctx context.Context, o *runner.Observer) (string, error) {
 	plan, err := readPlan(ctx, o)
 	if err != nil || plan == nil || plan.Replaced {
 		return "", err
 	}
-	change, err := stopped().Check(ctx, o)
+	change, err := stopPatroni().Check(ctx, o)
 	if err != nil {
 		return "", err
 	}
 	if change == nil {
-		runs, err := serves(ctx, o, postgres.Wanted(o.View).Data)
-		if err != nil || !runs {
+		running, err := isServerRunning(ctx, o, postgres.Wanted(o.View).Data)
+		if err != nil || !running {
 			return "", err
 		}
 	}
-	return "the restored data takes the place of its data", refuseOtherLeader(ctx, o, plan)
+	return "the restored data replaces its data", refuseOtherLeader(ctx, o, plan)
 }
 
-// refuseOtherLeader refuses to stop a member while another than plan.Host leads. It also refuses while nobody leads, if
-// plan.Host led and has not been stopped. plan.Host stops last, since only a leader archives the newest WAL. If it is
-// lost, another member must be able to take over.
+// refuseOtherLeader refuses to stop a member while the leader is not plan.Host. It also refuses while there is no
+// leader, if plan.Host was the leader and has not been stopped. plan.Host stops last, since only a leader archives the
+// newest WAL. If it is lost, another member must be able to take over.
 func refuseOtherLeader(ctx context.Context, o *runner.Observer, plan *restoring.Plan) error {
 	leader := ""
-	for range 3 { // it may be slow to answer
+	for range 3 { // the leader may be slow to respond
 		if leader = Leader(ctx, o, o.View); leader != "" {
 			break
 		}
@@ -61,18 +61,18 @@ func refuseOtherLeader(ctx context.Context, o *runner.Observer, plan *restoring.
 	case leader == plan.Host, leader == "" && (!plan.Led || plan.Halted):
 		return nil
 	case leader == "":
-		return runner.Refusing("%s, which restores, does not lead any more, and no other member has taken over yet",
-			plan.Host).Next("look at `pgrun status` in a minute").Next("if a member leads then, run restore.yml again").
-			Next("if none does, run restore-undo.yml, which starts all members")
+		return runner.Refusing("%s, which runs the restore, is no longer the leader, and no other member has taken over yet",
+			plan.Host).Next("check `pgrun status` in a minute").Next("if there is a leader by then, run restore.yml again").
+			Next("if there is none, run restore-undo.yml, which starts all members")
 	}
 	return runner.Refusing("%s has taken over since the restore began", leader).
-		Next("to go on with the copy on %s, run `pgrun switchover.yml -e to=%[1]s` and then restore.yml again", plan.Host).
-		Next("or, if %s cannot lead any more, run restore-undo.yml and then restore.yml again, "+
-			"which copies the backup to %s", plan.Host, leader)
+		Next("to continue with the copy on %s, run `pgrun switchover.yml -e to=%[1]s` and then restore.yml again", plan.Host).
+		Next("or, if %s can no longer be the leader, run restore-undo.yml and then restore.yml again, which copies the "+
+			"backup to %s", plan.Host, leader)
 }
 
-// HaltRank puts the member that restores last, which leads if any does: so no replica takes
-// over. Before it come those that could lead in its place if it is lost.
+// HaltRank orders the shutdown. The restoring member, which is the leader if there is one, stops last so that no
+// replica takes over. The members that could replace it if it is lost stop just before it.
 func HaltRank(ctx context.Context, o *runner.Observer) (int, error) {
 	plan, err := readPlan(ctx, o)
 	switch {
@@ -80,20 +80,20 @@ func HaltRank(ctx context.Context, o *runner.Observer) (int, error) {
 		return 0, err
 	case plan != nil && plan.Host == o.Host.Name:
 		return 2, nil
-	case couldLead(ctx, o):
+	case isFailoverCandidate(ctx, o):
 		return 1, nil
 	}
 	return 0, nil
 }
 
-// couldLead reports whether Patroni runs here, may lead, and has what clients were told is safe.
-func couldLead(ctx context.Context, o *runner.Observer) bool {
+// isFailoverCandidate reports whether Patroni is running here, may be promoted, and has all acknowledged commits.
+func isFailoverCandidate(ctx context.Context, o *runner.Observer) bool {
 	n, err := rest.Of(o.Host).Node(ctx, o)
 	return err == nil && n.Up() && !rest.On(n.Tags["nofailover"]) && !rest.On(n.Tags["nosync"])
 }
 
-// Halt stops a member, and its server with it. Before that, it notes that this member has the
-// newest data of those that could lead in place of the one that restores.
+// Halt stops Patroni and its server on a member. It first records that this member has the newest data among those that
+// could replace the restoring host.
 func Halt(ctx context.Context, t *runner.Target) error {
 	if err := refusePaused(ctx, t.Observer); err != nil {
 		return err
@@ -103,34 +103,35 @@ func Halt(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	var steps []modules.Module
-	if plan != nil && note(ctx, t.Observer, plan) {
+	if plan != nil && recordHalt(ctx, t.Observer, plan) {
 		apply := func(ctx context.Context, h modules.Host) error {
 			return plan.Write(ctx, h, t.View)
 		}
 		steps = append(steps, modules.Always("plan in etcd", modules.Change{Summary: "this host stops next", Apply: apply}))
 	}
-	if plan != nil && plan.Host == t.Host.Name && plan.To.IsZero() { // the restored data is to have all of it
-		steps = append(steps, newJob(t, plan).savePresent())
+	// the restored data must contain all of the current data
+	if plan != nil && plan.Host == t.Host.Name && plan.To.IsZero() {
+		steps = append(steps, newJob(t, plan).saveCurrentCensus())
 	}
-	return t.Ensure(ctx, append(steps, stopped(), ended(postgres.Wanted(t.View).Data))...)
+	return t.Ensure(ctx, append(steps, stopPatroni(), waitServerStopped(postgres.Wanted(t.View).Data))...)
 }
 
-// note brings the plan up to date before this host stops, and reports whether that changed it.
-func note(ctx context.Context, o *runner.Observer, plan *restoring.Plan) bool {
+// recordHalt updates the plan before this host stops, and reports whether it changed.
+func recordHalt(ctx context.Context, o *runner.Observer, plan *restoring.Plan) bool {
 	if plan.Host != o.Host.Name {
-		if !couldLead(ctx, o) {
+		if !isFailoverCandidate(ctx, o) {
 			return false
 		}
 		plan.Last = o.Host.Name
 		return true
 	}
 	plan.Halted = true
-	plan.Led = plan.Led || Leader(ctx, o, o.View) == o.Host.Name // nobody may have led when the restore began
+	plan.Led = plan.Led || Leader(ctx, o, o.View) == o.Host.Name // there may have been no leader when the restore began
 	return true
 }
 
-// refusePaused refuses while Patroni is paused. Then it leaves PostgreSQL running when it stops,
-// and would not start the restored data.
+// refusePaused refuses while Patroni is paused. A paused Patroni leaves PostgreSQL running when it stops, and would not
+// start the restored data.
 func refusePaused(ctx context.Context, o *runner.Observer) error {
 	unit, err := o.Unit(ctx, conf.Unit)
 	if err != nil || !unit.Running() {
@@ -144,15 +145,15 @@ func refusePaused(ctx context.Context, o *runner.Observer) error {
 	if err != nil || !there {
 		return err
 	}
-	if _, paused := resumed(kv.Value); paused {
+	if _, paused := withoutPause(kv.Value); paused {
 		return runner.Refusing("Patroni is paused, and would leave PostgreSQL running when it stops").
-			Next("find out who did it and why, run resume.yml, and then this again")
+			Next("find out who paused it and why, run resume.yml, and then this again")
 	}
 	return nil
 }
 
-// resumed returns the settings of the members without a pause, and whether there was one.
-func resumed(settings []byte) (without []byte, paused bool) {
+// withoutPause returns Patroni's settings without the pause flag, and whether it was set.
+func withoutPause(settings []byte) (without []byte, paused bool) {
 	var all map[string]json.RawMessage
 	var pause any
 	if json.Unmarshal(settings, &all) != nil || json.Unmarshal(all["pause"], &pause) != nil || !rest.On(pause) {
@@ -163,9 +164,9 @@ func resumed(settings []byte) (without []byte, paused bool) {
 	return without, err == nil
 }
 
-// serves reports whether a server runs with the data in a folder. Patroni's unit can have ended
-// without it, and a file of a server that was killed says nothing.
-func serves(ctx context.Context, r modules.Reader, data string) (bool, error) {
+// isServerRunning reports whether a server is running on a data directory. The server can outlive Patroni's unit, and a
+// killed server leaves a stale PID file.
+func isServerRunning(ctx context.Context, r modules.Reader, data string) (bool, error) {
 	path := data + "/postmaster.pid"
 	text, err := r.ReadFile(ctx, path, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -177,37 +178,37 @@ func serves(ctx context.Context, r modules.Reader, data string) (bool, error) {
 	line, _, _ := strings.Cut(string(text), "\n")
 	pid, err := strconv.Atoi(strings.TrimSpace(line))
 	if err != nil {
-		return false, fmt.Errorf("%s does not say which process serves: remove it if PostgreSQL does not run there", path)
+		return false, fmt.Errorf("%s contains no valid PID: remove it if PostgreSQL is not running there", path)
 	}
 	name, err := r.ReadFile(ctx, fmt.Sprintf("/proc/%d/comm", max(pid, -pid)), 0)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) { // it has just ended
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ESRCH) { // the process has just exited
 		return false, nil
 	}
 	return strings.TrimSpace(string(name)) == "postgres", err
 }
 
-// ended waits until no server runs with the data in a folder.
-func ended(data string) modules.Until {
+// waitServerStopped waits until no server is running on a data directory.
+func waitServerStopped(data string) modules.Until {
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
-		runs, err := serves(ctx, r, data)
-		if err != nil || !runs {
+		running, err := isServerRunning(ctx, r, data)
+		if err != nil || !running {
 			return "", err
 		}
-		return stillServes(data), nil
+		return stillRunningMessage(data), nil
 	}
 	return modules.Until{Name: "PostgreSQL has stopped", Deadline: rest.RestartDeadline, Met: met}
 }
 
-func stillServes(data string) string {
-	return fmt.Sprintf("PostgreSQL still runs with the data in %s: stop it as postgres with `pg_ctl stop --mode=fast "+
-		"--pgdata=%[1]s`, and run the same command again", data)
+func stillRunningMessage(data string) string {
+	return fmt.Sprintf("PostgreSQL is still running on the data in %s: stop it as postgres with `pg_ctl stop "+
+		"--mode=fast --pgdata=%[1]s`, and run the same command again", data)
 }
 
-// refuseServing refuses to move data with which a server runs: it would go on writing to it.
+// refuseServing refuses to move the data of a running server, which would keep writing to it.
 func refuseServing(ctx context.Context, r modules.Reader, data string) error {
-	runs, err := serves(ctx, r, data)
-	if err != nil || !runs {
+	running, err := isServerRunning(ctx, r, data)
+	if err != nil || !running {
 		return err
 	}
-	return runner.Refuse("%s", stillServes(data))
+	return runner.Refuse("%s", stillRunningMessage(data))
 }

@@ -13,14 +13,14 @@ func TestPause(t *testing.T) {
 		`{"pause":false,"ttl":30}`:                  `{"pause":false,"ttl":30}`,
 		`{"pause":true,"ttl":30,"big":12345678901}`: `{"big":12345678901,"ttl":30}`,
 	} {
-		if got, paused := resumed([]byte(settings)); string(got) != want || paused != (settings != want) {
+		if got, paused := withoutPause([]byte(settings)); string(got) != want || paused != (settings != want) {
 			t.Errorf("%s: %s, paused %t", settings, got, paused)
 		}
 	}
 }
 
-// Data is not moved while a server runs with it, and a file that a dead server left does not count.
-func TestServes(t *testing.T) {
+// Data is not moved while a server is running on it. A stale PID file is ignored.
+func TestIsServerRunning(t *testing.T) {
 	h := fake.New()
 	refused := func(want bool) {
 		t.Helper()

@@ -15,25 +15,26 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The restored data archives a new timeline, which every later restore follows. So the data of another cluster may
-// become the primary here only when that cluster has stopped. Its backup says where it ran.
+// The restored data archives a new timeline, which every later restore follows. So another cluster's data may become
+// the primary here only after that cluster has stopped. Its backup shows which hosts it ran on.
 
-// unowned marks that the repository's cluster was found to have stopped. It has the time of that cluster's last WAL.
-const unowned = "unowned"
+// ownerStoppedMarker records that the repository's cluster was found to be stopped. It holds the time of that cluster's
+// last WAL.
+const ownerStoppedMarker = "unowned"
 
 var (
-	// memberRule is in pg_hba.conf for each member. Those of a partner have hostssl.
+	// memberRule matches each member's line in pg_hba.conf. The lines for a partner cluster use hostssl.
 	memberRule  = regexp.MustCompile(`(?m)^host all ` + postgres.RewindUser + ` (\S+)/(?:32|128) `)
 	portSetting = regexp.MustCompile(`(?m)^port = '?(\d+)`)
 )
 
-// otherCluster returns the cluster that the restored data is of, nil if it is the one on these hosts.
+// otherCluster returns the cluster that the restored data came from, or nil if it is the one on these hosts.
 func (j *job) otherCluster(ctx context.Context) (*owner.Cluster, error) {
-	restored, err := j.systemIn(ctx, j, j.restored())
+	restored, err := j.systemIn(ctx, j, j.restoredDir())
 	if err != nil {
 		return nil, err
 	}
-	present := j.system(ctx)
+	present := j.currentSystemID(ctx)
 	if present == restored {
 		return nil, nil
 	}
@@ -43,21 +44,21 @@ func (j *job) otherCluster(ctx context.Context) (*owner.Cluster, error) {
 	}
 	other := &owner.Cluster{
 		Hosts: owner.Outside(j.View, hosts), Replaced: j.plan.Began,
-		IsLost: j.ignores(formerHosts), Override: "run this again with -e ignore=" + formerHosts,
+		IsLost: j.isIgnored(formerHosts), Override: "run this again with -e ignore=" + formerHosts,
 	}
 	if system, err := strconv.ParseUint(present, 10, 64); err == nil {
-		other.Replaced = time.Unix(int64(system>>32), 0) // initdb puts its time there
+		other.Replaced = time.Unix(int64(system>>32), 0) // initdb stores its start time in the high bits
 	}
 	return other, nil
 }
 
-// backedUpHosts returns where the members listened when the backup was taken.
+// backedUpHosts returns the addresses that the members listened on when the backup was taken.
 func (j *job) backedUpHosts(ctx context.Context) (hosts []netip.AddrPort, err error) {
-	rules, err := readIfThere(ctx, j, j.restored()+"/pg_hba.conf")
+	rules, err := readIfExists(ctx, j, j.restoredDir()+"/pg_hba.conf")
 	if err != nil {
 		return nil, err
 	}
-	settings, err := readIfThere(ctx, j, j.restored()+"/postgresql.conf")
+	settings, err := readIfExists(ctx, j, j.restoredDir()+"/postgresql.conf")
 	if err != nil {
 		return nil, err
 	}
@@ -73,8 +74,8 @@ func (j *job) backedUpHosts(ctx context.Context) (hosts []netip.AddrPort, err er
 	return hosts, nil
 }
 
-// readIfThere returns "" for a file that does not exist.
-func readIfThere(ctx context.Context, r modules.Reader, file string) (string, error) {
+// readIfExists returns "" for a file that does not exist.
+func readIfExists(ctx context.Context, r modules.Reader, file string) (string, error) {
 	text, err := r.ReadFile(ctx, file, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
@@ -82,17 +83,17 @@ func readIfThere(ctx context.Context, r modules.Reader, file string) (string, er
 	return string(text), err
 }
 
-// awaitOtherCluster refuses to go on with the copy of a cluster that still runs on other hosts.
+// awaitOtherCluster refuses to continue with the copy of a cluster that still runs on other hosts.
 func (j *job) awaitOtherCluster(ctx context.Context) error {
-	restored, err := modules.Lookup(ctx, j, j.restored()+"/global/pg_control")
+	restored, err := modules.Lookup(ctx, j, j.restoredDir()+"/global/pg_control")
 	if err != nil {
 		return err
 	}
-	promoted, err := modules.Lookup(ctx, j, j.mark("promoted"))
+	promoted, err := modules.Lookup(ctx, j, j.markerPath("promoted"))
 	if err != nil {
 		return err
 	}
-	if restored == nil || promoted != nil { // then refuseRevived compares with what an earlier run has seen
+	if restored == nil || promoted != nil { // refuseRevived then compares with what an earlier run recorded
 		return nil
 	}
 	other, err := j.otherCluster(ctx)
@@ -103,16 +104,17 @@ func (j *job) awaitOtherCluster(ctx context.Context) error {
 		return nil
 	}
 	if err := j.Ensure(ctx, other.Stopped(j.Target)); err != nil {
-		return adviseGivingUp(err)
+		return adviseAbandoning(err)
 	}
 	return j.Ensure(ctx, modules.File{
-		Path: j.mark(unowned), Content: other.Archived.UTC().Format(time.RFC3339), Attributes: modules.Root(0o600),
+		Path: j.markerPath(ownerStoppedMarker), Content: other.Archived.UTC().Format(time.RFC3339),
+		Attributes: modules.Root(0o600),
 	})
 }
 
-// refuseRevived looks again after the replay, which may have taken hours.
+// refuseRevived checks the other cluster again after the replay, which may have taken hours.
 func (j *job) refuseRevived(ctx context.Context) error {
-	last, err := readIfThere(ctx, j, j.mark(unowned))
+	last, err := readIfExists(ctx, j, j.markerPath(ownerStoppedMarker))
 	if err != nil {
 		return err
 	}
@@ -133,13 +135,13 @@ func (j *job) refuseRevived(ctx context.Context) error {
 	if !runner.IsRefused(refusal) {
 		return refusal
 	}
-	// The recovery has ended without what that cluster has written since, so the next run must begin again.
-	if err := j.Ensure(ctx, modules.File{Path: j.mark("copied"), Absent: true}); err != nil {
+	// The recovery finished without that cluster's later writes, so the next run must start over.
+	if err := j.Ensure(ctx, modules.File{Path: j.markerPath("copied"), Absent: true}); err != nil {
 		return err
 	}
-	return adviseGivingUp(refusal)
+	return adviseAbandoning(refusal)
 }
 
-func adviseGivingUp(err error) error {
-	return modules.Hint(err, "nothing has been written to the repository; restore-undo.yml gives this restore up")
+func adviseAbandoning(err error) error {
+	return modules.Hint(err, "nothing has been written to the repository; restore-undo.yml abandons this restore")
 }

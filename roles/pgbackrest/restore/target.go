@@ -1,11 +1,8 @@
-// Package restore brings a cluster back to an earlier moment, or brings the data of a lost
-// cluster to new hosts.
+// Package restore restores a cluster to an earlier point in time, or restores a lost cluster to new hosts.
 //
-// One host restores the data beside the present data, while the cluster still serves, and
-// replays the WAL up to the moment that is asked for. Only then all members stop, the restored
-// data takes the place of the former, and the other members copy it. The former data is moved
-// aside, never deleted. A plan in etcd says how far that is, so that a run which died is
-// continued by the next.
+// One host restores the data next to the current data and replays the WAL up to the target, while the cluster stays up.
+// Only then do all members stop. The restored data replaces the old data, and the other members copy it. The old data
+// is moved aside, never deleted. A plan in etcd records the progress, so the next run resumes one that crashed.
 package restore
 
 import (
@@ -24,36 +21,38 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// target is the moment to which the data is brought.
+// target is the recovery target.
 type target struct {
-	kind  string    // of pgBackRest: default (all WAL that there is), time, xid, lsn, name or immediate
-	value string    // as PostgreSQL takes it
-	set   string    // the backup to begin with, "" for the newest that suits
-	text  string    // for people
-	at    time.Time // of kind time
-	began time.Time // the restore to it, zero if it begins now
+	kind  string    // pgBackRest's --type: default (all WAL), time, xid, lsn, name or immediate
+	value string    // in PostgreSQL's format
+	set   string    // the backup to start from, or "" for the newest suitable one
+	text  string    // human-readable form
+	at    time.Time // for kind time
+	began time.Time // when the restore started, or zero if it starts now
 
-	incomplete bool // of kind default: segments may be missing, and everything after them is lost
+	incomplete bool // for kind default: segments may be missing, and everything after the gap is lost
 
-	timeline string    // to follow, "" for PostgreSQL's default
-	until    time.Time // when the cluster left that timeline by a restore, zero for the present one
+	timeline string    // the timeline to follow, or "" for PostgreSQL's default
+	until    time.Time // when a restore moved the cluster off that timeline; zero for the current timeline
 	past     []restoring.Past
 }
 
 var (
-	number   = regexp.MustCompile(`^[0-9]{1,20}$`)
-	location = regexp.MustCompile(`^[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}$`)
-	line     = regexp.MustCompile(`^(latest|[1-9][0-9]{0,8})$`)
-	point    = regexp.MustCompile(`^[A-Za-z0-9 ._:@+-]{1,63}$`)
+	xidForm          = regexp.MustCompile(`^[0-9]{1,20}$`)
+	lsnForm          = regexp.MustCompile(`^[0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8}$`)
+	timelineForm     = regexp.MustCompile(`^(latest|[1-9][0-9]{0,8})$`)
+	restorePointForm = regexp.MustCompile(`^[A-Za-z0-9 ._:@+-]{1,63}$`)
 )
 
-// Variables are those that name the target, the place and the operator's consent.
+// Variables returns the variables for the target, the restoring host and the operator's consent.
 func Variables() []runner.Variable {
 	return append(Targets(),
-		runner.Variable{Name: "host", What: "the database host that restores; by default the leader"},
-		runner.Variable{Name: "keep", What: "leader, to delete the former data of the replicas, whose disks would be too small", Valid: only("leader", "leave the variable out to keep the former data of all hosts")},
-		runner.Variable{Name: "ignore", Valid: validIgnore, What: dataFaults + ", to restore data that lacks files or has " +
-			"an invalid database; " + formerHosts + ", if the hosts of the backup are certainly lost; or both, with a comma"},
+		runner.Variable{Name: "host", What: "the database host that runs the restore; by default the leader"},
+		runner.Variable{Name: "keep", What: "leader, to delete the replicas' old data if their disks are too small for both",
+			Valid: acceptOnly("leader", "leave the variable out to keep the old data on all hosts")},
+		runner.Variable{Name: "ignore", Valid: validIgnore, What: dataFaults +
+			", to restore data that lacks files or has an invalid database; " + formerHosts +
+			", if the hosts of the backup are certainly lost; or both, separated by a comma"},
 		runner.Consent(),
 	)
 }
@@ -64,18 +63,18 @@ const dataFaults, formerHosts = "faults", "former-hosts"
 func validIgnore(_ *runner.View, value string) error {
 	for check := range strings.SplitSeq(value, ",") {
 		if check != dataFaults && check != formerHosts {
-			return fmt.Errorf("%q is neither %s nor %s: write what the refusal has named", check, dataFaults, formerHosts)
+			return fmt.Errorf("%q is neither %s nor %s: use the value from the refusal message", check, dataFaults, formerHosts)
 		}
 	}
 	return nil
 }
 
-func (j *job) ignores(check string) bool {
+func (j *job) isIgnored(check string) bool {
 	return slices.Contains(strings.Split(j.Given["ignore"], ","), check)
 }
 
-// only takes one value of a variable.
-func only(value, otherwise string) func(*runner.View, string) error {
+// acceptOnly returns a validator that accepts a single value.
+func acceptOnly(value, otherwise string) func(*runner.View, string) error {
 	return func(_ *runner.View, given string) error {
 		if given == value {
 			return nil
@@ -84,7 +83,7 @@ func only(value, otherwise string) func(*runner.View, string) error {
 	}
 }
 
-// Targets are the variables that name the moment, and the way to it.
+// Targets returns the variables that select the recovery target, the backup and the timeline.
 func Targets() []runner.Variable {
 	valid := func(what string, matches func(string) bool) func(*runner.View, string) error {
 		return func(_ *runner.View, value string) error {
@@ -95,25 +94,30 @@ func Targets() []runner.Variable {
 		}
 	}
 	return []runner.Variable{
-		{Name: "time", What: "a moment such as 2026-11-21T14:05Z: what was committed before it is there afterwards", Valid: func(_ *runner.View, value string) error {
-			_, err := timestamp.Parse(value)
-			return err
-		}},
-		{Name: "latest", What: "true, for all that was archived; incomplete, to go only as far as no WAL is missing", Valid: func(_ *runner.View, value string) error {
-			if value == "true" || value == "incomplete" {
-				return nil
-			}
-			return fmt.Errorf("%q is neither true nor incomplete: name another target, or leave the variable out", value)
-		}},
-		{Name: "xid", What: "the last transaction to restore", Valid: valid("the number of a transaction", number.MatchString)},
-		{Name: "lsn", What: "a position in the WAL such as 0/5000060", Valid: valid("a position in the WAL; write one such as 0/5000060", location.MatchString)},
-		{Name: "name", What: "a restore point that pg_create_restore_point made", Valid: valid("the name of a restore point", point.MatchString)},
+		{Name: "time", What: "a point in time such as 2026-11-21T14:05Z: transactions committed before it are restored",
+			Valid: func(_ *runner.View, value string) error {
+				_, err := timestamp.Parse(value)
+				return err
+			}},
+		{Name: "latest", What: "true, for all that was archived; incomplete, to stop at the first gap in the WAL",
+			Valid: func(_ *runner.View, value string) error {
+				if value == "true" || value == "incomplete" {
+					return nil
+				}
+				return fmt.Errorf("%q is neither true nor incomplete: name another target, or leave the variable out", value)
+			}},
+		{Name: "xid", What: "the last transaction to restore", Valid: valid("a transaction ID", xidForm.MatchString)},
+		{Name: "lsn", What: "a position in the WAL such as 0/5000060",
+			Valid: valid("a position in the WAL; write one such as 0/5000060", lsnForm.MatchString)},
+		{Name: "name", What: "a restore point created by pg_create_restore_point", Valid: valid("the name of a restore point",
+			restorePointForm.MatchString)},
 		{
 			Name:  "set",
-			What:  "the backup to begin with (" + repo.Lists + "); alone, the state at its end",
+			What:  "the backup to start from (" + repo.Lists + "); without another target, the restore stops at its end",
 			Valid: valid("a backup; write one such as 20261121-010003F", repo.IsLabel),
 		},
-		{Name: "timeline", What: "the timeline to follow, for a target from before an earlier restore; by default pgrun finds it for a time", Valid: valid("a timeline; write its number, or latest", line.MatchString)},
+		{Name: "timeline", What: "the timeline to follow, for a target from before an earlier restore; by default pgrun " +
+			"finds it for a time", Valid: valid("a timeline; write its number, or latest", timelineForm.MatchString)},
 	}
 }
 
@@ -128,10 +132,10 @@ func targetOf(given map[string]string) (target, error) {
 	}
 	switch {
 	case len(named) > 1:
-		return t, runner.Refusing("%s are given, and a restore has one target", strings.Join(named, " and ")).
+		return t, runner.Refusing("%s are given, but a restore has only one target", strings.Join(named, " and ")).
 			Next("leave all but one of them out")
 	case len(named) == 0 && t.set == "":
-		return t, runner.Refusing("nothing says to which moment").
+		return t, runner.Refusing("no recovery target is given").
 			Next("write -e time=2026-11-21T14:05Z, or -e latest=true, lsn, xid, name or set")
 	case len(named) == 0:
 		t.timeline = "" // that of the backup
@@ -148,17 +152,17 @@ func targetOf(given map[string]string) (target, error) {
 		}
 		t.at, t.value, t.text = at, at.UTC().Format(repo.TimeLayout), at.UTC().Format(time.RFC3339Nano)
 	}
-	t.text += t.way()
+	t.text += t.describePath()
 	return t, nil
 }
 
-// all reports whether the restored data is to have everything that the cluster has.
-func (t target) all() bool {
+// isFullRecovery reports whether the restored data must contain everything that the cluster has.
+func (t target) isFullRecovery() bool {
 	return t.kind == "default" && !t.incomplete && (t.timeline == "" || t.timeline == latest)
 }
 
-// way says how to come to the target, as far as the operator has said it.
-func (t target) way() (text string) {
+// describePath describes the timeline and the backup, if the operator has specified them.
+func (t target) describePath() (text string) {
 	if t.timeline != "" {
 		text = " on timeline " + t.timeline
 	}
@@ -168,17 +172,18 @@ func (t target) way() (text string) {
 	return text
 }
 
-// unreached says what to do when all WAL was replayed and the target did not come. again is how to
-// begin anew.
-func (t target) unreached(again string) string {
+// unreachedAdvice returns advice for when all WAL was replayed without reaching the target. again describes how to
+// start over.
+func (t target) unreachedAdvice(again string) string {
 	switch {
 	case t.kind == "time" && t.timeline != "" && t.timeline != latest:
-		return "the archive has nothing of timeline " + t.timeline + " that was committed after that time. " + again + " with -e latest=true -e timeline=" + t.timeline + ", which restores all of it"
+		return "the archive has nothing on timeline " + t.timeline + " that was committed after that time. " + again +
+			" with -e latest=true -e timeline=" + t.timeline + ", which restores all of it"
 	case t.kind == "time":
 		return "the archive has nothing that was committed after that time, or lacks WAL before it. " + again + " with -e latest=true, which restores everything that was archived; " +
 			"or, if WAL is missing, with -e latest=incomplete -e set=LABEL, which restores from that backup up to the gap"
 	case t.kind == "default":
-		return "WAL is missing in the archive: run backup.yml and then this again, which begins with that backup"
+		return "WAL is missing in the archive: run backup.yml and then this again, which starts from that backup"
 	case t.kind == "lsn":
 		return "the archive does not reach that position. " + again + " with -e latest=true, which restores everything that was archived"
 	}
@@ -189,16 +194,16 @@ func (t target) unreached(again string) string {
 // latest is the timeline that PostgreSQL follows by default.
 const latest = "latest"
 
-// earlier returns the restores before this one that backups go back to.
-func (j *job) earlier(past []restoring.Past, has repo.Stanza) []restoring.Past {
+// earlierRestores returns the previous restores that fall within the period covered by the backups.
+func (j *job) earlierRestores(past []restoring.Past, has repo.Stanza) []restoring.Past {
 	return slices.DeleteFunc(slices.Clone(past), func(p restoring.Past) bool {
 		return j.plan != nil && p.Began.Equal(j.plan.Began) || len(has.Backups) > 0 && p.At.Before(has.Backups[0].End())
 	})
 }
 
-// along chooses the timeline that leads to the target. Each restore began one that lacks what was
-// written between the moment it went back to and the restore itself.
-func (t target) along(past []restoring.Past) (target, error) {
+// withTimeline chooses the timeline that leads to the target. Each earlier restore started a timeline that lacks the
+// writes between its target and the restore itself.
+func (t target) withTimeline(past []restoring.Past) (target, error) {
 	t.past = past
 	if t.timeline == latest || t.kind == "immediate" {
 		return t, nil
@@ -216,9 +221,9 @@ func (t target) along(past []restoring.Past) (target, error) {
 		return t, nil
 	case t.kind != "time":
 		last := lacking[len(lacking)-1]
-		return t, runner.Refusing("the cluster was restored at %s, and %s can mean something else before that than "+
-			"after it", last.At.UTC().Format(time.RFC3339), t.text).
-			Next("write -e timeline=%d for what there was before, or -e timeline=latest", last.Timeline)
+		return t, runner.Refusing("the cluster was restored at %s, and %s may refer to different points before and after "+
+			"that restore", last.At.UTC().Format(time.RFC3339), t.text).
+			Next("write -e timeline=%d for the timeline before it, or -e timeline=latest", last.Timeline)
 	}
 	if slices.ContainsFunc(lacking, func(p restoring.Past) bool { return t.at.After(p.To) && t.at.Before(p.At) }) {
 		then := past[slices.IndexFunc(past, func(p restoring.Past) bool { return t.at.Before(p.At) })]
@@ -227,9 +232,9 @@ func (t target) along(past []restoring.Past) (target, error) {
 	return t, nil
 }
 
-// leads reports whether a backup is in the history of the target. It does not know all of them for
-// sure, and leaves out those of which it is not: an older one has the same data, with more WAL.
-func (t target) leads(b repo.Backup) bool {
+// descendsFrom reports whether a backup is in the target's history. If that is uncertain, it returns false: an older
+// backup gives the same data, with more WAL to replay.
+func (t target) descendsFrom(b repo.Backup) bool {
 	if !t.until.IsZero() && !b.End().Before(t.until) {
 		return false
 	}
@@ -238,9 +243,9 @@ func (t target) leads(b repo.Backup) bool {
 	})
 }
 
-// surely returns until when the restored data is certainly that of the timeline before it; zero is
-// all of it.
-func (t target) surely(from repo.Backup) time.Time {
+// identicalUntil returns the time up to which the restored data certainly matches the previous timeline. Zero means
+// that it matches completely.
+func (t target) identicalUntil(from repo.Backup) time.Time {
 	usual := t.timeline == "" || t.timeline == latest
 	switch {
 	case usual && t.kind == "time":
@@ -251,9 +256,9 @@ func (t target) surely(from repo.Backup) time.Time {
 	return from.End()
 }
 
-// remember keeps when this restore was made, and which timeline the cluster had before: the restored
-// server began the next one.
-func (j *job) remember(ctx context.Context, h modules.Host) error {
+// recordRestore records the time of this restore and the cluster's previous timeline. The restored server has started
+// the next one.
+func (j *job) recordRestore(ctx context.Context, h modules.Host) error {
 	number, err := j.timelineIn(ctx, h, j.server.Data)
 	if err != nil {
 		return err
@@ -265,22 +270,23 @@ func (j *job) remember(ctx context.Context, h modules.Host) error {
 	return j.plan.Remember(ctx, h, j.View, &done)
 }
 
-// refuseAhead refuses a position that the leader has not reached: the recovery would fail after the
-// whole copy. The archive is no measure, since it gets the newest WAL when the restore begins.
-func (j *job) refuseAhead(ctx context.Context) error {
-	if j.newcomer { // whose WAL is that of another cluster
+// refuseFutureLSN refuses an LSN that the leader has not reached, since the recovery would fail only after the whole
+// copy. It does not compare with the archive, which gets the newest WAL only when the restore starts.
+func (j *job) refuseFutureLSN(ctx context.Context) error {
+	if j.isOtherCluster { // the local WAL belongs to a different cluster
 		return nil
 	}
-	j.written = j.current(ctx)
+	j.leaderLSN = j.currentLSN(ctx)
 	usual := j.target.timeline == "" || j.target.timeline == latest
-	if j.target.kind != "lsn" || !usual || j.written == "" || repo.Position(j.target.value) <= repo.Position(j.written) {
+	if j.target.kind != "lsn" || !usual || j.leaderLSN == "" ||
+		repo.Position(j.target.value) <= repo.Position(j.leaderLSN) {
 		return nil
 	}
-	return runner.Refuse("%s is in the future: the leader has written WAL only up to %s", j.target.text, j.written)
+	return runner.Refuse("%s is in the future: the leader has written WAL only up to %s", j.target.text, j.leaderLSN)
 }
 
-// current returns up to where the server here has written WAL, "" if it does not lead or answer.
-func (j *job) current(ctx context.Context) string {
+// currentLSN returns the local server's WAL position, or "" if it is not the primary or does not respond.
+func (j *job) currentLSN(ctx context.Context) string {
 	var written string
 	if pid, err := modules.Lookup(ctx, j, j.server.Data+"/postmaster.pid"); err != nil || pid == nil {
 		return ""
@@ -293,13 +299,14 @@ func (j *job) current(ctx context.Context) string {
 	return written
 }
 
-// doubt says in which case the restore fails after the copy, as far as nobody can tell before.
-func (j *job) doubt() string {
+// describeRisk describes when the restore would fail after the copy, for cases that cannot be checked in advance.
+func (j *job) describeRisk() string {
 	switch kind := j.target.kind; {
 	case (kind == "xid" || kind == "name") && j.target.set == "":
 		return "; the restore fails if the target is older than this backup: then name an older one (-e set=LABEL)"
-	case (kind == "time" || kind == "lsn") && j.written == "":
-		return "; the restore fails if the archive does not reach that moment: then -e latest=true brings all that it has"
+	case (kind == "time" || kind == "lsn") && j.leaderLSN == "":
+		return "; the restore fails if the archive does not reach that target: then -e latest=true restores all that was " +
+			"archived"
 	}
 	return ""
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func backups(ends ...time.Time) repo.Stanza {
+func stanzaWithBackups(ends ...time.Time) repo.Stanza {
 	var s repo.Stanza
 	for i, end := range ends {
 		b := repo.Backup{Label: end.UTC().Format("20060102-150405") + "F"}
@@ -27,7 +27,7 @@ func backups(ends ...time.Time) repo.Stanza {
 
 func TestTarget(t *testing.T) {
 	day := func(n int) time.Time { return time.Date(2026, 12, n, 1, 0, 0, 0, time.UTC) }
-	has := backups(day(1), day(8))
+	has := stanzaWithBackups(day(1), day(8))
 	for _, x := range []struct {
 		given map[string]string
 		want  string // options, or part of the error
@@ -47,14 +47,14 @@ func TestTarget(t *testing.T) {
 		{map[string]string{"time": "2099-11-30T12:00Z", "set": "20261208-010000F"}, "is in the future"},
 		{map[string]string{"set": "20261202-010000F"}, "there is no backup 20261202-010000F"},
 		{map[string]string{"time": "2026-12-07T12:00Z", "xid": "7"}, "time and xid are given"},
-		{nil, "nothing says to which moment"},
+		{nil, "no recovery target is given"},
 	} {
 		got := ""
 		target, err := targetOf(x.given)
 		if err == nil {
 			var from repo.Backup
-			if from, err = target.begins(has); err == nil {
-				got = strings.Join(target.options(from, "shutdown"), " ")
+			if from, err = target.findBackup(has); err == nil {
+				got = strings.Join(target.restoreOptions(from, "shutdown"), " ")
 			}
 		}
 		if err != nil {
@@ -66,7 +66,7 @@ func TestTarget(t *testing.T) {
 	}
 }
 
-// Another backup is another restore: the copy that was made of the first does not serve it.
+// A different backup means a different restore, which cannot reuse the first one's copy.
 func TestTargetNamesItsBackup(t *testing.T) {
 	for want, given := range map[string]map[string]string{
 		"xid 7":                                  {"xid": "7"},
@@ -80,21 +80,21 @@ func TestTargetNamesItsBackup(t *testing.T) {
 }
 
 // A backup that was taken while the restore was interrupted is newer than any target.
-func TestTargetGoesOnWithAnOlderBackup(t *testing.T) {
-	has := backups(time.Date(2026, 11, 20, 8, 0, 0, 0, time.UTC), time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC))
+func TestTargetResumesWithOlderBackup(t *testing.T) {
+	has := stanzaWithBackups(time.Date(2026, 11, 20, 8, 0, 0, 0, time.UTC), time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC))
 	for _, given := range []map[string]string{{"xid": "7"}, {"name": "before"}} {
 		target, err := targetOf(given)
 		if err != nil {
 			t.Fatal(err)
 		}
 		target.began = time.Date(2026, 11, 20, 9, 0, 0, 0, time.UTC)
-		if from, err := target.begins(has); err != nil || from.Label != "20261120-080000F" {
+		if from, err := target.findBackup(has); err != nil || from.Label != "20261120-080000F" {
 			t.Errorf("%v: %s, %v", given, from.Label, err)
 		}
 	}
 }
 
-// Only an older backup helps where the target was before the one that the restore began with.
+// If the target is before the backup that the restore started from, only an older backup helps.
 func TestTargetNotReached(t *testing.T) {
 	for _, x := range []struct {
 		given map[string]string
@@ -114,7 +114,7 @@ func TestTargetNotReached(t *testing.T) {
 		h := fake.New()
 		h.Fail(1, "FATAL:  recovery ended before configured recovery target was reached", "/bin/postgres")
 		j := &job{Target: &runner.Target{Observer: &runner.Observer{View: &runner.View{}}}, target: target, server: postgres.Server{Bin: "/bin", Data: "/data"}}
-		change, err := j.replayed().Check(t.Context(), h)
+		change, err := j.replayToTarget().Check(t.Context(), h)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +125,7 @@ func TestTargetNotReached(t *testing.T) {
 	}
 }
 
-// Every variable refuses what pgBackRest or PostgreSQL would take for something else.
+// Every variable rejects values that pgBackRest or PostgreSQL would misinterpret.
 func TestVariables(t *testing.T) {
 	for _, v := range Variables() {
 		if v.Valid == nil {
@@ -137,13 +137,12 @@ func TestVariables(t *testing.T) {
 	}
 }
 
-// The cluster went back from 11:00 to 09:00, and from 15:00 to 14:00. Backups end at each half hour
-// that is named.
+// The cluster was restored from 11:00 to 09:00, and from 15:00 to 14:00. Backups end at the listed half hours.
 func TestTimeline(t *testing.T) {
 	clock := func(hour, minute int) time.Time { return time.Date(2026, 11, 20, hour, minute, 0, 0, time.UTC) }
 	past := []restoring.Past{{To: clock(9, 0), At: clock(11, 0), Timeline: 3},
 		{To: clock(14, 0), At: clock(15, 0), Timeline: 5}}
-	has := backups(clock(8, 30), clock(10, 30), clock(13, 30), clock(14, 30))
+	has := stanzaWithBackups(clock(8, 30), clock(10, 30), clock(13, 30), clock(14, 30))
 	for _, x := range []struct{ given, want string }{
 		{"time=2026-11-20T08:45Z", "--set=20261120-083000F --repo=1 --target=2026-11-20 08:45:00+00 --target-action"},
 		{"time=2026-11-20T09:30Z", "--set=20261120-083000F --repo=1 --target=2026-11-20 09:30:00+00 --target-timeline=3 "},
@@ -166,12 +165,12 @@ func TestTimeline(t *testing.T) {
 		}
 		target, err := targetOf(given)
 		if err == nil {
-			target, err = target.along(past)
+			target, err = target.withTimeline(past)
 		}
 		got := ""
 		if err == nil {
-			from, refused := target.begins(has)
-			got, err = strings.Join(target.options(from, "shutdown"), " "), refused
+			from, refused := target.findBackup(has)
+			got, err = strings.Join(target.restoreOptions(from, "shutdown"), " "), refused
 		}
 		if err != nil {
 			got = err.Error()

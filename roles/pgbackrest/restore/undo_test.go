@@ -17,22 +17,22 @@ func TestDiscardKeepsTheDataOfARunningServer(t *testing.T) {
 		"a server outside of the unit": {otherServer: true, kept: true},
 	} {
 		d := twoClusters(t)
-		d.SetUnit(modules.Unit{Name: promoting + ".service", LoadState: "loaded", ActiveState: "active"})
+		d.SetUnit(modules.Unit{Name: recoveryUnit + ".service", LoadState: "loaded", ActiveState: "active"})
 		if x.stopFails {
-			d.OnJob(promoting+".service", func(string) error { return errors.New("the job timed out") })
+			d.OnJob(recoveryUnit+".service", func(string) error { return errors.New("the job timed out") })
 		}
 		if x.otherServer {
-			d.Put(pgdata+beside+"/postmaster.pid", "4711\n")
+			d.Put(pgdata+restoredSuffix+"/postmaster.pid", "4711\n")
 			d.Put("/proc/4711/comm", "postgres\n")
 		}
-		change, err := d.j.discard().Check(t.Context(), d)
+		change, err := d.j.discardStep().Check(t.Context(), d)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := change.Apply(t.Context(), d); (err != nil) != x.kept {
 			t.Errorf("%s: %v", name, err)
 		}
-		for _, file := range []string{pgdata + beside + "/whose", "/ts/both" + beside + "/PG_17"} {
+		for _, file := range []string{pgdata + restoredSuffix + "/whose", "/ts/both" + restoredSuffix + "/PG_17"} {
 			if kept := d.Content(file) != ""; kept != x.kept {
 				t.Errorf("%s: %s is kept: %t", name, file, kept)
 			}

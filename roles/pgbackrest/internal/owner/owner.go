@@ -1,7 +1,7 @@
 // Package owner finds out whether the cluster that a repository belongs to still runs on other hosts.
 //
-// A name and a CA do not identify a cluster: a copied inventory has both. New hosts may take a repository over only
-// after a disaster, so only if the former database hosts neither answer nor archive.
+// A name and a CA do not identify a cluster, since a copied inventory has both. New hosts may take over a repository
+// only after a disaster, that is, only if the former database hosts neither respond nor archive WAL.
 package owner
 
 import (
@@ -23,30 +23,31 @@ import (
 )
 
 const (
-	// quiet is for how long the archive of a cluster that writes can stay as it is: pgrun's archive_timeout, and a minute.
-	quiet = 6 * time.Minute
-	// dialTimeout is longer than the 3 s in which Linux finds a host of its own network to be gone.
+	// maxArchiveSilence is the longest time that an active cluster archives no WAL: pgrun's archive_timeout plus one
+	// minute.
+	maxArchiveSilence = 6 * time.Minute
+	// dialTimeout exceeds the 3 s that Linux needs to detect an unreachable host on the local network.
 	dialTimeout = 5 * time.Second
 )
 
-// Cluster is what is known of the one that a repository belongs to.
+// Cluster describes the cluster that a repository belongs to.
 type Cluster struct {
-	// Hosts are its database hosts that the inventory does not have, each with a port on which it listens.
+	// Hosts are its database hosts that are not in the inventory, each with a port that it listens on.
 	Hosts []netip.AddrPort
-	// Replaced is when the cluster that is to take its place was bootstrapped; zero if that is not known.
-	// WAL that arrived later shows that it outlived the supposed disaster.
+	// Replaced is when the replacement cluster was bootstrapped, or zero if unknown. WAL that arrived later shows that
+	// this cluster survived the supposed disaster.
 	Replaced time.Time
-	// Archived is when its WAL last arrived, as of the latest look; zero before the first. Stopped sets it.
+	// Archived is when its WAL last arrived, as of the latest check. It is zero until Stopped sets it.
 	Archived time.Time
-	// HasMoved says that the hosts of the inventory have its data already. Then new WAL may be theirs.
+	// HasMoved is set if the inventory's hosts already have its data, so new WAL may come from them.
 	HasMoved bool
-	// IsLost is the operator's word that Hosts are not its hosts any more. Then only new WAL counts.
+	// IsLost is set if the operator has confirmed that Hosts no longer belong to it. Then only new WAL is checked.
 	IsLost bool
-	// Override says how to give that word.
+	// Override describes how the operator can confirm that.
 	Override string
 }
 
-// Outside returns those of the hosts that are no database hosts of the inventory.
+// Outside returns the hosts that are not database hosts in the inventory.
 func Outside(v *runner.View, hosts []netip.AddrPort) []netip.AddrPort {
 	members := append(v.Group("postgres"), v.Partner().Group("postgres")...)
 	return slices.DeleteFunc(slices.Clone(hosts), func(host netip.AddrPort) bool {
@@ -54,110 +55,111 @@ func Outside(v *runner.View, hosts []netip.AddrPort) []netip.AddrPort {
 	})
 }
 
-// Stopped refuses while the cluster answers or archives. Where a firewall may hide its hosts, it watches the archive
-// until a cluster in use would have added to it.
+// Stopped returns a step that refuses while the cluster responds or archives WAL. If a firewall may hide its hosts, the
+// step watches the archive for as long as an active cluster would need to add WAL.
 func (c *Cluster) Stopped(t *runner.Target) modules.Until {
 	var began time.Time
 	met := func(ctx context.Context, r modules.Reader) (string, error) {
 		if began.IsZero() {
 			began = time.Now()
 		}
-		hidden, err := c.look(ctx, r, t)
+		hidden, err := c.checkActivity(ctx, r, t)
 		if err != nil {
 			return "", modules.Hopeless(err)
 		}
 		outlived := !c.Replaced.IsZero() && c.Archived.After(c.Replaced)
-		if c.IsLost || !hidden && !outlived || max(time.Since(c.Archived), time.Since(began)) > quiet {
+		if c.IsLost || !hidden && !outlived || max(time.Since(c.Archived), time.Since(began)) > maxArchiveSilence {
 			return "", nil
 		}
-		return fmt.Sprintf("their last WAL arrived at %s; watching until %s whether more does",
-			c.Archived.UTC().Format(time.RFC3339), c.Archived.Add(quiet).UTC().Format(time.RFC3339)), nil
+		return fmt.Sprintf("their last WAL arrived at %s; watching for more until %s",
+			c.Archived.UTC().Format(time.RFC3339), c.Archived.Add(maxArchiveSilence).UTC().Format(time.RFC3339)), nil
 	}
 	return modules.Until{
-		Name: "the former database hosts are gone", Met: met, Every: 5 * time.Second, Deadline: 2 * quiet,
+		Name: "the former database hosts are gone", Met: met, Every: 5 * time.Second, Deadline: 2 * maxArchiveSilence,
 	}
 }
 
-// RefuseRunning is one look of Stopped.
+// RefuseRunning runs the check of Stopped once, without waiting.
 func (c *Cluster) RefuseRunning(ctx context.Context, r modules.Reader, t *runner.Target) error {
-	_, err := c.look(ctx, r, t)
+	_, err := c.checkActivity(ctx, r, t)
 	return err
 }
 
-// look reports whether a host gave no sign at all, neither of life nor of its absence.
-func (c *Cluster) look(ctx context.Context, r modules.Reader, t *runner.Target) (hidden bool, err error) {
-	var answering []string
+// checkActivity refuses if the cluster responds or archives WAL. hidden reports whether a host was neither clearly up
+// nor clearly gone.
+func (c *Cluster) checkActivity(ctx context.Context, r modules.Reader, t *runner.Target) (hidden bool, err error) {
+	var responding []string
 	for i, found := range c.probeHosts(ctx, r, t.View) {
-		if found == answers {
-			answering = append(answering, c.Hosts[i].Addr().String())
+		if found == hostResponds {
+			responding = append(responding, c.Hosts[i].Addr().String())
 		}
-		hidden = hidden || found == silent
+		hidden = hidden || found == hostSilent
 	}
-	if len(answering) > 0 {
-		return false, refusal(t.View, "its database hosts still answer ("+strings.Join(answering, ", ")+")").
+	if len(responding) > 0 {
+		return false, takeoverRefusal(t.View, "its database hosts still respond ("+strings.Join(responding, ", ")+")").
 			Next("or, if those addresses belong to something else now, %s", c.Override)
 	}
 	if c.HasMoved {
 		return false, nil
 	}
 	last, err := repo.LastArchived(ctx, r, repo.Of(t.View))
-	if err != nil { // the steps that need the repository report it
+	if err != nil { // the steps that need the repository report this error
 		return hidden, ctx.Err()
 	}
 	if !c.Archived.IsZero() && last.After(c.Archived) {
-		return false, refusal(t.View, "its WAL still arrives, last at "+last.UTC().Format(time.RFC3339))
+		return false, takeoverRefusal(t.View, "its WAL still arrives, last at "+last.UTC().Format(time.RFC3339))
 	}
 	c.Archived = last
 	return hidden, nil
 }
 
-func refusal(v *runner.View, sign string) *runner.Refusal {
+func takeoverRefusal(v *runner.View, sign string) *runner.Refusal {
 	return runner.Refusing("the repository belongs to a cluster %s that runs on other hosts: %s", v.Cluster, sign).
-		Because("these hosts would take it over, and a later restore of that cluster would bring their data").
+		Because("these hosts would take it over, and a later restore of that cluster would restore their data").
 		Next("for a second cluster, give it a repository of its own, and load it with pg_dump").
-		Next("or, if these hosts replace those, switch those off, or run `systemctl disable --now patroni pgbackrest` " +
-			"on each; then run this again")
+		Next("or, if these hosts replace the old ones, switch the old ones off, or run `systemctl disable --now patroni " +
+			"pgbackrest` on each; then run this again")
 }
 
-// finding is what a probe has found out about a host.
-type finding int
+// probeResult is the state of a host, as found by a probe.
+type probeResult int
 
 const (
-	gone finding = iota
-	silent
-	answers
+	hostGone probeResult = iota
+	hostSilent
+	hostResponds
 )
 
-func (c *Cluster) probeHosts(ctx context.Context, r modules.Reader, v *runner.View) []finding {
+func (c *Cluster) probeHosts(ctx context.Context, r modules.Reader, v *runner.View) []probeResult {
 	if c.IsLost {
 		return nil
 	}
-	findings := make([]finding, len(c.Hosts))
+	results := make([]probeResult, len(c.Hosts))
 	var all sync.WaitGroup
 	for i, host := range c.Hosts {
-		all.Go(func() { findings[i] = probe(ctx, r, v, host) })
+		all.Go(func() { results[i] = probeHost(ctx, r, v, host) })
 	}
 	all.Wait()
-	return findings
+	return results
 }
 
-func probe(ctx context.Context, r modules.Reader, v *runner.View, host netip.AddrPort) finding {
+func probeHost(ctx context.Context, r modules.Reader, v *runner.View, host netip.AddrPort) probeResult {
 	_, dial := r.Get(ctx, modules.Request{URL: "tcp://" + host.String(), Deadline: dialTimeout})
 	if errors.Is(dial, syscall.EHOSTUNREACH) {
-		return gone
+		return hostGone
 	}
-	// Patroni knows best, if it listens as that of this inventory does.
+	// Patroni gives the most reliable answer, if it listens on the same port as in this inventory.
 	api := rest.Of(v.First("postgres"))
 	api.Address.Host = netip.AddrPortFrom(host.Addr(), api.Address.Host.Port())
 	node, err := api.Node(ctx, pki.FolderOf(v).Reader(r))
 	known := err == nil && node.Patroni.Scope != ""
 	switch {
 	case known && node.Patroni.Scope != v.Cluster:
-		return gone
+		return hostGone
 	case known || dial == nil:
-		return answers
+		return hostResponds
 	case errors.Is(dial, syscall.ECONNREFUSED):
-		return gone
+		return hostGone
 	}
-	return silent
+	return hostSilent
 }

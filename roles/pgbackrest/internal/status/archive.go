@@ -18,12 +18,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Members asks Patroni on all database hosts.
+// Members queries Patroni on all database hosts.
 func Members(ctx context.Context, r modules.Reader, v *runner.View) rest.Snapshot {
 	return rest.TakeSnapshot(ctx, pki.FolderOf(v).Reader(r), v.Group("postgres"))
 }
 
-// Leader returns who takes writes, and on which timeline; 0 if nobody does.
+// Leader returns the member that accepts writes and its timeline. The timeline is 0 if there is no such member.
 func Leader(members rest.Snapshot) (leader string, timeline int) {
 	for name, n := range members.Nodes {
 		if n.TakesWrites() && n.Up() && n.Timeline > timeline {
@@ -33,53 +33,54 @@ func Leader(members rest.Snapshot) (leader string, timeline int) {
 	return leader, timeline
 }
 
-// RefuseOtherCluster refuses a repository that archives another system identifier under this name. Until
-// that is settled, PostgreSQL keeps its WAL.
+// RefuseOtherCluster refuses a repository that archives a different system identifier under this cluster's name.
+// PostgreSQL keeps its WAL until that is resolved.
 func RefuseOtherCluster(v *runner.View, members rest.Snapshot, repository fmt.Stringer, archived string) error {
 	for _, n := range members.Nodes {
 		if n.System != "" && archived != "" && n.System != archived {
-			return runner.Refusing("%s has backups of another cluster under the name %s "+
-				"(its data is %s, and this cluster's is %s)", repository, v.Cluster, archived, n.System).
-				Next("if this cluster is to have the data of those backups, run `pgrun restore.yml -e latest=true`").
-				Next("or, if nobody needs them, move the folders archive/%s and backup/%[1]s of the repository away", v.Cluster)
+			return runner.Refusing("%s has backups of another cluster under the name %s (its system identifier is %s, and "+
+				"this cluster's is %s)", repository, v.Cluster, archived, n.System).
+				Next("to restore those backups to this cluster, run `pgrun restore.yml -e latest=true`").
+				Next("or, if they are no longer needed, move the directories archive/%s and backup/%[1]s out of the repository",
+					v.Cluster)
 		}
 	}
 	return nil
 }
 
-// timelines tells that the archive is of another cluster, or has a newer timeline than the leader: another
-// server was promoted, and could not ask etcd who leads. In the end no member could start.
-func (h Host) timelines(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+// checkTimelines reports an archive that belongs to another cluster or has a newer timeline than the leader. A newer
+// timeline means that another server was promoted without consulting etcd. Eventually no member would be able to start.
+func (h Host) checkTimelines(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
 	if len(h.Filled) == 0 || rest.Standby(ctx, o, o.View) {
 		return status, nil
 	}
-	members := Members(ctx, o, o.View) // others ask the repositories meanwhile
-	has, err := repo.Read(ctx, o, repo.Of(o.View))
+	members := Members(ctx, o, o.View) // other checks query the repositories meanwhile
+	info, err := repo.Read(ctx, o, repo.Of(o.View))
 	if err != nil {
 		return status, err
 	}
 	for _, p := range h.Filled {
-		if other := RefuseOtherCluster(o.View, members, p, has.Current(p.Number)); other != nil {
+		if other := RefuseOtherCluster(o.View, members, p, info.Current(p.Number)); other != nil {
 			return runner.Status{Causes: []string{other.Error()}}, nil
 		}
 	}
-	if leader, on := Leader(members); on > 0 && newest(has) > on {
-		status.Faults = []string{fmt.Sprintf("the archive has timeline %d, and %s leads on %d: another server was promoted. "+
-			"Members that start follow the newest timeline, and fail, so restart none before this is mended: "+
-			"run `patronictl -c /etc/patroni/config.yml switchover` as root on %[2]s, which begins a newer timeline. "+
-			"If no replica is left to take over, move the timeline aside: "+
-			"%08[1]X* in pg_wal on the database hosts, and in archive/%[4]s of the repository",
-			newest(has), leader, on, o.Cluster)}
+	if leader, on := Leader(members); on > 0 && newestTimeline(info) > on {
+		status.Faults = []string{fmt.Sprintf("the archive has timeline %d, but the leader %s is on timeline %d: another "+
+			"server was promoted. A member that starts follows the newest timeline and fails, so do not restart any until "+
+			"this is fixed: run `patronictl -c /etc/patroni/config.yml switchover` as root on %[2]s, which starts a newer "+
+			"timeline. If no replica is left to take over, move the timeline aside: %08[1]X* in pg_wal on the database "+
+			"hosts, and in archive/%[4]s of the repository",
+			newestTimeline(info), leader, on, o.Cluster)}
 	}
 	return status, nil
 }
 
-// newest returns the newest timeline of which the archive has a whole segment. Timelines that the
-// cluster had before an upgrade to another major version do not count.
-func newest(has repo.Stanza) (timeline int) {
-	for _, a := range has.Archive {
-		of := slices.IndexFunc(has.Systems, func(s repo.System) bool { return s.Place == a.Database })
-		if of < 0 || has.Systems[of].Identifier.String() != has.Current(a.Database.Repository) || len(a.Max) < 8 {
+// newestTimeline returns the newest timeline that has a complete segment in the archive. It ignores timelines from
+// before a major upgrade.
+func newestTimeline(info repo.Stanza) (timeline int) {
+	for _, a := range info.Archive {
+		of := slices.IndexFunc(info.Systems, func(s repo.System) bool { return s.Place == a.Database })
+		if of < 0 || info.Systems[of].Identifier.String() != info.Current(a.Database.Repository) || len(a.Max) < 8 {
 			continue
 		}
 		if n, err := strconv.ParseInt(a.Max[:8], 16, 64); err == nil {
@@ -89,7 +90,7 @@ func newest(has repo.Stanza) (timeline int) {
 	return timeline
 }
 
-// droppedWAL says what the alert WALDropped says where there is a monitor host.
+// droppedWAL reports the same condition as the WALDropped alert, for clusters without a monitor host.
 func (h Host) droppedWAL(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
 	if o.HasMonitor() || !o.Host.In("postgres") {
 		return status, nil
@@ -104,30 +105,31 @@ func (h Host) droppedWAL(ctx context.Context, o *runner.Observer) (status runner
 	var seconds int64
 	_, value, _ := strings.Cut(string(text), "\n"+backup.DroppedMetric+" ")
 	if _, err = fmt.Sscan(value, &seconds); seconds != 0 {
-		status.Faults = h.since(ctx, o, time.Unix(seconds, 0))
+		status.Faults = h.faultsSinceDrop(ctx, o, time.Unix(seconds, 0))
 	}
 	return status, err
 }
 
-// since tells of each repository that has no backup since WAL was dropped. From a later backup, a
-// restore passes the hole. Hosts that take the backups say themselves which ones do not answer.
-func (h Host) since(ctx context.Context, o *runner.Observer, at time.Time) (faults []string) {
-	has, failed := repo.Read(ctx, o, repo.Of(o.View))
+// faultsSinceDrop reports each repository that has no backup since WAL was dropped. A restore from a later backup is
+// not affected by the gap. Hosts that take backups report unreachable repositories elsewhere.
+func (h Host) faultsSinceDrop(ctx context.Context, o *runner.Observer, at time.Time) (faults []string) {
+	info, failed := repo.Read(ctx, o, repo.Of(o.View))
 	for _, p := range h.Repositories {
 		unread := failed
-		if state := has.Of(p.Number); state.Number == p.Number {
+		if state := info.Of(p.Number); state.Number == p.Number {
 			unread = state.Err()
 		}
-		last, there := has.Last(p.Number)
+		last, there := info.Last(p.Number)
 		switch {
 		case unread != nil && len(h.Filled) > 0:
 		case unread != nil:
-			faults = append(faults, fmt.Sprintf("WAL was dropped at %s, and whether %s has a later backup cannot be seen: %v",
-				minute(at), p, unread))
+			faults = append(faults, fmt.Sprintf("WAL was dropped at %s, and pgrun cannot check whether %s has a later "+
+				"backup: %v",
+				formatMinute(at), p, unread))
 		case !there || last.End().Before(at):
-			faults = append(faults, fmt.Sprintf("WAL was dropped at %s, and there is no later backup in %s: "+
-				"a restore from there cannot reach every moment since. "+
-				"See that the repository can be reached and its disk has room, and run backup.yml", minute(at), p))
+			faults = append(faults, fmt.Sprintf("WAL was dropped at %s, and there is no later backup in %s: a restore from "+
+				"there cannot reach every point in time after that. Check that the repository is reachable and its disk has "+
+				"room, and run backup.yml", formatMinute(at), p))
 		}
 	}
 	return faults

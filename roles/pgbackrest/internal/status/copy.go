@@ -13,32 +13,32 @@ import (
 )
 
 const (
-	// EndsCopy is what an operator does with a copy.
+	// EndsCopy tells the operator how to remove a copy.
 	EndsCopy = "`pgrun restore-copy.yml -e end=true` stops it and deletes it"
-	// copyIsOld is when somebody may have forgotten a copy.
-	copyIsOld = 24 * time.Hour
+	// maxCopyAge is the age at which a copy has probably been forgotten.
+	maxCopyAge = 24 * time.Hour
 )
 
-// Copy is where a backup host has the copy of restore-copy.yml.
+// Copy locates the point-in-time copy that restore-copy.yml makes on a backup host.
 type Copy struct{ Folder, Unit, UnitFile string }
 
-// Copied is a copy that is there.
+// Copied describes an existing copy.
 type Copied struct {
-	moment string
-	since  time.Time
-	runs   bool // or is being made
+	moment  string
+	since   time.Time
+	running bool // also true while it is being restored
 }
 
 func (c Copied) String() string {
-	return fmt.Sprintf("a copy of the cluster (%s) has been there since %s", c.moment, minute(c.since))
+	return fmt.Sprintf("a copy of the cluster (%s) has existed since %s", c.moment, formatMinute(c.since))
 }
 
 var copyMoment = regexp.MustCompile(`(?m)^Description=Copy of [^ ]+: (.*)$`)
 
-// Find returns the copy that is on this host, nil if there is none.
+// Find returns the copy on this host, or nil if there is none.
 func (c Copy) Find(ctx context.Context, r modules.Reader) (*Copied, error) {
-	folder, err := modules.Lookup(ctx, r, c.Folder)
-	if folder == nil {
+	dir, err := modules.Lookup(ctx, r, c.Folder)
+	if dir == nil {
 		return nil, err
 	}
 	text, err := r.ReadFile(ctx, c.UnitFile, 0)
@@ -49,18 +49,18 @@ func (c Copy) Find(ctx context.Context, r modules.Reader) (*Copied, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := &Copied{moment: "of an unknown moment", since: folder.ModTime, runs: unit.Running()}
-	if said := copyMoment.FindSubmatch(text); said != nil {
-		found.moment = string(said[1])
+	found := &Copied{moment: "unknown target", since: dir.ModTime, running: unit.Running()}
+	if match := copyMoment.FindSubmatch(text); match != nil {
+		found.moment = string(match[1])
 	}
-	if found.runs {
+	if found.running {
 		found.since = unit.Started
 	}
 	return found, nil
 }
 
-// status names the copy. One that is left over is a fault.
-func (c Copy) status(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
+// readStatus reports the copy. A stopped or old copy is a fault.
+func (c Copy) readStatus(ctx context.Context, o *runner.Observer) (status runner.Status, _ error) {
 	if !o.Host.In(runner.Backups) {
 		return status, nil
 	}
@@ -70,10 +70,10 @@ func (c Copy) status(ctx context.Context, o *runner.Observer) (status runner.Sta
 	}
 	status.Add("copy", there.moment)
 	switch {
-	case !there.runs:
-		status.Faults = []string{there.String() + ", and does not run: " + EndsCopy}
-	case time.Since(there.since) > copyIsOld:
-		status.Faults = []string{there.String() + ": when nobody needs it any more, " + EndsCopy}
+	case !there.running:
+		status.Faults = []string{there.String() + ", and is not running: " + EndsCopy}
+	case time.Since(there.since) > maxCopyAge:
+		status.Faults = []string{there.String() + ": when it is no longer needed, " + EndsCopy}
 	}
 	return status, nil
 }

@@ -1,4 +1,4 @@
-// Package status tells how a host's backups and archive are doing.
+// Package status reports the health of a host's backups and WAL archive.
 package status
 
 import (
@@ -15,90 +15,94 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Host is the part that a host has in the backups.
+// Host describes a host's part in the backups.
 type Host struct {
-	Served       bool         // other hosts connect to pgBackRest here
-	Repositories []Repository // of the cluster
-	Filled       []Repository // those that get their backups from this host
-	Calendars    []string     // the times of the backups
-	Timers       []string     // that have to run
-	Units        []Unit       // that take the backups
-	Trial        string       // the name of its units, "" if it is not scheduled
-	Report       string       // the file of the last trial
-	Dropped      string       // the file that notes dropped WAL
+	Served       bool         // whether other hosts connect to pgBackRest here
+	Repositories []Repository // all repositories of the cluster
+	Filled       []Repository // the repositories that this host backs up to
+	Calendars    []string     // the backup schedules
+	Timers       []string     // the timers that must be active
+	Units        []Unit       // the units that take the backups
+	Trial        string       // the base name of the restore test's units, or "" if it is not scheduled
+	Report       string       // the report file of the last restore test
+	Dropped      string       // the file that records dropped WAL
 	Copy         Copy
 }
 
-// Repository is a place for backups.
+// Repository is a location for backups.
 type Repository struct {
 	Number int
 	Title  string
-	// RefuseGone is for a repository that is empty, and fails if it has been made before.
+	// RefuseGone is called for an empty repository. It fails if the repository was initialized earlier.
 	RefuseGone func(context.Context, *runner.Observer) error
 }
 
 func (p Repository) String() string { return p.Title }
 
-// Unit takes one kind of backup.
+// Unit is the systemd unit for one backup type.
 type Unit struct{ Kind, Name string }
 
-type question[T any] = func(context.Context, *runner.Observer) (T, error)
+type query[T any] = func(context.Context, *runner.Observer) (T, error)
 
-// Show asks all questions at once, and lists the answers in a fixed order. They share one answer of each
-// repository, which may be slow or down.
+// Show runs all queries concurrently and lists the results in a fixed order. The queries share one response from each
+// repository, since a repository may be slow or down.
 func (h Host) Show(ctx context.Context, o *runner.Observer, s service.Service) (runner.Status, error) {
-	all := &asking{Observer: *o}
+	all := &queryGroup{Observer: *o}
 	all.Reader = repo.Once(o.Reader)
 	defer all.Wait()
-	ctx, cancel := context.WithCancel(ctx) // the status of a service that is down needs fewer answers
+	ctx, cancel := context.WithCancel(ctx) // if the service is down, some results are not needed
 	defer cancel()
-	well := ahead(ctx, all, func(ctx context.Context, o *runner.Observer) (bool, error) { return true, h.Well(ctx, o) })
-	s.Facts, s.Left = ahead(ctx, all, h.facts), ahead(ctx, all, h.neglected)
+	health := startQuery(ctx, all, func(ctx context.Context, o *runner.Observer) (bool, error) {
+		return true,
+			h.Well(ctx, o)
+	})
+	s.Facts, s.Left = startQuery(ctx, all, h.backupFacts), startQuery(ctx, all, h.scheduleFaults)
 	s.Well = func(ctx context.Context, o *runner.Observer) error {
-		_, err := well(ctx, o)
+		_, err := health(ctx, o)
 		return err
 	}
 	parts := []struct {
-		answer question[runner.Status]
-		minor  bool // its faults and its error are left out after an error, from which they may follow
+		answer query[runner.Status]
+		minor  bool // omit its faults and error after an earlier error, which may have caused them
 	}{
-		{answer: ahead(ctx, all, h.service(s))},
-		{answer: ahead(ctx, all, leftovers)},
-		{answer: ahead(ctx, all, h.Copy.status)},
-		{answer: ahead(ctx, all, h.failedTrial), minor: true},
-		{answer: ahead(ctx, all, h.droppedWAL)},
-		{answer: ahead(ctx, all, h.timelines), minor: true},
+		{answer: startQuery(ctx, all, h.serviceQuery(s))},
+		{answer: startQuery(ctx, all, restoreLeftovers)},
+		{answer: startQuery(ctx, all, h.Copy.readStatus)},
+		{answer: startQuery(ctx, all, h.checkRestoreTest), minor: true},
+		{answer: startQuery(ctx, all, h.droppedWAL)},
+		{answer: startQuery(ctx, all, h.checkTimelines), minor: true},
 	}
 	var status runner.Status
 	var failed error
 	for _, part := range parts {
-		told, err := part.answer(ctx, o)
-		status.Facts = append(status.Facts, told.Facts...)
-		if len(told.Causes) > 0 { // any other advice could cost the only copy of the data
-			return runner.Status{Facts: status.Facts, Causes: told.Causes}, nil
+		result, err := part.answer(ctx, o)
+		status.Facts = append(status.Facts, result.Facts...)
+		if len(result.Causes) > 0 { // following any other advice could destroy the only copy of the data
+			return runner.Status{Facts: status.Facts, Causes: result.Causes}, nil
 		}
 		if failed == nil || !part.minor {
-			status.Faults, failed = append(status.Faults, told.Faults...), errors.Join(failed, err)
+			status.Faults, failed = append(status.Faults, result.Faults...), errors.Join(failed, err)
 		}
 	}
 	return status, failed
 }
 
-// asking is the questions of one status.
-type asking struct {
+// queryGroup tracks the concurrent queries of one status.
+type queryGroup struct {
 	runner.Observer
 	sync.WaitGroup
 }
 
-// ahead begins to ask, and returns a question that only waits for the answer.
-func ahead[T any](ctx context.Context, all *asking, ask question[T]) question[T] {
-	answer := sync.OnceValues(func() (T, error) { return ask(ctx, &all.Observer) })
+// startQuery starts a query in the background and returns a function that waits for its result.
+func startQuery[T any](ctx context.Context, all *queryGroup, run query[T]) query[T] {
+	answer := sync.OnceValues(func() (T, error) { return run(ctx, &all.Observer) })
 	all.Go(func() { _, _ = answer() })
 	return func(context.Context, *runner.Observer) (T, error) { return answer() }
 }
 
-// service returns the status of pgBackRest itself, which has no unit where no other host connects to it.
-func (h Host) service(s service.Service) question[runner.Status] {
+// serviceQuery returns the query for the status of pgBackRest itself. pgBackRest has no unit if no other host connects
+// to it.
+func (h Host) serviceQuery(s service.Service) query[runner.Status] {
 	if h.Served {
 		actions := service.Actions(func(*runner.View) service.Service { return s })
 		return actions[slices.IndexFunc(actions, func(a runner.Action) bool { return a.Name == "status" })].Show
@@ -122,12 +126,12 @@ func (h Host) service(s service.Service) question[runner.Status] {
 	}
 }
 
-// leftovers tells what restores have left.
-func leftovers(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
+// restoreLeftovers reports directories that restores have left behind.
+func restoreLeftovers(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
 	if o.Host.In("postgres") {
 		status.Faults, err = restore.Leftovers(ctx, o)
 	}
 	return status, err
 }
 
-func minute(t time.Time) string { return t.UTC().Format("2006-01-02 15:04Z") }
+func formatMinute(t time.Time) string { return t.UTC().Format("2006-01-02 15:04Z") }
