@@ -12,11 +12,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// program answers as the server's program does: it takes its configuration from
-// stdin, names all settings that it does not know, or the first value that it
-// does not take, and then that there are errors. It prints a value as it is given,
-// unless values has another.
-func program(values map[string]string) func(modules.Command) (string, error) {
+// fakePostgres imitates the postgres binary. It reads its configuration from stdin, reports all unknown settings or the
+// first invalid value, and then reports that there are errors. It prints a value as given, unless values overrides it.
+func fakePostgres(values map[string]string) func(modules.Command) (string, error) {
 	return func(c modules.Command) (string, error) {
 		if c.Argv[1] == "--describe-config" {
 			return "archive_mode\tpostmaster\tWAL\tENUM\t\nwork_mem\tuser\tMemory\tINTEGER\t\narchive_command\tsighup\tWAL\tSTRING\t\n", nil
@@ -68,7 +66,7 @@ func TestValuesThatTheServerCannotRunWith(t *testing.T) {
 		{"more than the disk", "{max_wal_size: 1TB}", map[string]string{"max_wal_size": "1048576"}, []string{"max_wal_size = 1TB: db1 has 95367 MB on the disk of /var/lib/postgresql"}},
 		{"no limit", "{max_slot_wal_keep_size: -1}", map[string]string{"max_slot_wal_keep_size": "-1"}, nil},
 	} {
-		err := tried(t, c.parameters, program(c.printed))
+		err := checkParameters(t, c.parameters, fakePostgres(c.printed))
 		if runner.IsRefused(err) != (len(c.want) > 0) || err != nil && len(c.want) == 0 {
 			t.Errorf("%s: %v", c.name, err)
 			continue
@@ -81,35 +79,35 @@ func TestValuesThatTheServerCannotRunWith(t *testing.T) {
 	}
 }
 
-// Before its packages there is no program that could tell.
+// Before the packages are installed, there is no binary to validate the settings.
 func TestValuesOfAHostWithoutTheServer(t *testing.T) {
-	cluster := one("parameters: {archive_mode: maybe}")
-	target, steps := cluster.Target(t, "db1", "postgres", bare(), true)
+	cluster := oneHostCluster("parameters: {archive_mode: maybe}")
+	target, steps := cluster.Target(t, "db1", "postgres", bareHost(), true)
 	if err := cluster.Action(t, "db1", "postgres", "check").Do(t.Context(), target); err != nil || !strings.Contains(steps.String(), "PostgreSQL 17 is not installed yet") {
 		t.Errorf("%v\n%s", err, steps)
 	}
 }
 
-// tried has the server's program of a host try parameters.
-func tried(t *testing.T, parameters string, answer fake.Answer) error {
+// checkParameters validates parameters with a host's postgres binary.
+func checkParameters(t *testing.T, parameters string, answer fake.Answer) error {
 	t.Helper()
-	return triedOn(t, parameters, answer, nil)
+	return checkParametersOn(t, parameters, answer, nil)
 }
 
-func triedOn(t *testing.T, parameters string, answer fake.Answer, arrange func(*fake.Host)) error {
+func checkParametersOn(t *testing.T, parameters string, answer fake.Answer, arrange func(*fake.Host)) error {
 	t.Helper()
-	h := installed(answer)
+	h := hostWithPostgres(answer)
 	if arrange != nil {
 		arrange(h)
 	}
-	cluster := one("parameters: " + parameters)
+	cluster := oneHostCluster("parameters: " + parameters)
 	target, _ := cluster.Target(t, "db1", "postgres", h, true)
 	return cluster.Action(t, "db1", "postgres", "check").Do(t.Context(), target)
 }
 
-// installed is a host with the server's program.
-func installed(answer fake.Answer) *fake.Host {
-	h := bare()
+// hostWithPostgres returns a host that has the postgres binary.
+func hostWithPostgres(answer fake.Answer) *fake.Host {
+	h := bareHost()
 	h.Install(fake.Package{Name: "postgresql-17", Version: "17.11-0+deb13u1"})
 	h.Put("/usr/lib/postgresql/17/bin/postgres", "")
 	h.PutDir("/var/lib/postgresql", modules.Attributes{})
@@ -118,12 +116,12 @@ func installed(answer fake.Answer) *fake.Host {
 	return h
 }
 
-// What a command or a connection holds is seen by nobody but the program.
+// Secrets in commands or connection strings are visible only to the postgres binary.
 func TestValuesStayOutOfArgumentsAndErrors(t *testing.T) {
 	const parameters = `{archive_command: "AWS_SECRET=key of S3 'x' \\ %p", some.connection: "password=key of db", no_such: key of nobody, search_path: key of a schema}`
 	asked := 0
-	answer := program(nil)
-	err := tried(t, parameters, func(c modules.Command) (string, error) {
+	answer := fakePostgres(nil)
+	err := checkParameters(t, parameters, func(c modules.Command) (string, error) {
 		if asked++; strings.Contains(strings.Join(append(c.Argv, c.Env...), " "), "key of") {
 			t.Errorf("a value is on the command line: %q", c.Argv)
 		}
@@ -145,7 +143,7 @@ func TestValuesStayOutOfArgumentsAndErrors(t *testing.T) {
 			t.Errorf("it shows %q: %v", secret, err)
 		}
 	}
-	err = tried(t, parameters, func(c modules.Command) (string, error) {
+	err = checkParameters(t, parameters, func(c modules.Command) (string, error) {
 		if c.Argv[1] != "-C" {
 			return answer(c)
 		}

@@ -1,5 +1,4 @@
-// Package postgres installs PostgreSQL without letting the distribution's own
-// cluster start, and describes what the cluster holds: settings, roles,
-// databases, who may connect. The role patroni runs the server, and runs this
-// role's SQL on the leader.
+// Package postgres installs PostgreSQL without starting the distribution's default cluster, and describes the cluster's
+// settings, roles, databases and client authentication. The patroni role runs the server, and runs this role's SQL on
+// the leader.
 package postgres

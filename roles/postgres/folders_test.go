@@ -11,25 +11,25 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func TestAFolderOfTheSystemIsNoDataFolder(t *testing.T) {
-	for folder, refused := range map[string]bool{
+func TestSystemDirIsRefusedForData(t *testing.T) {
+	for dir, refused := range map[string]bool{
 		"/etc": true, "/usr": true, "/home": true, "/var": true, "/root": true, "/tmp": true, "/proc": true, "/var/lib": true, "/etc/pg": true,
 		"/data": false, "/srv/pg": false, "/pg": false,
 	} {
-		lines := strings.Join(one("data_dir: "+folder).Validate(t, "db1", "postgres").Lines(), "\n")
+		lines := strings.Join(oneHostCluster("data_dir: "+dir).Validate(t, "db1", "postgres").Lines(), "\n")
 		if strings.Contains(lines, "problem: data_dir") != refused {
-			t.Errorf("%s: %s", folder, lines)
+			t.Errorf("%s: %s", dir, lines)
 		}
 	}
 }
 
-func TestAFolderOfOthersIsNotGivenAway(t *testing.T) {
+func TestForeignDirKeepsItsOwner(t *testing.T) {
 	root := modules.Root(0o755)
 	for name, c := range map[string]struct {
 		folder  string
 		put     func(m *fake.Host)
 		refused string
-		owner   string // of the folder afterwards
+		owner   string // the directory's owner afterwards
 	}{
 		"new":                    {"/pg", func(*fake.Host) {}, "", "postgres"},
 		"empty":                  {"/pg", func(m *fake.Host) { m.PutDir("/pg", root) }, "", "postgres"},
@@ -40,9 +40,9 @@ func TestAFolderOfOthersIsNotGivenAway(t *testing.T) {
 		"where data goes":        {"/srv/pg", func(m *fake.Host) { m.Put("/srv/pg/letter", "") }, "", "root"},
 		"below a foreign one":    {"/srv/pg", func(m *fake.Host) { m.Put("/srv/pg/17/letter", "") }, "/srv/pg/17 on db1 belongs to root", "postgres"},
 	} {
-		m := bare()
+		m := bareHost()
 		c.put(m)
-		steps, err := one("data_dir: "+c.folder).Apply(t, "db1", "postgres", m, false)
+		steps, err := oneHostCluster("data_dir: "+c.folder).Apply(t, "db1", "postgres", m, false)
 		if runner.IsRefused(err) != (c.refused != "") || c.refused != "" && !strings.Contains(err.Error(), c.refused) || c.refused == "" && err != nil {
 			t.Errorf("%s: %v\n%s", name, err, steps)
 			continue
@@ -50,13 +50,14 @@ func TestAFolderOfOthersIsNotGivenAway(t *testing.T) {
 		if stat, err := m.Lstat(t.Context(), c.folder); err != nil || stat.Owner != c.owner {
 			t.Errorf("%s: %+v, %v", name, stat, err)
 		}
-		if steps, err := one("data_dir: "+c.folder).Apply(t, "db1", "postgres", m, false); err == nil && len(steps.Changed()) > 0 {
+		if steps, err := oneHostCluster("data_dir: "+c.folder).Apply(t, "db1", "postgres", m, false); err == nil &&
+			len(steps.Changed()) > 0 {
 			t.Errorf("%s: the second run changes %q", name, steps.Changed())
 		}
 	}
 }
 
-func TestTheDataFolderIsRepaired(t *testing.T) {
+func TestDataDirIsRepaired(t *testing.T) {
 	const data = "/var/lib/postgresql/17/orders"
 	for name, c := range map[string]struct {
 		mode, inner fs.FileMode
@@ -73,14 +74,14 @@ func TestTheDataFolderIsRepaired(t *testing.T) {
 		"not even for the owner":  {0o500, 0o700, "postgres", 0o700, "mode is 0500, not 0700"},
 		"for the group, with set": {0o770, 0o700, "postgres", 0o700, "mode is 0770, not 0700"},
 	} {
-		m := bare()
+		m := bareHost()
 		mine := modules.Attributes{Owner: "postgres", Group: "postgres"}
 		m.PutDir("/var/lib/postgresql", modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o755})
 		m.PutDir("/var/lib/postgresql/17", modules.Attributes{Owner: "postgres", Group: "postgres", Mode: 0o755})
 		m.PutDir(data, modules.Attributes{Owner: c.owner, Group: "postgres", Mode: c.mode})
 		m.PutDir(data+"/base", modules.Attributes{Owner: "postgres", Group: "postgres", Mode: c.inner})
 		m.Put(data+"/PG_VERSION", "17\n", mine)
-		steps, err := one("").Apply(t, "db1", "postgres", m, false)
+		steps, err := oneHostCluster("").Apply(t, "db1", "postgres", m, false)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -94,19 +95,19 @@ func TestTheDataFolderIsRepaired(t *testing.T) {
 	}
 }
 
-// PostgreSQL does not start with files of another; pgrun cannot tell whose
-// they are meant to be.
+// PostgreSQL does not start with another user's files, and pgrun cannot know who should own them.
 func TestDataOfAnotherUserIsRefused(t *testing.T) {
-	m := bare()
+	m := bareHost()
 	m.Put("/var/lib/postgresql/17/orders/PG_VERSION", "17\n", modules.Attributes{Owner: "bob"})
-	if _, err := one("").Apply(t, "db1", "postgres", m, false); !runner.IsRefused(err) || !strings.Contains(err.Error(), "chown -R postgres:postgres") {
+	if _, err := oneHostCluster("").Apply(t, "db1", "postgres", m, false); !runner.IsRefused(err) ||
+		!strings.Contains(err.Error(), "chown -R postgres:postgres") {
 		t.Errorf("%v", err)
 	}
 }
 
 // A server that cannot write its log does not start.
-func TestTheLogFolderIsRepaired(t *testing.T) {
-	const folder = "/var/log/postgresql"
+func TestLogDirIsRepaired(t *testing.T) {
+	const dir = "/var/log/postgresql"
 	for name, c := range map[string]struct {
 		is, want string
 		mode     fs.FileMode
@@ -115,10 +116,10 @@ func TestTheLogFolderIsRepaired(t *testing.T) {
 		"an administrator's own":  {"postgres", "postgres:postgres drwx------", 0o700},
 		"one that cannot be used": {"postgres", "root:postgres dtrwxrwxr-x", 0o500},
 	} {
-		m := bare()
-		m.PutDir(folder, modules.Attributes{Owner: c.is, Group: c.is, Mode: c.mode})
-		steps, err := one("").Apply(t, "db1", "postgres", m, false)
-		stat, statErr := m.Lstat(t.Context(), folder)
+		m := bareHost()
+		m.PutDir(dir, modules.Attributes{Owner: c.is, Group: c.is, Mode: c.mode})
+		steps, err := oneHostCluster("").Apply(t, "db1", "postgres", m, false)
+		stat, statErr := m.Lstat(t.Context(), dir)
 		if err != nil || statErr != nil {
 			t.Fatalf("%s: %v, %v\n%s", name, err, statErr, steps)
 		}

@@ -28,35 +28,33 @@ type Rule struct {
 	User string `yaml:"user"`
 	// A network (10.0.0.0/8) or an address; none with type local.
 	Address string `yaml:"address"`
-	// How clients prove who they are: scram-sha-256, cert, peer (type local),
-	// reject, ldap, gss, radius or pam. The default is scram-sha-256. With ldap,
-	// radius and pam, clients send the password in clear text. These methods
-	// therefore need type hostssl or the host's own addresses, and ldap needs TLS
-	// to its server too.
+	// The authentication method: scram-sha-256, cert, peer (type local), reject, ldap, gss, radius or pam. The default is
+	// scram-sha-256. With ldap, radius and pam, clients send the password in clear text. These methods therefore need type
+	// hostssl or a loopback address, and ldap also needs TLS to its server.
 	Method string `yaml:"method"`
 	// Options of the method, by their names in pg_hba.conf. The two below are
 	// secrets, and may come from !env, !file or !command.
 	Options Options `yaml:"options"`
 }
 
-// Options are those of a method.
+// Options are the options of an authentication method.
 type Options struct {
-	// The password by which PostgreSQL searches for a user.
+	// The password that PostgreSQL binds to the LDAP server with to search for a user.
 	LDAPBindPassword config.Secret `yaml:"ldapbindpasswd"`
-	// The secrets that the RADIUS servers know, separated by commas.
+	// The shared secrets of the RADIUS servers, separated by commas.
 	RADIUSSecrets config.Secret `yaml:"radiussecrets"`
-	// Others are all others, as pg_hba.conf has them.
+	// Others are the remaining options, by their names in pg_hba.conf.
 	Others map[string]string `yaml:",inline"`
 }
 
-func (o Options) secrets() map[string]config.Secret {
+func (o Options) secretOptions() map[string]config.Secret {
 	return map[string]config.Secret{"ldapbindpasswd": o.LDAPBindPassword, "radiussecrets": o.RADIUSSecrets}
 }
 
-// names are the options that are given.
-func (o Options) names() []string {
+// sortedNames returns the names of the options that are set.
+func (o Options) sortedNames() []string {
 	list := slices.Collect(maps.Keys(o.Others))
-	for name, secret := range o.secrets() {
+	for name, secret := range o.secretOptions() {
 		if secret.IsSet() {
 			list = append(list, name)
 		}
@@ -65,14 +63,14 @@ func (o Options) names() []string {
 	return list
 }
 
-func (o Options) value(name string) string {
-	if secret, is := o.secrets()[name]; is {
+func (o Options) optionValue(name string) string {
+	if secret, is := o.secretOptions()[name]; is {
 		return secret.Reveal()
 	}
 	return o.Others[name]
 }
 
-var bare = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_$]*$`)
+var plainWord = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_$]*$`)
 
 func hbaTypes() []string {
 	return []string{"local", "host", "hostssl", "hostnossl", "hostgssenc", "hostnogssenc"}
@@ -83,7 +81,7 @@ func hbaMethods() []string {
 }
 
 func (r Rule) validate(v *runner.View, key string) {
-	if !slices.Contains(hbaTypes(), r.kind()) {
+	if !slices.Contains(hbaTypes(), r.connectionType()) {
 		v.Problem(key+".type", "%q is not a type; write one of %s", r.Type, strings.Join(hbaTypes(), ", "))
 	}
 	r.validateMethod(v, key)
@@ -103,19 +101,19 @@ func (r Rule) validateMethod(v *runner.View, key string) {
 	switch {
 	case r.Method == "trust":
 		v.Problem(key+".method", "trust lets in anyone who can reach the port; write scram-sha-256, or peer with type local")
-	case !slices.Contains(hbaMethods(), r.method()):
+	case !slices.Contains(hbaMethods(), r.authMethod()):
 		v.Problem(key+".method", "%q cannot be used; write one of %s", r.Method, strings.Join(hbaMethods(), ", "))
-	case r.misplaced() != "":
-		v.Problem(key+".method", "%s", r.misplaced())
-	case r.readable() != "":
-		v.Problem(key+".method", "%s", r.readable())
+	case r.typeMismatch() != "":
+		v.Problem(key+".method", "%s", r.typeMismatch())
+	case r.cleartextProblem() != "":
+		v.Problem(key+".method", "%s", r.cleartextProblem())
 	case r.Method == "md5":
 		v.Problem(key+".method", "with md5, anybody who has read a stored password hash can log in, and PostgreSQL will remove this method: write scram-sha-256. It works for the roles that pgrun made. First set a new password for every other role whose rolpassword in pg_authid begins with md5")
 	}
 }
 
 func (r Rule) validateAddress(v *runner.View, key string) {
-	if r.kind() == "local" {
+	if r.connectionType() == "local" {
 		if r.Address != "" {
 			v.Problem(key+".address", "type local has no address")
 		}
@@ -125,7 +123,7 @@ func (r Rule) validateAddress(v *runner.View, key string) {
 	switch {
 	case err != nil:
 		v.Problem(key+".address", "%q is not a network; write one such as 10.0.0.0/8", r.Address)
-	case r.method() != "reject" && r.method() != "cert":
+	case r.authMethod() != "reject" && r.authMethod() != "cert":
 		runner.Section[*cluster.Role](v).RefuseOpen(v, key+".address", network)
 	}
 }
@@ -138,42 +136,41 @@ func parseNetwork(text string) (netip.Prefix, error) {
 	return network.Masked(), err
 }
 
-// Sources returns the networks from which the server lets clients in: those of the
-// cluster, and of rules of the section.
+// Sources returns the networks that the server accepts clients from: the cluster's networks and those in postgres.hba.
 func (r *Role) Sources(networks []netip.Prefix) []netip.Prefix {
 	all := slices.Clone(networks)
 	for _, rule := range r.HBA {
 		network, err := parseNetwork(rule.Address)
-		if err == nil && rule.kind() != "local" && rule.method() != "reject" && !slices.Contains(all, network) {
+		if err == nil && rule.connectionType() != "local" && rule.authMethod() != "reject" && !slices.Contains(all, network) {
 			all = append(all, network)
 		}
 	}
 	return all
 }
 
-func (r Rule) kind() string { return cmp.Or(r.Type, "host") }
+func (r Rule) connectionType() string { return cmp.Or(r.Type, "host") }
 
-func (r Rule) method() string { return cmp.Or(r.Method, "scram-sha-256") }
+func (r Rule) authMethod() string { return cmp.Or(r.Method, "scram-sha-256") }
 
-// Line is the rule as pg_hba.conf has it.
+// Line formats the rule as a line of pg_hba.conf.
 func (r Rule) Line() string {
-	words := []string{r.kind(), hbaWords(r.Database), hbaWords(r.User)}
-	if r.kind() != "local" {
+	words := []string{r.connectionType(), hbaWords(r.Database), hbaWords(r.User)}
+	if r.connectionType() != "local" {
 		address := r.Address
 		if network, err := parseNetwork(address); err == nil {
 			address = network.String()
 		}
 		words = append(words, address)
 	}
-	words = append(words, r.method())
-	for _, name := range r.Options.names() {
-		words = append(words, name+`="`+r.Options.value(name)+`"`)
+	words = append(words, r.authMethod())
+	for _, name := range r.Options.sortedNames() {
+		words = append(words, name+`="`+r.Options.optionValue(name)+`"`)
 	}
 	return strings.Join(words, " ")
 }
 
-// Unnamed are the roles that the rule may let in without naming them: by all,
-// by a group or by a regular expression. Within quotes PostgreSQL takes one too.
+// Unnamed returns the roles that the rule may admit without naming them: through all, a group or a regular expression.
+// PostgreSQL recognizes a regular expression even inside quotes.
 func (r Rule) Unnamed(roles ...string) []string {
 	named, open := map[string]bool{}, r.User == ""
 	for word := range strings.SplitSeq(r.User, ",") {
@@ -187,14 +184,13 @@ func (r Rule) Unnamed(roles ...string) []string {
 	return slices.DeleteFunc(roles, func(role string) bool { return named[role] })
 }
 
-// Refusing returns the rule that rejects roles where this one would let them
-// in.
+// Refusing returns a rule that rejects the given roles wherever this rule would admit them.
 func (r Rule) Refusing(users ...string) Rule {
 	return Rule{Type: r.Type, Database: r.Database, User: strings.Join(users, ","), Address: r.Address, Method: "reject"}
 }
 
-// hbaWords quotes what is no plain word, so that it cannot end the field. The
-// plus of a group stays before the quotes: within, it would be of the name.
+// hbaWords quotes names that are not plain words, so that they cannot end the field. A group's + stays outside the
+// quotes, since inside it would be part of the name.
 func hbaWords(list string) string {
 	if list == "" {
 		return "all"
@@ -202,7 +198,7 @@ func hbaWords(list string) string {
 	var words []string
 	for word := range strings.SplitSeq(list, ",") {
 		name, group := strings.CutPrefix(strings.TrimSpace(word), "+")
-		if !bare.MatchString(name) {
+		if !plainWord.MatchString(name) {
 			name = `"` + name + `"`
 		}
 		if group {
@@ -213,11 +209,10 @@ func hbaWords(list string) string {
 	return strings.Join(words, ",")
 }
 
-// A line that PostgreSQL does not take spoils the whole file: a reload keeps
-// the old one, and the next start fails.
+// One invalid line invalidates the whole file: a reload keeps the old rules, and the next start fails.
 
-// onlyOf is of which methods an option is; of those of TLS the type decides.
-func onlyOf(option string) []string {
+// methodsForOption returns the methods that accept an option. The TLS options depend on the connection type instead.
+func methodsForOption(option string) []string {
 	switch {
 	case option == "map":
 		return []string{"peer", "gss", "cert"}
@@ -235,19 +230,19 @@ func onlyOf(option string) []string {
 }
 
 func (r Rule) validateOptions(v *runner.View, key string) {
-	for _, name := range r.Options.names() {
+	for _, name := range r.Options.sortedNames() {
 		value := r.Options.Others[name]
-		switch methods := onlyOf(name); {
+		switch methods := methodsForOption(name); {
 		case strings.ContainsAny(value, "\"\n\r"):
 			v.Problem(key+".options", "%s=%q cannot be written to pg_hba.conf", name, value)
 		case name == "clientcert" || name == "clientname":
-			if r.kind() != "hostssl" {
+			if r.connectionType() != "hostssl" {
 				v.Problem(key+".options", "%s works with type hostssl only", name)
 			}
 		case methods == nil:
 			v.Problem(key+".options", "%q is not an option of pg_hba.conf", name)
-		case !slices.Contains(methods, r.method()):
-			v.Problem(key+".options", "%s is an option of %s, not of %s", name, strings.Join(methods, ", "), r.method())
+		case !slices.Contains(methods, r.authMethod()):
+			v.Problem(key+".options", "%s is an option of %s, not of %s", name, strings.Join(methods, ", "), r.authMethod())
 		}
 	}
 	if missing := r.missingOption(); missing != "" {
@@ -255,10 +250,10 @@ func (r Rule) validateOptions(v *runner.View, key string) {
 	}
 }
 
-// missingOption names what a method cannot do without.
+// missingOption describes a required option that the rule lacks, or returns "".
 func (r Rule) missingOption() string {
 	has := func(name string) bool { return r.Options.Others[name] != "" }
-	switch r.method() {
+	switch r.authMethod() {
 	case "ldap":
 		how := has("ldapprefix") || has("ldapsuffix") || has("ldapbasedn")
 		if !has("ldapurl") && (!has("ldapserver") || !how) {
@@ -272,44 +267,44 @@ func (r Rule) missingOption() string {
 	return ""
 }
 
-// readable says where passwords would go over a network as they are.
-func (r Rule) readable() string {
-	if !slices.Contains([]string{"ldap", "pam", "radius"}, r.method()) {
+// cleartextProblem describes where passwords would cross the network unencrypted, or returns "".
+func (r Rule) cleartextProblem() string {
+	if !slices.Contains([]string{"ldap", "pam", "radius"}, r.authMethod()) {
 		return ""
 	}
 	network, err := parseNetwork(r.Address)
-	here := r.kind() == "local" || err == nil && network.Addr().IsLoopback()
-	if !here && !slices.Contains([]string{"hostssl", "hostgssenc"}, r.kind()) {
+	here := r.connectionType() == "local" || err == nil && network.Addr().IsLoopback()
+	if !here && !slices.Contains([]string{"hostssl", "hostgssenc"}, r.connectionType()) {
 		return fmt.Sprintf("%s makes clients send their passwords in clear text, "+
-			"and type %s does not encrypt the connection: write type hostssl", r.method(), r.kind())
+			"and type %s does not encrypt the connection: write type hostssl", r.authMethod(), r.connectionType())
 	}
 	o := r.Options.Others
 	server := o["ldapserver"]
-	if r.method() != "ldap" || o["ldaptls"] == "1" || o["ldapscheme"] == "ldaps" ||
+	if r.authMethod() != "ldap" || o["ldaptls"] == "1" || o["ldapscheme"] == "ldaps" ||
 		strings.HasPrefix(o["ldapurl"], "ldaps://") || server == "localhost" || server == "127.0.0.1" {
 		return ""
 	}
 	return "PostgreSQL sends the passwords to the LDAP server in clear text: write ldaptls: 1, or ldapscheme: ldaps"
 }
 
-// misplaced says why a method does not go with the type of the line.
-func (r Rule) misplaced() string {
-	only := map[string]string{"peer": "local", "cert": "hostssl"}[r.method()]
+// typeMismatch returns why the method does not work with the connection type, or "".
+func (r Rule) typeMismatch() string {
+	only := map[string]string{"peer": "local", "cert": "hostssl"}[r.authMethod()]
 	switch {
-	case only != "" && only != r.kind():
-		return fmt.Sprintf("%s works with type %s only", r.method(), only)
-	case r.method() == "gss" && r.kind() == "local":
+	case only != "" && only != r.connectionType():
+		return fmt.Sprintf("%s works with type %s only", r.authMethod(), only)
+	case r.authMethod() == "gss" && r.connectionType() == "local":
 		return "gss does not work with type local"
 	}
 	return ""
 }
 
-// Inside returns the members, and the balancers through which clients come.
+// Inside returns the members and the load balancers that clients connect through.
 func Inside(v *runner.View) []runner.Peer {
 	return slices.DeleteFunc(v.Peers(), func(p runner.Peer) bool { return !p.In("postgres") && !p.In("balancers") })
 }
 
-// Single returns the network that has only the address of a host.
+// Single returns the CIDR that contains only the host's address.
 func Single(p runner.Peer) string {
 	return netip.PrefixFrom(p.Address, p.Address.BitLen()).String()
 }

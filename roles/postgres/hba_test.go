@@ -28,8 +28,8 @@ func TestRuleLine(t *testing.T) {
 	}
 }
 
-// PostgreSQL 16 compiles what begins with a slash, in quotes too, and a group
-// may have any members.
+// PostgreSQL 16 treats a name that begins with a slash as a regular expression, even in quotes. A group may have any
+// members.
 func TestRuleLetsInByNameOnly(t *testing.T) {
 	for user, want := range map[string]string{
 		"": "postgres replicator", "all": "postgres replicator", "app, all": "postgres replicator", "app": "", "all_readers": "",
@@ -49,7 +49,7 @@ func TestRefusingRule(t *testing.T) {
 	}
 }
 
-// A firewall lets in whom a rule lets in.
+// The firewall admits every network that a rule admits.
 func TestSources(t *testing.T) {
 	cluster := netip.MustParsePrefix("10.0.0.0/16")
 	r := Role{HBA: []Rule{

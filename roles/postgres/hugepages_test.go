@@ -16,7 +16,7 @@ func TestHugePages(t *testing.T) {
 		memory         int64
 		container      bool
 		running        bool
-		says           string // the server
+		says           string // the server's answer
 		kernel         string // /proc/meminfo
 		file, reserved bool
 		pages          string // PostgreSQL 18 takes 2135, and 2227 with 2000 connections
@@ -36,7 +36,7 @@ func TestHugePages(t *testing.T) {
 		{name: "measured by somebody", memory: 16 << 30, section: "parameters: {shared_buffers: 6GB}"},
 	} {
 		pages := cmp.Or(c.pages, "2152")
-		h, cluster := bare(), one(c.section)
+		h, cluster := bareHost(), oneHostCluster(c.section)
 		h.Say("1B-blocks\n100000000000\n", "df")
 		h.Put("/proc/sys/vm/nr_hugepages", "0\n")
 		h.Say("", "sysctl")
@@ -53,7 +53,7 @@ func TestHugePages(t *testing.T) {
 		if _, err := cluster.Apply(t, "db1", "postgres", h, false); err != nil {
 			t.Fatalf("%s: %v", c.name, err)
 		}
-		if text := read(t, h, file); strings.Contains(text, "vm.nr_hugepages = "+pages+"\n") != c.file {
+		if text := readFile(t, h, file); strings.Contains(text, "vm.nr_hugepages = "+pages+"\n") != c.file {
 			t.Errorf("%s: the file is %q", c.name, text)
 		}
 		if got := strings.Contains(h.Log(), "sysctl -q -w vm.nr_hugepages="+pages); got != c.reserved {
@@ -62,10 +62,10 @@ func TestHugePages(t *testing.T) {
 	}
 }
 
-// What the server said counts while it is stopped, and while it does not answer.
+// The number that the server reported still applies while it is stopped or does not respond.
 func TestHugePagesThatTheServerNeedsStay(t *testing.T) {
 	const pid = "/var/lib/postgresql/17/orders/postmaster.pid"
-	h, cluster := bare(), one("")
+	h, cluster := bareHost(), oneHostCluster("")
 	h.Say("1B-blocks\n100000000000\n", "df")
 	h.Say("", "sysctl")
 	h.Put("/proc/sys/vm/nr_hugepages", "2152\n")
@@ -95,9 +95,9 @@ func TestHugePagesThatTheServerNeedsStay(t *testing.T) {
 	}
 }
 
-// What an earlier run has set aside would be missing for everything else.
-func TestHugePagesAreGivenBack(t *testing.T) {
-	h, cluster := bare(), one("")
+// Pages that an earlier run reserved would be unavailable for everything else.
+func TestHugePagesAreReleased(t *testing.T) {
+	h, cluster := bareHost(), oneHostCluster("")
 	h.Say("1B-blocks\n100000000000\n", "df")
 	h.Put("/proc/sys/vm/nr_hugepages", "0\n")
 	h.Say("", "sysctl")
@@ -119,7 +119,7 @@ func TestHugePagesAreGivenBack(t *testing.T) {
 	}
 }
 
-func read(t *testing.T, h *fake.Host, path string) string {
+func readFile(t *testing.T, h *fake.Host, path string) string {
 	t.Helper()
 	text, err := h.ReadFile(t.Context(), path, 0)
 	if err != nil {

@@ -15,15 +15,15 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Paths are where things of one cluster lie on a host.
+// Paths are the directories of one cluster on a host.
 type Paths struct {
 	Data   string // PGDATA
-	Bin    string // folder of the server's programs
-	Socket string // folder of the Unix socket
-	WAL    string // to which pg_wal is a link; "" if the WAL is with the data
+	Bin    string // directory of the server binaries
+	Socket string // directory of the Unix socket
+	WAL    string // target of the pg_wal link; "" if the WAL is in the data directory
 }
 
-// Paths returns where the cluster of a version lies.
+// Paths returns the directories of a cluster for a major version.
 func (r *Role) Paths(version int, name string) Paths {
 	v := strconv.Itoa(version)
 	p := Paths{
@@ -35,7 +35,7 @@ func (r *Role) Paths(version int, name string) Paths {
 	return p
 }
 
-// Installation is one major version of PostgreSQL on a host, with the cluster's data of that version.
+// Installation is one major version of PostgreSQL on a host, with the cluster's data for that version.
 type Installation struct {
 	Major int
 	Paths
@@ -44,32 +44,32 @@ type Installation struct {
 }
 
 // Wanted returns the installation that the inventory describes for the host.
-func Wanted(v *runner.View) Installation { return runner.Section[*Role](v).wanted(v) }
+func Wanted(v *runner.View) Installation { return runner.Section[*Role](v).wantedInstallation(v) }
 
-// Running returns the installation whose data the host has, also while its server is stopped. Among several
-// that is the wanted one, or else the oldest. Without any data, Major is 0.
+// Running returns the installation that has data on the host, even if its server is stopped. If several have, it
+// prefers the inventory's version, then the oldest. Without any data, Major is 0.
 func Running(ctx context.Context, o *runner.Observer) (Installation, error) {
-	return runner.Section[*Role](o.View).running(ctx, o, Wanted(o.View).Major, o.Cluster)
+	return runner.Section[*Role](o.View).findRunning(ctx, o, Wanted(o.View).Major, o.Cluster)
 }
 
-// Server returns how to reach the installation's server.
+// Server returns the connection details of the installation's server.
 func (i Installation) Server() Server {
 	return Server{Bin: i.Bin, Data: i.Data, Socket: i.Socket, Port: i.Port, Major: i.Major}
 }
 
-func (r *Role) wanted(v *runner.View) Installation {
-	return r.installation(runner.Section[*cluster.Role](v).PostgresVersion, v.Cluster)
+func (r *Role) wantedInstallation(v *runner.View) Installation {
+	return r.installationFor(runner.Section[*cluster.Role](v).PostgresVersion, v.Cluster)
 }
 
-func (r *Role) installation(major int, name string) Installation {
+func (r *Role) installationFor(major int, name string) Installation {
 	return Installation{Major: major, Paths: r.Paths(major, name), Port: r.Port, Packages: r.PackageNames(major)}
 }
 
-func (r *Role) running(ctx context.Context, reader modules.Reader, wanted int, name string) (Installation, error) {
-	list := []Installation{r.installation(wanted, name)}
+func (r *Role) findRunning(ctx context.Context, reader modules.Reader, wanted int, name string) (Installation, error) {
+	list := []Installation{r.installationFor(wanted, name)}
 	for major := cluster.OldestPostgres; major <= cluster.NewestPostgres; major++ {
-		other := r.installation(major, name)
-		other.Packages = (&Role{}).PackageNames(major) // postgres.packages are for the wanted version
+		other := r.installationFor(major, name)
+		other.Packages = (&Role{}).PackageNames(major) // postgres.packages apply only to the inventory's version
 		list = append(list, other)
 	}
 	for _, i := range list {
@@ -83,17 +83,17 @@ func (r *Role) running(ctx context.Context, reader modules.Reader, wanted int, n
 	return Installation{}, nil
 }
 
-// RefuseOtherMajor refuses a host whose running installation is not the wanted one. It runs before any
+// RefuseOtherMajor refuses a host whose data is from a different major version than the inventory's. It runs before any
 // package is installed.
 func (r *Role) RefuseOtherMajor(ctx context.Context, o modules.Reader, version int, name string) error {
-	running, err := r.running(ctx, o, version, name)
+	running, err := r.findRunning(ctx, o, version, name)
 	if err != nil {
 		return err
 	}
 	if running.Major == 0 || running.Major == version {
 		return nil
 	}
-	refusal := runner.Refusing("cluster.postgres_version is %d, and this host's data in %s is of PostgreSQL %d",
+	refusal := runner.Refusing("cluster.postgres_version is %d, and this host's data in %s is from PostgreSQL %d",
 		version, running.Data, running.Major)
 	if version > running.Major {
 		refusal = refusal.Because("only major-upgrade.yml changes the major version").
@@ -107,24 +107,24 @@ func (r *Role) RefuseOtherMajor(ctx context.Context, o modules.Reader, version i
 
 // Of returns the installation of a major version.
 func Of(v *runner.View, major int) Installation {
-	return runner.Section[*Role](v).installation(major, v.Cluster)
+	return runner.Section[*Role](v).installationFor(major, v.Cluster)
 }
 
-// Prepare installs the wanted version beside the running one, and makes the folders above its data.
+// Prepare installs the inventory's version next to the running one, and creates the parents of its data directory.
 func (r *Role) Prepare(ctx context.Context, t *runner.Target) error {
-	wanted := r.wanted(t.View)
+	wanted := r.wantedInstallation(t.View)
 	if err := t.Ensure(ctx, r.Install(wanted.Major)); err != nil {
 		return err
 	}
-	return r.layout(wanted.Paths).EnsureFolders(ctx, t)
+	return r.storageLayout(wanted.Paths).EnsureFolders(ctx, t)
 }
 
-// RefuseSettings refuses postgres.parameters if the wanted version would not start with them.
+// RefuseSettings refuses postgres.parameters if the inventory's version would not start with them.
 func (r *Role) RefuseSettings(ctx context.Context, t *runner.Target) error {
-	wanted := r.wanted(t.View)
-	// The server's program loads no library when it checks settings, so neither refusal hides the other.
-	missing := r.parameters().RefuseMissingLibraries(ctx, t, wanted.Major)
-	return errors.Join(missing, r.parameters().Check(ctx, t, r.tuned(wanted)))
+	wanted := r.wantedInstallation(t.View)
+	// postgres loads no libraries when it checks settings, so neither refusal hides the other.
+	missing := r.tuningParameters().RefuseMissingLibraries(ctx, t, wanted.Major)
+	return errors.Join(missing, r.tuningParameters().Check(ctx, t, r.tuningServer(wanted)))
 }
 
 // InstalledLibraries returns a value of shared_preload_libraries without the libraries that a major version lacks.
@@ -142,10 +142,10 @@ func InstalledLibraries(ctx context.Context, r modules.Reader, major int, value 
 	return strings.Join(installed, ","), nil
 }
 
-// Installation returns the server's packages, unless data or another server on the host
-// is in the way.
+// Installation returns the server's packages. It refuses if existing data or another server on the host conflicts with
+// them.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	wanted := r.wanted(o.View)
+	wanted := r.wantedInstallation(o.View)
 	if err := r.RefuseOtherMajor(ctx, o, wanted.Major, o.Cluster); err != nil {
 		return nil, err
 	}
@@ -161,8 +161,8 @@ func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Mo
 	return r.Install(wanted.Major), nil
 }
 
-// Install are the server's packages, held. Debian's packages make and start a cluster
-// of their own, unless postgresql-common is told not to before it comes.
+// Install returns the server's packages, put on hold. Debian's packages create and start a default cluster, unless
+// postgresql-common is configured not to before it is installed.
 func (r *Role) Install(version int) apt.Packages {
 	return apt.Packages{
 		Names:    r.PackageNames(version),
@@ -172,7 +172,7 @@ func (r *Role) Install(version int) apt.Packages {
 	}
 }
 
-// PackageNames are the packages that are upgraded together on a database host.
+// PackageNames returns the packages that are upgraded together on a database host.
 func (r *Role) PackageNames(version int) []string {
 	v := strconv.Itoa(version)
 	return append([]string{"postgresql-" + v, "postgresql-client-" + v}, r.Packages...)

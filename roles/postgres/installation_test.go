@@ -11,7 +11,7 @@ import (
 )
 
 func TestWantedInstallation(t *testing.T) {
-	in := one("{data_dir: /data, wal_dir: /wal, port: 5433, packages: [postgresql-16-cron]}")
+	in := oneHostCluster("{data_dir: /data, wal_dir: /wal, port: 5433, packages: [postgresql-16-cron]}")
 	in.Hosts[0].Sections["cluster"] = "postgres_version: 16"
 	view, _ := in.View(t, "db1", "postgres")
 	got := postgres.Wanted(view)
@@ -42,9 +42,9 @@ func TestRunningInstallationIsTheOneWithData(t *testing.T) {
 		"old data beside": {[]string{"16/orders", "17/orders"}, 17, of17, false},
 		"another cluster": {data: []string{"16/main"}},
 	} {
-		h, in := bare(), one("packages: [postgresql-17-cron]")
-		for _, folder := range c.data {
-			h.Put("/var/lib/postgresql/"+folder+"/global/pg_control", "")
+		h, in := bareHost(), oneHostCluster("packages: [postgresql-17-cron]")
+		for _, dir := range c.data {
+			h.Put("/var/lib/postgresql/"+dir+"/global/pg_control", "")
 		}
 		target, _ := in.Target(t, "db1", "postgres", h, true)
 		got, err := postgres.Running(t.Context(), target.Observer)

@@ -14,16 +14,16 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres/internal/objects"
 )
 
-// NamedLocale is a locale of the C library that the section names.
+// NamedLocale is a libc locale that the postgres section refers to.
 type NamedLocale struct {
 	Name string
-	// Place is where, for messages.
+	// Place describes where it is used, for messages.
 	Place string
-	// Database is the one that is created with it, nil for the value of a setting.
+	// Database is the database that is created with it, or nil if it is the value of a setting.
 	Database *Database
 }
 
-// Locales returns those of the databases, and of the settings lc_* of server, databases and roles.
+// Locales returns the locales of the databases, and those in the lc_* settings of the server, databases and roles.
 func (r *Role) Locales() []NamedLocale {
 	var list []NamedLocale
 	for _, db := range r.Databases {
@@ -39,20 +39,20 @@ func (r *Role) Locales() []NamedLocale {
 		}
 	}
 	add(r.Parameters, "postgres.parameters")
-	r.objects().EachScope(add)
+	r.wantedObjects().EachScope(add)
 	return list
 }
 
-// LocaleUse is what a running server has.
+// LocaleUse lists the locales that a running server uses.
 type LocaleUse struct {
 	Databases []string `json:"databases"`
-	// Users has, for each locale of the C library, one database or setting that uses it.
+	// Users maps each libc locale to one database or setting that uses it.
 	Users map[string]string `json:"users"`
-	// Shut is set if the database postgres lacks its own locale, so that nothing else is known.
+	// Shut is set if the locale of the postgres database is missing, so that nothing else could be queried.
 	Shut bool `json:"-"`
 }
 
-// Names are the locales that a host may lack.
+// Names returns the locales that a host may have to generate.
 func (u LocaleUse) Names() []string { return locales.Needed(slices.Sorted(maps.Keys(u.Users))...) }
 
 const readLocales = `WITH
@@ -69,10 +69,10 @@ SELECT pg_catalog.json_build_object(
   FROM (SELECT locale, pg_catalog.min(who) AS who FROM used GROUP BY locale) u));
 `
 
-// localeDeadline is short: a server that hangs must not hold up the run that would mend it.
+// localeDeadline is short, so that a hanging server does not block the run that would fix it.
 const localeDeadline = 10 * time.Second
 
-// LocaleUse asks the server. known is false if none runs, or it does not answer.
+// LocaleUse queries the server. known is false if it is not running or does not respond.
 func (s Server) LocaleUse(ctx context.Context, r modules.Reader) (use LocaleUse, known bool) {
 	if _, err := r.Lstat(ctx, s.Data+"/postmaster.pid"); err != nil {
 		return use, false
@@ -80,11 +80,11 @@ func (s Server) LocaleUse(ctx context.Context, r modules.Reader) (use LocaleUse,
 	ctx, cancel := context.WithTimeout(ctx, localeDeadline)
 	defer cancel()
 	err := s.Query(ctx, r, "postgres", readLocales, nil, &use)
-	use.Shut = err != nil && strings.Contains(err.Error(), "setlocale()") // a word that no translation changes
+	use.Shut = err != nil && strings.Contains(err.Error(), "setlocale()") // this word is the same in all translations
 	return use, err == nil
 }
 
-// UnseenLocales returns those that a new session of the running server cannot load.
+// UnseenLocales returns the locales that a new session of the running server cannot load.
 func (s Server) UnseenLocales(ctx context.Context, r modules.Reader, names []string) []string {
 	const load = "SELECT pg_catalog.set_config('lc_monetary', :'locale', true);\n"
 	const statementFailed = 3 // psql's exit code
@@ -97,8 +97,8 @@ func (s Server) UnseenLocales(ctx context.Context, r modules.Reader, names []str
 	})
 }
 
-// Misfit says why a database cannot be created with its locale, which has this character set. "" is
-// that it can, as far as pgrun knows.
+// Misfit returns why the database cannot be created with its locale, whose character set is charmap. It returns "" if
+// pgrun knows of no reason.
 func (l NamedLocale) Misfit(charmap string) string {
 	if l.Database == nil {
 		return ""

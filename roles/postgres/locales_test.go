@@ -21,9 +21,9 @@ func TestLocaleKeysFitTheVersion(t *testing.T) {
 		{"17", "builtin_locale: C, icu_locale: sv", "the other keys choose icu"},
 		{"17", "locale_provider: glibc", "is not a provider"},
 		{"17", "icu_locale: sv_SE.UTF-8", "is not a language tag"},
-		{"17", "tablespace: pg_global", "cannot name the tablespace"},
+		{"17", "tablespace: pg_global", "is not a valid tablespace for a database"},
 	} {
-		cluster := one("databases: [{name: d, " + c.keys + "}]")
+		cluster := oneHostCluster("databases: [{name: d, " + c.keys + "}]")
 		cluster.Hosts[0].Sections["cluster"] = "postgres_version: " + c.version
 		got := strings.Join(cluster.Validate(t, "db1", "postgres").Lines(), "\n")
 		if (got == "") != (c.problem == "") || !strings.Contains(got, c.problem) {
@@ -33,7 +33,7 @@ func TestLocaleKeysFitTheVersion(t *testing.T) {
 }
 
 func TestAllLocalesOfTheSectionAreFound(t *testing.T) {
-	role := one(`
+	role := oneHostCluster(`
 parameters: {LC_Time: a, work_mem: 4MB}
 databases: [{name: d, locale: b, settings: {lc_numeric: c}}, {name: gone, locale: x, state: absent}]
 roles: [{name: r, settings: {lc_monetary: d}, settings_in: {d: {lc_messages: e}}}]

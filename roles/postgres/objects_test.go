@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-func section(t *testing.T, text string) *Role {
+func parseSection(t *testing.T, text string) *Role {
 	t.Helper()
 	r := New().(*Role)
 	if err := config.DecodeText(text, r); err != nil {
@@ -17,7 +17,7 @@ func section(t *testing.T, text string) *Role {
 	return r
 }
 
-// The compiler sees to that for the other types, which are converted whole.
+// The compiler checks this for the other types, which are converted as a whole.
 func TestEveryKeyOfADatabaseIsPassedOn(t *testing.T) {
 	d := Database{
 		Extensions: []Extension{{Name: "citext"}}, Grants: []Grant{{To: "app"}}, Settings: map[string]any{"jit": "off"},
@@ -28,7 +28,7 @@ func TestEveryKeyOfADatabaseIsPassedOn(t *testing.T) {
 			value.SetString(field.Name)
 		}
 	}
-	got := reflect.ValueOf(d.object())
+	got := reflect.ValueOf(d.toObject())
 	for field, value := range given.Fields() {
 		if value.IsZero() || fmt.Sprint(got.FieldByName(field.Name)) != fmt.Sprint(value) {
 			t.Errorf("%s is %v, and became %v", field.Name, value, got.FieldByName(field.Name))

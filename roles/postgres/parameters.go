@@ -16,65 +16,70 @@ import (
 const (
 	// NoArchive is an archive_command that succeeds and keeps nothing.
 	NoArchive = tuning.NoArchive
-	// LogDirectory is where Debian's packages make room for PostgreSQL's log.
+	// LogDirectory is the directory that Debian's packages create for PostgreSQL's log.
 	LogDirectory = storage.LogDirectory
 )
 
-func (r *Role) parameters() tuning.Parameters { return r.Parameters }
+func (r *Role) tuningParameters() tuning.Parameters { return r.Parameters }
 
-func (r *Role) tuned(i Installation) tuning.Server {
-	return tuning.Server{Major: i.Major, Bin: i.Bin, Data: i.Data, WAL: r.walPlace(i.Data), Query: i.Server().Query}
+func (r *Role) tuningServer(i Installation) tuning.Server {
+	return tuning.Server{Major: i.Major, Bin: i.Bin, Data: i.Data, WAL: r.walPath(i.Data), Query: i.Server().Query}
 }
 
-// Settings are the cluster's settings: the defaults below what the section says, and those that
-// the section takes back. What follows from the size of a host is in Local.
-func (r *Role) Settings() (set map[string]string, removed []string) { return r.parameters().Settings() }
+// Settings returns the cluster-wide settings, which are pgrun's defaults overridden by the section, and the names that
+// the section removes. Local returns the settings that depend on a host's size.
+func (r *Role) Settings() (set map[string]string, removed []string) {
+	return r.tuningParameters().Settings()
+}
 
-// MaxConnections is the server's limit.
-func (r *Role) MaxConnections() int { return r.parameters().MaxConnections() }
+// MaxConnections returns the server's max_connections.
+func (r *Role) MaxConnections() int { return r.tuningParameters().MaxConnections() }
 
-// Default is why pgrun gives settings a value.
+// Default is a group of pgrun's default settings, with the reason for them.
 type Default struct {
 	Why      string
 	Settings []string // max_connections = 200
 }
 
-// Defaults are the settings that all members share unless the section gives them
-// other values. The reference shows them.
+// Defaults returns the settings that all members share unless the section overrides them. The configuration reference
+// lists them.
 func (*Role) Defaults() []Default {
-	return each(tuning.Defaults(), func(d tuning.Default) Default { return Default(d) })
+	return mapSlice(tuning.Defaults(), func(d tuning.Default) Default { return Default(d) })
 }
 
-// Machine is the size of a host, as far as settings follow from it.
+// Machine holds the host resources that settings are derived from.
 type Machine struct {
 	CPUs         int
 	Memory, Disk int64 // bytes; Disk is the file system that holds the WAL
 }
 
-// Machine measures the host. A container counts as a small one.
+// Machine measures the host. A container is treated as a small host.
 func (r *Role) Machine(ctx context.Context, o *runner.Observer, data string) (Machine, error) {
-	m, err := tuning.Measure(ctx, o, r.walPlace(data))
+	m, err := tuning.Measure(ctx, o, r.walPath(data))
 	return Machine(m), err
 }
 
-// Local are the settings that follow from a host's size, without those that the section gives.
-func (r *Role) Local(m Machine) map[string]string { return r.parameters().Local(tuning.Machine(m)) }
+// Local returns the settings derived from a host's size, except those that the section sets.
+func (r *Role) Local(m Machine) map[string]string {
+	return r.tuningParameters().Local(tuning.Machine(m))
+}
 
-// Shown reports whether a setting's value may stand in messages, in diffs and in logs.
-// vartype is what pg_settings says, "" for a setting that the server does not know.
+// Shown reports whether a setting's value may appear in messages, diffs and logs. vartype is from pg_settings, or ""
+// for a setting that the server does not know.
 func Shown(name, vartype string) bool { return tuning.Shown(name, vartype) }
 
-// PluginLacks says what the section lacks for an output plugin of logical decoding, on a host whose server runs.
+// PluginLacks returns what must be added to the section for a logical decoding output plugin. The host's server must be
+// running.
 func (r *Role) PluginLacks(ctx context.Context, reader modules.Reader, s Server, plugin string) ([]string, error) {
 	var lacks []string
-	missing, err := r.withoutLibrary(ctx, reader, s.Major, plugin)
+	missing, err := r.isLibraryMissing(ctx, reader, s.Major, plugin)
 	if err != nil {
 		return nil, err
 	}
 	if missing {
 		lacks = append(lacks, "name its package in postgres.packages, such as postgresql-"+strconv.Itoa(s.Major)+"-"+plugin)
 	}
-	var now *string // nil where the server has no such setting
+	var now *string // nil if the server has no such setting
 	const read = "SELECT coalesce(pg_catalog.to_json(pg_catalog.current_setting('" + tuning.ApprovedPlugins +
 		"', true)), 'null');"
 	if err := s.Query(ctx, reader, "postgres", read, nil, &now); err != nil {
@@ -93,8 +98,8 @@ func (r *Role) PluginLacks(ctx context.Context, reader modules.Reader, s Server,
 	return lacks, nil
 }
 
-// withoutLibrary reports whether a library is missing that no package still to be installed could bring.
-func (r *Role) withoutLibrary(ctx context.Context, reader modules.Reader, major int, name string) (bool, error) {
+// isLibraryMissing reports whether a library is missing and no package that is yet to be installed could provide it.
+func (r *Role) isLibraryMissing(ctx context.Context, reader modules.Reader, major int, name string) (bool, error) {
 	if set, _ := r.Settings(); set["dynamic_library_path"] != "" {
 		return false, nil
 	}

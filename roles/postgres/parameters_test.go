@@ -9,7 +9,7 @@ import (
 )
 
 func TestListsAreWrittenAsPostgreSQLReadsThem(t *testing.T) {
-	set, _ := section(t, `parameters:
+	set, _ := parseSection(t, `parameters:
   shared_preload_libraries: [pg_stat_statements, pg_cron]
   search_path: [$user, Shop, '"a,b"', public]
   DateStyle: [ISO, MDY]

@@ -10,18 +10,18 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Script returns a script for a database of the server.
+// Script returns a psql script for a database on the server.
 func (s Server) Script(ctx context.Context, r modules.Reader, database, text string, values map[string]string,
 ) modules.Script {
 	return modules.Script{
-		Bin: s.Bin + "/psql", Socket: s.Socket, Port: s.port(ctx, r), Major: s.Major,
+		Bin: s.Bin + "/psql", Socket: s.Socket, Port: s.currentPort(ctx, r), Major: s.Major,
 		Account: s.Account, Database: database, Text: text, Values: values,
 	}
 }
 
-// port is where the server listens now: a changed one counts after a restart.
-// The fourth line of postmaster.pid has it; without one psql says what is wrong.
-func (s Server) port(ctx context.Context, r modules.Reader) int {
+// currentPort returns the port that the server listens on now, since a change takes effect only after a restart. It is
+// the fourth line of postmaster.pid. Without that file, psql reports the error.
+func (s Server) currentPort(ctx context.Context, r modules.Reader) int {
 	text, err := r.ReadFile(ctx, s.Data+"/postmaster.pid", 0)
 	lines := strings.Split(string(text), "\n")
 	if err != nil || len(lines) < 5 {
@@ -34,8 +34,8 @@ func (s Server) port(ctx context.Context, r modules.Reader) int {
 	return port
 }
 
-// Read runs a script in a read-only session, and returns what it prints. No event trigger fires: one that records
-// each login could not write there, and would refuse the session.
+// Read runs a script in a read-only session and returns its output. Event triggers are disabled, because one that
+// records logins would fail to write and reject the session.
 func (s Server) Read(ctx context.Context, r modules.Reader, database, text string, values map[string]string,
 ) ([]byte, error) {
 	command := s.Script(ctx, r, database, text, values).Command()
@@ -51,7 +51,7 @@ func (s Server) Read(ctx context.Context, r modules.Reader, database, text strin
 	return result.Stdout, nil
 }
 
-// Query runs a script that prints one JSON value and reads that.
+// Query runs a script that prints one JSON value, and decodes that value.
 func (s Server) Query(ctx context.Context, r modules.Reader, database, text string, values map[string]string, into any,
 ) error {
 	output, err := s.Read(ctx, r, database, text, values)
@@ -59,7 +59,7 @@ func (s Server) Query(ctx context.Context, r modules.Reader, database, text stri
 		return err
 	}
 	if err := json.Unmarshal(output, into); err != nil {
-		// What it printed may hold a verifier.
+		// Do not quote the output, which may contain a verifier.
 		return fmt.Errorf("psql printed no JSON: %w", err)
 	}
 	return nil

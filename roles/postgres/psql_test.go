@@ -9,8 +9,8 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 )
 
-// A changed port waits for a restart, which needs the server before.
-func TestTheServerIsAskedWhereItListens(t *testing.T) {
+// A changed port takes effect only after a restart, and pgrun must reach the server before that.
+func TestQueryUsesCurrentPort(t *testing.T) {
 	h := fake.New()
 	var ports []string
 	h.Answer(func(c modules.Command) (string, error) {

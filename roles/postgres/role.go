@@ -19,40 +19,34 @@ const Name = "postgres"
 
 // Role is the section `postgres`: the server's packages, settings and objects.
 type Role struct {
-	// The folder for PostgreSQL's data. The cluster is in
-	// <data_dir>/<version>/<cluster name> below it, owned by postgres. pgrun does
-	// not move existing data. The default is Debian's. A system folder (/etc,
-	// /home, /var ...) is refused. So is a folder that holds other things, except
-	// below /var/lib, /srv, /data and /mnt, where pgrun leaves its owner and mode
-	// alone.
+	// The base directory for PostgreSQL's data. The cluster is in <data_dir>/<version>/<cluster name>, owned by postgres.
+	// pgrun does not move existing data. The default is Debian's. A system directory (/etc, /home, /var ...) is refused.
+	// So is a directory that holds other files, except below /var/lib, /srv, /data and /mnt, where pgrun leaves its owner
+	// and mode alone.
 	DataDir string `yaml:"data_dir" config:"folder"`
-	// A separate disk for the data, mounted at data_dir. pgrun never overwrites data: it
-	// makes a file system on an empty disk, mounts an existing file system as it is, and
-	// refuses any other disk. The device may differ from host to host. By default the data
-	// is on whatever disk has data_dir.
+	// A separate disk for the data, mounted at data_dir. pgrun never overwrites data: it creates a file system on an empty
+	// disk, mounts an existing file system as it is, and refuses any other disk. The device may differ from host to host.
+	// By default the data is on the disk that holds data_dir.
 	Volume *Volume `yaml:"volume"`
-	// The folder for the WAL, on a disk of its own that you have mounted. The WAL is in
-	// <wal_dir>/<version>/<cluster name> below it. pgrun does not move existing WAL: it
-	// refuses a host that has it elsewhere, and says how to move it. By default the WAL
-	// is with the data.
+	// The base directory for the WAL, on a separate disk that you have mounted. The WAL is in <wal_dir>/<version>/<cluster
+	// name>. pgrun does not move existing WAL: it refuses a host that has it elsewhere, and explains how to move it. By
+	// default the WAL is in the data directory.
 	WALDir string `yaml:"wal_dir" config:"folder"`
-	// The tablespaces. The leader creates one when all database hosts have made its
-	// folder. Other tablespaces are left alone, and none is dropped.
+	// The tablespaces. The leader creates a tablespace once all database hosts have created its directory. Other
+	// tablespaces are left alone, and none is dropped.
 	Tablespaces []Tablespace `yaml:"tablespaces"`
 	// The server's TCP port on each host. The default is PostgreSQL's own.
 	Port int `yaml:"port"`
 	// Further packages to install and hold: extensions such as
 	// postgresql-17-pgaudit. They are upgraded together with the server.
 	Packages []string `yaml:"packages"`
-	// Server settings for the whole cluster, by their names in postgresql.conf.
-	// They override pgrun's defaults, and Patroni keeps them. Before anything is
-	// changed, PostgreSQL's own program tries them on every host. If it refuses
-	// one, or if one needs more memory or disk than a host has, the run ends.
-	// site.yml makes the restart that a setting needs, unless restarts are
-	// postponed. null removes one of pgrun's defaults. Where PostgreSQL takes a
-	// list, such as shared_preload_libraries or search_path, it may be a YAML list.
+	// Server settings for the whole cluster, by their names in postgresql.conf. They override pgrun's defaults, and
+	// Patroni stores them. Before anything is changed, the postgres binary validates them on every host. The run fails if
+	// it rejects one, or if one needs more memory or disk than a host has. site.yml restarts the servers if a setting
+	// requires it, unless restarts are postponed. null removes one of pgrun's defaults. A list setting, such as
+	// shared_preload_libraries or search_path, may be written as a YAML list.
 	//
-	// These follow from the size of each host, unless they are given:
+	// These are derived from the size of each host, unless they are given:
 	// shared_buffers (a quarter of the memory, at most 16 GB), huge pages for it
 	// from 8 GB of memory on, effective_cache_size, work_mem,
 	// maintenance_work_mem, autovacuum_max_workers and max_parallel_workers; and
@@ -60,9 +54,8 @@ type Role struct {
 	// min_wal_size (an eighth of that) and max_slot_wal_keep_size (10 %). A
 	// replica that is away for long thus loses its slot before the disk is full.
 	//
-	// Once PostgreSQL runs, it says how many huge pages it needs. If that is more
-	// than are reserved, the next run corrects the number, which counts from the
-	// next boot on. Where shared_buffers is given, pgrun reserves none: write
+	// Once PostgreSQL is running, it reports how many huge pages it needs. If that is more than are reserved, the next run
+	// corrects the number, which takes effect at the next boot. If shared_buffers is given, pgrun reserves none: set
 	// vm.nr_hugepages in os.sysctl.
 	//
 	// The other defaults are listed below, with their reasons.
@@ -74,9 +67,8 @@ type Role struct {
 	Databases []Database `yaml:"databases"`
 	// Extensions to create in each of the databases.
 	Extensions []Extension `yaml:"extensions"`
-	// Further rules for who may connect, before those that cluster.networks makes.
-	// Replication between the members needs none. A rule for all roles does not
-	// let in postgres or the roles of Patroni and pgrun: they need a rule that
+	// Additional pg_hba.conf rules, placed before those generated from cluster.networks. Replication between the members
+	// needs none. A rule for all roles does not admit postgres or the roles of Patroni and pgrun: they need a rule that
 	// names them.
 	HBA []Rule `yaml:"hba"`
 }
@@ -84,26 +76,26 @@ type Role struct {
 // New returns the section with its defaults.
 func New() runner.Role { return &Role{DataDir: storage.PackagedRoot, Port: 5432} }
 
-// Told is what the database hosts publish for poolers, which share the connections.
+// Told is the information that database hosts publish for the poolers, which divide the connections among themselves.
 type Told struct {
 	MaxConnections int      `json:"max_connections"`
 	Databases      []string `json:"databases"`
 }
 
-// Publish tells the hosts of the cluster how many connections there are, and for whom.
+// Publish returns the connection limit and the database names for the cluster's other hosts.
 func (r *Role) Publish(*runner.View) any { return Told{r.MaxConnections(), r.DatabaseNames()} }
 
-// Claims are what the server has on its host. Patroni runs it.
+// Claims returns the host resources that the server uses. Patroni runs the server.
 func (r *Role) Claims(v *runner.View) runner.Claims {
-	c, wanted := runner.Section[*cluster.Role](v), r.wanted(v)
+	c, wanted := runner.Section[*cluster.Role](v), r.wantedInstallation(v)
 	return runner.Claims{
 		Ports: []runner.Port{{
 			Number: r.Port, Key: "port", What: "PostgreSQL", Unit: "patroni.service", Process: "postgres",
 			Groups:   []string{"postgres", "balancers"},
 			Networks: append(r.Sources(c.Networks), v.Partner().Networks("postgres")...),
 		}},
-		Folders:  append([]string{wanted.Data, r.walPlace(wanted.Data)}, r.Locations()...),
-		Logs:     r.parameters().Logs(),
+		Folders:  append([]string{wanted.Data, r.walPath(wanted.Data)}, r.Locations()...),
+		Logs:     r.tuningParameters().Logs(),
 		LogGroup: "postgres",
 		Units:    []string{"postgresql"},
 		Packages: append(wanted.Packages, "postgresql-common"),
@@ -111,10 +103,10 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	}
 }
 
-// Apply installs the packages and makes the folders; Patroni starts the server.
+// Apply installs the packages and creates the directories. Patroni starts the server.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
-	wanted := r.wanted(t.View)
-	layout := r.layout(wanted.Paths)
+	wanted := r.wantedInstallation(t.View)
+	layout := r.storageLayout(wanted.Paths)
 	packages, err := r.Installation(ctx, t.Observer)
 	if err != nil {
 		return err
@@ -125,16 +117,16 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := layout.EnsureVolume(ctx, t); err != nil {
 		return err
 	}
-	if err := r.check(ctx, t); err != nil {
+	if err := r.runPreflight(ctx, t); err != nil {
 		return err
 	}
-	if err := r.parameters().RefuseMissingLibraries(ctx, t, wanted.Major); err != nil {
+	if err := r.tuningParameters().RefuseMissingLibraries(ctx, t, wanted.Major); err != nil {
 		return err
 	}
 	if err := layout.EnsureFolders(ctx, t); err != nil {
 		return err
 	}
-	return r.parameters().ReserveHugePages(ctx, t, r.tuned(wanted))
+	return r.tuningParameters().ReserveHugePages(ctx, t, r.tuningServer(wanted))
 }
 
 var packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+$`)
@@ -154,15 +146,14 @@ func (r *Role) Validate(v *runner.View) {
 			v.Problem(fmt.Sprintf("packages[%d]", i), "%q is not the name of a package", name)
 		}
 	}
-	r.parameters().Validate(v)
-	r.objects().Validate(v)
+	r.tuningParameters().Validate(v)
+	r.wantedObjects().Validate(v)
 	for i, rule := range r.HBA {
 		rule.validate(v, fmt.Sprintf("hba[%d]", i))
 	}
 }
 
-// ValidateSecrets reports passwords that are too short, or that cannot be stored
-// or written.
+// ValidateSecrets reports passwords that are too short, or that cannot be stored or written to pg_hba.conf.
 func (r *Role) ValidateSecrets(v *runner.View) {
 	if !v.Host.In("postgres") {
 		return
@@ -176,7 +167,7 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 		}
 	}
 	for i, rule := range r.HBA {
-		for name, secret := range rule.Options.secrets() {
+		for name, secret := range rule.Options.secretOptions() {
 			key := fmt.Sprintf("hba[%d].options.%s", i, name)
 			if strings.ContainsAny(secret.Reveal(), "\"\n\r") {
 				v.Problem(key, "has a quote or a line break, and cannot be written to pg_hba.conf")
@@ -187,34 +178,32 @@ func (r *Role) ValidateSecrets(v *runner.View) {
 	}
 }
 
-// Actions are limited to check, which tries the server settings before anything
-// is changed.
+// Actions returns only check, which validates the server settings before anything is changed.
 func (r *Role) Actions() []runner.Action {
-	return []runner.Action{{Name: "check", Unanimous: true, Do: r.check}}
+	return []runner.Action{{Name: "check", Unanimous: true, Do: r.runPreflight}}
 }
 
-// check refuses settings that this host could not run with, before any host is
-// changed. Where the server's program is not installed yet, Apply does it
-// afterwards.
-func (r *Role) check(ctx context.Context, t *runner.Target) error {
-	if _, err := t.Installations(ctx); err != nil { // Debian's own cluster, or what another role finds in its way
+// runPreflight refuses settings that this host could not run with, before any host is changed. If the postgres binary
+// is not installed yet, Apply runs the check after installing it.
+func (r *Role) runPreflight(ctx context.Context, t *runner.Target) error {
+	if _, err := t.Installations(ctx); err != nil { // Debian's default cluster, or a conflict that another role finds
 		return err
 	}
-	wanted := r.wanted(t.View)
-	if err := r.layout(wanted.Paths).Check(ctx, t.Observer); err != nil {
+	wanted := r.wantedInstallation(t.View)
+	if err := r.storageLayout(wanted.Paths).Check(ctx, t.Observer); err != nil {
 		return err
 	}
 	if err := r.refuseUnprepared(ctx, t.Observer, wanted.Data); err != nil {
 		return err
 	}
 	if _, err := t.Lstat(ctx, wanted.Bin+"/postgres"); errors.Is(err, fs.ErrNotExist) {
-		t.Skip(ctx, "settings that PostgreSQL takes", fmt.Sprintf("PostgreSQL %d is not installed yet", wanted.Major))
+		t.Skip(ctx, "settings that PostgreSQL accepts", fmt.Sprintf("PostgreSQL %d is not installed yet", wanted.Major))
 		return nil
 	}
-	return r.parameters().Check(ctx, t, r.tuned(wanted))
+	return r.tuningParameters().Check(ctx, t, r.tuningServer(wanted))
 }
 
-func each[A, B any](list []A, convert func(A) B) []B {
+func mapSlice[A, B any](list []A, convert func(A) B) []B {
 	var converted []B
 	for _, a := range list {
 		converted = append(converted, convert(a))

@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-func one(section string) roletest.Cluster {
+func oneHostCluster(section string) roletest.Cluster {
 	return roletest.Cluster{
 		Name: "orders",
 		Registry: runner.Registry{
@@ -28,7 +28,7 @@ func one(section string) roletest.Cluster {
 	}
 }
 
-func bare() *fake.Host {
+func bareHost() *fake.Host {
 	m := fake.New()
 	m.Offer(
 		fake.Package{Name: "postgresql-17", Version: "17.11-0+deb13u1", Users: []string{"postgres"}, Files: map[string]string{
@@ -39,8 +39,7 @@ func bare() *fake.Host {
 	return m
 }
 
-// What is made in the folder under a mount point would hide when the disk
-// comes, and fill the system's disk until then.
+// Files created under an unmounted mount point would fill the system disk, and be hidden once the disk is mounted.
 func TestUnmountedDataIsRefused(t *testing.T) {
 	for _, c := range []struct {
 		name, unit, automount, state string
@@ -56,13 +55,13 @@ func TestUnmountedDataIsRefused(t *testing.T) {
 		{"of fstab", "data.mount", "", "inactive", true},
 		{"once mounted by hand", "data.mount", "", "inactive", false},
 	} {
-		m := bare()
-		fragment, source := where(c.name)
+		m := bareHost()
+		fragment, source := mountUnitPaths(c.name)
 		m.SetUnit(modules.Unit{Name: c.unit, ActiveState: c.state, FragmentPath: fragment, SourcePath: source})
 		if c.automount != "" {
 			m.SetUnit(modules.Unit{Name: c.automount, ActiveState: "active"})
 		}
-		_, err := one("data_dir: /data/pg-1").Apply(t, "db1", "postgres", m, false)
+		_, err := oneHostCluster("data_dir: /data/pg-1").Apply(t, "db1", "postgres", m, false)
 		if runner.IsRefused(err) != c.refused || c.refused && !strings.Contains(err.Error(), "not mounted") || !c.refused && err != nil {
 			t.Errorf("%s: %v", c.name, err)
 		}
@@ -75,8 +74,8 @@ func TestUnmountedDataIsRefused(t *testing.T) {
 	}
 }
 
-// where is what systemd says of a mount unit's file and of where that is from.
-func where(of string) (fragment, source string) {
+// mountUnitPaths returns the fragment path and source path that systemd reports for a mount unit.
+func mountUnitPaths(of string) (fragment, source string) {
 	switch of {
 	case "of a unit file":
 		return "/etc/systemd/system/data.mount", ""
@@ -86,8 +85,7 @@ func where(of string) (fragment, source string) {
 	return "/run/systemd/generator/data.mount", "/etc/fstab"
 }
 
-// Without its library PostgreSQL does not start any more: on each host at its
-// next restart.
+// Without its library, PostgreSQL fails to start on each host at the next restart.
 func TestMissingLibrariesAreRefused(t *testing.T) {
 	for _, c := range []struct{ libraries, missing string }{
 		{"pg_stat_statements, \"auto_explain\"", ""},
@@ -96,8 +94,9 @@ func TestMissingLibrariesAreRefused(t *testing.T) {
 		{"", ""},
 		{"pg_stat_statements,pgaudit", "pgaudit"},
 	} {
-		m := bare()
-		cluster := one("parameters: {shared_preload_libraries: '" + strings.ReplaceAll(c.libraries, "'", "''") + "'}")
+		m := bareHost()
+		cluster := oneHostCluster("parameters: {shared_preload_libraries: '" + strings.ReplaceAll(c.libraries, "'", "''") +
+			"'}")
 		if steps, err := cluster.Apply(t, "db1", "postgres", m, true); err != nil {
 			t.Errorf("check mode, %s: %v\n%s", c.libraries, err, steps)
 		}

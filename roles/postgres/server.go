@@ -13,28 +13,28 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres/internal/tuning"
 )
 
-// Server is how to reach the local server over its socket.
+// Server holds the details for connecting to the local server over its Unix socket.
 type Server struct {
-	Bin    string // of psql
+	Bin    string // the directory of psql
 	Data   string
 	Socket string
-	Port   int // the wanted one
+	Port   int // the configured port
 	Major  int
-	// Account is the user of the system that runs the server; "" is postgres.
+	// Account is the OS user that runs the server; "" means postgres.
 	Account string
 }
 
-// Live is what a server runs with, and what its files say.
+// Live holds a running server's settings and the contents of its configuration files.
 type Live struct {
 	Rows    []Setting `json:"settings"`
 	Entries []Entry   `json:"entries"`
-	HBA     []Wrong   `json:"hba"`    // lines of pg_hba.conf that it cannot read
+	HBA     []Wrong   `json:"hba"`    // invalid lines of pg_hba.conf
 	Loaded  float64   `json:"loaded"` // when it last loaded its files, in seconds since 1970
 	Newer   []string  `json:"newer"`  // files that changed after that, or in the same second
 }
 
-// Entry is a row of pg_file_settings: a line of a configuration file, in the
-// order in which they count.
+// Entry is a row of pg_file_settings: one line of a configuration file. Entries are in the order in which they are
+// applied.
 type Entry struct {
 	File  string `json:"sourcefile"`
 	Line  int    `json:"sourceline"`
@@ -43,14 +43,14 @@ type Entry struct {
 	Error string `json:"error"`
 }
 
-// Wrong is a line of a file that the server cannot read, and why.
+// Wrong is a line that the server cannot parse, with the error.
 type Wrong struct {
 	Line  int    `json:"line_number"`
 	Error string `json:"error"`
 }
 
-// PostgreSQL reports a file's change in whole seconds. A change in the future
-// was made before the clock was set back: no load could be later.
+// PostgreSQL reports a file's change time in whole seconds. A change time in the future is ignored: the clock has been
+// set back since, and no reload could be later.
 const readServer = `SELECT pg_catalog.json_build_object(
   'settings', (SELECT pg_catalog.json_agg(s) FROM (SELECT name, context, vartype, boot_val,
     reset_val, pg_catalog.current_setting(name, true) AS shown, source, sourcefile, pending_restart FROM pg_catalog.pg_settings) s),
@@ -67,7 +67,7 @@ const readServer = `SELECT pg_catalog.json_build_object(
       AND n.change OPERATOR(pg_catalog.<=) pg_catalog.clock_timestamp()));
 `
 
-// Live asks the server, in one go.
+// Live reads the server's settings and files in a single query.
 func (s Server) Live(ctx context.Context, r modules.Reader) (Live, error) {
 	var live Live
 	err := s.Query(ctx, r, "postgres", readServer, nil, &live)
@@ -81,7 +81,7 @@ func ServerVersion(version string) (int, error) {
 	m, err := strconv.Atoi(major)
 	n, err2 := strconv.Atoi(minor)
 	if !found || err != nil || err2 != nil {
-		return 0, errors.Join(fmt.Errorf("%q is no version of PostgreSQL", version), err, err2)
+		return 0, errors.Join(fmt.Errorf("%q is not a PostgreSQL version", version), err, err2)
 	}
 	return m*10000 + n, nil
 }
@@ -95,7 +95,7 @@ type Setting struct {
 	// Reset is the value that a session begins with. A number is in the
 	// setting's unit: 24576 for 24MB.
 	Reset string `json:"reset_val"`
-	// Shown is the value of pgrun's session as SHOW has it: 24MB.
+	// Shown is the value in pgrun's session, as SHOW prints it: 24MB.
 	Shown          string `json:"shown"`
 	Source         string `json:"source"`
 	File           string `json:"sourcefile"`
@@ -111,21 +111,19 @@ func ByName(rows []Setting) map[string]Setting {
 	return all
 }
 
-// OfSession reports whether the value is of pgrun's own session: of its role,
-// its database or its options. Another session may run with another.
+// OfSession reports whether the value is specific to pgrun's own session, because it comes from its role, database or
+// options. Other sessions may have a different value.
 func (s Setting) OfSession() bool {
 	return slices.Contains([]string{"database", "user", "database user", "client", "session"}, s.Source)
 }
 
-// Runs reports whether the server runs with a value in this spelling: it shows the
-// value so, or has read it so from the line that counts. Value handles other
-// spellings.
+// Runs reports whether the server runs with the value exactly as spelled in text: it either shows the value that way or
+// has read it from the effective configuration line. Value handles other spellings.
 func (l Live) Runs(s Setting, text string) bool {
 	if text == s.Reset || text == s.Shown {
 		return true
 	}
-	// The server works out the size of some buffers by itself: -1 of wal_buffers
-	// runs as a number.
+	// The server computes some buffer sizes itself: wal_buffers = -1 shows as the computed number.
 	if s.Source == "override" && text == s.Default {
 		return true
 	}
@@ -134,7 +132,7 @@ func (l Live) Runs(s Setting, text string) bool {
 	return ok && read && line.Text == text
 }
 
-// Entry returns the line of the server's files that counts for a setting: the last.
+// Entry returns the effective configuration line for a setting, which is the last one.
 func (l Live) Entry(name string) (Entry, bool) {
 	for _, e := range slices.Backward(l.Entries) {
 		if strings.EqualFold(e.Name, name) {
@@ -144,8 +142,8 @@ func (l Live) Entry(name string) (Entry, bool) {
 	return Entry{}, false
 }
 
-// Value returns a setting's value in the spelling of Reset: 24576 for 24MB. The
-// server's own program converts it; a value that it refuses stays as it is.
+// Value converts a setting's value to the format of Reset: 24576 for 24MB. The postgres binary does the conversion. A
+// value that it rejects is returned unchanged.
 func (s Server) Value(ctx context.Context, r modules.Reader, name, text string) (string, error) {
 	return tuning.Normal(ctx, r, s.Bin+"/postgres", name, text)
 }

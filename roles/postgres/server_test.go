@@ -48,7 +48,7 @@ func TestTheServerRunsWithAValue(t *testing.T) {
 
 func TestTheProgramReadsAValue(t *testing.T) {
 	h := fake.New()
-	h.Answer(program(map[string]string{"work_mem": "24576"}), "/bin/postgres")
+	h.Answer(fakePostgres(map[string]string{"work_mem": "24576"}), "/bin/postgres")
 	for text, want := range map[string]string{"24MB": "24576", "maybe": "maybe"} {
 		if value, err := (postgres.Server{Bin: "/bin"}).Value(t.Context(), h, "work_mem", text); err != nil || value != want {
 			t.Errorf("%s is %q, %v", text, value, err)

@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The server's program takes each of these values, and a server that runs loads
-// most of them at a reload; none starts with them.
+// The postgres binary accepts each of these values, and a running server loads most of them on reload, but no server
+// starts with them.
 func TestSettingsWithWhichNoServerStarts(t *testing.T) {
 	const tls = "{ssl: on, ssl_cert_file: /etc/ssl/db.crt, ssl_key_file: /etc/ssl/db.key}"
 	certificate := func(owner string, mode fs.FileMode) func(*fake.Host) {
@@ -31,14 +31,17 @@ func TestSettingsWithWhichNoServerStarts(t *testing.T) {
 		arrange          func(*fake.Host)
 		want             string // "" means none
 	}{
-		{"a segment of WAL", "{min_wal_size: 16MB}", map[string]string{"min_wal_size": "16"}, nil, "min_wal_size = 16MB: PostgreSQL needs 32 MB at least, two segments of WAL"},
+		{"a segment of WAL", "{min_wal_size: 16MB}", map[string]string{"min_wal_size": "16"}, nil,
+			"min_wal_size = 16MB: PostgreSQL needs at least 32 MB, two WAL segments"},
 		{"two segments", "{max_wal_size: 32MB}", map[string]string{"max_wal_size": "32"}, nil, ""},
 		{"TLS", tls, nil, certificate("postgres", 0o600), ""},
 		{"a key of root and its group", tls, nil, certificate("root", 0o640), ""},
 		{"TLS without files", tls, nil, nil, "ssl = on: postgres cannot read /etc/ssl/db.crt (file does not exist); ssl = on: postgres cannot read /etc/ssl/db.key (file does not exist)"},
 		{"TLS with the files of its data folder", "{ssl: yes}", map[string]string{"ssl": "on"}, nil, "postgres cannot read /var/lib/postgresql/17/orders/server.crt"},
-		{"a key that others can read", tls, nil, certificate("postgres", 0o640), "ssl_key_file = /etc/ssl/db.key: PostgreSQL takes a key of postgres with mode 0600, or of root with 0640 at most, and this one is postgres's with 0640"},
-		{"a key of somebody else", tls, nil, certificate("app", 0o600), "this one is app's with 0600"},
+		{"a key that others can read", tls, nil, certificate("postgres", 0o640), "ssl_key_file = /etc/ssl/db.key: " +
+			"PostgreSQL requires a key owned by postgres with mode 0600, or by root with at most 0640, but this one is owned " +
+			"by postgres with 0640"},
+		{"a key of somebody else", tls, nil, certificate("app", 0o600), "this one is owned by app with 0600"},
 		{"no TLS", "{ssl: off, ssl_cert_file: /etc/ssl/db.crt}", nil, nil, ""},
 		{"a folder for logs", "{log_directory: /srv/log}", nil, func(h *fake.Host) { h.PutDir("/srv/log", modules.Attributes{Owner: "postgres"}) }, ""},
 		{"a folder of a group", "{log_directory: /srv/log}", nil, func(h *fake.Host) { h.PutDir("/srv/log", modules.Attributes{Mode: 0o775}) }, ""},
@@ -48,21 +51,22 @@ func TestSettingsWithWhichNoServerStarts(t *testing.T) {
 		{"a folder of root", "{log_directory: /srv/log}", nil, func(h *fake.Host) { h.PutDir("/srv/log", modules.Attributes{}) }, "postgres cannot write to /srv/log"},
 		{"a folder in none", "{log_directory: /srv/pg/log}", nil, nil, "log_directory = /srv/pg/log: there is no /srv/pg"},
 		{"a log that goes elsewhere", "{logging_collector: off, log_directory: /srv/pg/log}", nil, nil, ""},
-		{"huge pages that the kernel does not have", "{huge_pages: on}", pages, running, "huge_pages = on: the kernel has set 0 MB aside, and shared_buffers take 1024 MB"},
+		{"huge pages that the kernel does not have", "{huge_pages: on}", pages, running,
+			"huge_pages = on: the kernel has reserved 0 MB, and shared_buffers need 1024 MB"},
 		{"huge pages", "{huge_pages: on}", pages, func(h *fake.Host) {
 			running(h)
 			h.Put("/proc/meminfo", "HugePages_Total:     600\nHugepagesize:       2048 kB\n")
 		}, ""},
 		{"huge pages where there are some", "{huge_pages: try}", nil, running, ""},
 	} {
-		err := triedOn(t, c.parameters, program(c.printed), c.arrange)
+		err := checkParametersOn(t, c.parameters, fakePostgres(c.printed), c.arrange)
 		if runner.IsRefused(err) != (c.want != "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", c.name, err, c.want)
 		}
 	}
 }
 
-// A certificate that pgrun did not make is looked at before PostgreSQL uses it.
+// A certificate that pgrun did not issue is checked before PostgreSQL uses it.
 func TestCertificatesThatTheUserBrings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		newPair := func(name string) (certificate, key string) {
@@ -91,9 +95,9 @@ func TestCertificatesThatTheUserBrings(t *testing.T) {
 			{"expired", own, key, "", 11 * 365 * 24 * time.Hour, "", "expired on 2010-01-01"},
 		} {
 			time.Sleep(c.after)
-			cluster := one("parameters: {ssl: on, ssl_cert_file: /etc/ssl/db.crt, ssl_key_file: /etc/ssl/db.key}")
+			cluster := oneHostCluster("parameters: {ssl: on, ssl_cert_file: /etc/ssl/db.crt, ssl_key_file: /etc/ssl/db.key}")
 			cluster.Hosts[0].Sections["pki"] = c.names
-			h := installed(program(nil))
+			h := hostWithPostgres(fakePostgres(nil))
 			h.Put("/etc/ssl/db.crt", c.certificate)
 			h.Put("/etc/ssl/db.key", c.key, modules.Attributes{Owner: "postgres", Mode: 0o600})
 			target, steps := cluster.Target(t, "db1", "postgres", h, true)

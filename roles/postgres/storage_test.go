@@ -23,18 +23,18 @@ func TestStorageIsValidated(t *testing.T) {
 		at("fast"):                                      "location: \"fast\" must be an absolute",
 		at("/mnt/../etc"):                               "must be an absolute",
 		at("/usr/a"):                                    "lies in /usr",
-		at("/srv"):                                      "is not for one tablespace alone",
+		at("/srv"):                                      "cannot be dedicated to one tablespace",
 		at("/srv/a.restored"):                           "is named like",
 		at("/var/lib/postgresql/17/orders/a"):           "overlaps /var/lib/postgresql/17",
 		"{wal_dir: /mnt/w, " + at("/mnt/w") + "}":       "overlaps /mnt/w/17",
 		"tablespaces: [{name: a}]":                      "must be an absolute",
 		"tablespaces: [{name: pg_a, location: /srv/a}]": "begins with pg_",
-		"tablespaces: [{name: ../a, location: /srv/a}]": "cannot name a tablespace",
+		"tablespaces: [{name: ../a, location: /srv/a}]": "is not a valid tablespace name",
 		"tablespaces: [{name: a, location: /srv/a}, {name: a, location: /srv/b}]":   "[1].name: \"a\" is listed twice",
 		"tablespaces: [{name: a, location: /srv/a}, {name: b, location: /srv/a/b}]": "[1].location: /srv/a/b overlaps /srv/a",
 		"{roles: [{name: o, state: absent}], " + at("/srv/a, owner: o") + "}":       "owner: o has state: absent",
 	} {
-		got := strings.Join(one(section).Validate(t, "db1", "postgres").Lines(), "\n")
+		got := strings.Join(oneHostCluster(section).Validate(t, "db1", "postgres").Lines(), "\n")
 		if !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: %q, want %q", section, got, want)
 		}
@@ -74,18 +74,18 @@ func TestStorageIsChecked(t *testing.T) {
 		"WAL without data":  {func(m *fake.Host) { m.Put(wal+"/1", "") }, wal + " on db1 is not empty"},
 		"another's files":   {func(m *fake.Host) { runs(m); m.Put(space+"/letter", "") }, `it has "letter"`},
 		"another's version": {func(m *fake.Host) { m.Put("/mnt/wal/17/letter", "") }, "belongs to root"},
-		"a file":            {func(m *fake.Host) { m.Put("/mnt/fast", "") }, "/mnt/fast is not a folder"},
+		"a file":            {func(m *fake.Host) { m.Put("/mnt/fast", "") }, "/mnt/fast is not a directory"},
 		"a link":            {func(m *fake.Host) { m.PutLink(space, "/x") }, "it is a link to /x"},
 		"a closed folder":   {func(m *fake.Host) { m.PutDir("/mnt/fast", modules.Root(0o700)) }, "chmod o+x /mnt/fast"},
 		"a mount point": {func(m *fake.Host) {
 			m.PutDir(space, modules.Root(0o755))
 			m.Put("/proc/self/mountinfo", "1 1 8:1 / "+space+" rw\n")
-		}, "a disk is mounted at that very folder"},
+		}, "it is a mount point"},
 		"a disk that is not mounted": {func(m *fake.Host) {
 			m.SetUnit(modules.Unit{Name: "mnt-fast.mount", LoadState: "loaded", ActiveState: "inactive"})
 		}, "/mnt/fast, which is not mounted"},
 	} {
-		m, in := bare(), one("{wal_dir: /mnt/wal, tablespaces: [{name: a, location: "+space+"}]}")
+		m, in := bareHost(), oneHostCluster("{wal_dir: /mnt/wal, tablespaces: [{name: a, location: "+space+"}]}")
 		m.Put("/proc/self/mountinfo", "")
 		c.put(m)
 		target, _ := in.Target(t, "db1", "postgres", m, false)

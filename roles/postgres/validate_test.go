@@ -18,14 +18,16 @@ func TestValidate(t *testing.T) {
 		{"no delay", "parameters: {recovery_min_apply_delay: 0}", ""},
 		{"pg_cron", "parameters: {shared_preload_libraries: pg_cron}", "warning: parameters.shared_preload_libraries: pg_"},
 		{"pg_cron's recipe", "parameters: {shared_preload_libraries: [pg_cron], cron.use_background_workers: on}", ""},
-		{"the database where pgrun asks", "databases: [{name: postgres, owner: app}]", "problem: databases[0].owner: the database postgres stays with postgres"},
+		{"the database where pgrun asks", "databases: [{name: postgres, owner: app}]",
+			"problem: databases[0].owner: the database postgres must be owned by postgres"},
 		{"extensions", "{extensions: [pg_trgm, {name: xml2, schema: extensions}], databases: [{name: postgres, extensions: [{name: cube}]}]}", ""},
 		{"schema of an extension", "extensions: [{name: xml2, schema: \"a\\nb\"}]", "problem: extensions[0].schema:"},
 		{"state", "roles: [{name: a, state: gone}]", "problem: roles[0].state: \"gone\" is not a state"},
 		{"a database that goes", "databases: [{name: a, state: absent, drop_data: a}]", ""},
 		{"another database's name", "databases: [{name: a, state: absent, drop_data: b}]", "problem: databases[0].drop_data: \"b\" is not the name"},
 		{"nothing to drop", "databases: [{name: a, drop_data: a}]", "problem: databases[0].drop_data: has no meaning"},
-		{"the database postgres goes", "databases: [{name: postgres, state: absent}]", "problem: databases[0]: the database postgres stays"},
+		{"the database postgres goes", "databases: [{name: postgres, state: absent}]",
+			"problem: databases[0]: the database postgres cannot be dropped"},
 		{"an owner that goes", "{roles: [{name: a, state: absent}], databases: [{name: d, owner: a}]}", "problem: databases[0].owner: a has state: absent"},
 		{"a group that goes", "roles: [{name: a, state: absent}, {name: b, member_of: [a]}]", "problem: roles[1].member_of: a has state: absent"},
 		{"end of a password", "roles: [{name: a, valid_until: 2026-12-31}, {name: b, valid_until: '2026-12-31T18:00:00+01:00'}, {name: c, valid_until: infinity}]", ""},
@@ -37,11 +39,15 @@ func TestValidate(t *testing.T) {
 		{"grants", "databases: [{name: a, grants: [{to: public, database: [CONNECT], state: absent}, {to: r, tables: [select], sequences: [usage], functions: [execute], created_by: [m]}]}]", ""},
 		{"a grant of nothing", "databases: [{name: a, grants: [{to: r}]}]", "problem: databases[0].grants[0]: grants nothing"},
 		{"a privilege that is none", "databases: [{name: a, grants: [{to: r, tables: [execute]}]}]", "problem: databases[0].grants[0].tables: \"execute\" is not a privilege on tables; there are select, insert"},
-		{"a grant in a schema of PostgreSQL's", "databases: [{name: a, grants: [{to: r, schema: pg_catalog, tables: [select]}]}]", "problem: databases[0].grants[0].schema: \"pg_catalog\" cannot name"},
-		{"a grant to a role that goes", "{roles: [{name: r, state: absent}], databases: [{name: a, grants: [{to: r, create: true}]}]}", "problem: databases[0].grants[0]: r has state: absent: run first with state: absent for this grant and not for the role, then without the grant and with state: absent for the role"},
+		{"a grant in a schema of PostgreSQL's", "databases: [{name: a, grants: [{to: r, schema: pg_catalog, tables: " +
+			"[select]}]}]", "problem: databases[0].grants[0].schema: \"pg_catalog\" is not a valid name"},
+		{"a grant to a role that goes", "{roles: [{name: r, state: absent}], databases: [{name: a, grants: [{to: r, " +
+			"create: true}]}]}", "problem: databases[0].grants[0]: r has state: absent: first run with state: absent on this " +
+			"grant only, then remove the grant and set state: absent on the role"},
 		{"a grant beside one to a role that goes", "{roles: [{name: r, state: absent}], databases: [{name: a, grants: [{to: public, create: true}, {to: r, create: true}]}]}", "problem: databases[0].grants[1]: r has"},
 		{"a grant that goes with its role", "{roles: [{name: r, state: absent}], databases: [{name: a, grants: [{to: r, create: true, state: absent}]}]}",
-			"problem: databases[0].grants[0]: r has state: absent: run first with state: absent for this grant and not for the role, then without the grant and with state: absent for the role"},
+			"problem: databases[0].grants[0]: r has state: absent: first run with state: absent on this grant only, then " +
+				"remove the grant and set state: absent on the role"},
 		{"folder", "data_dir: /srv/pg_data-1.2", ""},
 		{"relative folder", "data_dir: data", "problem: data_dir:"},
 		{"the root", "data_dir: /", "problem: data_dir:"},
@@ -49,15 +55,19 @@ func TestValidate(t *testing.T) {
 		{"role", "roles: [{name: 'o''hara \"x\"'}, {name: Größe}]", ""},
 		{"63 bytes", "roles: [{name: " + strings.Repeat("ä", 31) + "x}]", ""},
 		{"64 bytes", "roles: [{name: " + strings.Repeat("ä", 32) + "}]", "problem: roles[0].name:"},
-		{"role of Patroni's", "roles: [{name: replicator}]", "problem: roles[0].name: replicator is the role by which replicas stream"},
+		{"role of Patroni's", "roles: [{name: replicator}]", "problem: roles[0].name: replicator is the role that " +
+			"replicas use for streaming"},
 		{"another one", "roles: [{name: rewind_user}]", "problem: roles[0].name: rewind_user is"},
 		{"role that is a keyword", "roles: [{name: public}]", "problem: roles[0].name: "},
-		{"what Patroni would not take", "parameters: {max_connections: 20}", "problem: parameters.max_connections: Patroni takes no less than 25"},
+		{"what Patroni would not take", "parameters: {max_connections: 20}",
+			"problem: parameters.max_connections: Patroni requires a number of at least 25"},
 		{"a number with a unit", "parameters: {max_connections: 1k}", "problem: parameters.max_connections: "},
 		{"taken back", "parameters: {Max_Wal_Senders: null}", "problem: parameters.Max_Wal_Senders: "},
 		{"minimal", "parameters: {wal_level: minimal}", "problem: parameters.wal_level: "},
 		{"logical", "parameters: {wal_level: logical, max_connections: '300', wal_keep_size: null}", ""},
-		{"all connections kept for some", "parameters: {superuser_reserved_connections: 100, reserved_connections: '100'}", "problem: parameters.superuser_reserved_connections: 200 of 200 connections (max_connections) would be kept for some roles, and PostgreSQL does not start without any for others"},
+		{"all connections kept for some", "parameters: {superuser_reserved_connections: 100, reserved_connections: '100'}",
+			"problem: parameters.superuser_reserved_connections: 200 of 200 connections (max_connections) would be reserved, " +
+				"and PostgreSQL does not start unless some are left for other roles"},
 		{"some connections kept", "parameters: {superuser_reserved_connections: 10, max_connections: 25, reserved_connections: 14}", ""},
 		{"include", "parameters: {include: /etc/passwd}", "problem: parameters.include: "},
 		{"recovery", "parameters: {recovery_target_time: '2026-01-01'}", "problem: parameters.recovery_target_time: "},
@@ -83,7 +93,7 @@ func TestValidate(t *testing.T) {
 		{"unknown option", "hba: [{address: 10.0.0.0/8, options: {mapp: a}}]", "problem: hba[0].options: "},
 		{"a folder that systemd would read as more", "data_dir: /data/%i", "problem: data_dir:"},
 	} {
-		lines := one(c.section).Validate(t, "db1", "postgres").Lines()
+		lines := oneHostCluster(c.section).Validate(t, "db1", "postgres").Lines()
 		got := strings.Join(lines, "\n")
 		if c.want == "" && got != "" || !strings.HasPrefix(got, c.want) || len(lines) > 1 {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
@@ -91,10 +101,10 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-// A failover takes a standby that never confirmed what was acknowledged.
+// A failover could promote a replica that never confirmed an acknowledged commit.
 func TestCommitsThatWaitForNoStandbyAreAWarning(t *testing.T) {
 	for value, warned := range map[string]bool{"off": true, "'FALSE'": true, "local": true, "on": false, "remote_write": false, "remote_apply": false} {
-		c := one("parameters: {Synchronous_Commit: " + value + "}")
+		c := oneHostCluster("parameters: {Synchronous_Commit: " + value + "}")
 		if got := c.Validate(t, "db1", "postgres").Lines(); len(got) > 0 {
 			t.Errorf("%s, where there is no standby: %q", value, got)
 		}
@@ -108,7 +118,7 @@ func TestCommitsThatWaitForNoStandbyAreAWarning(t *testing.T) {
 	}
 }
 
-// A folder's name reaches the configuration of the program that forwards the log.
+// The directory name ends up in the configuration of the log forwarder.
 func TestOnlyALogThatCanBeReadIsNamed(t *testing.T) {
 	for section, want := range map[string]string{
 		"":                                      "[/var/log/postgresql/*.json]",
@@ -118,7 +128,7 @@ func TestOnlyALogThatCanBeReadIsNamed(t *testing.T) {
 		"parameters: {log_destination: stderr}":         "[]",
 		"parameters: {logging_collector: off}":          "[]",
 	} {
-		c := one(section)
+		c := oneHostCluster(section)
 		view, _ := c.View(t, "db1", "postgres")
 		if got := fmt.Sprint(c.Role(t, "db1", "postgres").(*postgres.Role).Claims(view).Logs); got != want {
 			t.Errorf("%s: %s, want %s", section, got, want)

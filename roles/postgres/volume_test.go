@@ -18,7 +18,7 @@ const (
 
 // withDisk is a machine with a disk of 2 MiB.
 func withDisk() *fake.Host {
-	h := bare()
+	h := bareHost()
 	h.Offer(fake.Package{Name: "e2fsprogs", Version: "1"})
 	h.Put("/proc/self/mountinfo", mounts)
 	h.Put(disk, strings.Repeat("\x00", 2<<20))
@@ -34,7 +34,7 @@ func withDisk() *fake.Host {
 
 func TestAnEmptyDiskGetsAFileSystemOnce(t *testing.T) {
 	h := withDisk()
-	steps, err := one(volume).Apply(t, "db1", "postgres", h, false)
+	steps, err := oneHostCluster(volume).Apply(t, "db1", "postgres", h, false)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
@@ -45,7 +45,7 @@ func TestAnEmptyDiskGetsAFileSystemOnce(t *testing.T) {
 		}
 	}
 	roletest.Golden(t, "volume", strings.Join(commands, ""))
-	if steps, err := one(volume).Apply(t, "db1", "postgres", h, false); err != nil || len(steps.Changed()) > 0 {
+	if steps, err := oneHostCluster(volume).Apply(t, "db1", "postgres", h, false); err != nil || len(steps.Changed()) > 0 {
 		t.Errorf("the second run: %v\n%s", err, steps)
 	}
 }
@@ -54,12 +54,13 @@ func TestADiskWithDataIsOnlyMounted(t *testing.T) {
 	h := withDisk()
 	h.Say(has, "blkid")
 	h.Put(disk, "data")
-	if steps, err := one(volume).Apply(t, "db1", "postgres", h, false); err != nil || strings.Contains(h.Log(), "mkfs") || !strings.Contains(h.Content("/etc/fstab"), "UUID=7a1b /var/lib/postgresql ext4") {
+	if steps, err := oneHostCluster(volume).Apply(t, "db1", "postgres", h, false); err != nil || strings.Contains(h.Log(),
+		"mkfs") || !strings.Contains(h.Content("/etc/fstab"), "UUID=7a1b /var/lib/postgresql ext4") {
 		t.Errorf("%v\n%s\n%s", err, steps, h.Log())
 	}
 }
 
-// Whatever is on a disk, pgrun makes no file system over it.
+// pgrun never creates a file system over existing contents of a disk.
 func TestOtherDisksAreRefused(t *testing.T) {
 	zeros := strings.Repeat("\x00", 2<<20)
 	for want, arrange := range map[string]func(h *fake.Host){
@@ -89,11 +90,11 @@ func TestOtherDisksAreRefused(t *testing.T) {
 			h.Say("UUID=1\nTYPE=xfs\nUSAGE=filesystem\n", "blkid")
 			h.Put("/proc/self/mountinfo", mounts+"30 22 8:16 / /var/lib/postgresql rw - xfs /dev/sdb rw\n")
 		},
-		"/var/lib/postgresql/17/x is there": func(h *fake.Host) { h.Put("/var/lib/postgresql/17/x", "") },
+		"/var/lib/postgresql/17/x already exists": func(h *fake.Host) { h.Put("/var/lib/postgresql/17/x", "") },
 	} {
 		h := withDisk()
 		arrange(h)
-		c := one(volume)
+		c := oneHostCluster(volume)
 		target, _ := c.Target(t, "db1", "postgres", h, false)
 		if err := c.Action(t, "db1", "postgres", "check").Do(t.Context(), target); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s, before anything is changed: %v", want, err)
@@ -105,7 +106,7 @@ func TestOtherDisksAreRefused(t *testing.T) {
 	}
 }
 
-// An administrator's way to name the disk in fstab stays.
+// An administrator's own fstab line for the disk is kept.
 func TestLinesOfFstab(t *testing.T) {
 	for before, after := range map[string]string{
 		"LABEL=data /var/lib/postgresql ext4 defaults 0 2\n":        "LABEL=data /var/lib/postgresql ext4 defaults 0 2\n",
@@ -117,7 +118,8 @@ func TestLinesOfFstab(t *testing.T) {
 		h.Say(has, "blkid")
 		h.Put("/proc/self/mountinfo", mounts+"30 22 8:16 / /var/lib/postgresql rw - ext4 /dev/sdb rw\n")
 		h.Put("/etc/fstab", before)
-		if steps, err := one(volume).Apply(t, "db1", "postgres", h, false); err != nil || h.Content("/etc/fstab") != after {
+		if steps, err := oneHostCluster(volume).Apply(t, "db1", "postgres", h, false); err != nil ||
+			h.Content("/etc/fstab") != after {
 			t.Errorf("%q became %q, want %q: %v\n%s", before, h.Content("/etc/fstab"), after, err, steps)
 		}
 	}
@@ -126,12 +128,13 @@ func TestLinesOfFstab(t *testing.T) {
 func TestVolumeIsValidated(t *testing.T) {
 	for section, want := range map[string]string{
 		volume: "",
-		"volume: {device: /dev/sdb, filesystem: xfs}":       "warning: volume.device: /dev/sdb can be another disk",
-		"volume: {device: sdb, filesystem: xfs}":            `problem: volume.device: "sdb" is not a disk`,
-		"volume: {device: /dev/../etc, filesystem: xfs}":    `problem: volume.device: "/dev/../etc" is not a disk`,
-		"volume: {device: " + disk + ", filesystem: btrfs}": `problem: volume.filesystem: "btrfs" is not a choice: ext4 or xfs`,
+		"volume: {device: /dev/sdb, filesystem: xfs}":    "warning: volume.device: /dev/sdb can be another disk",
+		"volume: {device: sdb, filesystem: xfs}":         `problem: volume.device: "sdb" is not a disk`,
+		"volume: {device: /dev/../etc, filesystem: xfs}": `problem: volume.device: "/dev/../etc" is not a disk`,
+		"volume: {device: " + disk +
+			", filesystem: btrfs}": `problem: volume.filesystem: "btrfs" is not supported: write ext4 or xfs`,
 	} {
-		got := strings.Join(one(section).Validate(t, "db1", "postgres").Lines(), "\n")
+		got := strings.Join(oneHostCluster(section).Validate(t, "db1", "postgres").Lines(), "\n")
 		if want == "" && got != "" || !strings.HasPrefix(got, want) {
 			t.Errorf("%s: %q, want %q", section, got, want)
 		}

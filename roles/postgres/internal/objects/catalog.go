@@ -8,41 +8,41 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// liveCluster is what the cluster has of what the section names, which other
-// roles can log in, and what else changes what sessions begin with.
+// liveCluster is the current state of the objects that the section names. It also lists other roles that can log in,
+// and settings that change session defaults.
 type liveCluster struct {
 	Roles     map[string]*liveRole     `json:"roles"`
 	Members   []liveMember             `json:"members"`
-	Options   bool                     `json:"options"` // memberships have them (PostgreSQL 16)
+	Options   bool                     `json:"options"` // whether memberships have options (PostgreSQL 16)
 	Databases map[string]*liveDatabase `json:"databases"`
 	Settings  []liveSettings           `json:"settings"`
 	Others    []otherRole              `json:"others"`
-	More      int                      `json:"more"` // of all others, those above too
-	// Promises are settings of other roles and databases that take a promise
-	// away, one in each.
+	More      int                      `json:"more"` // total number of other roles, including those in Others
+	// Promises are settings of other roles and databases that can break a guarantee (see canBreakGuarantee). Each entry
+	// holds one setting.
 	Promises     []liveSettings `json:"promises"`
-	MorePromises int            `json:"morepromises"` // all, those above too
+	MorePromises int            `json:"morepromises"` // their total number, including those in Promises
 }
 
-// liveMember is a role in another, whoever granted it.
+// liveMember is a role's membership in another role, from any grantor.
 type liveMember struct {
 	Group  string `json:"group"`
 	Member string `json:"member"`
-	// Partial is set where the member does not inherit the privileges, or cannot SET ROLE.
+	// Partial is set if the member does not inherit the privileges, or cannot SET ROLE.
 	Partial bool `json:"partial"`
-	// Grantors each have to take their grant back. PostgreSQL 15 has only one grant.
+	// Grantors lists who granted it; each grant must be revoked separately. PostgreSQL 15 has only one grant.
 	Grantors []string `json:"grantors"`
 }
 
-// otherRole is one that the inventory does not have.
+// otherRole is a role that is not in the inventory.
 type otherRole struct {
 	Name  string `json:"name"`
 	Super bool   `json:"super"`
 }
 
-// readLive asks for all at once: a process a question would take longer than
-// all the rest of a second run. Only of what is named, since a cluster may have
-// thousands of roles, and what a command prints is bounded.
+// readLive reads everything in one query, because one psql process per question would dominate the time of a run
+// without changes. It reads only the named objects, since a cluster may have thousands of roles and command output is
+// limited.
 const readLive = `WITH
 role AS (SELECT pg_catalog.json_array_elements_text(:'roles'::pg_catalog.json) AS name),
 base AS (SELECT pg_catalog.json_object_field_text(e, 'name') AS name, pg_catalog.json_object_field_text(e, 'encoding') AS encoding
@@ -96,15 +96,14 @@ SELECT pg_catalog.json_build_object(
 'more', (SELECT pg_catalog.count(*) FROM other));
 `
 
-// survey is what the steps know of the cluster. It is read when the first asks,
-// and again after a change.
-type survey struct {
+// catalogCache holds the cluster's state for the steps. It is read on first use, and again after each change.
+type catalogCache struct {
 	Server
 	values map[string]string
 	live   *liveCluster
 }
 
-func (w *Wanted) survey(s Server, own []Role) *survey {
+func (w *Wanted) newCatalogCache(s Server, own []Role) *catalogCache {
 	roles, databases := []string{}, []map[string]string{}
 	for _, role := range own {
 		roles = append(roles, role.Name)
@@ -114,25 +113,26 @@ func (w *Wanted) survey(s Server, own []Role) *survey {
 	}
 	for _, db := range w.Databases {
 		databases = append(databases, map[string]string{"name": db.Name, "encoding": db.Encoding})
-		roles = append(roles, db.roles()...)
+		roles = append(roles, db.referencedRoles()...)
 		if db.Owner != "" {
 			roles = append(roles, db.Owner)
 		}
 	}
 	slices.Sort(roles)
-	return &survey{Server: s, values: map[string]string{"roles": inJSON(slices.Compact(roles)), "databases": inJSON(databases)}}
+	return &catalogCache{Server: s, values: map[string]string{"roles": inJSON(slices.Compact(roles)),
+		"databases": inJSON(databases)}}
 }
 
-// inJSON is how a script gets a list: names and numbers, which JSON can always hold.
+// inJSON encodes a list for a script. It cannot fail, since the lists hold only names and numbers.
 func inJSON(list any) string {
 	text, _ := json.Marshal(list)
 	return string(text)
 }
 
-// step is one that depends on what the cluster has.
-func (v *survey) step(name string, find func(*liveCluster) (*modules.Change, error)) modules.Module {
+// newStep returns a step that depends on the cluster's current state.
+func (v *catalogCache) newStep(name string, find func(*liveCluster) (*modules.Change, error)) modules.Module {
 	return modules.Func{Name: name, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		live, err := v.read(ctx, r)
+		live, err := v.readCluster(ctx, r)
 		if err != nil {
 			return nil, err
 		}
@@ -140,7 +140,7 @@ func (v *survey) step(name string, find func(*liveCluster) (*modules.Change, err
 	}}
 }
 
-func (v *survey) read(ctx context.Context, r modules.Reader) (*liveCluster, error) {
+func (v *catalogCache) readCluster(ctx context.Context, r modules.Reader) (*liveCluster, error) {
 	if v.live != nil {
 		return v.live, nil
 	}
@@ -152,9 +152,9 @@ func (v *survey) read(ctx context.Context, r modules.Reader) (*liveCluster, erro
 	return v.live, nil
 }
 
-// exec is a change that runs a script, after which the cluster is read again.
-func (v *survey) exec(summary, before, after, text string, values map[string]string) *modules.Change {
-	run := change(v.Server, summary, before, after, "postgres", text, values)
+// scriptChange returns a change that runs a script and invalidates the cache.
+func (v *catalogCache) scriptChange(summary, before, after, text string, values map[string]string) *modules.Change {
+	run := sqlChange(v.Server, summary, before, after, "postgres", text, values)
 	apply := run.Apply
 	run.Apply = func(ctx context.Context, h modules.Host) error {
 		v.live = nil

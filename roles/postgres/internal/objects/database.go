@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Database is postgres.Database.
+// Database mirrors postgres.Database.
 type Database struct {
 	Name, Owner, Tablespace, State, DropData                             string
 	Encoding, Locale, LocaleProvider, ICULocale, ICURules, BuiltinLocale string
@@ -27,27 +27,27 @@ type Database struct {
 type liveDatabase struct {
 	Owner        string `json:"owner"`
 	Encoding     string `json:"encoding"`
-	SameEncoding bool   `json:"same_encoding"` // as the wanted one, which has several names
+	SameEncoding bool   `json:"same_encoding"` // matches the inventory's encoding, which may be an alias
 	Locale       string `json:"locale"`
 	Provider     string `json:"provider"`
-	// ProviderLocale is that of ICU, or the builtin one.
+	// ProviderLocale is the ICU or builtin locale.
 	ProviderLocale string `json:"provider_locale"`
 	Rules          string `json:"rules"`
 	Tablespace     string `json:"tablespace"`
 	Sessions       int    `json:"sessions"`
-	Limit          *int   `json:"limit"`  // of connections; -1 is none, and -2 marks one that is half dropped
+	Limit          *int   `json:"limit"`  // connection limit; -1 is none, and -2 marks a half-dropped database
 	Closed         bool   `json:"closed"` // ALLOW_CONNECTIONS false
 	Barred         bool   `json:"barred"` // the owner lacks the privilege to connect
 }
 
-func (d Database) step(v *survey) modules.Module {
+func (d Database) ensureStep(v *catalogCache) modules.Module {
 	values := map[string]string{"name": d.Name}
-	for _, o := range d.options() {
+	for _, o := range d.createOptions() {
 		values[o.name] = o.value
 	}
-	return v.step("database "+d.Name, func(cluster *liveCluster) (*modules.Change, error) {
+	return v.newStep("database "+d.Name, func(cluster *liveCluster) (*modules.Change, error) {
 		live := cluster.Databases[d.Name]
-		text, summary, err := d.plan(live)
+		text, summary, err := d.planSQL(live)
 		if err != nil || text == "" {
 			return nil, err
 		}
@@ -55,72 +55,73 @@ func (d Database) step(v *survey) modules.Module {
 		if live != nil {
 			before = "owner: " + live.Owner + "\n"
 		}
-		return v.exec(summary, before, "owner: "+cmp.Or(d.Owner, Superuser)+"\n", text, values), nil
+		return v.scriptChange(summary, before, "owner: "+cmp.Or(d.Owner, Superuser)+"\n", text, values), nil
 	})
 }
 
-// plan compares the wanted with the live database; nil is one that is not there.
-func (d Database) plan(live *liveDatabase) (text, summary string, err error) {
+// planSQL compares the inventory's database with the live one, which is nil if it does not exist.
+func (d Database) planSQL(live *liveDatabase) (text, summary string, err error) {
 	if live == nil {
-		return d.create(), "is not there", nil
+		return d.createSQL(), "does not exist", nil
 	}
-	if err := d.refuseOther(live); err != nil {
+	if err := d.refuseImmutableChange(live); err != nil {
 		return "", "", err
 	}
 	if d.Owner != "" && d.Owner != live.Owner {
-		return "ALTER DATABASE :\"name\" OWNER TO :\"owner\";\n", "another owner", nil
+		return "ALTER DATABASE :\"name\" OWNER TO :\"owner\";\n", "has a different owner", nil
 	}
 	return "", "", nil
 }
 
-// refuseOther refuses an existing database that differs in what only a new one can be given.
-func (d Database) refuseOther(live *liveDatabase) error {
+// refuseImmutableChange refuses an existing database that differs in a property that can only be set at creation.
+func (d Database) refuseImmutableChange(live *liveDatabase) error {
 	for _, c := range []struct {
 		what, live, wanted string
 		same               bool
 	}{
 		{"encoding", live.Encoding, d.Encoding, live.SameEncoding},
 		{"locale", live.Locale, d.Locale, locales.Same(live.Locale, d.Locale)},
-		{"locale_provider", live.Provider, d.choice().Implied(), live.Provider == d.choice().Implied()},
+		{"locale_provider", live.Provider, d.localeChoice().Implied(), live.Provider == d.localeChoice().Implied()},
 		{"icu_locale", live.ProviderLocale, d.ICULocale, locales.SameTag(live.ProviderLocale, d.ICULocale)},
 		{"icu_rules", cmp.Or(live.Rules, `""`), d.ICURules, live.Rules == d.ICURules},
 		{"builtin_locale", live.ProviderLocale, d.BuiltinLocale, locales.Same(live.ProviderLocale, d.BuiltinLocale)},
 	} {
 		if c.wanted != "" && !c.same {
-			return d.fixed(c.what, c.live, c.wanted)
+			return d.immutableError(c.what, c.live, c.wanted)
 		}
 	}
 	if d.Tablespace != "" && d.Tablespace != live.Tablespace {
 		return modules.Hint(
 			fmt.Errorf("database %s: its tablespace is %s and the inventory says %s", d.Name, live.Tablespace, d.Tablespace),
-			"pgrun moves no database: write %s, or run ALTER DATABASE ... SET TABLESPACE while nobody uses it", live.Tablespace)
+			"pgrun does not move databases: write %s, or run ALTER DATABASE ... SET TABLESPACE while nobody uses it",
+			live.Tablespace)
 	}
 	return nil
 }
 
-func (d Database) choice() locales.Choice {
+func (d Database) localeChoice() locales.Choice {
 	return locales.Choice{Provider: d.LocaleProvider, ICU: d.ICULocale, Rules: d.ICURules, Builtin: d.BuiltinLocale}
 }
 
-// validateCreation reports what CREATE DATABASE would not take.
+// validateCreation reports options that CREATE DATABASE would reject.
 func (d Database) validateCreation(v *runner.View, key string) {
-	d.choice().Validate(v, key+".", runner.Section[*cluster.Role](v).PostgresVersion)
+	d.localeChoice().Validate(v, key+".", runner.Section[*cluster.Role](v).PostgresVersion)
 	if d.Tablespace != "" && (!ValidName(d.Tablespace) || d.Tablespace == "pg_global") {
-		v.Problem(key+".tablespace", "%q cannot name the tablespace of a database", d.Tablespace)
+		v.Problem(key+".tablespace", "%q is not a valid tablespace for a database", d.Tablespace)
 	}
 }
 
-// createOption is one of CREATE DATABASE.
+// createOption is an option of CREATE DATABASE.
 type createOption struct {
 	name, value string
-	identifier  bool // and no text. The others describe how text is stored, which only template0 leaves open
+	identifier  bool // false for string options, which define the encoding or locale and need template0
 }
 
-// options are those that the database is given.
-func (d Database) options() []createOption {
-	provider := d.choice().Implied()
+// createOptions returns the options that are set for the database.
+func (d Database) createOptions() []createOption {
+	provider := d.localeChoice().Implied()
 	if provider == "" && d.Locale != "" {
-		provider = locales.Libc // the cluster may have another
+		provider = locales.Libc // the cluster's default may differ
 	}
 	return slices.DeleteFunc([]createOption{
 		{"owner", d.Owner, true}, {"tablespace", d.Tablespace, true},
@@ -129,9 +130,9 @@ func (d Database) options() []createOption {
 	}, func(o createOption) bool { return o.value == "" })
 }
 
-func (d Database) create() string {
+func (d Database) createSQL() string {
 	text, template := `CREATE DATABASE :"name"`, ""
-	for _, o := range d.options() {
+	for _, o := range d.createOptions() {
 		quote := `"`
 		if !o.identifier {
 			quote, template = "'", " TEMPLATE template0"
@@ -141,57 +142,57 @@ func (d Database) create() string {
 	return text + template + ";\n"
 }
 
-func (d Database) fixed(what, live, wanted string) error {
+func (d Database) immutableError(what, live, wanted string) error {
 	return modules.Hint(fmt.Errorf("database %s: its %s is %s and the inventory says %s", d.Name, what, live, wanted),
-		"a database keeps its %s: write %s, or dump it, drop it and restore it into a new one", what, live)
+		"a database cannot change its %s: write %s, or dump it, drop it and restore it into a new one", what, live)
 }
 
-// offered is what a running server has for new databases.
-type offered struct {
+// serverInventory lists what a running server can provide for new databases.
+type serverInventory struct {
 	Databases   []string `json:"databases"`
 	Tablespaces []string `json:"tablespaces"`
-	Languages   []string `json:"languages"` // of ICU
+	Languages   []string `json:"languages"` // known to ICU
 }
 
-const readOffered = `SELECT pg_catalog.json_build_object(
+const readServerInventory = `SELECT pg_catalog.json_build_object(
 'databases', (SELECT pg_catalog.json_agg(datname) FROM pg_catalog.pg_database),
 'tablespaces', (SELECT pg_catalog.json_agg(spcname) FROM pg_catalog.pg_tablespace),
 'languages', (SELECT pg_catalog.json_agg(DISTINCT pg_catalog.split_part(collname, '-', 1)) FROM pg_catalog.pg_collation
   WHERE collprovider OPERATOR(pg_catalog.=) 'i'));
 `
 
-// RefuseUncreatable refuses new databases whose tablespace or ICU locale the leader does not have. PostgreSQL
-// takes any language, and sorts by ICU's root order for one that it does not know.
+// RefuseUncreatable refuses new databases whose tablespace or ICU locale the leader does not have. PostgreSQL accepts
+// any language, and falls back to ICU's root collation for an unknown one.
 func (w *Wanted) RefuseUncreatable(ctx context.Context, reader modules.Reader, leader Server) error {
 	if !slices.ContainsFunc(w.Databases, func(d Database) bool { return d.Tablespace+d.ICULocale != "" }) {
 		return nil
 	}
-	var has offered
-	if err := leader.Query(ctx, reader, "postgres", readOffered, nil, &has); err != nil {
+	var has serverInventory
+	if err := leader.Query(ctx, reader, "postgres", readServerInventory, nil, &has); err != nil {
 		return err
 	}
 	for _, s := range w.Tablespaces {
 		has.Tablespaces = append(has.Tablespaces, s.Name)
 	}
 	var refusals []error
-	for _, d := range present(w.Databases) {
+	for _, d := range withoutAbsent(w.Databases) {
 		if !slices.Contains(has.Databases, d.Name) {
-			refusals = append(refusals, has.refuse(d))
+			refusals = append(refusals, has.refuseUncreatable(d))
 		}
 	}
 	return errors.Join(refusals...)
 }
 
-func (has offered) refuse(d Database) error {
+func (has serverInventory) refuseUncreatable(d Database) error {
 	if d.Tablespace != "" && !slices.Contains(has.Tablespaces, d.Tablespace) {
-		return runner.Refuse("the database %s is to be in the tablespace %s, which neither postgres.tablespaces nor "+
-			"the cluster has%s", d.Name, d.Tablespace, config.DidYouMean(d.Tablespace, has.Tablespaces))
+		return runner.Refuse("the database %s needs the tablespace %s, which neither postgres.tablespaces nor the cluster "+
+			"has%s", d.Name, d.Tablespace, config.DidYouMean(d.Tablespace, has.Tablespaces))
 	}
 	language, _, _ := strings.Cut(strings.ToLower(strings.ReplaceAll(d.ICULocale, "_", "-")), "-")
 	if language != "" && language != "root" && !slices.Contains(has.Languages, language) {
 		return runner.Refusing("the database %s has the icu_locale %s, and ICU has no language %s",
 			d.Name, d.ICULocale, language).
-			Next("write the code of the language and not of the country, as in cs-CZ or ja-JP")
+			Next("write the language code, not the country code, as in cs-CZ or ja-JP")
 	}
 	return nil
 }

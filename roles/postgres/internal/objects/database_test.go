@@ -14,7 +14,7 @@ func TestDatabaseIsCreatedWithItsProviderAndTablespace(t *testing.T) {
 		},
 		` LOCALE_PROVIDER :'locale_provider' BUILTIN_LOCALE :'builtin_locale' TEMPLATE template0;`: {BuiltinLocale: "C"},
 	} {
-		if got := d.create(); got != `CREATE DATABASE :"name"`+want+"\n" {
+		if got := d.createSQL(); got != `CREATE DATABASE :"name"`+want+"\n" {
 			t.Errorf("%+v: %s", d, got)
 		}
 	}
@@ -33,7 +33,7 @@ func TestExistingDatabaseKeepsItsLocaleAndTablespace(t *testing.T) {
 		{Database{BuiltinLocale: "C"}, "its locale_provider is icu and the inventory says builtin"},
 		{Database{Tablespace: "fast"}, "its tablespace is pg_default and the inventory says fast"},
 	} {
-		if text, _, err := c.d.plan(live); text != "" || !strings.Contains(fmt.Sprint(err), c.want) {
+		if text, _, err := c.d.planSQL(live); text != "" || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%+v: %q, %v", c.d, text, err)
 		}
 	}
@@ -47,19 +47,20 @@ func TestDatabasePlan(t *testing.T) {
 		live                *liveDatabase
 		fails               bool
 	}{
-		{"not there", "is not there", `CREATE DATABASE :"name";`, Database{Name: "d"}, nil, false},
-		{"with all", "is not there",
+		{"not there", "does not exist", `CREATE DATABASE :"name";`, Database{Name: "d"}, nil, false},
+		{"with all", "does not exist",
 			`CREATE DATABASE :"name" OWNER :"owner" LOCALE :'locale' LOCALE_PROVIDER :'locale_provider' TEMPLATE template0;`,
 			Database{Name: "d", Owner: "o", Locale: "C"}, nil, false},
 		{"as wanted", "", "", Database{Name: "d", Encoding: "UTF8"}, &liveDatabase{Owner: "postgres", Encoding: "UTF8",
 			SameEncoding: true}, false},
-		{"owner", "another owner", `ALTER DATABASE :"name" OWNER TO :"owner";`, Database{Name: "d", Owner: "app"}, live,
+		{"owner", "has a different owner", `ALTER DATABASE :"name" OWNER TO :"owner";`, Database{Name: "d", Owner: "app"},
+			live,
 			false},
 		{"encoding", "", "", Database{Name: "d", Encoding: "LATIN1"}, live, true},
 		{"encoding by another name", "", "", Database{Name: "d", Encoding: "utf-8"},
 			&liveDatabase{Owner: "postgres", Encoding: "UTF8", SameEncoding: true}, false},
 	} {
-		text, summary, err := c.db.plan(c.live)
+		text, summary, err := c.db.planSQL(c.live)
 		if strings.TrimSpace(text) != c.text || summary != c.summary || (err != nil) != c.fails {
 			t.Errorf("%s: %q, %q, %v", c.name, text, summary, err)
 		}

@@ -12,30 +12,31 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Extension is postgres.Extension.
+// Extension mirrors postgres.Extension.
 type Extension struct{ Name, Schema, State string }
 
-// liveExtension is what a database knows about an extension.
+// liveExtension is the state of an extension in a database.
 type liveExtension struct {
-	There       bool   `json:"there"`    // it is in the database
-	Lies        string `json:"lies"`     // in this schema
-	LiesOpen    bool   `json:"liesopen"` // in which others than superusers may create
-	Elevated    bool   `json:"elevated"` // its script always runs as a superuser, who so owns its objects
+	There       bool   `json:"there"`    // it is installed in the database
+	Lies        string `json:"lies"`     // the schema that it is installed in
+	LiesOpen    bool   `json:"liesopen"` // non-superusers can create objects in that schema
+	Elevated    bool   `json:"elevated"` // its script always runs as a superuser, who then owns its objects
 	Known       bool   `json:"known"`    // the server has its files
-	Trusted     bool   `json:"trusted"`  // an owner of a database may make it
+	Trusted     bool   `json:"trusted"`  // a database owner may create it
 	Relocatable bool   `json:"relocatable"`
-	Fixed       string `json:"fixed"`      // the schema that it demands
-	Requires    bool   `json:"requires"`   // other extensions
-	Beside      string `json:"beside"`     // an open schema with one that it requires: its script looks there too
-	Owner       string `json:"owner"`      // of the database
-	Super       bool   `json:"super"`      // is the owner
-	Schema      bool   `json:"schema"`     // the wanted one exists
-	Open        bool   `json:"open"`       // others than superusers may create in it
-	FixedThere  bool   `json:"fixedthere"` // the schema that it demands exists
-	FixedOpen   bool   `json:"fixedopen"`  // and others may create in it
+	Fixed       string `json:"fixed"`    // the schema that its control file requires
+	Requires    bool   `json:"requires"` // it requires other extensions
+	// an open schema that holds a required extension, and so is on the script's search path
+	Beside     string `json:"beside"`
+	Owner      string `json:"owner"`      // the database's owner
+	Super      bool   `json:"super"`      // the owner is a superuser
+	Schema     bool   `json:"schema"`     // the inventory's schema exists
+	Open       bool   `json:"open"`       // non-superusers can create objects in the inventory's schema
+	FixedThere bool   `json:"fixedthere"` // the required schema exists
+	FixedOpen  bool   `json:"fixedopen"`  // non-superusers can create objects in the required schema
 }
 
-// readExtension calls a schema open in which others than superusers can create.
+// readExtension reads a liveExtension. A schema is "open" if non-superusers can create objects in it.
 const readExtension = `WITH RECURSIVE
 version AS (
   SELECT v.* FROM pg_catalog.pg_available_extensions() a
@@ -76,172 +77,173 @@ LEFT JOIN schema w ON w.nspname OPERATOR(pg_catalog.=) :'schema'
 LEFT JOIN schema f ON f.nspname OPERATOR(pg_catalog.=) v.schema;
 `
 
-func (w *Wanted) extension(t *runner.Target, v *survey, e Extension, database string) modules.Module {
+func (w *Wanted) extensionStep(t *runner.Target, v *catalogCache, e Extension, database string) modules.Module {
 	s := v.Server
-	values := map[string]string{"name": e.Name, "schema": e.schema()}
+	values := map[string]string{"name": e.Name, "schema": e.targetSchema()}
 	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
-		cluster, err := v.read(ctx, reader)
+		cluster, err := v.readCluster(ctx, reader)
 		if err != nil {
 			return nil, err
 		}
-		there := cluster.Databases[database] != nil // in check mode it may only be about to be made
+		there := cluster.Databases[database] != nil // in check mode it may not have been created yet
 		var live liveExtension
 		if there {
 			if err := s.Query(ctx, reader, database, readExtension, values, &live); err != nil {
 				return nil, err
 			}
 			if e.State == Absent {
-				return e.drop(s, database, live, values), nil
+				return e.dropChange(s, database, live, values), nil
 			}
 			if live.There {
-				return nil, e.elsewhere(database, live)
+				return nil, e.refuseWrongSchema(database, live)
 			}
-			if _, err := e.create(database, live); err != nil {
+			if _, err := e.createSQL(database, live); err != nil {
 				return nil, err
 			}
 		}
 		if e.State == Absent {
 			return nil, nil
 		}
-		if waits, err := w.waits(ctx, reader, s, e); err != nil || waits {
+		if waits, err := w.needsRestartFirst(ctx, reader, s, e); err != nil || waits {
 			if waits {
 				t.AfterRestart(ctx, "extension "+e.Name+" in "+database, "the extension "+e.Name+
-					" comes into the database "+database+" only when PostgreSQL has restarted with its library")
+					" is created in the database "+database+" only after PostgreSQL has restarted with its library")
 			}
 			return nil, err
 		}
-		apply := func(ctx context.Context, h modules.Host) error { return e.make(ctx, h, s, database, values) }
-		return &modules.Change{Summary: "is not there", After: []byte(e.Name + "\n"), Apply: apply}, nil
+		apply := func(ctx context.Context, h modules.Host) error { return e.createExtension(ctx, h, s, database, values) }
+		return &modules.Change{Summary: "does not exist", After: []byte(e.Name + "\n"), Apply: apply}, nil
 	}
 	return modules.Func{Name: "extension " + e.Name + " in " + database, Find: find}
 }
 
-func (e Extension) drop(s Server, database string, live liveExtension, values map[string]string) *modules.Change {
+func (e Extension) dropChange(s Server, database string, live liveExtension, values map[string]string) *modules.Change {
 	if !live.There {
 		return nil
 	}
-	return change(s, "is there", e.Name+"\n", "", database, "DROP EXTENSION :\"name\";\n", values)
+	return sqlChange(s, "exists", e.Name+"\n", "", database, "DROP EXTENSION :\"name\";\n", values)
 }
 
-// make looks once more, since the database may have been made just now.
-func (e Extension) make(ctx context.Context, h modules.Host, s Server, database string, values map[string]string,
+// createExtension reads the state again first, since the database may have just been created.
+func (e Extension) createExtension(ctx context.Context, h modules.Host, s Server, database string,
+	values map[string]string,
 ) error {
 	var live liveExtension
 	if err := s.Query(ctx, h, database, readExtension, values, &live); err != nil {
 		return err
 	}
-	text, err := e.create(database, live)
+	text, err := e.createSQL(database, live)
 	if err != nil {
 		return err
 	}
 	all := map[string]string{"owner": live.Owner, "clean": "pgrun makes " + e.Name, "fixed": live.Fixed}
 	maps.Copy(all, values)
 	_, err = h.Exec(ctx, s.Script(ctx, h, database, text, all).Command())
-	return e.explain(err)
+	return e.addPackageHint(err)
 }
 
-func (e Extension) schema() string { return cmp.Or(e.Schema, "public") }
+func (e Extension) targetSchema() string { return cmp.Or(e.Schema, "public") }
 
-// elsewhere says that an extension lies in another schema than it should.
-func (e Extension) elsewhere(database string, live liveExtension) error {
+// refuseWrongSchema refuses an extension that is installed in a different schema than the inventory's.
+func (e Extension) refuseWrongSchema(database string, live liveExtension) error {
 	if e.Schema == "" || e.Schema == live.Lies {
 		return nil
 	}
-	return runner.Refusing("the extension %s of the database %s lies in the schema %s, and the inventory says %s",
+	return runner.Refusing("the extension %s of the database %s is in the schema %s, and the inventory says %s",
 		e.Name, database, live.Lies, e.Schema).
-		Next("write that").Next("or move it by ALTER EXTENSION ... SET SCHEMA where what uses it allows that")
+		Next("write that schema").Next("or move it with ALTER EXTENSION ... SET SCHEMA, if its users allow that")
 }
 
 const (
-	placed = "CREATE EXTENSION IF NOT EXISTS :\"name\" SCHEMA :\"schema\" CASCADE;\n"
-	// newSchema makes a schema for extensions, which everybody can use.
+	createInSchema = "CREATE EXTENSION IF NOT EXISTS :\"name\" SCHEMA :\"schema\" CASCADE;\n"
+	// newSchema creates a schema for extensions, which all roles can use.
 	newSchema = "CREATE SCHEMA :\"schema\";\nGRANT USAGE ON SCHEMA :\"schema\" TO PUBLIC;\n"
 )
 
-// create is the SQL that makes an extension. Its script runs as a superuser,
-// with the schema that it is made in first in its search path, and those of the
-// extensions that it requires. Who can create there can put a function in the
-// way that the script then calls. PostgreSQL vouches for the scripts of trusted
-// extensions: the owner makes these himself, and so gains nothing by pgrun.
-// The others are made where only superusers create: in the schema itself, or in
-// one of the transaction's own from which they move.
-func (e Extension) create(database string, live liveExtension) (string, error) {
+// createSQL returns the SQL that creates an extension. The extension's script runs as a superuser. Its search path has
+// the target schema first, then the schemas of required extensions. Anyone who can create objects there could plant a
+// function that the script calls. PostgreSQL guarantees that trusted extensions are safe, so the database owner creates
+// those and gains no privileges through pgrun. The others are created in a schema that only superusers can write to:
+// either the target schema, or a temporary one from which they are moved in the same transaction.
+func (e Extension) createSQL(database string, live liveExtension) (string, error) {
 	const moved = "BEGIN;\nCREATE SCHEMA :\"clean\";\nCREATE EXTENSION :\"name\" SCHEMA :\"clean\";\n" +
 		"ALTER EXTENSION :\"name\" SET SCHEMA :\"schema\";\nDROP SCHEMA :\"clean\";\nCOMMIT;\n"
 	switch {
 	case !live.Known:
-		return e.inPlace(live), nil // the server says so
+		return e.createInPlaceSQL(live), nil // the server reports the error
 	case live.Trusted && !live.Super:
-		return e.byOwner(live), nil
+		return e.createAsOwnerSQL(live), nil
 	case live.Beside != "":
-		return "", e.beside(database, live).
-			Next("give that one a schema of postgres first, such as extensions").Next("or make %s by hand", e.Name)
+		return "", e.refuseOpenDependency(database, live).
+			Next("first move that extension to a schema owned by postgres, such as extensions").Next("or create %s by hand",
+			e.Name)
 	case live.Fixed != "" && live.FixedOpen:
-		return "", e.uncreatable(database, live.Fixed, "which it demands")
+		return "", e.refuseCreation(database, live.Fixed, "which it requires")
 	case live.Fixed != "" || !live.Open:
-		return e.inPlace(live), nil
+		return e.createInPlaceSQL(live), nil
 	case live.Relocatable && !live.Requires:
 		return moved, nil
 	}
-	return "", e.uncreatable(database, e.schema(), "which it would lie in")
+	return "", e.refuseCreation(database, e.targetSchema(), "which it would be created in")
 }
 
-// byOwner has the owner make the extension. A new schema belongs to postgres: other extensions
-// may come into it, and some only into such a one.
-func (e Extension) byOwner(live liveExtension) string {
+// createAsOwnerSQL creates the extension as the database owner. A new schema is owned by postgres, because other
+// extensions may be added to it, and some need such a schema.
+func (e Extension) createAsOwnerSQL(live liveExtension) string {
 	if live.Fixed == "" && e.Schema != "" && !live.Schema {
-		return "BEGIN;\n" + newSchema + "SET LOCAL ROLE :\"owner\";\n" + placed + "COMMIT;\n"
+		return "BEGIN;\n" + newSchema + "SET LOCAL ROLE :\"owner\";\n" + createInSchema + "COMMIT;\n"
 	}
-	return "SET ROLE :\"owner\";\n" + e.inPlace(live)
+	return "SET ROLE :\"owner\";\n" + e.createInPlaceSQL(live)
 }
 
-// inPlace makes the extension in its schema.
-func (e Extension) inPlace(live liveExtension) string {
+// createInPlaceSQL creates the extension directly in its schema.
+func (e Extension) createInPlaceSQL(live liveExtension) string {
 	const fixed = "CREATE EXTENSION IF NOT EXISTS :\"name\" CASCADE;\n"
-	// If somebody created the schema after pgrun looked, CREATE SCHEMA fails here.
-	// CREATE EXTENSION alone would use the schema of that somebody.
+	// If someone has created the schema since pgrun checked, CREATE SCHEMA fails here. CREATE EXTENSION alone would use
+	// that user's schema.
 	switch {
 	case live.Fixed != "" && !live.FixedThere:
 		return "BEGIN;\nCREATE SCHEMA :\"fixed\";\n" + fixed + "COMMIT;\n"
 	case live.Fixed != "":
 		return fixed
 	case e.Schema != "" && !live.Schema:
-		return "BEGIN;\n" + newSchema + placed + "COMMIT;\n"
+		return "BEGIN;\n" + newSchema + createInSchema + "COMMIT;\n"
 	}
-	return placed
+	return createInSchema
 }
 
-// open refuses, since a superuser would run what others wrote.
-func (e Extension) open(database, schema, which string) *runner.Refusal {
+// refuseOpenSchema refuses because a superuser would run code written by other roles.
+func (e Extension) refuseOpenSchema(database, schema, which string) *runner.Refusal {
 	return runner.Refusing("the script of the extension %s runs as a superuser, and in the database %s "+
 		"others may create functions in the schema %s, %s", e.Name, database, schema, which)
 }
 
-// beside is like open, for the schema of an extension that this one requires.
-func (e Extension) beside(database string, live liveExtension) *runner.Refusal {
+// refuseOpenDependency is like refuseOpenSchema, for the schema of a required extension.
+func (e Extension) refuseOpenDependency(database string, live liveExtension) *runner.Refusal {
 	return runner.Refusing("the script of the extension %s runs as a superuser, and in the database %s "+
 		"it would look for functions in the schema %s", e.Name, database, live.Beside).
-		Because("an extension that it requires lies there, and others may create functions there")
+		Because("an extension that it requires is installed there, and others may create functions there")
 }
 
-func (e Extension) uncreatable(database, schema, which string) error {
-	return e.open(database, schema, which).
-		Next("write extensions: [{name: %s, schema: extensions}], which pgrun makes for postgres alone", e.Name).
-		Next("or make the extension by hand")
+func (e Extension) refuseCreation(database, schema, which string) error {
+	return e.refuseOpenSchema(database, schema, which).
+		Next("write extensions: [{name: %s, schema: extensions}], and pgrun creates that schema, writable only by postgres",
+			e.Name).
+		Next("or create the extension by hand")
 }
 
-func (e Extension) explain(err error) error {
+func (e Extension) addPackageHint(err error) error {
 	if err == nil {
 		return nil
 	}
 	return modules.Hint(err,
-		"where the server does not have it, name the package that does in postgres.packages, for instance postgresql-17-%s",
+		"if the server does not have it, add its package to postgres.packages, for instance postgresql-17-%s",
 		strings.ReplaceAll(e.Name, "_", "-"))
 }
 
-// waits reports whether an extension is to be preloaded, and the server has not restarted
-// with it: many can be created only after that.
-func (w *Wanted) waits(ctx context.Context, reader modules.Reader, s Server, e Extension) (bool, error) {
+// needsRestartFirst reports whether an extension is configured for preloading but the server has not restarted since.
+// Many extensions can be created only after that restart.
+func (w *Wanted) needsRestartFirst(ctx context.Context, reader modules.Reader, s Server, e Extension) (bool, error) {
 	const name = "shared_preload_libraries"
 	if set, _ := w.Parameters.Settings(); !slices.Contains(tuning.Elements(name, set[name]), e.Name) {
 		return false, nil

@@ -9,8 +9,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The owner of a database may create in its schema public. What a superuser
-// runs there would call his functions.
+// A database's owner may create objects in its public schema. A superuser's script there could call the owner's
+// functions.
 func TestExtensionsAreMadeWhereOnlySuperusersCreate(t *testing.T) {
 	plain := liveExtension{Known: true, Owner: "app", Schema: true, Open: true}
 	with := func(change func(*liveExtension)) liveExtension {
@@ -39,23 +39,24 @@ func TestExtensionsAreMadeWhereOnlySuperusersCreate(t *testing.T) {
 		{"its own schema is the owner's", "", with(func(l *liveExtension) { l.Fixed, l.FixedThere, l.FixedOpen = "cron", true, true }), ""},
 		{"not installed", "", liveExtension{}, "CREATE EXTENSION"},
 	} {
-		got, err := Extension{Name: "x", Schema: c.schema}.create("app", c.live)
+		got, err := Extension{Name: "x", Schema: c.schema}.createSQL("app", c.live)
 		if runner.IsRefused(err) != (c.want == "") || !strings.HasPrefix(got, c.want) {
 			t.Errorf("%s: %q, %v", c.name, got, err)
 		}
 	}
 }
 
-// The settings come before the restart, and so would CREATE EXTENSION.
+// The setting is changed before the restart, and CREATE EXTENSION would also run before it.
 func TestAnExtensionWaitsForItsLibrary(t *testing.T) {
-	r := section(t, "parameters: {shared_preload_libraries: 'pg_stat_statements,pgaudit'}")
+	r := parseSection(t, "parameters: {shared_preload_libraries: 'pg_stat_statements,pgaudit'}")
 	for _, c := range []struct {
 		name, preloaded string
 		waits           bool
 	}{{"pgaudit", "pg_stat_statements", true}, {"pgaudit", "pg_stat_statements, pgaudit", false}, {"pg_trgm", "pg_stat_statements", false}} {
 		h := fake.New()
 		h.Say(strconv.Quote(c.preloaded), "/bin/psql")
-		if got, err := r.waits(t.Context(), h, Fixtures.Server, Extension{Name: c.name}); err != nil || got != c.waits {
+		if got, err := r.needsRestartFirst(t.Context(), h, Fixtures.Server, Extension{Name: c.name}); err != nil ||
+			got != c.waits {
 			t.Errorf("%+v: %t, %v", c, got, err)
 		}
 	}

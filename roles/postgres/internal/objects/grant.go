@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Grant is postgres.Grant.
+// Grant mirrors postgres.Grant.
 type Grant struct {
 	To                           string
 	Database                     []string
@@ -20,35 +20,35 @@ type Grant struct {
 	State                        string
 }
 
-func (g Grant) absent() bool { return g.State == Absent }
+func (g Grant) isAbsent() bool { return g.State == Absent }
 
-func (g Grant) schema() string { return cmp.Or(g.Schema, "public") }
+func (g Grant) targetSchema() string { return cmp.Or(g.Schema, "public") }
 
-// inSchema reports whether the grant asks for anything in a schema.
-func (g Grant) inSchema() bool {
+// hasSchemaPrivileges reports whether the grant includes any privilege in a schema.
+func (g Grant) hasSchemaPrivileges() bool {
 	return g.Create || len(g.Tables)+len(g.Sequences)+len(g.Functions) > 0
 }
 
-// creators are the roles whose later objects have the privileges.
-func (g Grant) creators(db Database) []string {
+// creatorRoles returns the roles whose future objects get the privileges.
+func (g Grant) creatorRoles(db Database) []string {
 	if g.CreatedBy != nil {
 		return *g.CreatedBy
 	}
 	return []string{cmp.Or(db.Owner, Superuser)}
 }
 
-// privilege is one privilege on all objects of a kind, in the form of the query.
+// privilege is one privilege on all objects of a kind, in the format that readGrants expects.
 type privilege struct {
 	N       int    `json:"n"`
 	Kind    string `json:"kind"`    // database, schema, tables, sequences, functions
 	Name    string `json:"name"`    // SELECT
-	Schema  string `json:"schema"`  // "" with a creator is all schemas
-	Creator string `json:"creator"` // of later objects; "" is all that are there
+	Schema  string `json:"schema"`  // "" with a creator means all schemas
+	Creator string `json:"creator"` // of future objects; "" means existing objects
 	To      string `json:"role"`
 }
 
-// privileges lists what the grant asks for.
-func (g Grant) privileges(db Database) []privilege {
+// listPrivileges expands the grant into single privileges.
+func (g Grant) listPrivileges(db Database) []privilege {
 	var list []privilege
 	add := func(kind, schema, creator string, names []string) {
 		for _, name := range names {
@@ -56,22 +56,22 @@ func (g Grant) privileges(db Database) []privilege {
 		}
 	}
 	add("database", "", "", g.Database)
-	if !g.inSchema() {
+	if !g.hasSchemaPrivileges() {
 		return list
 	}
-	if !g.absent() { // other lines may need it
-		add("schema", g.schema(), "", []string{"usage"})
+	if !g.isAbsent() { // usage is never revoked, since other grants may need it
+		add("schema", g.targetSchema(), "", []string{"usage"})
 	}
 	if g.Create {
-		add("schema", g.schema(), "", []string{"create"})
+		add("schema", g.targetSchema(), "", []string{"create"})
 	}
-	for _, creator := range append([]string{""}, g.creators(db)...) {
-		add("tables", g.schema(), creator, g.Tables)
-		add("sequences", g.schema(), creator, g.Sequences)
-		if creator != Superuser || g.absent() { // see readGrants
-			add("functions", g.schema(), creator, g.Functions)
+	for _, creator := range append([]string{""}, g.creatorRoles(db)...) {
+		add("tables", g.targetSchema(), creator, g.Tables)
+		add("sequences", g.targetSchema(), creator, g.Sequences)
+		if creator != Superuser || g.isAbsent() { // see readGrants
+			add("functions", g.targetSchema(), creator, g.Functions)
 		}
-		if creator != "" && creator != Superuser && g.absent() && g.To == "public" {
+		if creator != "" && creator != Superuser && g.isAbsent() && g.To == "public" {
 			add("functions", "", creator, g.Functions)
 		}
 	}
@@ -86,15 +86,15 @@ func (p privilege) String() string {
 	case p.Kind == "schema":
 		return text + "the schema " + p.Schema
 	case p.Creator != "":
-		return fmt.Sprintf("%slater %s of %s in %s", text, p.Kind, p.Creator, cmp.Or(p.Schema, "all schemas"))
+		return fmt.Sprintf("%sfuture %s of %s in %s", text, p.Kind, p.Creator, cmp.Or(p.Schema, "all schemas"))
 	}
 	return text + "all " + p.Kind + " in " + p.Schema
 }
 
-// statement gives the privilege, or takes it back.
-func (p privilege) statement(back bool, values map[string]string) string {
+// toSQL returns the statement that grants or revokes the privilege.
+func (p privilege) toSQL(revoke bool, values map[string]string) string {
 	verb, preposition := "GRANT ", " TO "
-	if back {
+	if revoke {
 		verb, preposition = "REVOKE ", " FROM "
 	}
 	name := func(kind, value string) string {
@@ -107,7 +107,7 @@ func (p privilege) statement(back bool, values map[string]string) string {
 		to = name("to", p.To)
 	}
 	text, others := verb+p.Name+" ON ", ""
-	if back && p.Creator == "" {
+	if revoke && p.Creator == "" {
 		others = p.revokeOthers(name)
 	}
 	switch {
@@ -121,16 +121,16 @@ func (p privilege) statement(back bool, values map[string]string) string {
 			in = " IN SCHEMA " + name("schema", p.Schema)
 		}
 		return "ALTER DEFAULT PRIVILEGES FOR ROLE " + name("creator", p.Creator) + in + " " + text + strings.ToUpper(p.Kind) + preposition + to + ";\n"
-	case p.Kind == "functions" && !back:
-		return p.executes(name)
+	case p.Kind == "functions" && !revoke:
+		return p.grantExecuteSQL(name)
 	case p.Kind == "functions":
 		p.Kind = "routines" // procedures too
 	}
 	return text + "ALL " + strings.ToUpper(p.Kind) + " IN SCHEMA " + name("schema", p.Schema) + preposition + to + ";\n" + others
 }
 
-// grantable are the privileges that can be given on each kind of object.
-func grantable() map[string][]string {
+// grantablePrivileges returns the valid privileges for each kind of object.
+func grantablePrivileges() map[string][]string {
 	return map[string][]string{
 		"database":  {"connect", "create", "temporary"},
 		"tables":    {"select", "insert", "update", "delete", "truncate", "references", "trigger"},
@@ -143,18 +143,19 @@ func (w *Wanted) validateGrants(v *runner.View, key string, db Database) {
 	for i, g := range db.Grants {
 		at := fmt.Sprintf("%s[%d]", key, i)
 		if !ValidName(g.To) {
-			v.Problem(at+".to", "%q cannot name a role", g.To)
+			v.Problem(at+".to", "%q is not a valid role name", g.To)
 		}
-		if !ValidName(g.schema()) || strings.HasPrefix(g.schema(), "pg_") {
-			v.Problem(at+".schema", "%q cannot name a schema of yours", g.Schema)
+		if !ValidName(g.targetSchema()) || strings.HasPrefix(g.targetSchema(), "pg_") {
+			v.Problem(at+".schema", "%q is not a valid name for a user schema", g.Schema)
 		}
-		if !g.inSchema() && len(g.Database) == 0 {
+		if !g.hasSchemaPrivileges() && len(g.Database) == 0 {
 			v.Problem(at, "grants nothing; write database, create, tables, sequences or functions")
 		}
 		g.validatePrivileges(v, at)
 		for _, role := range w.Roles {
-			if role.absent() && slices.Contains(g.roles(db), role.Name) {
-				v.Problem(at, "%s has state: absent: run first with state: absent for this grant and not for the role, then without the grant and with state: absent for the role", role.Name)
+			if role.isAbsent() && slices.Contains(g.referencedRoles(db), role.Name) {
+				v.Problem(at, "%s has state: absent: first run with state: absent on this grant only, then remove the grant and "+
+					"set state: absent on the role", role.Name)
 			}
 		}
 		validateState(v, at, g.State)
@@ -164,23 +165,24 @@ func (w *Wanted) validateGrants(v *runner.View, key string, db Database) {
 func (g Grant) validatePrivileges(v *runner.View, at string) {
 	for name, list := range map[string][]string{"database": g.Database, "tables": g.Tables, "sequences": g.Sequences, "functions": g.Functions} {
 		for _, privilege := range list {
-			if !slices.Contains(grantable()[name], strings.ToLower(privilege)) {
-				v.Problem(at+"."+name, "%q is not a privilege on %s; there are %s", privilege, name, strings.Join(grantable()[name], ", "))
+			if !slices.Contains(grantablePrivileges()[name], strings.ToLower(privilege)) {
+				v.Problem(at+"."+name, "%q is not a privilege on %s; there are %s", privilege, name,
+					strings.Join(grantablePrivileges()[name], ", "))
 			}
 		}
 	}
 }
 
-// roles are those that the grants of a database name.
-func (d Database) roles() []string {
+// referencedRoles returns the roles that the database's grants mention.
+func (d Database) referencedRoles() []string {
 	var names []string
 	for _, g := range d.Grants {
-		names = append(names, g.roles(d)...)
+		names = append(names, g.referencedRoles(d)...)
 	}
 	return names
 }
 
-func (g Grant) roles(db Database) []string {
-	names := append(slices.Clone(g.creators(db)), g.To)
+func (g Grant) referencedRoles(db Database) []string {
+	names := append(slices.Clone(g.creatorRoles(db)), g.To)
 	return slices.DeleteFunc(names, func(name string) bool { return name == Superuser || name == "public" })
 }

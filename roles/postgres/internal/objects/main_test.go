@@ -11,13 +11,13 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	objects.Fixtures.Section = section
+	objects.Fixtures.Section = parseSection
 	objects.Fixtures.Server = postgres.Server{Bin: "/bin", Data: "/data"}
 	m.Run()
 }
 
-// section reads the inventory's text. The fields have the same names in both packages.
-func section(t *testing.T, text string) *objects.Wanted {
+// parseSection reads the inventory's text. The fields have the same names in both packages.
+func parseSection(t *testing.T, text string) *objects.Wanted {
 	t.Helper()
 	role := postgres.New()
 	if err := config.DecodeText(text, role); err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// What cannot go is refused before the first change, with what holds it.
-func TestGoingIsRefused(t *testing.T) {
+// An impossible drop is refused before the first change, and the refusal lists the dependencies.
+func TestUnsafeDropsAreRefused(t *testing.T) {
 	const role, database = "roles: [{name: bob, state: absent}]", "databases: [{name: old, state: absent}]"
 	for _, c := range []struct{ name, section, held, refused string }{
 		{"nothing there", "{" + role + ", " + database + "}", "", ""},
@@ -38,9 +38,9 @@ func TestGoingIsRefused(t *testing.T) {
 			}
 			return c.held, nil
 		}, "/bin/psql")
-		r := section(t, c.section)
-		v := r.survey(Fixtures.Server, nil)
-		err := r.refuseGoing(t.Context(), h, v, live)
+		r := parseSection(t, c.section)
+		v := r.newCatalogCache(Fixtures.Server, nil)
+		err := r.refuseUnsafeDrops(t.Context(), h, v, live)
 		if runner.IsRefused(err) != (c.refused != "") || c.refused != "" && !strings.Contains(err.Error(), c.refused) {
 			t.Errorf("%s: %v", c.name, err)
 		}
@@ -48,7 +48,8 @@ func TestGoingIsRefused(t *testing.T) {
 	live := &liveCluster{Roles: map[string]*liveRole{"bob": {Sessions: 2}},
 		Databases: map[string]*liveDatabase{"old": {Sessions: 1}}}
 	for _, text := range []string{role, "databases: [{name: old, state: absent, drop_data: old}]"} {
-		if err := section(t, text).refuseGoing(t.Context(), fake.New(), &survey{}, live); !runner.IsRefused(err) ||
+		if err := parseSection(t, text).refuseUnsafeDrops(t.Context(), fake.New(), &catalogCache{},
+			live); !runner.IsRefused(err) ||
 			!strings.Contains(err.Error(), "open sessions") {
 			t.Errorf("%s: %v", text, err)
 		}
@@ -60,14 +61,14 @@ func TestMissingRolesAreRefused(t *testing.T) {
 	for text, want := range map[string]string{
 		"databases: [{name: a, owner: there}, {name: b, owner: postgres}]": "",
 		"{roles: [{name: x}], databases: [{name: a, owner: x}]}":           "",
-		"databases: [{name: a, owner: nobody}]":                            "the database a is to belong to nobody",
+		"databases: [{name: a, owner: nobody}]":                            "the database a should be owned by nobody",
 		"roles: [{name: x, member_of: [pg_monitor, there]}]":               "",
-		"roles: [{name: x, member_of: [nobody]}]":                          "the role x is to be a member of nobody",
-		"roles: [{name: x, member_of: [pg_monitr]}]":                       "the role x is to be a member of pg_monitr",
+		"roles: [{name: x, member_of: [nobody]}]":                          "the role x should be a member of nobody",
+		"roles: [{name: x, member_of: [pg_monitr]}]":                       "the role x should be a member of pg_monitr",
 		"databases: [{name: a, grants: [{to: nobody, create: " +
 			"true}]}]": "the grants of the database a name the role nobody",
 	} {
-		err := section(t, text).refuseMissing(live, patronisRoles())
+		err := parseSection(t, text).refuseMissing(live, patronisRoles())
 		if runner.IsRefused(err) != (want != "") || want != "" && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", text, err)
 		}
@@ -94,7 +95,7 @@ func TestSettingsOfRolesAndDatabases(t *testing.T) {
 		{"not named any more", scope{role: "a", wanted: map[string]any{}}, map[string]string{`a.b; DROP`: "x"},
 			`ALTER ROLE :"role" RESET :"r0_0".:"r0_1";`},
 	} {
-		got, values := c.scope.plan(c.live)
+		got, values := c.scope.planSQL(c.live)
 		got = strings.TrimSpace(strings.TrimSuffix(strings.TrimPrefix(got, "BEGIN;\n"), "COMMIT;\n"))
 		if got != c.want {
 			t.Errorf("%s: %s %v", c.name, got, values)
@@ -105,12 +106,12 @@ func TestSettingsOfRolesAndDatabases(t *testing.T) {
 	}
 }
 
-// What differs is named; a value may be a secret.
+// Only the names of differing settings are shown, since a value may be a secret.
 func TestSettingsThatDifferAreNamed(t *testing.T) {
-	v := &survey{Server: Fixtures.Server, live: &liveCluster{Settings: []liveSettings{{Database: "app",
+	v := &catalogCache{Server: Fixtures.Server, live: &liveCluster{Settings: []liveSettings{{Database: "app",
 		List: []string{"jit=on", "work_mem=4MB", "app.key=S3"}}}}}
 	change, err := scope{database: "app",
-		wanted: map[string]any{"work_mem": "4MB", "jit": "off"}}.step(v).Check(t.Context(), fake.New())
+		wanted: map[string]any{"work_mem": "4MB", "jit": "off"}}.ensureStep(v).Check(t.Context(), fake.New())
 	if err != nil || change == nil || change.Summary != "differ: app.key, jit" {
 		t.Fatalf("%+v, %v", change, err)
 	}
@@ -119,7 +120,7 @@ func TestSettingsThatDifferAreNamed(t *testing.T) {
 	}
 }
 
-// One question serves all steps until something changes.
+// One query serves all steps until something changes.
 func TestTheClusterIsReadOnceUntilItChanges(t *testing.T) {
 	h, asked := fake.New(), 0
 	h.Answer(func(modules.Command) (string, error) {
@@ -128,8 +129,8 @@ func TestTheClusterIsReadOnceUntilItChanges(t *testing.T) {
 			{"group": "other", "member": "a"}}})
 		return string(text), err
 	}, "/bin/psql")
-	r := section(t, "roles: [{name: a, member_of: [g], member_of_exact: true}]")
-	v := r.survey(Fixtures.Server, nil)
+	r := parseSection(t, "roles: [{name: a, member_of: [g], member_of_exact: true}]")
+	v := r.newCatalogCache(Fixtures.Server, nil)
 	check := func(m modules.Module) *modules.Change {
 		change, err := m.Check(t.Context(), h)
 		if err != nil {
@@ -137,17 +138,17 @@ func TestTheClusterIsReadOnceUntilItChanges(t *testing.T) {
 		}
 		return change
 	}
-	if check(membership(v, "a", "g")) != nil {
+	if check(membershipStep(v, "a", "g")) != nil {
 		t.Error("a is a member of g already")
 	}
-	change := check(r.Roles[0].noOthers(v))
+	change := check(r.Roles[0].exactMembershipStep(v))
 	if change == nil || string(change.Before) != "a in other\n" || asked != 1 {
 		t.Fatalf("asked %d times: %+v", asked, change)
 	}
 	if err := change.Apply(t.Context(), h); err != nil {
 		t.Fatal(err)
 	}
-	if check(membership(v, "a", "new")) == nil || asked != 3 {
+	if check(membershipStep(v, "a", "new")) == nil || asked != 3 {
 		t.Errorf("asked %d times, with the change", asked)
 	}
 	if log := fmt.Sprint(h.Log()); !strings.Contains(log, `REVOKE :"g1" FROM :"member"`) {
@@ -161,6 +162,6 @@ var Fixtures struct {
 	Server  Server
 }
 
-func section(t *testing.T, text string) *Wanted { return Fixtures.Section(t, text) }
+func parseSection(t *testing.T, text string) *Wanted { return Fixtures.Section(t, text) }
 
 func patronisRoles() []Role { return []Role{{Name: Superuser}, {Name: Replicator}, {Name: RewindUser}} }

@@ -6,19 +6,19 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// EnsureOwn is postgres.EnsureOwn.
+// EnsureOwn implements postgres.EnsureOwn.
 func EnsureOwn(ctx context.Context, t *runner.Target, s Server, own []Role) error {
 	roles, objects := Claimed(t.View)
 	for _, role := range roles {
-		if !has(own, role.Name) {
+		if !hasRole(own, role.Name) {
 			own = append(own, role)
 		}
 	}
 	nothing := &Wanted{}
-	v := nothing.survey(s, own)
-	steps := nothing.steps(t, v, own)
+	v := nothing.newCatalogCache(s, own)
+	steps := nothing.allSteps(t, v, own)
 	for _, object := range objects {
-		steps = append(steps, claimed(v, object))
+		steps = append(steps, claimedObjectStep(v, object))
 	}
 	return t.Ensure(ctx, steps...)
 }

@@ -9,44 +9,43 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// held counts the objects on which the role has a privilege by a direct grant: one
-// through a membership or through public may be revoked any time.
-type held struct {
+// grantCount counts the objects on which the role has a privilege by a direct grant. A privilege that comes from a
+// membership or from public could be revoked at any time.
+type grantCount struct {
 	N      int  `json:"n"`
 	Has    int  `json:"has"`
 	Lacks  int  `json:"lacks"`
-	Schema bool `json:"schema"` // is there
+	Schema bool `json:"schema"` // the schema exists
 }
 
-// withheld are the functions that an extension keeps from everybody by its own
-// script.
-const withheld = `
+// withheldFunctions selects the functions that an extension's script revokes from public.
+const withheldFunctions = `
 SELECT i.objoid FROM pg_catalog.pg_init_privs i WHERE i.classoid OPERATOR(pg_catalog.=) 'pg_catalog.pg_proc'::pg_catalog.regclass
   AND NOT EXISTS (SELECT FROM pg_catalog.aclexplode(i.initprivs) a WHERE a.grantee OPERATOR(pg_catalog.=) 0)
 `
 
-// executes gives execute on the functions of a schema. GRANT ... ON ALL ROUTINES
-// would give it on those that are withheld too.
-func (p privilege) executes(name func(kind, value string) string) string {
+// grantExecuteSQL grants EXECUTE on the functions of a schema. GRANT ... ON ALL ROUTINES would include the withheld
+// functions.
+func (p privilege) grantExecuteSQL(name func(kind, value string) string) string {
 	to := "'PUBLIC'"
 	if p.To != "public" {
-		to = "pg_catalog.quote_ident(" + literal(name("to", p.To)) + ")"
+		to = "pg_catalog.quote_ident(" + asLiteral(name("to", p.To)) + ")"
 	}
 	return `SELECT pg_catalog.format('GRANT EXECUTE ON ROUTINE %s TO %s', pg_catalog.string_agg(p.oid::pg_catalog.regprocedure::pg_catalog.text, ', '), ` + to + `)
 FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace s ON s.oid OPERATOR(pg_catalog.=) p.pronamespace
-WHERE s.nspname OPERATOR(pg_catalog.=) ` + literal(name("schema", p.Schema)) + ` AND NOT EXISTS (SELECT FROM (` + withheld + `) w WHERE w.objoid OPERATOR(pg_catalog.=) p.oid)
+WHERE s.nspname OPERATOR(pg_catalog.=) ` + asLiteral(name("schema", p.Schema)) + ` AND NOT EXISTS (SELECT FROM (` +
+		withheldFunctions + `) w WHERE w.objoid OPERATOR(pg_catalog.=) p.oid)
 HAVING pg_catalog.count(*) OPERATOR(pg_catalog.>) 0 \gexec
 `
 }
 
-// literal is a psql variable as a text instead of a name.
-func literal(variable string) string { return strings.ReplaceAll(variable, `"`, `'`) }
+// asLiteral quotes a psql variable as a string literal instead of an identifier.
+func asLiteral(variable string) string { return strings.ReplaceAll(variable, `"`, `'`) }
 
-// readGrants looks at the access lists. Where an object has none, PostgreSQL's
-// defaults count. Default privileges have one list for each creator, schema and
-// kind; a list that does not exist lacks the privilege. The one for all schemas is asked
-// for functions only, which PostgreSQL gives to everybody by itself. Later functions of a
-// superuser lack nothing: those of extensions would be among them, withheld or not.
+// readGrants reads the ACLs. An object without one has PostgreSQL's defaults. Default privileges have one ACL per
+// creator, schema and kind, and a missing ACL lacks the privilege. The ACL for all schemas is read only for functions,
+// which PostgreSQL grants to public by default. A superuser's future functions never count as lacking it, because they
+// would include the functions of extensions, even withheld ones.
 const readGrants = `WITH
 want AS (SELECT pg_catalog.json_object_field_text(e, 'n')::pg_catalog.int4 AS n, pg_catalog.json_object_field_text(e, 'kind') AS kind,
     pg_catalog.json_object_field_text(e, 'name') AS name, pg_catalog.json_object_field_text(e, 'creator') AS creator,
@@ -65,7 +64,7 @@ object AS (
   UNION ALL SELECT 'sequences', relnamespace, NULL, coalesce(relacl, pg_catalog.acldefault('s', relowner)), false FROM pg_catalog.pg_class
     WHERE relkind OPERATOR(pg_catalog.=) 'S'
   UNION ALL SELECT 'functions', pronamespace, NULL, coalesce(proacl, pg_catalog.acldefault('f', proowner)),
-    EXISTS (SELECT FROM (` + withheld + `) w WHERE w.objoid OPERATOR(pg_catalog.=) oid) FROM pg_catalog.pg_proc
+    EXISTS (SELECT FROM (` + withheldFunctions + `) w WHERE w.objoid OPERATOR(pg_catalog.=) oid) FROM pg_catalog.pg_proc
   UNION ALL SELECT CASE WHEN defaclobjtype OPERATOR(pg_catalog.=) 'r' THEN 'tables' WHEN defaclobjtype OPERATOR(pg_catalog.=) 'S' THEN 'sequences' ELSE 'functions' END, defaclnamespace, defaclrole, defaclacl, false
     FROM pg_catalog.pg_default_acl WHERE defaclobjtype OPERATOR(pg_catalog.=) 'r' OR defaclobjtype OPERATOR(pg_catalog.=) 'S' OR defaclobjtype OPERATOR(pg_catalog.=) 'f'
   UNION ALL SELECT 'functions', NULL, r.oid, coalesce((SELECT d.defaclacl FROM pg_catalog.pg_default_acl d WHERE d.defaclrole OPERATOR(pg_catalog.=) r.oid
@@ -82,87 +81,87 @@ FROM (SELECT n, there, pg_catalog.count(*) FILTER (WHERE found AND has) AS has, 
   FROM look GROUP BY n, there) counted;
 `
 
-// step gives the privileges that are missing, or takes back those that are
-// there.
-func (g Grant) step(t *runner.Target, v *survey, db Database) modules.Module {
+// ensureStep grants missing privileges or, with state: absent, revokes existing ones.
+func (g Grant) ensureStep(t *runner.Target, v *catalogCache, db Database) modules.Module {
 	name := fmt.Sprintf("privileges of %s in %s", g.To, db.Name)
-	if g.inSchema() {
-		name += "." + g.schema()
+	if g.hasSchemaPrivileges() {
+		name += "." + g.targetSchema()
 	}
 	return modules.Func{Name: name, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		cluster, err := v.read(ctx, r)
+		cluster, err := v.readCluster(ctx, r)
 		if err != nil {
 			return nil, err
 		}
 		db := db
 		if live := cluster.Databases[db.Name]; live != nil && db.Owner == "" {
-			db.Owner = live.Owner // who keeps the database
+			db.Owner = live.Owner // the owner does not change
 		}
-		list := g.privileges(db)
+		list := g.listPrivileges(db)
 		if cluster.Databases[db.Name] == nil || g.To != "public" && cluster.Roles[g.To] == nil {
-			return v.privileges(db, g, list), nil // in check mode the roles may not exist yet
+			return v.privilegeChange(db, g, list), nil // in check mode the roles may not exist yet
 		}
-		live, err := v.held(ctx, r, db, list)
+		live, err := v.countGrants(ctx, r, db, list)
 		if err != nil {
 			return nil, err
 		}
-		differ, waits := g.differing(list, live)
-		if waits && !g.absent() {
-			t.Warn("the database %s has no schema %s yet, so %s got no privileges in it: create the schema and run again", db.Name, g.schema(), g.To)
+		differ, waits := g.diffPrivileges(list, live)
+		if waits && !g.isAbsent() {
+			t.Warn("the database %s has no schema %s yet, so %s got no privileges in it: create the schema and run again",
+				db.Name, g.targetSchema(), g.To)
 		}
-		return v.privileges(db, g, differ), nil
+		return v.privilegeChange(db, g, differ), nil
 	}}
 }
 
-// differing are the privileges to give, or to take back. Those in a schema that
-// does not exist wait.
-func (g Grant) differing(list []privilege, live []held) (differ []privilege, waits bool) {
+// diffPrivileges returns the privileges to grant or revoke. It postpones those in a schema that does not exist yet.
+func (g Grant) diffPrivileges(list []privilege, live []grantCount) (differ []privilege, waits bool) {
 	for i, p := range list {
 		switch {
 		case p.Schema != "" && !live[i].Schema:
 			waits = true
-		case g.absent() && live[i].Has > 0, !g.absent() && live[i].Lacks > 0:
+		case g.isAbsent() && live[i].Has > 0, !g.isAbsent() && live[i].Lacks > 0:
 			differ = append(differ, p)
 		}
 	}
 	return differ, waits
 }
 
-// held asks the server; the answers are in the order of the list.
-func (v *survey) held(ctx context.Context, r modules.Reader, db Database, list []privilege) ([]held, error) {
-	var live []held
+// countGrants queries the server. The results are in the order of the list.
+func (v *catalogCache) countGrants(ctx context.Context, r modules.Reader, db Database, list []privilege) ([]grantCount,
+	error) {
+	var live []grantCount
 	if err := v.Query(ctx, r, db.Name, readGrants, map[string]string{"privileges": inJSON(list)}, &live); err != nil {
 		return nil, err
 	}
 	if len(live) != len(list) {
-		return nil, fmt.Errorf("asked for %d privileges in %s, the server answered for %d", len(list), db.Name, len(live))
+		return nil, fmt.Errorf("asked for %d privileges in %s, the server returned %d", len(list), db.Name, len(live))
 	}
 	return live, nil
 }
 
-// privileges is the change that gives or takes them.
-func (v *survey) privileges(db Database, g Grant, list []privilege) *modules.Change {
+// privilegeChange returns the change that grants or revokes the listed privileges.
+func (v *catalogCache) privilegeChange(db Database, g Grant, list []privilege) *modules.Change {
 	if len(list) == 0 {
 		return nil
 	}
 	values, text, shown := map[string]string{"database": db.Name}, "BEGIN;\n", []string{}
 	for _, p := range list {
-		text += p.statement(g.absent(), values)
+		text += p.toSQL(g.isAbsent(), values)
 		shown = append(shown, p.String())
 	}
 	text += "COMMIT;\n"
-	before, after, summary := "", lines(shown...), "missing: "
-	if g.absent() {
-		before, after, summary = after, "", "there: "
+	before, after, summary := "", joinLines(shown...), "missing: "
+	if g.isAbsent() {
+		before, after, summary = after, "", "to revoke: "
 	}
 	if n := len(shown) - 3; n > 0 {
 		shown = append(shown[:3], fmt.Sprintf("%d more", n))
 	}
 	summary += strings.Join(shown, ", ")
-	return change(v.Server, summary, before, after, db.Name, text, values)
+	return sqlChange(v.Server, summary, before, after, db.Name, text, values)
 }
 
-// The objects that a privilege is on, with their access lists and owners.
+// Queries for the objects that a privilege applies to, with their ACLs and owners.
 const (
 	thisDatabase = `SELECT datacl AS acl, datdba AS owner, pg_catalog.format('DATABASE %I', datname) AS object
   FROM pg_catalog.pg_database WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database()`
@@ -179,12 +178,12 @@ const (
   FROM pg_catalog.pg_proc`
 )
 
-// revokeOthers takes a privilege back that other roles than the owner have granted. A
-// superuser revokes what the owner granted, and what others did only in their place.
+// revokeOthers revokes a privilege that roles other than the owner have granted. A superuser's REVOKE affects only the
+// owner's grants, so it switches to each other grantor's role.
 func (p privilege) revokeOthers(name func(kind, value string) string) string {
 	to, grantee := "'PUBLIC'", "0::pg_catalog.oid"
 	if p.To != "public" {
-		role := literal(name("to", p.To))
+		role := asLiteral(name("to", p.To))
 		to, grantee = "pg_catalog.quote_ident("+role+")",
 			"(SELECT oid FROM pg_catalog.pg_roles WHERE rolname OPERATOR(pg_catalog.=) "+role+")"
 	}
@@ -193,7 +192,7 @@ func (p privilege) revokeOthers(name func(kind, value string) string) string {
 	in := ""
 	if p.Schema != "" {
 		in = " AND o.space OPERATOR(pg_catalog.=) (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname " +
-			"OPERATOR(pg_catalog.=) " + literal(name("schema", p.Schema)) + ")"
+			"OPERATOR(pg_catalog.=) " + asLiteral(name("schema", p.Schema)) + ")"
 	}
 	return `SELECT pg_catalog.format('SET LOCAL ROLE %I', g.rolname),
   pg_catalog.format('REVOKE ` + p.Name + ` ON %s FROM %s', o.object, ` + to + `), 'RESET ROLE'

@@ -20,7 +20,7 @@ const (
 	Probe      = "pgrun_probe"
 )
 
-// Role is postgres.DatabaseRole.
+// Role mirrors postgres.DatabaseRole.
 type Role struct {
 	Name                                                             string
 	Password                                                         config.Secret
@@ -46,88 +46,88 @@ type liveRole struct {
 	NoInherit   bool   `json:"noinherit"`
 	Limit       int    `json:"limit"`
 	Password    string `json:"password"`
-	Until       int64  `json:"until"` // seconds since 1970; 0 is for ever
-	Ended       bool   `json:"ended"` // its password
+	Until       int64  `json:"until"` // seconds since 1970; 0 means no expiry
+	Ended       bool   `json:"ended"` // the password has expired
 	Sessions    int    `json:"sessions"`
 }
 
-func (d Role) step(t *runner.Target, v *survey) modules.Module {
-	return v.step("role "+d.Name, func(cluster *liveCluster) (*modules.Change, error) {
-		plan := d.plan(cluster.Roles[d.Name])
+func (d Role) ensureStep(t *runner.Target, v *catalogCache) modules.Module {
+	return v.newStep("role "+d.Name, func(cluster *liveCluster) (*modules.Change, error) {
+		plan := d.planSQL(cluster.Roles[d.Name])
 		if plan.summary == "" {
 			return nil, nil
 		}
-		values := map[string]string{"name": d.Name, "until": d.until()}
+		values := map[string]string{"name": d.Name, "until": d.validUntilSQL()}
 		if plan.password {
-			stored, err := verifier(d.Password.Reveal())
+			stored, err := newVerifier(d.Password.Reveal())
 			if err != nil {
 				return nil, modules.Hint(err, "write another password for the role %s", d.Name)
 			}
 			t.Hide(stored)
 			values["verifier"] = stored
 		}
-		return v.exec(plan.summary, plan.before, plan.after, plan.text, values), nil
+		return v.scriptChange(plan.summary, plan.before, plan.after, plan.text, values), nil
 	})
 }
 
-// rolePlan is what has to be done about a role.
+// rolePlan is the change that a role needs.
 type rolePlan struct {
 	summary, before, after string
 	text                   string // SQL
 	password               bool   // needs a verifier
 }
 
-// plan compares the wanted with the live role; nil is one that is not there.
-func (d Role) plan(live *liveRole) rolePlan {
-	sql, before := mute, ""
+// planSQL compares the inventory's role with the live one, which is nil if it does not exist.
+func (d Role) planSQL(live *liveRole) rolePlan {
+	sql, before := suppressLogging, ""
 	missing := live == nil
 	if missing {
 		sql += "CREATE ROLE :\"name\";\n"
 		live = &liveRole{Limit: -1}
 	} else {
-		before = lines(live.attributes(), password(live.Password != ""))
+		before = joinLines(live.formatAttributes(), passwordLine(live.Password != ""))
 	}
 	var reasons []string
-	attributes := live.attributes()
-	if others := differing(attributes, d.attributes()); others != "" {
-		attributes = d.attributes()
-		sql += "ALTER ROLE :\"name\" " + options(attributes) + ";\n"
-		reasons = append(reasons, "other attributes: "+others)
+	attributes := live.formatAttributes()
+	if others := diffAttributes(attributes, d.formatAttributes()); others != "" {
+		attributes = d.formatAttributes()
+		sql += "ALTER ROLE :\"name\" " + attributesSQL(attributes) + ";\n"
+		reasons = append(reasons, "different attributes: "+others)
 	}
 	other := d.Password.IsSet() && !Verifies(live.Password, d.Password.Reveal())
 	if other {
 		sql += "ALTER ROLE :\"name\" PASSWORD :'verifier';\n"
-		reasons = append(reasons, "another password")
+		reasons = append(reasons, "different password")
 	}
-	if d.ValidUntil != "" && ends(d.ValidUntil) != live.Until {
+	if d.ValidUntil != "" && parseExpiry(d.ValidUntil) != live.Until {
 		sql += "ALTER ROLE :\"name\" VALID UNTIL :'until';\n"
-		attributes += "\nvalid until: " + d.until()
-		reasons = append(reasons, "its password expires at another time")
+		attributes += "\nvalid until: " + d.validUntilSQL()
+		reasons = append(reasons, "different password expiry")
 	}
 	p := rolePlan{summary: strings.Join(reasons, ", "), before: before, text: sql + "COMMIT;\n", password: other}
-	p.after = lines(attributes, password(other || live.Password != ""))
+	p.after = joinLines(attributes, passwordLine(other || live.Password != ""))
 	if missing {
-		p.summary = "is not there"
+		p.summary = "does not exist"
 	} else if other {
-		p.after = lines(attributes, "password: another one")
+		p.after = joinLines(attributes, "password: changed")
 	}
 	return p
 }
 
-func (d Role) attributes() string {
+func (d Role) formatAttributes() string {
 	return liveRole{
 		Login: !d.NoLogin, Superuser: d.Superuser, CreateDB: d.CreateDB, CreateRole: d.CreateRole,
 		Replication: d.Replication, BypassRLS: d.BypassRLS, Limit: cmp.Or(d.ConnectionLimit, -1),
-	}.attributes()
+	}.formatAttributes()
 }
 
-func (l liveRole) attributes() string {
+func (l liveRole) formatAttributes() string {
 	return fmt.Sprintf("login: %t\nsuperuser: %t\ncreatedb: %t\ncreaterole: %t\nreplication: %t\nbypassrls: %t\nconnection limit: %d",
 		l.Login, l.Superuser, l.CreateDB, l.CreateRole, l.Replication, l.BypassRLS, l.Limit)
 }
 
-// options are attributes as SQL has them: LOGIN NOSUPERUSER ... CONNECTION LIMIT 5.
-func options(attributes string) string {
+// attributesSQL converts attributes to SQL: LOGIN NOSUPERUSER ... CONNECTION LIMIT 5.
+func attributesSQL(attributes string) string {
 	var words []string
 	for line := range strings.SplitSeq(attributes, "\n") {
 		word, value, _ := strings.Cut(line, ": ")
@@ -143,8 +143,8 @@ func options(attributes string) string {
 	return strings.Join(words, " ")
 }
 
-// differing names the attributes that are not alike.
-func differing(live, wanted string) string {
+// diffAttributes names the attributes that differ.
+func diffAttributes(live, wanted string) string {
 	var names []string
 	others := strings.Split(wanted, "\n")
 	for i, line := range strings.Split(live, "\n") {
@@ -156,23 +156,23 @@ func differing(live, wanted string) string {
 	return strings.Join(names, ", ")
 }
 
-func password(has bool) string {
+func passwordLine(has bool) string {
 	if has {
-		return "password: one is set"
+		return "password: set"
 	}
 	return "password: none"
 }
 
-// until is valid_until as PostgreSQL takes it.
-func (d Role) until() string {
-	if end := ends(d.ValidUntil); end != 0 {
+// validUntilSQL returns valid_until in PostgreSQL's format.
+func (d Role) validUntilSQL() string {
+	if end := parseExpiry(d.ValidUntil); end != 0 {
 		return time.Unix(end, 0).UTC().Format(time.RFC3339)
 	}
 	return "infinity"
 }
 
-// ends is a time in seconds since 1970; 0 is never, and -1 no time.
-func ends(text string) int64 {
+// parseExpiry returns a time in seconds since 1970, 0 for no expiry, or -1 if the string is invalid.
+func parseExpiry(text string) int64 {
 	if text == "" || text == "infinity" {
 		return 0
 	}
@@ -184,11 +184,11 @@ func ends(text string) int64 {
 	return -1
 }
 
-// membership grants a role to another, with all that follows from it. A NOINHERIT role gets only what a plain GRANT
-// gives it, as in PostgreSQL 15, and its memberships keep their options.
-func membership(v *survey, member, group string) modules.Module {
-	return v.step("role "+member+" in "+group, func(live *liveCluster) (*modules.Change, error) {
-		why, before, text := "is no member", "", `GRANT :"group" TO :"member"`
+// membershipStep makes a role a member of another, with the INHERIT and SET options. A NOINHERIT role gets only a plain
+// GRANT, as in PostgreSQL 15, and its existing memberships keep their options.
+func membershipStep(v *catalogCache, member, group string) modules.Module {
+	return v.newStep("role "+member+" in "+group, func(live *liveCluster) (*modules.Change, error) {
+		why, before, text := "is not a member", "", `GRANT :"group" TO :"member"`
 		same := func(m liveMember) bool { return m.Group == group && m.Member == member }
 		inherits := live.Roles[member] == nil || !live.Roles[member].NoInherit
 		if i := slices.IndexFunc(live.Members, same); i >= 0 {
@@ -201,13 +201,13 @@ func membership(v *survey, member, group string) modules.Module {
 			text += " WITH INHERIT TRUE, SET TRUE"
 		}
 		values := map[string]string{"member": member, "group": group}
-		return v.exec(why, before, member+" in "+group+"\n", text+";\n", values), nil
+		return v.scriptChange(why, before, member+" in "+group+"\n", text+";\n", values), nil
 	})
 }
 
-// noOthers takes back memberships that are not named.
-func (d Role) noOthers(v *survey) modules.Module {
-	return v.step("role "+d.Name+" in no other", func(live *liveCluster) (*modules.Change, error) {
+// exactMembershipStep revokes memberships that member_of does not list.
+func (d Role) exactMembershipStep(v *catalogCache) modules.Module {
+	return v.newStep("role "+d.Name+" has no other memberships", func(live *liveCluster) (*modules.Change, error) {
 		text, before, values := "BEGIN;\n", "", map[string]string{"member": d.Name}
 		for i, m := range live.Members {
 			if m.Member != d.Name || slices.Contains(d.MemberOf, m.Group) {
@@ -229,6 +229,6 @@ func (d Role) noOthers(v *survey) modules.Module {
 		if before == "" {
 			return nil, nil
 		}
-		return v.exec("is a member of others", before, "", text+"COMMIT;\n", values), nil
+		return v.scriptChange("is a member of other roles", before, "", text+"COMMIT;\n", values), nil
 	})
 }

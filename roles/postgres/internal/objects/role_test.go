@@ -9,12 +9,12 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 )
 
-// applied is what a step does in a cluster with these memberships.
-func applied(t *testing.T, live *liveCluster, step func(*survey) modules.Module) string {
+// applyStep returns what a step does in a cluster with these memberships.
+func applyStep(t *testing.T, live *liveCluster, step func(*catalogCache) modules.Module) string {
 	t.Helper()
 	h := fake.New()
 	h.Say("", "/bin/psql")
-	change, err := step(&survey{Server: Fixtures.Server, live: live}).Check(t.Context(), h)
+	change, err := step(&catalogCache{Server: Fixtures.Server, live: live}).Check(t.Context(), h)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,18 +44,18 @@ func TestMemberships(t *testing.T) {
 		"NOINHERIT, no member yet": {liveCluster{Options: true, Roles: noInherit}, `GRANT :"group" TO :"member";`},
 		"in PostgreSQL 15":         {liveCluster{}, `GRANT :"group" TO :"member";`},
 	} {
-		got := applied(t, &c.live, func(v *survey) modules.Module { return membership(v, "a", "g") })
+		got := applyStep(t, &c.live, func(v *catalogCache) modules.Module { return membershipStep(v, "a", "g") })
 		if c.want == "" && got != "" || !strings.Contains(got, c.want) {
 			t.Errorf("%s: %s", name, got)
 		}
 	}
 }
 
-// Each of those who granted a membership has to take it back.
+// A membership must be revoked once for each grantor.
 func TestMembershipsThatOthersGranted(t *testing.T) {
 	live := &liveCluster{Members: []liveMember{{Group: "g", Member: "a", Grantors: []string{"postgres", "boss"}},
 		{Group: "g", Member: "b", Grantors: []string{"boss"}}}}
-	got := applied(t, live, Role{Name: "a"}.noOthers)
+	got := applyStep(t, live, Role{Name: "a"}.exactMembershipStep)
 	for _, want := range []string{`REVOKE :"g0" FROM :"member" GRANTED BY :"g0by0";`,
 		`REVOKE :"g0" FROM :"member" GRANTED BY :"g0by1";`, `\set g0by1 'boss'`} {
 		if !strings.Contains(got, want) || strings.Contains(got, "g1") {
@@ -65,7 +65,7 @@ func TestMembershipsThatOthersGranted(t *testing.T) {
 }
 
 func TestRolePlan(t *testing.T) {
-	stored, err := verifier("s3cret")
+	stored, err := newVerifier("s3cret")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,17 +85,18 @@ func TestRolePlan(t *testing.T) {
 		sql     []string
 	}{
 		{"as wanted", app, &plain, "", nil},
-		{"not there", app, nil, "is not there", []string{"CREATE ROLE", "LOGIN NOSUPERUSER", "PASSWORD :'verifier'"}},
-		{"group", Role{Name: "g", NoLogin: true}, nil, "is not there", []string{"CREATE ROLE"}},
-		{"too much", app, &super, "other attributes: superuser", []string{"NOSUPERUSER"}},
-		{"password", app, &other, "another password", []string{"PASSWORD :'verifier'"}},
-		{"both", app, &both, "other attributes: superuser, another password",
+		{"not there", app, nil, "does not exist", []string{"CREATE ROLE", "LOGIN NOSUPERUSER", "PASSWORD :'verifier'"}},
+		{"group", Role{Name: "g", NoLogin: true}, nil, "does not exist", []string{"CREATE ROLE"}},
+		{"too much", app, &super, "different attributes: superuser", []string{"NOSUPERUSER"}},
+		{"password", app, &other, "different password", []string{"PASSWORD :'verifier'"}},
+		{"both", app, &both, "different attributes: superuser, different password",
 			[]string{"NOSUPERUSER", "PASSWORD :'verifier'"}},
-		{"several", Role{Name: "app", NoLogin: true, ConnectionLimit: 5}, &plain, "other attributes: login, connection limit",
+		{"several", Role{Name: "app", NoLogin: true, ConnectionLimit: 5}, &plain,
+			"different attributes: login, connection limit",
 			[]string{"NOLOGIN"}},
 		{"no password given", Role{Name: "app"}, &other, "", nil},
 	} {
-		p := c.role.plan(c.live)
+		p := c.role.planSQL(c.live)
 		if p.summary != c.summary {
 			t.Errorf("%s: summary is %q, want %q", c.name, p.summary, c.summary)
 		}
@@ -110,14 +111,14 @@ func TestRolePlan(t *testing.T) {
 	}
 }
 
-func TestTheEndOfAPassword(t *testing.T) {
+func TestPasswordExpiry(t *testing.T) {
 	for _, c := range []struct {
 		wanted string
 		live   int64
 		sql    bool
 	}{{"", 1798761600, false}, {"2027-01-01", 1798761600, false}, {"2027-01-01", 0, true}, {"infinity", 1798761600, true},
 		{"2027-01-01T01:00:00+01:00", 1798761600, false}} {
-		p := Role{Name: "a", ValidUntil: c.wanted}.plan(&liveRole{Name: "a", Login: true, Limit: -1, Until: c.live})
+		p := Role{Name: "a", ValidUntil: c.wanted}.planSQL(&liveRole{Name: "a", Login: true, Limit: -1, Until: c.live})
 		if strings.Contains(p.text, "VALID UNTIL :'until'") != c.sql || (p.summary != "") != c.sql {
 			t.Errorf("%q over %d: %+v", c.wanted, c.live, p)
 		}

@@ -17,12 +17,12 @@ import (
 const scramIterations = 4096
 
 // ErrPasswordCharacters is the error for a password that is not [Encodable].
-var ErrPasswordCharacters = errors.New("the password has other characters than printable ASCII, " +
-	"which clients do not all encode alike")
+var ErrPasswordCharacters = errors.New("the password has characters other than printable ASCII, which clients may " +
+	"encode differently")
 
-// verifier computes what PostgreSQL stores for a password (RFC 5802, RFC
-// 7677), so that the password itself never goes to the server or its log.
-func verifier(password string) (string, error) {
+// newVerifier computes what PostgreSQL stores for a password (RFC 5802, RFC 7677), so that the password itself never
+// reaches the server or its log.
+func newVerifier(password string) (string, error) {
 	salt := make([]byte, 16)
 	if _, err := rand.Read(salt); err != nil {
 		return "", err
@@ -43,18 +43,19 @@ func verifierWith(password string, salt []byte, iterations int) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	client := sha256.Sum256(mac(salted, "Client Key"))
+	client := sha256.Sum256(hmacSHA256(salted, "Client Key"))
 	encode := base64.StdEncoding.EncodeToString
-	return fmt.Sprintf("SCRAM-SHA-256$%d:%s$%s:%s", iterations, encode(salt), encode(client[:]), encode(mac(salted, "Server Key"))), nil
+	return fmt.Sprintf("SCRAM-SHA-256$%d:%s$%s:%s", iterations, encode(salt), encode(client[:]),
+		encode(hmacSHA256(salted, "Server Key"))), nil
 }
 
-func mac(key []byte, text string) []byte {
+func hmacSHA256(key []byte, text string) []byte {
 	h := hmac.New(sha256.New, key)
 	h.Write([]byte(text))
 	return h.Sum(nil)
 }
 
-// Verifies reports whether a stored verifier is of this password.
+// Verifies reports whether a stored verifier matches the password.
 func Verifies(stored, password string) bool {
 	salt, iterations, ok := parseVerifier(stored)
 	if !ok {
@@ -71,7 +72,7 @@ func parseVerifier(stored string) (salt []byte, iterations int, ok bool) {
 	}
 	count, encoded, found := strings.Cut(parts[1], ":")
 	iterations, err := strconv.Atoi(count)
-	// The most that a change of scram_iterations could make worth waiting for.
+	// Cap the iterations, since a higher scram_iterations would take too long to verify.
 	if !found || err != nil || iterations < 1 || iterations > 10_000_000 {
 		return nil, 0, false
 	}

@@ -23,11 +23,11 @@ func TestVerifierOfRFC7677(t *testing.T) {
 }
 
 func TestVerifies(t *testing.T) {
-	stored, err := verifier("correct horse")
+	stored, err := newVerifier("correct horse")
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := verifier("correct horse")
+	again, err := newVerifier("correct horse")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func TestVerifies(t *testing.T) {
 
 func TestVerifierRefusesWhatClientsEncodeDifferently(t *testing.T) {
 	for _, password := range []string{"", "grün", "a\tb", "a\nb"} {
-		if _, err := verifier(password); err == nil {
+		if _, err := newVerifier(password); err == nil {
 			t.Errorf("verifier of %q is no error", password)
 		}
 	}

@@ -12,30 +12,28 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// liveSettings are those of a role, a database, a role in a database, or all
-// roles.
+// liveSettings are the settings of a role, a database, a role in a database, or all roles.
 type liveSettings struct {
 	Role     string   `json:"role"`
 	Database string   `json:"database"`
 	List     []string `json:"list"` // name=value
 }
 
-// scope is for whom settings are: sessions of a role, of a database, or both.
+// scope is the set of sessions that settings apply to: those of a role, a database, or both.
 type scope struct {
 	role, database string
 	wanted         map[string]any
 }
 
-// scopes are those whose settings the inventory names. These are all then: others of
-// the same scope are reset.
-func (w *Wanted) scopes() []scope {
+// managedScopes returns the scopes that the inventory has settings for. Any other setting in these scopes is reset.
+func (w *Wanted) managedScopes() []scope {
 	var list []scope
 	for _, db := range w.Databases {
-		if db.Settings != nil && !db.absent() {
+		if db.Settings != nil && !db.isAbsent() {
 			list = append(list, scope{database: db.Name, wanted: db.Settings})
 		}
 	}
-	for _, role := range present(w.Roles) {
+	for _, role := range withoutAbsent(w.Roles) {
 		if role.Settings != nil {
 			list = append(list, scope{role: role.Name, wanted: role.Settings})
 		}
@@ -46,9 +44,9 @@ func (w *Wanted) scopes() []scope {
 	return list
 }
 
-// EachScope visits the settings of each role and database, with words for whose they are.
+// EachScope calls visit with the settings of each role and database, and a description of their scope.
 func (w *Wanted) EachScope(visit func(settings map[string]any, of string)) {
-	for _, c := range w.scopes() {
+	for _, c := range w.managedScopes() {
 		visit(c.wanted, "the "+c.String())
 	}
 }
@@ -65,27 +63,28 @@ func (c scope) String() string {
 	return "role " + c.role + " in database " + c.database
 }
 
-func (c scope) step(v *survey) modules.Module {
-	return v.step("settings of "+c.String(), func(cluster *liveCluster) (*modules.Change, error) {
+func (c scope) ensureStep(v *catalogCache) modules.Module {
+	return v.newStep("settings of "+c.String(), func(cluster *liveCluster) (*modules.Change, error) {
 		live := map[string]string{}
 		for _, s := range cluster.Settings {
 			if s.Role == c.role && s.Database == c.database {
 				for _, line := range s.List {
 					name, value, _ := strings.Cut(line, "=")
-					live[strings.ToLower(name)] = value // PostgreSQL keeps TimeZone
+					live[strings.ToLower(name)] = value // PostgreSQL preserves case, as in TimeZone
 				}
 			}
 		}
-		text, values := c.plan(live)
+		text, values := c.planSQL(live)
 		if text == "" {
 			return nil, nil
 		}
-		return v.exec("differ: "+c.summary(live), settingLines(live), settingLines(c.texts()), text, values), nil
+		return v.scriptChange("differ: "+c.summarizeDiff(live), settingLines(live), settingLines(c.wantedValues()), text,
+			values), nil
 	})
 }
 
-// texts are the wanted values as PostgreSQL keeps them.
-func (c scope) texts() map[string]string {
+// wantedValues returns the inventory's values in the format that PostgreSQL stores.
+func (c scope) wantedValues() map[string]string {
 	texts := map[string]string{}
 	for name, value := range c.wanted {
 		text, _ := tuning.ValueText(name, value) // Validate has reported invalid values
@@ -94,9 +93,9 @@ func (c scope) texts() map[string]string {
 	return texts
 }
 
-// differing are the settings to set and those to reset.
-func (c scope) differing(live map[string]string) (set, reset []string) {
-	wanted := c.texts()
+// diffSettings returns the settings to set and those to reset.
+func (c scope) diffSettings(live map[string]string) (set, reset []string) {
+	wanted := c.wantedValues()
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		if has, is := live[name]; !is || !slices.Equal(tuning.Elements(name, has), tuning.Elements(name, wanted[name])) {
 			set = append(set, name)
@@ -110,8 +109,8 @@ func (c scope) differing(live map[string]string) (set, reset []string) {
 	return set, reset
 }
 
-// plan is the SQL that makes the live settings the wanted ones.
-func (c scope) plan(live map[string]string) (text string, values map[string]string) {
+// planSQL returns the SQL that changes the live settings to the inventory's.
+func (c scope) planSQL(live map[string]string) (text string, values map[string]string) {
 	values = map[string]string{"role": c.role, "database": c.database}
 	target := `ALTER ROLE :"role"`
 	switch {
@@ -120,18 +119,19 @@ func (c scope) plan(live map[string]string) (text string, values map[string]stri
 	case c.database != "":
 		target += ` IN DATABASE :"database"`
 	}
-	set, reset := c.differing(live)
+	set, reset := c.diffSettings(live)
 	for i, name := range set {
 		var list []string
-		for j, value := range tuning.Elements(name, c.texts()[name]) {
+		for j, value := range tuning.Elements(name, c.wantedValues()[name]) {
 			key := fmt.Sprintf("v%d_%d", i, j)
 			values[key] = value
 			list = append(list, ":'"+key+"'")
 		}
-		text += target + " SET " + identifier(values, fmt.Sprintf("n%d", i), name) + " TO " + strings.Join(list, ", ") + ";\n"
+		text += target + " SET " + settingIdentifier(values, fmt.Sprintf("n%d", i), name) + " TO " + strings.Join(list,
+			", ") + ";\n"
 	}
 	for i, name := range reset {
-		text += target + " RESET " + identifier(values, fmt.Sprintf("r%d", i), name) + ";\n"
+		text += target + " RESET " + settingIdentifier(values, fmt.Sprintf("r%d", i), name) + ";\n"
 	}
 	if text == "" {
 		return "", nil
@@ -139,9 +139,9 @@ func (c scope) plan(live map[string]string) (text string, values map[string]stri
 	return "BEGIN;\n" + text + "COMMIT;\n", values
 }
 
-// summary names the settings that are set or reset.
-func (c scope) summary(live map[string]string) string {
-	names, reset := c.differing(live)
+// summarizeDiff names the settings that are set or reset.
+func (c scope) summarizeDiff(live map[string]string) string {
+	names, reset := c.diffSettings(live)
 	for _, name := range reset {
 		names = append(names, shownName(name))
 	}
@@ -152,8 +152,7 @@ func (c scope) summary(live map[string]string) string {
 	return strings.Join(names, ", ")
 }
 
-// shownName is a setting's name in a message: a database's owner may have made
-// it up.
+// shownName quotes an unusual setting name for a message, since a database owner can choose any name.
 func shownName(name string) string {
 	if tuning.ParameterName.MatchString(name) {
 		return name
@@ -161,9 +160,9 @@ func shownName(name string) string {
 	return strconv.Quote(name)
 }
 
-// identifier is a setting's name as psql's variables: a database's owner may
-// have made up the name that is reset.
-func identifier(values map[string]string, key, name string) string {
+// settingIdentifier passes a setting's name as psql variables, since a database owner may have chosen the name that is
+// reset.
+func settingIdentifier(values map[string]string, key, name string) string {
 	var parts []string
 	for i, part := range strings.Split(name, ".") {
 		values[fmt.Sprintf("%s_%d", key, i)] = part
@@ -172,8 +171,7 @@ func identifier(values map[string]string, key, name string) string {
 	return strings.Join(parts, ".")
 }
 
-// settingLines are what a diff shows. A setting of an application's own may
-// hold a key.
+// settingLines formats settings for a diff. It hides the values of custom settings, which may contain secrets.
 func settingLines(values map[string]string) string {
 	var text strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -191,11 +189,11 @@ func validateSettings(v *runner.View, key string, settings map[string]any) {
 		text, err := tuning.ValueText(name, value)
 		switch {
 		case !tuning.ParameterName.MatchString(name):
-			v.Problem(key, "%q cannot name a setting", name)
+			v.Problem(key, "%q is not a valid setting name", name)
 		case err != nil:
 			v.Problem(key+"."+name, "%v", err)
 		case value == nil || text == "":
-			v.Problem(key+"."+name, "has no value; what is not named here is reset")
+			v.Problem(key+"."+name, "has no value; leave a setting out to reset it")
 		case slices.Contains([]string{"role", "session_authorization"}, strings.ToLower(name)):
 			v.Problem(key+"."+name, "would run every session as another role")
 		}

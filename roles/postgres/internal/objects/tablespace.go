@@ -12,11 +12,11 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// FoldersTag is the tag in Patroni by which a member tells the leader for which tablespaces it
-// has made the folders. It is their locations, with spaces between them.
+// FoldersTag is the Patroni tag in which a member lists the tablespace directories that it has created, separated by
+// spaces.
 const FoldersTag = "pgrun_tablespaces"
 
-// Tablespace is postgres.Tablespace.
+// Tablespace mirrors postgres.Tablespace.
 type Tablespace struct{ Name, Location, Owner string }
 
 type liveTablespaces struct {
@@ -31,7 +31,7 @@ const readTablespaces = `SELECT pg_catalog.json_build_object(
   'owner_known', EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname OPERATOR(pg_catalog.=) :'owner'));
 `
 
-// tablespaceSteps come after the roles and before the databases.
+// tablespaceSteps must run after the roles and before the databases.
 func (w *Wanted) tablespaceSteps(t *runner.Target, server Server) []modules.Module {
 	var steps []modules.Module
 	for _, s := range w.Tablespaces {
@@ -52,56 +52,60 @@ func (w *Wanted) findTablespace(ctx context.Context, reader modules.Reader, t *r
 	if err := server.Query(ctx, reader, "postgres", readTablespaces, values, &live); err != nil {
 		return nil, err
 	}
-	if !live.OwnerKnown && !has(w.Roles, s.Owner) {
-		return nil, noSuchRole("the tablespace "+s.Name+" is to belong to", s.Owner)
+	if !live.OwnerKnown && !hasRole(w.Roles, s.Owner) {
+		return nil, noSuchRole("the tablespace "+s.Name+" should be owned by", s.Owner)
 	}
-	i := slices.IndexFunc(live.Spaces, func(is Tablespace) bool { return is.Name == s.Name || is.Location == s.Location })
+	i := slices.IndexFunc(live.Spaces, func(existing Tablespace) bool {
+		return existing.Name == s.Name ||
+			existing.Location == s.Location
+	})
 	if i < 0 {
-		return s.create(ctx, reader, t, server, values)
+		return s.createChange(ctx, reader, t, server, values)
 	}
-	switch is := live.Spaces[i]; {
-	case is.Name != s.Name || is.Location != s.Location:
+	switch existing := live.Spaces[i]; {
+	case existing.Name != s.Name || existing.Location != s.Location:
 		return nil, runner.Refusing("postgres.tablespaces has %s in %s, and the cluster has %s in %s",
-			s.Name, s.Location, is.Name, is.Location).Because("pgrun neither moves nor renames a tablespace").
-			Next("write what the cluster has").Next("or add a tablespace with another name and folder")
-	case is.Owner != s.Owner:
-		return change(server, "belongs to "+is.Owner, lines("owner: "+is.Owner), lines("owner: "+s.Owner), "postgres",
+			s.Name, s.Location, existing.Name, existing.Location).Because("pgrun neither moves nor renames a tablespace").
+			Next("write what the cluster has").Next("or add a tablespace with another name and directory")
+	case existing.Owner != s.Owner:
+		return sqlChange(server, "belongs to "+existing.Owner, joinLines("owner: "+existing.Owner),
+			joinLines("owner: "+s.Owner), "postgres",
 			`ALTER TABLESPACE :"name" OWNER TO :"owner";`, values), nil
 	}
 	return nil, nil
 }
 
-// create makes the tablespace when every member has said that it has the folder. A replica without
-// it would stop at that record of the WAL, and not start again.
-func (s Tablespace) create(ctx context.Context, r modules.Reader, t *runner.Target, server Server,
+// createChange creates the tablespace once every member reports that it has the directory. A replica without it would
+// stop at that WAL record and not start again.
+func (s Tablespace) createChange(ctx context.Context, r modules.Reader, t *runner.Target, server Server,
 	values map[string]string,
 ) (*modules.Change, error) {
 	if err := RefuseUnreached(ctx, r, t.Observer, s.Location); err != nil {
 		return nil, err
 	}
-	made := change(server, "is not there", "", lines("location: "+s.Location, "owner: "+s.Owner), "postgres",
+	made := sqlChange(server, "does not exist", "", joinLines("location: "+s.Location, "owner: "+s.Owner), "postgres",
 		`CREATE TABLESPACE :"name" OWNER :"owner" LOCATION :'location';`, values)
 	create := made.Apply
 	made.Deadline = t.Patience + time.Minute
 	made.Apply = func(ctx context.Context, h modules.Host) error {
 		met := func(ctx context.Context, r modules.Reader) (string, error) {
-			if names := without(ctx, r, t.Observer, s.Location); len(names) > 0 {
-				return "no word of it from " + strings.Join(names, ", "), nil
+			if names := membersLackingDir(ctx, r, t.Observer, s.Location); len(names) > 0 {
+				return "not yet confirmed by " + strings.Join(names, ", "), nil
 			}
 			return "", nil
 		}
 		wait := modules.Until{Name: "all members have " + s.Location, Deadline: t.Patience, Met: met}
 		if err := modules.Wait(ctx, h, wait); err != nil {
-			return modules.Hint(err, "the tablespace was not created, since a replica without its folder would stop: "+
-				"give all database hosts the same postgres.tablespaces, and run site.yml on all of them")
+			return modules.Hint(err, "the tablespace was not created, since a replica without its directory would stop: give "+
+				"all database hosts the same postgres.tablespaces, and run site.yml on all of them")
 		}
 		return create(ctx, h)
 	}
 	return made, nil
 }
 
-// without names the other members that do not say that they have the folder of a tablespace.
-func without(ctx context.Context, r modules.Reader, o *runner.Observer, location string) []string {
+// membersLackingDir returns the other members that do not report having a tablespace's directory.
+func membersLackingDir(ctx context.Context, r modules.Reader, o *runner.Observer, location string) []string {
 	var names []string
 	nodes := rest.TakeSnapshot(ctx, r, o.Group("postgres")).Nodes
 	for _, p := range o.Group("postgres") {
@@ -110,26 +114,27 @@ func without(ctx context.Context, r modules.Reader, o *runner.Observer, location
 			names = append(names, p.Name)
 		}
 	}
-	for _, told := range rest.OtherSide(ctx, r, o.View) { // a standby that is down gets the folder when site.yml starts it
-		if has, _ := told.Node.Tags[FoldersTag].(string); !slices.Contains(strings.Fields(has), location) {
-			names = append(names, told.Name)
+	// a standby cluster's member that is down gets the directory when site.yml starts it
+	for _, member := range rest.OtherSide(ctx, r, o.View) {
+		if has, _ := member.Node.Tags[FoldersTag].(string); !slices.Contains(strings.Fields(has), location) {
+			names = append(names, member.Name)
 		}
 	}
 	return names
 }
 
-// RefuseUnreached refuses a new tablespace while members that this run does not reach may lack its folder.
+// RefuseUnreached refuses a new tablespace while members outside this run may lack its directory.
 func RefuseUnreached(ctx context.Context, r modules.Reader, o *runner.Observer, location string) error {
 	absent := o.Unreached(o.Group("postgres"))
 	if len(absent) == 0 {
 		return nil
 	}
 	reached := func(name string) bool { return !slices.Contains(absent, name) }
-	names := slices.DeleteFunc(without(ctx, r, o, location), reached)
+	names := slices.DeleteFunc(membersLackingDir(ctx, r, o, location), reached)
 	if len(names) == 0 {
 		return nil
 	}
 	return runner.Refusing("no tablespace is created in %s", location).
-		Because("%s may lack that folder, and a replica without it stops", strings.Join(names, ", ")).
+		Because("%s may lack that directory, and a replica without it stops", strings.Join(names, ", ")).
 		Next("run site.yml when all database hosts can be reached, without --limit")
 }

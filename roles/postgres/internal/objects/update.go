@@ -13,35 +13,35 @@ const readOutdated = `SELECT pg_catalog.to_json(ARRAY(SELECT a.name FROM pg_cata
   WHERE a.installed_version OPERATOR(pg_catalog.<>) a.default_version ORDER BY e.oid));
 `
 
-// UpdateExtensions is postgres.Server.UpdateExtensions.
+// UpdateExtensions implements postgres.Server.UpdateExtensions.
 func UpdateExtensions(ctx context.Context, h modules.Host, s Server, database string) (left []error) {
 	var names []string
 	if err := s.Query(ctx, h, database, readOutdated, nil, &names); err != nil {
 		return []error{fmt.Errorf("run ALTER EXTENSION with UPDATE for those of the database %s: %w", database, err)}
 	}
 	for _, name := range names {
-		if err := (Extension{Name: name}).renew(ctx, h, s, database); err != nil {
+		if err := (Extension{Name: name}).runUpdate(ctx, h, s, database); err != nil {
 			left = append(left, err)
 		}
 	}
 	return left
 }
 
-func (e Extension) renew(ctx context.Context, h modules.Host, s Server, database string) error {
+func (e Extension) runUpdate(ctx context.Context, h modules.Host, s Server, database string) error {
 	failed := func(err error) error {
 		return fmt.Errorf("run ALTER EXTENSION with UPDATE for %s in the database %s: %w", e.Name, database, err)
 	}
-	values := map[string]string{"name": e.Name, "schema": e.schema(), "clean": "pgrun updates " + e.Name}
+	values := map[string]string{"name": e.Name, "schema": e.targetSchema(), "clean": "pgrun updates " + e.Name}
 	var live liveExtension
 	if err := s.Query(ctx, h, database, readExtension, values, &live); err != nil {
 		return failed(err)
 	}
-	text, err := e.update(database, live)
+	text, err := e.updateSQL(database, live)
 	if err != nil {
 		return err
 	}
 	values["schema"] = live.Lies
-	// There may be no standby until the upgrade is finished.
+	// There may be no synchronous replica until the upgrade is finished.
 	script := s.Script(ctx, h, database, "SET synchronous_commit = local;\n"+text, values).Command()
 	script.Deadline = 24 * time.Hour // it may rewrite tables
 	if _, err := h.Exec(ctx, script); err != nil {
@@ -50,25 +50,24 @@ func (e Extension) renew(ctx context.Context, h modules.Host, s Server, database
 	return nil
 }
 
-// update is the SQL that updates an extension, by the rules of create. The superuser also updates the trusted
-// ones, since pg_upgrade has made him the owner of all.
-func (e Extension) update(database string, live liveExtension) (string, error) {
+// updateSQL returns the SQL that updates an extension, by the same rules as createSQL. The superuser also updates
+// trusted extensions, since pg_upgrade has made it the owner of all.
+func (e Extension) updateSQL(database string, live liveExtension) (string, error) {
 	const (
 		inPlace = "ALTER EXTENSION :\"name\" UPDATE;\n"
 		moved   = "BEGIN;\nCREATE SCHEMA :\"clean\";\nALTER EXTENSION :\"name\" SET SCHEMA :\"clean\";\n" + inPlace +
 			"ALTER EXTENSION :\"name\" SET SCHEMA :\"schema\";\nDROP SCHEMA :\"clean\";\nCOMMIT;\n"
-		byHand = "make sure that nobody has put a function or an operator in its way there, " +
-			"and run ALTER EXTENSION with UPDATE"
+		byHand = "make sure that nobody has planted a function or an operator there, and run ALTER EXTENSION with UPDATE"
 	)
 	switch {
 	case live.Trusted && live.Elevated:
 		return inPlace, nil
 	case live.Beside != "":
-		return "", e.beside(database, live).Next(byHand)
+		return "", e.refuseOpenDependency(database, live).Next(byHand)
 	case !live.LiesOpen:
 		return inPlace, nil
 	case live.Relocatable && !live.Requires && live.Elevated:
 		return moved, nil
 	}
-	return "", e.open(database, live.Lies, "which it lies in").Next(byHand)
+	return "", e.refuseOpenSchema(database, live.Lies, "which it is installed in").Next(byHand)
 }

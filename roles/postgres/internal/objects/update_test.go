@@ -22,7 +22,7 @@ func TestExtensionsAreUpdatedWhereOnlySuperusersCreate(t *testing.T) {
 		{"what it requires lies in the open", liveExtension{Elevated: true, Requires: true, Beside: "public"}, refused},
 		{"a user may own its functions", liveExtension{Trusted: true, Relocatable: true, LiesOpen: true}, refused},
 	} {
-		got, err := Extension{Name: "x"}.update("app", c.live)
+		got, err := Extension{Name: "x"}.updateSQL("app", c.live)
 		if runner.IsRefused(err) != (c.want == refused) {
 			t.Errorf("%s: %v", c.name, err)
 		}

@@ -13,36 +13,36 @@ import (
 func (w *Wanted) Validate(v *runner.View) {
 	w.validateRoles(v)
 	w.validateDatabases(v)
-	w.validateGoing(v)
+	w.validateDrops(v)
 }
 
-// reserved says why a role cannot be named so; "" is that it can.
-func reserved(name string) string {
+// whyReserved returns why a role name is reserved, or "" if it is not.
+func whyReserved(name string) string {
 	switch {
 	case strings.HasPrefix(name, "pg_"):
-		return "begins with pg_, and those names belong to PostgreSQL"
+		return "begins with pg_, which is reserved for PostgreSQL"
 	case name == "public" || name == "none":
-		return "is a word of PostgreSQL's own"
+		return "is a reserved name in PostgreSQL"
 	}
 	return map[string]string{
 		Superuser:  "is the superuser that Patroni uses; its password is patroni.superuser_password",
-		Replicator: "is the role by which replicas stream; its password is patroni.replication_password",
-		RewindUser: "is the role by which pg_rewind works; its password is patroni.rewind_password",
-		Probe:      "is the role by which pgrun writes through the balancers",
+		Replicator: "is the role that replicas use for streaming; its password is patroni.replication_password",
+		RewindUser: "is the role that pg_rewind uses; its password is patroni.rewind_password",
+		Probe:      "is the role that pgrun uses to write through the balancers",
 	}[name]
 }
 
-// taken says why a role of this cluster cannot be named so; "" is that it can.
-func taken(v *runner.View, name string) string {
+// whyNameTaken returns why a role name cannot be used in this cluster, or "" if it can.
+func whyNameTaken(v *runner.View, name string) string {
 	type claimedRoles struct{}
 	claimed := runner.PerCluster(v, claimedRoles{}, func() []Role {
 		roles, _ := Claimed(v)
 		return roles
 	})
-	if has(claimed, name) {
-		return "is a role that pgrun makes for its own use"
+	if hasRole(claimed, name) {
+		return "is a role that pgrun creates for its own use"
 	}
-	return reserved(name)
+	return whyReserved(name)
 }
 
 func (w *Wanted) validateRoles(v *runner.View) {
@@ -51,30 +51,31 @@ func (w *Wanted) validateRoles(v *runner.View) {
 		key := fmt.Sprintf("roles[%d]", i)
 		switch {
 		case !ValidName(role.Name):
-			v.Problem(key+".name", "%q cannot name a role; it has 1 to 63 bytes and no control characters", role.Name)
-		case taken(v, role.Name) != "":
-			v.Problem(key+".name", "%s %s", role.Name, taken(v, role.Name))
+			v.Problem(key+".name", "%q is not a valid role name; it must have 1 to 63 bytes and no control characters",
+				role.Name)
+		case whyNameTaken(v, role.Name) != "":
+			v.Problem(key+".name", "%s %s", role.Name, whyNameTaken(v, role.Name))
 		case slices.Contains(seen, role.Name):
 			v.Problem(key+".name", "%q is listed twice", role.Name)
 		}
 		seen = append(seen, role.Name)
 		for j, group := range role.MemberOf {
 			if !ValidName(group) {
-				v.Problem(fmt.Sprintf("%s.member_of[%d]", key, j), "%q cannot name a role", group)
+				v.Problem(fmt.Sprintf("%s.member_of[%d]", key, j), "%q is not a valid role name", group)
 			}
 			w.ValidateNamed(v, fmt.Sprintf("%s.member_of[%d]", key, j), group)
 		}
 		if role.ConnectionLimit < -1 {
 			v.Problem(key+".connection_limit", "%d is too low; -1 means no limit", role.ConnectionLimit)
 		}
-		if ends(role.ValidUntil) < 0 {
+		if parseExpiry(role.ValidUntil) < 0 {
 			v.Problem(key+".valid_until", "%q is not a time; write one such as 2026-12-31 or 2026-12-31T18:00:00Z, or infinity", role.ValidUntil)
 		}
 		validateState(v, key, role.State)
 		validateSettings(v, key+".settings", role.Settings)
 		for name, settings := range role.SettingsIn {
 			validateSettings(v, key+".settings_in."+name, settings)
-			if !slices.ContainsFunc(w.Databases, func(d Database) bool { return d.Name == name && !d.absent() }) {
+			if !slices.ContainsFunc(w.Databases, func(d Database) bool { return d.Name == name && !d.isAbsent() }) {
 				v.Problem(key+".settings_in."+name, "is not in postgres.databases")
 			}
 		}
@@ -87,35 +88,35 @@ func validateState(v *runner.View, key, state string) {
 	}
 }
 
-// validateGoing reports what uses an object whose state is absent.
-func (w *Wanted) validateGoing(v *runner.View) {
-	going := map[string]bool{}
+// validateDrops reports references to objects with state: absent.
+func (w *Wanted) validateDrops(v *runner.View) {
+	dropped := map[string]bool{}
 	for _, role := range w.Roles {
-		going[role.Name] = role.absent()
+		dropped[role.Name] = role.isAbsent()
 	}
 	for i, db := range w.Databases {
 		key := fmt.Sprintf("databases[%d]", i)
-		if going[db.Owner] && !db.absent() {
+		if dropped[db.Owner] && !db.isAbsent() {
 			v.Problem(key+".owner", "%s has state: absent", db.Owner)
 		}
-		db.validateGoing(v, key)
+		db.validateDrop(v, key)
 	}
 	for i, role := range w.Roles {
 		for _, group := range role.MemberOf {
-			if going[group] {
+			if dropped[group] {
 				v.Problem(fmt.Sprintf("roles[%d].member_of", i), "%s has state: absent", group)
 			}
 		}
 	}
 }
 
-func (d Database) validateGoing(v *runner.View, key string) {
+func (d Database) validateDrop(v *runner.View, key string) {
 	switch {
-	case d.Name == Superuser && (d.absent() || d.Settings != nil):
-		v.Problem(key, "the database postgres stays as it is: Patroni and pgrun work there")
+	case d.Name == Superuser && (d.isAbsent() || d.Settings != nil):
+		v.Problem(key, "the database postgres cannot be dropped or have settings: Patroni and pgrun use it")
 	case d.DropData != "" && d.DropData != d.Name:
 		v.Problem(key+".drop_data", "%q is not the name of this database, %s", d.DropData, d.Name)
-	case d.DropData != "" && !d.absent():
+	case d.DropData != "" && !d.isAbsent():
 		v.Problem(key+".drop_data", "has no meaning without state: absent")
 	}
 }
@@ -126,7 +127,8 @@ func (w *Wanted) validateDatabases(v *runner.View) {
 		key := fmt.Sprintf("databases[%d]", i)
 		switch {
 		case !ValidName(db.Name):
-			v.Problem(key+".name", "%q cannot name a database; it has 1 to 63 bytes and no control characters", db.Name)
+			v.Problem(key+".name", "%q is not a valid database name; it must have 1 to 63 bytes and no control characters",
+				db.Name)
 		case db.Name == "template0" || db.Name == "template1":
 			v.Problem(key+".name", "%s belongs to PostgreSQL", db.Name)
 		case slices.Contains(seen, db.Name):
@@ -135,9 +137,10 @@ func (w *Wanted) validateDatabases(v *runner.View) {
 		seen = append(seen, db.Name)
 		switch {
 		case db.Owner != "" && !ValidName(db.Owner):
-			v.Problem(key+".owner", "%q cannot name a role", db.Owner)
+			v.Problem(key+".owner", "%q is not a valid role name", db.Owner)
 		case db.Name == Superuser && db.Owner != "" && db.Owner != Superuser:
-			v.Problem(key+".owner", "the database postgres stays with postgres: Patroni and pgrun work there as superusers; make a database of its own for %s", db.Owner)
+			v.Problem(key+".owner", "the database postgres must be owned by postgres: Patroni and pgrun use it as "+
+				"superusers; create a separate database for %s", db.Owner)
 		default:
 			w.ValidateNamed(v, key+".owner", db.Owner)
 		}
@@ -150,8 +153,8 @@ func (w *Wanted) validateDatabases(v *runner.View) {
 	validateExtensions(v, "extensions", w.Extensions)
 }
 
-// ValidateNamed warns of a role that is named nearly as one of the section. It
-// may be one that only the cluster has; where it is not, Objects refuses it.
+// ValidateNamed warns about a role name that looks like a misspelling of one in the section. The role may exist in the
+// cluster; if it does not, Objects refuses it.
 func (w *Wanted) ValidateNamed(v *runner.View, key, name string) {
 	var names []string
 	for _, role := range w.Roles {
@@ -166,17 +169,16 @@ func validateExtensions(v *runner.View, key string, list []Extension) {
 	for i, e := range list {
 		at := fmt.Sprintf("%s[%d]", key, i)
 		if !ValidName(e.Name) {
-			v.Problem(at, "%q cannot name an extension", e.Name)
+			v.Problem(at, "%q is not a valid extension name", e.Name)
 		}
 		validateState(v, at, e.State)
 		if e.Schema != "" && !ValidName(e.Schema) {
-			v.Problem(at+".schema", "%q cannot name a schema", e.Schema)
+			v.Problem(at+".schema", "%q is not a valid schema name", e.Schema)
 		}
 	}
 }
 
-// ValidName reports whether PostgreSQL keeps a name as it is: longer ones are
-// cut.
+// ValidName reports whether PostgreSQL stores a name unchanged. It truncates longer names.
 func ValidName(name string) bool {
 	return name != "" && len(name) <= 63 && !strings.ContainsFunc(name, func(c rune) bool { return c < ' ' || c == 127 })
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// undescribed names the roles that the inventory does not have: nothing else
-// shows which of them can still log in.
-func undescribed(live *liveCluster) string {
+// unmanagedRolesWarning lists the roles that are not in the inventory, since nothing else shows which of them can still
+// log in.
+func unmanagedRolesWarning(live *liveCluster) string {
 	var list []string
 	for _, other := range live.Others {
 		what := "login"
@@ -31,26 +31,25 @@ func undescribed(live *liveCluster) string {
 		"; write them in postgres.roles, with state: absent where a role should be dropped"
 }
 
-// strangeSetting is a setting of a role or a database that the inventory does
-// not describe.
-type strangeSetting struct{ of, name string }
+// unmanagedSetting is a setting of a role or database that the inventory does not describe.
+type unmanagedSetting struct{ of, name string }
 
-// takesPromise reports whether a setting can: commits wait for no standby,
-// or a client that wants to write cannot. readLive names the same ones.
-func takesPromise(name string) bool {
+// canBreakGuarantee reports whether a setting can make commits skip the synchronous replica, or keep clients from
+// writing. readLive lists the same settings.
+func canBreakGuarantee(name string) bool {
 	return name == "synchronous_commit" || name == "default_transaction_read_only"
 }
 
-// undescribedSettings names the settings of roles and databases that nothing
-// describes. They count before the server's. Their values may be secret.
-func (w *Wanted) undescribedSettings(live *liveCluster, own []Role) string {
-	const most = 20
-	list := w.strangeSettings(live, own)
+// unmanagedSettingsWarning lists the settings of roles and databases that the inventory does not describe. They
+// override the server's. It omits their values, which may be secret.
+func (w *Wanted) unmanagedSettingsWarning(live *liveCluster, own []Role) string {
+	const maxShown = 20
+	list := w.unmanagedSettings(live, own)
 	if len(list) == 0 {
 		return ""
 	}
 	n := len(list) + max(0, live.MorePromises-len(live.Promises))
-	list = list[:min(len(list), most)]
+	list = list[:min(len(list), maxShown)]
 	var texts []string
 	for i, s := range list {
 		if i > 0 && list[i-1].of == s.of {
@@ -63,45 +62,45 @@ func (w *Wanted) undescribedSettings(live *liveCluster, own []Role) string {
 		texts = append(texts, fmt.Sprintf("and %d more", n-len(list)))
 	}
 	risk := ""
-	if slices.ContainsFunc(list, func(s strangeSetting) bool { return s.name == "synchronous_commit" }) {
+	if slices.ContainsFunc(list, func(s unmanagedSetting) bool { return s.name == "synchronous_commit" }) {
 		risk = ". Without synchronous_commit, a failover can lose commits that were acknowledged"
 	}
 	return "settings that the inventory does not describe: " + strings.Join(texts, "; ") +
-		"; write them in settings of the database or role (settings: {} resets), " +
-		"or take them back by ALTER ROLE or ALTER DATABASE ... RESET (patroni.unmanaged)" + risk
+		"; write them in settings of the database or role (settings: {} resets), or reset them with ALTER ROLE or ALTER " +
+		"DATABASE ... RESET (patroni.unmanaged)" + risk
 }
 
-// strangeSettings are those that nothing describes, and first what takes a
-// promise away: no number of others hides that.
-func (w *Wanted) strangeSettings(live *liveCluster, own []Role) []strangeSetting {
-	described := w.described(own)
-	var promises, others []strangeSetting
+// unmanagedSettings returns the settings that the inventory does not describe. Those that can break a guarantee come
+// first, so that truncating the list does not hide them.
+func (w *Wanted) unmanagedSettings(live *liveCluster, own []Role) []unmanagedSetting {
+	described := w.scopeClassifier(own)
+	var risky, others []unmanagedSetting
 	for _, s := range slices.Concat(live.Settings, live.Promises) {
-		all, is := described(s.Role, s.Database)
+		known, managed := described(s.Role, s.Database)
 		for _, line := range s.List {
 			name, _, _ := strings.Cut(line, "=")
-			strange := strangeSetting{scope{role: s.Role, database: s.Database}.String(), shownName(name)}
+			setting := unmanagedSetting{scope{role: s.Role, database: s.Database}.String(), shownName(name)}
 			switch {
-			case is:
-			case takesPromise(name):
-				promises = append(promises, strange)
-			case all:
-				others = append(others, strange)
+			case managed:
+			case canBreakGuarantee(name):
+				risky = append(risky, setting)
+			case known:
+				others = append(others, setting)
 			}
 		}
 	}
-	for _, list := range [][]strangeSetting{promises, others} {
-		slices.SortFunc(list, func(a, b strangeSetting) int {
+	for _, list := range [][]unmanagedSetting{risky, others} {
+		slices.SortFunc(list, func(a, b unmanagedSetting) int {
 			return cmp.Or(strings.Compare(a.of, b.of), strings.Compare(a.name, b.name))
 		})
 	}
-	return append(promises, others...)
+	return append(risky, others...)
 }
 
-// described returns what says whether the inventory describes the settings of a scope,
-// or they go with it; and whether it should describe all: it has the role and the
-// database. Both names are "" for all roles.
-func (w *Wanted) described(own []Role) func(role, database string) (all, is bool) {
+// scopeClassifier returns a function that classifies a scope. managed means that the inventory describes its settings,
+// or drops its role or database. known means that the inventory has both the role and the database. Both names are ""
+// for all roles.
+func (w *Wanted) scopeClassifier(own []Role) func(role, database string) (known, managed bool) {
 	roles, databases := map[string]string{"": Present}, map[string]string{"": Present}
 	for _, role := range slices.Concat(own, w.Roles) {
 		roles[role.Name] = cmp.Or(role.State, Present)
@@ -109,98 +108,95 @@ func (w *Wanted) described(own []Role) func(role, database string) (all, is bool
 	for _, db := range w.Databases {
 		databases[db.Name] = cmp.Or(db.State, Present)
 	}
-	scopes := w.scopes()
-	return func(role, database string) (all, is bool) {
+	scopes := w.managedScopes()
+	return func(role, database string) (known, managed bool) {
 		of, in := roles[role], databases[database]
-		is = of == Absent || in == Absent ||
+		managed = of == Absent || in == Absent ||
 			slices.ContainsFunc(scopes, func(c scope) bool { return c.role == role && c.database == database })
-		return of != "" && in != "", is
+		return of != "" && in != "", managed
 	}
 }
 
-// unusable names what the inventory asks for and nobody can use, though it is
-// there as described. Somebody may have closed it to keep clients out for a
-// while, so pgrun does not open it.
-func (w *Wanted) unusable(live *liveCluster, own []Role) []string {
+// unusableWarnings lists roles and databases that match the inventory but cannot be used. pgrun does not fix them,
+// because someone may have locked clients out on purpose.
+func (w *Wanted) unusableWarnings(live *liveCluster, own []Role) []string {
 	var list []string
 	for _, role := range own {
 		if there := live.Roles[role.Name]; there != nil && there.Ended {
 			list = append(list, fmt.Sprintf("the password of the role %s, which Patroni or pgrun uses, has expired: "+
-				"ALTER ROLE %s VALID UNTIL 'infinity'", role.Name, inSQL(role.Name)))
+				"ALTER ROLE %s VALID UNTIL 'infinity'", role.Name, quoteIdent(role.Name)))
 		}
 	}
-	for _, role := range present(w.Roles) {
+	for _, role := range withoutAbsent(w.Roles) {
 		if there := live.Roles[role.Name]; there != nil && there.Ended && !role.NoLogin && role.ValidUntil == "" {
-			list = append(list, fmt.Sprintf("the password of the role %s has expired: "+
-				"write valid_until (infinity is for ever), or nologin: true", role.Name))
+			list = append(list, fmt.Sprintf("the password of the role %s has expired: write valid_until (infinity means no "+
+				"expiry), or nologin: true", role.Name))
 		}
 	}
 	for _, db := range w.Databases {
-		if there := live.Databases[db.Name]; there != nil && !db.absent() {
-			list = append(list, db.unusable(there)...)
+		if there := live.Databases[db.Name]; there != nil && !db.isAbsent() {
+			list = append(list, db.unusableWarnings(there)...)
 		}
 	}
 	return list
 }
 
-func (d Database) unusable(live *liveDatabase) []string {
+func (d Database) unusableWarnings(live *liveDatabase) []string {
 	var list []string
-	if why := live.closed(d.Name); why != "" {
+	if why := live.whyClosed(d.Name); why != "" {
 		list = append(list, why)
 	}
 	if live.Limit != nil && *live.Limit == 0 {
-		list = append(list, fmt.Sprintf("only superusers can connect to the database %s: its connection limit is 0; "+
-			"ALTER DATABASE %s CONNECTION LIMIT -1 takes that back", d.Name, inSQL(d.Name)))
+		list = append(list, fmt.Sprintf("only superusers can connect to the database %s: its connection limit is 0; ALTER "+
+			"DATABASE %s CONNECTION LIMIT -1 removes the limit", d.Name, quoteIdent(d.Name)))
 	}
-	if live.Barred && (d.Owner == "" || d.Owner == live.Owner) && !d.decidesConnect(live.Owner) {
+	if live.Barred && (d.Owner == "" || d.Owner == live.Owner) && !d.managesConnect(live.Owner) {
 		list = append(list, fmt.Sprintf("%s owns the database %s and cannot connect to it: GRANT CONNECT ON DATABASE %s "+
-			"TO %s, or write a grant of connect in its grants", live.Owner, d.Name, inSQL(d.Name), inSQL(live.Owner)))
+			"TO %s, or write a grant of connect in its grants", live.Owner, d.Name, quoteIdent(d.Name), quoteIdent(live.Owner)))
 	}
 	return list
 }
 
-// decidesConnect reports whether a grant gives the owner the privilege to
-// connect, or takes it away on purpose.
-func (d Database) decidesConnect(owner string) bool {
+// managesConnect reports whether a grant explicitly gives or revokes the owner's CONNECT privilege.
+func (d Database) managesConnect(owner string) bool {
 	return slices.ContainsFunc(d.Grants, func(g Grant) bool {
-		return (g.To == owner || g.To == "public" && !g.absent()) &&
+		return (g.To == owner || g.To == "public" && !g.isAbsent()) &&
 			slices.ContainsFunc(g.Database, func(p string) bool { return strings.EqualFold(p, "connect") })
 	})
 }
 
-// closed says why not even a superuser can connect to a database.
-func (l *liveDatabase) closed(name string) string {
+// whyClosed returns why not even a superuser can connect to a database, or "".
+func (l *liveDatabase) whyClosed(name string) string {
 	switch {
-	case l.Limit != nil && *l.Limit == -2: // PostgreSQL's mark
-		return fmt.Sprintf("nobody can connect to the database %s: DROP DATABASE broke off in it; drop it, "+
-			"and a run of site.yml makes an empty one", name)
+	case l.Limit != nil && *l.Limit == -2: // PostgreSQL's marker for an invalid database
+		return fmt.Sprintf("nobody can connect to the database %s: DROP DATABASE was interrupted; drop it, and site.yml "+
+			"creates an empty one", name)
 	case l.Closed:
-		return fmt.Sprintf("nobody can connect to the database %s: it allows no connections; "+
-			"ALTER DATABASE %s ALLOW_CONNECTIONS true takes that back", name, inSQL(name))
+		return fmt.Sprintf("nobody can connect to the database %s: it allows no connections; ALTER DATABASE %s "+
+			"ALLOW_CONNECTIONS true allows them again", name, quoteIdent(name))
 	}
 	return ""
 }
 
 var plainName = regexp.MustCompile(`^[a-z_][a-z0-9_]*$`)
 
-// inSQL is a name in a statement that a message shows.
-func inSQL(name string) string {
+// quoteIdent quotes a name for an SQL statement in a message.
+func quoteIdent(name string) string {
 	if plainName.MatchString(name) {
 		return name
 	}
 	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 }
 
-// refuseClosed refuses databases in which the section wants something and to
-// which nobody can connect.
+// refuseClosed refuses databases that have extensions or grants in the section but accept no connections.
 func (w *Wanted) refuseClosed(live *liveCluster) error {
 	for _, db := range w.Databases {
 		there := live.Databases[db.Name]
-		if there == nil || db.absent() || len(w.extensionsOf(db))+len(db.Grants) == 0 {
+		if there == nil || db.isAbsent() || len(w.extensionsOf(db))+len(db.Grants) == 0 {
 			continue
 		}
-		if why := there.closed(db.Name); why != "" {
-			return runner.Refusing("the extensions and grants of the database %s cannot be looked at", db.Name).
+		if why := there.whyClosed(db.Name); why != "" {
+			return runner.Refusing("the extensions and grants of the database %s cannot be checked", db.Name).
 				Because("%s", why)
 		}
 	}

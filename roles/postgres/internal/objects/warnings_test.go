@@ -8,8 +8,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// A setting of a role or a database counts before the server's. One that
-// somebody made by hand can take away what the inventory promises.
+// A setting of a role or database overrides the server's. One that was set by hand can break the inventory's
+// guarantees.
 func TestSettingsThatTheInventoryDoesNotDescribe(t *testing.T) {
 	one := func(role, database string, list ...string) liveSettings {
 		return liveSettings{Role: role, Database: database, List: list}
@@ -48,12 +48,12 @@ func TestSettingsThatTheInventoryDoesNotDescribe(t *testing.T) {
 			"role old in database app: synchronous_commit; and 3 more"},
 		{"an odd name", plain, liveCluster{Settings: []liveSettings{one("", "app", "a b=c")}}, `database app: "a b"`},
 	} {
-		got := section(t, c.section).undescribedSettings(&c.live, patronisRoles())
+		got := parseSection(t, c.section).unmanagedSettingsWarning(&c.live, patronisRoles())
 		want := ""
 		if c.want != "" {
 			want = "settings that the inventory does not describe: " + c.want +
 				"; write them in settings of the database or role (settings: {} resets), " +
-				"or take them back by ALTER ROLE or ALTER DATABASE ... RESET (patroni.unmanaged)"
+				"or reset them with ALTER ROLE or ALTER DATABASE ... RESET (patroni.unmanaged)"
 			if strings.Contains(c.want, "synchronous_commit") {
 				want += ". Without synchronous_commit, a failover can lose commits that were acknowledged"
 			}
@@ -71,15 +71,15 @@ func TestTwentyUndescribedSettingsAreNamed(t *testing.T) {
 	}
 	live := &liveCluster{Settings: []liveSettings{{Database: "app", List: list}},
 		Promises: []liveSettings{{Role: "old", List: []string{"synchronous_commit"}}}, MorePromises: 2}
-	got := section(t, "databases: [{name: app}]").undescribedSettings(live, nil)
+	got := parseSection(t, "databases: [{name: app}]").unmanagedSettingsWarning(live, nil)
 	if !strings.Contains(got, ": role old: synchronous_commit; database app: x.s00, ") ||
 		!strings.Contains(got, "x.s18; and 7 more; write") || strings.Contains(got, "secret") {
 		t.Error(got)
 	}
 }
 
-// What the inventory asks for is there, and of no use.
-func TestWhatNobodyCanUseIsNamed(t *testing.T) {
+// The objects match the inventory but cannot be used.
+func TestUnusableObjectsAreReported(t *testing.T) {
 	limit := func(n int) *int { return &n }
 	const plain = "{roles: [{name: app}], databases: [{name: app, owner: app}]}"
 	for _, c := range []struct {
@@ -90,37 +90,41 @@ func TestWhatNobodyCanUseIsNamed(t *testing.T) {
 	}{
 		{"of use", plain, liveDatabase{Owner: "app", Limit: limit(-1)}, liveRole{Login: true}, ""},
 		{"limited", plain, liveDatabase{Owner: "app", Limit: limit(1)}, liveRole{Login: true}, ""},
-		{"limit 0", plain, liveDatabase{Owner: "app", Limit: limit(0)}, liveRole{}, "only superusers can connect to the database app: its connection limit is 0; ALTER DATABASE app CONNECTION LIMIT -1 takes that back"},
-		{"half dropped", plain, liveDatabase{Owner: "app", Limit: limit(-2)}, liveRole{}, "nobody can connect to the database app: DROP DATABASE broke off in it; drop it, and a run of site.yml makes an empty one"},
-		{"closed", plain, liveDatabase{Owner: "app", Closed: true}, liveRole{}, "nobody can connect to the database app: it allows no connections; ALTER DATABASE app ALLOW_CONNECTIONS true takes that back"},
+		{"limit 0", plain, liveDatabase{Owner: "app", Limit: limit(0)}, liveRole{}, "only superusers can connect to the " +
+			"database app: its connection limit is 0; ALTER DATABASE app CONNECTION LIMIT -1 removes the limit"},
+		{"half dropped", plain, liveDatabase{Owner: "app", Limit: limit(-2)}, liveRole{}, "nobody can connect to the " +
+			"database app: DROP DATABASE was interrupted; drop it, and site.yml creates an empty one"},
+		{"closed", plain, liveDatabase{Owner: "app", Closed: true}, liveRole{}, "nobody can connect to the database app: " +
+			"it allows no connections; ALTER DATABASE app ALLOW_CONNECTIONS true allows them again"},
 		{"without its owner", plain, liveDatabase{Owner: "app", Barred: true}, liveRole{}, "app owns the database app and cannot connect to it: GRANT CONNECT ON DATABASE app TO app, or write a grant of connect in its grants"},
 		{"another owner is due", plain, liveDatabase{Owner: "old", Barred: true}, liveRole{}, ""},
 		{"the grant is due", "databases: [{name: app, grants: [{to: public, database: [CONNECT]}]}]", liveDatabase{Owner: "app", Barred: true}, liveRole{}, ""},
 		{"taken from the owner", "databases: [{name: app, grants: [{to: app, database: [connect], state: absent}]}]", liveDatabase{Owner: "app", Barred: true}, liveRole{}, ""},
-		{"ended", plain, liveDatabase{}, liveRole{Login: true, Ended: true}, "the password of the role app has expired: write valid_until (infinity is for ever), or nologin: true"},
+		{"ended", plain, liveDatabase{}, liveRole{Login: true, Ended: true},
+			"the password of the role app has expired: write valid_until (infinity means no expiry), or nologin: true"},
 		{"ended as asked", "roles: [{name: app, valid_until: 2020-01-01}]", liveDatabase{}, liveRole{Login: true, Ended: true}, ""},
 		{"ended, of a group", "roles: [{name: app, nologin: true}]", liveDatabase{}, liveRole{Ended: true}, ""},
 		{"what goes", "{roles: [{name: app, state: absent}], databases: [{name: app, state: absent}]}", liveDatabase{Closed: true}, liveRole{Ended: true}, ""},
 	} {
 		live := &liveCluster{Roles: map[string]*liveRole{"app": &c.role}, Databases: map[string]*liveDatabase{"app": &c.database}}
-		got := strings.Join(section(t, c.section).unusable(live, nil), "\n")
+		got := strings.Join(parseSection(t, c.section).unusableWarnings(live, nil), "\n")
 		if got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}
 }
 
-// Without it no replica streams.
-func TestTheEndOfPgrunsPasswordsIsNamed(t *testing.T) {
+// With an expired password, no replica can stream.
+func TestExpiredOwnPasswordsAreReported(t *testing.T) {
 	live := &liveCluster{Roles: map[string]*liveRole{Replicator: {Ended: true}}}
-	got := section(t, "{}").unusable(live, patronisRoles())
+	got := parseSection(t, "{}").unusableWarnings(live, patronisRoles())
 	if len(got) != 1 || got[0] != "the password of the role replicator, which Patroni or pgrun uses, has expired: ALTER ROLE replicator VALID UNTIL 'infinity'" {
 		t.Errorf("%q", got)
 	}
 }
 
-// pgrun works in a database as a superuser, whom ALLOW_CONNECTIONS false keeps out too.
-func TestAClosedDatabaseIsRefusedWhereSomethingIsToBeDoneInIt(t *testing.T) {
+// pgrun connects as a superuser, and ALLOW_CONNECTIONS false blocks superusers too.
+func TestClosedDatabaseWithWorkIsRefused(t *testing.T) {
 	two := -2
 	for _, c := range []struct {
 		section string
@@ -130,34 +134,35 @@ func TestAClosedDatabaseIsRefusedWhereSomethingIsToBeDoneInIt(t *testing.T) {
 		{"databases: [{name: app}]", &liveDatabase{Closed: true}, ""},
 		{"databases: [{name: app, extensions: [citext]}]", &liveDatabase{}, ""},
 		{"databases: [{name: app, extensions: [citext]}]", nil, ""},
-		{"databases: [{name: app, extensions: [citext]}]", &liveDatabase{Closed: true}, "the extensions and grants of the database app cannot be looked at: nobody can connect to the database app: it allows no connections"},
-		{"{extensions: [citext], databases: [{name: app}]}", &liveDatabase{Limit: &two}, "DROP DATABASE broke off"},
+		{"databases: [{name: app, extensions: [citext]}]", &liveDatabase{Closed: true}, "the extensions and grants of the " +
+			"database app cannot be checked: nobody can connect to the database app: it allows no connections"},
+		{"{extensions: [citext], databases: [{name: app}]}", &liveDatabase{Limit: &two}, "DROP DATABASE was interrupted"},
 		{"databases: [{name: app, grants: [{to: public, database: [connect]}]}]", &liveDatabase{Closed: true}, "ALTER DATABASE app ALLOW_CONNECTIONS true"},
 		{"databases: [{name: app, state: absent, drop_data: app, extensions: [citext]}]", &liveDatabase{Closed: true}, ""},
 	} {
-		err := section(t, c.section).refuseClosed(&liveCluster{Databases: map[string]*liveDatabase{"app": c.live}})
+		err := parseSection(t, c.section).refuseClosed(&liveCluster{Databases: map[string]*liveDatabase{"app": c.live}})
 		if runner.IsRefused(err) != (c.refused != "") || c.refused != "" && !strings.Contains(err.Error(), c.refused) {
 			t.Errorf("%s: %v", c.section, err)
 		}
 	}
 }
 
-// What a message shows is pasted.
+// Operators paste the statements from messages.
 func TestNamesInStatements(t *testing.T) {
 	for name, want := range map[string]string{"app": "app", "my-app": `"my-app"`, `a"b`: `"a""b"`, "App": `"App"`} {
-		if got := inSQL(name); got != want {
+		if got := quoteIdent(name); got != want {
 			t.Errorf("%s: %s", name, got)
 		}
 	}
 }
 
-func TestStrangers(t *testing.T) {
+func TestUnmanagedRoles(t *testing.T) {
 	live := &liveCluster{Others: []otherRole{{"evil", true}, {"old", false}}, More: 5}
-	if got := undescribed(live); !strings.HasPrefix(got,
+	if got := unmanagedRolesWarning(live); !strings.HasPrefix(got,
 		"roles that the inventory does not have: evil (superuser), old (login), and 3 more;") {
 		t.Error(got)
 	}
-	if got := undescribed(&liveCluster{}); got != "" {
+	if got := unmanagedRolesWarning(&liveCluster{}); got != "" {
 		t.Error(got)
 	}
 }

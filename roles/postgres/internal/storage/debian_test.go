@@ -23,14 +23,14 @@ func TestForeignCluster(t *testing.T) {
 		{"same port, never again", false, false, 5433, "/data/17/orders", false},
 	} {
 		f := debianCluster{version: "17", name: "main", conf: conf, running: c.running, boot: c.boot}
-		if err := f.refused(c.port, c.data); runner.IsRefused(err) != c.refused {
+		if err := f.refuseConflict(c.port, c.data); runner.IsRefused(err) != c.refused {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}
 }
 
 // /etc/postgresql belongs to postgres, and the refusal has commands for root.
-func TestOnlyWhatDebiansToolsCallAClusterIsOne(t *testing.T) {
+func TestInvalidClusterNamesAreIgnored(t *testing.T) {
 	for name, refused := range map[string]bool{"main": true, "a; reboot": false, "$(reboot)": false, "-x": false} {
 		h := fake.New()
 		h.Put("/etc/postgresql/17/"+name+"/postgresql.conf", "data_directory = '/data'\n")

@@ -1,5 +1,5 @@
-// Package storage makes and checks the places of a cluster on a host: its disk, and the folders of data,
-// WAL and tablespaces.
+// Package storage creates and checks a cluster's storage on a host: its disk, and the directories for data, WAL and
+// tablespaces.
 package storage
 
 import (
@@ -15,29 +15,28 @@ import (
 )
 
 const (
-	// Account is the user and the group of the system that run the server.
+	// Account is the OS user and group that run the server.
 	Account = "postgres"
-	// PackagedRoot is the folder for data that Debian's package brings, for postgres.
+	// PackagedRoot is the base data directory that Debian's package creates for postgres.
 	PackagedRoot = "/var/lib/postgresql"
-	// LogDirectory is where Debian's packages make room for PostgreSQL's log.
+	// LogDirectory is the directory that Debian's packages create for PostgreSQL's log.
 	LogDirectory = "/var/log/postgresql"
 )
 
-// FolderName matches the folders that need no quotes in any file or command.
+// FolderName matches directory paths that need no quoting in any file or command.
 var FolderName = regexp.MustCompile(`^(/[A-Za-z0-9._-]+)+$`)
 
 // Layout is where a host keeps a cluster.
 type Layout struct {
 	Root      string   // postgres.data_dir
 	Data      string   // PGDATA
-	WAL       string   // "" if it is with the data
-	Locations []string // of tablespaces
-	Volume    *Volume  // nil without a disk of its own
+	WAL       string   // "" if the WAL is in the data directory
+	Locations []string // tablespace directories
+	Volume    *Volume  // nil without a separate disk
 }
 
-// EnsureFolders gives postgres the folders above the data, and repairs what
-// became of the data folder's owner and mode. A folder that holds what is
-// somebody else's is given to nobody.
+// EnsureFolders creates the parents of the data directory, owned by postgres, and repairs the data directory's owner
+// and mode. It never changes the owner of a directory that holds another user's files.
 func (l Layout) EnsureFolders(ctx context.Context, t *runner.Target) error {
 	own := modules.Attributes{Owner: Account, Group: Account, Mode: 0o755}
 	version := path.Dir(l.Data)
@@ -51,7 +50,7 @@ func (l Layout) EnsureFolders(ctx context.Context, t *runner.Target) error {
 		t.Skip(ctx, "directory "+l.Root,
 			"it belongs to "+owner+" and holds more than PostgreSQL's data: its owner and mode are left alone")
 	default:
-		err = refuseToTake(t.Observer, l.Root, owner)
+		err = refuseForeignDataDir(t.Observer, l.Root, owner)
 	}
 	if err != nil {
 		return err
@@ -60,26 +59,25 @@ func (l Layout) EnsureFolders(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	data, err := dataFolder(ctx, t, l.Data)
+	data, err := dataDirSteps(ctx, t, l.Data)
 	if err != nil {
 		return err
 	}
 	if owner != "" && data == nil {
-		return refuseToTake(t.Observer, version, owner)
+		return refuseForeignDataDir(t.Observer, version, owner)
 	}
-	logs, err := logFolder(ctx, t)
-	wal, refused := l.walFolders(ctx, t.Observer)
+	logs, err := logDirSteps(ctx, t)
+	wal, refused := l.walDirSteps(ctx, t.Observer)
 	if err := cmp.Or(err, refused); err != nil {
 		return err
 	}
-	above := []modules.Module{modules.Directory{Path: version, Attributes: own}}
-	return t.Ensure(ctx, slices.Concat(above, data, wal, logs)...)
+	parent := []modules.Module{modules.Directory{Path: version, Attributes: own}}
+	return t.Ensure(ctx, slices.Concat(parent, data, wal, logs)...)
 }
 
-// logFolder is the folder of PostgreSQL's log as Debian's packages make it. A server
-// that cannot write there does not start. A link, or a folder that postgres can write
-// in, is an administrator's choice.
-func logFolder(ctx context.Context, r modules.Reader) ([]modules.Module, error) {
+// logDirSteps sets up the log directory as Debian's packages do, since the server does not start if it cannot write
+// there. A link, or a directory that postgres can write to, is left as the administrator set it up.
+func logDirSteps(ctx context.Context, r modules.Reader) ([]modules.Module, error) {
 	stat, err := modules.Lookup(ctx, r, LogDirectory)
 	if err != nil {
 		return nil, err
@@ -92,50 +90,51 @@ func logFolder(ctx context.Context, r modules.Reader) ([]modules.Module, error) 
 	return []modules.Module{modules.Directory{Path: LogDirectory, Attributes: packaged}}, nil
 }
 
-func refuseToTake(o *runner.Observer, folder, owner string) error {
-	return notOurs(o, folder, owner).Next("set postgres.data_dir to a folder for the data alone").
-		Next("or, where all in it is PostgreSQL's, run `chown postgres:postgres %s`", folder)
+func refuseForeignDataDir(o *runner.Observer, dir, owner string) error {
+	return refuseForeignDir(o, dir, owner).Next("set postgres.data_dir to a directory used only for the data").
+		Next("or, if everything in it belongs to PostgreSQL, run `chown postgres:postgres %s`", dir)
 }
 
-func notOurs(o *runner.Observer, folder, owner string) *runner.Refusal {
-	return runner.Refusing("postgres: %s on %s belongs to %s and is not empty, so it is not given to postgres",
-		folder, o.Host.Name, owner)
+func refuseForeignDir(o *runner.Observer, dir, owner string) *runner.Refusal {
+	return runner.Refusing("postgres: %s on %s belongs to %s and is not empty, so pgrun does not change its owner",
+		dir, o.Host.Name, owner)
 }
 
-// dataFolder is how the folder of data that is there must be: PostgreSQL does
-// not start when it is another's, or when others can read it. nil is no data.
-func dataFolder(ctx context.Context, r modules.Reader, data string) ([]modules.Module, error) {
+// dataDirSteps repairs the owner and mode of an existing data directory, and returns nil if there is no data.
+// PostgreSQL does not start if another user owns it or others can read it.
+func dataDirSteps(ctx context.Context, r modules.Reader, data string) ([]modules.Module, error) {
 	version, err := modules.Lookup(ctx, r, data+"/PG_VERSION")
 	if version == nil {
 		return nil, err
 	}
 	if version.Owner != Account {
-		return nil, runner.Refusing("postgres: %s/PG_VERSION belongs to %s, so all of this data may", data, version.Owner).
+		return nil, runner.Refusing("postgres: %s/PG_VERSION belongs to %s, and the rest of the data may too", data,
+			version.Owner).
 			Because("PostgreSQL would not start with it").
-			Next("where it is this cluster's, run `chown -R postgres:postgres %s`", data)
+			Next("if it is this cluster's data, run `chown -R postgres:postgres %s`", data)
 	}
 	stat, err := modules.Lookup(ctx, r, data)
-	if stat == nil || !stat.Mode.IsDir() { // Patroni takes it away for a new copy
+	if stat == nil || !stat.Mode.IsDir() { // Patroni removes it to reinitialize a replica
 		return nil, err
 	}
 	mode := stat.Mode.Perm()
 	if mode != 0o700 && mode != 0o750 {
-		mode = madeWith(ctx, r, data)
+		mode = initdbMode(ctx, r, data)
 	}
 	attributes := modules.Attributes{Owner: Account, Group: Account, Mode: mode}
 	return []modules.Module{modules.Directory{Path: data, Attributes: attributes}}, nil
 }
 
-// madeWith is the mode that initdb gave the data: 0750 with --allow-group-access.
-func madeWith(ctx context.Context, r modules.Reader, data string) fs.FileMode {
+// initdbMode returns the mode that initdb gave the data: 0750 with --allow-group-access, otherwise 0700.
+func initdbMode(ctx context.Context, r modules.Reader, data string) fs.FileMode {
 	if inner, err := r.Lstat(ctx, data+"/base"); err == nil && inner.Mode.Perm() == 0o750 {
 		return 0o750
 	}
 	return 0o700
 }
 
-// HoldsData says whether there is a database cluster in a folder.
-func HoldsData(ctx context.Context, r modules.Reader, folder string) (bool, error) {
-	control, err := modules.Lookup(ctx, r, folder+"/global/pg_control")
+// HoldsData reports whether a directory contains a database cluster.
+func HoldsData(ctx context.Context, r modules.Reader, dir string) (bool, error) {
+	control, err := modules.Lookup(ctx, r, dir+"/global/pg_control")
 	return control != nil, err
 }

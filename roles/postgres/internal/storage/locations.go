@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// TablespacesOf returns the folders of the tablespaces that the data in a folder has.
+// TablespacesOf returns the tablespace directories of a data directory.
 func TablespacesOf(ctx context.Context, r modules.Reader, data string) ([]string, error) {
 	links, err := TablespaceLinks(ctx, r, data)
 	var list []string
@@ -23,12 +23,12 @@ func TablespacesOf(ctx context.Context, r modules.Reader, data string) ([]string
 	return list, err
 }
 
-// Link is a symbolic link from the data to a folder outside it.
+// Link is a symbolic link from the data directory to a directory outside it.
 type Link struct{ Path, Target string }
 
-// TablespaceLinks returns the links in pg_tblspc of the data in a folder.
+// TablespaceLinks returns the links in a data directory's pg_tblspc.
 func TablespaceLinks(ctx context.Context, r modules.Reader, data string) ([]Link, error) {
-	names, err := entries(ctx, r, data+"/pg_tblspc")
+	names, err := listDir(ctx, r, data+"/pg_tblspc")
 	if err != nil {
 		return nil, err
 	}
@@ -53,32 +53,32 @@ func targetOf(link string, stat *modules.Stat) string {
 	return path.Join(path.Dir(link), stat.Target)
 }
 
-// entries returns the names in a folder; a missing one has none.
-func entries(ctx context.Context, r modules.Reader, folder string) ([]string, error) {
-	names, err := r.ReadDir(ctx, folder)
+// listDir returns the names in a directory. A missing directory has none.
+func listDir(ctx context.Context, r modules.Reader, dir string) ([]string, error) {
+	names, err := r.ReadDir(ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	return names, err
 }
 
-// Overlap reports whether one of two folders is the other, or lies in it.
+// Overlap reports whether two directories are the same, or one is inside the other.
 func Overlap(a, b string) bool {
 	return strings.HasPrefix(a+"/", b+"/") || strings.HasPrefix(b+"/", a+"/")
 }
 
-// Unfit says why a folder cannot be named for data; "" means that it can.
-func Unfit(folder string) string {
-	if !FolderName.MatchString(folder) || path.Clean(folder) != folder {
-		return strconv.Quote(folder) + " must be an absolute folder of letters, digits, . _ and -, without . or .. in it"
+// Unfit returns why a directory cannot be used for data, or "" if it can.
+func Unfit(dir string) string {
+	if !FolderName.MatchString(dir) || path.Clean(dir) != dir {
+		return strconv.Quote(dir) + " must be an absolute path of letters, digits, . _ and -, without . or .. in it"
 	}
-	return modules.SystemFolder(folder)
+	return modules.SystemFolder(dir)
 }
 
-// Check refuses a host on which the disk, the WAL or a tablespace cannot be where the section says.
+// Check refuses a host on which the disk, the WAL or a tablespace cannot be placed as configured.
 func (l Layout) Check(ctx context.Context, o *runner.Observer) error {
 	if l.Volume != nil {
-		if _, err := l.Volume.find(ctx, o); err != nil {
+		if _, err := l.Volume.findChange(ctx, o); err != nil {
 			return err
 		}
 	}
@@ -93,7 +93,7 @@ func (l Layout) checkWAL(ctx context.Context, o *runner.Observer) error {
 	if err := refuseUnusable(ctx, o, "the WAL (postgres.wal_dir)", l.WAL); err != nil {
 		return err
 	}
-	if _, err := l.walFolders(ctx, o); err != nil {
+	if _, err := l.walDirSteps(ctx, o); err != nil {
 		return err
 	}
 	there, err := HoldsData(ctx, o, l.Data)
@@ -103,29 +103,29 @@ func (l Layout) checkWAL(ctx context.Context, o *runner.Observer) error {
 	if !there {
 		return refuseOccupied(ctx, o, l.Data, l.WAL)
 	}
-	is := l.Data + "/pg_wal"
-	stat, err := modules.Lookup(ctx, o, is)
+	actual := l.Data + "/pg_wal"
+	stat, err := modules.Lookup(ctx, o, actual)
 	if err != nil || stat == nil {
 		return err
 	}
 	if stat.Target != "" {
-		is = targetOf(is, stat)
+		actual = targetOf(actual, stat)
 	}
-	if is == l.WAL {
+	if actual == l.WAL {
 		return nil
 	}
-	return runner.Refusing("postgres.wal_dir puts the WAL in %s, and %s has it in %s", l.WAL, o.Host.Name, is).
-		Because("pgrun moves no WAL").
-		Next("take the change back").
+	return runner.Refusing("postgres.wal_dir puts the WAL in %s, and %s has it in %s", l.WAL, o.Host.Name, actual).
+		Because("pgrun does not move WAL").
+		Next("revert the change").
 		Next("or move it on one host at a time, on the leader after switchover.yml, and run again: "+
 			"`systemctl stop patroni && install -d -o postgres -g postgres %[3]s && mv -T %[2]s %[1]s && "+
 			"ln -sfnT %[1]s %[4]s/pg_wal && chown -h postgres: %[4]s/pg_wal && systemctl start patroni`",
-			l.WAL, is, path.Dir(l.WAL), l.Data)
+			l.WAL, actual, path.Dir(l.WAL), l.Data)
 }
 
-// walFolders returns the folders above the WAL. Patroni deletes the WAL's own folder for a new
-// copy, and whatever brings the data makes it again, as postgres.
-func (l Layout) walFolders(ctx context.Context, o *runner.Observer) ([]modules.Module, error) {
+// walDirSteps sets up the parent of the WAL directory, and the directory itself if it exists. Patroni deletes it to
+// reinitialize a replica, and the program that copies the data recreates it as postgres.
+func (l Layout) walDirSteps(ctx context.Context, o *runner.Observer) ([]modules.Module, error) {
 	if l.WAL == "" {
 		return nil, nil
 	}
@@ -135,19 +135,19 @@ func (l Layout) walFolders(ctx context.Context, o *runner.Observer) ([]modules.M
 		return nil, err
 	}
 	if owner != "" {
-		return nil, notOurs(o, version, owner).Next("set postgres.wal_dir to a folder for the WAL alone")
+		return nil, refuseForeignDir(o, version, owner).Next("set postgres.wal_dir to a directory used only for the WAL")
 	}
-	above := modules.Attributes{Owner: Account, Group: Account, Mode: 0o755}
-	steps := []modules.Module{modules.Directory{Path: version, Attributes: above}}
+	parent := modules.Attributes{Owner: Account, Group: Account, Mode: 0o755}
+	steps := []modules.Module{modules.Directory{Path: version, Attributes: parent}}
 	if there, err := modules.Lookup(ctx, o, l.WAL); err != nil || there == nil {
 		return steps, err
 	}
-	own, err := privateFolder(ctx, o, l.WAL)
+	own, err := privateDirStep(ctx, o, l.WAL)
 	return append(steps, own), err
 }
 
-// RefuseLocations refuses folders that cannot hold tablespaces of the data in a folder. Those that
-// hold one already pass if their disk is mounted.
+// RefuseLocations refuses directories that cannot hold tablespaces for a data directory. A directory that already holds
+// one only needs its disk to be mounted.
 func RefuseLocations(ctx context.Context, o *runner.Observer, data string, locations []string) error {
 	if len(locations) == 0 {
 		return nil
@@ -157,21 +157,21 @@ func RefuseLocations(ctx context.Context, o *runner.Observer, data string, locat
 		return err
 	}
 	var refusals []error
-	for _, folder := range locations {
-		if slices.Contains(used, folder) {
-			err = refuseUnmounted(ctx, o, folder)
-		} else if err = refuseUnusable(ctx, o, "a tablespace", folder); err == nil {
-			err = refuseOccupied(ctx, o, data, folder)
+	for _, dir := range locations {
+		if slices.Contains(used, dir) {
+			err = refuseUnmounted(ctx, o, dir)
+		} else if err = refuseUnusable(ctx, o, "a tablespace", dir); err == nil {
+			err = refuseOccupied(ctx, o, data, dir)
 		}
 		refusals = append(refusals, err)
 	}
 	return errors.Join(refusals...)
 }
 
-func refuseUnmounted(ctx context.Context, o *runner.Observer, folder string) error {
-	why, err := modules.Unmounted(ctx, o, folder)
+func refuseUnmounted(ctx context.Context, o *runner.Observer, dir string) error {
+	why, err := modules.Unmounted(ctx, o, dir)
 	if err == nil && why == "" {
-		why, err = modules.UnmountedInFstab(ctx, o, folder)
+		why, err = modules.UnmountedInFstab(ctx, o, dir)
 	}
 	if err != nil || why == "" {
 		return err
@@ -179,71 +179,71 @@ func refuseUnmounted(ctx context.Context, o *runner.Observer, folder string) err
 	return runner.Refuse("%s", why)
 }
 
-// refuseUnusable refuses a folder that postgres could not reach, or that could not be moved aside
-// and made anew, as a restore and a new copy do.
-func refuseUnusable(ctx context.Context, o *runner.Observer, what, folder string) error {
-	if err := refuseUnmounted(ctx, o, folder); err != nil {
+// refuseUnusable refuses a directory that postgres cannot access, or that cannot be moved aside and recreated, as a
+// restore or a reinitialization does.
+func refuseUnusable(ctx context.Context, o *runner.Observer, what, dir string) error {
+	if err := refuseUnmounted(ctx, o, dir); err != nil {
 		return err
 	}
-	why, err := Immovable(ctx, o, folder)
+	why, err := Immovable(ctx, o, dir)
 	if err == nil && why == "" {
 		closed := func(s *modules.Stat) bool { return s.Mode.IsDir() && s.Owner != Account && s.Mode&0o011 == 0 }
-		if why, err = firstAbove(ctx, o, folder, closed); why != "" {
+		if why, err = findAncestor(ctx, o, dir, closed); why != "" {
 			why = "postgres may not enter " + why + ": run `chmod o+x " + why + "`"
 		}
 	}
 	if err != nil || why == "" {
 		return err
 	}
-	return runner.Refusing("%s on %s cannot hold %s", folder, o.Host.Name, what).Because("%s", why)
+	return runner.Refusing("%s on %s cannot hold %s", dir, o.Host.Name, what).Because("%s", why)
 }
 
-// Immovable says why a folder with data cannot be renamed on its disk; "" means that it can.
-func Immovable(ctx context.Context, r modules.Reader, folder string) (string, error) {
+// Immovable returns why a directory with data cannot be renamed, or "" if it can.
+func Immovable(ctx context.Context, r modules.Reader, dir string) (string, error) {
 	isFile := func(s *modules.Stat) bool { return s.Target == "" && !s.Mode.IsDir() }
-	if above, err := firstAbove(ctx, r, folder, isFile); err != nil || above != "" {
-		return above + " is not a folder: move it away", err
+	if parent, err := findAncestor(ctx, r, dir, isFile); err != nil || parent != "" {
+		return parent + " is not a directory: move it away", err
 	}
-	stat, err := modules.Lookup(ctx, r, folder)
+	stat, err := modules.Lookup(ctx, r, dir)
 	if err != nil || stat == nil {
 		return "", err
 	}
 	if stat.Target != "" {
-		return "it is a link to " + stat.Target + ": name that folder", nil
+		return "it is a link to " + stat.Target + ": name that directory", nil
 	}
 	if !stat.Mode.IsDir() {
-		return "it is not a folder: move it away", nil
+		return "it is not a directory: move it away", nil
 	}
-	if disk, err := MountedAt(ctx, r, folder); err != nil || disk == "" {
+	if disk, err := MountedAt(ctx, r, dir); err != nil || disk == "" {
 		return "", err
 	}
-	return "a disk is mounted at that very folder, so that a restore could not move it aside: use a folder below", nil
+	return "it is a mount point, so a restore could not move it aside: use a subdirectory", nil
 }
 
-// firstAbove returns the topmost folder above one, without the root, that matches; "" is none.
-func firstAbove(ctx context.Context, r modules.Reader, folder string, match func(*modules.Stat) bool) (string, error) {
-	above := ""
-	for name := range strings.FieldsFuncSeq(path.Dir(folder), func(c rune) bool { return c == '/' }) {
-		above += "/" + name
-		stat, err := modules.Lookup(ctx, r, above)
+// findAncestor returns the topmost matching ancestor of a directory, excluding /, or "" if none matches.
+func findAncestor(ctx context.Context, r modules.Reader, dir string, match func(*modules.Stat) bool) (string, error) {
+	parent := ""
+	for name := range strings.FieldsFuncSeq(path.Dir(dir), func(c rune) bool { return c == '/' }) {
+		parent += "/" + name
+		stat, err := modules.Lookup(ctx, r, parent)
 		if stat == nil {
 			return "", err
 		}
 		if match(stat) {
-			return above, nil
+			return parent, nil
 		}
 	}
 	return "", nil
 }
 
-// refuseOccupied refuses files in a folder that the data does not use yet: a copy of the leader
-// would fail on them, and Patroni would delete them later. A copy that is under way is not refused.
-func refuseOccupied(ctx context.Context, o *runner.Observer, data, folder string) error {
-	names, err := entries(ctx, o, folder)
+// refuseOccupied refuses a non-empty directory that the data does not use yet. Cloning the leader would fail on its
+// files, and Patroni would later delete them. A clone in progress is not refused.
+func refuseOccupied(ctx context.Context, o *runner.Observer, data, dir string) error {
+	names, err := listDir(ctx, o, dir)
 	if err != nil || len(names) == 0 {
 		return err
 	}
-	begun, err := entries(ctx, o, data)
+	begun, err := listDir(ctx, o, data)
 	if err != nil {
 		return err
 	}
@@ -251,15 +251,15 @@ func refuseOccupied(ctx context.Context, o *runner.Observer, data, folder string
 		return err
 	}
 	return runner.Refusing("%s on %s is not empty (it has %q), and the data in %s does not use it",
-		folder, o.Host.Name, names[0], data).
-		Because("the folder must be for this cluster alone, since a new copy of a replica deletes all in it").
-		Next("name another").Next("or move it away (`mv %[1]s %[1]s.old`), and run again", folder)
+		dir, o.Host.Name, names[0], data).
+		Because("only this cluster may use the directory, since reinitializing a replica deletes everything in it").
+		Next("name another directory").Next("or move it away (`mv %[1]s %[1]s.old`), and run again", dir)
 }
 
-// EnsureLocations makes the folders of tablespaces. [RefuseLocations] comes first.
+// EnsureLocations creates the tablespace directories. Call [RefuseLocations] first.
 func EnsureLocations(ctx context.Context, t *runner.Target, locations []string) error {
-	for _, folder := range locations {
-		step, err := privateFolder(ctx, t, folder)
+	for _, dir := range locations {
+		step, err := privateDirStep(ctx, t, dir)
 		if err != nil {
 			return err
 		}
@@ -270,16 +270,16 @@ func EnsureLocations(ctx context.Context, t *runner.Target, locations []string) 
 	return nil
 }
 
-// privateFolder is a folder of postgres with one of the two modes that PostgreSQL gives it. A link
-// is an administrator's choice.
-func privateFolder(ctx context.Context, r modules.Reader, folder string) (modules.Module, error) {
-	stat, err := modules.Lookup(ctx, r, folder)
+// privateDirStep sets up a directory owned by postgres, with one of the two modes that PostgreSQL uses. A link is left
+// as the administrator set it up.
+func privateDirStep(ctx context.Context, r modules.Reader, dir string) (modules.Module, error) {
+	stat, err := modules.Lookup(ctx, r, dir)
 	if stat != nil && stat.Target != "" {
-		return modules.Symlink{Path: folder, Target: stat.Target}, nil
+		return modules.Symlink{Path: dir, Target: stat.Target}, nil
 	}
 	own := modules.Attributes{Owner: Account, Group: Account, Mode: 0o700}
 	if stat != nil && stat.Mode.Perm() == 0o750 {
 		own.Mode = 0o750
 	}
-	return modules.Directory{Path: folder, Attributes: own}, err
+	return modules.Directory{Path: dir, Attributes: own}, err
 }

@@ -15,56 +15,54 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Server is the installation that is to run with the parameters.
+// Server is the installation that will run with the parameters.
 type Server struct {
 	Major     int
 	Bin, Data string
-	WAL       string // where it lies or will lie
+	WAL       string // the current or future WAL directory
 	// Query runs a script that prints one JSON value.
 	Query func(ctx context.Context, r modules.Reader, database, text string, values map[string]string, into any) error
 }
 
-// trial collects what is wrong with the parameters on a host.
-type trial struct {
+// checker collects the problems with the parameters on a host.
+type checker struct {
 	*runner.Target
 	parameters Parameters
 	server     Server
-	program    string            // the server's
-	values     map[string]string // of the parameters
-	wrong      []string
+	program    string            // the postgres binary
+	values     map[string]string // the parameters as strings
+	problems   []string
 }
 
-func (s *trial) add(format string, args ...any) {
-	s.wrong = append(s.wrong, fmt.Sprintf(format, args...))
+func (s *checker) addProblem(format string, args ...any) {
+	s.problems = append(s.problems, fmt.Sprintf(format, args...))
 }
 
-// Check lets the server's own program read the parameters, and compares what they ask for with the
-// machine. Patroni would drop a value that is not valid, and only its log would say so; one that is
-// too big would keep every member from starting again.
+// Check validates the parameters with the postgres binary, and compares their resource needs with the machine. Patroni
+// would drop an invalid value and only log that. A value that is too large would keep every member from restarting.
 func (p Parameters) Check(ctx context.Context, t *runner.Target, server Server) error {
-	s := &trial{Target: t, parameters: p, server: server, program: server.Bin + "/postgres", values: p.written()}
-	// PostgreSQL takes a locale only when pgrun has generated it.
+	s := &checker{Target: t, parameters: p, server: server, program: server.Bin + "/postgres", values: p.explicitValues()}
+	// PostgreSQL accepts a locale only after pgrun has generated it.
 	maps.DeleteFunc(s.values, func(name, _ string) bool { return locales.IsSetting(name) })
-	for _, find := range []func(context.Context) error{s.invalid, s.oversized, s.unstartable} {
+	for _, find := range []func(context.Context) error{s.checkValues, s.checkSizes, s.checkStartable} {
 		if err := find(ctx); err != nil {
 			return err
 		}
-		if len(s.wrong) > 0 {
+		if len(s.problems) > 0 {
 			return runner.Refusing("PostgreSQL %d could not run with these settings (postgres.parameters)", server.Major).
-				Because("%s", strings.Join(s.wrong, "; "))
+				Because("%s", strings.Join(s.problems, "; "))
 		}
 	}
 	return nil
 }
 
-// oversized compares what is asked for with the host's memory and disk, and with the
-// two segments of WAL that a server needs.
-func (s *trial) oversized(ctx context.Context) error {
+// checkSizes compares the configured sizes with the host's memory and disk, and with the minimum of two WAL segments.
+func (s *checker) checkSizes(ctx context.Context) error {
 	limits := []struct {
-		name  string
-		unit  int64 // of what the program prints
-		disk  bool
-		least int64 // in that unit
+		name    string
+		unit    int64 // the unit of postgres -C's output, in bytes
+		disk    bool
+		minimum int64 // in that unit
 	}{
 		{"shared_buffers", 8 << 10, false, 0}, {"maintenance_work_mem", 1 << 10, false, 0}, {"work_mem", 1 << 10, false, 0},
 		{"max_wal_size", megabyte, true, 32}, {"min_wal_size", megabyte, true, 32},
@@ -74,13 +72,13 @@ func (s *trial) oversized(ctx context.Context) error {
 		if s.values[limit.name] == "" {
 			continue
 		}
-		number, err := askNumber(ctx, s, s.program, limit.name, s.values)
+		number, err := queryNumber(ctx, s, s.program, limit.name, s.values)
 		if err != nil {
 			return err
 		}
-		if number < limit.least {
-			s.add("%s = %s: PostgreSQL needs %d MB at least, two segments of WAL",
-				limit.name, s.values[limit.name], limit.least)
+		if number < limit.minimum {
+			s.addProblem("%s = %s: PostgreSQL needs at least %d MB, two WAL segments",
+				limit.name, s.values[limit.name], limit.minimum)
 		}
 		have, what := s.Facts.Memory, "of memory"
 		if limit.disk {
@@ -90,20 +88,19 @@ func (s *trial) oversized(ctx context.Context) error {
 			what = "on the disk of " + s.server.WAL
 		}
 		if number*limit.unit > have/10*9 {
-			s.add("%s = %s: %s has %d MB %s", limit.name, s.values[limit.name], s.Host.Name, have/megabyte, what)
+			s.addProblem("%s = %s: %s has %d MB %s", limit.name, s.values[limit.name], s.Host.Name, have/megabyte, what)
 		}
 	}
 	return nil
 }
 
-// invalid finds the settings that the server's program refuses, with its reasons.
-// It does not name all of them at once: pgrun leaves out those that were named and
-// asks again.
-func (s *trial) invalid(ctx context.Context) error {
+// checkValues finds the settings that the postgres binary rejects, with its reasons. It does not report all of them at
+// once, so pgrun removes the reported ones and runs it again.
+func (s *checker) checkValues(ctx context.Context) error {
 	var types map[string]string
 	left := maps.Clone(s.values)
 	for len(left) > 0 {
-		_, refused, err := ask(ctx, s, s.program, "max_connections", left)
+		_, refused, err := querySetting(ctx, s, s.program, "max_connections", left)
 		if err != nil || len(refused) == 0 {
 			return err
 		}
@@ -114,35 +111,34 @@ func (s *trial) invalid(ctx context.Context) error {
 		}
 		before := len(left)
 		for _, c := range refused {
-			if name := c.blamed(left); name != "" {
-				s.wrong = append(s.wrong, c.format(name, left[name], types[name]))
+			if name := c.settingName(left); name != "" {
+				s.problems = append(s.problems, c.formatMessage(name, left[name], types[name]))
 				delete(left, name)
 			}
 		}
 		if len(left) == before {
 			// The message may quote any of the values, so it is not shown.
-			return errors.New("postgres -C refuses the settings, and names none that it was given")
+			return errors.New("postgres -C rejects the settings without naming any of them")
 		}
 	}
 	return nil
 }
 
-// ask starts the server's program just to print one setting. The values are
-// its configuration file, which it reads from stdin: a command line is shown to
-// every account of the machine, and archive_command may hold a key.
-func ask(ctx context.Context, r modules.Reader, program, name string, values map[string]string,
+// querySetting runs `postgres -C` to print one setting. It passes the values as a configuration file on stdin, because
+// all users of the machine can see a command line, and archive_command may contain a key.
+func querySetting(ctx context.Context, r modules.Reader, program, name string, values map[string]string,
 ) (setting string, refused []settingError, err error) {
-	// The program always reads postgresql.auto.conf from its data folder, so that
-	// is a folder in which nobody else can create one.
+	// postgres always reads postgresql.auto.conf from its data directory, so use a directory in which no other user can
+	// create that file.
 	argv := []string{program, "-C", name, "-D", path.Dir(program), "--config-file=/dev/stdin"}
-	// Settings that shape messages must not hide what is wrong with the values.
+	// Override the logging settings, so that they cannot hide errors in the values.
 	argv = append(argv, "-c", "log_line_prefix=", "-c", "log_min_messages=warning", "-c", "log_error_verbosity=default",
 		"-c", "lc_messages=C")
-	stdin := []byte(configuration(values))
+	stdin := []byte(renderConfig(values))
 	result, err := r.Query(ctx, modules.Command{Argv: argv, User: "postgres", Stdin: stdin, Fixed: true})
 	if exit := (*modules.ExitError)(nil); errors.As(err, &exit) {
 		if refused = settingErrors(exit.Stderr); len(refused) == 0 {
-			return "", nil, fmt.Errorf("postgres -C ended with code %d and no reason", exit.Code)
+			return "", nil, fmt.Errorf("postgres -C exited with code %d and gave no reason", exit.Code)
 		}
 		return "", refused, nil
 	}
@@ -152,18 +148,18 @@ func ask(ctx context.Context, r modules.Reader, program, name string, values map
 	return strings.TrimSpace(string(result.Stdout)), nil, nil
 }
 
-// Normal returns a value as the server's program prints it; one that it refuses stays as it is.
+// Normal returns a value in the form that the postgres binary prints. A value that it rejects is returned unchanged.
 func Normal(ctx context.Context, r modules.Reader, program, name, text string) (string, error) {
-	value, refused, err := ask(ctx, r, program, name, map[string]string{name: text})
+	value, refused, err := querySetting(ctx, r, program, name, map[string]string{name: text})
 	if len(refused) > 0 {
 		return text, nil
 	}
 	return value, err
 }
 
-// askNumber asks for a number, in the setting's own unit.
-func askNumber(ctx context.Context, r modules.Reader, program, name string, values map[string]string) (int64, error) {
-	text, _, err := ask(ctx, r, program, name, values)
+// queryNumber returns a numeric setting, in the setting's own unit.
+func queryNumber(ctx context.Context, r modules.Reader, program, name string, values map[string]string) (int64, error) {
+	text, _, err := querySetting(ctx, r, program, name, values)
 	if err != nil {
 		return 0, err
 	}
@@ -174,9 +170,9 @@ func askNumber(ctx context.Context, r modules.Reader, program, name string, valu
 	return number, nil
 }
 
-// configuration writes settings as postgresql.conf holds them. Validate has
-// refused invalid names and values with a line break.
-func configuration(values map[string]string) string {
+// renderConfig formats settings as in postgresql.conf. Validate has already rejected invalid names and values with a
+// line break.
+func renderConfig(values map[string]string) string {
 	quote := strings.NewReplacer(`\`, `\\`, `'`, `''`)
 	var text strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -185,8 +181,8 @@ func configuration(values map[string]string) string {
 	return text.String()
 }
 
-// valueTypes are the types of the server's settings, as pg_settings spells
-// them. Settings of extensions are not among them.
+// valueTypes returns the types of the server's settings, spelled as in pg_settings. It does not include the settings of
+// extensions.
 func valueTypes(ctx context.Context, r modules.Reader, program string) (map[string]string, error) {
 	argv := []string{program, "--describe-config"}
 	result, err := r.Query(ctx, modules.Command{Argv: argv, User: "postgres", Fixed: true})
@@ -202,14 +198,14 @@ func valueTypes(ctx context.Context, r modules.Reader, program string) (map[stri
 	return types, nil
 }
 
-// settingError is why the server's program refuses a line of its configuration.
+// settingError is the reason why the postgres binary rejects a configuration line.
 type settingError struct {
 	message string
 	more    []string // its details and hints
 }
 
-// settingErrors reads what the program printed. Its last line says only that the
-// file contains errors; it is left out where others say which.
+// settingErrors parses the output of the postgres binary. The last line only states that the file contains errors, and
+// is dropped if other lines are more specific.
 func settingErrors(stderr string) []settingError {
 	var list []settingError
 	for line := range strings.Lines(stderr) {
@@ -230,21 +226,21 @@ func settingErrors(stderr string) []settingError {
 	return list
 }
 
-// blamed is the setting that the message names, before it quotes any value.
-// PostgreSQL spells some with capitals.
-func (c settingError) blamed(values map[string]string) string {
-	_, said, _ := strings.Cut(strings.ToLower(c.message), `parameter "`)
+// settingName returns the setting that the message names before it quotes any value. It ignores case, since PostgreSQL
+// capitalizes some names.
+func (c settingError) settingName(values map[string]string) string {
+	_, output, _ := strings.Cut(strings.ToLower(c.message), `parameter "`)
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if strings.HasPrefix(said, name+`"`) {
+		if strings.HasPrefix(output, name+`"`) {
 			return name
 		}
 	}
 	return ""
 }
 
-// format renders the error for the operator. Where the value may be secret
-// neither it nor the details are shown, since PostgreSQL quotes it in both.
-func (c settingError) format(name, value, vartype string) string {
+// formatMessage renders the error for the operator. If the value may be secret, it omits the value and the details,
+// since PostgreSQL quotes it in both.
+func (c settingError) formatMessage(name, value, vartype string) string {
 	if !Shown(name, vartype) {
 		message, _, _ := strings.Cut(c.message, `": `)
 		if message != c.message {

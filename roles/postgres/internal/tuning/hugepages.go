@@ -19,15 +19,13 @@ const (
 	hugePagesLive = "/proc/sys/vm/nr_hugepages"
 )
 
-// ReserveHugePages sets memory aside for shared_buffers: with pages of 4 kB
-// the tables that map it take a few MB for each connection. PostgreSQL takes
-// huge pages where there are enough, and starts without them where not. The
-// kernel reserves them at boot, before memory is in pieces. It does so at once
-// only where PostgreSQL does not run: beside a server that has its memory
-// already, they would be taken from it.
+// ReserveHugePages reserves huge pages for shared_buffers. With 4 kB pages, the page tables take a few MB per
+// connection. PostgreSQL uses huge pages if there are enough, and otherwise starts without them. The kernel reserves
+// them at boot, before memory is fragmented. pgrun reserves them immediately only if PostgreSQL is not running, because
+// a running server already has its memory and would have less left.
 func (p Parameters) ReserveHugePages(ctx context.Context, t *runner.Target, server Server) error {
 	if t.Facts.Container {
-		return nil // it shares its kernel with others
+		return nil // a container shares its kernel with others
 	}
 	_, size, err := kernelPages(ctx, t)
 	if err != nil {
@@ -37,13 +35,13 @@ func (p Parameters) ReserveHugePages(ctx context.Context, t *runner.Target, serv
 	if err != nil {
 		return err
 	}
-	running := pid != nil // or did until it crashed
+	running := pid != nil // or it has crashed
 	pages, err := p.neededPages(ctx, t, server, running, size)
 	if err != nil {
 		return err
 	}
 	if pages == 0 {
-		return giveBack(ctx, t)
+		return releaseHugePages(ctx, t)
 	}
 	const text = "# Written by pgrun: PostgreSQL's shared memory, in pages of %d MB.\nvm.nr_hugepages = %d\n"
 	file := modules.File{
@@ -52,13 +50,14 @@ func (p Parameters) ReserveHugePages(ctx context.Context, t *runner.Target, serv
 	if running {
 		return t.Ensure(ctx, file)
 	}
-	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) { return reserve(ctx, r, pages) }
+	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+		return reserveChange(ctx, r, pages)
+	}
 	return t.Ensure(ctx, file, modules.Func{Name: "huge pages", Find: find})
 }
 
-// giveBack returns the memory that an earlier run has set aside. Pages that a server uses are
-// free when it ends.
-func giveBack(ctx context.Context, t *runner.Target) error {
+// releaseHugePages frees the pages that an earlier run reserved. Pages that a server is using are freed when it exits.
+func releaseHugePages(ctx context.Context, t *runner.Target) error {
 	text, err := t.ReadFile(ctx, hugePagesFile, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -72,17 +71,17 @@ func giveBack(ctx context.Context, t *runner.Target) error {
 	}
 	var steps []modules.Module
 	count, err := strconv.ParseInt(strings.TrimSpace(string(live)), 10, 64)
-	if err == nil && count <= pagesIn(text) { // more is somebody else's
-		steps = append(steps, modules.Run{Name: "set no memory aside", Command: setPages(0)})
+	if err == nil && count <= pagesIn(text) { // a higher number was set by someone else
+		steps = append(steps, modules.Run{Name: "release huge pages", Command: setPages(0)})
 	}
 	return t.Ensure(ctx, append(steps, modules.File{Path: hugePagesFile, Absent: true})...)
 }
 
-// reserve is the change to more huge pages. The kernel gives as many as it can.
-func reserve(ctx context.Context, r modules.Reader, pages int64) (*modules.Change, error) {
+// reserveChange returns the change that raises the number of huge pages. The kernel allocates as many as it can.
+func reserveChange(ctx context.Context, r modules.Reader, pages int64) (*modules.Change, error) {
 	text, err := r.ReadFile(ctx, hugePagesLive, 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil // this kernel has none
+		return nil, nil // this kernel does not support huge pages
 	}
 	if err != nil {
 		return nil, err
@@ -100,9 +99,9 @@ func reserve(ctx context.Context, r modules.Reader, pages int64) (*modules.Chang
 	}, nil
 }
 
-// hugePages refuses huge_pages = on if the kernel has not set enough memory aside.
-// Where no server runs, pgrun has it set aside before one starts.
-func (s *trial) hugePages(ctx context.Context) error {
+// checkHugePages refuses huge_pages = on if the kernel has not reserved enough. If no server is running, pgrun reserves
+// them before one starts.
+func (s *checker) checkHugePages(ctx context.Context) error {
 	if s.values["huge_pages"] != "on" {
 		return nil
 	}
@@ -114,23 +113,22 @@ func (s *trial) hugePages(ctx context.Context) error {
 	if errors.Is(err, fs.ErrNotExist) && !s.Facts.Container && s.parameters.estimatedPages(s.Facts.Memory, size) > 0 {
 		return nil
 	}
-	aside := count * size
+	reserved := count * size
 	const name = "shared_buffers"
-	buffers := cmp.Or(s.parameters.written()[name], s.parameters.Local(sized(s.Facts, 0))[name])
-	blocks, err := askNumber(ctx, s, s.program, name, map[string]string{name: buffers})
-	if need := blocks * 8 << 10; err == nil && aside < need {
-		s.add("huge_pages = on: the kernel has set %d MB aside, and shared_buffers take %d MB; "+
-			"write try, or have the kernel set more aside (vm.nr_hugepages) and run again", aside/megabyte, need/megabyte)
+	buffers := cmp.Or(s.parameters.explicitValues()[name], s.parameters.Local(machineFromFacts(s.Facts, 0))[name])
+	blocks, err := queryNumber(ctx, s, s.program, name, map[string]string{name: buffers})
+	if need := blocks * 8 << 10; err == nil && reserved < need {
+		s.addProblem("huge_pages = on: the kernel has reserved %d MB, and shared_buffers need %d MB; write try, or "+
+			"reserve more (vm.nr_hugepages) and run again", reserved/megabyte, need/megabyte)
 	}
 	return err
 }
 
-// neededPages is how many huge pages to set aside for the server's shared memory; 0 where
-// they are not worth it, or would leave too little for the rest.
+// neededPages returns how many huge pages to reserve for the server's shared memory. It returns 0 if they are not
+// worthwhile, or would leave too little other memory.
 //
-// A server that runs says what it needs. While it does not, what an earlier run has set aside
-// counts, since that may be the server's own answer. The estimate counts too, so that the
-// first answer of a new server changes nothing unless it is higher.
+// A running server reports what it needs. Otherwise the number from an earlier run is used, since the server may have
+// reported it. The estimate is a lower bound, so a new server's first report changes nothing unless it is higher.
 func (p Parameters) neededPages(ctx context.Context, t *runner.Target, server Server, running bool, size int64,
 ) (int64, error) {
 	pages := p.estimatedPages(t.Facts.Memory, size)
@@ -154,8 +152,8 @@ func (p Parameters) neededPages(ctx context.Context, t *runner.Target, server Se
 	return max(pages, needed), nil
 }
 
-// estimatedPages is how many pages hold shared_buffers and what comes with it. It does not
-// know what wal_buffers and extensions take.
+// estimatedPages estimates the pages for shared_buffers and the related shared memory. It does not account for
+// wal_buffers and extensions.
 func (p Parameters) estimatedPages(memory, size int64) int64 {
 	set, _ := p.Settings()
 	if memory < 8*gigabyte || set["huge_pages"] == "off" {
@@ -164,11 +162,10 @@ func (p Parameters) estimatedPages(memory, size int64) int64 {
 	local := p.Local(Machine{Memory: memory})["shared_buffers"]
 	megabytes, err := strconv.ParseInt(strings.TrimSuffix(local, "MB"), 10, 64)
 	if err != nil {
-		return 0 // the section sets it, in a unit of its own: whoever does that measures
+		return 0 // the section sets shared_buffers, so the operator also sizes the huge pages
 	}
-	// As `postgres -C shared_memory_size` answers, and a little more: it needs a data folder,
-	// and there is none before the cluster is founded. Half of the 52 kB for a connection are for
-	// PostgreSQL 18, which reads asynchronously.
+	// This is slightly more than `postgres -C shared_memory_size` reports. That command needs a data directory, which does
+	// not exist before bootstrap. Half of the 52 kB per connection is for asynchronous I/O in PostgreSQL 18.
 	locks, _ := strconv.ParseInt(set["max_locks_per_transaction"], 10, 64)
 	bytes := megabytes*megabyte*103/100 + 64*megabyte + int64(p.MaxConnections())*(52<<10+max(locks, 64)*420)
 	if bytes > memory/2 {
@@ -183,26 +180,26 @@ const readNeededPages = `SELECT pg_catalog.json_build_object(
     WHERE name OPERATOR(pg_catalog.=) 'huge_page_size'));
 `
 
-// neededPages is how many pages of the kernel's size the server says it needs; 0 if it does not
-// say. It may be starting, or have no connection left, and neither is a reason to end a run.
+// neededPages returns how many huge pages of the kernel's size the server needs, or 0 if it does not respond. It may be
+// starting or out of connections, and neither should fail the run.
 func (s Server) neededPages(ctx context.Context, r modules.Reader, size int64) int64 {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	var said struct {
+	var output struct {
 		Pages int64 `json:"pages"`
-		Size  int64 `json:"size"` // in kB; 0 is the kernel's
+		Size  int64 `json:"size"` // in kB; 0 means the kernel's default
 	}
-	err := s.Query(ctx, r, "postgres", readNeededPages, nil, &said)
-	if err != nil || said.Size != 0 && said.Size<<10 != size {
+	err := s.Query(ctx, r, "postgres", readNeededPages, nil, &output)
+	if err != nil || output.Size != 0 && output.Size<<10 != size {
 		return 0
 	}
-	return max(said.Pages, 0) // -1 where the system has none
+	return max(output.Pages, 0) // -1 if the system has no huge pages
 }
 
-// pagesIn is how many pages an earlier run has written to hugePagesFile.
+// pagesIn returns the number of pages that an earlier run wrote to hugePagesFile.
 func pagesIn(text []byte) int64 {
 	_, number, _ := strings.Cut(string(text), "vm.nr_hugepages = ")
-	pages, _ := strconv.ParseInt(strings.TrimSpace(number), 10, 64) // somebody may have edited it
+	pages, _ := strconv.ParseInt(strings.TrimSpace(number), 10, 64) // the file may have been edited
 	return pages
 }
 

@@ -1,5 +1,5 @@
-// Package tuning works out the server's settings from pgrun's defaults, the size of a host and
-// postgres.parameters, and refuses those with which no server would run.
+// Package tuning computes the server's settings from pgrun's defaults, the size of a host and postgres.parameters. It
+// refuses settings that would keep the server from running.
 package tuning
 
 import (
@@ -15,12 +15,11 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres/internal/storage"
 )
 
-// Parameters are postgres.parameters: values as YAML has them, by the names of their settings.
+// Parameters holds postgres.parameters: YAML values keyed by setting name.
 type Parameters map[string]any
 
-// Settings are the cluster's settings: the defaults below what the section
-// says, and those that the section takes back. What follows from the size of a
-// host (Local) is not among them, unless the section sets it.
+// Settings returns the cluster-wide settings, which are pgrun's defaults overridden by the section, and the names that
+// the section removes. Settings derived from a host's size (see Local) are included only if the section sets them.
 func (p Parameters) Settings() (set map[string]string, removed []string) {
 	set = map[string]string{}
 	for _, d := range Defaults() {
@@ -37,13 +36,13 @@ func (p Parameters) Settings() (set map[string]string, removed []string) {
 			removed = append(removed, name)
 			continue
 		}
-		// Validate has reported what cannot be one.
+		// Validate has reported invalid values.
 		set[name], _ = ValueText(name, value)
 	}
 	return set, removed
 }
 
-// settingText is a setting's value as PostgreSQL reads it.
+// settingText formats a single value for PostgreSQL.
 func settingText(value any) (string, error) {
 	switch v := value.(type) {
 	case nil:
@@ -63,35 +62,35 @@ func settingText(value any) (string, error) {
 		}
 		return strconv.FormatFloat(v, 'f', -1, 64), nil
 	}
-	return "", fmt.Errorf("a setting is one value (text, number or true/false), not a %T", value)
+	return "", fmt.Errorf("a setting is one value (string, number or true/false), not a %T", value)
 }
 
-// Default is why pgrun gives settings a value.
+// Default is a group of pgrun's default settings, with the reason for them.
 type Default struct {
 	Why      string
 	Settings []string // max_connections = 200
 }
 
-// Defaults are the settings that all members share unless the section gives them other values.
+// Defaults returns the settings that all members share unless the section overrides them.
 func Defaults() []Default {
 	return append([]Default{
-		{"room for pools on several hosts; a pooler belongs in front of more", []string{"max_connections = 200"}},
-		{"room for parallel queries, many partitions and replicas; a replica cannot have less than its leader, " +
-			"so these do not follow from the host's size",
+		{"room for pools on several hosts; for more clients, use a pooler", []string{"max_connections = 200"}},
+		{"room for parallel queries, many partitions and replicas; a replica cannot have less than its leader, so these " +
+			"are not derived from the host's size",
 			[]string{"max_worker_processes = 16", "max_locks_per_transaction = 128", "max_wal_senders = 10",
 				"max_replication_slots = 10"}},
-		{"a prepared transaction that nobody ends holds its locks for ever; applications that need some raise it",
+		{"a prepared transaction that is never finished holds its locks forever; raise this for applications that use them",
 			[]string{"max_prepared_transactions = 0"}},
 		{"replicas need the first, and pg_rewind needs the second where checksums are off",
 			[]string{"wal_level = replica", "wal_log_hints = on"}},
-		// It cannot follow a host's disk: Patroni takes it from what all members
-		// share, and ignores it in a member's own configuration.
-		{"slots keep the WAL that replicas need; this is for a replica that has no slot for a moment",
+		// This cannot depend on a host's disk: Patroni reads it from the cluster-wide configuration, and ignores it in a
+		// member's local one.
+		{"slots keep the WAL that replicas need; this is for a replica that briefly has no slot",
 			[]string{"wal_keep_size = 128MB"}},
-		{"a replica that has just lost its leader can be promoted only after this time; with PostgreSQL's 5 s, " +
-			"some failovers take as much longer",
+		{"a replica that has just lost its leader can be promoted only after this time; with PostgreSQL's 5 s, some " +
+			"failovers take that much longer",
 			[]string{"wal_retrieve_retry_interval = 1s"}},
-		{"PostgreSQL's own defaults, here so that an ALTER SYSTEM that endangers the data does not outlive the next run",
+		{"PostgreSQL's own defaults, set explicitly so that the next run reverts an ALTER SYSTEM that endangers the data",
 			[]string{"fsync = on", "full_page_writes = on"}},
 		{"less WAL to write and to send", []string{"wal_compression = lz4"}},
 		{"switching archive_mode on later would restart every member; /bin/true archives nothing, " +
@@ -101,7 +100,7 @@ func Defaults() []Default {
 		{"PostgreSQL's defaults are for spinning disks",
 			[]string{"random_page_cost = 1.1", "effective_io_concurrency = 200"}},
 		{"nobody can log in with a stolen verifier", []string{"password_encryption = scram-sha-256"}},
-		{"a dead client is found in two minutes, not in two hours, and in one minute where data is on its way to it",
+		{"a dead client is detected in two minutes instead of two hours, or in one minute if data is being sent to it",
 			[]string{"tcp_keepalives_idle = 60", "tcp_keepalives_interval = 10", "tcp_keepalives_count = 6",
 				"tcp_user_timeout = 60000"}},
 		{"a forgotten transaction keeps vacuum from removing dead rows",
@@ -119,14 +118,14 @@ const NoArchive = "/bin/true"
 
 func logDefaults() []Default {
 	return []Default{
-		{"PostgreSQL itself writes its log to files: if it wrote to a journal that hangs, no client could connect",
+		{"PostgreSQL itself writes its log to files: if it wrote to journald and that hung, no client could connect",
 			[]string{"logging_collector = on", "log_destination = jsonlog", "log_directory = " + storage.LogDirectory,
 				"log_file_mode = 0640", "log_timezone = UTC"}},
 		{"a file for each day of the week, which the next week overwrites: no job has to remove old ones",
 			[]string{"log_filename = postgresql-%a.log", "log_rotation_age = 1d", "log_rotation_size = 0",
 				"log_truncate_on_rotation = on"}},
 		{"for what is logged before the collector runs", []string{"log_line_prefix = %m [%p] %q%u@%d %h %a "}},
-		{"what everybody looks for after an incident",
+		{"the events that are needed after an incident",
 			[]string{"log_checkpoints = on", "log_connections = on", "log_disconnections = on", "log_lock_waits = on",
 				"log_temp_files = 10MB"}},
 		{"users notice a statement that takes a second; a vacuum of ten seconds is worth a line",
@@ -134,9 +133,9 @@ func logDefaults() []Default {
 	}
 }
 
-// Logs returns the files of the server's log, if it writes JSON: that has a message in each
-// line, whatever is in the message. Only postgres can read a folder within the data, and a
-// name with other characters would mean something else to the program that reads the files.
+// Logs returns the glob of the server's log files if they are JSON, which has exactly one message per line. It returns
+// nil for a directory inside the data directory, which only postgres can read, and for a path with characters that the
+// log collector would interpret.
 func (p Parameters) Logs() []string {
 	set, _ := p.Settings()
 	collects := slices.Contains([]string{"on", "true", "yes", "1"}, strings.ToLower(set["logging_collector"]))
@@ -157,7 +156,8 @@ func quotesElements(name string) bool {
 	}, name)
 }
 
-// takesList reports whether a setting's value is a list with commas. Only an extension knows that of its own.
+// takesList reports whether a setting's value is a comma-separated list. An extension's setting may be one, which pgrun
+// cannot know.
 func takesList(name string) bool {
 	return quotesElements(name) || strings.Contains(name, ".") || slices.Contains([]string{
 		"createrole_self_grant", "datestyle", "debug_io_direct", "log_connections", "log_destination",
@@ -165,14 +165,15 @@ func takesList(name string) bool {
 	}, name)
 }
 
-// ValueText is a setting's value as PostgreSQL reads it, also where the inventory has a list.
+// ValueText formats a setting's value for PostgreSQL. It also accepts a YAML list.
 func ValueText(name string, value any) (string, error) {
 	list, isList := value.([]any)
 	if !isList {
 		return settingText(value)
 	}
 	if name = strings.ToLower(name); !takesList(name) {
-		return "", errors.New("a setting is one value (text, number or true/false), unless PostgreSQL takes a list for it")
+		return "", errors.New("a setting is one value (string, number or true/false), unless PostgreSQL accepts a list " +
+			"for it")
 	}
 	var texts []string
 	for _, element := range list {
@@ -191,7 +192,7 @@ func ValueText(name string, value any) (string, error) {
 	return strings.Join(texts, ","), nil
 }
 
-// bareElement needs no quotes, or has them. Without them PostgreSQL folds capitals.
+// bareElement matches a list element that needs no quotes or already has them. PostgreSQL lowercases unquoted names.
 var bareElement = regexp.MustCompile(`^([a-z0-9_]+|"([^"]|"")+")$`)
 
 func quotedElement(text string) string {
@@ -201,7 +202,8 @@ func quotedElement(text string) string {
 	return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
 }
 
-// Elements are a list's, which PostgreSQL quotes one by one.
+// Elements splits the value of a list setting whose elements PostgreSQL quotes one by one. Any other value is a single
+// element.
 func Elements(name, value string) []string {
 	if !quotesElements(name) {
 		return []string{value}
@@ -221,22 +223,20 @@ func Elements(name, value string) []string {
 	return list
 }
 
-// written are the section's parameters as PostgreSQL reads them.
-func (p Parameters) written() map[string]string {
+// explicitValues returns the section's own parameters, formatted for PostgreSQL.
+func (p Parameters) explicitValues() map[string]string {
 	set := map[string]string{}
 	for name, value := range p {
 		if value != nil {
-			set[strings.ToLower(name)], _ = ValueText(name, value) // Validate has reported what cannot be one
+			set[strings.ToLower(name)], _ = ValueText(name, value) // Validate has reported invalid values
 		}
 	}
 	return set
 }
 
-// Shown reports whether a setting's value may stand in messages, in diffs and in logs.
-// vartype is what pg_settings says, "" for a setting that the server does not know. A
-// text can hold a secret: a key in a command, a password in a connection string,
-// anything in an extension's setting. So only texts that are names, paths and formats
-// are shown.
+// Shown reports whether a setting's value may appear in messages, diffs and logs. vartype is from pg_settings, or ""
+// for a setting that the server does not know. A string can hold a secret, such as a key in a command, a password in a
+// connection string, or anything in an extension's setting. So only strings that are names, paths or formats are shown.
 func Shown(name, vartype string) bool {
 	return vartype != "" && vartype != "string" || slices.Contains([]string{
 		"archive_library", "client_encoding", "cluster_name", "createrole_self_grant", "datestyle",
@@ -249,8 +249,8 @@ func Shown(name, vartype string) bool {
 	}, strings.ToLower(name))
 }
 
-// ParameterName matches what can name a setting.
+// ParameterName matches a valid setting name.
 var ParameterName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)?$`)
 
-// ApprovedPlugins is a setting of the newer minor releases.
+// ApprovedPlugins is the setting that lists the allowed output plugins. Only newer minor releases have it.
 const ApprovedPlugins = "output_plugin_libraries"

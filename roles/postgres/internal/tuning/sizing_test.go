@@ -31,13 +31,13 @@ func TestLocal(t *testing.T) {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}
-	// Patroni takes these from the settings of all members only.
+	// Patroni reads these only from the cluster-wide settings.
 	for _, name := range []string{"wal_keep_size", "wal_level", "max_connections", "max_wal_senders", "max_worker_processes", "max_replication_slots"} {
 		if value, is := (Parameters{}).Local(Machine{CPUs: 64, Memory: gigabyte, Disk: gigabyte})[name]; is {
 			t.Errorf("%s = %s of one member would not run", name, value)
 		}
 	}
-	// Another kernel leaves some megabytes more or less: no reason to restart.
+	// A different kernel reports a few megabytes more or less, which must not cause a restart.
 	more := (Parameters{}).Local(Machine{Memory: 3899 * megabyte})
 	less := (Parameters{}).Local(Machine{Memory: 3891 * megabyte})
 	if !maps.Equal(more, less) || more["shared_buffers"] != "960MB" {

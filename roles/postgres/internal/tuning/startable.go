@@ -15,25 +15,25 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// unstartable finds settings with which no server starts though each value is
-// valid: the server's program looks at values only. A server that runs takes most of
-// them at a reload, so that the next crash of any member would be its end.
-func (s *trial) unstartable(ctx context.Context) error {
+// checkStartable finds settings that keep the server from starting although each value is valid, which is all that the
+// postgres binary checks. A running server accepts most of them on reload, so a member would then fail to restart after
+// its next crash.
+func (s *checker) checkStartable(ctx context.Context) error {
 	given := maps.Clone(s.values)
 	for _, name := range []string{"ssl", "logging_collector", "huge_pages"} {
 		if given[name] == "" {
 			continue
 		}
 		var err error
-		if s.values[name], _, err = ask(ctx, s, s.program, name, given); err != nil { // on, also for true and 1
+		if s.values[name], _, err = querySetting(ctx, s, s.program, name, given); err != nil { // normalizes true and 1 to on
 			return err
 		}
 	}
-	return errors.Join(s.certificates(ctx), s.logFolder(ctx), s.hugePages(ctx))
+	return errors.Join(s.checkTLSFiles(ctx), s.checkLogDir(ctx), s.checkHugePages(ctx))
 }
 
-// certificates looks at the files that TLS needs.
-func (s *trial) certificates(ctx context.Context) error {
+// checkTLSFiles checks the files that TLS needs.
+func (s *checker) checkTLSFiles(ctx context.Context) error {
 	if s.values["ssl"] != "on" {
 		return nil
 	}
@@ -54,23 +54,24 @@ func (s *trial) certificates(ctx context.Context) error {
 		}
 		read, err := s.Query(ctx, modules.Command{Argv: []string{"head", "-c", "65536", place}, User: storage.Account})
 		if exit := (*modules.ExitError)(nil); errors.As(err, &exit) {
-			said := strings.TrimSpace(exit.Stderr)
-			s.add("ssl = on: postgres cannot read %s (%s)", place, strings.TrimSpace(said[strings.LastIndex(said, ": ")+1:]))
+			output := strings.TrimSpace(exit.Stderr)
+			s.addProblem("ssl = on: postgres cannot read %s (%s)", place,
+				strings.TrimSpace(output[strings.LastIndex(output, ": ")+1:]))
 			continue
 		}
 		if err == nil && file.name == "ssl_key_file" {
-			err = s.key(ctx, place)
+			err = s.checkKeyMode(ctx, place)
 		}
 		if err != nil {
 			return err
 		}
 		texts[file.name] = string(read.Stdout)
 	}
-	return s.pair(texts["ssl_cert_file"], texts["ssl_key_file"])
+	return s.checkKeyPair(texts["ssl_cert_file"], texts["ssl_key_file"])
 }
 
-// pair looks at a certificate that pgrun did not make, and its key.
-func (s *trial) pair(certificate, key string) error {
+// checkKeyPair checks a certificate that pgrun did not issue, and its key.
+func (s *checker) checkKeyPair(certificate, key string) error {
 	warning, err := runner.Section[*pki.Role](s.View).Brought(s.View, certificate, key)
 	if err != nil {
 		return runner.Refusing("the certificate in postgres.parameters.ssl_cert_file cannot be used").Because("%v", err)
@@ -81,27 +82,27 @@ func (s *trial) pair(certificate, key string) error {
 	return nil
 }
 
-// key looks at the owner and mode of a private key, as the server does.
-func (s *trial) key(ctx context.Context, place string) error {
+// checkKeyMode checks the owner and mode of a private key, as the server does.
+func (s *checker) checkKeyMode(ctx context.Context, place string) error {
 	stat, err := s.Lstat(ctx, place)
 	if err != nil || !stat.Mode.IsRegular() {
-		return err // of a link the file behind it counts
+		return err // for a link, only the target's mode matters
 	}
-	most := map[string]fs.FileMode{storage.Account: 0o700, "root": 0o740}[stat.Owner]
-	if mode := stat.Mode.Perm(); mode&^most != 0 {
-		s.add("ssl_key_file = %s: PostgreSQL takes a key of postgres with mode 0600, or of root with 0640 at most, "+
-			"and this one is %s's with %04o", place, stat.Owner, mode)
+	maximum := map[string]fs.FileMode{storage.Account: 0o700, "root": 0o740}[stat.Owner]
+	if mode := stat.Mode.Perm(); mode&^maximum != 0 {
+		s.addProblem("ssl_key_file = %s: PostgreSQL requires a key owned by postgres with mode 0600, or by root with at "+
+			"most 0640, but this one is owned by %s with %04o", place, stat.Owner, mode)
 	}
 	return nil
 }
 
-// logFolder looks at the folder for logs. The server makes it, but none above it.
-func (s *trial) logFolder(ctx context.Context) error {
-	folder := s.values["log_directory"]
-	if !path.IsAbs(folder) || s.values["logging_collector"] == "off" {
+// checkLogDir checks the log directory. The server creates it, but not its parents.
+func (s *checker) checkLogDir(ctx context.Context) error {
+	dir := s.values["log_directory"]
+	if !path.IsAbs(dir) || s.values["logging_collector"] == "off" {
 		return nil
 	}
-	for _, place := range []string{folder, path.Dir(folder)} {
+	for _, place := range []string{dir, path.Dir(dir)} {
 		stat, err := modules.Lookup(ctx, s, place)
 		if err != nil {
 			return err
@@ -109,23 +110,22 @@ func (s *trial) logFolder(ctx context.Context) error {
 		if stat == nil {
 			continue
 		}
-		// With rights of a group it may be writable.
+		// Group permissions may make it writable.
 		if stat.Mode.IsDir() && stat.Owner != storage.Account && stat.Mode.Perm()&0o022 == 0 {
-			s.add("log_directory = %s: postgres cannot write to %s", folder, place)
+			s.addProblem("log_directory = %s: postgres cannot write to %s", dir, place)
 		}
 		return nil
 	}
-	s.add("log_directory = %s: there is no %s", folder, path.Dir(folder))
+	s.addProblem("log_directory = %s: there is no %s", dir, path.Dir(dir))
 	return nil
 }
 
-// RefuseMissingLibraries refuses settings that preload a library which this
-// host does not have: PostgreSQL would not start any more, on one host after
-// the other.
+// RefuseMissingLibraries refuses settings that preload a library which this host does not have. PostgreSQL would fail
+// to start, on one host after another.
 func (p Parameters) RefuseMissingLibraries(ctx context.Context, t *runner.Target, major int) error {
 	set, _ := p.Settings()
 	if set["dynamic_library_path"] != "" {
-		return nil // they may lie anywhere
+		return nil // the libraries may be anywhere
 	}
 	_, err := t.Known(ctx, "libraries to preload", func(ctx context.Context) error {
 		var missing []string
@@ -142,24 +142,23 @@ func (p Parameters) RefuseMissingLibraries(ctx context.Context, t *runner.Target
 			return nil
 		}
 		return runner.Refusing("postgres.parameters.shared_preload_libraries has %s, and there is no %s.so in %s",
-			strings.Join(missing, " and "), strings.Join(missing, ".so or "), libraryFolder(major)).
+			strings.Join(missing, " and "), strings.Join(missing, ".so or "), libraryDir(major)).
 			Because("PostgreSQL would not start again").
-			Next("name its package in postgres.packages").Next("or take it out")
+			Next("name its package in postgres.packages").Next("or remove it from the list")
 	})
 	return err
 }
 
-func libraryFolder(major int) string { return "/usr/lib/postgresql/" + strconv.Itoa(major) + "/lib" }
+func libraryDir(major int) string { return "/usr/lib/postgresql/" + strconv.Itoa(major) + "/lib" }
 
-// HasLibrary reports whether PostgreSQL finds a library by this name. No name counts
-// as found.
+// HasLibrary reports whether PostgreSQL can find a library with this name. An empty name counts as found.
 func HasLibrary(ctx context.Context, r modules.Reader, major int, name string) (bool, error) {
 	if name == "" {
 		return true, nil
 	}
-	place := strings.ReplaceAll(name, "$libdir", libraryFolder(major))
+	place := strings.ReplaceAll(name, "$libdir", libraryDir(major))
 	if !strings.Contains(name, "/") {
-		place = libraryFolder(major) + "/" + name
+		place = libraryDir(major) + "/" + name
 	}
 	for _, place := range []string{place, place + ".so"} {
 		_, err := r.Lstat(ctx, place)
