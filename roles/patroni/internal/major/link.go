@@ -13,6 +13,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 	"github.com/pgrun/pgrun/roles/internal/procedure"
 	"github.com/pgrun/pgrun/roles/internal/program"
+	"github.com/pgrun/pgrun/roles/internal/upgrading"
 	"github.com/pgrun/pgrun/roles/patroni/internal/member"
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 	"github.com/pgrun/pgrun/roles/postgres"
@@ -113,22 +114,79 @@ func (j *job) checkMatchesLeader(ctx context.Context, r modules.Reader) error {
 	return nil
 }
 
-// linkReplica builds a replica's new data directory. If that fails, Patroni clones the leader instead.
-func (j *job) linkReplica(ctx context.Context) error {
+// pendingLinkFile exists while a replica has the whole bundle, and has not finished linking its files.
+func (j *job) pendingLinkFile() string { return j.workDir() + "/pending-link" }
+
+// prepareLink copies the bundle to a replica. That must precede the commit, since only this run can relay it.
+func (j *job) prepareLink(ctx context.Context) error {
 	if j.isLeader() || j.isRollbackReplica() {
 		return nil
 	}
-	return j.applyChange(ctx, "build the new data with hard links", func(ctx context.Context, h modules.Host) error {
-		err := j.unpackBundle(ctx, h)
-		if err == nil {
-			return nil
+	return j.applyChange(ctx, "fetch the leader's new catalogs", func(ctx context.Context, h modules.Host) error {
+		if err := j.fetchBundle(ctx, h); err != nil {
+			return j.fallBackToClone(ctx, h, err)
 		}
-		j.Warn("%s will be reinitialized, because it cannot link its own files: %v", j.Host.Name, err)
-		return discardData(ctx, h, j.new, j.old)
+		return nil
 	})
 }
 
-func (j *job) unpackBundle(ctx context.Context, h modules.Host) error {
+// linkReplica builds a replica's new data directory while the leader starts, so that clients do not wait for it.
+func (j *job) linkReplica(ctx context.Context) error {
+	if j.isRollbackReplica() {
+		return nil
+	}
+	pending, err := modules.Lookup(ctx, j, j.pendingLinkFile())
+	if pending == nil {
+		return err
+	}
+	if j.plan.Phase == upgrading.Upgraded || j.plan.Phase == upgrading.Finishing {
+		return j.applyChange(ctx, "abandon the interrupted link", j.abandonLink)
+	}
+	return j.applyChange(ctx, "build the new data with hard links", func(ctx context.Context, h modules.Host) error {
+		if err := j.unpackBundle(ctx, h); err != nil {
+			return j.fallBackToClone(ctx, h, err)
+		}
+		return j.clearPendingLink(ctx, h)
+	})
+}
+
+// abandonLink cleans up on a replica that missed the end of the upgrade. Other runs were allowed since then, so
+// complete data may be a fresh clone or even the primary's, and is never deleted.
+func (j *job) abandonLink(ctx context.Context, h modules.Host) error {
+	for _, file := range []string{controlFile, "/postgresql.conf"} {
+		info, err := modules.Lookup(ctx, h, j.new.Data+file)
+		if err != nil {
+			return err
+		}
+		if info == nil {
+			return j.fallBackToClone(ctx, h, errors.New("it left the run before it had finished"))
+		}
+	}
+	return j.clearPendingLink(ctx, h)
+}
+
+// fallBackToClone leaves the replica without new data, so that Patroni clones the leader.
+func (j *job) fallBackToClone(ctx context.Context, h modules.Host, cause error) error {
+	j.Warn("%s will be reinitialized, because it cannot link its own files: %v", j.Host.Name, cause)
+	if err := discardData(ctx, h, j.new, j.old); err != nil {
+		return err
+	}
+	return j.clearPendingLink(ctx, h)
+}
+
+// clearPendingLink syncs the removal: if a crash brought the file back, the next run would delete data that is in use.
+func (j *job) clearPendingLink(ctx context.Context, h modules.Host) error {
+	pending, err := modules.Lookup(ctx, h, j.pendingLinkFile())
+	if pending == nil {
+		return err
+	}
+	if err := h.Remove(ctx, j.pendingLinkFile()); err != nil {
+		return err
+	}
+	return runAsPostgres(ctx, h, "sync", j.workDir())
+}
+
+func (j *job) fetchBundle(ctx context.Context, h modules.Host) error {
 	if err := j.checkMatchesLeader(ctx, h); err != nil {
 		return err
 	}
@@ -151,10 +209,17 @@ func (j *job) unpackBundle(ctx context.Context, h modules.Host) error {
 			return err
 		}
 	}
-	argv := program.ArgvNow(ctx, h, upgrade.Unbundle(), j.old.Data, j.new.Data, j.new.WAL, j.workDir())
-	if err := h.Remove(ctx, j.new.Data); err != nil {
+	return writePrivate(ctx, h, j.pendingLinkFile(), nil)
+}
+
+func (j *job) unpackBundle(ctx context.Context, h modules.Host) error {
+	if err := j.checkMatchesLeader(ctx, h); err != nil {
 		return err
 	}
+	if err := discardData(ctx, h, j.new, j.old); err != nil { // what an interrupted attempt has left
+		return err
+	}
+	argv := program.ArgvNow(ctx, h, upgrade.Unbundle(), j.old.Data, j.new.Data, j.new.WAL, j.workDir())
 	if err := runAsPostgres(ctx, h, argv...); err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ const minOutage = 12 * time.Second
 
 // predictRestart estimates what the rehearsal cannot measure: restarting Patroni and PostgreSQL, and the health checks
 // of the load balancers. That is mostly CPU time, so the duration of initdb serves as a benchmark.
-func predictRestart(initdb time.Duration) time.Duration { return 2*time.Second + 4*initdb }
+func predictRestart(initdb time.Duration) time.Duration { return 2*time.Second + 2*initdb }
 
 // scratchOld and scratchNew hold the schema without rows during the rehearsal.
 func (j *job) scratchOld() postgres.Installation { return placeAt(j.old, j.workDir()+"/copy") }
@@ -111,7 +111,7 @@ func (j *job) upgradeCopy(ctx context.Context, h modules.Host, s *source) error 
 	return err
 }
 
-// predictLinking times writing the bundle, and assumes that the replicas need the same time to fetch and unpack it.
+// predictLinking times writing the bundle. The replicas unpack it outside the outage.
 func (j *job) predictLinking(ctx context.Context, h modules.Host) (time.Duration, error) {
 	if j.countFollowers() == 0 {
 		return 0, nil
@@ -123,9 +123,8 @@ func (j *job) predictLinking(ctx context.Context, h modules.Host) (time.Duration
 	}
 	if parts*j.countFollowers() > maxParts {
 		j.Warn("the replicas will be reinitialized, because the catalogs are too large to relay through the controller")
-		return time.Since(began), nil
 	}
-	return 2 * time.Since(began), nil
+	return time.Since(began), nil
 }
 
 // compareCopy finds, before the outage, differences that would fail the upgrade's census. It ignores objects that

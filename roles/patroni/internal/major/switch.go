@@ -18,9 +18,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// startNewLeader commits the upgrade, starts the new version, and ends the outage.
+// startNewLeader commits the upgrade, starts the new version, and ends the outage. Meanwhile the replicas link their
+// files.
 func (j *job) startNewLeader(ctx context.Context) error {
 	if !j.isLeader() {
+		return j.linkReplica(ctx)
+	}
+	if j.plan.Phase != upgrading.Begun && j.plan.Phase != upgrading.Committed {
 		return nil
 	}
 	if j.plan.Phase == upgrading.Begun {

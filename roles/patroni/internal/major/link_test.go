@@ -1,0 +1,62 @@
+package major_test
+
+import (
+	"testing"
+
+	"github.com/pgrun/pgrun/modules/fake"
+	"github.com/pgrun/pgrun/roles/internal/upgrading"
+)
+
+const partialFile = newData + "/partial"
+
+// interruptLink makes db2 leave the run with the bundle and incomplete new data.
+func (w *world) interruptLink() {
+	w.beforeProgram("db2", func(m *machine) error {
+		m.Put(partialFile, "")
+		w.failOnce("db2", "upgrade-discard 17")
+		return fake.Exit(1, "broken")
+	}, "upgrade-unbundle")
+}
+
+func TestAReplicaFinishesAnInterruptedLink(t *testing.T) {
+	w := newWorld(t, 2)
+	w.interruptLink()
+	const afterLead = 11
+	w.runPlaybook("major-upgrade.yml", &run{stopAt: afterLead}).expectOutput("db2 fails at major-lead")
+	if phase := w.readPlan().Phase; phase != upgrading.Committed {
+		t.Fatalf("the run was killed in the phase %s", phase)
+	}
+	w.runUpgrade().expectSuccess()
+	w.expectFinished()
+	if m := w.member("db2"); m.Content(newData+table) != "rows of db2" || m.hasFile(partialFile) {
+		t.Errorf("db2 has not linked its own files: %q", m.Tree(newData))
+	}
+}
+
+func TestAReplicaThatMissedTheUpgradeDropsItsPartialData(t *testing.T) {
+	for size := 2; size <= 3; size++ {
+		w := newWorld(t, size)
+		w.interruptLink()
+		w.runUpgrade().expectOutput("db2 fails at major-lead")
+		w.runUpgrade("finish").expectSuccess().expectOutput("db2 will be reinitialized")
+		w.expectFinished()
+		if w.member("db2").hasFile(partialFile) {
+			t.Errorf("of %d members, db2 still has partial data, so Patroni cannot clone the leader", size)
+		}
+	}
+}
+
+func TestDataClonedAfterAnInterruptedLinkStays(t *testing.T) {
+	w := newWorld(t, 3)
+	w.interruptLink()
+	w.runUpgrade().expectOutput("db2 fails at major-lead")
+	leader, clone := w.member("db1"), w.member("db2")
+	for _, file := range []string{pgControl, catalogFile, "/postgresql.conf"} {
+		clone.Put(newData+file, leader.Content(newData+file))
+	}
+	clone.Put(newData+table, "cloned rows")
+	w.runUpgrade("finish").expectSuccess()
+	if got := clone.Content(newData + table); got != "cloned rows" {
+		t.Errorf("db2 has %q", got)
+	}
+}
