@@ -11,9 +11,9 @@ import (
 	"testing"
 )
 
-// What a file keeps of before is what somebody made of it: all that is written
-// on a host says its owner, group and mode.
-func TestEveryFileSaysItsAttributes(t *testing.T) {
+// Everything written on a host must specify its owner, group and mode. Otherwise a file would keep whatever attributes
+// someone gave it before.
+func TestEveryFileSpecifiesItsAttributes(t *testing.T) {
 	found := 0
 	for _, root := range []string{".", "../modules"} {
 		err := filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
@@ -30,7 +30,7 @@ func TestEveryFileSaysItsAttributes(t *testing.T) {
 			}
 			ast.Inspect(file, func(n ast.Node) bool {
 				literal, ok := n.(*ast.CompositeLit)
-				if !ok || !writes(literal.Type) || len(literal.Elts) == 0 {
+				if !ok || !isFileType(literal.Type) || len(literal.Elts) == 0 {
 					return true
 				}
 				found++
@@ -50,8 +50,8 @@ func TestEveryFileSaysItsAttributes(t *testing.T) {
 	}
 }
 
-// writes reports whether a type stands for a file or folder on a host.
-func writes(expression ast.Expr) bool {
+// isFileType reports whether a type represents a file or directory on a host.
+func isFileType(expression ast.Expr) bool {
 	name := ""
 	switch e := expression.(type) {
 	case *ast.Ident:

@@ -10,14 +10,14 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Whoever gets into etcd decides who leads. What clients, poolers and balancers are
-// shown must not get there.
+// Access to etcd controls which member is the leader, so the certificates presented to clients, poolers and balancers
+// must not grant it.
 func TestWhichCertificatesOpenEtcd(t *testing.T) {
 	certificate, key, err := pki.NewAuthority("orders")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := all()
+	c := fullCluster()
 	for i, h := range c.Hosts {
 		sections := map[string]string{pki.Name: "{members: true, ca_certificate: " + strconv.Quote(string(certificate)) + ", ca_key: " + strconv.Quote(string(key)) + "}"}
 		for name, text := range h.Sections {
@@ -44,7 +44,7 @@ func TestWhichCertificatesOpenEtcd(t *testing.T) {
 	}
 }
 
-// Roles of these groups ask etcd on their hosts, so pgrun needs a certificate there.
+// Roles of these groups query etcd from their hosts, so pgrun needs a certificate there.
 func TestHostsOfAllGroupsGetIntoEtcd(t *testing.T) {
 	section := &pki.Role{CACertificate: "x", Members: true}
 	for _, entry := range roles.Registry() {

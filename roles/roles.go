@@ -22,9 +22,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Registry is the table of roles, in the order in which a host goes through them.
-// Group is where a role may run. Reads names the sections of other roles, on the same
-// host, that a role may read.
+// Registry returns the table of roles, in the order in which they are applied to a host. Group limits a role to the
+// hosts of a group. Reads lists the other roles whose sections, on the same host, the role may read.
 func Registry() runner.Registry {
 	return runner.Registry{
 		{Name: preflight.Name, New: preflight.New},
@@ -32,8 +31,8 @@ func Registry() runner.Registry {
 		{Name: pki.Name, New: pki.New, Guests: true},
 		{Name: os.Name, New: os.New},
 		{Name: aptrepo.Name, New: aptrepo.New},
-		{Name: firewall.Name, New: firewall.New}, // before any service needs a host that is new
-		// Before anybody can run a program as postgres.
+		{Name: firewall.Name, New: firewall.New}, // before any service needs to reach a new host
+		// Before anyone can run a program as postgres.
 		{Name: imds.Name, New: imds.New},
 		// Before PostgreSQL archives its first WAL.
 		{Name: pgbackrest.Name, New: pgbackrest.New, Guests: true, Reads: []string{cluster.Name, pki.Name, postgres.Name}},
@@ -44,7 +43,10 @@ func Registry() runner.Registry {
 		{Name: keepalived.Name, Group: "balancers", New: keepalived.New, Reads: []string{haproxy.Name}},
 		{Name: pacemaker.Name, Group: "balancers", New: pacemaker.New, Reads: []string{haproxy.Name}},
 		{Name: haproxy.Name, Group: "balancers", Called: []string{"load_balancers"}, New: haproxy.New, Reads: []string{cluster.Name, pki.Name}},
-		{Name: pgmonitor.Name, New: pgmonitor.New, Guests: true, Reads: []string{cluster.Name, pgbouncer.Name, pki.Name, postgres.Name}}, // of all services before it
-		{Name: logging.Name, New: logging.New, Reads: []string{pki.Name}},                                                                // when the services have their logs
+		// monitors all services above
+		{Name: pgmonitor.Name, New: pgmonitor.New, Guests: true, Reads: []string{cluster.Name, pgbouncer.Name, pki.Name,
+			postgres.Name}},
+		// after the services have created their logs
+		{Name: logging.Name, New: logging.New, Reads: []string{pki.Name}},
 	}
 }

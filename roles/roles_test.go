@@ -37,7 +37,7 @@ func TestRegistry(t *testing.T) {
 	}
 }
 
-// Action names are what playbooks say.
+// Playbooks refer to actions by name.
 func TestActionsHaveNamesOfTheirOwn(t *testing.T) {
 	for _, entry := range roles.Registry() {
 		actor, ok := entry.New().(runner.Actor)

@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-func all() roletest.Cluster {
+func fullCluster() roletest.Cluster {
 	sections := map[string]string{
 		"apt_repo": "source: distribution", "haproxy": "{version: 3.0.11*, statistics_password: a-password-of-16}",
 		"postgres": "packages: [postgresql-17-pgaudit]",
@@ -22,7 +22,7 @@ func all() roletest.Cluster {
 	}}
 }
 
-func bare() *fake.Host {
+func bareHost() *fake.Host {
 	h := fake.New()
 	for _, name := range []string{
 		"etcd-server", "etcd-client", "postgresql-17", "postgresql-client-17", "postgresql-17-pgaudit", "patroni", "python3-etcd", "pgbouncer",
@@ -33,16 +33,16 @@ func bare() *fake.Host {
 	return h
 }
 
-// As soon as a host knows where packages come from, those of all its roles come.
+// Once a host's apt sources are set up, the packages of all its roles are installed together.
 func TestPackagesOfAHostComeTogether(t *testing.T) {
 	for _, host := range []string{"db1", "lb1", "other"} {
-		h := bare()
-		steps, err := all().Apply(t, host, "apt_repo", h, false)
+		h := bareHost()
+		steps, err := fullCluster().Apply(t, host, "apt_repo", h, false)
 		if err != nil {
 			t.Fatalf("%v\n%s", err, steps)
 		}
 		roletest.Golden(t, "together-"+host, steps.String()+"\n"+h.Log())
-		if steps, err = all().Apply(t, host, "apt_repo", h, false); err != nil || len(steps.Changed()) > 0 {
+		if steps, err = fullCluster().Apply(t, host, "apt_repo", h, false); err != nil || len(steps.Changed()) > 0 {
 			t.Errorf("the second run: %v\n%s", err, steps)
 		}
 	}
@@ -50,22 +50,23 @@ func TestPackagesOfAHostComeTogether(t *testing.T) {
 
 // An etcd that somebody else set up, without the package, must be able to start again.
 func TestAnEtcdOfSomebodyElseStaysAsItIs(t *testing.T) {
-	h := bare()
+	h := bareHost()
 	h.SetUnit(modules.Unit{Name: "etcd.service", LoadState: "loaded", ActiveState: "active"})
-	if steps, err := all().Apply(t, "db1", "apt_repo", h, false); err != nil || strings.Contains(h.Log(), "etcd.service.d") {
+	if steps, err := fullCluster().Apply(t, "db1", "apt_repo", h, false); err != nil ||
+		strings.Contains(h.Log(), "etcd.service.d") {
 		t.Errorf("%v\n%s%s", err, steps, h.Log())
 	}
 }
 
-// A role refuses before anything of what is there changes, and it does so itself.
-func TestNothingComesEarlyToARefusedHost(t *testing.T) {
+// A role refuses before anything on the host is changed, and the refusal comes from the role itself.
+func TestNothingIsInstalledOnARefusedHost(t *testing.T) {
 	for host, file := range map[string][2]string{
 		"lb1": {"/etc/haproxy/haproxy.cfg", "# somebody's\n"},
 		"db1": {"/etc/postgresql/17/main/postgresql.conf", "port = 5432\ndata_directory = '/var/lib/postgresql/17/orders'\n"},
 	} {
-		h := bare()
+		h := bareHost()
 		h.Put(file[0], file[1])
-		steps, err := all().Apply(t, host, "apt_repo", h, false)
+		steps, err := fullCluster().Apply(t, host, "apt_repo", h, false)
 		if err != nil || !strings.Contains(steps.String(), "skipped: packages of all roles") || h.Log() != "" {
 			t.Errorf("%s: %v\n%s%s", host, err, steps, h.Log())
 		}

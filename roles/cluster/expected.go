@@ -13,7 +13,7 @@ import (
 // Counts are numbers of hosts by group.
 type Counts map[string]int
 
-// Missing says which groups have fewer hosts than these, "" if none has.
+// Missing describes the groups that have fewer hosts than expected, or returns "" if none does.
 func (c Counts) Missing(size func(group string) int) string {
 	var short []string
 	for _, group := range slices.Sorted(maps.Keys(c)) {
@@ -27,7 +27,7 @@ func (c Counts) Missing(size func(group string) int) string {
 	return "the inventory has " + strings.Join(short, ", ")
 }
 
-// Missing says which groups have fewer hosts than cluster.expected, "" if none has.
+// Missing describes the groups that have fewer hosts than cluster.expected, or returns "" if none does.
 func Missing(v *runner.View) string {
 	own, _ := runner.Published[Published](v.Host, Name)
 	return own.Expected.Missing(v.Size)
@@ -36,7 +36,7 @@ func Missing(v *runner.View) string {
 func (r *Role) validateExpected(v *runner.View) {
 	for _, group := range slices.Sorted(maps.Keys(r.Expected)) {
 		if r.Expected[group] < 0 {
-			v.Problem("expected."+group, "%d is no number of hosts", r.Expected[group])
+			v.Problem("expected."+group, "%d is not a valid number of hosts", r.Expected[group])
 		}
 	}
 	if v.Host.Instance == "" {
@@ -50,15 +50,15 @@ func (r *Role) validateExpected(v *runner.View) {
 	}
 }
 
-// expectation is the action check. It refuses before any host is contacted, and has no step.
-func (r *Role) expectation() runner.Action {
+// checkAction returns the action check. It refuses before any host is contacted, and has no step.
+func (r *Role) checkAction() runner.Action {
 	return runner.Action{
 		Name:   "check",
 		Wanted: func(*runner.View) bool { return len(r.Expected) > 0 },
 		Needs: func(v *runner.View) {
 			if missing := r.Expected.Missing(v.Size); missing != "" {
-				v.Problem("expected", "%s, and a host that is not listed never counts as removed: "+
-					"start the missing ones and see to their tags; if they are gone for good, lower the number", missing)
+				v.Problem("expected", "%s, and a host that is not listed never counts as removed: start the missing ones and "+
+					"check their tags; if they are gone permanently, lower the number", missing)
 			}
 		},
 		Unanimous: true,
@@ -66,5 +66,5 @@ func (r *Role) expectation() runner.Action {
 	}
 }
 
-// Actions has the check of cluster.expected.
-func (r *Role) Actions() []runner.Action { return []runner.Action{r.expectation()} }
+// Actions returns the action that checks cluster.expected.
+func (r *Role) Actions() []runner.Action { return []runner.Action{r.checkAction()} }

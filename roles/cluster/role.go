@@ -23,71 +23,62 @@ const (
 	NewestPostgres = 18
 )
 
-// Role is what all hosts of a cluster agree on.
+// Role holds the settings that all hosts of a cluster share.
 type Role struct {
-	// The cluster's name: Patroni's scope, etcd's token, and part of the names of
-	// folders. Hosts with the same name belong to one cluster. The name cannot
-	// change once the cluster exists.
+	// The cluster's name: Patroni's scope, etcd's token, and part of directory names. Hosts with the same name belong to
+	// one cluster. The name cannot change once the cluster exists.
 	Name string `yaml:"name"`
-	// The major version of PostgreSQL; major-upgrade.yml raises that of a cluster that exists.
-	// The default is the version in Debian 13,
-	// which has been in use for more than a year. A change does not upgrade an
-	// existing cluster.
+	// The major version of PostgreSQL. The default is the version in Debian 13, which has been in use for more than a
+	// year. Changing it does not upgrade an existing cluster; major-upgrade.yml does.
 	PostgresVersion int `yaml:"postgres_version"`
 	// The networks whose clients may connect to PostgreSQL with a password; they
 	// become lines of pg_hba.conf. Without any, only the cluster's own hosts can
 	// connect.
 	Networks []netip.Prefix `yaml:"networks"`
-	// Whether a network may be the whole world, such as 0.0.0.0/0, here, in postgres.hba
-	// and in haproxy.client_networks. Then anybody can try passwords.
+	// Allows a network that matches every address, such as 0.0.0.0/0, here, in postgres.hba and in
+	// haproxy.client_networks. Anyone can then try passwords.
 	OpenToAll bool `yaml:"open_to_all"`
-	// Whether site.yml may restart services: allow or postpone. With postpone it
-	// changes and reloads, and lists at its end the restarts that are due, for
-	// `pgrun restart.yml`. --no-restart does the same for one run. The default is
-	// allow, since a setting that is written but not in effect is a surprise at
-	// the next failover.
+	// Whether site.yml may restart services: allow or postpone. With postpone it applies changes and reloads, then lists
+	// the restarts that are due, for `pgrun restart.yml`. --no-restart does the same for one run. The default is allow,
+	// since a setting that is written but not in effect is a surprise at the next failover.
 	Restarts string `yaml:"restarts"`
-	// Lets one machine keep the backups of several clusters. Write it for one host of the group
-	// backup, and name a backup host of another cluster that has the same address. That host, the
-	// owner, has the packages, the firewall and all other settings of the machine. The guest has
-	// its own user, certificates and services, and needs its own pgbackrest.port and
-	// pgbackrest.folder, and with monitoring its own pgmonitor.node_port.
+	// Lets one machine keep the backups of several clusters. Set it on one host of the group backup, to the name of
+	// another cluster's backup host with the same address. That host, the owner, manages the packages, the firewall and
+	// all other settings of the machine. The guest has its own user, certificates and services, and needs its own
+	// pgbackrest.port and pgbackrest.folder, and with monitoring its own pgmonitor.node_port.
 	GuestOf string `yaml:"guest_of"`
-	// How many hosts each group has at least, such as {etcd: 3, postgres: 3, balancers: 2}. While
-	// the inventory has fewer, site.yml changes nothing and an instance that boots waits. Required
-	// where the hosts come from EC2, which may list only some of them: these would bootstrap a
-	// cluster of their own, or shut the others out. Lower it when you remove a host for good.
+	// The minimum number of hosts in each group, such as {etcd: 3, postgres: 3, balancers: 2}. While the inventory has
+	// fewer, site.yml changes nothing and a booting instance waits. Required if the hosts come from EC2, which may list
+	// only some of them: those would bootstrap their own cluster, or lock the others out. Lower it when you remove a host
+	// permanently.
 	Expected Counts `yaml:"expected"`
-	// Where this host stands: a data centre or a region, which can be lost as a whole. The
-	// default is the region of a host from EC2, and none for others. Either all hosts of a
-	// cluster have a site or none has. See docs/sites.md.
+	// This host's location: a data centre or region that can be lost as a whole. The default is the region for a host from
+	// EC2, and none for others. Either all hosts of a cluster have a site or none has. See docs/sites.md.
 	Site string `yaml:"site"`
-	// The site where the leader should be. Its members bootstrap a new cluster, and take over
-	// before others that are equally fit. A healthy leader elsewhere stays, and `pgrun status`
-	// tells of it.
+	// The site where the leader should be. Its members bootstrap a new cluster, and are preferred in a failover over
+	// equally fit members. A healthy leader at another site is not moved, but `pgrun status` reports it.
 	PreferredSite string `yaml:"preferred_site"`
-	// Makes a new cluster a standby cluster, which follows a source and takes no writes: the name of
-	// another cluster of the inventory, or postgresql://HOST:PORT for a server that pgrun does not
-	// manage. The URI may have several hosts, and ?sslmode=prefer, require or verify-full. The key only
-	// says how the two begin: after a switchover or failover the sides stay as that left them.
-	// See docs/regions.md.
+	// Makes a new cluster a standby cluster, which follows a source and accepts no writes. The value is the name of
+	// another cluster in the inventory, or postgresql://HOST:PORT for a server that pgrun does not manage. The URI may
+	// have several hosts, and ?sslmode=prefer, require or verify-full. The key sets only the initial roles: after a
+	// switchover or failover, the two clusters keep their new roles. See docs/regions.md.
 	StandbyOf string `yaml:"standby_of"`
-	// The authority that signed the certificate of the server in standby_of, in PEM, or !file with its
-	// path. It goes with sslmode=verify-full.
+	// The certificate of the CA that signed the certificate of the server in standby_of, in PEM, or !file with its path.
+	// Use it with sslmode=verify-full.
 	StandbyCACertificate config.Text `yaml:"standby_ca_certificate"`
-	// Adopts a server in standby_of that sorts text differently: by musl, or by another version of glibc
-	// or ICU. The switchover then rebuilds the indexes on text before it lets clients in, and until then
-	// queries on the standby may miss rows. By default such a source is refused. See docs/adoption.md.
+	// Allows adopting a server in standby_of that sorts text differently, because it uses musl or another version of glibc
+	// or ICU. The switchover then rebuilds the indexes on text before it admits clients; until then, queries on the
+	// standby cluster may miss rows. By default such a source is refused. See docs/adoption.md.
 	StandbyReindex bool `yaml:"standby_reindex"`
 }
 
 // PostponesRestarts reports whether restarts wait for an operator.
 func (r *Role) PostponesRestarts() bool { return r.Restarts == "postpone" }
 
-// Published is what the other hosts check themselves against.
+// Published holds the settings that other hosts compare with their own.
 type Published struct {
 	PostgresVersion int
-	Networks        []netip.Prefix // sorted, each once
+	Networks        []netip.Prefix // sorted, without duplicates
 	Expected        Counts         `json:",omitempty"`
 	PreferredSite   string         `json:",omitempty"`
 	StandbyOf       string         `json:",omitempty"`
@@ -96,20 +87,20 @@ type Published struct {
 // New returns the section with its defaults.
 func New() runner.Role { return &Role{Name: "main", PostgresVersion: 17, Restarts: "allow"} }
 
-// BaseRole has built-in playbooks run the role without a section too.
+// BaseRole makes built-in playbooks run the role even without a section.
 func (*Role) BaseRole() {}
 
-// clusterName is what is safe in a path, in a unit's name, in Patroni's scope
-// and as an etcd token.
+// clusterName matches names that are safe in a path, a unit name, Patroni's scope and an etcd token.
 var clusterName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,48}[a-z0-9])?$`)
 
-// longestGuest leaves room for a role's prefix in the 31 characters that systemd allows for a user.
-const longestGuest = 17
+// maxGuestName leaves room for a role's prefix in the 31 characters that systemd allows for a user name.
+const maxGuestName = 17
 
-// Validate reports what the hosts of the cluster do not agree on.
+// Validate reports invalid settings, and those that differ between the cluster's hosts.
 func (r *Role) Validate(v *runner.View) {
 	if !clusterName.MatchString(r.Name) {
-		v.Problem("name", "%q cannot name a cluster: use up to 50 small letters, digits and hyphens, and begin and end with a letter or digit", r.Name)
+		v.Problem("name", "%q is not a valid cluster name: use up to 50 lower-case letters, digits and hyphens, and begin "+
+			"and end with a letter or digit", r.Name)
 	}
 	if r.PostgresVersion < OldestPostgres || r.PostgresVersion > NewestPostgres {
 		v.Problem("postgres_version", "PostgreSQL %d is not supported: choose %d to %d", r.PostgresVersion, OldestPostgres, NewestPostgres)
@@ -117,8 +108,9 @@ func (r *Role) Validate(v *runner.View) {
 	if r.Restarts != "allow" && r.Restarts != "postpone" {
 		v.Problem("restarts", "%q is neither allow nor postpone", r.Restarts)
 	}
-	if r.GuestOf != "" && len(r.Name) > longestGuest {
-		v.Problem("guest_of", "the name %s is too long for a guest, whose user names leave %d characters for cluster.name: give this cluster a backup host of its own", r.Name, longestGuest)
+	if r.GuestOf != "" && len(r.Name) > maxGuestName {
+		v.Problem("guest_of", "the name %s is too long for a guest, whose user names leave %d characters for "+
+			"cluster.name: give this cluster a backup host of its own", r.Name, maxGuestName)
 	}
 	r.validateNetworks(v)
 	r.validateSite(v)
@@ -133,22 +125,22 @@ func (r *Role) validateNetworks(v *runner.View) {
 		key := fmt.Sprintf("networks[%d]", i)
 		switch {
 		case network != network.Masked():
-			v.Problem(key, "%s has bits of a host: write %s", network, network.Masked())
+			v.Problem(key, "%s has host bits set: write %s", network, network.Masked())
 		default:
 			r.RefuseOpen(v, key, network)
 		}
 	}
 }
 
-// RefuseOpen refuses a network that is the whole world, unless the operator wants that.
+// RefuseOpen refuses a network that matches every address, unless open_to_all is set.
 func (r *Role) RefuseOpen(v *runner.View, key string, network netip.Prefix) {
 	if network.Bits() == 0 && !r.OpenToAll {
 		v.Problem(key, "%s lets the whole world try passwords: name the networks of the clients, or write cluster.open_to_all: true", network)
 	}
 }
 
-// validatePeers compares with the other database hosts: what differs shows
-// when the next one leads, and clients or replicas do not get along with it.
+// validatePeers compares the section with the other database hosts. A difference would surface at the next leader
+// change, and break clients or replicas.
 func (r *Role) validatePeers(v *runner.View) {
 	if _, serves := v.Host.Door(runner.DoorServer); !serves {
 		return
@@ -161,8 +153,9 @@ func (r *Role) validatePeers(v *runner.View) {
 		if other.PostgresVersion != r.PostgresVersion {
 			v.Problem("postgres_version", "is %d here and %d on %s: all members of a cluster run one major version", r.PostgresVersion, other.PostgresVersion, p.Name)
 		}
-		if networks := r.networks(); !slices.Equal(networks, other.Networks) {
-			v.Problem("networks", "is %v here and %v on %s: clients of one host would be turned away when the other leads", networks, other.Networks, p.Name)
+		if networks := r.sortedNetworks(); !slices.Equal(networks, other.Networks) {
+			v.Problem("networks", "is %v here and %v on %s: clients of one host would be rejected when the other is the leader",
+				networks, other.Networks, p.Name)
 		}
 		if other.PreferredSite != r.PreferredSite {
 			v.Problem("preferred_site", "is %q here and %q on %s: write it where it applies to all hosts of the cluster",
@@ -171,15 +164,16 @@ func (r *Role) validatePeers(v *runner.View) {
 	}
 }
 
-func (r *Role) networks() []netip.Prefix {
+func (r *Role) sortedNetworks() []netip.Prefix {
 	return slices.Compact(slices.SortedFunc(slices.Values(r.Networks), netip.Prefix.Compare))
 }
 
-// Publish tells the other hosts what this one goes by.
+// Publish shares this host's settings with the other hosts.
 func (r *Role) Publish(*runner.View) any {
 	return Published{
-		PostgresVersion: r.PostgresVersion, Networks: r.networks(), Expected: r.Expected, PreferredSite: r.PreferredSite,
-		StandbyOf: r.StandbyOf,
+		PostgresVersion: r.PostgresVersion, Networks: r.sortedNetworks(), Expected: r.Expected,
+		PreferredSite: r.PreferredSite,
+		StandbyOf:     r.StandbyOf,
 	}
 }
 

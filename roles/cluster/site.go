@@ -28,7 +28,7 @@ var siteName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
 func (r *Role) validateSite(v *runner.View) {
 	if r.Site != "" && !siteName.MatchString(r.Site) {
-		v.Problem("site", "%q cannot name a site: use up to 63 letters, digits, dots, hyphens and underscores", r.Site)
+		v.Problem("site", "%q is not a valid site name: use up to 63 letters, digits, dots, hyphens and underscores", r.Site)
 	}
 	if sites := Sites(v, ""); v.Host.Site == "" && len(sites) > 0 {
 		v.Problem("site", "is missing for %s, and other hosts of the cluster have one, such as %s: "+
@@ -40,9 +40,10 @@ func (r *Role) validatePreferredSite(v *runner.View) {
 	site, all := r.PreferredSite, Sites(v, "")
 	switch {
 	case site == "" || slices.Contains(Sites(v, "postgres"), site):
-	case r.Expected.Missing(v.Size) != "": // its hosts may be the lost ones, and status and switchover must work then
+	// the site's hosts may be the missing ones, and status and switchover must still work
+	case r.Expected.Missing(v.Size) != "":
 	case len(all) == 0:
-		v.Problem("preferred_site", "has no meaning while no host has a site: write cluster.site for each host")
+		v.Problem("preferred_site", "has no effect while no host has a site: write cluster.site for each host")
 	case slices.Contains(all, site):
 		v.Problem("preferred_site", "the site %s has no host of the group postgres, so no leader can be there", site)
 	default:

@@ -18,8 +18,8 @@ func TestValidateSites(t *testing.T) {
 	}{
 		"preferred": {sites: three, section: "preferred_site: milan"},
 		"missing":   {sites: [3]string{"", "milan", "milan"}, want: "site: is missing for db1, and other hosts"},
-		"no name":   {sites: three, section: "site: a b", want: `site: "a b" cannot name a site`},
-		"no sites":  {section: "preferred_site: milan", want: "preferred_site: has no meaning while no host has a site"},
+		"no name":   {sites: three, section: "site: a b", want: `site: "a b" is not a valid site name`},
+		"no sites":  {section: "preferred_site: milan", want: "preferred_site: has no effect while no host has a site"},
 		"witness":   {sites: three, section: "preferred_site: dublin", want: "preferred_site: the site dublin has no host"},
 		"lost":      {sites: three, section: "{preferred_site: oslo, expected: {postgres: 4}}"},
 		"misspelt": {

@@ -17,7 +17,7 @@ import (
 
 // Source is a server that pgrun does not manage, and that a standby cluster follows.
 type Source struct {
-	Hosts   []string // names or addresses; the one that takes writes counts
+	Hosts   []string // names or addresses; the one that accepts writes is used
 	Port    int
 	SSLMode string
 }
@@ -27,22 +27,22 @@ func (s Source) String() string { return strings.Join(s.Hosts, ",") }
 
 var sourceHost = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$`)
 
-// ParseSource reads postgresql://HOST[,HOST...][:PORT][?sslmode=MODE]. Its errors do not show the text, which may
-// have a password.
+// ParseSource parses postgresql://HOST[,HOST...][:PORT][?sslmode=MODE]. Its errors do not include the URI, which may
+// contain a password.
 func ParseSource(uri string) (Source, error) {
 	scheme, rest, _ := strings.Cut(uri, "://")
 	if scheme != "postgresql" && scheme != "postgres" {
 		return Source{}, errors.New("write the name of a cluster, or postgresql://HOST:PORT")
 	}
 	if strings.Contains(rest, "@") {
-		return Source{}, errors.New("leave out the user and the password: the standby logs in as replicator, with " +
+		return Source{}, errors.New("leave out the user and the password: the standby cluster logs in as replicator, with " +
 			"patroni.replication_password")
 	}
 	rest, query, _ := strings.Cut(rest, "?")
 	hosts, _, _ := strings.Cut(rest, "/") // all databases are copied
 	var s Source
 	for host := range strings.SplitSeq(hosts, ",") {
-		if err := s.add(host); err != nil {
+		if err := s.addHost(host); err != nil {
 			return s, err
 		}
 	}
@@ -50,21 +50,21 @@ func ParseSource(uri string) (Source, error) {
 	return s, s.setOptions(query)
 }
 
-func (s *Source) add(host string) error {
+func (s *Source) addHost(host string) error {
 	if i := strings.LastIndex(host, ":"); i > strings.LastIndex(host, "]") {
 		port, err := strconv.ParseUint(host[i+1:], 10, 16)
 		if err != nil {
 			return errors.New("the port is not a number up to 65535")
 		}
 		if s.Port != 0 && s.Port != int(port) {
-			return errors.New("all hosts must have the same port, since Patroni takes only one")
+			return errors.New("all hosts must have the same port, since Patroni accepts only one")
 		}
 		host, s.Port = host[:i], int(port)
 	}
 	if address, _ := netip.ParseAddr(strings.Trim(host, "[]")); address.Is6() && host[0] == '[' {
 		host = address.WithZone("").String()
 	} else if !sourceHost.MatchString(host) {
-		return errors.New("a host is neither a name nor an address; one of IPv6 needs brackets")
+		return errors.New("a host is neither a name nor an address; an IPv6 address needs brackets")
 	}
 	s.Hosts = append(s.Hosts, host)
 	return nil
@@ -75,7 +75,7 @@ func (s *Source) setOptions(query string) error {
 	s.SSLMode = cmp.Or(options.Get("sslmode"), "prefer")
 	options.Del("sslmode")
 	if err != nil {
-		return errors.New("the options after ? cannot be read: the only one is sslmode")
+		return errors.New("the options after ? cannot be parsed: the only one is sslmode")
 	}
 	if len(options) > 0 {
 		return errors.New("the only option is sslmode")
@@ -86,19 +86,20 @@ func (s *Source) setOptions(query string) error {
 	return nil
 }
 
-// Source returns the server of standby_of, and whether that names one and not a cluster of the inventory.
+// Source returns the external server in standby_of. The bool is false if standby_of names no such server, for example a
+// cluster in the inventory.
 func (r *Role) Source() (Source, bool) {
 	source, err := ParseSource(r.StandbyOf)
 	return source, err == nil
 }
 
-// Replicates reports whether the cluster is one of two sides: it has a standby cluster, or began as one.
+// Replicates reports whether the cluster is part of a primary/standby pair: it has a standby cluster, or began as one.
 func Replicates(v *runner.View) bool {
 	if len(v.Related(runner.IsPartner)) > 0 {
 		return true
 	}
-	told, _ := runner.Published[Published](v.Host, Name)
-	return told.StandbyOf != ""
+	published, _ := runner.Published[Published](v.Host, Name)
+	return published.StandbyOf != ""
 }
 
 func (r *Role) validateStandby(v *runner.View) {
@@ -110,10 +111,11 @@ func (r *Role) validateStandby(v *runner.View) {
 	case err != nil && r.StandbyOf != "" && !clusterName.MatchString(r.StandbyOf):
 		v.Problem("standby_of", "%v", err)
 	case (source.SSLMode == "verify-full") != (r.StandbyCACertificate != ""):
-		v.Problem("standby_ca_certificate", "goes with ?sslmode=verify-full in the URI of standby_of: write both or neither")
+		v.Problem("standby_ca_certificate", "must be used with ?sslmode=verify-full in the URI of standby_of: write both "+
+			"or neither")
 	case r.StandbyCACertificate != "":
 		if block, _ := pem.Decode([]byte(r.StandbyCACertificate)); block == nil || block.Type != "CERTIFICATE" {
-			v.Problem("standby_ca_certificate", "is no certificate in PEM: write it, or !file with its path")
+			v.Problem("standby_ca_certificate", "is not a PEM certificate: write the certificate, or !file with its path")
 		}
 	}
 }

@@ -11,21 +11,21 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The founder lost power during initdb. Its key stays, and Patroni waits for it for ever.
-func TestAClusterThatWasBegunAndAbandoned(t *testing.T) {
+// The bootstrapping host lost power during initdb. Its key stays, and Patroni waits for it forever.
+func TestAbandonedBootstrap(t *testing.T) {
 	for name, x := range map[string]struct {
 		key, state, leftover string
 		wants                []string
 	}{
 		"nobody works on it": {"", "stopped", "",
-			[]string{"to begin anew, run `etcdctl del /service/orders/initialize` on db1, and run pgrun again"}},
+			[]string{"to start over, run `etcdctl del /service/orders/initialize` on db1, and run pgrun again"}},
 		"a beginning is here": {"", "stopped", "/var/lib/postgresql/17/orders/PG_VERSION", []string{"move /var/lib/postgresql/17/orders on this host away", "`etcdctl del"}},
 		"one works on it":     {"", "initializing new cluster", "", nil},
 		"the cluster exists":  {oldID, "stopped", "", nil},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s, c := newStore(), patient(nil)
-			m := member(t, s)
+			s, c := newStore(), withLongTimeout(nil)
+			m := emptyMember(t, s)
 			s.put("/service/orders/initialize", x.key, "")
 			if x.leftover != "" {
 				m.Put(x.leftover, "17\n")

@@ -8,13 +8,12 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// In the first moments after a start, etcd still has the state from before: a
-// leader whose key outlives it, and this member as it streamed. After the leader's
-// restart it takes seconds until this one streams again.
-func TestWhatEtcdHasFromBeforeIsNotBelieved(t *testing.T) { synctest.Test(t, whatEtcdHasFromBefore) }
+// Right after a start, etcd still has stale state: the key of a leader that is gone, and this member's old "streaming".
+// After the leader restarts, this member needs a few seconds to stream again.
+func TestStaleEtcdStateIsIgnored(t *testing.T) { synctest.Test(t, staleEtcdState) }
 
-func whatEtcdHasFromBefore(t *testing.T) {
-	m, c := newMachine(t, "db1"), quick(nil)
+func staleEtcdState(t *testing.T) {
+	m, c := newMachine(t, "db1"), fastLoopCluster(nil)
 	apply(t, c, "db2", m, false)
 	leader, here, begun := 0, 0, time.Now()
 	m.Handle("GET", "http://10.0.0.11:8008/patroni", func(modules.Request) (*modules.Response, error) {
@@ -24,7 +23,7 @@ func whatEtcdHasFromBefore(t *testing.T) {
 		}
 		senders := ""
 		if time.Since(begun) > 5*time.Second {
-			senders = streaming("db1")
+			senders = sendersOf("db1")
 		}
 		return &modules.Response{Status: 200, Body: []byte(`{"state":"running","role":"` + role + `","replication":[` + senders + `]}`)}, nil
 	})

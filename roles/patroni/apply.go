@@ -23,7 +23,7 @@ import (
 )
 
 // Apply makes the host a running member. It never restarts Patroni or PostgreSQL.
-// Only the leader changes what all members share.
+// Only the leader changes cluster-wide settings and objects.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	packages, err := r.Installation(ctx, t.Observer)
 	if err != nil {
@@ -32,35 +32,35 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, packages); err != nil {
 		return err
 	}
-	if err := inOrder(r.refuse, r.warnOfIgnoredPriority)(ctx, t); err != nil {
+	if err := inOrder(r.checkBeforeApply, r.warnOfIgnoredPriority)(ctx, t); err != nil {
 		return err
 	}
 	if err := pki.Ensure(ctx, t, Name); err != nil {
 		return err
 	}
-	loading, err := r.configure(ctx, t)
+	loading, err := r.configurePatroni(ctx, t)
 	if err != nil {
 		return err
 	}
-	copying, err := r.join(ctx, t)
+	copying, err := r.joinCluster(ctx, t)
 	if err != nil {
 		return err
 	}
-	if err := r.lead(ctx, t); err != nil {
+	if err := r.applyIfLeader(ctx, t); err != nil {
 		return err
 	}
 	if !copying {
-		if err := r.converge(ctx, t, loading, false); err != nil {
+		if err := r.correctDrift(ctx, t, loading, false); err != nil {
 			return err
 		}
 	}
-	return r.synchronized(ctx, t)
+	return r.awaitSyncReplica(ctx, t)
 }
 
-// configure writes Patroni's files and starts it. loading says whether Patroni has
-// something new to load.
-func (r *Role) configure(ctx context.Context, t *runner.Target) (loading bool, err error) {
-	if err := inOrder(r.ensureLocales, r.fence().Ensure, r.ensureStorage, r.prepareStandby)(ctx, t); err != nil {
+// configurePatroni writes Patroni's files and starts it. loading reports whether Patroni has a new configuration to
+// load.
+func (r *Role) configurePatroni(ctx context.Context, t *runner.Target) (loading bool, err error) {
+	if err := inOrder(r.ensureLocales, r.watchdogSpec().Ensure, r.ensureStorage, r.prepareStandby)(ctx, t); err != nil {
 		return false, err
 	}
 	loading, err = r.writeFiles(ctx, t)
@@ -76,21 +76,21 @@ func (r *Role) configure(ctx context.Context, t *runner.Target) (loading bool, e
 	return loading, region.AwaitCopy(ctx, t)
 }
 
-// reconfigure writes Patroni's files for the wanted version of PostgreSQL, while Patroni is stopped.
-func (r *Role) reconfigure(ctx context.Context, t *runner.Target) error {
+// rewriteConfig writes Patroni's files for the wanted version of PostgreSQL, while Patroni is stopped.
+func (r *Role) rewriteConfig(ctx context.Context, t *runner.Target) error {
 	_, err := r.writeFiles(ctx, t)
 	return err
 }
 
 func (r *Role) writeFiles(ctx context.Context, t *runner.Target) (changed bool, err error) {
-	r.identity = r.fence().Identity(ctx, t)
+	r.identity = r.watchdogSpec().Identity(ctx, t)
 	own, err := conf.Read(ctx, t)
-	if err == nil { // otherwise there is none, or Patroni cannot read it either
+	if err == nil { // otherwise the file is missing, or Patroni cannot read it either
 		r.before = member.SortedNames(own.PostgreSQL.Parameters)
 	}
-	// A new member verifies from the beginning. One that runs begins when all have certificates.
-	r.verifies = certified(t.View) && (err != nil || own.Verifies())
-	content, err := r.configuration(ctx, t)
+	// A new member verifies server certificates from the start. A running one begins once all members have certificates.
+	r.verifies = allHaveCerts(t.View) && (err != nil || own.Verifies())
+	content, err := r.buildConfig(ctx, t)
 	if err != nil {
 		return false, err
 	}
@@ -108,8 +108,8 @@ func (r *Role) writeFiles(ctx context.Context, t *runner.Target) (changed bool, 
 	)
 }
 
-func (r *Role) synchronized(ctx context.Context, t *runner.Target) error {
-	if !r.waitsForStandby(t.View) {
+func (r *Role) awaitSyncReplica(ctx context.Context, t *runner.Target) error {
+	if !r.isSynchronous(t.View) {
 		return nil
 	}
 	var leader string
@@ -121,18 +121,18 @@ func (r *Role) synchronized(ctx context.Context, t *runner.Target) error {
 		leader = c.Leader()
 		return health.Unsynchronized(c, rest.TakeSnapshot(ctx, reader, t.Group("postgres"))), nil
 	}
-	wait := modules.Until{Name: "a standby is synchronous", Met: look, Deadline: t.Patience}
+	wait := modules.Until{Name: "a replica is synchronous", Met: look, Deadline: t.Patience}
 	find := func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 		change, err := wait.Check(ctx, reader)
 		if change == nil {
 			return nil, err
 		}
 		change.Apply = func(ctx context.Context, h modules.Host) error {
-			// The leader needs several rounds of its loop to choose one.
+			// Wake the leader, which needs several HA loops to choose a synchronous replica.
 			wait.Met = func(ctx context.Context, reader modules.Reader) (string, error) {
 				for _, p := range t.Group("postgres") {
 					if p.Name == leader {
-						_ = r.member().API(p).Wake(ctx, h) // otherwise it takes longer
+						_ = r.asMember().API(p).Wake(ctx, h) // on failure the wait just takes longer
 					}
 				}
 				return look(ctx, reader)
@@ -144,7 +144,7 @@ func (r *Role) synchronized(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Func{Name: wait.Name, Find: find})
 }
 
-func (r *Role) configuration(ctx context.Context, t *runner.Target) ([]byte, error) {
+func (r *Role) buildConfig(ctx context.Context, t *runner.Target) ([]byte, error) {
 	machine, err := postgresSection(t.View).Machine(ctx, t.Observer, member.Paths(t.View).Data)
 	if err != nil {
 		return nil, err
@@ -153,18 +153,18 @@ func (r *Role) configuration(ctx context.Context, t *runner.Target) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	return decided.render(t.Observer, machine)
+	return decided.renderConfig(t.Observer, machine)
 }
 
-// Installation returns Patroni's packages, unless the host is another member.
+// Installation returns Patroni's packages. It fails if the host is configured as a different member.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
 	return member.Packages(), r.refuseOtherMember(ctx, o)
 }
 
-// lead does what one host does for all, if this host leads now.
-func (r *Role) lead(ctx context.Context, t *runner.Target) error {
+// applyIfLeader applies the cluster-wide changes if this host is currently the leader.
+func (r *Role) applyIfLeader(ctx context.Context, t *runner.Target) error {
 	var c rest.Cluster
-	known, err := t.Known(ctx, "who leads", func(ctx context.Context) (err error) {
+	known, err := t.Known(ctx, "current leader", func(ctx context.Context) (err error) {
 		if c, err = rest.Of(t.Host).Cluster(ctx, t); err == nil && c.Leader() == "" {
 			err = modules.Hint(errors.New("there is no leader"), "a failover may be under way: wait and run again, or see `patronictl list`")
 		}
@@ -180,21 +180,21 @@ func (r *Role) lead(ctx context.Context, t *runner.Target) error {
 		t.Warn("%s, and until then pgrun neither restarts nor switches over anything; "+health.Unschedule+" cancels it", what)
 	}
 	if leader := c.Leader(); leader != t.Host.Name {
-		r.foreseeSettings(ctx, t, leader)
-		why := leader + " leads and does it"
-		t.Skip(ctx, "settings of all members", why)
+		r.predictSettings(ctx, t, leader)
+		why := leader + " is the leader and applies them"
+		t.Skip(ctx, "cluster-wide settings", why)
 		t.Skip(ctx, "roles and databases", why)
 		if slices.Contains(t.LeftOut, leader) {
-			t.Warn("%s leads and is not in this run (--limit): settings of the whole cluster, "+
-				"roles and databases were left as they are", leader)
+			t.Warn("the leader %s is not in this run (--limit): cluster-wide settings, roles and databases were left unchanged",
+				leader)
 		}
 		return nil
 	}
-	return r.leadersPart(ctx, t, c)
+	return r.applyClusterWide(ctx, t, c)
 }
 
-func (r *Role) leadersPart(ctx context.Context, t *runner.Target, c rest.Cluster) error {
-	r.led = true
+func (r *Role) applyClusterWide(ctx context.Context, t *runner.Target, c rest.Cluster) error {
+	r.appliedAsLeader = true
 	wanted, err := r.wantedSettings(ctx, t.Observer)
 	if err != nil {
 		return err
@@ -206,13 +206,13 @@ func (r *Role) leadersPart(ctx context.Context, t *runner.Target, c rest.Cluster
 		return err
 	}
 	if c.Standby() {
-		t.Skip(ctx, "roles and databases", "a standby cluster has those of its source")
+		t.Skip(ctx, "roles and databases", "a standby cluster replicates them from its source")
 		return nil
 	}
 	return r.createObjects(ctx, t)
 }
 
-// ownRoles are the database roles of Patroni, pgrun and the poolers.
+// ownRoles returns the database roles of Patroni, pgrun and the poolers.
 func (r *Role) ownRoles(t *runner.Target) []postgres.DatabaseRole {
 	password := member.ProbePassword(r.SuperuserPassword, t.View)
 	t.Hide(password.Reveal())
@@ -227,13 +227,13 @@ func (r *Role) ownRoles(t *runner.Target) []postgres.DatabaseRole {
 // createObjects creates roles, databases, extensions and slots, on the leader.
 func (r *Role) createObjects(ctx context.Context, t *runner.Target) error {
 	pg, own := postgresSection(t.View), r.ownRoles(t)
-	if err := pg.Objects(ctx, t, member.Server(t.View), own, r.Unmanaged != "ignore", r.admission.ask); err != nil {
+	if err := pg.Objects(ctx, t, member.Server(t.View), own, r.Unmanaged != "ignore", r.admission.isAdmitted); err != nil {
 		return err
 	}
-	return r.shareSlots(ctx, t)
+	return r.applySlots(ctx, t)
 }
 
-// warnOfIgnoredPriority warns where failover_priority does not decide a failover.
+// warnOfIgnoredPriority warns if failover_priority would have no effect on a failover.
 func (r *Role) warnOfIgnoredPriority(ctx context.Context, t *runner.Target) error {
 	if r.Tags.FailoverPriority == 0 {
 		return nil
@@ -252,76 +252,76 @@ func (r *Role) warnOfIgnoredPriority(ctx context.Context, t *runner.Target) erro
 	return nil
 }
 
-// priorityIgnored says why a version of Patroni ignores failover_priority in a mode, or "".
+// priorityIgnored returns why this Patroni version ignores failover_priority in this mode, or "" if it does not.
 func priorityIgnored(version, mode string) string {
 	switch {
 	case apt.Older(version, "3.2"):
-		return "Patroni " + version + " does not know it; it needs 3.2 or later (apt_repo)"
+		return "Patroni " + version + " does not support it; it needs 3.2 or later (apt_repo)"
 	case mode == synchronousQuorum:
-		return "Patroni ignores it with synchronous_mode quorum, which auto means here too; " +
-			"write synchronous_mode: on, or nofailover: true for a host that must not lead"
+		return "Patroni ignores it with synchronous_mode quorum, which auto also selects here; write synchronous_mode: " +
+			"on, or nofailover: true for a host that must not become the leader"
 	}
 	return ""
 }
 
-func (r *Role) converge(ctx context.Context, t *runner.Target, loading, again bool) error {
+func (r *Role) correctDrift(ctx context.Context, t *runner.Target, loading, again bool) error {
 	asked := drift.Asked{
-		Server: member.Server(t.View), Rules: hba(t.View),
+		Server: member.Server(t.View), Rules: hbaLines(t.View),
 		Tags: r.allTags(t.View), Unmanaged: r.Unmanaged, Before: r.before,
 	}
-	return asked.Converge(ctx, t, func() bool { return loading || wouldShare(ctx, t) }, again)
+	return asked.Converge(ctx, t, func() bool { return loading || wouldChangeSettings(ctx, t) }, again)
 }
 
-// verify compares once more what this member runs with, when all members have been changed.
-func (r *Role) verify(ctx context.Context, t *runner.Target) error {
+// verifyMember checks this member's running configuration again, after all members have been changed.
+func (r *Role) verifyMember(ctx context.Context, t *runner.Target) error {
 	if t.Check {
-		return nil // Apply has reported what differs
+		return nil // Apply already reported the differences
 	}
-	c, silent := member.Cluster(ctx, t.Observer)
-	if m, _ := c.Member(t.Host.Name); silent == nil && m.Copies() && !m.HoldsLock() {
-		t.Skip(ctx, drift.Step, "this host still copies the data from the leader, and has no server yet")
+	c, clusterErr := member.Cluster(ctx, t.Observer)
+	if m, _ := c.Member(t.Host.Name); clusterErr == nil && m.Copies() && !m.HoldsLock() {
+		t.Skip(ctx, drift.Step, "this host is still cloning the leader, so PostgreSQL is not running yet")
 		return nil
 	}
-	if err := r.leadAfterAll(ctx, t, c, silent); err != nil {
+	if err := r.reapplyIfLeader(ctx, t, c, clusterErr); err != nil {
 		return err
 	}
-	if err := r.serverLocales(ctx, t); err != nil { // of a server that has only just started
+	if err := r.ensureServerLocales(ctx, t); err != nil { // the server may have only just started
 		return err
 	}
 	if err := r.verifyWatchdog(ctx, t); err != nil {
 		return err
 	}
-	if err := r.converge(ctx, t, false, true); err != nil {
+	if err := r.correctDrift(ctx, t, false, true); err != nil {
 		return err
 	}
-	return r.region().CheckAdoption(ctx, t)
+	return r.asRegion().CheckAdoption(ctx, t)
 }
 
-// leadAfterAll does the leader's part if the leader changed during the run: each
-// of two hosts may have seen the other lead, and left it to that one. A leader that
-// did its part before all members ran decides the synchronous mode again. silent is the error of asking for c.
-func (r *Role) leadAfterAll(ctx context.Context, t *runner.Target, c rest.Cluster, silent error) error {
-	if r.led && !r.undecided {
+// reapplyIfLeader applies the cluster-wide changes if the leader changed during the run: two hosts may each have seen
+// the other as the leader and skipped them. A leader that applied them before all members were running decides the
+// synchronous mode again. clusterErr is the error from fetching c.
+func (r *Role) reapplyIfLeader(ctx context.Context, t *runner.Target, c rest.Cluster, clusterErr error) error {
+	if r.appliedAsLeader && !r.undecided {
 		return nil
 	}
-	if silent != nil || c.Leader() != t.Host.Name {
-		return silent
+	if clusterErr != nil || c.Leader() != t.Host.Name {
+		return clusterErr
 	}
-	return r.lead(ctx, t)
+	return r.applyIfLeader(ctx, t)
 }
 
-// verifyWatchdog looks whether the leader really has its watchdog. A paused one has none.
+// verifyWatchdog checks that the leader's watchdog is active. A paused Patroni does not use the watchdog.
 func (r *Role) verifyWatchdog(ctx context.Context, t *runner.Target) error {
 	c, err := rest.Of(t.Host).Cluster(ctx, t)
 	if err != nil || c.Pause || c.Leader() != t.Host.Name || c.Standby() {
-		return nil // what is wrong with the cluster is said elsewhere
+		return nil // other checks report cluster problems
 	}
-	return r.fence().Verify(ctx, t, r.timing().Loops(2))
+	return r.watchdogSpec().Verify(ctx, t, r.resolveTiming().Loops(2))
 }
 
-// complete is the action complete. It creates the extensions and logical slots that had to wait for a restart.
-// The restarts move the leader, so the host that does it need not be the one that left them out.
-func (r *Role) complete(ctx context.Context, t *runner.Target) error {
+// runComplete implements the action complete: it creates the extensions and logical slots that needed a restart first.
+// Restarts move the leader, so this may run on a different host than the one that skipped them.
+func (r *Role) runComplete(ctx context.Context, t *runner.Target) error {
 	pg := postgresSection(t.View)
 	extended := func(db postgres.Database) bool { return len(db.Extensions) > 0 }
 	if t.Check || len(r.Slots)+len(pg.Extensions) == 0 && !slices.ContainsFunc(pg.Databases, extended) {
@@ -331,7 +331,7 @@ func (r *Role) complete(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	// With a restart still pending, this only warns of what is missing.
+	// If a restart is still pending, this only warns about the missing objects.
 	if !n.TakesWrites() || !r.restarted && !n.PendingRestart {
 		return nil
 	}

@@ -17,12 +17,12 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// machine is a host on which Patroni begins to answer when it is started.
+// machine is a fake host on which Patroni responds once it is started.
 type machine struct {
-	slots string // what the server has of them, in JSON
+	slots string // the server's slots, in JSON
 	*fake.Host
 	t *testing.T
-	// settings are those in etcd. They begin as the configuration's.
+	// settings are those in etcd, initialized from the configuration.
 	settings map[string]any
 	sql      []string // scripts that changed something
 	objects  map[string]string
@@ -52,14 +52,14 @@ func newMachine(t *testing.T, leader string) *machine {
 			m.serve(leader)
 		}
 		if verb == "reload" && m.server.lag == 0 {
-			m.server.load()
+			m.server.loadConfig()
 		}
 		return nil
 	})
 	m.Answer(m.psql, "/usr/lib/postgresql/17/bin/psql")
-	m.Answer(m.server.stat, "stat")
-	m.Answer(m.server.program, "/usr/lib/postgresql/17/bin/postgres")
-	saying("db1", "db2", "db3").serve(m)
+	m.Answer(m.server.statFiles, "stat")
+	m.Answer(m.server.printValue, "/usr/lib/postgresql/17/bin/postgres")
+	storeWithNoData("db1", "db2", "db3").serve(m)
 	return m
 }
 
@@ -71,12 +71,12 @@ func (m *machine) serve(leader string) {
 		m.t.Error(err)
 	}
 	m.settings = config.Bootstrap.DCS
-	m.server.load()
+	m.server.loadConfig()
 	for i, name := range []string{"db1", "db2", "db3"} {
 		base := fmt.Sprintf("http://10.0.0.1%d:8008", i+1)
 		role, members, senders := "replica", []string{}, ""
 		if name == leader {
-			role, senders = "primary", streaming(leader)
+			role, senders = "primary", sendersOf(leader)
 		}
 		for _, other := range []string{"db1", "db2", "db3"} {
 			if other == leader {
@@ -101,14 +101,14 @@ func (m *machine) serve(leader string) {
 			}
 			var patch map[string]any
 			err := json.Unmarshal(r.Body, &patch)
-			lay(m.settings, patch)
+			mergeInto(m.settings, patch)
 			return &modules.Response{Status: 200, Body: []byte("{}")}, err
 		})
 	}
 }
 
-// streaming are the replicas of a leader, as its Patroni lists them.
-func streaming(leader string) string {
+// sendersOf returns a leader's replicas, as its Patroni lists them.
+func sendersOf(leader string) string {
 	var senders []string
 	for _, name := range []string{"db1", "db2", "db3"} {
 		if name != leader {
@@ -118,11 +118,11 @@ func streaming(leader string) string {
 	return strings.Join(senders, ",")
 }
 
-func lay(under, over map[string]any) {
+func mergeInto(under, over map[string]any) {
 	for key, value := range over {
 		if below, ok := value.(map[string]any); ok {
 			if there, ok := under[key].(map[string]any); ok {
-				lay(there, below)
+				mergeInto(there, below)
 				continue
 			}
 		}
@@ -143,13 +143,13 @@ func (m *machine) psql(c modules.Command) (string, error) {
 	}
 	switch {
 	case strings.Contains(script, "pg_file_settings"):
-		return m.server.live()
+		return m.server.liveSettings()
 	case strings.Contains(script, "slot_type AS type"):
 		return cmp.Or(m.slots, "{}"), nil
 	case strings.Contains(script, "SELECT pg_catalog.pg_tablespace_location"):
 		return "\n\n", nil
 	case strings.Contains(script, "ALTER SYSTEM"):
-		m.server.reset(script)
+		m.server.resetSettings(script)
 		return "", nil
 	case strings.Contains(script, "FROM pg_catalog.pg_authid"):
 		return m.survey(script), nil
@@ -172,7 +172,7 @@ func (m *machine) psql(c modules.Command) (string, error) {
 	return "", nil
 }
 
-// survey answers for everything that the script names.
+// survey returns a result for every object that the script names.
 func (m *machine) survey(script string) string {
 	var wanted []string
 	_, list, _ := strings.Cut(script, `\set roles '`)
@@ -266,7 +266,7 @@ func apply(t *testing.T, c roletest.Cluster, host string, m *machine, check bool
 }
 
 func TestApplyOnTheLeader(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(objects())
+	m, c := newMachine(t, "db1"), threeMembers(objects())
 	roletest.Golden(t, "apply-check", apply(t, c, "db1", m, true))
 	if log := m.Log(); log != "" {
 		t.Errorf("check mode changed:\n%s", log)
@@ -288,21 +288,21 @@ func TestApplyOnTheLeader(t *testing.T) {
 }
 
 func TestApplyOnAReplica(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(objects())
+	m, c := newMachine(t, "db1"), threeMembers(objects())
 	text := apply(t, c, "db2", m, false)
-	if !strings.Contains(text, "skipped: settings of all members (db1 leads and does it)") || len(m.sql) != 0 {
+	if !strings.Contains(text, "skipped: cluster-wide settings (db1 is the leader and applies them)") || len(m.sql) != 0 {
 		t.Errorf("a replica does the leader's work:\n%s", text)
 	}
 }
 
 func TestALongCopyIsNoFailure(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db2", m, false)
 	m.Serve("GET", "http://10.0.0.12:8008/cluster", 200, `{"members":[
 {"name":"db1","role":"leader","state":"running","timeline":1},{"name":"db2","role":"replica","state":"creating replica","lag":"unknown"}]}`)
 	m.Serve("GET", "http://10.0.0.11:8008/patroni", 200, `{"state":"running","role":"primary"}`)
 	c.Patience = 1200 * time.Millisecond
-	if text := apply(t, c, "db2", m, false); !strings.Contains(text, "skipped: replica streams (it still copies") {
+	if text := apply(t, c, "db2", m, false); !strings.Contains(text, "skipped: replica streams (it is still cloning") {
 		t.Errorf("steps:\n%s", text)
 	}
 	m.Answer(func(modules.Command) (string, error) { return "", fake.Exit(2, "psql: error: connection refused") }, "/usr/lib/postgresql/17/bin/psql")
@@ -312,10 +312,10 @@ func TestALongCopyIsNoFailure(t *testing.T) {
 	}
 }
 
-// A busy Patroni that misses one deadline fails no host.
-func TestABusyPatroniIsAskedAgain(t *testing.T) {
+// A busy Patroni that misses one deadline does not fail the host.
+func TestABusyPatroniIsRetried(t *testing.T) {
 	for _, path := range []string{"/cluster", "/config", "/patroni"} {
-		m, c := newMachine(t, "db1"), three(nil)
+		m, c := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, c, "db1", m, false)
 		url := "http://10.0.0.11:8008" + path
 		answer, err := m.Get(t.Context(), modules.Request{URL: url})
@@ -336,10 +336,10 @@ func TestABusyPatroniIsAskedAgain(t *testing.T) {
 	}
 }
 
-// While a leader is lost, each of two hosts may see the other lead. The host that
-// leads when all are done then does the leader's part.
+// During a failover, two hosts may each see the other as the leader. The host that is the leader at the end then
+// applies the cluster-wide changes.
 func TestALeaderThatChangedDuringTheRunStillSharesTheSettings(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db1", m, false)
 	m.settings["ttl"] = 99
 	target, steps := c.Target(t, "db1", "patroni", m, false)
@@ -349,11 +349,12 @@ func TestALeaderThatChangedDuringTheRunStillSharesTheSettings(t *testing.T) {
 }
 
 func TestSettingsAreSentInOnePatch(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db1", m, false)
 	m.ClearLog()
 	m.settings["pause"] = false
-	changed := three(map[string]string{"patroni": "rto: fast", "postgres": "parameters: {work_mem: 64MB, wal_compression: null}"})
+	changed := threeMembers(map[string]string{"patroni": "rto: fast",
+		"postgres": "parameters: {work_mem: 64MB, wal_compression: null}"})
 	text := apply(t, changed, "db1", m, false)
 	if got := strings.Count(m.Log(), "send PATCH"); got != 1 {
 		t.Errorf("%d patches:\n%s", got, m.Log())
@@ -367,7 +368,7 @@ func TestSettingsAreSentInOnePatch(t *testing.T) {
 }
 
 func TestForeignDataIsRefused(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	m.Put("/var/lib/postgresql/17/orders/global/pg_control", "")
 	m.Say("pg_control version number:            1700\nDatabase system identifier:           7400000000000000001\n", "/usr/lib/postgresql/17/bin/pg_controldata")
 	m.Serve("POST", "http://10.0.0.11:2379/v3/kv/range", 200, `{"kvs":[{"value":"NzQwMDAwMDAwMDAwMDAwMDAwMg=="}]}`)
@@ -381,17 +382,18 @@ func TestForeignDataIsRefused(t *testing.T) {
 }
 
 func TestDataThatEtcdDoesNotKnowIsRefused(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	m.Put("/var/lib/postgresql/17/orders/global/pg_control", "")
 	m.Say("Database system identifier:           7400000000000000001\n", "/usr/lib/postgresql/17/bin/pg_controldata")
 	m.Serve("POST", "http://10.0.0.11:2379/v3/kv/range", 200, `{"header":{}}`)
 	if _, err := c.Apply(t, "db1", "patroni", m, false); !runner.IsRefused(err) || !strings.Contains(err.Error(), "newest data") {
 		t.Errorf("not refused: %v", err)
 	}
-	// The key is empty while another host makes the cluster. Patroni does not run
-	// here, so it would replace the other's data by its own.
+	// The key is empty while another host bootstraps the cluster. Patroni is not running here, and if started would
+	// replace the other host's data with its own.
 	m.Serve("POST", "http://10.0.0.11:2379/v3/kv/range", 200, `{"kvs":[{"value":""}]}`)
-	if _, err := c.Apply(t, "db1", "patroni", m, false); !runner.IsRefused(err) || !strings.Contains(err.Error(), "being made") {
+	if _, err := c.Apply(t, "db1", "patroni", m, false); !runner.IsRefused(err) ||
+		!strings.Contains(err.Error(), "being bootstrapped") {
 		t.Errorf("data joins a cluster that is being made: %v", err)
 	}
 	m.serve("db2")
@@ -402,7 +404,7 @@ func TestDataThatEtcdDoesNotKnowIsRefused(t *testing.T) {
 }
 
 func TestQuorumNeedsPatroni4(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(map[string]string{"patroni": "synchronous_mode: quorum"})
+	m, c := newMachine(t, "db1"), threeMembers(map[string]string{"patroni": "synchronous_mode: quorum"})
 	m.Offer(fake.Package{Name: "patroni", Version: "3.0.2-1"})
 	if _, err := c.Apply(t, "db1", "patroni", m, false); !runner.IsRefused(err) {
 		t.Errorf("not refused: %v", err)
@@ -410,10 +412,10 @@ func TestQuorumNeedsPatroni4(t *testing.T) {
 }
 
 func TestRaisingAndLoweringAtOnceIsRefused(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db1", m, false)
 	m.ClearLog()
-	changed := three(map[string]string{"postgres": "parameters: {max_connections: 100, max_wal_senders: 20}"})
+	changed := threeMembers(map[string]string{"postgres": "parameters: {max_connections: 100, max_wal_senders: 20}"})
 	_, err := changed.Apply(t, "db1", "patroni", m, false)
 	if !runner.IsRefused(err) || strings.Contains(m.Log(), "PATCH") {
 		t.Errorf("not refused before anything was sent: %v", err)
@@ -421,7 +423,7 @@ func TestRaisingAndLoweringAtOnceIsRefused(t *testing.T) {
 }
 
 func TestRestartIsNotDueWhereNothingRuns(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	why, err := c.Action(t, "db1", "patroni", "restart").Due(t.Context(), c.Observer(t, "db1", "patroni", m))
 	if why != "" || err != nil {
 		t.Errorf("%q, %v", why, err)
@@ -429,7 +431,7 @@ func TestRestartIsNotDueWhereNothingRuns(t *testing.T) {
 }
 
 func TestSettingsThatEtcdDoesNotHaveYetAreWaitedFor(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(objects())
+	m, c := newMachine(t, "db1"), threeMembers(objects())
 	apply(t, c, "db1", m, false)
 	asked := 0
 	m.Handle("GET", "http://10.0.0.11:8008/config", func(modules.Request) (*modules.Response, error) {

@@ -12,10 +12,10 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// archived is a cluster whose archive answers with these exit codes, one after the other.
-func archived(t *testing.T, codes ...int) (roletest.Cluster, *machine) {
+// archivedCluster returns a cluster whose archive check exits with these codes, in order.
+func archivedCluster(t *testing.T, codes ...int) (roletest.Cluster, *machine) {
 	t.Helper()
-	c := three(map[string]string{"postgres": "{roles: [{name: app}], databases: [{name: app, owner: app}]}"})
+	c := threeMembers(map[string]string{"postgres": "{roles: [{name: app}], databases: [{name: app, owner: app}]}"})
 	c.Registry = append(c.Registry, runner.Entry{Name: "archiver", New: func() runner.Role { return archiver{} }})
 	m := newMachine(t, "db1")
 	m.PutDir("/etc/keep", modules.Root(0o755))
@@ -25,7 +25,7 @@ func archived(t *testing.T, codes ...int) (roletest.Cluster, *machine) {
 			t.Fatal("the archive is asked once too often")
 		}
 		code := codes[0]
-		if len(codes) > 1 || code != 1 { // an archive that is silent in the end stays so
+		if len(codes) > 1 || code != 1 { // if the last code means unreachable, the archive stays unreachable
 			codes = codes[1:]
 		}
 		if code == 0 {
@@ -36,7 +36,7 @@ func archived(t *testing.T, codes ...int) (roletest.Cluster, *machine) {
 	return c, m
 }
 
-// What applications wrote to an empty cluster on new hosts would be lost when its backups are restored.
+// Data that applications write to an empty cluster on new hosts would be lost when its backups are restored.
 func TestApplicationsWaitForTheArchive(t *testing.T) {
 	const taken, silent = runner.ArchiveTaken, 1
 	for _, x := range []struct {
@@ -54,7 +54,7 @@ func TestApplicationsWaitForTheArchive(t *testing.T) {
 		{"new hosts, and then the backup host is down", []int{taken, silent}, false, false},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			c, m := archived(t, x.codes...)
+			c, m := archivedCluster(t, x.codes...)
 			c.Hosts, c.Patience = append(c.Hosts, roletest.Host{Name: "backup1", Address: "10.0.0.31", Groups: []string{"backup"}}), time.Second
 			if strings.HasSuffix(x.name, "is down") {
 				c.Failed = []string{"backup1"}
@@ -74,12 +74,12 @@ func TestApplicationsWaitForTheArchive(t *testing.T) {
 	}
 }
 
-func TestClusterInUseDoesNotAskTheArchive(t *testing.T) {
-	c, m := archived(t, 0)
+func TestClusterInUseSkipsTheArchiveCheck(t *testing.T) {
+	c, m := archivedCluster(t, 0)
 	apply(t, c, "db1", m, false)
 	apply(t, c, "db1", m, false)
 
-	c, m = archived(t)
+	c, m = archivedCluster(t)
 	m.others = []map[string]any{{"name": "made by hand"}}
 	apply(t, c, "db1", m, false)
 }

@@ -28,10 +28,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// A check returns why a run must not go on. The steps of Apply and of actions have the same shape.
+// A check returns an error if the run must stop. The steps of Apply and of actions have the same signature.
 type check func(context.Context, *runner.Target) error
 
-// inOrder stops at the first check that refuses.
+// inOrder combines checks into one that runs them in order and stops at the first error.
 func inOrder(checks ...check) check {
 	return func(ctx context.Context, t *runner.Target) error {
 		for _, c := range checks {
@@ -43,31 +43,32 @@ func inOrder(checks ...check) check {
 	}
 }
 
-// atOnce has the result of inOrder, sooner. It is for checks that only look, and report no step.
-func atOnce(checks ...check) check {
+// inParallel gives the same result as inOrder, but runs the checks concurrently. They must be read-only and report no
+// step.
+func inParallel(checks ...check) check {
 	return func(ctx context.Context, t *runner.Target) error {
-		var asks []func() error
+		var calls []func() error
 		for _, c := range checks {
-			asks = append(asks, func() error { return c(ctx, t) })
+			calls = append(calls, func() error { return c(ctx, t) })
 		}
-		return parallel.Do(asks...)
+		return parallel.Do(calls...)
 	}
 }
 
-// check is the action check. It refuses a run before anything is changed.
-func (r *Role) check(ctx context.Context, t *runner.Target) error {
-	r.tellLosses(t)
+// runChecks implements the action check, which refuses a run before anything is changed.
+func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
+	r.reportSiteLosses(t)
 	if !t.Host.In("postgres") {
 		return nil
 	}
 	own := readInstalled(ctx, t)
-	return inOrder(atOnce(
-		r.region().Refuse,
+	return inOrder(inParallel(
+		r.asRegion().Refuse,
 		refuseOtherMajor,
 		func(ctx context.Context, t *runner.Target) error { return r.refuseOtherMember(ctx, t.Observer) },
 		refuseMovedPort,
 		r.refuseWithoutWatchdog,
-		inOrder( // these use PostgreSQL, and a full server may have only one connection left
+		inOrder( // these connect to PostgreSQL, which may have only one free connection
 			refusePoolerPassword,
 			own.refuseLostTLS,
 			own.refuseLostArchive,
@@ -78,30 +79,30 @@ func (r *Role) check(ctx context.Context, t *runner.Target) error {
 	), r.refuseOtherMembers)(ctx, t)
 }
 
-// refuse returns why Apply must not configure the host as a member.
-func (r *Role) refuse(ctx context.Context, t *runner.Target) error {
+// checkBeforeApply returns an error if Apply must not configure the host as a member.
+func (r *Role) checkBeforeApply(ctx context.Context, t *runner.Target) error {
 	return inOrder(
 		r.refuseOldPatroni,
 		region.RefuseFenced,
 		r.refuseExtraMembersOnceKnown,
 		r.refuseForeignData,
-		r.yieldBootstrap, // only now has this host announced that it holds no data
+		r.yieldBootstrap, // must come after this host has announced that it holds no data
 		refuseMovedPort,
 		readInstalled(ctx, t).refuseLostArchive,
 		refuseNoArchive,
 	)(ctx, t)
 }
 
-// installed is the configuration that Patroni has on the host.
-type installed struct{ conf.Own }
+// installedConfig is the Patroni configuration currently on the host.
+type installedConfig struct{ conf.Own }
 
-// readInstalled returns an empty one if there is none to read. Apply reports why.
-func readInstalled(ctx context.Context, r modules.Reader) installed {
+// readInstalled returns an empty configuration if it cannot be read. Apply reports the error.
+func readInstalled(ctx context.Context, r modules.Reader) installedConfig {
 	own, err := conf.Read(ctx, r)
 	if err != nil {
-		return installed{}
+		return installedConfig{}
 	}
-	return installed{own}
+	return installedConfig{own}
 }
 
 func refuseOtherMajor(ctx context.Context, t *runner.Target) error {
@@ -117,17 +118,17 @@ func (r *Role) refuseForeignData(ctx context.Context, t *runner.Target) error {
 	return guard.RefuseForeignData(ctx, t, member.Paths(t.View))
 }
 
-// refuseImpossible names all that the inventory asks for and the cluster cannot have.
+// refuseImpossible reports everything that the inventory requests but the cluster cannot provide.
 func (r *Role) refuseImpossible(ctx context.Context, t *runner.Target) error {
 	return errors.Join(r.refuseDelayedLeader(ctx, t.Observer), r.refuseLocales(ctx, t), r.refuseObjects(ctx, t))
 }
 
-// refuseOtherMembers refuses a member that the inventory does not have, or has at another address.
+// refuseOtherMembers refuses a member that is missing from the inventory, or is listed there with a different address.
 func (r *Role) refuseOtherMembers(ctx context.Context, t *runner.Target) error {
 	var keys map[string]member.Key
 	known, err := api.Known(ctx, t, "members of Patroni", conf.Unit,
 		func(ctx context.Context, now modules.Reader) (err error) {
-			keys, err = r.member().Keys(ctx, now.Get, t.View)
+			keys, err = r.asMember().Keys(ctx, now.Get, t.View)
 			return err
 		})
 	if err != nil || !known {
@@ -142,13 +143,13 @@ func (r *Role) refuseOtherMembers(ctx context.Context, t *runner.Target) error {
 	return r.refuseMoved(ctx, t.Observer, keys)
 }
 
-// refuseExtraMembersOnceKnown waits for etcd: as long as the members cannot be
-// read, there may be an extra one.
+// refuseExtraMembersOnceKnown waits for etcd first: until the member list is readable, an extra member cannot be ruled
+// out.
 func (r *Role) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target) error {
 	var keys map[string]member.Key
 	if err := t.Ensure(ctx, modules.Until{Name: "Patroni's members are known",
 		Met: func(ctx context.Context, reader modules.Reader) (_ string, err error) {
-			keys, err = r.member().Keys(ctx, reader.Get, t.View)
+			keys, err = r.asMember().Keys(ctx, reader.Get, t.View)
 			return "", err
 		}}); err != nil {
 		return err
@@ -156,8 +157,8 @@ func (r *Role) refuseExtraMembersOnceKnown(ctx context.Context, t *runner.Target
 	return refuseExtraMembers(t.Observer, keys)
 }
 
-// mostExtra is how many extra members one message names.
-const mostExtra = 5
+// maxExtraMembers is how many extra members one message lists.
+const maxExtraMembers = 5
 
 func refuseExtraMembers(o *runner.Observer, keys map[string]member.Key) error {
 	known := append(member.Names(o.View), member.Named(o.Given[naming.Departing], member.SortedNames(keys)))
@@ -167,33 +168,32 @@ func refuseExtraMembers(o *runner.Observer, keys map[string]member.Key) error {
 			extra = append(extra, health.ExtraMember(name))
 		}
 	}
-	// Anybody who can write to etcd can invent any number of them.
-	if more := len(extra) - mostExtra; more > 0 {
-		extra = append(extra[:mostExtra], fmt.Sprintf("and there are %d more", more))
+	// Anyone with write access to etcd can register any number of members.
+	if more := len(extra) - maxExtraMembers; more > 0 {
+		extra = append(extra[:maxExtraMembers], fmt.Sprintf("and there are %d more", more))
 	}
 	return health.Refuse(extra)
 }
 
-func (r *Role) fence() watchdog.Asked {
+func (r *Role) watchdogSpec() watchdog.Asked {
 	return watchdog.Asked{Mode: r.Watchdog, Device: r.WatchdogDevice}
 }
 
-// refuseWithoutWatchdog refuses a required watchdog that would cost the cluster its
-// leader.
+// refuseWithoutWatchdog refuses watchdog: required if the cluster would lose its leader as a result.
 func (r *Role) refuseWithoutWatchdog(ctx context.Context, t *runner.Target) error {
-	return r.fence().Refuse(ctx, t.Observer, func() bool {
+	return r.watchdogSpec().Refuse(ctx, t.Observer, func() bool {
 		c, err := rest.Of(t.Host).Cluster(ctx, t)
 		return err == nil && c.Leader() == t.Host.Name
 	})
 }
 
-// readPassword returns the verifier of a role, "" for none.
+// readPassword selects a role's password verifier, or "" if it has none.
 const readPassword = `SELECT pg_catalog.to_json(coalesce((SELECT rolpassword FROM pg_catalog.pg_authid
   WHERE rolname OPERATOR(pg_catalog.=) :'role'), ''));
 `
 
-// refusePoolerPassword refuses another password of the poolers' role while --limit leaves
-// out a pooler that logs in with it. New clients of that pooler would be turned away.
+// refusePoolerPassword refuses to change the pooler role's password while --limit excludes a pooler that uses it. That
+// pooler would reject new clients.
 func refusePoolerPassword(ctx context.Context, t *runner.Target) error {
 	left := pgbouncer.LeftOut(t.Observer)
 	if len(left) == 0 {
@@ -211,16 +211,16 @@ func refusePoolerPassword(ctx context.Context, t *runner.Target) error {
 	if stored == "" || postgres.Verifies(stored, runner.Section[*pgbouncer.Role](t.View).Password.Reveal()) {
 		return nil
 	}
-	return runner.Refusing("pgbouncer.password is another one than the cluster has, and --limit leaves out %s",
+	return runner.Refusing("pgbouncer.password differs from the cluster's current one, and --limit excludes %s",
 		strings.Join(left, ", ")).
-		Because("new clients of PgBouncer there would be turned away").
+		Because("PgBouncer would reject new clients there").
 		Next("run on all hosts, without --limit")
 }
 
-// refuseFormerProxies refuses to lock out a balancer or a pooler that still serves, and that
-// the inventory no longer has at its address: its clients would get errors.
-func (own installed) refuseFormerProxies(ctx context.Context, t *runner.Target) error {
-	lines := hba(t.View)
+// refuseFormerProxies refuses to lock out a balancer or pooler that is still running at an address that the inventory
+// no longer lists. Its clients would get errors.
+func (own installedConfig) refuseFormerProxies(ctx context.Context, t *runner.Target) error {
+	lines := hbaLines(t.View)
 	for _, proxy := range []struct {
 		unit, who, group, end string
 		port                  func() int
@@ -230,11 +230,11 @@ func (own installed) refuseFormerProxies(ctx context.Context, t *runner.Target) 
 		{"pgbouncer", "postgres " + pgbouncer.Name, "poolers", "systemctl disable --now pgbouncer; " +
 			"systemctl stop 'pgbouncer*'", func() int { return runner.Section[*pgbouncer.Role](t.View).Port }},
 	} {
-		now := networks(lines, proxy.who)
+		now := allowedNetworks(lines, proxy.who)
 		if proxy.unit == "haproxy" { // its clients log in as themselves
-			now = networks(lines, "all all")
+			now = allowedNetworks(lines, "all all")
 		}
-		for _, former := range networks(own.PostgreSQL.HBA, proxy.who) {
+		for _, former := range allowedNetworks(own.PostgreSQL.HBA, proxy.who) {
 			address := former.Addr()
 			if address.IsLoopback() || slices.ContainsFunc(now, func(n netip.Prefix) bool { return n.Contains(address) }) {
 				continue
@@ -245,9 +245,9 @@ func (own installed) refuseFormerProxies(ctx context.Context, t *runner.Target) 
 				return err
 			}
 			if serves {
-				return runner.Refusing("%s on %s still takes clients, and the group %s no longer has a host with this address",
+				return runner.Refusing("%s on %s still accepts clients, but the group %s no longer has a host with this address",
 					proxy.unit, address, proxy.group).
-					Because("PostgreSQL would turn these clients away").
+					Because("PostgreSQL would reject these clients").
 					Next("correct the inventory").
 					Next("or, when no client uses it any more, run `%s` there first", proxy.end)
 			}
@@ -256,8 +256,8 @@ func (own installed) refuseFormerProxies(ctx context.Context, t *runner.Target) 
 	return nil
 }
 
-// networks returns those from which lines of pg_hba.conf let somebody in.
-func networks(lines []string, who string) []netip.Prefix {
+// allowedNetworks returns the networks from which the pg_hba.conf lines allow the given "database user" pair.
+func allowedNetworks(lines []string, who string) []netip.Prefix {
 	var all []netip.Prefix
 	for _, line := range lines {
 		fields := strings.Fields(line)
@@ -271,29 +271,27 @@ func networks(lines []string, who string) []netip.Prefix {
 	return all
 }
 
-// writesPort is the port for writes of the balancers that there are.
+// writesPort returns the read-write port of the current balancers.
 func writesPort(v *runner.View) int {
 	for _, p := range v.Group("balancers") {
-		for _, door := range p.Doors(runner.DoorWrites) {
-			if door.Rank == 0 {
-				return door.Port
+		for _, endpoint := range p.Doors(runner.DoorWrites) {
+			if endpoint.Rank == 0 {
+				return endpoint.Port
 			}
 		}
 	}
 	return haproxy.New().(*haproxy.Role).WritesPort
 }
 
-// refuseOtherMember refuses a configuration that would make the host another
-// member. Patroni ignores such a change at a reload and applies it at its next
-// start, whoever causes that. A replica under another namespace would then lead
-// there, beside the leader that it left, and a leader with another data folder
-// would start without its data.
+// refuseOtherMember refuses a configuration that would change the member's identity. Patroni ignores such a change on
+// reload and applies it at its next start, whatever causes that start. A replica moved to another namespace would then
+// become a second leader there, and a leader with a different data directory would start without its data.
 func (r *Role) refuseOtherMember(ctx context.Context, o *runner.Observer) error {
 	before, err := member.Configured(ctx, o)
 	if err != nil || before.Scope == "" {
 		return err
 	}
-	listens, _ := netip.ParseAddrPort(before.RestAPI.Address) // without one, the port is not compared
+	listens, _ := netip.ParseAddrPort(before.RestAPI.Address) // if it is invalid, the port is not compared
 	data, store := member.Paths(o.View).Data, etcdOf(o.View)
 	refusal := identity.Compare(identity.Identity{
 		Cluster: before.Scope, Namespace: before.Namespace, Name: before.Name, DataDir: before.PostgreSQL.DataDir,
@@ -315,8 +313,7 @@ func (r *Role) refuseOtherMember(ctx context.Context, o *runner.Observer) error 
 	return refuseDataElsewhere(ctx, o, before.PostgreSQL.DataDir, data)
 }
 
-// refuseDataElsewhere refuses an empty data folder when the member has its data in
-// another.
+// refuseDataElsewhere refuses an empty data directory if the member has its data in another one.
 func refuseDataElsewhere(ctx context.Context, r modules.Reader, previous, now string) error {
 	if previous == "" || previous == now {
 		return nil
@@ -329,15 +326,14 @@ func refuseDataElsewhere(ctx context.Context, r modules.Reader, previous, now st
 	if err != nil || is {
 		return err
 	}
-	return runner.Refusing("this member's data is in %s, and the inventory now says %s, "+
-		"where there is none (postgres.data_dir, cluster.name, cluster.postgres_version)", previous, now).
-		Next("move it there, or take the change back; a new major version needs major-upgrade.yml").
+	return runner.Refusing("this member's data is in %s, but the inventory now specifies %s, which holds no data "+
+		"(postgres.data_dir, cluster.name, cluster.postgres_version)", previous, now).
+		Next("move it there, or revert the change; a new major version needs major-upgrade.yml").
 		Next("or, if the data is not needed, move %s away and run again", previous)
 }
 
-// refuseMoved refuses another address for a member that runs at its old one. The others
-// would no longer accept the old address, and after a failover the member could not
-// follow the new leader.
+// refuseMoved refuses a new address for a member that still runs at its old one. The other members would reject the old
+// address, so after a failover the member could not follow the new leader.
 func (r *Role) refuseMoved(ctx context.Context, o *runner.Observer, keys map[string]member.Key) error {
 	for _, p := range o.Group("postgres") {
 		old, why := member.HostIn(keys[p.Name].API)
@@ -348,7 +344,7 @@ func (r *Role) refuseMoved(ctx context.Context, o *runner.Observer, keys map[str
 		if _, both := rest.Of(p).MemberOf(ctx, o, o.Cluster); both {
 			continue
 		}
-		before := rest.API{Member: p.Name, Address: r.member().Address(o.View, old)}
+		before := rest.API{Member: p.Name, Address: r.asMember().Address(o.View, old)}
 		if _, runs := before.MemberOf(ctx, o, o.Cluster); runs {
 			return refusal
 		}

@@ -14,8 +14,8 @@ import (
 
 const membersKey = "/service/orders/members/"
 
-// Before a run changes anything, it compares Patroni's members with the inventory,
-// and this host with what it was.
+// Before a run changes anything, it compares Patroni's members with the inventory, and this host with its previous
+// identity.
 func TestMembersThatContradictTheInventory(t *testing.T) {
 	registered := func(s *store, names ...string) {
 		for _, name := range names {
@@ -26,17 +26,20 @@ func TestMembersThatContradictTheInventory(t *testing.T) {
 	for name, c := range map[string]struct {
 		arrange func(*store, *machine)
 		given   string
-		want    string // "": it goes on
+		want    string // "" means no refusal
 		skipped bool
 	}{
-		"first deployment":         {arrange: func(*store, *machine) {}},
-		"as the inventory says":    {arrange: func(s *store, _ *machine) { registered(s, "db1", "db2", "db3") }},
-		"one is away":              {arrange: func(s *store, _ *machine) { registered(s, "db1", "db3") }},
-		"an extra member":          {arrange: func(s *store, _ *machine) { registered(s, "db1", "db2", "db3", "db4") }, want: "db4 is a member of the cluster, and the inventory does not have it in the group postgres"},
+		"first deployment":      {arrange: func(*store, *machine) {}},
+		"as the inventory says": {arrange: func(s *store, _ *machine) { registered(s, "db1", "db2", "db3") }},
+		"one is away":           {arrange: func(s *store, _ *machine) { registered(s, "db1", "db3") }},
+		"an extra member": {arrange: func(s *store, _ *machine) { registered(s, "db1", "db2", "db3", "db4") },
+			want: "db4 is a member of the cluster, but the inventory does not have it in the group postgres"},
 		"a key that no lease ends": {arrange: func(s *store, _ *machine) { s.put(membersKey+"db4", "", "") }, want: "`pgrun remove-node.yml -e host=db4`"},
 		"an odd name": {arrange: func(s *store, _ *machine) { registered(s, "x`; reboot") },
-			want: "\"x`; reboot\" is a member of the cluster, and the inventory does not have it in the group postgres: it can become the leader, and no balancer would lead to it. " +
-				"Bring it back into the inventory, or take it out of the cluster: `pgrun remove-node.yml -e host=" + naming.Handle("x`; reboot") + "`"},
+			want: "\"x`; reboot\" is a member of the cluster, but the inventory does not have it in the group postgres: it " +
+				"can become the leader, and no balancer would route to it. " +
+				"Add it back to the inventory, or remove it from the cluster: `pgrun remove-node.yml -e host=" +
+				naming.Handle("x`; reboot") + "`"},
 		"an odd name that is being removed": {arrange: func(s *store, _ *machine) { registered(s, "x`; reboot") }, given: naming.Handle("x`; reboot")},
 		"very many": {arrange: func(s *store, _ *machine) {
 			for i := range 1000 {
@@ -68,7 +71,7 @@ func TestMembersThatContradictTheInventory(t *testing.T) {
 				s, m := newStore(), newMachine(t, "db1")
 				s.serve(m)
 				c.arrange(s, m)
-				in := three(nil)
+				in := threeMembers(nil)
 				in.Given = map[string]string{"host": c.given}
 				target, steps := in.Target(t, "db1", "patroni", m, false)
 				err := in.Action(t, "db1", "patroni", "check").Do(t.Context(), target)
@@ -90,16 +93,16 @@ func noEtcd(m *machine) { m.Serve("POST", "http://10.0.0.11:2379/v3/*", 503, `{"
 
 // A run without the action members refuses as well.
 func TestApplyRefusesExtraMembers(t *testing.T) {
-	s, m := saying("db1", "db2", "db3"), newMachine(t, "db1")
+	s, m := storeWithNoData("db1", "db2", "db3"), newMachine(t, "db1")
 	s.serve(m)
 	s.put(membersKey+"db4", "", s.grant("30"))
-	_, err := three(nil).Apply(t, "db1", "patroni", m, false)
+	_, err := threeMembers(nil).Apply(t, "db1", "patroni", m, false)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "db4 is a member") || m.Content("/etc/patroni/config.yml") != "" {
 		t.Errorf("%v\n%s", err, m.Log())
 	}
 }
 
-// Check mode too asks an etcd again that was only slow.
+// Check mode also retries a slow etcd.
 func TestMembersOfASlowEtcdAreKnownInCheckMode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, m := newStore(), newMachine(t, "db1")
@@ -109,7 +112,7 @@ func TestMembersOfASlowEtcdAreKnownInCheckMode(t *testing.T) {
 			return nil, &modules.NoAnswerError{Within: 4 * time.Second}
 		})
 		time.AfterFunc(5*time.Second, func() { s.serve(m) })
-		in := three(nil)
+		in := threeMembers(nil)
 		target, steps := in.Target(t, "db1", "patroni", m, true)
 		err := in.Action(t, "db1", "patroni", "check").Do(t.Context(), target)
 		if !runner.IsRefused(err) || !strings.Contains(err.Error(), "db4 is a member") {

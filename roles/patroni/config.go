@@ -19,9 +19,9 @@ import (
 
 const pgpassPath = "/var/lib/postgresql/patroni.pgpass"
 
-// file is Patroni's configuration. It is marshalled and not made from a template,
-// since a password may contain YAML syntax.
-type file struct {
+// configFile is Patroni's configuration. It is marshalled rather than templated, because a password may contain YAML
+// syntax.
+type configFile struct {
 	Scope      string         `yaml:"scope"`
 	Namespace  string         `yaml:"namespace"`
 	Name       string         `yaml:"name"`
@@ -34,12 +34,12 @@ type file struct {
 	Tags       map[string]any `yaml:"tags,omitempty"`
 }
 
-// logging goes to standard error, and so to the journal, which adds the time.
+// logging configures Patroni's log. It goes to standard error and so to journald, which adds timestamps.
 type logging struct{ Level, Format string }
 
-// restThreads is how many connections the REST API serves at once. Patroni 4.0.8 and 4.1.1 limit
-// them to 5, and each silent one keeps its thread from the balancers' checks. Older versions
-// ignore the key; newer ones read it at their start, and reserve 512 kB for each thread.
+// restThreads is how many connections the REST API serves at once. Patroni 4.0.8 and 4.1.1 default to 5, and each idle
+// connection holds a thread that the balancers' health checks need. Older versions ignore the key; newer ones read it
+// at startup and reserve 512 kB per thread.
 const restThreads = 64
 
 type restAPI struct {
@@ -51,23 +51,23 @@ type restAPI struct {
 	Threads        int         `yaml:"thread_pool_size"`
 	Certificate    string      `yaml:"certfile,omitempty"`
 	Key            string      `yaml:"keyfile,omitempty"`
-	Authority      string      `yaml:"cafile,omitempty"` // of the other members, and for patronictl
+	Authority      string      `yaml:"cafile,omitempty"` // to verify the other members; patronictl uses it too
 }
 
 type credentials struct {
-	Username string `yaml:"username"`
-	Password quoted `yaml:"password"`
-	// How the server is verified to which they are sent.
+	Username string       `yaml:"username"`
+	Password quotedString `yaml:"password"`
+	// These control how the server is verified before the credentials are sent.
 	SSLMode   string `yaml:"sslmode,omitempty"`
 	Authority string `yaml:"sslrootcert,omitempty"`
 }
 
-// quoted is a text that is always quoted: Patroni reads YAML 1.1, which takes more
-// plain words for other types than the encoder knows.
-type quoted string
+// quotedString is always quoted in YAML. Patroni reads YAML 1.1, which parses more unquoted words as non-strings than
+// the encoder expects.
+type quotedString string
 
-// MarshalYAML returns the text in double quotes.
-func (q quoted) MarshalYAML() (any, error) {
+// MarshalYAML returns the string in double quotes.
+func (q quotedString) MarshalYAML() (any, error) {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Style: yaml.DoubleQuotedStyle, Value: string(q)}, nil
 }
 
@@ -79,7 +79,7 @@ type etcd3 struct {
 	Authority   string   `yaml:"cacert,omitempty"`
 }
 
-// etcdOf returns where etcd's members answer. All have the same protocol.
+// etcdOf returns etcd's client endpoints. All use the same protocol.
 func etcdOf(v *runner.View) etcd3 {
 	is := etcd3{Protocol: "http"}
 	for _, endpoint := range api.Of(v, nil).Endpoints {
@@ -88,8 +88,8 @@ func etcdOf(v *runner.View) etcd3 {
 	return is
 }
 
-// bootstrap counts only when the cluster is made. Later its settings are in etcd,
-// where the leader keeps them as the inventory describes them.
+// bootstrap applies only when the cluster is created. After that the settings are in etcd, where the leader keeps them
+// in sync with the inventory.
 type bootstrap struct {
 	DCS    settings.Map `yaml:"dcs"`
 	InitDB []any        `yaml:"initdb"`
@@ -120,27 +120,28 @@ type watchdogConfig struct {
 	Mode         string `yaml:"mode"`
 	Device       string `yaml:"device"`
 	SafetyMargin int    `yaml:"safety_margin"`
-	Identity     string `yaml:"identity,omitempty"` // not Patroni's: see watchdog.Asked
+	Identity     string `yaml:"identity,omitempty"` // not a Patroni key: see watchdog.Asked
 }
 
-func (r *Role) render(o *runner.Observer, machine postgres.Machine) ([]byte, error) {
+func (r *Role) renderConfig(o *runner.Observer, machine postgres.Machine) ([]byte, error) {
 	pg, c := postgresSection(o.View), clusterSection(o.View)
 	paths := pg.Paths(c.PostgresVersion, o.Cluster)
 	local := pg.Local(machine)
 	local["unix_socket_directories"] = paths.Socket
-	pin(local, pg, c.PostgresVersion, o.Host.Archive())
-	tls(local, o.View)
+	pinCommandSettings(local, pg, c.PostgresVersion, o.Host.Archive())
+	setServerTLS(local, o.View)
 	api := runner.HTTP(o.Host.Address, r.RestPort).Host.String()
-	f := file{
+	f := configFile{
 		Scope: o.Cluster, Namespace: r.Namespace, Name: o.Host.Name,
 		Log: logging{Level: "INFO", Format: "%(levelname)s: %(message)s"},
 		RestAPI: restAPI{
-			Listen: api, ConnectAddress: api, Authentication: credentials{Username: rest.User, Password: quoted(r.RestapiPassword.Reveal())},
-			Allowlist: allowlist(o.View), IncludeMembers: true, Threads: restThreads,
+			Listen: api, ConnectAddress: api, Authentication: credentials{Username: rest.User,
+				Password: quotedString(r.RestapiPassword.Reveal())},
+			Allowlist: restAllowlist(o.View), IncludeMembers: true, Threads: restThreads,
 		},
 		Etcd3: etcdOf(o.View),
 		Bootstrap: bootstrap{
-			DCS: r.settings(pg).WithoutRemoved(),
+			DCS: r.dynamicConfig(pg).WithoutRemoved(),
 			InitDB: append([]any{
 				"data-checksums",
 				map[string]string{"encoding": "UTF8"},
@@ -150,43 +151,45 @@ func (r *Role) render(o *runner.Observer, machine postgres.Machine) ([]byte, err
 			}, r.providerOptions()...),
 		},
 		PostgreSQL: postgresql{
-			Listen:         fmt.Sprintf("%s:%d", listen(o.Host), pg.Port),
+			Listen:         fmt.Sprintf("%s:%d", listenAddresses(o.Host), pg.Port),
 			ConnectAddress: runner.HTTP(o.Host.Address, pg.Port).Host.String(),
 			DataDir:        paths.Data, BinDir: paths.Bin, PgPass: pgpassPath,
 			// Patroni runs as postgres, so peer authentication needs no password.
-			// No certificate has the name localhost, at which it would ask for the timeline.
+			// The timeline query uses the socket too: over TCP it would go to localhost, which no certificate covers.
 			UseUnixSocket: true, ReplicaSocket: true,
 			Authentication: map[string]credentials{
-				"superuser":   {Username: postgres.Superuser, Password: quoted(r.SuperuserPassword.Reveal())},
-				"replication": r.leader(postgres.Replicator, r.ReplicationPassword),
-				"rewind":      r.leader(postgres.RewindUser, r.RewindPassword),
+				"superuser":   {Username: postgres.Superuser, Password: quotedString(r.SuperuserPassword.Reveal())},
+				"replication": r.upstreamLogin(postgres.Replicator, r.ReplicationPassword),
+				"rewind":      r.upstreamLogin(postgres.RewindUser, r.RewindPassword),
 			},
 			Parameters:    local,
-			HBA:           hba(o.View),
+			HBA:           hbaLines(o.View),
 			CreateReplica: []string{"basebackup"},
 			BaseBackup:    []any{map[string]string{"checkpoint": "fast"}},
-			// Patroni runs no other programs, whatever etcd says.
-			Callbacks: callbacks(o.Host, promoted(paths, pg.Port, o.Host.Archive())), BinName: map[string]string{},
-			PrePromote: region.MayLead(o.View, hasRoom(paths.Data)), BeforeStop: beforeStop(paths),
+			// Setting these locally keeps the configuration in etcd from making Patroni run other programs.
+			Callbacks:  roleChangeCallbacks(o.Host, roleChangeCommand(paths, pg.Port, o.Host.Archive())),
+			BinName:    map[string]string{},
+			PrePromote: region.MayLead(o.View, freeSpaceCommand(paths.Data)), BeforeStop: beforeStop(paths),
 		},
-		Watchdog: watchdogConfig{Mode: r.Watchdog, Device: r.WatchdogDevice, SafetyMargin: r.margin(), Identity: r.identity},
-		Tags:     r.allTags(o.View),
+		Watchdog: watchdogConfig{Mode: r.Watchdog, Device: r.WatchdogDevice, SafetyMargin: r.effectiveMargin(),
+			Identity: r.identity},
+		Tags: r.allTags(o.View),
 	}
 	if archive := o.Host.Archive(); archive != nil {
 		f.PostgreSQL.CreateReplica = []string{fromBackup, "basebackup"}
 		f.PostgreSQL.FromBackup = map[string]any{"command": archive.Copy, "keep_data": true}
 	}
-	r.delay(&f.PostgreSQL)
-	f.between(o.View)
-	f.keepsWAL(paths.WAL)
-	r.replicate(&f, o.View, paths)
+	r.configureDelay(&f.PostgreSQL)
+	f.setInternalTLS(o.View)
+	f.setWALDir(paths.WAL)
+	r.configureStandby(&f, o.View, paths)
 	text, err := yaml.Marshal(f)
 	return append([]byte(conf.Written), text...), err
 }
 
-// callbacks are what Patroni runs when its member has become the leader or a replica: what roles of this
-// host need, so that clients connect anew at once, and then what Patroni itself needs.
-func callbacks(host runner.Peer, own string) map[string]string {
+// roleChangeCallbacks returns what Patroni runs when this member becomes the leader or a replica: first the commands of
+// this host's other roles, so that clients reconnect immediately, then Patroni's own.
+func roleChangeCallbacks(host runner.Peer, own string) map[string]string {
 	var commands []string
 	for _, c := range host.Claims {
 		commands = append(commands, c.RoleChange...)
@@ -194,8 +197,8 @@ func callbacks(host runner.Peer, own string) map[string]string {
 	return map[string]string{"on_role_change": "/bin/sh -c '" + strings.Join(append(commands, own), "; ") + "'"}
 }
 
-// wanted returns the tags as Patroni writes them, without those that are off.
-func (t Tags) wanted() map[string]any {
+// toMap returns the tags in Patroni's format, omitting those that are off.
+func (t Tags) toMap() map[string]any {
 	tags := map[string]any{}
 	for name, is := range map[string]bool{
 		"nofailover": t.NoFailover, "noloadbalance": t.NoLoadBalance, "nosync": t.NoSync, "clonefrom": t.CloneFrom,
@@ -211,14 +214,14 @@ func (t Tags) wanted() map[string]any {
 		tags["failover_priority"] = t.FailoverPriority
 	}
 	for name, value := range t.Custom {
-		tags[name] = quoted(value)
+		tags[name] = quotedString(value)
 	}
 	return tags
 }
 
-// listen returns the addresses at which PostgreSQL listens. Those of IPv6 have
-// brackets, since a port follows.
-func listen(host runner.Peer) string {
+// listenAddresses returns the addresses on which PostgreSQL listens. IPv6 addresses are bracketed, because a port
+// follows.
+func listenAddresses(host runner.Peer) string {
 	address := host.Address.String()
 	if host.Address.Is6() {
 		address = "[" + address + "]"
@@ -226,9 +229,9 @@ func listen(host runner.Peer) string {
 	return address + ",127.0.0.1"
 }
 
-// promoted returns the command of the shell that Patroni runs when its member's role has changed. As its
-// first argument it gets the new role.
-func promoted(p postgres.Paths, port int, to *runner.Archive) string {
+// roleChangeCommand returns the shell command that Patroni runs when this member's role changes. Its first argument is
+// the new role.
+func roleChangeCommand(p postgres.Paths, port int, to *runner.Archive) string {
 	command := program.Line(archive.SwitchWAL(), `"$1"`, p.Bin+"/psql", p.Socket, strconv.Itoa(port))
 	if to != nil {
 		command += " && " + to.Inherit
@@ -236,41 +239,40 @@ func promoted(p postgres.Paths, port int, to *runner.Archive) string {
 	return "{ " + command + "; } >/dev/null 2>&1"
 }
 
-// roomToLead is the free space in bytes without which no member can become the leader: a new timeline
-// begins with a segment of its own, which has 16 MiB, and a file with its history.
-const roomToLead = 17 << 20
+// minFreeToPromote is the free space, in bytes, that a member needs to become the leader: a new timeline starts with
+// its own 16 MiB segment and a history file.
+const minFreeToPromote = 17 << 20
 
-// hasRoom returns the command that Patroni runs before a member becomes the leader. If it fails,
-// Patroni gives up the leader's key, and this member does not try again for a while (ttl). Without it,
-// a leader whose disk is full could keep the key for ever: it starts as a replica, since that needs no
-// space, and stops as soon as it leads.
+// freeSpaceCommand returns the command that Patroni runs before promoting a member. If it fails, Patroni releases the
+// leader key, and the member does not try again for a while (ttl). Without it, a leader with a full disk could hold the
+// key forever: it starts as a replica, which needs no space, and stops as soon as it is promoted.
 //
-// It is no verb, so that no failover depends on pgrun's binary.
+// It is not a helper command, so that failover does not depend on pgrun's binary.
 //
-// In quorum mode another member takes over. In the other modes Patroni lets nobody lead who may lack
-// commits of this member, so that an operator has to choose (see the alert NoLeader).
-func hasRoom(data string) string {
+// In quorum mode another member takes over. In the other modes Patroni promotes no member that may lack this member's
+// commits, so an operator has to choose (see the alert NoLeader).
+func freeSpaceCommand(data string) string {
 	return fmt.Sprintf(`/bin/sh -c 'test $(($(stat --file-system --format=%%a*%%S "%s/pg_wal"))) -ge %d'`, data,
-		roomToLead)
+		minFreeToPromote)
 }
 
-// beforeStop returns the command that Patroni runs before it stops the server itself. Patroni looks
-// only once a second whether the server has stopped, and clients wait meanwhile for the next leader.
-// pg_ctl looks ten times a second. Whatever has not stopped after a second, Patroni stops as it would
-// without this, also where it stops a server that has lost the leader's key. Patroni 3.0 does not
-// know the setting.
+// beforeStop returns the command that Patroni runs before it stops the server. Patroni polls for the shutdown only once
+// a second while clients wait for the next leader; pg_ctl polls ten times a second. If the server is still running
+// after a second, Patroni stops it as usual, including when the member has lost the leader key. Patroni 3.0 does not
+// support this setting.
 func beforeStop(p postgres.Paths) string {
 	return fmt.Sprintf("%s/pg_ctl stop --silent --mode=fast --timeout=1 --pgdata=%s", p.Bin, p.Data)
 }
 
-// allTags returns the section's tags, with the priority of the preferred site unless the section decides, and the tag
-// that tells the leader of this member's folders. These are made before Patroni's configuration is written.
+// allTags returns the section's tags plus two more: the preferred site's failover priority, unless the section sets
+// one, and the tag that lists this member's tablespace directories for the leader. The directories are created before
+// Patroni's configuration is written.
 func (r *Role) allTags(v *runner.View) map[string]any {
-	own := r.tags()
-	if preferredSite(v) != "" && !elsewhere(v) && !own.NoFailover && own.FailoverPriority == 0 {
+	own := r.effectiveTags()
+	if preferredSite(v) != "" && !isAtOtherSite(v) && !own.NoFailover && own.FailoverPriority == 0 {
 		own.FailoverPriority = preferredPriority
 	}
-	tags := own.wanted()
+	tags := own.toMap()
 	if locations := postgresSection(v).Locations(); len(locations) > 0 {
 		tags[postgres.FoldersTag] = strings.Join(locations, " ")
 	}

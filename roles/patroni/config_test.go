@@ -10,7 +10,7 @@ import (
 )
 
 // Patroni splits the command into words as a shell does.
-func TestWhoHasNoRoomDoesNotLead(t *testing.T) {
+func TestMemberWithFullDiskIsNotPromoted(t *testing.T) {
 	for name, c := range map[string]struct {
 		wal  string
 		fits bool

@@ -14,37 +14,37 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// PostgreSQL connects to the leader only when it has replayed all WAL that it has. So a delayed replica that has
-// lost its connection, by a restart or a switchover, is without one for up to the delay, and that is no fault.
+// PostgreSQL connects to the leader only after replaying all the WAL it has. After a restart or switchover, a delayed
+// replica may therefore stay disconnected for as long as its delay. This is not a fault.
 
 const (
 	delayKey = "recovery_min_apply_delay"
-	// longestDelay is PostgreSQL's limit.
-	longestDelay = math.MaxInt32 * time.Millisecond
+	// maxDelay is PostgreSQL's limit.
+	maxDelay = math.MaxInt32 * time.Millisecond
 )
 
-func (r *Role) delayed() bool { return r.RecoveryMinApplyDelay > 0 }
+func (r *Role) isDelayed() bool { return r.RecoveryMinApplyDelay > 0 }
 
-// tags returns those of the inventory, and those that a delay implies.
-func (r *Role) tags() Tags {
+// effectiveTags returns the inventory's tags plus those implied by a delay.
+func (r *Role) effectiveTags() Tags {
 	tags := r.Tags
-	if r.delayed() {
+	if r.isDelayed() {
 		tags.NoFailover, tags.NoLoadBalance, tags.NoSync = true, true, true
 	}
 	return tags
 }
 
-// delay makes the configuration that of a delayed replica, if this host is one.
-func (r *Role) delay(pg *postgresql) {
-	if !r.delayed() {
+// configureDelay adds the settings of a delayed replica, if this host is one.
+func (r *Role) configureDelay(pg *postgresql) {
+	if !r.isDelayed() {
 		return
 	}
-	// Patroni makes recovery_conf of these parameters, and would discard one that is written beside them.
+	// Patroni builds recovery_conf from these parameters and would discard an explicit recovery_conf.
 	pg.Parameters[delayKey] = strconv.FormatInt(r.RecoveryMinApplyDelay.Milliseconds(), 10)
 	// Feedback would keep the leader from vacuuming for the length of the delay.
 	pg.Parameters["hot_standby_feedback"] = "off"
-	// The archive is always ahead of this server. It would never stream again, and its slot would keep the leader's
-	// WAL up to the limit. Without the archive it cannot begin with a backup.
+	// The archive is always ahead of this server, so with restore_command it would never stream again, and its slot would
+	// retain the leader's WAL up to the limit. Without the archive it also cannot be created from a backup.
 	pg.Parameters["restore_command"] = ""
 	pg.CreateReplica, pg.FromBackup = []string{"basebackup"}, nil
 }
@@ -56,48 +56,49 @@ func (r *Role) validateDelay(v *runner.View) {
 	}
 	switch d := r.RecoveryMinApplyDelay; {
 	case d == 0:
-	case d < time.Second || d > longestDelay:
-		v.Problem(delayKey, "%s is out of range: write 1s to 596h, or remove the key", shownDelay(d))
+	case d < time.Second || d > maxDelay:
+		v.Problem(delayKey, "%s is out of range: write 1s to 596h, or remove the key", formatDelay(d))
 	case rest.Undelayed(v) == 0:
-		v.Problem(delayKey, "is set on all database hosts, and a delayed replica never leads: write it for one host")
+		v.Problem(delayKey, "is set on all database hosts, and a delayed replica never becomes the leader: set it for one "+
+			"host only")
 	case r.Tags.FailoverPriority != 0:
-		v.Problem("tags.failover_priority", "has no meaning with %s: a delayed replica never leads", delayKey)
+		v.Problem("tags.failover_priority", "has no effect with %s: a delayed replica never becomes the leader", delayKey)
 	case r.Tags.CloneFrom:
-		v.Problem("tags.clonefrom", "would make new replicas begin with the old data of a delayed replica: remove it")
+		v.Problem("tags.clonefrom", "would make new replicas clone the outdated data of a delayed replica: remove it")
 	case r.SynchronousMode == synchronousAuto && v.Size("postgres") >= 3 && !rest.SurvivesLoss(v):
 		v.Warning(delayKey, "leaves fewer than three members that can be synchronous, so synchronous_mode auto means "+
 			"off, and a failover may lose the last commits: add a host, or write synchronous_mode: on or off")
 	}
 }
 
-// refuseDelayedLeader refuses to delay the leader: with the tag nofailover Patroni would leave it in its place, and
-// nothing would be delayed.
+// refuseDelayedLeader refuses to delay the leader: Patroni does not demote a leader tagged nofailover, so nothing would
+// be delayed.
 func (r *Role) refuseDelayedLeader(ctx context.Context, o *runner.Observer) error {
-	if !r.delayed() || !rest.Of(o.Host).TakesWrites(ctx, o) {
+	if !r.isDelayed() || !rest.Of(o.Host).TakesWrites(ctx, o) {
 		return nil
 	}
-	return runner.Refusing("%s leads, and patroni.%s makes it a delayed replica", o.Host.Name, delayKey).
-		Next("run switchover.yml, and then this again")
+	return runner.Refusing("%s is the leader, but patroni.%s makes it a delayed replica", o.Host.Name, delayKey).
+		Next("run switchover.yml, then run this again")
 }
 
-// delayStatus adds what only a delayed replica knows of itself. It reports whether the replica has a good reason
-// not to stream.
+// delayStatus adds the status details that only the delayed replica itself can report. It returns whether the replica
+// has a valid reason not to be streaming.
 func (r *Role) delayStatus(
 	ctx context.Context, o *runner.Observer, node rest.Node, streams bool, status *runner.Status,
 ) (excused bool, err error) {
-	if !r.delayed() || !node.Up() {
+	if !r.isDelayed() || !node.Up() {
 		return false, nil
 	}
 	if node.HoldsLock() {
 		status.Faults = append(status.Faults,
-			o.Host.Name+" leads, and the inventory makes it a delayed replica: run switchover.yml, and then site.yml")
+			o.Host.Name+" is the leader, but the inventory makes it a delayed replica: run switchover.yml, and then site.yml")
 		return false, nil
 	}
 	is, err := member.ReadReplay(ctx, o, o.View)
 	if err != nil {
 		return false, err
 	}
-	status.Add("delay", shownDelay(time.Duration(is.Delay)*time.Millisecond))
+	status.Add("delay", formatDelay(time.Duration(is.Delay)*time.Millisecond))
 	status.Add("replayed until", is.Until)
 	status.Faults = append(status.Faults, replayFaults(is, o.Host.Name, r.RecoveryMinApplyDelay, streams)...)
 	return !is.Starved, nil
@@ -106,8 +107,8 @@ func (r *Role) delayStatus(
 func replayFaults(p member.Replay, host string, wanted time.Duration, streams bool) []string {
 	var faults []string
 	if p.Delay != wanted.Milliseconds() {
-		faults = append(faults, fmt.Sprintf("%s runs with a delay of %s, and the inventory says %s: run site.yml",
-			host, shownDelay(time.Duration(p.Delay)*time.Millisecond), shownDelay(wanted)))
+		faults = append(faults, fmt.Sprintf("%s runs with a delay of %s, but the inventory specifies %s: run site.yml",
+			host, formatDelay(time.Duration(p.Delay)*time.Millisecond), formatDelay(wanted)))
 	}
 	if p.Paused {
 		faults = append(faults, "replay is paused on "+host+", so WAL piles up: when nobody needs its old data any "+
@@ -120,8 +121,8 @@ func replayFaults(p member.Replay, host string, wanted time.Duration, streams bo
 	return faults
 }
 
-// shownDelay writes a time as an inventory would: 1h, not 1h0m0s.
-func shownDelay(d time.Duration) string {
+// formatDelay formats a duration as in an inventory: 1h, not 1h0m0s.
+func formatDelay(d time.Duration) string {
 	text := d.String()
 	for _, end := range []string{"m0s", "h0m"} {
 		if strings.HasSuffix(text, end) {

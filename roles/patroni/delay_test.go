@@ -10,7 +10,7 @@ import (
 
 // withSections returns three members with these sections of patroni.
 func withSections(sections ...string) roletest.Cluster {
-	c := three(nil)
+	c := threeMembers(nil)
 	for i, section := range sections {
 		c.Hosts[i].Sections = map[string]string{"patroni": "{" + section + "}"}
 	}
@@ -25,10 +25,11 @@ func TestValidateDelay(t *testing.T) {
 		{hour, hour, hour, "problem: recovery_min_apply_delay: is set on all database hosts"},
 		{"", "", "recovery_min_apply_delay: -1h", "problem: recovery_min_apply_delay: -1h is out of range"},
 		{"", "", "recovery_min_apply_delay: 597h", "problem: recovery_min_apply_delay: 597h is out of range"},
-		{"", "", hour + "tags: {failover_priority: 2}", "problem: tags.failover_priority: has no meaning"},
+		{"", "", hour + "tags: {failover_priority: 2}", "problem: tags.failover_priority: has no effect"},
 		{"", "", hour + "tags: {clonefrom: true}", "problem: tags.clonefrom: would make new replicas"},
 		{"", hour, "tags: {replicatefrom: db2}", "problem: tags.replicatefrom: db2 is a delayed replica"},
-		{on + two, on + two, on + hour + two, "problem: synchronous_node_count: 2 standbys are asked for and the " +
+		{on + two, on + two, on + hour + two, "problem: synchronous_node_count: 2 synchronous replicas are required, but " +
+			"the " +
 			"cluster has 1: no commit waits for a delayed replica (db3)"},
 	} {
 		got := strings.Join(withSections(c.db1, c.db2, c.db3).Validate(t, "db3", "patroni").Lines(), "\n")
@@ -48,7 +49,7 @@ func TestAutoDoesNotCountADelayedReplica(t *testing.T) {
 }
 
 func TestDelayAsAParameterNamesOnlyTheKey(t *testing.T) {
-	c := three(nil)
+	c := threeMembers(nil)
 	c.Hosts[2].Sections = map[string]string{"postgres": "parameters: {recovery_min_apply_delay: 1h}"}
 	got := append(c.Validate(t, "db3", "postgres").Lines(), c.Validate(t, "db3", "patroni").Lines()...)
 	if len(got) != 1 || !strings.Contains(got[0], "write patroni.recovery_min_apply_delay for that host") {

@@ -12,28 +12,28 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// quick is a cluster whose members read the settings every second.
-func quick(sections map[string]string) roletest.Cluster {
+// fastLoopCluster is a cluster whose members read the settings every second.
+func fastLoopCluster(sections map[string]string) roletest.Cluster {
 	all := map[string]string{"patroni": "loop_wait: 1\nretry_timeout: 3\nsynchronous_mode: \"off\""}
 	for role, text := range sections {
 		all[role] = strings.TrimPrefix(all[role]+"\n"+text, "\n")
 	}
-	return three(all)
+	return threeMembers(all)
 }
 
-// Drift that is in none of pgrun's files shows in what runs, and is taken back.
-func TestDriftInWhatRuns(t *testing.T) {
+// Drift outside pgrun's files is detected in the running configuration, and reverted.
+func TestDriftInRunningConfiguration(t *testing.T) {
 	const data = "/var/lib/postgresql/17/orders/"
 	for _, c := range []struct {
 		name string
 		do   func(*machine)
-		step string // that changes, with its reason
+		step string // the step that changes, with its reason
 		warn string
 		gone func(*machine) bool
 	}{
 		{
 			"ALTER SYSTEM of what the inventory has", func(m *machine) { m.server.system["wal_compression"] = "off" },
-			"changed: settings that bypass Patroni (taken back: wal_compression = off in postgresql.auto.conf)", "",
+			"changed: settings that bypass Patroni (reverted: wal_compression = off in postgresql.auto.conf)", "",
 			func(m *machine) bool { return len(m.server.system) == 0 },
 		},
 		{
@@ -47,7 +47,7 @@ func TestDriftInWhatRuns(t *testing.T) {
 		},
 		{
 			"postgresql.conf by hand, of what the inventory has", func(m *machine) { m.server.edited = "max_wal_size = 1GB" },
-			"changed: what runs is what was asked for (max_wal_size is 1GB, and should be 4096MB)", "",
+			"changed: running configuration matches the inventory (max_wal_size is 1GB, and should be 4096MB)", "",
 			func(m *machine) bool { return m.server.edited == "" },
 		},
 		{"the same value in other words", func(m *machine) { m.server.edited = "max_wal_size = 4GB" }, "", "", nil},
@@ -55,19 +55,19 @@ func TestDriftInWhatRuns(t *testing.T) {
 			"pg_hba.conf by hand", func(m *machine) {
 				m.Put(data+"pg_hba.conf", m.Content(data+"pg_hba.conf")+"host all all 0.0.0.0/0 trust\n")
 			},
-			"changed: what runs is what was asked for (pg_hba.conf is not what the inventory says)", "",
+			"changed: running configuration matches the inventory (pg_hba.conf differs from the inventory)", "",
 			func(m *machine) bool { return !strings.Contains(m.Content(data+"pg_hba.conf"), "trust") },
 		},
 		{
 			"pg_hba.conf that was loaded and put back", func(m *machine) {
 				m.server.newer = map[string]string{data + "pg_hba.conf": "1763752000.260000"}
 			},
-			"changed: what runs is what was asked for (pg_hba.conf was changed after PostgreSQL last loaded it)", "",
+			"changed: running configuration matches the inventory (pg_hba.conf was changed after PostgreSQL last loaded it)", "",
 			func(m *machine) bool { return len(m.server.newer) == 0 },
 		},
 		{
 			"a tag that Patroni still has", func(m *machine) { m.server.config.Tags = map[string]any{"nofailover": true} },
-			"changed: what runs is what was asked for (the tag nofailover is on in Patroni, and should be off)", "",
+			"changed: running configuration matches the inventory (the tag nofailover is on in Patroni, and should be off)", "",
 			func(m *machine) bool { return m.server.config.Tags == nil },
 		},
 		{
@@ -83,7 +83,7 @@ func TestDriftInWhatRuns(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m, cluster := newMachine(t, "db1"), quick(nil)
+				m, cluster := newMachine(t, "db1"), fastLoopCluster(nil)
 				apply(t, cluster, "db1", m, false)
 				c.do(m)
 				checked, err := cluster.Apply(t, "db1", "patroni", m, true)
@@ -114,7 +114,7 @@ func TestUnmanagedSettingsAreRemovedOrIgnored(t *testing.T) {
 
 func unmanagedSettingsAreRemovedOrIgnored(t *testing.T) {
 	for _, mode := range []string{"remove", "ignore"} {
-		m, c := newMachine(t, "db1"), quick(map[string]string{"patroni": "unmanaged: " + mode})
+		m, c := newMachine(t, "db1"), fastLoopCluster(map[string]string{"patroni": "unmanaged: " + mode})
 		apply(t, c, "db1", m, false)
 		m.server.system["enable_seqscan"] = "off"
 		m.settings["maximum_lag_on_syncnode"] = 5
@@ -139,16 +139,16 @@ func unmanagedSettingsAreRemovedOrIgnored(t *testing.T) {
 	}
 }
 
-// Whoever reaches etcd can write any number of keys, and a host that warns
-// without end is cut off as hostile.
+// Anyone who can reach etcd can write any number of keys, and a host that sends endless warnings is disconnected as
+// hostile.
 func TestWarningsOfManyUnmanagedSettingsAreFew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, "db1")
-		apply(t, quick(nil), "db1", m, false)
+		apply(t, fastLoopCluster(nil), "db1", m, false)
 		for i := range 2000 {
 			m.settings[fmt.Sprintf("invented%d", i)], m.server.system[fmt.Sprintf("my.setting%d", i)] = 1, "x"
 		}
-		steps, err := quick(nil).Apply(t, "db1", "patroni", m, false)
+		steps, err := fastLoopCluster(nil).Apply(t, "db1", "patroni", m, false)
 		list := steps.Warnings()
 		if err != nil || len(list) != 42 || !strings.Contains(list[20], "1980 more") || !strings.Contains(list[len(list)-1], "1980 more") {
 			t.Errorf("%v, %d warnings: %.1000q", err, len(list), list)
@@ -163,13 +163,14 @@ func TestALineWrittenByHandIsTakenOutByPatroni(t *testing.T) {
 }
 
 func aLineWrittenByHandIsTakenOutByPatroni(t *testing.T) {
-	m, c := newMachine(t, "db1"), quick(map[string]string{"patroni": "unmanaged: remove"})
+	m, c := newMachine(t, "db1"), fastLoopCluster(map[string]string{"patroni": "unmanaged: remove"})
 	apply(t, c, "db2", m, false)
 	before := m.Content("/etc/patroni/config.yml")
 	m.server.edited = "enable_seqscan = off"
 	m.ClearLog()
 	text := apply(t, c, "db2", m, false)
-	if m.server.edited != "" || !strings.Contains(text, "changed: settings that bypass Patroni (taken back: enable_seqscan = off in postgresql.conf)") {
+	if m.server.edited != "" || !strings.Contains(text, "changed: settings that bypass Patroni (reverted: "+
+		"enable_seqscan = off in postgresql.conf)") {
 		t.Errorf("it is still there:\n%s", text)
 	}
 	if log := m.Log(); strings.Contains(log, "postgresql.conf") || m.Content("/etc/patroni/config.yml") != before {
@@ -180,8 +181,8 @@ func aLineWrittenByHandIsTakenOutByPatroni(t *testing.T) {
 	}
 }
 
-// Until a member's Patroni runs its next loop, postgresql.conf has a setting that
-// was just removed. Nobody wrote that by hand.
+// Until the next HA loop, postgresql.conf still has a setting that was just removed. It must not count as a manual
+// edit.
 func TestWhatWasJustRemovedIsNotUnmanaged(t *testing.T) {
 	synctest.Test(t, whatWasJustRemovedIsNotUnmanaged)
 }
@@ -189,49 +190,49 @@ func TestWhatWasJustRemovedIsNotUnmanaged(t *testing.T) {
 func whatWasJustRemovedIsNotUnmanaged(t *testing.T) {
 	for _, mode := range []string{"report", "remove"} {
 		for _, what := range []string{"of all", "of the member"} {
-			m, c := newMachine(t, "db1"), quick(map[string]string{"patroni": "unmanaged: " + mode})
+			m, c := newMachine(t, "db1"), fastLoopCluster(map[string]string{"patroni": "unmanaged: " + mode})
 			apply(t, c, "db2", m, false)
 			parameters := m.settings["postgresql"].(map[string]any)["parameters"].(map[string]any)
 			if what == "of all" {
 				parameters["seq_page_cost"] = "2"
-				m.server.loop()
+				m.server.runLoop()
 				delete(parameters, "seq_page_cost") // by the leader
 				m.server.slow = 3
 			} else {
-				c = quick(map[string]string{"patroni": "unmanaged: " + mode, "postgres": "parameters: {max_wal_size: null}"})
+				c = fastLoopCluster(map[string]string{"patroni": "unmanaged: " + mode,
+					"postgres": "parameters: {max_wal_size: null}"})
 				m.server.lag = 3
 			}
 			m.ClearLog()
 			steps, err := c.Apply(t, "db2", "patroni", m, false)
-			if list := steps.Warnings(); err != nil || len(list) > 0 || strings.Contains(steps.String(), "taken back") {
+			if list := steps.Warnings(); err != nil || len(list) > 0 || strings.Contains(steps.String(), "reverted") {
 				t.Errorf("%s, %s: %v, warns %q\n%s", mode, what, err, list, steps)
 			}
-			if _, left := m.server.conf()["seq_page_cost"]; left || m.server.slow > 0 || m.server.lag > 0 {
+			if _, left := m.server.postgresqlConf()["seq_page_cost"]; left || m.server.slow > 0 || m.server.lag > 0 {
 				t.Errorf("%s, %s: was not waited for", mode, what)
 			}
 		}
 	}
 }
 
-// A setting that leaves the inventory leaves the cluster. What somebody else made
-// stays.
-func TestASettingThatLeavesTheInventoryIsTakenBack(t *testing.T) {
-	synctest.Test(t, aSettingThatLeavesTheInventoryIsTakenBack)
+// A setting removed from the inventory is removed from the cluster. Settings made by others stay.
+func TestRemovedSettingIsReverted(t *testing.T) {
+	synctest.Test(t, removedSettingIsReverted)
 }
 
-func aSettingThatLeavesTheInventoryIsTakenBack(t *testing.T) {
+func removedSettingIsReverted(t *testing.T) {
 	m := newMachine(t, "db1")
-	with := quick(map[string]string{"postgres": "parameters: {work_mem: 64MB, pgaudit.log: ddl}"})
+	with := fastLoopCluster(map[string]string{"postgres": "parameters: {work_mem: 64MB, pgaudit.log: ddl}"})
 	apply(t, with, "db1", m, false)
 	parameters := func() map[string]any {
 		return m.settings["postgresql"].(map[string]any)["parameters"].(map[string]any)
 	}
 	parameters()["autovacuum"] = "off"
-	text := apply(t, quick(nil), "db1", m, false)
+	text := apply(t, fastLoopCluster(nil), "db1", m, false)
 	if parameters()["work_mem"] != nil || parameters()["pgaudit.log"] != nil || parameters()["autovacuum"] != "off" {
 		t.Errorf("settings are %v\n%s", parameters(), text)
 	}
-	if again := apply(t, quick(nil), "db1", m, false); strings.Contains("\n"+again, "\nchanged: ") {
+	if again := apply(t, fastLoopCluster(nil), "db1", m, false); strings.Contains("\n"+again, "\nchanged: ") {
 		t.Errorf("a second run changes something:\n%s", again)
 	}
 }
@@ -242,40 +243,43 @@ func TestDriftShowsNoSecrets(t *testing.T) { synctest.Test(t, driftShowsNoSecret
 
 func driftShowsNoSecrets(t *testing.T) {
 	m := newMachine(t, "db1")
-	in := quick(map[string]string{"postgres": `parameters: {archive_command: "KEY=s3cret aws", some.password: s3cret, search_path: app}`})
+	in := fastLoopCluster(
+		map[string]string{
+			"postgres": `parameters: {archive_command: "KEY=s3cret aws", some.password: s3cret, search_path: app}`,
+		})
 	apply(t, in, "db1", m, false)
 	m.server.edited = "archive_command = KEY=s3cret2 aws\nsome.password = s3cret2\nsearch_path = evil"
 	steps, err := in.Apply(t, "db1", "patroni", m, false)
 	if err != nil || strings.Contains(steps.String(), "s3cret") {
 		t.Errorf("%v\n%s", err, steps)
 	}
-	for _, want := range []string{"archive_command is not what the inventory says", "some.password is not what", "search_path is evil, and should be app"} {
+	for _, want := range []string{"archive_command differs from the inventory", "some.password differs from",
+		"search_path is evil, and should be app"} {
 		if !strings.Contains(steps.String(), want) {
 			t.Errorf("it does not say %q:\n%s", want, steps)
 		}
 	}
 }
 
-// The cluster of an earlier pgrun has no record. A setting that pgrun gave to all
-// members then, and that now follows from each host's disk, is removed if it still
-// has that value.
-func TestWhatAnEarlierVersionSharedIsTakenBack(t *testing.T) {
-	synctest.Test(t, whatAnEarlierVersionSharedIsTakenBack)
+// A cluster built by an earlier pgrun has no record. A setting that was cluster-wide then, and is now derived from each
+// host's disk, is removed if it still has the old value.
+func TestLegacyParametersAreRemoved(t *testing.T) {
+	synctest.Test(t, legacyParametersAreRemoved)
 }
 
-func whatAnEarlierVersionSharedIsTakenBack(t *testing.T) {
+func legacyParametersAreRemoved(t *testing.T) {
 	for _, record := range []bool{false, true} {
 		m := newMachine(t, "db1")
-		apply(t, quick(nil), "db1", m, false)
+		apply(t, fastLoopCluster(nil), "db1", m, false)
 		parameters := m.settings["postgresql"].(map[string]any)["parameters"].(map[string]any)
-		lay(parameters, map[string]any{"max_wal_size": "4GB", "min_wal_size": "1GB", "max_slot_wal_keep_size": "16GB"})
-		m.server.loop()
+		mergeInto(parameters, map[string]any{"max_wal_size": "4GB", "min_wal_size": "1GB", "max_slot_wal_keep_size": "16GB"})
+		m.server.runLoop()
 		if !record {
 			delete(m.settings, "pgrun")
 		}
 		var warnings []string
 		for range 2 {
-			steps, err := quick(nil).Apply(t, "db1", "patroni", m, false)
+			steps, err := fastLoopCluster(nil).Apply(t, "db1", "patroni", m, false)
 			if err != nil {
 				t.Fatalf("%v\n%s", err, steps)
 			}
@@ -300,33 +304,33 @@ func whatAnEarlierVersionSharedIsTakenBack(t *testing.T) {
 	}
 }
 
-// Patroni leaves out a value that it cannot read, and only its log says so.
+// Patroni skips a value that it cannot parse, with only a log message.
 func TestASettingThatPatroniDropsIsAFailure(t *testing.T) {
 	synctest.Test(t, aSettingThatPatroniDropsIsAFailure)
 }
 
 func aSettingThatPatroniDropsIsAFailure(t *testing.T) {
 	m := newMachine(t, "db1")
-	apply(t, quick(nil), "db1", m, false)
+	apply(t, fastLoopCluster(nil), "db1", m, false)
 	m.Say("INFO: no action\nWARNING: Removing integer parameter=maintenance_work_mem from the config due to the invalid value=1PB\n", "journalctl")
 	m.server.drops = "maintenance_work_mem"
-	changed := quick(map[string]string{"postgres": "parameters: {maintenance_work_mem: 1PB}"})
+	changed := fastLoopCluster(map[string]string{"postgres": "parameters: {maintenance_work_mem: 1PB}"})
 	_, err := changed.Apply(t, "db1", "patroni", m, false)
 	if err == nil || !strings.Contains(err.Error(), "maintenance_work_mem is its default, and should be 1PB") || !strings.Contains(err.Error(), "Removing integer parameter") {
 		t.Errorf("not a failure with the last words: %v", err)
 	}
 }
 
-// A check may take a minute at most, so the wait for a longer loop has a step of
-// its own.
+// A check may take at most a minute, so the wait for a longer HA loop is a separate step.
 func TestALongLoopIsWaitedFor(t *testing.T) { synctest.Test(t, aLongLoopIsWaitedFor) }
 
 func aLongLoopIsWaitedFor(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(map[string]string{"patroni": "loop_wait: 100\nttl: 300\nsynchronous_mode: \"off\""})
+	m, c := newMachine(t, "db1"), threeMembers(map[string]string{"patroni": "loop_wait: 100\nttl: " +
+		"300\nsynchronous_mode: \"off\""})
 	apply(t, c, "db2", m, false)
 	m.settings["postgresql"].(map[string]any)["parameters"].(map[string]any)["seq_page_cost"] = "2" // by the leader
 	m.server.slow = -1
-	time.AfterFunc(90*time.Second, func() { m.server.slow = 0; m.server.loop() })
+	time.AfterFunc(90*time.Second, func() { m.server.slow = 0; m.server.runLoop() })
 	steps, err := c.Apply(t, "db2", "patroni", m, false)
 	if err != nil || len(steps.Changed()) > 0 {
 		t.Errorf("%v\n%s", err, steps)
@@ -339,14 +343,14 @@ func TestARestartThatIsDueIsWaitedFor(t *testing.T) { synctest.Test(t, aRestartT
 
 func aRestartThatIsDueIsWaitedFor(t *testing.T) {
 	m := newMachine(t, "db1")
-	apply(t, quick(nil), "db1", m, false)
+	apply(t, fastLoopCluster(nil), "db1", m, false)
 	asked := 0
 	m.Handle("GET", "http://10.0.0.11:8008/patroni", func(modules.Request) (*modules.Response, error) {
 		asked++
 		return &modules.Response{Status: 200, Body: fmt.Appendf(nil, `{"state":"running","role":"primary","pending_restart":%t}`, asked > 3)}, nil
 	})
 	m.server.waits = "cluster_name"
-	steps, err := quick(nil).Apply(t, "db1", "patroni", m, false)
+	steps, err := fastLoopCluster(nil).Apply(t, "db1", "patroni", m, false)
 	if err != nil || asked < 4 || len(steps.Changed()) > 0 {
 		t.Errorf("asked %d times: %v\n%s", asked, err, steps)
 	}
@@ -360,36 +364,35 @@ func filesThatPatroniWrites(t *testing.T) {
 	const hba = "/var/lib/postgresql/17/orders/pg_hba.conf"
 	for at, brief := range map[string]int{"1763752000.240000": 0, "1763752000.260000": 3} {
 		m := newMachine(t, "db1")
-		apply(t, quick(nil), "db1", m, false)
+		apply(t, fastLoopCluster(nil), "db1", m, false)
 		m.server.newer, m.server.brief = map[string]string{hba: at}, brief
 		m.ClearLog()
-		steps, err := quick(nil).Apply(t, "db1", "patroni", m, false)
+		steps, err := fastLoopCluster(nil).Apply(t, "db1", "patroni", m, false)
 		if err != nil || len(steps.Changed()) > 0 {
 			t.Errorf("changed at %s: %v\n%s", at, err, steps)
 		}
 	}
 }
 
-// What ALTER SYSTEM has set and nobody has loaded may be meant for later.
+// A setting made with ALTER SYSTEM but not yet loaded may be meant for later.
 func TestAnUnmanagedSettingIsNotLoaded(t *testing.T) { synctest.Test(t, anUnmanagedSettingIsNotLoaded) }
 
 func anUnmanagedSettingIsNotLoaded(t *testing.T) {
 	m := newMachine(t, "db1")
-	apply(t, quick(nil), "db1", m, false)
+	apply(t, fastLoopCluster(nil), "db1", m, false)
 	m.server.system["enable_seqscan"] = "off"
 	m.server.newer = map[string]string{"/var/lib/postgresql/17/orders/postgresql.auto.conf": "1763752009.000000"}
-	steps, err := quick(nil).Apply(t, "db1", "patroni", m, false)
+	steps, err := fastLoopCluster(nil).Apply(t, "db1", "patroni", m, false)
 	if err != nil || len(steps.Changed()) > 0 || len(steps.Warnings()) != 1 {
 		t.Errorf("%v\n%s\n%q", err, steps, steps.Warnings())
 	}
 }
 
-// Check mode tells of a rule that somebody added, also where other changes keep it
-// from foreseeing what runs.
-func TestCheckTellsOfAnAddedRuleBesideOtherDrift(t *testing.T) {
+// Check mode reports a manually added rule, even if other changes keep it from predicting the running configuration.
+func TestCheckReportsAnAddedRuleDespiteOtherDrift(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const path = "/var/lib/postgresql/17/orders/pg_hba.conf"
-		m, cluster := newMachine(t, "db1"), quick(nil)
+		m, cluster := newMachine(t, "db1"), fastLoopCluster(nil)
 		apply(t, cluster, "db1", m, false)
 		m.settings["maximum_lag_on_failover"] = 1
 		for _, added := range []string{"", "host all all 0.0.0.0/0 trust\n"} {
@@ -402,11 +405,11 @@ func TestCheckTellsOfAnAddedRuleBesideOtherDrift(t *testing.T) {
 	})
 }
 
-// Somebody deleted Patroni's folder while Patroni runs.
-func TestTheConfigurationFolderComesBack(t *testing.T) {
+// Someone deleted Patroni's configuration directory while Patroni runs.
+func TestConfigDirectoryIsRecreated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, "db1")
-		if steps, err := quick(nil).Apply(t, "db1", "patroni", m, false); err != nil {
+		if steps, err := fastLoopCluster(nil).Apply(t, "db1", "patroni", m, false); err != nil {
 			t.Fatalf("%v\n%s", err, steps)
 		}
 		for _, name := range m.Tree("/etc/patroni") {
@@ -418,7 +421,7 @@ func TestTheConfigurationFolderComesBack(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, check := range []bool{true, false} {
-			steps, err := quick(nil).Apply(t, "db1", "patroni", m, check)
+			steps, err := fastLoopCluster(nil).Apply(t, "db1", "patroni", m, check)
 			if err != nil || !strings.Contains(steps.String(), "changed: directory /etc/patroni (absent)") {
 				t.Errorf("check %t: %v\n%s", check, err, steps)
 			}
@@ -429,7 +432,7 @@ func TestTheConfigurationFolderComesBack(t *testing.T) {
 // Patroni restarts a replica by itself to copy a logical slot.
 func TestApplyWaitsForRestartByPatroni(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, cluster := newMachine(t, "db1"), quick(nil)
+		m, cluster := newMachine(t, "db1"), fastLoopCluster(nil)
 		apply(t, cluster, "db2", m, false)
 		back, refused := time.Now().Add(8*time.Second), 0
 		m.Answer(func(c modules.Command) (string, error) {

@@ -20,17 +20,18 @@ func TestDrill(t *testing.T) {
 		down    time.Duration // from the kill on
 		lost    int
 		struck  error
-		refused string // by the drill
-		broken  string // by its end
+		refused string // the drill's refusal
+		broken  string // the error from close-drill
 	}{
-		"the promise holds":      {down: 20 * time.Second},
-		"it takes too long":      {down: 60 * time.Second, broken: "(the promise is at most 41 s, by patroni.rto: norm)"},
-		"rows are lost":          {lost: 3, broken: "3 acknowledged rows are lost"},
-		"nobody could be killed": {struck: errors.New("db1: a long transaction"), refused: "the drill has ended before anything was measured: db1: a long transaction"},
+		"the promise holds": {down: 20 * time.Second},
+		"it takes too long": {down: 60 * time.Second, broken: "(the promise is at most 41 s, by patroni.rto: norm)"},
+		"rows are lost":     {lost: 3, broken: "3 acknowledged rows are lost"},
+		"nobody could be killed": {struck: errors.New("db1: a long transaction"),
+			refused: "the drill ended before anything was measured: db1: a long transaction"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m, in := newMachine(t, "db1"), three(nil)
+				m, in := newMachine(t, "db1"), threeMembers(nil)
 				in.Given = map[string]string{"kill": "leader", "consent": "orders"}
 				apply(t, in, "db2", m, false)
 				var killed time.Time
@@ -91,9 +92,9 @@ func TestDrill(t *testing.T) {
 	}
 }
 
-// Who writes is not killed: it asks another host.
-func TestWhoWritesInADrill(t *testing.T) {
-	m, in := newMachine(t, "db1"), three(nil)
+// The writing host is not killed: it requests the kill from another host.
+func TestDrillWriterIsNotKilled(t *testing.T) {
+	m, in := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, in, "db1", m, false)
 	m.Serve("POST", "http://10.0.0.11:2379/v3/maintenance/status", 200, `{"header":{"member_id":"1"},"leader":"2"}`)
 	m.Serve("POST", "http://10.0.0.12:2379/v3/maintenance/status", 200, `{"header":{"member_id":"2"},"leader":"2"}`)

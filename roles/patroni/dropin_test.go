@@ -6,7 +6,7 @@ import (
 )
 
 func TestADropInThatPgrunDidNotWriteIsNamed(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db1", m, false)
 	m.Put("/etc/systemd/system/patroni.service.d/zz.conf", "[Service]\nRestart=no\nTimeoutStopSec=5\n")
 	steps, err := c.Apply(t, "db1", "patroni", m, true)

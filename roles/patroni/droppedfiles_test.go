@@ -27,7 +27,7 @@ func TestRollingUpgradeRefusesPackageThatDropsNeededLibrary(t *testing.T) {
 		{"no database needs it", "$libdir/vector", onlyNew, false},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			m, c := newMachine(t, "db1"), three(map[string]string{"postgres": "packages: [" + name + "]"})
+			m, c := newMachine(t, "db1"), threeMembers(map[string]string{"postgres": "packages: [" + name + "]"})
 			m.Offer(fake.Package{Name: name, Version: "2.19-1"})
 			apply(t, c, "db2", m, false)
 			m.Offer(fake.Package{Name: name, Version: "2.20-1"})

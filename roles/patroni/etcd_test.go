@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd/api/etcdtest"
 )
 
-// store is the etcd of db1, by which hosts tell each other what they hold.
+// store is db1's etcd, through which hosts announce their data.
 type store struct{ *etcdtest.Cluster }
 
 func newStore() *store {
@@ -18,8 +18,8 @@ func newStore() *store {
 	return s
 }
 
-// saying is a store in which hosts said that they hold no data.
-func saying(hosts ...string) *store {
+// storeWithNoData returns a store in which these hosts have announced that they hold no data.
+func storeWithNoData(hosts ...string) *store {
 	s := newStore()
 	for _, name := range hosts {
 		s.put("/pgrun/orders/postgres/"+name, "none", "")

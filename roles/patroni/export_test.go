@@ -7,10 +7,12 @@ import (
 )
 
 // Render is for the golden files.
-func (r *Role) Render(o *runner.Observer, m postgres.Machine) ([]byte, error) { return r.render(o, m) }
+func (r *Role) Render(o *runner.Observer, m postgres.Machine) ([]byte, error) {
+	return r.renderConfig(o, m)
+}
 
-// Server returns how this host's PostgreSQL is asked.
+// Server returns the handle for querying this host's PostgreSQL.
 func Server(o *runner.Observer) postgres.Server { return member.Server(o.View) }
 
-// HasRoom is what Patroni runs before a member leads.
-func HasRoom(data string) string { return hasRoom(data) }
+// HasRoom returns the command that Patroni runs before promoting a member.
+func HasRoom(data string) string { return freeSpaceCommand(data) }

@@ -31,14 +31,14 @@ LOG:  startup process (PID 7) exited with exit code 1`
 	noPassword = `FATAL:  could not connect to the primary server: password authentication failed for user "replicator"`
 )
 
-// repeated is a text that is logged every five seconds between two seconds.
-type repeated struct {
+// repeatedLog is a message that is logged every five seconds during an interval.
+type repeatedLog struct {
 	text     string
 	from, to int
 }
 
-// between returns the text's lines in a span of time. Its seconds count from zero.
-func (r repeated) between(zero, since time.Time, prefix func(time.Time) string) string {
+// linesBetween returns the lines logged in a time span. The interval's seconds are relative to zero.
+func (r repeatedLog) linesBetween(zero, since time.Time, prefix func(time.Time) string) string {
 	var text strings.Builder
 	for second := r.from; second <= r.to && r.text != ""; second += 5 {
 		if at := zero.Add(time.Duration(second) * time.Second); !at.Before(since) && !at.After(time.Now()) {
@@ -50,15 +50,15 @@ func (r repeated) between(zero, since time.Time, prefix func(time.Time) string) 
 	return text.String()
 }
 
-// ailing is what db2 is in, and what it logs. Its state "" is a Patroni that does not answer.
-type ailing struct {
+// failingMember is db2's state and log. The state "" means that Patroni does not respond.
+type failingMember struct {
 	state   string
 	heals   int // the second from which it streams; 0 is never
-	journal []repeated
-	log     repeated
+	journal []repeatedLog
+	log     repeatedLog
 }
 
-func (a ailing) arrange(m *machine) {
+func (a failingMember) applyTo(m *machine) {
 	zero := time.Now()
 	m.Answer(func(c modules.Command) (text string, err error) {
 		var since float64
@@ -66,13 +66,13 @@ func (a ailing) arrange(m *machine) {
 			since, err = strconv.ParseFloat(at, 64)
 		}
 		for _, r := range a.journal {
-			text += r.between(zero, time.UnixMicro(int64(since*1e6)), func(time.Time) string { return "" })
+			text += r.linesBetween(zero, time.UnixMicro(int64(since*1e6)), func(time.Time) string { return "" })
 		}
 		return text, err
 	}, "journalctl")
 	m.Put("/var/log/postgresql/postgresql-Sat.log", "")
 	m.Answer(func(modules.Command) (string, error) {
-		return a.log.between(zero, time.Time{}, func(at time.Time) string {
+		return a.log.linesBetween(zero, time.Time{}, func(at time.Time) string {
 			return at.UTC().Format("2006-01-02 15:04:05.000 UTC [7] ")
 		}), nil
 	}, "tail")
@@ -94,49 +94,59 @@ func (a ailing) arrange(m *machine) {
 func TestAWaitEndsWithItsCause(t *testing.T) {
 	const copying = "creating replica"
 	for name, c := range map[string]struct {
-		ailing
+		failingMember
 		reinit bool
 		cause  string // "" is success
 		within int    // seconds
 		warned bool
 	}{
-		"initdb fails": {ailing: ailing{journal: []repeated{{initdbFails, 2, 200}}},
+		"initdb fails": {failingMember: failingMember{journal: []repeatedLog{{initdbFails, 2, 200}}},
 			cause: `initdb: error: invalid locale name "de_DE.UTF-8"`, within: 15},
 		"a step of initdb fails": {
-			ailing: ailing{journal: []repeated{{strings.Replace(initdbFails, "\n", "\na step ... ", 1), 2, 200}}},
-			cause:  "a step ... initdb: error: ", within: 15},
-		"initdb was repaired": {ailing: ailing{heals: 30, journal: []repeated{{initdbFails, -300, 1}}}, within: 35},
-		"a copy fails": {ailing: ailing{state: copying, journal: []repeated{{noFolder + copyEnds, 2, 200}}},
+			failingMember: failingMember{journal: []repeatedLog{{strings.Replace(initdbFails, "\n", "\na step ... ", 1), 2,
+				200}}},
+			cause: "a step ... initdb: error: ", within: 15},
+		"initdb was repaired": {failingMember: failingMember{heals: 30, journal: []repeatedLog{{initdbFails, -300, 1}}},
+			within: 35},
+		"a copy fails": {failingMember: failingMember{state: copying, journal: []repeatedLog{{noFolder + copyEnds, 2, 200}}},
 			cause: noFolder, within: 15},
-		"the copy of reinit fails": {ailing: ailing{state: copying, journal: []repeated{{noFolder + copyEnds, 2, 200}}},
+		"the copy of reinit fails": {failingMember: failingMember{state: copying,
+			journal: []repeatedLog{{noFolder + copyEnds, 2, 200}}},
 			reinit: true, cause: noFolder, within: 15},
 		"both methods fail": {
-			ailing: ailing{state: copying, journal: []repeated{{noRestore + "\n" + noFolder + copyEnds, 2, 200}}},
-			cause:  "no backup set found to restore; " + noFolder, within: 15},
-		"a long copy has started over": {ailing: ailing{state: copying, journal: []repeated{{noFolder + copyEnds, 50, 50}}},
+			failingMember: failingMember{state: copying, journal: []repeatedLog{{noRestore + "\n" + noFolder + copyEnds, 2,
+				200}}},
+			cause: "no backup set found to restore; " + noFolder, within: 15},
+		"a long copy has started over": {failingMember: failingMember{state: copying,
+			journal: []repeatedLog{{noFolder + copyEnds, 50, 50}}},
 			cause: noFolder, within: 95},
-		"the leader refuses for good": {ailing: ailing{state: copying, journal: []repeated{{noLogin + copyEnds, 2, 200}}},
+		"the leader refuses for good": {failingMember: failingMember{state: copying,
+			journal: []repeatedLog{{noLogin + copyEnds, 2, 200}}},
 			cause: noLogin, within: 70},
 		"the leader refuses from late on": {
-			ailing: ailing{state: copying, journal: []repeated{{noLogin + copyEnds, 80, 200}}}, cause: noLogin, within: 121},
+			failingMember: failingMember{state: copying, journal: []repeatedLog{{noLogin + copyEnds, 80, 200}}}, cause: noLogin,
+			within: 121},
 		"the leader refuses at first": {
-			ailing: ailing{state: copying, journal: []repeated{{noLogin + copyEnds, 2, 40}}}, within: 95, warned: true},
+			failingMember: failingMember{state: copying, journal: []repeatedLog{{noLogin + copyEnds, 2, 40}}}, within: 95,
+			warned: true},
 		"only pgBackRest fails": {
-			ailing: ailing{state: copying, journal: []repeated{{noRestore, 2, 20}}}, within: 95, warned: true},
-		"a copy was repaired": {ailing: ailing{state: copying, journal: []repeated{{noFolder + copyEnds, -300, -1}}},
+			failingMember: failingMember{state: copying, journal: []repeatedLog{{noRestore, 2, 20}}}, within: 95, warned: true},
+		"a copy was repaired": {failingMember: failingMember{state: copying,
+			journal: []repeatedLog{{noFolder + copyEnds, -300, -1}}},
 			reinit: true, within: 95, warned: true},
-		"the recovery fails": {ailing: ailing{state: "starting", log: repeated{crash, 2, 200}},
+		"the recovery fails": {failingMember: failingMember{state: "starting", log: repeatedLog{crash, 2, 200}},
 			cause: `PostgreSQL does not start; the server said: directory "/srv/ts2/x" does not exist`, within: 20},
-		"a repaired recovery": {ailing: ailing{state: "starting", heals: 40, log: repeated{crash, -300, 1}}, within: 45},
-		"it cannot log in to stream": {ailing: ailing{state: "running", log: repeated{noPassword, 2, 200}},
+		"a repaired recovery": {failingMember: failingMember{state: "starting", heals: 40, log: repeatedLog{crash, -300, 1}},
+			within: 45},
+		"it cannot log in to stream": {failingMember: failingMember{state: "running", log: repeatedLog{noPassword, 2, 200}},
 			cause: "password authentication failed", within: 121},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m, in := newMachine(t, "db1"), quick(nil)
+				m, in := newMachine(t, "db1"), fastLoopCluster(nil)
 				in.Patience = 2 * time.Minute
 				apply(t, in, "db2", m, false)
-				c.arrange(m)
+				c.applyTo(m)
 				do := in.Role(t, "db2", "patroni").Apply
 				if c.reinit {
 					do = in.Action(t, "db2", "patroni", "reinit").Do
@@ -150,7 +160,7 @@ func TestAWaitEndsWithItsCause(t *testing.T) {
 				if took := time.Since(began); took > time.Duration(c.within)*time.Second {
 					t.Errorf("it took %s", took)
 				}
-				if warned := fmt.Sprint(steps.Warnings()); strings.Contains(warned, "db2 still copies") != c.warned {
+				if warned := fmt.Sprint(steps.Warnings()); strings.Contains(warned, "db2 is still cloning") != c.warned {
 					t.Errorf("it warned %s", warned)
 				}
 			})
@@ -158,11 +168,11 @@ func TestAWaitEndsWithItsCause(t *testing.T) {
 	}
 }
 
-// A member whose server does not start is no reason to give up on a leader, unless all are so.
+// The wait for a leader is aborted only if no member's server starts.
 func TestAWaitForALeaderEndsWhenNoServerStarts(t *testing.T) {
 	for others, want := range map[string]string{"start failed": "PostgreSQL does not start", "starting": "not within 1m"} {
 		synctest.Test(t, func(t *testing.T) {
-			m, in := newMachine(t, "db1"), quick(nil)
+			m, in := newMachine(t, "db1"), fastLoopCluster(nil)
 			in.Patience = time.Minute
 			apply(t, in, "db2", m, false)
 			for host, state := range map[string]string{"10.0.0.11": others, "10.0.0.12": "start failed", "10.0.0.13": others} {
@@ -177,27 +187,31 @@ func TestAWaitForALeaderEndsWhenNoServerStarts(t *testing.T) {
 }
 
 func TestStatusNamesALastingCause(t *testing.T) {
-	const copying, none = "creating replica", "db2 has logged no lasting failure: wait"
+	const copying, none = "creating replica", "db2 has logged no persistent failure: wait"
 	for name, c := range map[string]struct {
-		ailing
+		failingMember
 		want string
 	}{
-		"initdb":             {ailing{journal: []repeated{{initdbFails, -60, 0}}}, "invalid locale name"},
-		"a copy":             {ailing{state: copying, journal: []repeated{{noFolder + copyEnds, -600, -600}}}, noFolder},
-		"a refused copy":     {ailing{state: copying, journal: []repeated{{noLogin + copyEnds, -60, 0}}}, noLogin},
-		"refused long ago":   {ailing{state: copying, journal: []repeated{{noLogin + copyEnds, -600, -100}}}, none},
-		"a recovery":         {ailing{state: "starting", log: repeated{crash, -60, 0}}, `"/srv/ts2/x" does not exist`},
-		"a former recovery":  {ailing{state: "starting", log: repeated{crash, -600, -300}}, none},
-		"a lost slot":        {ailing{state: "running", log: repeated{noWAL, -60, 0}}, "pgrun reinit.yml -e host=db2"},
-		"a former lost slot": {ailing{state: "running", log: repeated{noWAL, -600, -300}}, none},
-		"a password":         {ailing{state: "running", log: repeated{noPassword, -60, 0}}, "password authentication"},
+		"initdb": {failingMember{journal: []repeatedLog{{initdbFails, -60, 0}}}, "invalid locale name"},
+		"a copy": {failingMember{state: copying, journal: []repeatedLog{{noFolder + copyEnds, -600, -600}}},
+			noFolder},
+		"a refused copy":   {failingMember{state: copying, journal: []repeatedLog{{noLogin + copyEnds, -60, 0}}}, noLogin},
+		"refused long ago": {failingMember{state: copying, journal: []repeatedLog{{noLogin + copyEnds, -600, -100}}}, none},
+		"a recovery": {failingMember{state: "starting", log: repeatedLog{crash, -60, 0}},
+			`"/srv/ts2/x" does not exist`},
+		"a former recovery": {failingMember{state: "starting", log: repeatedLog{crash, -600, -300}}, none},
+		"a lost slot": {failingMember{state: "running", log: repeatedLog{noWAL, -60, 0}},
+			"pgrun reinit.yml -e host=db2"},
+		"a former lost slot": {failingMember{state: "running", log: repeatedLog{noWAL, -600, -300}}, none},
+		"a password": {failingMember{state: "running", log: repeatedLog{noPassword, -60, 0}},
+			"password authentication"},
 		"copied since": {
-			ailing{state: "starting", journal: []repeated{{noFolder + copyEnds, -60, -10}, {copyDone, -5, -5}}}, none},
+			failingMember{state: "starting", journal: []repeatedLog{{noFolder + copyEnds, -60, -10}, {copyDone, -5, -5}}}, none},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m, in := newMachine(t, "db1"), three(nil)
+			m, in := newMachine(t, "db1"), threeMembers(nil)
 			apply(t, in, "db2", m, false)
-			c.arrange(m)
+			c.applyTo(m)
 			var said string
 			for _, host := range []string{"db2", "db3"} {
 				s, err := in.Action(t, host, "patroni", "status").Show(t.Context(), in.Observer(t, host, "patroni", m))
@@ -213,11 +227,12 @@ func TestStatusNamesALastingCause(t *testing.T) {
 func TestOnlyLinesOfThisRunExplainASetting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMachine(t, "db1")
-		apply(t, quick(nil), "db1", m, false)
-		ailing{journal: []repeated{{initdbFails, -60, -1}, {"WARNING: Removing integer parameter", 1, 1}}}.arrange(m)
+		apply(t, fastLoopCluster(nil), "db1", m, false)
+		failingMember{journal: []repeatedLog{{initdbFails, -60, -1}, {"WARNING: Removing integer parameter", 1,
+			1}}}.applyTo(m)
 		m.serve("db1")
 		m.server.drops = "maintenance_work_mem"
-		in := quick(map[string]string{"postgres": "parameters: {maintenance_work_mem: 1PB}"})
+		in := fastLoopCluster(map[string]string{"postgres": "parameters: {maintenance_work_mem: 1PB}"})
 		target, _ := in.Target(t, "db1", "patroni", m, false)
 		said := fmt.Sprint(in.Role(t, "db1", "patroni").Apply(runner.WithBegan(t.Context(), time.Now()), target))
 		if !strings.Contains(said, "Removing integer parameter") || strings.Contains(said, "Failed to bootstrap") {

@@ -10,13 +10,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// In check mode a departing leader is shown as if it had handed over, if a host
-// that would take over is in the run.
-func TestALeaderThatLeavesIsForeseen(t *testing.T) {
-	synctest.Test(t, aLeaderThatLeavesIsForeseen)
+// Check mode assumes that a departing leader has been switched over, if a possible successor is in the run.
+func TestCheckPredictsLeaderRemoval(t *testing.T) {
+	synctest.Test(t, checkPredictsLeaderRemoval)
 }
 
-func aLeaderThatLeavesIsForeseen(t *testing.T) {
+func checkPredictsLeaderRemoval(t *testing.T) {
 	for name, leftOut := range map[string][]string{"in the run": {"db1"}, "left out": {"db1", "db2"}} {
 		s, m := newStore(), newMachine(t, "db3")
 		s.serve(m)
@@ -24,7 +23,7 @@ func aLeaderThatLeavesIsForeseen(t *testing.T) {
 		m.SetUnit(modules.Unit{Name: "patroni.service", LoadState: "loaded", ActiveState: "active", UnitFileState: "enabled"})
 		m.Put("/etc/patroni/config.yml", "scope: orders\nname: db3\npostgresql: {data_dir: /var/lib/postgresql/17/orders}\n")
 		s.put(membersKey+"db3", "", s.grant("30"))
-		in := three(nil)
+		in := threeMembers(nil)
 		in.Given, in.LeftOut = map[string]string{"host": "db3"}, leftOut
 		target, steps := in.Target(t, "db3", "patroni", m, true)
 		err := in.Action(t, "db3", "patroni", "leave").Do(t.Context(), target)
@@ -42,13 +41,13 @@ func aLeaderThatLeavesIsForeseen(t *testing.T) {
 
 // The leader restarts first if a setting gets lower. Check mode plans the restarts
 // of the replicas too, unless the leader is not in the run.
-func TestARestartAfterTheLeadersIsForeseen(t *testing.T) {
-	synctest.Test(t, aRestartAfterTheLeaders)
+func TestCheckPredictsReplicaRestarts(t *testing.T) {
+	synctest.Test(t, checkPredictsReplicaRestarts)
 }
 
-func aRestartAfterTheLeaders(t *testing.T) {
+func checkPredictsReplicaRestarts(t *testing.T) {
 	const waits = `{"state":"running","role":"%","server_version":170011,"timeline":1,"pending_restart":true,"pending_restart_reason":{"max_connections":{}}}`
-	m, c := newMachine(t, "db1"), quick(nil)
+	m, c := newMachine(t, "db1"), fastLoopCluster(nil)
 	apply(t, c, "db2", m, false)
 	m.settings["postgresql"].(map[string]any)["parameters"].(map[string]any)["max_connections"] = 150
 	m.Serve("GET", "http://10.0.0.11:8008/patroni", http.StatusOK, strings.Replace(waits, "%", "primary", 1))

@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Clients of a balancer that the inventory has lost would get errors: its address may be a typo.
+// Clients of a balancer that is missing from the inventory would get errors, and the cause may be a mistyped address.
 func TestAFormerBalancerThatServesIsNotLockedOut(t *testing.T) {
 	for name, x := range map[string]struct {
 		leaves, serves, refused bool
@@ -19,7 +19,7 @@ func TestAFormerBalancerThatServesIsNotLockedOut(t *testing.T) {
 		"it was stopped":    {leaves: true},
 		"it has not left":   {serves: true},
 	} {
-		m, c := newMachine(t, "db1"), three(map[string]string{"cluster": x.networks})
+		m, c := newMachine(t, "db1"), threeMembers(map[string]string{"cluster": x.networks})
 		apply(t, c, "db1", m, false)
 		if x.leaves {
 			c.Hosts = c.Hosts[:3]
@@ -32,7 +32,8 @@ func TestAFormerBalancerThatServesIsNotLockedOut(t *testing.T) {
 		}, ready)
 		target, _ := c.Target(t, "db1", "patroni", m, false)
 		err := c.Action(t, "db1", "patroni", "check").Do(t.Context(), target)
-		if runner.IsRefused(err) != x.refused || x.refused && !strings.HasPrefix(err.Error(), "haproxy on 10.0.0.21 still takes clients") {
+		if runner.IsRefused(err) != x.refused || x.refused && !strings.HasPrefix(err.Error(), "haproxy on 10.0.0.21 still "+
+			"accepts clients") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -19,9 +19,9 @@ func TestConfigurationGolden(t *testing.T) {
     {address: 192.168.6.0/24, user: "/.*"}, {address: 192.168.6.0/24, user: "+admins,postgres"}]}`,
 			"patroni": "{rto: fast, synchronous_mode: quorum, tags: {nosync: true, custom: {zone: a}}, namespace: /pg}",
 		},
-		"config-members": {"pki": members(t)},
+		"config-members": {"pki": memberTLSSection(t)},
 	} {
-		c := three(sections)
+		c := threeMembers(sections)
 		role := c.Role(t, "db2", "patroni").(*patroni.Role)
 		text, err := role.Render(c.Observer(t, "db2", "patroni", nil), postgres.Machine{CPUs: 2, Memory: 4 << 30, Disk: 100 << 30})
 		if err != nil {

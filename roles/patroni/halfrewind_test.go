@@ -33,18 +33,18 @@ func TestHalfARewindIsReplaced(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m, in := newMachine(t, "db1"), quick(nil)
+				m, in := newMachine(t, "db1"), fastLoopCluster(nil)
 				apply(t, in, "db2", m, false)
-				m.told("running", c.paused)
+				m.reportLeader("running", c.paused)
 				m.Serve("GET", "http://10.0.0.12:8008/patroni", 200, `{"state":"`+c.state+`","role":"replica"}`)
 				copied := time.Now().Add(-time.Hour)
 				if c.newer {
 					copied = time.Now().Add(time.Hour)
 				}
 				m.PutBack("/var/lib/postgresql/17/orders/PG_VERSION", "17\n", copied)
-				m.writes(c.last, time.Now())
+				m.setLastLog(c.last, time.Now())
 				m.Handle("POST", "http://10.0.0.12:8008/reinitialize", func(modules.Request) (*modules.Response, error) {
-					m.told("running", false)
+					m.reportLeader("running", false)
 					return &modules.Response{Status: 200}, nil
 				})
 				m.ClearLog()
@@ -60,8 +60,8 @@ func TestHalfARewindIsReplaced(t *testing.T) {
 	}
 }
 
-// writes has Patroni's journal end with a line from a certain time.
-func (m *machine) writes(last string, at time.Time) {
+// setLastLog makes Patroni's log end with a line from the given time.
+func (m *machine) setLastLog(last string, at time.Time) {
 	m.Answer(func(command modules.Command) (string, error) {
 		for _, arg := range command.Argv {
 			if since, is := strings.CutPrefix(arg, "--since=@"); is && last != "" && since <= strconv.FormatInt(at.Unix(), 10) {

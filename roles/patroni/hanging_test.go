@@ -9,10 +9,9 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// A Patroni that hangs is a fault: check mode must not say that nothing would
-// change, nor ask the same question again and again.
+// A hanging Patroni is a fault: check mode must not report that nothing would change, nor keep repeating the request.
 func TestAPatroniThatHangsCountsInCheckMode(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db1", m, false)
 	asked := map[string]int{}
 	m.Handle("*", "http://10.0.0.11:8008/*", func(r modules.Request) (*modules.Response, error) {

@@ -20,11 +20,11 @@ func (pooler) Apply(context.Context, *runner.Target) error { return nil }
 
 func (pooler) Claims(*runner.View) runner.Claims { return runner.Claims{Holds: true} }
 
-// The leader goes only while clients wait, and they go on whatever became of it.
+// The switchover happens only while clients are paused, and they are resumed whether or not it succeeds.
 func TestClientsWaitForASwitchover(t *testing.T) {
 	for _, held := range []error{nil, errors.New("lb1: is not in this run")} {
 		synctest.Test(t, func(t *testing.T) {
-			m, in := newMachine(t, "db1"), three(nil)
+			m, in := newMachine(t, "db1"), threeMembers(nil)
 			in.Registry = append(in.Registry, runner.Entry{Name: "pooler", Group: "balancers", New: func() runner.Role { return pooler{} }})
 			apply(t, in, "db1", m, false)
 			m.Answer(func(command modules.Command) (string, error) {

@@ -11,22 +11,21 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// Patroni ignores these changes at a reload. At its next start it would be in
-// another cluster: a replica under another namespace would lead there, beside the
-// leader that it left.
-func TestARunningMemberStaysWhatItIs(t *testing.T) {
+// Patroni ignores these changes on reload. At its next start it would be in another cluster: a replica moved to another
+// namespace would become a second leader there.
+func TestARunningMemberKeepsItsIdentity(t *testing.T) {
 	for _, c := range []struct{ name, says, role, section string }{
 		{"namespace", "patroni.namespace", "patroni", "namespace: /other"},
 		{"major version", "cluster.postgres_version", "cluster", "postgres_version: 16"},
 		{"folder", "postgres.data_dir", "postgres", "data_dir: /data"},
-		{"TLS between members", "pki.members", "pki", members(t)},
+		{"TLS between members", "pki.members", "pki", memberTLSSection(t)},
 		{"port of the REST API", "patroni.rest_port is 8009", "patroni", "rest_port: 8009"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m := newMachine(t, "db1")
-			apply(t, three(nil), "db2", m, false)
+			apply(t, threeMembers(nil), "db2", m, false)
 			before := m.Content("/etc/patroni/config.yml")
-			_, err := three(map[string]string{c.role: c.section}).Apply(t, "db2", "patroni", m, false)
+			_, err := threeMembers(map[string]string{c.role: c.section}).Apply(t, "db2", "patroni", m, false)
 			if !runner.IsRefused(err) || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("not refused by %s: %v", c.says, err)
 			}
@@ -37,10 +36,10 @@ func TestARunningMemberStaysWhatItIs(t *testing.T) {
 	}
 }
 
-// A member that restarts with another etcd would find no leader there, and lead itself.
+// A member that restarts with a different etcd would find no leader there, and become one.
 func TestARunningMemberKeepsItsEtcd(t *testing.T) {
 	for others, refused := range map[int]bool{1: false, 3: true} {
-		m, c := newMachine(t, "db1"), three(nil)
+		m, c := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, c, "db1", m, false)
 		for i := range others { // members of etcd move to hosts of their own
 			name := fmt.Sprint("etcd", i+1)
@@ -57,10 +56,10 @@ func TestARunningMemberKeepsItsEtcd(t *testing.T) {
 
 func TestDataIsNotLeftBehind(t *testing.T) {
 	m := newMachine(t, "db1")
-	apply(t, three(nil), "db2", m, false)
+	apply(t, threeMembers(nil), "db2", m, false)
 	m.SetUnit(modules.Unit{Name: "patroni.service", UnitFileState: "enabled"})
 	m.Put("/var/lib/postgresql/17/orders/global/pg_control", "")
-	moved := three(map[string]string{"postgres": "data_dir: /data"})
+	moved := threeMembers(map[string]string{"postgres": "data_dir: /data"})
 	_, err := moved.Apply(t, "db2", "patroni", m, false)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "/var/lib/postgresql/17/orders") || !strings.Contains(err.Error(), "/data/17/orders") {
 		t.Errorf("not refused with both folders: %v", err)

@@ -15,8 +15,8 @@ import (
 
 const ready = "/usr/lib/postgresql/17/bin/pg_isready"
 
-// modes are those in which a member connects to the server from which it copies.
-func modes(t *testing.T, m *machine) string {
+// sslModes returns the sslmodes with which a member connects to its upstream server.
+func sslModes(t *testing.T, m *machine) string {
 	t.Helper()
 	own, err := conf.Read(t.Context(), m)
 	if err != nil {
@@ -28,10 +28,10 @@ func modes(t *testing.T, m *machine) string {
 // Members that run verify each other when all have certificates, not before.
 func TestRunningMembersBeginToVerify(t *testing.T) {
 	m := newMachine(t, "db1")
-	apply(t, three(nil), "db1", m, false)
-	c := three(map[string]string{"pki": authority(t)})
+	apply(t, threeMembers(nil), "db1", m, false)
+	c := threeMembers(map[string]string{"pki": pkiSection(t)})
 	apply(t, c, "db1", m, false)
-	if got := modes(t, m); got != " " {
+	if got := sslModes(t, m); got != " " {
 		t.Fatalf("it verifies before the others have certificates: %q", got)
 	}
 	verify := func(check bool) *roletest.Steps {
@@ -48,23 +48,24 @@ func TestRunningMembersBeginToVerify(t *testing.T) {
 		}
 		return "", nil
 	}, ready)
-	if steps := verify(false); modes(t, m) != " " || !strings.Contains(strings.Join(steps.Warnings(), "\n"), "PostgreSQL of db3 does not show its certificate yet") {
-		t.Errorf("db3 has no certificate, and the mode is %q\n%s\n%q", modes(t, m), steps, steps.Warnings())
+	if steps := verify(false); sslModes(t, m) != " " || !strings.Contains(strings.Join(steps.Warnings(), "\n"),
+		"PostgreSQL of db3 does not present its certificate yet") {
+		t.Errorf("db3 has no certificate, and the mode is %q\n%s\n%q", sslModes(t, m), steps, steps.Warnings())
 	}
 	m.Fail(1, "starting up", ready) // behind TLS
-	if steps := verify(true); len(steps.Changed()) != 2 || modes(t, m) != " " {
+	if steps := verify(true); len(steps.Changed()) != 2 || sslModes(t, m) != " " {
 		t.Errorf("the check foresees\n%s", steps)
 	}
 	for run, changes := range []int{2, 0} {
-		if steps := verify(false); len(steps.Changed()) != changes || modes(t, m) != "verify-full verify-full" {
-			t.Errorf("run %d: %q\n%s", run, modes(t, m), steps)
+		if steps := verify(false); len(steps.Changed()) != changes || sslModes(t, m) != "verify-full verify-full" {
+			t.Errorf("run %d: %q\n%s", run, sslModes(t, m), steps)
 		}
 	}
 	m.Answer(func(modules.Command) (string, error) { return "", errors.New("asked again") }, ready)
 	m.ClearLog()
 	apply(t, c, "db1", m, false)
 	verify(false)
-	if got := done(m.Log()); len(got) > 0 {
+	if got := loggedActions(m.Log()); len(got) > 0 {
 		t.Errorf("the next run did %q", got)
 	}
 }
@@ -73,8 +74,8 @@ func TestRunningMembersBeginToVerify(t *testing.T) {
 func TestNewMembersVerify(t *testing.T) {
 	for own, want := range map[string]string{"": "verify-full verify-full", "parameters: {ssl: on, ssl_cert_file: /etc/own.crt}": " "} {
 		m := newMachine(t, "db1")
-		apply(t, three(map[string]string{"pki": authority(t), "postgres": own}), "db1", m, false)
-		if got := modes(t, m); got != want {
+		apply(t, threeMembers(map[string]string{"pki": pkiSection(t), "postgres": own}), "db1", m, false)
+		if got := sslModes(t, m); got != want {
 			t.Errorf("%s: %q, want %q", own, got, want)
 		}
 	}
@@ -87,10 +88,10 @@ func TestAllMembersLoseTheirCertificatesAtOnce(t *testing.T) {
 		leftOut []string
 		refused bool
 	}{{pki: true, leftOut: []string{"db3"}}, {leftOut: []string{"db3"}, refused: true}, {}} {
-		m, with := newMachine(t, "db1"), three(map[string]string{"pki": authority(t)})
+		m, with := newMachine(t, "db1"), threeMembers(map[string]string{"pki": pkiSection(t)})
 		apply(t, with, "db1", m, false) // a new member verifies from the beginning
 		if !c.pki {
-			with = three(map[string]string{"postgres": "parameters: {ssl: off}"})
+			with = threeMembers(map[string]string{"postgres": "parameters: {ssl: off}"})
 		}
 		with.LeftOut = c.leftOut
 		target, _ := with.Target(t, "db1", "patroni", m, false)
@@ -102,9 +103,9 @@ func TestAllMembersLoseTheirCertificatesAtOnce(t *testing.T) {
 	}
 }
 
-// A member without a server cannot show a new certificate, so rotate-ca.yml does not begin.
-func TestTheAuthorityWaitsForEveryMember(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+// A member without a running server cannot present a new certificate, so rotate-ca.yml does not start.
+func TestCARotationNeedsEveryMember(t *testing.T) {
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db1", m, false)
 	act := func() error {
 		target, _ := c.Target(t, "db1", "patroni", m, false)
@@ -119,11 +120,12 @@ func TestTheAuthorityWaitsForEveryMember(t *testing.T) {
 	}
 }
 
-// The old authority may be forgotten after a reload, so that waits until the new certificates are shown.
-func TestReloadWaitsForTheNextAuthority(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(map[string]string{"pki": authority(t)})
+// The old CA may be dropped after a reload, so the reload waits until the new certificates are in use.
+func TestReloadWaitsForTheNewCA(t *testing.T) {
+	m, c := newMachine(t, "db1"), threeMembers(map[string]string{"pki": pkiSection(t)})
 	apply(t, c, "db1", m, false)
-	for next, want := range map[bool]int{false: 0, true: 3} { // questions: until it shows the next one, and once in the second run
+	// queries: until it presents the new certificate, plus one in the second run
+	for next, want := range map[bool]int{false: 0, true: 3} {
 		m.Put(pki.CertificatePath("postgres"), fmt.Sprint("new, and the next authority is there: ", next))
 		if next {
 			m.Put(pki.NextPath, "")

@@ -13,12 +13,12 @@ func TestLimitWithoutTheLeader(t *testing.T) {
 		leftOut []string
 		want    string
 	}{
-		{[]string{"db1"}, "db1 leads and is not in this run"},
+		{[]string{"db1"}, "the leader db1 is not in this run"},
 		{[]string{"db3"}, ""},
 		{nil, ""},
 	} {
 		m := newMachine(t, "db1")
-		in := three(map[string]string{"patroni": "watchdog: off"})
+		in := threeMembers(map[string]string{"patroni": "watchdog: off"})
 		in.LeftOut = c.leftOut
 		target, steps := in.Target(t, "db2", "patroni", m, false)
 		if err := in.Role(t, "db2", "patroni").Apply(t.Context(), target); err != nil {
@@ -33,7 +33,7 @@ func TestLimitWithoutTheLeader(t *testing.T) {
 
 func TestLimitNamesWhoNeedsARestartToo(t *testing.T) {
 	m := newMachine(t, "db1")
-	in := three(nil)
+	in := threeMembers(nil)
 	apply(t, in, "db2", m, false)
 	in.LeftOut = []string{"db3"}
 	m.Handle("GET", "http://10.0.0.13:8008/patroni", func(modules.Request) (*modules.Response, error) {
@@ -50,11 +50,11 @@ func TestLimitNamesWhoNeedsARestartToo(t *testing.T) {
 	}
 }
 
-// A leader whose restart is due hands over to no replica that has one due itself:
-// that one would be out again soon. With --limit its restart is left.
-func TestALeaderHandsOverToNobodyWhoHasARestartDue(t *testing.T) {
+// A leader that needs a restart does not switch over to a replica that needs one too, since that would soon be down
+// again. With --limit, the leader's restart is skipped.
+func TestNoSwitchoverToAReplicaWithARestartDue(t *testing.T) {
 	for _, c := range []struct {
-		name, due string // whose restart is due, beside the leader's
+		name, due string // the members that need a restart, besides the leader
 		leftOut   []string
 		left      bool
 	}{
@@ -64,7 +64,7 @@ func TestALeaderHandsOverToNobodyWhoHasARestartDue(t *testing.T) {
 	} {
 		for _, check := range []bool{true, false} {
 			m := newMachine(t, "db1")
-			in := three(nil)
+			in := threeMembers(nil)
 			apply(t, in, "db1", m, false)
 			in.LeftOut = c.leftOut
 			for i, name := range []string{"db2", "db3"} {
@@ -74,7 +74,7 @@ func TestALeaderHandsOverToNobodyWhoHasARestartDue(t *testing.T) {
 			handedOver := ""
 			m.Handle("POST", "http://10.0.0.11:8008/switchover", func(r modules.Request) (*modules.Response, error) {
 				handedOver = string(r.Body)
-				return &modules.Response{Status: 400, Body: []byte("asked")}, nil // enough is seen
+				return &modules.Response{Status: 400, Body: []byte("asked")}, nil // the request is all that the test needs
 			})
 			m.Answer(func(command modules.Command) (string, error) {
 				if script := string(command.Stdin); strings.Contains(script, "write probe") || strings.Contains(script, "CHECKPOINT") {
@@ -98,10 +98,9 @@ func TestALeaderHandsOverToNobodyWhoHasARestartDue(t *testing.T) {
 	}
 }
 
-// A run that leaves the leader out tells of a pause all the same: what it changes on a
-// replica is reloaded at most.
-func TestAReplicaTellsOfAPauseToo(t *testing.T) {
-	m, in := newMachine(t, "db1"), three(nil)
+// A run that excludes the leader still warns of a pause: its changes on a replica are at most reloaded.
+func TestAReplicaWarnsOfAPauseToo(t *testing.T) {
+	m, in := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, in, "db2", m, false)
 	m.Serve("GET", "http://10.0.0.12:8008/cluster", 200, `{"pause":true,"members":[{"name":"db1","role":"leader","state":"running","timeline":1},
 {"name":"db2","role":"quorum_standby","state":"streaming","timeline":1}]}`)

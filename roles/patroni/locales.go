@@ -20,7 +20,7 @@ func (r *Role) localeChoice() locales.Choice {
 	return locales.Choice{Provider: r.LocaleProvider, ICU: r.ICULocale, Builtin: r.BuiltinLocale}
 }
 
-// providerOptions are those of initdb that choose another provider than the C library.
+// providerOptions returns the initdb options that select a locale provider other than libc.
 func (r *Role) providerOptions() []any {
 	provider := map[string]string{"locale-provider": r.localeChoice().Implied()}
 	switch r.localeChoice().Implied() {
@@ -32,7 +32,7 @@ func (r *Role) providerOptions() []any {
 	return nil
 }
 
-// namedLocales are those of the inventory that a host may lack.
+// namedLocales returns the inventory's locales that a host may not have.
 func (r *Role) namedLocales(pg *postgres.Role) []string {
 	names := []string{r.Locale}
 	for _, l := range pg.Locales() {
@@ -41,8 +41,8 @@ func (r *Role) namedLocales(pg *postgres.Role) []string {
 	return locales.Needed(names...)
 }
 
-// refuseLocales refuses locales that do not exist, or with which nothing could be created. Before the
-// packages are there, a look cannot tell.
+// refuseLocales refuses locales that do not exist or cannot be used to create a database. It cannot check this before
+// the packages are installed.
 func (r *Role) refuseLocales(ctx context.Context, t *runner.Target) error {
 	pg := postgresSection(t.View)
 	if len(r.namedLocales(pg)) == 0 {
@@ -66,7 +66,7 @@ func (r *Role) refuseLocales(ctx context.Context, t *runner.Target) error {
 	return errors.Join(wrong...)
 }
 
-// refuseLocale looks at one locale. created says that a database is still to be created with it.
+// refuseLocale checks one locale. created means that a database will be created with it.
 func refuseLocale(ctx context.Context, r modules.Reader, l postgres.NamedLocale, created bool) error {
 	if len(locales.Needed(l.Name)) == 0 {
 		return nil
@@ -86,10 +86,10 @@ func refuseLocale(ctx context.Context, r modules.Reader, l postgres.NamedLocale,
 	return nil
 }
 
-// serverLocales is the action locales. A host whose server runs generates what the inventory names
-// and that server uses, and the leader notes the latter for hosts without a server. site.yml has it
-// in a play of its own, so that all members have a locale before the leader uses it.
-func (r *Role) serverLocales(ctx context.Context, t *runner.Target) error {
+// ensureServerLocales implements the action locales. A host with a running server generates the locales that the
+// inventory names and that the server uses; the leader records the latter for hosts without a server. site.yml runs it
+// in a separate play, so that all members have a locale before the leader uses it.
+func (r *Role) ensureServerLocales(ctx context.Context, t *runner.Target) error {
 	s, named := member.Server(t.View), r.namedLocales(postgresSection(t.View))
 	use, known := s.LocaleUse(ctx, t)
 	if !known {
@@ -100,40 +100,41 @@ func (r *Role) serverLocales(ctx context.Context, t *runner.Target) error {
 	if err := wanted.Ensure(ctx, t); err != nil {
 		return err
 	}
-	return r.noteLocales(ctx, t, wanted.Used)
+	return r.recordLocales(ctx, t, wanted.Used)
 }
 
-// noteLocales tells hosts without a server of locales that the inventory does not name, if this host leads.
-func (r *Role) noteLocales(ctx context.Context, t *runner.Target, used []string) error {
-	api := r.member().API(t.Host)
-	live, _ := api.Config(ctx, t) // without an answer nothing is kept
+// recordLocales stores the locales that are in use but not in the inventory, for hosts without a server. Only the
+// leader does this.
+func (r *Role) recordLocales(ctx context.Context, t *runner.Target, used []string) error {
+	api := r.asMember().API(t.Host)
+	live, _ := api.Config(ctx, t) // on error, nothing is recorded
 	noted, kept := rest.NotedLocales(live)
 	if !kept || slices.Equal(noted, used) || !api.TakesWrites(ctx, t) {
 		return nil
 	}
-	return t.Ensure(ctx, modules.Always("locales that the inventory does not name are noted", modules.Change{
+	return t.Ensure(ctx, modules.Always("locales missing from the inventory are recorded", modules.Change{
 		Summary: "for new members and backup hosts",
 		Before:  []byte(strings.Join(noted, " ") + "\n"), After: []byte(strings.Join(used, " ") + "\n"),
 		Apply: func(ctx context.Context, h modules.Host) error { return api.NoteLocales(ctx, h, used) },
 	}))
 }
 
-// ensureLocales generates what a server needs before it starts here, or gets the leader's data.
+// ensureLocales generates the locales that the server needs before it starts or clones the leader.
 func (r *Role) ensureLocales(ctx context.Context, t *runner.Target) error {
-	if err := r.refuseLocales(ctx, t); err != nil { // the checks may have come before the packages
+	if err := r.refuseLocales(ctx, t); err != nil { // the checks may have run before the packages were installed
 		return err
 	}
 	used, _ := rest.UsedLocales(ctx, t, t.Group("postgres"))
 	return locales.Wanted{Named: r.namedLocales(postgresSection(t.View)), Used: used}.Ensure(ctx, t)
 }
 
-// lackingLocales are the faults of a member on which a database would not open.
-func lackingLocales(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, error) {
+// localeFaults returns a fault for each missing locale, which would keep a database from opening on this member.
+func localeFaults(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, error) {
 	if !node.Up() {
 		return nil, nil
 	}
 	s := member.Server(o.View)
-	use, _ := s.LocaleUse(ctx, o) // that a server does not answer is a fault of its own
+	use, _ := s.LocaleUse(ctx, o) // an unresponsive server is reported as a separate fault
 	if use.Shut {
 		return []string{fmt.Sprintf("PostgreSQL on %s lacks the cluster's locale, so the database postgres does not open: "+
 			"run site.yml, which generates it", o.Host.Name)}, nil
@@ -146,13 +147,13 @@ func lackingLocales(ctx context.Context, o *runner.Observer, node rest.Node) ([]
 		}
 		advice := "run site.yml, which generates it"
 		if has {
-			advice = "it came after the server's start; run site.yml, and if this stays, restart.yml -e force=true"
+			advice = "it was generated after the server started; run site.yml, and if this persists, restart.yml -e force=true"
 		}
 		faults = append(faults, fmt.Sprintf("PostgreSQL on %s lacks the locale %s, which %s uses: %s",
-			o.Host.Name, printable(name), printable(use.Users[name]), advice))
+			o.Host.Name, escapeName(name), escapeName(use.Users[name]), advice))
 	}
 	return faults, nil
 }
 
-// printable escapes control characters in a name that users of the database chose.
-func printable(name string) string { return strings.Trim(strconv.Quote(name), `"`) }
+// escapeName escapes control characters in a name chosen by database users.
+func escapeName(name string) string { return strings.Trim(strconv.Quote(name), `"`) }

@@ -30,7 +30,7 @@ func TestInitdbGetsTheProvider(t *testing.T) {
 		"icu_locale: sv-SE":       "- locale-provider: icu - icu-locale: sv-SE",
 		"builtin_locale: C.UTF-8": "- locale-provider: builtin - builtin-locale: C.UTF-8",
 	} {
-		c := three(map[string]string{"patroni": section})
+		c := threeMembers(map[string]string{"patroni": section})
 		role := c.Role(t, "db1", "patroni").(*patroni.Role)
 		text, err := role.Render(c.Observer(t, "db1", "patroni", nil), postgres.Machine{CPUs: 2, Memory: 4 << 30})
 		if err != nil || !strings.Contains(strings.Join(strings.Fields(string(text)), " "), want) {
@@ -46,7 +46,7 @@ func TestChecksRefuseLocalesOfANewCluster(t *testing.T) {
 		{"postgres", "databases: [{name: d, locale: de_DE}]", "or give the database that encoding"},
 		{"postgres", "parameters: {lc_time: german}", `lc_time of postgres.parameters: there is no locale "german"`},
 	} {
-		h, cluster := fake.New(), three(map[string]string{c.role: c.section})
+		h, cluster := fake.New(), threeMembers(map[string]string{c.role: c.section})
 		withLocaleSources(h)
 		target, _ := cluster.Target(t, "db1", "patroni", h, false)
 		err := cluster.Action(t, "db1", "patroni", "check").Do(t.Context(), target)
@@ -59,8 +59,8 @@ func TestChecksRefuseLocalesOfANewCluster(t *testing.T) {
 func TestAnExistingClusterIgnoresAnUnknownLocale(t *testing.T) {
 	m := newMachine(t, "db1")
 	withLocaleSources(m.Host)
-	apply(t, three(nil), "db1", m, false)
-	apply(t, three(map[string]string{"patroni": "locale: de_DR.UTF-8"}), "db1", m, false)
+	apply(t, threeMembers(nil), "db1", m, false)
+	apply(t, threeMembers(map[string]string{"patroni": "locale: de_DR.UTF-8"}), "db1", m, false)
 }
 
 func TestANewMemberGeneratesTheNotedLocalesBeforeItStarts(t *testing.T) {
@@ -69,7 +69,7 @@ func TestANewMemberGeneratesTheNotedLocalesBeforeItStarts(t *testing.T) {
 	for _, address := range []string{"10.0.0.11", "10.0.0.12", "10.0.0.13"} {
 		m.Serve("GET", "http://"+address+":8008/config", 200, `{"pgrun": {"locales": "de_DE.utf8"}}`)
 	}
-	steps, _ := three(nil).Apply(t, "db2", "patroni", m, true) // the settings that it is served are not whole
+	steps, _ := threeMembers(nil).Apply(t, "db2", "patroni", m, true) // the fake serves incomplete settings
 	before, _, starts := strings.Cut(steps.String(), "service patroni")
 	if !starts || !strings.Contains(before, "locale de_DE.utf8") {
 		t.Errorf("steps:\n%s", steps)
@@ -81,7 +81,7 @@ func TestStatusNamesALackingLocale(t *testing.T) {
 		"lacks the locale de_DE.UTF-8, which the database shop uses: run site.yml": nil,
 		"lacks the cluster's locale": fake.Exit(2, `LC_COLLATE "de_DE.UTF-8", which is not recognized by setlocale().`),
 	} {
-		m, c := newMachine(t, "db1"), three(nil)
+		m, c := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, c, "db1", m, false)
 		withLocaleSources(m.Host)
 		m.Put("/var/lib/postgresql/17/orders/postmaster.pid", "")

@@ -8,13 +8,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// What restarts a server, or has it hand over, ends the transactions of its clients.
-// A long one is in the way before the first host acts, and before each.
-func TestALongTransactionIsInTheWay(t *testing.T) {
+// A restart or switchover aborts client transactions. A long transaction blocks it, both before the first host acts and
+// before each host.
+func TestALongTransactionBlocksRestarts(t *testing.T) {
 	const long = `{"pid":4711,"user":"batch","database":"app","state":"active","seconds":640}`
 	for _, name := range []string{"restart", "switchover", "upgrade"} {
 		for transaction, refused := range map[string]bool{long: true, "null": false} {
-			m, in := newMachine(t, "db1"), three(nil)
+			m, in := newMachine(t, "db1"), threeMembers(nil)
 			apply(t, in, "db1", m, false)
 			m.Say(transaction, "/usr/lib/postgresql/17/bin/psql")
 			action := in.Action(t, "db1", "patroni", name)

@@ -9,11 +9,11 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// asynchronous returns a cluster as the first release built it: its inventory says nothing of
-// synchronous_mode, and the mode is off.
-func asynchronous(t *testing.T, host string) (*machine, roletest.Cluster) {
+// asyncCluster returns a cluster as the first release built it: its inventory does not set synchronous_mode, and the
+// mode is off.
+func asyncCluster(t *testing.T, host string) (*machine, roletest.Cluster) {
 	t.Helper()
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, host, m, false)
 	m.settings["synchronous_mode"] = false
 	for i := range 3 {
@@ -25,12 +25,12 @@ func asynchronous(t *testing.T, host string) (*machine, roletest.Cluster) {
 	return m, c
 }
 
-const modeIsOff = "synchronous_mode is off and the inventory wants it: run site.yml"
+const modeIsOff = "synchronous_mode is off, but the inventory enables it: run site.yml"
 
-// Waiting for a standby helps only where the mode is on.
+// Waiting for a synchronous replica helps only if the mode is on.
 func TestStatusWithoutASynchronousStandby(t *testing.T) {
-	for mode, want := range map[string]string{"off": modeIsOff, "quorum": "there is no synchronous standby"} {
-		m, c := asynchronous(t, "db1")
+	for mode, want := range map[string]string{"off": modeIsOff, "quorum": "there is no synchronous replica"} {
+		m, c := asyncCluster(t, "db1")
 		m.settings["synchronous_mode"] = mode
 		s, err := c.Action(t, "db1", "patroni", "status").Show(t.Context(), c.Observer(t, "db1", "patroni", m))
 		if err != nil {
@@ -45,7 +45,7 @@ func TestStatusWithoutASynchronousStandby(t *testing.T) {
 // site.yml turns the mode on before it restarts. restart.yml does not.
 func TestCheckModeForeseesASynchronousStandby(t *testing.T) {
 	for _, host := range []string{"db1", "db2"} {
-		m, c := asynchronous(t, host)
+		m, c := asyncCluster(t, host)
 		target, steps := c.Target(t, host, "patroni", m, true)
 		gate := c.Action(t, host, "patroni", "restart").Before
 		if err := gate(t.Context(), target.Observer); err == nil || err.Error() != modeIsOff {
@@ -66,7 +66,7 @@ func TestAnUpgradeReportsThatSiteIsDue(t *testing.T) {
 	for _, c := range []struct{ host, mode, want string }{
 		{"db1", "on", due}, {"db1", "quorum", ""}, {"db2", "on", ""},
 	} {
-		m, in := newMachine(t, "db1"), three(nil)
+		m, in := newMachine(t, "db1"), threeMembers(nil)
 		in.Hosts = in.Hosts[:3] // no balancer to write through
 		apply(t, in, c.host, m, false)
 		m.settings["synchronous_mode"] = c.mode
@@ -90,9 +90,9 @@ func TestAnUpgradeReportsThatSiteIsDue(t *testing.T) {
 	}
 }
 
-// Left alone, the leader chooses a standby only after several times loop_wait.
+// Unless it is woken, the leader takes several loop_wait to choose a synchronous replica.
 func TestTheLeaderIsWokenToChooseAStandby(t *testing.T) {
-	m, c := asynchronous(t, "db2")
+	m, c := asyncCluster(t, "db2")
 	m.Handle("PATCH", "http://10.0.0.11:8008/config", func(r modules.Request) (*modules.Response, error) {
 		if r.Password != "rest-secret" || string(r.Body) != `{"pgrun_absent":null}` {
 			t.Errorf("sent %s", r.Body)

@@ -10,23 +10,22 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// A port on which the members do not listen yet is refused before the
-// configuration is written: the balancers would lead to a port where nothing
-// listens.
+// A port on which the members do not listen yet is refused before the configuration is written: the balancers would
+// route to a closed port.
 func TestAnotherPortIsRefusedWhileTheClusterRuns(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db1", m, false)
 	m.ClearLog()
-	moved := three(map[string]string{"postgres": "port: 5433"})
+	moved := threeMembers(map[string]string{"postgres": "port: 5433"})
 	running := `{"members":[{"name":"db1","role":"leader","state":"running","timeline":1,"port":5432},
 {"name":"db2","role":"replica","state":"streaming","timeline":1,"port":5432}]}`
 	for _, where := range []string{"10.0.0.11", "10.0.0.12"} {
 		m.Serve("GET", "http://"+where+":8008/cluster", 200, running)
 		_, err := moved.Apply(t, "db1", "patroni", m, false)
-		if !runner.IsRefused(err) || !strings.Contains(err.Error(), "listens on port 5432, and postgres.port is 5433") {
+		if !runner.IsRefused(err) || !strings.Contains(err.Error(), "listens on port 5432, but postgres.port is 5433") {
 			t.Errorf("not refused: %v", err)
 		}
-		// site.yml asks before it has changed anything, be it etcd.
+		// site.yml checks this before it changes anything, even etcd.
 		target, _ := moved.Target(t, "db1", "patroni", m, false)
 		if err := moved.Action(t, "db1", "patroni", "check").Do(t.Context(), target); !runner.IsRefused(err) || !strings.Contains(err.Error(), "postgres.port is 5433") {
 			t.Errorf("the check passes: %v", err)
@@ -39,16 +38,16 @@ func TestAnotherPortIsRefusedWhileTheClusterRuns(t *testing.T) {
 	}
 }
 
-// Neither a new replica nor a balancer may look for members in another way than they
-// speak: the balancer would lead nobody anywhere.
-func TestMembersThatSpeakInAnotherWayAreFound(t *testing.T) {
-	plain, secured := three(nil), three(map[string]string{"pki": members(t)})
+// A new replica or a balancer must use the same protocol as the members; otherwise the balancer would reach no server.
+func TestProtocolMismatchIsDetected(t *testing.T) {
+	plain, secured := threeMembers(nil), threeMembers(map[string]string{"pki": memberTLSSection(t)})
 	for scheme, wants := range map[string]roletest.Cluster{"http": secured, "https": plain} {
 		h := fake.New()
 		h.Serve("GET", scheme+"://10.0.0.12:8008/cluster", 200, `{"members":[{"name":"db2","role":"leader"}]}`)
 		view, _ := wants.View(t, "db1", "patroni")
 		err := rest.RefuseMoved(t.Context(), h, view)
-		if !runner.IsRefused(err) || !strings.Contains(err.Error(), "Patroni of db2 answers at "+scheme+"://10.0.0.12:8008, and pki.members says otherwise") {
+		if !runner.IsRefused(err) || !strings.Contains(err.Error(), "Patroni of db2 listens at "+scheme+
+			"://10.0.0.12:8008, which does not match pki.members") {
 			t.Errorf("%s: %v", scheme, err)
 		}
 	}
@@ -66,7 +65,8 @@ func TestAnotherAddressIsRefusedWhileTheMemberRuns(t *testing.T) {
 		running []func(*machine)
 		want    string
 	}{
-		"it runs at the old one":  {[]func(*machine){at("10.0.0.99", "db2")}, "Patroni of db2 runs at 10.0.0.99, and the inventory says 10.0.0.12"},
+		"it runs at the old one": {[]func(*machine){at("10.0.0.99", "db2")},
+			"Patroni of db2 runs at 10.0.0.99, but the inventory specifies 10.0.0.12"},
 		"it answers at both":      {[]func(*machine){at("10.0.0.99", "db2"), at("10.0.0.12", "db2")}, ""},
 		"another has the old one": {[]func(*machine){at("10.0.0.99", "db7")}, ""},
 		"it was stopped":          {nil, ""},
@@ -77,7 +77,7 @@ func TestAnotherAddressIsRefusedWhileTheMemberRuns(t *testing.T) {
 		for _, serve := range x.running {
 			serve(m)
 		}
-		in := three(nil)
+		in := threeMembers(nil)
 		target, _ := in.Target(t, "db1", "patroni", m, false)
 		err := in.Action(t, "db1", "patroni", "check").Do(t.Context(), target)
 		if x.want == "" && err != nil || x.want != "" && (!runner.IsRefused(err) || !strings.Contains(err.Error(), x.want)) {

@@ -23,12 +23,13 @@ func (archiver) Claims(v *runner.View) runner.Claims {
 	return runner.Claims{Archive: &runner.Archive{Push: "/etc/keep/wal push %p", Get: `/etc/keep/wal get %f "%p"`, Vacant: "/etc/keep/vacant"}}
 }
 
-// With --tags, Patroni's part may come before the program that its server would run.
+// With --tags, the role patroni may run before the archive program is installed.
 func TestArchiveProgramMissing(t *testing.T) {
-	c := three(nil)
+	c := threeMembers(nil)
 	c.Registry = append(c.Registry, runner.Entry{Name: "archiver", New: func() runner.Role { return archiver{} }})
 	m := newMachine(t, "db1")
-	if _, err := c.Apply(t, "db2", "patroni", m, false); !runner.IsRefused(err) || !strings.Contains(err.Error(), "/etc/keep/wal is not on db2 yet") {
+	if _, err := c.Apply(t, "db2", "patroni", m, false); !runner.IsRefused(err) ||
+		!strings.Contains(err.Error(), "/etc/keep/wal is not installed on db2 yet") {
 		t.Errorf("without the program: %v", err)
 	}
 	if _, err := m.Lstat(t.Context(), "/etc/patroni/config.yml"); err == nil {
@@ -41,10 +42,10 @@ func TestArchiveProgramMissing(t *testing.T) {
 	}
 }
 
-// Where nobody writes much, WAL would stay on the database hosts until a segment is full.
+// In a quiet cluster, WAL would stay on the database hosts until a segment is full.
 func TestArchiveGetsWhatIsWrittenSoon(t *testing.T) {
 	for section, ours := range map[string]bool{"": true, "parameters: {archive_timeout: 60}": false, "parameters: {archive_timeout: null}": false} {
-		c := three(map[string]string{"postgres": section})
+		c := threeMembers(map[string]string{"postgres": section})
 		c.Registry = append(c.Registry, runner.Entry{Name: "archiver", New: func() runner.Role { return archiver{} }})
 		m := newMachine(t, "db1")
 		m.PutDir("/etc/keep", modules.Root(0o755))
@@ -58,16 +59,17 @@ func TestArchiveGetsWhatIsWrittenSoon(t *testing.T) {
 	}
 }
 
-// The backup host may be in a file that somebody forgot to name. WAL that is not archived meanwhile is lost for good.
+// The backup host may be in a file that the operator forgot to pass. WAL that is not archived meanwhile is lost
+// permanently.
 func TestArchiveEndsOnlyOnPurpose(t *testing.T) {
 	for parameters, refused := range map[string]bool{
 		"{}": true, "{archive_mode: on}": true, "{archive_command: null}": true, "{archive_command: ''}": true,
 		"{archive_mode: off}": false, "{archive_library: basic_archive, archive_command: ''}": false,
 		"{archive_command: /bin/true}": false, "{ARCHIVE_COMMAND: cp %p /wal}": false,
 	} {
-		before, m := archived(t, 0)
+		before, m := archivedCluster(t, 0)
 		apply(t, before, "db1", m, false)
-		c := three(map[string]string{"postgres": "parameters: " + parameters})
+		c := threeMembers(map[string]string{"postgres": "parameters: " + parameters})
 		target, _ := c.Target(t, "db1", "patroni", m, false)
 		checked := c.Action(t, "db1", "patroni", "check").Do(t.Context(), target)
 		_, applied := c.Apply(t, "db1", "patroni", m, false)
@@ -77,7 +79,7 @@ func TestArchiveEndsOnlyOnPurpose(t *testing.T) {
 			}
 		}
 		if !refused { // the line is needed only once
-			apply(t, three(nil), "db1", m, false)
+			apply(t, threeMembers(nil), "db1", m, false)
 		}
 	}
 }

@@ -7,11 +7,10 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Patroni makes its roles when it makes the cluster. They may be missing if
-// Patroni took the cluster over, or was interrupted then. Without their attributes
-// no replica streams.
+// Patroni creates its roles at bootstrap. They may be missing if Patroni adopted the cluster, or the bootstrap was
+// interrupted. Without their attributes no replica streams.
 func TestPatronisRolesAreRepaired(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	m.lost = []string{"replicator", "rewind_user"}
 	made := map[string]string{}
 	m.Answer(func(c modules.Command) (string, error) {
@@ -43,7 +42,7 @@ func TestPatronisRolesAreRepaired(t *testing.T) {
 
 // Otherwise nobody would notice who can still log in.
 func TestRolesThatTheInventoryDoesNotHaveAreNamed(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db1", m, false)
 	m.others = []map[string]any{{"name": "evil", "super": true}, {"name": "old", "super": false}}
 	steps, err := c.Apply(t, "db1", "patroni", m, false)
@@ -63,7 +62,7 @@ func TestSettingsOfRolesThatTheInventoryDoesNotDescribeAreNamed(t *testing.T) {
 		"remove": "settings that the inventory does not describe: all roles: synchronous_commit; role replicator: jit; write",
 		"ignore": "",
 	} {
-		m, c := newMachine(t, "db1"), three(map[string]string{"patroni": "unmanaged: " + mode})
+		m, c := newMachine(t, "db1"), threeMembers(map[string]string{"patroni": "unmanaged: " + mode})
 		apply(t, c, "db1", m, false)
 		m.begin = []map[string]any{{"role": "replicator", "list": []string{"jit=off"}}, {"list": []string{"synchronous_commit=off"}}}
 		steps, err := c.Apply(t, "db1", "patroni", m, false)

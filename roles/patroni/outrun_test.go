@@ -7,10 +7,10 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Instances restart by their own timers, so the leader's turn may come between those of its replicas.
+// Instances restart on their own timers, so the leader may restart between two of its replicas.
 func TestALeaderStaysWhileAReplicaCouldNotFollowItsSuccessor(t *testing.T) {
 	for action, want := range map[string]string{"restart": "left as it is", "switchover": "db2 cannot take over"} {
-		m, in := newMachine(t, "db1"), three(nil)
+		m, in := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, in, "db1", m, false)
 		m.Serve("GET", "http://10.0.0.13:8008/patroni", 200, `{"state":"running","role":"replica","timeline":1,
 "pending_restart":true,"pending_restart_reason":{"max_connections":{"old_value":"200","new_value":"250"}}}`)

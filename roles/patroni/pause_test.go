@@ -10,12 +10,11 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// A pause counts for the members that confirm it. One that does not answer is
-// named.
-func TestPauseNamesMembersThatDoNotAnswer(t *testing.T) {
+// A pause applies to the members that confirm it. An unreachable member is reported.
+func TestPauseNamesUnreachableMembers(t *testing.T) {
 	for name, want := range map[string]string{"": "", "db3": "not confirmed by db3,"} {
 		synctest.Test(t, func(t *testing.T) {
-			m, c := newMachine(t, "db1"), three(nil)
+			m, c := newMachine(t, "db1"), threeMembers(nil)
 			apply(t, c, "db1", m, false)
 			for _, host := range []string{"11", "12", "13"} {
 				m.Handle("GET", "http://10.0.0."+host+":8008/patroni", func(modules.Request) (*modules.Response, error) {
@@ -44,14 +43,15 @@ func TestPauseNamesMembersThatDoNotAnswer(t *testing.T) {
 // Patroni starts no leader while it is paused, so nothing is gained by waiting.
 func TestAPausedClusterWithoutALeaderIsNotWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, in := newMachine(t, "db1"), three(nil)
+		m, in := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, in, "db2", m, false)
-		m.told("stopped", true)
+		m.reportLeader("stopped", true)
 		m.Serve("GET", "http://10.0.0.11:8008/patroni", 200, `{"state":"stopped","role":"replica","pause":true}`)
 		begun := time.Now()
 		_, err := in.Apply(t, "db2", "patroni", m, false)
 		var hint *modules.HintError
-		if !errors.As(err, &hint) || !strings.Contains(err.Error(), "nobody leads, and Patroni is paused") || !strings.Contains(hint.Hint, "pgrun resume.yml -e force=true") {
+		if !errors.As(err, &hint) || !strings.Contains(err.Error(), "there is no leader, and Patroni is paused") ||
+			!strings.Contains(hint.Hint, "pgrun resume.yml -e force=true") {
 			t.Error(err)
 		}
 		if took := time.Since(begun); took > 10*time.Second {

@@ -14,7 +14,7 @@ func TestCommandsArePinned(t *testing.T) {
 		"parameters: {archive_command: /usr/bin/true, Restore_Command: 'cp %f %p'}": "/usr/bin/true",
 	} {
 		m := newMachine(t, "db1")
-		apply(t, three(map[string]string{"postgres": section}), "db1", m, false)
+		apply(t, threeMembers(map[string]string{"postgres": section}), "db1", m, false)
 		var config struct {
 			RestAPI struct {
 				Allowlist []string

@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// restartPlan returns what check mode says about a restart of the host.
+// restartPlan returns what check mode reports about a restart of the host.
 func restartPlan(t *testing.T, host string, m *machine, changed roletest.Cluster) (why string, rank int, planned []roletest.Report, steps *roletest.Steps) {
 	t.Helper()
 	target, steps := changed.Target(t, host, "patroni", m, true)
@@ -32,8 +32,8 @@ func restartPlan(t *testing.T, host string, m *machine, changed roletest.Cluster
 	return why, rank, steps.Planned(), steps
 }
 
-// This is what check mode says of restarts, for the changes that operators make.
-func TestCheckTellsTheRestartsThatFollow(t *testing.T) {
+// Check mode reports the restarts that typical changes cause.
+func TestCheckReportsRestarts(t *testing.T) {
 	for _, c := range []struct {
 		name, postgres, patroni string
 		restart                 string
@@ -50,7 +50,7 @@ func TestCheckTellsTheRestartsThatFollow(t *testing.T) {
 		{"port", "port: 5433", "", "port", 2, "after a switchover to db2"},
 	} {
 		for _, host := range []string{"db1", "db2"} {
-			m, before := newMachine(t, "db1"), three(nil)
+			m, before := newMachine(t, "db1"), threeMembers(nil)
 			apply(t, before, host, m, false)
 			m.Answer(func(command modules.Command) (string, error) {
 				script := string(command.Stdin)
@@ -67,7 +67,7 @@ func TestCheckTellsTheRestartsThatFollow(t *testing.T) {
 				return m.psql(command)
 			}, "/usr/lib/postgresql/17/bin/psql")
 			m.ClearLog()
-			changed := three(map[string]string{"postgres": c.postgres, "patroni": c.patroni})
+			changed := threeMembers(map[string]string{"postgres": c.postgres, "patroni": c.patroni})
 			why, rank, plan, steps := restartPlan(t, host, m, changed)
 			if log := m.Log(); log != "" {
 				t.Errorf("%s: the check changed:\n%s", c.name, log)
@@ -79,7 +79,8 @@ func TestCheckTellsTheRestartsThatFollow(t *testing.T) {
 			if c.restart == "" {
 				continue
 			}
-			if host == "db2" && (rank != 1 || len(plan) != 1 || plan[0].Gap != 0 || !strings.Contains(plan[0].Done, "sessions of clients that end: 12, the oldest transaction open for 640 s")) {
+			if host == "db2" && (rank != 1 || len(plan) != 1 || plan[0].Gap != 0 ||
+				!strings.Contains(plan[0].Done, "client sessions to be terminated: 12, the oldest transaction open for 640 s")) {
 				t.Errorf("%s: a synchronous replica has rank %d and plan %v", c.name, rank, plan)
 			}
 			if host == "db1" && (rank != c.rank || len(plan) != 1 || plan[0].Gap == 0 || !strings.Contains(plan[0].Done, c.plan) || !strings.Contains(plan[0].Done, "640 s (app, \"batch\", active)")) {
@@ -89,18 +90,17 @@ func TestCheckTellsTheRestartsThatFollow(t *testing.T) {
 	}
 }
 
-// A setting that has left the inventory restarts the replicas too. Check mode says
-// so on each of them, by the record in etcd, or because every unmanaged setting is
-// removed.
-func TestCheckTellsTheRestartsOfASettingThatLeaves(t *testing.T) {
+// Removing a setting from the inventory restarts the replicas too. Check mode reports that on each of them, based on
+// the record in etcd, or because all unmanaged settings are removed.
+func TestCheckReportsRestartsForARemovedSetting(t *testing.T) {
 	for _, c := range []struct{ name, unmanaged, record string }{
 		{"recorded", "report", " max_files_per_process"}, {"made by somebody else", "remove", ""},
 	} {
 		for _, host := range []string{"db1", "db2"} {
-			m, cluster := newMachine(t, "db1"), three(map[string]string{"patroni": "unmanaged: " + c.unmanaged})
+			m, cluster := newMachine(t, "db1"), threeMembers(map[string]string{"patroni": "unmanaged: " + c.unmanaged})
 			apply(t, cluster, host, m, false)
 			m.settings["postgresql"].(map[string]any)["parameters"].(map[string]any)["max_files_per_process"] = 2000
-			m.server.loop()
+			m.server.runLoop()
 			record := m.settings["pgrun"].(map[string]any)
 			record["parameters"] = record["parameters"].(string) + c.record
 			m.Answer(func(command modules.Command) (string, error) {
@@ -123,11 +123,10 @@ func TestCheckTellsTheRestartsOfASettingThatLeaves(t *testing.T) {
 	}
 }
 
-// If the leader must restart first, and its Patroni must restart too, then only
-// PostgreSQL restarts now, in place. All of Patroni follows when the replicas are
-// done: until then, none may lead with higher settings.
+// If the leader must restart first and its Patroni needs a restart too, only PostgreSQL restarts now, in place. Patroni
+// follows when the replicas are done: until then, none may become the leader with higher settings.
 func TestLowerSettingsComeBeforePatronisRestart(t *testing.T) {
-	m, before := newMachine(t, "db1"), three(nil)
+	m, before := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, before, "db1", m, false)
 	m.settings["postgresql"].(map[string]any)["parameters"].(map[string]any)["max_connections"] = 100
 	m.Put("/etc/systemd/system/patroni.service.d/pgrun.conf", "# another\n")
@@ -151,12 +150,11 @@ func TestLowerSettingsComeBeforePatronisRestart(t *testing.T) {
 	}
 }
 
-// Where no other member may lead, the leader restarts in place: a switchover would be
-// refused for ever.
+// If no other member may become the leader, the leader restarts in place: a switchover would always be refused.
 func TestALeaderWithoutSuccessorsRestartsInPlace(t *testing.T) {
 	for _, nofailover := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			m, c := newMachine(t, "db1"), three(nil)
+			m, c := newMachine(t, "db1"), threeMembers(nil)
 			apply(t, c, "db1", m, false)
 			m.Serve("GET", "http://10.0.0.11:8008/cluster", 200, fmt.Sprintf(`{"members":[{"name":"db1","role":"leader","state":"running","timeline":1},
 {"name":"db2","role":"replica","state":"streaming","timeline":1,"lag":0,"tags":{"nofailover":true}},
@@ -182,8 +180,8 @@ func TestALeaderWithoutSuccessorsRestartsInPlace(t *testing.T) {
 	}
 }
 
-// With one synchronous standby Patroni may take another for it while the first
-// restarts, and only that one can take over: a plan that named one would promise too much.
+// While the only synchronous replica restarts, Patroni may make another one synchronous, and only that one can take
+// over. The plan therefore must not name a single successor.
 func TestThePlanDoesNotPromiseWhoIsSynchronousThen(t *testing.T) {
 	for _, c := range []struct {
 		action, third string // the role of db3
@@ -196,7 +194,7 @@ func TestThePlanDoesNotPromiseWhoIsSynchronousThen(t *testing.T) {
 		{"restart", "replica", []string{"db2", "db3"}, "after a switchover to db2:"},
 		{"switchover", "replica", nil, "switchover to db2;"},
 	} {
-		m, in := newMachine(t, "db1"), three(nil)
+		m, in := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, in, "db1", m, false)
 		m.Offer(fake.Package{Name: "patroni", Version: "4.1.5-2", Units: []string{"patroni.service"}})
 		m.Serve("GET", "http://10.0.0.11:8008/cluster", 200, `{"members":[{"name":"db1","role":"leader","state":"running","timeline":1},

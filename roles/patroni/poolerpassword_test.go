@@ -26,7 +26,7 @@ func TestAnotherPasswordOfPoolersThatAreLeftOut(t *testing.T) {
 		"another host leads":    {other, []string{"lb1"}, "db2", false},
 		"the role is not there": {`""`, []string{"lb1"}, "db1", false},
 	} {
-		c := three(nil)
+		c := threeMembers(nil)
 		c.LeftOut = x.left
 		c.Registry[3].Reads = append(c.Registry[3].Reads, "pgbouncer")
 		c.Registry = append(c.Registry, runner.Entry{Name: "haproxy", Group: "balancers", New: haproxy.New, Reads: []string{"cluster", "pki"}},
@@ -42,7 +42,8 @@ func TestAnotherPasswordOfPoolersThatAreLeftOut(t *testing.T) {
 		h.Say(x.stored, "/usr/lib/postgresql/17/bin/psql")
 		target, _ := c.Target(t, "db1", "patroni", h, false)
 		err := c.Action(t, "db1", "patroni", "check").Do(t.Context(), target)
-		if refused := err != nil && runner.IsRefused(err) && strings.Contains(err.Error(), "--limit leaves out lb1"); refused != x.refused || err != nil && !refused {
+		if refused := err != nil && runner.IsRefused(err) &&
+			strings.Contains(err.Error(), "--limit excludes lb1"); refused != x.refused || err != nil && !refused {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

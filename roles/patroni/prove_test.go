@@ -15,8 +15,7 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// The hint depends on what the server said: a wrong password is not blamed on a
-// firewall.
+// The hint depends on the server's error: a wrong password is not blamed on a firewall.
 func TestWhereToLookWhenNobodyCanWrite(t *testing.T) {
 	const through = "a client cannot write through lb1: connection to server at \"10.0.0.21\", port 5000 failed: "
 	for said, want := range map[string]string{
@@ -39,13 +38,13 @@ func TestWhereToLookWhenNobodyCanWrite(t *testing.T) {
 // At the end of a run, only the leader writes, and through every balancer of the
 // run.
 func TestProve(t *testing.T) {
-	both := three(nil)
+	both := threeMembers(nil)
 	both.Registry = append(both.Registry, runner.Entry{Name: "haproxy", Group: "balancers", New: haproxy.New, Reads: []string{"cluster", "pki"}})
 	both.Hosts = append(both.Hosts, roletest.Host{Name: "lb2", Address: "10.0.0.22", Groups: []string{"balancers"}})
 	for name, c := range map[string]struct {
 		host    string
 		leftOut []string
-		closed  string        // the address of a balancer that lets nobody through
+		closed  string        // the address of a balancer that rejects all clients
 		until   time.Duration // for so long
 		writes  string
 		want    string
@@ -97,10 +96,10 @@ func TestProve(t *testing.T) {
 	}
 }
 
-// Hosts that all install packages at the same time answer late, and yet clients can write.
+// Hosts that all install packages at the same time respond slowly, but clients can still write.
 func TestProveOnBusyHosts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, m := three(nil), newMachine(t, "db1")
+		c, m := threeMembers(nil), newMachine(t, "db1")
 		m.serve("db1")
 		m.Answer(func(command modules.Command) (string, error) {
 			if command.Deadline < 8*time.Second {

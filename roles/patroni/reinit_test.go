@@ -11,12 +11,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// told has every member tell of db1 as the leader, in this state.
-func (m *machine) told(leader string, paused bool) {
+// reportLeader makes every member report db1 as the leader, in this state.
+func (m *machine) reportLeader(leader string, paused bool) {
 	for i, name := range []string{"db1", "db2", "db3"} {
 		role, state, senders := "replica", "running", ""
 		if name == "db1" {
-			role, state, senders = "primary", leader, streaming("db1")
+			role, state, senders = "primary", leader, sendersOf("db1")
 		}
 		base := fmt.Sprintf("http://10.0.0.1%d:8008", i+1)
 		m.Serve("GET", base+"/patroni", 200, fmt.Sprintf(`{"state":%q,"role":%q,"timeline":1,"pause":%t,"replication":[%s]}`, state, role, paused, senders))
@@ -25,23 +25,23 @@ func (m *machine) told(leader string, paused bool) {
 	}
 }
 
-// Data is thrown away on the replica that the operator names, and while there is a
-// leader to copy it from.
-func TestOnlyAReplicaIsCopiedAgain(t *testing.T) {
+// Data is discarded only on the replica that the operator names, and only while there is a leader to clone.
+func TestOnlyAReplicaIsReinitialized(t *testing.T) {
 	for _, c := range []struct {
 		host, named  string
 		leftOut      []string
 		paused       bool
 		due, refused string // "" means not
 	}{
-		{host: "db2", named: "db2", due: "asked for"},
+		{host: "db2", named: "db2", due: "requested"},
 		{host: "db2", named: "db3"},
 		{host: "db2", named: "db3", leftOut: []string{"db3"}, refused: "is not in this run (--limit)"},
-		{host: "db1", named: "db1", due: "asked for", refused: "db1 leads, so its data is not deleted: switch over first"},
-		{host: "db2", named: "db2", paused: true, due: "asked for", refused: "Patroni is paused"},
+		{host: "db1", named: "db1", due: "requested", refused: "db1 is the leader, so its data is not deleted: switch " +
+			"over first"},
+		{host: "db2", named: "db2", paused: true, due: "requested", refused: "Patroni is paused"},
 	} {
-		m, in := newMachine(t, "db1"), three(nil)
-		m.told("running", c.paused)
+		m, in := newMachine(t, "db1"), threeMembers(nil)
+		m.reportLeader("running", c.paused)
 		in.Given, in.LeftOut = map[string]string{"host": c.named}, c.leftOut
 		o, action := in.Observer(t, c.host, "patroni", m), in.Action(t, c.host, "patroni", "reinit")
 		why, err := action.Due(t.Context(), o)
@@ -54,14 +54,14 @@ func TestOnlyAReplicaIsCopiedAgain(t *testing.T) {
 	}
 }
 
-// A replica that is being copied is not asked again: that would start over.
+// A replica that is being cloned gets no second request, which would start over.
 func TestACopyUnderWayIsNotStartedAgain(t *testing.T) {
 	for state, asked := range map[string]bool{"running": true, "creating replica": false} {
-		m, in := newMachine(t, "db1"), three(nil)
-		m.told("running", false)
+		m, in := newMachine(t, "db1"), threeMembers(nil)
+		m.reportLeader("running", false)
 		m.Serve("GET", "http://10.0.0.12:8008/patroni", 200, fmt.Sprintf(`{"state":%q,"role":"replica","postmaster_start_time":"before"}`, state))
 		m.Handle("POST", "http://10.0.0.12:8008/reinitialize", func(modules.Request) (*modules.Response, error) {
-			m.told("running", false) // it runs again
+			m.reportLeader("running", false) // it runs again
 			return &modules.Response{Status: 200}, nil
 		})
 		m.ClearLog()
@@ -74,11 +74,11 @@ func TestACopyUnderWayIsNotStartedAgain(t *testing.T) {
 	}
 }
 
-// Patroni would fail over as soon as it is resumed where the leader is down.
+// If the leader is down, Patroni would fail over as soon as it is resumed.
 func TestResumeWaitsForTheLeader(t *testing.T) {
 	for state, want := range map[string]string{"running": "", "stopped": "the leader db1 is stopped; Patroni would fail over as soon as it is resumed"} {
-		m, in := newMachine(t, "db1"), three(nil)
-		m.told(state, true)
+		m, in := newMachine(t, "db1"), threeMembers(nil)
+		m.reportLeader(state, true)
 		o, action := in.Observer(t, "db2", "patroni", m), in.Action(t, "db2", "patroni", "resume")
 		why, err := action.Due(t.Context(), o)
 		if err != nil || why != "Patroni is paused" {
@@ -97,8 +97,8 @@ func TestResumeWaitsForTheLeader(t *testing.T) {
 
 // A member whose Patroni is stopped must not keep the cluster paused.
 func TestResumeWithoutAMember(t *testing.T) {
-	m, in := newMachine(t, "db1"), three(nil)
-	m.told("running", true)
+	m, in := newMachine(t, "db1"), threeMembers(nil)
+	m.reportLeader("running", true)
 	m.Serve("GET", "http://10.0.0.13:8008/cluster", 500, "")
 	o, action := in.Observer(t, "db3", "patroni", m), in.Action(t, "db3", "patroni", "resume")
 	if why, err := action.Due(t.Context(), o); why != "" || err != nil {
@@ -112,13 +112,13 @@ func TestResumeWithoutAMember(t *testing.T) {
 
 func TestReinitOnStandbyClusterAwaitsNoLogicalSlot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, in := newMachine(t, "db1"), three(map[string]string{
+		m, in := newMachine(t, "db1"), threeMembers(map[string]string{
 			"cluster": "standby_of: postgresql://10.9.0.1", "patroni": "slots: {cdc: {database: app}}",
 			"postgres": "parameters: {wal_level: logical}",
 		})
-		m.told("running", false)
+		m.reportLeader("running", false)
 		m.Serve("GET", "http://10.0.0.11:8008/patroni", 200,
-			`{"state":"running","role":"standby_leader","timeline":1,"replication":[`+streaming("db1")+`]}`)
+			`{"state":"running","role":"standby_leader","timeline":1,"replication":[`+sendersOf("db1")+`]}`)
 		m.Serve("GET", "http://10.0.0.11:8008/config", 200, `{"standby_cluster":{}}`)
 		m.Serve("POST", "http://10.0.0.12:8008/reinitialize", 200, "")
 		in.Given, in.Patience = map[string]string{"host": "db2"}, 2*time.Minute

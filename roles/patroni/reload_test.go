@@ -10,11 +10,11 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Patroni closes its port for a moment when it reloads its certificates, some time after it was told to.
+// Patroni briefly closes its port when it reloads its certificates, some time after the request.
 func TestGateOutwaitsAReload(t *testing.T) {
 	for closed, refused := range map[time.Duration]bool{2 * time.Second: false, time.Minute: true} {
 		synctest.Test(t, func(t *testing.T) {
-			m, c := newMachine(t, "db1"), three(nil)
+			m, c := newMachine(t, "db1"), threeMembers(nil)
 			apply(t, c, "db1", m, false)
 			request := modules.Request{URL: "http://10.0.0.13:8008/patroni"}
 			answer, err := m.Get(t.Context(), request)
@@ -33,7 +33,7 @@ func TestGateOutwaitsAReload(t *testing.T) {
 			if err := c.Action(t, "db1", "patroni", "healthy").Do(t.Context(), target); err != nil {
 				said = err.Error()
 			}
-			if strings.Contains(said, "db3 does not answer") != refused || time.Since(began) > 10*time.Second {
+			if strings.Contains(said, "db3 does not respond") != refused || time.Since(began) > 10*time.Second {
 				t.Errorf("closed for %s: after %s, %q", closed, time.Since(began), said)
 			}
 		})

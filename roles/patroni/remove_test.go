@@ -36,7 +36,7 @@ func TestForget(t *testing.T) {
 				if c.arrange != nil {
 					c.arrange(s)
 				}
-				in := three(nil)
+				in := threeMembers(nil)
 				in.Given = map[string]string{"host": "db3"}
 				for turn := range 2 {
 					target, steps := in.Target(t, c.host, "patroni", m, false)
@@ -44,8 +44,10 @@ func TestForget(t *testing.T) {
 					if c.want == "" && err != nil || c.want != "" && (!runner.IsRefused(err) || !strings.Contains(err.Error(), c.want)) {
 						t.Errorf("%v, want %q", err, c.want)
 					}
-					if warned := strings.Contains(fmt.Sprint(steps.Warnings()), "db3 is out of the cluster and still in the inventory: take it out of the groups etcd and postgres there. "+
-						"Until then site.yml refuses, since its etcd data is of a member that was removed. To bring the host back in, move /var/lib/etcd/orders on it away"); warned != c.warned {
+					if warned := strings.Contains(fmt.Sprint(steps.Warnings()),
+						"db3 has left the cluster but is still in the inventory: remove it from the groups etcd and postgres there. "+
+							"Until then site.yml refuses, since its etcd data belongs to a removed member. To add the host again, move "+
+							"/var/lib/etcd/orders on it away"); warned != c.warned {
 						t.Errorf("warned: %q", steps.Warnings())
 					}
 					if turn == 1 && len(steps.Changed()) > 0 {
@@ -60,25 +62,31 @@ func TestForget(t *testing.T) {
 	}
 }
 
-// An invented key does not block the operator. Whatever its name, and however long
-// it is renewed, it is removed if no host answers for it.
-func TestForgetInvented(t *testing.T) {
+// A bogus key does not block the operator. Whatever its name, and however long it is renewed, it is removed if no host
+// responds for it.
+func TestForgetBogusKey(t *testing.T) {
 	const odd = "x; reboot"
 	at := func(url string) string { return `{"role":"replica","state":"running","api_url":"` + url + `"}` }
 	for name, c := range map[string]struct {
 		member, value string
 		answers       string // at 10.0.0.99
-		renewed       bool   // by a Patroni that nobody can ask
+		renewed       bool   // by an unreachable Patroni
 		want, warned  string
 	}{
-		"no address":               {member: odd, value: "{}", warned: "its key has no address"},
-		"no JSON":                  {member: odd, value: "\x00", warned: "its key has no address"},
-		"no host's address":        {member: odd, value: at("http://169.254.169.254/latest"), warned: "169.254.169.254, which cannot be a host's"},
-		"a name for an address":    {member: odd, value: at("http://metadata.internal:8008/"), warned: "metadata.internal, which cannot be a host's"},
-		"the address of another":   {member: "db9", value: at("http://10.0.0.12:8008/patroni"), warned: "the address of db2, a member with another name"},
-		"nobody answers":           {member: "db9", value: at("http://10.0.0.99:22/x"), warned: "no Patroni answers at http://10.0.0.99:8008"},
-		"another cluster's":        {member: "db9", value: at("http://10.0.0.99:8008/patroni"), answers: `{"patroni":{"scope":"prod","name":"db9"}}`, warned: "no Patroni of this cluster answers at"},
-		"another member":           {member: "db9", value: at("http://10.0.0.99:8008/patroni"), answers: `{"patroni":{"scope":"orders","name":"db8"}}`, warned: "the Patroni of db8 answers"},
+		"no address": {member: odd, value: "{}", warned: "its key has no address"},
+		"no JSON":    {member: odd, value: "\x00", warned: "its key has no address"},
+		"no host's address": {member: odd, value: at("http://169.254.169.254/latest"),
+			warned: "169.254.169.254, which is not a valid host address"},
+		"a name for an address": {member: odd, value: at("http://metadata.internal:8008/"),
+			warned: "metadata.internal, which is not a valid host address"},
+		"the address of another": {member: "db9", value: at("http://10.0.0.12:8008/patroni"),
+			warned: "the address of db2, a member with another name"},
+		"nobody answers": {member: "db9", value: at("http://10.0.0.99:22/x"),
+			warned: "no Patroni responds at http://10.0.0.99:8008"},
+		"another cluster's": {member: "db9", value: at("http://10.0.0.99:8008/patroni"),
+			answers: `{"patroni":{"scope":"prod","name":"db9"}}`, warned: "no Patroni of this cluster responds at"},
+		"another member": {member: "db9", value: at("http://10.0.0.99:8008/patroni"),
+			answers: `{"patroni":{"scope":"orders","name":"db8"}}`, warned: "the Patroni of db8 responds"},
 		"it answers":               {member: "db9", value: at("http://10.0.0.99:8008/patroni"), answers: `{"patroni":{"scope":"orders","name":"db9"}}`, want: "Patroni runs on db9 and renews its key in etcd"},
 		"it answers as older ones": {member: "db9", value: at("http://10.0.0.99:8008/patroni"), answers: `{"patroni":{"scope":"orders"}}`, want: "Patroni runs on db9 and renews its key in etcd"},
 		"its key comes back":       {member: "db9", value: at("http://10.0.0.99:8008/patroni"), renewed: true, want: "its key in etcd was deleted and is back"},
@@ -94,9 +102,9 @@ func TestForgetInvented(t *testing.T) {
 				s.put(membersKey+c.member, c.value, s.grant("99999999"))
 				stop := make(chan struct{})
 				if c.renewed {
-					go renew(s, membersKey+c.member, c.value, stop)
+					go renewKey(s, membersKey+c.member, c.value, stop)
 				}
-				in := three(nil)
+				in := threeMembers(nil)
 				in.Given = map[string]string{"host": naming.Handle(c.member)}
 				target, steps := in.Target(t, "db1", "patroni", m, false)
 				err := in.Action(t, "db1", "patroni", "forget").Do(t.Context(), target)
@@ -115,8 +123,8 @@ func TestForgetInvented(t *testing.T) {
 	}
 }
 
-// renew does what one loop of Patroni does.
-func renew(s *store, key, value string, stop chan struct{}) {
+// renewKey does what one loop of Patroni does.
+func renewKey(s *store, key, value string, stop chan struct{}) {
 	for {
 		select {
 		case <-stop:
@@ -127,8 +135,8 @@ func renew(s *store, key, value string, stop chan struct{}) {
 	}
 }
 
-// On the departing host, Patroni is stopped for good when the cluster no longer
-// counts on that host. The data and the other hosts are left alone.
+// On the departing host, Patroni is stopped permanently once the cluster no longer depends on that host. The data and
+// the other hosts are left alone.
 func TestLeave(t *testing.T) {
 	for name, c := range map[string]struct {
 		departing, config string
@@ -168,7 +176,7 @@ func TestLeave(t *testing.T) {
 				}
 				return &modules.Response{Status: 200, Body: []byte(`{"members":[{"name":"db1","role":"leader","state":"running","timeline":1},{"name":"db3","state":"streaming","role":"` + role + `"` + tags + `}]}`)}, nil
 			})
-			in := three(nil)
+			in := threeMembers(nil)
 			in.Given = map[string]string{"host": c.departing}
 			action := in.Action(t, "db3", "patroni", "leave")
 			why, err := action.Due(t.Context(), in.Observer(t, "db3", "patroni", m))
@@ -200,7 +208,7 @@ func TestYield(t *testing.T) {
 		m.serve("db1")
 		return &modules.Response{Status: 200}, nil
 	})
-	in := three(nil)
+	in := threeMembers(nil)
 	in.Given = map[string]string{"host": "db3"}
 	action := in.Action(t, "db1", "patroni", "yield")
 	for host, want := range map[string]bool{"db1": true, "db3": false} {
@@ -217,9 +225,9 @@ func TestYield(t *testing.T) {
 	}
 }
 
-// older makes the members answer as Patroni 3.0 does: a streaming replica is only
-// running, and the leader alone reports that it streams.
-func (m *machine) older(leader string) {
+// asPatroni3 makes the members respond like Patroni 3.0: a streaming replica reports only "running", and only the
+// leader reports that it streams.
+func (m *machine) asPatroni3(leader string) {
 	m.serve(leader)
 	var members, senders []string
 	for i, name := range []string{"db1", "db2", "db3"} {
@@ -247,14 +255,14 @@ func (m *machine) older(leader string) {
 func TestTheLeaderGoesUnderPatroni3(t *testing.T) {
 	for _, known := range []bool{true, false} {
 		m := newMachine(t, "db3")
-		saying("db1", "db2", "db3").serve(m)
-		m.older("db3")
+		storeWithNoData("db1", "db2", "db3").serve(m)
+		m.asPatroni3("db3")
 		m.Answer(func(modules.Command) (string, error) { return "", nil }, "/usr/lib/postgresql/17/bin/psql")
 		m.Handle("POST", "http://10.0.0.11:8008/switchover", func(modules.Request) (*modules.Response, error) {
-			m.older("db1")
+			m.asPatroni3("db1")
 			return &modules.Response{Status: 200}, nil
 		})
-		in := three(nil)
+		in := threeMembers(nil)
 		if !known {
 			in.Hosts = append(in.Hosts[:2:2], in.Hosts[3])
 		}
@@ -270,11 +278,10 @@ func TestTheLeaderGoesUnderPatroni3(t *testing.T) {
 	}
 }
 
-// Patroni may find a switchover impossible for the moment, because the candidate
-// is not in sync yet. It is asked again.
-func TestYieldAsksAgain(t *testing.T) { synctest.Test(t, yieldAsksAgain) }
+// Patroni may reject a switchover temporarily, because the candidate is not synchronous yet. The request is retried.
+func TestYieldRetries(t *testing.T) { synctest.Test(t, yieldRetries) }
 
-func yieldAsksAgain(t *testing.T) {
+func yieldRetries(t *testing.T) {
 	m := newMachine(t, "db3")
 	m.serve("db3")
 	m.Answer(func(modules.Command) (string, error) { return "", nil }, "/usr/lib/postgresql/17/bin/psql")
@@ -286,7 +293,7 @@ func yieldAsksAgain(t *testing.T) {
 		m.serve("db1")
 		return &modules.Response{Status: 200}, nil
 	})
-	in := three(nil)
+	in := threeMembers(nil)
 	in.Given = map[string]string{"host": "db3"}
 	target, steps := in.Target(t, "db1", "patroni", m, false)
 	if err := in.Action(t, "db1", "patroni", "yield").Do(t.Context(), target); err != nil || asked != 2 {
@@ -303,11 +310,12 @@ func TestALeaderDoesNotLeave(t *testing.T) {
 	m.SetUnit(modules.Unit{Name: "patroni.service", LoadState: "loaded", ActiveState: "active", UnitFileState: "enabled"})
 	m.Put("/etc/patroni/config.yml", config)
 	m.ClearLog()
-	in := three(nil)
+	in := threeMembers(nil)
 	in.Given = map[string]string{"host": "db3"}
 	target, steps := in.Target(t, "db3", "patroni", m, false)
 	err := in.Action(t, "db3", "patroni", "leave").Do(t.Context(), target)
-	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "db3 leads, and only a replica can leave") || m.Log() != "" || m.Content("/etc/patroni/config.yml") != config {
+	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "db3 is the leader, and only a replica can leave") ||
+		m.Log() != "" || m.Content("/etc/patroni/config.yml") != config {
 		t.Errorf("%v\n%s\n%s", err, steps, m.Log())
 	}
 }
@@ -321,7 +329,8 @@ func TestOnlyAMemberIsTakenOut(t *testing.T) {
 		want, warning string
 		sections      map[string]string
 	}{
-		{host: "lb1", warning: "lb1 is no member of Patroni or etcd: it loses its key to etcd", sections: map[string]string{"pki": members(t)}},
+		{host: "lb1", warning: "lb1 is not a member of Patroni or etcd: it loses its access to etcd",
+			sections: map[string]string{"pki": memberTLSSection(t)}},
 		{host: "lb1", want: none},
 		{host: "lb1", listed: "lb1"},
 		{host: "db9", warning: `neither Patroni nor the inventory knows a host "db9"`},
@@ -333,7 +342,7 @@ func TestOnlyAMemberIsTakenOut(t *testing.T) {
 		for _, name := range []string{"db1", "db2", "db3"} {
 			s.put(membersKey+name, "{}", "")
 		}
-		in := three(c.sections)
+		in := threeMembers(c.sections)
 		in.Given = map[string]string{"host": c.host}
 		target, steps := in.Target(t, "db1", "patroni", m, false)
 		err := in.Action(t, "db1", "patroni", "removable").Do(t.Context(), target)
@@ -346,9 +355,8 @@ func TestOnlyAMemberIsTakenOut(t *testing.T) {
 	}
 }
 
-// Taking a host out ends the sessions of its clients as a restart does: a long
-// transaction is in the way before anything is changed. A host that is not well is
-// removed for that, and is asked nothing.
+// Removing a host terminates client sessions as a restart does, so a long transaction blocks it before anything is
+// changed. An unhealthy host is not checked, since that is why it is being removed.
 func TestALongTransactionKeepsAHostFromLeaving(t *testing.T) {
 	const long = `{"pid":4711,"user":"batch","database":"app","state":"active","seconds":640}`
 	for name, c := range map[string]struct {
@@ -362,11 +370,11 @@ func TestALongTransactionKeepsAHostFromLeaving(t *testing.T) {
 		"stopped":      {long, "inactive", "", false},
 	} {
 		m := newMachine(t, "db1")
-		saying("db1", "db2", "db3").serve(m)
+		storeWithNoData("db1", "db2", "db3").serve(m)
 		m.serve("db1")
 		m.SetUnit(modules.Unit{Name: "patroni.service", LoadState: "loaded", ActiveState: c.unit})
 		m.Say(c.transaction, "/usr/lib/postgresql/17/bin/psql")
-		in := three(map[string]string{"patroni": c.section})
+		in := threeMembers(map[string]string{"patroni": c.section})
 		in.Given = map[string]string{"host": "db3"}
 		target, _ := in.Target(t, "db3", "patroni", m, false)
 		err := in.Action(t, "db3", "patroni", "removable").Do(t.Context(), target)
@@ -376,21 +384,21 @@ func TestALongTransactionKeepsAHostFromLeaving(t *testing.T) {
 	}
 }
 
-// The plan of a removal has its switchover, and whose sessions end.
-func TestCheckTellsWhatARemovalInterrupts(t *testing.T) {
+// The plan of a removal shows its switchover and the sessions that it terminates.
+func TestCheckReportsWhatARemovalInterrupts(t *testing.T) {
 	for host, c := range map[string]struct {
 		action, want string
 		outage       bool
 	}{
 		"db1": {"yield", "db3 hands over to db1 or db2; all sessions on db3 end", true},
-		"db3": {"leave", "Patroni and PostgreSQL are stopped for good; sessions of clients that end: 12", false},
+		"db3": {"leave", "Patroni and PostgreSQL are stopped permanently; client sessions to be terminated: 12", false},
 	} {
 		m := newMachine(t, "db3")
-		saying("db1", "db2", "db3").serve(m)
+		storeWithNoData("db1", "db2", "db3").serve(m)
 		m.serve("db3")
 		m.SetUnit(modules.Unit{Name: "patroni.service", LoadState: "loaded", ActiveState: "active", UnitFileState: "enabled"})
 		m.Put("/etc/patroni/config.yml", "scope: orders\nname: db3\n")
-		in := three(nil)
+		in := threeMembers(nil)
 		in.Given = map[string]string{"host": "db3"}
 		target, steps := in.Target(t, host, "patroni", m, true)
 		err := in.Action(t, host, "patroni", c.action).Do(t.Context(), target)

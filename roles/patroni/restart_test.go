@@ -8,10 +8,9 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// A forced restart that was interrupted goes on with the members that have not
-// restarted. Nothing else is due.
-func TestAForcedRestartGoesOnWhereItStopped(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+// An interrupted forced restart continues with the members that have not restarted. Nothing else is due.
+func TestAForcedRestartResumes(t *testing.T) {
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db2", m, false)
 	m.SetUnit(modules.Unit{Name: "patroni.service", LoadState: "loaded", ActiveState: "active", UnitFileState: "enabled"})
 	for _, x := range []struct{ force, since, started, want string }{
@@ -34,7 +33,7 @@ func TestAForcedRestartGoesOnWhereItStopped(t *testing.T) {
 }
 
 func TestATimeHasItsZone(t *testing.T) {
-	c := three(nil)
+	c := threeMembers(nil)
 	for value, valid := range map[string]bool{
 		"2026-11-21T14:05Z": true, "2026-11-21T14:05:07+01:00": true,
 		"14:05": false, "2026-11-21T14:05": false, "2026-11-21 14:05": false, "true": false, "": false,

@@ -12,9 +12,8 @@ import (
 
 const fullDisk = `FATAL:  could not write lock file "postmaster.pid": No space left on device`
 
-// If a server does not start again, the error has its last messages and comes
-// within a few of Patroni's loops, whenever the start fails. A server that is down
-// already is asked nothing before its restart.
+// If a server does not start again, the error includes its last log messages and comes within a few HA loops, whenever
+// the start fails. A server that is already down is not queried before its restart.
 func TestARestartThatFailsIsReportedWithItsCause(t *testing.T) {
 	const running, failed = `{"state":"running","role":"replica","timeline":1}`, `{"state":"start failed","role":"replica"}`
 	for name, c := range map[string]struct {
@@ -28,7 +27,7 @@ func TestARestartThatFailsIsReportedWithItsCause(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m, in := newMachine(t, "db1"), three(nil)
+				m, in := newMachine(t, "db1"), threeMembers(nil)
 				apply(t, in, "db2", m, false)
 				m.Say("2026-11-21 10:00:00.000 UTC [77] "+fullDisk+"\n", "journalctl")
 				m.Serve("GET", "http://10.0.0.12:8008/patroni", 200, c.before)
@@ -59,13 +58,12 @@ func TestARestartThatFailsIsReportedWithItsCause(t *testing.T) {
 	}
 }
 
-// A server may start after Patroni has answered that the restart failed. What counts
-// is whether a new server runs.
+// A server may start after Patroni has reported that the restart failed. The restart succeeds if a new server runs.
 func TestARestartThatTakesLongerThanPatroniWaits(t *testing.T) {
 	const before, after = "2026-11-21 13:00:00.1+00:00", "2026-11-21 15:00:00.1+00:00"
 	for said, started := range map[string]string{"restart failed": after, "postgres is still starting": after, "stop failed": before} {
 		synctest.Test(t, func(t *testing.T) {
-			m, in := newMachine(t, "db1"), three(nil)
+			m, in := newMachine(t, "db1"), threeMembers(nil)
 			apply(t, in, "db2", m, false)
 			answer := func(state, started string) {
 				m.Serve("GET", "http://10.0.0.12:8008/patroni", 200, `{"role":"replica","timeline":1,"state":"`+state+`","postmaster_start_time":"`+started+`"}`)
@@ -91,13 +89,12 @@ func TestARestartThatTakesLongerThanPatroniWaits(t *testing.T) {
 	}
 }
 
-// The same holds for a leader that handed over and does not come back as a
-// replica. The operator reads too that there was a switchover, whatever work it
-// was for.
+// The same holds for a former leader that does not come back as a replica after a switchover. The report also mentions
+// the switchover, whichever action caused it.
 func TestAPreviousLeaderThatDoesNotStartIsReported(t *testing.T) {
 	for _, action := range []string{"switchover", "restart", "upgrade"} {
 		synctest.Test(t, func(t *testing.T) {
-			m, in := newMachine(t, "db1"), three(nil)
+			m, in := newMachine(t, "db1"), threeMembers(nil)
 			apply(t, in, "db1", m, false)
 			m.Say("2026-11-21 10:00:00.000 UTC [77] "+fullDisk+"\n", "journalctl")
 			m.Answer(func(command modules.Command) (string, error) {

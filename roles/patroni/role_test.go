@@ -37,7 +37,7 @@ func withPasswords() runner.Role {
 	return r
 }
 
-func three(sections map[string]string) roletest.Cluster {
+func threeMembers(sections map[string]string) roletest.Cluster {
 	c := roletest.Cluster{Name: "orders", Registry: registry()}
 	for i, name := range []string{"db1", "db2", "db3"} {
 		c.Hosts = append(c.Hosts, roletest.Host{
@@ -54,34 +54,38 @@ func TestValidate(t *testing.T) {
 		{"defaults", "", ""},
 		{"modes as booleans", "{synchronous_mode: true, watchdog: false}", ""},
 		{"physical slots", "slots: {barman: {type: physical}, other: {}, old: {state: absent}}", ""},
-		{"slot's name", "slots: {My-Slot: {}}", `problem: slots: "My-Slot" cannot name a slot`},
+		{"slot's name", "slots: {My-Slot: {}}", `problem: slots: "My-Slot" is not a valid slot name`},
 		{"member's slot", "slots: {db2: {}}", "problem: slots.db2: is the slot of a member"},
 		{"slot's database", "slots: {cdc: {type: logical}}", "problem: slots.cdc: a logical slot belongs to one database"},
 		{"wal_level", "slots: {cdc: {database: app}}", "problem: slots.cdc: a logical slot needs wal_level: logical"},
 		{"preset", "rto: quick", `problem: rto: "quick" is not a preset`},
 		{"rule", "ttl: 20", "problem: ttl: loop_wait + 2 * retry_timeout = 5 + 2 * 10 = 25 s does not fit into ttl = 20 s"},
 		{"mode", "synchronous_mode: strict", `problem: synchronous_mode: "strict" is not a mode`},
-		{"strict without mode", "{synchronous_mode: off, synchronous_mode_strict: true}", "problem: synchronous_mode_strict: has no meaning"},
+		{"strict without mode", "{synchronous_mode: off, synchronous_mode_strict: true}",
+			"problem: synchronous_mode_strict: has no effect"},
 		{"strict by default", "synchronous_mode_strict: true", ""},
-		{"too many standbys", "{synchronous_mode: on, synchronous_node_count: 3}", "problem: synchronous_node_count: 3 standbys are asked for and the cluster has 2"},
-		{"strict with all", "{synchronous_mode: on, synchronous_mode_strict: true, synchronous_node_count: 2}", "warning: synchronous_mode_strict: the loss of any standby stops all commits"},
+		{"too many standbys", "{synchronous_mode: on, synchronous_node_count: 3}",
+			"problem: synchronous_node_count: 3 synchronous replicas are required, but the cluster has 2"},
+		{"strict with all", "{synchronous_mode: on, synchronous_mode_strict: true, synchronous_node_count: 2}",
+			"warning: synchronous_mode_strict: the loss of any replica stops all commits"},
 		{"port", "rest_port: 5432", "problem: rest_port: 5432 is the port of PostgreSQL (postgres.port) on this host too"},
 		{"tag", "tags: {replicatefrom: db9}", `problem: tags.replicatefrom: "db9" is not a host`},
 		{"own tag", "tags: {custom: {nosync: a}}", "problem: tags.custom.nosync: is one of Patroni's own tags"},
 	} {
-		lines := three(map[string]string{"patroni": c.section}).Validate(t, "db1", "patroni").Lines()
+		lines := threeMembers(map[string]string{"patroni": c.section}).Validate(t, "db1", "patroni").Lines()
 		got := strings.Join(lines, "\n")
 		if c.want == "" && got != "" || !strings.HasPrefix(got, c.want) || len(lines) > 1 {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}
-	if got := three(map[string]string{"patroni": "rto: quick"}).Validate(t, "lb1", "patroni").Lines(); len(got) != 0 {
+	if got := threeMembers(map[string]string{"patroni": "rto: quick"}).Validate(t, "lb1",
+		"patroni").Lines(); len(got) != 0 {
 		t.Errorf("a balancer reports %q", got)
 	}
 }
 
 func TestMissingPasswordsAreNamed(t *testing.T) {
-	c := three(nil)
+	c := threeMembers(nil)
 	c.Registry[3].New = patroni.New
 	var keys []string
 	for _, line := range c.Validate(t, "db1", "patroni").Lines() {
@@ -96,7 +100,7 @@ func TestMissingPasswordsAreNamed(t *testing.T) {
 }
 
 func TestNoEtcd(t *testing.T) {
-	c := three(nil)
+	c := threeMembers(nil)
 	for i := range c.Hosts {
 		c.Hosts[i].Groups = slices.DeleteFunc(c.Hosts[i].Groups, func(g string) bool { return g == "etcd" })
 	}
@@ -106,7 +110,8 @@ func TestNoEtcd(t *testing.T) {
 }
 
 func TestPublish(t *testing.T) {
-	view, _ := three(map[string]string{"patroni": "{rto: fast, synchronous_mode: on}", "postgres": "port: 5433"}).View(t, "lb1", "patroni")
+	view, _ := threeMembers(map[string]string{"patroni": "{rto: fast, synchronous_mode: on}",
+		"postgres": "port: 5433"}).View(t, "lb1", "patroni")
 	for _, p := range view.Peers() {
 		got, ok := rest.PublishedBy(p)
 		if ok != p.In("postgres") {
@@ -123,7 +128,7 @@ func TestPublish(t *testing.T) {
 	}
 }
 
-// What one host sets for all must not depend on which host leads.
+// Cluster-wide settings must not depend on which host is the leader.
 func TestMembersThatDifferAreReported(t *testing.T) {
 	for _, c := range []struct{ role, section, want string }{
 		{"patroni", "ttl: 60", "problem: : the timing"},
@@ -132,7 +137,7 @@ func TestMembersThatDifferAreReported(t *testing.T) {
 		{"postgres", "extensions: [pg_trgm]", "problem: : postgres.databases"},
 		{"patroni", "{watchdog: off, tags: {nofailover: true}}", ""},
 	} {
-		cluster := three(nil)
+		cluster := threeMembers(nil)
 		cluster.Hosts[1].Sections = map[string]string{c.role: c.section}
 		lines := cluster.Validate(t, "db2", "patroni").Lines()
 		if got := strings.Join(lines, "\n"); c.want == "" && got != "" || !strings.HasPrefix(got, c.want) || len(lines) > 1 {
@@ -145,7 +150,7 @@ func TestMembersThatDifferAreReported(t *testing.T) {
 }
 
 func TestWhereClientsWrite(t *testing.T) {
-	c := three(nil)
+	c := threeMembers(nil)
 	c.Registry = append(c.Registry, runner.Entry{Name: "haproxy", Group: "balancers", New: haproxy.New, Reads: []string{"cluster", "pki"}})
 	view, _ := c.View(t, "db1", "patroni")
 	if got, want := probe.Endpoints(view), []probe.Endpoint{{Name: "lb1", Hosts: "10.0.0.21", Ports: "5000"}}; !slices.Equal(got, want) {

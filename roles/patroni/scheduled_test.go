@@ -9,15 +9,17 @@ import (
 
 // A switchover that somebody has scheduled will change the leader after the run.
 // The run warns of it, in check mode too, and changes nothing about it.
-func TestAScheduledSwitchoverIsTold(t *testing.T) { synctest.Test(t, aScheduledSwitchoverIsTold) }
+func TestAScheduledSwitchoverIsReported(t *testing.T) {
+	synctest.Test(t, aScheduledSwitchoverIsReported)
+}
 
-func aScheduledSwitchoverIsTold(t *testing.T) {
+func aScheduledSwitchoverIsReported(t *testing.T) {
 	for scheduled, want := range map[string]string{
 		`{"at":"2026-11-22T03:00:00+00:00","from":"db1","to":"db2"}`: "a switchover from db1 to db2 is scheduled for 2026-11-22T03:00:00+00:00, and",
 		`{"at":"2026-11-22T03:00:00+00:00","from":"db1"}`:            "a switchover from db1 is scheduled for 2026-11-22T03:00:00+00:00, and",
 		`null`: "",
 	} {
-		m, c := newMachine(t, "db1"), quick(nil)
+		m, c := newMachine(t, "db1"), fastLoopCluster(nil)
 		apply(t, c, "db1", m, false)
 		m.Serve("GET", "http://10.0.0.11:8008/cluster", http.StatusOK,
 			`{"members":[{"name":"db1","role":"leader","state":"running","timeline":1}],"scheduled_switchover":`+scheduled+`}`)

@@ -12,20 +12,20 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// fakeServer is PostgreSQL under Patroni, as far as its settings go: it runs with
-// what its files said when it last loaded them.
+// fakeServer simulates the settings of PostgreSQL under Patroni: it runs with what its files contained when it last
+// loaded them.
 type fakeServer struct {
 	*machine
 	system map[string]string // postgresql.auto.conf
 	edited string            // a line at the end of postgresql.conf: "name = value"
 	drops  string            // a setting whose value Patroni leaves out
-	waits  string            // a setting that another value runs of, until a restart
+	waits  string            // a setting that keeps its old value until a restart
 	config patroniConfig     // as it was loaded
-	slow   int               // how often it is asked before Patroni reads the settings; -1 is for ever
-	lag    int               // how often it is asked before Patroni has reloaded
+	slow   int               // queries before Patroni reads the settings; -1 is never
+	lag    int               // queries before Patroni has reloaded
 	read   map[string]any    // the settings that Patroni has read, where it is slow
 	newer  map[string]string // files that changed in the second of the last load or later, and when
-	brief  int               // how often it is asked before somebody loads those
+	brief  int               // queries before those files are loaded
 }
 
 // loaded is when the server last loaded its files, in seconds.
@@ -42,9 +42,9 @@ type patroniConfig struct {
 	}
 }
 
-// loop is one loop of Patroni: it reads the settings in etcd, writes
+// runLoop is one loop of Patroni: it reads the settings in etcd, writes
 // postgresql.conf, and then what it has read.
-func (s *fakeServer) loop() {
+func (s *fakeServer) runLoop() {
 	text, err := json.Marshal(s.settings)
 	if err == nil {
 		s.read = nil
@@ -56,10 +56,10 @@ func (s *fakeServer) loop() {
 	s.Put(s.config.PostgreSQL.DataDir+"/patroni.dynamic.json", string(text))
 }
 
-// load is what Patroni 4 does at a start or reload. It writes pg_hba.conf. It
+// loadConfig is what Patroni 4 does at a start or reload. It writes pg_hba.conf. It
 // writes postgresql.conf if something else runs, or if a setting with a dot
 // changes.
-func (s *fakeServer) load() {
+func (s *fakeServer) loadConfig() {
 	clear(s.newer)
 	dotted := func(name, _ string) bool { return !strings.Contains(name, ".") }
 	before := maps.Clone(s.config.PostgreSQL.Parameters)
@@ -71,10 +71,10 @@ func (s *fakeServer) load() {
 	maps.DeleteFunc(before, dotted)
 	maps.DeleteFunc(after, dotted)
 	name, _, _ := strings.Cut(s.edited, " = ")
-	if _, known := s.conf()[name]; known || !maps.Equal(before, after) {
+	if _, known := s.postgresqlConf()[name]; known || !maps.Equal(before, after) {
 		s.edited = ""
 	}
-	s.loop()
+	s.runLoop()
 	s.Put(s.config.PostgreSQL.DataDir+"/pg_hba.conf", "# by Patroni\n"+strings.Join(s.config.PostgreSQL.HBA, "\n")+"\n")
 }
 
@@ -89,8 +89,8 @@ func (s *fakeServer) tags(name string) string {
 	return string(text)
 }
 
-// conf is postgresql.conf.
-func (s *fakeServer) conf() map[string]string {
+// postgresqlConf is postgresql.conf.
+func (s *fakeServer) postgresqlConf() map[string]string {
 	all := map[string]string{"cluster_name": s.config.Scope}
 	i := strings.LastIndex(s.config.PostgreSQL.Listen, ":")
 	if i > 0 {
@@ -111,15 +111,15 @@ func (s *fakeServer) conf() map[string]string {
 	return all
 }
 
-func (s *fakeServer) live() (string, error) {
+func (s *fakeServer) liveSettings() (string, error) {
 	if s.slow > 0 {
 		if s.slow--; s.slow == 0 {
-			s.loop()
+			s.runLoop()
 		}
 	}
 	if s.lag > 0 {
 		if s.lag--; s.lag == 0 {
-			s.load()
+			s.loadConfig()
 		}
 	}
 	if s.brief > 0 {
@@ -128,7 +128,7 @@ func (s *fakeServer) live() (string, error) {
 		}
 	}
 	live := postgres.Live{HBA: []postgres.Wrong{}, Loaded: loaded, Newer: slices.Sorted(maps.Keys(s.newer))}
-	running := s.conf()
+	running := s.postgresqlConf()
 	add := func(file, name, value string) {
 		running[name] = value
 		live.Entries = append(live.Entries, postgres.Entry{
@@ -168,14 +168,14 @@ func (s *fakeServer) live() (string, error) {
 	return string(text), err
 }
 
-// program prints a value as it is given, except for one that has two spellings here.
-func (s *fakeServer) program(c modules.Command) (string, error) {
+// printValue prints a value as it is given, except for one that has two spellings here.
+func (s *fakeServer) printValue(c modules.Command) (string, error) {
 	_, quoted, _ := strings.Cut(strings.TrimSpace(string(c.Stdin)), " = ")
 	return strings.ReplaceAll(strings.Trim(quoted, "'"), "4096MB", "4GB") + "\n", nil
 }
 
-// reset removes what ALTER SYSTEM RESET names from postgresql.auto.conf.
-func (s *fakeServer) reset(script string) {
+// resetSettings removes what ALTER SYSTEM RESET names from postgresql.auto.conf.
+func (s *fakeServer) resetSettings(script string) {
 	for line := range strings.Lines(script) {
 		if value, ok := strings.CutPrefix(strings.TrimSpace(line), `\set n`); ok {
 			_, name, _ := strings.Cut(value, " '")
@@ -184,8 +184,8 @@ func (s *fakeServer) reset(script string) {
 	}
 }
 
-// stat says when the files changed.
-func (s *fakeServer) stat(c modules.Command) (string, error) {
+// statFiles returns when the files changed.
+func (s *fakeServer) statFiles(c modules.Command) (string, error) {
 	var text strings.Builder
 	for name, at := range s.newer {
 		if slices.Contains(c.Argv, name) {

@@ -19,8 +19,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func (r *Role) settings(pg *postgres.Role) settings.Map {
-	t := r.timing()
+func (r *Role) dynamicConfig(pg *postgres.Role) settings.Map {
+	t := r.resolveTiming()
 	parameters := settings.Map{}
 	set, removed := pg.Settings()
 	for name, value := range set {
@@ -36,9 +36,9 @@ func (r *Role) settings(pg *postgres.Role) settings.Map {
 		"primary_start_timeout":   t.PrimaryStartTimeout,
 		"maximum_lag_on_failover": r.MaximumLagOnFailover,
 		"check_timeline":          true,
-		// The loss of etcd alone is no reason to lose the leader.
+		// An etcd outage alone should not demote the leader.
 		"failsafe_mode":           true,
-		"synchronous_mode":        r.synchronous(),
+		"synchronous_mode":        r.synchronousValue(),
 		"synchronous_mode_strict": r.SynchronousModeStrict,
 		"synchronous_node_count":  cmp.Or(r.SynchronousNodeCount, 1),
 		"postgresql": settings.Map{
@@ -50,9 +50,9 @@ func (r *Role) settings(pg *postgres.Role) settings.Map {
 	}
 }
 
-// synchronous returns the mode as Patroni has it. auto is only compared between
-// hosts: it is decided before anything is written.
-func (r *Role) synchronous() any {
+// synchronousValue returns the mode in Patroni's format. auto is only used to compare hosts: it is resolved before
+// anything is written.
+func (r *Role) synchronousValue() any {
 	switch r.SynchronousMode {
 	case synchronousOn:
 		return true
@@ -62,15 +62,16 @@ func (r *Role) synchronous() any {
 	return false
 }
 
-// shared returns digests of the settings that the leader applies for all. If they
-// differed between the hosts' sections, every failover would change the cluster.
-func (r *Role) shared(pg *postgres.Role) rest.Shared {
+// sharedDigests returns digests of the cluster-wide settings, which the leader applies. If they differed between the
+// hosts' sections, every failover would change the cluster.
+func (r *Role) sharedDigests(pg *postgres.Role) rest.Shared {
 	if known, ok := r.digests[pg]; ok {
 		return known
 	}
-	all := r.settings(pg)
+	all := r.dynamicConfig(pg)
 	parameters := all["postgresql"]
-	// The role postgres refuses this one and names the right key. Advice to write it for all would mislead.
+	// The role postgres rejects this parameter and names the right key. Advising to set it on all hosts would be
+	// misleading.
 	below, _ := parameters.(settings.Map)
 	each, _ := below["parameters"].(settings.Map)
 	delete(each, delayKey)
@@ -83,13 +84,13 @@ func (r *Role) shared(pg *postgres.Role) rest.Shared {
 		r.digests = map[*postgres.Role]rest.Shared{}
 	}
 	r.digests[pg] = rest.Shared{
-		Settings: digest(all), Parameters: digest(parameters), Roles: digest(pg.Roles),
-		Databases: digest([]any{pg.Databases, pg.Extensions}),
+		Settings: digestOf(all), Parameters: digestOf(parameters), Roles: digestOf(pg.Roles),
+		Databases: digestOf([]any{pg.Databases, pg.Extensions}),
 	}
 	return r.digests[pg]
 }
 
-func digest(value any) string {
+func digestOf(value any) string {
 	text, err := json.Marshal(value)
 	if err != nil {
 		return "" // Validate reports what JSON cannot represent
@@ -101,8 +102,8 @@ func digest(value any) string {
 func (r *Role) validateAlike(v *runner.View) {
 	first := v.First("postgres")
 	there, ok := rest.PublishedBy(first)
-	own, told := rest.PublishedBy(v.Host)
-	if !ok || !told {
+	own, published := rest.PublishedBy(v.Host)
+	if !ok || !published {
 		return
 	}
 	here := own.Shared
@@ -113,16 +114,15 @@ func (r *Role) validateAlike(v *runner.View) {
 		{"postgres.databases and postgres.extensions", here.Databases, there.Shared.Databases},
 	} {
 		if c.here != c.there {
-			v.Problem("", "%s differ from those of %s. All members share them, so every new leader would set its own. Write "+
-				"them where they apply to all hosts of the cluster", c.what, first.Name)
+			v.Problem("", "%s differ from those of %s. All members share them, so every new leader would apply its own "+
+				"values. Write them where they apply to all hosts of the cluster", c.what, first.Name)
 		}
 	}
 }
 
-// refuseUnknownSettings refuses settings that the server does not know: misspelt
-// ones, or those of another version. Patroni would leave them out, and only its
-// log would say so. PostgreSQL accepts any setting of an extension, which has a
-// dot in its name.
+// refuseUnknownSettings refuses settings that the server does not recognize: misspelt ones, or those of another
+// version. Patroni would skip them with only a log message. PostgreSQL accepts any extension setting (a name with a
+// dot).
 func refuseUnknownSettings(ctx context.Context, t *runner.Target, pg *postgres.Role) error {
 	var names []string
 	for name, value := range pg.Parameters {
@@ -152,9 +152,9 @@ func refuseUnknownSettings(ctx context.Context, t *runner.Target, pg *postgres.R
 		Next("correct the name, or remove it if only another version has it")
 }
 
-// foreseeSettings shows a replica in check mode what the leader would change for
-// all members, if the leader is in the run.
-func (r *Role) foreseeSettings(ctx context.Context, t *runner.Target, leader string) {
+// predictSettings simulates on a replica, in check mode, the cluster-wide changes that the leader would make, if the
+// leader is in the run.
+func (r *Role) predictSettings(ctx context.Context, t *runner.Target, leader string) {
 	if !t.Check || slices.Contains(t.LeftOut, leader) {
 		return
 	}
@@ -167,9 +167,9 @@ func (r *Role) foreseeSettings(ctx context.Context, t *runner.Target, leader str
 	}
 }
 
-// wouldShare says in check mode whether the settings in etcd would change, and
-// with them what runs.
-func wouldShare(ctx context.Context, t *runner.Target) bool {
+// wouldChangeSettings reports in check mode whether the settings in etcd, and so the running configuration, would
+// change.
+func wouldChangeSettings(ctx context.Context, t *runner.Target) bool {
 	now, _ := modules.Now(t.Reader)
 	before, err := rest.Of(t.Host).Config(ctx, now)
 	if err != nil {
@@ -179,25 +179,25 @@ func wouldShare(ctx context.Context, t *runner.Target) bool {
 	return err == nil && !reflect.DeepEqual(before, after)
 }
 
-// wantedSettings returns the dynamic configuration, with the synchronous mode that all members know.
+// wantedSettings returns the dynamic configuration, with a synchronous mode that all members support.
 func (r *Role) wantedSettings(ctx context.Context, o *runner.Observer) (settings.Wanted, error) {
 	decided, err := r.withCommonMode(ctx, o)
 	if err != nil {
 		return settings.Wanted{}, err
 	}
-	side, err := r.region().Settings(ctx, o)
+	side, err := r.asRegion().Settings(ctx, o)
 	if err != nil {
 		return settings.Wanted{}, err
 	}
 	slots, _ := side[member.SlotsKey].(settings.Map)
 	return settings.Wanted{
-		Settings: decided.settings(postgresSection(o.View)).With(side), Slots: slotSettings(r.Slots).With(slots),
-		Unmanaged: r.Unmanaged, API: r.member().API(o.Host),
+		Settings: decided.dynamicConfig(postgresSection(o.View)).With(side), Slots: slotSettings(r.Slots).With(slots),
+		Unmanaged: r.Unmanaged, API: r.asMember().API(o.Host),
 	}, nil
 }
 
-// limits returns the settings of which a standby needs as much as its source.
-func limits(v *runner.View) string {
+// standbyLimits returns the settings that must be at least as high on a standby cluster as on its source.
+func standbyLimits(v *runner.View) string {
 	if v.Partner().Name == "" && clusterSection(v).StandbyOf == "" {
 		return ""
 	}

@@ -13,10 +13,10 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// Patroni's own settings need no restart of PostgreSQL, so the server is not asked
-// about them: psql would turn the missing list into null.
-func TestPatronisOwnSettingsAskTheServerNothing(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+// Patroni's own settings need no PostgreSQL restart, so the server is not queried about them: psql would turn the
+// missing list into null.
+func TestPatronisOwnSettingsNeedNoQuery(t *testing.T) {
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db1", m, false)
 	asked := 0
 	m.Answer(func(c modules.Command) (string, error) {
@@ -26,8 +26,8 @@ func TestPatronisOwnSettingsAskTheServerNothing(t *testing.T) {
 		}
 		return m.psql(c)
 	}, "/usr/lib/postgresql/17/bin/psql")
-	text := apply(t, three(map[string]string{"patroni": "ttl: 40"}), "db1", m, false)
-	if !strings.Contains(text, "changed: settings of all members (differ: ttl)") {
+	text := apply(t, threeMembers(map[string]string{"patroni": "ttl: 40"}), "db1", m, false)
+	if !strings.Contains(text, "changed: cluster-wide settings (differ: ttl)") {
 		t.Errorf("the settings were not sent:\n%s", text)
 	}
 	if asked != 0 {
@@ -35,10 +35,9 @@ func TestPatronisOwnSettingsAskTheServerNothing(t *testing.T) {
 	}
 }
 
-// Patroni leaves out a setting that the server does not know, and only its log
-// says so.
+// Patroni skips a setting that the server does not recognize, with only a log message.
 func TestUnknownSettingsAreRefused(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db1", m, false)
 	asked := ""
 	m.Answer(func(c modules.Command) (string, error) {
@@ -49,7 +48,8 @@ func TestUnknownSettingsAreRefused(t *testing.T) {
 		return m.psql(c)
 	}, "/usr/lib/postgresql/17/bin/psql")
 	m.ClearLog()
-	c = three(map[string]string{"postgres": "parameters: {Vacuum_defer_cleanup_age: 100, TimeZone: UTC, pgaudit.log: ddl, jit: null}"})
+	c = threeMembers(map[string]string{"postgres": "parameters: {Vacuum_defer_cleanup_age: 100, TimeZone: UTC, " +
+		"pgaudit.log: ddl, jit: null}"})
 	_, err := c.Apply(t, "db1", "patroni", m, false)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "vacuum_defer_cleanup_age") || strings.Contains(m.Log(), "PATCH") {
 		t.Errorf("not refused before it was sent: %v", err)
@@ -59,18 +59,18 @@ func TestUnknownSettingsAreRefused(t *testing.T) {
 	}
 }
 
-// A member that does not answer may not know yet that it needs a restart. The run
-// waits for one loop, and for another when the member answers again.
-func TestMembersThatDoNotAnswerHaveNotNoticed(t *testing.T) {
+// An unreachable member may not know yet that it needs a restart. The run waits for one HA loop, and for another when
+// the member responds again.
+func TestPropagationWaitsForUnreachableMembers(t *testing.T) {
 	for _, back := range []time.Duration{0, 20 * time.Second} {
-		synctest.Test(t, func(t *testing.T) { membersThatDoNotAnswer(t, back) })
+		synctest.Test(t, func(t *testing.T) { unreachableMembers(t, back) })
 	}
 }
 
-func membersThatDoNotAnswer(t *testing.T, back time.Duration) {
+func unreachableMembers(t *testing.T, back time.Duration) {
 	m := newMachine(t, "db1")
 	slow := func(connections string) roletest.Cluster {
-		return three(map[string]string{
+		return threeMembers(map[string]string{
 			"patroni": "loop_wait: 30\nttl: 120\nsynchronous_mode: \"off\"", "postgres": "parameters: {max_connections: " + connections + "}"})
 	}
 	apply(t, slow("200"), "db1", m, false)
@@ -91,15 +91,16 @@ func membersThatDoNotAnswer(t *testing.T, back time.Duration) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
-	warned := strings.Contains(strings.Join(steps.Warnings(), "\n"), "REST API of db3 does not answer: whether it needs a restart for max_connections is not known")
+	warned := strings.Contains(strings.Join(steps.Warnings(), "\n"),
+		"REST API of db3 does not respond: whether it needs a restart for max_connections is not known")
 	if took := time.Since(began); took < back+30*time.Second || warned != (back == 0) {
 		t.Errorf("back after %s: waited %s, warned %t: %q", back, took, warned, steps.Warnings())
 	}
 }
 
-// A new password of the REST API counts from the loop after Patroni's reload.
+// A new REST API password takes effect in the HA loop after Patroni's reload.
 func TestANewRestPasswordIsWaitedFor(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db1", m, false)
 	refusals := 2
 	m.Handle("PATCH", "http://10.0.0.11:8008/config", func(modules.Request) (*modules.Response, error) {
@@ -108,7 +109,7 @@ func TestANewRestPasswordIsWaitedFor(t *testing.T) {
 		}
 		return &modules.Response{Status: 200, Body: []byte("{}")}, nil
 	})
-	if text := apply(t, three(map[string]string{"patroni": "ttl: 40"}), "db1", m, false); refusals != -1 {
+	if text := apply(t, threeMembers(map[string]string{"patroni": "ttl: 40"}), "db1", m, false); refusals != -1 {
 		t.Errorf("%d refusals are left:\n%s", refusals, text)
 	}
 }

@@ -16,12 +16,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// waitsForSite decides synchronous_site. A witness at a third site is there for a failover to another
-// site, and Patroni promotes a member there only if commits have waited for one.
+// waitsForSite resolves synchronous_site. A witness at a third site exists to allow failover to another site, and
+// Patroni promotes a member there only if commits have waited for that site.
 func (r *Role) waitsForSite(v *runner.View) bool {
 	layout := sites.Of(v)
 	switch {
-	case !r.waitsForStandby(v) || layout.Crossing() == 0:
+	case !r.isSynchronous(v) || layout.Crossing() == 0:
 		return false
 	case r.SynchronousSite != nil:
 		return *r.SynchronousSite
@@ -29,7 +29,7 @@ func (r *Role) waitsForSite(v *runner.View) bool {
 	return r.SynchronousNodeCount == 0 && layout.KeepsQuorum()
 }
 
-// nodeCount decides synchronous_node_count. Patroni lowers it by itself while it has fewer standbys.
+// nodeCount resolves synchronous_node_count. Patroni lowers it automatically while fewer replicas are available.
 func (r *Role) nodeCount(v *runner.View) int {
 	if r.SynchronousNodeCount == 0 && r.waitsForSite(v) {
 		return sites.Of(v).Crossing()
@@ -37,11 +37,11 @@ func (r *Role) nodeCount(v *runner.View) int {
 	return cmp.Or(r.SynchronousNodeCount, 1)
 }
 
-// sharedAtSite is shared with the keys from which nodeCount follows, where hosts have sites.
+// sharedAtSite is like sharedDigests, but also covers the keys that determine nodeCount if hosts have sites.
 func (r *Role) sharedAtSite(v *runner.View) rest.Shared {
-	shared := r.shared(postgresSection(v))
+	shared := r.sharedDigests(postgresSection(v))
 	if v.Host.Site != "" {
-		shared.Settings = digest([]any{shared.Settings, r.SynchronousSite, r.SynchronousNodeCount})
+		shared.Settings = digestOf([]any{shared.Settings, r.SynchronousSite, r.SynchronousNodeCount})
 	}
 	return shared
 }
@@ -53,25 +53,25 @@ func (r *Role) validateSynchronousSite(v *runner.View) {
 	case crossing == 0:
 		v.Problem("synchronous_site", "needs database hosts at two sites (cluster.site), "+
 			"each with one that has no delay and none of the tags nofailover, nosync and replicatefrom")
-	case !r.waitsForStandby(v):
-		v.Problem("synchronous_site", "has no meaning while synchronous_mode is off "+
-			"(auto is, with fewer than three hosts): write synchronous_mode: on")
+	case !r.isSynchronous(v):
+		v.Problem("synchronous_site", "has no effect while synchronous_mode is off (auto means off with fewer than three "+
+			"hosts): write synchronous_mode: on")
 	case r.nodeCount(v) < crossing:
 		v.Problem("synchronous_node_count", "%d is too low for synchronous_site, since the leader's own site can have "+
-			"so many standbys: write %d, or leave the key out", r.SynchronousNodeCount, crossing)
+			"that many replicas: write %d, or leave the key out", r.SynchronousNodeCount, crossing)
 	case r.SynchronousModeStrict && crossing > 1:
 		v.Warning("synchronous_mode_strict", "does not stop commits when the other sites are lost: "+
-			"Patroni then goes on with a standby at the leader's own site")
+			"Patroni then continues with a synchronous replica at the leader's own site")
 	}
 }
 
-// validateElection warns of a leader that may step down because etcd elects its own. An election begins
-// within twice the timeout, and must leave time for a second try.
+// validateElection warns if Patroni's leader may step down during an etcd leader election. An election starts within
+// twice the election timeout, and there must be time left for a retry.
 func (r *Role) validateElection(v *runner.View) {
 	if v.Host.Name != v.First("postgres").Name { // once for the cluster
 		return
 	}
-	election, retry := api.TimingOf(v.First("etcd")).ElectionTimeout, r.timing().RetryTimeout
+	election, retry := api.TimingOf(v.First("etcd")).ElectionTimeout, r.resolveTiming().RetryTimeout
 	if 4*election <= 1000*retry {
 		return
 	}
@@ -84,7 +84,7 @@ func (r *Role) validateElection(v *runner.View) {
 		2*election, retry, 250*retry)
 }
 
-// confirmingSites returns each member's site if commits must wait for another one, else nil.
+// confirmingSites returns each member's site if commits must wait for another site, and nil otherwise.
 func (r *Role) confirmingSites(v *runner.View) health.Sites {
 	if !r.waitsForSite(v) {
 		return nil
@@ -96,16 +96,16 @@ func (r *Role) confirmingSites(v *runner.View) health.Sites {
 	return of
 }
 
-// awaitOtherSite waits for a synchronous standby at another site, which the gates of the next run ask for.
-// Patroni takes a new replica for one a loop or two after it streams.
+// awaitOtherSite waits for a synchronous replica at another site, which the next run's health gates require. Patroni
+// makes a new replica synchronous one or two HA loops after it starts streaming.
 func (r *Role) awaitOtherSite(ctx context.Context, t *runner.Target) error {
 	of := r.confirmingSites(t.View)
 	if of == nil || t.Check || rest.Standby(ctx, t, t.View) {
 		return nil
 	}
 	return t.Ensure(ctx, modules.Until{
-		Name: "a standby at another site is synchronous", Optional: true,
-		Deadline: r.timing().Loops(6),
+		Name: "a replica at another site is synchronous", Optional: true,
+		Deadline: r.resolveTiming().Loops(6),
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			snapshot := rest.TakeSnapshot(ctx, reader, t.Group("postgres"))
 			return of.Unconfirmed(snapshot.Clusters[t.Host.Name], snapshot), nil
@@ -113,22 +113,22 @@ func (r *Role) awaitOtherSite(ctx context.Context, t *runner.Target) error {
 	})
 }
 
-// losses says for each of several sites whether the cluster survives its loss.
-func (r *Role) losses(v *runner.View) []runner.Note {
+// siteLossNotes reports, for each site of a multi-site cluster, whether the cluster survives losing it.
+func (r *Role) siteLossNotes(v *runner.View) []runner.Note {
 	var commits sites.Commits
-	if r.waitsForStandby(v) {
+	if r.isSynchronous(v) {
 		commits = sites.Commits{Standbys: r.nodeCount(v), Strict: r.SynchronousModeStrict}
 	}
 	return sites.Of(v).Losses(commits)
 }
 
-// tellLosses has the first member of a run in check mode tell of the sites.
-func (r *Role) tellLosses(t *runner.Target) {
+// reportSiteLosses prints the siteLossNotes in check mode, on the first member of the run only.
+func (r *Role) reportSiteLosses(t *runner.Target) {
 	members := t.Group("postgres")
 	absent := t.Unreached(members)
 	first := slices.IndexFunc(members, func(p runner.Peer) bool { return !slices.Contains(absent, p.Name) })
 	if t.Check && first >= 0 && members[first].Name == t.Host.Name {
-		for _, loss := range r.losses(t.View) {
+		for _, loss := range r.siteLossNotes(t.View) {
 			t.Measured(loss.Text, loss.Figures)
 		}
 	}
@@ -138,11 +138,11 @@ func (r *Role) tellLosses(t *runner.Target) {
 // health.Successor reads the tag too, with any version of Patroni.
 const preferredPriority = 2
 
-// headStart is how long the preferred site has to bootstrap a new cluster. It is shorter than the
-// life of this host's announcement that it holds no data, which the hosts there need.
+// headStart is how long the preferred site has to bootstrap a new cluster. It is shorter than the lifetime of this
+// host's no-data announcement, which the hosts at that site need.
 const headStart = 30 * time.Second
 
-// preferredSite returns cluster.preferred_site, and "" if there is no choice among sites.
+// preferredSite returns cluster.preferred_site, or "" if the database hosts are at fewer than two sites.
 func preferredSite(v *runner.View) string {
 	if len(cluster.Sites(v, "postgres")) < 2 {
 		return ""
@@ -150,15 +150,17 @@ func preferredSite(v *runner.View) string {
 	return clusterSection(v).PreferredSite
 }
 
-// elsewhere reports whether there is a preferred site, and this host is not at it.
-func elsewhere(v *runner.View) bool { return preferredSite(v) != "" && preferredSite(v) != v.Host.Site }
+// isAtOtherSite reports whether there is a preferred site and this host is not at it.
+func isAtOtherSite(v *runner.View) bool {
+	return preferredSite(v) != "" && preferredSite(v) != v.Host.Site
+}
 
-// yieldBootstrap lets a host at the preferred site win the race for a new cluster.
+// yieldBootstrap waits so that a host at the preferred site wins the race to bootstrap a new cluster.
 func (r *Role) yieldBootstrap(ctx context.Context, t *runner.Target) error {
-	if t.Check || !elsewhere(t.View) {
+	if t.Check || !isAtOtherSite(t.View) {
 		return nil
 	}
-	key := []byte(r.member().Prefix(t.View) + "initialize")
+	key := []byte(r.asMember().Prefix(t.View) + "initialize")
 	return t.Ensure(ctx, modules.Until{
 		Name: "the preferred site may bootstrap first", Deadline: headStart, Optional: true,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
@@ -166,26 +168,28 @@ func (r *Role) yieldBootstrap(ctx context.Context, t *runner.Target) error {
 			if err != nil || made {
 				return "", err
 			}
-			return "no host at " + preferredSite(t.View) + " has begun", nil
+			return "no host at " + preferredSite(t.View) + " has started the bootstrap", nil
 		},
 	})
 }
 
-// misplaced tells how a leader that is not at the preferred site gets there. pgrun never moves it unasked.
-func misplaced(v *runner.View, c rest.Cluster) []runner.Note {
-	if !elsewhere(v) || c.Leader() != v.Host.Name {
+// preferredSiteNotes explains how to move a leader that is not at the preferred site. pgrun never moves it
+// automatically.
+func preferredSiteNotes(v *runner.View, c rest.Cluster) []runner.Note {
+	if !isAtOtherSite(v) || c.Leader() != v.Host.Name {
 		return nil
 	}
 	advice := "no member there can take over now"
-	if to := heirAt(preferredSite(v), v, c); to != "" {
+	if to := candidateAt(preferredSite(v), v, c); to != "" {
 		advice = "`pgrun switchover.yml -e to=" + to + "` moves it"
 	}
 	return []runner.Note{{Subject: "preferred site", Text: fmt.Sprintf(
 		"the leader %s is at %s, and the preferred site is %s: %s", v.Host.Name, v.Host.Site, preferredSite(v), advice)}}
 }
 
-// heirAt names a member at a site that may lead, rather a synchronous one; "" if there is none.
-func heirAt(site string, v *runner.View, c rest.Cluster) (name string) {
+// candidateAt returns a member at the site that can become the leader, preferably a synchronous one, or "" if there is
+// none.
+func candidateAt(site string, v *runner.View, c rest.Cluster) (name string) {
 	for p := range v.Each("postgres") {
 		switch m, known := c.Member(p.Name); {
 		case !known || p.Site != site || rest.On(m.Tags["nofailover"]):

@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// spread returns a cluster whose hosts are at these sites. db1, db2 ... have etcd and PostgreSQL.
-func spread(sections map[string]string, databases, witnesses, balancers string) roletest.Cluster {
+// multiSiteCluster returns a cluster whose hosts are at these sites. db1, db2 ... have etcd and PostgreSQL.
+func multiSiteCluster(sections map[string]string, databases, witnesses, balancers string) roletest.Cluster {
 	c := roletest.Cluster{Name: "orders", Registry: registry()}
 	add := func(name, sites string, groups ...string) {
 		for i, site := range strings.Fields(sites) {
@@ -31,8 +31,8 @@ func spread(sections map[string]string, databases, witnesses, balancers string) 
 
 func ofPatroni(section string) map[string]string { return map[string]string{"patroni": section} }
 
-// except gives one host another section patroni.
-func except(c roletest.Cluster, host int, section string) roletest.Cluster {
+// withHostSection gives one host another section patroni.
+func withHostSection(c roletest.Cluster, host int, section string) roletest.Cluster {
 	own := ofPatroni(section)
 	for role, text := range maps.All(c.Hosts[host].Sections) {
 		if role != "patroni" {
@@ -44,27 +44,31 @@ func except(c roletest.Cluster, host int, section string) roletest.Cluster {
 }
 
 func TestLossOfASite(t *testing.T) {
-	witnessed := func(section string) roletest.Cluster { return spread(ofPatroni(section), "a a b b", "c", "a b") }
+	witnessed := func(section string) roletest.Cluster {
+		return multiSiteCluster(ofPatroni(section), "a a b b", "c", "a b")
+	}
 	var text strings.Builder
 	for _, x := range []struct {
 		name string
 		c    roletest.Cluster
 	}{
-		{"no sites", three(nil)},
-		{"one site", spread(nil, "a a a", "", "a")},
-		{"2+1", spread(nil, "a a b", "", "a b")},
-		{"2+1, synchronous_site", spread(ofPatroni("synchronous_site: true"), "a a b", "", "a b")},
+		{"no sites", threeMembers(nil)},
+		{"one site", multiSiteCluster(nil, "a a a", "", "a")},
+		{"2+1", multiSiteCluster(nil, "a a b", "", "a b")},
+		{"2+1, synchronous_site", multiSiteCluster(ofPatroni("synchronous_site: true"), "a a b", "", "a b")},
 		{"2+2+1", witnessed("")},
 		{"2+2+1, without synchronous_site", witnessed("synchronous_site: false")},
 		{"2+2+1, one standby", witnessed("synchronous_node_count: 1")},
 		{"2+2+1, asynchronous", witnessed("synchronous_mode: off")},
 		{"2+2+1, strict", witnessed("synchronous_mode_strict: true")},
-		{"2+2+1, one balancer", spread(nil, "a a b b", "c", "a")},
-		{"1+1+1", spread(nil, "a b c", "", "")},
-		{"1+1+witness, strict", spread(ofPatroni("{synchronous_mode: on, synchronous_mode_strict: true}"), "a b", "c", "")},
-		{"2+delayed+witnesses", except(spread(nil, "a a b", "c c", ""), 2, "recovery_min_apply_delay: 1h")},
+		{"2+2+1, one balancer", multiSiteCluster(nil, "a a b b", "c", "a")},
+		{"1+1+1", multiSiteCluster(nil, "a b c", "", "")},
+		{"1+1+witness, strict", multiSiteCluster(ofPatroni("{synchronous_mode: on, synchronous_mode_strict: true}"), "a b",
+			"c", "")},
+		{"2+delayed+witnesses", withHostSection(multiSiteCluster(nil, "a a b", "c c", ""), 2,
+			"recovery_min_apply_delay: 1h")},
 	} {
-		// Patroni does not run, and the sites are told of all the same.
+		// The site losses are reported even though Patroni is not running.
 		o := x.c.Observer(t, "db1", "patroni", fake.New())
 		status, _ := x.c.Action(t, "db1", "patroni", "status").Show(t.Context(), o)
 		fmt.Fprintln(&text, x.name)
@@ -75,13 +79,13 @@ func TestLossOfASite(t *testing.T) {
 	roletest.Golden(t, "site-losses", text.String())
 }
 
-func TestCheckModeTellsOfSitesOnce(t *testing.T) {
+func TestCheckModeReportsSitesOnce(t *testing.T) {
 	for _, x := range []struct {
 		check   bool
 		leftOut []string
 		want    string
 	}{{true, nil, "db1 db1 "}, {true, []string{"db1"}, "db2 db2 "}, {false, nil, ""}} {
-		c, got := spread(nil, "a a b", "", "a b"), ""
+		c, got := multiSiteCluster(nil, "a a b", "", "a b"), ""
 		c.LeftOut = x.leftOut
 		for _, host := range []string{"db1", "db2", "db3"} {
 			target, steps := c.Target(t, host, "patroni", newMachine(t, "db1"), x.check)
@@ -102,17 +106,19 @@ func TestStandbysForAnotherSite(t *testing.T) {
 		c    roletest.Cluster
 		want int
 	}{
-		"2+1":            {spread(nil, "a a b", "", ""), 1},
-		"2+1, asked":     {spread(asked, "a a b", "", ""), 2},
-		"with witnesses": {spread(nil, "a a b", "b c", ""), 2},
-		"not wanted":     {spread(ofPatroni("synchronous_site: false"), "a a b", "b c", ""), 1},
-		"written":        {spread(ofPatroni("synchronous_node_count: 1"), "a a b", "b c", ""), 1},
-		"mode on":        {spread(ofPatroni("synchronous_mode: on"), "a a b", "b c", ""), 2},
-		"1+1+1":          {spread(asked, "a b c", "", ""), 1},
+		"2+1":            {multiSiteCluster(nil, "a a b", "", ""), 1},
+		"2+1, asked":     {multiSiteCluster(asked, "a a b", "", ""), 2},
+		"with witnesses": {multiSiteCluster(nil, "a a b", "b c", ""), 2},
+		"not wanted":     {multiSiteCluster(ofPatroni("synchronous_site: false"), "a a b", "b c", ""), 1},
+		"written":        {multiSiteCluster(ofPatroni("synchronous_node_count: 1"), "a a b", "b c", ""), 1},
+		"mode on":        {multiSiteCluster(ofPatroni("synchronous_mode: on"), "a a b", "b c", ""), 2},
+		"1+1+1":          {multiSiteCluster(asked, "a b c", "", ""), 1},
 		"a near one is delayed": {
-			except(spread(ofPatroni("synchronous_mode: on"), "a a b", "b c", ""), 1, "recovery_min_apply_delay: 1h"), 1,
+			withHostSection(multiSiteCluster(ofPatroni("synchronous_mode: on"), "a a b", "b c", ""), 1,
+				"recovery_min_apply_delay: 1h"), 1,
 		},
-		"a near one may lead, and confirms nothing": {except(spread(asked, "a a b", "", ""), 1, "tags: {nosync: true}"), 2},
+		"a near one may lead, and confirms nothing": {withHostSection(multiSiteCluster(asked, "a a b", "", ""), 1,
+			"tags: {nosync: true}"), 2},
 	} {
 		m := newMachine(t, "db1")
 		apply(t, x.c, "db1", m, false)
@@ -130,7 +136,7 @@ func TestStandbysForAnotherSite(t *testing.T) {
 const configFile = "/etc/patroni/config.yml"
 
 func TestValidateSites(t *testing.T) {
-	witnessed := func(section string) roletest.Cluster { return spread(ofPatroni(section), "a a b b", "c", "") }
+	witnessed := func(section string) roletest.Cluster { return multiSiteCluster(ofPatroni(section), "a a b b", "c", "") }
 	asked := ofPatroni("synchronous_site: true")
 	for _, x := range []struct {
 		c    roletest.Cluster
@@ -139,16 +145,17 @@ func TestValidateSites(t *testing.T) {
 		{witnessed(""), ""},
 		{witnessed("{synchronous_site: true, synchronous_node_count: 3, rto: safe}"), ""},
 		{witnessed("{synchronous_site: true, synchronous_node_count: 1}"), "problem: synchronous_node_count: 1 is too low"},
-		{witnessed("{synchronous_site: true, synchronous_mode: off}"), "problem: synchronous_site: has no meaning"},
+		{witnessed("{synchronous_site: true, synchronous_mode: off}"), "problem: synchronous_site: has no effect"},
 		{witnessed("{synchronous_site: true, synchronous_mode_strict: true}"), "warning: synchronous_mode_strict: does not"},
-		{spread(asked, "a b", "c", ""), "problem: synchronous_site: has no meaning"},
-		{three(asked), "problem: synchronous_site: needs database hosts at two sites"},
-		{spread(asked, "a a a", "b", ""), "problem: synchronous_site: needs database hosts at two sites"},
-		{except(spread(asked, "a a b", "", ""), 2, "tags: {nosync: true}"), "problem: synchronous_site: needs database"},
+		{multiSiteCluster(asked, "a b", "c", ""), "problem: synchronous_site: has no effect"},
+		{threeMembers(asked), "problem: synchronous_site: needs database hosts at two sites"},
+		{multiSiteCluster(asked, "a a a", "b", ""), "problem: synchronous_site: needs database hosts at two sites"},
+		{withHostSection(multiSiteCluster(asked, "a a b", "", ""), 2, "tags: {nosync: true}"),
+			"problem: synchronous_site: needs database"},
 		{witnessed("rto: fast"), "warning: rto: an election among etcd's sites may take 4000 ms"},
 		{witnessed("retry_timeout: 7"), "warning: retry_timeout: an election"},
-		{spread(map[string]string{"etcd": "election_timeout: 5000"}, "a a b", "", ""), "warning: rto: an election"},
-		{three(map[string]string{"etcd": "election_timeout: 5000"}), ""},
+		{multiSiteCluster(map[string]string{"etcd": "election_timeout: 5000"}, "a a b", "", ""), "warning: rto: an election"},
+		{threeMembers(map[string]string{"etcd": "election_timeout: 5000"}), ""},
 	} {
 		lines := x.c.Validate(t, "db1", "patroni").Lines()
 		got := strings.Join(lines, "\n")
@@ -157,15 +164,15 @@ func TestValidateSites(t *testing.T) {
 		}
 	}
 	for _, own := range []string{"synchronous_site: false", "synchronous_node_count: 1"} {
-		got := except(witnessed(""), 2, own).Validate(t, "db3", "patroni").Lines()
+		got := withHostSection(witnessed(""), 2, own).Validate(t, "db3", "patroni").Lines()
 		if len(got) != 1 || !strings.Contains(got[0], "synchronous mode differ from those of db1") {
 			t.Errorf("%s on one host: %q", own, got)
 		}
 	}
 }
 
-func preferring(site string) roletest.Cluster {
-	return spread(map[string]string{"cluster": "preferred_site: " + site}, "a b b", "", "a")
+func withPreferredSite(site string) roletest.Cluster {
+	return multiSiteCluster(map[string]string{"cluster": "preferred_site: " + site}, "a b b", "", "a")
 }
 
 func TestPriorityAtThePreferredSite(t *testing.T) {
@@ -173,14 +180,14 @@ func TestPriorityAtThePreferredSite(t *testing.T) {
 		c    roletest.Cluster
 		want string
 	}{
-		"there":      {preferring("b"), "2"},
-		"elsewhere":  {preferring("a"), ""},
-		"written":    {except(preferring("b"), 1, "tags: {failover_priority: 7}"), "7"},
-		"nofailover": {except(preferring("b"), 1, "tags: {nofailover: true}"), ""},
+		"there":      {withPreferredSite("b"), "2"},
+		"elsewhere":  {withPreferredSite("a"), ""},
+		"written":    {withHostSection(withPreferredSite("b"), 1, "tags: {failover_priority: 7}"), "7"},
+		"nofailover": {withHostSection(withPreferredSite("b"), 1, "tags: {nofailover: true}"), ""},
 	} {
 		s := newStore()
 		s.put("/service/orders/initialize", "", "")
-		m := member(t, s)
+		m := emptyMember(t, s)
 		apply(t, x.c, "db2", m, false)
 		_, after, _ := strings.Cut(m.Content(configFile), "failover_priority: ")
 		if got, _, _ := strings.Cut(after, "\n"); got != x.want {
@@ -192,9 +199,9 @@ func TestPriorityAtThePreferredSite(t *testing.T) {
 func TestStatusOfALeaderElsewhere(t *testing.T) {
 	const note = "the leader db1 is at a, and the preferred site is b: `pgrun switchover.yml -e to=db2` moves it"
 	m := newMachine(t, "db1")
-	apply(t, three(nil), "db1", m, false)
+	apply(t, threeMembers(nil), "db1", m, false)
 	for _, x := range []struct{ site, host, want string }{{"b", "db1", note}, {"b", "db2", ""}, {"a", "db1", ""}} {
-		c, got := preferring(x.site), ""
+		c, got := withPreferredSite(x.site), ""
 		status, err := c.Action(t, x.host, "patroni", "status").Show(t.Context(), c.Observer(t, x.host, "patroni", m))
 		for _, note := range status.Notes {
 			if note.Subject == "preferred site" {
@@ -210,7 +217,7 @@ func TestStatusOfALeaderElsewhere(t *testing.T) {
 func TestThePreferredSiteBootstraps(t *testing.T) {
 	for name, x := range map[string]struct {
 		host   string
-		begins time.Duration // when another host makes the cluster
+		begins time.Duration // when another host bootstraps the cluster
 		want   time.Duration
 	}{
 		"there":                   {"db2", time.Hour, 0},
@@ -218,10 +225,10 @@ func TestThePreferredSiteBootstraps(t *testing.T) {
 		"elsewhere, nobody comes": {"db1", time.Hour, 30 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := saying("db1", "db2", "db3")
-			m, began := member(t, s), time.Now()
+			s := storeWithNoData("db1", "db2", "db3")
+			m, began := emptyMember(t, s), time.Now()
 			defer time.AfterFunc(x.begins, func() { s.put("/service/orders/initialize", "", "") }).Stop()
-			apply(t, preferring("b"), x.host, m, false)
+			apply(t, withPreferredSite("b"), x.host, m, false)
 			if took := time.Since(began); took < x.want || took > x.want+5*time.Second {
 				t.Errorf("%s: took %s, want %s", name, took, x.want)
 			}

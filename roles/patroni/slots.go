@@ -37,8 +37,7 @@ const (
 	defaultPlugin = "pgoutput"
 )
 
-// complete returns the slot with its defaults.
-func (s Slot) complete() Slot {
+func (s Slot) withDefaults() Slot {
 	if s.Type == "" && s.Database == "" && s.Plugin == "" {
 		s.Type = member.Physical
 	}
@@ -60,19 +59,19 @@ func (r *Role) validateSlots(v *runner.View) {
 	}
 	parameters, _ := postgresSection(v).Settings()
 	for _, name := range member.SortedNames(r.Slots) {
-		s, key := r.Slots[name].complete(), "slots."+name
+		s, key := r.Slots[name].withDefaults(), "slots."+name
 		switch {
 		case !slotForm.MatchString(name):
-			v.Problem("slots", "%q cannot name a slot: PostgreSQL takes up to 63 lower-case letters, digits and _", name)
+			v.Problem("slots", "%q is not a valid slot name: PostgreSQL allows up to 63 lower-case letters, digits and _", name)
 		case member.OwnsSlot(v, name):
-			v.Problem(key, "is the slot of a member, which Patroni keeps by itself: choose another name")
+			v.Problem(key, "is the slot of a member, which Patroni manages itself: choose another name")
 		case s.State != slotAbsent:
-			s.validate(v, key, parameters["wal_level"])
+			s.validateDefinition(v, key, parameters["wal_level"])
 		}
 	}
 }
 
-func (s Slot) validate(v *runner.View, key, walLevel string) {
+func (s Slot) validateDefinition(v *runner.View, key, walLevel string) {
 	switch {
 	case s.State != "" && s.State != "present":
 		v.Problem(key+".state", "%q is not a state; write present or absent", s.State)
@@ -89,11 +88,11 @@ func (s Slot) validate(v *runner.View, key, walLevel string) {
 	}
 }
 
-// slotSettings returns the slots as the dynamic configuration has them.
+// slotSettings returns the slots in the format of the dynamic configuration.
 func slotSettings(slots map[string]Slot) settings.Map {
 	all := settings.Map{}
 	for name, slot := range slots {
-		switch s := slot.complete(); {
+		switch s := slot.withDefaults(); {
 		case s.State == slotAbsent:
 			all[name] = nil
 		case s.Type == member.Physical:
@@ -105,9 +104,9 @@ func slotSettings(slots map[string]Slot) settings.Map {
 	return all
 }
 
-// shareSlots declares the permanent slots to Patroni, and waits until the members have them. It comes after the
-// databases, without which Patroni could not create them.
-func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
+// applySlots declares the permanent slots to Patroni and waits until the members have them. It must run after the
+// databases are created, because logical slots need them.
+func (r *Role) applySlots(ctx context.Context, t *runner.Target) error {
 	if len(r.Slots) == 0 {
 		return nil
 	}
@@ -122,7 +121,7 @@ func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
 		t.Warn("%s", lost)
 	}
 	possible := r.possibleSlots(ctx, t, live)
-	if err := r.weighCopies(ctx, t, possible); err != nil {
+	if err := r.planSlotRestarts(ctx, t, possible); err != nil {
 		return err
 	}
 	wanted := settings.Map{member.SlotsKey: slotSettings(possible)}
@@ -132,7 +131,7 @@ func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
 			names = append(names, name)
 		}
 	}
-	return t.Ensure(ctx, r.declareSlots(t, wanted), slotsExist(t, names), r.maintenance().SlotsCopied(t, "", false))
+	return t.Ensure(ctx, r.declareSlots(t, wanted), slotsExist(t, names), r.maintenanceWork().SlotsCopied(t, "", false))
 }
 
 // refuseOtherSlot refuses a slot that exists with another database or plugin: Patroni would drop it, and its
@@ -140,8 +139,8 @@ func (r *Role) shareSlots(ctx context.Context, t *runner.Target) error {
 func (r *Role) refuseOtherSlot(live member.LiveSlots) error {
 	for _, has := range live.Slots {
 		s, declared := r.Slots[has.Name]
-		if declared && s.State != slotAbsent && s.complete().String() != has.Declaration() {
-			return runner.Refusing("patroni.slots.%s is %s, and the slot that exists is %s", has.Name, s.complete(),
+		if declared && s.State != slotAbsent && s.withDefaults().String() != has.Declaration() {
+			return runner.Refusing("patroni.slots.%s is %s, and the slot that exists is %s", has.Name, s.withDefaults(),
 				has.Declaration()).
 				Because("Patroni would drop it").
 				Next("declare it as it is, or drop it first with state: absent")
@@ -150,27 +149,27 @@ func (r *Role) refuseOtherSlot(live member.LiveSlots) error {
 	return nil
 }
 
-// possibleSlots returns the slots that Patroni can keep now.
+// possibleSlots returns the slots that Patroni can manage right now.
 func (r *Role) possibleSlots(ctx context.Context, t *runner.Target, live member.LiveSlots) map[string]Slot {
 	possible := map[string]Slot{}
 	for _, name := range member.SortedNames(r.Slots) {
-		s := r.Slots[name].complete()
+		s := r.Slots[name].withDefaults()
 		switch {
 		case s.State == slotAbsent || s.Type == member.Physical:
 			possible[name] = s
 		case !live.Logical:
 			t.AfterRestart(ctx, "slot "+name,
 				"the slot "+name+" is created only when PostgreSQL has restarted with wal_level logical")
-		case t.Check || slices.Contains(live.Databases, s.Database): // a cluster that waits for a restore has none
+		case t.Check || slices.Contains(live.Databases, s.Database): // a cluster that waits for a restore has no databases
 			possible[name] = s
 		}
 	}
 	return possible
 }
 
-// weighCopies is about new logical slots, which Patroni copies to the replicas by restarting them. They are part
-// of the plan, and are taken out of the possible ones while restarts are postponed.
-func (r *Role) weighCopies(ctx context.Context, t *runner.Target, possible map[string]Slot) error {
+// planSlotRestarts handles new logical slots, which Patroni copies to the replicas by restarting them. It adds the
+// restarts to the plan or, while restarts are postponed, removes the slots from possible.
+func (r *Role) planSlotRestarts(ctx context.Context, t *runner.Target, possible map[string]Slot) error {
 	postponed := t.NoRestart || clusterSection(t.View).PostponesRestarts()
 	if !postponed && !t.Check || rest.Undelayed(t.View) < 2 {
 		return nil
@@ -182,12 +181,12 @@ func (r *Role) weighCopies(ctx context.Context, t *runner.Target, possible map[s
 	}
 	declared, _ := live[member.SlotsKey].(map[string]any)
 	for _, name := range member.SortedNames(r.Slots) {
-		switch s := r.Slots[name].complete(); {
+		switch s := r.Slots[name].withDefaults(); {
 		case s.Type != member.Logical || s.State == slotAbsent || declared[name] != nil:
 		case postponed:
 			delete(possible, name)
-			t.Warn("the slot %s is not permanent yet: Patroni restarts the replicas to copy it, and restarts are "+
-				"postponed. When they may happen, run site.yml -e '{cluster: {restarts: allow}}', without --no-restart", name)
+			t.Warn("the slot %s is not permanent yet: Patroni restarts the replicas to copy it, and restarts are postponed. "+
+				"When restarts are acceptable, run site.yml -e '{cluster: {restarts: allow}}', without --no-restart", name)
 		default:
 			t.Plan(0, "Patroni restarts each replica to copy the slot %s; synchronous commits wait meanwhile", name)
 		}
@@ -201,7 +200,7 @@ func (r *Role) declareSlots(t *runner.Target, wanted settings.Map) modules.Modul
 		if err != nil {
 			return nil, err
 		}
-		return settings.Update(r.member().API(t.Host), wanted, live)
+		return settings.Update(r.asMember().API(t.Host), wanted, live)
 	}
 	return modules.Func{Name: "permanent slots", Find: find}
 }
@@ -214,7 +213,7 @@ func slotsExist(t *runner.Target, names []string) modules.Module {
 		}
 		for _, name := range names {
 			if !slices.ContainsFunc(live.Slots, func(s member.LiveSlot) bool { return s.Name == name }) {
-				return "Patroni has not created the slot " + name + " yet: that waits for open transactions", nil
+				return "Patroni has not created the slot " + name + " yet: slot creation waits for open transactions", nil
 			}
 		}
 		return "", nil
@@ -222,7 +221,7 @@ func slotsExist(t *runner.Target, names []string) modules.Module {
 	return modules.Until{Name: "the leader has the permanent slots", Met: met, Failed: slotFailed()}
 }
 
-// refuseObjects refuses in the checks, on the leader, slots and databases that it could not create.
+// refuseObjects refuses slots and databases that could not be created. It runs on the leader, as part of the checks.
 func (r *Role) refuseObjects(ctx context.Context, t *runner.Target) error {
 	pg := postgresSection(t.View)
 	if n, _ := rest.Of(t.Host).Node(ctx, t); !n.TakesWrites() || !n.Up() {
@@ -241,12 +240,12 @@ func (r *Role) refuseObjects(ctx context.Context, t *runner.Target) error {
 	return r.refuseSlots(ctx, t, live)
 }
 
-// refuseSlots refuses the slots that Patroni would drop, or try to create for ever.
+// refuseSlots refuses slots that Patroni would drop, or would keep failing to create.
 func (r *Role) refuseSlots(ctx context.Context, t *runner.Target, live member.LiveSlots) error {
 	refusals := []error{r.refuseOtherSlot(live)}
 	pg := postgresSection(t.View)
 	for _, name := range r.missingSlots(live) {
-		s := r.Slots[name].complete()
+		s := r.Slots[name].withDefaults()
 		if s.Type != member.Logical {
 			continue
 		}
@@ -270,7 +269,7 @@ func (r *Role) refuseSlots(ctx context.Context, t *runner.Target, live member.Li
 	return errors.Join(refusals...)
 }
 
-// missingSlots names the slots of the inventory that a server does not have.
+// missingSlots returns the names of the inventory's slots that the server does not have.
 func (r *Role) missingSlots(live member.LiveSlots) []string {
 	return slices.DeleteFunc(member.SortedNames(r.Slots), func(name string) bool {
 		return r.Slots[name].State == slotAbsent ||
@@ -278,7 +277,7 @@ func (r *Role) missingSlots(live member.LiveSlots) []string {
 	})
 }
 
-// slotFaults are those of a leader that lacks a permanent slot, or whose slot has lost its WAL.
+// slotFaults returns a fault for each permanent slot that is missing on the leader or has lost its WAL.
 func (r *Role) slotFaults(ctx context.Context, o *runner.Observer, node rest.Node) ([]string, error) {
 	if len(r.Slots) == 0 || !node.TakesWrites() || !node.Up() {
 		return nil, nil
@@ -290,16 +289,16 @@ func (r *Role) slotFaults(ctx context.Context, o *runner.Observer, node rest.Nod
 	var faults []string
 	for _, name := range r.missingSlots(live) {
 		faults = append(faults,
-			"the leader lacks the permanent slot "+name+": run site.yml, which creates it or says why not")
+			"the leader lacks the permanent slot "+name+": run site.yml, which creates it or reports why it cannot")
 	}
 	return append(faults, r.lostSlots(live)...), nil
 }
 
-// awaitOwnSlots waits on a new replica for the logical slots, which Patroni copies by one more restart. If they do
-// not come, a switchover says why.
+// awaitOwnSlots waits on a new replica for the logical slots, which Patroni copies with one more restart. If they do
+// not appear, a later switchover reports why.
 func (r *Role) awaitOwnSlots(ctx context.Context, t *runner.Target) error {
-	logical := func(name string) bool { return r.Slots[name].complete().Type == member.Logical }
-	if r.tags().NoFailover || !slices.ContainsFunc(r.missingSlots(member.LiveSlots{}), logical) {
+	logical := func(name string) bool { return r.Slots[name].withDefaults().Type == member.Logical }
+	if r.effectiveTags().NoFailover || !slices.ContainsFunc(r.missingSlots(member.LiveSlots{}), logical) {
 		return nil
 	}
 	if rest.Standby(ctx, t, t.View) { // a standby cluster has no logical slots
@@ -319,13 +318,13 @@ func (r *Role) awaitOwnSlots(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Until{Name: "this host has the logical slots", Met: met, Optional: true})
 }
 
-// lostSlots says what to do about each permanent slot whose WAL is gone.
+// lostSlots returns advice for each permanent slot that has lost its WAL.
 func (r *Role) lostSlots(live member.LiveSlots) []string {
 	var list []string
 	for _, has := range live.Slots {
 		if s, declared := r.Slots[has.Name]; declared && s.State != slotAbsent && has.Lost {
-			list = append(list, "the slot "+has.Name+" has lost its WAL (max_slot_wal_keep_size), so its client needs "+
-				"a new copy: run site.yml with state: absent for it, and then without")
+			list = append(list, "the slot "+has.Name+" has lost its WAL (max_slot_wal_keep_size), so its client must be "+
+				"resynchronized: run site.yml with state: absent for it, and then without")
 		}
 	}
 	return list
@@ -333,7 +332,8 @@ func (r *Role) lostSlots(live member.LiveSlots) []string {
 
 var slotFailure = regexp.MustCompile(`Failed to create (logical|physical) replication slot`)
 
-// slotFailed ends a wait for slots when Patroni has failed to create one, twice since the first look.
+// slotFailed returns a function that aborts a wait for slots once Patroni has logged the same creation failure twice
+// since the first poll.
 func slotFailed() func(context.Context, modules.Reader) error {
 	var first time.Time
 	return func(ctx context.Context, r modules.Reader) error {

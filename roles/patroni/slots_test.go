@@ -11,7 +11,7 @@ import (
 )
 
 func withSlots(section string) roletest.Cluster {
-	return three(map[string]string{"patroni": section, "postgres": "parameters: {wal_level: logical}"})
+	return threeMembers(map[string]string{"patroni": section, "postgres": "parameters: {wal_level: logical}"})
 }
 
 const hasCDC = `{"logical":true,"databases":["app"],"slots":[{"name":"db2","type":"physical"},
@@ -73,10 +73,10 @@ func TestSlotsThatPatroniCannotKeepAreNotDeclared(t *testing.T) {
 func TestHostNamesAsPostgreSQLUsesThem(t *testing.T) {
 	for name, want := range map[string]string{
 		strings.Repeat("a", 63): "",
-		strings.Repeat("a", 64): "PostgreSQL cuts a replica's application_name at 63",
+		strings.Repeat("a", 64): "PostgreSQL truncates a replica's application_name at 63",
 		"DB.2":                  "db-2 and DB.2 would share the replication slot db_2",
 	} {
-		c := three(nil)
+		c := threeMembers(nil)
 		c.Hosts[1].Name, c.Hosts[2].Name = "db-2", name
 		got := strings.Join(c.Validate(t, name, "patroni").Lines(), "\n")
 		if !strings.Contains(got, want) || strings.HasPrefix(got, "problem") != (want != "") {
@@ -86,7 +86,7 @@ func TestHostNamesAsPostgreSQLUsesThem(t *testing.T) {
 }
 
 func TestSlotsAreAlikeOnAllMembers(t *testing.T) {
-	c := three(nil)
+	c := threeMembers(nil)
 	c.Hosts[1].Sections = map[string]string{"patroni": "slots: {barman: {}}"}
 	got := strings.Join(c.Validate(t, "db2", "patroni").Lines(), "\n")
 	if !strings.Contains(got, "slots and synchronous mode differ from those of db1") {

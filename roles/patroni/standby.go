@@ -28,61 +28,62 @@ func (*Role) Side(ctx context.Context, o *runner.Observer, withSettings bool) ru
 	return region.ReportSide(ctx, o, withSettings)
 }
 
-// Replicated names the passwords of database roles.
+// Replicated returns the keys of the database roles' passwords, which a standby cluster shares with its source.
 func (*Role) Replicated() []string {
 	return []string{"superuser_password", "replication_password", "rewind_password"}
 }
 
-func (r *Role) region() region.Region {
-	work := r.maintenance()
+func (r *Role) asRegion() region.Region {
+	work := r.maintenanceWork()
 	return region.Region{
 		Member: work.Member, ReplicationPassword: r.ReplicationPassword, LoseSlots: work.LoseSlots, Unused: work.Unused,
-		Lead: r.lead, OwnObjects: r.createOwnObjects, LogicalSlots: r.logicalSlots(), Run: &r.change,
+		Lead: r.applyIfLeader, OwnObjects: r.createOwnObjects, LogicalSlots: r.logicalSlots(), Run: &r.change,
 		Bootstrap: func(ctx context.Context, o *runner.Observer) (settings.Map, error) {
 			decided, err := r.withOwnMode(ctx, o)
 			if err != nil {
 				return nil, err
 			}
-			return decided.settings(postgresSection(o.View)).WithoutRemoved(), nil
+			return decided.dynamicConfig(postgresSection(o.View)).WithoutRemoved(), nil
 		},
 	}
 }
 
 func (r *Role) logicalSlots() (slots []member.LiveSlot) {
 	for _, name := range member.SortedNames(r.Slots) {
-		if s := r.Slots[name].complete(); s.Type == member.Logical && s.State != slotAbsent {
+		if s := r.Slots[name].withDefaults(); s.Type == member.Logical && s.State != slotAbsent {
 			slots = append(slots, member.LiveSlot{Name: name, Type: s.Type, Database: s.Database, Plugin: s.Plugin})
 		}
 	}
 	return slots
 }
 
-// createOwnObjects is the part of createObjects that pooled clients wait for. A source that pgrun did not manage
-// has none of it.
+// createOwnObjects creates only the objects that pooled clients need, a subset of createObjects. A source that pgrun
+// did not manage has none of them.
 func (r *Role) createOwnObjects(ctx context.Context, t *runner.Target) error {
 	return postgres.EnsureOwn(ctx, t, member.Server(t.View), r.ownRoles(t))
 }
 
-// prepareStandby comes before Patroni's files are written.
+// prepareStandby must run before Patroni's files are written.
 func (r *Role) prepareStandby(ctx context.Context, t *runner.Target) (err error) {
-	if r.adopting, err = r.region().Adopting(ctx, t); err != nil {
+	if r.adopting, err = r.asRegion().Adopting(ctx, t); err != nil {
 		return err
 	}
-	if authority := clusterSection(t.View).StandbyCACertificate; authority != "" {
-		if err := t.Ensure(ctx, runner.Section[*pki.Role](t.View).Trust(t.View, string(authority))...); err != nil {
+	if ca := clusterSection(t.View).StandbyCACertificate; ca != "" {
+		if err := t.Ensure(ctx, runner.Section[*pki.Role](t.View).Trust(t.View, string(ca))...); err != nil {
 			return err
 		}
 	}
-	return r.region().Seed(ctx, t)
+	return r.asRegion().Seed(ctx, t)
 }
 
-// replicate adds what a member needs to follow the other side. Patroni logs in there as it does to its own leader.
-func (r *Role) replicate(f *file, v *runner.View, paths postgres.Paths) {
+// configureStandby adds what a member needs to follow the other cluster. Patroni logs in there with the same
+// credentials as to its own leader.
+func (r *Role) configureStandby(f *configFile, v *runner.View, paths postgres.Paths) {
 	if !cluster.Replicates(v) {
 		return
 	}
 	f.PostgreSQL.FromSource = &replicaMethod{Command: program.Line(hostcmd.CopySource(), paths.Bin), WALDir: paths.WAL}
-	if clusterSection(v).StandbyOf != "" { // without etcd's record it must not bootstrap an empty primary
+	if clusterSection(v).StandbyOf != "" { // if the record in etcd is missing, it must not bootstrap an empty primary
 		f.Bootstrap.DCS = f.Bootstrap.DCS.With(region.Following(v))
 	}
 	logins := f.PostgreSQL.Authentication
@@ -108,14 +109,15 @@ type replicaMethod struct {
 	WALDir  string `yaml:"waldir,omitempty"`
 }
 
-// onPrimary has the actions that need writes refuse a standby cluster, and a major upgrade say what becomes of one.
-func onPrimary(actions []runner.Action) []runner.Action {
+// requirePrimary makes the actions that need writes refuse a standby cluster. It also makes a major upgrade warn about
+// its effect on a standby cluster.
+func requirePrimary(actions []runner.Action) []runner.Action {
 	for i, a := range actions {
 		if slices.Contains([]string{"open-drill", upgrading.Rehearse}, a.Name) {
 			actions[i].Do = inOrder(func(ctx context.Context, t *runner.Target) error {
 				err := rest.RefuseStandby(ctx, t.Observer)
 				if err == nil && a.Name == upgrading.Rehearse {
-					tellOfStandby(t)
+					warnOfStandby(t)
 				}
 				return err
 			}, a.Do)
@@ -124,10 +126,10 @@ func onPrimary(actions []runner.Action) []runner.Action {
 	return actions
 }
 
-func tellOfStandby(t *runner.Target) {
+func warnOfStandby(t *runner.Target) {
 	if standby := t.Partner().Name; standby != "" {
-		t.Warn("a standby cluster cannot follow pg_upgrade: %s stays on the old version, serves the data of before the "+
-			"upgrade, and cannot take over without losing all since. When the upgrade is finished, "+
-			"`pgrun region-rejoin.yml -e consent=%[1]s` copies it anew", standby)
+		t.Warn("a standby cluster cannot follow pg_upgrade: %s stays on the old version, serves pre-upgrade data, and "+
+			"cannot take over without losing all later writes. When the upgrade is finished, `pgrun region-rejoin.yml -e "+
+			"consent=%[1]s` reinitializes it", standby)
 	}
 }

@@ -23,13 +23,13 @@ func TestServerThatDoesNotStart(t *testing.T) {
 		"started by this run":   {"starting,starting,start failed,starting,start failed", 10 * time.Second, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { starts(t, strings.Split(c.states, ","), c.after, c.fails) })
+			synctest.Test(t, func(t *testing.T) { checkStart(t, strings.Split(c.states, ","), c.after, c.fails) })
 		})
 	}
 }
 
-func starts(t *testing.T, states []string, within time.Duration, fails bool) {
-	m, c := newMachine(t, "db1"), quick(nil)
+func checkStart(t *testing.T, states []string, within time.Duration, fails bool) {
+	m, c := newMachine(t, "db1"), fastLoopCluster(nil)
 	c.Patience = time.Minute
 	apply(t, c, "db2", m, false)
 	m.Put("/var/log/postgresql/postgresql-Sat.json", strings.Repeat("x", modules.MaxFile)+"\n"+
@@ -57,7 +57,7 @@ func TestReplicaWithoutWAL(t *testing.T) {
 }
 
 func withoutWAL(t *testing.T, asks bool) {
-	m, c := newMachine(t, "db1"), quick(nil)
+	m, c := newMachine(t, "db1"), fastLoopCluster(nil)
 	c.Patience = time.Minute
 	apply(t, c, "db2", m, false)
 	begun := time.Now()
@@ -73,7 +73,7 @@ func withoutWAL(t *testing.T, asks bool) {
 	m.Handle("GET", "http://10.0.0.11:8008/patroni", func(modules.Request) (*modules.Response, error) {
 		senders := ""
 		if !asks && time.Since(begun) > 20*time.Second {
-			senders = streaming("db1")
+			senders = sendersOf("db1")
 		}
 		return &modules.Response{Status: 200, Body: []byte(`{"state":"running","role":"primary","replication":[` + senders + `]}`)}, nil
 	})

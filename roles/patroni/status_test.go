@@ -12,7 +12,7 @@ import (
 )
 
 func TestStatus(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db1", m, false)
 	look := func(host string) string {
 		s, err := c.Action(t, host, "patroni", "status").Show(t.Context(), c.Observer(t, host, "patroni", m))
@@ -24,7 +24,7 @@ func TestStatus(t *testing.T) {
 		t.Errorf("db1 %s, db2 %s", one, two)
 	}
 	m.Serve("GET", "http://10.0.0.13:8008/patroni", 503, "")
-	if got := look("db1"); !strings.Contains(got, "the REST API of db3 does not answer") {
+	if got := look("db1"); !strings.Contains(got, "the REST API of db3 does not respond") {
 		t.Errorf("without db3: %s", got)
 	}
 	if got := look("db3"); !strings.Contains(got, "the REST API of db3") {
@@ -38,9 +38,9 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-// site.yml refuses to start a member while a restore has not ended, so nobody is told to run it.
+// site.yml refuses to start a member during an unfinished restore, so the status does not advise running it.
 func TestStatusOfAnUnfinishedRestore(t *testing.T) {
-	s, m, c := saying("db1", "db2", "db3"), newMachine(t, "db1"), three(nil)
+	s, m, c := storeWithNoData("db1", "db2", "db3"), newMachine(t, "db1"), threeMembers(nil)
 	s.serve(m)
 	apply(t, c, "db1", m, false)
 	s.put("/pgrun/orders/restore", `{"host":"db1","target":"all that was archived","began":"2026-11-20T10:00:00Z"}`, "")
@@ -70,9 +70,9 @@ func TestStatusOfAnUnfinishedRestore(t *testing.T) {
 	}
 }
 
-// Patroni answers without etcd, but it does not know the cluster then.
+// Patroni responds without etcd, but cannot report the cluster state.
 func TestStatusWithoutEtcd(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db2", m, false)
 	for _, host := range []string{"10.0.0.11", "10.0.0.12", "10.0.0.13"} {
 		m.Handle("GET", "http://"+host+":8008/cluster", func(modules.Request) (*modules.Response, error) { return nil, io.EOF })
@@ -85,7 +85,7 @@ func TestStatusWithoutEtcd(t *testing.T) {
 	}
 }
 
-// What a run that was cut short has left, and members that differ.
+// The status reports leftovers of an interrupted run, and members that differ.
 func TestStatusOfLeftovers(t *testing.T) {
 	for name, c := range map[string]struct {
 		leave func(*machine)
@@ -102,7 +102,7 @@ func TestStatusOfLeftovers(t *testing.T) {
 			"PostgreSQL on db1 could not archive its WAL at 2026-12-21 01:00Z (000000010000000000000005): "},
 		"a tag": {func(m *machine) { m.server.config.Tags = map[string]any{"nofailover": true} }, "{tags nofailover}"},
 	} {
-		m, in := newMachine(t, "db1"), three(nil)
+		m, in := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, in, "db1", m, false)
 		c.leave(m)
 		s, err := in.Action(t, "db1", "patroni", "status").Show(t.Context(), in.Observer(t, "db1", "patroni", m))

@@ -21,20 +21,20 @@ import (
 
 const (
 	disksDropIn = "/etc/systemd/system/patroni.service.d/pgrun-disks.conf"
-	// askPassfile holds the password while the leader is asked for its tablespaces.
+	// askPassfile holds the password while the leader is queried for its tablespaces.
 	askPassfile = "/run/pgrun-tablespaces.pgpass"
 )
 
-// keepsWAL has initdb and pg_basebackup put the WAL in a folder of its own, if there is one.
-func (f *file) keepsWAL(folder string) {
-	if folder != "" {
-		f.Bootstrap.InitDB = append(f.Bootstrap.InitDB, map[string]string{"waldir": folder})
-		f.PostgreSQL.BaseBackup = append(f.PostgreSQL.BaseBackup, map[string]string{"waldir": folder})
+// setWALDir makes initdb and pg_basebackup put the WAL in a separate directory, if one is configured.
+func (f *configFile) setWALDir(dir string) {
+	if dir != "" {
+		f.Bootstrap.InitDB = append(f.Bootstrap.InitDB, map[string]string{"waldir": dir})
+		f.PostgreSQL.BaseBackup = append(f.PostgreSQL.BaseBackup, map[string]string{"waldir": dir})
 	}
 }
 
-// ensureStorage makes the folders of the section's tablespaces. A member that does not run gets those
-// of the leader's other tablespaces too: it may be new, or have stopped for want of one.
+// ensureStorage creates the directories of the section's tablespaces. A member that is not running also gets those of
+// the leader's other tablespaces: it may be new, or may have stopped because one was missing.
 func (r *Role) ensureStorage(ctx context.Context, t *runner.Target) error {
 	paths, declared := member.Paths(t.View), postgresSection(t.View).Locations()
 	if err := postgres.RefuseLocations(ctx, t.Observer, paths.Data, declared); err != nil {
@@ -52,24 +52,24 @@ func (r *Role) ensureStorage(ctx context.Context, t *runner.Target) error {
 	if n, err := rest.Of(t.Host).Node(ctx, t); err == nil && n.Up() {
 		return nil
 	}
-	// If the leader cannot be asked, neither can it be copied, and the wait for the copy says why.
-	locations, err := r.leadersLocations(ctx, t, t.Patience/4)
+	// If the leader is unreachable, it cannot be cloned either, and the wait for the clone reports why.
+	locations, err := r.leaderLocations(ctx, t, t.Patience/4)
 	if err == nil {
 		err = ensureLocations(ctx, t, locations)
 	}
-	if runner.IsRefused(err) { // a copy may work all the same, and the wait for it tells if not
+	if runner.IsRefused(err) { // the clone may still work; if not, the wait for it reports the failure
 		t.Warn("%v", err)
 		return nil
 	}
 	return err
 }
 
-// requireDisks keeps Patroni from starting without the disks of these folders. That takes no restart,
-// so it is not in Patroni's main drop-in.
-func requireDisks(ctx context.Context, t *runner.Target, folders []string) error {
+// requireDisks keeps Patroni from starting unless these directories are mounted. Changing this needs no restart, so it
+// is not in Patroni's main drop-in.
+func requireDisks(ctx context.Context, t *runner.Target, dirs []string) error {
 	file := modules.File{Path: disksDropIn, Absent: true}
-	if len(folders) > 0 {
-		text := "# Written by pgrun.\n[Unit]\nRequiresMountsFor=" + strings.Join(folders, " ") + "\n"
+	if len(dirs) > 0 {
+		text := "# Written by pgrun.\n[Unit]\nRequiresMountsFor=" + strings.Join(dirs, " ") + "\n"
 		file = modules.File{Path: disksDropIn, Content: text, Attributes: modules.Root(0o644)}
 	} else if there, err := modules.Lookup(ctx, t, disksDropIn); err != nil || there == nil {
 		return err
@@ -92,19 +92,19 @@ func requireDisks(ctx context.Context, t *runner.Target, folders []string) error
 		modules.Func{Name: file.String(), Find: find})
 }
 
-// ensureLocations makes the folders of the leader's tablespaces, or refuses if one cannot be here.
+// ensureLocations creates the directories of the leader's tablespaces, or refuses if one is not allowed on this host.
 func ensureLocations(ctx context.Context, t *runner.Target, locations []string) (err error) {
 	var wanted []string
-	for _, folder := range locations {
-		if why := modules.SystemFolder(folder); why == "" {
-			wanted = append(wanted, folder)
-		} else if stat, err := modules.Lookup(ctx, t, folder); err != nil {
+	for _, dir := range locations {
+		if why := modules.SystemFolder(dir); why == "" {
+			wanted = append(wanted, dir)
+		} else if stat, err := modules.Lookup(ctx, t, dir); err != nil {
 			return err
 		} else if stat == nil || stat.Owner != postgres.Superuser {
-			return runner.Refuse("the leader has a tablespace whose folder pgrun does not make on %s: %s", t.Host.Name, why)
+			return runner.Refuse("the leader has a tablespace whose directory pgrun will not create on %s: %s", t.Host.Name, why)
 		}
 	}
-	if wanted, err = notPrepared(ctx, t, wanted); err != nil {
+	if wanted, err = unpreparedDirs(ctx, t, wanted); err != nil {
 		return err
 	}
 	if err := postgres.RefuseLocations(ctx, t.Observer, member.Server(t.View).Data, wanted); err != nil {
@@ -113,11 +113,11 @@ func ensureLocations(ctx context.Context, t *runner.Target, locations []string) 
 	return postgres.EnsureLocations(ctx, t, wanted)
 }
 
-// notPrepared leaves out the empty folders of postgres: a copy works in those, whatever they are.
-func notPrepared(ctx context.Context, r modules.Reader, folders []string) (left []string, err error) {
-	for _, folder := range folders {
-		if names, err := r.ReadDir(ctx, folder); err == nil && len(names) == 0 {
-			stat, err := r.Lstat(ctx, folder)
+// unpreparedDirs filters out empty directories owned by postgres: a clone works in those, wherever they are.
+func unpreparedDirs(ctx context.Context, r modules.Reader, dirs []string) (left []string, err error) {
+	for _, dir := range dirs {
+		if names, err := r.ReadDir(ctx, dir); err == nil && len(names) == 0 {
+			stat, err := r.Lstat(ctx, dir)
 			if err != nil {
 				return nil, err
 			}
@@ -125,17 +125,17 @@ func notPrepared(ctx context.Context, r modules.Reader, folders []string) (left 
 				continue
 			}
 		}
-		left = append(left, folder)
+		left = append(left, dir)
 	}
 	return left, nil
 }
 
-// notAdmitted matches what a leader says that the same run is about to give this host's address, or a
-// new password.
+// notAdmitted matches the errors from a leader that this run has not yet updated with this host's address or a new
+// password.
 var notAdmitted = regexp.MustCompile(`pg_hba\.conf|password authentication`)
 
-// leadersLocations asks another member that leads for the folders of its tablespaces.
-func (r *Role) leadersLocations(ctx context.Context, t *runner.Target, patience time.Duration) ([]string, error) {
+// leaderLocations queries the leader, if it is another member, for its tablespace directories.
+func (r *Role) leaderLocations(ctx context.Context, t *runner.Target, timeout time.Duration) ([]string, error) {
 	self := func(p runner.Peer) bool { return p.Name == t.Host.Name }
 	others := slices.DeleteFunc(slices.Clone(t.Group("postgres")), self)
 	nodes := rest.TakeSnapshot(ctx, t, others).Nodes
@@ -144,15 +144,15 @@ func (r *Role) leadersLocations(ctx context.Context, t *runner.Target, patience 
 		return nil, nil
 	}
 	if len(t.Unreached(others[i:i+1])) > 0 {
-		patience = 0
+		timeout = 0
 	}
 	var locations []string
-	var unasked error
+	var queryErr error
 	ask := func(ctx context.Context, h modules.Host) error {
-		for end := time.Now().Add(patience); ; {
-			locations, unasked = r.askLocations(ctx, h, t.Observer, others[i])
+		for end := time.Now().Add(timeout); ; {
+			locations, queryErr = r.queryLocations(ctx, h, t.Observer, others[i])
 			var exit *modules.ExitError
-			if !errors.As(unasked, &exit) || !notAdmitted.MatchString(exit.Stderr) || time.Now().After(end) {
+			if !errors.As(queryErr, &exit) || !notAdmitted.MatchString(exit.Stderr) || time.Now().After(end) {
 				return ctx.Err()
 			}
 			if err := modules.Pause(ctx, time.Second); err != nil {
@@ -161,18 +161,18 @@ func (r *Role) leadersLocations(ctx context.Context, t *runner.Target, patience 
 		}
 	}
 	err := t.Ensure(ctx, modules.Always("tablespaces of the leader", modules.Change{
-		Waits: true, Summary: others[i].Name + " is asked", Deadline: patience + time.Minute, Apply: ask,
+		Waits: true, Summary: others[i].Name + " is queried", Deadline: timeout + time.Minute, Apply: ask,
 	}))
-	if unasked != nil {
-		t.Skip(ctx, "folders of the leader's tablespaces", unasked.Error())
+	if queryErr != nil {
+		t.Skip(ctx, "directories of the leader's tablespaces", queryErr.Error())
 	}
 	return locations, err
 }
 
-// askLocations logs in as the role of pg_rewind, which members may use with each other.
-func (r *Role) askLocations(ctx context.Context, h modules.Host, o *runner.Observer, leader runner.Peer,
+// queryLocations logs in as the pg_rewind role, which members are allowed to use between each other.
+func (r *Role) queryLocations(ctx context.Context, h modules.Host, o *runner.Observer, leader runner.Peer,
 ) ([]string, error) {
-	door, ok := leader.Door(runner.DoorServer)
+	endpoint, ok := leader.Door(runner.DoorServer)
 	if !ok {
 		return nil, fmt.Errorf("%s publishes nothing about its PostgreSQL", leader.Name)
 	}
@@ -187,18 +187,18 @@ func (r *Role) askLocations(ctx context.Context, h modules.Host, o *runner.Obser
 	script := modules.Script{
 		Bin: member.Server(o.View).Bin + "/psql",
 		Remote: fmt.Sprintf("host=%s port=%d user=%s passfile=%s connect_timeout=5 application_name=pgrun",
-			door.Address, door.Port, postgres.RewindUser, askPassfile),
+			endpoint.Address, endpoint.Port, postgres.RewindUser, askPassfile),
 		Text: "SELECT pg_catalog.pg_tablespace_location(oid) FROM pg_catalog.pg_tablespace ORDER BY 1;",
 	}
-	if own, err := conf.Read(ctx, h); certified(o.View) && (err != nil || own.Verifies()) {
+	if own, err := conf.Read(ctx, h); allHaveCerts(o.View) && (err != nil || own.Verifies()) {
 		script.Remote += " sslmode=" + conf.Verify + " sslrootcert=" + pki.AuthorityPath
 	}
 	result, err := h.Exec(ctx, script.Command())
 	if err != nil {
 		return nil, err
 	}
-	// PostgreSQL's own tablespaces have no folder, and those inside the data a relative one.
-	return slices.DeleteFunc(strings.Split(string(result.Stdout), "\n"), func(folder string) bool {
-		return !path.IsAbs(folder) || path.Clean(folder) != folder
+	// PostgreSQL's built-in tablespaces have no location, and in-place tablespaces have a relative one.
+	return slices.DeleteFunc(strings.Split(string(result.Stdout), "\n"), func(dir string) bool {
+		return !path.IsAbs(dir) || path.Clean(dir) != dir
 	}), nil
 }

@@ -9,9 +9,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func TestEveryCopyKeepsTheWALInItsFolder(t *testing.T) {
+func TestEveryCloneUsesTheWALDirectory(t *testing.T) {
 	m := newMachine(t, "db1")
-	apply(t, three(map[string]string{"postgres": "wal_dir: /mnt/wal"}), "db2", m, false)
+	apply(t, threeMembers(map[string]string{"postgres": "wal_dir: /mnt/wal"}), "db2", m, false)
 	if text := m.Content("/etc/patroni/config.yml"); strings.Count(text, "- waldir: /mnt/wal/17/orders\n") != 2 {
 		t.Errorf("initdb or pg_basebackup does not get the folder:\n%s", text)
 	}
@@ -21,7 +21,7 @@ func TestEveryCopyKeepsTheWALInItsFolder(t *testing.T) {
 	}
 }
 
-func TestATablespaceWaitsForTheFoldersOfAllMembers(t *testing.T) {
+func TestATablespaceWaitsForAllMembersDirectories(t *testing.T) {
 	const none, fast = `[]`, `[{"Name":"fast","Location":"/mnt/fast/a","Owner":"postgres"}]`
 	for _, c := range []struct {
 		name, db3, live string // db3 is its tag
@@ -38,7 +38,7 @@ func TestATablespaceWaitsForTheFoldersOfAllMembers(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			m, sql := newMachine(t, "db1"), ""
-			apply(t, three(nil), "db1", m, false)
+			apply(t, threeMembers(nil), "db1", m, false)
 			for url, tag := range map[string]string{"10.0.0.12": "/mnt/fast/a", "10.0.0.13": c.db3} {
 				m.Serve("GET", "http://"+url+":8008/patroni", 200,
 					`{"state":"running","role":"replica","timeline":1,"tags":{"pgrun_tablespaces":"`+tag+`"}}`)
@@ -53,7 +53,7 @@ func TestATablespaceWaitsForTheFoldersOfAllMembers(t *testing.T) {
 				}
 				return m.psql(command)
 			}, psqlPath)
-			in := three(map[string]string{"postgres": "tablespaces: [{name: fast, location: /mnt/fast/a}]"})
+			in := threeMembers(map[string]string{"postgres": "tablespaces: [{name: fast, location: /mnt/fast/a}]"})
 			in.LeftOut, in.Patience = c.leftOut, time.Second
 			_, err := in.Apply(t, "db1", "patroni", m, false)
 			if (err == nil) != (c.fails == "") || err != nil && !strings.Contains(err.Error(), c.fails) {
@@ -66,27 +66,27 @@ func TestATablespaceWaitsForTheFoldersOfAllMembers(t *testing.T) {
 	}
 }
 
-func TestReinitNeedsTheLeadersFolders(t *testing.T) {
-	for folder, refused := range map[string]string{
+func TestReinitNeedsTheLeadersDirectories(t *testing.T) {
+	for dir, refused := range map[string]string{
 		"/srv/new/a": "", "/srv/file/a": "is not a folder", "/etc/a": "lies in /etc", "/srv/used": "is not empty",
 	} {
-		m, in := newMachine(t, "db1"), three(nil)
+		m, in := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, in, "db2", m, false)
 		m.Put("/srv/file", "")
 		m.Put("/srv/used/letter", "")
 		m.Put("/proc/self/mountinfo", "")
 		m.Put("/var/lib/postgresql/17/orders/global/pg_control", "")
-		m.Say("\n\n"+folder+"\n", psqlPath)
+		m.Say("\n\n"+dir+"\n", psqlPath)
 		m.Serve("POST", "http://10.0.0.12:8008/reinitialize", 200, "")
 		in.Given, in.Patience = map[string]string{"host": "db2"}, time.Second
 		target, _ := in.Target(t, "db2", "patroni", m, false)
 		err := in.Action(t, "db2", "patroni", "reinit").Do(t.Context(), target)
-		made, deleted := strings.Index(m.Log(), "mkdir "+folder+" postgres:postgres 0700"), strings.Index(m.Log(), "/reinit")
+		made, deleted := strings.Index(m.Log(), "mkdir "+dir+" postgres:postgres 0700"), strings.Index(m.Log(), "/reinit")
 		if refused == "" && (made < 0 || deleted < made) {
-			t.Errorf("%s is not made before the copy: %v\n%s", folder, err, m.Log())
+			t.Errorf("%s is not made before the copy: %v\n%s", dir, err, m.Log())
 		}
 		if refused != "" && (!runner.IsRefused(err) || !strings.Contains(err.Error(), refused) || deleted >= 0) {
-			t.Errorf("%s: %v, want %q\n%s", folder, err, refused, m.Log())
+			t.Errorf("%s: %v, want %q\n%s", dir, err, refused, m.Log())
 		}
 	}
 }

@@ -19,14 +19,13 @@ const (
 	synchronousQuorum = "quorum"
 )
 
-// quorumSince is the first major version of Patroni that knows quorum. Earlier
-// ones take quorum for off.
+// quorumSince is the first major version of Patroni that supports quorum. Earlier ones treat quorum as off.
 const quorumSince = 4
 
-// waitsForStandby reports whether commits wait for a standby.
-func (r *Role) waitsForStandby(v *runner.View) bool { return r.publishedMode(v) != synchronousOff }
+// isSynchronous reports whether commits wait for a replica.
+func (r *Role) isSynchronous(v *runner.View) bool { return r.publishedMode(v) != synchronousOff }
 
-// publishedMode decides auto as far as the inventory can: whether commits wait for a standby.
+// publishedMode resolves auto to on or off, which is as far as the inventory alone can resolve it.
 func (r *Role) publishedMode(v *runner.View) string {
 	switch {
 	case r.SynchronousMode != synchronousAuto:
@@ -37,8 +36,8 @@ func (r *Role) publishedMode(v *runner.View) string {
 	return synchronousOff
 }
 
-// besideDelayed explains a number of standbys that leaves out delayed replicas.
-func besideDelayed(v *runner.View) string {
+// delayedNote returns a message suffix explaining that a replica count excludes delayed replicas.
+func delayedNote(v *runner.View) string {
 	names := rest.Delayed(v)
 	if len(names) == 0 {
 		return ""
@@ -46,49 +45,48 @@ func besideDelayed(v *runner.View) string {
 	return ": no commit waits for a delayed replica (" + strings.Join(names, ", ") + ")"
 }
 
-// with returns the role with a mode that was decided, and with the number of standbys.
-func (r *Role) with(v *runner.View, mode string) *Role {
+// withMode returns a copy of the role with the given mode and the resolved synchronous_node_count.
+func (r *Role) withMode(v *runner.View, mode string) *Role {
 	decided := *r
 	decided.SynchronousMode, decided.SynchronousNodeCount = mode, r.nodeCount(v)
 	return &decided
 }
 
-// withOwnMode decides auto for a new cluster, by the Patroni of this host.
+// withOwnMode resolves auto for a new cluster, from this host's Patroni version.
 func (r *Role) withOwnMode(ctx context.Context, o *runner.Observer) (*Role, error) {
-	if r.SynchronousMode != synchronousAuto || !r.waitsForStandby(o.View) {
-		return r.with(o.View, r.publishedMode(o.View)), nil
+	if r.SynchronousMode != synchronousAuto || !r.isSynchronous(o.View) {
+		return r.withMode(o.View, r.publishedMode(o.View)), nil
 	}
 	packages, err := apt.InstalledPackages(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	return r.with(o.View, modeOf(packages["patroni"].Version)), nil
+	return r.withMode(o.View, modeOf(packages["patroni"].Version)), nil
 }
 
-// withCommonMode decides auto by the versions that all members run. A member that
-// does not answer may run an older Patroni, so the mode stays as it is then, and is
-// decided once more when all hosts have applied their part.
+// withCommonMode resolves auto from the Patroni versions of all members. An unreachable member may run an older
+// Patroni, so in that case the mode is left unchanged and resolved again after all hosts have been applied.
 func (r *Role) withCommonMode(ctx context.Context, o *runner.Observer) (*Role, error) {
-	if r.SynchronousMode != synchronousAuto || !r.waitsForStandby(o.View) {
-		return r.with(o.View, r.publishedMode(o.View)), nil
+	if r.SynchronousMode != synchronousAuto || !r.isSynchronous(o.View) {
+		return r.withMode(o.View, r.publishedMode(o.View)), nil
 	}
 	seen := rest.TakeSnapshot(ctx, o, o.Group("postgres"))
 	if len(seen.Silent) == 0 {
-		return r.with(o.View, common(seen)), nil
+		return r.withMode(o.View, commonMode(seen)), nil
 	}
 	live, err := rest.Of(o.Host).Config(ctx, o)
 	if err != nil {
 		return nil, err
 	}
 	if rest.Meaning(live["synchronous_mode"]) == synchronousQuorum {
-		return r.with(o.View, synchronousQuorum), nil
+		return r.withMode(o.View, synchronousQuorum), nil
 	}
 	r.undecided = true
-	return r.with(o.View, synchronousOn), nil
+	return r.withMode(o.View, synchronousOn), nil
 }
 
-// common returns the best mode that every member knows.
-func common(snapshot rest.Snapshot) string {
+// commonMode returns the best mode that every member supports.
+func commonMode(snapshot rest.Snapshot) string {
 	for _, n := range snapshot.Nodes {
 		if mode := modeOf(n.Patroni.Version); mode != synchronousQuorum {
 			return mode
@@ -97,7 +95,7 @@ func common(snapshot rest.Snapshot) string {
 	return synchronousQuorum
 }
 
-// modeOf returns the best mode that a version of Patroni knows.
+// modeOf returns the best mode that a version of Patroni supports.
 func modeOf(version string) string {
 	major, _, _ := strings.Cut(apt.Upstream(version), ".")
 	if n, err := strconv.Atoi(major); err == nil && n >= quorumSince {
@@ -106,9 +104,9 @@ func modeOf(version string) string {
 	return synchronousOn
 }
 
-// refuseLiveQuorum keeps a Patroni that takes quorum for off out of a cluster that
-// uses it. As the leader it would not wait for standbys, and it could become the
-// leader without commits that others have confirmed.
+// refuseLiveQuorum keeps a Patroni without quorum support out of a cluster that uses quorum mode. It would treat quorum
+// as off: as the leader it would not wait for replicas, and it could be promoted without commits that others have
+// confirmed.
 func (r *Role) refuseLiveQuorum(ctx context.Context, t *runner.Target) error {
 	packages, err := apt.InstalledPackages(ctx, t)
 	if err != nil || packages["patroni"].Version == "" || modeOf(packages["patroni"].Version) == synchronousQuorum {
@@ -117,8 +115,8 @@ func (r *Role) refuseLiveQuorum(ctx context.Context, t *runner.Target) error {
 	for _, p := range t.Group("postgres") {
 		live, err := rest.Of(p).Config(ctx, t)
 		if err == nil && rest.Meaning(live["synchronous_mode"]) == synchronousQuorum {
-			return runner.Refusing("the cluster runs synchronous_mode quorum, and this host has Patroni %s, "+
-				"which does not know it", packages["patroni"].Version).
+			return runner.Refusing("the cluster runs synchronous_mode quorum, and this host has Patroni %s, which does not "+
+				"support it", packages["patroni"].Version).
 				Next("write synchronous_mode: on and run this for the other hosts first, " +
 					"or take packages from apt.postgresql.org (apt_repo)")
 		}
@@ -126,8 +124,7 @@ func (r *Role) refuseLiveQuorum(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// refuseOldPatroni refuses a mode that the installed Patroni does not know: it
-// would take quorum for off.
+// refuseOldPatroni refuses quorum mode if the installed Patroni does not support it and would treat it as off.
 func (r *Role) refuseOldPatroni(ctx context.Context, t *runner.Target) error {
 	if r.SynchronousMode == synchronousAuto {
 		return r.refuseLiveQuorum(ctx, t)

@@ -12,9 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// group returns an observer in a cluster whose members run these versions of
-// Patroni; "" does not answer.
-func group(t *testing.T, h *fake.Host, versions ...string) *runner.Observer {
+// withVersions returns an observer in a cluster whose members run these versions of Patroni; "" means unreachable.
+func withVersions(t *testing.T, h *fake.Host, versions ...string) *runner.Observer {
 	t.Helper()
 	var peers []runner.Peer
 	for i, version := range versions {
@@ -34,8 +33,7 @@ func group(t *testing.T, h *fake.Host, versions ...string) *runner.Observer {
 	return &runner.Observer{View: runner.NewView("orders", peers[0], peers, nil, nil), Reader: h}
 }
 
-// A member that does not know quorum takes it for off: one such member is enough
-// to keep all at on.
+// A member without quorum support treats quorum as off, so one such member keeps the whole cluster in the mode on.
 func TestSynchronousModeOfAll(t *testing.T) {
 	for _, c := range []struct{ mode, versions, live, want string }{
 		{"auto", "4.0.7 4.1.5 4.0.7", "false", "quorum"},
@@ -56,7 +54,7 @@ func TestSynchronousModeOfAll(t *testing.T) {
 		h := fake.New()
 		h.Serve("GET", "http://10.0.0.11:8008/config", 200, `{"synchronous_mode":`+c.live+`}`)
 		r := &Role{SynchronousMode: c.mode}
-		decided, err := r.withCommonMode(t.Context(), group(t, h, versions...))
+		decided, err := r.withCommonMode(t.Context(), withVersions(t, h, versions...))
 		if err != nil || decided.SynchronousMode != c.want {
 			t.Errorf("%s, %s, live %s: %+v, %v, want %s", c.mode, c.versions, c.live, decided, err, c.want)
 		}
@@ -66,7 +64,7 @@ func TestSynchronousModeOfAll(t *testing.T) {
 	}
 }
 
-// A member that takes quorum for off would lead without waiting for a standby.
+// A member that treats quorum as off would not wait for a replica as the leader.
 func TestAnOldPatroniStaysOutOfAQuorum(t *testing.T) {
 	for _, c := range []struct {
 		version, live string
@@ -79,7 +77,7 @@ func TestAnOldPatroniStaysOutOfAQuorum(t *testing.T) {
 			h.Install(fake.Package{Name: "patroni", Version: c.version})
 		}
 		h.Serve("GET", "http://10.0.0.12:8008/config", 200, `{"synchronous_mode":`+c.live+`}`)
-		o := group(t, h, "", "4.0.7", "4.0.7")
+		o := withVersions(t, h, "", "4.0.7", "4.0.7")
 		err := (&Role{SynchronousMode: "auto"}).refuseLiveQuorum(t.Context(), &runner.Target{Observer: o})
 		if runner.IsRefused(err) != c.refused || err != nil && !c.refused {
 			t.Errorf("%s beside %s: %v", c.version, c.live, err)
@@ -93,7 +91,7 @@ func TestSynchronousModeOfANewCluster(t *testing.T) {
 		if version != "" {
 			h.Install(fake.Package{Name: "patroni", Version: version})
 		}
-		decided, err := (&Role{SynchronousMode: "auto"}).withOwnMode(t.Context(), group(t, h, "", "", ""))
+		decided, err := (&Role{SynchronousMode: "auto"}).withOwnMode(t.Context(), withVersions(t, h, "", "", ""))
 		if err != nil || decided.SynchronousMode != want {
 			t.Errorf("%s: %v, %v, want %s", version, decided.SynchronousMode, err, want)
 		}

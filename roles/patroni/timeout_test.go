@@ -12,7 +12,7 @@ import (
 // PostgreSQL 17 has one more such setting.
 func TestSessionsPinTheTimeoutOfTransactions(t *testing.T) {
 	m := newMachine(t, "db1")
-	s := patroni.Server(three(nil).Observer(t, "db1", "patroni", m))
+	s := patroni.Server(threeMembers(nil).Observer(t, "db1", "patroni", m))
 	c := s.Script(t.Context(), m, "app", "SELECT 1", nil).Command().ReadOnlySession()
 	if !slices.ContainsFunc(c.Env, func(v string) bool {
 		return strings.HasPrefix(v, "PGOPTIONS=") && strings.Contains(v, "transaction_timeout=0") && strings.Contains(v, "read_only=on")

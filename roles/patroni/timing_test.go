@@ -11,7 +11,7 @@ import (
 
 func TestPresetsKeepPatronisRule(t *testing.T) {
 	for name := range member.Presets() {
-		if key, message := (&Role{RTO: name}).timing().Problem(); key != "" {
+		if key, message := (&Role{RTO: name}).resolveTiming().Problem(); key != "" {
 			t.Errorf("%s: %s: %s", name, key, message)
 		}
 	}
@@ -29,16 +29,16 @@ func TestTimingProblems(t *testing.T) {
 		{Role{RTO: "norm", RetryTimeout: 2}, "retry_timeout"},
 		{Role{RTO: "norm", LoopWait: -1}, "loop_wait"},
 	} {
-		if key, message := c.role.timing().Problem(); key != c.key {
-			t.Errorf("%+v: %s: %s, want %q", c.role.timing(), key, message, c.key)
+		if key, message := c.role.resolveTiming().Problem(); key != c.key {
+			t.Errorf("%+v: %s: %s, want %q", c.role.resolveTiming(), key, message, c.key)
 		}
 	}
-	if key := (&Role{RTO: "fast", RetryTimeout: 8}).given("ttl"); key != "retry_timeout" {
+	if key := (&Role{RTO: "fast", RetryTimeout: 8}).keyToReport("ttl"); key != "retry_timeout" {
 		t.Errorf("the rule is reported at %s, which the operator did not write", key)
 	}
 }
 
-// A watchdog that is due earlier than Patroni can answer restarts a leader that is well.
+// A watchdog that expires before Patroni's next keepalive resets a healthy leader.
 func TestTheWatchdogWaitsForARoundOfTheLoop(t *testing.T) {
 	for _, c := range []struct {
 		role Role
@@ -46,7 +46,7 @@ func TestTheWatchdogWaitsForARoundOfTheLoop(t *testing.T) {
 	}{
 		{Role{RTO: "fast", WatchdogSafetyMargin: 5}, "5"},
 		{Role{RTO: "norm", WatchdogSafetyMargin: 15}, "15"},
-		{Role{RTO: "norm", WatchdogSafetyMargin: 16}, "a round of Patroni's loop may take 15 s; write 0 to 15"},
+		{Role{RTO: "norm", WatchdogSafetyMargin: 16}, "one Patroni HA loop may take 15 s; write 0 to 15"},
 		{Role{RTO: "norm", WatchdogSafetyMargin: -1}, "-1"},
 		{Role{RTO: "norm", WatchdogSafetyMargin: -2}, "write 0 to 15"},
 		{Role{RTO: "norm", LoopWait: 10, WatchdogSafetyMargin: -1}, "write 0 to 10"},
@@ -55,7 +55,7 @@ func TestTheWatchdogWaitsForARoundOfTheLoop(t *testing.T) {
 		var problems []string
 		v := runner.NewView("orders", runner.Peer{}, nil, nil, func(_, message string, _ bool) { problems = append(problems, message) })
 		if c.role.validateMargin(v); len(problems) == 0 {
-			problems = []string{strconv.Itoa(c.role.margin())}
+			problems = []string{strconv.Itoa(c.role.effectiveMargin())}
 		}
 		if len(problems) != 1 || !strings.HasSuffix(problems[0], c.want) {
 			t.Errorf("%s, loop_wait %d, margin %d: %q, want %q", c.role.RTO, c.role.LoopWait, c.role.WatchdogSafetyMargin, problems, c.want)

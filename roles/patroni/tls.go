@@ -20,10 +20,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// certificates are those that this host needs: PostgreSQL's and Patroni's.
-func certificates(v *runner.View) []runner.Certificate {
+// neededCertificates returns the certificates that PostgreSQL and Patroni need on this host.
+func neededCertificates(v *runner.View) []runner.Certificate {
 	var list []runner.Certificate
-	if shown(v) {
+	if usesManagedCert(v) {
 		list = append(list, runner.Certificate{Purpose: conf.Certificate, Owner: postgres.Superuser, Through: runner.DoorWrites})
 	}
 	if runner.Section[*pki.Role](v).Between() {
@@ -32,9 +32,9 @@ func certificates(v *runner.View) []runner.Certificate {
 	return list
 }
 
-// shown reports whether PostgreSQL shows a certificate that pgrun makes: the section
-// postgres may decide about TLS itself.
-func shown(v *runner.View) bool {
+// usesManagedCert reports whether PostgreSQL presents a certificate issued by pgrun. It does not if the section
+// postgres configures TLS itself.
+func usesManagedCert(v *runner.View) bool {
 	if !runner.Section[*pki.Role](v).On() {
 		return false
 	}
@@ -47,25 +47,25 @@ func shown(v *runner.View) bool {
 	return true
 }
 
-// validateTLS reports a server that nobody could connect to.
+// validateTLS reports a TLS configuration with which no client could connect.
 func validateTLS(v *runner.View) {
-	if shown(v) || runner.Section[*pki.Role](v).HostRule() != "hostssl" {
+	if usesManagedCert(v) || runner.Section[*pki.Role](v).HostRule() != "hostssl" {
 		return
 	}
 	set, _ := postgresSection(v).Settings()
 	switch ssl, given := set["ssl"]; {
 	case !given: // PostgreSQL's default is off
-		v.Problem("", "pki.required lets clients in only with TLS, and postgres.parameters has a certificate without turning TLS on: write ssl: on there too")
+		v.Problem("", "pki.required accepts only TLS clients, but postgres.parameters has a certificate without turning "+
+			"TLS on: write ssl: on there too")
 	case rest.Meaning(ssl) == "off":
-		v.Problem("", "pki.required lets clients in only with TLS, and postgres.parameters.ssl is off: leave one of them out")
+		v.Problem("", "pki.required accepts only TLS clients, but postgres.parameters.ssl is off: leave one of them out")
 	}
 }
 
-// refuseLostTLS refuses to turn TLS off because the section pki is missing: it may be in a file
-// that somebody forgot to name. Clients that insist on TLS would no longer get in, and others
-// would go on unencrypted.
-func (own installed) refuseLostTLS(_ context.Context, t *runner.Target) error {
-	if own.PostgreSQL.Parameters["ssl_cert_file"] != pki.CertificatePath(conf.Certificate) || shown(t.View) {
+// refuseLostTLS refuses to turn TLS off just because the section pki is missing: the operator may have forgotten to
+// pass its file. Clients that require TLS would be locked out, and others would continue unencrypted.
+func (own installedConfig) refuseLostTLS(_ context.Context, t *runner.Target) error {
+	if own.PostgreSQL.Parameters["ssl_cert_file"] != pki.CertificatePath(conf.Certificate) || usesManagedCert(t.View) {
 		return nil
 	}
 	if set, _ := postgresSection(t.View).Settings(); set["ssl"] != "" {
@@ -78,10 +78,9 @@ func (own installed) refuseLostTLS(_ context.Context, t *runner.Target) error {
 		Next("or, to turn TLS off, write ssl: off there")
 }
 
-// between sets how Patroni shows who it is, to etcd and to those who ask its REST API,
-// and by whom it knows them. The API asks for no certificate: Patroni would take one in
-// place of the password.
-func (f *file) between(v *runner.View) {
+// setInternalTLS sets the certificate that Patroni presents to etcd and to REST API clients, and the CA that it trusts.
+// The API does not request client certificates, because Patroni would accept one instead of the password.
+func (f *configFile) setInternalTLS(v *runner.View) {
 	if !runner.Section[*pki.Role](v).Between() {
 		return
 	}
@@ -89,11 +88,10 @@ func (f *file) between(v *runner.View) {
 	f.Etcd3.Certificate, f.Etcd3.Key, f.Etcd3.Authority = pki.CertificatePath(Name), pki.KeyPath(Name), pki.AuthorityPath
 }
 
-// tls sets in a member's own configuration how PostgreSQL shows the certificate of this
-// host. ssl_ca_file is not set: with it the server would ask clients for certificates,
-// and turn away those who have one of another authority.
-func tls(local map[string]string, v *runner.View) {
-	if !shown(v) {
+// setServerTLS adds this host's certificate to the member's local PostgreSQL configuration. ssl_ca_file is not set:
+// with it the server would request client certificates and reject those from another CA.
+func setServerTLS(local map[string]string, v *runner.View) {
+	if !usesManagedCert(v) {
 		return
 	}
 	local["ssl"] = "on"
@@ -103,88 +101,86 @@ func tls(local map[string]string, v *runner.View) {
 	}
 }
 
-// leader returns how Patroni and PostgreSQL log in to the server from which they copy. They
-// connect to the address that Patroni announces for it, which is in its certificate.
-func (r *Role) leader(user string, password config.Secret) credentials {
-	c := credentials{Username: user, Password: quoted(password.Reveal())}
+// upstreamLogin returns the credentials with which Patroni and PostgreSQL log in to the upstream server. They connect
+// to the address that Patroni advertises for it, which is in its certificate.
+func (r *Role) upstreamLogin(user string, password config.Secret) credentials {
+	c := credentials{Username: user, Password: quotedString(password.Reveal())}
 	if r.verifies {
 		c.SSLMode, c.Authority = conf.Verify, pki.AuthorityPath
 	}
 	return c
 }
 
-// certified reports whether every server of the cluster has a certificate of the
-// cluster's authority. Who signed one that the section postgres names is not known.
-func certified(v *runner.View) bool {
+// allHaveCerts reports whether every server has a certificate from the cluster's CA. A certificate set in the section
+// postgres does not count, because its issuer is unknown.
+func allHaveCerts(v *runner.View) bool {
 	return runner.Section[*pki.Role](v).On() && !slices.ContainsFunc(v.Group("postgres"), func(p runner.Peer) bool {
 		return !slices.ContainsFunc(p.Certificates(),
 			func(c runner.Certificate) bool { return c.Purpose == conf.Certificate })
 	})
 }
 
-// refuseUncertified refuses to take certificates away while a member is not in the run. It
-// would go on verifying the server from which it copies, and could no longer connect to it.
-func (own installed) refuseUncertified(_ context.Context, t *runner.Target) error {
-	if !own.Verifies() || certified(t.View) {
+// refuseUncertified refuses to remove certificates while a member is not in the run. That member would keep verifying
+// its upstream server and could no longer connect.
+func (own installedConfig) refuseUncertified(_ context.Context, t *runner.Target) error {
+	if !own.Verifies() || allHaveCerts(t.View) {
 		return nil
 	}
 	missing := t.Unreached(t.Group("postgres"))
 	if len(missing) == 0 {
 		return nil
 	}
-	return runner.Refusing("replicas verify the server from which they copy, and with this inventory some server has no "+
-		"certificate of the cluster's authority (pki, or ssl_cert_file in postgres.parameters)").
+	return runner.Refusing("replicas verify their upstream server, but with this inventory at least one server has no "+
+		"certificate from the cluster's CA (pki, or ssl_cert_file in postgres.parameters)").
 		Because("this run does not reach %s, which would stop replicating", strings.Join(missing, ", ")).
 		Next("run site.yml on all hosts at once")
 }
 
-// verifyServers has a running member verify the servers from which it copies, once all of them
-// show their certificates: any of them may lead next, and a commit may wait for this member.
-// The member connects to the leader anew.
-func (r *Role) verifyServers(ctx context.Context, t *runner.Target) error {
+// enableVerification makes a running member verify its upstream server, once all servers present their certificates:
+// any of them may become the leader, and commits may wait for this member. The member then reconnects to the leader.
+func (r *Role) enableVerification(ctx context.Context, t *runner.Target) error {
 	own, err := conf.Read(ctx, t)
-	if err != nil || own.Verifies() || !certified(t.View) || r.adopting { // Apply has reported an error
+	if err != nil || own.Verifies() || !allHaveCerts(t.View) || r.adopting { // Apply already reported any error
 		return nil
 	}
 	for _, p := range t.Group("postgres") {
-		shows, err := proves(ctx, t, member.Server(t.View), p, pki.AuthorityPath)
+		shows, err := hasValidCert(ctx, t, member.Server(t.View), p, pki.AuthorityPath)
 		switch {
 		case err != nil:
 			return err
 		case !shows && !t.Check:
-			t.Warn("PostgreSQL of %s does not show its certificate yet, so replicas do not verify the server from which they "+
-				"copy: run site.yml again when it does", p.Name)
+			t.Warn("PostgreSQL of %s does not present its certificate yet, so replicas do not verify their upstream server: "+
+				"run site.yml again when it does", p.Name)
 		}
 		if !shows {
 			return nil
 		}
 	}
-	r.verifies, r.identity = true, r.fence().Identity(ctx, t)
-	content, err := r.configuration(ctx, t)
+	r.verifies, r.identity = true, r.watchdogSpec().Identity(ctx, t)
+	content, err := r.buildConfig(ctx, t)
 	if err != nil {
 		return err
 	}
 	return t.Ensure(ctx, program.Install(), conf.Step(content), conf.Service())
 }
 
-// proves reports whether the server of a host shows a certificate that has its address,
-// and that an authority of the file has signed. It does not log in.
-func proves(
-	ctx context.Context, r modules.Reader, with postgres.Server, p runner.Peer, authorities string,
+// hasValidCert reports whether a host's server presents a certificate that covers its address and is signed by a CA in
+// the given file. It does not log in.
+func hasValidCert(
+	ctx context.Context, r modules.Reader, with postgres.Server, p runner.Peer, caFile string,
 ) (bool, error) {
 	known, ok := rest.PublishedBy(p)
 	if !ok {
 		return false, fmt.Errorf("%s publishes nothing about its PostgreSQL", p.Name)
 	}
 	where := fmt.Sprintf("host=%s port=%d user=%s dbname=postgres sslmode=%s sslrootcert=%s", p.Address,
-		known.PostgresPort, postgres.Probe, conf.Verify, authorities)
+		known.PostgresPort, postgres.Probe, conf.Verify, caFile)
 	return member.Answers(ctx, r, with, "--dbname="+where)
 }
 
-// reload has Patroni and PostgreSQL read their certificates again. While one authority
-// replaces another, it waits until both show the new ones: Patroni reloads only when its next
-// loop begins, and the next step may forget the old authority.
-func (r *Role) reload(ctx context.Context, t *runner.Target) error {
+// runReload makes Patroni and PostgreSQL reload their certificates. During a CA rotation it waits until both present
+// the new ones: Patroni reloads only at its next HA loop, and the next step may drop the old CA.
+func (r *Role) runReload(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, conf.Service()); err != nil || t.Check {
 		return err
 	}
@@ -194,15 +190,15 @@ func (r *Role) reload(ctx context.Context, t *runner.Target) error {
 		}
 		return err
 	}
-	return t.Ensure(ctx, modules.Until{Name: "the new certificates are shown", Deadline: 2 * time.Minute,
+	return t.Ensure(ctx, modules.Until{Name: "the new certificates are in use", Deadline: 2 * time.Minute,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-			return r.showsOld(ctx, reader, t.Observer)
+			return r.findOldCert(ctx, reader, t.Observer)
 		}})
 }
 
-// showsOld names what of this host does not show a certificate of the next authority.
-func (r *Role) showsOld(ctx context.Context, reader modules.Reader, o *runner.Observer) (string, error) {
-	if api := r.member().Address(o.View, o.Host.Address); api.Scheme == "https" {
+// findOldCert returns which service on this host does not yet present a certificate from the new CA, or "".
+func (r *Role) findOldCert(ctx context.Context, reader modules.Reader, o *runner.Observer) (string, error) {
+	if api := r.asMember().Address(o.View, o.Host.Address); api.Scheme == "https" {
 		known := pki.TLS(api)
 		known.Authority = pki.NextPath
 		if _, err := reader.Get(ctx, modules.Request{URL: api.URL("/liveness"), Deadline: rest.Deadline,
@@ -210,11 +206,11 @@ func (r *Role) showsOld(ctx context.Context, reader modules.Reader, o *runner.Ob
 			return fmt.Sprintf("Patroni's REST API: %v", err), nil
 		}
 	}
-	if !shown(o.View) {
+	if !usesManagedCert(o.View) {
 		return "", nil
 	}
-	if shows, err := proves(ctx, reader, member.Server(o.View), o.Host, pki.NextPath); err != nil || shows {
+	if shows, err := hasValidCert(ctx, reader, member.Server(o.View), o.Host, pki.NextPath); err != nil || shows {
 		return "", err
 	}
-	return "PostgreSQL still shows the old one, or does not answer", nil
+	return "PostgreSQL still presents the old certificate, or does not respond", nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func authority(t *testing.T) string {
+func pkiSection(t *testing.T) string {
 	t.Helper()
 	certificate, key, err := pki.NewAuthority("orders")
 	if err != nil {
@@ -21,14 +21,16 @@ func authority(t *testing.T) string {
 	return "{ca_certificate: " + strconv.Quote(string(certificate)) + ", ca_key: " + strconv.Quote(string(key)) + "}"
 }
 
-// members has TLS between the members too.
-func members(t *testing.T) string { return "{members: true, " + strings.TrimPrefix(authority(t), "{") }
+// memberTLSSection has TLS between the members too.
+func memberTLSSection(t *testing.T) string {
+	return "{members: true, " + strings.TrimPrefix(pkiSection(t), "{")
+}
 
 // A cluster that runs gets certificates, and new ones, by reloads alone.
 func TestRunningClusterGetsCertificates(t *testing.T) {
 	m := newMachine(t, "db1")
-	apply(t, three(nil), "db1", m, false)
-	first, second := authority(t), authority(t)
+	apply(t, threeMembers(nil), "db1", m, false)
+	first, second := pkiSection(t), pkiSection(t)
 	for i, c := range []struct {
 		section string
 		log     []string
@@ -42,18 +44,18 @@ func TestRunningClusterGetsCertificates(t *testing.T) {
 		{second, nil},
 	} {
 		if i == 2 {
-			m.Delete(pki.AuthorityPath) // it was away while the authority was replaced
+			m.Delete(pki.AuthorityPath) // the host was down during the CA rotation
 		}
 		m.ClearLog()
-		apply(t, three(map[string]string{"pki": c.section}), "db1", m, false)
-		if got := done(m.Log()); !slices.Equal(got, c.log) {
+		apply(t, threeMembers(map[string]string{"pki": c.section}), "db1", m, false)
+		if got := loggedActions(m.Log()); !slices.Equal(got, c.log) {
 			t.Errorf("did\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(c.log, "\n"))
 		}
 	}
 }
 
-// done are the lines of a host's log without what was written.
-func done(log string) []string {
+// loggedActions returns the lines of a host's log without the written content.
+func loggedActions(log string) []string {
 	var list []string
 	for line := range strings.Lines(log) {
 		if words := strings.Fields(line); words[0] != "|" && words[0] != "validated" {
@@ -68,10 +70,10 @@ func done(log string) []string {
 	return list
 }
 
-// Clients come in with TLS only where it is required, and only where there is some.
+// TLS is enforced for clients only if it is required and available.
 func TestRequiredTLS(t *testing.T) {
-	signed := strings.TrimSuffix(authority(t), "}") + ", required: true}"
-	cluster := three(map[string]string{"pki": signed})
+	signed := strings.TrimSuffix(pkiSection(t), "}") + ", required: true}"
+	cluster := threeMembers(map[string]string{"pki": signed})
 	text, err := cluster.Role(t, "db1", "patroni").(*patroni.Role).Render(cluster.Observer(t, "db1", "patroni", nil), postgres.Machine{CPUs: 2, Memory: 4 << 30, Disk: 100 << 30})
 	if err != nil {
 		t.Fatal(err)
@@ -90,25 +92,27 @@ func TestRequiredTLS(t *testing.T) {
 		"{ssl_cert_file: /etc/own.crt, ssl_key_file: /etc/own.key}":          "write ssl: on there too",
 		"{ssl: on, ssl_cert_file: /etc/own.crt, ssl_key_file: /etc/own.key}": "",
 	} {
-		cluster = three(map[string]string{"pki": signed, "postgres": "parameters: " + parameters})
+		cluster = threeMembers(map[string]string{"pki": signed, "postgres": "parameters: " + parameters})
 		if got := strings.Join(cluster.Validate(t, "db1", "patroni").Lines(), "\n"); !strings.Contains(got, want) || (want == "") != (got == "") {
 			t.Errorf("%s: got %q, want %q", parameters, got, want)
 		}
 	}
 }
 
-// Whoever has set up TLS in the section postgres keeps it.
+// TLS that is set up in the section postgres is left alone.
 func TestTLS(t *testing.T) {
 	for _, c := range []struct {
 		pki, postgres string
 		want          []string
 	}{
 		{"", "", nil},
-		{authority(t), "", []string{"ssl: \"on\"", "ssl_cert_file: /etc/ssl/pgrun/postgres.crt", "ssl_key_file: /etc/ssl/pgrun/postgres.key", "ssl_min_protocol_version: TLSv1.2"}},
-		{authority(t), "parameters: {SSL_min_protocol_version: TLSv1.3}", []string{"ssl: \"on\"", "ssl_cert_file: /etc/ssl/pgrun/postgres.crt", "ssl_key_file: /etc/ssl/pgrun/postgres.key"}},
-		{authority(t), "parameters: {ssl: on, ssl_cert_file: /etc/own.crt}", nil},
+		{pkiSection(t), "", []string{"ssl: \"on\"", "ssl_cert_file: /etc/ssl/pgrun/postgres.crt",
+			"ssl_key_file: /etc/ssl/pgrun/postgres.key", "ssl_min_protocol_version: TLSv1.2"}},
+		{pkiSection(t), "parameters: {SSL_min_protocol_version: TLSv1.3}",
+			[]string{"ssl: \"on\"", "ssl_cert_file: /etc/ssl/pgrun/postgres.crt", "ssl_key_file: /etc/ssl/pgrun/postgres.key"}},
+		{pkiSection(t), "parameters: {ssl: on, ssl_cert_file: /etc/own.crt}", nil},
 	} {
-		cluster := three(map[string]string{"pki": c.pki, "postgres": c.postgres})
+		cluster := threeMembers(map[string]string{"pki": c.pki, "postgres": c.postgres})
 		text, err := cluster.Role(t, "db1", "patroni").(*patroni.Role).Render(cluster.Observer(t, "db1", "patroni", nil), postgres.Machine{CPUs: 2, Memory: 4 << 30, Disk: 100 << 30})
 		if err != nil {
 			t.Fatal(err)
@@ -126,23 +130,23 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// A section that is missing by mistake, such as a file that was not given, takes TLS from nobody.
+// A section that is missing by mistake, such as in a file that was not passed, does not turn TLS off.
 func TestTLSEndsOnlyOnPurpose(t *testing.T) {
 	m := newMachine(t, "db1")
-	apply(t, three(map[string]string{"pki": authority(t)}), "db1", m, false)
+	apply(t, threeMembers(map[string]string{"pki": pkiSection(t)}), "db1", m, false)
 	for _, c := range []struct {
 		parameters string
 		refused    bool
 	}{{"{}", true}, {"{ssl_cert_file: /etc/own.crt, ssl_key_file: /etc/own.key}", true}, {"{ssl: off}", false}} {
-		cluster := three(map[string]string{"postgres": "parameters: " + c.parameters})
+		cluster := threeMembers(map[string]string{"postgres": "parameters: " + c.parameters})
 		target, _ := cluster.Target(t, "db1", "patroni", m, false)
 		err := cluster.Action(t, "db1", "patroni", "check").Do(t.Context(), target)
 		if said := runner.IsRefused(err) && strings.Contains(err.Error(), "PostgreSQL would lose TLS"); said != c.refused || err != nil && !said {
 			t.Errorf("%s: %v", c.parameters, err)
 		}
 	}
-	apply(t, three(map[string]string{"postgres": "parameters: {ssl: off}"}), "db1", m, false)
-	cluster := three(nil)
+	apply(t, threeMembers(map[string]string{"postgres": "parameters: {ssl: off}"}), "db1", m, false)
+	cluster := threeMembers(nil)
 	target, _ := cluster.Target(t, "db1", "patroni", m, false)
 	if err := cluster.Action(t, "db1", "patroni", "check").Do(t.Context(), target); err != nil {
 		t.Errorf("afterwards: %v", err)

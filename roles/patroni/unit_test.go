@@ -9,10 +9,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// What reads a folder of the user postgres runs as postgres: if that folder misled
-// it, it could read nothing more than that user can.
-func TestWhatReadsTheDataIsPostgres(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+// A program that reads a directory owned by postgres runs as postgres, so that a malicious directory cannot make it
+// read more than that user can.
+func TestDataIsReadAsPostgres(t *testing.T) {
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	users := map[string][]string{}
 	note := func(stdout string, program ...string) {
 		m.Answer(func(c modules.Command) (string, error) {
@@ -37,11 +37,10 @@ func TestWhatReadsTheDataIsPostgres(t *testing.T) {
 	}
 }
 
-// In a container that may not mount, a unit that asks for folders of its own does
-// not start.
-func TestAContainersUnitAsksForNoFolders(t *testing.T) {
+// In a container that may not mount, a unit that needs private mounts does not start.
+func TestAContainersUnitNeedsNoPrivateMounts(t *testing.T) {
 	for _, container := range []bool{false, true} {
-		m, c := newMachine(t, "db1"), three(nil)
+		m, c := newMachine(t, "db1"), threeMembers(nil)
 		for i := range c.Hosts {
 			c.Hosts[i].Facts = runner.Facts{OS: "debian", Codename: "trixie", Version: "13", CPUs: 2, Memory: 4 << 30, Container: container}
 		}

@@ -11,12 +11,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// No replica can restart with a lower setting of shared memory before the leader
-// has. The gates say so, and no replica waits in vain.
+// No replica can restart with a lower shared-memory setting before the leader has. The gates refuse that, so no replica
+// waits in vain.
 func TestAnUpgradeWaitsForNoLoweredSetting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for host, action := range map[string]string{"db1": "ready", "db2": "restart"} {
-			m, c := newMachine(t, "db1"), three(nil)
+			m, c := newMachine(t, "db1"), threeMembers(nil)
 			apply(t, c, host, m, false)
 			m.Handle("GET", "http://10.0.0.11:8008/patroni", func(modules.Request) (*modules.Response, error) {
 				return &modules.Response{Status: 200, Body: []byte(`{"state":"running","role":"primary","pending_restart":true,"patroni":{"version":"4.0.7"}}`)}, nil
@@ -25,7 +25,8 @@ func TestAnUpgradeWaitsForNoLoweredSetting(t *testing.T) {
 			target, steps := c.Target(t, host, "patroni", m, false)
 			began := time.Now()
 			err := c.Action(t, host, "patroni", action).Do(t.Context(), target)
-			if !runner.IsRefused(err) || !strings.Contains(err.Error(), "db1 leads and still runs with more") || !strings.Contains(err.Error(), "restart.yml") || time.Since(began) > 10*time.Second {
+			if !runner.IsRefused(err) || !strings.Contains(err.Error(), "the leader db1 still runs with a higher value") ||
+				!strings.Contains(err.Error(), "restart.yml") || time.Since(began) > 10*time.Second {
 				t.Errorf("%s on %s after %s: %v\n%s", action, host, time.Since(began), err, steps)
 			}
 		}
@@ -35,7 +36,7 @@ func TestAnUpgradeWaitsForNoLoweredSetting(t *testing.T) {
 // In check mode no member is upgraded before the leader. That must not look as if
 // the leader could not hand over.
 func TestUpgradeOfTheLeaderInCheckMode(t *testing.T) {
-	m, c := newMachine(t, "db1"), three(nil)
+	m, c := newMachine(t, "db1"), threeMembers(nil)
 	apply(t, c, "db1", m, false)
 	m.Offer(fake.Package{Name: "patroni", Version: "4.1.5-2", Units: []string{"patroni.service"}})
 	upgrade := c.Action(t, "db1", "patroni", "upgrade")
@@ -61,7 +62,7 @@ func TestUpgradeOfTheLeaderInCheckMode(t *testing.T) {
 // Debian's package would restart Patroni in the middle of its installation, and PostgreSQL with it.
 func TestPackagesOfAnUpgradeRestartNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, c := newMachine(t, "db1"), three(nil)
+		m, c := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, c, "db2", m, false)
 		m.Offer(fake.Package{Name: "patroni", Version: "4.1.5-2", Units: []string{"patroni.service"}})
 		m.Say("", "/usr/lib/postgresql/17/bin/psql")
@@ -74,10 +75,10 @@ func TestPackagesOfAnUpgradeRestartNothing(t *testing.T) {
 	})
 }
 
-// A restart of a replica ends the sessions of its readers, as that of the leader
-// ends the writers'. The plan says how many, and how long their work has lasted.
-func TestThePlanTellsWhoseSessionsEnd(t *testing.T) {
-	const ended = "sessions of clients that end: 12, the oldest transaction open for 640 s (app, \"batch\", active)"
+// Restarting a replica terminates its readers' sessions, as restarting the leader does the writers'. The plan shows how
+// many, and the age of the oldest transaction.
+func TestThePlanShowsTerminatedSessions(t *testing.T) {
+	const ended = "client sessions to be terminated: 12, the oldest transaction open for 640 s (app, \"batch\", active)"
 	for _, c := range []struct {
 		host, action, pack string
 		state              string // of PostgreSQL here; "" is running
@@ -90,7 +91,7 @@ func TestThePlanTellsWhoseSessionsEnd(t *testing.T) {
 		{host: "db1", action: "switchover", pack: "patroni", want: "switchover to db2 or db3; " + ended, outage: true},
 		{host: "db2", action: "restart", pack: "patroni", state: "start failed", want: "PostgreSQL restarted: asked for (force); no sessions: PostgreSQL is start failed"},
 	} {
-		m, in := newMachine(t, "db1"), three(nil)
+		m, in := newMachine(t, "db1"), threeMembers(nil)
 		apply(t, in, c.host, m, false)
 		m.Offer(fake.Package{Name: c.pack, Version: "4.1.5-2"})
 		if c.state != "" {

@@ -35,13 +35,13 @@ func (r *Role) Validate(v *runner.View) {
 	validateTLS(v)
 	if _, ok := member.Presets()[r.RTO]; !ok {
 		v.Problem("rto", "%q is not a preset; write fast, norm, safe or wide", r.RTO)
-	} else if key, message := r.timing().Problem(); key != "" {
-		v.Problem(r.given(key), "%s", message)
+	} else if key, message := r.resolveTiming().Problem(); key != "" {
+		v.Problem(r.keyToReport(key), "%s", message)
 	} else {
 		r.validateElection(v)
 	}
 	if !namespaceForm.MatchString(r.Namespace) {
-		v.Problem("namespace", "%q is not a prefix of keys; write one such as /service", r.Namespace)
+		v.Problem("namespace", "%q is not a key prefix; write one such as /service", r.Namespace)
 	}
 	if r.MaximumLagOnFailover < 0 {
 		v.Problem("maximum_lag_on_failover", "cannot be negative")
@@ -59,7 +59,7 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateDelay(v)
 	r.validateWithout(v)
 	r.validateAlike(v)
-	region.Validate(v, certified)
+	region.Validate(v, allHaveCerts)
 	if v.Size("etcd") == 0 {
 		v.Problem("", "the cluster has no host in the group etcd, and Patroni needs etcd to agree on the leader; put three hosts there")
 	}
@@ -78,23 +78,24 @@ func (r *Role) validateModes(v *runner.View) {
 	}
 }
 
-// validateMargin refuses a watchdog that would restart a leader which is well.
+// validateMargin rejects a safety margin with which the watchdog would reset a healthy leader.
 func (r *Role) validateMargin(v *runner.View) {
-	times, margin := r.timing(), r.margin()
+	times, margin := r.resolveTiming(), r.effectiveMargin()
 	if wrong, _ := times.Problem(); wrong != "" || r.Watchdog == "off" {
 		return
 	}
 	if margin == -1 { // half of ttl
 		margin = times.TTL - times.TTL/2
 	}
-	if most := times.MostMargin(); margin < 0 || margin > most {
-		v.Problem("watchdog_safety_margin", "%d would let the watchdog restart a leader that is well, since a round of Patroni's loop may take %d s; write 0 to %d",
-			r.WatchdogSafetyMargin, times.LoopWait+times.RetryTimeout, most)
+	if maxMargin := times.MostMargin(); margin < 0 || margin > maxMargin {
+		v.Problem("watchdog_safety_margin", "%d would let the watchdog restart a healthy leader, since one Patroni HA "+
+			"loop may take %d s; write 0 to %d",
+			r.WatchdogSafetyMargin, times.LoopWait+times.RetryTimeout, maxMargin)
 	}
 }
 
-// given returns the key that the operator wrote, when a rule concerns several.
-func (r *Role) given(key string) string {
+// keyToReport returns the key that the operator actually set, for a rule that involves several keys.
+func (r *Role) keyToReport(key string) string {
 	if key != "ttl" || r.TTL != 0 {
 		return key
 	}
@@ -113,42 +114,44 @@ type password struct {
 	what   string
 }
 
-func (r *Role) secrets() []password {
+func (r *Role) listPasswords() []password {
 	return []password{
 		{"superuser_password", r.SuperuserPassword, "the database role postgres"},
 		{"replication_password", r.ReplicationPassword, "the database role replicator"},
 		{"rewind_password", r.RewindPassword, "the database role rewind_user"},
-		{"restapi_password", r.RestapiPassword, "the REST API's calls that change something"},
+		{"restapi_password", r.RestapiPassword, "the REST API's modifying requests"},
 	}
 }
 
 func (r *Role) validateSecrets(v *runner.View) {
-	for _, s := range r.secrets() {
+	for _, s := range r.listPasswords() {
 		if !s.secret.IsSet() {
-			v.Problem(s.key, "is missing: the password of %s has no default; make one with `openssl rand -base64 24` and say where it is: %s: !file secrets/%s", s.what, s.key, s.key)
+			v.Problem(s.key, "is missing: the password of %s has no default; generate one with `openssl rand -base64 24` and "+
+				"reference its file: %s: !file secrets/%s", s.what, s.key, s.key)
 		}
 	}
 }
 
-// shortest is the length of a password that nobody guesses. The probe's password
-// is derived from the superuser's, and all members know the probe's.
-const shortest = 16
+// minPasswordLength makes a password infeasible to guess. This matters because all members know the probe's password,
+// which is derived from the superuser's.
+const minPasswordLength = 16
 
-// ValidateSecrets reports passwords that are easily guessed, or that a program
-// would misread: Patroni writes them to a pgpass file, where a line break begins
-// another entry.
+// ValidateSecrets reports passwords that are easy to guess or that a program would misread: Patroni writes them to a
+// pgpass file, where a line break starts a new entry.
 func (r *Role) ValidateSecrets(v *runner.View) {
 	if !v.Host.In("postgres") {
 		return
 	}
-	for _, s := range r.secrets() {
+	for _, s := range r.listPasswords() {
 		value := s.secret.Reveal()
 		switch {
 		case value == "": // Validate has reported it
 		case !postgres.Encodable(value):
-			v.Problem(s.key, "has characters other than printable ASCII, which programs encode in different ways; make one with `openssl rand -base64 24`")
-		case len(value) < shortest:
-			v.Problem(s.key, "has %d characters and needs at least %d: it can be guessed; make one with `openssl rand -base64 24`", len(value), shortest)
+			v.Problem(s.key, "has characters other than printable ASCII, which programs encode in different ways; generate "+
+				"one with `openssl rand -base64 24`")
+		case len(value) < minPasswordLength:
+			v.Problem(s.key, "has %d characters and needs at least %d: it can be guessed; generate one with `openssl rand "+
+				"-base64 24`", len(value), minPasswordLength)
 		}
 	}
 }
@@ -159,27 +162,30 @@ func (r *Role) validateSynchronous(v *runner.View) {
 	switch {
 	case !slices.Contains(modes, r.SynchronousMode):
 		v.Problem("synchronous_mode", "%q is not a mode; write auto, off, on or quorum", r.SynchronousMode)
-	case !r.waitsForStandby(v):
+	case !r.isSynchronous(v):
 		if r.SynchronousModeStrict {
-			v.Problem("synchronous_mode_strict", "has no meaning while synchronous_mode is off (auto is, with fewer than three hosts)")
+			v.Problem("synchronous_mode_strict", "has no effect while synchronous_mode is off (auto means off with fewer "+
+				"than three hosts)")
 		}
 	case r.nodeCount(v) > standbys:
-		v.Problem("synchronous_node_count", "%d standbys are asked for and the cluster has %d%s",
-			r.nodeCount(v), standbys, besideDelayed(v))
+		v.Problem("synchronous_node_count", "%d synchronous replicas are required, but the cluster has %d%s",
+			r.nodeCount(v), standbys, delayedNote(v))
 	case r.SynchronousModeStrict && max(r.SynchronousNodeCount, 1) == standbys:
-		v.Warning("synchronous_mode_strict", "the loss of any standby stops all commits: let there be more standbys than synchronous_node_count")
+		v.Warning("synchronous_mode_strict", "the loss of any replica stops all commits: use more replicas than "+
+			"synchronous_node_count")
 	}
 	if r.SynchronousNodeCount < 0 {
-		v.Problem("synchronous_node_count", "%d is too low; 1 is the least", r.SynchronousNodeCount)
+		v.Problem("synchronous_node_count", "%d is too low; the minimum is 1", r.SynchronousNodeCount)
 	}
 }
 
 func (r *Role) validateTags(v *runner.View) {
 	if r.Tags.NoFailover && r.Tags.FailoverPriority != 0 {
-		v.Problem("tags.failover_priority", "has no meaning with nofailover")
+		v.Problem("tags.failover_priority", "has no effect with nofailover")
 	}
 	if r.Tags.FailoverPriority < 0 {
-		v.Problem("tags.failover_priority", "cannot be negative; write nofailover: true for a host that must never lead")
+		v.Problem("tags.failover_priority", "cannot be negative; write nofailover: true for a host that must never become "+
+			"the leader")
 	}
 	if from := r.Tags.ReplicateFrom; from != "" && !v.Has("postgres", from) {
 		v.Problem("tags.replicatefrom", "%q is not a host of the group postgres in this cluster", from)
@@ -200,11 +206,11 @@ func (r *Role) validateWithout(v *runner.View) {
 		}
 	}
 	if n := len(r.BootstrapWithout); n > 0 && n >= v.Size("postgres") {
-		v.Problem("bootstrap_without", "names all members, and one of them must found the cluster")
+		v.Problem("bootstrap_without", "names all members, but one of them must bootstrap the cluster")
 	}
 }
 
-// validateName checks the host's name as PostgreSQL and Patroni will use it. A single member never streams.
+// validateName checks that PostgreSQL and Patroni can use the host's name for streaming. A single member never streams.
 func validateName(v *runner.View) {
 	members := v.Size("postgres")
 	if members < 2 {
@@ -212,8 +218,8 @@ func validateName(v *runner.View) {
 	}
 	const advice = "; give the host another name in the inventory, and its DNS name or address as ansible_host"
 	if len(v.Host.Name) > member.LongestName {
-		v.Problem("", "the name %s has %d characters, and PostgreSQL cuts a replica's application_name at %d, "+
-			"so Patroni would never see it stream"+advice, v.Host.Name, len(v.Host.Name), member.LongestName)
+		v.Problem("", "the name %s has %d characters, and PostgreSQL truncates a replica's application_name at %d, so "+
+			"Patroni would never see it stream"+advice, v.Host.Name, len(v.Host.Name), member.LongestName)
 		return
 	}
 	report := v.Problem
@@ -221,7 +227,7 @@ func validateName(v *runner.View) {
 		report = v.Warning
 	}
 	slot := member.SlotOf(v.Host.Name)
-	if first := member.SlotOwners(v)[slot]; first != v.Host.Name { // the later of two reports it
+	if first := member.SlotOwners(v)[slot]; first != v.Host.Name { // the second of the two hosts reports it
 		report("", "%s and %s would share the replication slot %s, from which only one replica can stream"+advice,
 			first, v.Host.Name, slot)
 	}
@@ -230,10 +236,10 @@ func validateName(v *runner.View) {
 // safetyMargin is Patroni's own default.
 const safetyMargin = 5
 
-// margin returns the margin as it was written, or the default where that fits.
-func (r *Role) margin() int {
+// effectiveMargin returns the configured margin. The default is lowered if it is too large for the timing.
+func (r *Role) effectiveMargin() int {
 	if r.WatchdogSafetyMargin == safetyMargin {
-		return min(safetyMargin, r.timing().MostMargin())
+		return min(safetyMargin, r.resolveTiming().MostMargin())
 	}
 	return r.WatchdogSafetyMargin
 }

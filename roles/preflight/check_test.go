@@ -7,12 +7,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// A host that is unfit ends the run in the checks, unless tags may have left the role out.
+// An unfit host stops the run during the checks, unless tags may have excluded the role.
 func TestAnUnfitHostIsRefusedInTheChecks(t *testing.T) {
-	facts := trixie()
+	facts := trixieFacts()
 	facts.Memory = 256 << 20
-	c, h := inventory(facts), good()
-	disk(h, 1_000_000)
+	c, h := inventory(facts), healthyHost()
+	setFreeSpace(h, 1_000_000)
 	target, _ := c.Target(t, "db1", Name, h, false)
 	err := c.Action(t, "db1", Name, "check").Do(t.Context(), target)
 	if !runner.IsRefused(err) {

@@ -16,26 +16,26 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// filesystem is what df says of where a folder lies.
+// filesystem is df's report on the file system that holds a directory.
 type filesystem struct {
-	folder, mount   string
+	dir, mount      string
 	size, available int64 // bytes
 }
 
-// String names the file system as an operator looks for it.
+// String returns the mount point, followed by the directory if that differs.
 func (f filesystem) String() string {
-	if f.folder == f.mount {
+	if f.dir == f.mount {
 		return f.mount
 	}
-	return fmt.Sprintf("%s (which holds %s)", f.mount, f.folder)
+	return fmt.Sprintf("%s (which holds %s)", f.mount, f.dir)
 }
 
-// filesystems are those where packages and data go, each once.
-func filesystems(ctx context.Context, o *runner.Observer) ([]filesystem, error) {
+// listFilesystems returns the file systems that hold packages and data, without duplicates.
+func listFilesystems(ctx context.Context, o *runner.Observer) ([]filesystem, error) {
 	argv := []string{"df", "--block-size=1", "--output=size,avail,target"}
-	folders := append([]string{"/", "/var"}, dataDirs(o.View)...)
-	for _, folder := range folders {
-		there, err := nearest(ctx, o, folder)
+	dirs := append([]string{"/", "/var"}, dataDirs(o.View)...)
+	for _, dir := range dirs {
+		there, err := nearestExisting(ctx, o, dir)
 		if err != nil {
 			return nil, err
 		}
@@ -45,10 +45,10 @@ func filesystems(ctx context.Context, o *runner.Observer) ([]filesystem, error) 
 	if err != nil {
 		return nil, err
 	}
-	return parseDF(string(result.Stdout), folders)
+	return parseDF(string(result.Stdout), dirs)
 }
 
-// dataDirs are where services of this host keep their data.
+// dataDirs returns the data directories of this host's services.
 func dataDirs(v *runner.View) []string {
 	var list []string
 	for _, c := range v.Host.Claims {
@@ -57,26 +57,26 @@ func dataDirs(v *runner.View) []string {
 	return list
 }
 
-// nearest returns the folder, or what is there of the way to it.
-func nearest(ctx context.Context, o *runner.Observer, folder string) (string, error) {
-	for folder != "/" {
-		there, err := modules.Lookup(ctx, o, folder)
+// nearestExisting returns the directory, or its nearest existing ancestor.
+func nearestExisting(ctx context.Context, o *runner.Observer, dir string) (string, error) {
+	for dir != "/" {
+		there, err := modules.Lookup(ctx, o, dir)
 		if err != nil || there != nil {
-			return folder, err
+			return dir, err
 		}
-		folder = path.Dir(folder)
+		dir = path.Dir(dir)
 	}
-	return folder, nil
+	return dir, nil
 }
 
-// parseDF reads df's table: a heading, and then a line for each folder.
-func parseDF(text string, folders []string) ([]filesystem, error) {
+// parseDF parses df's output: a header, then one line per directory.
+func parseDF(text string, dirs []string) ([]filesystem, error) {
 	var list []filesystem
 	lines := strings.Split(strings.TrimSpace(text), "\n")
-	if len(lines) != len(folders)+1 {
-		return nil, fmt.Errorf("df printed %q for %q", text, folders)
+	if len(lines) != len(dirs)+1 {
+		return nil, fmt.Errorf("df printed %q for %q", text, dirs)
 	}
-	for i, folder := range folders {
+	for i, dir := range dirs {
 		line := lines[i+1]
 		fields := strings.Fields(line)
 		if len(fields) < 3 {
@@ -90,7 +90,7 @@ func parseDF(text string, folders []string) ([]filesystem, error) {
 		if err != nil {
 			return nil, fmt.Errorf("df printed %q", line)
 		}
-		f := filesystem{folder: folder, mount: strings.Join(fields[2:], " "), size: size, available: available}
+		f := filesystem{dir: dir, mount: strings.Join(fields[2:], " "), size: size, available: available}
 		if !slices.ContainsFunc(list, func(other filesystem) bool { return other.mount == f.mount }) {
 			list = append(list, f)
 		}
@@ -98,34 +98,33 @@ func parseDF(text string, folders []string) ([]filesystem, error) {
 	return list, nil
 }
 
-// ensureDisk refuses a host without room for what is to be installed, and one
-// that serves and whose disk is full. One that serves with little room is only
-// told of: this run may be what makes room.
+// ensureDisk refuses a new host that lacks space for the installation, and an installed host whose disk is full. An
+// installed host that is low on space only gets a warning, since this run may be what frees space.
 func (r *Role) ensureDisk(ctx context.Context, t *runner.Target) error {
 	installed, err := allInstalled(ctx, t)
 	if err != nil {
 		return err
 	}
-	if err := all(ctx, t, r.room(installed)); err != nil || !installed {
+	if err := runAll(ctx, t, r.diskCheck(installed)); err != nil || !installed {
 		return err
 	}
-	wrong, err := r.disk(ctx, t.Observer)
+	wrong, err := r.checkMinDisk(ctx, t.Observer)
 	if wrong != "" {
-		t.Skip(ctx, "enough disk space", wrong+"; what is installed here goes on")
-		t.Warn("%s: make room before it is full", wrong)
+		t.Skip(ctx, "enough disk space", wrong+"; continuing, since the services are already installed")
+		t.Warn("%s: free some space before it is full", wrong)
 	}
 	return err
 }
 
-// room is the check of the disks, for a host whose services are installed or are not.
-func (r *Role) room(installed bool) check {
+// diskCheck returns the disk check, which is more lenient if the host's services are already installed.
+func (r *Role) diskCheck(installed bool) check {
 	if installed {
-		return check{"no disk is full", r.fullDisk}
+		return check{"no disk is full", r.refuseFullDisk}
 	}
-	return check{"enough disk space", r.disk}
+	return check{"enough disk space", r.checkMinDisk}
 }
 
-// allInstalled reports whether the services of this host's roles are there.
+// allInstalled reports whether the services of this host's roles are installed.
 func allInstalled(ctx context.Context, t *runner.Target) (bool, error) {
 	packages, err := apt.InstalledPackages(ctx, t)
 	if err != nil {
@@ -144,11 +143,11 @@ func allInstalled(ctx context.Context, t *runner.Target) (bool, error) {
 	return some, nil
 }
 
-func (r *Role) disk(ctx context.Context, o *runner.Observer) (string, error) {
-	return short(ctx, o, lessThan(r.MinDiskMB, fmt.Sprintf("less than preflight.min_disk_mb (%d)", r.MinDiskMB)))
+func (r *Role) checkMinDisk(ctx context.Context, o *runner.Observer) (string, error) {
+	return diskProblems(ctx, o, lessThan(r.MinDiskMB, fmt.Sprintf("less than preflight.min_disk_mb (%d)", r.MinDiskMB)))
 }
 
-// lessThan finds a file system with less free space than so many MiB.
+// lessThan returns a test that reports a file system with less than floor MiB free.
 func lessThan(floor int, which string) func(filesystem) string {
 	return func(f filesystem) string {
 		if f.available>>20 >= int64(floor) {
@@ -158,9 +157,9 @@ func lessThan(floor int, which string) func(filesystem) string {
 	}
 }
 
-// short names the file systems of which wrong says something.
-func short(ctx context.Context, o *runner.Observer, wrong func(filesystem) string) (string, error) {
-	list, err := filesystems(ctx, o)
+// diskProblems applies wrong to each file system and joins the problems that it reports.
+func diskProblems(ctx context.Context, o *runner.Observer, wrong func(filesystem) string) (string, error) {
+	list, err := listFilesystems(ctx, o)
 	if err != nil {
 		return "", err
 	}
@@ -173,8 +172,8 @@ func short(ctx context.Context, o *runner.Observer, wrong func(filesystem) strin
 	return strings.Join(all, "; "), nil
 }
 
-func (r *Role) roomForUpgrade(ctx context.Context, o *runner.Observer) (string, error) {
-	list, err := filesystems(ctx, o)
+func (r *Role) checkUpgradeSpace(ctx context.Context, o *runner.Observer) (string, error) {
+	list, err := listFilesystems(ctx, o)
 	if err != nil {
 		return "", err
 	}
@@ -187,20 +186,19 @@ func (r *Role) roomForUpgrade(ctx context.Context, o *runner.Observer) (string, 
 	return strings.Join(wrong, "; "), nil
 }
 
-// fullMB is how little free space, in MiB, makes a disk full for a host that
-// serves: 16 segments of WAL, which a busy server writes within seconds. When
-// there is no room for the next one PostgreSQL stops, and so does etcd.
+// fullMB is the free space, in MiB, below which a disk counts as full on an installed host: 16 WAL segments, which a
+// busy server writes within seconds. PostgreSQL stops when there is no space for the next segment, and so does etcd.
 const fullMB = 256
 
-// full is what stops a server that runs, or keeps it from starting.
-func (r *Role) full(f filesystem) string {
+// checkFull reports a file system that is full enough to stop a server or keep it from starting.
+func (r *Role) checkFull(f filesystem) string {
 	return lessThan(min(fullMB, r.MinDiskMB), "so it is full")(f)
 }
 
-// nearlyFull finds also what an alert tells of, since not every cluster has a
-// monitor host.
+// nearlyFull is like checkFull, but also applies the disk alert's threshold, since not every cluster has a monitor
+// host.
 func (r *Role) nearlyFull(f filesystem) string {
-	if what := r.full(f); what != "" {
+	if what := r.checkFull(f); what != "" {
 		return what
 	}
 	used := 1 - float64(f.available)/float64(max(f.size, 1))
@@ -210,33 +208,33 @@ func (r *Role) nearlyFull(f filesystem) string {
 	return fmt.Sprintf("is %.0f %% full", used*100)
 }
 
-func (r *Role) fullDisk(ctx context.Context, o *runner.Observer) (string, error) {
-	wrong, err := short(ctx, o, r.full)
+func (r *Role) refuseFullDisk(ctx context.Context, o *runner.Observer) (string, error) {
+	wrong, err := diskProblems(ctx, o, r.checkFull)
 	if wrong != "" {
-		return "", wayOut(o.View, wrong).Next("then run again")
+		return "", fullDiskRefusal(o.View, wrong).Next("then run again")
 	}
 	return "", err
 }
 
-// status tells of disks only. Other services may be down because of them.
-func (r *Role) status(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
+// diskStatus reports only disk problems, which may be why other services are down.
+func (r *Role) diskStatus(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
 	tell := r.nearlyFull
-	if o.HasMonitor() { // an alert says so
-		tell = r.full
+	if o.HasMonitor() { // an alert covers nearly full disks
+		tell = r.checkFull
 	}
-	wrong, err := short(ctx, o, tell)
+	wrong, err := diskProblems(ctx, o, tell)
 	if wrong != "" {
-		status.Causes = []string{wayOut(o.View, wrong).Error()}
+		status.Causes = []string{fullDiskRefusal(o.View, wrong).Error()}
 	}
 	unusable, unread := program.Faults(ctx, o)
 	status.Causes = append(status.Causes, unusable...)
 	return status, errors.Join(err, unread)
 }
 
-// wayOut says what a full disk leads to, and how to make room.
-func wayOut(v *runner.View, wrong string) *runner.Refusal {
+// fullDiskRefusal explains the consequences of a full disk, and how to free space.
+func fullDiskRefusal(v *runner.View, wrong string) *runner.Refusal {
 	full := runner.Refusing("%s", wrong).
-		Next("make room: `du -xah MOUNTPOINT | sort -h | tail -n 20` shows what fills it")
+		Next("free some space: `du -xah MOUNTPOINT | sort -h | tail -n 20` shows what fills it")
 	if v.Host.In("backup") {
 		return full.Because("when the disk of the repository is full, no WAL can be archived, "+
 			"and the disks of the database hosts fill up").

@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func systemd(ctx context.Context, o *runner.Observer) (string, error) {
+func checkSystemd(ctx context.Context, o *runner.Observer) (string, error) {
 	name, err := o.ReadFile(ctx, "/proc/1/comm", 0)
 	if err != nil {
 		return "", err
@@ -28,10 +28,9 @@ func systemd(ctx context.Context, o *runner.Observer) (string, error) {
 	return "", err
 }
 
-// ownAddress catches the address of a load balancer, of NAT, or of another
-// host: services that listen on it would not start, or members would talk to
-// the wrong one.
-func ownAddress(_ context.Context, o *runner.Observer) (string, error) {
+// checkAddress catches an inventory address that belongs to a load balancer, NAT or another host: services could not
+// bind to it, or members would connect to the wrong host.
+func checkAddress(_ context.Context, o *runner.Observer) (string, error) {
 	if slices.Contains(o.Facts.Addresses, o.Host.Address) {
 		return "", nil
 	}
@@ -46,7 +45,7 @@ func ownAddress(_ context.Context, o *runner.Observer) (string, error) {
 		Next("set `address` to the one where cluster members reach it")
 }
 
-func locale(ctx context.Context, o *runner.Observer) (string, error) {
+func checkLocale(ctx context.Context, o *runner.Observer) (string, error) {
 	result, err := o.Query(ctx, modules.Command{Argv: []string{"locale", "-a"}, Fixed: true})
 	if err != nil {
 		return "", err
@@ -56,18 +55,18 @@ func locale(ctx context.Context, o *runner.Observer) (string, error) {
 			return "", nil
 		}
 	}
-	return "the locale C.UTF-8, which databases are created with, is not there: install libc-bin from the distribution", nil
+	return "the locale C.UTF-8, which databases are created with, is missing: install libc-bin from the distribution", nil
 }
 
-func (r *Role) memory(_ context.Context, o *runner.Observer) (string, error) {
+func (r *Role) checkMemory(_ context.Context, o *runner.Observer) (string, error) {
 	if have := o.Facts.Memory >> 20; have < int64(r.MinMemoryMB) {
 		return fmt.Sprintf("%s has %d MiB of memory, less than preflight.min_memory_mb (%d)", o.Host.Name, have, r.MinMemoryMB), nil
 	}
 	return "", nil
 }
 
-// noteClock tells of a clock that is not synchronised. It refuses nothing: a
-// host that just booted synchronises soon, and a container shares its clock.
+// noteClock warns about an unsynchronised clock. It does not refuse: a host that just booted synchronises soon, and a
+// container shares its host's clock.
 func (r *Role) noteClock(ctx context.Context, t *runner.Target) error {
 	if t.Facts.Container {
 		return nil
@@ -77,15 +76,15 @@ func (r *Role) noteClock(ctx context.Context, t *runner.Target) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case err != nil:
-		t.Skip(ctx, "clock is synchronised", "timedatectl does not say")
+		t.Skip(ctx, "clock is synchronised", "timedatectl gives no result")
 	case strings.TrimSpace(string(result.Stdout)) != "yes":
 		t.Warn("the clock is not synchronised, or not yet: install chrony or systemd-timesyncd, and see `timedatectl`; leases and logs of the cluster need clocks that agree")
 	}
 	return nil
 }
 
-// ports finds foreign processes on ports that the cluster needs.
-func ports(ctx context.Context, o *runner.Observer) (string, error) {
+// checkPorts finds other processes that listen on ports that the cluster needs.
+func checkPorts(ctx context.Context, o *runner.Observer) (string, error) {
 	listening, err := service.Listening(ctx, o, "tcp")
 	if err != nil {
 		return "", err
@@ -125,7 +124,7 @@ func ownerOf(ctx context.Context, o *runner.Observer, inode string) (string, err
 			continue
 		}
 		descriptors, err := o.ReadDir(ctx, "/proc/"+pid+"/fd")
-		if err != nil { // the process ended meanwhile
+		if err != nil { // the process has exited
 			continue
 		}
 		for _, fd := range descriptors {
@@ -133,33 +132,31 @@ func ownerOf(ctx context.Context, o *runner.Observer, inode string) (string, err
 			if err != nil || link.Target != "socket:["+inode+"]" {
 				continue
 			}
-			name, _ := o.ReadFile(ctx, "/proc/"+pid+"/comm", 0) // it may have ended by now
+			name, _ := o.ReadFile(ctx, "/proc/"+pid+"/comm", 0) // it may have exited by now
 			return fmt.Sprintf("%s (pid %s)", strings.TrimSpace(string(name)), pid), nil
 		}
 	}
 	return "another process", nil
 }
 
-// supported are the releases that pgrun is tested on or that its packages are
-// built for.
-func supported() []string {
+// supportedReleases returns the releases that pgrun is tested on or that its packages are built for.
+func supportedReleases() []string {
 	return []string{"debian 12", "debian 13", "ubuntu 22.04", "ubuntu 24.04"}
 }
 
-// named is what os-release calls the system: debian 13, or debian forky while
-// a release is being made and has no version yet.
-func named(o *runner.Observer) string {
+// osRelease returns the release name from os-release: debian 13, or debian forky for a release in development that has
+// no version yet.
+func osRelease(o *runner.Observer) string {
 	if o.Facts.Version == "" {
 		return o.Facts.OS + " " + o.Facts.Codename
 	}
 	return o.Facts.OS + " " + o.Facts.Version
 }
 
-// release refuses what nobody tried: versions of packages that pgrun does not
-// know would meet a database first.
-func (r *Role) release(_ context.Context, o *runner.Observer) (string, error) {
-	have := named(o)
-	if slices.Contains(supported(), have) || slices.Contains(r.UntestedReleases, have) {
+// checkRelease refuses an untested release, so that a database is not the first to run on untested package versions.
+func (r *Role) checkRelease(_ context.Context, o *runner.Observer) (string, error) {
+	have := osRelease(o)
+	if slices.Contains(supportedReleases(), have) || slices.Contains(r.UntestedReleases, have) {
 		return "", nil
 	}
 	return "", runner.Refusing("%s is %s", o.Host.Name, have).
@@ -167,9 +164,10 @@ func (r *Role) release(_ context.Context, o *runner.Observer) (string, error) {
 		Next("to try it where no data can be lost, set `preflight: {untested_releases: [%s]}`", have)
 }
 
-// noteRelease keeps in sight what the inventory let in.
+// noteRelease reports an untested release that the inventory allows, so that it stays visible.
 func (r *Role) noteRelease(ctx context.Context, t *runner.Target) {
-	if have := named(t.Observer); !slices.Contains(supported(), have) && slices.Contains(r.UntestedReleases, have) {
+	if have := osRelease(t.Observer); !slices.Contains(supportedReleases(), have) &&
+		slices.Contains(r.UntestedReleases, have) {
 		t.Skip(ctx, "release is tested", have+" is not: preflight.untested_releases allows it")
 	}
 }

@@ -20,12 +20,12 @@ import (
 
 const roomy = 50_000_000_000
 
-// disk lets df say that all lies on one disk with so many bytes free of 100 GB.
-func disk(h *fake.Host, free int64) {
+// setFreeSpace makes df report a single 100 GB disk with this many bytes free.
+func setFreeSpace(h *fake.Host, free int64) {
 	h.Answer(func(c modules.Command) (string, error) { return df(c, free, "/"), nil }, "df")
 }
 
-// df prints a line for each folder that it is asked of.
+// df prints a line for each directory in the command.
 func df(c modules.Command, free int64, mount string) string {
 	text := "    1B-blocks        Avail Mounted on\n"
 	for range c.Argv[3:] {
@@ -43,24 +43,24 @@ func inventory(facts runner.Facts) roletest.Cluster {
 	}
 }
 
-func good() *fake.Host {
+func healthyHost() *fake.Host {
 	h := fake.New()
 	h.Put("/proc/1/comm", "systemd\n")
 	h.Put("/run/dbus/system_bus_socket", "")
 	h.Put("/proc/net/tcp", "")
 	h.Say("C\nC.utf8\nPOSIX\n", "locale", "-a")
-	disk(h, roomy)
+	setFreeSpace(h, roomy)
 	h.Say("yes\n", "timedatectl")
 	return h
 }
 
-func trixie() runner.Facts {
+func trixieFacts() runner.Facts {
 	return runner.Facts{OS: "debian", Version: "13", Codename: "trixie", Memory: 4 << 30, Addresses: []netip.Addr{netip.MustParseAddr("10.0.0.1")}}
 }
 
 func TestAGoodHostPassesUnchanged(t *testing.T) {
 	for _, check := range []bool{false, true} {
-		steps, err := inventory(trixie()).Apply(t, "db1", Name, good(), check)
+		steps, err := inventory(trixieFacts()).Apply(t, "db1", Name, healthyHost(), check)
 		if err != nil || len(steps.Changed()) > 0 {
 			t.Errorf("check %v: %v\n%s", check, err, steps)
 		}
@@ -69,10 +69,10 @@ func TestAGoodHostPassesUnchanged(t *testing.T) {
 
 func TestRefusalsNameEverything(t *testing.T) {
 	facts := runner.Facts{OS: "debian", Version: "11", Memory: 256 << 20, Addresses: []netip.Addr{netip.MustParseAddr("10.0.0.7")}}
-	h := good()
+	h := healthyHost()
 	h.Put("/proc/1/comm", "init\n")
 	h.Say("C\nPOSIX\n", "locale", "-a")
-	disk(h, 1_000_000)
+	setFreeSpace(h, 1_000_000)
 	steps, err := inventory(facts).Apply(t, "db1", Name, h, false)
 	if !runner.IsRefused(err) {
 		t.Fatalf("%v\n%s", err, steps)
@@ -92,24 +92,24 @@ func TestForeignProcessOnAPort(t *testing.T) {
 	table := "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n" +
 		"   0: 0100000A:094B 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4711 1\n" +
 		"   1: 0100000A:0016 0100000A:D2F0 01 00000000:00000000 00:00000000 00000000     0        0 4712 1\n"
-	h := good()
+	h := healthyHost()
 	h.Put("/proc/net/tcp", table)
 	h.Put("/proc/812/comm", "nginx\n")
 	h.PutLink("/proc/812/fd/7", "socket:[4711]")
-	_, err := inventory(trixie()).Apply(t, "db1", Name, h, false)
+	_, err := inventory(trixieFacts()).Apply(t, "db1", Name, h, false)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "port 2379 (etcd for its clients) is taken by nginx (pid 812)") {
 		t.Errorf("%v", err)
 	}
 	h.SetUnit(modules.Unit{Name: "etcd.service", LoadState: "loaded", ActiveState: "active"})
-	if _, err := inventory(trixie()).Apply(t, "db1", Name, h, false); err != nil {
+	if _, err := inventory(trixieFacts()).Apply(t, "db1", Name, h, false); err != nil {
 		t.Errorf("our own etcd has the port: %v", err)
 	}
 }
 
 func TestForeignProcessOnABalancersPort(t *testing.T) {
-	h := good() // 0x1388 is 5000
+	h := healthyHost() // 0x1388 is 5000
 	h.Put("/proc/net/tcp", "   0: 0100007F:1388 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 4711 1\n")
-	c := inventory(trixie())
+	c := inventory(trixieFacts())
 	c.Hosts[0].Groups = []string{"balancers"}
 	_, err := c.Apply(t, "db1", Name, h, false)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "port 5000 (HAProxy for writes) is taken by another process") {
@@ -117,38 +117,38 @@ func TestForeignProcessOnABalancersPort(t *testing.T) {
 	}
 }
 
-// A host that serves must stay within reach of site.yml, which may be what
-// repairs it; but on a full disk nothing can be repaired, and nothing is well.
-func TestAFullDiskIsSaidOnARunningHost(t *testing.T) {
+// site.yml must still run on an installed host, since it may be what repairs it. On a full disk, however, nothing can
+// be repaired.
+func TestAFullDiskIsReportedOnARunningHost(t *testing.T) {
 	const little, none = 1 << 30, 100 << 20
 	with := func(free int64, installed ...string) *fake.Host {
-		h := good()
-		disk(h, free)
+		h := healthyHost()
+		setFreeSpace(h, free)
 		for _, name := range installed {
 			h.Install(fake.Package{Name: name, Version: "3.5"})
 		}
 		return h
 	}
-	if _, err := inventory(trixie()).Apply(t, "db1", Name, with(little), false); !runner.IsRefused(err) {
+	if _, err := inventory(trixieFacts()).Apply(t, "db1", Name, with(little), false); !runner.IsRefused(err) {
 		t.Errorf("a new host with little room: %v", err)
 	}
-	steps, err := inventory(trixie()).Apply(t, "db1", Name, with(little, "etcd-server"), false)
+	steps, err := inventory(trixieFacts()).Apply(t, "db1", Name, with(little, "etcd-server"), false)
 	if err != nil || !strings.Contains(steps.String(), "skipped: enough disk space (/ on db1 has 1024 MiB free") {
 		t.Errorf("a running host with little room: %v\n%s", err, steps)
 	}
-	if said := strings.Join(steps.Warnings(), "\n"); !strings.Contains(said, "make room before it is full") {
+	if said := strings.Join(steps.Warnings(), "\n"); !strings.Contains(said, "free some space before it is full") {
 		t.Errorf("it warns of %q", said)
 	}
-	_, err = inventory(trixie()).Apply(t, "db1", Name, with(none, "etcd-server"), true)
+	_, err = inventory(trixieFacts()).Apply(t, "db1", Name, with(none, "etcd-server"), true)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "/ on db1 has 100 MiB free, so it is full") || !strings.Contains(err.Error(), "pg_replication_slots") {
 		t.Errorf("a running host with a full disk: %v", err)
 	}
-	c := inventory(trixie())
+	c := inventory(trixieFacts())
 	c.Hosts[0].Sections[Name] = "min_disk_mb: 50"
 	if _, err := c.Apply(t, "db1", Name, with(none, "etcd-server"), false); err != nil {
 		t.Errorf("a small disk by the inventory's word: %v", err)
 	}
-	c = inventory(trixie())
+	c = inventory(trixieFacts())
 	c.Hosts[0].Groups = []string{"etcd", "balancers"}
 	if _, err := c.Apply(t, "db1", Name, with(little, "etcd-server"), false); !runner.IsRefused(err) {
 		t.Errorf("a running host that becomes a balancer: %v", err)
@@ -157,10 +157,10 @@ func TestAFullDiskIsSaidOnARunningHost(t *testing.T) {
 
 // Slots and WAL are not what fills the disk of a backup host.
 func TestAFullBackupHost(t *testing.T) {
-	h := good()
-	disk(h, 100<<20)
+	h := healthyHost()
+	setFreeSpace(h, 100<<20)
 	h.Install(fake.Package{Name: "etcd-server", Version: "3.5"})
-	c := inventory(trixie())
+	c := inventory(trixieFacts())
 	c.Hosts[0].Groups = []string{"backup", "etcd"}
 	_, err := c.Apply(t, "db1", Name, h, false)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "pgbackrest expire --stanza=main --set=") || strings.Contains(err.Error(), "pg_replication_slots") {
@@ -168,15 +168,15 @@ func TestAFullBackupHost(t *testing.T) {
 	}
 }
 
-// The disk is named with what lies on it.
+// The message names the disk and the directory on it.
 func TestAFullDataDiskIsNamed(t *testing.T) {
-	h := good()
+	h := healthyHost()
 	h.PutDir("/data", modules.Attributes{})
 	h.Install(fake.Package{Name: "etcd-server", Version: "3.5"})
 	h.Answer(func(c modules.Command) (string, error) {
 		return "size avail target\n9000000000 5000000000 /\n9000000000 5000000000 /\n9000000000 0 /data\n", nil
 	}, "df")
-	c := inventory(trixie())
+	c := inventory(trixieFacts())
 	c.Hosts[0].Sections["etcd"] = "data_dir: /data/etcd/main"
 	_, err := c.Apply(t, "db1", Name, h, false)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "/data (which holds /data/etcd/main) on db1 has 0 MiB free") || strings.Contains(err.Error(), "/ on db1") {
@@ -184,9 +184,9 @@ func TestAFullDataDiskIsNamed(t *testing.T) {
 	}
 }
 
-// The status says of a disk what site.yml would refuse, and what an alert tells of.
+// The status reports the disks that site.yml would refuse, and those that would trigger an alert.
 func TestStatusOfTheDisks(t *testing.T) {
-	const makeRoom = "a full disk stops PostgreSQL and etcd: make room: `du -xah MOUNTPOINT"
+	const makeRoom = "a full disk stops PostgreSQL and etcd: free some space: `du -xah MOUNTPOINT"
 	for free, want := range map[int64]string{
 		0:             "/ on db1 has 0 MiB free, so it is full: " + makeRoom,
 		255 << 20:     "/ on db1 has 255 MiB free, so it is full: " + makeRoom,
@@ -194,9 +194,9 @@ func TestStatusOfTheDisks(t *testing.T) {
 		8_000_000_000: "",
 		roomy:         "",
 	} {
-		h := good()
-		disk(h, free)
-		c := inventory(trixie())
+		h := healthyHost()
+		setFreeSpace(h, free)
+		c := inventory(trixieFacts())
 		s, err := c.Action(t, "db1", Name, "status").Show(t.Context(), c.Observer(t, "db1", Name, h))
 		if err != nil || len(s.Faults) > 0 || (len(s.Causes) > 0) != (want != "") || !strings.HasPrefix(strings.Join(s.Causes, ""), want) {
 			t.Errorf("%d bytes free: %+v, %v", free, s, err)
@@ -207,7 +207,7 @@ func TestStatusOfTheDisks(t *testing.T) {
 func TestAClockThatIsNotSynchronisedIsWarnedOf(t *testing.T) {
 	for answer, want := range map[string]int{"yes\n": 0, "no\n": 1} {
 		for container, want := range map[bool]int{false: want, true: 0} {
-			h, facts := good(), trixie()
+			h, facts := healthyHost(), trixieFacts()
 			h.Say(answer, "timedatectl")
 			facts.Container = container
 			steps, err := inventory(facts).Apply(t, "db1", Name, h, false)
@@ -219,13 +219,13 @@ func TestAClockThatIsNotSynchronisedIsWarnedOf(t *testing.T) {
 }
 
 func TestTheDiskOfTheDataCounts(t *testing.T) {
-	h, asked := good(), ""
+	h, asked := healthyHost(), ""
 	h.PutDir("/data", modules.Attributes{})
 	h.Answer(func(c modules.Command) (string, error) {
 		asked = strings.Join(c.Argv, " ")
 		return df(c, roomy, "/"), nil
 	}, "df")
-	c := inventory(trixie())
+	c := inventory(trixieFacts())
 	c.Hosts[0].Sections["etcd"] = "data_dir: /data/etcd/main"
 	if _, err := c.Apply(t, "db1", Name, h, false); err != nil || !strings.HasSuffix(asked, " /data") {
 		t.Errorf("%v, asked for %q", err, asked)
@@ -236,14 +236,14 @@ func TestTheDiskOfTheDataCounts(t *testing.T) {
 func TestTheDisksOfPostgresCount(t *testing.T) {
 	const data = "/var/lib/postgresql/17/main"
 	for place, want := range map[string]string{data: data, data + "/pg_wal": data + "/pg_wal"} {
-		h := good()
+		h := healthyHost()
 		h.PutDir(data+"/pg_wal", modules.Attributes{})
 		h.Install(fake.Package{Name: "patroni", Version: "4.0"})
 		h.Install(fake.Package{Name: "postgresql-17", Version: "17.11"})
 		h.Answer(func(c modules.Command) (string, error) {
 			text := "size avail target\n"
-			for _, folder := range c.Argv[3:] {
-				if strings.HasPrefix(folder, place) {
+			for _, dir := range c.Argv[3:] {
+				if strings.HasPrefix(dir, place) {
 					text += "9000000000 0 " + place + "\n"
 				} else {
 					text += "9000000000 5000000000 /\n"
@@ -251,7 +251,7 @@ func TestTheDisksOfPostgresCount(t *testing.T) {
 			}
 			return text, nil
 		}, "df")
-		c := inventory(trixie())
+		c := inventory(trixieFacts())
 		c.Registry = append(c.Registry, runner.Entry{Name: cluster.Name, New: cluster.New},
 			runner.Entry{Name: postgres.Name, New: postgres.New, Reads: []string{cluster.Name}},
 			runner.Entry{Name: pki.Name, New: pki.New},
@@ -265,19 +265,19 @@ func TestTheDisksOfPostgresCount(t *testing.T) {
 
 func TestUpgradable(t *testing.T) {
 	upgradable := func(h *fake.Host) error {
-		c := inventory(trixie())
+		c := inventory(trixieFacts())
 		target, _ := c.Target(t, "db1", Name, h, true)
 		return c.Action(t, "db1", Name, "ready").Do(t.Context(), target)
 	}
-	if err := upgradable(good()); err != nil {
+	if err := upgradable(healthyHost()); err != nil {
 		t.Errorf("a good host: %v", err)
 	}
-	full := good()
-	disk(full, 19_900_000_000)
+	full := healthyHost()
+	setFreeSpace(full, 19_900_000_000)
 	if err := upgradable(full); !runner.IsRefused(err) || !strings.Contains(err.Error(), "/ is 19 % free") {
 		t.Errorf("a full host: %v", err)
 	}
-	broken := good()
+	broken := healthyHost()
 	broken.Put("/var/lib/dpkg/status", "Package: etcd-server\nStatus: install ok half-configured\nArchitecture: amd64\nVersion: 3.5\n\n")
 	if err := upgradable(broken); err != nil {
 		t.Errorf("what an interrupted upgrade left must not keep the next from going on: %v", err)

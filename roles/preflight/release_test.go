@@ -23,7 +23,7 @@ func TestRelease(t *testing.T) {
 				OS: c.os, Version: c.version, Codename: c.codename, Memory: 4 << 30, Addresses: []netip.Addr{netip.MustParseAddr("10.0.0.1")},
 			})
 			inventory.Hosts[0].Sections = map[string]string{Name: c.section}
-			steps, err := inventory.Apply(t, "db1", Name, good(), false)
+			steps, err := inventory.Apply(t, "db1", Name, healthyHost(), false)
 			if refused := runner.IsRefused(err); refused != (c.refused != "") || refused && !strings.Contains(err.Error(), c.refused) {
 				t.Errorf("%v, want %q", err, c.refused)
 			}
@@ -36,7 +36,7 @@ func TestRelease(t *testing.T) {
 
 func TestUntestedReleasesAreNames(t *testing.T) {
 	for text, bad := range map[string]bool{"[debian 14]": false, "[debian forky, ubuntu 26.04]": false, "[forky]": true, "['14']": true, "[Debian 14]": true} {
-		inventory := inventory(trixie())
+		inventory := inventory(trixieFacts())
 		inventory.Hosts[0].Sections = map[string]string{Name: "untested_releases: " + text}
 		if problems := inventory.Validate(t, "db1", Name).Lines(); (len(problems) > 0) != bad {
 			t.Errorf("%s: %q", text, problems)

@@ -17,15 +17,14 @@ import (
 // Name of the role in the registry.
 const Name = "preflight"
 
-// Role is what a host must have.
+// Role holds the minimum requirements for a host.
 type Role struct {
-	// The least memory of a host, in MiB. With less than 512 MiB even apt can run
-	// out of memory; a database needs far more.
+	// The minimum memory of a host, in MiB. With less than 512 MiB even apt can run out of memory; a database needs far
+	// more.
 	MinMemoryMB int `yaml:"min_memory_mb"`
-	// The least free space, in MiB, on / and on the disks for packages and data.
-	// The packages of a database host take about 1 GiB. On a host that already
-	// has them, less than this is a warning, and only less than 256 MiB is
-	// refused: a database stops when its disk is full.
+	// The minimum free space, in MiB, on / and on the disks for packages and data. The packages of a database host take
+	// about 1 GiB. On a host that already has them, less than this is a warning, and only less than 256 MiB is refused: a
+	// database stops when its disk is full.
 	MinDiskMB int `yaml:"min_disk_mb"`
 	// The free space that an upgrade needs, in percent of each file system. If the
 	// disks fill up while the hosts restart one by one, no replica is left to take
@@ -40,10 +39,10 @@ type Role struct {
 // New returns the section with its defaults.
 func New() runner.Role { return &Role{MinMemoryMB: 512, MinDiskMB: 2048, UpgradeFreePercent: 20} }
 
-// BaseRole has built-in playbooks run the role without a section too.
+// BaseRole makes built-in playbooks run the role even without a section.
 func (*Role) BaseRole() {}
 
-// Validate reports bounds that make no sense.
+// Validate reports limits that are out of range.
 func (r *Role) Validate(v *runner.View) {
 	if r.MinMemoryMB < 0 {
 		v.Problem("min_memory_mb", "%d is negative", r.MinMemoryMB)
@@ -57,36 +56,37 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateReleases(v)
 }
 
-// check is one thing that must be so: it returns what is wrong, or "". A refusal in parts is its error.
+// check is one requirement. look returns what is wrong, or ""; a refusal with reason and advice is returned as the
+// error.
 type check struct {
 	name string
 	look func(ctx context.Context, o *runner.Observer) (wrong string, err error)
 }
 
-// Apply makes all checks, and refuses with all that failed.
+// Apply runs all checks, and refuses with every failure.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.noteClock(ctx, t); err != nil {
 		return err
 	}
 	r.noteRelease(ctx, t)
-	return errors.Join(all(ctx, t, r.checks()...), r.ensureDisk(ctx, t), noteUpdates(ctx, t), noteTimer(ctx, t))
+	return errors.Join(runAll(ctx, t, r.machineChecks()...), r.ensureDisk(ctx, t), noteUpdates(ctx, t), noteTimer(ctx, t))
 }
 
-// checks are those of the machine, but for its disks.
-func (r *Role) checks() []check {
+// machineChecks returns all checks except those of the disks.
+func (r *Role) machineChecks() []check {
 	return []check{
-		{"release is supported", r.release},
-		{"systemd runs the machine", systemd},
-		{"address is this host's", ownAddress},
-		{"locale C.UTF-8 is there", locale},
-		{"enough memory", r.memory},
-		{"ports are free", ports},
+		{"release is supported", r.checkRelease},
+		{"systemd runs the machine", checkSystemd},
+		{"address is this host's", checkAddress},
+		{"locale C.UTF-8 is installed", checkLocale},
+		{"enough memory", r.checkMemory},
+		{"ports are free", checkPorts},
 	}
 }
 
-// fit refuses what Apply would, before any host is changed. Tags may leave the role out, and
-// only Apply follows them.
-func (r *Role) fit(ctx context.Context, t *runner.Target) error {
+// runChecks refuses what Apply would refuse, but before any host is changed. It is skipped with --tags, which may
+// exclude the role and apply only to Apply.
+func (r *Role) runChecks(ctx context.Context, t *runner.Target) error {
 	if t.Tagged {
 		return nil
 	}
@@ -94,32 +94,32 @@ func (r *Role) fit(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	return all(ctx, t, append(r.checks(), r.room(installed))...)
+	return runAll(ctx, t, append(r.machineChecks(), r.diskCheck(installed))...)
 }
 
-// Actions has check, ready, the gate of an upgrade that every host must pass, and status. upgradable
-// is the name that ready has in playbooks of the first release.
+// Actions returns check, status and ready, the gate that every host must pass before an upgrade. upgradable is the name
+// of ready in playbooks from the first release.
 func (r *Role) Actions() []runner.Action {
 	return []runner.Action{
-		{Name: "check", Unanimous: true, Do: r.fit},
-		{Name: "ready", Do: r.upgradable},
-		{Name: "upgradable", Do: r.upgradable},
+		{Name: "check", Unanimous: true, Do: r.runChecks},
+		{Name: "ready", Do: r.prepareUpgrade},
+		{Name: "upgradable", Do: r.prepareUpgrade},
 		{Name: "status", Show: r.statusWithTimer},
 	}
 }
 
-// all makes every check, though some fail, so that the operator sees all.
-func all(ctx context.Context, t *runner.Target, checks ...check) error {
+// runAll runs every check even if some fail, so that the operator sees all failures.
+func runAll(ctx context.Context, t *runner.Target, checks ...check) error {
 	var failed []error
 	for _, c := range checks {
-		if err := t.Ensure(ctx, c.module(t.Observer)); err != nil {
+		if err := t.Ensure(ctx, c.asModule(t.Observer)); err != nil {
 			failed = append(failed, err)
 		}
 	}
 	return errors.Join(failed...)
 }
 
-func (c check) module(o *runner.Observer) modules.Module {
+func (c check) asModule(o *runner.Observer) modules.Module {
 	return modules.Func{Name: c.name, Find: func(ctx context.Context, _ modules.Reader) (*modules.Change, error) {
 		wrong, err := c.look(ctx, o)
 		if err != nil {
@@ -132,13 +132,14 @@ func (c check) module(o *runner.Observer) modules.Module {
 	}}
 }
 
-// FailedAttempt is the file in which an instance that configures itself keeps the cause of its last attempt's failure.
-// An attempt that succeeds removes it.
+// FailedAttempt is the file in which a self-configuring instance stores why its last attempt failed. A successful
+// attempt removes it.
 const FailedAttempt = "/run/pgrun/converged.failed"
 
-// statusWithTimer adds the failure of an instance's last attempt: its services may be well, and still follow no change.
+// statusWithTimer adds the failure of an instance's last attempt to configure itself. Its services may be healthy and
+// yet receive no changes.
 func (r *Role) statusWithTimer(ctx context.Context, o *runner.Observer) (runner.Status, error) {
-	status, diskErr := r.status(ctx, o)
+	status, diskErr := r.diskStatus(ctx, o)
 	text, err := o.ReadFile(ctx, FailedAttempt, modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return status, diskErr
@@ -147,12 +148,13 @@ func (r *Role) statusWithTimer(ctx context.Context, o *runner.Observer) (runner.
 		return status, errors.Join(diskErr, err)
 	}
 	cause, _, _ := strings.Cut(string(text), "\n")
-	status.Faults = append(status.Faults, fmt.Sprintf("%s has failed to configure itself: %s. "+
-		"It tries again; /var/log/pgrun.json there has more", o.Host.Name, config.Printable(cause)))
+	status.Faults = append(status.Faults, fmt.Sprintf("%s has failed to configure itself: %s. It tries again; "+
+		"/var/log/pgrun.json there has the details", o.Host.Name, config.Printable(cause)))
 	return status, diskErr
 }
 
-// noteTimer warns a run that the timer did not start. Only hosts from EC2 tell the two apart.
+// noteTimer warns that the timer will revert a manual run's changes. Only EC2 hosts distinguish manual runs from the
+// timer's.
 func noteTimer(ctx context.Context, t *runner.Target) error {
 	if t.Host.Instance == "" || t.Unattended || t.Check {
 		return nil
@@ -162,8 +164,8 @@ func noteTimer(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if timer.ActiveState == "active" {
-		t.Warn("%s takes back what differs from the instances' own inventory, within an hour: "+
-			"to keep a change, upload an archive with it (`pgrun user-data --archive`)", timer.Name)
+		t.Warn("%s reverts whatever differs from the instances' own inventory, within an hour: to keep a change, upload "+
+			"an archive with it (`pgrun user-data --archive`)", timer.Name)
 	}
 	return nil
 }

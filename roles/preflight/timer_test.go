@@ -7,8 +7,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-func TestStatusTellsOfAFailedRunOfTheTimer(t *testing.T) {
-	h, c := good(), inventory(trixie())
+func TestStatusReportsAFailedTimerRun(t *testing.T) {
+	h, c := healthyHost(), inventory(trixieFacts())
 	h.Put(FailedAttempt, "all.yml:1:11: unknown key\n    1 | cluster: {nam: orders}")
 	s, err := c.Action(t, "db1", Name, "status").Show(t.Context(), c.Observer(t, "db1", Name, h))
 	if err != nil || len(s.Faults) != 1 || !strings.Contains(s.Faults[0], "itself: all.yml:1:11: unknown key. ") {
@@ -16,7 +16,7 @@ func TestStatusTellsOfAFailedRunOfTheTimer(t *testing.T) {
 	}
 }
 
-func TestAPushIsToldThatTheTimerTakesItBack(t *testing.T) {
+func TestAPushWarnsThatTheTimerRevertsIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		timer                    string
 		unattended, check, warns bool
@@ -26,11 +26,11 @@ func TestAPushIsToldThatTheTimerTakesItBack(t *testing.T) {
 		"the timer's run": {timer: "active", unattended: true},
 		"a stopped timer": {timer: "inactive"},
 	} {
-		h, in := good(), inventory(trixie())
+		h, in := healthyHost(), inventory(trixieFacts())
 		in.Hosts[0].Instance, in.Unattended = "i-1", c.unattended
 		h.SetUnit(modules.Unit{Name: "pgrun-converge.timer", LoadState: "loaded", ActiveState: c.timer})
 		steps, err := in.Apply(t, "db1", Name, h, c.check)
-		if err != nil || strings.Contains(strings.Join(steps.Warnings(), "\n"), "takes back") != c.warns {
+		if err != nil || strings.Contains(strings.Join(steps.Warnings(), "\n"), "reverts") != c.warns {
 			t.Errorf("%s: %v, %q", name, err, steps.Warnings())
 		}
 	}

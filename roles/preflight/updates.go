@@ -17,39 +17,38 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// offersRecord keeps what apt answered. The question costs a second of
-// processor time where apt has no cache, so it is put again only when the
-// answer may be another. It goes with the next boot.
+// offersRecord caches apt's candidate versions until the next boot. The query costs a second of CPU time if apt has no
+// cache, so it is repeated only when the result may have changed.
 const offersRecord = "/run/pgrun/offers.json"
 
-const offersStep = "versions on offer"
+const offersStep = "available package versions"
 
-// offers is that record.
-type offers struct {
-	Of      string   `json:"of"`      // digest of what the answer depends on
+// cachedOffers is the content of offersRecord.
+type cachedOffers struct {
+	Of      string   `json:"of"`      // digest of the query's inputs
 	Waiting []string `json:"waiting"` // "patroni 4.0.7-1 -> 4.0.7-2"
 }
 
-// noteUpdates tells of versions that are on offer for packages that pgrun
-// holds: site.yml does not install them, and nothing else on the host does.
+// noteUpdates warns about newer versions of the packages that pgrun holds: neither site.yml nor anything else on the
+// host installs them.
 func noteUpdates(ctx context.Context, t *runner.Target) error {
 	held, err := heldPackages(ctx, t)
-	maps.DeleteFunc(held, func(name, _ string) bool { // others hold packages too
+	maps.DeleteFunc(held, func(name, _ string) bool { // ignore packages that others have put on hold
 		return !slices.ContainsFunc(t.Host.Claims, func(c runner.Claims) bool { return slices.Contains(c.Packages, name) })
 	})
 	if err != nil || len(held) == 0 {
 		return err
 	}
-	of, err := offersOf(ctx, t, held)
+	of, err := offersDigest(ctx, t, held)
 	if err != nil {
 		return err
 	}
 	known := readOffers(ctx, t)
-	var unknown error // the cluster does not depend on apt's trouble
+	var unknown error // an apt failure must not fail the run
 	ask := func(ctx context.Context, r modules.Reader) {
 		var answer map[string]apt.Offer
 		answer, unknown = apt.Offers(ctx, r, slices.Sorted(maps.Keys(held))...)
-		known = offers{Of: of, Waiting: waiting(answer)}
+		known = cachedOffers{Of: of, Waiting: pendingUpdates(answer)}
 	}
 	switch {
 	case known.Of == of:
@@ -66,7 +65,7 @@ func noteUpdates(ctx context.Context, t *runner.Target) error {
 		}})
 	}
 	if unknown != nil {
-		t.Skip(ctx, offersStep, "apt does not say: "+unknown.Error())
+		t.Skip(ctx, offersStep, "apt could not be queried: "+unknown.Error())
 	}
 	if err == nil && len(known.Waiting) > 0 {
 		t.Warn("newer versions are available, which site.yml does not install: run rolling-upgrade.yml for %s", strings.Join(known.Waiting, ", "))
@@ -74,7 +73,7 @@ func noteUpdates(ctx context.Context, t *runner.Target) error {
 	return err
 }
 
-// heldPackages are those that no other program upgrades, with their versions.
+// heldPackages returns the packages on hold, which no other program upgrades, with their versions.
 func heldPackages(ctx context.Context, r modules.Reader) (map[string]string, error) {
 	packages, err := apt.InstalledPackages(ctx, r)
 	if err != nil {
@@ -89,9 +88,9 @@ func heldPackages(ctx context.Context, r modules.Reader) (map[string]string, err
 	return held, nil
 }
 
-// offersOf is a digest of what apt's answer depends on: what is installed, the
-// lists, the sources, and the pins.
-func offersOf(ctx context.Context, r modules.Reader, held map[string]string) (string, error) {
+// offersDigest returns a digest of everything that apt's result depends on: the installed versions, the lists, the
+// sources and the pins.
+func offersDigest(ctx context.Context, r modules.Reader, held map[string]string) (string, error) {
 	sum := sha256.New()
 	for _, name := range slices.Sorted(maps.Keys(held)) {
 		fmt.Fprintf(sum, "%s %s\n", name, held[name])
@@ -109,15 +108,15 @@ func offersOf(ctx context.Context, r modules.Reader, held map[string]string) (st
 	return fmt.Sprintf("%x", sum.Sum(nil)), nil
 }
 
-func readOffers(ctx context.Context, r modules.Reader) offers {
-	var known offers
+func readOffers(ctx context.Context, r modules.Reader) cachedOffers {
+	var known cachedOffers
 	if text, err := r.ReadFile(ctx, offersRecord, 0); err != nil || json.Unmarshal(text, &known) != nil {
-		return offers{} // one that cannot be read counts as empty
+		return cachedOffers{} // an unreadable record counts as empty
 	}
 	return known
 }
 
-func (o offers) write(ctx context.Context, h modules.Host) error {
+func (o cachedOffers) write(ctx context.Context, h modules.Host) error {
 	text, err := json.Marshal(o)
 	if err != nil {
 		return err
@@ -125,8 +124,8 @@ func (o offers) write(ctx context.Context, h modules.Host) error {
 	return h.WriteFile(ctx, modules.Content{Path: offersRecord, Data: append(text, '\n'), Attributes: modules.Root(0o644)})
 }
 
-// waiting names what is on offer beside what is installed.
-func waiting(answer map[string]apt.Offer) []string {
+// pendingUpdates lists the upgradable packages with their installed and candidate versions.
+func pendingUpdates(answer map[string]apt.Offer) []string {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(answer)) {
 		if o := answer[name]; o.Upgradable() {
@@ -136,31 +135,30 @@ func waiting(answer map[string]apt.Offer) []string {
 	return list
 }
 
-// listsAge is how old apt's lists may be when an upgrade asks for the newest
-// versions: only what this run fetched itself.
+// listsAge is the maximum age of apt's lists for an upgrade. It is short, so that only lists fetched by this run
+// qualify.
 const listsAge = 30 * time.Second
 
-// upgradable refuses an upgrade on a host that might not survive it, and then
-// fetches apt's lists, so that all hosts ask for the newest versions.
-func (r *Role) upgradable(ctx context.Context, t *runner.Target) error {
-	if err := all(ctx, t, check{"enough disk space for an upgrade", r.roomForUpgrade}); err != nil {
+// prepareUpgrade refuses an upgrade on a host that might not survive it. It then updates apt's lists, so that all hosts
+// see the newest versions.
+func (r *Role) prepareUpgrade(ctx context.Context, t *runner.Target) error {
+	if err := runAll(ctx, t, check{"enough disk space for an upgrade", r.checkUpgradeSpace}); err != nil {
 		return err
 	}
-	if err := interrupted(ctx, t); err != nil {
+	if err := noteInterrupted(ctx, t); err != nil {
 		return err
 	}
 	if waiting, err := modules.Lookup(ctx, t, "/run/reboot-required"); err != nil {
 		return err
 	} else if waiting != nil {
-		t.Skip(ctx, "reboot", "the system asks for one (/run/reboot-required); the upgrade does not need it")
+		t.Skip(ctx, "reboot", "the system requests one (/run/reboot-required); the upgrade does not need it")
 	}
 	return t.Ensure(ctx, apt.Lists{MaxAge: listsAge})
 }
 
-// interrupted tells of an installation that broke off. It refuses nothing:
-// that may have been this upgrade's last run, and the packages' own step goes
-// on with it, on one host at a time.
-func interrupted(ctx context.Context, t *runner.Target) error {
+// noteInterrupted reports an interrupted package installation. It does not refuse: the previous run of this upgrade may
+// have caused it, and the package step resumes it, one host at a time.
+func noteInterrupted(ctx context.Context, t *runner.Target) error {
 	packages, err := apt.InstalledPackages(ctx, t)
 	if err != nil {
 		return err

@@ -8,12 +8,12 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 )
 
-// What pgrun holds gets no security update by itself: each run says so, and
-// apt, which is slow, is asked once for each answer that it may give.
-func TestVersionsOnOfferAreTold(t *testing.T) {
+// Packages that pgrun holds get no automatic security updates, so each run warns about them. apt is slow, so it is
+// queried only when its result may have changed.
+func TestAvailableUpdatesAreReported(t *testing.T) {
 	asked := 0
 	candidate := "3.5.16-5"
-	h := good()
+	h := healthyHost()
 	h.Answer(func(modules.Command) (string, error) {
 		asked++
 		return "etcd-server:\n  Installed: 3.5.16-4\n  Candidate: " + candidate + "\n", nil
@@ -21,7 +21,7 @@ func TestVersionsOnOfferAreTold(t *testing.T) {
 	run := func(check bool, want string, questions int) {
 		t.Helper()
 		asked = 0
-		steps, err := inventory(trixie()).Apply(t, "db1", Name, h, check)
+		steps, err := inventory(trixieFacts()).Apply(t, "db1", Name, h, check)
 		if err != nil || len(steps.Changed()) > 0 {
 			t.Fatalf("%v\n%s", err, steps)
 		}
@@ -46,5 +46,5 @@ func TestVersionsOnOfferAreTold(t *testing.T) {
 	run(false, "", 0)
 	h.Fail(100, "E: The package cache file is corrupted", "apt-cache", "policy")
 	h.PutDir("/var/lib/apt/lists", modules.Root(0o755))
-	run(false, "", 0) // that is no trouble of the cluster
+	run(false, "", 0) // an apt failure does not fail the run
 }

@@ -21,21 +21,21 @@ const (
 	Etcd     = "etcd"
 )
 
-// killed is the variable that names it.
-const killed = "kill"
+// killVariable is the variable that names the component to kill.
+const killVariable = "kill"
 
-// Absence is how long a drill keeps etcd or a balancer down, so that others have to do without
-// it. It is longer than any takeover.
+// Absence is how long a drill keeps etcd or a balancer down, so that the others have to take over. It is longer than
+// any takeover.
 const Absence = 20 * time.Second
 
-// Killed returns what the drill of this run kills, "" where the run is none.
-func Killed(o *runner.Observer) string { return o.Given[killed] }
+// Killed returns the component that this run's drill kills, or "" if the run is not a drill.
+func Killed(o *runner.Observer) string { return o.Given[killVariable] }
 
-// DrillVariables are those of all actions that take part in a drill. None of them kills
-// anything without the consent.
+// DrillVariables returns the variables of all actions that take part in a drill. None of these actions kills anything
+// without consent.
 func DrillVariables() []runner.Variable {
 	return []runner.Variable{
-		{Name: killed, What: "leader, replica, balancer or etcd", Required: true, Valid: validKilled},
+		{Name: killVariable, What: "leader, replica, balancer or etcd", Required: true, Valid: validKilled},
 		runner.Consent(),
 	}
 }
@@ -45,24 +45,24 @@ func validKilled(v *runner.View, what string) error {
 	databases := v.Group("postgres")
 	switch {
 	case !slices.Contains(all, what):
-		return fmt.Errorf("%q is nothing that a drill can kill%s", what, config.DidYouMean(what, all))
+		return fmt.Errorf("%q is not something that a drill can kill%s", what, config.DidYouMean(what, all))
 	case what == Balancer && len(v.Group("balancers")) == 0:
 		return fmt.Errorf("the cluster %s has no balancer", v.Cluster)
 	case len(databases) < 2 && (what == Leader || what == Replica):
 		return fmt.Errorf("the cluster %s has one database host: no other could take over", v.Cluster)
 	case what == Balancer && !slices.ContainsFunc(databases, func(p runner.Peer) bool { return !p.In("balancers") }):
-		return fmt.Errorf("every database host of %s is a balancer too, and one that is none has to write meanwhile", v.Cluster)
+		return fmt.Errorf("every database host of %s is a balancer too, but the drill needs one that is not, to write from",
+			v.Cluster)
 	}
 	return nil
 }
 
-// Crash kills all processes of a unit at once, as a crash would. If it is to stay away, it does
-// not start again before that time. The host itself starts it then, whatever has become of
-// pgrun.
+// Crash kills all processes of a unit at once, to simulate a crash. If away is set, the unit stays down for that long.
+// A timer on the host then starts it, even if pgrun has died.
 func Crash(title, unit string, away time.Duration) modules.Module {
-	summary := "as a crash would; systemd starts it again"
+	summary := "to simulate a crash; systemd starts it again"
 	if away > 0 {
-		summary = fmt.Sprintf("as a crash would; the host starts it again after %s", away)
+		summary = fmt.Sprintf("to simulate a crash; the host starts it again after %s", away)
 	}
 	return modules.Always("kill "+title, modules.Change{Summary: summary, Deadline: time.Minute, Apply: func(ctx context.Context, h modules.Host) error {
 		if err := startLater(ctx, h, unit, max(away, Absence)); err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/roles/service"
 )
 
-// What brings a service back is there before it is killed, and needs nobody else.
+// The timer that restarts a service is created before the kill, and does not depend on pgrun.
 func TestACrash(t *testing.T) {
 	for away, want := range map[time.Duration]string{
 		0:                "--on-active=20, --signal=KILL",
@@ -44,7 +44,7 @@ func TestACrash(t *testing.T) {
 }
 
 // Without the timer, nothing is killed.
-func TestNoCrashWithoutAWayBack(t *testing.T) {
+func TestNoCrashWithoutARestartTimer(t *testing.T) {
 	h := fake.New()
 	h.Fail(1, "no", "systemd-run")
 	change, err := service.Crash("HAProxy", "haproxy.service", time.Minute).Check(t.Context(), h)

@@ -15,11 +15,11 @@ func Install(v *runner.View, packages apt.Packages) modules.Module {
 		return packages
 	}
 	return modules.Func{Name: packages.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		name, err := missing(ctx, r, packages)
+		name, err := firstMissing(ctx, r, packages)
 		if name == "" {
 			return nil, err
 		}
-		refuse := func(context.Context, modules.Host) error { return onlyTheOwner(v, name) }
+		refuse := func(context.Context, modules.Host) error { return refuseGuestInstall(v, name) }
 		return &modules.Change{Summary: v.Machine() + " installs them", Brings: true, Apply: refuse}, nil
 	}}
 }
@@ -29,15 +29,15 @@ func RefuseWithoutOwner(ctx context.Context, o *runner.Observer, packages apt.Pa
 	if !o.WithoutOwner {
 		return nil
 	}
-	name, err := missing(ctx, o, packages)
+	name, err := firstMissing(ctx, o, packages)
 	if name == "" {
 		return err
 	}
-	return onlyTheOwner(o.View, name)
+	return refuseGuestInstall(o.View, name)
 }
 
-// missing names the first package that is not installed, "" for none.
-func missing(ctx context.Context, r modules.Reader, packages apt.Packages) (string, error) {
+// firstMissing returns the first package that is not installed, or "" if all are.
+func firstMissing(ctx context.Context, r modules.Reader, packages apt.Packages) (string, error) {
 	for _, name := range packages.Names {
 		version, err := apt.InstalledVersion(ctx, r, name)
 		if err != nil {
@@ -50,12 +50,13 @@ func missing(ctx context.Context, r modules.Reader, packages apt.Packages) (stri
 	return "", nil
 }
 
-func onlyTheOwner(v *runner.View, name string) error {
+func refuseGuestInstall(v *runner.View, name string) error {
 	return runner.Refuse("%s is not installed, and only %s installs packages on this machine: "+
 		"run site.yml with that host too", name, v.Machine())
 }
 
-// guestUnit takes the place of the package's unit, which is the owner's. The drop-in has the user and the command.
+// guestUnit returns the guest's replacement for the package's unit, which belongs to the owner. The drop-in sets the
+// user and the command.
 func (s Service) guestUnit(v *runner.View) modules.Module {
 	return modules.File{Path: "/etc/systemd/system/" + modules.UnitName(s.Unit.Name), Attributes: modules.Root(0o644), Content: `# Written by pgrun.
 [Unit]

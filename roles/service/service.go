@@ -1,7 +1,6 @@
-// Package service does what all roles that run a service of a Debian package have
-// in common: it installs the package, writes the files, keeps the service running,
-// restarts it when that is due and upgrades it, one host at a time. A role fills in
-// a Service and adds only what is its own.
+// Package service implements what all roles for a Debian-packaged service share: it installs the package, writes the
+// files, keeps the service running, and restarts or upgrades it one host at a time. A role fills in a Service and adds
+// only its own specifics.
 package service
 
 import (
@@ -22,52 +21,48 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Service describes a service on one host. Fields that are nil or empty are
-// left out.
+// Service describes a service on one host. Fields that are nil or empty are ignored.
 type Service struct {
-	Title    string       // as messages name it: HAProxy
+	Title    string       // its name in messages: HAProxy
 	Packages apt.Packages // the first is the service's own; Latest is set for upgrades
-	Oldest   string       // version of it that will do: 1.21
+	Oldest   string       // the minimum supported version: 1.21
 	Unit     modules.Service
 	DropIn   string // the text of pgrun's drop-in for the unit
-	// Shield are lines of the drop-in that ask for folders of the unit's own. Where
-	// a container may not mount, a unit with them does not start.
+	// Shield holds the drop-in's sandboxing lines that need private mounts. In a container that may not mount, a unit with
+	// them does not start.
 	Shield string
-	// Needs are files without which the unit does not start once it has the drop-in. They come
-	// before that: a run may end in between, and the host restart.
+	// Needs lists the files that the unit requires once it has the drop-in. They are written first, in case the run stops
+	// in between and the host reboots.
 	Needs []modules.Module
-	// More are further units of the service. A restart is due for what changed since they
-	// started too, and Restart restarts them.
+	// More lists further units of the service. Their changed files also make a restart due, and Restart restarts them.
 	More []modules.Service
 
 	// PackagesOn replaces Packages for a service whose packages differ between systems.
 	PackagesOn func(runner.Facts) apt.Packages
-	// Present reports whether this host has the service. Without it, the host has the
-	// service if the package is installed.
+	// Present reports whether this host has the service. If it is nil, the host has the service if the package is
+	// installed.
 	Present func(ctx context.Context, r modules.Reader) (bool, error)
-	// Version returns the version that runs; without it, the installed one counts.
+	// Version returns the running version. If it is nil, the installed version is used.
 	Version func(ctx context.Context, r modules.Reader) (string, error)
-	// Versions returns the version that runs and the one that is installed, of a
-	// service whose reload runs a newly installed program: its upgrade restarts
-	// nothing. Without it a new package is a reason for a restart.
+	// Versions returns the running and the installed version. Set it for a service whose reload starts a newly installed
+	// binary, so that an upgrade needs no restart. If it is nil, a new package makes a restart due.
 	Versions func(ctx context.Context, r modules.Reader) (running, installed string, err error)
-	// Trial is a command that must succeed before a newly installed program runs: it
-	// reads the configuration that is there.
+	// Trial is a command that tests a newly installed binary against the existing configuration. It must succeed before
+	// that binary is started.
 	Trial []string
 	// Suits refuses the version that apt offers, if the service cannot be upgraded
 	// to it.
 	Suits func(ctx context.Context, o *runner.Observer) error
 	// Restart restarts a service for which the unit's restart alone is not enough.
 	Restart func(ctx context.Context, t *runner.Target, unit modules.Restart) error
-	// Well passes while the service does its work, and other hosts could spare this
-	// one for a moment.
+	// Well is the health check: it passes if the service is healthy and the other hosts could briefly do without this one.
 	Well func(ctx context.Context, o *runner.Observer) error
-	// Facts are what an operator wants to know of the service besides its version.
+	// Facts returns the status details to show besides the version.
 	Facts func(ctx context.Context, o *runner.Observer) ([]runner.Fact, error)
-	// Left says what somebody, or work that was cut short, has left on the host, and how to end
-	// that. The service does its work all the same.
+	// Left describes leftovers from manual changes or interrupted work, and how to clean them up. They do not make the
+	// service unhealthy.
 	Left func(ctx context.Context, o *runner.Observer) ([]string, error)
-	// Warn tells what the operator should know and what is not in the way.
+	// Warn prints warnings that do not block the run.
 	Warn func(ctx context.Context, t *runner.Target)
 	// Rank orders the hosts, lowest first.
 	Rank func(ctx context.Context, o *runner.Observer) (int, error)
@@ -75,17 +70,17 @@ type Service struct {
 	Outage time.Duration
 }
 
-// Apply installs the service, writes its files and starts it, or reloads it where a
-// file wants that. It restarts nothing.
+// Apply installs the service, writes its files and starts it, or reloads it if a changed file requires that. It
+// restarts nothing.
 func (s Service) Apply(ctx context.Context, t *runner.Target, files ...modules.Module) error {
-	s = s.on(t.Facts)
+	s = s.forSystem(t.Facts)
 	if err := s.RefuseOld(ctx, t.Observer); err != nil {
 		return err
 	}
 	if err := t.Ensure(ctx, Install(t.View, s.Packages)); err != nil {
 		return err
 	}
-	if err := s.RefuseOld(ctx, t.Observer); err != nil { // apt may have had no lists before
+	if err := s.RefuseOld(ctx, t.Observer); err != nil { // apt may have had no package lists before
 		return err
 	}
 	steps := slices.Clone(s.Needs)
@@ -93,13 +88,14 @@ func (s Service) Apply(ctx context.Context, t *runner.Target, files ...modules.M
 		steps = append(steps, s.guestUnit(t.View))
 	}
 	if s.DropIn != "" {
-		steps = append(steps, modules.Directory{Path: s.dropInFolder(), Attributes: modules.Root(0o755)}, s.DropInFile(t.Observer))
+		steps = append(steps, modules.Directory{Path: s.dropInDir(), Attributes: modules.Root(0o755)},
+			s.DropInFile(t.Observer))
 	}
 	return t.Ensure(ctx, append(append(steps, files...), s.Running())...)
 }
 
-// on returns the service with the packages of a system.
-func (s Service) on(facts runner.Facts) Service {
+// forSystem returns the service with the packages for this operating system.
+func (s Service) forSystem(facts runner.Facts) Service {
 	if s.PackagesOn != nil {
 		s.Packages = s.PackagesOn(facts)
 	}
@@ -115,8 +111,8 @@ func (s Service) DropInFile(o *runner.Observer) modules.File {
 	return modules.File{Path: s.dropInPath(), Content: text, Attributes: modules.Root(0o644)}
 }
 
-// Running is the unit with the files whose change wants a restart. The checksums of
-// the package change with every version of it.
+// Running returns the unit with the files whose change requires a restart. These include the package's checksum file,
+// which changes with every version.
 func (s Service) Running() modules.Service {
 	unit := s.Unit
 	if s.Versions == nil {
@@ -128,53 +124,52 @@ func (s Service) Running() modules.Service {
 	return unit
 }
 
-func (s Service) dropInFolder() string {
+func (s Service) dropInDir() string {
 	return "/etc/systemd/system/" + modules.UnitName(s.Unit.Name) + ".d"
 }
 
-func (s Service) dropInPath() string { return s.dropInFolder() + "/pgrun.conf" }
+func (s Service) dropInPath() string { return s.dropInDir() + "/pgrun.conf" }
 
-func (s Service) newest() apt.Packages {
+func (s Service) latestPackages() apt.Packages {
 	packages := s.Packages
 	packages.Latest = true
 	return packages
 }
 
-// Recovery is how long a service may take to be well again after a crash.
+// Recovery is how long a service may take to become healthy after a crash.
 const Recovery = 5 * time.Minute
 
-// healthy refuses while the service does not run, or does not do its work.
-func (s Service) healthy(ctx context.Context, t *runner.Target) error {
-	if why := s.unwell(ctx, t.Observer); why != "" {
-		return runner.Refuse("%s on %s is not well: %s", s.Title, t.Host.Name, why)
+// refuseUnhealthy refuses if the service is down or unhealthy.
+func (s Service) refuseUnhealthy(ctx context.Context, t *runner.Target) error {
+	if why := s.whyUnhealthy(ctx, t.Observer); why != "" {
+		return runner.Refuse("%s on %s is unhealthy: %s", s.Title, t.Host.Name, why)
 	}
 	return nil
 }
 
-// recovered waits until the service is well.
-func (s Service) recovered(ctx context.Context, t *runner.Target) error {
-	return t.Ensure(ctx, modules.Until{Name: s.Title + " is well", Deadline: Recovery,
+func (s Service) awaitHealthy(ctx context.Context, t *runner.Target) error {
+	return t.Ensure(ctx, modules.Until{Name: s.Title + " is healthy", Deadline: Recovery,
 		Met: func(ctx context.Context, r modules.Reader) (string, error) {
 			now := *t.Observer
 			now.Reader = r
-			return s.unwell(ctx, &now), nil
+			return s.whyUnhealthy(ctx, &now), nil
 		}})
 }
 
-// unwell says what is wrong with the service, "" for nothing.
-func (s Service) unwell(ctx context.Context, o *runner.Observer) string {
+// whyUnhealthy returns what is wrong with the service, or "" if it is healthy.
+func (s Service) whyUnhealthy(ctx context.Context, o *runner.Observer) string {
 	status, err := Down(ctx, o, s.Title, s.Unit.Name)
 	if err == nil && len(status.Faults) == 0 && s.Well != nil {
 		err = s.Well(ctx, o)
 	}
 	if err != nil {
-		return fmt.Sprintf("%v (`systemctl status %s` there says more)", err, strings.TrimSuffix(s.Unit.Name, ".service"))
+		return fmt.Sprintf("%v (`systemctl status %s` there shows more)", err, strings.TrimSuffix(s.Unit.Name, ".service"))
 	}
 	return strings.Join(status.Faults, "; ")
 }
 
-// other returns "" when the version that runs is the installed one.
-func (s Service) other(ctx context.Context, r modules.Reader) (string, error) {
+// versionMismatch returns "" if the running version is the installed one, and a description otherwise.
+func (s Service) versionMismatch(ctx context.Context, r modules.Reader) (string, error) {
 	running, installed, err := s.Versions(ctx, r)
 	if err != nil || running == installed {
 		return "", err
@@ -182,12 +177,12 @@ func (s Service) other(ctx context.Context, r modules.Reader) (string, error) {
 	return running + " runs, " + installed + " is installed", nil
 }
 
-// RunInstalled reloads a service that runs another version than is installed: the
-// reloaded process is the new program, and no connection is lost.
+// RunInstalled reloads a service whose running version is not the installed one. The reload starts the new binary
+// without dropping connections.
 func (s Service) RunInstalled(ctx context.Context, t *runner.Target) error {
 	var other string
 	known, err := t.Known(ctx, "running version", func(ctx context.Context) (err error) {
-		other, err = s.other(ctx, t.Reader)
+		other, err = s.versionMismatch(ctx, t.Reader)
 		return err
 	})
 	if !known {
@@ -203,20 +198,19 @@ func (s Service) RunInstalled(ctx context.Context, t *runner.Target) error {
 				return h.Job(ctx, s.Unit.Name, "reload")
 			}}, nil
 		},
-	}, modules.Until{Name: "the installed version runs", Met: s.other, Failed: journal.CrashLoop(s.Unit.Name)})
+	}, modules.Until{Name: "the installed version runs", Met: s.versionMismatch, Failed: journal.CrashLoop(s.Unit.Name)})
 }
 
-// Socket is one that takes in what comes.
+// Socket is a listening socket.
 type Socket struct {
 	Inode string
-	Local bool // only the host itself reaches it
+	Local bool // bound to a loopback address
 }
 
-// Listening returns the sockets for what comes by a protocol, by their ports. The protocol is
-// tcp, udp, or raw, which has the numbers of other protocols of IP in place of ports.
+// Listening returns a protocol's listening sockets, by port. The protocol is tcp, udp or raw; for raw, the keys are IP
+// protocol numbers.
 func Listening(ctx context.Context, r modules.Reader, protocol string) (map[int]Socket, error) {
-	// The states of sockets, as the kernel writes them: TCP_LISTEN, and TCP_CLOSE for those
-	// without a peer.
+	// Socket states in the kernel's notation: TCP_LISTEN, and TCP_CLOSE for unconnected sockets.
 	state := map[string]string{"tcp": "0A", "udp": "07", "raw": "07"}[protocol]
 	listening := map[int]Socket{}
 	for _, table := range []string{"/proc/net/" + protocol, "/proc/net/" + protocol + "6"} {
@@ -225,7 +219,7 @@ func Listening(ctx context.Context, r modules.Reader, protocol string) (map[int]
 			continue
 		}
 		if err != nil {
-			return nil, fmt.Errorf("who listens: %w", err)
+			return nil, fmt.Errorf("reading the listening sockets: %w", err)
 		}
 		parseListening(string(text), state, listening)
 	}
@@ -251,21 +245,21 @@ func parseListening(text, state string, into map[int]Socket) {
 	}
 }
 
-// RefuseOld refuses a version before Oldest: the one that is installed, or else the one that apt
-// would install. A role calls it in Installation, so that the checks refuse the host.
+// RefuseOld refuses a version before Oldest: the installed one, or else the one that apt would install. A role calls it
+// in Installation, so that the host is refused during the checks.
 func (s Service) RefuseOld(ctx context.Context, o *runner.Observer) error {
 	if s.Oldest == "" {
 		return nil
 	}
-	name := s.on(o.Facts).Packages.Names[0]
+	name := s.forSystem(o.Facts).Packages.Names[0]
 	version, err := apt.InstalledVersion(ctx, o, name)
 	switch {
 	case err != nil:
 		return err
-	case apt.Older(version, s.Oldest): // site.yml upgrades nothing, whatever the source has
+	case apt.Older(version, s.Oldest): // site.yml never upgrades, even if a newer version is available
 		return runner.Refusing("%s on %s is %s, and pgrun needs %s or later", s.Title, o.Host.Name, version, s.Oldest).
 			Next("remove it there with `apt-get remove --allow-change-held-packages %s`", name).
-			Next("see that apt_repo is a source that has a newer one, such as pgdg")
+			Next("make sure that apt_repo is a source that has a newer one, such as pgdg")
 	case version != "":
 		return nil
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// status tells what runs, and whether it does its work.
-func (s Service) status(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
+// collectStatus reports the running version and the service's health.
+func (s Service) collectStatus(ctx context.Context, o *runner.Observer) (status runner.Status, err error) {
 	if status, err = Down(ctx, o, s.Title, s.Unit.Name); err != nil || len(status.Faults) > 0 {
 		return status, err
 	}
@@ -22,7 +22,7 @@ func (s Service) status(ctx context.Context, o *runner.Observer) (status runner.
 			return status, err
 		}
 	}
-	version, err := s.version(ctx, o)
+	version, err := s.runningVersion(ctx, o)
 	if err != nil {
 		return status, err
 	}
@@ -32,15 +32,15 @@ func (s Service) status(ctx context.Context, o *runner.Observer) (status runner.
 		return status, err
 	}
 	status.Add("restart due", due)
-	if status.Faults, err = s.left(ctx, o); err != nil || s.Well == nil {
+	if status.Faults, err = s.leftoverFaults(ctx, o); err != nil || s.Well == nil {
 		return status, err
 	}
 	return status, s.Well(ctx, o)
 }
 
-// left says what a run that was cut short has left: files that the service has not read, and
-// what is the service's own.
-func (s Service) left(ctx context.Context, o *runner.Observer) ([]string, error) {
+// leftoverFaults reports what an interrupted run left behind: files that the service has not reloaded, plus the results
+// of Left.
+func (s Service) leftoverFaults(ctx context.Context, o *runner.Observer) ([]string, error) {
 	var faults []string
 	if unread, _, err := s.Running().Stale(ctx, o); err != nil {
 		return nil, err
@@ -54,13 +54,12 @@ func (s Service) left(ctx context.Context, o *runner.Observer) ([]string, error)
 	return append(faults, more...), err
 }
 
-// Unread is the fault of a service whose files have changed since it read them.
+// Unread returns the fault for a service whose files have changed since it read them.
 func Unread(title string, files []string) string {
 	return fmt.Sprintf("%s has not read %s since the last change: run site.yml", title, strings.Join(files, ", "))
 }
 
-// Down returns a status with the fault of a service that does not run, and an empty one of
-// a service that does.
+// Down returns a status with a fault if the service is not running, and an empty status otherwise.
 func Down(ctx context.Context, o *runner.Observer, title, unit string) (status runner.Status, err error) {
 	u, err := o.Unit(ctx, unit)
 	if err != nil || u.ActiveState == "active" || u.ActiveState == "reloading" {
@@ -78,9 +77,8 @@ func Down(ctx context.Context, o *runner.Observer, title, unit string) (status r
 	return status, nil
 }
 
-// RefuseForeign leaves a package's configuration alone that is neither pgrun's nor as the
-// package installed it: somebody's service stands on it. ours is the text that pgrun
-// writes; its first line says so.
+// RefuseForeign refuses to overwrite a configuration file that is neither pgrun's nor the package's default, since
+// someone's service may depend on it. ours is the content that pgrun writes; its first line identifies pgrun's files.
 func RefuseForeign(ctx context.Context, o *runner.Observer, name, path, ours string) error {
 	text, err := o.ReadFile(ctx, path, modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -16,10 +16,10 @@ import (
 // Interface is a network interface of a host.
 type Interface struct {
 	Name     string
-	Networks []netip.Prefix // the host's addresses, each with the length of its network
+	Networks []netip.Prefix // the host's addresses, each with its prefix length
 }
 
-// Interfaces returns those of the host, with the addresses that it has at the moment.
+// Interfaces returns the host's network interfaces with their current addresses.
 func Interfaces(ctx context.Context, r modules.Reader) ([]Interface, error) {
 	result, err := r.Query(ctx, modules.Command{Argv: []string{"ip", "-json", "address"}, Recall: true})
 	if err != nil {
@@ -50,21 +50,21 @@ func (i Interface) Has(address netip.Addr) bool {
 	return slices.ContainsFunc(i.Networks, func(n netip.Prefix) bool { return n.Addr() == address })
 }
 
-// Reaches reports whether an address is in a network of the interface. If the interface has
-// the address itself, that does not count.
+// Reaches reports whether an address is in one of the interface's networks. The interface's own entry for that address
+// does not count.
 func (i Interface) Reaches(address netip.Addr) bool {
 	return slices.ContainsFunc(i.Networks, func(n netip.Prefix) bool { return n.Addr() != address && n.Contains(address) })
 }
 
-// Broadcasts reports whether an address is that of a whole IPv4 network of the interface.
+// Broadcasts reports whether an address is the network or broadcast address of one of the interface's IPv4 networks.
 func (i Interface) Broadcasts(address netip.Addr) bool {
 	return slices.ContainsFunc(i.Networks, func(n netip.Prefix) bool {
 		return address.Is4() && n.Contains(address) && n.Bits() < 31 && (address == n.Masked().Addr() || !n.Contains(address.Next()))
 	})
 }
 
-// networks lists where hosts can reach this one.
-func networks(interfaces []Interface) string {
+// formatNetworks lists the host's networks, except loopback and link-local ones.
+func formatNetworks(interfaces []Interface) string {
 	var list []string
 	for _, i := range interfaces {
 		for _, n := range i.Networks {
@@ -76,27 +76,26 @@ func networks(interfaces []Interface) string {
 	return strings.Join(list, ", ")
 }
 
-// Wanted are the addresses that the section of a role asks for, and what the balancer's
-// HAProxy has to do with them.
+// Wanted holds the virtual IPs that a role's section requests, and the related HAProxy settings.
 type Wanted struct {
 	By        Mover
 	Addresses []Address
-	Interface string   // "" is the one in whose network an address is
+	Interface string   // "" selects the interface whose network contains the address
 	Bind      []string // where HAProxy listens
-	Page      int      // the port of its statistics
+	Page      int      // the port of HAProxy's statistics page
 }
 
-// Told is what all roles that move addresses publish.
+// Told returns the data that every role that manages virtual IPs publishes.
 func (w Wanted) Told() Told {
-	told := Told{By: w.By.Role, Interface: w.Interface, Page: w.Page}
+	published := Told{By: w.By.Role, Interface: w.Interface, Page: w.Page}
 	for _, a := range w.Addresses {
-		told.Addresses = append(told.Addresses, a.Addr)
+		published.Addresses = append(published.Addresses, a.Addr)
 	}
-	return told
+	return published
 }
 
-// Kernel lets HAProxy listen on an address that another balancer has at the moment. Where
-// it listens on all addresses, it need not.
+// Kernel enables ip_nonlocal_bind, so that HAProxy can bind a virtual IP that another balancer currently holds. This is
+// not needed if HAProxy listens on all addresses.
 func (w Wanted) Kernel() modules.Module {
 	values := map[string]string{}
 	for _, bind := range w.Bind {
@@ -119,46 +118,46 @@ func (w Wanted) Kernel() modules.Module {
 
 var interfaceName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.@-]{0,14}$`)
 
-// ValidateInterface reports what cannot be the name of one.
+// ValidateInterface reports an invalid interface name.
 func (w Wanted) ValidateInterface(v *runner.View) {
 	if w.Interface != "" && !interfaceName.MatchString(w.Interface) {
 		v.Problem("interface", "%q is not the name of a network interface: `ip address` lists them, like eth0", w.Interface)
 	}
 }
 
-// Validate reports addresses that cannot be had, or that the other balancers do not have.
+// Validate reports virtual IPs that are unusable, or that differ between the balancers.
 func (w Wanted) Validate(v *runner.View) {
 	seen := map[netip.Addr]bool{}
 	for i, a := range w.Addresses {
 		key, address := fmt.Sprintf("virtual_ips[%d]", i), a.Addr
 		if seen[address] {
-			v.Problem(key, "%s is there twice", address)
+			v.Problem(key, "%s is listed twice", address)
 		}
 		seen[address] = true
 		if address.IsUnspecified() || address.IsLoopback() || address.IsMulticast() {
-			v.Problem(key, "%s is no address that clients could reach: write a free one of the balancers' network", a)
+			v.Problem(key, "%s is not an address that clients could reach: write a free one in the balancers' network", a)
 		}
 		for _, p := range v.Peers() {
 			if p.Address == address {
 				v.Problem(key, "%s is the address of %s itself: write one that no host has", address, p.Name)
 			}
 		}
-		if !w.bound(address) {
+		if !w.isBound(address) {
 			v.Problem(key, "HAProxy does not listen on %s: name it in haproxy.bind, after the host's own address", address)
 		}
 	}
 	w.validateOthers(v)
 }
 
-// bound reports whether HAProxy listens on an address.
-func (w Wanted) bound(address netip.Addr) bool {
+// isBound reports whether HAProxy listens on an address.
+func (w Wanted) isBound(address netip.Addr) bool {
 	return slices.ContainsFunc(w.Bind, func(bind string) bool {
 		known, err := netip.ParseAddr(bind)
 		return bind == "*" || err == nil && (known == address || known == netip.IPv6Unspecified() && address.Is6())
 	})
 }
 
-// validateOthers compares with the other balancers: with each of them once.
+// validateOthers compares the addresses with those of the other balancers, once per pair.
 func (w Wanted) validateOthers(v *runner.View) {
 	mine := w.Told()
 	before := true
@@ -171,7 +170,7 @@ func (w Wanted) validateOthers(v *runner.View) {
 				"%s has none of %s, which all balancers share: set them in the vars of the group balancers", p.Name, mine)
 		case !before:
 		case other.By != mine.By:
-			v.Problem("virtual_ips", "%s moves the addresses of %s, and %s those of %s: choose one for all balancers",
+			v.Problem("virtual_ips", "%s manages the addresses of %s, and %s those of %s: choose one for all balancers",
 				other.By, p.Name, mine.By, v.Host.Name)
 		case !slices.Equal(other.Addresses, mine.Addresses):
 			v.Problem("virtual_ips", "%s has %s, and %s has %s: set them once, in the vars of the group balancers",

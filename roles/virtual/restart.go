@@ -13,31 +13,30 @@ import (
 )
 
 const (
-	// takeover is how long another balancer may take to answer at the addresses. It
-	// hears at once that this one gives them up.
-	takeover = 5 * time.Second
-	asking   = 2 * time.Second // a page on the same network answers in milliseconds
+	// takeoverTimeout is how long another balancer may take to respond at the virtual IPs. It is notified immediately when
+	// this one releases them.
+	takeoverTimeout = 5 * time.Second
+	connectTimeout  = 2 * time.Second // a balancer on the same network responds within milliseconds
 )
 
-// Rank lets the holder of the addresses come last: then they move once, to a balancer
-// that is done.
+// Rank puts the holder of the virtual IPs last, so that they move only once, to a balancer that is already done.
 func Rank(ctx context.Context, o *runner.Observer) (int, error) {
-	told, has := Of(o.Host)
+	published, has := Of(o.Host)
 	if !has {
 		return 0, nil
 	}
-	holds, err := told.Holds(ctx, o)
+	holds, err := published.Holds(ctx, o)
 	if holds {
 		return 1, err
 	}
 	return 0, err
 }
 
-// Restart restarts a service that clients reach by the virtual addresses. If this host
-// holds them, another balancer takes them first, which is faster than after a failure. All of
-// it is one step, since a step is always finished: the host must not stay without its mover.
+// Restart restarts a service that clients reach through the virtual IPs. If this host holds them, it hands them to
+// another balancer first, which is faster than a failover. It is all one step, because a step always runs to
+// completion: the host must not be left with keepalived or Pacemaker stopped.
 func Restart(ctx context.Context, t *runner.Target, unit modules.Restart) error {
-	told, has := Of(t.Host)
+	published, has := Of(t.Host)
 	others := Others(t.View)
 	if !has || len(others) == 0 {
 		return t.Ensure(ctx, unit)
@@ -47,39 +46,44 @@ func Restart(ctx context.Context, t *runner.Target, unit modules.Restart) error 
 		if err != nil || change == nil {
 			return change, err
 		}
-		holds, err := told.Holds(ctx, r)
+		holds, err := published.Holds(ctx, r)
 		if err != nil || !holds {
 			return change, err
 		}
 		restart := change.Apply
-		change.Summary += "; another balancer takes " + told.String() + " first"
+		change.Summary += "; another balancer takes " + published.String() + " first"
 		change.Deadline += time.Minute
-		change.Apply = func(ctx context.Context, h modules.Host) error { return told.without(ctx, h, others, restart) }
+		change.Apply = func(ctx context.Context, h modules.Host) error {
+			return published.withHandover(ctx, h, others, restart)
+		}
 		return change, nil
 	}})
 }
 
-// without does something while another balancer has the addresses.
-func (t Told) without(ctx context.Context, h modules.Host, others []runner.Peer, do func(context.Context, modules.Host) error) error {
+// withHandover runs do while another balancer holds the virtual IPs.
+func (t Told) withHandover(ctx context.Context, h modules.Host, others []runner.Peer,
+	do func(context.Context, modules.Host) error) error {
 	answers := func(p runner.Peer) bool {
 		other, _ := Of(p)
 		return other.Serves(ctx, h, p.Address)
 	}
 	if !slices.ContainsFunc(others, answers) {
-		return modules.Hint(fmt.Errorf("no other balancer answers, so none could take %s", t), "repair one of them, then run the same command again")
+		return modules.Hint(fmt.Errorf("no other balancer responds, so none could take %s", t),
+			"repair one of them, then run the same command again")
 	}
 	if err := h.Job(ctx, t.Mover().Unit, "stop"); err != nil {
 		return err
 	}
-	err := modules.Wait(ctx, h, modules.Until{Name: "another balancer has " + t.String(), Deadline: takeover, Every: 100 * time.Millisecond, Met: t.moved})
+	err := modules.Wait(ctx, h, modules.Until{Name: "another balancer has " + t.String(), Deadline: takeoverTimeout,
+		Every: 100 * time.Millisecond, Met: t.checkMoved})
 	if err == nil {
 		err = do(ctx, h)
 	}
 	return errors.Join(err, h.Job(context.WithoutCancel(ctx), t.Mover().Unit, "start"))
 }
 
-// moved returns "" when the addresses are on another host, and answer there.
-func (t Told) moved(ctx context.Context, r modules.Reader) (string, error) {
+// checkMoved returns "" once the virtual IPs are on another host and respond there.
+func (t Told) checkMoved(ctx context.Context, r modules.Reader) (string, error) {
 	if holds, err := t.Holds(ctx, r); err != nil || holds {
 		return "this host still has " + t.String(), err
 	}
@@ -94,18 +98,18 @@ func Others(v *runner.View) []runner.Peer {
 	})
 }
 
-// page is the port of HAProxy's statistics. Whether it speaks TLS, only that host knows: it is
-// enough that it takes the connection.
-func page(address netip.Addr, port int) modules.Request {
-	return modules.Request{URL: "tcp://" + netip.AddrPortFrom(address, uint16(port)).String(), Deadline: asking}
+// statsRequest returns a plain TCP connect to HAProxy's statistics port. Only that host knows whether the port uses
+// TLS, and an accepted connection is enough.
+func statsRequest(address netip.Addr, port int) modules.Request {
+	return modules.Request{URL: "tcp://" + netip.AddrPortFrom(address, uint16(port)).String(), Deadline: connectTimeout}
 }
 
-// OwnDoors are where the HAProxy of a balancer takes writes, whoever has the addresses.
+// OwnDoors returns a balancer's own HAProxy endpoints for writes, which do not depend on who holds the virtual IPs.
 func OwnDoors(p runner.Peer) []string {
 	var list []string
-	for _, door := range p.Doors(runner.DoorWrites) {
-		if door.Rank == 0 && !door.Shared {
-			list = append(list, netip.AddrPortFrom(door.Address, uint16(door.Port)).String())
+	for _, endpoint := range p.Doors(runner.DoorWrites) {
+		if endpoint.Rank == 0 && !endpoint.Shared {
+			list = append(list, netip.AddrPortFrom(endpoint.Address, uint16(endpoint.Port)).String())
 		}
 	}
 	return list

@@ -13,16 +13,17 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// resolving is how long the kernel looks for a host that is not there.
-const resolving = 4 * time.Second
+// neighbourTimeout is how long the kernel takes to give up resolving an address that no host has.
+const neighbourTimeout = 4 * time.Second
 
 // Device returns the interface that gets an address.
 func (w Wanted) Device(v *runner.View, interfaces []Interface, address netip.Addr) (string, error) {
 	i := slices.IndexFunc(interfaces, func(i Interface) bool { return i.Reaches(address) })
 	switch {
 	case i < 0:
-		return "", runner.Refusing("%s is in none of the networks of %s (%s)", address, v.Host.Name, networks(interfaces)).
-			Because("nobody would reach it there").Next("write an address of one of them into %s.virtual_ips", w.By.Role)
+		return "", runner.Refusing("%s is in none of the networks of %s (%s)", address, v.Host.Name,
+			formatNetworks(interfaces)).
+			Because("no client could reach it there").Next("write an address of one of them into %s.virtual_ips", w.By.Role)
 	case w.Interface == "":
 		return interfaces[i].Name, nil
 	case !slices.ContainsFunc(interfaces, func(i Interface) bool { return i.Name == w.Interface }):
@@ -32,8 +33,8 @@ func (w Wanted) Device(v *runner.View, interfaces []Interface, address netip.Add
 	return w.Interface, nil
 }
 
-// RefuseTaken refuses addresses that this host could not have, or that another machine has.
-// ours reports whether the mover has given one to this host.
+// RefuseTaken refuses virtual IPs that this host cannot use, or that another machine has. ours reports whether
+// keepalived or Pacemaker assigned an address to this host.
 func (w Wanted) RefuseTaken(ctx context.Context, t *runner.Target, interfaces []Interface, ours func(netip.Addr) bool) error {
 	if err := w.refuseOther(ctx, t); err != nil {
 		return err
@@ -45,10 +46,10 @@ func (w Wanted) RefuseTaken(ctx context.Context, t *runner.Target, interfaces []
 		var err error
 		switch own := slices.ContainsFunc(interfaces, func(i Interface) bool { return i.Has(a.Addr) }); {
 		case own && !ours(a.Addr):
-			err = runner.Refusing("%s is an address of %s already, and not by %s", a.Addr, t.Host.Name, w.By.Role).
-				Next("write another into %s.virtual_ips, or take it off that host", w.By.Role)
+			err = runner.Refusing("%s is already an address of %s, and was not assigned by %s", a.Addr, t.Host.Name, w.By.Role).
+				Next("write another into %s.virtual_ips, or remove it from that host", w.By.Role)
 		case slices.ContainsFunc(interfaces, func(i Interface) bool { return i.Broadcasts(a.Addr) }):
-			err = runner.Refusing("%s is the address of a whole network of %s", a.Addr, t.Host.Name).
+			err = runner.Refusing("%s is the network or broadcast address of a network of %s", a.Addr, t.Host.Name).
 				Next("write a free one of that network into %s.virtual_ips", w.By.Role)
 		case !own:
 			err = w.refuseTaken(ctx, t, interfaces, a.Addr)
@@ -60,68 +61,67 @@ func (w Wanted) RefuseTaken(ctx context.Context, t *runner.Target, interfaces []
 	return nil
 }
 
-// refuseOther refuses to move addresses while the service of another role still does.
+// refuseOther refuses to manage virtual IPs while another role's service still does.
 func (w Wanted) refuseOther(ctx context.Context, t *runner.Target) error {
-	for _, m := range movers() {
-		runs, err := m.runs(ctx, t)
+	for _, m := range allMovers() {
+		runs, err := m.isRunning(ctx, t)
 		if err != nil {
 			return err
 		}
 		if runs && m.Role != w.By.Role {
-			return runner.Refusing("%s still runs on %s and moves addresses, as %s would", m.Role, t.Host.Name, w.By.Role).
+			return runner.Refusing("%s still runs on %s and manages virtual IPs, as %s would", m.Role, t.Host.Name, w.By.Role).
 				Next("run `systemctl disable --now %s` on all balancers", m.Role).
-				Next("run this again; meanwhile nobody has the addresses")
+				Next("run this again; meanwhile no balancer has the addresses")
 		}
 	}
 	return nil
 }
 
-// RefuseFormer refuses to forget balancers that still serve. known are the addresses of
-// those that the present configuration has, and units what they run.
+// RefuseFormer refuses to drop balancers that are still serving. known lists the balancers' addresses in the current
+// configuration, and units names the units that they run.
 func RefuseFormer(ctx context.Context, t *runner.Target, known []netip.Addr, units string) error {
-	told, _ := Of(t.Host)
+	published, _ := Of(t.Host)
 	for _, address := range known {
 		if slices.ContainsFunc(t.Group("balancers"), func(p runner.Peer) bool { return p.Address == address }) {
 			continue
 		}
-		if told.Serves(ctx, t, address) {
+		if published.Serves(ctx, t, address) {
 			return runner.Refusing("a balancer at %s still runs, and the inventory has none there", address).
-				Because("it would take %s too", told).Next("correct the address in the inventory").
+				Because("it would take %s too", published).Next("correct the address in the inventory").
 				Next("or, if the balancer has left, run `systemctl disable --now %s haproxy` there first", units)
 		}
 	}
 	return nil
 }
 
-// refuseTaken refuses an address that a machine has that is no balancer.
+// refuseTaken refuses an address that is in use by a machine other than a balancer.
 func (w Wanted) refuseTaken(ctx context.Context, t *runner.Target, interfaces []Interface, address netip.Addr) error {
 	if !slices.ContainsFunc(interfaces, func(i Interface) bool { return i.Has(t.Host.Address) && i.Reaches(address) }) {
-		return nil // the balancers have another hardware address in that network, which nobody knows
+		return nil // the balancers use other, unknown MAC addresses in that network
 	}
-	owner, err := w.hardware(ctx, t, address)
+	owner, err := w.lookupMAC(ctx, t, address)
 	if err != nil || owner == "" {
 		return err
 	}
 	for _, p := range Others(t.View) {
-		if mac, err := w.hardware(ctx, t, p.Address); err != nil || mac == owner {
+		if mac, err := w.lookupMAC(ctx, t, p.Address); err != nil || mac == owner {
 			return err
 		}
 	}
-	return runner.Refusing("%s is taken", address).Because("a machine that is no balancer has it (%s)", owner).
-		Next("write a free address into %s.virtual_ips, or take it off that machine", w.By.Role)
+	return runner.Refusing("%s is taken", address).Because("a machine that is not a balancer has it (%s)", owner).
+		Next("write a free address into %s.virtual_ips, or remove it from that machine", w.By.Role)
 }
 
-// hardware returns the MAC address of the machine that has an address, "" when there is
-// none.
-func (w Wanted) hardware(ctx context.Context, r modules.Reader, address netip.Addr) (string, error) {
-	// Whatever comes of it, the kernel looks for the machine before it can ask. At this port
-	// a balancer's firewall lets the question through.
-	request := page(address, w.Page)
-	request.Deadline = resolving
+// lookupMAC returns the MAC address of the machine that has an address, or "" if there is none.
+func (w Wanted) lookupMAC(ctx context.Context, r modules.Reader, address netip.Addr) (string, error) {
+	// The connection attempt makes the kernel resolve the address, whether or not it succeeds. A balancer's firewall
+	// allows this port.
+	request := statsRequest(address, w.Page)
+	request.Deadline = neighbourTimeout
 	_, _ = r.Get(ctx, request)
 	result, err := r.Query(ctx, modules.Command{Argv: []string{"ip", "-json", "neigh", "show", "to", address.String()}})
 	if err != nil {
-		return "", fmt.Errorf("who has %s: %w", address, err)
+		return "", fmt.Errorf("looking up the MAC address of %s: %w", address, err)
 	}
 	var neighbours []struct {
 		MAC string `json:"lladdr"`
@@ -130,7 +130,7 @@ func (w Wanted) hardware(ctx context.Context, r modules.Reader, address netip.Ad
 		return "", nil
 	}
 	if err := json.Unmarshal(result.Stdout, &neighbours); err != nil {
-		return "", fmt.Errorf("who has %s: %w", address, err)
+		return "", fmt.Errorf("looking up the MAC address of %s: %w", address, err)
 	}
 	for _, n := range neighbours {
 		if n.MAC != "" {

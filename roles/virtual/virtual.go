@@ -1,6 +1,6 @@
-// Package virtual is what the roles that move the balancers' virtual addresses have in common,
-// and what other roles need to know: which addresses there are, whether this host holds them,
-// and how to restart a service behind them so that clients lose no more than a connection.
+// Package virtual holds the code shared by the roles that manage the balancers' virtual IPs. It also lets other roles
+// list the addresses, check whether this host holds them, and restart a service behind them so that clients lose no
+// more than a connection.
 package virtual
 
 import (
@@ -18,7 +18,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Told is what the role that moves the addresses publishes about a balancer.
+// Told is the data that the role managing the virtual IPs publishes about a balancer.
 type Told struct {
 	By        string       `json:"by"` // the role
 	Addresses []netip.Addr `json:"addresses"`
@@ -26,14 +26,14 @@ type Told struct {
 	RouterID  int          `json:"router_id,omitempty"`
 	Priority  int          `json:"priority,omitempty"`
 	Fenced    bool         `json:"fenced,omitempty"`
-	Page      int          `json:"page"` // the port of HAProxy's statistics, which always answers
+	Page      int          `json:"page"` // the port of HAProxy's statistics page, which always responds
 }
 
 // Of returns what a balancer publishes, and whether it has virtual addresses.
 func Of(p runner.Peer) (Told, bool) {
-	for _, m := range movers() {
-		if told, has := runner.Published[Told](p, m.Role); has {
-			return told, true
+	for _, m := range allMovers() {
+		if published, has := runner.Published[Told](p, m.Role); has {
+			return published, true
 		}
 	}
 	return Told{}, false
@@ -57,17 +57,17 @@ func (t Told) Holds(ctx context.Context, r modules.Reader) (bool, error) {
 	return slices.ContainsFunc(interfaces, func(i Interface) bool { return slices.ContainsFunc(t.Addresses, i.Has) }), err
 }
 
-// Serves reports whether an HAProxy answers at an address.
+// Serves reports whether an HAProxy responds at an address.
 func (t Told) Serves(ctx context.Context, r modules.Reader, address netip.Addr) bool {
-	_, err := r.Get(ctx, page(address, t.Page))
+	_, err := r.Get(ctx, statsRequest(address, t.Page))
 	return err == nil
 }
 
-// Silent returns "" when an HAProxy answers at every address, on whichever host.
+// Silent describes the first virtual IP at which no HAProxy responds, or returns "" if there is none.
 func (t Told) Silent(ctx context.Context, r modules.Reader) string {
 	for _, address := range t.Addresses {
-		if _, err := r.Get(ctx, page(address, t.Page)); err != nil {
-			return fmt.Sprintf("no balancer answers at %s (%v)", address, err)
+		if _, err := r.Get(ctx, statsRequest(address, t.Page)); err != nil {
+			return fmt.Sprintf("no balancer responds at %s (%v)", address, err)
 		}
 	}
 	return ""
@@ -75,28 +75,28 @@ func (t Told) Silent(ctx context.Context, r modules.Reader) string {
 
 // Verify waits until a balancer has the addresses.
 func Verify(ctx context.Context, t *runner.Target) error {
-	told, _ := Of(t.Host)
-	return t.Ensure(ctx, modules.Until{Name: told.String() + " leads to a balancer", Met: func(ctx context.Context, r modules.Reader) (string, error) {
-		return told.Silent(ctx, r), nil
+	published, _ := Of(t.Host)
+	return t.Ensure(ctx, modules.Until{Name: published.String() + " reaches a balancer", Met: func(ctx context.Context,
+		r modules.Reader) (string, error) {
+		return published.Silent(ctx, r), nil
 	}})
 }
 
-// Facts tell whether this balancer has the addresses.
+// Facts reports whether this balancer holds the virtual IPs.
 func Facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
-	told, _ := Of(o.Host)
-	holds, err := told.Holds(ctx, o)
+	published, _ := Of(o.Host)
+	holds, err := published.Holds(ctx, o)
 	if err != nil || !holds {
 		return []runner.Fact{{Name: "holds", Value: "-"}}, err
 	}
-	return []runner.Fact{{Name: "holds", Value: told.String()}}, nil
+	return []runner.Fact{{Name: "holds", Value: published.String()}}, nil
 }
 
-// Address is a virtual address, as a section writes it.
+// Address is a virtual IP as written in a section.
 type Address struct{ netip.Addr }
 
-// UnmarshalText reads 10.0.0.20, and 10.0.0.20/24 as keepalived itself writes it. It drops the
-// length: the host knows it, and with it an IPv6 address could become the one that the host's
-// own connections come from.
+// UnmarshalText parses 10.0.0.20, and also 10.0.0.20/24 as in keepalived's own syntax. It drops the prefix length: the
+// host already knows it, and with it an IPv6 address could become the source address of the host's own connections.
 func (a *Address) UnmarshalText(text []byte) error {
 	prefix, err := netip.ParsePrefix(string(text))
 	if err == nil && !prefix.IsSingleIP() && prefix == prefix.Masked() {
@@ -112,27 +112,26 @@ func (a *Address) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// WarnOnEC2 says that the addresses would not work on an instance: a VPC ignores gratuitous ARP.
+// WarnOnEC2 warns that virtual IPs do not work on an EC2 instance: a VPC ignores gratuitous ARP.
 func WarnOnEC2(v *runner.View) {
 	if v.Host.Instance != "" {
-		v.Warning("virtual_ips", "a VPC of EC2 does not move addresses, so clients will not reach the balancer that "+
-			"holds a virtual IP: leave this section out, and put a Network Load Balancer (NLB) in front of HAProxy")
+		v.Warning("virtual_ips", "an EC2 VPC does not move addresses, so clients will not reach the balancer that holds a "+
+			"virtual IP: leave this section out, and put a Network Load Balancer (NLB) in front of HAProxy")
 	}
 }
 
-// Socket is where HAProxy says over HTTP whether its port for writes leads to a
-// server: 200 or 503.
+// Socket is where HAProxy reports over HTTP whether its read-write port has a healthy backend: 200 or 503.
 const Socket = "/run/haproxy/health.sock"
 
-// Mover is a service that moves the addresses.
+// Mover is a service that moves the virtual IPs between balancers: keepalived or Pacemaker.
 type Mover struct {
-	Role string // which runs it
+	Role string // the role that runs it
 	Unit string
-	// Check is the program that asks HAProxy.
+	// Check is the path of the script that checks HAProxy's health.
 	Check string
-	// User is the only user who may ask HAProxy: others could keep Check from it.
+	// User is the only user allowed to query HAProxy's health socket: other users could block Check.
 	User string
-	// Config is the mover's configuration. It has the path of Check only if pgrun wrote it.
+	// Config is the service's configuration file. It contains the path of Check only if pgrun wrote it.
 	Config string
 }
 
@@ -143,34 +142,34 @@ func Keepalived() Mover {
 		User: "keepalived_script", Config: "/etc/keepalived/keepalived.conf"}
 }
 
-// Pacemaker lets a majority of the balancers decide who has the addresses.
+// Pacemaker lets a majority of the balancers decide which one holds the addresses.
 func Pacemaker() Mover {
 	return Mover{Role: "pacemaker", Unit: "pacemaker.service", Check: "/etc/corosync/check", User: "root",
 		Config: "/usr/lib/ocf/resource.d/pgrun/haproxy"}
 }
 
-func movers() []Mover { return []Mover{Keepalived(), Pacemaker()} }
+func allMovers() []Mover { return []Mover{Keepalived(), Pacemaker()} }
 
-// CheckText is the text of the program that asks HAProxy. It calls the copy of pgrun
-// that the roles of the balancers install.
+// CheckText returns the script that checks HAProxy's health. It calls the pgrun binary that the balancers' roles
+// install.
 func CheckText() string {
-	// Without the binary the check passes: otherwise no balancer might keep the addresses.
+	// If the binary is missing, the check passes; otherwise all balancers might release the addresses.
 	return strings.Replace(program.Script(balancer.Check(), Socket, `"$@"`), "\nexec ", "\n"+program.Unless(0)+"exec ", 1)
 }
 
-// Former returns a mover of pgrun's that still runs here, and still asks HAProxy, although the
-// inventory no longer has a virtual address.
+// Former returns a Mover that pgrun configured and that still runs here and checks HAProxy, although the inventory no
+// longer has a virtual IP.
 func Former(ctx context.Context, r modules.Reader) (*Mover, error) {
-	for _, m := range movers() {
-		if runs, err := m.runs(ctx, r); err != nil || runs {
+	for _, m := range allMovers() {
+		if runs, err := m.isRunning(ctx, r); err != nil || runs {
 			return &m, err
 		}
 	}
 	return nil, nil
 }
 
-// runs reports whether the mover is pgrun's and runs.
-func (m Mover) runs(ctx context.Context, r modules.Reader) (bool, error) {
+// isRunning reports whether the service was configured by pgrun and is running.
+func (m Mover) isRunning(ctx context.Context, r modules.Reader) (bool, error) {
 	text, err := r.ReadFile(ctx, m.Config, modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !strings.Contains(string(text), m.Check) {
 		return false, nil
@@ -182,8 +181,7 @@ func (m Mover) runs(ctx context.Context, r modules.Reader) (bool, error) {
 	return err == nil && unit.Running(), err
 }
 
-// moverOf returns that of a role.
 func moverOf(role string) Mover {
-	all := movers()
+	all := allMovers()
 	return all[slices.IndexFunc(all, func(m Mover) bool { return m.Role == role })]
 }

@@ -12,16 +12,15 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Own is what the configuration on the host says: which member of which cluster it is,
-// and how its server runs.
+// Own is the member's local configuration: its identity and its server's settings.
 type Own struct {
 	Scope     string         `yaml:"scope"`
 	Namespace string         `yaml:"namespace"`
 	Name      string         `yaml:"name"`
 	Tags      map[string]any `yaml:"tags"`
 	Etcd      struct {
-		Protocol string `yaml:"protocol"`
-		Hosts    list   `yaml:"hosts"`
+		Protocol string     `yaml:"protocol"`
+		Hosts    stringList `yaml:"hosts"`
 	} `yaml:"etcd3"`
 	RestAPI struct {
 		Address string `yaml:"connect_address"`
@@ -40,10 +39,10 @@ type Own struct {
 	} `yaml:"postgresql"`
 }
 
-// list is one of YAML, or a text with commas: Patroni takes both.
-type list []string
+// stringList is a YAML sequence or a comma-separated string; Patroni accepts both.
+type stringList []string
 
-func (l *list) UnmarshalYAML(node *yaml.Node) error {
+func (l *stringList) UnmarshalYAML(node *yaml.Node) error {
 	if node.Kind == yaml.ScalarNode {
 		*l = strings.FieldsFunc(node.Value, func(c rune) bool { return c == ',' || c == ' ' })
 		return nil
@@ -51,10 +50,10 @@ func (l *list) UnmarshalYAML(node *yaml.Node) error {
 	return node.Decode((*[]string)(l))
 }
 
-// Verify is the mode in which a member connects only to the server that it means.
+// Verify is the sslmode that verifies the server's certificate and address.
 const Verify = "verify-full"
 
-// Verifies reports whether the member verifies the server from which it copies.
+// Verifies reports whether the member verifies its upstream server.
 func (o Own) Verifies() bool { return o.PostgreSQL.Authentication["replication"].SSLMode == Verify }
 
 // Read reads the configuration on the host.
@@ -62,7 +61,8 @@ func Read(ctx context.Context, r modules.Reader) (Own, error) {
 	var own Own
 	text, err := r.ReadFile(ctx, Path, 0)
 	if err == nil && yaml.Unmarshal(text, &own) != nil {
-		err = errors.New(Path + " says which member this host is, and cannot be read as YAML") // the error may show a secret
+		// the parser's error may contain a secret
+		err = errors.New(Path + " defines this member's identity, but cannot be read as YAML")
 	}
 	return own, err
 }
@@ -79,7 +79,7 @@ func Passwords(ctx context.Context, r modules.Reader) (map[string]config.Secret,
 		}
 	}
 	if yaml.Unmarshal(text, &own) != nil {
-		return nil, errors.New(Path + " cannot be read as YAML") // the error may show a secret
+		return nil, errors.New(Path + " cannot be read as YAML") // the parser's error may contain a secret
 	}
 	passwords := map[string]config.Secret{}
 	for part, as := range own.PostgreSQL.Authentication {
@@ -88,21 +88,21 @@ func Passwords(ctx context.Context, r modules.Reader) (map[string]config.Secret,
 	return passwords, nil
 }
 
-// Set returns the configuration with other values in one section, and without the keys
-// whose value is nil. The rest stays as it is written.
+// Set returns the configuration with the given values set in one section; a nil value deletes the key. The rest is left
+// as written.
 func Set(text []byte, values map[string]any, section ...string) ([]byte, error) {
 	var all yaml.Node
 	if yaml.Unmarshal(text, &all) != nil || len(all.Content) != 1 {
-		return nil, errors.New(Path + " cannot be read as YAML") // the error may show a secret
+		return nil, errors.New(Path + " cannot be read as YAML") // the parser's error may contain a secret
 	}
 	at := all.Content[0]
 	for _, key := range section {
-		if at = below(at, key); at.Kind != yaml.MappingNode {
+		if at = childNode(at, key); at.Kind != yaml.MappingNode {
 			*at = yaml.Node{Kind: yaml.MappingNode}
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(values)) {
-		value := below(at, key)
+		value := childNode(at, key)
 		if values[key] == nil {
 			i := slices.Index(at.Content, value)
 			at.Content = slices.Delete(at.Content, i-1, i+1)
@@ -118,8 +118,8 @@ func Set(text []byte, values map[string]any, section ...string) ([]byte, error) 
 	return yaml.Marshal(&all)
 }
 
-// below returns the value of a key, which it adds where there is none.
-func below(n *yaml.Node, key string) *yaml.Node {
+// childNode returns the value node of a key, and adds the key if it is missing.
+func childNode(n *yaml.Node, key string) *yaml.Node {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if n.Content[i].Value == key {
 			return n.Content[i+1]

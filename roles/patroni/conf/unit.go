@@ -1,4 +1,4 @@
-// Package conf has Patroni's unit and its configuration file on this host.
+// Package conf manages Patroni's systemd unit and its configuration file on this host.
 package conf
 
 import (
@@ -24,28 +24,25 @@ const (
 	dropInPath = "/etc/systemd/system/patroni.service.d/pgrun.conf"
 	// Certificate is the purpose of PostgreSQL's certificate.
 	Certificate = "postgres"
-	// between is that of Patroni's own.
-	between = "patroni"
+	// patroniCert is the purpose of Patroni's own certificate.
+	patroniCert = "patroni"
 )
 
-// DropIn is added to the package's unit, so that upgrades of that unit still take
-// effect. data is PGDATA.
+// DropIn returns a drop-in for the package's unit, so that upgrades of that unit still take effect. data is PGDATA.
 //
-// PostgreSQL runs below Patroni, with whatever archive commands, extensions and
-// programs it was given. So this unit is protected less than others. PrivateTmp
-// would hide sockets in /tmp and files that people exchange with COPY. ProtectHome
-// would hide data and keys of backups. RestrictSUIDSGID and RestrictNamespaces
-// would break commands that copy modes or use containers. In a container that may
-// not mount, a unit with ProtectSystem does not start.
+// PostgreSQL runs as a child of Patroni, with arbitrary archive commands, extensions and programs, so this unit is
+// sandboxed less than others. PrivateTmp would hide sockets in /tmp and files exchanged with COPY. ProtectHome would
+// hide backup data and keys. RestrictSUIDSGID and RestrictNamespaces would break commands that copy file modes or use
+// containers. In a container that may not mount, a unit with ProtectSystem does not start.
 func DropIn(data string, container bool) modules.Module {
 	file := dropIn(data, container)
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		waits, err := notifies(ctx, r)
+		waits, err := isNotifyUnit(ctx, r)
 		if err != nil {
 			return nil, err
 		}
 		wanted := file
-		if waits { // other units do without, since a changed drop-in makes a restart due
+		if waits { // added only where needed, since changing the drop-in requires a restart
 			wanted.Content += startTimeout
 		}
 		return wanted.Check(ctx, r)
@@ -58,11 +55,11 @@ TimeoutStartSec=infinity
 
 var notifyType = regexp.MustCompile(`(?m)^\s*Type\s*=\s*notify`)
 
-// notifies reports whether the package's unit has systemd wait until Patroni is ready, as that of
-// Patroni 4.1 does. It reads the file, which systemd may not have loaded yet.
-func notifies(ctx context.Context, r modules.Reader) (bool, error) {
-	for _, folder := range []string{"/usr/lib/systemd/system/", "/lib/systemd/system/"} {
-		text, err := r.ReadFile(ctx, folder+Unit, 0)
+// isNotifyUnit reports whether the package's unit has Type=notify, as that of Patroni 4.1 does. It reads the file,
+// because systemd may not have loaded it yet.
+func isNotifyUnit(ctx context.Context, r modules.Reader) (bool, error) {
+	for _, dir := range []string{"/usr/lib/systemd/system/", "/lib/systemd/system/"} {
+		text, err := r.ReadFile(ctx, dir+Unit, 0)
 		if !errors.Is(err, fs.ErrNotExist) {
 			return notifyType.Match(text), err
 		}
@@ -70,8 +67,8 @@ func notifies(ctx context.Context, r modules.Reader) (bool, error) {
 	return false, nil
 }
 
-// Runs reports whether Patroni has started. From version 4.1.2 on, its unit is reloading from a
-// reload until its next loop.
+// Runs reports whether Patroni has started. Since 4.1.2, its unit stays in the state reloading from a reload until the
+// next HA loop.
 func Runs(unit *modules.Unit) bool {
 	return unit.ActiveState == "active" || unit.ActiveState == "reloading"
 }
@@ -111,34 +108,33 @@ Environment=PG_OOM_ADJUST_VALUE=0
 //go:embed validate.py
 var validation string
 
-// Files are those of Patroni that name the data and the programs of PostgreSQL.
+// Files returns Patroni's files that refer to PostgreSQL's data directory and binaries.
 func Files() []string { return []string{Path, dropInPath} }
 
-// Service returns Patroni's unit. A changed configuration is reloaded at once, and with
-// it the certificates, where there are any; a changed unit waits for the action restart.
+// Service returns Patroni's unit. A changed configuration or certificate is reloaded immediately; a changed unit waits
+// for the action restart.
 func Service() modules.Service {
 	return modules.Service{
 		Name: Unit, Restart: []string{dropInPath}, Deadline: 2 * time.Minute,
-		Reload: []string{Path, pki.CertificatePath(Certificate), pki.CertificatePath(between), pki.AuthorityPath},
+		Reload: []string{Path, pki.CertificatePath(Certificate), pki.CertificatePath(patroniCert), pki.AuthorityPath},
 	}
 }
 
-// File is the configuration. Step writes it with a shorter diff.
+// File returns the module for the configuration file. Step writes the same file with a shorter diff.
 func File(content []byte) modules.File {
 	return modules.File{
 		Path: Path, Content: string(content),
 		Attributes: modules.Attributes{Owner: "root", Group: "postgres", Mode: 0o640},
-		// The script reads the data folder, so it runs as postgres. It loads no
-		// module from the current folder or from that user's home.
+		// The script reads the data directory, so it runs as postgres. -I keeps it from loading modules from the current
+		// directory or that user's home.
 		Validate:     []string{"/usr/bin/python3", "-I", "-c", validation, "{}"},
 		ValidateUser: postgres.Superuser,
 	}
 }
 
-// Step writes the configuration, and leaves the section bootstrap out of its diff.
-// Every member has this section, so that any of them can create the cluster again. Its
-// settings are in etcd too, and their diff is shown once there, not once for every
-// member.
+// Step writes the configuration, and omits the section bootstrap from its diff. Every member has this section, so that
+// any of them can bootstrap the cluster again. The same settings are in etcd, so their diff is shown once for etcd
+// instead of once per member.
 func Step(content []byte) modules.Module {
 	file := File(content)
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
@@ -149,7 +145,7 @@ func Step(content []byte) modules.Module {
 		change.Before, change.After = withoutBootstrap(change.Before), withoutBootstrap(change.After)
 		if bytes.Equal(change.Before, change.After) {
 			change.Before, change.After = nil, nil
-			change.Summary = strings.Replace(change.Summary, "content differs", "what a new cluster would begin with differs", 1)
+			change.Summary = strings.Replace(change.Summary, "content differs", "the bootstrap settings differ", 1)
 		}
 		return change, nil
 	}}
@@ -169,6 +165,6 @@ func withoutBootstrap(text []byte) []byte {
 	return kept
 }
 
-// Written marks the files that pgrun wrote. A file that somebody else wrote may
-// contain passwords that pgrun does not know, so its diff is not shown.
+// Written is the header of the files that pgrun wrote. The diff of any other file is not shown, since it may contain
+// passwords that pgrun does not know.
 const Written = "# Written by pgrun: a change made here is lost at its next run.\n"

@@ -1,5 +1,5 @@
-// Package drift compares what a member runs with to what was asked for, and corrects
-// it: settings that bypass Patroni, an edited pg_hba.conf, and what Patroni missed.
+// Package drift compares a member's running configuration with the inventory and corrects it: settings that bypass
+// Patroni, an edited pg_hba.conf, and changes that Patroni missed.
 package drift
 
 import (
@@ -21,23 +21,22 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Asked is what was asked for on this member.
+// Asked is the desired configuration of this member.
 type Asked struct {
 	Server    postgres.Server
 	Rules     []string // of pg_hba.conf
 	Tags      map[string]any
 	Unmanaged string   // patroni.unmanaged
-	Before    []string // the member's own settings when the run began, in lower case
+	Before    []string // lower-case names of the member's local settings at the start of the run
 }
 
-// Converge makes the server run with what the inventory asks for, whatever the
-// files say. It takes back what was set by ALTER SYSTEM or edited in pg_hba.conf
-// and postgresql.conf, and has Patroni load what it has missed. loads says, in check
-// mode, whether Patroni would have something new to load. again says that this run has
-// warned already.
+// Converge makes the running configuration match the inventory, regardless of what the files contain. It reverts ALTER
+// SYSTEM settings and edits to pg_hba.conf and postgresql.conf, and makes Patroni load changes that it missed. In check
+// mode, loads reports whether Patroni would have a new configuration to load. again suppresses warnings that this run
+// has already printed.
 func (a Asked) Converge(ctx context.Context, t *runner.Target, loads func() bool, again bool) error {
-	var x observed
-	known, err := t.Known(ctx, "what runs", func(ctx context.Context) (err error) {
+	var x memberState
+	known, err := t.Known(ctx, "running configuration", func(ctx context.Context) (err error) {
 		x, err = a.observeAfterRestart(ctx, t)
 		return err
 	})
@@ -48,9 +47,9 @@ func (a Asked) Converge(ctx context.Context, t *runner.Target, loads func() bool
 		return nil
 	}
 	if !again {
-		a.warnOfUnmanaged(t, x.unmanaged())
+		a.warnOfUnmanaged(t, x.findUnmanaged())
 	}
-	if err := a.takeBackUnmanaged(ctx, t, x); err != nil {
+	if err := a.revertUnmanaged(ctx, t, x); err != nil {
 		return err
 	}
 	if t.Check && loads() {
@@ -60,27 +59,27 @@ func (a Asked) Converge(ctx context.Context, t *runner.Target, loads func() bool
 		t.Skip(ctx, Step, "Patroni would load its configuration first")
 		return nil
 	}
-	if x, err = a.awaited(ctx, t, x); err != nil {
+	if x, err = a.observeAfterLoop(ctx, t, x); err != nil {
 		return err
 	}
 	changed := false
-	if err := t.Ensure(ctx, reloaded(x, &changed)); err != nil {
+	if err := t.Ensure(ctx, reloadStep(x, &changed)); err != nil {
 		return err
 	}
 	if !changed {
 		return nil
 	}
-	return t.Ensure(ctx, a.agrees(t, x.actsWithin()))
+	return t.Ensure(ctx, a.awaitNoDrift(t, x.reloadTimeout()))
 }
 
 // connectionLost is psql's exit code when the server does not accept or has closed its connection.
 const connectionLost = 2
 
-// observeAfterRestart waits for a server that does not answer: Patroni restarts a replica by itself, at any time, to
-// copy a logical slot.
-func (a Asked) observeAfterRestart(ctx context.Context, t *runner.Target) (x observed, err error) {
+// observeAfterRestart waits for the server if it does not respond: Patroni may restart a replica at any time to copy a
+// logical slot.
+func (a Asked) observeAfterRestart(ctx context.Context, t *runner.Target) (x memberState, err error) {
 	err = rest.Insist(func() (err error) {
-		x, err = a.observe(ctx, t, t.Observer)
+		x, err = a.observeMember(ctx, t, t.Observer)
 		return err
 	})
 	exit, exited := errors.AsType[*modules.ExitError](err)
@@ -88,20 +87,20 @@ func (a Asked) observeAfterRestart(ctx context.Context, t *runner.Target) (x obs
 		return x, err
 	}
 	answers := func(ctx context.Context, r modules.Reader) (_ string, err error) {
-		x, err = a.observe(ctx, r, t.Observer)
+		x, err = a.observeMember(ctx, r, t.Observer)
 		return "", err
 	}
 	err = t.Ensure(ctx, modules.Until{Name: "PostgreSQL accepts connections", Met: answers})
 	return x, err
 }
 
-func (a Asked) agrees(t *runner.Target, within time.Duration) modules.Module {
+func (a Asked) awaitNoDrift(t *runner.Target, within time.Duration) modules.Module {
 	return modules.Until{Name: Step, Deadline: within, Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-		now, err := a.observe(ctx, reader, t.Observer)
+		now, err := a.observeMember(ctx, reader, t.Observer)
 		if err != nil {
 			return "", err
 		}
-		list := now.differences()
+		list := now.listDifferences()
 		if len(list) == 0 {
 			return "", nil
 		}
@@ -109,35 +108,35 @@ func (a Asked) agrees(t *runner.Target, within time.Duration) modules.Module {
 	}}
 }
 
-func (a Asked) takeBackUnmanaged(ctx context.Context, t *runner.Target, x observed) error {
-	if err := t.Ensure(ctx, a.settingsTakenBack(x)); err != nil {
+func (a Asked) revertUnmanaged(ctx context.Context, t *runner.Target, x memberState) error {
+	if err := t.Ensure(ctx, a.revertStep(x)); err != nil {
 		return err
 	}
-	list := a.takenBack(x.unmanaged())
+	list := a.settingsToRevert(x.findUnmanaged())
 	if len(list) == 0 {
 		return nil
 	}
-	return t.Ensure(ctx, a.gone(x, list))
+	return t.Ensure(ctx, a.awaitReverted(x, list))
 }
 
-// Step is the name of the step that shows what differs.
-const Step = "what runs is what was asked for"
+// Step is the name of the step that reports the differences.
+const Step = "running configuration matches the inventory"
 
-// awaited returns what runs after one loop of Patroni, which may correct
-// differences by itself.
-func (a Asked) awaited(ctx context.Context, t *runner.Target, x observed) (observed, error) {
-	if t.Check || len(x.differences()) == 0 {
+// observeAfterLoop returns the running configuration after one HA loop, in which Patroni may correct the differences
+// itself.
+func (a Asked) observeAfterLoop(ctx context.Context, t *runner.Target, x memberState) (memberState, error) {
+	if t.Check || len(x.listDifferences()) == 0 {
 		return x, nil
 	}
 	loop := rest.LoopWait(x.shared) + 3*time.Second
 	end := time.Now().Add(loop)
-	err := t.Ensure(ctx, modules.Until{Name: "a loop of Patroni has passed", Deadline: loop + time.Minute,
+	err := t.Ensure(ctx, modules.Until{Name: "Patroni has run one HA loop", Deadline: loop + time.Minute,
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
-			now, err := a.observe(ctx, reader, t.Observer)
-			if err == nil { // otherwise PostgreSQL or Patroni may be loading
+			now, err := a.observeMember(ctx, reader, t.Observer)
+			if err == nil { // on error, PostgreSQL or Patroni may be reloading
 				x = now
 			}
-			if list := x.differences(); len(list) > 0 && time.Now().Before(end) {
+			if list := x.listDifferences(); len(list) > 0 && time.Now().Before(end) {
 				return strings.Join(list, "; "), nil
 			}
 			return "", nil
@@ -145,11 +144,10 @@ func (a Asked) awaited(ctx context.Context, t *runner.Target, x observed) (obser
 	return x, err
 }
 
-// reloaded has Patroni reload its configuration and PostgreSQL's, when one of them
-// runs with something else.
-func reloaded(x observed, changed *bool) modules.Module {
+// reloadStep makes Patroni reload its own and PostgreSQL's configuration if either differs from the inventory.
+func reloadStep(x memberState, changed *bool) modules.Module {
 	return modules.Func{Name: Step, Find: func(context.Context, modules.Reader) (*modules.Change, error) {
-		list := x.differences()
+		list := x.listDifferences()
 		if len(list) == 0 {
 			return nil, nil
 		}
@@ -168,17 +166,16 @@ func reloaded(x observed, changed *bool) modules.Module {
 	}}
 }
 
-// editedRules reports, in check mode, a pg_hba.conf that somebody has edited. It
-// compares the file with the rules that Patroni has now, since this run may change
-// those too.
-func editedRules(x observed) modules.Module {
+// editedRules reports a hand-edited pg_hba.conf in check mode. It compares the file with Patroni's current rules, not
+// the wanted ones, since this run may change those too.
+func editedRules(x memberState) modules.Module {
 	return modules.Func{Name: "pg_hba.conf", Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 		now, _ := modules.Now(reader)
 		has, err := conf.Read(ctx, now)
-		if errors.Is(err, fs.ErrNotExist) { // another step has told that
+		if errors.Is(err, fs.ErrNotExist) { // another step has reported this
 			return nil, nil
 		}
-		if err != nil || slices.Equal(x.hba, rules(strings.Join(has.PostgreSQL.HBA, "\n"))) {
+		if err != nil || slices.Equal(x.hba, parseRules(strings.Join(has.PostgreSQL.HBA, "\n"))) {
 			return nil, err
 		}
 		return &modules.Change{
@@ -188,16 +185,16 @@ func editedRules(x observed) modules.Module {
 }
 
 // rulesText returns rules for the diff, if they differ.
-func (x observed) rulesText(lines []string) string {
+func (x memberState) rulesText(lines []string) string {
 	if x.sameRules() {
 		return ""
 	}
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// writeRules writes pg_hba.conf as Patroni does. Patroni 3 writes it only when its
-// own configuration changes.
-func (x observed) writeRules(ctx context.Context, h modules.Host) error {
+// writeRules writes pg_hba.conf the way Patroni does. Patroni 3 rewrites the file only when its own configuration
+// changes.
+func (x memberState) writeRules(ctx context.Context, h modules.Host) error {
 	return h.WriteFile(ctx, modules.Content{
 		Path:       x.hbaPath(),
 		Data:       []byte(patroniHeader + strings.Join(x.Rules, "\n") + "\n"),
@@ -205,11 +202,11 @@ func (x observed) writeRules(ctx context.Context, h modules.Host) error {
 	})
 }
 
-// patroniHeader begins the files that Patroni writes.
+// patroniHeader is the header of the files that Patroni writes.
 const patroniHeader = "# Do not edit this file manually!\n# It will be overwritten by Patroni!\n"
 
-// Settings returns what the server must run with, by name in lower case: the settings of
-// all members, which are shared in etcd, and those of this member, which take precedence.
+// Settings returns the settings that the server should run with, by lower-case name: the cluster-wide ones from etcd,
+// overridden by this member's local ones.
 func Settings(
 	ctx context.Context, r modules.Reader, o *runner.Observer,
 ) (shared map[string]any, wanted map[string]string, err error) {
@@ -223,22 +220,22 @@ func Settings(
 	wanted = map[string]string{"cluster_name": o.Cluster}
 	for name, value := range rest.Parameters(shared) {
 		if value != nil {
-			wanted[strings.ToLower(name)] = text(value)
+			wanted[strings.ToLower(name)] = formatValue(value)
 		}
 	}
 	for name, value := range own.PostgreSQL.Parameters {
 		wanted[strings.ToLower(name)] = value
 	}
 	if i := strings.LastIndexByte(own.PostgreSQL.Listen, ':'); i >= 0 {
-		// Patroni removes the brackets of IPv6.
+		// Patroni strips the brackets from IPv6 addresses.
 		wanted["listen_addresses"] = strings.NewReplacer("[", "", "]", "").Replace(own.PostgreSQL.Listen[:i])
 		wanted["port"] = own.PostgreSQL.Listen[i+1:]
 	}
 	return shared, wanted, nil
 }
 
-// text returns a value of JSON as Patroni writes it to postgresql.conf.
-func text(value any) string {
+// formatValue formats a JSON value as Patroni writes it to postgresql.conf.
+func formatValue(value any) string {
 	switch v := value.(type) {
 	case bool:
 		if v {
@@ -251,20 +248,21 @@ func text(value any) string {
 	return fmt.Sprint(value)
 }
 
-// refusal matches the lines of Patroni's journal that may tell why a setting was left out.
-var refusal = regexp.MustCompile(`Removing|failed validation|invalid value|is too (low|big)|Exception|ERROR:|FATAL:`)
+// settingFailure matches the lines in Patroni's log that may explain why a setting was skipped.
+var settingFailure = regexp.MustCompile(
+	`Removing|failed validation|invalid value|is too (low|big)|Exception|ERROR:|FATAL:`)
 
-// settingErrors returns what the server and Patroni say about settings that do not
-// take effect: PostgreSQL refuses a value, or Patroni leaves the setting out.
-func (x observed) settingErrors(ctx context.Context, reader modules.Reader) []string {
+// settingErrors returns the errors for settings that did not take effect, because PostgreSQL rejected the value or
+// Patroni skipped the setting.
+func (x memberState) settingErrors(ctx context.Context, reader modules.Reader) []string {
 	var list []string
 	for _, e := range x.Entries {
 		if e.Error != "" && e.Error != "setting could not be applied" {
-			list = append(list, "PostgreSQL says of "+e.Name+": "+e.Error)
+			list = append(list, "PostgreSQL reports for "+e.Name+": "+e.Error)
 		}
 	}
-	for _, line := range journal.Matching(journal.Read(ctx, reader, conf.Unit, runner.Began(ctx)), refusal, 3) {
-		list = append(list, "the journal has: "+line)
+	for _, line := range journal.Matching(journal.Read(ctx, reader, conf.Unit, runner.Began(ctx)), settingFailure, 3) {
+		list = append(list, "Patroni logged: "+line)
 	}
 	return list
 }

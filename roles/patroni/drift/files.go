@@ -17,10 +17,9 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// findObsolete returns the settings that Patroni wrote here and that nothing asks
-// for any more. Patroni removes them from postgresql.conf in its next loop. Until
-// then they look as if somebody had added them.
-func (a Asked) findObsolete(ctx context.Context, reader modules.Reader, x observed) ([]string, error) {
+// findObsolete returns the settings that Patroni wrote here but that are no longer wanted. Patroni removes them from
+// postgresql.conf in its next HA loop; until then they look like manual additions.
+func (a Asked) findObsolete(ctx context.Context, reader modules.Reader, x memberState) ([]string, error) {
 	names := slices.Clone(a.Before)
 	cached, err := lastRead(ctx, reader, x.Server.Data)
 	if err != nil {
@@ -36,8 +35,8 @@ func (a Asked) findObsolete(ctx context.Context, reader modules.Reader, x observ
 	}), nil
 }
 
-// lastRead returns the settings that Patroni last read from etcd. Patroni keeps
-// them in a file of its own, which it writes after postgresql.conf.
+// lastRead returns the settings that Patroni last read from etcd. Patroni caches them in a file that it writes after
+// postgresql.conf.
 func lastRead(ctx context.Context, r modules.Reader, data string) (map[string]any, error) {
 	content, err := r.ReadFile(ctx, path.Join(data, "patroni.dynamic.json"), 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -48,25 +47,24 @@ func lastRead(ctx context.Context, r modules.Reader, data string) (map[string]an
 	}
 	var cached map[string]any
 	if json.Unmarshal(content, &cached) != nil {
-		return nil, nil // Patroni does not read it either
+		return nil, nil // Patroni ignores an invalid file too
 	}
 	return cached, nil
 }
 
-// patroniFile is the postgresql.conf that Patroni writes.
-func (x observed) patroniFile() string { return path.Join(x.Server.Data, "postgresql.conf") }
+// patroniFile returns the path of the postgresql.conf that Patroni writes.
+func (x memberState) patroniFile() string { return path.Join(x.Server.Data, "postgresql.conf") }
 
-// isWrittenByPatroni reports whether a setting is in that file.
-func (x observed) isWrittenByPatroni(name string) bool {
+// isWrittenByPatroni reports whether a setting is in Patroni's postgresql.conf.
+func (x memberState) isWrittenByPatroni(name string) bool {
 	return slices.ContainsFunc(x.Entries, func(e postgres.Entry) bool {
 		return e.File == x.patroniFile() && strings.EqualFold(e.Name, name)
 	})
 }
 
-// keepNewer keeps in Newer the files that changed after the server last loaded them.
-// The time of the inode's change counts, which nobody can set. It is compared in
-// fractions of a second, since Patroni has a file loaded as soon as it is written.
-func (x *observed) keepNewer(ctx context.Context, reader modules.Reader) error {
+// keepNewer reduces Newer to the files that changed after the server last loaded them. It uses ctime, which cannot be
+// set by hand. The comparison has sub-second precision, since Patroni reloads a file right after writing it.
+func (x *memberState) keepNewer(ctx context.Context, reader modules.Reader) error {
 	if len(x.Newer) == 0 {
 		return nil
 	}
@@ -84,11 +82,11 @@ func (x *observed) keepNewer(ctx context.Context, reader modules.Reader) error {
 	return nil
 }
 
-// unloaded names the newer files. Such a file may not be what runs: somebody may have
-// had another one loaded and then put this one back. A file with unmanaged settings
-// is not loaded for its own sake: they may be meant for later.
-func (x observed) unloaded() []string {
-	settings := x.unmanaged()
+// unloadedFiles reports the files that changed after the last load. Such a file may differ from what is running:
+// someone may have loaded another version and then restored this one. Files with unmanaged settings are skipped, so
+// that they cause no reload: those settings may be meant for later.
+func (x memberState) unloadedFiles() []string {
+	settings := x.findUnmanaged()
 	var list []string
 	for _, file := range x.Newer {
 		if !slices.ContainsFunc(settings, func(s unmanagedSetting) bool { return s.file == file }) {
@@ -99,16 +97,13 @@ func (x observed) unloaded() []string {
 	return slices.Compact(list)
 }
 
-// rewriteMark is a setting without a meaning: PostgreSQL accepts any name with a
-// dot.
+// rewriteMark is a dummy setting. PostgreSQL accepts any name with a dot.
 const rewriteMark = "pgrun.rewrite"
 
-// rewrite has Patroni write its postgresql.conf without the lines of others. A
-// reload is not enough for that, only a change of Patroni's own settings. So
-// Patroni gets one more setting for a moment. pgrun does not edit the file itself:
-// that could bring back an old synchronous_standby_names or primary_conninfo, and
-// Patroni would not notice.
-func (x observed) rewrite(ctx context.Context, h modules.Host) error {
+// forceRewrite makes Patroni rewrite postgresql.conf, which drops lines that others added. Only a change to Patroni's
+// own settings triggers that, not a plain reload, so it adds a dummy setting temporarily. pgrun does not edit the file
+// itself: that could restore an old synchronous_standby_names or primary_conninfo without Patroni noticing.
+func (x memberState) forceRewrite(ctx context.Context, h modules.Host) error {
 	before, err := h.ReadFile(ctx, conf.Path, 0)
 	if err != nil {
 		return err
@@ -126,17 +121,17 @@ func (x observed) rewrite(ctx context.Context, h modules.Host) error {
 	}
 	err = h.Job(ctx, conf.Unit, "reload")
 	if err == nil {
-		err = x.marked(ctx, h, value)
+		err = x.awaitMark(ctx, h, value)
 	}
 	if back := write(before); back != nil {
 		return errors.Join(err, back)
 	}
-	return errors.Join(err, load(ctx, h))
+	return errors.Join(err, reloadPatroni(ctx, h))
 }
 
-// marked waits until the file has the mark: then it has only what Patroni wrote.
-func (x observed) marked(ctx context.Context, h modules.Host, value string) error {
-	return modules.Wait(ctx, h, modules.Until{Name: "Patroni has written postgresql.conf", Deadline: x.actsWithin(),
+// awaitMark waits until postgresql.conf contains rewriteMark, which shows that Patroni has rewritten it.
+func (x memberState) awaitMark(ctx context.Context, h modules.Host, value string) error {
+	return modules.Wait(ctx, h, modules.Until{Name: "Patroni has written postgresql.conf", Deadline: x.reloadTimeout(),
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			now, err := x.Server.Live(ctx, reader)
 			if err != nil {
@@ -149,12 +144,11 @@ func (x observed) marked(ctx context.Context, h modules.Host, value string) erro
 		}})
 }
 
-// actsWithin is how long Patroni may take to act on a reload: it looks once in
-// each loop.
-func (x observed) actsWithin() time.Duration { return rest.LoopWait(x.shared)*2 + 20*time.Second }
+// reloadTimeout returns how long Patroni may take to act on a reload request, which it checks for once per HA loop.
+func (x memberState) reloadTimeout() time.Duration { return rest.LoopWait(x.shared)*2 + 20*time.Second }
 
-// load has Patroni load its configuration as it is now, and records that it has.
-func load(ctx context.Context, h modules.Host) error {
+// reloadPatroni makes Patroni load its current configuration, and records that it did.
+func reloadPatroni(ctx context.Context, h modules.Host) error {
 	change, err := conf.Service().Check(ctx, h)
 	if err != nil || change == nil {
 		return err

@@ -19,11 +19,11 @@ func (u unasked) Query(_ context.Context, c modules.Command) (*modules.Result, e
 	return &modules.Result{}, nil
 }
 
-// Whoever writes to etcd can invent settings. With this one the server's program would
-// read a file without an end.
+// Anyone with write access to etcd can add arbitrary settings. With this one, the server binary would read an endless
+// file.
 func TestInventedSettingsAreNotTried(t *testing.T) {
-	x := observed{settings: map[string]postgres.Setting{}, wanted: map[string]string{"include": "/dev/zero"}}
-	if err := x.spell(t.Context(), unasked{t: t}); err != nil {
+	x := memberState{settings: map[string]postgres.Setting{}, wanted: map[string]string{"include": "/dev/zero"}}
+	if err := x.normalizeWanted(t.Context(), unasked{t: t}); err != nil {
 		t.Error(err)
 	}
 }

@@ -16,26 +16,25 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// observed is what this member runs with, and what it should run with.
-type observed struct {
+// memberState holds this member's running and wanted configuration.
+type memberState struct {
 	Asked
 	postgres.Live
 	settings map[string]postgres.Setting
 	node     rest.Node
 	shared   map[string]any // in etcd
 	wanted   map[string]string
-	obsolete []string // settings that Patroni wrote here and that nothing asks for any more
-	hba      []string // the lines of the live pg_hba.conf that count
+	obsolete []string // settings that Patroni wrote here but that are no longer wanted
+	hba      []string // the effective lines of the live pg_hba.conf
 }
 
-func (a Asked) observe(ctx context.Context, reader modules.Reader, o *runner.Observer) (observed, error) {
-	x := observed{Asked: a}
+func (a Asked) observeMember(ctx context.Context, reader modules.Reader, o *runner.Observer) (memberState, error) {
+	x := memberState{Asked: a}
 	var err error
 	if x.shared, x.wanted, err = Settings(ctx, reader, o); err != nil {
 		return x, err
 	}
-	// This is read before the server's files: Patroni has written there what it
-	// had read by then.
+	// Read this before the server's files, so that those files already reflect everything in Patroni's cache.
 	if x.obsolete, err = a.findObsolete(ctx, reader, x); err != nil {
 		return x, err
 	}
@@ -53,16 +52,16 @@ func (a Asked) observe(ctx context.Context, reader modules.Reader, o *runner.Obs
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return x, err
 	}
-	x.hba = rules(string(content))
-	return x, x.spell(ctx, reader)
+	x.hba = parseRules(string(content))
+	return x, x.normalizeWanted(ctx, reader)
 }
 
-// spell takes the server's spelling of a wanted value where both mean the same, such
-// as 24MB and 24576kB: Patroni leaves such a line of the server's files as it is.
-func (x observed) spell(ctx context.Context, reader modules.Reader) error {
+// normalizeWanted replaces a wanted value with the server's spelling if both are equivalent, such as 24MB and 24576kB.
+// Patroni leaves such a line in the server's files unchanged.
+func (x memberState) normalizeWanted(ctx context.Context, reader modules.Reader) error {
 	for name, wanted := range x.wanted {
-		// Whoever writes to etcd can invent names, such as include.
-		if _, known := x.settings[name]; !known || x.difference(name, wanted) == "" {
+		// Anyone with write access to etcd can add arbitrary names, such as include.
+		if _, known := x.settings[name]; !known || x.diffSetting(name, wanted) == "" {
 			continue
 		}
 		value, err := x.Server.Value(ctx, reader, name, wanted)
@@ -86,10 +85,10 @@ func (x observed) spell(ctx context.Context, reader modules.Reader) error {
 	return nil
 }
 
-func (x observed) hbaPath() string { return path.Join(x.Server.Data, "pg_hba.conf") }
+func (x memberState) hbaPath() string { return path.Join(x.Server.Data, "pg_hba.conf") }
 
-// rules returns the lines of pg_hba.conf without comments, and with single spaces.
-func rules(content string) []string {
+// parseRules returns the lines of pg_hba.conf without comments and with whitespace collapsed.
+func parseRules(content string) []string {
 	var lines []string
 	for line := range strings.Lines(content) {
 		if line = strings.Join(strings.Fields(line), " "); line != "" && line[0] != '#' {
@@ -106,19 +105,19 @@ func SharedMemoryNames() []string {
 }
 
 // sameRules compares the live pg_hba.conf with the wanted rules.
-func (x observed) sameRules() bool {
-	return slices.Equal(x.hba, rules(strings.Join(x.Rules, "\n")))
+func (x memberState) sameRules() bool {
+	return slices.Equal(x.hba, parseRules(strings.Join(x.Rules, "\n")))
 }
 
-// differences says where this member runs with something else than it should. What
-// waits for a restart does not count: the action restart applies it.
-func (x observed) differences() []string {
+// listDifferences describes where this member's running configuration differs from the wanted one. Settings pending a
+// restart do not count: the action restart applies them.
+func (x memberState) listDifferences() []string {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(x.wanted)) {
-		if ofStandby(name) && x.node.TakesWrites() {
+		if isReplicaOnly(name) && x.node.TakesWrites() {
 			continue
 		}
-		if text := x.difference(name, x.wanted[name]); text != "" {
+		if text := x.diffSetting(name, x.wanted[name]); text != "" {
 			list = append(list, text)
 		}
 	}
@@ -128,69 +127,65 @@ func (x observed) differences() []string {
 		}
 	}
 	if !x.sameRules() {
-		list = append(list, "pg_hba.conf is not what the inventory says")
+		list = append(list, "pg_hba.conf differs from the inventory")
 	}
 	for _, wrong := range x.HBA {
-		// pgrun does not know the secrets of a line that somebody edited, and
-		// PostgreSQL quotes a list of RADIUS secrets that it cannot parse.
+		// PostgreSQL's error quotes RADIUS secrets that it cannot parse, and pgrun does not know the secrets in a hand-edited
+		// line.
 		list = append(list, "pg_hba.conf: "+config.HideByKey(wrong.Error, "***", func(string) bool { return false }))
 	}
-	list = append(list, x.unloaded()...)
-	return append(list, otherTags(x.Tags, x.node.Tags)...)
+	list = append(list, x.unloadedFiles()...)
+	return append(list, diffTags(x.Tags, x.node.Tags)...)
 }
 
-// ofStandby reports whether Patroni writes a setting on replicas only.
-func ofStandby(name string) bool {
+// isReplicaOnly reports whether Patroni writes a setting only on replicas.
+func isReplicaOnly(name string) bool {
 	return slices.Contains([]string{
 		"restore_command", "archive_cleanup_command", "recovery_end_command", "recovery_min_apply_delay",
 	}, name)
 }
 
-// placeholder compares a setting that no loaded library defines. pg_settings hides those, so the files count.
-func (x observed) placeholder(name, wanted string) string {
+// diffPlaceholder compares a setting that no loaded library defines. pg_settings hides those, so it checks the files.
+func (x memberState) diffPlaceholder(name, wanted string) string {
 	if entry, ok := x.Entry(name); ok && entry.Text == wanted && entry.Error == "" {
 		return ""
 	}
-	return other(postgres.Setting{}, name, "not set", "", wanted)
+	return describeMismatch(postgres.Setting{}, name, "not set", "", wanted)
 }
 
-// difference says how a running setting differs from the wanted value; "" means
-// that it does not.
-func (x observed) difference(name, wanted string) string {
+// diffSetting describes how a running setting differs from the wanted value, or returns "" if it does not.
+func (x memberState) diffSetting(name, wanted string) string {
 	s, known := x.settings[name]
 	switch {
 	case !known && strings.Contains(name, "."):
-		return x.placeholder(name, wanted)
+		return x.diffPlaceholder(name, wanted)
 	case !known:
 		return "this server has no setting " + name
 	case s.OfSession():
-		// pgrun's session has a value of its own. For other sessions the files
-		// count.
+		// pgrun's session overrides this setting, so check the files, which apply to other sessions.
 		if entry, ok := x.Entry(name); !ok || entry.Text != wanted {
-			return other(s, name, entry.Text, " in the server's files", wanted)
+			return describeMismatch(s, name, entry.Text, " in the server's files", wanted)
 		}
 		return ""
 	case x.Runs(s, wanted):
 		return ""
-	case s.Context == "postmaster" && x.node.PendingRestart && x.pending(s, wanted):
+	case s.Context == "postmaster" && x.node.PendingRestart && x.isPending(s, wanted):
 		return ""
 	}
-	return other(s, name, s.Shown, "", wanted)
+	return describeMismatch(s, name, s.Shown, "", wanted)
 }
 
-// other says that a setting has another value than it should. It shows the values
-// unless they may be secret: a command can contain keys.
-func other(s postgres.Setting, name, value, where, wanted string) string {
+// describeMismatch formats a setting's mismatch. It omits values that may be secret: a command can contain keys.
+func describeMismatch(s postgres.Setting, name, value, where, wanted string) string {
 	if !postgres.Shown(name, s.Type) {
-		return name + where + " is not what the inventory says"
+		return name + where + " differs from the inventory"
 	}
 	return name + " is " + value + where + ", and should be " + wanted
 }
 
-// pending reports whether the next restart applies a setting: then the files have
-// it already. A replica may have to keep a higher value as long as its leader
-// runs with it.
-func (x observed) pending(s postgres.Setting, wanted string) bool {
+// isPending reports whether the next restart will apply a setting, that is, whether the files already have it. A
+// replica may have to keep a higher shared-memory setting for as long as its leader does.
+func (x memberState) isPending(s postgres.Setting, wanted string) bool {
 	if slices.Contains(SharedMemoryNames(), s.Name) {
 		return true
 	}
@@ -198,9 +193,9 @@ func (x observed) pending(s postgres.Setting, wanted string) bool {
 	return ok && entry.Text == wanted
 }
 
-// otherTags compares tags. Patroni leaves out those that are off. It adds nosync
-// for a moment to a member that stops being synchronous.
-func otherTags(wanted, reported map[string]any) []string {
+// diffTags compares tags. Patroni omits tags that are off, and briefly adds nosync to a member that stops being
+// synchronous.
+func diffTags(wanted, reported map[string]any) []string {
 	names := slices.Collect(maps.Keys(wanted))
 	for name := range reported {
 		if _, ok := wanted[name]; !ok && name != "nosync" {
@@ -210,7 +205,7 @@ func otherTags(wanted, reported map[string]any) []string {
 	slices.Sort(names)
 	var list []string
 	for _, name := range names {
-		want, have := tag(wanted[name]), tag(reported[name])
+		want, have := tagValue(wanted[name]), tagValue(reported[name])
 		if want != have {
 			list = append(list, "the tag "+name+" is "+have+" in Patroni, and should be "+want)
 		}
@@ -218,7 +213,7 @@ func otherTags(wanted, reported map[string]any) []string {
 	return list
 }
 
-func tag(value any) string {
+func tagValue(value any) string {
 	if value == nil {
 		return "off"
 	}

@@ -9,11 +9,11 @@ import (
 )
 
 func TestLinesOfPgHbaThatCannotBeReadShowNoSecrets(t *testing.T) {
-	x := observed{Live: postgres.Live{HBA: []postgres.Wrong{
+	x := memberState{Live: postgres.Live{HBA: []postgres.Wrong{
 		{Line: 3, Error: `unable to parse RADIUS secrets list "s3cret"`}, {Line: 4, Error: `invalid connection type "hostx"`},
 	}}}
 	want := []string{"pg_hba.conf: unable to parse RADIUS secrets ***", `pg_hba.conf: invalid connection type "hostx"`}
-	if got := x.differences(); !slices.Equal(got, want) {
+	if got := x.listDifferences(); !slices.Equal(got, want) {
 		t.Errorf("%q", got)
 	}
 }
@@ -26,8 +26,9 @@ func TestASettingThatPgSettingsHidesIsComparedInTheFiles(t *testing.T) {
 		{Name: "app.other", Text: "shop"}:                    true,
 		{Name: "app.tenant", Text: "shop", Error: "invalid"}: true,
 	} {
-		x := observed{Live: postgres.Live{Entries: []postgres.Entry{entry}}, wanted: map[string]string{"app.tenant": "shop"}}
-		if got := x.differences(); (len(got) > 0) != differs {
+		x := memberState{Live: postgres.Live{Entries: []postgres.Entry{entry}},
+			wanted: map[string]string{"app.tenant": "shop"}}
+		if got := x.listDifferences(); (len(got) > 0) != differs {
 			t.Errorf("%+v: %q", entry, got)
 		}
 	}
@@ -35,11 +36,11 @@ func TestASettingThatPgSettingsHidesIsComparedInTheFiles(t *testing.T) {
 
 func TestALeaderLacksTheSettingsOfStandbys(t *testing.T) {
 	for role, differs := range map[string]bool{"primary": false, "replica": true} {
-		x := observed{
+		x := memberState{
 			node: rest.Node{Role: role, State: "running"}, wanted: map[string]string{"archive_cleanup_command": "/bin/true"},
 			settings: map[string]postgres.Setting{"archive_cleanup_command": {}},
 		}
-		if got := x.differences(); (len(got) > 0) != differs {
+		if got := x.listDifferences(); (len(got) > 0) != differs {
 			t.Errorf("%s: %q", role, got)
 		}
 	}
@@ -47,9 +48,9 @@ func TestALeaderLacksTheSettingsOfStandbys(t *testing.T) {
 
 func TestWhatInitdbOfPostgreSQL18WritesIsNotUnmanaged(t *testing.T) {
 	entry := postgres.Entry{File: "/data/postgresql.base.conf", Name: "autovacuum_worker_slots", Text: "16"}
-	x := observed{Live: postgres.Live{Entries: []postgres.Entry{entry}}}
+	x := memberState{Live: postgres.Live{Entries: []postgres.Entry{entry}}}
 	x.Server.Data = "/data"
-	if got := x.unmanaged(); len(got) > 0 {
+	if got := x.findUnmanaged(); len(got) > 0 {
 		t.Error(got)
 	}
 }

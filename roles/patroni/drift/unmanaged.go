@@ -16,14 +16,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// unmanagedSetting is one in the server's files that neither pgrun nor Patroni
-// wrote.
+// unmanagedSetting is a setting in the server's files that neither pgrun nor Patroni wrote.
 type unmanagedSetting struct {
 	file, name string
 	line       int
 	value      string // "" if it may be a secret
-	described  bool   // the inventory has a value of its own
-	outside    bool   // the data folder: an included file, which may belong to somebody else
+	described  bool   // the inventory sets it too
+	outside    bool   // in an included file outside the data directory, which may belong to someone else
 }
 
 func (s unmanagedSetting) String() string {
@@ -34,13 +33,12 @@ func (s unmanagedSetting) String() string {
 	return text + " in " + path.Base(s.file)
 }
 
-// bySystem reports whether ALTER SYSTEM made the setting, and so can take it
-// back.
-func (s unmanagedSetting) bySystem() bool { return path.Base(s.file) == "postgresql.auto.conf" }
+// isAlterSystem reports whether the setting was made with ALTER SYSTEM, which can then reset it.
+func (s unmanagedSetting) isAlterSystem() bool { return path.Base(s.file) == "postgresql.auto.conf" }
 
-// unmanaged returns what ALTER SYSTEM has set, and what somebody wrote into
-// postgresql.conf or a file that it includes.
-func (x observed) unmanaged() []unmanagedSetting {
+// findUnmanaged returns the settings made with ALTER SYSTEM, or added by hand to postgresql.conf or a file that it
+// includes.
+func (x memberState) findUnmanaged() []unmanagedSetting {
 	var list []unmanagedSetting
 	for _, e := range x.Entries {
 		name := strings.ToLower(e.Name)
@@ -50,22 +48,21 @@ func (x observed) unmanaged() []unmanagedSetting {
 		if row, ok := x.settings[name]; ok && postgres.Shown(name, row.Type) {
 			s.value = e.Text
 		}
-		if e.Name != "" && !strings.HasPrefix(name, "recovery_") && (s.bySystem() || !s.described && !x.writes(e.File, name)) {
+		if e.Name != "" && !strings.HasPrefix(name, "recovery_") && (s.isAlterSystem() || !s.described &&
+			!x.isGenerated(e.File, name)) {
 			list = append(list, s)
 		}
 	}
 	return list
 }
 
-// writes reports whether Patroni or initdb wrote a setting that nothing asks
-// for.
-func (x observed) writes(file, name string) bool {
+// isGenerated reports whether a setting that the inventory lacks was written by Patroni or initdb.
+func (x memberState) isGenerated(file, name string) bool {
 	return slices.Contains(x.obsolete, name) || file == path.Join(x.Server.Data, "postgresql.base.conf") && slices.Contains(writtenByInitdb(), name)
 }
 
-// alwaysWritten returns the settings that Patroni writes whatever it is told.
-// ALTER SYSTEM takes precedence over them, which can do harm: without
-// synchronous_standby_names no commit waits for a standby.
+// alwaysWritten returns the settings that Patroni always writes. ALTER SYSTEM overrides them, which can be harmful:
+// without synchronous_standby_names no commit waits for a replica.
 func alwaysWritten() []string {
 	return []string{
 		"hba_file", "ident_file", "hot_standby", "hot_standby_feedback", "synchronous_standby_names", "wal_keep_size", "wal_level",
@@ -83,34 +80,35 @@ func writtenByInitdb() []string {
 	}
 }
 
-// takenBack returns the settings that this run takes back: always those that have
-// another value in the inventory, and the others if the section says so. A file
-// outside the data folder is never written, since it may belong to somebody else.
-func (a Asked) takenBack(list []unmanagedSetting) []unmanagedSetting {
+// settingsToRevert returns the settings that this run reverts: always those that the inventory also sets, and the rest
+// if patroni.unmanaged is remove. A file outside the data directory is never written, since it may belong to someone
+// else.
+func (a Asked) settingsToRevert(list []unmanagedSetting) []unmanagedSetting {
 	return slices.DeleteFunc(slices.Clone(list), func(s unmanagedSetting) bool { return s.outside || !s.described && a.Unmanaged != "remove" })
 }
 
-// mostShown are named in warnings of their own.
-const mostShown = 20
+// maxWarnings is how many settings get their own warning.
+const maxWarnings = 20
 
-// warnOfUnmanaged names the settings that stay.
+// warnOfUnmanaged warns about the unmanaged settings that are not reverted.
 func (a Asked) warnOfUnmanaged(t *runner.Target, list []unmanagedSetting) {
 	if a.Unmanaged == "ignore" {
 		return
 	}
 	list = slices.DeleteFunc(slices.Clone(list), func(s unmanagedSetting) bool { return !s.outside && (s.described || a.Unmanaged == "remove") })
 	for i, s := range list {
-		if i == mostShown {
+		if i == maxWarnings {
 			t.Warn("PostgreSQL has %d more settings that the inventory does not describe", len(list)-i)
 			return
 		}
-		t.Warn("PostgreSQL has %s, which the inventory does not describe: write it to postgres.parameters, or take it out (patroni.unmanaged)", s)
+		t.Warn("PostgreSQL has %s, which the inventory does not describe: write it to postgres.parameters, or remove it "+
+			"(patroni.unmanaged)", s)
 	}
 }
 
-func (a Asked) settingsTakenBack(x observed) modules.Module {
+func (a Asked) revertStep(x memberState) modules.Module {
 	return modules.Func{Name: "settings that bypass Patroni", Find: func(context.Context, modules.Reader) (*modules.Change, error) {
-		list := a.takenBack(x.unmanaged())
+		list := a.settingsToRevert(x.findUnmanaged())
 		if len(list) == 0 {
 			return nil, nil
 		}
@@ -119,19 +117,19 @@ func (a Asked) settingsTakenBack(x observed) modules.Module {
 			texts = append(texts, s.String())
 		}
 		return &modules.Change{
-			Summary: "taken back: " + strings.Join(texts, ", "), Before: []byte(strings.Join(texts, "\n") + "\n"),
-			Deadline: 2*x.actsWithin() + time.Minute,
-			Apply:    func(ctx context.Context, h modules.Host) error { return x.takeBack(ctx, h, list) },
+			Summary: "reverted: " + strings.Join(texts, ", "), Before: []byte(strings.Join(texts, "\n") + "\n"),
+			Deadline: 2*x.reloadTimeout() + time.Minute,
+			Apply:    func(ctx context.Context, h modules.Host) error { return x.revertSettings(ctx, h, list) },
 		}, nil
 	}}
 }
 
-func (x observed) takeBack(ctx context.Context, h modules.Host, list []unmanagedSetting) error {
+func (x memberState) revertSettings(ctx context.Context, h modules.Host, list []unmanagedSetting) error {
 	system, rewrite, files := map[string]string{}, false, map[string][]unmanagedSetting{}
 	var script strings.Builder
 	for _, s := range list {
 		switch {
-		case s.bySystem():
+		case s.isAlterSystem():
 			key := "n" + strconv.Itoa(len(system))
 			system[key] = s.name
 			script.WriteString("ALTER SYSTEM RESET :\"" + key + "\";\n")
@@ -153,15 +151,14 @@ func (x observed) takeBack(ctx context.Context, h modules.Host, list []unmanaged
 		}
 	}
 	if rewrite {
-		return x.rewrite(ctx, h)
+		return x.forceRewrite(ctx, h)
 	}
 	return h.Job(ctx, conf.Unit, "reload") // so that Patroni notices what needs a restart
 }
 
-// gone waits until the server no longer runs with what was taken back, except for
-// what waits for a restart.
-func (a Asked) gone(x observed, list []unmanagedSetting) modules.Module {
-	return modules.Until{Name: "the server runs without them", Deadline: x.actsWithin(),
+// awaitReverted waits until the reverted settings are no longer in effect, except those pending a restart.
+func (a Asked) awaitReverted(x memberState, list []unmanagedSetting) modules.Module {
+	return modules.Until{Name: "the server runs without them", Deadline: x.reloadTimeout(),
 		Met: func(ctx context.Context, reader modules.Reader) (string, error) {
 			live, err := a.Server.Live(ctx, reader)
 			if err != nil {
@@ -173,7 +170,7 @@ func (a Asked) gone(x observed, list []unmanagedSetting) modules.Module {
 			}
 			for _, s := range list {
 				if row := rows[strings.ToLower(s.name)]; row.File == s.file && !row.PendingRestart {
-					return fmt.Sprintf("%s still runs from %s", s.name, s.file), nil
+					return fmt.Sprintf("%s is still set by %s", s.name, s.file), nil
 				}
 			}
 			return "", nil

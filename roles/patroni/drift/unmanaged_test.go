@@ -7,9 +7,8 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// What Patroni itself writes into postgresql.conf is managed. Made by ALTER
-// SYSTEM, the same setting takes precedence over Patroni's: without
-// synchronous_standby_names no commit waits.
+// Settings that Patroni writes to postgresql.conf are managed. The same setting made with ALTER SYSTEM overrides
+// Patroni's: without synchronous_standby_names no commit waits.
 func TestUnmanaged(t *testing.T) {
 	for _, c := range []struct {
 		name, file, setting string
@@ -23,14 +22,15 @@ func TestUnmanaged(t *testing.T) {
 		{"of an included file, whatever is asked for", "/etc/sysctl.d/x.conf", "vm.swappiness", true, false},
 		{"of a recovery", "postgresql.auto.conf", "recovery_target_time", false, false},
 	} {
-		x := observed{Asked: Asked{Server: postgres.Server{Data: "/data"}}, wanted: map[string]string{"work_mem": "4MB", "wal_keep_size": "128MB"}}
+		x := memberState{Asked: Asked{Server: postgres.Server{Data: "/data"}}, wanted: map[string]string{"work_mem": "4MB",
+			"wal_keep_size": "128MB"}}
 		x.Entries = []postgres.Entry{{File: "/data/" + c.file, Line: 1, Name: c.setting, Text: "x"}}
-		list := x.unmanaged()
-		taken := Asked{Unmanaged: "report"}.takenBack(list)
+		list := x.findUnmanaged()
+		taken := Asked{Unmanaged: "report"}.settingsToRevert(list)
 		if strings.HasPrefix(c.file, "/") {
 			x.Entries[0].File = c.file
-			list = x.unmanaged()
-			taken = Asked{Unmanaged: "remove"}.takenBack(list)
+			list = x.findUnmanaged()
+			taken = Asked{Unmanaged: "remove"}.settingsToRevert(list)
 		}
 		if (len(list) == 1) != c.unmanaged || (len(taken) == 1) != c.taken {
 			t.Errorf("%s: unmanaged %v, taken back %v", c.name, list, taken)

@@ -2,39 +2,37 @@ package founding
 
 import "slices"
 
-// evidence is what a host without data knows of the others when it asks whether
-// it may found the cluster.
+// evidence is what a host without data knows about the other hosts when it decides whether it may bootstrap the
+// cluster.
 type evidence struct {
-	others    []string // of the group postgres, without this host
-	without   []string // hosts that the operator has ruled out
+	others    []string // the other hosts in the group postgres
+	without   []string // hosts listed in bootstrap_without
 	announced map[string]announcement
 	since     int64 // etcd's revision of this host's own first announcement
-	// settled means that every host of this run has had the time to announce what
-	// it holds. Until then an earlier announcement may be outdated: the data may
-	// have been moved away.
-	settled bool
-	last    bool // patience has ended
+	// settled means that every host in this run has had time to announce its data. Until then an older announcement may be
+	// outdated: the data may have been moved away.
+	settled  bool
+	timedOut bool // the timeout has expired
 }
 
 type decision int
 
 const (
-	mustWait      decision = iota // for announcements of the hosts named
-	mayFound                      // nobody holds data that counts
-	dataElsewhere                 // the hosts named hold data
-	unanswered                    // patience has ended without an announcement of the hosts named
+	mustWait      decision = iota // for announcements from the returned hosts
+	mayBootstrap                  // no host holds relevant data
+	dataElsewhere                 // the returned hosts hold data
+	unanswered                    // timed out waiting for announcements from the returned hosts
 )
 
-// decide is the whole rule by which a host without data may found a cluster. When
-// in doubt it refuses: an empty cluster under the old name takes the clients away
-// from their data, and a host that waits loses nothing.
-func (e evidence) decide() (decision, []string) {
+// decideBootstrap is the complete rule for whether a host without data may bootstrap a cluster. When in doubt it
+// refuses: an empty cluster under the old name would cut clients off from their data, whereas waiting loses nothing.
+func (e evidence) decideBootstrap() (decision, []string) {
 	var holders, silent []string
 	for _, name := range e.others {
 		a, ok := e.announced[name]
 		switch {
 		case ok && a.data == noData, !ok && slices.Contains(e.without, name):
-		case ok && e.counts(a):
+		case ok && e.isCurrent(a):
 			holders = append(holders, name)
 		default:
 			silent = append(silent, name)
@@ -44,12 +42,14 @@ func (e evidence) decide() (decision, []string) {
 	case len(holders) > 0:
 		return dataElsewhere, holders
 	case len(silent) == 0:
-		return mayFound, nil
-	case e.last:
+		return mayBootstrap, nil
+	case e.timedOut:
 		return unanswered, silent
 	}
 	return mustWait, silent
 }
 
-// counts reports whether an announcement of data is believed.
-func (e evidence) counts(a announcement) bool { return e.settled || e.last || a.revision > e.since }
+// isCurrent reports whether an announcement of data can be trusted to be up to date.
+func (e evidence) isCurrent(a announcement) bool {
+	return e.settled || e.timedOut || a.revision > e.since
+}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestWhoMayFound(t *testing.T) {
+func TestDecideBootstrap(t *testing.T) {
 	const id = "7400000000000000001"
 	none, data := announcement{noData, 7}, announcement{id, 7}
 	hosts := func(db2, db3 announcement) map[string]announcement {
@@ -23,12 +23,14 @@ func TestWhoMayFound(t *testing.T) {
 		want  decision
 		hosts []string
 	}{
-		{"all hold none", evidence{announced: hosts(none, none)}, mayFound, nil},
-		{"all hold none at the last moment", evidence{announced: hosts(none, none), last: true}, mayFound, nil},
+		{"all hold none", evidence{announced: hosts(none, none)}, mayBootstrap, nil},
+		{"all hold none at the last moment", evidence{announced: hosts(none, none), timedOut: true}, mayBootstrap, nil},
 		{"nobody has announced anything", evidence{}, mustWait, []string{"db2", "db3"}},
 		{"one is missing", evidence{announced: hosts(none, announcement{})}, mustWait, []string{"db3"}},
-		{"one is missing when patience ends", evidence{announced: hosts(none, announcement{}), last: true}, unanswered, []string{"db3"}},
-		{"the missing one is left out", evidence{announced: hosts(none, announcement{}), without: []string{"db3"}}, mayFound, nil},
+		{"one is missing when patience ends", evidence{announced: hosts(none, announcement{}), timedOut: true}, unanswered,
+			[]string{"db3"}},
+		{"the missing one is left out", evidence{announced: hosts(none, announcement{}), without: []string{"db3"}},
+			mayBootstrap, nil},
 		{"another is left out", evidence{announced: hosts(none, announcement{}), without: []string{"db2"}}, mustWait, []string{"db3"}},
 		{"one holds data", evidence{announced: hosts(none, data)}, dataElsewhere, []string{"db3"}},
 		{"one holds data, one is missing", evidence{announced: hosts(announcement{}, data)}, dataElsewhere, []string{"db3"}},
@@ -36,11 +38,12 @@ func TestWhoMayFound(t *testing.T) {
 		{"an old announcement of data", evidence{announced: hosts(none, data), since: 8}, mustWait, []string{"db3"}},
 		{"an old announcement of data, of one left out", evidence{announced: hosts(none, data), since: 8, without: []string{"db3"}}, mustWait, []string{"db3"}},
 		{"an old announcement that nobody corrected", evidence{announced: hosts(none, data), since: 8, settled: true}, dataElsewhere, []string{"db3"}},
-		{"an old announcement when patience ends", evidence{announced: hosts(none, data), since: 8, last: true}, dataElsewhere, []string{"db3"}},
+		{"an old announcement when patience ends", evidence{announced: hosts(none, data), since: 8, timedOut: true},
+			dataElsewhere, []string{"db3"}},
 		{"not written by pgrun", evidence{announced: hosts(none, announcement{"?", 7})}, dataElsewhere, []string{"db3"}},
 	} {
 		c.e.others = []string{"db2", "db3"}
-		if got, hosts := c.e.decide(); got != c.want || !slices.Equal(hosts, c.hosts) {
+		if got, hosts := c.e.decideBootstrap(); got != c.want || !slices.Equal(hosts, c.hosts) {
 			t.Errorf("%s: %v %v, want %v %v", c.name, got, hosts, c.want, c.hosts)
 		}
 	}

@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	askEvery = 500 * time.Millisecond
-	// settling is how long announcements of earlier runs are doubted. The hosts of
-	// one run come here within seconds of each other.
-	settling = 10 * time.Second
+	pollInterval = 500 * time.Millisecond
+	// settleTime is how long announcements from earlier runs are distrusted. The hosts of one run reach this point within
+	// seconds of each other.
+	settleTime = 10 * time.Second
 )
 
-// founder is a host without data. It joins the cluster that etcd knows, or
-// founds one when no other host holds data.
-type founder struct {
+// bootstrapper is a host without data. It joins the cluster registered in etcd, or bootstraps one if no other host
+// holds data.
+type bootstrapper struct {
 	Guard
-	view     *runner.View
-	data     string // PGDATA
-	patience time.Duration
+	view    *runner.View
+	data    string // PGDATA
+	timeout time.Duration
 }
 
-func (f founder) others() []string {
+func (f bootstrapper) otherHosts() []string {
 	var names []string
 	for _, p := range f.view.Group("postgres") {
 		if p.Name != f.view.Host.Name {
@@ -39,78 +39,75 @@ func (f founder) others() []string {
 	return names
 }
 
-// find asks once. A host that joins an existing cluster announces nothing.
-func (f founder) find(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-	joins, e, err := f.gather(ctx, r)
+// findChange reads etcd once. A host that joins an existing cluster announces nothing.
+func (f bootstrapper) findChange(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+	joins, e, err := f.gatherEvidence(ctx, r)
 	if joins {
 		return nil, nil
 	}
 	why := "no data here"
 	if err != nil {
 		why += ": " + err.Error()
-	} else if _, hosts := e.decide(); len(hosts) > 0 {
+	} else if _, hosts := e.decideBootstrap(); len(hosts) > 0 {
 		why += ", and it is not known yet whether " + strings.Join(hosts, ", ") + " hold any"
 	}
-	return &modules.Change{Summary: why, Waits: true, Deadline: f.patience + time.Minute, Apply: f.wait}, nil
+	return &modules.Change{Summary: why, Waits: true, Deadline: f.timeout + time.Minute, Apply: f.awaitDecision}, nil
 }
 
-// gather reads what etcd has now. joins means that the cluster exists, or that
-// some host is making it. The announcements are read first, so that they are never
-// newer than the answer that there is no cluster.
-func (f founder) gather(ctx context.Context, r modules.Reader) (joins bool, e evidence, err error) {
-	e = evidence{others: f.others(), without: f.Without}
-	if e.announced, err = f.announcements(ctx, r, f.view); err != nil {
+// gatherEvidence reads the current state from etcd. joins means that the cluster exists or is being bootstrapped. The
+// announcements are read first, so that they are never newer than a "no cluster" result.
+func (f bootstrapper) gatherEvidence(ctx context.Context, r modules.Reader) (joins bool, e evidence, err error) {
+	e = evidence{others: f.otherHosts(), without: f.Without}
+	if e.announced, err = f.readAnnouncements(ctx, r, f.view); err != nil {
 		return false, e, err
 	}
 	_, joins, err = f.clusterID(ctx, r.Get, f.view)
 	return joins, e, err
 }
 
-// wait announces that there is no data here and reads the others' announcements
-// until there is a decision. It announces before it reads, so that hosts never
-// wait for each other in a circle.
-func (f founder) wait(ctx context.Context, h modules.Host) error {
+// awaitDecision announces that this host has no data, and polls the other hosts' announcements until it can decide. It
+// announces before it reads, so that hosts cannot deadlock.
+func (f bootstrapper) awaitDecision(ctx context.Context, h modules.Host) error {
 	began := time.Now()
-	var own announced
+	var own ownAnnouncement
 	for {
 		elapsed := time.Since(began)
 		done, err := false, f.announceNone(ctx, h, &own)
 		if err == nil {
-			done, err = f.poll(ctx, h, own.since, elapsed)
+			done, err = f.pollOnce(ctx, h, own.since, elapsed)
 		}
 		if done || runner.IsRefused(err) {
 			return err
 		}
-		if elapsed >= f.patience {
-			return fmt.Errorf("not within %s: %w", f.patience, err)
+		if elapsed >= f.timeout {
+			return fmt.Errorf("timed out after %s: %w", f.timeout, err)
 		}
-		if err := modules.Pause(ctx, askEvery); err != nil {
+		if err := modules.Pause(ctx, pollInterval); err != nil {
 			return err
 		}
 	}
 }
 
-// announced is what this host has announced.
-type announced struct {
+// ownAnnouncement tracks what this host has announced.
+type ownAnnouncement struct {
 	last  time.Time
-	since int64 // etcd's revision of the first time
+	since int64 // etcd revision of the first announcement
 }
 
-// announceNone announces that there is no data here, when it is time to and still
-// true.
-func (f founder) announceNone(ctx context.Context, h modules.Host, own *announced) error {
+// announceNone announces that this host has no data, if that is still true and a renewal is due.
+func (f bootstrapper) announceNone(ctx context.Context, h modules.Host, own *ownAnnouncement) error {
 	there, err := postgres.HoldsData(ctx, h, f.data)
 	if err != nil {
 		return err
 	}
 	if there {
-		return runner.Refusing("%s was without data when this run began, and holds some now", f.data).
+		return runner.Refusing("%s was empty when this run began, but holds data now", f.data).
 			Next("run again")
 	}
 	if !own.last.IsZero() && time.Since(own.last) < noneEvery {
 		return nil
 	}
-	revision, err := f.announce(ctx, h, f.view, noData)
+	revision, err := f.writeAnnouncement(ctx, h, f.view, noData)
 	if err != nil {
 		return err
 	}
@@ -121,15 +118,16 @@ func (f founder) announceNone(ctx context.Context, h modules.Host, own *announce
 	return nil
 }
 
-// poll asks once. done means that the host may go on.
-func (f founder) poll(ctx context.Context, r modules.Reader, since int64, elapsed time.Duration) (done bool, err error) {
-	joins, e, err := f.gather(ctx, r)
+// pollOnce reads etcd once. done means that the host may continue.
+func (f bootstrapper) pollOnce(ctx context.Context, r modules.Reader, since int64, elapsed time.Duration) (done bool,
+	err error) {
+	joins, e, err := f.gatherEvidence(ctx, r)
 	if err != nil || joins {
 		return err == nil, err
 	}
-	e.since, e.settled, e.last = since, elapsed >= settling, elapsed >= f.patience
-	switch decision, hosts := e.decide(); decision {
-	case mayFound:
+	e.since, e.settled, e.timedOut = since, elapsed >= settleTime, elapsed >= f.timeout
+	switch decision, hosts := e.decideBootstrap(); decision {
+	case mayBootstrap:
 		return true, nil
 	case dataElsewhere:
 		return false, f.refuseHolders(e, hosts)
@@ -139,50 +137,47 @@ func (f founder) poll(ctx context.Context, r modules.Reader, since int64, elapse
 	return false, nil
 }
 
-func (f founder) refuseHolders(e evidence, hosts []string) error {
+func (f bootstrapper) refuseHolders(e evidence, hosts []string) error {
 	var list []string
 	for _, name := range hosts {
 		list = append(list, fmt.Sprintf("%s does (system identifier %s)", name, e.announced[name].data))
 	}
-	return lostEtcd(runner.Refusing("this host holds no data, %s, and etcd knows nothing of a cluster %s",
+	return adviseLostEtcd(runner.Refusing("this host holds no data, %s, and etcd has no record of a cluster %s",
 		strings.Join(list, ", "), f.view.Cluster).
-		Because("Patroni would make a new, empty one here"), " there,")
+		Because("Patroni would bootstrap a new, empty cluster here"), " there,")
 }
 
-func (f founder) refuseUnanswered(hosts []string) error {
+func (f bootstrapper) refuseUnanswered(hosts []string) error {
 	names := strings.Join(hosts, ", ")
-	return runner.Refusing("this host holds no data, etcd knows nothing of a cluster %s, "+
-		"and within %s these hosts did not say whether they hold data: %s", f.view.Cluster, f.patience, names).
-		Because("if they do, Patroni would make a new, empty cluster here beside it").
+	return runner.Refusing("this host holds no data, etcd has no record of a cluster %s, and within %s these hosts did "+
+		"not announce whether they hold data: %s", f.view.Cluster, f.timeout, names).
+		Because("if they do, Patroni would bootstrap a second, empty cluster here").
 		Next("run on all hosts of the group postgres at the same time").
 		Next("or leave out hosts that are gone for good, or hold no data that is needed, "+
 			"with patroni.bootstrap_without: [%s]", names)
 }
 
-// noData is the announcement of a host without data. Any other is the system
-// identifier of the data that the host holds.
+// noData is the announcement of a host without data. A host with data announces its system identifier instead.
 const noData = "none"
 
-// An announcement ends with its lease. That a host holds no data can change with
-// the next disk that is mounted, so it is believed only while the host repeats it.
-// That a host holds data is announced once, by a run that ends then.
+// An announcement expires with its lease. "No data" can become false as soon as a disk is mounted, so it is trusted
+// only while the host keeps renewing it. "Has data" is announced once, by a run that then exits.
 const (
 	noneTTL   = time.Minute
 	noneEvery = 15 * time.Second
 	dataTTL   = 30 * time.Minute
 )
 
-// announcement is what a host of the group postgres told the others of its data.
+// announcement is what a database host published in etcd about its data.
 type announcement struct {
 	data     string
-	revision int64 // etcd's, when it was made
+	revision int64 // etcd revision at which it was written
 }
 
-func prefix(cluster string) string { return "/pgrun/" + cluster + "/postgres/" }
+func announcementPrefix(cluster string) string { return "/pgrun/" + cluster + "/postgres/" }
 
-// announce tells the other hosts what this one holds, and returns etcd's revision
-// of that.
-func (g Guard) announce(ctx context.Context, h modules.Host, v *runner.View, data string) (int64, error) {
+// writeAnnouncement publishes what data this host holds, and returns the etcd revision of the write.
+func (g Guard) writeAnnouncement(ctx context.Context, h modules.Host, v *runner.View, data string) (int64, error) {
 	ttl := dataTTL
 	if data == noData {
 		ttl = noneTTL
@@ -190,20 +185,21 @@ func (g Guard) announce(ctx context.Context, h modules.Host, v *runner.View, dat
 	etcd := api.Of(v, h.Send)
 	lease, err := etcd.Grant(ctx, ttl)
 	if err != nil {
-		return 0, fmt.Errorf("tell the other hosts through etcd: %w", err)
+		return 0, fmt.Errorf("notify the other hosts through etcd: %w", err)
 	}
-	revision, err := etcd.Put(ctx, []byte(prefix(v.Cluster)+v.Host.Name), []byte(data), lease)
+	revision, err := etcd.Put(ctx, []byte(announcementPrefix(v.Cluster)+v.Host.Name), []byte(data), lease)
 	if err != nil {
-		return 0, fmt.Errorf("tell the other hosts through etcd: %w", err)
+		return 0, fmt.Errorf("notify the other hosts through etcd: %w", err)
 	}
 	return revision, nil
 }
 
-func (g Guard) announcements(ctx context.Context, r modules.Reader, v *runner.View) (map[string]announcement, error) {
-	prefix := prefix(v.Cluster)
+func (g Guard) readAnnouncements(ctx context.Context, r modules.Reader, v *runner.View) (map[string]announcement,
+	error) {
+	prefix := announcementPrefix(v.Cluster)
 	list, err := api.Of(v, r.Get).List(ctx, []byte(prefix))
 	if err != nil {
-		return nil, fmt.Errorf("read in etcd what the other hosts hold: %w", err)
+		return nil, fmt.Errorf("read the other hosts' data announcements from etcd: %w", err)
 	}
 	all := map[string]announcement{}
 	for _, kv := range list {
@@ -212,17 +208,17 @@ func (g Guard) announcements(ctx context.Context, r modules.Reader, v *runner.Vi
 	return all, nil
 }
 
-// announceData comes before the refusal of a host with data, so that hosts without
-// data do not wait for it. If etcd does not take it, they refuse later.
+// announceData runs before a host with data refuses, so that hosts without data do not wait for it. If the write to
+// etcd fails, they refuse later.
 func (g Guard) announceData(id string, v *runner.View) modules.Module {
-	return modules.Always("tell hosts without data of the data here",
+	return modules.Always("announce this host's data to hosts without data",
 		modules.Change{Summary: id, Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
-			_, _ = g.announce(ctx, h, v, id)
+			_, _ = g.writeAnnouncement(ctx, h, v, id)
 			return nil
 		}})
 }
 
-// dataID returns the system identifier of the data folder; "" means no data.
+// dataID returns the system identifier of the data directory, or "" if it holds no data.
 func dataID(ctx context.Context, r modules.Reader, paths postgres.Paths) (string, error) {
 	there, err := postgres.HoldsData(ctx, r, paths.Data)
 	if err != nil {

@@ -1,7 +1,6 @@
-// Package founding decides whether Patroni may be started on a host, by the data
-// there and on the other hosts. A Patroni without data that finds no cluster in
-// etcd makes a new, empty one: under the old name, that takes the clients away
-// from their data.
+// Package founding guards the bootstrap: it decides whether Patroni may start on a host, based on the data there and on
+// the other hosts. A Patroni that has no data and finds no cluster in etcd bootstraps an empty one. Under the old name,
+// that would cut clients off from their data.
 package founding
 
 import (
@@ -26,9 +25,8 @@ type Guard struct {
 	Without   []string // hosts that a new cluster does not wait for
 }
 
-// RefuseForeignData refuses where the data folder belongs to another cluster than
-// the one whose system identifier is in etcd. Patroni itself would not start then,
-// and pgrun deletes neither.
+// RefuseForeignData refuses if the system identifier of the data directory differs from the one in etcd. Patroni would
+// not start in that case, and pgrun deletes neither the data nor the key.
 func (g Guard) RefuseForeignData(ctx context.Context, t *runner.Target, paths postgres.Paths) error {
 	var here, there string
 	var made bool
@@ -40,7 +38,7 @@ func (g Guard) RefuseForeignData(ctx context.Context, t *runner.Target, paths po
 		return err
 	}
 	if here == "" {
-		return g.refuseToFound(ctx, t, paths)
+		return g.guardBootstrap(ctx, t, paths)
 	}
 	known, err = t.Known(ctx, "the cluster's system identifier in etcd", func(ctx context.Context) (err error) {
 		there, made, err = g.clusterID(ctx, t.Get, t.View)
@@ -55,65 +53,65 @@ func (g Guard) RefuseForeignData(ctx context.Context, t *runner.Target, paths po
 	if here != there {
 		return runner.Refusing("the data in %s has the system identifier %s, and the cluster %s in etcd has %s", paths.Data,
 			here, t.Cluster, there).
-			Because("they are two clusters").
+			Because("they are two different clusters").
 			Next("if this host's data is not needed, move %s away and run again", paths.Data).
-			Next("or, if etcd's entry is left over, give the cluster another name")
+			Next("or, if etcd's entry is stale, give the cluster another name")
 	}
 	return nil
 }
 
-// refuseUnknownData refuses to start where there is data and etcd knows of no
-// cluster: the first member to start would lead with the data that it has, which
-// may not be the newest. Where Patroni runs, that is decided already.
+// refuseUnknownData refuses to start Patroni if this host has data but etcd has no cluster: the first member to start
+// would become the leader, and its data may not be the newest. It does not apply if Patroni is already running.
 func (g Guard) refuseUnknownData(ctx context.Context, t *runner.Target, here string, beingMade bool, paths postgres.Paths) error {
 	unit, err := t.Unit(ctx, conf.Unit)
 	if err != nil || conf.Runs(unit) {
 		return err
 	}
 	if beingMade {
-		return runner.Refusing("%s holds data (system identifier %s), and the cluster %s is being made on another host, "+
-			"or that was interrupted", paths.Data, here, t.Cluster).
+		return runner.Refusing("%s holds data (system identifier %s), and the cluster %s is being bootstrapped on another "+
+			"host, or its bootstrap was interrupted", paths.Data, here, t.Cluster).
 			Next("if this data is not needed, move it away and run again").
-			Next("or, if it is the cluster's, stop Patroni on the other hosts, run `systemctl start patroni` here, " +
-				"see that it leads, and run again")
+			Next("or, if it is the cluster's, stop Patroni on the other hosts, run `systemctl start patroni` here, check " +
+				"that it becomes the leader, and run again")
 	}
 	if !t.Check && len(t.Group("postgres")) > 1 {
 		if err := t.Ensure(ctx, g.announceData(here, t.View)); err != nil {
 			return err
 		}
 	}
-	return lostEtcd(runner.Refusing("%s holds data (system identifier %s), and etcd knows nothing of a cluster %s",
+	return adviseLostEtcd(runner.Refusing("%s holds data (system identifier %s), and etcd has no record of a cluster %s",
 		paths.Data, here, t.Cluster), "")
 }
 
-// lostEtcd adds the ways out for data that etcd knows nothing of. where says on which hosts it is.
-func lostEtcd(r *runner.Refusal, where string) error {
+// adviseLostEtcd adds the remedies for data that etcd has no record of. where names the hosts that hold it.
+func adviseLostEtcd(r *runner.Refusal, where string) error {
 	return r.Next("if etcd's data was lost: find the host with the newest data, run `systemctl start patroni` there, "+
-		"see that it leads, and run again").
+		"check that it becomes the leader, and run again").
 		Next("or, if this data is not needed, move it away%s and run again", where)
 }
 
-// refuseToFound lets a host without data go on when the cluster exists, is being
-// made, or may be made because no other host holds data. A Patroni that runs has
-// gone on already.
-func (g Guard) refuseToFound(ctx context.Context, t *runner.Target, paths postgres.Paths) error {
-	f := founder{Guard: g, view: t.View, data: paths.Data, patience: t.Patience}
-	if len(f.others()) == 0 {
+// guardBootstrap lets a host without data continue if the cluster exists, is being bootstrapped, or may be bootstrapped
+// because no other host holds data. It does not apply if Patroni is already running.
+func (g Guard) guardBootstrap(ctx context.Context, t *runner.Target, paths postgres.Paths) error {
+	f := bootstrapper{Guard: g, view: t.View, data: paths.Data, timeout: t.Patience}
+	if len(f.otherHosts()) == 0 {
 		return nil
 	}
 	unit, err := t.Unit(ctx, conf.Unit)
 	if err != nil || !slices.Contains([]string{"", "inactive", "failed"}, unit.ActiveState) {
 		return err
 	}
-	return t.Ensure(ctx, modules.Func{Name: "no other host holds data", Find: f.find})
+	return t.Ensure(ctx, modules.Func{Name: "no other host holds data", Find: f.findChange})
 }
 
-func (g Guard) key(v *runner.View) string { return g.Namespace + "/" + v.Cluster + "/initialize" }
+func (g Guard) initializeKey(v *runner.View) string {
+	return g.Namespace + "/" + v.Cluster + "/initialize"
+}
 
-// clusterID returns Patroni's key initialize. Without the key the cluster was
-// never made; while the cluster is being made, the key is empty.
+// clusterID returns the value of Patroni's initialize key. The key is missing if the cluster was never bootstrapped,
+// and empty during the bootstrap.
 func (g Guard) clusterID(ctx context.Context, send api.Sender, v *runner.View) (id string, made bool, err error) {
-	key := g.key(v)
+	key := g.initializeKey(v)
 	kv, made, err := api.Of(v, send).Get(ctx, []byte(key))
 	if err != nil {
 		return "", false, fmt.Errorf("read %s in etcd: %w", key, err)
@@ -121,49 +119,51 @@ func (g Guard) clusterID(ctx context.Context, send api.Sender, v *runner.View) (
 	return string(kv.Value), made, nil
 }
 
-// idle is how long no member may work on a cluster that is being made. Between two of its
-// steps, Patroni is idle for a moment.
-const idle = 15 * time.Second
+// maxIdle is how long all members may be idle before a bootstrap counts as abandoned. Patroni is briefly idle between
+// two of its steps.
+const maxIdle = 15 * time.Second
 
-// Watch looks for a cluster that a host began to make and will not finish: it lost power,
-// for example. Its empty key in etcd stays, and all members wait for it for ever.
+// Watch detects a bootstrap that a host started and will not finish, for example after a power loss. Its empty
+// initialize key stays in etcd, and all members would wait forever.
 type Watch struct {
 	Guard
 	View *runner.View
 	Data string // PGDATA
 
-	since time.Time // when no member was seen to work
+	since time.Time // when all members were first seen idle
 }
 
-// Abandoned returns a refusal that says what to do, once that is certain.
+// Abandoned returns a refusal with advice once the bootstrap is certain to be abandoned.
 func (w *Watch) Abandoned(ctx context.Context, r modules.Reader) error {
 	id, made, err := w.clusterID(ctx, r.Get, w.View)
-	if err != nil || !made || id != "" || working(ctx, r, w.View) {
+	if err != nil || !made || id != "" || mayBeBootstrapping(ctx, r, w.View) {
 		w.since = time.Time{}
-		return nil // the wait itself reports what is missing
+		return nil // the caller's wait reports what is missing
 	}
 	if w.since.IsZero() {
 		w.since = time.Now()
 	}
-	if time.Since(w.since) < idle {
+	if time.Since(w.since) < maxIdle {
 		return nil
 	}
 	first := ""
 	if left, err := r.ReadDir(ctx, w.Data); err == nil && len(left) > 0 {
-		first = fmt.Sprintf("move %s on this host away, since it holds only the beginning of a cluster; then ", w.Data)
+		first = fmt.Sprintf("move %s on this host away, since it holds only a partly initialized cluster; then ", w.Data)
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	known, _ := api.PublishedBy(w.View.Group("etcd")[0])
-	return runner.Refusing("a host began to make the cluster %s and was interrupted, and now every member waits for it",
+	return runner.Refusing("the bootstrap of the cluster %s was interrupted, and now every member waits for it",
 		w.View.Cluster).
 		Because("no member has any data yet").
-		Next("to begin anew, %srun `%s del %s` on %s, and run pgrun again", first, api.Ctl(known.Client), w.key(w.View),
+		Next("to start over, %srun `%s del %s` on %s, and run pgrun again", first, api.Ctl(known.Client),
+			w.initializeKey(w.View),
 			w.View.Group("etcd")[0].Name)
 }
 
-// working reports whether a member may be making the cluster. One that does not answer may.
-func working(ctx context.Context, r modules.Reader, v *runner.View) bool {
+// mayBeBootstrapping reports whether any member may be bootstrapping the cluster. An unreachable member counts as one
+// that may.
+func mayBeBootstrapping(ctx context.Context, r modules.Reader, v *runner.View) bool {
 	snapshot := rest.TakeSnapshot(ctx, r, v.Group("postgres"))
 	for _, node := range snapshot.Nodes {
 		if node.State != "stopped" {

@@ -9,8 +9,8 @@ import (
 )
 
 func TestDelayedReplicaOnlyHasToRun(t *testing.T) {
-	s := whole().change("db3", func(m *rest.Member) { m.State, m.Timeline, m.Lag = "running", 2, 1<<30 }).
-		node("db1", func(n *rest.Node) { n.Senders = n.Senders[:1] })
+	s := healthyScene().withMember("db3", func(m *rest.Member) { m.State, m.Timeline, m.Lag = "running", 2, 1<<30 }).
+		withNode("db1", func(n *rest.Node) { n.Senders = n.Senders[:1] })
 	g := Gate{Members: []string{"db1", "db2", "db3"}}
 	if got := g.Refusals(s.Snapshot); len(got) != 1 {
 		t.Errorf("without a delay: %q", got)
@@ -19,7 +19,7 @@ func TestDelayedReplicaOnlyHasToRun(t *testing.T) {
 	if got := g.Refusals(s.Snapshot); len(got) != 0 {
 		t.Errorf("with a delay: %q", got)
 	}
-	s.node("db3", func(n *rest.Node) { n.State = "stopped" })
+	s.withNode("db3", func(n *rest.Node) { n.State = "stopped" })
 	if got := strings.Join(g.Refusals(s.Snapshot), "; "); !strings.Contains(got, "PostgreSQL of db3 is stopped") {
 		t.Errorf("when it is down: %q", got)
 	}
@@ -30,13 +30,13 @@ func TestLeaderThatIsToBeDelayedMayHandOver(t *testing.T) {
 		Members: []string{"db1", "db2", "db3"}, Delayed: []string{"db1"},
 		Tags: map[string]map[string]any{"db1": {"nofailover": true}},
 	}
-	if got := g.Refusals(whole().Snapshot); len(got) != 0 {
+	if got := g.Refusals(healthyScene().Snapshot); len(got) != 0 {
 		t.Errorf("got %q", got)
 	}
 }
 
 func TestDelayedReplicaWithoutItsTagsDoesNotTakeOver(t *testing.T) {
-	s := whole()
+	s := healthyScene()
 	got, err := Successor{Delayed: []string{"db2"}}.Choose(s.Clusters["db1"], s.Snapshot)
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,5 @@
-// Package health judges what the members of a cluster say of themselves and of each
-// other: whether one of them can be taken out for a moment or for good, and which
-// replica takes over. It sends no requests.
+// Package health evaluates the state that a cluster's members report: whether one of them can be taken out of service,
+// temporarily or permanently, and which replica takes over. It sends no requests.
 package health
 
 import (
@@ -16,27 +15,26 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// mostLag is how many bytes a replica may be behind when a member is taken out.
-const mostLag = 10 << 20
+// maxLag is how many bytes a replica may lag when a member is taken out of service.
+const maxLag = 10 << 20
 
-// Gate is what must hold before a member is restarted, and after it.
+// Gate holds the health conditions that must be met before and after a member is restarted.
 type Gate struct {
 	Members     []string // of the inventory
-	Synchronous bool     // there must be a synchronous standby
-	ModeOff     bool     // there can be none: the cluster runs with synchronous_mode off
+	Synchronous bool     // a synchronous replica is required
+	ModeOff     bool     // there can be none, because synchronous_mode is off
 	Tags        map[string]map[string]any
 	Spared      string // the replica to restart, which need not be healthy
-	// Delayed are the delayed replicas of the inventory. They only have to run: they are behind on purpose,
-	// and stream again only when they have replayed the WAL that they have.
+	// Delayed lists the inventory's delayed replicas. They only have to be running: they lag on purpose, and resume
+	// streaming only after replaying the WAL they have.
 	Delayed []string
-	Sites   Sites // nil unless there must be a synchronous standby at another site
+	Sites   Sites // nil unless a synchronous replica at another site is required
 }
 
-// Refusals returns the conditions that a snapshot does not meet, each with what to
-// do.
+// Refusals returns the conditions that a snapshot does not meet, each with advice.
 func (g Gate) Refusals(snapshot rest.Snapshot) []string {
 	if len(snapshot.Silent) > 0 {
-		return silence(snapshot)
+		return unreachableRefusals(snapshot)
 	}
 	leader, refused := g.Leader(snapshot)
 	if refused != "" {
@@ -50,29 +48,30 @@ func (g Gate) Refusals(snapshot rest.Snapshot) []string {
 		}
 	}
 	for _, name := range g.Members {
-		refusals = append(refusals, g.ofMember(name, cluster, snapshot)...)
+		refusals = append(refusals, g.memberRefusals(name, cluster, snapshot)...)
 	}
 	if g.LacksStandby(cluster) {
 		refusals = append(refusals, g.noStandby())
 	} else if why := g.Sites.Unconfirmed(cluster, snapshot); why != "" && !cluster.Standby() {
-		refusals = append(refusals, why+": wait until one has caught up; if this lasts, run site.yml")
+		refusals = append(refusals, why+": wait until one has caught up; if this persists, run site.yml")
 	}
 	return refusals
 }
 
-// askStatus is the advice for a member that is not well. Only its own logs show whether that passes.
-const askStatus = ": wait, or see whether `pgrun status` names a lasting cause"
+// statusAdvice is the advice for an unhealthy member. Only its own logs show whether the problem is temporary.
+const statusAdvice = ": wait, or see whether `pgrun status` reports a persistent cause"
 
-// Faults are the refusals as pgrun status shows them, where a member that is not well gives the advice.
+// Faults returns the refusals for pgrun status. It drops statusAdvice, since the unhealthy member reports the cause
+// there itself.
 func (g Gate) Faults(snapshot rest.Snapshot) []string {
 	faults := g.Refusals(snapshot)
 	for i, fault := range faults {
-		faults[i] = strings.TrimSuffix(fault, askStatus)
+		faults[i] = strings.TrimSuffix(fault, statusAdvice)
 	}
 	return faults
 }
 
-// LacksStandby reports whether there must be a synchronous standby, and is none.
+// LacksStandby reports whether a synchronous replica is required but missing.
 func (g Gate) LacksStandby(cluster rest.Cluster) bool {
 	return g.Synchronous && len(g.Members) > 1 && !cluster.Standby() &&
 		!slices.ContainsFunc(cluster.Members, rest.Member.Synchronous)
@@ -80,14 +79,13 @@ func (g Gate) LacksStandby(cluster rest.Cluster) bool {
 
 func (g Gate) noStandby() string {
 	if g.ModeOff {
-		return "synchronous_mode is off and the inventory wants it: run site.yml"
+		return "synchronous_mode is off, but the inventory enables it: run site.yml"
 	}
-	return "there is no synchronous standby, so a commit would wait or could be lost: " +
-		"wait until one has caught up, see `patronictl list`. " +
-		"If one has, and this lasts, run `systemctl reload patroni` on the leader"
+	return "there is no synchronous replica, so a commit would wait or could be lost: wait until one has caught up, " +
+		"see `patronictl list`. If one has, and this persists, run `systemctl reload patroni` on the leader"
 }
 
-func (g Gate) ofMember(name string, cluster rest.Cluster, snapshot rest.Snapshot) []string {
+func (g Gate) memberRefusals(name string, cluster rest.Cluster, snapshot rest.Snapshot) []string {
 	m, ok := cluster.Member(name)
 	if !ok {
 		return []string{name + " is not a member in etcd: run site.yml"}
@@ -95,34 +93,34 @@ func (g Gate) ofMember(name string, cluster rest.Cluster, snapshot rest.Snapshot
 	if name == g.Spared && !m.HoldsLock() {
 		return nil
 	}
-	refusals := g.member(m, cluster, snapshot.Senders())
-	// What etcd has of a member is as old as the member's last loop.
+	refusals := g.entryRefusals(m, cluster, snapshot.Senders())
+	// The state in etcd dates from the member's last HA loop, so check the live state too.
 	if n := snapshot.Nodes[name]; n.State != "running" {
-		refusals = append(refusals, fmt.Sprintf("PostgreSQL of %s is %s"+askStatus, name, n.State))
+		refusals = append(refusals, fmt.Sprintf("PostgreSQL of %s is %s"+statusAdvice, name, n.State))
 	}
 	return refusals
 }
 
-// Leader returns the member that leads by all accounts: by etcd as each member
-// reads it, and by what the members say of themselves.
+// Leader returns the leader, provided that all sources agree on it: etcd as each member reads it, and each member's own
+// status.
 func (g Gate) Leader(snapshot rest.Snapshot) (name, refused string) {
-	tellers := map[string][]string{}
-	for _, teller := range slices.Sorted(maps.Keys(snapshot.Clusters)) {
-		leaders := strings.Join(snapshot.Clusters[teller].Leaders(), " and ")
-		tellers[leaders] = append(tellers[leaders], teller)
+	reporters := map[string][]string{}
+	for _, reporter := range slices.Sorted(maps.Keys(snapshot.Clusters)) {
+		leaders := strings.Join(snapshot.Clusters[reporter].Leaders(), " and ")
+		reporters[leaders] = append(reporters[leaders], reporter)
 	}
-	if len(tellers) != 1 {
+	if len(reporters) != 1 {
 		var texts []string
-		for _, leaders := range slices.Sorted(maps.Keys(tellers)) {
-			texts = append(texts, fmt.Sprintf("%s say %q", strings.Join(tellers[leaders], ", "), leaders))
+		for _, leaders := range slices.Sorted(maps.Keys(reporters)) {
+			texts = append(texts, fmt.Sprintf("%s report %q", strings.Join(reporters[leaders], ", "), leaders))
 		}
 		return "", "the members do not agree on the leader (" + strings.Join(texts, "; ") + "): a failover may be under way; wait and run again"
 	}
-	for leaders := range tellers {
+	for leaders := range reporters {
 		name = leaders
 	}
 	if name != "" && !slices.Contains(g.Members, name) && !strings.Contains(name, " and ") {
-		return "", naming.Shown(name) + " leads. " + ExtraMember(name)
+		return "", naming.Shown(name) + " is the leader. " + ExtraMember(name)
 	}
 	if _, ok := snapshot.Nodes[name]; !ok {
 		return "", fmt.Sprintf("there is no single leader (%q): see `patronictl list` and the logs of Patroni and etcd", name)
@@ -135,11 +133,11 @@ func (g Gate) Leader(snapshot rest.Snapshot) (name, refused string) {
 	return name, ""
 }
 
-// Quiet refuses while something is under way that somebody else has begun.
+// Quiet returns refusals if someone else has paused Patroni or scheduled a switchover.
 func Quiet(cluster rest.Cluster) []string {
 	var refusals []string
 	if cluster.Pause {
-		refusals = append(refusals, "Patroni is paused: find out who did it and why, then `patronictl resume`")
+		refusals = append(refusals, "Patroni is paused: find out who paused it and why, then `patronictl resume`")
 	}
 	if what := cluster.Scheduled(); what != "" {
 		refusals = append(refusals, what+": wait for it, or "+Unschedule)
@@ -150,23 +148,24 @@ func Quiet(cluster rest.Cluster) []string {
 // Unschedule is the command that cancels a scheduled switchover.
 const Unschedule = "`patronictl flush <cluster> switchover`"
 
-func (g Gate) member(m rest.Member, cluster rest.Cluster, senders []rest.Sender) []string {
+func (g Gate) entryRefusals(m rest.Member, cluster rest.Cluster, senders []rest.Sender) []string {
 	var refusals []string
 	add := func(format string, args ...any) { refusals = append(refusals, m.Name+" "+fmt.Sprintf(format, args...)) }
 	if scheduled := m.Scheduled(); scheduled != "" {
 		add("has a restart scheduled (%s): wait for it, or `patronictl flush <cluster> restart`", scheduled)
 	}
 	if slices.Contains(g.Delayed, m.Name) {
-		return refusals // nor do its tags count: a leader gets them only after it has handed over
+		return refusals // skip its tags too: a leader gets them only after a switchover
 	}
 	for _, tag := range []string{"nofailover", "nosync", "noloadbalance"} {
 		if wanted := g.Tags[m.Name]; wanted != nil && rest.On(m.Tags[tag]) != rest.On(wanted[tag]) {
-			add("has the tag %s: %v, and the inventory says %v: it may be left over from an interrupted maintenance; run site.yml", tag, rest.On(m.Tags[tag]), rest.On(wanted[tag]))
+			add("has the tag %s: %v, but the inventory specifies %v: it may be left over from an interrupted maintenance; "+
+				"run site.yml", tag, rest.On(m.Tags[tag]), rest.On(wanted[tag]))
 		}
 	}
 	if m.HoldsLock() {
 		if !m.Runs() {
-			add("leads and is %s"+askStatus, m.State)
+			add("is the leader, but is %s"+statusAdvice, m.State)
 		}
 		return refusals
 	}
@@ -177,23 +176,24 @@ func (g Gate) member(m rest.Member, cluster rest.Cluster, senders []rest.Sender)
 	return refusals
 }
 
-// Behind says why a replica is not close to its leader; "" means that it is.
+// Behind returns why a replica has not caught up with its leader, or "" if it has.
 func Behind(m, leader rest.Member, senders []rest.Sender) string {
 	switch {
 	case !m.Streams(senders):
-		return fmt.Sprintf("is %s and does not stream"+askStatus, m.State)
+		return fmt.Sprintf("is %s and does not stream"+statusAdvice, m.State)
 	case m.Timeline != leader.Timeline && m.Timeline != 0:
 		return fmt.Sprintf("is on timeline %d and the leader on %d: wait, or `patronictl reinit` it", m.Timeline, leader.Timeline)
-	case m.Lag < 0 || m.Lag > mostLag:
-		return fmt.Sprintf("has a lag %s, and %d are allowed: wait until it has caught up", m.Lag, mostLag)
+	case m.Lag < 0 || m.Lag > maxLag:
+		return fmt.Sprintf("has a lag %s, but at most %d are allowed: wait until it has caught up", m.Lag, maxLag)
 	}
 	return ""
 }
 
-// ExtraMember says what to do about a member that the inventory does not have.
+// ExtraMember returns the message for a member that is missing from the inventory.
 func ExtraMember(name string) string {
-	return fmt.Sprintf("%s is a member of the cluster, and the inventory does not have it in the group postgres: it can become the leader, and no balancer would lead to it. "+
-		"Bring it back into the inventory, or take it out of the cluster: %s", naming.Shown(name), naming.Removal(naming.Handle(name)))
+	return fmt.Sprintf("%s is a member of the cluster, but the inventory does not have it in the group postgres: it "+
+		"can become the leader, and no balancer would route to it. Add it back to the inventory, or remove it from the "+
+		"cluster: %s", naming.Shown(name), naming.Removal(naming.Handle(name)))
 }
 
 // Refuse refuses unless the snapshot meets all conditions.
@@ -207,8 +207,7 @@ func (g Gate) Refuse(snapshot rest.Snapshot) error {
 	return err
 }
 
-// goneError is a refusal because of a host that does not answer, which waiting does not
-// change. Its text is that of the refusal.
+// goneError is a refusal caused by a host that is gone, so waiting will not help. It has the refusal's message.
 type goneError struct {
 	error
 	cause error
@@ -224,9 +223,9 @@ func Refuse(refusals []string) error {
 	return runner.Refuse("%s", strings.Join(refusals, "; "))
 }
 
-// silence says which members did not answer, and which cannot read etcd. Patroni itself is well on
-// those, so an operator has to look elsewhere.
-func silence(snapshot rest.Snapshot) []string {
+// unreachableRefusals reports which members did not respond and, separately, which cannot read etcd. Patroni is healthy
+// on the latter, so the operator has to look elsewhere.
+func unreachableRefusals(snapshot rest.Snapshot) []string {
 	var silent, apart, refusals []string
 	for _, name := range slices.Sorted(maps.Keys(snapshot.Silent)) {
 		if lost := (*rest.NoEtcdError)(nil); errors.As(snapshot.Silent[name], &lost) {
@@ -236,8 +235,8 @@ func silence(snapshot rest.Snapshot) []string {
 		}
 	}
 	if len(silent) > 0 {
-		refusals = append(refusals, fmt.Sprintf("the REST API of %s does not answer (%v): "+
-			"look at `journalctl -u patroni` there", strings.Join(silent, ", "), snapshot.Silent[silent[0]]))
+		refusals = append(refusals, fmt.Sprintf("the REST API of %s does not respond (%v): look at `journalctl -u "+
+			"patroni` there", strings.Join(silent, ", "), snapshot.Silent[silent[0]]))
 	}
 	if len(apart) > 0 {
 		refusals = append(refusals, fmt.Sprintf("Patroni on %s cannot read etcd: "+

@@ -13,8 +13,8 @@ import (
 // scene is a snapshot that a test changes.
 type scene struct{ rest.Snapshot }
 
-// whole is a healthy cluster of three, of which db1 leads.
-func whole() scene {
+// healthyScene returns a healthy cluster of three, with db1 as the leader.
+func healthyScene() scene {
 	c := rest.Cluster{Members: []rest.Member{
 		{Name: "db1", Role: "leader", State: "running", Timeline: 3},
 		{Name: "db2", Role: "replica", State: "streaming", Timeline: 3},
@@ -33,8 +33,8 @@ func whole() scene {
 	return v
 }
 
-// change changes what all members read of one.
-func (v scene) change(name string, change func(*rest.Member)) scene {
+// withMember changes one member's entry as all members read it.
+func (v scene) withMember(name string, change func(*rest.Member)) scene {
 	for _, c := range v.Clusters {
 		for i := range c.Members {
 			if c.Members[i].Name == name {
@@ -45,14 +45,14 @@ func (v scene) change(name string, change func(*rest.Member)) scene {
 	return v
 }
 
-func (v scene) node(name string, change func(*rest.Node)) scene {
+func (v scene) withNode(name string, change func(*rest.Node)) scene {
 	n := v.Nodes[name]
 	change(&n)
 	v.Nodes[name] = n
 	return v
 }
 
-func (v scene) cluster(name string, change func(*rest.Cluster)) scene {
+func (v scene) withCluster(name string, change func(*rest.Cluster)) scene {
 	c := v.Clusters[name]
 	change(&c)
 	v.Clusters[name] = c
@@ -61,11 +61,11 @@ func (v scene) cluster(name string, change func(*rest.Cluster)) scene {
 
 func TestGates(t *testing.T) {
 	g := Gate{Members: []string{"db1", "db2", "db3"}}
-	silent := whole()
+	silent := healthyScene()
 	delete(silent.Nodes, "db3")
 	delete(silent.Clusters, "db3")
 	silent.Silent["db3"] = errors.New("connection refused")
-	alone := lacking(lacking(whole(), "db2"), "db3")
+	alone := withUnreachable(withUnreachable(healthyScene(), "db2"), "db3")
 	alone.Silent["db2"], alone.Silent["db3"] = &rest.NoEtcdError{Err: errors.New("EOF")}, errors.New("connection refused")
 	for _, c := range []struct {
 		name    string
@@ -73,38 +73,55 @@ func TestGates(t *testing.T) {
 		v       scene
 		refusal string
 	}{
-		{"healthy", g, whole(), ""},
-		{"silent", g, silent, "the REST API of db3 does not answer (connection refused)"},
-		{"one is silent, one without etcd", g, alone, "the REST API of db3 does not answer (connection refused): look at `journalctl -u patroni` there; Patroni on db2 cannot read etcd"},
-		{"paused", g, whole().cluster("db1", func(c *rest.Cluster) { c.Pause = true }), "Patroni is paused"},
-		{"scheduled", g, whole().cluster("db1", func(c *rest.Cluster) { c.Switchover = []byte(`{"at":"soon"}`) }), "a switchover is scheduled"},
+		{"healthy", g, healthyScene(), ""},
+		{"silent", g, silent, "the REST API of db3 does not respond (connection refused)"},
+		{"one is silent, one without etcd", g, alone, "the REST API of db3 does not respond (connection refused): look at " +
+			"`journalctl -u patroni` there; Patroni on db2 cannot read etcd"},
+		{"paused", g, healthyScene().withCluster("db1", func(c *rest.Cluster) { c.Pause = true }), "Patroni is paused"},
+		{"scheduled", g, healthyScene().withCluster("db1", func(c *rest.Cluster) { c.Switchover = []byte(`{"at":"soon"}`) }),
+			"a switchover is scheduled"},
 		{
-			"scheduled with its time", g, whole().cluster("db1", func(c *rest.Cluster) {
+			"scheduled with its time", g, healthyScene().withCluster("db1", func(c *rest.Cluster) {
 				c.Switchover = []byte(`{"at":"2026-11-22T03:00:00+00:00","from":"db1","to":"db2"}`)
 			}),
 			"a switchover from db1 to db2 is scheduled for 2026-11-22T03:00:00+00:00: wait for it, or `patronictl flush",
 		},
-		{"starts, and etcd has it as it was", g, whole().node("db3", func(n *rest.Node) { n.State = "starting" }), "PostgreSQL of db3 is starting"},
-		{"no leader", g, whole().change("db1", func(m *rest.Member) { m.Role = "replica" }), "there is no single leader"},
-		{"two leaders", g, whole().change("db2", func(m *rest.Member) { m.Role = "leader" }), `there is no single leader ("db1 and db2")`},
-		{"do not agree", g, whole().cluster("db2", func(c *rest.Cluster) { c.Members = nil }), "do not agree on the leader"},
-		{"two primaries", g, whole().node("db3", func(n *rest.Node) { n.Role = "primary" }), "PostgreSQL of db3 is primary"},
-		{"Patroni 3 says master", g, whole().node("db1", func(n *rest.Node) { n.Role = "master" }), ""},
-		{"lag", g, whole().change("db3", func(m *rest.Member) { m.Lag = mostLag + 1 }), "db3 has a lag of 10485761 bytes"},
-		{"unknown lag", g, whole().change("db3", func(m *rest.Member) { m.Lag = -1 }), "db3 has a lag of unknown length"},
-		{"timeline", g, whole().change("db3", func(m *rest.Member) { m.Timeline = 2 }), "db3 is on timeline 2 and the leader on 3"},
-		{"stopped", g, whole().change("db3", func(m *rest.Member) { m.State = "stopped" }), "db3 is stopped and does not stream"},
-		{"Patroni 3 says running", g, whole().change("db3", func(m *rest.Member) { m.State = "running" }), ""},
-		{"restart scheduled", g, whole().change("db3", func(m *rest.Member) { m.Restart = []byte(`{"schedule":"soon"}`) }), "db3 has a restart scheduled"},
-		{"missing", Gate{Members: []string{"db1", "db2", "db3", "db4"}}, whole(), "db4 is not a member in etcd"},
-		{"an extra member", Gate{Members: []string{"db1", "db2"}}, whole(), "db3 is a member of the cluster, and the inventory does not have it"},
-		{"an extra member leads", Gate{Members: []string{"db2", "db3"}}, lacking(whole(), "db1"), "db1 leads. db1 is a member of the cluster, and the inventory does not have it"},
-		{"no synchronous standby", Gate{Members: g.Members, Synchronous: true}, whole(), "there is no synchronous standby"},
-		{"synchronous standby", Gate{Members: g.Members, Synchronous: true}, whole().change("db2", func(m *rest.Member) { m.Role = "quorum_standby" }), ""},
+		{"starts, and etcd has it as it was", g, healthyScene().withNode("db3", func(n *rest.Node) { n.State = "starting" }),
+			"PostgreSQL of db3 is starting"},
+		{"no leader", g, healthyScene().withMember("db1", func(m *rest.Member) { m.Role = "replica" }),
+			"there is no single leader"},
+		{"two leaders", g, healthyScene().withMember("db2", func(m *rest.Member) { m.Role = "leader" }),
+			`there is no single leader ("db1 and db2")`},
+		{"do not agree", g, healthyScene().withCluster("db2", func(c *rest.Cluster) { c.Members = nil }),
+			"do not agree on the leader"},
+		{"two primaries", g, healthyScene().withNode("db3", func(n *rest.Node) { n.Role = "primary" }),
+			"PostgreSQL of db3 is primary"},
+		{"Patroni 3 says master", g, healthyScene().withNode("db1", func(n *rest.Node) { n.Role = "master" }), ""},
+		{"lag", g, healthyScene().withMember("db3", func(m *rest.Member) { m.Lag = maxLag + 1 }),
+			"db3 has a lag of 10485761 bytes"},
+		{"unknown lag", g, healthyScene().withMember("db3", func(m *rest.Member) { m.Lag = -1 }),
+			"db3 has a lag of unknown length"},
+		{"timeline", g, healthyScene().withMember("db3", func(m *rest.Member) { m.Timeline = 2 }),
+			"db3 is on timeline 2 and the leader on 3"},
+		{"stopped", g, healthyScene().withMember("db3", func(m *rest.Member) { m.State = "stopped" }),
+			"db3 is stopped and does not stream"},
+		{"Patroni 3 says running", g, healthyScene().withMember("db3", func(m *rest.Member) { m.State = "running" }), ""},
+		{"restart scheduled", g, healthyScene().withMember("db3",
+			func(m *rest.Member) { m.Restart = []byte(`{"schedule":"soon"}`) }), "db3 has a restart scheduled"},
+		{"missing", Gate{Members: []string{"db1", "db2", "db3", "db4"}}, healthyScene(), "db4 is not a member in etcd"},
+		{"an extra member", Gate{Members: []string{"db1", "db2"}}, healthyScene(),
+			"db3 is a member of the cluster, but the inventory does not have it"},
+		{"an extra member leads", Gate{Members: []string{"db2", "db3"}}, withUnreachable(healthyScene(), "db1"),
+			"db1 is the leader. db1 is a member of the cluster, but the inventory does not have it"},
+		{"no synchronous standby", Gate{Members: g.Members, Synchronous: true}, healthyScene(),
+			"there is no synchronous replica"},
+		{"synchronous standby", Gate{Members: g.Members, Synchronous: true}, healthyScene().withMember("db2",
+			func(m *rest.Member) { m.Role = "quorum_standby" }), ""},
 		{"leftover tag", Gate{Members: g.Members, Tags: map[string]map[string]any{"db2": {}}},
-			whole().change("db2", func(m *rest.Member) { m.Tags = map[string]any{"nofailover": true} }), "db2 has the tag nofailover"},
+			healthyScene().withMember("db2", func(m *rest.Member) { m.Tags = map[string]any{"nofailover": true} }),
+			"db2 has the tag nofailover"},
 		{"wanted tag", Gate{Members: g.Members, Tags: map[string]map[string]any{"db2": {"nofailover": true}}},
-			whole().change("db2", func(m *rest.Member) { m.Tags = map[string]any{"nofailover": true} }), ""},
+			healthyScene().withMember("db2", func(m *rest.Member) { m.Tags = map[string]any{"nofailover": true} }), ""},
 	} {
 		got := strings.Join(c.gate.Refusals(c.v.Snapshot), "; ")
 		if c.refusal == "" && got != "" || !strings.Contains(got, c.refusal) {
@@ -115,20 +132,23 @@ func TestGates(t *testing.T) {
 
 func TestFollowed(t *testing.T) {
 	after := func() scene {
-		return whole().change("db1", func(m *rest.Member) { m.Role, m.State, m.Timeline = "replica", "streaming", 4 }).
-			change("db2", func(m *rest.Member) { m.Role, m.State, m.Timeline = "leader", "running", 4 }).
-			node("db2", func(n *rest.Node) { n.Role = "primary" })
+		return healthyScene().withMember("db1", func(m *rest.Member) {
+			m.Role, m.State, m.Timeline = "replica", "streaming",
+				4
+		}).
+			withMember("db2", func(m *rest.Member) { m.Role, m.State, m.Timeline = "leader", "running", 4 }).
+			withNode("db2", func(n *rest.Node) { n.Role = "primary" })
 	}
 	if missing := Followed(after().Snapshot, "db1", 3); missing != "" {
 		t.Errorf("followed: %s", missing)
 	}
 	for want, v := range map[string]scene{
-		"no other leads":        whole(),
-		"is still on timeline":  after().change("db2", func(m *rest.Member) { m.Timeline = 3 }),
-		"db1 is stopped":        after().change("db1", func(m *rest.Member) { m.State = "stopped" }),
-		"not up as the leader":  after().node("db2", func(n *rest.Node) { n.Role = "replica" }),
-		"on the new timeline":   after().change("db1", func(m *rest.Member) { m.Timeline = 3 }),
-		"does not stream on th": after().change("db1", func(m *rest.Member) { m.State = "in archive recovery" }),
+		"there is no new leader": healthyScene(),
+		"is still on timeline":   after().withMember("db2", func(m *rest.Member) { m.Timeline = 3 }),
+		"db1 is stopped":         after().withMember("db1", func(m *rest.Member) { m.State = "stopped" }),
+		"not up as the leader":   after().withNode("db2", func(n *rest.Node) { n.Role = "replica" }),
+		"on the new timeline":    after().withMember("db1", func(m *rest.Member) { m.Timeline = 3 }),
+		"does not stream on th":  after().withMember("db1", func(m *rest.Member) { m.State = "in archive recovery" }),
 	} {
 		if missing := Followed(v.Snapshot, "db1", 3); !strings.Contains(missing, want) {
 			t.Errorf("%q, want %q", missing, want)
@@ -137,13 +157,15 @@ func TestFollowed(t *testing.T) {
 }
 
 func TestUnequal(t *testing.T) {
-	if got := Unequal(whole().Snapshot); len(got) != 0 {
+	if got := Unequal(healthyScene().Snapshot); len(got) != 0 {
 		t.Errorf("equal members: %v", got)
 	}
-	if got := Unequal(whole().node("db2", func(n *rest.Node) { n.ServerVersion = 170012 }).Snapshot); len(got) != 1 {
+	if got := Unequal(healthyScene().withNode("db2", func(n *rest.Node) { n.ServerVersion = 170012 }).Snapshot); len(
+		got) != 1 {
 		t.Errorf("a newer member: %v", got)
 	}
-	if got := Unequal(whole().node("db2", func(n *rest.Node) { n.PendingRestart = true }).Snapshot); len(got) != 1 {
+	if got := Unequal(healthyScene().withNode("db2", func(n *rest.Node) { n.PendingRestart = true }).Snapshot); len(
+		got) != 1 {
 		t.Errorf("a pending restart: %v", got)
 	}
 }
@@ -153,12 +175,14 @@ func TestUnsynchronized(t *testing.T) {
 		name, missing string
 		v             scene
 	}{
-		{"could be", "none of db2, db3 is yet", whole()},
-		{"is", "", whole().change("db3", func(m *rest.Member) { m.Role = "sync_standby" })},
-		{"must not be", "none of db2 is yet", whole().change("db3", func(m *rest.Member) { m.Tags = map[string]any{"nosync": true} })},
-		{"none streams", "", whole().node("db1", func(n *rest.Node) { n.Senders = nil })},
-		{"the leader does not answer", "the leader does not say to which replicas it streams", lacking(whole(), "db1")},
-		{"one catches up", "none of db3 is yet", whole().node("db1", func(n *rest.Node) {
+		{"could be", "none of db2, db3 is synchronous yet", healthyScene()},
+		{"is", "", healthyScene().withMember("db3", func(m *rest.Member) { m.Role = "sync_standby" })},
+		{"must not be", "none of db2 is synchronous yet", healthyScene().withMember("db3",
+			func(m *rest.Member) { m.Tags = map[string]any{"nosync": true} })},
+		{"none streams", "", healthyScene().withNode("db1", func(n *rest.Node) { n.Senders = nil })},
+		{"the leader does not answer", "the leader does not report which replicas it streams to",
+			withUnreachable(healthyScene(), "db1")},
+		{"one catches up", "none of db3 is synchronous yet", healthyScene().withNode("db1", func(n *rest.Node) {
 			n.Senders = []rest.Sender{{Name: "db2", State: "catchup"}, {Name: "db3", State: "streaming"}}
 		})},
 	} {
@@ -168,17 +192,17 @@ func TestUnsynchronized(t *testing.T) {
 	}
 }
 
-// lacking is a snapshot in which one member does not answer.
-func lacking(v scene, name string) scene {
+// withUnreachable returns a snapshot in which one member does not respond.
+func withUnreachable(v scene, name string) scene {
 	delete(v.Nodes, name)
 	delete(v.Clusters, name)
 	return v
 }
 
-// A refusal says when it is because of a host that is gone, and reads the same.
+// A refusal caused by a host that is gone can be recognized as such, and has the same message.
 func TestRefusalBecauseOfAHostThatIsGone(t *testing.T) {
 	for cause, gone := range map[error]bool{&modules.NoAnswerError{Within: 4}: true, errors.New("connection refused"): false} {
-		v := whole()
+		v := healthyScene()
 		v.Silent["db2"] = cause
 		g := Gate{Members: []string{"db1", "db2", "db3"}}
 		err := g.Refuse(v.Snapshot)
@@ -186,7 +210,7 @@ func TestRefusalBecauseOfAHostThatIsGone(t *testing.T) {
 			t.Errorf("%v: %v", cause, err)
 		}
 	}
-	if err := (Gate{Members: []string{"db1", "db2", "db3"}}).Refuse(whole().Snapshot); err != nil {
+	if err := (Gate{Members: []string{"db1", "db2", "db3"}}).Refuse(healthyScene().Snapshot); err != nil {
 		t.Error(err)
 	}
 }

@@ -10,8 +10,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Followed says what is missing until the previous leader follows another on a
-// later timeline; "" means nothing.
+// Followed returns why the previous leader is not yet following a new one on a later timeline, or "" if it is.
 func Followed(snapshot rest.Snapshot, previous string, timeline int) string {
 	c, ok := snapshot.Clusters[previous]
 	if !ok {
@@ -19,7 +18,7 @@ func Followed(snapshot rest.Snapshot, previous string, timeline int) string {
 	}
 	name := c.Leader()
 	if name == "" || name == previous {
-		return "no other leads yet"
+		return "there is no new leader yet"
 	}
 	leader, _ := c.Member(name)
 	m, _ := c.Member(previous)
@@ -34,8 +33,8 @@ func Followed(snapshot rest.Snapshot, previous string, timeline int) string {
 	return ""
 }
 
-// Unequal returns the differences between the members, and what is pending. A delayed
-// replica may have to wait with its restart.
+// Unequal reports version differences between the members, and pending restarts. Delayed replicas are exempt from the
+// latter, since their restart may have to wait.
 func Unequal(snapshot rest.Snapshot, delayed ...string) []string {
 	var refusals []string
 	for _, name := range slices.Sorted(maps.Keys(snapshot.Nodes)) {
@@ -46,7 +45,7 @@ func Unequal(snapshot rest.Snapshot, delayed ...string) []string {
 	return append(refusals, Versions(snapshot)...)
 }
 
-// Versions returns the differences between what the members run. One without a server has none.
+// Versions reports version differences between the members. It skips members whose server is not running.
 func Versions(snapshot rest.Snapshot) []string {
 	var refusals []string
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(snapshot.Nodes)), func(name string) bool { return snapshot.Nodes[name].ServerVersion == 0 })
@@ -60,17 +59,16 @@ func Versions(snapshot rest.Snapshot) []string {
 	return refusals
 }
 
-// Unsynchronized says why commits wait for no standby although they could; ""
-// means that all is well. Only the leader's own senders count: a replica that
-// catches up, or streams from another replica, confirms nothing. When no replica
-// streams, the leader goes on alone, as its settings allow.
+// Unsynchronized returns a message if no replica is synchronous although one could be, and "" otherwise. Only replicas
+// that stream directly from the leader count: one that is catching up or cascading confirms no commits. If no replica
+// streams, the leader continues alone, as far as its settings allow.
 func Unsynchronized(c rest.Cluster, snapshot rest.Snapshot) string {
-	if c.Standby() { // it has no commits of its own
+	if c.Standby() { // a standby cluster has no commits of its own
 		return ""
 	}
 	leader, ok := snapshot.Nodes[c.Leader()]
 	if !ok {
-		return "the leader does not say to which replicas it streams"
+		return "the leader does not report which replicas it streams to"
 	}
 	var could []string
 	for _, m := range c.Members {
@@ -84,12 +82,11 @@ func Unsynchronized(c rest.Cluster, snapshot rest.Snapshot) string {
 	if len(could) == 0 {
 		return ""
 	}
-	return "none of " + strings.Join(could, ", ") + " is yet"
+	return "none of " + strings.Join(could, ", ") + " is synchronous yet"
 }
 
-// RefuseBeforeLeader refuses to restart a replica with a lower setting while the
-// leader still runs with the higher one: the replica would wait until somebody
-// restarts the leader.
+// RefuseBeforeLeader refuses to restart a replica with a lower setting while the leader still runs with the higher one:
+// the replica would wait until the leader is restarted.
 func RefuseBeforeLeader(lower []string, snapshot rest.Snapshot) error {
 	if leader := WaitingLeader(lower, snapshot); leader != "" {
 		return LeaderComesFirst(leader, lower)
@@ -97,9 +94,8 @@ func RefuseBeforeLeader(lower []string, snapshot rest.Snapshot) error {
 	return nil
 }
 
-// WaitingLeader returns the leader if it waits for a restart with lower settings,
-// else "". Patroni 3 does not say which settings wait, so any restart counts
-// there.
+// WaitingLeader returns the leader if it has a restart pending for one of the lowered settings, and "" otherwise.
+// Patroni 3 does not report which settings are pending, so there any pending restart counts.
 func WaitingLeader(lower []string, snapshot rest.Snapshot) string {
 	for _, name := range slices.Sorted(maps.Keys(snapshot.Nodes)) {
 		n := snapshot.Nodes[name]
@@ -111,10 +107,10 @@ func WaitingLeader(lower []string, snapshot rest.Snapshot) string {
 	return ""
 }
 
-// LeaderComesFirst refuses what would restart a replica before its leader.
+// LeaderComesFirst returns the refusal for restarting a replica before its leader.
 func LeaderComesFirst(leader string, lower []string) error {
-	return runner.Refusing("%s leads and still runs with more than what etcd says for %s", leader,
+	return runner.Refusing("the leader %s still runs with a higher value than etcd has for %s", leader,
 		strings.Join(lower, ", ")).
-		Because("a replica cannot have less than its leader").
+		Because("a replica cannot have a lower value than its leader").
 		Next("run `pgrun restart.yml` on all database hosts first, which restarts the leader before the replicas")
 }

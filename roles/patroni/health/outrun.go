@@ -9,9 +9,9 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 )
 
-// Outruns says in which setting a replica is higher than a member that would have to follow it, "" if in none.
-// PostgreSQL stops the replay on a standby that has less than its leader. Only members that say for which settings
-// their restart is pending can be judged.
+// Outruns describes a setting that is higher on this replica than on a member that would follow it after a switchover,
+// or returns "". PostgreSQL pauses replay on a replica whose value is lower than its leader's. The check needs members
+// that report which settings are pending a restart.
 func Outruns(name string, snapshot rest.Snapshot) string {
 	for _, setting := range []string{
 		"max_connections", "max_locks_per_transaction", "max_prepared_transactions", "max_wal_senders",
@@ -31,7 +31,7 @@ func Outruns(name string, snapshot rest.Snapshot) string {
 // memberValues are the values of one setting, by member.
 type memberValues map[string]int
 
-// afterSwitchover returns what the members would run with, or nothing if no restart is pending for the setting.
+// afterSwitchover returns each member's value after a switchover, or nil if no restart is pending for the setting.
 func afterSwitchover(setting string, snapshot rest.Snapshot) memberValues {
 	values, wanted := memberValues{}, 0
 	for _, name := range slices.Sorted(maps.Keys(snapshot.Nodes)) {
@@ -41,7 +41,7 @@ func afterSwitchover(setting string, snapshot rest.Snapshot) memberValues {
 			continue
 		}
 		values[name], wanted = runs, next
-		if n.TakesWrites() { // it restarts as it steps down, and Patroni does not start it with less than it had
+		if n.TakesWrites() { // the primary restarts when it is demoted, and Patroni does not lower its value then
 			values[name] = max(runs, next)
 		}
 	}

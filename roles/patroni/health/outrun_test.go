@@ -9,9 +9,9 @@ import (
 
 func TestNoSwitchoverToAMemberThatOthersCannotFollow(t *testing.T) {
 	pending := func(setting, runs, wanted string, names ...string) scene {
-		v := whole()
+		v := healthyScene()
 		for _, name := range names {
-			v = v.node(name, func(n *rest.Node) {
+			v = v.withNode(name, func(n *rest.Node) {
 				n.PendingRestart = true
 				n.Reason = map[string]any{setting: map[string]any{"old_value": runs, "new_value": wanted}}
 			})

@@ -6,11 +6,11 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 )
 
-// Sites has the site of each member, in a cluster whose commits must wait for another site.
+// Sites maps each member to its site, in a cluster whose commits must wait for another site.
 type Sites map[string]string
 
-// Unconfirmed says why commits wait for no other site than the leader's although they could; "" means
-// that all is well. A replica to which the leader does not stream is a fault of its own.
+// Unconfirmed returns a message if no replica outside the leader's site is synchronous although one could be, and ""
+// otherwise. A replica that does not stream from the leader is reported as a separate fault.
 func (s Sites) Unconfirmed(c rest.Cluster, snapshot rest.Snapshot) string {
 	leader := c.Leader()
 	var could []string
@@ -26,5 +26,5 @@ func (s Sites) Unconfirmed(c rest.Cluster, snapshot rest.Snapshot) string {
 	if len(could) == 0 {
 		return ""
 	}
-	return "commits wait for no standby outside the site " + s[leader] + ", such as " + strings.Join(could, " or ")
+	return "commits wait for no replica outside the site " + s[leader] + ", such as " + strings.Join(could, " or ")
 }

@@ -7,12 +7,12 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 )
 
-func TestGateAsksForAStandbyAtAnotherSite(t *testing.T) {
+func TestGateRequiresAReplicaAtAnotherSite(t *testing.T) {
 	standby := func(m *rest.Member) { m.Role = "quorum_standby" }
-	near := func() scene { return whole().change("db2", standby) }
+	near := func() scene { return healthyScene().withMember("db2", standby) }
 	two := Sites{"db1": "a", "db2": "a", "db3": "b"}
-	down := near().change("db3", func(m *rest.Member) { m.State = "stopped" }).
-		node("db1", func(n *rest.Node) { n.Senders = n.Senders[:1] })
+	down := near().withMember("db3", func(m *rest.Member) { m.State = "stopped" }).
+		withNode("db1", func(n *rest.Node) { n.Senders = n.Senders[:1] })
 	for _, c := range []struct {
 		name         string
 		v            scene
@@ -20,8 +20,8 @@ func TestGateAsksForAStandbyAtAnotherSite(t *testing.T) {
 		spared, want string
 	}{
 		{"not asked for", near(), nil, "", ""},
-		{"only near", near(), two, "", "commits wait for no standby outside the site a, such as db3: wait"},
-		{"both", near().change("db3", standby), two, "", ""},
+		{"only near", near(), two, "", "commits wait for no replica outside the site a, such as db3: wait"},
+		{"both", near().withMember("db3", standby), two, "", ""},
 		{"a restart may repair the far one", down, two, "db3", ""},
 	} {
 		g := Gate{Members: []string{"db1", "db2", "db3"}, Synchronous: true, Sites: c.sites, Spared: c.spared}

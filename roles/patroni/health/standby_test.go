@@ -6,11 +6,11 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 )
 
-// A standby cluster has no primary and no synchronous standby, and its leader changes without a new timeline.
+// A standby cluster has no primary and no synchronous replica, and its leader changes without a new timeline.
 func TestStandbyClusterIsHealthy(t *testing.T) {
 	for _, state := range []string{"streaming", "in archive recovery", "running"} {
-		v := whole().change("db1", func(m *rest.Member) { m.Role, m.State = "standby_leader", state }).
-			node("db1", func(n *rest.Node) { n.Role = "standby_leader" })
+		v := healthyScene().withMember("db1", func(m *rest.Member) { m.Role, m.State = "standby_leader", state }).
+			withNode("db1", func(n *rest.Node) { n.Role = "standby_leader" })
 		g := Gate{Members: []string{"db1", "db2", "db3"}, Synchronous: true}
 		if refusals := g.Refusals(v.Snapshot); len(refusals) > 0 {
 			t.Errorf("%s: %q", state, refusals)

@@ -9,52 +9,50 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Successor is the rule by which a replica takes over from the leader. Check mode
-// and the run share it, so both name the same replica.
+// Successor chooses the replica that takes over from the leader. Check mode and real runs share it, so both choose the
+// same replica.
 type Successor struct {
-	Suitable func(rest.Node) bool // nil means that all are
-	Named    string               // by the operator; "" means the best one
-	Delayed  []string             // by the inventory, although they may not have their tags yet
-	// Due reports whether a restart is due on a replica when the leader hands
-	// over. nil means what the replica says of itself now.
+	Suitable func(rest.Node) bool // nil means that all replicas are suitable
+	Named    string               // the operator's choice; "" means the best replica
+	Delayed  []string             // delayed replicas in the inventory, which may not have their tags yet
+	// Due reports whether a replica will need a restart at the time of the switchover. If it is nil, the replica's current
+	// status is used.
 	Due func(name string) bool
-	// Then says, in check mode, whether a replica will have been restarted by the
-	// time that the leader hands over; nil is no.
+	// Then reports, in check mode, whether a replica will have been restarted before the switchover; nil means no.
 	Then func(name string) bool
-	// Level refuses a replica that Outruns another member. Restarts and upgrades do without: their order levels
-	// the members first.
+	// Level refuses a replica that Outruns another member. Restarts and upgrades do not need it: their order equalizes the
+	// members' settings first.
 	Level bool
 }
 
-// Choose returns the replica that takes over: a synchronous one if commits wait
-// for standbys, and rather one without a restart due, which would be out again
-// soon. In a switchover to a named replica the others wait for 2 s before they follow it,
-// and commits that wait for standbys wait for them. Then Choose returns all that are
-// equally good, if Patroni could take no other, and Patroni takes the first that is ready.
+// Choose returns the replica that takes over: a synchronous one if commits are synchronous, and preferably one that
+// will not soon need a restart itself. After a switchover to a named replica, the other replicas wait 2 s before
+// following it, which blocks synchronous commits. To avoid that, Choose returns all equally good replicas if Patroni
+// could pick no other, and Patroni promotes the first that is ready.
 func (s Successor) Choose(c rest.Cluster, snapshot rest.Snapshot) ([]string, error) {
-	names, err := s.choose(c, snapshot)
+	names, err := s.chooseCandidates(c, snapshot)
 	if err != nil {
 		return nil, err
 	}
 	for _, name := range names {
 		if why := Outruns(name, snapshot); s.Level && why != "" {
 			return nil, runner.Refusing("%s cannot take over: %s", name, why).
-				Because("a replica with less than its leader stops its replay").
+				Because("a replica with a lower value than its leader pauses its replay").
 				Next("run `pgrun restart.yml` on all database hosts first")
 		}
 	}
 	return names, nil
 }
 
-func (s Successor) choose(c rest.Cluster, snapshot rest.Snapshot) ([]string, error) {
+func (s Successor) chooseCandidates(c rest.Cluster, snapshot rest.Snapshot) ([]string, error) {
 	var fit []rest.Member
 	var reasons []string
-	open := true // Patroni can take none but those that are fit
+	open := true // Patroni can only pick one of the fit replicas
 	for _, m := range c.Members {
 		if m.HoldsLock() {
 			continue
 		}
-		why := s.unfit(m, snapshot)
+		why := s.whyUnfit(m, snapshot)
 		if why == "" {
 			fit = append(fit, m)
 			continue
@@ -66,22 +64,22 @@ func (s Successor) choose(c rest.Cluster, snapshot rest.Snapshot) ([]string, err
 		}
 	}
 	if s.Named != "" {
-		return s.judge(fit, snapshot)
+		return s.checkNamed(fit, snapshot)
 	}
 	if len(fit) == 0 {
 		return nil, runner.Refusing("there is no replica that could take over (%s)", strings.Join(reasons, "; ")).
 			Next("see `patronictl list`")
 	}
-	return s.best(fit, snapshot, open), nil
+	return s.bestCandidates(fit, snapshot, open), nil
 }
 
-// best returns the name of the fittest replica, or those of all if commits wait for them,
-// they are equal, and Patroni can take no other.
-func (s Successor) best(fit []rest.Member, snapshot rest.Snapshot, open bool) []string {
+// bestCandidates returns the best replica's name. It returns all names if the replicas are synchronous, equally good,
+// and the only ones that Patroni can pick.
+func (s Successor) bestCandidates(fit []rest.Member, snapshot rest.Snapshot, open bool) []string {
 	slices.SortFunc(fit, func(a, b rest.Member) int {
-		return cmp.Or(s.compare(a, b, snapshot), strings.Compare(a.Name, b.Name))
+		return cmp.Or(s.compareReplicas(a, b, snapshot), strings.Compare(a.Name, b.Name))
 	})
-	if !open || !fit[0].Synchronous() || s.compare(fit[0], fit[len(fit)-1], snapshot) != 0 {
+	if !open || !fit[0].Synchronous() || s.compareReplicas(fit[0], fit[len(fit)-1], snapshot) != 0 {
 		fit = fit[:1]
 	}
 	var names []string
@@ -91,13 +89,13 @@ func (s Successor) best(fit []rest.Member, snapshot rest.Snapshot, open bool) []
 	return names
 }
 
-// OutOfQuorum returns the replicas that commits will wait for in a moment: Patroni takes one
-// into the quorum a loop or two after its restart. Until then only the others can take over.
+// OutOfQuorum returns the replicas that are about to join the quorum: Patroni adds a replica one or two HA loops after
+// its restart. Until then only the others can take over.
 func (s Successor) OutOfQuorum(c rest.Cluster, snapshot rest.Snapshot) []string {
 	var names []string
 	leader := snapshot.Nodes[c.Leader()]
 	for _, m := range c.Members {
-		if leader.SendsTo(m.Name) && !m.Synchronous() && !rest.On(m.Tags["nosync"]) && s.unfit(m, snapshot) == "" {
+		if leader.SendsTo(m.Name) && !m.Synchronous() && !rest.On(m.Tags["nosync"]) && s.whyUnfit(m, snapshot) == "" {
 			names = append(names, m.Name)
 		}
 	}
@@ -107,14 +105,14 @@ func (s Successor) OutOfQuorum(c rest.Cluster, snapshot rest.Snapshot) []string 
 	return names
 }
 
-// unfit says why a replica cannot take over; "" means that it can.
-func (s Successor) unfit(m rest.Member, snapshot rest.Snapshot) string {
+// whyUnfit returns why a replica cannot take over, or "" if it can.
+func (s Successor) whyUnfit(m rest.Member, snapshot rest.Snapshot) string {
 	node, answers := snapshot.Nodes[m.Name]
 	switch {
 	case slices.Contains(s.Delayed, m.Name):
 		return "is a delayed replica (patroni.recovery_min_apply_delay)"
 	case !answers:
-		return "does not answer on its REST API"
+		return "does not respond on its REST API"
 	case rest.On(m.Tags["nofailover"]):
 		return "is tagged nofailover"
 	case !m.Streams(snapshot.Senders()):
@@ -127,8 +125,8 @@ func (s Successor) unfit(m rest.Member, snapshot rest.Snapshot) string {
 	return ""
 }
 
-// judge refuses the replica that the operator named, if another one is fitter.
-func (s Successor) judge(fit []rest.Member, snapshot rest.Snapshot) ([]string, error) {
+// checkNamed refuses the replica that the operator named if it is unfit or another one is better.
+func (s Successor) checkNamed(fit []rest.Member, snapshot rest.Snapshot) ([]string, error) {
 	i := slices.IndexFunc(fit, func(m rest.Member) bool { return m.Name == s.Named })
 	if i < 0 {
 		return nil, runner.Refusing("%s cannot take over", s.Named).
@@ -136,9 +134,9 @@ func (s Successor) judge(fit []rest.Member, snapshot rest.Snapshot) ([]string, e
 			Next("run site.yml")
 	}
 	m := fit[i]
-	if m.Lag > mostLag {
+	if m.Lag > maxLag {
 		return nil, runner.Refusing("%s cannot take over", m.Name).
-			Because("it has a lag %s, and %d are allowed", m.Lag, mostLag).
+			Because("it has a lag %s, but at most %d are allowed", m.Lag, maxLag).
 			Next("wait until it has caught up")
 	}
 	for _, other := range fit {
@@ -146,9 +144,9 @@ func (s Successor) judge(fit []rest.Member, snapshot rest.Snapshot) ([]string, e
 		case other.Synchronous() && !m.Synchronous():
 			return nil, runner.Refusing("%s cannot take over", m.Name).
 				Because("commits wait for %s and not for it", other.Name).
-				Next("name %s, or wait until Patroni has made %s a synchronous standby", other.Name, m.Name)
+				Next("name %s, or wait until Patroni has made %s a synchronous replica", other.Name, m.Name)
 		case s.RestartDue(m, snapshot) && !s.RestartDue(other, snapshot):
-			return nil, runner.Refusing("%s has a restart due, so it would be out again soon, and %s has none", m.Name,
+			return nil, runner.Refusing("%s has a restart due, so it would soon be down again, and %s has none", m.Name,
 				other.Name).
 				Next("run restart.yml first, or name %s", other.Name)
 		}
@@ -156,12 +154,12 @@ func (s Successor) judge(fit []rest.Member, snapshot rest.Snapshot) ([]string, e
 	return []string{m.Name}, nil
 }
 
-// Foretold returns who takes over, for a plan. While the synchronous replica
-// restarts, Patroni may take another for it, and then only that one can take over.
+// Foretold describes the expected successor, for a plan. While the synchronous replica restarts, Patroni may make
+// another one synchronous, and then only that one can take over.
 func (s Successor) Foretold(names []string, c rest.Cluster, snapshot rest.Snapshot) string {
 	m, _ := c.Member(names[0])
 	another := slices.ContainsFunc(c.Members, func(other rest.Member) bool {
-		return !other.HoldsLock() && !other.Synchronous() && s.unfit(other, snapshot) == ""
+		return !other.HoldsLock() && !other.Synchronous() && s.whyUnfit(other, snapshot) == ""
 	})
 	text := strings.Join(names, " or ")
 	if s.Then == nil || !s.Then(m.Name) || !m.Synchronous() || !another {
@@ -170,26 +168,25 @@ func (s Successor) Foretold(names []string, c rest.Cluster, snapshot rest.Snapsh
 	return text + ", or to whichever is synchronous by then"
 }
 
-// RestartDue says whether PostgreSQL of a member waits for a restart.
+// RestartDue reports whether a member's PostgreSQL needs a restart.
 func (s Successor) RestartDue(m rest.Member, snapshot rest.Snapshot) bool {
 	if s.Due != nil {
 		return s.Due(m.Name)
 	}
-	// What etcd has of a member may be from before its restart.
+	// Prefer the live status: the member's entry in etcd may predate its restart.
 	if n, ok := snapshot.Nodes[m.Name]; ok {
 		return n.PendingRestart
 	}
 	return m.PendingRestart
 }
 
-// compare puts the best replica first. A lag that the gates allow does not count,
-// since it changes from moment to moment.
-func (s Successor) compare(a, b rest.Member, snapshot rest.Snapshot) int {
+// compareReplicas sorts the best replica first. It ignores lag up to maxLag, since lag fluctuates constantly.
+func (s Successor) compareReplicas(a, b rest.Member, snapshot rest.Snapshot) int {
 	for _, better := range []func(rest.Member) float64{
-		func(m rest.Member) float64 { return rating(m.Synchronous()) },
-		func(m rest.Member) float64 { return rating(!s.RestartDue(m, snapshot)) },
-		priority,
-		func(m rest.Member) float64 { return -float64(m.Lag / (mostLag + 1)) },
+		func(m rest.Member) float64 { return boolScore(m.Synchronous()) },
+		func(m rest.Member) float64 { return boolScore(!s.RestartDue(m, snapshot)) },
+		failoverPriority,
+		func(m rest.Member) float64 { return -float64(m.Lag / (maxLag + 1)) },
 	} {
 		if x, y := better(a), better(b); x != y {
 			if x > y {
@@ -201,22 +198,22 @@ func (s Successor) compare(a, b rest.Member, snapshot rest.Snapshot) int {
 	return 0
 }
 
-func rating(is bool) float64 {
+func boolScore(is bool) float64 {
 	if is {
 		return 1
 	}
 	return 0
 }
 
-func priority(m rest.Member) float64 {
+func failoverPriority(m rest.Member) float64 {
 	if p, ok := m.Tags["failover_priority"].(float64); ok {
 		return p
 	}
 	return 1
 }
 
-// Warning says that the new leader will soon be out for a restart of its own,
-// where no better replica could take over.
+// Warning returns a message suffix if the new leader itself needs a restart soon, because no better replica could take
+// over.
 func (s Successor) Warning(name string, snapshot rest.Snapshot) string {
 	if !s.RestartDue(rest.Member{Name: name}, snapshot) {
 		return ""

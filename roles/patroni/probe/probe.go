@@ -22,35 +22,36 @@ import (
 )
 
 const (
-	// pauseBetween two writes is shorter than any outage that an operator asks
-	// about, and costs a few forks of psql a second.
-	pauseBetween = 100 * time.Millisecond
-	// writeDeadline ends a write that hangs.
+	// writeInterval is the pause between two writes. It is shorter than any outage that matters to an operator, and costs
+	// only a few psql processes a second.
+	writeInterval = 100 * time.Millisecond
+	// writeDeadline aborts a write that hangs.
 	writeDeadline = 3 * time.Second
-	// pooledDeadline ends one that waits at a pooler, later than the pooler lets it go on.
+	// pooledDeadline aborts a write that waits at a pooler. It is longer than a pooler may stay paused.
 	pooledDeadline = runner.HoldLimit + 5*time.Second
 )
 
-// Endpoint is where clients write: a balancer, an address that balancers share, or the
-// members themselves where the cluster has no balancer.
+// Endpoint is where clients write: a balancer, the balancers' virtual IP, or the members themselves if the cluster has
+// no balancer.
 type Endpoint struct {
 	Name, Hosts, Ports string
-	Pooled             bool // a pooler there lets clients wait during planned work
+	Pooled             bool // a pooler there queues clients during planned maintenance
 
-	busy time.Duration // how much longer a write may take there, since the hosts may be busy
+	busy time.Duration // extra time allowed for a write, since the hosts may be busy
 }
 
-// Endpoints returns those of the cluster, without those of some balancers.
+// Endpoints returns the cluster's endpoints, excluding those of the named balancers.
 func Endpoints(v *runner.View, without ...string) []Endpoint {
 	var list []Endpoint
 	balanced := false
 	for _, p := range v.Group("balancers") {
-		for _, door := range p.Doors(runner.DoorWrites) {
-			if door.Rank < 0 { // no host of this inventory may have it
+		for _, endpoint := range p.Doors(runner.DoorWrites) {
+			if endpoint.Rank < 0 { // possibly not on any host of this inventory
 				continue
 			}
-			e := Endpoint{Name: p.Name, Hosts: door.Address.String(), Ports: strconv.Itoa(door.Port), Pooled: door.Rank > 0}
-			if door.Shared { // it is whose it is at the moment
+			e := Endpoint{Name: p.Name, Hosts: endpoint.Address.String(), Ports: strconv.Itoa(endpoint.Port),
+				Pooled: endpoint.Rank > 0}
+			if endpoint.Shared { // a virtual IP belongs to no fixed host
 				e.Name = e.Hosts
 			}
 			if e.Pooled {
@@ -67,15 +68,15 @@ func Endpoints(v *runner.View, without ...string) []Endpoint {
 	}
 	var hosts, ports []string
 	for _, p := range v.Group("postgres") {
-		if door, ok := p.Door(runner.DoorServer); ok {
-			hosts, ports = append(hosts, door.Address.String()), append(ports, strconv.Itoa(door.Port))
+		if endpoint, ok := p.Door(runner.DoorServer); ok {
+			hosts, ports = append(hosts, endpoint.Address.String()), append(ports, strconv.Itoa(endpoint.Port))
 		}
 	}
 	return []Endpoint{{Name: "the members", Hosts: strings.Join(hosts, ","), Ports: strings.Join(ports, ",")}}
 }
 
-// deadline is how long a write through the endpoint may take.
-func (e Endpoint) deadline() time.Duration {
+// writeTimeout returns how long a write through the endpoint may take.
+func (e Endpoint) writeTimeout() time.Duration {
 	if e.Pooled {
 		return pooledDeadline
 	}
@@ -84,34 +85,32 @@ func (e Endpoint) deadline() time.Duration {
 
 // Probe writes through endpoints.
 type Probe struct {
-	Server    postgres.Server // whose psql it uses
+	Server    postgres.Server // provides the psql binary
 	Endpoints []Endpoint
 	Password  config.Secret
-	File      string // has the password while the probe writes
-	// Rows, if set, are written and counted.
+	File      string // holds the password while the probe writes
+	// Rows, if set, makes the probe insert and count rows.
 	Rows *Rows
 }
 
-// passwordRounds make each guess of the superuser's password, by somebody who
-// knows the probe's, cost as much as the 25 verifiers that PostgreSQL would keep
-// of it.
+// passwordRounds is the PBKDF2 iteration count. For an attacker who knows the probe's password, each guess of the
+// superuser's costs as much as computing 25 of PostgreSQL's verifiers.
 const passwordRounds = 100_000
 
-// Password derives the probe's password from the superuser's: so the inventory
-// needs no further secret, and all members know it.
+// Password derives the probe's password from the superuser's, so that all members know it and the inventory needs no
+// extra secret.
 func Password(superuser config.Secret, cluster string) config.Secret {
 	key, err := pbkdf2.Key(sha256.New, superuser.Reveal(), []byte("write probe of "+cluster), passwordRounds, sha256.Size)
 	if err != nil {
-		panic(fmt.Sprintf("deriving the probe's password: %v", err)) // it depends on the numbers above alone
+		panic(fmt.Sprintf("deriving the probe's password: %v", err)) // can only fail if the constants above are invalid
 	}
 	return config.NewSecret(hex.EncodeToString(key))
 }
 
-// File is where the password is while the probe writes. A run that was killed
-// leaves it behind.
+// File returns the path of the probe's password file. A killed run leaves it behind.
 func File(cluster string) string { return "/run/pgrun/probe-" + cluster }
 
-// logIn writes the password where psql finds it, until logOut is called.
+// logIn writes psql's password file; logOut removes it.
 func (p *Probe) logIn(ctx context.Context, h modules.Host) (logOut func(), err error) {
 	err = h.WriteFile(ctx, modules.Content{
 		Path: p.File, Data: []byte("*:*:postgres:" + postgres.Probe + ":" + p.Password.Reveal() + "\n"),
@@ -120,46 +119,48 @@ func (p *Probe) logIn(ctx context.Context, h modules.Host) (logOut func(), err e
 	return func() { _ = h.Remove(context.WithoutCancel(ctx), p.File) }, err
 }
 
-// command runs SQL through an endpoint.
-func (p *Probe) command(e Endpoint, text string) modules.Command { return p.script(e, text).Command() }
+// psqlCommand returns the command that runs SQL through an endpoint.
+func (p *Probe) psqlCommand(e Endpoint, text string) modules.Command {
+	return p.psqlScript(e, text).Command()
+}
 
-func (p *Probe) script(e Endpoint, text string) modules.Script {
+func (p *Probe) psqlScript(e Endpoint, text string) modules.Script {
 	return modules.Script{
 		Bin: p.Server.Bin + "/psql", Major: p.Server.Major,
 		Remote: fmt.Sprintf("host=%s port=%s user=%s passfile='%s' connect_timeout=%d target_session_attrs=read-write application_name=pgrun",
-			e.Hosts, e.Ports, postgres.Probe, p.File, int((e.deadline() - time.Second).Seconds())),
+			e.Hosts, e.Ports, postgres.Probe, p.File, int((e.writeTimeout() - time.Second).Seconds())),
 		Text: text,
 	}
 }
 
-// once is what a write does.
-func (p *Probe) once() string {
+// writeSQL returns the SQL of one write.
+func (p *Probe) writeSQL() string {
 	if p.Rows != nil {
 		return writeRow
 	}
 	return writeOnce
 }
 
-// write writes once, and returns when the server took it, by its clock.
-func (p *Probe) write(ctx context.Context, h modules.Host, e Endpoint) (at float64, err error) {
-	command := p.command(e, p.once()+";")
-	command.Deadline = e.deadline()
+// sendWrite writes once, and returns the commit time by the server's clock.
+func (p *Probe) sendWrite(ctx context.Context, h modules.Host, e Endpoint) (at float64, err error) {
+	command := p.psqlCommand(e, p.writeSQL()+";")
+	command.Deadline = e.writeTimeout()
 	result, err := h.Exec(ctx, command)
-	if p.Rows.take(result); err != nil {
-		return 0, said(err)
+	if p.Rows.recordIDs(result); err != nil {
+		return 0, psqlError(err)
 	}
-	return slices.Max(append(moments(result), 0)), nil
+	return slices.Max(append(parseCommitTimes(result), 0)), nil
 }
 
-// writable writes once through each of the endpoints at the same time, and returns by endpoint
-// when the server took the write, or the error.
-func (p *Probe) writable(ctx context.Context, h modules.Host, through []Endpoint) (taken map[string]float64, failed map[string]error) {
+// writeToAll writes once through each endpoint concurrently, and returns the commit times and errors by endpoint.
+func (p *Probe) writeToAll(ctx context.Context, h modules.Host, through []Endpoint) (taken map[string]float64,
+	failed map[string]error) {
 	taken, failed = map[string]float64{}, map[string]error{}
 	var mu sync.Mutex
 	var group sync.WaitGroup
 	for _, e := range through {
 		group.Go(func() {
-			at, err := p.write(ctx, h, e)
+			at, err := p.sendWrite(ctx, h, e)
 			mu.Lock()
 			defer mu.Unlock()
 			if taken[e.Name] = at; err != nil {
@@ -171,11 +172,11 @@ func (p *Probe) writable(ctx context.Context, h modules.Host, through []Endpoint
 	return taken, failed
 }
 
-// Everywhere is a step that writes through every endpoint. It tries again until the
-// given time has passed, and gives each try more time than the last. failure makes
-// the step's error from what failed last.
+// Everywhere returns a step that writes through every endpoint. It retries until within has passed, with a longer
+// timeout each time. failure builds the step's error from the last failures.
 func (p *Probe) Everywhere(within time.Duration, failure func(failed []string) error) modules.Module {
-	return modules.Func{Name: "a write through " + p.names(), Find: func(context.Context, modules.Reader) (*modules.Change, error) {
+	return modules.Func{Name: "a write through " + p.endpointNames(), Find: func(context.Context,
+		modules.Reader) (*modules.Change, error) {
 		return &modules.Change{Summary: "a few bytes of WAL", Waits: true, Deadline: within + 2*pooledDeadline, Apply: func(ctx context.Context, h modules.Host) error {
 			logOut, err := p.logIn(ctx, h)
 			if err != nil {
@@ -184,12 +185,12 @@ func (p *Probe) Everywhere(within time.Duration, failure func(failed []string) e
 			defer logOut()
 			through := slices.Clone(p.Endpoints)
 			for end := time.Now().Add(within); ; {
-				_, failed := p.writable(ctx, h, through)
+				_, failed := p.writeToAll(ctx, h, through)
 				if len(failed) == 0 {
 					return nil
 				}
 				if !time.Now().Before(end) {
-					return failure(describe(failed))
+					return failure(describeFailures(failed))
 				}
 				if err := modules.Pause(ctx, time.Second); err != nil {
 					return err
@@ -202,7 +203,7 @@ func (p *Probe) Everywhere(within time.Duration, failure func(failed []string) e
 	}}
 }
 
-func describe(failed map[string]error) []string {
+func describeFailures(failed map[string]error) []string {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(failed)) {
 		list = append(list, fmt.Sprintf("a client cannot write through %s: %v", name, failed[name]))
@@ -210,7 +211,7 @@ func describe(failed map[string]error) []string {
 	return list
 }
 
-func (p *Probe) names() string {
+func (p *Probe) endpointNames() string {
 	var list []string
 	for _, e := range p.Endpoints {
 		list = append(list, e.Name)
@@ -218,9 +219,9 @@ func (p *Probe) names() string {
 	return strings.Join(list, ", ")
 }
 
-// Slots returns the names of a member's replication slots that are valid. Patroni's REST API does not tell them.
+// Slots returns the names of a member's valid replication slots. Patroni's REST API does not report them.
 func (p *Probe) Slots(ctx context.Context, h modules.Host, member runner.Peer) ([]string, error) {
-	door, ok := member.Door(runner.DoorServer)
+	endpoint, ok := member.Door(runner.DoorServer)
 	if !ok {
 		return nil, fmt.Errorf("%s publishes nothing about its PostgreSQL", member.Name)
 	}
@@ -229,15 +230,16 @@ func (p *Probe) Slots(ctx context.Context, h modules.Host, member runner.Peer) (
 	if err != nil {
 		return nil, err
 	}
-	e := Endpoint{Name: member.Name, Hosts: door.Address.String(), Ports: strconv.Itoa(door.Port), busy: writeDeadline}
-	script := p.script(e, `SELECT slot_name FROM pg_catalog.pg_replication_slots
+	e := Endpoint{Name: member.Name, Hosts: endpoint.Address.String(), Ports: strconv.Itoa(endpoint.Port),
+		busy: writeDeadline}
+	script := p.psqlScript(e, `SELECT slot_name FROM pg_catalog.pg_replication_slots
   WHERE wal_status OPERATOR(pg_catalog.<>) 'lost';`)
-	script.Remote += " target_session_attrs=any" // the last one counts
+	script.Remote += " target_session_attrs=any" // the last value wins
 	command := script.Command()
-	command.Deadline = e.deadline()
+	command.Deadline = e.writeTimeout()
 	result, err := h.Exec(ctx, command)
 	if err != nil {
-		return nil, said(err)
+		return nil, psqlError(err)
 	}
 	return strings.Fields(string(result.Stdout)), nil
 }

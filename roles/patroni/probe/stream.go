@@ -12,55 +12,54 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Connections is how many the role may have: those of mostWrites, and one that is kept through
-// each of eight endpoints.
+// Connections is the probe role's connection limit: maxWrites, plus one persistent connection for each of eight
+// endpoints.
 const Connections = 16
 
 const (
-	// overlap is the time after which another write begins beside one that hangs.
+	// overlap is how long a write may hang before another one starts in parallel.
 	overlap = 150 * time.Millisecond
-	// mostWrites may be in flight through all endpoints together, and one through each in
-	// any case. More would keep the leader and this host from their own work.
-	mostWrites = 8
-	// mostPooled may wait at a pooler. They fail with the server, not one after the other.
-	mostPooled = 2
+	// maxWrites limits the writes in flight across all endpoints, though each endpoint always gets one. More would slow
+	// down the leader and this host.
+	maxWrites = 8
+	// maxPooled limits the writes waiting at a pooler. They all fail together when the server does.
+	maxPooled = 2
 	// resumeDeadline is how long clients may be unable to write after a change:
 	// twice what the balancers' checks take with the slowest preset.
 	resumeDeadline = 2 * time.Minute
 )
 
-// stream makes the writes through one endpoint.
+// stream sends the writes through one endpoint.
 type stream struct {
 	Endpoint
-	most     int // writes in flight
-	mu       sync.Mutex
-	began    time.Time
-	attempts []*attempt // in the order in which they began
-	before   float64    // when the server took the write before the change; 0 if that is not known
-	steady   []float64  // when the server took writes over one connection that was kept
-	ended    chan struct{}
+	maxInFlight int // writes in flight
+	mu          sync.Mutex
+	began       time.Time
+	attempts    []*attempt // in order of start time
+	before      float64    // commit time of the write before the change; 0 if unknown
+	steady      []float64  // commit times of the writes over the persistent connection
+	ended       chan struct{}
 }
 
-// newStream returns one of several.
+// newStream returns a stream that gets an equal share of maxWrites.
 func newStream(e Endpoint, several int) *stream {
-	most := max(1, mostWrites/several)
+	limit := max(1, maxWrites/several)
 	if e.Pooled {
-		most = min(most, mostPooled)
+		limit = min(limit, maxPooled)
 	}
-	return &stream{Endpoint: e, most: most, began: time.Now(), ended: make(chan struct{}, 1)}
+	return &stream{Endpoint: e, maxInFlight: limit, began: time.Now(), ended: make(chan struct{}, 1)}
 }
 
-// run writes until ctx ends: one write after the other, and others beside one
-// that hangs.
-func (s *stream) run(ctx context.Context, write func() (at float64, err error)) {
+// writeLoop writes until ctx is done. Writes are sequential, unless one hangs: then others start in parallel.
+func (s *stream) writeLoop(ctx context.Context, write func() (at float64, err error)) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	for ctx.Err() == nil {
-		if a := s.begin(time.Now()); a != nil {
+		if a := s.startAttempt(time.Now()); a != nil {
 			group.Go(func() {
 				at, err := write()
 				if ctx.Err() == nil {
-					s.end(a, time.Now(), at, err)
+					s.finishAttempt(a, time.Now(), at, err)
 				}
 			})
 		}
@@ -69,14 +68,14 @@ func (s *stream) run(ctx context.Context, write func() (at float64, err error)) 
 		case <-ctx.Done():
 		case <-wait.C:
 		case <-s.ended:
-			_ = modules.Pause(ctx, pauseBetween) // the loop itself sees the end of ctx
+			_ = modules.Pause(ctx, writeInterval) // the loop condition handles a cancelled ctx
 		}
 		wait.Stop()
 	}
 }
 
-// begin returns nil while enough writes are in flight.
-func (s *stream) begin(now time.Time) *attempt {
+// startAttempt returns nil if the limit of writes in flight is reached.
+func (s *stream) startAttempt(now time.Time) *attempt {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	inFlight := 0
@@ -85,7 +84,7 @@ func (s *stream) begin(now time.Time) *attempt {
 			inFlight++
 		}
 	}
-	if inFlight >= s.most {
+	if inFlight >= s.maxInFlight {
 		return nil
 	}
 	a := &attempt{began: now}
@@ -93,7 +92,7 @@ func (s *stream) begin(now time.Time) *attempt {
 	return a
 }
 
-func (s *stream) end(a *attempt, now time.Time, at float64, err error) {
+func (s *stream) finishAttempt(a *attempt, now time.Time, at float64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a.ended, a.at, a.err = now, at, err
@@ -103,25 +102,24 @@ func (s *stream) end(a *attempt, now time.Time, at float64, err error) {
 	}
 }
 
-// outage returns the longest one so far.
-func (s *stream) outage() time.Duration {
+// maxOutage returns the longest outage so far.
+func (s *stream) maxOutage() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if longest, ok := s.kept(); ok {
+	if longest, ok := s.persistentGap(); ok {
 		return longest
 	}
 	return longestOutage(s.began, s.attempts)
 }
 
-// resumed reports whether every client can write again: a write was acknowledged
-// that began after the given moment and after the last failure, and no earlier one
-// hangs. The error is that of the last failure.
-func (s *stream) resumed(after time.Time) (bool, error) {
+// hasResumed reports whether every client can write again: a write that started after the given time and after the last
+// failure was acknowledged, and no earlier write still hangs. It also returns the last failure.
+func (s *stream) hasResumed(after time.Time) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var err error
 	for _, a := range s.attempts {
-		if a.ended.After(after) && a.refused(s.attempts) {
+		if a.ended.After(after) && a.wasRefused(s.attempts) {
 			after, err = a.ended, a.err
 		}
 	}
@@ -143,12 +141,13 @@ func waitForWrites(ctx context.Context, streams []*stream) error {
 	defer cancel()
 	for _, s := range streams {
 		for {
-			resumed, err := s.resumed(now)
+			resumed, err := s.hasResumed(now)
 			if resumed {
 				break
 			}
-			if modules.Pause(late, pauseBetween) != nil {
-				return modules.Hint(fmt.Errorf("for %s nobody could write through %s: %w", time.Since(now).Round(time.Second), s.Name, err),
+			if modules.Pause(late, writeInterval) != nil {
+				return modules.Hint(fmt.Errorf("for %s no client could write through %s: %w", time.Since(now).Round(time.Second),
+					s.Name, err),
 					"see the statistics page of HAProxy on %s and `patronictl list`", s.Name)
 			}
 		}
@@ -157,57 +156,55 @@ func waitForWrites(ctx context.Context, streams []*stream) error {
 }
 
 const (
-	// writeOnce commits a record without a meaning: a few bytes of WAL, which a
-	// synchronous standby must confirm like any other. It says when that was done, by the
-	// server's clock.
+	// writeOnce commits a dummy record: a few bytes of WAL, which a synchronous replica must confirm like any other. It
+	// prints the commit time by the server's clock.
 	writeOnce = `BEGIN\; SELECT pg_catalog.pg_logical_emit_message(true, 'pgrun', 'write probe')\; COMMIT\; ` +
 		"SELECT extract(epoch FROM pg_catalog.clock_timestamp())"
-	// again repeats it until the connection is lost.
-	again = "\n\\watch 0.2"
-	// longestTurn is the time after which nobody writes on any more.
-	longestTurn = time.Hour
+	// repeatSuffix makes psql repeat the write until the connection is lost.
+	repeatSuffix = "\n\\watch 0.2"
+	// maxWatchTime limits how long the persistent connection keeps writing.
+	maxWatchTime = time.Hour
 )
 
-// writeOn writes over one connection until ctx ends, as an application does, and
-// returns when the server took each write. It returns none if the connection was lost.
-func (p *Probe) writeOn(ctx context.Context, h modules.Host, e Endpoint) []float64 {
-	command := p.command(e, p.once()+again)
-	command.Deadline = longestTurn
-	result, _ := h.Exec(ctx, command) // it ends with an error in any case
-	p.Rows.take(result)
+// writePersistent writes over one connection until ctx is done, as an application does, and returns the commit times.
+// It returns nil if the connection was lost.
+func (p *Probe) writePersistent(ctx context.Context, h modules.Host, e Endpoint) []float64 {
+	command := p.psqlCommand(e, p.writeSQL()+repeatSuffix)
+	command.Deadline = maxWatchTime
+	result, _ := h.Exec(ctx, command) // it always fails eventually
+	p.Rows.recordIDs(result)
 	if ctx.Err() == nil || result == nil {
 		return nil
 	}
-	return moments(result)
+	return parseCommitTimes(result)
 }
 
-// moments reads what writeOnce and writeRow print. The time comes last.
-func moments(result *modules.Result) []float64 {
+// parseCommitTimes parses the output of writeOnce and writeRow. The time is the last column.
+func parseCommitTimes(result *modules.Result) []float64 {
 	var list []float64
 	for line := range strings.Lines(string(result.Stdout)) {
 		if at, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, '|')+1:]),
-			64); err == nil { // the others have the record's place
+			64); err == nil { // the other lines hold the record's LSN
 			list = append(list, at)
 		}
 	}
 	return list
 }
 
-// kept returns the longest time between two writes over one connection. It counts
-// only if the connection was not lost and new ones could be made all the time: then
-// nobody had an outage, however long psql took to start. Before the first and after
-// the last of these writes, the writes over new connections count.
-func (s *stream) kept() (longest time.Duration, ok bool) {
+// persistentGap returns the longest gap between two writes over the persistent connection. It is valid only if that
+// connection survived and new connections always succeeded: then no client saw an outage, however long psql took to
+// start. Writes over new connections cover the time before its first and after its last write.
+func (s *stream) persistentGap() (longest time.Duration, ok bool) {
 	if len(s.steady) == 0 {
 		return 0, false
 	}
 	first, newest := s.steady[0], 0.0
 	list := slices.Clone(s.steady)
-	if s.before > 0 { // clients may wait from the first moment of the change
+	if s.before > 0 { // clients may be blocked from the very start of the change
 		list = append(list, s.before)
 	}
 	for _, a := range s.attempts {
-		if a.refused(s.attempts) {
+		if a.wasRefused(s.attempts) {
 			return 0, false
 		}
 		if a.at > 0 && a.at < first {

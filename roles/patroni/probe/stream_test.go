@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// balancer is one whose server takes no writes between two moments. At first it
-// refuses clients at once; later it holds each for a second before it tries again.
+// balancer simulates one whose server accepts no writes for an interval. At first it refuses clients immediately; later
+// it holds each for a second before it retries.
 type balancer struct{ down, gone, up time.Time }
 
 func (b balancer) write() error {
@@ -46,18 +46,18 @@ func (b balancer) client(ctx context.Context, phase time.Duration) (longest time
 func TestNoClientSeesALongerOutageThanIsMeasured(t *testing.T) {
 	for stopping := time.Duration(0); stopping < 500*time.Millisecond; stopping += 70 * time.Millisecond {
 		for outage := time.Second; outage < 4*time.Second; outage += 130 * time.Millisecond {
-			synctest.Test(t, func(t *testing.T) { unlucky(t, stopping, outage) })
+			synctest.Test(t, func(t *testing.T) { checkWorstClient(t, stopping, outage) })
 		}
 	}
 }
 
-func unlucky(t *testing.T, stopping, outage time.Duration) {
+func checkWorstClient(t *testing.T, stopping, outage time.Duration) {
 	down := time.Now().Add(time.Second)
 	b := balancer{down, down.Add(stopping), down.Add(outage)}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	s := newStream(Endpoint{Name: "lb1"}, 1)
-	go s.run(ctx, func() (float64, error) { return 0, b.write() })
+	go s.writeLoop(ctx, func() (float64, error) { return 0, b.write() })
 	seen := make(chan time.Duration)
 	const clients = 20
 	for i := range clients {
@@ -67,7 +67,7 @@ func unlucky(t *testing.T, stopping, outage time.Duration) {
 	if err := waitForWrites(ctx, []*stream{s}); err != nil {
 		t.Error(err)
 	}
-	measured, late := s.outage(), time.Since(b.up)
+	measured, late := s.maxOutage(), time.Since(b.up)
 	time.Sleep(3 * time.Second)
 	cancel()
 	var worst time.Duration
@@ -79,29 +79,29 @@ func unlucky(t *testing.T, stopping, outage time.Duration) {
 	}
 }
 
-// While writes are answered at once, none overlap: that costs a few forks a second.
+// While writes return immediately, none overlap, which costs only a few forks a second.
 func TestWritesThatAreAnsweredDoNotOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		s, writes := newStream(Endpoint{Name: "lb1"}, 1), 0
-		s.run(ctx, func() (float64, error) {
+		s.writeLoop(ctx, func() (float64, error) {
 			writes++
 			time.Sleep(30 * time.Millisecond)
 			return 0, nil
 		})
-		if writes > 80 || s.outage() > 200*time.Millisecond {
-			t.Errorf("%d writes in 10 s, the longest outage %s", writes, s.outage())
+		if writes > 80 || s.maxOutage() > 200*time.Millisecond {
+			t.Errorf("%d writes in 10 s, the longest outage %s", writes, s.maxOutage())
 		}
 	})
 }
 
-// With four ways to the leader, each had eight writes in flight: more connections than the role
-// may have, and more processes than a small host can start.
+// Regression test: with four endpoints, each had eight writes in flight. That exceeded the role's connection limit, and
+// the number of processes that a small host can start.
 func TestWritesInFlightAreShared(t *testing.T) {
 	for several, want := range map[int]int{1: 8, 2: 4, 4: 2, 20: 1} {
 		s, n := newStream(Endpoint{Name: "lb1"}, several), 0
-		for s.begin(time.Now()) != nil {
+		for s.startAttempt(time.Now()) != nil {
 			n++
 		}
 		if n != want || several <= 8 && several*(n+1) > Connections {

@@ -18,24 +18,24 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Watch measures the outage while a member is taken out.
+// Watch measures the write outage while a member is out of service.
 type Watch struct {
 	*Probe
-	Longest   time.Duration // outage through one endpoint
-	Unwatched []string      // endpoints that took no writes before
+	Longest   time.Duration // longest outage through any one endpoint
+	Unwatched []string      // endpoints that already rejected writes before the change
 }
 
-// During returns a module during whose change the probe writes through every
-// endpoint. The change is done when they all take writes again.
-func (w *Watch) During(m modules.Module) modules.Module { return watched{m, w} }
+// During wraps a module so that the probe writes through every endpoint during its change. The change is complete once
+// all endpoints accept writes again.
+func (w *Watch) During(m modules.Module) modules.Module { return watchedModule{m, w} }
 
-type watched struct {
+type watchedModule struct {
 	modules.Module
 	watch *Watch
 }
 
-// Check is the module's.
-func (w watched) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+// Check calls the wrapped module's Check and adds the measurement to its change.
+func (w watchedModule) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	change, err := w.Module.Check(ctx, r)
 	if err != nil || change == nil {
 		return nil, err
@@ -43,23 +43,23 @@ func (w watched) Check(ctx context.Context, r modules.Reader) (*modules.Change, 
 	apply := change.Apply
 	change.Deadline += resumeDeadline
 	change.Apply = func(ctx context.Context, h modules.Host) error {
-		return w.watch.measure(ctx, h, func() error { return apply(ctx, h) })
+		return w.watch.measureOutage(ctx, h, func() error { return apply(ctx, h) })
 	}
 	return change, nil
 }
 
-func (w *Watch) measure(ctx context.Context, h modules.Host, do func() error) error {
+func (w *Watch) measureOutage(ctx context.Context, h modules.Host, do func() error) error {
 	logOut, err := w.logIn(ctx, h)
 	if err != nil {
 		return err
 	}
 	defer logOut()
-	endpoints := outermost(w.Endpoints)
-	before, closed := w.writable(ctx, h, endpoints)
+	endpoints := outermostEndpoints(w.Endpoints)
+	before, closed := w.writeToAll(ctx, h, endpoints)
 	w.Unwatched = slices.Sorted(maps.Keys(closed))
-	if len(closed) > 0 { // the others took their writes long before those failed
+	if len(closed) > 0 { // write again: the successful writes finished long before these failed
 		endpoints = slices.DeleteFunc(endpoints, func(e Endpoint) bool { return closed[e.Name] != nil })
-		before, _ = w.writable(ctx, h, endpoints)
+		before, _ = w.writeToAll(ctx, h, endpoints)
 	}
 
 	writing, stop := context.WithCancel(ctx)
@@ -69,8 +69,8 @@ func (w *Watch) measure(ctx context.Context, h modules.Host, do func() error) er
 		s := newStream(e, len(endpoints))
 		s.before = before[e.Name]
 		streams = append(streams, s)
-		group.Go(func() { s.run(writing, func() (float64, error) { return w.write(writing, h, e) }) })
-		group.Go(func() { s.steady = w.writeOn(writing, h, e) })
+		group.Go(func() { s.writeLoop(writing, func() (float64, error) { return w.sendWrite(writing, h, e) }) })
+		group.Go(func() { s.steady = w.writePersistent(writing, h, e) })
 	}
 	if err = do(); err == nil {
 		err = waitForWrites(ctx, streams)
@@ -78,76 +78,73 @@ func (w *Watch) measure(ctx context.Context, h modules.Host, do func() error) er
 	stop()
 	group.Wait()
 	for _, s := range streams {
-		w.Longest = max(w.Longest, s.outage())
+		w.Longest = max(w.Longest, s.maxOutage())
 	}
 	return err
 }
 
-// outermost leaves out a balancer's port behind a pooler, through which the writes to the
-// pooler go too. Every write starts a psql, and they start several times a second.
-func outermost(all []Endpoint) []Endpoint {
+// outermostEndpoints omits a balancer port that is behind a pooler, since writes to the pooler pass through it too.
+// This saves psql processes, of which each endpoint starts several a second.
+func outermostEndpoints(all []Endpoint) []Endpoint {
 	return slices.DeleteFunc(slices.Clone(all), func(e Endpoint) bool {
 		return !e.Pooled && slices.ContainsFunc(all, func(other Endpoint) bool { return other.Pooled && other.Hosts == e.Hosts })
 	})
 }
 
 const (
-	// hold is how long HAProxy holds a client when its server has just gone. That
-	// second may begin shortly before the new leader takes over or shortly after, so
-	// the outages of two clients differ by up to a second.
-	hold = time.Second
-	// slack is the error of the measurement: it assumes that a client whose write
-	// failed tries again when another write of the probe begins, give or take this.
-	slack = 150 * time.Millisecond
+	// haproxyHold is how long HAProxy holds a client after its server goes down. That second may start shortly before or
+	// after the new leader takes over, so the outages of two clients differ by up to a second.
+	haproxyHold = time.Second
+	// retrySlack is the measurement's tolerance: a client whose write failed is assumed to retry when the probe's next
+	// write starts, give or take this much.
+	retrySlack = 150 * time.Millisecond
 )
 
 // attempt is one write.
 type attempt struct {
 	began, ended time.Time // ended is zero while it is in flight
-	at           float64   // when the server took it, in seconds of its clock; 0 if that is not known
+	at           float64   // commit time in seconds, by the server's clock; 0 if unknown
 	err          error
-	since        time.Time // the last acknowledgement of the client that makes it
-	held         bool      // by HAProxy, and acknowledged then
+	since        time.Time // when the simulated client last had a write acknowledged
+	held         bool      // HAProxy held it, and it was then acknowledged
 }
 
-func (a *attempt) acknowledged() bool { return a.err == nil && !a.ended.IsZero() }
+func (a *attempt) wasAcknowledged() bool { return a.err == nil && !a.ended.IsZero() }
 
-// refused reports whether an attempt failed because of the server. If another one
-// was acknowledged meanwhile, psql was just too slow.
-func (a *attempt) refused(all []*attempt) bool {
+// wasRefused reports whether an attempt failed because of the server. If another one was acknowledged meanwhile, psql
+// was just too slow.
+func (a *attempt) wasRefused(all []*attempt) bool {
 	return a.err != nil && !slices.ContainsFunc(all, func(other *attempt) bool {
-		return other.acknowledged() && other.ended.After(a.began) && other.ended.Before(a.ended)
+		return other.wasAcknowledged() && other.ended.After(a.began) && other.ended.Before(a.ended)
 	})
 }
 
-// longestOutage returns the longest outage for a client that writes at the worst
-// moment, and tries again as soon as that write has failed. Other clients may have
-// had up to a second less. The attempts are in the order in which they began.
+// longestOutage returns the longest outage for a client that writes at the worst moment and retries as soon as that
+// write fails. Other clients may have seen up to a second less. The attempts must be in order of start time.
 //
-// On a busy machine psql takes long to start, and a client that is connected writes
-// at once. So an outage counts from the last acknowledgement of an earlier attempt,
-// even if that came after this one began: while acknowledgements follow each other,
-// there is no outage, however long each attempt takes.
+// On a busy machine psql is slow to start, whereas a connected client writes immediately. An outage is therefore
+// measured from the last acknowledgement of an earlier attempt, even if that came after this attempt started. As long
+// as acknowledgements keep arriving there is no outage, however long each attempt takes.
 func longestOutage(began time.Time, attempts []*attempt) (longest time.Duration) {
 	last := began
 	for i, a := range attempts {
 		a.since = last
 		unlucky := last
 		for _, other := range attempts[:i] {
-			if other.ended.Sub(a.began).Abs() > slack {
+			if other.ended.Sub(a.began).Abs() > retrySlack {
 				continue
 			}
-			if other.refused(attempts) { // its client tries again
-				a.since = earlier(a.since, other.since)
+			if other.wasRefused(attempts) { // its client tries again
+				a.since = minTime(a.since, other.since)
 			} else if other.held { // a client that wrote a moment earlier may have failed
-				unlucky = earlier(unlucky, other.since)
+				unlucky = minTime(unlucky, other.since)
 			}
 		}
-		if !a.acknowledged() {
+		if !a.wasAcknowledged() {
 			continue
 		}
-		longest = max(longest, a.ended.Sub(earlier(a.since, unlucky)))
-		a.held = a.ended.Sub(a.began) >= hold && a.ended.Sub(last) >= hold
+		longest = max(longest, a.ended.Sub(minTime(a.since, unlucky)))
+		a.held = a.ended.Sub(a.began) >= haproxyHold && a.ended.Sub(last) >= haproxyHold
 		if a.ended.After(last) {
 			last = a.ended
 		}
@@ -155,15 +152,15 @@ func longestOutage(began time.Time, attempts []*attempt) (longest time.Duration)
 	return longest
 }
 
-func earlier(a, b time.Time) time.Time {
+func minTime(a, b time.Time) time.Time {
 	if b.Before(a) {
 		return b
 	}
 	return a
 }
 
-// MakeRows are the statements with which the leader makes the table for Rows. Only the probe's
-// role can use it. The probe drops it, as the owner of its schema.
+// MakeRows is the SQL that the leader runs to create the table for Rows. Only the probe's role can use the table. The
+// probe owns its schema and drops it afterwards.
 const MakeRows = `DROP SCHEMA IF EXISTS pgrun_drill CASCADE;
 CREATE SCHEMA pgrun_drill AUTHORIZATION ` + postgres.Probe + `;
 CREATE TABLE pgrun_drill.written AS SELECT pg_catalog.gen_random_uuid() AS id WITH NO DATA;
@@ -181,12 +178,12 @@ const (
 `
 	dropRows = "DROP SCHEMA pgrun_drill CASCADE;\n"
 
-	// countingDeadline is for servers that have just changed their roles.
+	// countingDeadline allows for servers that have just been promoted or demoted.
 	countingDeadline = 30 * time.Second
 )
 
-// Rows are those that a probe writes in place of records without a meaning. What a server
-// has acknowledged must be there afterwards, whoever leads then.
+// Rows tracks the rows that a probe inserts instead of dummy records. Every acknowledged row must still exist
+// afterwards, whichever member is the leader then.
 type Rows struct {
 	mu           sync.Mutex
 	acknowledged map[string]bool
@@ -194,8 +191,8 @@ type Rows struct {
 
 var rowID = regexp.MustCompile(`(?m)^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 
-// take notes what psql has printed.
-func (r *Rows) take(result *modules.Result) {
+// recordIDs records the row IDs that psql printed.
+func (r *Rows) recordIDs(result *modules.Result) {
 	if r == nil || result == nil {
 		return
 	}
@@ -209,14 +206,14 @@ func (r *Rows) take(result *modules.Result) {
 	}
 }
 
-// Acknowledged is how many rows there should be.
+// Acknowledged returns the number of acknowledged rows.
 func (r *Rows) Acknowledged() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.acknowledged)
 }
 
-// Lost returns how many rows were acknowledged and are not there, and drops the table.
+// Lost returns how many acknowledged rows are missing, and drops the table.
 func (p *Probe) Lost(ctx context.Context, h modules.Host) (lost int, err error) {
 	logOut, err := p.logIn(ctx, h)
 	if err != nil {
@@ -227,7 +224,7 @@ func (p *Probe) Lost(ctx context.Context, h modules.Host) (lost int, err error) 
 	if err != nil {
 		return 0, err
 	}
-	count, err := p.insist(ctx, h, countLost, map[string]string{"acknowledged": string(ids)})
+	count, err := p.execWithRetry(ctx, h, countLost, map[string]string{"acknowledged": string(ids)})
 	if err == nil {
 		lost, err = strconv.Atoi(strings.TrimSpace(count))
 	}
@@ -237,26 +234,27 @@ func (p *Probe) Lost(ctx context.Context, h modules.Host) (lost int, err error) 
 	return lost, p.Drop(ctx, h)
 }
 
-// Drop drops the table. The password must be there.
+// Drop drops the table. The password file must already exist.
 func (p *Probe) Drop(ctx context.Context, h modules.Host) error {
-	if _, err := p.insist(ctx, h, dropRows, nil); err != nil {
+	if _, err := p.execWithRetry(ctx, h, dropRows, nil); err != nil {
 		return modules.Hint(fmt.Errorf("dropping the schema pgrun_drill of the database postgres: %w", err),
 			"the next drill replaces it; or drop it on the leader")
 	}
 	return nil
 }
 
-// insist runs SQL on the server that takes writes, again if that has just changed.
-func (p *Probe) insist(ctx context.Context, h modules.Host, text string, values map[string]string) (string, error) {
+// execWithRetry runs SQL on the primary, and retries in case the primary has just changed.
+func (p *Probe) execWithRetry(ctx context.Context, h modules.Host, text string, values map[string]string) (string,
+	error) {
 	for end := time.Now().Add(countingDeadline); ; {
-		script := p.script(p.Endpoints[0], text)
+		script := p.psqlScript(p.Endpoints[0], text)
 		script.Values = values
 		result, err := h.Exec(ctx, script.Command())
 		if err == nil {
 			return string(result.Stdout), nil
 		}
 		if time.Now().After(end) {
-			return "", said(err)
+			return "", psqlError(err)
 		}
 		if err := modules.Pause(ctx, time.Second); err != nil {
 			return "", err
@@ -264,8 +262,8 @@ func (p *Probe) insist(ctx context.Context, h modules.Host, text string, values 
 	}
 }
 
-// said returns what psql said. Its arguments would not help the reader.
-func said(err error) error {
+// psqlError reduces an error to psql's own message. The command line would not help the reader.
+func psqlError(err error) error {
 	var exit *modules.ExitError
 	if !errors.As(err, &exit) {
 		return err
@@ -274,18 +272,18 @@ func said(err error) error {
 	return errors.New(line)
 }
 
-// Application returns where an application connects: to the address that the balancers share,
-// or to whichever balancer answers, or to the members.
+// Application returns the endpoint that an application would use: the virtual IP, or else any balancer that responds,
+// or else the members.
 func Application(v *runner.View) Endpoint {
 	var hosts, ports []string
 	pooled := false
 	for _, p := range v.Group("balancers") {
-		door, ok := p.Door(runner.DoorWrites)
-		if !ok || door.Rank < 0 {
+		endpoint, ok := p.Door(runner.DoorWrites)
+		if !ok || endpoint.Rank < 0 {
 			continue
 		}
-		host, port := door.Address.String(), strconv.Itoa(door.Port)
-		if pooled = door.Rank > 0; door.Shared {
+		host, port := endpoint.Address.String(), strconv.Itoa(endpoint.Port)
+		if pooled = endpoint.Rank > 0; endpoint.Shared {
 			return Endpoint{Name: host + ":" + port, Hosts: host, Ports: port, Pooled: pooled}
 		}
 		hosts, ports = append(hosts, host), append(ports, port)

@@ -15,9 +15,9 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// behind watches a member behind two balancers; refused says whether a write through
+// watchBehindBalancers watches a member behind two balancers; refused says whether a write through
 // one of them is refused at that moment.
-func behind(refused func(balancer string, since time.Duration) bool) (*Watch, *fake.Host) {
+func watchBehindBalancers(refused func(balancer string, since time.Duration) bool) (*Watch, *fake.Host) {
 	began, h := time.Now(), fake.New()
 	h.Answer(func(c modules.Command) (string, error) {
 		for _, name := range []string{"lb1", "lb2"} {
@@ -33,13 +33,13 @@ func behind(refused func(balancer string, since time.Duration) bool) (*Watch, *f
 	}}, h
 }
 
-func TestTheOutageIsMeasuredUntilAllBalancersTakeWrites(t *testing.T) {
+func TestOutageLastsUntilAllBalancersAcceptWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, h := behind(func(name string, since time.Duration) bool {
+		w, h := watchBehindBalancers(func(name string, since time.Duration) bool {
 			return since > time.Second && since < 3*time.Second || name == "lb2" && since > time.Second && since < 4*time.Second
 		})
 		began := time.Now()
-		if err := w.measure(t.Context(), h, func() error { time.Sleep(2 * time.Second); return nil }); err != nil {
+		if err := w.measureOutage(t.Context(), h, func() error { time.Sleep(2 * time.Second); return nil }); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(began); took < 4*time.Second || took > 5*time.Second {
@@ -57,10 +57,11 @@ func TestTheOutageIsMeasuredUntilAllBalancersTakeWrites(t *testing.T) {
 	})
 }
 
-func TestABalancerThatTookNoWritesBeforeIsNotWaitedFor(t *testing.T) {
+func TestABalancerThatWasAlreadyDownIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, h := behind(func(name string, _ time.Duration) bool { return name == "lb2" })
-		if err := w.measure(t.Context(), h, func() error { return nil }); err != nil || strings.Join(w.Unwatched, " ") != "lb2" {
+		w, h := watchBehindBalancers(func(name string, _ time.Duration) bool { return name == "lb2" })
+		if err := w.measureOutage(t.Context(), h, func() error { return nil }); err != nil ||
+			strings.Join(w.Unwatched, " ") != "lb2" {
 			t.Errorf("%v, unwatched %v", err, w.Unwatched)
 		}
 	})
@@ -68,9 +69,10 @@ func TestABalancerThatTookNoWritesBeforeIsNotWaitedFor(t *testing.T) {
 
 func TestWritesThatDoNotComeBackAreAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, h := behind(func(_ string, since time.Duration) bool { return since > time.Second })
-		err := w.measure(t.Context(), h, func() error { time.Sleep(2 * time.Second); return nil })
-		if err == nil || !strings.Contains(err.Error(), "for 2m0s nobody could write through lb1") || !strings.Contains(err.Error(), "server closed the connection") {
+		w, h := watchBehindBalancers(func(_ string, since time.Duration) bool { return since > time.Second })
+		err := w.measureOutage(t.Context(), h, func() error { time.Sleep(2 * time.Second); return nil })
+		if err == nil || !strings.Contains(err.Error(), "for 2m0s no client could write through lb1") ||
+			!strings.Contains(err.Error(), "server closed the connection") {
 			t.Errorf("%v", err)
 		}
 	})
@@ -78,10 +80,11 @@ func TestWritesThatDoNotComeBackAreAFailure(t *testing.T) {
 
 func TestAFailedChangeWaitsForNoWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, h := behind(func(_ string, since time.Duration) bool { return since > 0 })
+		w, h := watchBehindBalancers(func(_ string, since time.Duration) bool { return since > 0 })
 		broken := errors.New("switchover failed")
 		began := time.Now()
-		if err := w.measure(t.Context(), h, func() error { return broken }); !errors.Is(err, broken) || time.Since(began) > time.Second {
+		if err := w.measureOutage(t.Context(), h, func() error { return broken }); !errors.Is(err, broken) ||
+			time.Since(began) > time.Second {
 			t.Errorf("%v after %s", err, time.Since(began))
 		}
 	})
@@ -93,11 +96,11 @@ func TestSlowWritesAreNoOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		took := []time.Duration{400, 900, 500, 700, 800}
 		var writes atomic.Int64
-		w, h := behind(func(string, time.Duration) bool {
+		w, h := watchBehindBalancers(func(string, time.Duration) bool {
 			time.Sleep(took[int(writes.Add(1))%len(took)] * time.Millisecond)
 			return false
 		})
-		if err := w.measure(t.Context(), h, func() error { time.Sleep(time.Minute); return nil }); err != nil {
+		if err := w.measureOutage(t.Context(), h, func() error { time.Sleep(time.Minute); return nil }); err != nil {
 			t.Fatal(err)
 		}
 		if w.Longest > time.Second {
@@ -112,12 +115,12 @@ func TestSlowWritesDoNotProlongAnOutage(t *testing.T) {
 		const slowest, outage = 900 * time.Millisecond, 3 * time.Second
 		began := time.Now()
 		var writes atomic.Int64
-		w, h := behind(func(string, time.Duration) bool {
+		w, h := watchBehindBalancers(func(string, time.Duration) bool {
 			time.Sleep(slowest / time.Duration(1+writes.Add(1)%3))
 			since := time.Since(began)
 			return since > 5*time.Second && since < 5*time.Second+outage
 		})
-		if err := w.measure(t.Context(), h, func() error { time.Sleep(20 * time.Second); return nil }); err != nil {
+		if err := w.measureOutage(t.Context(), h, func() error { time.Sleep(20 * time.Second); return nil }); err != nil {
 			t.Fatal(err)
 		}
 		if w.Longest < outage || w.Longest > outage+2*slowest {
@@ -126,13 +129,12 @@ func TestSlowWritesDoNotProlongAnOutage(t *testing.T) {
 	})
 }
 
-// A connection that is kept all the time shows what its client saw, even where the
-// writes over new ones take seconds, or too long.
-func TestAKeptConnectionCounts(t *testing.T) {
+// A persistent connection shows what its client saw, even if writes over new connections take seconds or time out.
+func TestAPersistentConnectionCounts(t *testing.T) {
 	for _, c := range []struct {
 		name          string
-		keeps         time.Duration // the connection
-		refused       bool          // are new ones, for three seconds
+		keeps         time.Duration // how long the connection lasts
+		refused       bool          // new connections are refused for three seconds
 		least, atMost time.Duration
 	}{
 		{"kept", time.Minute, false, 700 * time.Millisecond, 900 * time.Millisecond},
@@ -142,7 +144,7 @@ func TestAKeptConnectionCounts(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
 			clock := func() string { return fmt.Sprintf("0/1\n%.6f\n", float64(time.Now().UnixMicro())/1e6) }
-			w, h := behind(nil)
+			w, h := watchBehindBalancers(nil)
 			w.Endpoints = w.Endpoints[:1]
 			var writes atomic.Int64
 			h.Answer(func(asked modules.Command) (string, error) {
@@ -167,7 +169,7 @@ func TestAKeptConnectionCounts(t *testing.T) {
 				time.Sleep(2 * time.Second)
 				return clock(), nil
 			}, "/bin/psql")
-			if err := w.measure(t.Context(), h, func() error { time.Sleep(25 * time.Second); return nil }); err != nil {
+			if err := w.measureOutage(t.Context(), h, func() error { time.Sleep(25 * time.Second); return nil }); err != nil {
 				t.Fatalf("%s: %v", c.name, err)
 			}
 			if w.Longest < c.least || w.Longest > c.atMost {
@@ -177,10 +179,10 @@ func TestAKeptConnectionCounts(t *testing.T) {
 	}
 }
 
-// A pooler lets clients wait before the probe has a connection that it keeps.
+// A pooler pauses clients before the probe has opened its persistent connection.
 func TestClientsThatWaitFromTheBeginningCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, h := behind(nil)
+		w, h := watchBehindBalancers(nil)
 		w.Endpoints = []Endpoint{{Name: "lb1:6432", Hosts: "lb1", Ports: "6432", Pooled: true}}
 		changes, goOn := make(chan struct{}), make(chan struct{})
 		h.Answer(func(asked modules.Command) (string, error) {
@@ -196,7 +198,7 @@ func TestClientsThatWaitFromTheBeginningCount(t *testing.T) {
 			}
 			return text + fmt.Sprintf("%.6f\n", float64(time.Now().UnixMicro())/1e6), nil
 		}, "/bin/psql")
-		if err := w.measure(t.Context(), h, func() error {
+		if err := w.measureOutage(t.Context(), h, func() error {
 			close(changes)
 			time.Sleep(3 * time.Second)
 			close(goOn)
@@ -213,7 +215,7 @@ func TestClientsThatWaitFromTheBeginningCount(t *testing.T) {
 // A write through a balancer that is gone hangs, and no client of another one has an outage meanwhile.
 func TestABalancerThatIsGoneMakesNoOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, h := behind(nil)
+		w, h := watchBehindBalancers(nil)
 		h.Answer(func(asked modules.Command) (string, error) {
 			if strings.Contains(strings.Join(asked.Argv, " "), "host=lb2") {
 				time.Sleep(3 * time.Second)
@@ -226,7 +228,8 @@ func TestABalancerThatIsGoneMakesNoOutage(t *testing.T) {
 			}
 			return text + fmt.Sprintf("%.6f\n", float64(time.Now().UnixMicro())/1e6), nil
 		}, "/bin/psql")
-		if err := w.measure(t.Context(), h, func() error { return modules.Pause(t.Context(), time.Second) }); err != nil {
+		if err := w.measureOutage(t.Context(), h,
+			func() error { return modules.Pause(t.Context(), time.Second) }); err != nil {
 			t.Fatal(err)
 		}
 		if w.Longest > 500*time.Millisecond || strings.Join(w.Unwatched, " ") != "lb2" {
@@ -235,13 +238,13 @@ func TestABalancerThatIsGoneMakesNoOutage(t *testing.T) {
 	})
 }
 
-// Writes to a pooler go through the balancer on the same host, which is not watched beside.
+// Writes to a pooler go through the balancer on the same host, which is not watched separately.
 func TestOnlyTheOutermostEndpointsAreWatched(t *testing.T) {
 	all := []Endpoint{
 		{Name: "lb1", Hosts: "10.0.0.21"}, {Name: "lb1:6432", Hosts: "10.0.0.21", Pooled: true},
 		{Name: "lb2", Hosts: "10.0.0.22"},
 	}
-	if got := fmt.Sprint(outermost(all)); got != fmt.Sprint(all[1:]) {
+	if got := fmt.Sprint(outermostEndpoints(all)); got != fmt.Sprint(all[1:]) {
 		t.Error(got)
 	}
 }

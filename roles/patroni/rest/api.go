@@ -1,5 +1,5 @@
-// Package rest is a client of Patroni's REST API. Where the answers of Patroni
-// 3.0 to 4.1 differ, this package alone knows it.
+// Package rest is a client for Patroni's REST API. It hides the differences between the responses of Patroni 3.0 to
+// 4.1.
 package rest
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The statuses that are told apart here.
+// The HTTP status codes that this package distinguishes.
 const (
 	statusOK                 = 200
 	statusAccepted           = 202
@@ -27,19 +27,19 @@ const (
 	statusUnavailable        = 503
 )
 
-// Deadline is for an answer that Patroni has in memory.
+// Deadline is the timeout for requests that Patroni serves from memory.
 const Deadline = 4 * time.Second
 
 // API is the REST API of one member.
 type API struct {
 	Member  string // its name, for messages
 	Address runner.Address
-	// Deadline is that of a question; 0 is the constant Deadline.
+	// Deadline is the timeout of a read request; 0 means the constant Deadline.
 	Deadline time.Duration
-	// Password is needed for the calls that change something, and for no other.
+	// Password is needed only for modifying requests.
 	Password config.Secret
 
-	authority string // the file by which a member of another cluster is known
+	caFile string // CA file that verifies a member of another cluster
 }
 
 // Of returns the REST API that a host publishes.
@@ -48,36 +48,36 @@ func Of(p runner.Peer) API {
 	return API{Member: p.Name, Address: known.REST}
 }
 
-// Cluster returns what the member reads in etcd.
+// Cluster returns the cluster state as the member reads it from etcd.
 func (a API) Cluster(ctx context.Context, r modules.Reader) (Cluster, error) {
 	var c Cluster
-	err := a.get(ctx, r, "/cluster", &c)
+	err := a.getJSON(ctx, r, "/cluster", &c)
 	return c, err
 }
 
-// Node returns what the member knows of itself.
+// Node returns the member's own status.
 func (a API) Node(ctx context.Context, r modules.Reader) (Node, error) {
 	var n Node
-	err := a.get(ctx, r, "/patroni", &n)
+	err := a.getJSON(ctx, r, "/patroni", &n)
 	n.dropReverted()
 	return n, err
 }
 
-// Leads reports whether the member holds the leader lock and takes writes.
+// Leads reports whether the member holds the leader lock and accepts writes.
 //
 // Deprecated: Use TakesWrites.
 func (a API) Leads(ctx context.Context, r modules.Reader) bool { return a.TakesWrites(ctx, r) }
 
 // TakesWrites reports whether the member is a running primary, and holds the leader lock.
 func (a API) TakesWrites(ctx context.Context, r modules.Reader) bool {
-	response, err := a.ask(ctx, r, "/primary")
+	response, err := a.getPath(ctx, r, "/primary")
 	var n Node
 	return err == nil && response.Status == statusOK && json.Unmarshal(response.Body, &n) == nil && n.TakesWrites() &&
 		n.Up()
 }
 
-// MemberOf asks whether the Patroni at this address is that member of a cluster.
-// Older versions do not tell their name.
+// MemberOf reports whether the Patroni at this address is the expected member of the given cluster. Older versions do
+// not report their name.
 func (a API) MemberOf(ctx context.Context, r modules.Reader, cluster string) (node Node, is bool) {
 	err := Insist(func() (err error) {
 		node, err = a.Node(ctx, r)
@@ -87,21 +87,21 @@ func (a API) MemberOf(ctx context.Context, r modules.Reader, cluster string) (no
 	return node, err == nil && node.Patroni.Scope == cluster && named
 }
 
-// get reads JSON. Patroni answers some questions with 503 and a full body, so
-// the status does not count.
-func (a API) get(ctx context.Context, r modules.Reader, path string, into any) error {
-	response, err := a.ask(ctx, r, path)
+// getJSON decodes a JSON response. It ignores the status, because Patroni answers some requests with 503 and a full
+// body.
+func (a API) getJSON(ctx context.Context, r modules.Reader, path string, into any) error {
+	response, err := a.getPath(ctx, r, path)
 	if err != nil {
 		return err
 	}
 	if err := json.Unmarshal(response.Body, into); err != nil {
-		return fmt.Errorf("the REST API of %s answers %s with %d and no JSON: %w", a.Member, path, response.Status, err)
+		return fmt.Errorf("the REST API of %s responded to %s with %d and invalid JSON: %w", a.Member, path, response.Status,
+			err)
 	}
 	return nil
 }
 
-// Insist asks once more when a member did not answer in time: a busy one may miss a
-// deadline.
+// Insist retries a request once if it timed out, since a busy member may miss a deadline.
 func Insist(ask func() error) error {
 	err := ask()
 	if late := (*modules.NoAnswerError)(nil); errors.As(err, &late) {
@@ -110,20 +110,20 @@ func Insist(ask func() error) error {
 	return err
 }
 
-// reopening is how long Patroni may take to open its port again. It closes the port, and resets whoever
-// has just connected, when it reads a new certificate.
-const reopening = 500 * time.Millisecond
+// reopenDelay is how long Patroni may take to reopen its port. When it loads a new certificate, it closes the port and
+// resets new connections.
+const reopenDelay = 500 * time.Millisecond
 
-func (a API) ask(ctx context.Context, r modules.Reader, path string) (*modules.Response, error) {
-	if err := a.known(); err != nil {
+func (a API) getPath(ctx context.Context, r modules.Reader, path string) (*modules.Response, error) {
+	if err := a.checkAddress(); err != nil {
 		return nil, err
 	}
 	request := modules.Request{URL: a.Address.URL(path), Deadline: cmp.Or(a.Deadline, Deadline), TLS: pki.TLS(a.Address)}
-	if request.Recall = true; a.authority != "" && a.Address.Scheme == "https" {
-		request.TLS = modules.TLS{Authority: a.authority}
+	if request.Recall = true; a.caFile != "" && a.Address.Scheme == "https" {
+		request.TLS = modules.TLS{Authority: a.caFile}
 	}
 	response, err := r.Get(ctx, request)
-	if errors.Is(err, syscall.ECONNRESET) && modules.Pause(ctx, reopening) == nil {
+	if errors.Is(err, syscall.ECONNRESET) && modules.Pause(ctx, reopenDelay) == nil {
 		response, err = r.Get(ctx, request)
 	}
 	if err != nil {
@@ -132,17 +132,17 @@ func (a API) ask(ctx context.Context, r modules.Reader, path string) (*modules.R
 	return response, nil
 }
 
-// known fails for good without an address: hosts publish theirs before the run
-// begins, so waiting brings none.
-func (a API) known() error {
+// checkAddress fails permanently if there is no address: hosts publish theirs before the run starts, so retrying is
+// pointless.
+func (a API) checkAddress() error {
 	if a.Address.IsValid() {
 		return nil
 	}
-	return modules.Hopeless(fmt.Errorf("%s does not say where its Patroni listens", a.Member))
+	return modules.Hopeless(fmt.Errorf("%s publishes no address for its Patroni", a.Member))
 }
 
-// Published is what the role patroni tells other hosts: where its PostgreSQL and its
-// REST API listen, and what balancers must know to judge it.
+// Published is what the role patroni shares with other hosts: the addresses of PostgreSQL and the REST API, and what
+// balancers need for their health checks.
 type Published struct {
 	REST         runner.Address
 	PostgresPort int
@@ -150,13 +150,14 @@ type Published struct {
 	// leader is replaced: fast, norm, safe, wide.
 	RTO    string
 	Shared Shared
-	// Delay is that of a delayed replica.
+	// Delay is the replay delay of a delayed replica.
 	Delay time.Duration `json:",omitempty"`
-	// Auto says that Synchronous follows from the number of members: see SynchronousMode.
+	// Auto means that Synchronous depends on the number of members: see SynchronousMode.
 	Auto bool `json:",omitempty"`
-	// Locales are those of the inventory that a host may lack, with spaces between them.
+	// Locales lists the inventory's locales that a host may not have, separated by spaces.
 	Locales string `json:",omitempty"`
-	// Limits are the settings of which a standby needs as much as its source, as NAME=VALUE with spaces between them.
+	// Limits lists the settings that must be at least as high on a standby cluster as on its source, as space-separated
+	// NAME=VALUE.
 	Limits string `json:",omitempty"`
 	// These follow from the member's tags nofailover, nosync and replicatefrom.
 	NoFailover, NoSync, Cascades bool `json:",omitempty"`
@@ -173,13 +174,13 @@ type Shared struct{ Settings, Parameters, Roles, Databases string }
 // PublishedBy returns what a host publishes, and whether it is in the group postgres.
 func PublishedBy(p runner.Peer) (Published, bool) { return runner.Published[Published](p, "patroni") }
 
-// Delay returns by how much the inventory delays the replay of a member; 0 for most.
+// Delay returns a member's replay delay from the inventory, or 0 if it is not a delayed replica.
 func Delay(p runner.Peer) time.Duration {
-	told, _ := PublishedBy(p)
-	return told.Delay
+	published, _ := PublishedBy(p)
+	return published.Delay
 }
 
-// Delayed names the delayed replicas of the inventory.
+// Delayed returns the names of the inventory's delayed replicas.
 func Delayed(v *runner.View) []string {
 	type delayed struct{}
 	return runner.PerCluster(v, delayed{}, func() (names []string) {
@@ -195,15 +196,15 @@ func Delayed(v *runner.View) []string {
 // Undelayed counts the members that are not delayed replicas.
 func Undelayed(v *runner.View) int { return v.Size("postgres") - len(Delayed(v)) }
 
-// SurvivesLoss reports whether a standby that confirms commits is left when one member is lost.
+// SurvivesLoss reports whether a synchronous replica remains after the loss of one member.
 func SurvivesLoss(v *runner.View) bool { return Undelayed(v) >= 3 }
 
-// SynchronousMode returns the mode of the view's host. What a host publishes is decided before it knows
-// which of the others are delayed.
+// SynchronousMode returns the mode of the view's host. It corrects the published mode, which a host computes before it
+// knows which other members are delayed.
 func SynchronousMode(v *runner.View) string {
-	told, _ := PublishedBy(v.Host)
-	if told.Auto && !SurvivesLoss(v) {
+	published, _ := PublishedBy(v.Host)
+	if published.Auto && !SurvivesLoss(v) {
 		return "off"
 	}
-	return told.Synchronous
+	return published.Synchronous
 }

@@ -13,14 +13,14 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Cluster is GET /cluster: what a member reads in etcd.
+// Cluster is the response of GET /cluster: the cluster state as a member reads it from etcd.
 type Cluster struct {
 	Members    []Member        `json:"members"`
 	Pause      bool            `json:"pause"`
 	Switchover json.RawMessage `json:"scheduled_switchover"`
 }
 
-// Member is a member as it described itself in etcd, at most loop_wait ago.
+// Member is a member's entry in etcd, which is at most loop_wait old.
 type Member struct {
 	Name           string          `json:"name"`
 	Role           string          `json:"role"`
@@ -43,7 +43,7 @@ func (c Cluster) Member(name string) (Member, bool) {
 	return c.Members[i], true
 }
 
-// Leaders returns the names of the members that lead.
+// Leaders returns the names of the members that hold the leader lock.
 func (c Cluster) Leaders() []string {
 	var names []string
 	for _, m := range c.Members {
@@ -62,7 +62,7 @@ func (c Cluster) Leader() string {
 	return ""
 }
 
-// Names are those of all members.
+// Names returns the names of all members.
 func (c Cluster) Names() []string {
 	var names []string
 	for _, m := range c.Members {
@@ -76,11 +76,10 @@ func (c Cluster) Names() []string {
 // Deprecated: Use HoldsLock.
 func (m Member) Leads() bool { return m.HoldsLock() }
 
-// HoldsLock reports whether the member holds the leader lock. The leader of a standby cluster does, and takes
-// no writes.
+// HoldsLock reports whether the member holds the leader lock. This includes a standby leader, which accepts no writes.
 func (m Member) HoldsLock() bool { return m.Role == "leader" || m.Role == "standby_leader" }
 
-// Runs reports whether the server of a leader runs. That of a standby cluster tells how it gets its WAL instead.
+// Runs reports whether a leader's server is running. A standby leader reports how it receives WAL instead of "running".
 func (m Member) Runs() bool {
 	return m.State == "running" ||
 		m.Role == "standby_leader" && (m.State == "streaming" || m.State == "in archive recovery")
@@ -94,15 +93,14 @@ func (c Cluster) Standby() bool {
 // Synchronous reports whether commits may wait for the member.
 func (m Member) Synchronous() bool { return m.Role == "sync_standby" || m.InQuorum() }
 
-// InQuorum reports whether commits wait for some members, of which this is one.
+// InQuorum reports whether the member is a quorum standby.
 func (m Member) InQuorum() bool { return m.Role == "quorum_standby" }
 
-// Copies reports whether the member's data is being copied.
+// Copies reports whether the member is being cloned.
 func (m Member) Copies() bool { return m.State == creatingReplica }
 
-// Streams reports whether a replica is up and receives WAL. Patroni before
-// 3.0.4 does not report that it streams: there the senders of the leader show
-// it.
+// Streams reports whether a replica is up and receiving WAL. Patroni before 3.0.4 does not report "streaming", so the
+// leader's WAL senders are checked too.
 func (m Member) Streams(senders []Sender) bool {
 	return m.State == "streaming" || m.State == "running" && slices.Contains(senders, Sender{Name: m.Name, State: "streaming"})
 }
@@ -110,7 +108,7 @@ func (m Member) Streams(senders []Sender) bool {
 // Lag is how far a replica is behind, in bytes; -1 means unknown.
 type Lag int64
 
-// UnmarshalJSON takes the text "unknown" too.
+// UnmarshalJSON also accepts the string "unknown".
 func (l *Lag) UnmarshalJSON(text []byte) error {
 	var bytes int64
 	if err := json.Unmarshal(text, &bytes); err != nil {
@@ -128,9 +126,8 @@ func (l Lag) String() string {
 	return fmt.Sprintf("of %d bytes", int64(l))
 }
 
-// Scheduled describes the switchover that somebody has scheduled; "" means none.
-// One that pgrun asks for meanwhile would replace it, so no other may go on
-// beside it.
+// Scheduled describes a scheduled switchover, or returns "" if there is none. A switchover by pgrun would replace it,
+// so pgrun must not start one meanwhile.
 func (c Cluster) Scheduled() string {
 	if !isSet(c.Switchover) {
 		return ""
@@ -153,8 +150,7 @@ func (c Cluster) Scheduled() string {
 	return text
 }
 
-// Scheduled returns the restart of the member that somebody has scheduled, as
-// Patroni describes it; "" means none.
+// Scheduled returns Patroni's description of the member's scheduled restart, or "" if there is none.
 func (m Member) Scheduled() string {
 	if !isSet(m.Restart) {
 		return ""
@@ -164,15 +160,13 @@ func (m Member) Scheduled() string {
 
 func isSet(value json.RawMessage) bool { return len(value) > 0 && string(value) != "null" }
 
-// RefuseMoved refuses a new port while members listen on the old one. A member
-// takes a new port when it restarts, one after the other. Meanwhile clients behind a
-// balancer would find some servers and not others, and for a while no leader. So it is
-// with members that begin to speak TLS, or end it. Where no Patroni answers, there is no
-// cluster to lose.
+// RefuseMoved refuses a new port while members listen on the old one. Members would switch ports one at a time as they
+// restart; meanwhile a balancer would reach only some servers, and for a while no leader. The same applies to turning
+// TLS on or off. If no Patroni responds, there is no running cluster to protect.
 func RefuseMoved(ctx context.Context, r modules.Reader, v *runner.View) error {
 	for _, p := range append([]runner.Peer{v.Host}, v.Group("postgres")...) {
 		api := Of(p)
-		api.Deadline = 2 * time.Second // for each, one after the other
+		api.Deadline = 2 * time.Second // short, because the members are queried sequentially
 		if c, err := api.Cluster(ctx, r); err == nil {
 			return c.refuseMovedPort(v)
 		}

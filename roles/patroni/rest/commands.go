@@ -13,37 +13,36 @@ import (
 	"github.com/pgrun/pgrun/roles/pki"
 )
 
-// User is the name under which Patroni takes the password.
+// User is the user name for the REST API's basic authentication.
 const User = "patroni"
 
-// RestartDeadline is for PostgreSQL's stop, with its checkpoint, and its start.
+// RestartDeadline allows for PostgreSQL's shutdown, including its checkpoint, and its startup.
 const RestartDeadline = 5 * time.Minute
 
-// A new password counts from Patroni's next loop after the reload, which comes
-// after 20 s at the latest.
+// A new password takes effect in Patroni's first HA loop after the reload, which is at most 20 s later.
 const (
-	passwordPatience = 25 * time.Second
-	passwordPause    = 500 * time.Millisecond
+	passwordTimeout = 25 * time.Second
+	passwordPause   = 500 * time.Millisecond
 )
 
-// Patroni answers 412 to a switchover that is impossible for the moment: the
-// candidate lags, or is not synchronous yet. It is asked again then.
+// Patroni returns 412 if a switchover is temporarily impossible: the candidate lags or is not synchronous yet. The
+// request is then retried.
 const (
 	switchoverTries = 5
 	switchoverPause = 3 * time.Second
-	// Patroni answers when the new leader is there, or after this long.
+	// Patroni responds once there is a new leader, or after this long.
 	switchoverDeadline = 90 * time.Second
 )
 
 // Patroni does one thing at a time: it may be starting the server after an upgrade.
 const (
-	busyPatience = 50 * time.Second
-	busyPause    = time.Second
+	busyTimeout = 50 * time.Second
+	busyPause   = time.Second
 )
 
-// Refusal is Patroni's answer when it does not do what it was asked.
+// Refusal is the error for a request that Patroni rejected.
 type Refusal struct {
-	What   string // Patroni was asked to do
+	What   string // the requested operation
 	Status int
 	Said   string
 }
@@ -53,38 +52,38 @@ func (e *Refusal) Error() string {
 		return e.What + ": Patroni could not write to etcd, which may have no quorum (409)"
 	}
 	if e.Said == "" {
-		return fmt.Sprintf("%s: Patroni answered %d", e.What, e.Status)
+		return fmt.Sprintf("%s: Patroni returned %d", e.What, e.Status)
 	}
-	return fmt.Sprintf("%s: Patroni answered %d: %s", e.What, e.Status, e.Said)
+	return fmt.Sprintf("%s: Patroni returned %d: %s", e.What, e.Status, e.Said)
 }
 
-// Undecided reports whether a restart may still succeed: Patroni has given up the
-// wait for the server, or tries again in its next loop.
+// Undecided reports whether a restart may still succeed: Patroni stopped waiting for the server, or will retry in its
+// next HA loop.
 func (e *Refusal) Undecided() bool {
 	return e.Status == statusUnavailable && (e.Said == "restart failed" || e.Said == "postgres is still starting")
 }
 
-// busy reports whether Patroni did nothing because it is doing something else.
-func (e *Refusal) busy() bool {
+// isBusy reports whether Patroni rejected the request because another operation is in progress.
+func (e *Refusal) isBusy() bool {
 	return e.Status == statusUnavailable && strings.HasSuffix(e.Said, "already in progress")
 }
 
-// refusal leaves out a page for browsers, which says no more than the status.
-func refusal(what string, response *modules.Response) *Refusal {
-	said := strings.TrimSpace(string(response.Body))
-	if strings.HasPrefix(said, "<") {
-		said = ""
+// newRefusal drops an HTML body, which adds nothing to the status code.
+func newRefusal(what string, response *modules.Response) *Refusal {
+	body := strings.TrimSpace(string(response.Body))
+	if strings.HasPrefix(body, "<") {
+		body = ""
 	}
-	return &Refusal{What: what, Status: response.Status, Said: said}
+	return &Refusal{What: what, Status: response.Status, Said: body}
 }
 
 // Restart restarts PostgreSQL. The member keeps the leader's key meanwhile, so
 // there is no failover.
 func (a API) Restart(ctx context.Context, h modules.Host) error {
-	for end := time.Now().Add(busyPatience); ; {
-		err := a.command(ctx, h, "restarting PostgreSQL", "/restart", map[string]any{})
+	for end := time.Now().Add(busyTimeout); ; {
+		err := a.postCommand(ctx, h, "restarting PostgreSQL", "/restart", map[string]any{})
 		var refused *Refusal
-		if !errors.As(err, &refused) || !refused.busy() || time.Now().After(end) {
+		if !errors.As(err, &refused) || !refused.isBusy() || time.Now().After(end) {
 			return err
 		}
 		if err := modules.Pause(ctx, busyPause); err != nil {
@@ -93,28 +92,27 @@ func (a API) Restart(ctx context.Context, h modules.Host) error {
 	}
 }
 
-// Reinitialize replaces the member's data by a copy of the leader's. It does not
-// wait for the copy.
+// Reinitialize replaces the member's data with a copy of the leader's. It does not wait for the copy.
 func (a API) Reinitialize(ctx context.Context, h modules.Host) error {
-	return a.command(ctx, h, "reinitializing "+a.Member, "/reinitialize", map[string]any{"force": true})
+	return a.postCommand(ctx, h, "reinitializing "+a.Member, "/reinitialize", map[string]any{"force": true})
 }
 
 // Failover makes a member the leader while there is none, even if it may lack commits.
 func (a API) Failover(ctx context.Context, h modules.Host, candidate string) error {
-	return a.command(ctx, h, "failover to "+candidate, "/failover", map[string]string{"candidate": candidate})
+	return a.postCommand(ctx, h, "failover to "+candidate, "/failover", map[string]string{"candidate": candidate})
 }
 
-func (a API) command(ctx context.Context, h modules.Host, what, path string, body any) error {
-	response, err := a.send(ctx, h, "POST", path, body, RestartDeadline)
+func (a API) postCommand(ctx context.Context, h modules.Host, what, path string, body any) error {
+	response, err := a.sendRequest(ctx, h, "POST", path, body, RestartDeadline)
 	if err != nil || slices.Contains([]int{statusOK, statusAccepted}, response.Status) {
 		return err
 	}
-	return refusal(what, response)
+	return newRefusal(what, response)
 }
 
-// Switchover makes one of the candidates the leader. If there are several, Patroni can first
-// take any replica, so they must be all that it could take. If it refuses that because it finds
-// one of them unfit, it is asked for each by name. Any member can be asked.
+// Switchover makes one of the candidates the leader. With several candidates, the first request lets Patroni choose, so
+// they must include every replica that it could choose. If Patroni rejects that request because one is unfit, each
+// candidate is requested by name. Any member can receive the request.
 func (a API) Switchover(ctx context.Context, h modules.Host, leader string, candidates []string) error {
 	body := map[string]string{"leader": leader}
 	var response *modules.Response
@@ -123,13 +121,13 @@ func (a API) Switchover(ctx context.Context, h modules.Host, leader string, cand
 			body["candidate"] = candidates[max(0, try-1)%len(candidates)]
 		}
 		var err error
-		if response, err = a.send(ctx, h, "POST", "/switchover", body, switchoverDeadline); err != nil {
+		if response, err = a.sendRequest(ctx, h, "POST", "/switchover", body, switchoverDeadline); err != nil {
 			return err
 		}
 		if response.Status == statusOK {
 			return nil
 		}
-		// Whatever the answer, it counts which member leads.
+		// Regardless of the response, the switchover succeeded if a candidate is now the leader.
 		if c, err := a.Cluster(ctx, h); err == nil && slices.Contains(candidates, c.Leader()) {
 			return nil
 		}
@@ -140,13 +138,13 @@ func (a API) Switchover(ctx context.Context, h modules.Host, leader string, cand
 			return err
 		}
 	}
-	return refusal(fmt.Sprintf("switchover from %s to %s", leader, strings.Join(candidates, " or ")), response)
+	return newRefusal(fmt.Sprintf("switchover from %s to %s", leader, strings.Join(candidates, " or ")), response)
 }
 
-// send sends a request that changes something, and sends it again while the
-// member does not know the password yet.
-func (a API) send(ctx context.Context, h modules.Host, method, path string, body any, deadline time.Duration) (*modules.Response, error) {
-	if err := a.known(); err != nil {
+// sendRequest sends a modifying request, and retries while the member has not loaded the new password yet.
+func (a API) sendRequest(ctx context.Context, h modules.Host, method, path string, body any,
+	deadline time.Duration) (*modules.Response, error) {
+	if err := a.checkAddress(); err != nil {
 		return nil, err
 	}
 	text, err := json.Marshal(body)
@@ -158,7 +156,7 @@ func (a API) send(ctx context.Context, h modules.Host, method, path string, body
 		Header: map[string]string{"Content-Type": "application/json"},
 		User:   User, Password: a.Password.Reveal(), Deadline: deadline, TLS: pki.TLS(a.Address),
 	}
-	for end := time.Now().Add(passwordPatience); ; {
+	for end := time.Now().Add(passwordTimeout); ; {
 		response, err := h.Send(ctx, request)
 		if err != nil {
 			return nil, fmt.Errorf("%s %s of %s: %w", method, path, a.Member, err)

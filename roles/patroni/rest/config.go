@@ -16,32 +16,31 @@ import (
 
 const configPath = "/config"
 
-// Config returns the settings of all members, as etcd has them. Numbers are
-// json.Number, so that they stay as they are written.
+// Config returns the dynamic configuration from etcd. Numbers are json.Number, to preserve their formatting.
 func (a API) Config(ctx context.Context, r modules.Reader) (map[string]any, error) {
-	response, err := a.ask(ctx, r, configPath)
+	response, err := a.getPath(ctx, r, configPath)
 	if err != nil {
 		return nil, err
 	}
 	if response.Status != statusOK {
-		return nil, refusal("reading the settings", response)
+		return nil, newRefusal("reading the settings", response)
 	}
 	decoder := json.NewDecoder(bytes.NewReader(response.Body))
 	decoder.UseNumber()
 	var live map[string]any
 	if err := decoder.Decode(&live); err != nil {
-		return nil, fmt.Errorf("the settings are no JSON: %w", err)
+		return nil, fmt.Errorf("the settings are not valid JSON: %w", err)
 	}
 	return live, nil
 }
 
-// PatchConfig changes settings of all members; null removes a key.
+// PatchConfig changes the dynamic configuration; null removes a key.
 func (a API) PatchConfig(ctx context.Context, h modules.Host, patch map[string]any) error {
-	response, err := a.send(ctx, h, "PATCH", configPath, patch, 2*Deadline)
+	response, err := a.sendRequest(ctx, h, "PATCH", configPath, patch, 2*Deadline)
 	if err != nil || response.Status == statusOK {
 		return err
 	}
-	return refusal("changing the settings", response)
+	return newRefusal("changing the settings", response)
 }
 
 // SetPause pauses or resumes all members.
@@ -49,15 +48,14 @@ func (a API) SetPause(ctx context.Context, h modules.Host, pause bool) error {
 	return a.PatchConfig(ctx, h, map[string]any{"pause": pause})
 }
 
-// Wake makes the member run its HA loop now, and not after loop_wait. Patroni does so after every patch, and writes
-// nothing for one that removes an absent key.
+// Wake makes the member run its HA loop now instead of after loop_wait. It sends a patch that removes a nonexistent
+// key: Patroni runs the loop after every patch, and writes nothing for this one.
 func (a API) Wake(ctx context.Context, h modules.Host) error {
 	return a.PatchConfig(ctx, h, map[string]any{"pgrun_absent": nil})
 }
 
-// UpdateConfig sends the patch that differ makes of the current settings. It
-// reads them just before, since a person may change them at the same time, and
-// again when Patroni answers that somebody was faster.
+// UpdateConfig sends the patch that differ computes from the current settings. It reads them right before patching,
+// since someone may be editing them concurrently, and retries if Patroni reports a conflict.
 func (a API) UpdateConfig(ctx context.Context, h modules.Host, differ func(live map[string]any) map[string]any) error {
 	var refused *Refusal
 	for range 3 {
@@ -77,18 +75,17 @@ func (a API) UpdateConfig(ctx context.Context, h modules.Host, differ func(live 
 	return refused
 }
 
-// ForeseeConfig lets Config return these settings for the rest of a run in check
-// mode.
+// ForeseeConfig makes Config return these settings for the rest of a run in check mode.
 func (a API) ForeseeConfig(settings map[string]any) (modules.Foreseen, error) {
-	if err := a.known(); err != nil {
+	if err := a.checkAddress(); err != nil {
 		return modules.Foreseen{}, err
 	}
 	body, err := json.Marshal(settings)
 	return modules.Foreseen{Answers: map[string][]byte{a.Address.URL(configPath): body}}, err
 }
 
-// Meaning returns a value as PostgreSQL and Patroni understand it: 30 and "30" are
-// the same, and so are true, "on" and "yes".
+// Meaning normalizes a value the way PostgreSQL and Patroni interpret it: 30 equals "30", and true equals "on" and
+// "yes".
 func Meaning(value any) string {
 	text := fmt.Sprint(value)
 	if number, ok := value.(json.Number); ok {
@@ -103,14 +100,14 @@ func Meaning(value any) string {
 	return text
 }
 
-// Parameters returns the server's settings among those of all members.
+// Parameters returns the PostgreSQL parameters in the dynamic configuration.
 func Parameters(shared map[string]any) map[string]any {
 	below, _ := shared["postgresql"].(map[string]any)
 	parameters, _ := below["parameters"].(map[string]any)
 	return parameters
 }
 
-// LoopWait returns how long a member may take until it reads the settings.
+// LoopWait returns how long a member may take to pick up changed settings.
 func LoopWait(live map[string]any) time.Duration {
 	seconds, err := strconv.Atoi(Meaning(live["loop_wait"]))
 	if err != nil {
@@ -119,22 +116,21 @@ func LoopWait(live map[string]any) time.Duration {
 	return time.Duration(seconds) * time.Second
 }
 
-// Beside the settings in etcd, the leader notes the locales that the cluster uses and the inventory
-// does not name. Hosts without a server learn of them there.
+// In the dynamic configuration, the leader records the locales that the cluster uses but the inventory does not name.
+// Hosts without a server read them from there.
 const (
 	ownKey     = "pgrun"
 	localesKey = "locales"
 )
 
-// NotedLocales returns the locales that are noted among the settings of all members, and whether
-// pgrun keeps notes there yet.
+// NotedLocales returns the locales recorded in the dynamic configuration, and whether pgrun's own key exists there yet.
 func NotedLocales(live map[string]any) (locales []string, kept bool) {
 	own, kept := live[ownKey].(map[string]any)
 	text, _ := own[localesKey].(string)
 	return strings.Fields(text), kept
 }
 
-// NoteLocales replaces that note.
+// NoteLocales replaces the recorded locales.
 func (a API) NoteLocales(ctx context.Context, h modules.Host, locales []string) error {
 	note := map[string]any{localesKey: nil}
 	if len(locales) > 0 {
@@ -143,13 +139,13 @@ func (a API) NoteLocales(ctx context.Context, h modules.Host, locales []string) 
 	return a.PatchConfig(ctx, h, map[string]any{ownKey: note})
 }
 
-// UsedLocales reads the note from whichever member answers first. runs is false if none does.
+// UsedLocales reads the recorded locales from the first member that responds. runs is false if none does.
 func UsedLocales(ctx context.Context, r modules.Reader, members []runner.Peer) (locales []string, runs bool) {
 	answers := make(chan map[string]any, len(members))
 	for _, p := range members {
 		go func() {
 			api := Of(p)
-			api.Deadline = Deadline / 2   // on new hosts, firewalls may drop the question
+			api.Deadline = Deadline / 2   // on new hosts, firewalls may drop the request
 			live, _ := api.Config(ctx, r) // nil from a member that is down
 			answers <- live
 		}()

@@ -15,7 +15,7 @@ import (
 // creatingReplica is the state of a member whose data is being copied.
 const creatingReplica = "creating replica"
 
-// Node is GET /patroni: what a member knows of itself at this moment.
+// Node is the response of GET /patroni: a member's own current status.
 type Node struct {
 	State          string         `json:"state"`
 	Role           string         `json:"role"`
@@ -25,11 +25,11 @@ type Node struct {
 	PendingRestart bool           `json:"pending_restart"`
 	Reason         map[string]any `json:"pending_restart_reason"` // by setting; Patroni 3 gives none
 	Senders        []Sender       `json:"replication"`
-	Replication    string         `json:"replication_state"` // of a standby: streaming, in archive recovery, or ""
+	Replication    string         `json:"replication_state"` // on a replica: streaming, in archive recovery, or ""
 	Pause          bool           `json:"pause"`
 	Tags           map[string]any `json:"tags"`
 	WAL            Positions      `json:"xlog"`
-	// System identifies the cluster's data: PostgreSQL makes it when the cluster is founded.
+	// System is the database system identifier, which PostgreSQL generates at bootstrap.
 	System  string `json:"database_system_identifier"`
 	Patroni struct {
 		Version string `json:"version"`
@@ -38,8 +38,8 @@ type Node struct {
 	} `json:"patroni"`
 }
 
-// dropReverted removes settings that were changed and changed back. PostgreSQL keeps
-// them marked as waiting for a restart, which would change nothing.
+// dropReverted removes settings that were changed and then changed back. PostgreSQL still marks them as pending a
+// restart, although a restart would change nothing.
 func (n *Node) dropReverted() {
 	if len(n.Reason) == 0 {
 		return
@@ -52,13 +52,13 @@ func (n *Node) dropReverted() {
 	n.PendingRestart = len(n.Reason) > 0
 }
 
-// Sender is a replica as the server that it streams from sees it.
+// Sender is a WAL sender: a replica as seen by its upstream server.
 type Sender struct {
 	Name  string `json:"application_name"`
 	State string `json:"state"`
 }
 
-// Primary reports whether the server takes writes.
+// Primary reports whether the server accepts writes.
 //
 // Deprecated: Use TakesWrites.
 func (n Node) Primary() bool { return n.TakesWrites() }
@@ -66,13 +66,13 @@ func (n Node) Primary() bool { return n.TakesWrites() }
 // TakesWrites reports whether the server is a primary; Patroni 3 calls it master.
 func (n Node) TakesWrites() bool { return n.Role == "primary" || n.Role == "master" }
 
-// HoldsLock reports whether the server leads: as a primary, or as the leader of a standby cluster.
+// HoldsLock reports whether the server is the leader: a primary or a standby leader.
 func (n Node) HoldsLock() bool { return n.TakesWrites() || n.Role == "standby_leader" }
 
 // Up reports whether PostgreSQL runs.
 func (n Node) Up() bool { return n.State == "running" || n.State == "streaming" }
 
-// Copies reports whether the member's data is being copied.
+// Copies reports whether the member is being cloned.
 func (n Node) Copies() bool { return n.State == creatingReplica }
 
 // SendsTo reports whether a replica streams from this member.
@@ -80,7 +80,7 @@ func (n Node) SendsTo(name string) bool {
 	return slices.Contains(n.Senders, Sender{Name: name, State: "streaming"})
 }
 
-// On says whether a tag is set, as Patroni reads it.
+// On reports whether a tag is true, as Patroni interprets it.
 func On(tag any) bool { return Meaning(tag) == "on" }
 
 // VersionText returns a server version number as PostgreSQL shows it: 17.5.
@@ -91,22 +91,22 @@ func VersionText(version int) string {
 	return fmt.Sprintf("%d.%d", version/10000, version%10000)
 }
 
-// Snapshot is what all members said at one moment.
+// Snapshot holds the responses of all members at one moment.
 type Snapshot struct {
-	Clusters map[string]Cluster // by the member that answered
+	Clusters map[string]Cluster // by responding member
 	Nodes    map[string]Node
-	// Silent has the members that did not answer, and those that cannot read etcd: a NoEtcdError.
+	// Silent holds the errors of members that did not respond or cannot read etcd (NoEtcdError).
 	Silent map[string]error
 }
 
-// NoEtcdError is the error of a member that answers, but cannot say what is in etcd.
+// NoEtcdError is the error for a member that responds but cannot read etcd.
 type NoEtcdError struct{ Err error }
 
 func (e *NoEtcdError) Error() string { return e.Err.Error() }
 
 func (e *NoEtcdError) Unwrap() error { return e.Err }
 
-// TakeSnapshot asks all members at the same time.
+// TakeSnapshot queries all members concurrently.
 func TakeSnapshot(ctx context.Context, r modules.Reader, members []runner.Peer) Snapshot {
 	type answer struct {
 		member  string
@@ -139,7 +139,7 @@ func TakeSnapshot(ctx context.Context, r modules.Reader, members []runner.Peer) 
 	return s
 }
 
-// PortClosed reports whether the host of a member answered, and nothing listened on the port of the REST API.
+// PortClosed reports whether some member's host is reachable but nothing listens on its REST API port.
 func (s Snapshot) PortClosed() bool {
 	for _, err := range s.Silent {
 		if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) {
@@ -149,7 +149,7 @@ func (s Snapshot) PortClosed() bool {
 	return false
 }
 
-// Senders returns the replicas that any member sends to.
+// Senders returns the WAL senders of all members.
 func (s Snapshot) Senders() []Sender {
 	var all []Sender
 	for _, n := range s.Nodes {
@@ -158,15 +158,15 @@ func (s Snapshot) Senders() []Sender {
 	return all
 }
 
-// Positions are a server's places in the WAL: Location of a leader, the others of a replica.
+// Positions are a server's WAL positions. A leader sets Location; a replica sets the other two.
 type Positions struct {
 	Location int64 `json:"location"`
 	Received int64 `json:"received_location"`
 	Replayed int64 `json:"replayed_location"`
 }
 
-// FreshenLags takes a replica's lag from its own answer and the leader's, where that is less. What etcd has is
-// up to loop_wait old, so a switch of WAL segments, as by a backup, looks like a lag of 16 MB.
+// FreshenLags recomputes each replica's lag from its own and the leader's live positions, and keeps the smaller value.
+// The lag in etcd is up to loop_wait old, so a WAL segment switch, as during a backup, looks like a lag of 16 MB.
 func (s Snapshot) FreshenLags() {
 	for _, c := range s.Clusters {
 		leader := s.Nodes[c.Leader()]

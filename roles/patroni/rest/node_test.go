@@ -6,7 +6,7 @@ import (
 	"github.com/pgrun/pgrun/roles/patroni/rest"
 )
 
-func TestALagThatHasPassedIsNone(t *testing.T) {
+func TestStaleLagIsRefreshed(t *testing.T) {
 	const segment = 16 << 20
 	members := []rest.Member{
 		{Name: "db1", Role: "leader"},

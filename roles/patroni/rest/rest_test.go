@@ -28,8 +28,7 @@ func api(t *testing.T) rest.API {
 	return rest.API{Member: "db1", Address: address, Password: config.NewSecret("secret")}
 }
 
-// Each version has its own words for the same cluster: db1 leads, db2 streams
-// and db3 does not.
+// Each version describes the same cluster differently: db1 is the leader, db2 streams and db3 does not.
 func TestVersions(t *testing.T) {
 	for version, c := range map[string]struct{ cluster, node string }{
 		"3.0": {
@@ -57,7 +56,7 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-func TestAPortThatOpensAnew(t *testing.T) {
+func TestAPortThatReopens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, began := fake.New(), time.Now()
 		h.Handle("GET", base+"/patroni", func(modules.Request) (*modules.Response, error) {
@@ -72,7 +71,7 @@ func TestAPortThatOpensAnew(t *testing.T) {
 	})
 }
 
-func TestAPasswordThatDoesNotCountYet(t *testing.T) {
+func TestAPasswordThatIsNotLoadedYet(t *testing.T) {
 	for counts, want := range map[time.Duration]string{15 * time.Second: "", time.Hour: "POST /restart of db1: the password was refused"} {
 		synctest.Test(t, func(t *testing.T) {
 			h, began := fake.New(), time.Now()
@@ -93,7 +92,8 @@ func TestAPasswordThatDoesNotCountYet(t *testing.T) {
 // Patroni does one thing at a time, and refuses the others meanwhile. A server that it
 // is starting has to be restarted all the same.
 func TestARestartWhilePatroniIsBusy(t *testing.T) {
-	for ends, want := range map[time.Duration]string{20 * time.Second: "", time.Hour: "restarting PostgreSQL: Patroni answered 503: restarting after failure already in progress"} {
+	for ends, want := range map[time.Duration]string{20 * time.Second: "",
+		time.Hour: "restarting PostgreSQL: Patroni returned 503: restarting after failure already in progress"} {
 		synctest.Test(t, func(t *testing.T) {
 			h, began := fake.New(), time.Now()
 			h.Handle("POST", base+"/restart", func(modules.Request) (*modules.Response, error) {
@@ -110,7 +110,7 @@ func TestARestartWhilePatroniIsBusy(t *testing.T) {
 	}
 }
 
-// Somebody else changes a setting between the question and the patch.
+// Someone else changes a setting between the read and the patch.
 func TestSettingsThatSomebodyElseChanges(t *testing.T) {
 	h, live := fake.New(), `{"ttl":30}`
 	h.Handle("GET", base+"/config", func(modules.Request) (*modules.Response, error) {
@@ -148,7 +148,7 @@ func TestARevertedSettingNeedsNoRestart(t *testing.T) {
 	}
 }
 
-// Patroni finds db3 unfit, and takes no replica unless it is told which.
+// Patroni finds db3 unfit, and promotes no replica unless one is named.
 func TestASwitchoverToWhicheverIsFit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := fake.New()

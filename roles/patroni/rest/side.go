@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Side is what the dynamic configuration records of a cluster that has a standby cluster, or is one.
+// Side is the dynamic configuration's record of a cluster's role in a primary/standby pair of clusters.
 type Side struct {
 	Follows *struct{} `json:"standby_cluster"`
 	Pause   bool      `json:"pause"`
@@ -21,37 +21,37 @@ type Side struct {
 	} `json:"pgrun"`
 }
 
-// Standby reports whether the cluster follows another one, and takes no writes.
+// Standby reports whether the cluster follows another one and accepts no writes.
 func (s Side) Standby() bool { return s.Follows != nil }
 
-// Region is pgrun's part of that record. It is a stored format, which the other side reads too.
+// Region is pgrun's part of that record. It is a stored format, which the partner cluster also reads.
 type Region struct {
 	Partner string `json:"partner"`
-	// Epoch rises with each failover, to its time in seconds since 1970: a count could tie with one that this side
-	// has not heard of. A primary is fenced when its partner is a primary with a higher epoch.
+	// Epoch is raised to the current Unix time at each failover; a counter could tie with a failover that this cluster has
+	// not seen. A primary is fenced when its partner is a primary with a higher epoch.
 	Epoch int64 `json:"epoch"`
-	// Promoted is when this side last began to take writes, in seconds since 1970.
+	// Promoted is the Unix time at which this cluster was last promoted.
 	Promoted int64 `json:"promoted"`
-	// Stopped is the shutdown checkpoint of a source that hands over, and StoppedMS when it took its last writes.
+	// Stopped is the shutdown checkpoint of the source in a switchover, and StoppedMS is when it last accepted writes.
 	Stopped   string `json:"stopped"`
 	StoppedMS int64  `json:"stopped_ms"`
-	// Declined is a checkpoint of the other side at which this one will never be promoted.
+	// Declined is a checkpoint of the partner at which this cluster will never be promoted.
 	Declined string `json:"declined"`
 }
 
-// Side returns the record as the member has last read it.
+// Side returns the record as the member last read it.
 func (a API) Side(ctx context.Context, r modules.Reader) (side Side, err error) {
-	response, err := a.ask(ctx, r, configPath)
+	response, err := a.getPath(ctx, r, configPath)
 	if err != nil {
 		return side, err
 	}
 	if response.Status != statusOK {
-		return side, refusal("reading the settings", response)
+		return side, newRefusal("reading the settings", response)
 	}
 	return side, json.Unmarshal(response.Body, &side)
 }
 
-// SideURLs returns where members tell it.
+// SideURLs returns the URLs at which the members serve the record.
 func SideURLs(members []runner.Peer) (urls []string) {
 	for _, p := range members {
 		urls = append(urls, Of(p).Address.URL(configPath))
@@ -59,22 +59,22 @@ func SideURLs(members []runner.Peer) (urls []string) {
 	return urls
 }
 
-// Told is what one member says of itself and of its side. Each is as old as the member's last loop at most.
+// Told is one member's response: its own status and its cluster's record. Both are at most one HA loop old.
 type Told struct {
 	Name string
 	Node Node
 	Side Side
 }
 
-// Answers are those of a side's members that gave one.
+// Answers holds the responses from a cluster's reachable members.
 type Answers []Told
 
-// Writer returns the member that takes writes, and whether there is one.
+// Writer returns the member that accepts writes, and whether there is one.
 func (all Answers) Writer() (Told, bool) {
 	return all.Find(func(t Told) bool { return t.Node.TakesWrites() && t.Node.Up() })
 }
 
-// Find returns the first answer that meets a condition, and whether there is one.
+// Find returns the first response that meets a condition, and whether there is one.
 func (all Answers) Find(meets func(Told) bool) (Told, bool) {
 	for _, told := range all {
 		if meets(told) {
@@ -84,32 +84,32 @@ func (all Answers) Find(meets func(Told) bool) (Told, bool) {
 	return Told{}, false
 }
 
-// Standby reports whether the side is a standby cluster.
+// Standby reports whether the responses come from a standby cluster.
 func (all Answers) Standby() bool {
 	_, writes := all.Writer()
 	_, follows := all.Find(func(t Told) bool { return t.Side.Standby() })
 	return follows && !writes
 }
 
-// Epoch returns the highest that a member knows.
-func (all Answers) Epoch() (most int64) {
+// Epoch returns the highest epoch that any member reports.
+func (all Answers) Epoch() (highest int64) {
 	for _, told := range all {
-		most = max(most, told.Side.Own.Epoch)
+		highest = max(highest, told.Side.Own.Epoch)
 	}
-	return most
+	return highest
 }
 
-// OwnSide asks the members of this cluster. A cluster that is no side of two is not asked.
+// OwnSide queries the members of this cluster. It returns nil if the cluster is not part of a primary/standby pair.
 func OwnSide(ctx context.Context, r modules.Reader, v *runner.View) Answers {
 	if !cluster.Replicates(v) {
 		return nil
 	}
-	return askSide(ctx, pki.FolderOf(v).Reader(r), v.Group("postgres"), "")
+	return queryMembers(ctx, pki.FolderOf(v).Reader(r), v.Group("postgres"), "")
 }
 
-// OtherSide asks the members of the partner.
+// OtherSide queries the members of the partner cluster.
 func OtherSide(ctx context.Context, r modules.Reader, v *runner.View) Answers {
-	return askSide(ctx, r, v.Partner().Group("postgres"), pki.FolderOf(v).Sides())
+	return queryMembers(ctx, r, v.Partner().Group("postgres"), pki.FolderOf(v).Sides())
 }
 
 // Standby reports whether this cluster is a standby cluster at the moment.
@@ -117,36 +117,36 @@ func Standby(ctx context.Context, r modules.Reader, v *runner.View) bool {
 	return OwnSide(ctx, r, v).Standby()
 }
 
-// RefuseStandby refuses what only the side that takes writes can do.
+// RefuseStandby refuses an operation on a standby cluster that only the primary cluster can do.
 func RefuseStandby(ctx context.Context, o *runner.Observer) error {
 	if !Standby(ctx, o, o.View) {
 		return nil
 	}
-	return runner.Refusing("%s is a standby cluster, and this is for the side that takes writes", o.Cluster).
-		Next("choose that side with --limit")
+	return runner.Refusing("%s is a standby cluster, but this operation needs the primary cluster", o.Cluster).
+		Next("select the primary cluster with --limit")
 }
 
-// Ask asks some members of this cluster.
+// Ask queries the given members of this cluster.
 func Ask(ctx context.Context, r modules.Reader, members []runner.Peer) Answers {
-	return askSide(ctx, r, members, "")
+	return queryMembers(ctx, r, members, "")
 }
 
-func askSide(ctx context.Context, r modules.Reader, members []runner.Peer, authority string) (all Answers) {
-	told := make([]Told, len(members))
+func queryMembers(ctx context.Context, r modules.Reader, members []runner.Peer, caFile string) (all Answers) {
+	responses := make([]Told, len(members))
 	var asking sync.WaitGroup
 	for i, p := range members {
 		asking.Go(func() {
 			api := Of(p)
-			api.Deadline, api.authority = 3*time.Second, authority
+			api.Deadline, api.caFile = 3*time.Second, caFile
 			node, err := api.Node(ctx, r)
 			if err == nil {
-				told[i] = Told{Name: p.Name, Node: node}
-				told[i].Side, _ = api.Side(ctx, r) // a primary counts also without its etcd
+				responses[i] = Told{Name: p.Name, Node: node}
+				responses[i].Side, _ = api.Side(ctx, r) // a primary counts even if it cannot reach etcd
 			}
 		})
 	}
 	asking.Wait()
-	for _, one := range told {
+	for _, one := range responses {
 		if one.Name != "" {
 			all = append(all, one)
 		}

@@ -12,20 +12,20 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// End is how far the WAL of a member reaches. Members that have stopped cannot be asked, so each writes it to etcd.
+// End is the end of a member's WAL. Stopped members cannot be queried, so each one writes it to etcd.
 type End struct {
 	Timeline int    `json:"timeline"`
 	Position uint64 `json:"position"`
 }
 
-// After reports whether this is the end of newer data than the other.
+// After reports whether e is later in the WAL than other.
 func (e End) After(other End) bool {
 	return cmp.Or(cmp.Compare(e.Timeline, other.Timeline), cmp.Compare(e.Position, other.Position)) > 0
 }
 
 func endsPrefix(v *runner.View) string { return "/pgrun/" + v.Cluster + "/restore-ends/" }
 
-// Write keeps the end as that of this host.
+// Write stores e in etcd as this host's end of WAL.
 func (e End) Write(ctx context.Context, h modules.Host, v *runner.View) error {
 	text, err := json.Marshal(e)
 	if err != nil {
@@ -35,7 +35,7 @@ func (e End) Write(ctx context.Context, h modules.Host, v *runner.View) error {
 	return err
 }
 
-// ReadEnds returns the ends by the names of their hosts.
+// ReadEnds returns the stored ends of WAL by host name.
 func ReadEnds(ctx context.Context, send api.Sender, v *runner.View) (map[string]End, error) {
 	keys, err := api.Of(v, send).List(ctx, []byte(endsPrefix(v)))
 	if err != nil {
@@ -52,7 +52,7 @@ func ReadEnds(ctx context.Context, send api.Sender, v *runner.View) (map[string]
 	return ends, nil
 }
 
-func forgetEnds(ctx context.Context, h modules.Host, v *runner.View) error {
+func deleteEnds(ctx context.Context, h modules.Host, v *runner.View) error {
 	etcd := api.Of(v, h.Send)
 	keys, err := etcd.List(ctx, []byte(endsPrefix(v)))
 	if err != nil {

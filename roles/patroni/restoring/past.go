@@ -12,18 +12,17 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Past is a restore that was completed. What was written between To and At is only on the timeline
-// that the cluster had before.
+// Past records a completed restore. Data written between To and At exists only on the cluster's previous timeline.
 type Past struct {
-	Began    time.Time `json:"began"`    // as the plan has it
-	To       time.Time `json:"to"`       // up to then, the data is the same on both timelines
-	At       time.Time `json:"at"`       // when the restored data took the place of the former
-	Timeline int       `json:"timeline"` // before it
+	Began    time.Time `json:"began"`    // equals Plan.Began
+	To       time.Time `json:"to"`       // up to this time, both timelines have the same data
+	At       time.Time `json:"at"`       // when the restored data replaced the old data
+	Timeline int       `json:"timeline"` // the timeline before the restore
 }
 
 func pastKey(v *runner.View) []byte { return []byte("/pgrun/" + v.Cluster + "/restored") }
 
-// ReadPast returns the restores that were completed, oldest first.
+// ReadPast returns the completed restores, oldest first.
 func ReadPast(ctx context.Context, send api.Sender, v *runner.View) ([]Past, error) {
 	kv, there, err := api.Of(v, send).Get(ctx, pastKey(v))
 	if err != nil || !there {
@@ -31,12 +30,12 @@ func ReadPast(ctx context.Context, send api.Sender, v *runner.View) ([]Past, err
 	}
 	var past []Past
 	if err := json.Unmarshal(kv.Value, &past); err != nil {
-		return nil, fmt.Errorf("the restores that etcd has (%s): %w", pastKey(v), err)
+		return nil, fmt.Errorf("reading the restore history in etcd (%s): %w", pastKey(v), err)
 	}
 	return past, nil
 }
 
-// Remember keeps that the planned restore was completed; nil is that it was not.
+// Remember records the planned restore as completed. If done is nil, it removes that record instead.
 func (p Plan) Remember(ctx context.Context, h modules.Host, v *runner.View, done *Past) error {
 	old, err := ReadPast(ctx, h.Send, v)
 	if err != nil {

@@ -1,6 +1,5 @@
-// Package restoring keeps in etcd that a cluster is being restored from a backup, so that every
-// host and every later run knows it: nobody else may start a member meanwhile, since it would
-// lead with the old data.
+// Package restoring records in etcd that a cluster is being restored from a backup, so that every host and every later
+// run sees it. Nothing else may start a member meanwhile, since it would become the leader with the old data.
 package restoring
 
 import (
@@ -16,54 +15,54 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Plan is a restore that has begun: the data of its journal.
+// Plan is the procedure state of a restore in progress.
 type Plan struct {
-	Host   string    `json:"host"`   // which restores; the others copy its data
-	Target string    `json:"target"` // as the operator named it
+	Host   string    `json:"host"`   // the host that restores; the others clone it
+	Target string    `json:"target"` // as given by the operator
 	Began  time.Time `json:"began"`
-	// To is until when the restored data surely has what the former had; zero is all of it.
+	// To is the time up to which the restored data is known to match the old data; zero means all of it.
 	To time.Time `json:"to,omitzero"`
-	// Led is set when that host led as the restore began, or as it stopped. Then it has all that was written.
+	// Led is set if Host was the leader when the restore began or when it stopped. It then has all writes.
 	Led bool `json:"led,omitempty"`
-	// Halted is set when that host stops, as the last one. Until then it must lead.
+	// Halted is set when Host stops, as the last member. Until then it must be the leader.
 	Halted bool `json:"halted,omitempty"`
-	// Last is the other member that stopped last: without that host, it has the newest data unless it lagged.
+	// Last is the last member to stop before Host. Apart from Host, it has the newest data, unless it lagged.
 	Last string `json:"last,omitempty"`
-	// Replaced is set when the restored data has taken the place of the former. From then on
-	// there is no way back but the former data.
+	// Replaced is set once the restored data has replaced the old data. From then on, a rollback is possible only from the
+	// old data directory.
 	Replaced bool `json:"replaced,omitempty"`
-	// Followed is set when all members have the restored data. Only a backup of it is missing then.
+	// Followed is set once all members have the restored data. Only a new backup remains to be taken.
 	Followed bool `json:"followed,omitempty"`
 
-	journal *runner.Journal // as this host has last read or written it
+	journal *runner.Journal // the procedure state as this host last read or wrote it
 }
 
-// Former names the folder to which the data in a folder is moved.
+// Former returns the path to which the old contents of a data directory are moved.
 func (p Plan) Former(data string) string {
 	return data + ".before-" + p.Began.UTC().Format("20060102-150405")
 }
 
 // Orphaned reports whether the host that restores is no longer in the inventory.
-func (p Plan) Orphaned(v *runner.View) bool { return !member(v, p.Host) }
+func (p Plan) Orphaned(v *runner.View) bool { return !isMember(v, p.Host) }
 
-func member(v *runner.View, name string) bool {
+func isMember(v *runner.View, name string) bool {
 	return slices.ContainsFunc(v.Group("postgres"), func(m runner.Peer) bool { return m.Name == name })
 }
 
-// Keeper names the host that changes the plan and forgets it: the one that restores, or, where that
-// one is gone, the one with the newest data.
+// Keeper returns the host that updates and deletes the plan: the restoring host or, if that is gone, the one with the
+// newest data.
 func (p Plan) Keeper(v *runner.View) string {
 	members := v.Group("postgres")
 	switch {
 	case !p.Orphaned(v) || len(members) == 0:
 		return p.Host
-	case member(v, p.Last):
+	case isMember(v, p.Last):
 		return p.Last
 	}
 	return members[0].Name
 }
 
-// Read returns the plan in etcd, nil for none. The restore may lack only its backup (Followed).
+// Read returns the plan in etcd, or nil if there is none. The restore may be complete except for its backup (Followed).
 func Read(ctx context.Context, send api.Sender, v *runner.View) (*Plan, error) {
 	return planOf(journal.Read(ctx, api.Of(v, send), v))
 }
@@ -79,31 +78,31 @@ func planOf(j *runner.Journal, err error) (*Plan, error) {
 	return p, err
 }
 
-// Begin opens the journal with the plan. It takes the place of a restore that lacks only its backup.
+// Begin creates the procedure state for the plan. It replaces a restore that is complete except for its backup.
 func (p *Plan) Begin(ctx context.Context, h modules.Host, o *runner.Observer) error {
 	former, err := Read(ctx, h.Send, o.View)
 	if err != nil {
 		return err
 	}
 	p.journal = &runner.Journal{Procedure: name, Owner: o.Operator, Given: maps.Clone(o.Given)}
-	delete(p.journal.Given, runner.Consent().Name) // the operator gives that anew
+	delete(p.journal.Given, runner.Consent().Name) // the operator must consent again
 	if former != nil && (former.Followed || former.Began.Equal(p.Began)) {
 		p.journal.Revision = former.journal.Revision
 	}
 	return p.Write(ctx, h, o.View)
 }
 
-// Write keeps the plan. It refuses if another run has changed the journal since the plan was read.
+// Write stores the plan. It refuses if another run has changed the procedure state since the plan was read.
 func (p Plan) Write(ctx context.Context, h modules.Host, v *runner.View) error {
 	if p.journal == nil {
 		return p.Begin(ctx, h, &runner.Observer{View: v})
 	}
-	p.journal.Step, p.journal.What = p.step(), "the cluster is being restored ("+p.Target+")"
+	p.journal.Step, p.journal.What = p.lastStep(), "the cluster is being restored ("+p.Target+")"
 	return procedure.Write(ctx, h, v, p.journal, p)
 }
 
-// step is the last one that has taken effect. An undo can go back behind it.
-func (p Plan) step() string {
+// lastStep returns the last step that took effect. An undo can move it backwards.
+func (p Plan) lastStep() string {
 	switch {
 	case p.Followed:
 		return followed
@@ -115,9 +114,9 @@ func (p Plan) step() string {
 	return prepared
 }
 
-// Done forgets the plan.
+// Done deletes the plan.
 func Done(ctx context.Context, h modules.Host, v *runner.View) error {
-	if err := forgetEnds(ctx, h, v); err != nil {
+	if err := deleteEnds(ctx, h, v); err != nil {
 		return err
 	}
 	p, err := Read(ctx, h.Send, v)

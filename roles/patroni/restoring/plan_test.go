@@ -23,7 +23,7 @@ const key = "/pgrun/orders/restore"
 type host struct {
 	modules.Host
 	*etcdtest.Cluster
-	loses int // how many answers to come are lost
+	loses int // how many of the next responses are lost
 }
 
 func (h *host) Send(ctx context.Context, r modules.Request) (*modules.Response, error) {
@@ -39,7 +39,7 @@ func (h *host) Get(ctx context.Context, r modules.Request) (*modules.Response, e
 	return h.Send(ctx, r)
 }
 
-func three(t *testing.T, stored string) (*host, *runner.Observer) {
+func threeMembers(t *testing.T, stored string) (*host, *runner.Observer) {
 	t.Helper()
 	c := roletest.Cluster{Name: "orders", Registry: runner.Registry{
 		{Name: "pki", New: pki.New}, {Name: "etcd", Group: "etcd", New: etcd.New, Reads: []string{"pki"}},
@@ -54,7 +54,7 @@ func three(t *testing.T, stored string) (*host, *runner.Observer) {
 	return h, c.Observer(t, "db1", "etcd", h)
 }
 
-func read(t *testing.T, h *host, o *runner.Observer) *restoring.Plan {
+func readPlan(t *testing.T, h *host, o *runner.Observer) *restoring.Plan {
 	t.Helper()
 	p, err := restoring.Read(t.Context(), h.Send, o.View)
 	if err != nil || p == nil {
@@ -64,7 +64,7 @@ func read(t *testing.T, h *host, o *runner.Observer) *restoring.Plan {
 }
 
 // A former release stored the plan alone. It can be continued and ended, and that release still reads what is written.
-func TestThePlanOfAFormerReleaseBecomesAJournal(t *testing.T) {
+func TestAFormerReleasesPlanBecomesProcedureState(t *testing.T) {
 	const former = `{"host":"db1","target":"noon","began":"2026-11-20T10:00:00Z","led":true`
 	const goOn = "the cluster is being restored (noon), and that has not ended: " +
 		"run restore.yml again with the same variables, which goes on with it"
@@ -73,7 +73,7 @@ func TestThePlanOfAFormerReleaseBecomesAJournal(t *testing.T) {
 		`,"replaced":true}`:                 {"restore", goOn},
 		`,"replaced":true,"followed":true}`: {"finish", ""},
 	} {
-		h, o := three(t, former+more)
+		h, o := threeMembers(t, former+more)
 		for _, when := range []string{"as it was left", "written again"} {
 			j, err := etcd.New().(runner.JournalKeeper).Journal(t.Context(), o, true)
 			if err != nil || j.Procedure != "restore" || j.Step != want.step {
@@ -88,7 +88,8 @@ func TestThePlanOfAFormerReleaseBecomesAJournal(t *testing.T) {
 			if text, _ := json.Marshal(plan); err != nil || string(text) != former+more || got != want.refusal {
 				t.Errorf("%s: refused with %q; etcd has %s", when, got, h.Value(key))
 			}
-			if err := read(t, h, o).Write(t.Context(), h, o.View); err != nil || !strings.Contains(h.Value(key), `"journal"`) {
+			if err := readPlan(t, h, o).Write(t.Context(), h, o.View); err != nil ||
+				!strings.Contains(h.Value(key), `"journal"`) {
 				t.Errorf("%s: %v, %s", when, err, h.Value(key))
 			}
 		}
@@ -99,7 +100,7 @@ func TestThePlanOfAFormerReleaseBecomesAJournal(t *testing.T) {
 }
 
 func TestAPlanThatIsOutOfDateIsNotWritten(t *testing.T) {
-	h, o := three(t, "")
+	h, o := threeMembers(t, "")
 	o.Given = map[string]string{"latest": "true", "consent": "orders"}
 	first := restoring.Plan{Host: "db1", Target: "all", Began: time.Now()}
 	if err := first.Begin(t.Context(), h, o); err != nil {
@@ -109,13 +110,13 @@ func TestAPlanThatIsOutOfDateIsNotWritten(t *testing.T) {
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "`pgrun restore.yml -e latest=true`") {
 		t.Errorf("the advice: %v", err)
 	}
-	stale := read(t, h, o)
+	stale := readPlan(t, h, o)
 	first.Halted, h.loses = true, 1
 	if err := first.Write(t.Context(), h, o.View); err != nil {
 		t.Errorf("after an answer that was lost: %v", err)
 	}
 	for name, p := range map[string]*restoring.Plan{"read before": stale, "another restore": {Host: "db2"}} {
-		if err := p.Write(t.Context(), h, o.View); !runner.IsRefused(err) || !read(t, h, o).Halted {
+		if err := p.Write(t.Context(), h, o.View); !runner.IsRefused(err) || !readPlan(t, h, o).Halted {
 			t.Errorf("%s: %v, %s", name, err, h.Value(key))
 		}
 	}
@@ -127,9 +128,9 @@ func TestAPlanThatIsOutOfDateIsNotWritten(t *testing.T) {
 	}
 }
 
-func TestARestoreLeavesTheJournalOfAnotherProcedureAlone(t *testing.T) {
+func TestARestoreLeavesAnotherProceduresStateAlone(t *testing.T) {
 	const other = `{"journal":{"procedure":"move","step":"pack"}}`
-	h, o := three(t, other)
+	h, o := threeMembers(t, other)
 	if p, err := restoring.Read(t.Context(), h.Send, o.View); p != nil || err != nil {
 		t.Errorf("read %+v, %v", p, err)
 	}

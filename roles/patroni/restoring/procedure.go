@@ -8,17 +8,18 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The procedure, the role that has its actions, and the steps that write its journal.
+// The procedure's name, the role that has its actions, and the steps that write its state.
 const (
 	name, role                           = "restore", "pgbackrest"
 	prepared, halted, replaced, followed = "prepare", "halt", "restore", "finish"
 )
 
-// Procedure is a restore. The actions that end its playbook are those of site.yml, and so no steps.
+// Procedure describes a restore. The last actions of its playbook are those of site.yml, so they are not listed as
+// steps.
 func Procedure() runner.Procedure {
 	return runner.Procedure{
 		Name: name, Playbook: "restore.yml", UndoPlaybook: "restore-undo.yml",
-		Scope: runner.OneCluster | runner.AllHosts, Occupies: "postgres", Stuck: orphaned,
+		Scope: runner.OneCluster | runner.AllHosts, Occupies: "postgres", Stuck: adviseOrphaned,
 		Steps: []runner.Step{
 			{Role: role, Action: "archive-stopped"}, {Role: role, Action: "restorable"},
 			{Role: role, Action: prepared}, {Role: role, Action: "check-restored"},
@@ -43,37 +44,38 @@ func Procedure() runner.Procedure {
 	}
 }
 
-// orphaned advises on a restore whose host is gone: then there is a way back even after the data was replaced.
-func orphaned(v *runner.View, j runner.Journal) *runner.Refusal {
-	p, _ := planOf(&j, nil) // the steps report data that cannot be read
+// adviseOrphaned returns advice for a restore whose host is gone. In that case a rollback is allowed even after the
+// data was replaced.
+func adviseOrphaned(v *runner.View, j runner.Journal) *runner.Refusal {
+	p, _ := planOf(&j, nil) // the steps report unreadable state
 	if p == nil || !p.Orphaned(v) {
 		return nil
 	}
-	return runner.Refusing("%s, and %s, which did that, is no longer in the inventory", j.What, p.Host).
-		Next("if a member leads with the restored data, run restore.yml again with the same variables").
-		Next("or go back to the former data: `pgrun restore-undo.yml`")
+	return runner.Refusing("%s, but the restoring host %s is no longer in the inventory", j.What, p.Host).
+		Next("if the leader has the restored data, run restore.yml again with the same variables").
+		Next("or roll back to the old data: `pgrun restore-undo.yml`")
 }
 
-// Refuse refuses a run while a restore has not ended.
+// Refuse refuses a run while a restore is unfinished.
 func Refuse(ctx context.Context, send api.Sender, v *runner.View) error {
 	j, err := journal.Read(ctx, api.Of(v, send), v)
 	if err != nil {
 		return err
 	}
-	return refuse(v, j)
+	return refuseIfRestoring(v, j)
 }
 
-// Look is like Refuse, for runs that change nothing. It also works while etcd has no quorum, and
-// does not wait long if etcd does not answer.
+// Look is like Refuse, for read-only runs. It also works while etcd has no quorum, and times out quickly if etcd does
+// not respond.
 func Look(ctx context.Context, send api.Sender, v *runner.View) error {
 	j, err := journal.Glance(ctx, api.Of(v, send), v)
 	if err != nil {
 		return err
 	}
-	return refuse(v, j)
+	return refuseIfRestoring(v, j)
 }
 
-func refuse(v *runner.View, j *runner.Journal) error {
+func refuseIfRestoring(v *runner.View, j *runner.Journal) error {
 	if j == nil || j.Procedure != name {
 		return nil
 	}

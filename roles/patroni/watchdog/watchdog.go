@@ -1,6 +1,5 @@
-// Package watchdog gives Patroni a watchdog: a device that restarts the host when the
-// leader's Patroni no longer answers for it. Else a PostgreSQL could go on taking writes
-// while another member leads.
+// Package watchdog sets up Patroni's watchdog: a device that resets the host when the leader's Patroni stops sending
+// keepalives. Without it, PostgreSQL could keep accepting writes after another member becomes the leader.
 package watchdog
 
 import (
@@ -22,8 +21,8 @@ import (
 
 // The modes, as Patroni calls them.
 const (
-	Automatic = "automatic" // where there is a watchdog
-	Required  = "required"  // a member without one never leads
+	Automatic = "automatic" // use a watchdog if there is one
+	Required  = "required"  // a member without one never becomes the leader
 	Off       = "off"
 )
 
@@ -33,14 +32,13 @@ const (
 	rulesPath = "/etc/udev/rules.d/90-pgrun-watchdog.rules"
 )
 
-// unitText loads the kernel's own watchdog, at boot too. modules-load.d would not do:
-// systemd heeds the list of modules that Ubuntu keeps from loading by themselves, and all
-// watchdogs are on it.
+// unitText loads the softdog module, now and at boot. modules-load.d would not work: systemd honors Ubuntu's module
+// blacklist, which includes all watchdogs.
 //
 //go:embed pgrun-watchdog.service
 var unitText string
 
-// Asked is the watchdog that the inventory describes.
+// Asked is the watchdog configuration from the inventory.
 type Asked struct{ Mode, Device string }
 
 // Ensure lets postgres open a watchdog, now and after each boot.
@@ -50,14 +48,14 @@ func (a Asked) Ensure(ctx context.Context, t *runner.Target) error {
 			modules.Service{Name: unit, Stopped: true, Disabled: true},
 			modules.File{Path: unitPath, Absent: true}, modules.File{Path: rulesPath, Absent: true})
 	}
-	from, why, err := a.find(ctx, t.Observer)
+	from, why, err := a.findDevice(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
 	if from == none {
 		t.Skip(ctx, "watchdog", why)
 		configured, err := modules.Lookup(ctx, t, conf.Path)
-		if err == nil && configured == nil { // once is enough
+		if err == nil && configured == nil { // warn only on the first run
 			t.Warn("nothing stops a leader whose Patroni hangs, since it has no watchdog: %s (patroni.watchdog)", why)
 		}
 		return err
@@ -71,14 +69,14 @@ func (a Asked) Ensure(ctx context.Context, t *runner.Target) error {
 			return err
 		}
 	}
-	return t.Ensure(ctx, a.owned())
+	return t.Ensure(ctx, a.ensureOwner())
 }
 
-// owned gives postgres a device that was there before the rule.
-func (a Asked) owned() modules.Module {
+// ensureOwner gives postgres a device that existed before the udev rule.
+func (a Asked) ensureOwner() modules.Module {
 	return modules.Func{Name: "watchdog " + a.Device, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		stat, err := r.Lstat(ctx, a.Device)
-		if errors.Is(err, fs.ErrNotExist) { // in check mode; or else Patroni says so
+		if errors.Is(err, fs.ErrNotExist) { // expected in check mode; otherwise Patroni reports it
 			return nil, nil
 		}
 		if err != nil || stat.Owner == postgres.Superuser {
@@ -90,15 +88,14 @@ func (a Asked) owned() modules.Module {
 	}}
 }
 
-// Identity is what the kernel calls the watchdog, "" for none. In Patroni's configuration
-// it makes a leader that found no watchdog look again: it does so only when that section
-// changes.
+// Identity returns the kernel's name for the watchdog, or "" if there is none. It goes into Patroni's configuration so
+// that a leader that found no watchdog checks again, which Patroni does only when that section changes.
 func (a Asked) Identity(ctx context.Context, r modules.Reader) string {
 	stat, err := r.Lstat(ctx, a.Device)
 	if a.Mode == Off || err != nil || stat.Owner != postgres.Superuser {
 		return ""
 	}
-	return cmp.Or(a.about(ctx, r, "identity"), "unknown")
+	return cmp.Or(a.readAttribute(ctx, r, "identity"), "unknown")
 }
 
 // Armed reports whether the Patroni of this host has the device open.
@@ -107,33 +104,33 @@ func (a Asked) Armed(ctx context.Context, r modules.Reader) (bool, error) {
 	if err != nil || u.MainPID == 0 {
 		return false, err
 	}
-	folder := "/proc/" + pid(u.MainPID) + "/fd"
-	names, err := r.ReadDir(ctx, folder)
-	if errors.Is(err, fs.ErrNotExist) { // it has just ended
+	dir := "/proc/" + formatPID(u.MainPID) + "/fd"
+	names, err := r.ReadDir(ctx, dir)
+	if errors.Is(err, fs.ErrNotExist) { // the process has just exited
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
 	for _, name := range names {
-		if link, err := r.Lstat(ctx, folder+"/"+name); err == nil && link.Target == a.Device {
+		if link, err := r.Lstat(ctx, dir+"/"+name); err == nil && link.Target == a.Device {
 			return true, nil
 		}
 	}
 	return false, nil
 }
 
-// source is where a host has its watchdog from.
-type source int
+// deviceSource is where a host's watchdog comes from.
+type deviceSource int
 
 const (
-	none     source = iota
-	hardware        // or whatever else made the device
-	softdog         // the kernel's, which pgrun loads
+	none     deviceSource = iota
+	hardware              // or any other existing device
+	softdog               // the kernel's, which pgrun loads
 )
 
-// find looks for a watchdog, and says why there is none.
-func (a Asked) find(ctx context.Context, o *runner.Observer) (from source, why string, err error) {
+// findDevice looks for a watchdog; if there is none, why gives the reason.
+func (a Asked) findDevice(ctx context.Context, o *runner.Observer) (from deviceSource, why string, err error) {
 	loaded, err := modules.Lookup(ctx, o, unitPath)
 	if err != nil {
 		return none, "", err
@@ -142,7 +139,7 @@ func (a Asked) find(ctx context.Context, o *runner.Observer) (from source, why s
 	switch {
 	case err != nil:
 		return none, "", err
-	case device != nil && a.about(ctx, o, "nowayout") == "1":
+	case device != nil && a.readAttribute(ctx, o, "nowayout") == "1":
 		return none, "its watchdog cannot be turned off (nowayout), so the host would restart whenever Patroni is stopped",
 			nil
 	case device != nil && loaded == nil:
@@ -156,10 +153,10 @@ func (a Asked) find(ctx context.Context, o *runner.Observer) (from source, why s
 	return softdog, "", nil
 }
 
-// about returns what the kernel says about the device, "" for nothing.
-func (a Asked) about(ctx context.Context, r modules.Reader, what string) string {
+// readAttribute returns a sysfs attribute of the device, or "" if it cannot be read.
+func (a Asked) readAttribute(ctx context.Context, r modules.Reader, what string) string {
 	name := path.Base(a.Device)
-	if name == "watchdog" { // the first one has two names
+	if name == "watchdog" { // /dev/watchdog is an alias of watchdog0
 		name = "watchdog0"
 	}
 	text, err := r.ReadFile(ctx, "/sys/class/watchdog/"+name+"/"+what, 0)
@@ -169,20 +166,20 @@ func (a Asked) about(ctx context.Context, r modules.Reader, what string) string 
 	return strings.TrimSpace(string(text))
 }
 
-func pid(number int) string { return strconv.Itoa(number) }
+func formatPID(number int) string { return strconv.Itoa(number) }
 
-// Refuse refuses a required watchdog that the host cannot have, or whose absence would
-// make the present leader step down. Nothing has been changed at that moment.
-func (a Asked) Refuse(ctx context.Context, o *runner.Observer, leads func() bool) error {
+// Refuse refuses a required watchdog if the host cannot have one, or if the current leader runs without one and would
+// step down. It runs before anything is changed.
+func (a Asked) Refuse(ctx context.Context, o *runner.Observer, isLeader func() bool) error {
 	if a.Mode != Required {
 		return nil
 	}
-	from, why, err := a.find(ctx, o)
+	from, why, err := a.findDevice(ctx, o)
 	if err != nil {
 		return err
 	}
 	if from == none {
-		return runner.Refusing("patroni.watchdog is required, and %s would never lead", o.Host.Name).
+		return runner.Refusing("patroni.watchdog is required, and %s would never become the leader", o.Host.Name).
 			Because("%s", why).
 			Next("write automatic")
 	}
@@ -190,23 +187,23 @@ func (a Asked) Refuse(ctx context.Context, o *runner.Observer, leads func() bool
 	if err != nil || !u.Running() {
 		return err
 	}
-	if armed, err := a.Armed(ctx, o); err != nil || armed || !leads() {
+	if armed, err := a.Armed(ctx, o); err != nil || armed || !isLeader() {
 		return err
 	}
-	return runner.Refusing("patroni.watchdog is required, and %s leads without one", o.Host.Name).
+	return runner.Refusing("patroni.watchdog is required, but the leader %s runs without one", o.Host.Name).
 		Because("Patroni would step down at once").
 		Next("write automatic and run site.yml").
 		Next("when that no longer warns of the watchdog, write required")
 }
 
-// Verify warns of a leader that has a watchdog and does not use it. patience is how long
-// Patroni may take to notice a new one.
-func (a Asked) Verify(ctx context.Context, t *runner.Target, patience time.Duration) error {
+// Verify warns if the leader has a watchdog but does not use it. timeout is how long Patroni may take to notice a new
+// one.
+func (a Asked) Verify(ctx context.Context, t *runner.Target, timeout time.Duration) error {
 	if a.Mode == Off || a.Identity(ctx, t) == "" {
-		return nil // Ensure has said so
+		return nil // Ensure has reported this
 	}
 	armed := false
-	for end := time.Now().Add(patience); ; {
+	for end := time.Now().Add(timeout); ; {
 		var err error
 		if armed, err = a.Armed(ctx, t); err != nil {
 			return err
@@ -219,9 +216,9 @@ func (a Asked) Verify(ctx context.Context, t *runner.Target, patience time.Durat
 		}
 	}
 	if !armed {
-		t.Warn("%s leads without its watchdog: Patroni has not opened %s. Another program may use it (RuntimeWatchdogSec "+
-			"of systemd, for example); "+
-			"`journalctl -u patroni` has Patroni's reason. It tries again when the next member leads", t.Host.Name, a.Device)
+		t.Warn("the leader %s runs without its watchdog: Patroni has not opened %s. Another program may be using it "+
+			"(systemd's RuntimeWatchdogSec, for example); `journalctl -u patroni` shows the reason. Patroni tries again at "+
+			"the next leader change", t.Host.Name, a.Device)
 	}
 	return nil
 }

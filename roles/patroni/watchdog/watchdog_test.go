@@ -17,7 +17,7 @@ import (
 
 const device = "/dev/watchdog"
 
-func target(t *testing.T, h *fake.Host, container bool) (*runner.Target, *roletest.Steps) {
+func newTarget(t *testing.T, h *fake.Host, container bool) (*runner.Target, *roletest.Steps) {
 	facts := runner.Facts{OS: "debian", Codename: "trixie", Container: container}
 	c := roletest.Cluster{Registry: roles.Registry(), Hosts: []roletest.Host{
 		{Name: "db1", Address: "10.0.0.11", Groups: []string{"etcd", "postgres"}, Facts: facts},
@@ -25,21 +25,21 @@ func target(t *testing.T, h *fake.Host, container bool) (*runner.Target, *rolete
 	return c.Target(t, "db1", "patroni", h, false)
 }
 
-// machine has a module for a watchdog. modprobe makes the device, and udev gives it away.
-func machine() *fake.Host {
+// softdogHost has a watchdog module. modprobe creates the device, and udev sets its owner.
+func softdogHost() *fake.Host {
 	h := fake.New()
 	h.PutDir("/etc/udev/rules.d", modules.Root(0o755))
 	h.Say("filename: /lib/modules/softdog.ko\n", "modinfo", "softdog")
 	h.OnJob("pgrun-watchdog", func(verb string) error {
 		if verb == "start" {
-			found(h, "postgres", "Software Watchdog")
+			addDevice(h, "postgres", "Software Watchdog")
 		}
 		return nil
 	})
 	return h
 }
 
-func found(h *fake.Host, owner, identity string) {
+func addDevice(h *fake.Host, owner, identity string) {
 	h.Put(device, "", modules.Attributes{Owner: owner, Group: "root", Mode: 0o600})
 	h.Put("/sys/class/watchdog/watchdog0/identity", identity+"\n")
 }
@@ -52,20 +52,20 @@ func TestAWatchdogForPostgres(t *testing.T) {
 		softdog   bool
 	}{
 		"the kernel's": {func(*fake.Host) {}, false, "Software Watchdog", true},
-		"the host's":   {func(h *fake.Host) { found(h, "root", "iTCO_wdt") }, false, "iTCO_wdt", false},
+		"the host's":   {func(h *fake.Host) { addDevice(h, "root", "iTCO_wdt") }, false, "iTCO_wdt", false},
 		"no module":    {func(h *fake.Host) { h.Fail(1, "not found", "modinfo") }, false, "", false},
 		"no way out": {func(h *fake.Host) {
-			found(h, "root", "ipmi")
+			addDevice(h, "root", "ipmi")
 			h.Put("/sys/class/watchdog/watchdog0/nowayout", "1\n")
 		}, false, "", false},
 		"a container": {func(*fake.Host) {}, true, "", false},
 	} {
-		h := machine()
+		h := softdogHost()
 		h.Put("/etc/passwd", "root:x:0:0:root:/root:/bin/bash\npostgres:x:100:100::/var/lib/postgresql:/bin/bash\n")
 		c.arrange(h)
 		asked := watchdog.Asked{Mode: watchdog.Automatic, Device: device}
 		for run := range 2 {
-			on, steps := target(t, h, c.container)
+			on, steps := newTarget(t, h, c.container)
 			if err := asked.Ensure(t.Context(), on); err != nil || run == 1 && len(steps.Changed()) > 0 {
 				t.Errorf("%s, run %d: %v\n%s", name, run, err, steps)
 			}
@@ -80,7 +80,7 @@ func TestAWatchdogForPostgres(t *testing.T) {
 	}
 }
 
-func patroni(h *fake.Host, open ...string) {
+func runPatroni(h *fake.Host, open ...string) {
 	h.SetUnit(modules.Unit{Name: "patroni.service", ActiveState: "active", InvocationID: "1", MainPID: 700})
 	h.PutDir("/proc/700/fd", modules.Root(0o500))
 	for i, to := range open {
@@ -95,15 +95,17 @@ func TestARequiredWatchdogThatIsNotThere(t *testing.T) {
 		leads   bool
 		want    string
 	}{
-		"a new host":         {func(*fake.Host) {}, false, ""},
-		"no module":          {func(h *fake.Host) { h.Fail(1, "not found", "modinfo") }, false, "db1 would never lead: there is no /dev/watchdog, and no module"},
-		"an unarmed replica": {func(h *fake.Host) { patroni(h, "/dev/null") }, false, ""},
-		"an unarmed leader":  {func(h *fake.Host) { patroni(h, "/dev/null") }, true, "db1 leads without one: Patroni would step down at once"},
-		"an armed leader":    {func(h *fake.Host) { patroni(h, "/dev/null", device) }, true, ""},
+		"a new host": {func(*fake.Host) {}, false, ""},
+		"no module": {func(h *fake.Host) { h.Fail(1, "not found", "modinfo") }, false,
+			"db1 would never become the leader: there is no /dev/watchdog, and no module"},
+		"an unarmed replica": {func(h *fake.Host) { runPatroni(h, "/dev/null") }, false, ""},
+		"an unarmed leader": {func(h *fake.Host) { runPatroni(h, "/dev/null") }, true,
+			"the leader db1 runs without one: Patroni would step down at once"},
+		"an armed leader": {func(h *fake.Host) { runPatroni(h, "/dev/null", device) }, true, ""},
 	} {
-		h := machine()
+		h := softdogHost()
 		c.arrange(h)
-		on, _ := target(t, h, false)
+		on, _ := newTarget(t, h, false)
 		err := watchdog.Asked{Mode: watchdog.Required, Device: device}.Refuse(t.Context(), on.Observer, func() bool { return c.leads })
 		if c.want == "" && err != nil || c.want != "" && (!runner.IsRefused(err) || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s: %v", name, err)
@@ -114,10 +116,10 @@ func TestARequiredWatchdogThatIsNotThere(t *testing.T) {
 func TestALeaderThatDoesNotUseItsWatchdog(t *testing.T) {
 	for _, armed := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			h := machine()
-			found(h, "postgres", "Software Watchdog")
-			patroni(h, map[bool]string{true: device, false: "/dev/null"}[armed])
-			on, steps := target(t, h, false)
+			h := softdogHost()
+			addDevice(h, "postgres", "Software Watchdog")
+			runPatroni(h, map[bool]string{true: device, false: "/dev/null"}[armed])
+			on, steps := newTarget(t, h, false)
 			if err := (watchdog.Asked{Mode: watchdog.Automatic, Device: device}).Verify(t.Context(), on, 10*time.Second); err != nil || armed != (len(steps.Warnings()) == 0) {
 				t.Errorf("armed %t: %v, %q", armed, err, steps.Warnings())
 			}

@@ -14,11 +14,11 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Settle is how long the cluster may take to be complete again after a member was
-// out: to restart, and to catch up.
+// Settle is how long the cluster may take to become healthy again after a member was out of service: the time to
+// restart and catch up.
 const Settle = 5 * time.Minute
 
-// Cluster returns what this host's Patroni tells of the cluster.
+// Cluster returns the cluster state that this host's Patroni reports.
 func Cluster(ctx context.Context, o *runner.Observer) (c rest.Cluster, err error) {
 	err = rest.Insist(func() (err error) {
 		c, err = rest.Of(o.Host).Cluster(ctx, o)
@@ -33,8 +33,8 @@ func HoldsLock(ctx context.Context, o *runner.Observer) (bool, error) {
 	return c.Leader() == o.Host.Name, err
 }
 
-// Inspect asks all members, and returns the gate that judges what they say. Where a
-// synchronous standby is missing, the gate knows whether the mode is off.
+// Inspect queries all members, and returns their responses with the gate that evaluates them. If a synchronous replica
+// is missing, it also records in the gate whether synchronous_mode is off.
 func (m Member) Inspect(ctx context.Context, reader modules.Reader, v *runner.View) (health.Gate, rest.Snapshot) {
 	g, snapshot := m.Gate(v), rest.TakeSnapshot(ctx, reader, v.Group("postgres"))
 	cluster, answers := snapshot.Clusters[v.Host.Name]
@@ -44,38 +44,38 @@ func (m Member) Inspect(ctx context.Context, reader modules.Reader, v *runner.Vi
 	now, check := modules.Now(reader)
 	g.ModeOff = modeIsOff(ctx, now, v.Host)
 	if g.ModeOff && check && !modeIsOff(ctx, reader, v.Host) {
-		g.Synchronous = false // the run turns it on first, and a standby comes with that
+		g.Synchronous = false // a real run would have turned the mode on by now, and so have a synchronous replica
 	}
 	return g, snapshot
 }
 
-// modeIsOff reports whether the dynamic configuration has synchronous_mode off, or not at all.
-// It is false if the member does not tell.
+// modeIsOff reports whether synchronous_mode is off or absent in the dynamic configuration. It returns false if the
+// member does not respond.
 func modeIsOff(ctx context.Context, reader modules.Reader, p runner.Peer) bool {
 	live, err := rest.Of(p).Config(ctx, reader)
 	mode := live["synchronous_mode"]
 	return err == nil && (mode == nil || rest.Meaning(mode) == "off")
 }
 
-// reloadTakes is how long Patroni's port may be closed while it reloads its certificates.
-const reloadTakes = 4 * time.Second
+// maxReloadTime is how long Patroni's port may be closed while it reloads its certificates.
+const maxReloadTime = 4 * time.Second
 
-// InspectForGate is Inspect, but gives a member whose port is closed the time of a reload. Patroni reloads in its
-// next loop, which may come after the run that asked for it has ended.
+// InspectForGate is like Inspect, but if a member's port is closed, it retries for the duration of a reload. Patroni
+// reloads in its next HA loop, which may be after the run that requested the reload has ended.
 func (m Member) InspectForGate(ctx context.Context, o *runner.Observer) (health.Gate, rest.Snapshot) {
-	for end := time.Now().Add(reloadTakes); ; {
+	for end := time.Now().Add(maxReloadTime); ; {
 		g, snapshot := m.Inspect(ctx, o.Reader, o.View)
 		if !snapshot.PortClosed() || time.Now().After(end) {
 			return g, snapshot
 		}
-		if err := modules.Pause(ctx, reloadTakes/8); err != nil {
+		if err := modules.Pause(ctx, maxReloadTime/8); err != nil {
 			return g, snapshot
 		}
 	}
 }
 
-// Healthy is the gate of every action that takes a member out for a moment, and an action
-// of its own before work on all members at once.
+// Healthy is the gate for every action that temporarily takes a member out of service. It also runs as its own action
+// before work on all members at once.
 func (m Member) Healthy(ctx context.Context, o *runner.Observer) error {
 	g, snapshot := m.InspectForGate(ctx, o)
 	return g.Refuse(snapshot)
@@ -90,8 +90,8 @@ func (m Member) Whole(t *runner.Target) modules.Until {
 		}}
 }
 
-// Missing says why this host is not a running member yet, and whether the only
-// reason is that its data is being copied.
+// Missing returns why this host is not a running member yet, and whether the only reason is that it is still being
+// cloned.
 func Missing(ctx context.Context, r modules.Reader, v *runner.View) (missing string, copying bool, err error) {
 	c, err := rest.Of(v.Host).Cluster(ctx, r)
 	if err != nil {
@@ -102,12 +102,11 @@ func Missing(ctx context.Context, r modules.Reader, v *runner.View) (missing str
 	case !ok:
 		return "it has not registered in etcd", false, nil
 	case m.HoldsLock() && !m.Runs():
-		return "it leads and is " + m.State, false, nil
+		return "it is the leader, but is " + m.State, false, nil
 	case m.Copies():
-		return "it copies the data from the leader", true, nil
+		return "it is cloning the leader", true, nil
 	}
-	// After a restart, etcd may still have the state from before. The member's own
-	// answer counts.
+	// After a restart, etcd may still have the old state, so query the member itself.
 	now, err := rest.Of(v.Host).Node(ctx, r)
 	if err != nil {
 		return "", false, err
@@ -118,25 +117,25 @@ func Missing(ctx context.Context, r modules.Reader, v *runner.View) (missing str
 	case m.HoldsLock():
 		return "", false, nil
 	}
-	// When its leader was restarted, a replica connects to it seconds later. What etcd
-	// has may be from before: the senders count.
+	// A replica reconnects a few seconds after its leader restarts. The state in etcd may be outdated, so check the WAL
+	// senders.
 	senders := rest.TakeSnapshot(ctx, r, v.Group("postgres")).Senders()
 	if slices.Contains(senders, rest.Sender{Name: m.Name, State: "streaming"}) {
 		return "", false, nil
 	}
-	missing, err = unstreamed(ctx, r, v)
+	missing, err = whyNotStreaming(ctx, r, v)
 	return missing, false, err
 }
 
-// Replay is what the recovery of this host's server does.
+// Replay is the recovery status of this host's server.
 type Replay struct {
 	Delay   int64  `json:"delay"` // in milliseconds
 	Paused  bool   `json:"paused"`
-	Starved bool   `json:"starved"` // it has replayed all WAL that it has
-	Until   string `json:"until"`   // the time of the last commit that it has replayed, "" for none
+	Starved bool   `json:"starved"` // it has replayed all the WAL it has
+	Until   string `json:"until"`   // time of the last replayed commit; "" for none
 }
 
-// ReadReplay asks this host's server about its recovery.
+// ReadReplay queries this host's server for its recovery status.
 func ReadReplay(ctx context.Context, reader modules.Reader, v *runner.View) (Replay, error) {
 	const read = `SELECT pg_catalog.json_build_object(
 'delay', (SELECT setting::pg_catalog.int8 FROM pg_catalog.pg_settings
@@ -149,13 +148,14 @@ func ReadReplay(ctx context.Context, reader modules.Reader, v *runner.View) (Rep
 `
 	var is Replay
 	if err := Server(v).Query(ctx, reader, "postgres", read, nil, &is); err != nil {
-		return is, fmt.Errorf("what the delayed replica replays: %w", err)
+		return is, fmt.Errorf("reading the delayed replica's replay status: %w", err)
 	}
 	return is, nil
 }
 
-// unstreamed says what is missing on this host, a replica to which no member streams; "" means nothing.
-func unstreamed(ctx context.Context, reader modules.Reader, v *runner.View) (string, error) {
+// whyNotStreaming returns the problem with this host, a replica that is not streaming, or "" if that is expected for a
+// delayed replica.
+func whyNotStreaming(ctx context.Context, reader modules.Reader, v *runner.View) (string, error) {
 	if rest.Delay(v.Host) > 0 {
 		if is, err := ReadReplay(ctx, reader, v); err != nil || !is.Starved {
 			return "", err
@@ -164,10 +164,10 @@ func unstreamed(ctx context.Context, reader modules.Reader, v *runner.View) (str
 	return "no member streams to it", nil
 }
 
-// Logs returns what tells why this host's member has failed.
+// Logs returns the log reader that diagnoses why this host's member failed.
 func Logs(v *runner.View) memberwatch.Member { return memberwatch.Member{View: v, Data: Paths(v).Data} }
 
-// WatchStart returns what ends a wait for this host's member when that has failed.
+// WatchStart returns a watch that aborts a wait for this host's member once it has failed.
 func (m Member) WatchStart(v *runner.View) *memberwatch.Watch {
 	return &memberwatch.Watch{Member: Logs(v), Loop: m.Timing.Loops(1)}
 }

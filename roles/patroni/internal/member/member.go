@@ -1,5 +1,5 @@
-// Package member has what all work on a member of Patroni needs: how it is reached, how long it may take, and what
-// it and etcd say of the cluster.
+// Package member holds what all operations on a Patroni member share: how to reach it, its timeouts, and how to read
+// the cluster state from it and from etcd.
 package member
 
 import (
@@ -31,14 +31,14 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Member is what the section patroni says of how a member is reached and judged.
+// Member holds the settings from the section patroni that are needed to reach a member and check its health.
 type Member struct {
 	Timing            Timing
 	Namespace         string
 	RestPort          int
 	RestapiPassword   config.Secret
 	SuperuserPassword config.Secret
-	// Gate returns the conditions for taking a member out.
+	// Gate returns the conditions for taking a member out of service.
 	Gate func(*runner.View) health.Gate
 }
 
@@ -50,23 +50,22 @@ func Paths(v *runner.View) postgres.Paths {
 // Major returns the major version of PostgreSQL.
 func Major(v *runner.View) int { return runner.Section[*cluster.Role](v).PostgresVersion }
 
-// Server returns how this host's PostgreSQL is asked.
+// Server returns the handle for querying this host's PostgreSQL.
 func Server(v *runner.View) postgres.Server { return postgres.Wanted(v).Server() }
 
-// API returns a member's REST API with the password for calls that change
-// something.
+// API returns a member's REST API, with the password for modifying requests.
 func (m Member) API(p runner.Peer) rest.API {
 	api := rest.Of(p)
 	api.Password = m.RestapiPassword
 	return api
 }
 
-// Address is where the REST API of a host answers.
+// Address returns the address of a host's REST API.
 func (m Member) Address(v *runner.View, host netip.Addr) runner.Address {
 	return runner.Section[*pki.Role](v).Address(host, m.RestPort)
 }
 
-// Probe returns what writes through the balancers, and hides its password.
+// Probe returns the probe that writes through the balancers, and masks its password in the output.
 func (m Member) Probe(t *runner.Target) *probe.Probe {
 	p := &probe.Probe{
 		Server: Server(t.View), Endpoints: probe.Endpoints(t.View),
@@ -76,19 +75,19 @@ func (m Member) Probe(t *runner.Target) *probe.Probe {
 	return p
 }
 
-// ProbePassword returns the password of the probe's role, which a cluster shares with its standby.
+// ProbePassword returns the password of the probe's role, which a cluster shares with its standby cluster.
 func ProbePassword(superuser config.Secret, v *runner.View) config.Secret {
 	return probe.Password(superuser, min(v.Cluster, cmp.Or(v.Partner().Name, v.Cluster)))
 }
 
-// Packages returns Patroni's packages, held. Patroni depends on the client of any
-// one store, so etcd's is named.
+// Packages returns Patroni's packages, with an apt hold. Patroni's dependency is satisfied by any DCS client, so etcd's
+// is listed explicitly.
 func Packages() apt.Packages {
 	return apt.Packages{Names: []string{"patroni", "python3-etcd"}, Hold: true,
 		Services: []string{"patroni", "postgresql"}}
 }
 
-// Names returns those of the group postgres.
+// Names returns the names of the hosts in the group postgres.
 func Names(v *runner.View) []string {
 	var names []string
 	for _, p := range v.Group("postgres") {
@@ -111,7 +110,8 @@ func InService(v *runner.View) []string {
 // SortedNames returns the keys of a map in order.
 func SortedNames[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// Switchover returns the change by which a leader hands over to one of the candidates. shown is its name in messages.
+// Switchover returns the change that moves leadership to one of the candidates. shown is the leader's name for
+// messages.
 func (m Member) Switchover(through runner.Peer, leader, shown string, candidates []string) *modules.Change {
 	to := strings.Join(candidates, " or ")
 	return &modules.Change{
@@ -123,7 +123,7 @@ func (m Member) Switchover(through runner.Peer, leader, shown string, candidates
 	}
 }
 
-// Configured reads the configuration on the host. Without one, it is empty.
+// Configured reads the configuration on the host. It returns an empty one if the file does not exist.
 func Configured(ctx context.Context, r modules.Reader) (conf.Own, error) {
 	own, err := conf.Read(ctx, r)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -132,13 +132,13 @@ func Configured(ctx context.Context, r modules.Reader) (conf.Own, error) {
 	return own, err
 }
 
-// MostShown is how many names a message lists.
+// MostShown is the maximum number of names that a message lists.
 const MostShown = 20
 
-// Key is what a member writes about itself in etcd, in each of its loops.
-// The key ends with its lease, ttl seconds after Patroni does.
+// Key is the entry that a member writes about itself in etcd in each HA loop. It expires with its lease, ttl seconds
+// after Patroni exits.
 type Key struct {
-	Lease api.Lease `json:"-"` // 0: none, the key was left by hand, or by another version
+	Lease api.Lease `json:"-"` // 0 means no lease: the key was written by hand or by another version
 	State string    `json:"state"`
 	Role  string    `json:"role"`
 	API   string    `json:"api_url"` // its REST API
@@ -154,17 +154,17 @@ func (m Member) Keys(ctx context.Context, send api.Sender, v *runner.View) (map[
 	keys := map[string]Key{}
 	for _, kv := range list {
 		key := Key{}
-		_ = json.Unmarshal(kv.Value, &key) // this part is only shown to the operator
+		_ = json.Unmarshal(kv.Value, &key) // best effort: these fields are only displayed
 		key.Lease = kv.Lease
 		keys[strings.TrimPrefix(string(kv.Key), prefix)] = key
 	}
 	return keys, nil
 }
 
-// Prefix is that of the cluster's keys in etcd.
+// Prefix returns the prefix of the cluster's keys in etcd.
 func (m Member) Prefix(v *runner.View) string { return m.Namespace + "/" + v.Cluster + "/" }
 
-// Named returns the member that the operator means by its name or its handle.
+// Named resolves the name or handle that the operator gave to a member's name.
 func Named(given string, names []string) string {
 	for _, name := range names {
 		if naming.Handle(name) == given {
@@ -174,7 +174,7 @@ func Named(given string, names []string) string {
 	return given
 }
 
-// HostIn returns the address in a key's URL, or the reason why that cannot be a host's.
+// HostIn returns the address in a member key's API URL, or why it is not a valid host address.
 func HostIn(api string) (ip netip.Addr, why string) {
 	u, err := url.Parse(api)
 	if err != nil || api == "" {
@@ -183,21 +183,21 @@ func HostIn(api string) (ip netip.Addr, why string) {
 	ip, err = netip.ParseAddr(u.Hostname())
 	if err != nil || ip.Zone() != "" || ip.IsLoopback() || ip.IsLinkLocalUnicast() || ip.IsMulticast() ||
 		ip.IsUnspecified() {
-		return ip, "its key has the address " + naming.Shown(u.Hostname()) + ", which cannot be a host's"
+		return ip, "its key has the address " + naming.Shown(u.Hostname()) + ", which is not a valid host address"
 	}
 	return ip, ""
 }
 
-// Timing is how long Patroni waits for what, in seconds.
+// Timing holds Patroni's timeouts, in seconds.
 type Timing struct {
 	RTO                                              string // the preset
 	TTL, LoopWait, RetryTimeout, PrimaryStartTimeout int
-	failover                                         int // how long clients may be without a leader that is lost
-	Switchover                                       int // and without one that hands over
+	failover                                         int // how long clients may be without a leader in a failover
+	Switchover                                       int // the same for a switchover
 }
 
-// Presets are chosen so that loop_wait + 2*retry_timeout fits into ttl, and that a
-// leader that cannot start is given up about as soon as a lost one.
+// Presets returns the rto presets. In each, loop_wait + 2*retry_timeout fits into ttl, and a leader that cannot start
+// is replaced about as quickly as a lost one.
 func Presets() map[string]Timing {
 	return map[string]Timing{
 		"fast": {"fast", 20, 5, 5, 15, 29, 5},
@@ -207,35 +207,34 @@ func Presets() map[string]Timing {
 	}
 }
 
-// Loops is how long Patroni waits in n rounds of its loop.
+// Loops returns the duration of n HA loops.
 func (t Timing) Loops(n int) time.Duration { return time.Duration(n*t.LoopWait) * time.Second }
 
-// Failover is how long clients may be without a leader, at worst, when one is lost. Times of the
-// section's own make it longer or shorter than the preset's.
+// Failover returns the worst-case time that clients are without a leader after losing one. Explicit ttl and loop_wait
+// values adjust the preset's figure.
 func (t Timing) Failover() time.Duration {
 	preset := Presets()[t.RTO]
 	return time.Duration(t.failover+t.TTL-preset.TTL+t.LoopWait-preset.LoopWait) * time.Second
 }
 
-// MostMargin is how long before the end of ttl the watchdog may restart the host: Patroni
-// answers it once in a round of its loop, which takes loop_wait and retry_timeout at most.
+// MostMargin returns the maximum watchdog safety margin. Patroni sends one keepalive per HA loop, and a loop takes at
+// most loop_wait plus retry_timeout.
 func (t Timing) MostMargin() int { return t.TTL - t.LoopWait - t.RetryTimeout }
 
-// Problem returns a key that breaks one of Patroni's rules, and how; "" means
-// none.
+// Problem returns a key that violates one of Patroni's rules, with a message, or "" if there is none.
 func (t Timing) Problem() (key, message string) {
 	switch {
 	case t.TTL < 20:
-		return "ttl", fmt.Sprintf("%d s is too short: Patroni takes 20 or more", t.TTL)
+		return "ttl", fmt.Sprintf("%d s is too short: Patroni requires 20 or more", t.TTL)
 	case t.LoopWait < 1:
-		return "loop_wait", fmt.Sprintf("%d s is too short: Patroni takes 1 or more", t.LoopWait)
+		return "loop_wait", fmt.Sprintf("%d s is too short: Patroni requires 1 or more", t.LoopWait)
 	case t.RetryTimeout < 3:
-		return "retry_timeout", fmt.Sprintf("%d s is too short: Patroni takes 3 or more", t.RetryTimeout)
+		return "retry_timeout", fmt.Sprintf("%d s is too short: Patroni requires 3 or more", t.RetryTimeout)
 	case t.PrimaryStartTimeout < 0:
 		return "primary_start_timeout", "cannot be negative"
 	case t.LoopWait+2*t.RetryTimeout > t.TTL:
-		return "ttl", fmt.Sprintf("loop_wait + 2 * retry_timeout = %d + 2 * %d = %d s does not fit into ttl = %d s: "+
-			"the leader would lose its key while it still tries; raise ttl to %d or lower the others",
+		return "ttl", fmt.Sprintf("loop_wait + 2 * retry_timeout = %d + 2 * %d = %d s does not fit into ttl = %d s: the "+
+			"leader would lose its key while it is still retrying; raise ttl to %d or lower the others",
 			t.LoopWait, t.RetryTimeout, t.LoopWait+2*t.RetryTimeout, t.TTL, t.LoopWait+2*t.RetryTimeout)
 	}
 	return "", ""

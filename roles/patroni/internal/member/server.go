@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// ListensOn returns the port of the server that runs with the data in a folder, "" if none does.
+// ListensOn returns the port of the server that runs on a data directory, or "" if none does.
 func ListensOn(ctx context.Context, r modules.Reader, data string) (string, error) {
 	text, err := r.ReadFile(ctx, data+"/postmaster.pid", 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -27,7 +27,7 @@ func ListensOn(ctx context.Context, r modules.Reader, data string) (string, erro
 	lines := append(strings.Split(string(text), "\n"), "", "", "")
 	pid, _ := strconv.Atoi(lines[0])
 	if name, _ := r.ReadFile(ctx, fmt.Sprintf("/proc/%d/comm", pid), 0); !strings.HasPrefix(string(name), "postgres") {
-		return "", nil // left by a crash
+		return "", nil // a stale file, left by a crash
 	}
 	return lines[3], nil
 }
@@ -45,13 +45,14 @@ func ShutDown(ctx context.Context, h modules.Host, i postgres.Installation) erro
 	return err
 }
 
-// Stopped is Patroni, stopped until a step starts it: it must not come back at a boot.
+// Stopped returns Patroni's unit as stopped and disabled, so that a reboot does not start it before a later step does.
 func Stopped() modules.Service {
 	return modules.Service{Name: conf.Unit, Stopped: true, Disabled: true, Deadline: rest.RestartDeadline}
 }
 
-// StopBoth stops Patroni, and the server that a paused one leaves running. It is for one change, which a worker
-// finishes even without its controller: a primary without Patroni would go on beside the next leader.
+// StopBoth stops Patroni and then PostgreSQL, which a paused Patroni leaves running. Call it within a single change,
+// which a worker finishes even if it loses its controller: a primary left without Patroni would keep running alongside
+// the next leader.
 func StopBoth(ctx context.Context, h modules.Host, i postgres.Installation) error {
 	change, err := Stopped().Check(ctx, h)
 	if change != nil {
@@ -63,7 +64,7 @@ func StopBoth(ctx context.Context, h modules.Host, i postgres.Installation) erro
 	return ShutDown(ctx, h, i)
 }
 
-// Answers reports whether something that speaks PostgreSQL's protocol answers there. It does not log in.
+// Answers reports whether a server that speaks PostgreSQL's protocol responds at the address. It does not log in.
 func Answers(ctx context.Context, r modules.Reader, with postgres.Server, where ...string) (bool, error) {
 	_, err := r.Query(ctx, modules.Command{Argv: append([]string{with.Bin + "/pg_isready", "--timeout=3"}, where...)})
 	if exit, ended := errors.AsType[*modules.ExitError](err); ended {

@@ -17,7 +17,7 @@ const (
 // SlotsKey is the key of the permanent slots in Patroni's dynamic configuration.
 const SlotsKey = "slots"
 
-// LongestName is what PostgreSQL keeps of an application_name and of a slot's name.
+// LongestName is the maximum length of an application_name or a slot name in PostgreSQL.
 const LongestName = 63
 
 // SlotOf returns the name that Patroni gives a member's replication slot.
@@ -26,7 +26,7 @@ func SlotOf(member string) string {
 	return name[:min(len(name), LongestName)]
 }
 
-// SlotOwners returns, by slot, the first member whose name gives it.
+// SlotOwners maps each member slot's name to the first member whose name produces it.
 func SlotOwners(v *runner.View) map[string]string {
 	type owners struct{}
 	return runner.PerCluster(v, owners{}, func() map[string]string {
@@ -54,14 +54,14 @@ type LiveSlot struct {
 	Lost     bool   `json:"lost"` // its WAL is gone
 }
 
-// LiveSlots is what a server has of replication slots.
+// LiveSlots is a server's replication slots, with the facts needed to create more.
 type LiveSlots struct {
 	Slots     []LiveSlot `json:"slots"`
 	Logical   bool       `json:"logical"` // wal_level
 	Databases []string   `json:"databases"`
 }
 
-// ReadSlots asks this host's server for its slots.
+// ReadSlots queries this host's server for its slots.
 func ReadSlots(ctx context.Context, reader modules.Reader, o *runner.Observer) (LiveSlots, error) {
 	const read = `SELECT pg_catalog.json_build_object(
 'slots', (SELECT pg_catalog.json_agg(s ORDER BY name) FROM (SELECT slot_name AS name, slot_type AS type, database,
@@ -74,7 +74,7 @@ func ReadSlots(ctx context.Context, reader modules.Reader, o *runner.Observer) (
 	return live, err
 }
 
-// Declaration returns the slot as the inventory would have it.
+// Declaration returns the slot in the inventory's syntax.
 func (s LiveSlot) Declaration() string {
 	if s.Type == Physical {
 		return "{type: physical}"

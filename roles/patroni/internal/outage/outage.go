@@ -1,5 +1,5 @@
-// Package outage measures what clients notice of planned work, foretells it in check mode, and has poolers hold
-// their clients meanwhile.
+// Package outage measures the impact of planned maintenance on clients, predicts it in check mode, and pauses the
+// poolers during it.
 package outage
 
 import (
@@ -18,19 +18,19 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Outage is what clients notice while a member is restarted or upgraded, or hands over.
+// Outage is the impact on clients of a member's restart, upgrade or switchover.
 type Outage struct {
 	*probe.Watch
 	Successor string // the member that took over
 	reported  bool
-	allowed   int // seconds, by the preset, for a switchover
+	allowed   int // the preset's allowance for a switchover, in seconds
 }
 
 // Work is an action that interrupts service.
 type Work func(context.Context, *runner.Target, *Outage) error
 
-// Watched gives work that interrupts service the watch over it. Work that fails
-// is reported too if clients noticed it.
+// Watched wraps work that interrupts service with an outage measurement. If the work fails, the outage is still
+// reported if clients noticed it.
 func Watched(m member.Member, work Work) func(context.Context, *runner.Target) error {
 	return func(ctx context.Context, t *runner.Target) error {
 		out := &Outage{Watch: &probe.Watch{Probe: m.Probe(t)}, allowed: m.Timing.Switchover}
@@ -60,9 +60,8 @@ func (out *Outage) Report(t *runner.Target, done string) {
 	t.Report(done, out.Longest)
 }
 
-// TellPlan says in check mode what clients would notice, including those that read
-// from a replica.
-func (out *Outage) TellPlan(ctx context.Context, t *runner.Target, done, why string, leads bool) error {
+// TellPlan reports in check mode what clients would notice, including those that read from a replica.
+func (out *Outage) TellPlan(ctx context.Context, t *runner.Target, done, why string, isLeader bool) error {
 	ended, err := SessionsEnded(ctx, t.Observer)
 	if err != nil {
 		return err
@@ -71,15 +70,15 @@ func (out *Outage) TellPlan(ctx context.Context, t *runner.Target, done, why str
 		done += ", after a switchover to " + out.Successor
 	}
 	var expected time.Duration
-	if leads {
-		expected = out.Expected(ctx, t.Observer, out.kind())
+	if isLeader {
+		expected = out.Expected(ctx, t.Observer, out.outageKind())
 	}
 	t.Plan(expected, "%s: %s; %s", done, why, ended)
 	return nil
 }
 
-// kind is the cause of the outage: a switchover or a restart.
-func (out *Outage) kind() string {
+// outageKind returns the cause of the outage: "switchover" or "restart".
+func (out *Outage) outageKind() string {
 	if out.Successor != "" {
 		return "switchover"
 	}
@@ -90,8 +89,7 @@ func outageKey(v *runner.View, kind string) []byte {
 	return []byte("/pgrun/" + v.Cluster + "/outage/" + kind)
 }
 
-// Expected returns the outage that was measured last time, or else what the
-// preset allows for a planned switchover.
+// Expected returns the last measured outage, or else the preset's allowance for a switchover.
 func (out *Outage) Expected(ctx context.Context, o *runner.Observer, kind string) time.Duration {
 	kv, known, err := api.Of(o.View, o.Get).Get(ctx, outageKey(o.View, kind))
 	if err == nil && known {
@@ -102,24 +100,23 @@ func (out *Outage) Expected(ctx context.Context, o *runner.Observer, kind string
 	return time.Duration(out.allowed) * time.Second
 }
 
-// Remember keeps the outage in etcd for the next plan. If that fails, the next
-// plan uses the preset's.
+// Remember stores the outage in etcd for the next plan. If that fails, the next plan uses the preset's value.
 func (out *Outage) Remember(v *runner.View) modules.Module {
-	return modules.Func{Name: "remember how long writes were out",
+	return modules.Func{Name: "record the duration of the write outage",
 		Find: func(context.Context, modules.Reader) (*modules.Change, error) {
 			if out.Longest == 0 {
 				return nil, nil
 			}
 			return &modules.Change{Summary: out.Longest.Round(time.Millisecond).String(), Waits: true,
 				Apply: func(ctx context.Context, h modules.Host) error {
-					_, _ = api.Of(v, h.Send).Put(ctx, outageKey(v, out.kind()),
+					_, _ = api.Of(v, h.Send).Put(ctx, outageKey(v, out.outageKind()),
 						[]byte(strconv.FormatInt(out.Longest.Milliseconds(), 10)), 0)
 					return nil
 				}}, nil
 		}}
 }
 
-// SessionsEnded tells which sessions end with this host's server.
+// SessionsEnded describes the client sessions that stopping this host's server would terminate.
 func SessionsEnded(ctx context.Context, o *runner.Observer) (string, error) {
 	if n, err := rest.Of(o.Host).Node(ctx, o); err != nil || !n.Up() {
 		return "no sessions: PostgreSQL is " + n.State, err
@@ -144,7 +141,7 @@ func SessionsEnded(ctx context.Context, o *runner.Observer) (string, error) {
 	if err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &busy); err != nil {
 		return "", err
 	}
-	text := fmt.Sprintf("sessions of clients that end: %d", busy.Sessions)
+	text := fmt.Sprintf("client sessions to be terminated: %d", busy.Sessions)
 	if x := busy.Oldest; x != nil {
 		text += fmt.Sprintf(", the oldest transaction open for %.0f s (%s, %q, %s)", x.Seconds, x.User, x.Application,
 			x.State)
@@ -152,24 +149,26 @@ func SessionsEnded(ctx context.Context, o *runner.Observer) (string, error) {
 	return text, nil
 }
 
-// Holding returns a module that makes the clients of poolers wait during its change, since that takes the leader
-// away. from is a leader that hands over, or "" for one that restarts. Clients go on as soon as another member leads,
-// while Patroni says so up to a second later.
-func Holding(t *runner.Target, m modules.Module, from string) modules.Module { return held{m, t, from} }
-
-type held struct {
-	modules.Module
-	target *runner.Target
-	from   string // the leader that hands over; "" if it only restarts
+// Holding wraps a module whose change interrupts the leader, so that the poolers pause their clients meanwhile. from is
+// the old leader in a switchover, or "" for a restart. Clients resume as soon as another member is the leader, up to a
+// second before Patroni's switchover request returns.
+func Holding(t *runner.Target, m modules.Module, from string) modules.Module {
+	return pausingModule{m, t, from}
 }
 
-// Check is the module's.
-func (m held) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+type pausingModule struct {
+	modules.Module
+	target *runner.Target
+	from   string // the old leader in a switchover; "" for a restart
+}
+
+// Check calls the wrapped module's Check and adds the pause to its change.
+func (m pausingModule) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	change, err := m.Module.Check(ctx, r)
 	if err != nil || change == nil {
 		return nil, err
 	}
-	if rest.Standby(ctx, r, m.target.View) { // its poolers have no writers to hold
+	if rest.Standby(ctx, r, m.target.View) { // a standby cluster's poolers have no writers to pause
 		return change, nil
 	}
 	apply := change.Apply
@@ -177,16 +176,16 @@ func (m held) Check(ctx context.Context, r modules.Reader) (*modules.Change, err
 	change.Apply = func(ctx context.Context, h modules.Host) error {
 		release, missing := m.target.Hold(ctx)
 		if missing != nil {
-			m.warn("did not wait", missing)
+			m.warnOfPause("did not wait", missing)
 		}
 		ended := make(chan struct{})
 		var released sync.WaitGroup
 		defer released.Wait()
 		defer close(ended)
 		released.Go(func() {
-			m.wait(ctx, h, ended)
+			m.awaitNewLeader(ctx, h, ended)
 			if late := release(ctx); late != nil && (missing == nil || late.Error() != missing.Error()) {
-				m.warn("may have waited longer than needed", late)
+				m.warnOfPause("may have waited longer than needed", late)
 			}
 		})
 		return apply(ctx, h)
@@ -194,8 +193,8 @@ func (m held) Check(ctx context.Context, r modules.Reader) (*modules.Change, err
 	return change, nil
 }
 
-// wait returns when another member has the leader's key, or the change has ended.
-func (m held) wait(ctx context.Context, r modules.Reader, ended <-chan struct{}) {
+// awaitNewLeader returns when another member holds the leader key, or the change has finished.
+func (m pausingModule) awaitNewLeader(ctx context.Context, r modules.Reader, ended <-chan struct{}) {
 	if m.from == "" {
 		<-ended
 		return
@@ -212,6 +211,6 @@ func (m held) wait(ctx context.Context, r modules.Reader, ended <-chan struct{})
 	}
 }
 
-func (m held) warn(what string, err error) {
-	m.target.Warn("while the leader of %s was away, clients of PgBouncer %s: %v", m.target.Cluster, what, err)
+func (m pausingModule) warnOfPause(what string, err error) {
+	m.target.Warn("while the leader of %s was unavailable, clients of PgBouncer %s: %v", m.target.Cluster, what, err)
 }

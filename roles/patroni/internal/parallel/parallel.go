@@ -1,4 +1,4 @@
-// Package parallel asks independent questions at the same time.
+// Package parallel runs independent queries concurrently.
 package parallel
 
 import (
@@ -8,19 +8,19 @@ import (
 	"sync"
 )
 
-// Do runs all functions at once and waits for them. It returns the first error in their order, whichever came first.
-// A panic goes on in the caller's goroutine, where the engine reports it.
-func Do(asks ...func() error) error {
-	errs, panics := make([]error, len(asks)), make([]string, len(asks))
+// Do runs all functions concurrently and waits for them. It returns the first error in argument order, regardless of
+// timing. A panic is re-raised in the caller's goroutine, where the engine reports it.
+func Do(calls ...func() error) error {
+	errs, panics := make([]error, len(calls)), make([]string, len(calls))
 	var all sync.WaitGroup
-	for i, ask := range asks {
+	for i, call := range calls {
 		all.Go(func() {
 			defer func() {
 				if cause := recover(); cause != nil {
 					panics[i] = fmt.Sprintf("%v\n%s", cause, debug.Stack())
 				}
 			}()
-			errs[i] = ask()
+			errs[i] = call()
 		})
 	}
 	all.Wait()

@@ -15,12 +15,11 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// forget is the action forget. When the departing host is stopped or lost, the
-// leader removes its key from etcd. Patroni drops the slot by itself: Patroni 3 at
-// once, Patroni 4 after member_slots_ttl (30 minutes). Until then Patroni 4 would
-// create a dropped slot again.
-func (r Removal) forget(ctx context.Context, t *runner.Target) error {
-	if !stays(t.Observer) {
+// runForget implements the action forget: once the departing host is stopped or lost, the leader deletes its key from
+// etcd. Patroni drops the slot itself: Patroni 3 immediately, Patroni 4 after member_slots_ttl (30 minutes). Until then
+// Patroni 4 would recreate a dropped slot.
+func (r Removal) runForget(ctx context.Context, t *runner.Target) error {
+	if !isRemaining(t.Observer) {
 		return nil
 	}
 	keys, err := r.Keys(ctx, t.Get, t.View)
@@ -32,14 +31,14 @@ func (r Removal) forget(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	leader, err := r.anotherLeads(ctx, t, departing)
+	leader, err := r.awaitOtherLeader(ctx, t, departing)
 	if err != nil || leader != t.Host.Name {
 		return err
 	}
 	if noHost == "" {
 		err = t.Ensure(ctx, r.dropKey(t, departing, "its Patroni is stopped"))
 	} else {
-		err = r.dropInvented(ctx, t, departing, noHost)
+		err = r.dropBogusKey(ctx, t, departing, noHost)
 	}
 	if err == nil {
 		warnOfInventory(t, departing)
@@ -47,33 +46,32 @@ func (r Removal) forget(ctx context.Context, t *runner.Target) error {
 	return err
 }
 
-// warnOfInventory warns that the departing host is still in the inventory, and
-// says what the next run would do.
+// warnOfInventory warns that the departing host is still in the inventory, and explains what the next run would do.
 func warnOfInventory(t *runner.Target, departing string) {
 	for _, p := range t.Peers() {
 		if p.Name != departing || t.Check || !p.In("postgres") && !p.In("etcd") {
 			continue
 		}
-		next := "site.yml would bring it back in"
+		next := "site.yml would add it again"
 		if known, ok := api.PublishedBy(p); ok {
-			next = fmt.Sprintf("site.yml refuses, since its etcd data is of a member that was removed. To bring the host back "+
-				"in, move %s on it away and run site.yml", known.DataDir)
+			next = fmt.Sprintf("site.yml refuses, since its etcd data belongs to a removed member. To add the host again, "+
+				"move %s on it away and run site.yml", known.DataDir)
 		}
-		t.Warn("%s is out of the cluster and still in the inventory: take it out of the groups etcd and postgres there. "+
+		t.Warn("%s has left the cluster but is still in the inventory: remove it from the groups etcd and postgres there. "+
 			"Until then %s", departing, next)
 	}
 }
 
-// anotherLeads waits until a host that stays leads.
-func (r Removal) anotherLeads(ctx context.Context, t *runner.Target, departing string) (leader string, err error) {
-	const step = "another leads"
-	if wouldYield(t) && r.observe(ctx, t.Observer).Leader() == departing {
+// awaitOtherLeader waits until one of the remaining hosts is the leader.
+func (r Removal) awaitOtherLeader(ctx context.Context, t *runner.Target, departing string) (leader string, err error) {
+	const step = "another member is the leader"
+	if wouldYield(t) && r.observeCluster(ctx, t.Observer).Leader() == departing {
 		t.Skip(ctx, step, naming.Shown(departing)+" would hand over first")
 		return departing, nil
 	}
 	err = t.Ensure(ctx, modules.Until{Name: step, Deadline: member.Settle,
 		Met: func(ctx context.Context, _ modules.Reader) (string, error) {
-			d := r.observe(ctx, t.Observer)
+			d := r.observeCluster(ctx, t.Observer)
 			leader = d.Leader()
 			switch {
 			case leader == "" || leader == departing:
@@ -86,9 +84,9 @@ func (r Removal) anotherLeads(ctx context.Context, t *runner.Target, departing s
 	return leader, err
 }
 
-// waitForExpiry waits until the departing member's key has expired. If a host
-// still renews the key, it refuses: Patroni runs there and was not stopped. If no
-// host answers for the key, noHost says how that is known.
+// waitForExpiry waits until the departing member's key has expired. It refuses if a host still renews the key, since
+// Patroni is then still running there. If the key is renewed but belongs to no responding host, noHost describes the
+// evidence.
 func (r Removal) waitForExpiry(ctx context.Context, t *runner.Target, departing string) (noHost string, err error) {
 	lives := time.Duration(r.Timing.TTL)*time.Second + 10*time.Second
 	for end := time.Now().Add(lives); ; {
@@ -101,7 +99,7 @@ func (r Removal) waitForExpiry(ctx context.Context, t *runner.Target, departing 
 		case !there || key.Lease == 0:
 			return "", nil
 		case t.Check:
-			t.Skip(ctx, "the key of "+naming.Shown(departing)+" in etcd", "would wait until it runs out")
+			t.Skip(ctx, "the key of "+naming.Shown(departing)+" in etcd", "would wait until it expires")
 			return "", nil
 		case time.Now().After(end):
 			if noHost := r.noHostBehind(ctx, t, departing, key); noHost != "" {
@@ -118,13 +116,12 @@ func (r Removal) waitForExpiry(ctx context.Context, t *runner.Target, departing 
 func stillRuns(departing string, key member.Key) error {
 	return runner.Refusing("Patroni runs on %s and renews its key in etcd (%s, %s), and this run cannot stop it there",
 		naming.Shown(departing), naming.Shown(key.Role), naming.Shown(key.State)).
-		Next("if the host can be reached, bring it back into the inventory and run this again, " +
-			"or run `systemctl disable --now patroni etcd` on it").
+		Next("if the host can be reached, add it back to the inventory and run this again, or run `systemctl disable " +
+			"--now patroni etcd` on it").
 		Next("or, if it cannot, switch it off")
 }
 
-// dropKey deletes the key of a member whose Patroni was stopped, or a key without
-// a lease.
+// dropKey deletes the key of a member whose Patroni was stopped, or a key without a lease.
 func (r Removal) dropKey(t *runner.Target, name, why string) modules.Module {
 	return modules.Func{Name: "key of " + naming.Shown(name) + " in etcd",
 		Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
@@ -141,32 +138,31 @@ func (r Removal) dropKey(t *runner.Target, name, why string) modules.Module {
 		}}
 }
 
-// noHostBehind says how it is known that no host answers for a member whose key in
-// etcd is renewed; "" means that one does. Anybody who reaches etcd can write such
-// a key, with any name and any address, and it would stop every run.
+// noHostBehind returns evidence that a renewed member key belongs to no real host, or "" if that host responds. Anyone
+// who can reach etcd can write such a key, with any name and address, and it would block every run.
 func (r Removal) noHostBehind(ctx context.Context, t *runner.Target, departing string, key member.Key) string {
 	ip, why := hostOf(t.View, departing, key.API)
 	if why != "" {
 		return why
 	}
-	// The URL in the key is not used: this request comes from inside the network,
-	// and whoever wrote the key could point it anywhere.
+	// Do not use the key's URL itself: this request comes from inside the network, and the key's author could point it
+	// anywhere.
 	at := r.Address(t.View, ip)
 	node, err := rest.API{Member: departing, Address: at}.Node(ctx, t)
 	if err != nil {
-		return "no Patroni answers at " + at.String()
+		return "no Patroni responds at " + at.String()
 	}
 	if node.Patroni.Scope != t.Cluster {
-		return "no Patroni of this cluster answers at " + at.String()
+		return "no Patroni of this cluster responds at " + at.String()
 	}
-	if is := node.Patroni.Name; is != "" && is != departing { // older versions do not tell their name
-		return fmt.Sprintf("at %s the Patroni of %s answers", at, naming.Shown(is))
+	if is := node.Patroni.Name; is != "" && is != departing { // older versions do not report their name
+		return fmt.Sprintf("at %s the Patroni of %s responds", at, naming.Shown(is))
 	}
 	return ""
 }
 
 // hostOf returns the address of the host that a member's key belongs to. If the key's API URL names no usable host,
-// why says so.
+// why gives the reason.
 func hostOf(v *runner.View, departing, api string) (ip netip.Addr, why string) {
 	for _, p := range v.Peers() {
 		if p.Name == departing {
@@ -182,10 +178,9 @@ func hostOf(v *runner.View, departing, api string) (ip netip.Addr, why string) {
 	return ip, ""
 }
 
-// dropInvented deletes the key of a member for which no host answers, and checks
-// that it does not come back: a Patroni that pgrun cannot reach would write it
-// again in its next loop.
-func (r Removal) dropInvented(ctx context.Context, t *runner.Target, departing, noHost string) error {
+// dropBogusKey deletes the key of a member that belongs to no responding host, and checks that it does not come back: a
+// Patroni that pgrun cannot reach would write it again in its next HA loop.
+func (r Removal) dropBogusKey(ctx context.Context, t *runner.Target, departing, noHost string) error {
 	if err := t.Ensure(ctx, r.dropKey(t, departing, noHost)); err != nil || t.Check {
 		return err
 	}
@@ -201,7 +196,7 @@ func (r Removal) dropInvented(ctx context.Context, t *runner.Target, departing, 
 			return err
 		}
 	}
-	t.Warn("the key of %s in etcd was renewed, and no host answered for it (%s): it was deleted. Find out who wrote it: "+
-		"whoever reaches etcd can write one", naming.Shown(departing), noHost)
+	t.Warn("the key of %s in etcd was renewed, and no host responded for it (%s): it was deleted. Find out who wrote "+
+		"it: anyone who can reach etcd can write one", naming.Shown(departing), noHost)
 	return nil
 }

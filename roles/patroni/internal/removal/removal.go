@@ -1,4 +1,5 @@
-// Package removal takes a host out of a cluster of Patroni, whether it runs, is lost, or was only a key in etcd.
+// Package removal removes a host from a Patroni cluster, whether the host is running, is lost, or was only a key in
+// etcd.
 package removal
 
 import (
@@ -20,11 +21,11 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Removal is what the removal of a host needs of the section patroni.
+// Removal holds what the removal of a host needs from the section patroni.
 type Removal struct {
 	member.Member
-	Strict int // how many standbys a commit cannot do without
-	// Unused refuses while the end of this host's server would end a long transaction or a slot.
+	Strict int // synchronous replicas that strict mode requires
+	// Unused refuses if stopping this host's server would abort a long transaction or lose a slot.
 	Unused func(context.Context, *runner.Observer) error
 }
 
@@ -32,16 +33,16 @@ type Removal struct {
 func (r Removal) Actions() []runner.Action {
 	takes := naming.Departs()
 	return []runner.Action{
-		{Name: "removable", Takes: takes, Unanimous: true, Do: r.removable},
+		{Name: "removable", Takes: takes, Unanimous: true, Do: r.checkRemovable},
 		{Name: "yield", Takes: takes, OneByOne: true, Once: true, Due: r.yieldDue, Gate: r.removeGate, Settle: member.Settle,
-			Do: outage.Watched(r.Member, r.yield)},
+			Do: outage.Watched(r.Member, r.runYield)},
 		{Name: "leave", Takes: takes, OneByOne: true, Due: r.leaveDue, Gate: r.removeGate, Settle: member.Settle,
-			Do: r.leave},
-		{Name: "forget", Takes: takes, Unanimous: true, Do: r.forget},
+			Do: r.runLeave},
+		{Name: "forget", Takes: takes, Unanimous: true, Do: r.runForget},
 	}
 }
 
-func (r Removal) observe(ctx context.Context, o *runner.Observer) health.Removal {
+func (r Removal) observeCluster(ctx context.Context, o *runner.Observer) health.Removal {
 	d := health.Removal{Departing: o.Given[naming.Departing], Strict: r.Strict}
 	departs := func(p runner.Peer) bool { return p.Name == d.Departing }
 	d.Stay = slices.DeleteFunc(slices.Clone(o.Group("postgres")), departs)
@@ -49,14 +50,13 @@ func (r Removal) observe(ctx context.Context, o *runner.Observer) health.Removal
 	for _, cluster := range d.Snapshot.Clusters {
 		d.Departing = member.Named(d.Departing, cluster.Names())
 	}
-	r.askDeparting(ctx, o, d)
+	r.queryDeparting(ctx, o, d)
 	return d
 }
 
-// askDeparting asks the departing member for its replicas, if it leads: before
-// Patroni 3.0.4 only the leader knows which of them stream. The inventory may no
-// longer have the member, so the address is the one that it registered.
-func (r Removal) askDeparting(ctx context.Context, o *runner.Observer, d health.Removal) {
+// queryDeparting queries the departing member for its replicas, if it is the leader: before Patroni 3.0.4 only the
+// leader knows which of them stream. The member may no longer be in the inventory, so its registered address is used.
+func (r Removal) queryDeparting(ctx context.Context, o *runner.Observer, d health.Removal) {
 	if d.Leader() != d.Departing {
 		return
 	}
@@ -72,15 +72,14 @@ func (r Removal) askDeparting(ctx context.Context, o *runner.Observer, d health.
 	}
 }
 
-func stays(o *runner.Observer) bool {
+func isRemaining(o *runner.Observer) bool {
 	return o.Host.In("postgres") && o.Host.Name != o.Given[naming.Departing]
 }
 
-// removable is the action removable. It refuses a removal before anything is
-// changed.
-func (r Removal) removable(ctx context.Context, t *runner.Target) error {
-	if !stays(t.Observer) {
-		return r.unusedThere(ctx, t.Observer)
+// checkRemovable implements the action removable, which refuses a removal before anything is changed.
+func (r Removal) checkRemovable(ctx context.Context, t *runner.Target) error {
+	if !isRemaining(t.Observer) {
+		return r.refuseIfInUse(ctx, t.Observer)
 	}
 	keys, err := r.Keys(ctx, t.Get, t.View)
 	if err != nil {
@@ -88,14 +87,14 @@ func (r Removal) removable(ctx context.Context, t *runner.Target) error {
 	}
 	departing := member.Named(t.Given[naming.Departing], member.SortedNames(keys))
 	if _, known := keys[departing]; !known {
-		return refuseOther(ctx, t, departing, strings.Join(shownNames(keys), ", "))
+		return refuseNonMember(ctx, t, departing, strings.Join(shownNames(keys), ", "))
 	}
-	return health.Refuse(r.observe(ctx, t.Observer).Refusals())
+	return health.Refuse(r.observeCluster(ctx, t.Observer).Refusals())
 }
 
-// unusedThere refuses while the removal would end a long transaction on the departing
-// host. One that is not well is asked nothing: it is removed for that.
-func (r Removal) unusedThere(ctx context.Context, o *runner.Observer) error {
+// refuseIfInUse refuses if the removal would abort a long transaction on the departing host. An unhealthy host is not
+// checked, since that is why it is being removed.
+func (r Removal) refuseIfInUse(ctx context.Context, o *runner.Observer) error {
 	unit, err := o.Unit(ctx, conf.Unit)
 	if err != nil || !conf.Runs(unit) {
 		return err
@@ -106,9 +105,9 @@ func (r Removal) unusedThere(ctx context.Context, o *runner.Observer) error {
 	return r.Unused(ctx, o)
 }
 
-// refuseOther refuses a host that Patroni does not have as a member, unless etcd
-// has it, an earlier run may have removed it, or it has a key to etcd, as balancers do.
-func refuseOther(ctx context.Context, t *runner.Target, name, members string) error {
+// refuseNonMember refuses a host that is not a Patroni member. Exceptions are etcd members, hosts that an earlier run
+// may have removed, and hosts with a client certificate for etcd, such as balancers.
+func refuseNonMember(ctx context.Context, t *runner.Target, name, members string) error {
 	i := slices.IndexFunc(t.Peers(), func(p runner.Peer) bool { return p.Name == name })
 	if i < 0 {
 		t.Warn("neither Patroni nor the inventory knows a host %q; members are %s", name, members)
@@ -119,13 +118,14 @@ func refuseOther(ctx context.Context, t *runner.Target, name, members string) er
 	}
 	_, list, err := api.Of(t.View, t.Get).Members(ctx)
 	if err != nil {
-		return runner.Refuse("the members of etcd: %w", err)
+		return runner.Refuse("listing etcd's members: %w", err)
 	}
 	if slices.ContainsFunc(list, func(m api.Member) bool { return m.Name == name }) {
 		return nil
 	}
 	if slices.ContainsFunc(t.Peers()[i].Certificates(), func(c runner.Certificate) bool { return c.Client }) {
-		t.Warn("%s is no member of Patroni or etcd: it loses its key to etcd, and its services run on until you stop them",
+		t.Warn("%s is not a member of Patroni or etcd: it loses its access to etcd, and its services keep running until "+
+			"you stop them",
 			name)
 		return nil
 	}
@@ -134,29 +134,27 @@ func refuseOther(ctx context.Context, t *runner.Target, name, members string) er
 }
 
 func (r Removal) removeGate(ctx context.Context, o *runner.Observer) error {
-	return health.Refuse(r.observe(ctx, o).Refusals())
+	return health.Refuse(r.observeCluster(ctx, o).Refusals())
 }
 
-// yieldDue makes the action due on the members that stay, while the departing host
-// leads.
+// yieldDue makes the action due on the remaining members while the departing host is the leader.
 func (r Removal) yieldDue(ctx context.Context, o *runner.Observer) (string, error) {
-	if !stays(o) {
+	if !isRemaining(o) {
 		return "", nil
 	}
-	d := r.observe(ctx, o)
+	d := r.observeCluster(ctx, o)
 	if d.Leader() != d.Departing {
 		return "", nil
 	}
-	return naming.Shown(d.Departing) + " leads", nil
+	return naming.Shown(d.Departing) + " is the leader", nil
 }
 
-// yield is the action yield. It makes a replica the leader in place of the
-// departing host. Any member can ask for that.
-func (r Removal) yield(ctx context.Context, t *runner.Target, out *outage.Outage) error {
-	departing, newLeader := r.observe(ctx, t.Observer).Departing, ""
+// runYield implements the action yield: a switchover from the departing host to a replica. Any member can request it.
+func (r Removal) runYield(ctx context.Context, t *runner.Target, out *outage.Outage) error {
+	departing, newLeader := r.observeCluster(ctx, t.Observer).Departing, ""
 	shown := naming.Shown(departing)
 	find := func(ctx context.Context, _ modules.Reader) (*modules.Change, error) {
-		d := r.observe(ctx, t.Observer)
+		d := r.observeCluster(ctx, t.Observer)
 		if d.Leader() != departing {
 			return nil, nil
 		}
@@ -176,16 +174,16 @@ func (r Removal) yield(ctx context.Context, t *runner.Target, out *outage.Outage
 			shown)
 		return nil
 	}
-	leader, err := r.anotherLeads(ctx, t, departing)
+	leader, err := r.awaitOtherLeader(ctx, t, departing)
 	if err == nil {
 		out.Report(t, shown+" handed over to "+leader)
 	}
 	return err
 }
 
-// leaves returns the identity of this host, and whether it is the departing host
-// and a member of this cluster.
-func leaves(ctx context.Context, o *runner.Observer) (is conf.Own, leaves bool, err error) {
+// readDeparting returns this host's Patroni configuration, and whether the host is the departing one and a member of
+// this cluster.
+func readDeparting(ctx context.Context, o *runner.Observer) (is conf.Own, leaves bool, err error) {
 	if o.Host.Name != o.Given[naming.Departing] {
 		return is, false, nil
 	}
@@ -194,26 +192,25 @@ func leaves(ctx context.Context, o *runner.Observer) (is conf.Own, leaves bool, 
 }
 
 func (r Removal) leaveDue(ctx context.Context, o *runner.Observer) (string, error) {
-	_, mine, err := leaves(ctx, o)
+	_, mine, err := readDeparting(ctx, o)
 	if err != nil || !mine {
 		return "", err
 	}
-	change, err := stopped().Check(ctx, o)
+	change, err := stoppedService().Check(ctx, o)
 	if err != nil || change == nil {
 		return "", err
 	}
 	return change.Summary, nil
 }
 
-func stopped() modules.Service {
+func stoppedService() modules.Service {
 	return modules.Service{Name: conf.Unit, Stopped: true, Disabled: true, Deadline: rest.RestartDeadline}
 }
 
-// leave is the action leave. It stops Patroni for good on the departing host, and
-// PostgreSQL with it. By then the host can no longer become the leader, and no
-// commit waits for it.
-func (r Removal) leave(ctx context.Context, t *runner.Target) error {
-	is, mine, err := leaves(ctx, t.Observer)
+// runLeave implements the action leave, which permanently stops Patroni and PostgreSQL on the departing host. It first
+// ensures that the host cannot become the leader and that no commit waits for it.
+func (r Removal) runLeave(ctx context.Context, t *runner.Target) error {
+	is, mine, err := readDeparting(ctx, t.Observer)
 	if err != nil || !mine {
 		return err
 	}
@@ -222,16 +219,17 @@ func (r Removal) leave(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	if conf.Runs(unit) {
-		if err := r.resign(ctx, t); err != nil {
+		if err := r.retireMember(ctx, t); err != nil {
 			return err
 		}
 	}
-	if err := t.Ensure(ctx, stopped(), r.dropKey(t, t.Host.Name, "its Patroni is stopped")); err != nil {
+	if err := t.Ensure(ctx, stoppedService(), r.dropKey(t, t.Host.Name, "its Patroni is stopped")); err != nil {
 		return err
 	}
 	if t.Check {
-		if ended, err := outage.SessionsEnded(ctx, t.Observer); err == nil { // else it is not well, and goes for that
-			t.Plan(0, "Patroni and PostgreSQL are stopped for good; %s", ended)
+		// otherwise it is unhealthy, which is why it is being removed
+		if ended, err := outage.SessionsEnded(ctx, t.Observer); err == nil {
+			t.Plan(0, "Patroni and PostgreSQL are stopped permanently; %s", ended)
 		}
 		return nil
 	}
@@ -240,12 +238,12 @@ func (r Removal) leave(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// resign tags the member so that the cluster no longer counts on it. It refuses a
-// leader, whose tags stay as they are.
-func (r Removal) resign(ctx context.Context, t *runner.Target) error {
+// retireMember tags the member so that the cluster no longer depends on it. It refuses a leader, and leaves its tags
+// unchanged.
+func (r Removal) retireMember(ctx context.Context, t *runner.Target) error {
 	yields := wouldYield(t)
-	if r.observe(ctx, t.Observer).Leader() == t.Host.Name && !yields {
-		return leadsStill(t.Host.Name)
+	if r.observeCluster(ctx, t.Observer).Leader() == t.Host.Name && !yields {
+		return refuseLeader(t.Host.Name)
 	}
 	text, err := t.ReadFile(ctx, conf.Path, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -260,50 +258,49 @@ func (r Removal) resign(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	return t.Ensure(ctx, conf.File(resigned), conf.Service(),
-		modules.Until{Name: "the cluster does not count on this host", Deadline: member.Settle,
+		modules.Until{Name: "the cluster does not depend on this host", Deadline: member.Settle,
 			Met: func(ctx context.Context, _ modules.Reader) (string, error) {
-				d := r.observe(ctx, t.Observer)
+				d := r.observeCluster(ctx, t.Observer)
 				c, ok := d.Cluster()
 				if !ok {
-					return "no member that stays answers", nil
+					return "no remaining member responds", nil
 				}
-				return countsOn(c, t.Host.Name, yields)
+				return whyStillNeeded(c, t.Host.Name, yields)
 			}})
 }
 
-// countsOn says what the cluster still needs the member for; "" means nothing.
-// yields says that another member leads by then.
-func countsOn(c rest.Cluster, name string, yields bool) (string, error) {
+// whyStillNeeded returns why the cluster still needs the member, or "" if it does not. yields means that another member
+// will be the leader by then.
+func whyStillNeeded(c rest.Cluster, name string, yields bool) (string, error) {
 	m, ok := c.Member(name)
 	switch {
 	case !ok:
 		return "", nil
 	case m.HoldsLock() && yields:
-		return "another leads first", nil
+		return "another member must become the leader first", nil
 	case m.HoldsLock():
-		return "", leadsStill(name)
+		return "", refuseLeader(name)
 	case m.Synchronous():
-		return "it is still a synchronous standby", nil
+		return "it is still a synchronous replica", nil
 	case !rest.On(m.Tags["nofailover"]):
 		return "it may still become the leader", nil
 	}
 	return "", nil
 }
 
-// wouldYield says in check mode whether a member of the run would have taken over
-// by now.
+// wouldYield reports in check mode whether another member in the run would have taken over by now.
 func wouldYield(t *runner.Target) bool {
 	return t.Check && slices.ContainsFunc(t.Group("postgres"), func(p runner.Peer) bool {
 		return p.Name != t.Given[naming.Departing] && !slices.Contains(t.LeftOut, p.Name)
 	})
 }
 
-func leadsStill(name string) error {
-	return runner.Refusing("%s leads, and only a replica can leave", name).
-		Next("run remove-node.yml again, which lets another lead first")
+func refuseLeader(name string) error {
+	return runner.Refusing("%s is the leader, and only a replica can leave", name).
+		Next("run remove-node.yml again, which switches over first")
 }
 
-// shownNames returns names that others chose, safe to show in a message.
+// shownNames returns the members' names, sanitized for messages, since anyone with access to etcd can choose them.
 func shownNames(keys map[string]member.Key) []string {
 	var shown []string
 	for _, name := range member.SortedNames(keys) {

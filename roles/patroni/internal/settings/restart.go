@@ -17,8 +17,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// WouldRestart returns the settings for which PostgreSQL would need a restart
-// after the changes that check mode leaves out.
+// WouldRestart returns, in check mode, the settings whose simulated change would need a PostgreSQL restart.
 func WouldRestart(ctx context.Context, o *runner.Observer) ([]string, error) {
 	now, check := modules.Now(o.Reader)
 	if !check {
@@ -39,11 +38,11 @@ func WouldRestart(ctx context.Context, o *runner.Observer) ([]string, error) {
 	if len(changed) == 0 {
 		return nil, nil
 	}
-	return ofPostmaster(ctx, o, changed)
+	return needingRestart(ctx, o, changed)
 }
 
-// ofPostmaster returns the settings that take effect only after a restart.
-func ofPostmaster(ctx context.Context, o *runner.Observer, names []string) ([]string, error) {
+// needingRestart returns those of the settings that take effect only after a restart.
+func needingRestart(ctx context.Context, o *runner.Observer, names []string) ([]string, error) {
 	text, err := json.Marshal(names)
 	if err != nil {
 		return nil, err
@@ -57,7 +56,7 @@ func ofPostmaster(ctx context.Context, o *runner.Observer, names []string) ([]st
 	return restart, err
 }
 
-// Memory is what a restart would change of the settings that must not be lower on a replica than on the leader.
+// Memory lists the pending changes to shared-memory settings, which must not be lower on a replica than on the leader.
 type Memory struct {
 	Lower, Higher []string
 	running       map[string]int
@@ -77,9 +76,9 @@ func (m Memory) RefuseMixed() error {
 	if len(m.Lower) == 0 || len(m.Higher) == 0 {
 		return nil
 	}
-	return runner.Refusing("%s would get higher and %s lower at the same time", strings.Join(m.Higher, ", "),
+	return runner.Refusing("%s would be raised and %s lowered at the same time", strings.Join(m.Higher, ", "),
 		strings.Join(m.Lower, ", ")).
-		Because("PostgreSQL needs the replicas to restart first for the one, and the leader for the other").
+		Because("PostgreSQL needs the replicas to restart first to raise a value, and the leader first to lower one").
 		Next("raise first, run site.yml, then lower")
 }
 
@@ -91,11 +90,11 @@ func memoryFor(ctx context.Context, o *runner.Observer, live map[string]any) (Me
 		`max_prepared_transactions,max_locks_per_transaction}'::pg_catalog.text[]);
 `
 	err := member.Server(o.View).Query(ctx, o, "postgres", read, nil, &running)
-	lower, higher := compare(running, live)
+	lower, higher := compareMemory(running, live)
 	return Memory{Lower: lower, Higher: higher, running: running}, err
 }
 
-func compare(running map[string]int, live map[string]any) (lower, higher []string) {
+func compareMemory(running map[string]int, live map[string]any) (lower, higher []string) {
 	parameters := rest.Parameters(live)
 	for _, name := range member.SortedNames(running) {
 		wanted, err := strconv.Atoi(rest.Meaning(parameters[name]))
@@ -112,7 +111,7 @@ func compare(running map[string]int, live map[string]any) (lower, higher []strin
 	return lower, higher
 }
 
-// StillHigher names a setting of those that get lower, of which pg_control still has the value that runs.
+// StillHigher describes a lowered setting for which pg_control still has the running value, or returns "".
 func (m Memory) StillHigher(ctx context.Context, r modules.Reader, v *runner.View) (string, error) {
 	paths := member.Paths(v)
 	control, err := controldata.Read(ctx, r, paths.Bin, paths.Data)

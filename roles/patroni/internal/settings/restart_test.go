@@ -37,7 +37,7 @@ func TestCompareSharedMemory(t *testing.T) {
 		{live(map[string]any{"max_connections": "300", "max_wal_senders": 5}), "[max_wal_senders]", "[max_connections]"},
 		{nil, "[]", "[]"},
 	} {
-		lower, higher := compare(running, c.live)
+		lower, higher := compareMemory(running, c.live)
 		if fmt.Sprint(lower) != c.lower || fmt.Sprint(higher) != c.higher {
 			t.Errorf("%v: lower %v, higher %v", c.live, lower, higher)
 		}

@@ -1,4 +1,4 @@
-// Package settings keeps Patroni's dynamic configuration in etcd as the inventory describes it, and tells which
+// Package settings keeps Patroni's dynamic configuration in etcd in sync with the inventory, and determines which
 // restarts a change needs.
 package settings
 
@@ -12,13 +12,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Map has settings that all members share, as they are in etcd. nil removes a key.
+// Map holds cluster-wide settings in the format stored in etcd. A nil value removes a key.
 type Map map[string]any
 
 // Wanted is the dynamic configuration that the inventory describes.
 type Wanted struct {
 	Settings  Map
-	Slots     Map // they are declared later, when their databases exist
+	Slots     Map // declared later, once their databases exist
 	Unmanaged string
 	API       rest.API // of this host, with the password
 }
@@ -33,7 +33,7 @@ func (s Map) clone() Map {
 	return copied
 }
 
-// With returns the settings with others merged in, at every depth.
+// With returns the settings with others merged in recursively.
 func (s Map) With(others Map) Map {
 	merged := Map{}
 	maps.Copy(merged, s)
@@ -47,7 +47,7 @@ func (s Map) With(others Map) Map {
 	return merged
 }
 
-// WithoutRemoved leaves out the keys to remove: a new cluster has none.
+// WithoutRemoved omits the keys marked for removal, which a new cluster does not have.
 func (s Map) WithoutRemoved() Map {
 	kept := Map{}
 	for key, value := range s {
@@ -62,9 +62,9 @@ func (s Map) WithoutRemoved() Map {
 	return kept
 }
 
-// patch returns what to send so that live becomes as wanted: the keys that differ
-// in meaning. Keys that only live has are left alone.
-func patch(wanted Map, live map[string]any) Map {
+// makePatch returns the patch that turns live into wanted: the keys whose values are not equivalent. Keys that exist
+// only in live are left alone.
+func makePatch(wanted Map, live map[string]any) Map {
 	differ := Map{}
 	for key, value := range wanted {
 		there, is := live[key]
@@ -75,11 +75,11 @@ func patch(wanted Map, live map[string]any) Map {
 			}
 		case Map:
 			below, _ := there.(map[string]any)
-			if sub := patch(v, below); len(sub) > 0 {
+			if sub := makePatch(v, below); len(sub) > 0 {
 				differ[key] = sub
 			}
 		default:
-			if !is || !alike(key, rest.Meaning(v), rest.Meaning(there)) {
+			if !is || !isEquivalent(key, rest.Meaning(v), rest.Meaning(there)) {
 				differ[key] = v
 			}
 		}
@@ -87,17 +87,17 @@ func patch(wanted Map, live map[string]any) Map {
 	return differ
 }
 
-// alike reports whether two values of a key have the same meaning. Another spacing of
-// the libraries to preload would cost a restart.
-func alike(key, a, b string) bool {
+// isEquivalent reports whether two values of a key mean the same. It ignores spaces in shared_preload_libraries, where
+// a change would cost a restart.
+func isEquivalent(key, a, b string) bool {
 	if key == "shared_preload_libraries" {
 		a, b = strings.ReplaceAll(a, " ", ""), strings.ReplaceAll(b, " ", "")
 	}
 	return a == b
 }
 
-// patched returns what a patch makes of live.
-func patched(live map[string]any, p Map) map[string]any {
+// applyPatch returns a copy of live with the patch applied.
+func applyPatch(live map[string]any, p Map) map[string]any {
 	after := maps.Clone(live)
 	if after == nil {
 		after = map[string]any{}
@@ -108,7 +108,7 @@ func patched(live map[string]any, p Map) map[string]any {
 			delete(after, key)
 		case Map:
 			below, _ := after[key].(map[string]any)
-			after[key] = patched(below, v)
+			after[key] = applyPatch(below, v)
 		default:
 			after[key] = v
 		}
@@ -116,12 +116,12 @@ func patched(live map[string]any, p Map) map[string]any {
 	return after
 }
 
-// leaves returns the dotted names of what a patch sets, sorted.
-func (s Map) leaves() []string {
+// leafKeys returns the sorted, dotted names of the keys that a patch sets.
+func (s Map) leafKeys() []string {
 	var names []string
 	for key, value := range s {
 		if below, ok := value.(Map); ok {
-			for _, name := range below.leaves() {
+			for _, name := range below.leafKeys() {
 				names = append(names, key+"."+name)
 			}
 			continue
@@ -132,13 +132,11 @@ func (s Map) leaves() []string {
 	return names
 }
 
-// RecordKey is the key beside the settings in etcd where pgrun records which of
-// the server's settings it made. Patroni keeps keys that it does not know, and
-// ignores them.
+// RecordKey is the key in the dynamic configuration where pgrun records which PostgreSQL parameters it set. Patroni
+// preserves and ignores unknown keys.
 const RecordKey = "pgrun"
 
-// withRemovals sets those settings to nil that earlier runs made and the inventory
-// no longer has.
+// withRemovals sets to nil the parameters that earlier runs set and that the inventory no longer has.
 func (s Map) withRemovals(live map[string]any) Map {
 	server, _ := s["postgresql"].(Map)
 	parameters, _ := server["parameters"].(Map)
@@ -146,7 +144,7 @@ func (s Map) withRemovals(live map[string]any) Map {
 	names, _ := record["parameters"].(string)
 	made := strings.Fields(names)
 	if live[RecordKey] == nil {
-		made = sharedBefore(live)
+		made = legacyParameters(live)
 	}
 	for _, name := range made {
 		if _, wanted := parameters[name]; !wanted {
@@ -156,10 +154,9 @@ func (s Map) withRemovals(live map[string]any) Map {
 	return s
 }
 
-// sharedBefore returns the settings that earlier versions of pgrun gave to all
-// members without a record. Today they follow from each host's disk. If one has
-// another value, somebody else has set it.
-func sharedBefore(live map[string]any) []string {
+// legacyParameters returns the parameters that earlier versions of pgrun set cluster-wide without recording them. They
+// are now derived from each host's disk. One with a different value was set by someone else, and is not returned.
+func legacyParameters(live map[string]any) []string {
 	var names []string
 	parameters := rest.Parameters(live)
 	for name, value := range map[string]string{"max_wal_size": "4GB", "min_wal_size": "512MB",
@@ -177,14 +174,14 @@ func Record(parameters Map) Map {
 	return Map{"parameters": strings.Join(names, " ")}
 }
 
-func without[M ~map[string]any](m M, key string) M {
+func withoutKey[M ~map[string]any](m M, key string) M {
 	m = maps.Clone(m)
 	delete(m, key)
 	return m
 }
 
-// unmanagedKeys returns the paths of the keys in etcd that the inventory does not
-// describe, sorted. A pause is not a setting.
+// unmanagedKeys returns the sorted paths of the keys in etcd that the inventory does not describe. It skips pause,
+// which is not a setting.
 func (s Map) unmanagedKeys(live map[string]any) [][]string {
 	var paths [][]string
 	for _, key := range member.SortedNames(live) {
@@ -204,23 +201,21 @@ func (s Map) unmanagedKeys(live map[string]any) [][]string {
 	return paths
 }
 
-// asked returns the settings that a run writes to etcd: those of the inventory,
-// and nil for those that it removes. Check mode uses it too, so that its forecast
-// is right.
-func (w Wanted) asked(live map[string]any) Map {
+// targetSettings returns the settings that a run writes to etcd: the inventory's, plus nil for those to remove. Check
+// mode uses it too, so that its prediction is accurate.
+func (w Wanted) targetSettings(live map[string]any) Map {
 	wanted := w.Settings.clone().withRemovals(live)
 	for _, path := range wanted.unmanagedKeys(live) {
-		if w.Unmanaged == "remove" && !keptAlways(path) {
-			wanted.remove(path)
+		if w.Unmanaged == "remove" && !isProtected(path) {
+			wanted.markRemoved(path)
 		}
 	}
 	return wanted
 }
 
-// keptAlways reports whether pgrun never removes a setting: slots, without which
-// WAL is lost, and those that make the cluster a standby of another or a part of
-// Citus.
-func keptAlways(path []string) bool {
+// isProtected reports whether pgrun never removes a setting: slots, whose removal would lose WAL, and the keys that
+// make the cluster a standby cluster or part of Citus.
+func isProtected(path []string) bool {
 	return slices.Contains([]string{"slots", "ignore_slots", "standby_cluster", "citus", "mpp"}, path[0])
 }
 
@@ -248,10 +243,10 @@ func (w Wanted) warnOfUnmanagedKeys(t *runner.Target, wanted Map, live map[strin
 	}
 }
 
-// remove makes a patch that removes the key at a path.
-func (s Map) remove(path []string) {
+// markRemoved marks the key at a path for removal.
+func (s Map) markRemoved(path []string) {
 	if below, ok := s[path[0]].(Map); ok && len(path) > 1 {
-		below.remove(path[1:])
+		below.markRemoved(path[1:])
 		return
 	}
 	s[path[0]] = nil

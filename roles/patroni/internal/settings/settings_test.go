@@ -30,12 +30,12 @@ func TestPatch(t *testing.T) {
 			Map{"postgresql": Map{"parameters": Map{"work_mem": nil}}}},
 		{"mode", Map{"synchronous_mode": "quorum"}, Map{"synchronous_mode": "quorum"}},
 	} {
-		got := patch(c.wanted, live)
+		got := makePatch(c.wanted, live)
 		if !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
-		after := patched(live, got)
-		if left := patch(c.wanted, after); len(left) != 0 {
+		after := applyPatch(live, got)
+		if left := makePatch(c.wanted, after); len(left) != 0 {
 			t.Errorf("%s: still differs after the patch: %v", c.name, left)
 		}
 		if _, kept := after["slots"]; !kept {
@@ -49,7 +49,7 @@ func TestPatch(t *testing.T) {
 
 func TestPatchOfNothing(t *testing.T) {
 	wanted := Map{"postgresql": Map{"parameters": Map{"jit": "off"}}}
-	if got := patch(wanted, nil); !reflect.DeepEqual(got, wanted) {
+	if got := makePatch(wanted, nil); !reflect.DeepEqual(got, wanted) {
 		t.Errorf("got %v", got)
 	}
 }

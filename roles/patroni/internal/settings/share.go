@@ -13,12 +13,12 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Share makes the settings in etcd those of the inventory, by one PATCH of the keys that differ.
+// Share updates the settings in etcd to match the inventory, with one PATCH of the keys that differ.
 func (w Wanted) Share(ctx context.Context, t *runner.Target) error {
 	var sent Map
 	var loop time.Duration
 	var before rest.Snapshot
-	// If etcd is a new cluster, the leader writes the settings there in its next loop.
+	// After etcd was replaced, it has no settings until the leader's next HA loop.
 	there := func(ctx context.Context, reader modules.Reader) (string, error) {
 		_, err := w.API.Config(ctx, reader)
 		return "", err
@@ -28,13 +28,13 @@ func (w Wanted) Share(ctx context.Context, t *runner.Target) error {
 		if err != nil {
 			return nil, err
 		}
-		wanted := w.asked(live)
+		wanted := w.targetSettings(live)
 		w.warnOfUnmanagedKeys(t, wanted, live)
-		differ := patch(wanted, live)
+		differ := makePatch(wanted, live)
 		if len(differ) == 0 {
 			return nil, nil
 		}
-		memory, err := memoryFor(ctx, t.Observer, patched(live, differ))
+		memory, err := memoryFor(ctx, t.Observer, applyPatch(live, differ))
 		if err != nil {
 			return nil, err
 		}
@@ -54,7 +54,7 @@ func (w Wanted) Share(ctx context.Context, t *runner.Target) error {
 		return change, nil
 	}
 	if err := t.Ensure(ctx, modules.Until{Name: "etcd has settings", Met: there},
-		modules.Func{Name: "settings of all members", Find: find}); err != nil {
+		modules.Func{Name: "cluster-wide settings", Find: find}); err != nil {
 		return err
 	}
 	return waitForPropagation(ctx, t, before, sent, loop)
@@ -62,52 +62,51 @@ func (w Wanted) Share(ctx context.Context, t *runner.Target) error {
 
 // Update returns the change that gives live the wanted keys, or nil if it has them.
 func Update(api rest.API, wanted Map, live map[string]any) (*modules.Change, error) {
-	differ := patch(wanted, live)
+	differ := makePatch(wanted, live)
 	if len(differ) == 0 {
 		return nil, nil
 	}
-	change, err := describe(live, differ)
+	change, err := describePatch(live, differ)
 	if err != nil {
 		return nil, err
 	}
 	change.Apply = func(ctx context.Context, h modules.Host) error {
-		return api.UpdateConfig(ctx, h, func(live map[string]any) map[string]any { return patch(wanted, live) })
+		return api.UpdateConfig(ctx, h, func(live map[string]any) map[string]any { return makePatch(wanted, live) })
 	}
-	change.Foresees, err = api.ForeseeConfig(patched(live, differ))
+	change.Foresees, err = api.ForeseeConfig(applyPatch(live, differ))
 	return change, err
 }
 
-// Foresee shows the later steps of check mode what Share would make of live.
+// Foresee makes the later steps of check mode see live as Share would have changed it.
 func (w Wanted) Foresee(t *runner.Target, live map[string]any) {
-	if differ := patch(w.asked(live), live); len(differ) > 0 {
-		if f, err := w.API.ForeseeConfig(patched(live, differ)); err == nil {
+	if differ := makePatch(w.targetSettings(live), live); len(differ) > 0 {
+		if f, err := w.API.ForeseeConfig(applyPatch(live, differ)); err == nil {
 			t.Foresee(f)
 		}
 	}
 }
 
-// Differences names the settings that Share would change in live.
+// Differences returns the names of the settings that Share would change in live.
 func (w Wanted) Differences(live map[string]any) []string {
-	return without(patch(w.asked(live), live), RecordKey).leaves()
+	return withoutKey(makePatch(w.targetSettings(live), live), RecordKey).leafKeys()
 }
 
-func describe(live map[string]any, differ Map) (*modules.Change, error) {
-	names := without(differ, RecordKey).leaves()
+func describePatch(live map[string]any, differ Map) (*modules.Change, error) {
+	names := withoutKey(differ, RecordKey).leafKeys()
 	if len(names) == 0 {
-		return &modules.Change{Summary: "the record of what pgrun made differs"}, nil
+		return &modules.Change{Summary: "pgrun's record of managed parameters differs"}, nil
 	}
-	before, err := inYAML(live)
+	before, err := toYAML(live)
 	if err != nil {
 		return nil, err
 	}
-	after, err := inYAML(patched(live, differ))
+	after, err := toYAML(applyPatch(live, differ))
 	return &modules.Change{Summary: "differ: " + strings.Join(names, ", "), Before: before, After: after}, err
 }
 
-// inYAML writes the settings for the diff. JSON is YAML too, and its numbers are numbers
-// there.
-func inYAML(live map[string]any) ([]byte, error) {
-	text, err := json.Marshal(without(live, RecordKey))
+// toYAML formats the settings for the diff. It goes through JSON, so that json.Number values become YAML numbers.
+func toYAML(live map[string]any) ([]byte, error) {
+	text, err := json.Marshal(withoutKey(live, RecordKey))
 	if err != nil {
 		return nil, err
 	}
@@ -118,8 +117,8 @@ func inYAML(live map[string]any) ([]byte, error) {
 	return yaml.Marshal(plain)
 }
 
-// waitForPropagation waits until every member knows whether the new settings need
-// a restart, so that a later play sees it.
+// waitForPropagation waits until every member has determined whether the new settings need a restart, so that a later
+// play sees the result.
 func waitForPropagation(
 	ctx context.Context, t *runner.Target, before rest.Snapshot, sent Map, loop time.Duration,
 ) error {
@@ -128,7 +127,7 @@ func waitForPropagation(
 	if len(parameters) == 0 {
 		return nil // Patroni's own settings need no restart
 	}
-	restart, err := ofPostmaster(ctx, t.Observer, member.SortedNames(parameters))
+	restart, err := needingRestart(ctx, t.Observer, member.SortedNames(parameters))
 	if err != nil || len(restart) == 0 {
 		return err
 	}
@@ -137,35 +136,34 @@ func waitForPropagation(
 		members: t.Group("postgres"), before: before, loop: loop, round: time.Now().Add(loop), later: map[string]time.Time{},
 	}
 	if err := t.Ensure(ctx, modules.Until{Name: "the members have read the settings", Deadline: 2*p.loop + time.Minute,
-		Met: p.met}); err != nil {
+		Met: p.checkMembers}); err != nil {
 		return err
 	}
 	for _, name := range p.silent {
-		t.Warn("the REST API of %s does not answer: whether it needs a restart for %s is not known; "+
-			"see `patronictl list` when it answers", name, strings.Join(restart, ", "))
+		t.Warn("the REST API of %s does not respond: whether it needs a restart for %s is not known; see `patronictl "+
+			"list` when it responds", name, strings.Join(restart, ", "))
 	}
 	return nil
 }
 
-// propagation is the wait for members that have to read a setting. For each member
-// it ends when a restart becomes pending there, or when the member has answered
-// for the length of one loop.
+// propagation tracks the wait for members to read a setting. A member is done when it reports a pending restart, or has
+// been responding for one full HA loop.
 type propagation struct {
 	members []runner.Peer
 	before  rest.Snapshot
 	loop    time.Duration
-	round   time.Time            // when every member has had its loop
-	later   map[string]time.Time // the same for members that did not answer until then
-	silent  []string             // members that never answered
+	round   time.Time            // when every member will have run one HA loop
+	later   map[string]time.Time // the later deadlines of members that were unreachable before round
+	silent  []string             // members that never responded
 }
 
-func (p *propagation) met(ctx context.Context, reader modules.Reader) (missing string, err error) {
+func (p *propagation) checkMembers(ctx context.Context, reader modules.Reader) (missing string, err error) {
 	seen, now := rest.TakeSnapshot(ctx, reader, p.members), time.Now()
 	p.silent = nil
 	for _, name := range member.SortedNames(seen.Silent) {
 		p.silent = append(p.silent, name)
 		if now.Before(p.round) {
-			missing = name + " does not answer"
+			missing = name + " does not respond"
 			p.later[name] = now.Add(p.loop)
 		}
 	}

@@ -1,5 +1,5 @@
-// Package sites works out from the inventory how many standbys must confirm a commit so that another site
-// has it, and what becomes of the cluster when a whole site is lost.
+// Package sites computes from the inventory how many replicas must confirm a commit for it to reach another site, and
+// what happens to the cluster when a whole site is lost.
 package sites
 
 import (
@@ -11,21 +11,21 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// tally counts the hosts of a site, or of several.
-type tally struct {
+// hostCounts counts the hosts of one or more sites.
+type hostCounts struct {
 	etcd, balancers int
-	leaders         int // members that may lead
-	standbys        int // members for which a commit may wait
+	leaders         int // members that may become the leader
+	standbys        int // members that may be synchronous
 	both            int // members that are both
-	heirs           int // those of them that stream from the leader itself, so that commits do wait for them
+	successors      int // members in both that do not cascade, so that commits really wait for them
 }
 
-func (t tally) with(p runner.Peer) tally {
-	told, member := rest.PublishedBy(p)
-	leads, confirms := member && !told.NoFailover, member && !told.NoSync
+func (t hostCounts) withHost(p runner.Peer) hostCounts {
+	published, member := rest.PublishedBy(p)
+	leads, confirms := member && !published.NoFailover, member && !published.NoSync
 	for count, is := range map[*int]bool{
 		&t.etcd: p.In("etcd"), &t.balancers: p.In("balancers"), &t.leaders: leads, &t.standbys: confirms,
-		&t.both: leads && confirms, &t.heirs: leads && confirms && !told.Cascades,
+		&t.both: leads && confirms, &t.successors: leads && confirms && !published.Cascades,
 	} {
 		if is {
 			*count++
@@ -34,27 +34,27 @@ func (t tally) with(p runner.Peer) tally {
 	return t
 }
 
-// crossing is how many standbys must confirm a commit of a leader at this site, so that one of them is
-// elsewhere: one more than the leader can have here.
-func (t tally) crossing() int {
+// crossSiteCount returns how many replicas must confirm a commit of a leader at this site for one of them to be at
+// another site: one more than the leader can have here.
+func (t hostCounts) crossSiteCount() int {
 	switch {
 	case t.leaders == 0:
 		return 0
-	case t.leaders > t.both: // a leader that is not one of the standbys
+	case t.leaders > t.both: // the leader may be a member that is not counted in standbys
 		return t.standbys + 1
 	}
 	return t.standbys
 }
 
-// site has the hosts at a site, and those that are left without it.
+// site holds the host counts at a site and outside it.
 type site struct {
 	name       string
-	here, left tally
+	here, left hostCounts
 }
 
 func (s site) keepsQuorum() bool { return s.left.etcd > s.here.etcd }
 
-// Layout is how a cluster is spread over its sites. It is empty for a cluster with one site or none.
+// Layout is how a cluster is spread over its sites. It is empty for a cluster with fewer than two sites.
 type Layout struct{ sites []site }
 
 // Of returns the layout of a view's cluster. It needs what the peers publish, so Publish cannot use it.
@@ -69,9 +69,9 @@ func Of(v *runner.View) Layout {
 			s := site{name: name}
 			for p := range v.Each("") {
 				if p.Site == name {
-					s.here = s.here.with(p)
+					s.here = s.here.withHost(p)
 				} else {
-					s.left = s.left.with(p)
+					s.left = s.left.withHost(p)
 				}
 			}
 			l.sites = append(l.sites, s)
@@ -83,21 +83,21 @@ func Of(v *runner.View) Layout {
 // Several reports whether the cluster has more than one site.
 func (l Layout) Several() bool { return len(l.sites) > 0 }
 
-// Crossing returns the least synchronous_node_count with which another site than the leader's has every
-// commit, whichever member leads. It is also the least with which Patroni promotes a member there. It is 0
-// if there is no such count, because some leader would have no standby elsewhere that could follow it.
+// Crossing returns the minimum synchronous_node_count with which every commit reaches a site other than the leader's,
+// whichever member is the leader. Patroni needs the same minimum to promote a member there. It returns 0 if there is no
+// such count, because some leader would have no possible successor at another site.
 func (l Layout) Crossing() int {
 	count := 0
 	for _, s := range l.sites {
-		if s.here.leaders > 0 && s.left.heirs == 0 {
+		if s.here.leaders > 0 && s.left.successors == 0 {
 			return 0
 		}
-		count = max(count, s.here.crossing())
+		count = max(count, s.here.crossSiteCount())
 	}
 	return count
 }
 
-// KeepsQuorum reports whether etcd has a quorum without any one of several sites.
+// KeepsQuorum reports whether there are several sites and etcd keeps its quorum after losing any one of them.
 func (l Layout) KeepsQuorum() bool {
 	for _, s := range l.sites {
 		if !s.keepsQuorum() {
@@ -109,16 +109,16 @@ func (l Layout) KeepsQuorum() bool {
 
 // Commits is how commits are confirmed.
 type Commits struct {
-	Standbys int  // for which a commit waits; 0 without synchronous replication
-	Strict   bool // commits stop without any standby
+	Standbys int  // replicas that a commit waits for; 0 without synchronous replication
+	Strict   bool // commits block if no replica is left
 }
 
-// Losses says for each site what follows when it is lost while all other hosts are well. It assumes the
-// worst: that the leader is there, if it can be.
+// Losses reports, for each site, what happens if it is lost while all other hosts are healthy. It assumes the worst
+// case: the leader is at that site, if it can be.
 func (l Layout) Losses(c Commits) []runner.Note {
 	var notes []runner.Note
 	for _, s := range l.sites {
-		obstacles := s.obstacles(c)
+		obstacles := s.failoverObstacles(c)
 		text := "the cluster survives the loss of site " + s.name
 		if len(obstacles) > 0 {
 			text = "the cluster does not survive the loss of site " + s.name + ": " + strings.Join(obstacles, "; ")
@@ -130,18 +130,18 @@ func (l Layout) Losses(c Commits) []runner.Note {
 			text += "; no acknowledged commit is lost"
 		}
 		notes = append(notes, runner.Note{Subject: "site " + s.name, Text: text, Figures: map[string]int64{
-			"survives": figure(len(obstacles) == 0), "loses_commits": figure(loses),
+			"survives": boolToInt(len(obstacles) == 0), "loses_commits": boolToInt(loses),
 		}})
 	}
 	return notes
 }
 
 func (s site) losesCommits(c Commits) bool {
-	return s.here.leaders > 0 && (c.Standbys < s.here.crossing() || s.left.heirs == 0)
+	return s.here.leaders > 0 && (c.Standbys < s.here.crossSiteCount() || s.left.successors == 0)
 }
 
-// obstacles are the reasons why clients cannot write again without an operator.
-func (s site) obstacles(c Commits) []string {
+// failoverObstacles returns the reasons why clients could not write again without manual intervention.
+func (s site) failoverObstacles(c Commits) []string {
 	var list []string
 	if !s.keepsQuorum() {
 		list = append(list, fmt.Sprintf("etcd loses its quorum (%d of %d members are left), so there is no failover",
@@ -154,7 +154,7 @@ func (s site) obstacles(c Commits) []string {
 		list = append(list, "if the leader is there, Patroni may promote no other member, "+
 			"since commits need not wait for another site (patroni.synchronous_site)")
 	case c.Strict && s.left.standbys < 2:
-		list = append(list, "commits stop without a standby (patroni.synchronous_mode_strict)")
+		list = append(list, "commits stop without a synchronous replica (patroni.synchronous_mode_strict)")
 	}
 	if s.here.balancers > 0 && s.left.balancers == 0 {
 		list = append(list, "no balancer is left")
@@ -162,7 +162,7 @@ func (s site) obstacles(c Commits) []string {
 	return list
 }
 
-func figure(is bool) int64 {
+func boolToInt(is bool) int64 {
 	if is {
 		return 1
 	}
