@@ -15,45 +15,45 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/vault"
 )
 
-// settings are what a command takes from ansible.cfg and the ANSIBLE_* variables, and its vault passwords.
+// settings holds the values from ansible.cfg and the ANSIBLE_* variables, and the vault passwords.
 type settings struct {
 	ansiblecfg.Config
-	given, configured vault.Keyring // by flags; by a variable or the file
+	given, configured vault.Keyring // given by flags; configured in a variable or in ansible.cfg
 }
 
 type settingsKey struct{}
 
-// settingsOf returns what useSettings has found.
+// settingsOf returns the settings that useSettings loaded.
 func settingsOf(c *cli.Context) settings {
 	s, _ := c.Context.Value(settingsKey{}).(settings)
 	return s
 }
 
-// withSettings gives a verb that reads an inventory Ansible's settings, and the flags of the vault.
-func withSettings(verb *cli.Command) {
-	if !hasFlag(verb, "inventory") {
+// withSettings adds Ansible's settings and the vault flags to a subcommand that reads an inventory.
+func withSettings(cmd *cli.Command) {
+	if !hasFlag(cmd, "inventory") {
 		return
 	}
-	verb.Before = useSettings
-	if !hasFlag(verb, "vault-id") {
-		verb.Flags = append(verb.Flags, flagsOf(vaultFlags)...)
+	cmd.Before = useSettings
+	if !hasFlag(cmd, "vault-id") {
+		cmd.Flags = append(cmd.Flags, flagsOf(vaultFlags)...)
 	}
-	if !strings.Contains(verb.Description, "--vault-id") {
+	if !strings.Contains(cmd.Description, "--vault-id") {
 		const inventoryHelp = "(default: inventory.yml)\n"
-		verb.Description = strings.Replace(verb.Description, inventoryHelp, inventoryHelp+vaultFlagsHelp, 1)
+		cmd.Description = strings.Replace(cmd.Description, inventoryHelp, inventoryHelp+vaultFlagsHelp, 1)
 	}
 }
 
-func hasFlag(verb *cli.Command, name string) bool {
-	return slices.ContainsFunc(verb.Flags, func(f cli.Flag) bool { return f.Names()[0] == name })
+func hasFlag(cmd *cli.Command, name string) bool {
+	return slices.ContainsFunc(cmd.Flags, func(f cli.Flag) bool { return f.Names()[0] == name })
 }
 
 func warnf(c *cli.Context, format string, args ...any) {
 	fmt.Fprintf(c.App.ErrWriter, "warning: %s\n", config.Printable(fmt.Sprintf(format, args...)))
 }
 
-// useSettings reads Ansible's settings, and makes them the values of the flags that are not given. One that cannot
-// be used is only a warning: the command may not need it.
+// useSettings reads Ansible's settings and uses them as defaults for unset flags. An invalid setting only causes a
+// warning, because the command may not need it.
 func useSettings(c *cli.Context) error {
 	cfg := ansiblecfg.Load()
 	for _, warning := range cfg.Warnings {
@@ -62,7 +62,7 @@ func useSettings(c *cli.Context) error {
 	s := settings{Config: cfg, given: givenKeys(c), configured: configuredKeys(c, cfg)}
 	c.Context = context.WithValue(c.Context, settingsKey{}, s)
 	if hasFlag(c.Command, "user") && !c.Bool("local") {
-		warnUnread(c, cfg)
+		warnUnsupported(c, cfg)
 	}
 	for _, d := range flagDefaults(c) {
 		setting := cfg.Get(d.section, d.key, d.variable)
@@ -74,13 +74,13 @@ func useSettings(c *cli.Context) error {
 			err = c.Set(d.flag, value)
 		}
 		if err != nil {
-			warnf(c, "%s is not used: %v", setting.From, err)
+			warnf(c, "%s is ignored: %v", setting.From, err)
 		}
 	}
 	return nil
 }
 
-// flagDefault is a setting that stands for a flag. A value of "" leaves the flag alone.
+// flagDefault maps an Ansible setting to a flag. If value returns "", the flag stays unset.
 type flagDefault struct {
 	flag, section, key, variable string
 	value                        func(ansiblecfg.Setting) (string, error)
@@ -99,7 +99,7 @@ func flagDefaults(c *cli.Context) []flagDefault {
 		return presentFile(s)
 	}
 	ask := func(s ansiblecfg.Setting) (string, error) {
-		if c.IsSet("become-password-file") || !attended() {
+		if c.IsSet("become-password-file") || !isInteractive() {
 			return "", nil
 		}
 		return switchedOn(s)
@@ -107,7 +107,7 @@ func flagDefaults(c *cli.Context) []flagDefault {
 	return []flagDefault{
 		{"user", defaults, "remote_user", "ANSIBLE_REMOTE_USER", text},
 		{"private-key", defaults, "private_key_file", "ANSIBLE_PRIVATE_KEY_FILE", presentFile},
-		{"forks", defaults, "forks", "ANSIBLE_FORKS", positive},
+		{"forks", defaults, "forks", "ANSIBLE_FORKS", positiveNumber},
 		{"become", become, "become", "ANSIBLE_BECOME", switchedOn},
 		{"become-user", become, "become_user", "ANSIBLE_BECOME_USER", text},
 		{"become-password-file", defaults, "become_password_file", "ANSIBLE_BECOME_PASSWORD_FILE", passwordFile},
@@ -123,8 +123,8 @@ func presentFile(s ansiblecfg.Setting) (string, error) {
 	return s.Path(), file.Close()
 }
 
-func positive(s ansiblecfg.Setting) (string, error) {
-	n, _ := strconv.Atoi(s.Value) // 0 for what is no number
+func positiveNumber(s ansiblecfg.Setting) (string, error) {
+	n, _ := strconv.Atoi(s.Value) // 0 if it is not a number
 	if n < 1 {
 		return "", fmt.Errorf("write a number of at least 1, not %q", s.Value)
 	}
@@ -138,20 +138,20 @@ func switchedOn(s ansiblecfg.Setting) (string, error) {
 	return "", nil
 }
 
-// warnUnread names the settings of SSH that pgrun does not follow. An operator may rely on them.
-func warnUnread(c *cli.Context, cfg ansiblecfg.Config) {
+// warnUnsupported warns about Ansible settings that pgrun ignores, because an operator may rely on them.
+func warnUnsupported(c *cli.Context, cfg ansiblecfg.Config) {
 	for _, s := range []ansiblecfg.Setting{
 		cfg.Get("defaults", "host_key_checking", "ANSIBLE_HOST_KEY_CHECKING"),
 		cfg.Get("ssh_connection", "host_key_checking", "ANSIBLE_SSH_HOST_KEY_CHECKING"),
 	} {
 		if s.Value != "" && !s.True() {
-			warnf(c, "%s is not used: host keys are always checked; --accept-new-host-keys accepts new ones", s.From)
+			warnf(c, "%s is ignored: host keys are always checked; --accept-new-host-keys accepts new ones", s.From)
 			break
 		}
 	}
 	for _, key := range []string{"any_errors_fatal", "force_handlers", "remote_port", "hash_behaviour"} {
 		if s := cfg.Get("defaults", key, "ANSIBLE_"+strings.ToUpper(key)); s.Value != "" {
-			warnf(c, "%s is not used: write it into the plays or the inventory", s.From)
+			warnf(c, "%s is ignored: set it in the plays or the inventory", s.From)
 		}
 	}
 	var unread []string
@@ -161,12 +161,12 @@ func warnUnread(c *cli.Context, cfg ansiblecfg.Config) {
 		}
 	}
 	if len(unread) > 0 {
-		warnf(c, "%s: not used; write ansible_ssh_common_args into the inventory, or use ~/.ssh/config",
+		warnf(c, "%s: ignored; set ansible_ssh_common_args in the inventory, or use ~/.ssh/config",
 			strings.Join(unread, ", "))
 	}
 }
 
-// rolesPath returns the folders in which roles are looked for, besides those of the playbook.
+// rolesPath returns the directories to search for roles, in addition to the playbook's.
 func rolesPath(c *cli.Context) []string {
 	s := settingsOf(c).Get("defaults", "roles_path", "ANSIBLE_ROLES_PATH")
 	if s.Value == "" {

@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-func TestFlagsBeatVariablesBeatAnsibleCfg(t *testing.T) {
+func TestFlagsOverrideVariablesAndAnsibleCfg(t *testing.T) {
 	const cfg = "# ours\n[defaults]\nRemote_User: filed ; why\nforks=5\nprivate_key_file = 'key'\n" +
 		"roles_path = roles:\n  /srv/$TEAM\n[privilege_escalation]\nbecome = True\nbecome_user = postgres\n"
 	for _, c := range []struct{ cfg, variable, args, want string }{
@@ -20,9 +20,9 @@ func TestFlagsBeatVariablesBeatAnsibleCfg(t *testing.T) {
 		{cfg, "ANSIBLE_BECOME=no", "", "filed 5 DIR/key false"},
 		{cfg, "ANSIBLE_ROLES_PATH=a:b", "", "[a b]"},
 		{"", "", "", " 50  false  [DIR/.ansible/roles /usr/share/ansible/roles /etc/ansible/roles]"},
-		{"[defaults]\nforks = 0\n", "", "", "forks in DIR/.ansible.cfg is not used: write a number"},
+		{"[defaults]\nforks = 0\n", "", "", "forks in DIR/.ansible.cfg is ignored: write a number"},
 		{"[defaults]\nprivate_key_file = gone\n", "", "", "DIR/gone: there is no such file\n 50  false"},
-		{"forks = 3\n", "", "", "DIR/.ansible.cfg:1 is not read"},
+		{"forks = 3\n", "", "", "DIR/.ansible.cfg:1 is ignored"},
 	} {
 		t.Run(c.want, func(t *testing.T) {
 			home := t.TempDir()
@@ -35,15 +35,15 @@ func TestFlagsBeatVariablesBeatAnsibleCfg(t *testing.T) {
 				name, value, _ := strings.Cut(variable, "=")
 				t.Setenv(name, value)
 			}
-			if got := strings.ReplaceAll(inForce(t, c.args), home, "DIR"); !strings.Contains(got, c.want) {
+			if got := strings.ReplaceAll(effectiveFlags(t, c.args), home, "DIR"); !strings.Contains(got, c.want) {
 				t.Errorf("got %q", got)
 			}
 		})
 	}
 }
 
-// inForce returns the warnings, and then the values of a command line.
-func inForce(t *testing.T, args string) string {
+// effectiveFlags returns the warnings, followed by the effective flag values of a command line.
+func effectiveFlags(t *testing.T, args string) string {
 	t.Helper()
 	var out strings.Builder
 	app := &cli.App{

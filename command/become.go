@@ -18,21 +18,21 @@ import (
 )
 
 const (
-	sudoHelp = `  -K, --ask-become-pass    ask for the password that sudo wants
+	sudoHelp = `  -K, --ask-become-pass    ask for the sudo password
       --become-password-file FILE
                            read it from a file, a script, or - for standard
                            input; also --become-pass-file
 `
-	becomeHelp = `  -b, --become             run tasks as root, unless they say otherwise
-      --become-user USER   the user whom tasks become (root)
+	becomeHelp = `  -b, --become             run tasks as root, unless a task overrides it
+      --become-user USER   run tasks as this user (default: root)
       --become-method sudo
                            sudo is the only method
 `
-	// longestSudoPassword bounds what is read; sudo itself reads less.
-	longestSudoPassword = 4096
+	// maxSudoPassword limits how many bytes are read. sudo's own limit is lower.
+	maxSudoPassword = 4096
 )
 
-// sudoFlags are for every verb that reaches hosts.
+// sudoFlags returns the flags of every subcommand that connects to hosts.
 func sudoFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.BoolFlag{Name: "ask-become-pass", Aliases: []string{"K"}},
@@ -40,35 +40,35 @@ func sudoFlags() []cli.Flag {
 	}
 }
 
-// becomeFlags are for the verbs that run tasks.
+// becomeFlags returns the flags of the subcommands that run tasks.
 func becomeFlags() []cli.Flag {
 	return append(sudoFlags(),
 		&cli.BoolFlag{Name: "become", Aliases: []string{"b"}},
 		&cli.StringFlag{Name: "become-user"},
 		&cli.StringFlag{Name: "become-method", Action: func(_ *cli.Context, method string) error {
 			if strings.TrimPrefix(method, "ansible.builtin.") != "sudo" {
-				return usagef("--become-method %s: pgrun becomes root through sudo only", method)
+				return usagef("--become-method %s: only sudo is supported", method)
 			}
 			return nil
 		}},
 	)
 }
 
-// withSudo adds sudoFlags to a verb, and to its help after --private-key.
-func withSudo(verb *cli.Command) *cli.Command {
+// withSudo adds sudoFlags to a subcommand, and lists them in its help after --private-key.
+func withSudo(cmd *cli.Command) *cli.Command {
 	const keyHelp = "log in with this key\n"
-	verb.Flags = append(verb.Flags, sudoFlags()...)
-	verb.Description = strings.Replace(verb.Description, keyHelp, keyHelp+sudoHelp, 1)
-	return verb
+	cmd.Flags = append(cmd.Flags, sudoFlags()...)
+	cmd.Description = strings.Replace(cmd.Description, keyHelp, keyHelp+sudoHelp, 1)
+	return cmd
 }
 
-// sudoPassword returns the password that the flags give, if a host will be contacted.
+// sudoPassword returns the password selected by the flags, or none if no host will be contacted.
 func (p *program) sudoPassword(c *cli.Context) (config.Secret, error) {
 	ask, path := c.Bool("ask-become-pass"), c.String("become-password-file")
 	switch {
 	case ask && path != "":
 		return config.Secret{}, usagef("-K and --become-password-file both give the password for sudo: leave one out")
-	case !ask && path == "", listOnly(c):
+	case !ask && path == "", isListOnly(c):
 		return config.Secret{}, nil
 	case c.Bool("local"):
 		return config.Secret{}, usagef("--local does not call sudo, so it takes no password: write sudo pgrun ...")
@@ -85,7 +85,7 @@ func (p *program) sudoPassword(c *cli.Context) (config.Secret, error) {
 	}
 	password := strings.Trim(string(text), "\r\n")
 	if password == "" || strings.ContainsAny(password, "\r\n") {
-		return config.Secret{}, usagef("--become-password-file %s: one line with the password is expected", path)
+		return config.Secret{}, usagef("--become-password-file %s: expected one line with the password", path)
 	}
 	return config.NewSecret(password), nil
 }
@@ -93,7 +93,7 @@ func (p *program) sudoPassword(c *cli.Context) (config.Secret, error) {
 // readSudoPassword reads a file, or runs it if it is executable, as Ansible does.
 func (p *program) readSudoPassword(c *cli.Context, path string) ([]byte, error) {
 	if path == "-" {
-		return io.ReadAll(io.LimitReader(os.Stdin, longestSudoPassword))
+		return io.ReadAll(io.LimitReader(os.Stdin, maxSudoPassword))
 	}
 	f, err := os.Open(path)
 	if err != nil {
@@ -105,12 +105,12 @@ func (p *program) readSudoPassword(c *cli.Context, path string) ([]byte, error) 
 		return nil, err
 	}
 	if !info.Mode().IsRegular() || info.Mode()&0o111 == 0 {
-		return io.ReadAll(io.LimitReader(f, longestSudoPassword))
+		return io.ReadAll(io.LimitReader(f, maxSudoPassword))
 	}
 	return p.runSudoScript(c, path)
 }
 
-// runSudoScript runs a program under the rules for !command.
+// runSudoScript runs a password script, with the same trust checks as !command.
 func (p *program) runSudoScript(c *cli.Context, path string) ([]byte, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -132,11 +132,11 @@ func (p *program) runSudoScript(c *cli.Context, path string) ([]byte, error) {
 	return text, nil
 }
 
-// askSudoPassword asks at the terminal, without echo. If there is none, it reads a line of the standard input.
+// askSudoPassword prompts on the terminal without echo. Without a terminal it reads a line from stdin.
 func (p *program) askSudoPassword() (string, error) {
 	tty, err := os.OpenFile("/dev/tty", os.O_RDWR, 0)
 	if err != nil {
-		line, err := bufio.NewReader(io.LimitReader(os.Stdin, longestSudoPassword)).ReadString('\n')
+		line, err := bufio.NewReader(io.LimitReader(os.Stdin, maxSudoPassword)).ReadString('\n')
 		if line == "" {
 			return "", err
 		}
@@ -152,7 +152,7 @@ func (p *program) askSudoPassword() (string, error) {
 	defer close(signals)
 	defer signal.Stop(signals)
 	go func() {
-		if _, interrupted := <-signals; interrupted { // the terminal would stay without echo
+		if _, interrupted := <-signals; interrupted { // otherwise echo would stay off
 			_ = term.Restore(int(tty.Fd()), before)
 			fmt.Fprintln(tty)
 			os.Exit(report.ExitInterrupted)

@@ -19,37 +19,37 @@ const (
 	buildUnit    = "pgrun-build.service"
 	convergeUnit = "pgrun-converge.timer"
 
-	// A run that waits does not see EC2's newer answers. So it ends soon, and the next one begins.
-	bootPatience, convergePatience = 10 * time.Minute, 3 * time.Minute
-	askAgain                       = 5 * time.Second
+	// A waiting run does not see changes in EC2, so these timeouts are short: the next run gets a fresh list.
+	bootTimeout, convergeTimeout = 10 * time.Minute, 3 * time.Minute
+	pollInterval                 = 5 * time.Second
 )
 
-const bootHelp = `The units of pgrun user-data run this, as root. boot waits until EC2 lists the
-expected instances, and runs site.yml --local. converge runs it again if the
-instances or the inventory have changed, the last run failed, or an hour has
-passed.
+const bootHelp = `The systemd units from pgrun user-data run this as root. boot waits until EC2
+lists the expected instances, and runs site.yml --local. converge runs it again
+if the instances or the inventory have changed, the last run failed, or an hour
+has passed.
 
       --updates URL        s3://BUCKET/KEY of a newer inventory
-      --root FOLDER        find /etc/pgrun, /run and /var/log below this folder`
+      --root DIR           find /etc/pgrun, /run and /var/log below DIR`
 
-// bootVerbs are the verbs by which an instance configures itself.
-func (p *program) bootVerbs() []*cli.Command {
-	verb := func(name string, attempt func(*cli.Context, *instance) error) *cli.Command {
+// bootCommands returns the subcommands that an instance uses to configure itself.
+func (p *program) bootCommands() []*cli.Command {
+	newCommand := func(name string, attempt func(*cli.Context, *instance) error) *cli.Command {
 		return &cli.Command{
-			Name: name, Hidden: true, Usage: "Configures the instance that it runs on",
+			Name: name, Hidden: true, Usage: "Configures the local instance",
 			UsageText: "pgrun " + name + " [flags]", Description: bootHelp,
 			Flags:  []cli.Flag{&cli.StringFlag{Name: "updates"}, &cli.StringFlag{Name: "root"}},
-			Action: func(c *cli.Context) error { return p.logged(c, name, attempt) },
+			Action: func(c *cli.Context) error { return p.runLogged(c, name, attempt) },
 		}
 	}
-	return []*cli.Command{verb(runner.EventBoot, boot), verb(runner.EventConverge, converge)}
+	return []*cli.Command{newCommand(runner.EventBoot, bootInstance), newCommand(runner.EventConverge, convergeInstance)}
 }
 
-// errNothingDue ends an attempt that is not worth a line.
+// errNothingDue means that no run was needed, so there is nothing to log.
 var errNothingDue = errors.New("nothing is due")
 
-// logged makes an attempt, and ends the log with its outcome, whatever it has failed at.
-func (p *program) logged(c *cli.Context, event string, attempt func(*cli.Context, *instance) error) error {
+// runLogged runs attempt and always writes its outcome as the last entry of the log.
+func (p *program) runLogged(c *cli.Context, event string, attempt func(*cli.Context, *instance) error) error {
 	root := c.String("root")
 	log, err := report.Log(root + "/var/log/pgrun.json")
 	if err != nil {
@@ -57,52 +57,52 @@ func (p *program) logged(c *cli.Context, event string, attempt func(*cli.Context
 	}
 	i := &instance{
 		program: p, log: log, updates: c.String("updates"),
-		folder: archive.Folder(root + "/etc/pgrun"), record: root + "/run/pgrun/converged",
+		dir: archive.Folder(root + "/etc/pgrun"), record: root + "/run/pgrun/converged",
 	}
 	err = attempt(c, i)
 	failed := root + preflight.FailedAttempt
 	if errors.Is(err, errNothingDue) {
-		if _, err := os.Stat(failed); err != nil { // else the log would end with a failure that has passed
+		if _, err := os.Stat(failed); err != nil { // after a failed attempt, log the recovery
 			return log.Close()
 		}
 		err = nil
 	}
 	outcome := runner.Event{Event: event, Host: i.name, OK: new(err == nil)}
 	if err != nil {
-		outcome.Why = i.cause(err)
-		_ = mark(failed, outcome.Why) // the attempt's own error matters more
+		outcome.Why = i.failureReason(err)
+		_ = writeMarker(failed, outcome.Why) // the attempt's error is more important
 	} else {
-		_ = os.Remove(failed) // there may be none
+		_ = os.Remove(failed) // the file may not exist
 	}
 	log.Event(outcome)
 	return errors.Join(err, log.Close())
 }
 
-// boot does not go on without the newest inventory: that of its user data may be years old.
-func boot(c *cli.Context, i *instance) error {
-	for end := time.Now().Add(bootPatience); ; time.Sleep(askAgain) {
-		if err := i.update(c.Context, func(*archive.Archive) error { return nil }); err != nil {
+// bootInstance requires the latest inventory, because the one in the user data may be years old.
+func bootInstance(c *cli.Context, i *instance) error {
+	for end := time.Now().Add(bootTimeout); ; time.Sleep(pollInterval) {
+		if err := i.fetchUpdate(c.Context, func(*archive.Archive) error { return nil }); err != nil {
 			return err
 		}
-		seen, err := i.look(c.Context)
+		snap, err := i.takeSnapshot(c.Context)
 		if err != nil {
 			return err
 		}
-		if seen.missing == "" {
-			if err := i.run(c.Context, seen, bootPatience); err != nil {
+		if snap.missing == "" {
+			if err := i.runSite(c.Context, snap, bootTimeout); err != nil {
 				return err
 			}
-			return handOver()
+			return switchToTimer()
 		}
 		if time.Now().After(end) {
-			return fmt.Errorf("after %s %s", bootPatience, seen.missing)
+			return fmt.Errorf("after %s %s", bootTimeout, snap.missing)
 		}
-		i.note("waiting: " + seen.missing)
+		i.logProgress("waiting: " + snap.missing)
 	}
 }
 
-// handOver starts the timer, if the user data has one, and ends the attempts at boot.
-func handOver() error {
+// switchToTimer starts the converge timer, if the user data installed one, and disables the boot unit.
+func switchToTimer() error {
 	steps := [][]string{{"enable", "--now", convergeUnit}, {"disable", buildUnit}}
 	if _, err := os.Stat("/etc/systemd/system/" + convergeUnit); err != nil {
 		steps = steps[1:]
@@ -115,17 +115,17 @@ func handOver() error {
 	return nil
 }
 
-// converge goes on with the inventory that it has while S3 is out of reach or has a wrong one: a new peer may be
-// waiting.
-func converge(c *cli.Context, i *instance) error {
-	i.stale = i.update(c.Context, func(a *archive.Archive) error { return i.judge(c.Context, a) })
-	seen, err := i.look(c.Context)
+// convergeInstance uses the current inventory if S3 is unreachable or holds an invalid one, because a new peer may be
+// waiting for this run.
+func convergeInstance(c *cli.Context, i *instance) error {
+	i.stale = i.fetchUpdate(c.Context, func(a *archive.Archive) error { return i.validateArchive(c.Context, a) })
+	snap, err := i.takeSnapshot(c.Context)
 	switch {
 	case err != nil:
-	case seen.missing != "":
-		err = errors.New("nothing is changed while " + seen.missing)
-	case i.due(seen):
-		err = i.rerun(c.Context, seen)
+	case snap.missing != "":
+		err = errors.New("nothing is changed while " + snap.missing)
+	case i.isRunDue(snap):
+		err = i.runFromTimer(c.Context, snap)
 	case i.stale == nil:
 		err = errNothingDue
 	}

@@ -23,47 +23,48 @@ import (
 	"github.com/pgrun/pgrun/runner/report"
 )
 
-// runAgain is how old a run may get while nothing changes. Runs renew certificates and mend drift.
-const runAgain = time.Hour
+// rerunInterval is the longest time between runs when nothing changes. Runs renew certificates and correct drift.
+const rerunInterval = time.Hour
 
-// settleFor is how long runs are repeated after one that took up or changed something. Instances run in any order:
-// a replica's restart is due only once the leader has written the setting, and the leader's only after that.
-const settleFor = 5 * time.Minute
+// settleDuration is how long runs keep repeating after a run that applied a new inventory or changed something.
+// Instances run in any order, but a replica can restart only after the leader has written the setting, and the leader
+// only after the replicas.
+const settleDuration = 5 * time.Minute
 
 // instance is the machine that configures itself.
 type instance struct {
 	*program
-	folder  archive.Folder
+	dir     archive.Folder
 	updates string
-	record  string // a file in /run with the digest of the last run that succeeded
+	record  string // path of a file in /run with the digest of the last successful run
 	log     report.Reporter
 
-	name    string // in the inventory, once it is known
-	noted   string
-	stale   error  // why the inventory in S3 is not taken up
-	failure string // the first of the run
-	changed bool   // the run has changed something
+	name     string // inventory name, once known
+	lastNote string
+	stale    error  // why the inventory in S3 was not applied
+	failure  string // first failure of the run
+	changed  bool   // whether the run changed something
 }
 
-// sight is the inventory at one moment.
-type sight struct {
+// snapshot is the inventory at one point in time.
+type snapshot struct {
 	inventory *inventory.Inventory
 	problems  *config.Problems
 	digest    string
-	missing   string // why no run may begin yet
+	missing   string // why a run cannot start yet
 }
 
-// note tells of progress, and does not repeat itself.
-func (i *instance) note(what string) {
-	if what != i.noted {
+// logProgress prints and logs a progress message, unless it repeats the previous one.
+func (i *instance) logProgress(what string) {
+	if what != i.lastNote {
 		fmt.Fprintln(i.stdout, what)
 		i.log.Event(runner.Event{Event: runner.EventNote, Host: i.name, Why: what})
 	}
-	i.noted = what
+	i.lastNote = what
 }
 
-// whoAmI returns a session with the instance's role.
-func whoAmI(ctx context.Context) (*aws.Session, aws.Identity, error) {
+// openInstanceSession returns an AWS session with the instance's IAM role, and the instance's identity.
+func openInstanceSession(ctx context.Context) (*aws.Session, aws.Identity, error) {
 	session, err := aws.Open(ctx, aws.Options{})
 	if err != nil {
 		return nil, aws.Identity{}, err
@@ -72,8 +73,8 @@ func whoAmI(ctx context.Context) (*aws.Session, aws.Identity, error) {
 	return session, me, err
 }
 
-// update takes the inventory from S3. The object may be missing until there is a change.
-func (i *instance) update(ctx context.Context, judge func(*archive.Archive) error) error {
+// fetchUpdate downloads the inventory from S3. The object may not exist until the first update.
+func (i *instance) fetchUpdate(ctx context.Context, validate func(*archive.Archive) error) error {
 	if i.updates == "" {
 		return nil
 	}
@@ -81,7 +82,7 @@ func (i *instance) update(ctx context.Context, judge func(*archive.Archive) erro
 	if err != nil {
 		return usagef("--updates: %v", err)
 	}
-	session, me, err := whoAmI(ctx)
+	session, me, err := openInstanceSession(ctx)
 	if err != nil {
 		return err
 	}
@@ -90,80 +91,81 @@ func (i *instance) update(ctx context.Context, judge func(*archive.Archive) erro
 		return nil
 	}
 	if err == nil {
-		err = i.folder.Offer(packed, judge)
+		err = i.dir.Offer(packed, validate)
 	}
 	if err != nil {
-		return fmt.Errorf("the inventory at %s is not taken up: %w", object, err)
+		return fmt.Errorf("the inventory at %s was not applied: %w", object, err)
 	}
 	return nil
 }
 
-// judge refuses an archive with which no run could begin now.
-func (i *instance) judge(ctx context.Context, a *archive.Archive) error {
-	seen, err := i.load(ctx, a)
+// validateArchive rejects an archive if a run could not start with it now.
+func (i *instance) validateArchive(ctx context.Context, a *archive.Archive) error {
+	snap, err := i.loadSnapshot(ctx, a)
 	if err != nil {
 		return err
 	}
-	if seen.missing != "" {
-		return errors.New(seen.missing)
+	if snap.missing != "" {
+		return errors.New(snap.missing)
 	}
-	_, err = control.Prepare(ctx, i.site(seen, convergePatience))
+	_, err = control.Prepare(ctx, i.siteOptions(snap, convergeTimeout))
 	return err
 }
 
-func (i *instance) look(ctx context.Context) (sight, error) {
-	a, err := i.folder.Open()
+func (i *instance) takeSnapshot(ctx context.Context) (snapshot, error) {
+	a, err := i.dir.Open()
 	if errors.Is(err, fs.ErrNotExist) && i.updates != "" {
-		return sight{missing: "there is no inventory at " + i.updates}, nil
+		return snapshot{missing: "there is no inventory at " + i.updates}, nil
 	}
 	if err != nil {
-		return sight{}, fmt.Errorf("unpack the inventory in %s: %w", i.folder, err)
+		return snapshot{}, fmt.Errorf("unpack the inventory in %s: %w", i.dir, err)
 	}
-	return i.load(ctx, a)
+	return i.loadSnapshot(ctx, a)
 }
 
-// load reads an archive that is unpacked in the folder.
-func (i *instance) load(ctx context.Context, a *archive.Archive) (sight, error) {
+// loadSnapshot loads the inventory of an archive that is already unpacked in i.dir.
+func (i *instance) loadSnapshot(ctx context.Context, a *archive.Archive) (snapshot, error) {
 	o := inventory.Options{Local: true}
 	for _, source := range a.Sources {
-		o.Paths = append(o.Paths, filepath.Join(string(i.folder), source))
+		o.Paths = append(o.Paths, filepath.Join(string(i.dir), source))
 	}
 	if a.Playbook != "" {
-		o.Playbook = filepath.Join(string(i.folder), a.Playbook)
+		o.Playbook = filepath.Join(string(i.dir), a.Playbook)
 	}
-	seen := sight{problems: &config.Problems{}}
-	seen.inventory = inventory.LoadWith(ctx, o, seen.problems)
-	if err := seen.problems.Err(); err != nil {
-		return sight{}, err
+	snap := snapshot{problems: &config.Problems{}}
+	snap.inventory = inventory.LoadWith(ctx, o, snap.problems)
+	if err := snap.problems.Err(); err != nil {
+		return snapshot{}, err
 	}
 	var err error
-	if seen.digest, err = digest(a, seen.inventory); err != nil {
-		return sight{}, err
+	if snap.digest, err = inputDigest(a, snap.inventory); err != nil {
+		return snapshot{}, err
 	}
-	if !seen.inventory.Dynamic() {
-		return seen, nil // its address tells which host this is
+	if !snap.inventory.Dynamic() {
+		return snap, nil // the host is identified by its address
 	}
-	_, me, err := whoAmI(ctx)
+	_, me, err := openInstanceSession(ctx)
 	if err != nil {
-		return sight{}, err
+		return snapshot{}, err
 	}
-	seen.missing = i.identify(seen, me)
-	return seen, nil
+	snap.missing = i.findSelf(snap, me)
+	return snap, nil
 }
 
-// identify finds this instance in the inventory, and says who is not listed yet.
-func (i *instance) identify(seen sight, me aws.Identity) (missing string) {
-	inv := seen.inventory
+// findSelf looks up this instance in the inventory, and reports which instances are not listed yet.
+func (i *instance) findSelf(snap snapshot, me aws.Identity) (missing string) {
+	inv := snap.inventory
 	at := slices.IndexFunc(inv.Hosts, func(h *inventory.Host) bool {
 		return h.Instance != nil && h.Instance.ID == me.Instance
 	})
 	if at < 0 {
-		return fmt.Sprintf("EC2 does not list this instance (%s in %s): its tags and region must fit the inventory%s",
-			me.Instance, me.Region, warningsOf(seen.problems))
+		return fmt.Sprintf("EC2 does not list this instance (%s in %s): its tags and region must match the inventory%s",
+			me.Instance, me.Region, warningsOf(snap.problems))
 	}
 	section := func(h *inventory.Host) *cluster.Role {
 		role := cluster.New().(*cluster.Role)
-		config.Decode(inv.Files, h.Section(cluster.Name), role, cluster.Name, &config.Problems{}) // the run reports them
+		// the run reports these problems
+		config.Decode(inv.Files, h.Section(cluster.Name), role, cluster.Name, &config.Problems{})
 		return role
 	}
 	own, sizes := section(inv.Hosts[at]), cluster.Counts{}
@@ -178,10 +180,10 @@ func (i *instance) identify(seen sight, me aws.Identity) (missing string) {
 	if missing = own.Expected.Missing(func(group string) int { return sizes[group] }); missing == "" {
 		return ""
 	}
-	return missing + " (cluster.expected)" + warningsOf(seen.problems)
+	return missing + " (cluster.expected)" + warningsOf(snap.problems)
 }
 
-// warningsOf returns what may explain why an instance is missing.
+// warningsOf returns the warnings as text. They may explain why an instance is missing.
 func warningsOf(problems *config.Problems) string {
 	var text strings.Builder
 	for _, warning := range problems.Warnings() {
@@ -190,8 +192,8 @@ func warningsOf(problems *config.Problems) string {
 	return text.String()
 }
 
-// digest covers all that a run follows from, but for the secrets.
-func digest(a *archive.Archive, inv *inventory.Inventory) (string, error) {
+// inputDigest hashes all inputs of a run except the secrets.
+func inputDigest(a *archive.Archive, inv *inventory.Inventory) (string, error) {
 	packed, err := a.Pack()
 	if err != nil {
 		return "", err
@@ -207,77 +209,78 @@ func digest(a *archive.Archive, inv *inventory.Inventory) (string, error) {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(packed, hosts))), nil
 }
 
-func (i *instance) due(seen sight) bool {
+func (i *instance) isRunDue(snap snapshot) bool {
 	info, err := os.Stat(i.record)
 	if err != nil {
 		return true
 	}
-	return !i.tookUp(seen) || time.Since(info.ModTime()).Abs() > runAgain || i.settles()
+	return !i.isApplied(snap) || time.Since(info.ModTime()).Abs() > rerunInterval || i.isSettling()
 }
 
-// tookUp reports whether the last run succeeded, with this inventory.
-func (i *instance) tookUp(seen sight) bool {
-	last, _ := os.ReadFile(i.record) // what cannot be read differs
-	return string(last) == seen.digest
+// isApplied reports whether the last run succeeded with this inventory.
+func (i *instance) isApplied(snap snapshot) bool {
+	last, _ := os.ReadFile(i.record) // an unreadable file counts as different
+	return string(last) == snap.digest
 }
 
-// mark writes a file in /run. Its time counts too.
-func mark(path, text string) error {
+// writeMarker writes a marker file in /run. Its modification time is used too.
+func writeMarker(path, text string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
 	return os.WriteFile(path, []byte(text), 0o600)
 }
 
-// markChanged ends the name of a file beside the record: a run took up or changed something.
+// markChanged is the suffix of a marker file next to the record. It is written when a run applies a new inventory or
+// changes something.
 const markChanged = ".changed"
 
-func (i *instance) settles() bool {
+func (i *instance) isSettling() bool {
 	info, err := os.Stat(i.record + markChanged)
 	if err != nil {
 		return false
 	}
-	return time.Since(info.ModTime()).Abs() < settleFor
+	return time.Since(info.ModTime()).Abs() < settleDuration
 }
 
-// rerun is a run of the timer.
-func (i *instance) rerun(ctx context.Context, seen sight) error {
-	news := !i.tookUp(seen)
-	err := i.run(ctx, seen, convergePatience)
+// runFromTimer runs site.yml for the converge timer.
+func (i *instance) runFromTimer(ctx context.Context, snap snapshot) error {
+	news := !i.isApplied(snap)
+	err := i.runSite(ctx, snap, convergeTimeout)
 	if news || i.changed {
-		return errors.Join(err, mark(i.record+markChanged, ""))
+		return errors.Join(err, writeMarker(i.record+markChanged, ""))
 	}
 	return err
 }
 
-// site returns the options of site.yml --local.
-func (i *instance) site(seen sight, patience time.Duration) control.Options {
+// siteOptions returns the options for site.yml --local.
+func (i *instance) siteOptions(snap snapshot, timeout time.Duration) control.Options {
 	o := control.Options{
-		Self: i.self, Registry: i.registry, Problems: seen.problems, Inventory: seen.inventory,
-		Playbook: playbooks.Load(siteBook, seen.inventory.Files, seen.problems),
-		Local:    true, As: i.name, Patience: patience, Unattended: seen.inventory.Dynamic(),
+		Self: i.self, Registry: i.registry, Problems: snap.problems, Inventory: snap.inventory,
+		Playbook: playbooks.Load(sitePlaybook, snap.inventory.Files, snap.problems),
+		Local:    true, As: i.name, Patience: timeout, Unattended: snap.inventory.Dynamic(),
 	}
-	seen.inventory.Files.CheckTrust(config.NewTrust(), func(string) bool { return false }, seen.problems)
+	snap.inventory.Files.CheckTrust(config.NewTrust(), func(string) bool { return false }, snap.problems)
 	return o
 }
 
-// run is site.yml --local.
-func (i *instance) run(ctx context.Context, seen sight, patience time.Duration) error {
-	_ = os.Remove(i.record) // there may be none
-	o := i.site(seen, patience)
+// runSite runs site.yml --local.
+func (i *instance) runSite(ctx context.Context, snap snapshot, timeout time.Duration) error {
+	_ = os.Remove(i.record) // the file may not exist
+	o := i.siteOptions(snap, timeout)
 	plan, err := control.Prepare(ctx, o)
-	i.warn(seen.problems)
+	i.printWarnings(snap.problems)
 	if err != nil {
 		return err
 	}
 	shown := report.Multi(report.Plain(i.stdout, report.Options{}), runLog{i})
-	if err := i.carryOut(ctx, o, plan, shown, nil); err != nil {
+	if err := i.executePlan(ctx, o, plan, shown, nil); err != nil {
 		return err
 	}
-	return mark(i.record, seen.digest)
+	return writeMarker(i.record, snap.digest)
 }
 
-// runLog passes a run's events to the log, which stays open for the outcome.
+// runLog forwards a run's events to the log, and leaves the log open so that the outcome can be appended.
 type runLog struct{ *instance }
 
 func (l runLog) Event(e runner.Event) {
@@ -290,8 +293,8 @@ func (l runLog) Event(e runner.Event) {
 
 func (runLog) Close() error { return nil }
 
-// cause says why an attempt has failed. A run's error is only its exit code.
-func (i *instance) cause(err error) string {
+// failureReason explains why an attempt failed. The error of a run holds only its exit code.
+func (i *instance) failureReason(err error) string {
 	if _, ran := errors.AsType[exitCode](err); ran && i.failure != "" {
 		err = errors.Join(i.stale, errors.New(i.failure))
 	}

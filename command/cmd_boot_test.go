@@ -22,20 +22,20 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// booted is the instance i-1, below a folder of the test.
+// booted is the instance i-1, rooted in a test directory.
 type booted struct {
 	root    string
 	ec2     *awstest.EC2
 	updates atomic.Pointer[[]byte]
 }
 
-func tagged(n int, name string) awstest.Instance {
+func taggedInstance(n int, name string) awstest.Instance {
 	return awstest.Instance{
 		ID: fmt.Sprint("i-", n), Address: fmt.Sprint("10.0.0.", n), Tags: map[string]string{"Name": name, "Group": "etcd"},
 	}
 }
 
-func expecting(t *testing.T, n int) []byte {
+func archiveExpecting(t *testing.T, n int) []byte {
 	t.Helper()
 	a := archive.Archive{Manifest: archive.Manifest{Format: 1, Sources: []string{"inventory"}}, Files: map[string][]byte{
 		"inventory/aws_ec2.yml": []byte("{plugin: aws_ec2, regions: [eu-west-1], hostnames: ['tag:Name'], " +
@@ -57,7 +57,7 @@ func noError(t *testing.T, err error) {
 func newBooted(t *testing.T) *booted {
 	t.Helper()
 	b := &booted{root: t.TempDir(), ec2: &awstest.EC2{}}
-	b.ec2.Put(tagged(1, "db1"), tagged(2, "db2"))
+	b.ec2.Put(taggedInstance(1, "db1"), taggedInstance(2, "db2"))
 	b.ec2.RunOn("i-1")
 	awstest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch packed := b.updates.Load(); {
@@ -69,16 +69,16 @@ func newBooted(t *testing.T) *booted {
 			w.Write(*packed)
 		}
 	}))
-	for _, folder := range []string{"etc/pgrun", "var/log", "run/pgrun"} {
-		noError(t, os.MkdirAll(filepath.Join(b.root, folder), 0o755))
+	for _, dir := range []string{"etc/pgrun", "var/log", "run/pgrun"} {
+		noError(t, os.MkdirAll(filepath.Join(b.root, dir), 0o755))
 	}
-	noError(t, os.WriteFile(filepath.Join(b.root, "etc/pgrun", archive.Name), expecting(t, 3), 0o600))
+	noError(t, os.WriteFile(filepath.Join(b.root, "etc/pgrun", archive.Name), archiveExpecting(t, 3), 0o600))
 	return b
 }
 
-// converge runs the timer's command, and returns the last line of the log. The program has no role that could
+// runConverge runs the timer's command, and returns the last line of the log. The program has no role that could
 // change this machine.
-func (b *booted) converge(t *testing.T) (code int, last runner.Event) {
+func (b *booted) runConverge(t *testing.T) (code int, last runner.Event) {
 	t.Helper()
 	out, err := os.Create(filepath.Join(b.root, "out"))
 	noError(t, err)
@@ -93,41 +93,44 @@ func (b *booted) converge(t *testing.T) (code int, last runner.Event) {
 	return code, last
 }
 
-// settled notes a run for what EC2 lists now, and returns a function that says whether another one is due.
-func (b *booted) settled(t *testing.T) func(context.Context) bool {
+// recordRun records a run for what EC2 lists now, and returns a function that reports whether another run is due.
+func (b *booted) recordRun(t *testing.T) func(context.Context) bool {
 	t.Helper()
-	i := &instance{folder: archive.Folder(b.root + "/etc/pgrun"), record: b.root + "/run/pgrun/converged"}
-	seen, err := i.look(t.Context())
-	noError(t, errors.Join(err, os.WriteFile(i.record, []byte(seen.digest), 0o644)))
+	i := &instance{dir: archive.Folder(b.root + "/etc/pgrun"), record: b.root + "/run/pgrun/converged"}
+	snap, err := i.takeSnapshot(t.Context())
+	noError(t, errors.Join(err, os.WriteFile(i.record, []byte(snap.digest), 0o644)))
 	return func(ctx context.Context) bool {
-		seen, err := i.look(ctx)
+		snap, err := i.takeSnapshot(ctx)
 		noError(t, err)
-		return i.due(seen)
+		return i.isRunDue(snap)
 	}
 }
 
-func TestAnInstanceSaysWhyItChangesNothing(t *testing.T) {
+func TestAnInstanceLogsWhyItChangesNothing(t *testing.T) {
 	for want, arrange := range map[string]func(*booted){
 		"2 of 3 hosts in the group etcd": func(*booted) {},
 		"EC2 does not list this instance (i-1 in eu-west-1)": func(b *booted) {
 			b.ec2.Change("i-1", func(i *awstest.Instance) { i.Tags = nil })
 		},
-		"i-4": func(b *booted) { b.ec2.Put(tagged(3, "db3"), tagged(4, "db3")); b.ec2.SetState("i-3", "stopped") },
+		"i-4": func(b *booted) {
+			b.ec2.Put(taggedInstance(3, "db3"), taggedInstance(4, "db3"))
+			b.ec2.SetState("i-3", "stopped")
+		},
 		"ec2:DescribeInstances on * in eu-west-1 is not allowed": func(b *booted) {
 			b.ec2.Fail(awstest.Fault{Status: http.StatusForbidden, Code: "UnauthorizedOperation"})
 		},
 		"there is no inventory at s3://files/all": func(b *booted) { os.Remove(b.root + "/etc/pgrun/" + archive.Name) },
 		"2 of 4 hosts in the group etcd": func(b *booted) {
 			os.Remove(b.root + "/etc/pgrun/" + archive.Name)
-			b.updates.Store(new(expecting(t, 4)))
+			b.updates.Store(new(archiveExpecting(t, 4)))
 		},
-		"2 of 5 hosts in the group etcd": func(b *booted) { b.updates.Store(new(expecting(t, 5))) },
-		"s3://files/all is not taken up": func(b *booted) { b.updates.Store(new([]byte("all: {}"))) },
+		"2 of 5 hosts in the group etcd": func(b *booted) { b.updates.Store(new(archiveExpecting(t, 5))) },
+		"s3://files/all was not applied": func(b *booted) { b.updates.Store(new([]byte("all: {}"))) },
 	} {
 		t.Run(want, func(t *testing.T) {
 			b := newBooted(t)
 			arrange(b)
-			code, last := b.converge(t)
+			code, last := b.runConverge(t)
 			if code == 0 || last.Event != runner.EventConverge || *last.OK || !strings.Contains(last.Why, want) {
 				t.Errorf("exit %d, and the log ends with %+v", code, last)
 			}
@@ -137,9 +140,9 @@ func TestAnInstanceSaysWhyItChangesNothing(t *testing.T) {
 
 func TestARunIsDueWhenAPeerIsReplaced(t *testing.T) {
 	b := newBooted(t)
-	b.ec2.Put(tagged(3, "db3"))
-	due := b.settled(t)
-	if code, last := b.converge(t); code != 0 || last.Event != "" {
+	b.ec2.Put(taggedInstance(3, "db3"))
+	due := b.recordRun(t)
+	if code, last := b.runConverge(t); code != 0 || last.Event != "" {
 		t.Fatalf("with nothing new: exit %d, %+v", code, last)
 	}
 	b.ec2.SetState("i-3", "stopped")
@@ -147,7 +150,7 @@ func TestARunIsDueWhenAPeerIsReplaced(t *testing.T) {
 		t.Error("a run is due for a stopped peer")
 	}
 	b.ec2.SetState("i-3", "terminated")
-	b.ec2.Put(tagged(4, "db3"))
+	b.ec2.Put(taggedInstance(4, "db3"))
 	if !due(t.Context()) {
 		t.Error("no run is due for its successor")
 	}
@@ -155,35 +158,35 @@ func TestARunIsDueWhenAPeerIsReplaced(t *testing.T) {
 
 func TestRunsAreRepeatedForAWhileAfterAChange(t *testing.T) {
 	b := newBooted(t)
-	b.ec2.Put(tagged(3, "db3"))
-	due := b.settled(t)
+	b.ec2.Put(taggedInstance(3, "db3"))
+	due := b.recordRun(t)
 	i := &instance{record: b.root + "/run/pgrun/converged"}
-	noError(t, mark(i.record+markChanged, ""))
+	noError(t, writeMarker(i.record+markChanged, ""))
 	if !due(t.Context()) {
 		t.Error("no run follows, though the leader may not have run yet")
 	}
-	noError(t, os.Chtimes(i.record+markChanged, time.Time{}, time.Now().Add(-settleFor)))
+	noError(t, os.Chtimes(i.record+markChanged, time.Time{}, time.Now().Add(-settleDuration)))
 	if due(t.Context()) {
 		t.Error("the runs do not end")
 	}
 }
 
-func TestTheLogSaysThatAFailureHasPassed(t *testing.T) {
+func TestTheLogShowsRecoveryFromAFailure(t *testing.T) {
 	b := newBooted(t)
-	b.ec2.Put(tagged(3, "db3"))
-	b.settled(t)
-	for _, packed := range [][]byte{[]byte("cut short"), expecting(t, 3)} {
+	b.ec2.Put(taggedInstance(3, "db3"))
+	b.recordRun(t)
+	for _, packed := range [][]byte{[]byte("cut short"), archiveExpecting(t, 3)} {
 		b.updates.Store(&packed)
-		if code, last := b.converge(t); *last.OK != (len(packed) > len("cut short")) || *last.OK != (code == 0) {
+		if code, last := b.runConverge(t); *last.OK != (len(packed) > len("cut short")) || *last.OK != (code == 0) {
 			t.Errorf("exit %d, %+v", code, last)
 		}
 	}
 }
 
-// with returns the archive of expecting, with one more file.
-func with(t *testing.T, name, text string) *[]byte {
+// archiveWith returns the archive of archiveExpecting, with one more file.
+func archiveWith(t *testing.T, name, text string) *[]byte {
 	t.Helper()
-	a, err := archive.Read(expecting(t, 3))
+	a, err := archive.Read(archiveExpecting(t, 3))
 	noError(t, err)
 	a.Files[name] = []byte(text)
 	packed, err := a.Pack()
@@ -201,12 +204,12 @@ func TestAWrongArchiveDoesNotReplaceTheGoodOne(t *testing.T) {
 	} {
 		t.Run(want, func(t *testing.T) {
 			b := newBooted(t)
-			b.ec2.Put(tagged(3, "db3"))
-			due := b.settled(t)
-			b.updates.Store(with(t, name, text))
+			b.ec2.Put(taggedInstance(3, "db3"))
+			due := b.recordRun(t)
+			b.updates.Store(archiveWith(t, name, text))
 			for range 2 {
-				code, last := b.converge(t)
-				if code == 0 || !strings.Contains(last.Why, "is not taken up") || !strings.Contains(last.Why, want) {
+				code, last := b.runConverge(t)
+				if code == 0 || !strings.Contains(last.Why, "was not applied") || !strings.Contains(last.Why, want) {
 					t.Fatalf("exit %d, %+v", code, last)
 				}
 				if told := readText(t, b.root+preflight.FailedAttempt); told != last.Why {
@@ -216,8 +219,8 @@ func TestAWrongArchiveDoesNotReplaceTheGoodOne(t *testing.T) {
 					t.Fatal("the inventory has changed")
 				}
 			}
-			b.updates.Store(new(expecting(t, 3)))
-			code, _ := b.converge(t)
+			b.updates.Store(new(archiveExpecting(t, 3)))
+			code, _ := b.runConverge(t)
 			if _, err := os.Stat(b.root + preflight.FailedAttempt); code != 0 || err == nil {
 				t.Errorf("exit %d, and the failure is still told", code)
 			}
@@ -233,7 +236,7 @@ func (*idle) Validate(*runner.View) {}
 func (*idle) Apply(context.Context, *runner.Target) error { return nil }
 
 func (r *idle) Actions() (actions []runner.Action) {
-	for _, play := range playbooks.Load(siteBook, &config.Files{}, &config.Problems{}).Plays {
+	for _, play := range playbooks.Load(sitePlaybook, &config.Files{}, &config.Problems{}).Plays {
 		for _, entry := range play.Roles {
 			if entry.Action != "" && entry.Action != "apply" {
 				actions = append(actions, runner.Action{Name: entry.Action, Do: r.Apply})
@@ -243,18 +246,18 @@ func (r *idle) Actions() (actions []runner.Action) {
 	return actions
 }
 
-func TestAGoodArchiveIsTakenUp(t *testing.T) {
+func TestAGoodArchiveIsApplied(t *testing.T) {
 	b := newBooted(t)
-	b.ec2.Put(tagged(3, "db3"))
-	due := b.settled(t)
-	b.updates.Store(with(t, "inventory/group_vars/etcd.yml", "cluster: {restarts: postpone}"))
+	b.ec2.Put(taggedInstance(3, "db3"))
+	due := b.recordRun(t)
+	b.updates.Store(archiveWith(t, "inventory/group_vars/etcd.yml", "cluster: {restarts: postpone}"))
 	i := &instance{
 		program: &program{registry: runner.Registry{
 			{Name: cluster.Name, New: cluster.New}, {Name: "idle", New: func() runner.Role { return &idle{} }},
 		}},
-		folder: archive.Folder(b.root + "/etc/pgrun"), updates: "s3://files/all",
+		dir: archive.Folder(b.root + "/etc/pgrun"), updates: "s3://files/all",
 	}
-	noError(t, i.update(t.Context(), func(a *archive.Archive) error { return i.judge(t.Context(), a) }))
+	noError(t, i.fetchUpdate(t.Context(), func(a *archive.Archive) error { return i.validateArchive(t.Context(), a) }))
 	if !due(t.Context()) {
 		t.Error("no run is due")
 	}

@@ -23,17 +23,17 @@ import (
 	"github.com/pgrun/pgrun/runner/control"
 )
 
-const completionHelp = `It completes verbs, flags, playbooks, tags and roles, and the hosts and groups
-of the inventory that the line names. Completing contacts no host and reads no
+const completionHelp = `It completes commands, flags, playbooks, tags and roles, and the hosts and
+groups of the selected inventory. Completion contacts no host and reads no
 secret. The Debian package installs the scripts; otherwise add a line:
 
   ~/.bashrc                     eval "$(pgrun completion bash)"
   ~/.zshrc, after compinit      eval "$(pgrun completion zsh)"
   ~/.config/fish/config.fish    pgrun completion fish | source`
 
-func (p *program) completionVerb() *cli.Command {
+func (p *program) completionCommand() *cli.Command {
 	return &cli.Command{
-		Name: "completion", Usage: "Prints the script by which a shell completes pgrun's command line",
+		Name: "completion", Usage: "Prints the shell completion script",
 		UsageText: "pgrun completion bash|zsh|fish", Description: completionHelp,
 		Action: func(c *cli.Context) error {
 			script, ok := shell.Script(c.Args().First(), p.name)
@@ -46,12 +46,12 @@ func (p *program) completionVerb() *cli.Command {
 	}
 }
 
-// completeVerb is what the scripts call; package shell says how.
-func (p *program) completeVerb() *cli.Command {
+// completeCommand is the hidden subcommand that the completion scripts call. Package shell describes the protocol.
+func (p *program) completeCommand() *cli.Command {
 	return &cli.Command{
 		Name: "__complete", Hidden: true,
 		Action: func(c *cli.Context) error {
-			return shell.Answer(p.stdout, p.complete(shell.Read(c.Args().Get(0), c.Args().Get(1))))
+			return shell.Answer(p.stdout, p.completeLine(shell.Read(c.Args().Get(0), c.Args().Get(1))))
 		},
 	}
 }
@@ -59,31 +59,31 @@ func (p *program) completeVerb() *cli.Command {
 // cursor marks the word to complete. No argument can contain it.
 const cursor = "\x00"
 
-// typing is a command line that is not finished.
-type typing struct {
+// completer completes a partly typed command line.
+type completer struct {
 	*program
-	arrangement
-	verb *cli.Command // of a playbook: one without a name
+	argParser
+	command *cli.Command // has no name if the line runs a playbook
 }
 
-// complete arranges the line as a run would, and looks where the word ends up.
-func (p *program) complete(line shell.Line) []shell.Choice {
-	app, args := p.app(), slices.Concat(line.Before, []string{line.Word + cursor}, line.After)
-	t := typing{program: p, verb: verbIn(app, args)}
-	if t.verb == nil {
-		t.verb = &cli.Command{Flags: app.Flags, Description: helpTemplate}
+// completeLine parses the line as a real run would, and offers choices according to where the cursor's word belongs.
+func (p *program) completeLine(line shell.Line) []shell.Choice {
+	app, args := p.newApp(), slices.Concat(line.Before, []string{line.Word + cursor}, line.After)
+	t := completer{program: p, command: findSubcommand(app, args)}
+	if t.command == nil {
+		t.command = &cli.Command{Flags: app.Flags, Description: helpTemplate}
 	}
-	t.arrangement = arrangement{known: names(t.verb.Flags), lenient: true}
-	_ = t.take(args) // it is lenient
+	t.argParser = argParser{known: flagsByName(t.command.Flags), lenient: true}
+	_ = t.parse(args) // lenient parsing does not fail
 	for i, argument := range t.arguments {
 		if word, ok := strings.CutSuffix(argument, cursor); ok && word != "-" {
-			return t.argument(i, word)
+			return t.completeArgument(i, word)
 		}
 	}
 	for _, f := range t.flags {
-		if f, ok := strings.CutSuffix(f, cursor); ok && !isLetter(line.Word) {
+		if f, ok := strings.CutSuffix(f, cursor); ok && !isShortFlag(line.Word) {
 			name, word, _ := strings.Cut(f[2:], "=")
-			return t.value(name, word)
+			return t.completeValue(name, word)
 		}
 	}
 	if !strings.HasPrefix(line.Word, "-") {
@@ -92,11 +92,11 @@ func (p *program) complete(line shell.Line) []shell.Choice {
 	return t.flagNames(line.Word)
 }
 
-// isLetter reports whether a word is a flag such as -i, whose value is the next word.
-func isLetter(word string) bool { return len(word) == 2 && word[0] == '-' }
+// isShortFlag reports whether word is a one-letter flag such as -i, whose value is the next word.
+func isShortFlag(word string) bool { return len(word) == 2 && word[0] == '-' }
 
-// offer returns the choices for those names that begin with the word.
-func offer(word, about string, names ...string) []shell.Choice {
+// matchingChoices returns a choice for each name that starts with word.
+func matchingChoices(word, about string, names ...string) []shell.Choice {
 	var choices []shell.Choice
 	for _, name := range names {
 		if rest, ok := strings.CutPrefix(name, word); ok {
@@ -106,86 +106,86 @@ func offer(word, about string, names ...string) []shell.Choice {
 	return choices
 }
 
-func (t typing) flagNames(word string) []shell.Choice {
-	help := helptext.Parse(t.verb.Description)
-	choices := offer(word, "show the help", "--help")
-	if t.verb.Name == "" {
-		choices = append(choices, offer(word, "print the version", "--version")...)
+func (t completer) flagNames(word string) []shell.Choice {
+	help := helptext.Parse(t.command.Description)
+	choices := matchingChoices(word, "show the help", "--help")
+	if t.command.Name == "" {
+		choices = append(choices, matchingChoices(word, "print the version", "--version")...)
 	}
-	for _, f := range t.verb.Flags {
+	for _, f := range t.command.Flags {
 		long := "--" + f.Names()[0]
-		choices = append(choices, offer(word, helptext.About(help, long), long)...)
-		if isLetter(word) && slices.Contains(f.Names(), word[1:]) {
-			choices = append(choices, offer(word, helptext.About(help, long), word)...)
+		choices = append(choices, matchingChoices(word, helptext.About(help, long), long)...)
+		if isShortFlag(word) && slices.Contains(f.Names(), word[1:]) {
+			choices = append(choices, matchingChoices(word, helptext.About(help, long), word)...)
 		}
 	}
 	return choices
 }
 
-// argument completes a word that belongs to no flag. The first is the verb or the playbook.
-func (t typing) argument(place int, word string) []shell.Choice {
+// completeArgument completes a positional argument. The first one is the subcommand or the playbook.
+func (t completer) completeArgument(place int, word string) []shell.Choice {
 	switch {
 	case place == 0:
-		return append(t.verbNames(word), t.playbookNames(word)...)
-	case t.verb.Name == "vault":
+		return append(t.subcommandNames(word), t.playbookNames(word)...)
+	case t.command.Name == "vault":
 		return vaultArgument(place, word)
 	case place > 1:
-	case t.verb.Name == "role":
-		return offer(word, "", t.registry.Names()...)
-	case t.verb.Name == execName:
-		return t.pattern(lastPiece(word, ",:!&"))
-	case t.verb.Name == "completion":
-		return offer(word, "", shell.Names()...)
-	case t.verb.Name == "init":
+	case t.command.Name == "role":
+		return matchingChoices(word, "", t.registry.Names()...)
+	case t.command.Name == execName:
+		return t.completePattern(lastPiece(word, ",:!&"))
+	case t.command.Name == "completion":
+		return matchingChoices(word, "", shell.Names()...)
+	case t.command.Name == "init":
 		return fileNames(word, isYAML)
-	case t.verb.Name == "inventory" && slices.Contains(t.flags, "--graph"):
-		return groupNames(word, t.hosts())
+	case t.command.Name == "inventory" && slices.Contains(t.flags, "--graph"):
+		return groupNames(word, t.loadHosts())
 	}
 	if word == "" {
-		return t.flagNames(word) // nothing else can follow
+		return t.flagNames(word) // only flags can follow
 	}
 	return nil
 }
 
-func (t typing) verbNames(word string) []shell.Choice {
+func (t completer) subcommandNames(word string) []shell.Choice {
 	help := helptext.Parse(helpTemplate)
 	var choices []shell.Choice
-	for _, verb := range t.app().VisibleCommands() {
-		choices = append(choices, offer(word, helptext.About(help, verb.Name), verb.Name)...)
+	for _, cmd := range t.newApp().VisibleCommands() {
+		choices = append(choices, matchingChoices(word, helptext.About(help, cmd.Name), cmd.Name)...)
 	}
 	return choices
 }
 
-func (t typing) playbookNames(word string) []shell.Choice {
-	inventories := t.inventories()
+func (t completer) playbookNames(word string) []shell.Choice {
+	inventories := t.inventoryPaths()
 	files := fileNames(word, func(path string) bool { return isYAML(path) && !slices.Contains(inventories, path) })
-	return append(files, offer(word, "built-in playbook", playbooks.BuiltIns()...)...)
+	return append(files, matchingChoices(word, "built-in playbook", playbooks.BuiltIns()...)...)
 }
 
-// value completes the value of a flag.
-func (t typing) value(flag, word string) []shell.Choice {
+// completeValue completes the value of a flag.
+func (t completer) completeValue(flag, word string) []shell.Choice {
 	switch flag {
 	case "inventory", "private-key", "log-file", "vault-password-file", "new-vault-password-file",
 		"become-password-file":
 		return fileNames(word, anyFile)
 	case "limit":
-		return t.pattern(lastPiece(word, ",:!&"))
+		return t.completePattern(lastPiece(word, ",:!&"))
 	case "as", "host", "explain":
-		return hostNames(word, t.hosts())
+		return hostNames(word, t.loadHosts())
 	case "tags", "skip-tags":
-		return offer(lastPiece(word, ","), "", t.playbook().Tags()...)
+		return matchingChoices(lastPiece(word, ","), "", t.loadPlaybook().Tags()...)
 	case "extra-vars":
-		return t.variable(word)
+		return t.completeVariable(word)
 	case "cluster", "yes":
-		return offer(word, "", t.clusterNames()...)
+		return matchingChoices(word, "", t.clusterNames()...)
 	case "role", "database":
-		return offer(word, "", t.objectNames(flag+"s")...)
+		return matchingChoices(word, "", t.objectNames(flag+"s")...)
 	}
-	return offer(word, "", fixedValues(flag)...)
+	return matchingChoices(word, "", fixedValues(flag)...)
 }
 
-// variable completes what follows -e.
-func (t typing) variable(word string) []shell.Choice {
+// completeVariable completes the value of -e.
+func (t completer) completeVariable(word string) []shell.Choice {
 	if path, ok := strings.CutPrefix(word, "@"); ok {
 		return fileNames(path, anyFile)
 	}
@@ -193,19 +193,19 @@ func (t typing) variable(word string) []shell.Choice {
 	switch {
 	case !named:
 		var choices []shell.Choice
-		for _, v := range t.variables() {
-			choices = append(choices, offer(name, v.What, v.Name+"=")...)
+		for _, v := range t.playbookVariables() {
+			choices = append(choices, matchingChoices(name, v.What, v.Name+"=")...)
 		}
 		return choices
 	case name == "host", name == "to":
-		return hostNames(value, t.hosts())
+		return hostNames(value, t.loadHosts())
 	case name == "consent":
-		return offer(value, "", t.clusterNames()...)
+		return matchingChoices(value, "", t.clusterNames()...)
 	}
-	return offer(value, "", fixedValues(name)...)
+	return matchingChoices(value, "", fixedValues(name)...)
 }
 
-// fixedValues returns all that a flag or a variable takes, where those are few.
+// fixedValues returns the allowed values of a flag or variable that has a fixed set of them.
 func fixedValues(name string) []string {
 	switch name {
 	case "output":
@@ -237,13 +237,13 @@ func lastPiece(word, separators string) string {
 	return word[strings.LastIndexAny(word, separators)+1:]
 }
 
-// fileNames offers folders, and the files that are wanted.
+// fileNames offers all directories, and the files for which wanted returns true.
 func fileNames(word string, wanted func(path string) bool) []shell.Choice {
-	folder, begun := filepath.Split(word)
-	entries, _ := os.ReadDir(cmp.Or(folder, ".")) // what cannot be read is not offered
+	dir, begun := filepath.Split(word)
+	entries, _ := os.ReadDir(cmp.Or(dir, ".")) // an unreadable directory gives no choices
 	var paths []string
 	for _, entry := range entries {
-		path := folder + entry.Name()
+		path := dir + entry.Name()
 		if !strings.HasPrefix(path, word) || begun == "" && entry.Name()[0] == '.' {
 			continue
 		}
@@ -253,7 +253,7 @@ func fileNames(word string, wanted func(path string) bool) []shell.Choice {
 			paths = append(paths, path)
 		}
 	}
-	return offer(word, "", paths...)
+	return matchingChoices(word, "", paths...)
 }
 
 func anyFile(string) bool { return true }
@@ -266,8 +266,8 @@ func isStream(path string) bool {
 	return err == nil && !info.IsDir() && !info.Mode().IsRegular()
 }
 
-// inventories returns those of the line's -i, or the default one.
-func (t typing) inventories() []string {
+// inventoryPaths returns the paths given with -i, or the default inventory.
+func (t completer) inventoryPaths() []string {
 	var paths []string
 	for _, f := range t.flags {
 		if path, ok := strings.CutPrefix(f, "--inventory="); ok {
@@ -280,28 +280,28 @@ func (t typing) inventories() []string {
 	return paths
 }
 
-// hosts returns what can be read of the inventory. Loading resolves no secret, and asks no cloud.
-func (t typing) hosts() []*inventory.Host {
-	paths := slices.DeleteFunc(t.inventories(), isStream)
+// loadHosts returns the hosts that can be read from the inventory. It resolves no secrets and calls no cloud API.
+func (t completer) loadHosts() []*inventory.Host {
+	paths := slices.DeleteFunc(t.inventoryPaths(), isStream)
 	options := inventory.Options{Playbook: ".", Paths: paths, Listing: inventory.Offline}
 	return inventory.LoadWith(context.Background(), options, &config.Problems{}).Hosts
 }
 
-// playbook returns that of the line, or site.yml while there is none.
-func (t typing) playbook() *playbooks.Playbook {
+// loadPlaybook returns the playbook named on the line, or site.yml if there is none yet.
+func (t completer) loadPlaybook() *playbooks.Playbook {
 	name := "site.yml"
-	if t.verb.Name == "" && len(t.arguments) > 0 && !isStream(t.arguments[0]) {
+	if t.command.Name == "" && len(t.arguments) > 0 && !isStream(t.arguments[0]) {
 		name = t.arguments[0]
 	}
 	return playbooks.Load(name, &config.Files{}, &config.Problems{}).Expand(control.Catalog(t.registry))
 }
 
-// variables returns those that the playbook takes from -e.
-func (t typing) variables() []runner.Variable {
+// playbookVariables returns the variables that the playbook accepts from -e.
+func (t completer) playbookVariables() []runner.Variable {
 	var taken []runner.Variable
-	for _, play := range t.playbook().Plays {
+	for _, play := range t.loadPlaybook().Plays {
 		for _, entry := range play.Roles {
-			for _, v := range t.action(entry).Takes {
+			for _, v := range t.findAction(entry).Takes {
 				if v.Required || v.Consent || slices.Contains(entry.With, v.Name) {
 					taken = append(taken, v)
 				}
@@ -311,7 +311,7 @@ func (t typing) variables() []runner.Variable {
 	return taken
 }
 
-func (t typing) action(entry playbooks.RoleEntry) runner.Action {
+func (t completer) findAction(entry playbooks.RoleEntry) runner.Action {
 	role, ok := t.registry.Find(entry.Role)
 	if !ok {
 		return runner.Action{}
@@ -326,19 +326,19 @@ func (t typing) action(entry playbooks.RoleEntry) runner.Action {
 	return runner.Action{}
 }
 
-// pattern completes one term of --limit.
-func (t typing) pattern(term string) []shell.Choice {
+// completePattern completes one term of --limit.
+func (t completer) completePattern(term string) []shell.Choice {
 	if path, ok := strings.CutPrefix(term, "@"); ok {
 		return fileNames(path, anyFile)
 	}
-	hosts := t.hosts()
+	hosts := t.loadHosts()
 	return append(hostNames(term, hosts), groupNames(term, hosts)...)
 }
 
 func hostNames(word string, hosts []*inventory.Host) []shell.Choice {
 	var choices []shell.Choice
 	for _, host := range hosts {
-		choices = append(choices, offer(word, "host", host.Name)...)
+		choices = append(choices, matchingChoices(word, "host", host.Name)...)
 	}
 	return choices
 }
@@ -346,23 +346,23 @@ func hostNames(word string, hosts []*inventory.Host) []shell.Choice {
 func groupNames(word string, hosts []*inventory.Host) []shell.Choice {
 	var choices []shell.Choice
 	for _, host := range hosts {
-		choices = append(choices, offer(word, "group", append([]string{"all"}, host.Groups...)...)...)
+		choices = append(choices, matchingChoices(word, "group", append([]string{"all"}, host.Groups...)...)...)
 	}
 	return choices
 }
 
-func (t typing) clusterNames() []string {
+func (t completer) clusterNames() []string {
 	var sections []*yaml.Node
-	for _, host := range t.hosts() {
+	for _, host := range t.loadHosts() {
 		sections = append(sections, host.Section("cluster"))
 	}
 	return namesIn(sections)
 }
 
-// objectNames returns the names in a list of the section postgres.
-func (t typing) objectNames(key string) []string {
+// objectNames returns the names in a list of the postgres section, such as roles or databases.
+func (t completer) objectNames(key string) []string {
 	var objects []*yaml.Node
-	for _, host := range t.hosts() {
+	for _, host := range t.loadHosts() {
 		if _, list := config.Get(host.Section("postgres"), key); list != nil {
 			objects = append(objects, list.Content...)
 		}

@@ -23,8 +23,8 @@ const completedInventory = `all:
     balancers: {hosts: {lb1: {}}}
 `
 
-// inCompletedFolder makes the working folder one with inventories and playbooks.
-func inCompletedFolder(t *testing.T) {
+// inCompletionDir changes to a directory with inventories and playbooks.
+func inCompletionDir(t *testing.T) {
 	t.Helper()
 	t.Chdir(t.TempDir())
 	if err := os.Mkdir("stage", 0o755); err != nil {
@@ -46,12 +46,12 @@ func inCompletedFolder(t *testing.T) {
 	}
 }
 
-// completed returns the words that a line can be completed to. ^ is the cursor, if that is not at the end.
-func completed(typed string) string {
+// completionsOf returns the words that a line can be completed to. ^ is the cursor, if that is not at the end.
+func completionsOf(typed string) string {
 	before, after, _ := strings.Cut(typed, "^")
 	line := shell.Read("pgrun "+before, after)
 	var words []string
-	for _, choice := range (&program{registry: roles.Registry()}).complete(line) {
+	for _, choice := range (&program{registry: roles.Registry()}).completeLine(line) {
 		words = append(words, line.Word+choice.Rest)
 	}
 	slices.Sort(words)
@@ -59,7 +59,7 @@ func completed(typed string) string {
 }
 
 func TestComplete(t *testing.T) {
-	inCompletedFolder(t)
+	inCompletionDir(t)
 	for typed, want := range map[string]string{
 		"s":                                   "site.yml stage/ status switchover.yml",
 		"m":                                   "major-upgrade-undo.yml major-upgrade.yml man mine.yml",
@@ -120,7 +120,7 @@ func TestComplete(t *testing.T) {
 		"site.yml --forks ":                   "",
 		"site.yml --no-such-flag --output js": "json",
 	} {
-		if got := completed(typed); got != want {
+		if got := completionsOf(typed); got != want {
 			t.Errorf("%q: got %q, want %q", typed, got, want)
 		}
 	}
@@ -129,12 +129,12 @@ func TestComplete(t *testing.T) {
 	}
 }
 
-func TestEachFlagAndVerbIsDescribed(t *testing.T) {
+func TestEachFlagAndCommandIsDescribed(t *testing.T) {
 	p := &program{}
-	help := p.complete(shell.Line{Word: "--"})
-	for _, verb := range p.app().VisibleCommands() {
-		help = append(help, typing{program: p}.verbNames(verb.Name)...)
-		help = append(help, p.complete(shell.Line{Before: []string{verb.Name}, Word: "--"})...)
+	help := p.completeLine(shell.Line{Word: "--"})
+	for _, cmd := range p.newApp().VisibleCommands() {
+		help = append(help, completer{program: p}.subcommandNames(cmd.Name)...)
+		help = append(help, p.completeLine(shell.Line{Before: []string{cmd.Name}, Word: "--"})...)
 	}
 	for _, choice := range help {
 		if choice.About == "" {
@@ -144,11 +144,12 @@ func TestEachFlagAndVerbIsDescribed(t *testing.T) {
 }
 
 func TestOnlyLinuxIsAHost(t *testing.T) {
-	if err := canBeHost("linux"); err != nil {
+	if err := checkLocalOS("linux"); err != nil {
 		t.Error(err)
 	}
-	var said strings.Builder
-	if code := tell(&said, canBeHost("darwin")); code != 4 || !strings.Contains(said.String(), "leave --local out") {
-		t.Errorf("exit %d: %s", code, &said)
+	var output strings.Builder
+	if code := printError(&output, checkLocalOS("darwin")); code != 4 ||
+		!strings.Contains(output.String(), "leave --local out") {
+		t.Errorf("exit %d: %s", code, &output)
 	}
 }

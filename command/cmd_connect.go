@@ -27,7 +27,7 @@ import (
 const connectHelp = `Clients connect to the address that the balancers share. Without one they
 connect to the balancers, and without balancers to the database hosts.
 
-  -i, --inventory FILE     inventory file or folder, may be repeated
+  -i, --inventory FILE     inventory file or directory, may be repeated
                            (default: inventory.yml)
   -e, --extra-vars VARS    variables that override all others
       --cluster NAME       which cluster, if the inventory has several
@@ -36,9 +36,9 @@ connect to the balancers, and without balancers to the database hosts.
       --database NAME      (default: the database that the role owns)
       --replica            read from a replica
       --exec               start psql there, with the inventory's password;
-                           what follows -- are arguments of psql`
+                           arguments after -- are passed to psql`
 
-func (p *program) connectVerb() *cli.Command {
+func (p *program) connectCommand() *cli.Command {
 	return &cli.Command{
 		Name: "connect", Usage: "Shows how applications and people connect to a cluster",
 		UsageText: "pgrun connect [--role ROLE] [--replica] [--exec [-- PSQL-ARGUMENTS]]", Description: connectHelp,
@@ -46,21 +46,21 @@ func (p *program) connectVerb() *cli.Command {
 			&cli.StringFlag{Name: "cluster"}, &cli.StringFlag{Name: "role"}, &cli.StringFlag{Name: "database"},
 			&cli.BoolFlag{Name: "replica"}, &cli.BoolFlag{Name: "exec"},
 		),
-		Action: p.connect,
+		Action: p.runConnect,
 	}
 }
 
-func (p *program) connect(c *cli.Context) error {
+func (p *program) runConnect(c *cli.Context) error {
 	if c.NArg() > 0 && !c.Bool("exec") {
 		return usagef("connect takes arguments for psql only with --exec (pgrun connect --help)")
 	}
-	paths, err := sources(c)
+	paths, err := inventorySources(c)
 	if err != nil {
 		return err
 	}
 	problems := &config.Problems{}
 	inv := p.listHosts(c, paths, problems)
-	if checkTrust(c, "", inv.Files, problems); problems.Err() != nil { // --exec runs its commands
+	if checkTrust(c, "", inv.Files, problems); problems.Err() != nil { // --exec runs the inventory's !command secrets
 		return problems.Err()
 	}
 	clusters := control.AccessTo(c.Context, inv, p.registry, c.Bool("exec"), problems)
@@ -75,58 +75,58 @@ func (p *program) connect(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	way := way{doors: access.Writes, login: login}
+	info := connInfo{endpoints: access.Writes, login: login}
 	if c.Bool("replica") {
-		way.doors, way.replica = access.Reads, true
+		info.endpoints, info.replica = access.Reads, true
 	}
-	if len(way.doors) == 0 {
+	if len(info.endpoints) == 0 {
 		return usagef("the cluster %s has no host in the group postgres", access.Cluster)
 	}
 	if access.Authority != "" {
-		way.root = authorityFile(inv, access.Authority)
+		info.caPath = caFile(inv, access.Authority)
 	}
-	way.addPartner(inv, clusters, &access)
-	return p.lead(c, way, access)
+	info.addPartner(inv, clusters, &access)
+	return p.showOrConnect(c, info, access)
 }
 
-// addPartner has clients try the other side too: readers need it when their own is lost or fenced.
-func (w *way) addPartner(inv *inventory.Inventory, clusters []control.Access, access *control.Access) {
+// addPartner adds the endpoints of the partner cluster. Readers need them when their own cluster is down or fenced.
+func (w *connInfo) addPartner(inv *inventory.Inventory, clusters []control.Access, access *control.Access) {
 	if access.Partner == "" {
 		return
 	}
-	other, _ := chooseCluster(clusters, access.Partner) // the inventory has it
+	other, _ := chooseCluster(clusters, access.Partner) // the partner is always in the inventory
 	more := other.Writes
 	if w.replica {
 		more = other.Reads
 	}
-	if second := authorityFile(inv, other.Authority); second != w.root {
-		w.bundled = []string{w.root, second}
+	if second := caFile(inv, other.Authority); second != w.caPath {
+		w.bundled = []string{w.caPath, second}
 	}
-	w.doors, w.sides, w.root = slices.Concat(w.doors, more), true, "both.crt"
+	w.endpoints, w.bothClusters, w.caPath = slices.Concat(w.endpoints, more), true, "both.crt"
 	access.Authority = strings.TrimSpace(access.Authority) + "\n" + other.Authority
 }
 
-const apartNote = `
+const noRouteNote = `
 The servers listen only on their address, which is not in cluster.networks. Clients need a route
 to it, or a host in the group balancers, which listens in both networks.
 `
 
-// lead prints the way, or with --exec goes it.
-func (p *program) lead(c *cli.Context, w way, access control.Access) error {
+// showOrConnect prints the connection strings, or starts psql if --exec is set.
+func (p *program) showOrConnect(c *cli.Context, w connInfo, access control.Access) error {
 	if c.Bool("exec") {
-		return p.psql(c, w, access.Authority)
+		return p.runPsql(c, w, access.Authority)
 	}
 	text := w.describe(access.Cluster, execLine(c))
 	if access.Apart {
-		text += apartNote
+		text += noRouteNote
 	}
 	_, err := fmt.Fprint(p.stdout, text)
 	return err
 }
 
-// authorityFile returns the path of the authority's certificate, as seen from the working folder. For one that is
-// written into the inventory it returns the name under which to save it.
-func authorityFile(inv *inventory.Inventory, authority string) string {
+// caFile returns the path of the CA certificate relative to the working directory. If the certificate is inline in the
+// inventory, it returns a file name to save it under.
+func caFile(inv *inventory.Inventory, caCert string) string {
 	for _, h := range inv.Hosts {
 		_, source := config.Get(h.Section(pki.Name), "ca_certificate")
 		if source == nil || source.ShortTag() != "!file" {
@@ -137,7 +137,7 @@ func authorityFile(inv *inventory.Inventory, authority string) string {
 		if err != nil {
 			continue
 		}
-		if strings.Contains(authority, strings.TrimSpace(string(text))) { // other clusters have other authorities
+		if strings.Contains(caCert, strings.TrimSpace(string(text))) { // other clusters have other CAs
 			return path
 		}
 	}
@@ -150,7 +150,7 @@ func execLine(c *cli.Context) string {
 	for _, path := range c.StringSlice("inventory") {
 		words = append(words, "-i", shellWord(path))
 	}
-	words = append(words, vaultWords(c)...)
+	words = append(words, vaultArgs(c)...)
 	for _, flag := range []string{"cluster", "role", "database"} {
 		if c.IsSet(flag) {
 			words = append(words, "--"+flag, shellWord(c.String(flag)))
@@ -185,8 +185,7 @@ func chooseCluster(clusters []control.Access, name string) (control.Access, erro
 	return control.Access{}, usagef("the inventory has no cluster %q%s", name, config.DidYouMean(name, names))
 }
 
-// chooseLogin accepts a role that the inventory does not have: somebody may have
-// made it by hand.
+// chooseLogin also accepts a role that is not in the inventory, because it may have been created by hand.
 func chooseLogin(access control.Access, role, database string) (runner.Login, error) {
 	login, known := access.Login(role)
 	if !known && role == "" {
@@ -201,29 +200,27 @@ func chooseLogin(access control.Access, role, database string) (runner.Login, er
 	return login, nil
 }
 
-// psql starts psql. The password is in its environment, where only this user and
-// root see it.
-func (p *program) psql(c *cli.Context, w way, authority string) error {
-	if authority != "" {
-		folder, err := os.MkdirTemp("", "pgrun-")
+// runPsql starts psql. The password is passed in the environment, which only this user and root can read.
+func (p *program) runPsql(c *cli.Context, w connInfo, caCert string) error {
+	if caCert != "" {
+		dir, err := os.MkdirTemp("", "pgrun-")
 		if err != nil {
-			return fmt.Errorf("make a folder for the authority's certificate: %w", err)
+			return fmt.Errorf("create a directory for the CA certificate: %w", err)
 		}
-		defer os.RemoveAll(folder)
-		w.root = filepath.Join(folder, "ca.crt")
-		if err := os.WriteFile(w.root, []byte(authority), 0o600); err != nil {
-			return fmt.Errorf("write the authority's certificate: %w", err)
+		defer os.RemoveAll(dir)
+		w.caPath = filepath.Join(dir, "ca.crt")
+		if err := os.WriteFile(w.caPath, []byte(caCert), 0o600); err != nil {
+			return fmt.Errorf("write the CA certificate: %w", err)
 		}
 	}
-	command := exec.CommandContext(c.Context, "psql", append([]string{w.uri()}, c.Args().Slice()...)...)
+	command := exec.CommandContext(c.Context, "psql", append([]string{w.libpqURI()}, c.Args().Slice()...)...)
 	command.Stdin, command.Stdout, command.Stderr = os.Stdin, p.stdout, p.stderr
-	// A false server could ask for the password in clear text. libpq refuses that since
-	// version 16.
+	// A rogue server could request the password in clear text. With this setting, libpq 16 and later refuses.
 	command.Env = append(os.Environ(), "PGREQUIREAUTH=scram-sha-256")
 	if w.login.Password.IsSet() {
 		command.Env = append(command.Env, "PGPASSWORD="+w.login.Password.Reveal())
 	}
-	interrupts := make(chan os.Signal, 1) // ^C is for psql, which ends a query by it
+	interrupts := make(chan os.Signal, 1) // leave ^C to psql, which cancels the query
 	signal.Notify(interrupts, os.Interrupt)
 	defer signal.Stop(interrupts)
 	err := command.Run()
@@ -237,58 +234,62 @@ func (p *program) psql(c *cli.Context, w way, authority string) error {
 	return err
 }
 
-// way is how one role gets into a cluster.
-type way struct {
-	doors   []runner.Door
-	login   runner.Login
-	replica bool
-	sides   bool // the doors are those of a cluster and of its standby
-	// root is the file with the authority's certificate, or "" without TLS.
-	root string
-	// bundled are the files of the two sides' certificates that make up root, if the inventory names them.
+// connInfo describes how one role connects to a cluster.
+type connInfo struct {
+	endpoints    []runner.Door
+	login        runner.Login
+	replica      bool
+	bothClusters bool // the endpoints cover a cluster and its standby cluster
+	// caPath is the CA certificate file, or "" without TLS.
+	caPath string
+	// bundled lists the two clusters' CA files that make up caPath, if the inventory names them.
 	bundled []string
 }
 
-// direct reports whether the addresses are those of the servers, or of two sides, among which the
-// client has to find the right one.
-func (w way) direct() bool { return w.doors[0].Purpose == runner.DoorServer || w.sides }
+// isDirect reports whether the client must pick the right server itself, because the endpoints are database hosts or
+// belong to two clusters.
+func (w connInfo) isDirect() bool {
+	return w.endpoints[0].Purpose == runner.DoorServer || w.bothClusters
+}
 
-func (w way) describe(cluster, execLine string) string {
+func (w connInfo) describe(cluster, execLine string) string {
 	what := "writes"
 	if w.replica {
 		what = "reads from a replica"
 	}
 	text := fmt.Sprintf("%s: role %s, database %s, %s\n\n",
-		printable(cluster), printable(w.login.Role), printable(w.login.Database), what)
+		replaceUnprintable(cluster), replaceUnprintable(w.login.Role), replaceUnprintable(w.login.Database), what)
 	for _, line := range [][2]string{
-		{"psql", "psql '" + w.uri() + "'"},
-		{"libpq, pgx, psycopg", w.uri()},
-		{"JDBC", w.jdbc()},
-		{".NET", w.dotnet()},
+		{"psql", "psql '" + w.libpqURI() + "'"},
+		{"libpq, pgx, psycopg", w.libpqURI()},
+		{"JDBC", w.jdbcURL()},
+		{".NET", w.dotnetString()},
 	} {
-		text += fmt.Sprintf("  %-21s%s\n", line[0], printable(line[1]))
+		text += fmt.Sprintf("  %-21s%s\n", line[0], replaceUnprintable(line[1]))
 	}
-	if w.sides {
-		text += "\nEither side may take the writes. Put pki.ca_certificate of both into " + w.root + w.bundleCommand() + "\n"
-	} else if w.root != "" {
-		text += "\n" + w.root + " is the authority's certificate, pki.ca_certificate of the inventory.\n"
+	if w.bothClusters {
+		text += "\nEither cluster may be the one that accepts writes. Put pki.ca_certificate of both into " + w.caPath +
+			w.bundleCommand() + "\n"
+	} else if w.caPath != "" {
+		text += "\n" + w.caPath + " is the CA certificate, pki.ca_certificate in the inventory.\n"
 	}
 	if w.login.Password.IsSet() {
-		return text + "\nThe password is the inventory's; `" + printable(execLine) + "` starts psql with it.\n"
+		return text + "\nThe password is in the inventory; `" + replaceUnprintable(execLine) + "` starts psql with it.\n"
 	}
-	return text + "\nThe inventory has no password of this role.\n"
+	return text + "\nThe inventory has no password for this role.\n"
 }
 
-// bundleCommand ends the sentence about root with the command that writes it.
-func (w way) bundleCommand() string {
+// bundleCommand returns the end of the sentence about caPath: the command that creates the file, or a full stop.
+func (w connInfo) bundleCommand() string {
 	if len(w.bundled) == 0 {
 		return "."
 	}
-	return printable(fmt.Sprintf(": `cat %s %s > %s`", shellWord(w.bundled[0]), shellWord(w.bundled[1]), w.root))
+	return replaceUnprintable(fmt.Sprintf(": `cat %s %s > %s`", shellWord(w.bundled[0]), shellWord(w.bundled[1]),
+		w.caPath))
 }
 
-// printable replaces what would move the cursor or break the line.
-func printable(text string) string {
+// replaceUnprintable replaces characters that would move the cursor or break the line.
+func replaceUnprintable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
 			return r
@@ -297,34 +298,35 @@ func printable(text string) string {
 	}, text)
 }
 
-// uri is that of libpq, which tries several hosts in order.
-func (w way) uri() string {
-	u := url.URL{Scheme: "postgresql", User: url.User(w.login.Role), Host: w.hosts(), Path: "/" + w.login.Database}
-	list := w.options("target_session_attrs=read-write", "target_session_attrs=prefer-standby", "connect_timeout=")
-	u.RawQuery = strings.Join(append(list, w.verified("sslmode=verify-full", "sslrootcert="+w.escapedRoot())...), "&")
+// libpqURI returns the connection URI for libpq, which tries the hosts in order.
+func (w connInfo) libpqURI() string {
+	u := url.URL{Scheme: "postgresql", User: url.User(w.login.Role), Host: w.hostList(), Path: "/" + w.login.Database}
+	list := w.targetOptions("target_session_attrs=read-write", "target_session_attrs=prefer-standby", "connect_timeout=")
+	u.RawQuery = strings.Join(append(list, w.tlsOptions("sslmode=verify-full", "sslrootcert="+w.escapedCAPath())...), "&")
 	return u.String()
 }
 
-func (w way) jdbc() string {
+func (w connInfo) jdbcURL() string {
 	list := append([]string{"user=" + url.QueryEscape(w.login.Role)},
-		w.options("targetServerType=primary", "targetServerType=preferSecondary", "connectTimeout=")...)
-	list = append(list, w.verified("sslmode=verify-full", "sslrootcert="+w.escapedRoot())...)
-	return "jdbc:postgresql://" + w.hosts() + "/" + url.PathEscape(w.login.Database) + "?" + strings.Join(list, "&")
+		w.targetOptions("targetServerType=primary", "targetServerType=preferSecondary", "connectTimeout=")...)
+	list = append(list, w.tlsOptions("sslmode=verify-full", "sslrootcert="+w.escapedCAPath())...)
+	return "jdbc:postgresql://" + w.hostList() + "/" + url.PathEscape(w.login.Database) + "?" + strings.Join(list, "&")
 }
 
-func (w way) dotnet() string {
+func (w connInfo) dotnetString() string {
 	role, database := dotnetValue(w.login.Role), dotnetValue(w.login.Database)
-	list := append([]string{"Host=" + w.hosts(), "Username=" + role, "Database=" + database},
-		w.options("Target Session Attributes=read-write", "Target Session Attributes=prefer-standby", "Timeout=")...)
-	return strings.Join(append(list, w.verified("SSL Mode=VerifyFull", "Root Certificate="+dotnetValue(w.root))...), ";")
+	list := append([]string{"Host=" + w.hostList(), "Username=" + role, "Database=" + database},
+		w.targetOptions("Target Session Attributes=read-write", "Target Session Attributes=prefer-standby", "Timeout=")...)
+	return strings.Join(append(list, w.tlsOptions("SSL Mode=VerifyFull", "Root Certificate="+dotnetValue(w.caPath))...),
+		";")
 }
 
-// escapedRoot returns the certificate's path for a URI. libpq does not take + for a space.
-func (w way) escapedRoot() string {
-	return strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(w.root))
+// escapedCAPath escapes the certificate path for a URI. libpq does not decode + as a space.
+func (w connInfo) escapedCAPath() string {
+	return strings.NewReplacer("+", "%20", "%2F", "/").Replace(url.QueryEscape(w.caPath))
 }
 
-// dotnetValue quotes a value that would end its entry.
+// dotnetValue quotes a value that contains characters special in a .NET connection string.
 func dotnetValue(value string) string {
 	if !strings.ContainsAny(value, `;'"= `) {
 		return value
@@ -332,39 +334,38 @@ func dotnetValue(value string) string {
 	return `"` + strings.ReplaceAll(value, `"`, `""`) + `"`
 }
 
-// options returns what a client needs to find the leader, or a replica, by itself.
-// A balancer has found it already. timeout is the option's name: a connection that is
-// made during a failover may never get an answer.
-func (w way) options(leader, replica, timeout string) []string {
+// targetOptions returns the options that let a client find the leader or a replica, which are not needed behind a
+// balancer. It also sets the option named by timeout, because a connection attempt during a failover may hang.
+func (w connInfo) targetOptions(leader, replica, timeout string) []string {
 	var options []string
 	switch {
-	case !w.direct():
+	case !w.isDirect():
 	case w.replica:
 		options = append(options, replica)
 	default:
 		options = append(options, leader)
 	}
-	if len(w.doors) > 1 { // a host that is gone must not hold up the next one
+	if len(w.endpoints) > 1 { // an unreachable host must not delay the next one
 		return append(options, timeout+"3")
 	}
-	if w.doors[0].Rank > 0 && !w.direct() { // a pooler that holds its clients through a switchover
+	if w.endpoints[0].Rank > 0 && !w.isDirect() { // a pooler makes clients wait during a switchover
 		return append(options, timeout+"60")
 	}
 	return append(options, timeout+"10")
 }
 
-// verified returns the options by which a client verifies the server.
-func (w way) verified(options ...string) []string {
-	if w.root == "" {
+// tlsOptions returns the given options for verifying the server, or none without TLS.
+func (w connInfo) tlsOptions(options ...string) []string {
+	if w.caPath == "" {
 		return nil
 	}
 	return options
 }
 
-func (w way) hosts() string {
-	hosts := make([]string, len(w.doors))
-	for i, door := range w.doors {
-		hosts[i] = net.JoinHostPort(door.Address.Unmap().String(), strconv.Itoa(door.Port))
+func (w connInfo) hostList() string {
+	hosts := make([]string, len(w.endpoints))
+	for i, endpoint := range w.endpoints {
+		hosts[i] = net.JoinHostPort(endpoint.Address.Unmap().String(), strconv.Itoa(endpoint.Port))
 	}
 	return strings.Join(hosts, ",")
 }

@@ -44,7 +44,7 @@ balancers: {hosts: {lb1: {}}}
 		if err := problems.Err(); err != nil {
 			t.Fatal(err)
 		}
-		writes, reads := way{doors: clusters[0].Writes}.hosts(), way{doors: clusters[0].Reads}.hosts()
+		writes, reads := connInfo{endpoints: clusters[0].Writes}.hostList(), connInfo{endpoints: clusters[0].Reads}.hostList()
 		if writes != c.want+":5000" || reads != c.want+":5001" {
 			t.Errorf("%+v: writes %s, reads %s", c, writes, reads)
 		}

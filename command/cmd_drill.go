@@ -2,48 +2,48 @@ package command
 
 import "github.com/urfave/cli/v2"
 
-const drillHelp = `It ends all processes of the service at once, while a host of the cluster writes
-as an application does. Then it says for how long nobody could write, how many
-acknowledged rows are lost, and what the inventory promises (patroni.rto). It
-refuses a cluster that is not well, and ends when everything is back. The host
-starts the service again by itself, whatever becomes of pgrun.
+const drillHelp = `It kills all processes of the service at once, while a host of the cluster
+writes like an application. Then it reports how long writes were unavailable,
+how many acknowledged rows were lost, and the inventory's target (patroni.rto).
+It refuses an unhealthy cluster, and exits when everything has recovered. The
+host restarts the service by itself, even if pgrun is interrupted.
 
 pgrun shows what it would kill, and asks for the name of the cluster.
 
-      --kill WHAT          leader: Patroni and PostgreSQL there, until a replica
-                           must have taken over
+      --kill WHAT          leader: its Patroni and PostgreSQL, for long enough
+                           that a replica has to take over
                            replica: the same on a synchronous replica
-                           balancer: HAProxy where the shared address is
-                           etcd: the member that leads
+                           balancer: HAProxy on the host with the shared address
+                           etcd: the etcd leader
       --yes CLUSTER        do it without asking; the same as -e consent=CLUSTER
-  -C, --check              kill nothing: say what would happen
+  -C, --check              kill nothing: show what would happen
 
-  -i, --inventory FILE     inventory file or folder, may be repeated
+  -i, --inventory FILE     inventory file or directory, may be repeated
                            (default: inventory.yml)
   -e, --extra-vars VARS    variables that override all others
   -l, --limit PATTERN      hosts of one cluster, if the inventory has several
   -u, --user USER          log in as this user
       --private-key FILE   log in with this key
   -v, --verbose            show unchanged steps too
-      --output text|json   json: the events, one a line; a report has figures
+      --output text|json   json: one event per line; report events have figures
       --log-file FILE      append all events as JSON lines to a file
 
-Exit codes: 0 the promise held, 2 it did not, 4 wrong input, 6 the cluster is not
-well and nothing was killed; the others are those of a playbook`
+Exit codes: 0 the target was met, 2 it was missed, 4 invalid input, 6 the
+cluster is unhealthy and nothing was killed; the others are as for a playbook`
 
-func (p *program) drillVerb() *cli.Command {
+func (p *program) drillCommand() *cli.Command {
 	return &cli.Command{
-		Name: "drill", Usage: "Kills a part of a cluster, as a crash would, and measures what clients notice",
+		Name: "drill", Usage: "Simulates the crash of a service, and measures the impact on clients",
 		UsageText: "pgrun drill --kill leader|replica|balancer|etcd [flags]", Description: drillHelp,
 		Flags: flagsOf("inventory extra-vars limit check user private-key verbose output log-file",
 			&cli.StringFlag{Name: "kill"}, &cli.StringFlag{Name: "yes"},
 		),
-		Action: p.drill,
+		Action: p.runDrill,
 	}
 }
 
-// drill is the playbook drill.yml with what that needs.
-func (p *program) drill(c *cli.Context) error {
+// runDrill runs the playbook drill.yml with variables taken from the flags.
+func (p *program) runDrill(c *cli.Context) error {
 	switch {
 	case c.NArg() > 0:
 		return usagef("drill takes no argument: --kill names what to kill, and --yes the cluster")
@@ -57,5 +57,5 @@ func (p *program) drill(c *cli.Context) error {
 	if c.IsSet("yes") {
 		variables = append(variables, "consent="+c.String("yes"))
 	}
-	return p.play(c, "drill.yml", variables...)
+	return p.runPlaybook(c, "drill.yml", variables...)
 }

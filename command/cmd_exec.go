@@ -8,7 +8,7 @@ import (
 
 const execName = "exec"
 
-const execHelp = `Hosts with the same answer are shown together, and failures last.
+const execHelp = `Hosts with the same output are shown together, and failures last.
 
   pgrun exec all -m ping
   pgrun exec postgres -a 'df -h /var/lib/postgresql'
@@ -16,14 +16,14 @@ const execHelp = `Hosts with the same answer are shown together, and failures la
 
   -m, --module-name NAME   the module (command)
   -a, --args ARGS          its arguments: a command, key=value, or JSON
-  -i, --inventory FILE     inventory file or folder, may be repeated
+  -i, --inventory FILE     inventory file or directory, may be repeated
                            (default: inventory.yml)
   -e, --extra-vars VARS    variables that override all others
 ` + trustHelp + `  -l, --limit PATTERN      only hosts of this pattern too
   -C, --check              change nothing; exit 7: something would change
       --local              run on this machine, which is one of the hosts
       --as HOST            with --local: which host this machine is
-      --list-hosts         list the hosts and end
+      --list-hosts         list the hosts and exit
   -u, --user USER          log in as this user
       --private-key FILE   log in with this key
 ` + sudoHelp + becomeHelp + `      --accept-new-host-keys
@@ -31,12 +31,12 @@ const execHelp = `Hosts with the same answer are shown together, and failures la
   -f, --forks N            connect to at most N hosts at a time (50)
   -D, --diff               show what changes in files
   -v, --verbose            show the steps and the recap, as for a playbook
-      --output text|json   json: the events, one a line; a step has the output
+      --output text|json   json: one event per line; step events have the output
       --log-file FILE      append all events as JSON lines to a file
 
-Exit codes: those of a playbook`
+Exit codes: as for a playbook`
 
-func (p *program) execVerb() *cli.Command {
+func (p *program) execCommand() *cli.Command {
 	ofPlaybooks := []string{"tags", "skip-tags", "no-restart", "max-outage", "list-tasks", "syntax-check"}
 	flags := slices.DeleteFunc(runFlags(), func(f cli.Flag) bool { return slices.Contains(ofPlaybooks, f.Names()[0]) })
 	return &cli.Command{
@@ -46,22 +46,22 @@ func (p *program) execVerb() *cli.Command {
 			&cli.StringFlag{Name: "module-name", Aliases: []string{"m"}, Value: "command"},
 			&cli.StringFlag{Name: "args", Aliases: []string{"a"}},
 		),
-		Action: p.exec,
+		Action: p.runExec,
 	}
 }
 
-// exec is a run of a playbook with one task.
-func (p *program) exec(c *cli.Context) error {
+// runExec runs a playbook that consists of one task.
+func (p *program) runExec(c *cli.Context) error {
 	switch {
 	case c.Args().First() == "":
 		return usagef("on which hosts? exec takes a pattern: pgrun exec all -m ping")
 	case c.NArg() > 1:
 		return usagef("exec takes one pattern, and the command in quotes after -a: pgrun exec all -a 'df -h'")
-	case !c.IsSet("module-name") && !c.IsSet("args") && !listOnly(c):
+	case !c.IsSet("module-name") && !c.IsSet("args") && !isListOnly(c):
 		return usagef("what to run? -a takes a command, -m a module: pgrun exec all -a uptime")
 	}
 	if err := checkFlags(c); err != nil {
 		return err
 	}
-	return p.play(c, "")
+	return p.runPlaybook(c, "")
 }

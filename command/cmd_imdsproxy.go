@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/roles/imds"
 )
 
-// imdsVerb is what the role imds has systemd start, with a socket: ROLE CACHE.
-func (p *program) imdsVerb() *cli.Command {
+// imdsCommand is the socket-activated service that the imds role installs. Its arguments are ROLE and CACHE.
+func (p *program) imdsCommand() *cli.Command {
 	return &cli.Command{Name: imds.Verb, Hidden: true, Action: p.serveIMDS}
 }
 

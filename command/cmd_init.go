@@ -24,10 +24,10 @@ import (
 //go:embed starter.yml
 var starter []byte
 
-const initHelp = `FILE is inventory.yml by default. The authority's certificate is in ca.crt
-beside it, and its key and the passwords are in secrets/. No file that exists is
+const initHelp = `FILE is inventory.yml by default. The CA certificate is written to ca.crt beside
+it, and the CA key and the passwords to secrets/. Existing files are never
 overwritten. On a terminal, and without flags, init asks for what it needs.
-For the topology aws, init writes inventory/ and the rest into the folder DIR.
+For the topology aws, init writes inventory/ and the rest into the directory DIR.
 
       --topology NAME      bare-minimum, simple, reference, production,
                            nine-node or aws
@@ -45,12 +45,12 @@ For the topology aws, init writes inventory/ and the rest into the folder DIR.
                            standby cluster that takes over from it. init only
                            reads, as a superuser: postgresql://USER@HOST:PORT,
                            with the password there, in PGPASSWORD or ~/.pgpass
-      --next               make only an authority that replaces the one beside
+      --next               only create a new CA to replace the one beside
                            FILE, for rotate-ca.yml`
 
-func (p *program) initVerb() *cli.Command {
+func (p *program) initCommand() *cli.Command {
 	return &cli.Command{
-		Name: "init", Usage: "Writes an inventory, and makes its passwords and an authority for TLS",
+		Name: "init", Usage: "Writes an inventory, and generates its passwords and a CA for TLS",
 		UsageText: "pgrun init [FILE] [--topology NAME --hosts HOSTS [flags]] [--from URI]\n" +
 			"pgrun init [DIR] --topology aws --regions REGIONS [--name NAME] [--standby NAME]",
 		Description: initHelp,
@@ -61,11 +61,11 @@ func (p *program) initVerb() *cli.Command {
 			&cli.StringFlag{Name: "regions"}, &cli.StringFlag{Name: "standby"}, &cli.StringFlag{Name: "from"},
 			&cli.BoolFlag{Name: "next"},
 		},
-		Action: p.init,
+		Action: p.runInit,
 	}
 }
 
-func (p *program) init(c *cli.Context) error {
+func (p *program) runInit(c *cli.Context) error {
 	if c.NArg() > 1 {
 		return usagef("init takes one file")
 	}
@@ -74,7 +74,7 @@ func (p *program) init(c *cli.Context) error {
 		path = defaultInventory
 	}
 	if c.Bool("next") && c.NumFlags() > 1 {
-		return usagef("--next makes only an authority: leave the other flags out")
+		return usagef("--next only creates a CA: leave the other flags out")
 	}
 	if c.Bool("next") {
 		return scaffold.NextAuthority(p.stdout, filepath.Dir(path))
@@ -92,25 +92,25 @@ func (p *program) init(c *cli.Context) error {
 
 // initFile writes an inventory that lists its hosts.
 func (p *program) initFile(c *cli.Context, path string) error {
-	if _, err := os.Lstat(path); err == nil { // before any question
+	if _, err := os.Lstat(path); err == nil { // check before prompting
 		return scaffold.ExistsAlready(path)
 	}
 	if c.IsSet("from") {
 		return p.initFrom(c, path)
 	}
-	text, err := p.describe(c, path)
+	text, err := p.buildInventory(c, path)
 	if err != nil {
 		return err
 	}
-	if !bytes.Equal(text, starter) { // which has nothing of the user's
-		if err := p.try(c.Context, path, text); err != nil {
+	if !bytes.Equal(text, starter) { // the starter has no user input to validate
+		if err := p.validateInventory(c.Context, path, text); err != nil {
 			return err
 		}
 	}
 	return scaffold.Write(p.stdout, path, text)
 }
 
-// initFrom writes the inventory of a standby cluster of a running server. It reads that before any question.
+// initFrom writes the inventory for a standby cluster of a running server. It reads the server before prompting.
 func (p *program) initFrom(c *cli.Context, path string) error {
 	address, err := adopt.Parse(c.String("from"))
 	if err != nil {
@@ -124,16 +124,16 @@ func (p *program) initFrom(c *cli.Context, path string) error {
 		}
 		return exitCode(report.ExitRefused)
 	}
-	text, err := p.describe(c, path)
+	text, err := p.buildInventory(c, path)
 	if err != nil {
 		return err
 	}
 	if text, err = source.Fill(text); err != nil {
 		return usagef("--from: %v", err)
 	}
-	if err := p.try(c.Context, path, text); err != nil {
-		fmt.Fprintf(p.stderr, "pgrun: nothing was written, since site.yml would refuse this inventory; "+
-			"mend the flags, or the source:\n")
+	if err := p.validateInventory(c.Context, path, text); err != nil {
+		fmt.Fprintf(p.stderr, "pgrun: nothing was written, because site.yml would reject this inventory; fix the flags or "+
+			"the source:\n")
 		return err
 	}
 	if err := scaffold.Write(p.stdout, path, text); err != nil {
@@ -143,9 +143,8 @@ func (p *program) initFrom(c *cli.Context, path string) error {
 	return nil
 }
 
-// describe returns the text of the new inventory. It is the starter if nobody says what
-// the cluster is like.
-func (p *program) describe(c *cli.Context, path string) ([]byte, error) {
+// buildInventory returns the text of the new inventory. Without flags and without a terminal, it returns the starter.
+func (p *program) buildInventory(c *cli.Context, path string) ([]byte, error) {
 	wanted := scaffold.Cluster{
 		Topology: c.String("topology"), Hosts: c.String("hosts"), User: c.String("user"),
 		Address: c.String("address"), Networks: c.String("networks"), Name: c.String("name"),
@@ -162,16 +161,16 @@ func (p *program) describe(c *cli.Context, path string) ([]byte, error) {
 	return wanted.Inventory(path)
 }
 
-// try finds what site.yml would refuse, before there is any file. So it has an authority of
-// its own for this.
-func (p *program) try(ctx context.Context, path string, text []byte) error {
+// validateInventory runs the checks of site.yml before any file is written. It uses a temporary CA, because ca.crt does
+// not exist yet.
+func (p *program) validateInventory(ctx context.Context, path string, text []byte) error {
 	certificate, _, err := pki.NewAuthority("a trial")
 	if err != nil {
-		return fmt.Errorf("make an authority: %w", err)
+		return fmt.Errorf("create a CA: %w", err)
 	}
 	text = bytes.Replace(text, []byte("!file ca.crt"), strconv.AppendQuote(nil, string(certificate)), 1)
 	problems := &config.Problems{}
-	return p.trySite(ctx, inventory.Parse(path, text, problems), problems, false)
+	return p.validateSite(ctx, inventory.Parse(path, text, problems), problems, false)
 }
 
 // initAWS writes the inventory of a cluster on EC2, and its secrets. It does not contact AWS.

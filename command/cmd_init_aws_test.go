@@ -18,8 +18,8 @@ import (
 	"github.com/pgrun/pgrun/runner/ssh/openssh"
 )
 
-// launch serves an EC2 that has the instances of a cluster, tagged as examples/aws tags them.
-func launch(t *testing.T, cluster scaffold.AWSCluster) {
+// serveEC2 serves an EC2 that has the instances of a cluster, tagged as examples/aws tags them.
+func serveEC2(t *testing.T, cluster scaffold.AWSCluster) {
 	t.Helper()
 	ec2 := &awstest.EC2{}
 	awstest.Serve(t, ec2)
@@ -38,11 +38,11 @@ func launch(t *testing.T, cluster scaffold.AWSCluster) {
 func TestInventoryOfInitForAWSHasNoProblems(t *testing.T) {
 	for _, regions := range []string{"eu-west-1", "eu-west-1,eu-central-1", threeRegions, withStandby} {
 		t.Run(regions, func(t *testing.T) {
-			folder, cluster := awsFolder(t, regions)
-			launch(t, cluster)
+			dir, cluster := awsDir(t, regions)
+			serveEC2(t, cluster)
 			var stderr bytes.Buffer
 			check := exec.Command("pgrun", "site.yml", "-i", "inventory", "--syntax-check")
-			check.Dir, check.Stderr = folder, &stderr
+			check.Dir, check.Stderr = dir, &stderr
 			if err := check.Run(); err != nil {
 				t.Error(err)
 			}
@@ -59,30 +59,30 @@ func TestTheWorkflowChecksValuesBeforeNewInstancesRun(t *testing.T) {
 	if line == nil {
 		t.Fatal("the workflow does not check the inventory")
 	}
-	folder, cluster := awsFolder(t, "eu-west-1")
-	launch(t, cluster)
+	dir, cluster := awsDir(t, "eu-west-1")
+	serveEC2(t, cluster)
 	check := func() ([]byte, error) {
 		cmd := exec.Command("sh", "-c", "pgrun "+line[1])
-		cmd.Dir = folder
+		cmd.Dir = dir
 		return cmd.CombinedOutput()
 	}
 	const file = "inventory/group_vars/all/cluster.yml"
-	replaceIn(t, folder, file, "postgres: 3", "postgres: 4")
+	replaceIn(t, dir, file, "postgres: 3", "postgres: 4")
 	if out, err := check(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}
-	replaceIn(t, folder, file, "  expected:", "  restarts: never\n  expected:")
+	replaceIn(t, dir, file, "  expected:", "  restarts: never\n  expected:")
 	if out, _ := check(); !bytes.Contains(out, []byte("neither allow nor postpone")) {
 		t.Errorf("a wrong value passes: %s", out)
 	}
 }
 
 func TestTheSecondRegionIsTheStandbyCluster(t *testing.T) {
-	folder, cluster := awsFolder(t, withStandby)
-	launch(t, cluster)
+	dir, cluster := awsDir(t, withStandby)
+	serveEC2(t, cluster)
 	problems := &config.Problems{}
 	var standby []string
-	for _, h := range inventory.LoadBeside(folder, []string{filepath.Join(folder, "inventory")}, nil, problems).Hosts {
+	for _, h := range inventory.LoadBeside(dir, []string{filepath.Join(dir, "inventory")}, nil, problems).Hosts {
 		if _, name := config.Get(h.Section("cluster"), "name"); name.Value == "orders-dr" {
 			standby = append(standby, h.Name)
 		}
@@ -102,19 +102,19 @@ func TestInventoryOfInitFitsIntoUserData(t *testing.T) {
 }
 
 func packUserData(t *testing.T, regions string) {
-	folder, _ := awsFolder(t, regions)
+	dir, _ := awsDir(t, regions)
 	awstest.Serve(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("AWS was asked") }))
 	pack := exec.Command("pgrun", "user-data", "-i", "inventory", "--binary", "s3://boot/pgrun-linux-{arch}",
 		"--updates", "s3://boot/inventory.tar.gz", "--archive", "inventory.tar.gz")
-	pack.Dir, pack.Stderr = folder, t.Output()
+	pack.Dir, pack.Stderr = dir, t.Output()
 	text, err := pack.Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(folder, "user-data.yml"), text, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "user-data.yml"), text, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	merged := openTofu(t, folder).value("local.cloud_config").GetAttr("lb1").GoString()
+	merged := openTofu(t, dir).value("local.cloud_config").GetAttr("lb1").GoString()
 	for _, want := range []string{"/usr/local/sbin/pgrun-build", "enable pgrun-build.service", "install-agents"} {
 		if !strings.Contains(merged, want) {
 			t.Errorf("user_data.tf has lost %s", want)
@@ -123,10 +123,10 @@ func packUserData(t *testing.T, regions string) {
 }
 
 func TestPushesGoThroughSessionManagerOfTheInstancesRegion(t *testing.T) {
-	folder, cluster := awsFolder(t, threeRegions)
-	launch(t, cluster)
+	dir, cluster := awsDir(t, threeRegions)
+	serveEC2(t, cluster)
 	problems := &config.Problems{}
-	inv := inventory.LoadBeside(folder, []string{filepath.Join(folder, "inventory")}, nil, problems)
+	inv := inventory.LoadBeside(dir, []string{filepath.Join(dir, "inventory")}, nil, problems)
 	var commands []string
 	for _, h := range inv.Hosts {
 		target, err := openssh.Resolver{}.Resolve(inv.Connection(h, problems), h.Name)

@@ -46,8 +46,8 @@ func serveSource(t *testing.T, server string) (address string) {
 	return listener.Addr().String()
 }
 
-// initIn runs init in an empty folder.
-func initIn(t *testing.T, env []string, args ...string) (folder, output string, code int) {
+// initIn runs init in an empty directory.
+func initIn(t *testing.T, env []string, args ...string) (dir, output string, code int) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "pgrun", append([]string{"init"}, args...)...)
 	cmd.Dir = t.TempDir()
@@ -61,12 +61,12 @@ func initIn(t *testing.T, env []string, args ...string) (folder, output string, 
 
 func TestInitFromDescribesTheSource(t *testing.T) {
 	address := serveSource(t, goodServer)
-	folder, out, code := initIn(t, nil, "--from", sourceLogin+address, "--name", "orders",
+	dir, out, code := initIn(t, nil, "--from", sourceLogin+address, "--name", "orders",
 		"--topology", "bare-minimum", "--hosts", "10.1.0.11,10.1.0.12,10.1.0.13")
 	if code != 0 {
 		t.Fatal(out)
 	}
-	text := readText(t, filepath.Join(folder, "inventory.yml"))
+	text := readText(t, filepath.Join(dir, "inventory.yml"))
 	for _, want := range []string{
 		"      postgres_version: 16\n      standby_of: \"postgresql://" + address + "\"\n",
 		"      slots:\n        cdc:\n          database: shop\n          plugin: wal2json\n", `
@@ -106,10 +106,10 @@ func TestInitFromDescribesTheSource(t *testing.T) {
 	}
 	for _, want := range []string{
 		"region-switchover.yml -i inventory.yml -e to=orders", "scram-sha-256: old.", "the source has replicator.",
-		": app.key, archive_command, dynamic_library_path, port, shared_buffers.", "uses homemade, of",
+		": app.key, archive_command, dynamic_library_path, port, shared_buffers.", "uses homemade, for",
 		"locales de_DE.utf8, which", "get them: shop.public.carts.", "REPLICATION: dba.", "cannot log in: dba.",
-		"subscriptions prices go on", "cluster.standby_reindex: true",
-		"not known: closed.", "logical slots cdc are", "do not reach the source at 127.0.0.1",
+		"subscriptions prices will continue", "cluster.standby_reindex: true",
+		"not known: closed.", "logical slots cdc are", "cannot reach the source at 127.0.0.1",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in\n%s", want, out)
@@ -131,11 +131,11 @@ func TestInitFromFillsEachTopology(t *testing.T) {
 		if topology != "" && topology != "simple" {
 			args = append(args, "--address", "10.1.0.100")
 		}
-		folder, out, code := initIn(t, nil, args...)
+		dir, out, code := initIn(t, nil, args...)
 		if code != 0 {
 			t.Fatalf("%s: %s", topology, out)
 		}
-		text := readText(t, filepath.Join(folder, "inventory.yml"))
+		text := readText(t, filepath.Join(dir, "inventory.yml"))
 		for _, unwanted := range []string{"secrets/app", "grants:", "statement_timeout", "s3cr"} {
 			if strings.Contains(text, unwanted) {
 				t.Errorf("%s has %s:\n%s", topology, unwanted, text)
@@ -161,7 +161,7 @@ func TestInitFromFindsPasswordAndHost(t *testing.T) {
 	}
 }
 
-func TestInitFromWritesNothingForASourceThatWillNotDo(t *testing.T) {
+func TestInitFromWritesNothingForAnUnsuitableSource(t *testing.T) {
 	good := serveSource(t, goodServer)
 	for _, c := range []struct {
 		uri, want string
@@ -171,19 +171,19 @@ func TestInitFromWritesNothingForASourceThatWillNotDo(t *testing.T) {
 		{"postgresql://postgres:" + sourcePassword + "@" + good, "write @ as %40", report.ExitInvalid},
 		{"postgresql://postgres:s3cr%t@" + good, "write it as %25", report.ExitInvalid},
 		{sourceLogin + good + "?s3cr=1", "is not known", report.ExitInvalid},
-		{sourceLogin + good + "?sslmode=yes", "sslmode is none of", report.ExitInvalid},
+		{sourceLogin + good + "?sslmode=yes", "sslmode must be", report.ExitInvalid},
 		{sourceLogin + good + ",127.0.0.1:1", "the same port", report.ExitInvalid},
 		{sourceLogin + good + "?sslmode=require", "does not speak TLS", report.ExitUnreachable},
 		{"postgresql://" + good, "PGPASSWORD", report.ExitUnreachable},
 		{"postgresql://postgres:s3cr@" + good, "authentication failed", report.ExitUnreachable},
 		{sourceLogin + serveSource(t, `{"Version": 140010}`), "runs PostgreSQL 14", report.ExitRefused},
-		{sourceLogin + serveSource(t, `{"Version": 170000}`), "is no superuser", report.ExitRefused},
+		{sourceLogin + serveSource(t, `{"Version": 170000}`), "is not a superuser", report.ExitRefused},
 	} {
-		folder, out, code := initIn(t, nil, "--from", c.uri)
+		dir, out, code := initIn(t, nil, "--from", c.uri)
 		if code != c.code || !strings.Contains(out, c.want) {
 			t.Errorf("%s: exit code %d: %s", c.uri, code, out)
 		}
-		if written, _ := os.ReadDir(folder); len(written) > 0 {
+		if written, _ := os.ReadDir(dir); len(written) > 0 {
 			t.Errorf("%s: wrote %v", c.uri, written)
 		}
 	}

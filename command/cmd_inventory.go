@@ -16,8 +16,8 @@ import (
 )
 
 const inventoryHelp = `One of:
-  --graph [GROUP]  groups and the hosts in them, all or those of one
-  --host HOST      what is in force for a host, all levels merged
+  --graph [GROUP]  all groups and their hosts, or only one group
+  --host HOST      the effective variables of a host, all levels merged
   --explain HOST   the same, with the line that set each value, and those that
                    it replaced
   --list           as JSON, like ansible-inventory --list: the values as
@@ -27,35 +27,35 @@ const inventoryHelp = `One of:
                    cluster and which networks have to reach them: what a firewall
                    lets through, besides SSH from where pgrun runs
 
-  -i, --inventory FILE     inventory file or folder, may be repeated
+  -i, --inventory FILE     inventory file or directory, may be repeated
                            (default: inventory.yml)
   -e, --extra-vars VARS    variables that override all others
 
-Secrets are not shown, but --list shows those that stand in plain text, as
+Secrets are not shown, but --list shows those written in plain text, as
 ansible-inventory does. No value of an encrypted file is shown.`
 
-func (p *program) inventoryVerb() *cli.Command {
+func (p *program) inventoryCommand() *cli.Command {
 	return withTrust(&cli.Command{
-		Name: "inventory", Usage: "Shows what the inventory says",
+		Name: "inventory", Usage: "Shows the inventory's groups, hosts and variables",
 		UsageText: "pgrun inventory --graph [GROUP] | --host HOST | --explain HOST | --list | --ports", Description: inventoryHelp,
 		Flags: flagsOf("inventory extra-vars",
 			&cli.BoolFlag{Name: "graph"}, &cli.BoolFlag{Name: "list"}, &cli.BoolFlag{Name: "ports"},
 			&cli.StringFlag{Name: "host"}, &cli.StringFlag{Name: "explain"},
 		),
-		Action: p.inventory,
+		Action: p.runInventory,
 	})
 }
 
-func (p *program) inventory(c *cli.Context) error {
-	if !oneView(c) {
+func (p *program) runInventory(c *cli.Context) error {
+	if !hasOneView(c) {
 		return usagef("inventory takes one of --graph, --host HOST, --explain HOST, --list and --ports (pgrun inventory --help)")
 	}
-	paths, err := sources(c)
+	paths, err := inventorySources(c)
 	if err != nil {
 		return err
 	}
 	problems := &config.Problems{}
-	// Ansible, too, takes the working folder for the playbook's here.
+	// Like Ansible, use the working directory as the playbook directory here.
 	options := inventory.Options{Playbook: ".", Paths: paths, Extra: c.StringSlice("extra-vars"), Vault: vaultOf(c)}
 	if c.Bool("list") {
 		options.Listing = inventory.Current
@@ -63,25 +63,25 @@ func (p *program) inventory(c *cli.Context) error {
 	inv := loadInventory(c, options, problems)
 	inv.Groups, inv.Sections = p.registry.Groups(), p.registry.Names()
 	inv.WarnStrays(problems)
-	p.warn(problems)
+	p.printWarnings(problems)
 	if err := problems.Err(); err != nil {
 		return err
 	}
-	return p.show(c, inv)
+	return p.showView(c, inv)
 }
 
-// listHosts loads the inventory for a verb that prints no other warnings than those of a cloud's list: that it is
-// old, or lacks an instance.
+// listHosts loads the inventory and prints warnings only if it is dynamic, for example that the instance list is stale
+// or incomplete.
 func (p *program) listHosts(c *cli.Context, paths []string, problems *config.Problems) *inventory.Inventory {
 	options := inventory.Options{Playbook: ".", Paths: paths, Extra: c.StringSlice("extra-vars"), Vault: vaultOf(c)}
 	inv := loadInventory(c, options, problems)
 	if inv.Dynamic() {
-		p.warn(problems)
+		p.printWarnings(problems)
 	}
 	return inv
 }
 
-func (p *program) show(c *cli.Context, inv *inventory.Inventory) error {
+func (p *program) showView(c *cli.Context, inv *inventory.Inventory) error {
 	switch {
 	case c.IsSet("host"):
 		return p.showHost(inv, c.String("host"), inv.WriteHost)
@@ -95,9 +95,8 @@ func (p *program) show(c *cli.Context, inv *inventory.Inventory) error {
 	return p.showGraph(inv, c.Args().First())
 }
 
-// oneView reports whether the command line asks for one view. Only the graph
-// takes an argument.
-func oneView(c *cli.Context) bool {
+// hasOneView reports whether the command line selects exactly one view. Only --graph takes an argument.
+func hasOneView(c *cli.Context) bool {
 	chosen := 0
 	for _, name := range []string{"graph", "list", "host", "explain", "ports"} {
 		if c.IsSet(name) {
@@ -107,7 +106,7 @@ func oneView(c *cli.Context) bool {
 	return chosen == 1 && (c.NArg() == 0 || c.NArg() == 1 && c.Bool("graph"))
 }
 
-// showGraph shows all groups, or one and those below it.
+// showGraph shows all groups, or one group and its descendants.
 func (p *program) showGraph(inv *inventory.Inventory, group string) error {
 	if group == "" {
 		return inv.Graph(p.stdout)
@@ -130,8 +129,7 @@ func (p *program) showHost(inv *inventory.Inventory, name string, show func(io.W
 	return usagef("the inventory has no host %q%s", name, config.DidYouMean(name, names))
 }
 
-// showPorts prints a table of the ports that services listen on, and who has to
-// reach them.
+// showPorts prints a table of the ports that services listen on, and who needs access to them.
 func (p *program) showPorts(w io.Writer, inv *inventory.Inventory) error {
 	problems := &config.Problems{}
 	ports := control.Ports(inv, p.registry, problems)
@@ -141,14 +139,14 @@ func (p *program) showPorts(w io.Writer, inv *inventory.Inventory) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "CLUSTER\tPORT\tSERVICE\tOPEN TO\tON")
 	for _, port := range ports {
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", port.Cluster, number(port.Port), port.What, openTo(port.Port),
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", port.Cluster, formatPort(port.Port), port.What, openTo(port.Port),
 			strings.Join(port.Hosts, " "))
 	}
 	return table.Flush()
 }
 
-// number is as in 5432, 8125/udp or vrrp.
-func number(port runner.Port) string {
+// formatPort returns a string such as 5432, 8125/udp or vrrp.
+func formatPort(port runner.Port) string {
 	switch {
 	case port.Portless():
 		return port.Protocol
@@ -158,7 +156,7 @@ func number(port runner.Port) string {
 	return strconv.Itoa(port.Number)
 }
 
-// openTo names the groups and networks that have to reach a port.
+// openTo lists the groups and networks that need access to a port.
 func openTo(port runner.Port) string {
 	from := append([]string(nil), port.Groups...)
 	for _, network := range port.Networks {

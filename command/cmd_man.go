@@ -8,20 +8,20 @@ import (
 	"github.com/pgrun/pgrun/command/internal/manual"
 )
 
-func (p *program) manVerb() *cli.Command {
+func (p *program) manCommand() *cli.Command {
 	return &cli.Command{
 		Name: "man", Usage: "Prints the man page", UsageText: "pgrun man > pgrun.1",
 		Description: "man reads it from ~/.local/share/man/man1/pgrun.1, among other places.",
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
-				return usagef("man takes no argument: pgrun VERB --help explains one verb")
+				return usagef("man takes no argument: pgrun COMMAND --help explains one command")
 			}
-			return manual.Write(p.stdout, p.app(), commitDate())
+			return manual.Write(p.stdout, p.newApp(), commitDate())
 		},
 	}
 }
 
-// commitDate is not today's, so that each build of a commit writes the same page.
+// commitDate returns the date of the commit, so that every build of it writes the same man page.
 func commitDate() string {
 	date, _, _ := strings.Cut(buildSetting(buildInfo(), "vcs.time"), "T")
 	return date

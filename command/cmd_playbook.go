@@ -27,8 +27,8 @@ import (
 	"github.com/pgrun/pgrun/runner/ssh"
 )
 
-// run is `pgrun PLAYBOOK`.
-func (p *program) run(c *cli.Context) error {
+// runPlaybookCommand implements `pgrun PLAYBOOK`.
+func (p *program) runPlaybookCommand(c *cli.Context) error {
 	if c.NArg() == 0 && c.NumFlags() == 0 {
 		return cli.ShowAppHelp(c)
 	}
@@ -39,73 +39,72 @@ func (p *program) run(c *cli.Context) error {
 	if err := cmp.Or(useSettings(c), checkFlags(c)); err != nil {
 		return err
 	}
-	return p.play(c, name)
+	return p.runPlaybook(c, name)
 }
 
-// play runs a playbook, with more variables than those of -e.
-func (p *program) play(c *cli.Context, name string, more ...string) error {
-	options, err := p.options(c, name, more...)
+// runPlaybook runs a playbook. The variables in more are added to those from -e.
+func (p *program) runPlaybook(c *cli.Context, name string, more ...string) error {
+	options, err := p.loadRunOptions(c, name, more...)
 	if err != nil {
 		return err
 	}
-	return p.prepared(c, options)
+	return p.prepareAndRun(c, options)
 }
 
-// prepared carries out a run if it has no problems, and the operator agrees.
-func (p *program) prepared(c *cli.Context, options control.Options) error {
-	shown := &stage{stderr: p.stderr}
-	transport, err := p.remote(c, shown.event)
+// prepareAndRun validates a run, asks for consent if needed, and executes it.
+func (p *program) prepareAndRun(c *cli.Context, options control.Options) error {
+	shown := &eventRelay{stderr: p.stderr}
+	transport, err := p.newTransport(c, shown.forward)
 	if err != nil {
 		return err
 	}
 	defer transport.Dialer.Close()
 	options.Transport = transport
 	plan, err := control.Prepare(c.Context, options)
-	p.warn(options.Problems)
+	p.printWarnings(options.Problems)
 	if err != nil {
 		return err
 	}
 	if options.ListOnly {
-		return p.list(c, plan, options.Playbook)
+		return p.printListing(c, plan, options.Playbook)
 	}
 	if options.NoRestart && plan.Interrupts() {
-		return usagef("--no-restart postpones what changes of the inventory make due, and the work of %s interrupts services by itself: leave the flag out", options.Playbook.Path)
+		return usagef("--no-restart only postpones restarts caused by inventory changes, but %s itself interrupts "+
+			"services: leave the flag out", options.Playbook.Path)
 	}
-	if err := p.agree(c, plan, options.Playbook.Path); err != nil {
+	if err := p.askConsent(c, plan, options.Playbook.Path); err != nil {
 		return err
 	}
-	if shown.reporter, err = p.reporter(c, howToConnect(options)); err != nil {
+	if shown.reporter, err = p.newReporter(c, howToConnect(options)); err != nil {
 		return err
 	}
 	noteBuiltIn(c, options.Playbook, shown.reporter)
-	return p.carryOut(c.Context, options, plan, shown.reporter, mostOutage(c))
+	return p.executePlan(c.Context, options, plan, shown.reporter, maxOutage(c))
 }
 
-// mostOutage is what --max-outage allows; nil is any.
-func mostOutage(c *cli.Context) *time.Duration {
+// maxOutage returns the value of --max-outage, or nil for no limit.
+func maxOutage(c *cli.Context) *time.Duration {
 	if !c.IsSet("max-outage") {
 		return nil
 	}
-	most := c.Duration("max-outage")
-	return &most
+	limit := c.Duration("max-outage")
+	return &limit
 }
 
-// noteBuiltIn says that a playbook is a built-in one, to programs and with
-// --verbose.
+// noteBuiltIn reports that the playbook is built in, but only with --verbose or JSON output.
 func noteBuiltIn(c *cli.Context, book *playbooks.Playbook, shown report.Reporter) {
 	if book.BuiltIn && (c.Bool("verbose") || c.String("output") == "json") {
 		shown.Event(runner.Event{Event: runner.EventNote, Why: "there is no file " + book.Path + " here: this is the built-in playbook"})
 	}
 }
 
-// stage passes events to the reporter. Events from before there is one are
-// written as warnings.
-type stage struct {
+// eventRelay forwards events to the reporter. Until a reporter is set, it prints them as warnings.
+type eventRelay struct {
 	stderr   io.Writer
 	reporter report.Reporter
 }
 
-func (s *stage) event(e runner.Event) {
+func (s *eventRelay) forward(e runner.Event) {
 	if s.reporter == nil {
 		fmt.Fprintf(s.stderr, "warning: %s\n", e.Why)
 		return
@@ -113,35 +112,35 @@ func (s *stage) event(e runner.Event) {
 	s.reporter.Event(e)
 }
 
-func (p *program) warn(problems *config.Problems) {
-	const most = 40 // about two screens
+func (p *program) printWarnings(problems *config.Problems) {
+	const limit = 40 // about two screens
 	warnings := problems.Warnings()
-	for _, warning := range warnings[:min(len(warnings), most)] {
+	for _, warning := range warnings[:min(len(warnings), limit)] {
 		fmt.Fprintf(p.stderr, "warning: %s\n", warning)
 	}
-	if more := len(warnings) - most; more > 0 {
+	if more := len(warnings) - limit; more > 0 {
 		fmt.Fprintf(p.stderr, "warning: and %d more warnings\n", more)
 	}
 }
 
-// checkFlags checks what the types of the flags do not.
+// checkFlags validates what the flag types alone cannot.
 func checkFlags(c *cli.Context) error {
 	if err := checkOutput(c); err != nil {
 		return err
 	}
 	switch {
 	case c.Int("forks") < 1:
-		return usagef("--forks %d: at least 1", c.Int("forks"))
+		return usagef("--forks %d: must be at least 1", c.Int("forks"))
 	case c.IsSet("as") && !c.Bool("local"):
-		return usagef("--as names this machine for --local, and there is no --local")
-	case c.Bool("local") && !listOnly(c):
-		return canBeHost(runtime.GOOS)
+		return usagef("--as names this machine in the inventory, and requires --local")
+	case c.Bool("local") && !isListOnly(c):
+		return checkLocalOS(runtime.GOOS)
 	}
 	return nil
 }
 
-// canBeHost refuses --local on a system that is a controller only.
-func canBeHost(goos string) error {
+// checkLocalOS rejects --local on an operating system that can only be a controller.
+func checkLocalOS(goos string) error {
 	if goos == "linux" {
 		return nil
 	}
@@ -149,19 +148,19 @@ func canBeHost(goos string) error {
 		"leave --local out to reach them over SSH", goos)
 }
 
-// listOnly reports whether the flags ask for no run.
-func listOnly(c *cli.Context) bool {
+// isListOnly reports whether the flags request only a listing or a syntax check.
+func isListOnly(c *cli.Context) bool {
 	return c.Bool("list-hosts") || c.Bool("list-tasks") || c.Bool("syntax-check")
 }
 
-// options reads the inventory and the playbook, with more variables than those of -e. What is
-// wrong with them is in the problems.
-func (p *program) options(c *cli.Context, name string, more ...string) (control.Options, error) {
+// loadRunOptions reads the inventory and the playbook, and adds the variables in more to those from -e. Errors in the
+// files are collected in the options' Problems.
+func (p *program) loadRunOptions(c *cli.Context, name string, more ...string) (control.Options, error) {
 	problems := &config.Problems{}
-	paths, err := sources(c)
+	paths, err := inventorySources(c)
 	if err != nil {
 		if _, missing := os.Stat(name); missing != nil && name != "" {
-			playbooks.Load(name, &config.Files{}, problems) // a name with a typo comes first
+			playbooks.Load(name, &config.Files{}, problems) // report a mistyped playbook name first
 		}
 		return control.Options{}, cmp.Or(problems.Err(), err)
 	}
@@ -175,7 +174,7 @@ func (p *program) options(c *cli.Context, name string, more ...string) (control.
 		Limit:    c.String("limit"), Tags: splitTags(c, "tags"), SkipTags: splitTags(c, "skip-tags"),
 		Check: c.Bool("check"), Local: c.Bool("local"), As: c.String("as"),
 		Patience: control.PatiencePushed, NoRestart: c.Bool("no-restart"),
-		ListOnly: listOnly(c),
+		ListOnly: isListOnly(c),
 		Become:   c.Bool("become"), BecomeUser: c.String("become-user"), Diff: c.Bool("diff"),
 	}
 	if c.Bool("verbose") {
@@ -189,18 +188,19 @@ func (p *program) options(c *cli.Context, name string, more ...string) (control.
 	return o, nil
 }
 
-// carryOut runs the plan, shows it, and returns its exit code as an error.
-func (p *program) carryOut(ctx context.Context, o control.Options, plan *control.Plan, shown report.Reporter, most *time.Duration) error {
+// executePlan runs the plan, reports its events, and returns its exit code as an error.
+func (p *program) executePlan(ctx context.Context, o control.Options, plan *control.Plan, shown report.Reporter,
+	limit *time.Duration) error {
 	stop := make(chan struct{})
-	ctx, release := listen(ctx, stop, shown.Event)
+	ctx, release := handleSignals(ctx, stop, shown.Event)
 	defer release()
 	if !o.Local {
 		before := runtime.GOMAXPROCS(0)
-		runtime.GOMAXPROCS(processors(len(plan.Hosts), before))
+		runtime.GOMAXPROCS(processorCount(len(plan.Hosts), before))
 		defer runtime.GOMAXPROCS(before)
 	}
 	summary := control.Summary{Kinds: map[string]bool{}}
-	if most == nil || p.bearable(ctx, plan, &summary, *most, control.Operator{Report: shown.Event, Stop: stop}) {
+	if limit == nil || p.checkOutage(ctx, plan, &summary, *limit, control.Operator{Report: shown.Event, Stop: stop}) {
 		summary = control.Run(ctx, plan, control.Operator{Report: shown.Event, Stop: stop})
 	}
 	shown.Event(summary.Recap())
@@ -214,15 +214,14 @@ func (p *program) carryOut(ctx context.Context, o control.Options, plan *control
 	return nil
 }
 
-// processors returns how many cores a run uses. With few hosts, more cores
-// would not be busy: packets only wake them, which costs more than the work
-// itself.
-func processors(hosts, available int) int {
-	const each = 16 // hosts for each further core
+// processorCount returns how many cores a run uses. With few hosts, extra cores would mostly be idle, and waking them
+// for each packet costs more than the work itself.
+func processorCount(hosts, available int) int {
+	const each = 16 // hosts per additional core
 	return min(available, 1+hosts/each)
 }
 
-// playbookOf returns the playbook of this name, or for exec the one that its flags describe.
+// playbookOf loads the named playbook. For exec it builds one from the flags.
 func (p *program) playbookOf(
 	c *cli.Context, name string, inv *inventory.Inventory, problems *config.Problems,
 ) *playbooks.Playbook {
@@ -234,12 +233,12 @@ func (p *program) playbookOf(
 		return playbooks.AdHoc(c.Args().First(), module, c.String("args"), inv.Files, problems)
 	}
 	inv.Sections = p.registry.Names()
-	o := playbooks.Options{Own: p.registry.Names(), RolesPath: rolesPath(c), Vars: forAllHosts(inv)}
+	o := playbooks.Options{Own: p.registry.Names(), RolesPath: rolesPath(c), Vars: globalVars(inv)}
 	return playbooks.LoadWith(name, o, inv.Files, problems)
 }
 
-// forAllHosts returns the variables that a playbook may use before it has chosen hosts.
-func forAllHosts(inv *inventory.Inventory) []*yaml.Node {
+// globalVars returns the variables that a playbook may use before its hosts are selected.
+func globalVars(inv *inventory.Inventory) []*yaml.Node {
 	if len(inv.Hosts) == 0 {
 		return nil
 	}
@@ -250,16 +249,16 @@ func forAllHosts(inv *inventory.Inventory) []*yaml.Node {
 	return []*yaml.Node{vars.Extra, value.Only(vars.Magic, common)}
 }
 
-// remote returns the way to the hosts that the connection flags ask for. tell
-// gets a warning for each setting that is ignored.
-func (p *program) remote(c *cli.Context, tell func(runner.Event)) (control.Remote, error) {
+// newTransport returns the SSH transport configured by the connection flags. It calls emit with a warning for each
+// ignored setting.
+func (p *program) newTransport(c *cli.Context, emit func(runner.Event)) (control.Remote, error) {
 	key := c.String("private-key")
 	if key != "" { // reported once here, not once for each host
 		f, err := os.Open(key)
 		if err != nil {
 			return control.Remote{}, usagef("--private-key: %v", err)
 		}
-		_ = f.Close() // it was only read
+		_ = f.Close() // nothing was written
 	}
 	password, err := p.sudoPassword(c)
 	if err != nil {
@@ -269,30 +268,28 @@ func (p *program) remote(c *cli.Context, tell func(runner.Event)) (control.Remot
 		User: c.String("user"), PrivateKey: key, Forks: c.Int("forks"),
 		AcceptNewHostKeys: c.Bool("accept-new-host-keys"), BecomePassword: password,
 		Log: func(format string, args ...any) {
-			tell(runner.Event{Event: runner.EventWarning, Why: fmt.Sprintf(format, args...)})
+			emit(runner.Event{Event: runner.EventWarning, Why: fmt.Sprintf(format, args...)})
 		},
 	})}, nil
 }
 
-// listen receives ^C, SIGTERM and the closing of the terminal. The first signal
-// closes stop, which lets the steps in flight finish. The second ends the
-// context, which cuts the connections; the workers still finish their steps.
-// The third has the system's own effect: the process dies. tell runs in a
-// goroutine of its own, since the reporter may be stuck.
-func listen(
-	ctx context.Context, stop chan<- struct{}, tell func(runner.Event),
+// handleSignals handles SIGINT, SIGTERM and SIGHUP. The first signal closes stop, which lets running steps finish. The
+// second cancels the context, which closes the connections; the workers still finish their steps. The third has the
+// default effect and kills the process. emit is called in its own goroutine, because the reporter may be blocked.
+func handleSignals(
+	ctx context.Context, stop chan<- struct{}, emit func(runner.Event),
 ) (listening context.Context, release func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	// A closed pipe must not end a run half-way: the reporters handle it.
+	// A closed pipe must not abort a run halfway. The reporters handle the write error.
 	signal.Ignore(syscall.SIGPIPE)
 	signals := make(chan os.Signal, 2)
-	heard := []os.Signal{os.Interrupt, syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // as below nohup
-		heard = append(heard, syscall.SIGHUP)
+	handled := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+		handled = append(handled, syscall.SIGHUP)
 	}
-	signal.Notify(signals, heard...)
+	signal.Notify(signals, handled...)
 	done := make(chan struct{})
-	note := func(why string) { go tell(runner.Event{Event: runner.EventNote, Why: why}) }
+	note := func(why string) { go emit(runner.Event{Event: runner.EventNote, Why: why}) }
 	go func() {
 		select {
 		case <-done:

@@ -10,10 +10,10 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// TestSignalsAreHeardWhileTheOutputStands: ^S, or a pager that nobody reads on.
-func TestSignalsAreHeardWhileTheOutputStands(t *testing.T) {
+// Signals work while the output is blocked, for example by ^S or a pager.
+func TestSignalsWorkWhileOutputIsBlocked(t *testing.T) {
 	stop, never := make(chan struct{}), make(chan struct{})
-	ctx, release := listen(t.Context(), stop, func(runner.Event) { <-never })
+	ctx, release := handleSignals(t.Context(), stop, func(runner.Event) { <-never })
 	defer close(never)
 	defer release()
 	press := func() {
@@ -31,11 +31,11 @@ func TestSignalsAreHeardWhileTheOutputStands(t *testing.T) {
 }
 
 // Under nohup the closing of the terminal does not stop a run.
-func TestNohupIsHeeded(t *testing.T) {
+func TestNohupIsRespected(t *testing.T) {
 	signal.Ignore(syscall.SIGHUP)
 	defer signal.Reset(syscall.SIGHUP)
 	stop := make(chan struct{})
-	_, release := listen(t.Context(), stop, func(runner.Event) {})
+	_, release := handleSignals(t.Context(), stop, func(runner.Event) {})
 	defer release()
 	for _, s := range []syscall.Signal{syscall.SIGHUP, syscall.SIGTERM} {
 		if err := syscall.Kill(os.Getpid(), s); err != nil {

@@ -12,15 +12,15 @@ import (
 	"github.com/pgrun/pgrun/runner/control"
 )
 
-// notes keeps what it is told.
+// notes records the events that it receives.
 type notes []string
 
 func (n *notes) Event(e runner.Event) { *n = append(*n, e.Why) }
 
 func (n *notes) Close() error { return nil }
 
-// Most who run site.yml mean the built-in one, and need not be told so.
-func TestABuiltInPlaybookIsNamedToThoseWhoLookClosely(t *testing.T) {
+// Most users of site.yml mean the built-in one, so the note is not shown by default.
+func TestBuiltInNoteNeedsVerboseOrJSON(t *testing.T) {
 	for args, want := range map[string]string{"": "", "--check": "", "--verbose": "site.yml", "--output=json": "site.yml"} {
 		var shown notes
 		app := &cli.App{Flags: runFlags(), Action: func(c *cli.Context) error {

@@ -25,14 +25,14 @@ SecureString in every region. If a parameter has another value already, nothing
 is written. No value is ever shown.
 
   -i, --inventory PATH     the inventory (default: inventory.yml)
-      --from FOLDER        the files (default: secrets, beside the inventory)
+      --from DIR           the files (default: secrets, beside the inventory)
       --regions A,B        the regions (default: those of the aws_ec2 file)
       --overwrite NAME     replace this parameter if it differs; repeatable
   -C, --check              write nothing; exit code 7 if something would change`
 
-func (p *program) putSecretsVerb() *cli.Command {
+func (p *program) putSecretsCommand() *cli.Command {
 	return &cli.Command{
-		Name: "put-secrets", Usage: "Puts the files of secrets into AWS Parameter Store",
+		Name: "put-secrets", Usage: "Uploads the secret files to AWS Parameter Store",
 		UsageText: "pgrun put-secrets [flags]", Description: putSecretsHelp,
 		Flags: flagsOf("inventory check",
 			&cli.StringFlag{Name: "from"}, &cli.StringFlag{Name: "regions"}, &cli.StringSliceFlag{Name: "overwrite"},
@@ -45,23 +45,23 @@ func (p *program) putSecrets(c *cli.Context) error {
 	if c.NArg() > 0 {
 		return usagef("put-secrets takes no argument: -i names the inventory")
 	}
-	paths, err := sources(c)
+	paths, err := inventorySources(c)
 	if err != nil {
 		return err
 	}
 	problems := &config.Problems{}
-	options := unlisted(paths)
+	options := unlistedOptions(paths)
 	options.Vault = vaultOf(c)
 	inv := inventory.LoadWith(c.Context, options, problems)
 	if err := problems.Err(); err != nil {
 		return err
 	}
-	folder := cmp.Or(c.String("from"), filepath.Join(paths[0], "..", "secrets"))
-	parameters, err := p.parameters(inv.Files.Named(config.TagSSM), folder, c.StringSlice("overwrite"))
+	dir := cmp.Or(c.String("from"), filepath.Join(paths[0], "..", "secrets"))
+	parameters, err := p.readParameters(inv.Files.Named(config.TagSSM), dir, c.StringSlice("overwrite"))
 	if err != nil {
 		return err
 	}
-	session, regions, err := putWhere(c, inv)
+	session, regions, err := openPutSession(c, inv)
 	if err != nil {
 		return err
 	}
@@ -69,17 +69,17 @@ func (p *program) putSecrets(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	return p.put(c, session, plan)
+	return p.applyPuts(c, session, plan)
 }
 
-// putWhere returns a session, and the regions that get the secrets.
-func putWhere(c *cli.Context, inv *inventory.Inventory) (*aws.Session, []string, error) {
+// openPutSession returns an AWS session and the regions to upload the secrets to.
+func openPutSession(c *cli.Context, inv *inventory.Inventory) (*aws.Session, []string, error) {
 	regions := inv.Regions()
 	if c.IsSet("regions") {
 		regions = slices.Compact(slices.Sorted(strings.SplitSeq(c.String("regions"), ",")))
 	}
 	if len(regions) == 0 {
-		return nil, nil, usagef("the inventory names no regions: say which get the secrets, as in --regions eu-west-1")
+		return nil, nil, usagef("the inventory names no regions: list them with a flag such as --regions eu-west-1")
 	}
 	for _, region := range regions {
 		if err := aws.CheckRegion(region); err != nil {
@@ -91,8 +91,8 @@ func putWhere(c *cli.Context, inv *inventory.Inventory) (*aws.Session, []string,
 	return session, regions, err
 }
 
-// put carries a plan out, unless a part of it is refused.
-func (p *program) put(c *cli.Context, session *aws.Session, plan []putting) error {
+// applyPuts executes the plan, unless any part of it is refused.
+func (p *program) applyPuts(c *cli.Context, session *aws.Session, plan []putAction) error {
 	if p.refusePuts(plan) {
 		return exitCode(report.ExitRefused)
 	}
@@ -119,8 +119,8 @@ func (p *program) put(c *cli.Context, session *aws.Session, plan []putting) erro
 	return pending
 }
 
-// refusePuts names the parameters that would lose their value unasked, and reports whether there are any.
-func (p *program) refusePuts(plan []putting) bool {
+// refusePuts prints the parameters that differ but are not named by --overwrite, and reports whether there are any.
+func (p *program) refusePuts(plan []putAction) bool {
 	refused := false
 	for _, step := range plan {
 		if step.state == putDiffers {
@@ -135,18 +135,18 @@ func (p *program) refusePuts(plan []putting) bool {
 	return refused
 }
 
-// mostParameter is what a standard parameter holds.
-const mostParameter = 4 << 10
+// maxParameterSize is the size limit of a standard parameter.
+const maxParameterSize = 4 << 10
 
-// parameter is a name in Parameter Store, and the file that it is made from.
+// parameter is a Parameter Store name and the file that holds its value.
 type parameter struct {
 	name, file string
-	value      config.Secret // not set without the file
+	value      config.Secret // unset if the file is missing
 	overwrite  bool
 }
 
-// putting is what becomes of a parameter in a region.
-type putting struct {
+// putAction is the planned action for one parameter in one region.
+type putAction struct {
 	parameter
 	region string
 	state  putState
@@ -162,17 +162,17 @@ const (
 	putDiffers     putState = "differs"
 )
 
-// parameters reads the file of each name.
-func (p *program) parameters(names []string, folder string, overwrite []string) ([]parameter, error) {
+// readParameters reads the file for each parameter name.
+func (p *program) readParameters(names []string, dir string, overwrite []string) ([]parameter, error) {
 	var list []parameter
 	for _, name := range names {
 		if strings.Contains(name, ":") {
-			fmt.Fprintf(p.stderr, "note: %s is left out: an ARN or a version stands for a value that exists\n", name)
+			fmt.Fprintf(p.stderr, "note: %s is skipped: an ARN or a version refers to an existing value\n", name)
 			continue
 		}
-		next := parameter{name: name, file: filepath.Join(folder, path.Base(name))}
+		next := parameter{name: name, file: filepath.Join(dir, path.Base(name))}
 		next.overwrite = slices.Contains(overwrite, name)
-		if err := next.read(list); err != nil {
+		if err := next.readValue(list); err != nil {
 			return nil, usagef("%s: %v", name, err)
 		}
 		list = append(list, next)
@@ -182,51 +182,54 @@ func (p *program) parameters(names []string, folder string, overwrite []string) 
 	}
 	for _, name := range overwrite {
 		if !slices.ContainsFunc(list, func(a parameter) bool { return a.name == name }) {
-			return nil, usagef("--overwrite %s: write a whole name that the inventory has, such as %s", name, list[0].name)
+			return nil, usagef("--overwrite %s: give the full name of a parameter in the inventory, such as %s", name,
+				list[0].name)
 		}
 	}
 	return list, nil
 }
 
-func (a *parameter) read(others []parameter) (err error) {
+func (a *parameter) readValue(others []parameter) (err error) {
 	if _, err := os.Lstat(a.file); errors.Is(err, fs.ErrNotExist) && !a.overwrite {
-		return nil // the parameter may be there already
+		return nil // the parameter may already exist
 	}
 	if at := slices.IndexFunc(others, func(b parameter) bool { return b.file == a.file }); at >= 0 {
-		return fmt.Errorf("%s is the file of %s too: let the names end differently", a.file, others[at].name)
+		return fmt.Errorf("%s is also the file of %s: make the last parts of the names differ", a.file, others[at].name)
 	}
 	if a.value, err = config.ReadSecret(a.file); err != nil {
 		return err
 	}
-	if size := len(a.value.Reveal()); size > mostParameter {
-		return fmt.Errorf("%s has %d bytes, and a parameter holds %d: use !secretsmanager", a.file, size, mostParameter)
+	if size := len(a.value.Reveal()); size > maxParameterSize {
+		return fmt.Errorf("%s has %d bytes, but a parameter holds at most %d: use !secretsmanager", a.file, size,
+			maxParameterSize)
 	}
 	return nil
 }
 
-// planPuts looks at all parameters in all regions, and writes nothing.
-func planPuts(ctx context.Context, session *aws.Session, parameters []parameter, regions []string) ([]putting, error) {
-	var plan []putting
+// planPuts compares all parameters in all regions with their files. It writes nothing.
+func planPuts(ctx context.Context, session *aws.Session, parameters []parameter, regions []string) ([]putAction,
+	error) {
+	var plan []putAction
 	for _, region := range regions {
 		for _, a := range parameters {
-			state, err := a.compare(ctx, session, region)
+			state, err := a.compareStored(ctx, session, region)
 			if err != nil {
 				return nil, fmt.Errorf("%w; nothing was written", err)
 			}
-			plan = append(plan, putting{parameter: a, region: region, state: state})
+			plan = append(plan, putAction{parameter: a, region: region, state: state})
 		}
 	}
 	return plan, nil
 }
 
-func (a *parameter) compare(ctx context.Context, session *aws.Session, region string) (putState, error) {
+func (a *parameter) compareStored(ctx context.Context, session *aws.Session, region string) (putState, error) {
 	stored, err := session.Parameter(ctx, region, a.name)
 	absent := errors.Is(err, aws.ErrNoParameter)
 	switch {
 	case absent && a.value.IsSet():
 		return putCreated, nil
 	case absent:
-		return "", usagef("%s is not in %s, and there is no file %s (--from names the folder)", a.name, region, a.file)
+		return "", usagef("%s is not in %s, and there is no file %s (--from names the directory)", a.name, region, a.file)
 	case err != nil:
 		return "", err
 	case !a.value.IsSet():

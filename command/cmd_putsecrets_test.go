@@ -42,8 +42,8 @@ func (s parameterStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// putIn runs the verb in a folder with an inventory and its secrets; more changes those files.
-func putIn(t *testing.T, flags string, more map[string]string) (code int, said string) {
+// putIn runs put-secrets in a directory with an inventory and its secrets. more overrides those files.
+func putIn(t *testing.T, flags string, more map[string]string) (code int, output string) {
 	t.Chdir(t.TempDir())
 	files := map[string]string{
 		"inventory/hosts.yml":          "all: {hosts: {db1: {address: 10.0.0.1}}}",
@@ -90,28 +90,28 @@ func TestPutSecrets(t *testing.T) {
 		"no region":     {flags: "--regions europe", code: 4, says: `"europe" is no region`},
 		"no file":       {files: files{"secrets/b": ""}, code: 4, says: "there is no file secrets/b"},
 		"empty file":    {files: files{"secrets/b": "\n"}, code: 4, says: "secrets/b is empty"},
-		"too large":     {files: files{"secrets/b": strings.Repeat("x", 4097)}, code: 4, says: "holds 4096"},
+		"too large":     {files: files{"secrets/b": strings.Repeat("x", 4097)}, code: 4, says: "holds at most 4096"},
 		"only in AWS": {
 			has: "hush-other", flags: "--regions eu-west-2", files: files{"secrets/b": ""},
 			says: "no file to compare", written: 1,
 		},
 		"one file for two": {
 			files: files{"inventory/host_vars/db1.yml": "patroni: {rewind_password: !ssm /q/b}"},
-			code:  4, says: "secrets/b is the file of /p/b too",
+			code:  4, says: "secrets/b is also the file of /p/b",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			store := parameterStore{last: c.has}
 			awstest.Serve(t, store)
-			code, said := putIn(t, c.flags, c.files)
+			code, output := putIn(t, c.flags, c.files)
 			written := 0
 			for key, value := range store {
 				if value == "hush-of-"+key[len(key)-1:] && (key != last || value != c.has) {
 					written++
 				}
 			}
-			if code != c.code || written != c.written || !strings.Contains(said, c.says) || strings.Contains(said, "hush") {
-				t.Errorf("exit %d, store %v:\n%s", code, store, said)
+			if code != c.code || written != c.written || !strings.Contains(output, c.says) || strings.Contains(output, "hush") {
+				t.Errorf("exit %d, store %v:\n%s", code, store, output)
 			}
 		})
 	}

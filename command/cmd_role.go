@@ -14,15 +14,15 @@ import (
 	"github.com/pgrun/pgrun/runner/control"
 )
 
-func (p *program) roleVerb() *cli.Command {
+func (p *program) roleCommand() *cli.Command {
 	return &cli.Command{
 		Name: "role", Usage: "Prints the keys of a role, their defaults and reasons",
 		UsageText: "pgrun role [NAME]", Description: "Without a name: the roles and their actions.",
-		Action: p.role,
+		Action: p.runRole,
 	}
 }
 
-func (p *program) role(c *cli.Context) error {
+func (p *program) runRole(c *cli.Context) error {
 	switch c.NArg() {
 	case 0:
 		_, err := fmt.Fprint(p.stdout, p.roleList())
@@ -44,7 +44,7 @@ func (p *program) role(c *cli.Context) error {
 	return err
 }
 
-// printDefaults describes a program's own role, whose comments are not in the binary.
+// printDefaults prints the defaults of a custom role, whose documentation is not in the binary.
 func printDefaults(out io.Writer, entry runner.Entry) error {
 	fmt.Fprintln(out, "# The keys of this program's own role, with their defaults.")
 	encoder := yaml.NewEncoder(out)

@@ -16,7 +16,7 @@ type ownRole struct {
 	Token       config.Secret `yaml:"token"`
 }
 
-func TestRolePrintsTheKeysOfAProgramsOwn(t *testing.T) {
+func TestRolePrintsTheKeysOfACustomRole(t *testing.T) {
 	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {
 		t.Fatal(err)

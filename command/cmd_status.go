@@ -20,7 +20,7 @@ import (
 const statusHelp = `Faults come first, each with what to do. The command changes nothing. Without
 --drift it takes no locks, so it also works during another run.
 
-  -i, --inventory FILE     inventory file or folder, may be repeated
+  -i, --inventory FILE     inventory file or directory, may be repeated
                            (default: inventory.yml)
   -e, --extra-vars VARS    variables that override all others
   -l, --limit PATTERN      only hosts of this pattern
@@ -28,38 +28,38 @@ const statusHelp = `Faults come first, each with what to do. The command changes
       --private-key FILE   log in with this key
       --output text|json   json: for each cluster a line with ok, then a line
                            for each fault (state: failed) and for each fact
-      --drift              also say on which hosts site.yml would change something:
-                           takes as long as site.yml --check, and needs the
-                           passwords and the hosts' locks as that does
-      --watch              look every five seconds until ^C; in a log, a line for
-                           each cluster, or for each fault
+      --drift              also show the hosts that site.yml would change; this
+                           takes as long as site.yml --check, and also needs
+                           the passwords and the hosts' locks
+      --watch              refresh every five seconds until ^C; without a
+                           terminal, print one line per cluster or fault
 
-Exit codes: 0 all is well, 4 wrong input, 6 something is not well`
+Exit codes: 0 healthy, 4 invalid input, 6 unhealthy`
 
-func (p *program) statusVerb() *cli.Command {
+func (p *program) statusCommand() *cli.Command {
 	return &cli.Command{
-		Name: "status", Usage: "Shows who leads, what runs, and what is not well",
+		Name: "status", Usage: "Shows the leader, the services, and whether the cluster is healthy",
 		UsageText: "pgrun status [flags]", Description: statusHelp,
 		Flags: flagsOf("inventory extra-vars limit user private-key output",
 			&cli.BoolFlag{Name: "drift"}, &cli.BoolFlag{Name: "watch"},
 		),
-		Action: p.status,
+		Action: p.runStatus,
 	}
 }
 
-func (p *program) status(c *cli.Context) error {
+func (p *program) runStatus(c *cli.Context) error {
 	if err := checkStatusFlags(c); err != nil {
 		return err
 	}
-	paths, err := sources(c)
+	paths, err := inventorySources(c)
 	if err != nil {
 		return err
 	}
 	problems := &config.Problems{}
 	inv := p.listHosts(c, paths, problems)
 	checkTrust(c, "", inv.Files, problems)
-	shown := &stage{stderr: p.stderr}
-	transport, err := p.remote(c, shown.event)
+	shown := &eventRelay{stderr: p.stderr}
+	transport, err := p.newTransport(c, shown.forward)
 	if err != nil {
 		return err
 	}
@@ -75,15 +75,15 @@ func (p *program) status(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	site, err := p.siteFor(c, options)
+	site, err := p.prepareDriftCheck(c, options)
 	if err != nil {
 		return err
 	}
 	if c.Bool("watch") {
 		return p.watchStatus(c, plan, shown)
 	}
-	well, err := lookOnce(c, plan, site, shown, p.statusReporter(c, plan, p.stdout))
-	if err == nil && !well {
+	healthy, err := checkStatus(c, plan, site, shown, p.statusReporter(c, plan, p.stdout))
+	if err == nil && !healthy {
 		err = exitCode(report.ExitRefused)
 	}
 	return err
@@ -96,50 +96,50 @@ func checkStatusFlags(c *cli.Context) error {
 	case err != nil:
 		return err
 	case c.Bool("watch") && c.Bool("drift"):
-		return usagef("--watch looks every five seconds, and --drift takes longer: leave one out")
+		return usagef("--watch refreshes every five seconds, and --drift takes longer: leave one out")
 	}
 	return nil
 }
 
-// lookOnce asks all hosts, also for their drift from site if that is set, and returns whether
-// all is well.
-func lookOnce(c *cli.Context, plan, site *control.Plan, shown *stage, reporter report.Reporter) (well bool, err error) {
-	shown.reporter, well = reporter, true
-	tell := func(e runner.Event) {
-		well = well && !report.Faulty(e)
-		shown.event(e)
+// checkStatus queries all hosts and reports whether everything is healthy. If site is not nil, it also checks for
+// drift.
+func checkStatus(c *cli.Context, plan, site *control.Plan, shown *eventRelay, reporter report.Reporter) (healthy bool,
+	err error) {
+	shown.reporter, healthy = reporter, true
+	emit := func(e runner.Event) {
+		healthy = healthy && !report.Faulty(e)
+		shown.forward(e)
 	}
-	control.Run(c.Context, plan, control.Operator{Report: tell})
+	control.Run(c.Context, plan, control.Operator{Report: emit})
 	if site != nil {
-		drift(c.Context, site, tell)
+		reportDrift(c.Context, site, emit)
 	}
-	return well, reporter.Close()
+	return healthy, reporter.Close()
 }
 
-// statusEvery is how long --watch waits between two looks: as long as Patroni's fastest loop.
-const statusEvery = 5 * time.Second
+// statusInterval is how often --watch refreshes. It equals Patroni's shortest loop_wait.
+const statusInterval = 5 * time.Second
 
-// watchStatus looks again and again until it is interrupted. On a terminal, each look replaces
-// the last one.
-func (p *program) watchStatus(c *cli.Context, plan *control.Plan, shown *stage) error {
+// watchStatus repeats the status check until it is interrupted. On a terminal, each result replaces the previous one.
+func (p *program) watchStatus(c *cli.Context, plan *control.Plan, shown *eventRelay) error {
 	for {
 		var text bytes.Buffer
 		reporter := p.statusReporter(c, plan, &text)
 		if c.String("output") == "text" && !isTerminal(p.stdout) {
 			reporter = report.StatusLines(&text, report.Options{}, plan.Hosts, plan.Cluster)
 		}
-		if _, err := lookOnce(c, plan, nil, shown, reporter); err != nil {
+		if _, err := checkStatus(c, plan, nil, shown, reporter); err != nil {
 			return err
 		}
 		if c.String("output") == "text" && isTerminal(p.stdout) {
-			screen := strings.ReplaceAll(time.Now().Format(time.TimeOnly)+"  ^C ends this\n\n"+text.String(), "\n", "\x1b[K\n")
+			screen := strings.ReplaceAll(time.Now().Format(time.TimeOnly)+"  ^C to quit\n\n"+text.String(), "\n", "\x1b[K\n")
 			text.Reset()
 			text.WriteString("\x1b[H" + screen + "\x1b[J")
 		}
 		if _, err := p.stdout.Write(text.Bytes()); err != nil {
 			return fmt.Errorf("write the status: %w", err)
 		}
-		time.Sleep(statusEvery)
+		time.Sleep(statusInterval)
 	}
 }
 
@@ -147,44 +147,45 @@ func (p *program) statusReporter(c *cli.Context, plan *control.Plan, w io.Writer
 	if c.String("output") == "json" {
 		return report.StatusJSON(w, plan.Hosts, plan.Cluster)
 	}
-	o := report.Options{Color: colored(p.stdout)}
+	o := report.Options{Color: shouldColor(p.stdout)}
 	for _, role := range p.registry {
-		if role.Group == "" { // what every host has tells less than who leads
+		if role.Group == "" { // roles that run on every host are less informative, so show them last
 			o.Last = append(o.Last, role.Name)
 		}
 	}
 	if !isTerminal(p.stdout) {
 		return report.Status(w, o, nil, plan.Hosts, plan.Cluster)
 	}
-	return report.Status(w, o, func() int { columns, _ := size(p.stdout); return columns }, plan.Hosts, plan.Cluster)
+	return report.Status(w, o, func() int { columns, _ := terminalSize(p.stdout); return columns }, plan.Hosts,
+		plan.Cluster)
 }
 
-// siteBook describes the whole cluster.
-const siteBook = "site.yml"
+// sitePlaybook is the playbook that configures the whole cluster.
+const sitePlaybook = "site.yml"
 
-// siteFor prepares the check of site.yml for --drift, with the options of the status. It returns
-// nil without the flag.
-func (p *program) siteFor(c *cli.Context, o control.Options) (*control.Plan, error) {
+// prepareDriftCheck prepares site.yml in check mode, using the options of the status run. It returns nil without
+// --drift.
+func (p *program) prepareDriftCheck(c *cli.Context, o control.Options) (*control.Plan, error) {
 	if !c.Bool("drift") {
 		return nil, nil
 	}
-	o.Playbook, o.Shows = p.playbookOf(c, siteBook, o.Inventory, o.Problems).WithoutTasks(), false
+	o.Playbook, o.Shows = p.playbookOf(c, sitePlaybook, o.Inventory, o.Problems).WithoutTasks(), false
 	return control.Prepare(c.Context, o)
 }
 
-// drift checks what site.yml would change, and tells how much that is on each host.
-func drift(ctx context.Context, site *control.Plan, tell func(runner.Event)) {
+// reportDrift runs site.yml in check mode and reports how many steps would change on each host.
+func reportDrift(ctx context.Context, site *control.Plan, emit func(runner.Event)) {
 	summary := control.Run(ctx, site, control.Operator{Report: func(e runner.Event) {
-		if e.Failure != nil && e.Failure.Kind != runner.KindUnreachable { // status has told that
-			tell(e)
+		if e.Failure != nil && e.Failure.Kind != runner.KindUnreachable { // the status run already reported unreachable hosts
+			emit(e)
 		}
 	}})
 	for _, host := range site.Hosts {
 		if n := summary.Hosts[host].Changed; n > 0 {
-			tell(runner.Event{
+			emit(runner.Event{
 				Event: runner.EventStatus, Host: host, State: runner.Failed,
 				Why: fmt.Sprintf("steps of %[2]s that would change something here: %[1]d; `pgrun %[2]s --check --diff` shows them",
-					n, siteBook),
+					n, sitePlaybook),
 			})
 		}
 	}

@@ -18,22 +18,22 @@ func (*drifted) Apply(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Func{Name: "file /etc/drifted", Find: func(context.Context, modules.Reader) (*modules.Change, error) { return change, nil }})
 }
 
-// The status tells of drift only when it is asked for that.
-func TestStatusTellsDrift(t *testing.T) {
+// The status reports drift only on request.
+func TestStatusReportsDrift(t *testing.T) {
 	registry := settledRegistry()
 	registry[1].New = func() runner.Role { return &drifted{} }
 	h := newHosts(t, registry, 1)
-	h.write("site.yml", "- {hosts: all, roles: [cluster, settled]}\n")
+	h.writeFile("site.yml", "- {hosts: all, roles: [cluster, settled]}\n")
 	for _, x := range []struct {
 		flag string
 		code int
 		want string
 	}{
-		{"--output=text", 0, "c0: well"},
+		{"--output=text", 0, "c0: healthy"},
 		{"--drift", 6, "steps of site.yml that would change something here: 1; `pgrun site.yml --check --diff`"},
 	} {
 		cmd := exec.CommandContext(t.Context(), "pgrun-settled", "status", "-i", "inventory.yml", x.flag)
-		cmd.Dir = h.folder
+		cmd.Dir = h.dir
 		out, _ := cmd.CombinedOutput()
 		if cmd.ProcessState.ExitCode() != x.code || !strings.Contains(string(out), x.want) {
 			t.Errorf("%s: exit code %d\n%s", x.flag, cmd.ProcessState.ExitCode(), out)

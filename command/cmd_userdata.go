@@ -19,15 +19,15 @@ import (
 	"github.com/pgrun/pgrun/internal/aws"
 )
 
-// mostUserData is what EC2 takes.
-const mostUserData = 16 << 10
+// maxUserData is EC2's size limit for user data.
+const maxUserData = 16 << 10
 
-const userDataHelp = `Every instance of the cluster gets the same user data. It has the inventory in
-it, and loads pgrun from an address of yours, whose content it checks. Then the
+const userDataHelp = `Every instance of the cluster gets the same user data. It contains the
+inventory, and downloads pgrun from your URL and verifies its checksum. Then the
 instances build the cluster by themselves, in any order. With an inventory from
 EC2, or with --updates, a timer keeps them up to date. AWS is not contacted.
 
-  -i, --inventory FILE     inventory file or folder, may be repeated
+  -i, --inventory FILE     inventory file or directory, may be repeated
                            (default: inventory.yml)
       --binary URL         where instances load this pgrun from: https://... or
                            s3://BUCKET/KEY; {arch} in it is amd64 or arm64
@@ -40,18 +40,18 @@ EC2, or with --updates, a timer keeps them up to date. AWS is not contacted.
 //go:embed user-data.tmpl
 var userDataText string
 
-// userData is what the template is filled with.
+// userData is the input of the template.
 type userData struct {
 	Binaries []binary
-	Bucket   string // that has the binaries; "" if they come by http
-	// Inventory is one file of static hosts, and Archive any other inventory; both in base64. Without
-	// either, it is at Updates only.
+	Bucket   string // S3 bucket with the binaries; "" if they are downloaded over HTTP
+	// Inventory is set for a single file of static hosts, and Archive for any other inventory. Both are base64. If both
+	// are empty, the inventory is only available at Updates.
 	Inventory, Archive string
 	Updates            string
 	Timer              bool
 }
 
-func (p *program) userDataVerb() *cli.Command {
+func (p *program) userDataCommand() *cli.Command {
 	return &cli.Command{
 		Name: "user-data", Usage: "Prints cloud-init user data that builds the cluster when instances boot",
 		UsageText: "pgrun user-data --binary URL [flags] > user-data.yml", Description: userDataHelp,
@@ -73,10 +73,10 @@ func (p *program) userData(c *cli.Context) (err error) {
 			return usagef("--updates: %v", err)
 		}
 	}
-	if data.Binaries, data.Bucket, err = p.binaries(c); err != nil {
+	if data.Binaries, data.Bucket, err = p.resolveBinaries(c); err != nil {
 		return err
 	}
-	inv, err := p.portable(c)
+	inv, err := p.bundleInventory(c)
 	if err != nil {
 		return err
 	}
@@ -87,16 +87,16 @@ func (p *program) userData(c *cli.Context) (err error) {
 	if data.Timer = inv.dynamic || data.Updates != ""; data.Timer || inv.single == nil {
 		data.Archive = base64.StdEncoding.EncodeToString(whole)
 	} else {
-		data.Inventory = packed(inv.single)
+		data.Inventory = gzipBase64(inv.single)
 	}
-	text, err := p.render(data)
+	text, err := p.renderUserData(data)
 	if err != nil {
 		return err
 	}
-	return p.deliver(text, whole, c.String("archive"))
+	return p.writeUserData(text, whole, c.String("archive"))
 }
 
-func (p *program) render(data userData) ([]byte, error) {
+func (p *program) renderUserData(data userData) ([]byte, error) {
 	page, err := template.New("user data").Parse(userDataText)
 	if err != nil {
 		return nil, err
@@ -106,26 +106,26 @@ func (p *program) render(data userData) ([]byte, error) {
 		return nil, err
 	}
 	switch {
-	case out.Len() <= mostUserData:
+	case out.Len() <= maxUserData:
 	case data.Archive != "" && data.Updates != "":
-		fmt.Fprintf(p.stderr, "note: the inventory does not fit into the %d bytes that EC2 takes: "+
-			"instances boot only once --archive is at %s\n", mostUserData, data.Updates)
+		fmt.Fprintf(p.stderr, "note: the inventory does not fit into the %d bytes that EC2 allows: "+
+			"instances boot only once --archive is at %s\n", maxUserData, data.Updates)
 		data.Archive = ""
-		return p.render(data)
+		return p.renderUserData(data)
 	case data.Archive != "":
-		return nil, usagef("the user data would have %d bytes, %d of them the packed inventory, and EC2 takes %d: "+
+		return nil, usagef("the user data would have %d bytes, %d of them the packed inventory, but EC2 allows %d: "+
 			"leave comments and other clusters out, or have instances load it from S3 with --updates",
-			out.Len(), len(data.Archive), mostUserData)
-	default: // other clouds take more
-		fmt.Fprintf(p.stderr, "warning: this has %d bytes, and EC2 takes %d: "+
-			"compress it (gzip), which cloud-init understands\n", out.Len(), mostUserData)
+			out.Len(), len(data.Archive), maxUserData)
+	default: // other clouds allow more
+		fmt.Fprintf(p.stderr, "warning: this has %d bytes, but EC2 allows %d: "+
+			"compress it (gzip), which cloud-init understands\n", out.Len(), maxUserData)
 	}
 	return out.Bytes(), nil
 }
 
-func (p *program) deliver(text, packed []byte, archivePath string) error {
+func (p *program) writeUserData(text, packed []byte, archivePath string) error {
 	if archivePath != "" {
-		if present, _ := os.ReadFile(archivePath); len(present) > 0 { // mostly there is none
+		if present, _ := os.ReadFile(archivePath); len(present) > 0 { // usually the file does not exist
 			if _, err := archive.Read(present); err != nil {
 				return usagef("--archive: %s is not overwritten: %v", archivePath, err)
 			}
@@ -138,22 +138,22 @@ func (p *program) deliver(text, packed []byte, archivePath string) error {
 	return err
 }
 
-func packed(text []byte) string {
+func gzipBase64(text []byte) string {
 	var out bytes.Buffer
 	w := gzip.NewWriter(&out)
-	_, _ = w.Write(text) // to memory
+	_, _ = w.Write(text) // writing to memory cannot fail
 	_ = w.Close()
 	return base64.StdEncoding.EncodeToString(out.Bytes())
 }
 
-// anyArch stands for the instance's processor in --binary.
+// anyArch is the placeholder for the instance's architecture in --binary.
 const anyArch = "{arch}"
 
-// binary is where instances of one processor load pgrun from.
+// binary is the download URL and checksum of pgrun for one architecture.
 type binary struct{ Arch, URL, Sum string }
 
-// binaries returns those of --binary and --arch, and their bucket if they are in S3.
-func (p *program) binaries(c *cli.Context) (list []binary, bucket string, err error) {
+// resolveBinaries returns the binaries selected by --binary and --arch, and their bucket if they are in S3.
+func (p *program) resolveBinaries(c *cli.Context) (list []binary, bucket string, err error) {
 	arches := []string{c.String("arch")}
 	if strings.Contains(c.String("binary"), anyArch) && !c.IsSet("arch") {
 		arches = []string{"amd64", "arm64"}
@@ -184,7 +184,7 @@ func (p *program) binaries(c *cli.Context) (list []binary, bucket string, err er
 	return list, bucket, nil
 }
 
-// bucketOf checks the address of a binary, and returns its bucket if it is in S3.
+// bucketOf validates the URL of a binary, and returns its bucket if it is in S3.
 func bucketOf(text string) (string, error) {
 	const wanted = "--binary URL: where instances load pgrun from, " +
 		"such as https://files.example.net/pgrun-linux-amd64 or s3://BUCKET/pgrun-linux-{arch}"

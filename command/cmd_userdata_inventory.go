@@ -20,66 +20,66 @@ import (
 	"github.com/pgrun/pgrun/roles/cluster"
 )
 
-// portable is an inventory as instances get it.
-type portable struct {
+// inventoryBundle is an inventory packaged for instances.
+type inventoryBundle struct {
 	*archive.Archive
-	single  []byte // its text, if it is one file
+	single  []byte // the inventory's text, if it is a single file
 	dynamic bool
 }
 
-// portable returns the inventory with all its files, if it has no password in it: every process of an
-// instance can read its user data.
-func (p *program) portable(c *cli.Context) (portable, error) {
-	paths, err := sources(c)
+// bundleInventory returns the inventory with all its files. It fails if they contain a password, because every process
+// on an instance can read the user data.
+func (p *program) bundleInventory(c *cli.Context) (inventoryBundle, error) {
+	paths, err := inventorySources(c)
 	if err != nil {
-		return portable{}, err
+		return inventoryBundle{}, err
 	}
 	problems := &config.Problems{}
-	inv := inventory.LoadWith(c.Context, unlisted(paths), problems)
+	inv := inventory.LoadWith(c.Context, unlistedOptions(paths), problems)
 	if err := p.refuseVault(inv); err != nil {
-		return portable{}, err
+		return inventoryBundle{}, err
 	}
-	err = p.trySite(c.Context, inv, problems, inv.Dynamic())
-	p.warn(problems)
+	err = p.validateSite(c.Context, inv, problems, inv.Dynamic())
+	p.printWarnings(problems)
 	if err != nil {
-		return portable{}, err
+		return inventoryBundle{}, err
 	}
 	if err := refuseSecrets(inv, problems); err != nil {
-		return portable{}, err
+		return inventoryBundle{}, err
 	}
-	if err := refuseUnguarded(inv); err != nil {
-		return portable{}, err
+	if err := refuseUnsafe(inv); err != nil {
+		return inventoryBundle{}, err
 	}
 	if inv.Dynamic() {
-		p.warnOfValues(c.Context, inv)
+		p.warnInvalidValues(c.Context, inv)
 	}
-	return p.collect(inv, c.IsSet("updates"))
+	return p.collectFiles(inv, c.IsSet("updates"))
 }
 
-func (p *program) collect(inv *inventory.Inventory, updated bool) (portable, error) {
+func (p *program) collectFiles(inv *inventory.Inventory, updated bool) (inventoryBundle, error) {
 	read := inv.Files.Opened()
 	certificates, needed := inv.Files.Included()
 	all, err := archive.Collect(inv.Paths, slices.Concat(read, certificates), ".")
 	if err != nil {
-		return portable{}, err
+		return inventoryBundle{}, err
 	}
-	result := portable{Archive: all, dynamic: inv.Dynamic()}
+	result := inventoryBundle{Archive: all, dynamic: inv.Dynamic()}
 	if !result.dynamic && !updated && len(read) == 1 && slices.Equal(read, inv.Paths) {
 		needed = inv.Files.Named("!file")
 		if result.single, err = os.ReadFile(filepath.Clean(read[0])); err != nil {
-			return portable{}, err
+			return inventoryBundle{}, err
 		}
 	}
 	if len(needed) > 0 {
-		fmt.Fprintf(p.stderr, "note: the instances need these files, in /etc/pgrun if they have no whole path: %s\n",
+		fmt.Fprintf(p.stderr, "note: the instances need these files, in /etc/pgrun unless the path is absolute: %s\n",
 			strings.Join(needed, ", "))
 	}
 	return result, nil
 }
 
 func refuseSecrets(inv *inventory.Inventory, problems *config.Problems) error {
-	const refusal = "every process of an instance can read its user data, so no secret may be in it: see %s; " +
-		"!ssm NAME, !secretsmanager NAME or !command [...] has instances fetch one"
+	const refusal = "every process of an instance can read its user data, so no secret may be in it: see %s; !ssm " +
+		"NAME, !secretsmanager NAME or !command [...] makes instances fetch it"
 	for _, path := range inv.Files.Opened() {
 		text, err := os.ReadFile(filepath.Clean(path))
 		if err != nil {
@@ -93,18 +93,18 @@ func refuseSecrets(inv *inventory.Inventory, problems *config.Problems) error {
 		return usagef(refusal, "the warnings")
 	}
 	if names := inv.Files.Named("!env"); len(names) > 0 {
-		return usagef("an instance that boots has no variable %s: write !ssm, !command or !file in place of !env",
+		return usagef("a booting instance has no environment variable %s: write !ssm, !command or !file in place of !env",
 			strings.Join(names, ", "))
 	}
 	return nil
 }
 
-// refuseVault refuses what an instance would have to decrypt. Other !vault values travel as they are.
+// refuseVault rejects anything that an instance would have to decrypt. Other !vault values are shipped encrypted.
 func (p *program) refuseVault(inv *inventory.Inventory) error {
 	const refusal = "%s is encrypted by ansible-vault, and an instance has no vault password: " +
 		"write its secrets as !ssm NAME, !secretsmanager NAME or !command [...], which instances fetch"
 	for _, path := range inv.Files.Opened() {
-		if text, _ := config.ReadFile(path); vault.IsEncrypted(text) { // loading has reported any error
+		if text, _ := config.ReadFile(path); vault.IsEncrypted(text) { // loading already reported any error
 			return usagef(refusal, path)
 		}
 	}
@@ -133,29 +133,30 @@ func firstVault(n *yaml.Node) *yaml.Node {
 	return nil
 }
 
-// refuseUnguarded refuses now what every instance would refuse at its boot, or would lay open.
-func refuseUnguarded(inv *inventory.Inventory) error {
+// refuseUnsafe rejects settings that would make every instance fail at boot or expose its secrets.
+func refuseUnsafe(inv *inventory.Inventory) error {
 	if profile := inv.Login().Profile; profile != "" {
-		return usagef("an instance has no profile %s, but its role: take profile out of the aws_ec2 file, "+
+		return usagef("an instance uses its IAM role and has no profile %s: remove profile from the aws_ec2 file, "+
 			"and set AWS_PROFILE for your own commands", profile)
 	}
-	if inv.Dynamic() && !anywhere(inv, "cluster", "expected") {
+	if inv.Dynamic() && !isSetAnywhere(inv, "cluster", "expected") {
 		return usagef("EC2 may list only some instances, which would bootstrap a cluster of their own: " +
 			"write how many each group has, such as cluster: {expected: {etcd: 3, postgres: 3, balancers: 2}}")
 	}
-	if len(inv.Files.Named("!ssm"))+len(inv.Files.Named("!secretsmanager")) > 0 && !anywhere(inv, "imds", "root_only") {
+	if len(inv.Files.Named("!ssm"))+len(inv.Files.Named("!secretsmanager")) > 0 &&
+		!isSetAnywhere(inv, "imds", "root_only") {
 		return usagef("every user of an instance can use its role, so a superuser of the database could read all secrets: " +
 			"write imds: {root_only: true}, or false if you accept that (pgrun role imds)")
 	}
 	return nil
 }
 
-// anywhere reports whether a host or group sets a key.
-func anywhere(inv *inventory.Inventory, role, key string) bool {
+// isSetAnywhere reports whether any host or group sets a key.
+func isSetAnywhere(inv *inventory.Inventory, role, key string) bool {
 	return slices.ContainsFunc(allVars(inv), func(n *yaml.Node) bool { return config.Has(n, role+"."+key) })
 }
 
-// allVars returns the variables of all hosts, and of the groups without any.
+// allVars returns the variables of all hosts, and of the groups that have no hosts.
 func allVars(inv *inventory.Inventory) []*yaml.Node {
 	vars := inv.Unused()
 	for _, host := range inv.Hosts {
@@ -164,18 +165,20 @@ func allVars(inv *inventory.Inventory) []*yaml.Node {
 	return vars
 }
 
-// standIns is a source of as many hosts as cluster.expected counts, spread over the regions.
-type standIns struct {
+// placeholderSource is an inventory source with as many fake hosts as cluster.expected specifies, spread over the
+// regions.
+type placeholderSource struct {
 	counts  cluster.Counts
 	regions []string
 }
 
-func (s standIns) Read(_ context.Context, _ inventory.Listing, f *config.Files, p *config.Problems) inventory.Yield {
-	const most = 20 // of a group
+func (s placeholderSource) Read(_ context.Context, _ inventory.Listing, f *config.Files,
+	p *config.Problems) inventory.Yield {
+	const limit = 20 // per group
 	y, text := inventory.Yield{Machines: map[string]inventory.Machine{}}, strings.Builder{}
 	for at, group := range slices.Sorted(maps.Keys(s.counts)) {
 		fmt.Fprintf(&text, "%q:\n  hosts:\n", group)
-		for n := range min(s.counts[group], most) {
+		for n := range min(s.counts[group], limit) {
 			name := fmt.Sprintf("%s-%d", group, n+1)
 			fmt.Fprintf(&text, "    %q: {address: 198.18.%d.%d}\n", name, at, n+1)
 			y.Machines[name] = inventory.Machine{Instance: inventory.Instance{ID: name, Region: s.regions[n%len(s.regions)]}}
@@ -185,24 +188,24 @@ func (s standIns) Read(_ context.Context, _ inventory.Listing, f *config.Files, 
 	return y
 }
 
-// warnOfValues has the roles judge their values before there are instances. These are warnings, since the real
-// hosts may have other names, groups and regions.
-func (p *program) warnOfValues(ctx context.Context, inv *inventory.Inventory) {
+// warnInvalidValues validates the roles' values against placeholder hosts, before any instance exists. Failures are
+// only warnings, because the real hosts may have other names, groups and regions.
+func (p *program) warnInvalidValues(ctx context.Context, inv *inventory.Inventory) {
 	var section cluster.Role
 	for _, vars := range inv.Unused() {
 		if config.Has(vars, "cluster.expected") {
 			_, written := config.Get(vars, cluster.Name)
-			config.Decode(inv.Files, written, &section, cluster.Name, &config.Problems{}) // it was checked before
+			config.Decode(inv.Files, written, &section, cluster.Name, &config.Problems{}) // already validated
 		}
 	}
 	if len(section.Expected) == 0 || len(inv.Regions()) == 0 {
 		return
 	}
-	o, problems := unlisted(inv.Paths), &config.Problems{}
-	o.Sources = []inventory.Source{standIns{section.Expected, inv.Regions()}}
-	err := p.trySite(ctx, inventory.LoadWith(ctx, o, problems), problems, false)
+	o, problems := unlistedOptions(inv.Paths), &config.Problems{}
+	o.Sources = []inventory.Source{placeholderSource{section.Expected, inv.Regions()}}
+	err := p.validateSite(ctx, inventory.LoadWith(ctx, o, problems), problems, false)
 	if found, ok := errors.AsType[*config.Error](err); ok {
-		fmt.Fprintf(p.stderr, "warning: instances as cluster.expected counts them would refuse this inventory; "+
-			"once they run, `pgrun site.yml --syntax-check` asks EC2 for the real ones:\n%v\n", found)
+		fmt.Fprintf(p.stderr, "warning: this inventory is invalid for placeholder hosts based on cluster.expected; once "+
+			"the instances run, `pgrun site.yml --syntax-check` checks it with the real ones from EC2:\n%v\n", found)
 	}
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/pgrun/pgrun/internal/atomicfile"
 )
 
-const vaultHelp = `The files and values are those of ansible-vault. ACTION is one of:
+const vaultHelp = `The format is the same as ansible-vault's. ACTION is one of:
   encrypt [FILE...]        encrypt files in place; - or none is stdin
   decrypt [FILE...]        decrypt files in place; - or none is stdin
   view FILE...             print the decrypted text
@@ -41,7 +41,7 @@ const vaultHelp = `The files and values are those of ansible-vault. ACTION is on
 
 Without a password from these flags or from ansible.cfg, pgrun asks for one.`
 
-func (p *program) vaultVerb() *cli.Command {
+func (p *program) vaultCommand() *cli.Command {
 	return &cli.Command{
 		Name: "vault", Usage: "Encrypts and decrypts files and values",
 		UsageText: "pgrun vault ACTION [flags] [FILE...]", Description: vaultHelp,
@@ -52,7 +52,7 @@ func (p *program) vaultVerb() *cli.Command {
 		),
 		Before: useSettings,
 		Action: func(c *cli.Context) error {
-			if err := p.vault(c); err != nil {
+			if err := p.runVault(c); err != nil {
 				return usageError{err}
 			}
 			return nil
@@ -60,21 +60,21 @@ func (p *program) vaultVerb() *cli.Command {
 	}
 }
 
-// vaultAction is what pgrun vault can do.
+// vaultAction is one action of pgrun vault.
 type vaultAction struct {
 	name  string
-	flags string // that it takes, besides those for passwords
+	flags string // accepted flags, in addition to the password flags
 	do    func(v vaultCall, args []string) error
 }
 
 func vaultActions() []vaultAction {
 	return []vaultAction{
-		{"encrypt", "encrypt-vault-id output", vaultCall.encrypt},
-		{"decrypt", "output", vaultCall.decrypt},
-		{"view", "", vaultCall.view},
-		{"edit", "encrypt-vault-id", vaultCall.edit},
-		{"create", "encrypt-vault-id", vaultCall.create},
-		{"rekey", "encrypt-vault-id new-vault-password-file new-vault-id", vaultCall.rekey},
+		{"encrypt", "encrypt-vault-id output", vaultCall.encryptFiles},
+		{"decrypt", "output", vaultCall.decryptFiles},
+		{"view", "", vaultCall.viewFiles},
+		{"edit", "encrypt-vault-id", vaultCall.editFile},
+		{"create", "encrypt-vault-id", vaultCall.createFile},
+		{"rekey", "encrypt-vault-id new-vault-password-file new-vault-id", vaultCall.rekeyFiles},
 		{"encrypt_string", "encrypt-vault-id output name stdin-name", vaultCall.encryptStrings},
 	}
 }
@@ -90,24 +90,24 @@ func vaultActionNames() []string {
 // vaultArgument completes the action, and the files after it.
 func vaultArgument(place int, word string) []shell.Choice {
 	if place == 1 {
-		return offer(word, "", vaultActionNames()...)
+		return matchingChoices(word, "", vaultActionNames()...)
 	}
 	return fileNames(word, anyFile)
 }
 
-// encrypts reports whether the passwords of a command have nothing to decrypt, which would prove them right.
-func encrypts(c *cli.Context) bool {
+// isEncryptOnly reports whether the command only encrypts, so that no decryption would reveal a mistyped password.
+func isEncryptOnly(c *cli.Context) bool {
 	return c.Command.Name == "vault" && slices.Contains([]string{"encrypt", "encrypt_string", "create"}, c.Args().First())
 }
 
-// vaultCall is one call of pgrun vault.
+// vaultCall is one invocation of pgrun vault.
 type vaultCall struct {
 	*program
 	c    *cli.Context
 	keys vault.Keyring
 }
 
-func (p *program) vault(c *cli.Context) error {
+func (p *program) runVault(c *cli.Context) error {
 	at := slices.Index(vaultActionNames(), c.Args().First())
 	if at < 0 {
 		return fmt.Errorf("vault takes one of %s (pgrun vault --help)", strings.Join(vaultActionNames(), ", "))
@@ -123,12 +123,12 @@ func (p *program) vault(c *cli.Context) error {
 	s := settingsOf(c)
 	keys := slices.Concat(s.given, s.configured)
 	if len(keys) == 0 {
-		keys = vault.Keyring{promptKey("", encrypts(c))}
+		keys = vault.Keyring{promptKey("", isEncryptOnly(c))}
 	}
 	return action.do(vaultCall{program: p, c: c, keys: keys}, c.Args().Tail())
 }
 
-// encryptionKey returns the one password that encrypts. That of a flag beats those of the settings.
+// encryptionKey returns the password to encrypt with. Flags take precedence over Ansible's settings.
 func (v vaultCall) encryptionKey() (*vault.Key, error) {
 	s := settingsOf(v.c)
 	keys, wanted := v.keys, v.c.String("encrypt-vault-id")
@@ -149,12 +149,12 @@ func (v vaultCall) encryptionKey() (*vault.Key, error) {
 		strings.Join(labels, ", "))
 }
 
-func (v vaultCall) encrypt(paths []string) error {
+func (v vaultCall) encryptFiles(paths []string) error {
 	key, err := v.encryptionKey()
 	if err != nil {
 		return err
 	}
-	return v.convert(paths, v.c.String("output"), func(text []byte) ([]byte, error) {
+	return v.convertFiles(paths, v.c.String("output"), func(text []byte) ([]byte, error) {
 		if vault.IsEncrypted(text) {
 			return nil, errors.New("it is encrypted already: pgrun vault rekey changes its password")
 		}
@@ -164,26 +164,28 @@ func (v vaultCall) encrypt(paths []string) error {
 
 var errNotEncrypted = errors.New("it is not encrypted: it does not begin with $ANSIBLE_VAULT")
 
-func (v vaultCall) plain(text []byte) ([]byte, error) {
+func (v vaultCall) decryptText(text []byte) ([]byte, error) {
 	if !vault.IsEncrypted(text) {
 		return nil, errNotEncrypted
 	}
 	return v.keys.Decrypt(text)
 }
 
-func (v vaultCall) decrypt(paths []string) error {
-	return v.convert(paths, v.c.String("output"), v.plain)
+func (v vaultCall) decryptFiles(paths []string) error {
+	return v.convertFiles(paths, v.c.String("output"), v.decryptText)
 }
 
-func (v vaultCall) view(paths []string) error { return v.convert(paths, stream, v.plain) }
+func (v vaultCall) viewFiles(paths []string) error {
+	return v.convertFiles(paths, stream, v.decryptText)
+}
 
-func (v vaultCall) rekey(paths []string) error {
+func (v vaultCall) rekeyFiles(paths []string) error {
 	key, err := v.newKey()
 	if err != nil {
 		return err
 	}
-	return v.convert(paths, "", func(text []byte) ([]byte, error) {
-		plain, err := v.plain(text)
+	return v.convertFiles(paths, "", func(text []byte) ([]byte, error) {
+		plain, err := v.decryptText(text)
 		if err != nil {
 			return nil, err
 		}
@@ -220,7 +222,7 @@ func (v vaultCall) encryptStrings(texts []string) error {
 	var out strings.Builder
 	for _, value := range values {
 		if len(value.text) == 0 {
-			return errors.New("the text to encrypt is empty")
+			return errors.New("the string to encrypt is empty")
 		}
 		encrypted, err := key.Encrypt(value.text)
 		if err != nil {
@@ -234,7 +236,7 @@ func (v vaultCall) encryptStrings(texts []string) error {
 			out.WriteString("          " + line)
 		}
 	}
-	return v.write(cmp.Or(v.c.String("output"), stream), []byte(out.String()))
+	return v.writeOutput(cmp.Or(v.c.String("output"), stream), []byte(out.String()))
 }
 
 type namedValue struct {
@@ -248,7 +250,7 @@ func (v vaultCall) namedValues(args []string) ([]namedValue, error) {
 	names := v.c.StringSlice("name")
 	texts := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return arg == stream })
 	if len(texts) == 0 || len(texts) < len(args) || v.c.IsSet("stdin-name") {
-		text, err := v.read(stream)
+		text, err := v.readInput(stream)
 		if err != nil {
 			return nil, err
 		}
@@ -259,7 +261,7 @@ func (v vaultCall) namedValues(args []string) ([]namedValue, error) {
 		values = append(values, namedValue{name, text})
 	}
 	if len(names) > len(texts) {
-		return nil, errors.New("there are more names than texts: give one text for each --name")
+		return nil, errors.New("there are more names than strings: give one string for each --name")
 	}
 	names = append(names, make([]string, len(texts)-len(names))...)
 	for i, text := range texts {
@@ -268,12 +270,12 @@ func (v vaultCall) namedValues(args []string) ([]namedValue, error) {
 	return values, nil
 }
 
-// stream is the name of stdin and stdout.
+// stream is the file name that means stdin or stdout.
 const stream = "-"
 
-// convert writes what a function makes of each file to the output, or to the file itself. It writes nothing
-// before all are converted, so that a wrong password does not leave files of both kinds.
-func (v vaultCall) convert(paths []string, output string, change func([]byte) ([]byte, error)) error {
+// convertFiles applies change to each file, and writes the result to output or back to the file. It converts all files
+// before writing any, so that a wrong password does not leave only some of them converted.
+func (v vaultCall) convertFiles(paths []string, output string, change func([]byte) ([]byte, error)) error {
 	if len(paths) == 0 {
 		paths = []string{stream}
 	}
@@ -282,7 +284,7 @@ func (v vaultCall) convert(paths []string, output string, change func([]byte) ([
 	}
 	results := make([][]byte, len(paths))
 	for i, path := range paths {
-		text, err := v.read(path)
+		text, err := v.readInput(path)
 		if err != nil {
 			return err
 		}
@@ -291,17 +293,17 @@ func (v vaultCall) convert(paths []string, output string, change func([]byte) ([
 		}
 	}
 	for i, path := range paths {
-		if err := v.write(cmp.Or(output, path), results[i]); err != nil {
+		if err := v.writeOutput(cmp.Or(output, path), results[i]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (v vaultCall) read(path string) ([]byte, error) {
+func (v vaultCall) readInput(path string) ([]byte, error) {
 	if path == stream {
-		if attended() {
-			fmt.Fprintln(v.stderr, "Type the text, and end it with ^D (twice, if it is to have no line end).")
+		if isInteractive() {
+			fmt.Fprintln(v.stderr, "Type the text, and end it with ^D (twice, to omit the final newline).")
 		}
 		return io.ReadAll(os.Stdin)
 	}
@@ -312,18 +314,19 @@ func (v vaultCall) read(path string) ([]byte, error) {
 	return text, nil
 }
 
-func (v vaultCall) write(path string, content []byte) error {
+func (v vaultCall) writeOutput(path string, content []byte) error {
 	if path == stream || path == "/dev/stdout" {
 		_, err := v.stdout.Write(content)
 		return err
 	}
 	if err := replaceFile(path, content); err != nil {
-		return fmt.Errorf("%s is not written: %w", path, config.Reason(err))
+		return fmt.Errorf("%s was not written: %w", path, config.Reason(err))
 	}
 	return nil
 }
 
-// replaceFile gives a file another content at once. Its mode, its owner and links to it stay; a new one is private.
+// replaceFile replaces a file's content atomically. It keeps the mode, the owner and symlinks to the file. A new file
+// is readable only by its owner.
 func replaceFile(path string, content []byte) error {
 	before, _ := os.Stat(path) // nil for a new file
 	if before != nil && !before.Mode().IsRegular() {

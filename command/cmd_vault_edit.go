@@ -17,12 +17,12 @@ import (
 
 var errOneFile = errors.New("name one file: pgrun vault edit FILE, or pgrun vault create FILE")
 
-// edit keeps the password and the vault id of a file, unless --encrypt-vault-id names others.
-func (v vaultCall) edit(paths []string) error {
+// editFile keeps the file's password and vault id, unless --encrypt-vault-id selects others.
+func (v vaultCall) editFile(paths []string) error {
 	if len(paths) != 1 || paths[0] == stream {
 		return errOneFile
 	}
-	text, err := v.read(paths[0])
+	text, err := v.readInput(paths[0])
 	if err != nil {
 		return err
 	}
@@ -37,13 +37,13 @@ func (v vaultCall) edit(paths []string) error {
 		if key, err = v.encryptionKey(); err != nil {
 			return err
 		}
-		return v.revise(paths[0], plain, key, true)
+		return v.editAndEncrypt(paths[0], plain, key, true)
 	}
-	label, _ := vault.Label(text) // Open has read it
-	return v.revise(paths[0], plain, vault.NewKey(label, key.From, key.Password), false)
+	label, _ := vault.Label(text) // Open already parsed the header
+	return v.editAndEncrypt(paths[0], plain, vault.NewKey(label, key.From, key.Password), false)
 }
 
-func (v vaultCall) create(paths []string) error {
+func (v vaultCall) createFile(paths []string) error {
 	if len(paths) != 1 || paths[0] == stream {
 		return errOneFile
 	}
@@ -54,12 +54,13 @@ func (v vaultCall) create(paths []string) error {
 	if err != nil {
 		return err
 	}
-	return v.revise(paths[0], nil, key, true)
+	return v.editAndEncrypt(paths[0], nil, key, true)
 }
 
-// revise has a text edited, and writes it encrypted. Unless always is set, an unchanged file stays as it is.
-func (v vaultCall) revise(path string, plain []byte, key *vault.Key, always bool) error {
-	if _, err := key.Password(); err != nil { // before anything is typed
+// editAndEncrypt opens the text in the editor and writes the result encrypted. If the text is unchanged, it writes only
+// when always is set.
+func (v vaultCall) editAndEncrypt(path string, plain []byte, key *vault.Key, always bool) error {
+	if _, err := key.Password(); err != nil { // fail before the user starts editing
 		return err
 	}
 	edited, failure := v.runEditor(filepath.Base(path), plain)
@@ -71,16 +72,16 @@ func (v vaultCall) revise(path string, plain []byte, key *vault.Key, always bool
 		return err
 	}
 	if failure == nil {
-		failure = v.write(path, encrypted)
+		failure = v.writeOutput(path, encrypted)
 	}
 	if failure != nil {
-		return rescue(encrypted, failure)
+		return rescueEdits(encrypted, failure)
 	}
 	return nil
 }
 
-// rescue keeps changes that did not get into their file.
-func rescue(encrypted []byte, failure error) error {
+// rescueEdits saves changes that could not be written to their file in a temporary file.
+func rescueEdits(encrypted []byte, failure error) error {
 	file, err := os.CreateTemp("", "pgrun-vault-rescued-")
 	if err != nil {
 		return errors.Join(failure, err)
@@ -92,25 +93,25 @@ func rescue(encrypted []byte, failure error) error {
 	return fmt.Errorf("%w; your changes are in %s, encrypted", failure, file.Name())
 }
 
-// runEditor returns the text as the editor has left it, also after an error. The editor's own copies go with the
-// private folder.
+// runEditor returns the edited text, even after an error. The editor's swap and backup files are removed along with the
+// private temporary directory.
 func (v vaultCall) runEditor(name string, plain []byte) ([]byte, error) {
-	// No signal may end pgrun while the plain text is on disk. ^C is the editor's.
+	// A signal must not kill pgrun while the plain text is on disk. The editor handles ^C.
 	keys := make(chan os.Signal, 1)
 	signal.Notify(keys, os.Interrupt, syscall.SIGQUIT)
 	defer signal.Stop(keys)
 	ctx, stop := signal.NotifyContext(v.c.Context, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	folder, err := os.MkdirTemp("", "pgrun-vault-")
+	dir, err := os.MkdirTemp("", "pgrun-vault-")
 	if err != nil {
 		return plain, err
 	}
-	defer os.RemoveAll(folder)
-	path := filepath.Join(folder, name)
+	defer os.RemoveAll(dir)
+	path := filepath.Join(dir, name)
 	if err := os.WriteFile(path, plain, 0o600); err != nil {
 		return plain, err
 	}
-	editor := cmp.Or(os.Getenv("EDITOR"), "vi") // it may have arguments
+	editor := cmp.Or(os.Getenv("EDITOR"), "vi") // may include arguments
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", "exec "+editor+` "$1"`, "sh", path)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, v.stdout, v.stderr
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, 5*time.Second

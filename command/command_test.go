@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 		"pgrun-settled": func() {
 			self := worker.Hook(settledRegistry())
 			code := Main(self, settledRegistry(), os.Args)
-			tellMemory()
+			printPeakMemory()
 			os.Exit(code)
 		},
 	})
@@ -33,7 +33,7 @@ func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata",
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"exits": exits,
+			"exits": expectExit,
 		},
 		Setup: func(e *testscript.Env) error {
 			e.Setenv("HOME", e.WorkDir)
@@ -42,8 +42,8 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// exits is `exits CODE pgrun ARGS...`: stdout and stderr can be looked at then.
-func exits(ts *testscript.TestScript, _ bool, args []string) {
+// expectExit is `exits CODE pgrun ARGS...`: stdout and stderr can be looked at then.
+func expectExit(ts *testscript.TestScript, _ bool, args []string) {
 	code := "0"
 	err := ts.Exec(args[1], args[2:]...)
 	if err != nil {
@@ -67,9 +67,9 @@ func TestHelpIsComplete(t *testing.T) {
 		}
 	}
 	p := &program{}
-	for _, verb := range p.app().VisibleCommands() {
-		if !strings.Contains(helpTemplate, "\n  "+verb.Name) {
-			t.Errorf("the help does not tell of the verb %s", verb.Name)
+	for _, cmd := range p.newApp().VisibleCommands() {
+		if !strings.Contains(helpTemplate, "\n  "+cmd.Name) {
+			t.Errorf("the help does not mention the command %s", cmd.Name)
 		}
 	}
 	for line := range strings.Lines(helpTemplate) {
@@ -79,7 +79,7 @@ func TestHelpIsComplete(t *testing.T) {
 	}
 }
 
-func TestArrange(t *testing.T) {
+func TestNormalizeArgs(t *testing.T) {
 	app := &cli.App{Flags: runFlags(), Commands: []*cli.Command{{Name: "inventory",
 		Flags: flagsOf("inventory", &cli.BoolFlag{Name: "graph"}, &cli.StringFlag{Name: "host"})}}}
 	for _, c := range []struct{ args, want string }{
@@ -108,23 +108,24 @@ func TestArrange(t *testing.T) {
 		{"-i inventory site.yml", "--inventory=inventory -- site.yml"},
 		{"site.yml inventory", "-- site.yml inventory"},
 	} {
-		got, err := arrange(app, append([]string{"pgrun"}, strings.Fields(c.args)...))
+		got, err := normalizeArgs(app, append([]string{"pgrun"}, strings.Fields(c.args)...))
 		if want := append([]string{"pgrun"}, strings.Split(c.want, " ")...); err != nil || strings.Join(got, "|") != strings.Trim(strings.Join(want, "|"), "|") {
 			t.Errorf("%s: got %q, %v", c.args, got, err)
 		}
 	}
 	for args, want := range map[string]string{
-		"site.yml --chekc":               "unknown flag --chekc (did you mean --check?)",
-		"site.yml -z":                    "unknown flag -z (pgrun --help lists them)",
-		"site.yml -Cz":                   "unknown flag -Cz (pgrun --help lists them)",
-		"site.yml --C":                   "unknown flag --C (pgrun --help lists them)",
-		"site.yml -i":                    "-i needs a value",
-		"site.yml --limit":               "--limit needs a value",
-		"site.yml --log-file --check":    "--log-file needs a value; --check is a flag (one that begins with a dash is written --log-file=--check)",
-		"site.yml -u -C":                 "-u needs a value; -C is a flag (one that begins with a dash is written -u=-C)",
+		"site.yml --chekc": "unknown flag --chekc (did you mean --check?)",
+		"site.yml -z":      "unknown flag -z (pgrun --help lists them)",
+		"site.yml -Cz":     "unknown flag -Cz (pgrun --help lists them)",
+		"site.yml --C":     "unknown flag --C (pgrun --help lists them)",
+		"site.yml -i":      "-i needs a value",
+		"site.yml --limit": "--limit needs a value",
+		"site.yml --log-file --check": "--log-file needs a value; --check is a flag (a value that begins with a dash " +
+			"is written --log-file=--check)",
+		"site.yml -u -C":                 "-u needs a value; -C is a flag (a value that begins with a dash is written -u=-C)",
 		"site.yml --limit=":              "--limit needs a value; this one is empty",
-		"site.yml -l a -l b":             "--limit is given twice, and only one value counts: write them as one",
-		"site.yml -l a --limit=a":        "--limit is given twice, and only one value counts: write them as one",
+		"site.yml -l a -l b":             "--limit is given twice, but takes only one value: combine them",
+		"site.yml -l a --limit=a":        "--limit is given twice, but takes only one value: combine them",
 		"site.yml -t ,":                  "--tags needs a value; this one is empty",
 		"site.yml -T 5":                  "-T: write ansible_timeout, in seconds, into the inventory",
 		"site.yml --subset db1":          "--subset: write --limit",
@@ -134,7 +135,8 @@ func TestArrange(t *testing.T) {
 		"inventory --become":             "--become: only playbooks and pgrun exec have tasks that it could apply to",
 		"inventory --check":              "unknown flag --check (pgrun --help lists them)",
 	} {
-		if _, err := arrange(app, append([]string{"pgrun"}, strings.Fields(args)...)); err == nil || err.Error() != want {
+		if _, err := normalizeArgs(app, append([]string{"pgrun"}, strings.Fields(args)...)); err == nil ||
+			err.Error() != want {
 			t.Errorf("%s: got %v", args, err)
 		}
 	}

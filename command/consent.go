@@ -12,9 +12,9 @@ import (
 	"github.com/pgrun/pgrun/runner/report"
 )
 
-// agree shows what a playbook would do that needs consent, and has a person type the name of the
-// cluster. Programs write that name.
-func (p *program) agree(c *cli.Context, plan *control.Plan, name string) error {
+// askConsent previews a playbook that needs consent, and asks the user to type the cluster name. Scripts pass the name
+// on the command line instead.
+func (p *program) askConsent(c *cli.Context, plan *control.Plan, name string) error {
 	variable := plan.Unagreed()
 	if variable == "" {
 		return nil
@@ -25,9 +25,9 @@ func (p *program) agree(c *cli.Context, plan *control.Plan, name string) error {
 			how = "--yes NAME"
 		}
 		return usagef("%s needs your consent: --check shows what it would do, and %s does it, "+
-			"where NAME is that of the cluster", name, how)
+			"where NAME is the name of the cluster", name, how)
 	}
-	shown, err := p.reporter(c, "")
+	shown, err := p.newReporter(c, "")
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (p *program) agree(c *cli.Context, plan *control.Plan, name string) error {
 		fmt.Fprintf(p.stderr, "pgrun: nothing was changed: %s would not succeed\n", name)
 		return exitCode(report.ExitCode(summary.Kinds, false))
 	}
-	fmt.Fprint(p.stderr, "\nTo go on, type the name of the cluster: ")
+	fmt.Fprint(p.stderr, "\nTo continue, type the name of the cluster: ")
 	typed, err := bufio.NewReader(os.Stdin).ReadString('\n')
 	if err != nil {
 		return usagef("nothing was changed: %v", err)

@@ -23,7 +23,7 @@ func TestEC2Scripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/ec2",
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			"exits": exits,
+			"exits": expectExit,
 			"ec2": func(_ *testscript.TestScript, _ bool, args []string) {
 				if args[0] == "deny" {
 					ec2.Fail(awstest.Fault{Status: 403, Code: "UnauthorizedOperation"})

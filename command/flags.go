@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// flagsOf returns those of a verb: the named ones of a playbook's run, and its own.
+// flagsOf returns a subcommand's flags: the playbook flags named in shared, followed by own.
 func flagsOf(shared string, own ...cli.Flag) []cli.Flag {
 	var flags []cli.Flag
 	all := runFlags()
@@ -23,7 +23,7 @@ func flagsOf(shared string, own ...cli.Flag) []cli.Flag {
 // checkOutput refuses an unknown format.
 func checkOutput(c *cli.Context) error {
 	if output := c.String("output"); output != "text" && output != "json" {
-		return usagef("--output %s: text or json", output)
+		return usagef("--output %s: must be text or json", output)
 	}
 	return nil
 }
@@ -61,8 +61,8 @@ func runFlags() []cli.Flag {
 	)
 }
 
-// refusedFlag says why a flag of ansible-playbook, of ansible-inventory or of another verb is not
-// supported, and what to do instead. It returns "" for any other flag.
+// refusedFlag explains why a flag of ansible-playbook, ansible-inventory or another subcommand is not supported, and
+// what to use instead. It returns "" for any other flag.
 func refusedFlag(name string) string {
 	for _, refused := range []struct{ names, why string }{
 		{"k ask-pass connection-password-file conn-pass-file", "pgrun asks for no password: write ansible_password: !env NAME into the inventory, or use a key or an agent"},
@@ -81,7 +81,7 @@ func refusedFlag(name string) string {
 		{"limit l", "pgrun inventory shows all hosts; --host HOST and --explain HOST show one"},
 		{"vars yaml y toml export", "pgrun inventory --host HOST shows a host's variables as YAML, --list all hosts as JSON"},
 		{"output", "write > FILE after the command"},
-		{"playbook-dir", "run pgrun inventory in that folder"},
+		{"playbook-dir", "run pgrun inventory in that directory"},
 	} {
 		if slices.Contains(strings.Fields(refused.names), name) {
 			return refused.why
@@ -90,25 +90,24 @@ func refusedFlag(name string) string {
 	return ""
 }
 
-// arrange puts the verb first, then the flags, then the arguments, since cli
-// takes no flags after the first argument. Letters may be joined (-CD), and a
-// value may follow its letter directly (-f5); each flag becomes --name or
-// --name=value.
-func arrange(app *cli.App, args []string) ([]string, error) {
+// normalizeArgs orders the command line as subcommand, flags, arguments, because package cli stops parsing flags at the
+// first argument. Short flags may be combined (-CD) or have their value attached (-f5). Each flag is rewritten as
+// --name or --name=value.
+func normalizeArgs(app *cli.App, args []string) ([]string, error) {
 	if len(args) == 0 {
 		return args, nil
 	}
 	flags, arranged := app.Flags, args[:1:1]
-	verb := verbIn(app, args[1:])
-	if verb != nil {
-		flags = verb.Flags
-		arranged = append(arranged, verb.Name)
+	cmd := findSubcommand(app, args[1:])
+	if cmd != nil {
+		flags = cmd.Flags
+		arranged = append(arranged, cmd.Name)
 	}
-	a := arrangement{known: names(flags)}
-	if err := a.take(args[1:]); err != nil {
+	a := argParser{known: flagsByName(flags)}
+	if err := a.parse(args[1:]); err != nil {
 		return nil, err
 	}
-	if verb != nil {
+	if cmd != nil {
 		a.arguments = a.arguments[1:]
 	}
 	if slices.Contains(a.flags, "--help") {
@@ -121,29 +120,28 @@ func arrange(app *cli.App, args []string) ([]string, error) {
 	return append(append(arranged, "--"), a.arguments...), nil
 }
 
-// verbIn finds the verb: the first argument that is neither a flag nor the
-// value of one.
-func verbIn(app *cli.App, args []string) *cli.Command {
-	known := names(app.Flags)
+// findSubcommand returns the subcommand named by the first argument that is neither a flag nor a flag's value.
+func findSubcommand(app *cli.App, args []string) *cli.Command {
+	known := flagsByName(app.Flags)
 	for _, c := range app.Commands {
-		maps.Copy(known, names(c.Flags))
+		maps.Copy(known, flagsByName(c.Flags))
 	}
-	a := arrangement{known: known, lenient: true}
-	_ = a.take(args)
+	a := argParser{known: known, lenient: true}
+	_ = a.parse(args)
 	if len(a.arguments) == 0 {
 		return nil
 	}
 	return app.Command(a.arguments[0])
 }
 
-// flag is what arrange has to know about a flag.
+// flag describes a flag for normalizeArgs.
 type flag struct {
-	name  string // the long one
+	name  string // long name
 	value bool   // takes a value
-	many  bool   // may be repeated: all values count
+	many  bool   // may be repeated, and all values are used
 }
 
-func names(flags []cli.Flag) map[string]flag {
+func flagsByName(flags []cli.Flag) map[string]flag {
 	known := map[string]flag{"help": {name: "help"}, "h": {name: "help"}, "version": {name: "version"}}
 	for _, f := range flags {
 		_, boolean := f.(*cli.BoolFlag)
@@ -155,13 +153,13 @@ func names(flags []cli.Flag) map[string]flag {
 	return known
 }
 
-type arrangement struct {
+type argParser struct {
 	known            map[string]flag
 	lenient          bool // unknown flags are skipped
 	flags, arguments []string
 }
 
-func (a *arrangement) take(args []string) error {
+func (a *argParser) parse(args []string) error {
 	for len(args) > 0 {
 		arg := args[0]
 		args = args[1:]
@@ -171,9 +169,9 @@ func (a *arrangement) take(args []string) error {
 			a.arguments = append(a.arguments, args...)
 			return nil
 		case strings.HasPrefix(arg, "--"):
-			args, err = a.long(arg[2:], args)
+			args, err = a.parseLong(arg[2:], args)
 		case strings.HasPrefix(arg, "-") && arg != "-":
-			args, err = a.letters(arg[1:], args)
+			args, err = a.parseShort(arg[1:], args)
 		default:
 			a.arguments = append(a.arguments, arg)
 		}
@@ -184,66 +182,63 @@ func (a *arrangement) take(args []string) error {
 	return nil
 }
 
-// long takes --name, --name=value or --name value, and returns the remaining
-// arguments.
-func (a *arrangement) long(text string, rest []string) ([]string, error) {
+// parseLong parses --name, --name=value or --name value, and returns the remaining arguments.
+func (a *argParser) parseLong(text string, rest []string) ([]string, error) {
 	name, value, has := strings.Cut(text, "=")
 	f, ok := a.known[name]
 	switch {
 	case !ok || len(name) == 1:
-		return rest, a.unknown("--"+name, name)
+		return rest, a.unknownFlagError("--"+name, name)
 	case f.value && !has:
-		return a.next(f, "--"+name, rest)
+		return a.parseValue(f, "--"+name, rest)
 	}
-	return rest, a.add(f, value, has)
+	return rest, a.addFlag(f, value, has)
 }
 
-// next takes a flag's value from the arguments that follow. Another flag is not
-// accepted as a value: if the value was forgotten, --check would become the
-// name of a log file.
-func (a *arrangement) next(f flag, shown string, rest []string) ([]string, error) {
+// parseValue takes a flag's value from the next argument. It rejects another flag as the value: otherwise `--log-file
+// --check` would treat --check as a file name.
+func (a *argParser) parseValue(f flag, shown string, rest []string) ([]string, error) {
 	switch {
 	case len(rest) == 0:
-		return rest, a.wrong("%s needs a value", shown)
+		return rest, a.usageErrorf("%s needs a value", shown)
 	case len(rest[0]) > 1 && rest[0][0] == '-':
-		return rest, a.wrong("%s needs a value; %s is a flag (one that begins with a dash is written %s=%s)",
+		return rest, a.usageErrorf("%s needs a value; %s is a flag (a value that begins with a dash is written %s=%s)",
 			shown, rest[0], shown, rest[0])
 	}
-	return rest[1:], a.add(f, rest[0], true)
+	return rest[1:], a.addFlag(f, rest[0], true)
 }
 
-// letters takes -x, -xyz, -xvalue or -x value.
-func (a *arrangement) letters(text string, rest []string) ([]string, error) {
+// parseShort parses -x, -xyz, -xvalue or -x value.
+func (a *argParser) parseShort(text string, rest []string) ([]string, error) {
 	for i, letter := range text {
 		name := string(letter)
 		f, ok := a.known[name]
 		if !ok {
-			return rest, a.unknown("-"+text, name)
+			return rest, a.unknownFlagError("-"+text, name)
 		}
 		if !f.value {
-			_ = a.add(f, "", false)
+			_ = a.addFlag(f, "", false)
 			continue
 		}
 		value := text[i+len(name):]
 		if value == "" {
-			return a.next(f, "-"+name, rest)
+			return a.parseValue(f, "-"+name, rest)
 		}
-		return rest, a.add(f, strings.TrimPrefix(value, "="), true)
+		return rest, a.addFlag(f, strings.TrimPrefix(value, "="), true)
 	}
 	return rest, nil
 }
 
-// add adds a flag. It refuses an empty value, since an unset shell variable (-l
-// "$HOST") must not mean all hosts, and a second value of a flag that takes
-// one.
-func (a *arrangement) add(f flag, value string, has bool) error {
+// addFlag records a flag. It rejects a second value for a single-valued flag. It also rejects an empty value, because
+// an unset shell variable (-l "$HOST") must not select all hosts.
+func (a *argParser) addFlag(f flag, value string, has bool) error {
 	text := "--" + f.name
 	if f.value {
 		switch given := func(other string) bool { return strings.HasPrefix(other, text+"=") }; {
 		case strings.Trim(value, " \t\n,") == "" && f.name != "extra-vars":
-			return a.wrong("%s needs a value; this one is empty", text)
+			return a.usageErrorf("%s needs a value; this one is empty", text)
 		case !f.many && slices.ContainsFunc(a.flags, given):
-			return a.wrong("%s is given twice, and only one value counts: write them as one", text)
+			return a.usageErrorf("%s is given twice, but takes only one value: combine them", text)
 		}
 	}
 	if has {
@@ -253,9 +248,9 @@ func (a *arrangement) add(f flag, value string, has bool) error {
 	return nil
 }
 
-func (a *arrangement) unknown(shown, name string) error {
+func (a *argParser) unknownFlagError(shown, name string) error {
 	if why := refusedFlag(name); why != "" {
-		return a.wrong("%s: %s", shown, why)
+		return a.usageErrorf("%s: %s", shown, why)
 	}
 	var all []string
 	for name := range a.known {
@@ -264,13 +259,13 @@ func (a *arrangement) unknown(shown, name string) error {
 		}
 	}
 	if near := config.Nearest(name, all); near != "" && len(name) > 1 {
-		return a.wrong("unknown flag %s (did you mean --%s?)", shown, near)
+		return a.usageErrorf("unknown flag %s (did you mean --%s?)", shown, near)
 	}
-	return a.wrong("unknown flag %s (pgrun --help lists them)", shown)
+	return a.usageErrorf("unknown flag %s (pgrun --help lists them)", shown)
 }
 
-// wrong returns an error, unless only the verb is looked for.
-func (a *arrangement) wrong(format string, args ...any) error {
+// usageErrorf returns a usage error, or nil in lenient mode.
+func (a *argParser) usageErrorf(format string, args ...any) error {
 	if a.lenient {
 		return nil
 	}

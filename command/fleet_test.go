@@ -27,15 +27,16 @@ func (*settled) Publish(*runner.View) any { return map[string]int{"port": 5432} 
 
 func (*settled) Apply(ctx context.Context, t *runner.Target) error {
 	for n := range 15 {
-		if err := t.Ensure(ctx, modules.Func{Name: fmt.Sprintf("file /etc/settled/%d.conf", n), Find: look}); err != nil {
+		if err := t.Ensure(ctx, modules.Func{Name: fmt.Sprintf("file /etc/settled/%d.conf", n),
+			Find: simulateCheck}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// look takes as long as a look at a real machine: a load, not a wait for anything.
-func look(context.Context, modules.Reader) (*modules.Change, error) {
+// simulateCheck takes as long as checking a real machine. It simulates load, and does not wait for anything.
+func simulateCheck(context.Context, modules.Reader) (*modules.Change, error) {
 	time.Sleep(3 * time.Millisecond)
 	return nil, nil
 }
@@ -48,7 +49,10 @@ func (*settled) Actions() []runner.Action {
 	return []runner.Action{{
 		Name: "restart", OneByOne: true,
 		Due: func(context.Context, *runner.Observer) (string, error) { return "", nil },
-	}, {Name: "interrupt", Do: interrupt}, {Name: "status", Show: func(context.Context, *runner.Observer) (runner.Status, error) { return runner.Status{}, nil }}}
+	}, {Name: "interrupt", Do: interruptWrites}, {Name: "status", Show: func(context.Context,
+		*runner.Observer) (runner.Status, error) {
+		return runner.Status{}, nil
+	}}}
 }
 
 type clusterName struct {
@@ -81,36 +85,36 @@ const settledPlaybook = `
 // cost is what one run of the whole command took.
 type cost struct{ cpu, memory float64 } // ms, MB at most
 
-// converge runs the command line as a process of its own: what it cost does not
-// have the hosts' share in it.
-func (h *hosts) converge() cost {
+// runConverge runs the command line in a separate process, so that its cost excludes the simulated hosts.
+func (h *hosts) runConverge() cost {
 	h.t.Helper()
-	h.write("site.yml", settledPlaybook)
-	cmd := exec.CommandContext(h.t.Context(), "pgrun-settled", filepath.Join(h.folder, "site.yml"), "-i", filepath.Join(h.folder, "inventory.yml"))
+	h.writeFile("site.yml", settledPlaybook)
+	cmd := exec.CommandContext(h.t.Context(), "pgrun-settled", filepath.Join(h.dir, "site.yml"), "-i",
+		filepath.Join(h.dir, "inventory.yml"))
 	out, err := cmd.CombinedOutput()
 	found := regexp.MustCompile(`VmHWM:\s*([0-9]+) kB`).FindSubmatch(out)
 	if err != nil || !strings.Contains(string(out), "nothing to change") || found == nil {
 		h.t.Fatalf("%v\n%.2000s", err, out)
 	}
-	kb, _ := strconv.ParseFloat(string(found[1]), 64) // digits, says the pattern
+	kb, _ := strconv.ParseFloat(string(found[1]), 64) // the pattern matches only digits
 	state := cmd.ProcessState
 	return cost{cpu: (state.UserTime() + state.SystemTime()).Seconds() * 1000, memory: kb / 1024}
 }
 
-// tellMemory prints the most memory that this process had. What the kernel
-// tells its parent begins with the parent's own.
-func tellMemory() {
-	status, _ := os.ReadFile("/proc/self/status") // whoever measures misses it
+// printPeakMemory prints this process's peak memory. The figure that the kernel gives the parent would include the
+// parent's own memory.
+func printPeakMemory() {
+	status, _ := os.ReadFile("/proc/self/status") // the caller notices if the figure is missing
 	fmt.Fprintf(os.Stderr, "%s", status)
 }
 
 // TestWholeCommandOverSSH goes all the way, from the command line to the worker.
 func TestWholeCommandOverSSH(t *testing.T) {
-	newHosts(t, settledRegistry(), 7).converge()
+	newHosts(t, settledRegistry(), 7).runConverge()
 }
 
-// BenchmarkFleet tells what a second run costs the controller by itself, and
-// for each host: from runs on few and on many hosts, in turns.
+// BenchmarkFleet measures the controller's fixed and per-host cost of a second run, by alternating runs on few and on
+// many hosts.
 func BenchmarkFleet(b *testing.B) {
 	const few = 9
 	for _, many := range []int{200, 1000} {
@@ -118,9 +122,9 @@ func BenchmarkFleet(b *testing.B) {
 			small, large := newHosts(b, settledRegistry(), few), newHosts(b, settledRegistry(), many)
 			var little, much []cost
 			for b.Loop() {
-				little, much = append(little, small.converge()), append(much, large.converge())
+				little, much = append(little, small.runConverge()), append(much, large.runConverge())
 			}
-			l, m := middle(little), middle(much)
+			l, m := medianCost(little), medianCost(much)
 			each := cost{cpu: (m.cpu - l.cpu) / float64(many-few), memory: (m.memory - l.memory) / float64(many-few)}
 			b.ReportMetric(l.cpu-few*each.cpu, "cpu-ms-own")
 			b.ReportMetric(each.cpu, "cpu-ms/host")
@@ -130,8 +134,8 @@ func BenchmarkFleet(b *testing.B) {
 	}
 }
 
-// middle is the median of each figure.
-func middle(all []cost) cost {
+// medianCost returns the median of each figure.
+func medianCost(all []cost) cost {
 	of := func(figure func(cost) float64) float64 {
 		list := make([]float64, len(all))
 		for i, c := range all {

@@ -1,11 +1,10 @@
 package command
 
-// The help is written by hand, so that it fits 80 columns and can be read in
-// order. A test compares it with the flags.
+// The help is written by hand, so that it fits 80 columns and has a logical order. A test checks it against the flags.
 const helpTemplate = `pgrun builds and runs highly available PostgreSQL clusters.
 
   pgrun PLAYBOOK [flags]
-  pgrun VERB [flags]
+  pgrun COMMAND [flags]
 
 PLAYBOOK is a file, or a built-in playbook: site.yml brings all hosts to the
 state that the inventory describes, rolling-upgrade.yml installs newer minor
@@ -13,22 +12,22 @@ versions one host at a time. The others are restart, switchover, pause, resume,
 reinit, remove-node, rotate-ca, backup, backup-verify, restore, restore-undo,
 restore-copy, major-upgrade, major-upgrade-undo, region-switchover,
 region-failover, region-rejoin and drill, each with .yml.
-Flags stand before or after PLAYBOOK.
+Flags may come before or after PLAYBOOK.
 
   pgrun init                                 write inventory.yml for your hosts
   pgrun site.yml -i inventory.yml --check    what would change
   pgrun site.yml -i inventory.yml            do it, over SSH
   pgrun site.yml -i inventory.yml --local    the same, on the host itself
 
-Verbs (pgrun VERB --help)
+Commands (pgrun COMMAND --help)
   init                     write an inventory for your hosts, and its secrets
   inventory                show groups, hosts, and where their values come from
-  status                   show who leads, what runs, and what is not well
+  status                   show the leader, the services, and the cluster health
   exec PATTERN             run one command or module on hosts
-  drill                    kill a part of a cluster, and see what clients notice
+  drill                    simulate a crash, and measure the impact on clients
   connect                  show how to connect to the cluster, or start psql
   vault ACTION             encrypt and decrypt files and values, like Ansible
-  put-secrets              put the files of secrets into AWS Parameter Store
+  put-secrets              upload the secret files to AWS Parameter Store
   user-data                print cloud-init user data that builds the cluster
   role [NAME]              print the keys of a role, their defaults and reasons
   completion SHELL         print the completion script for bash, zsh or fish
@@ -36,7 +35,7 @@ Verbs (pgrun VERB --help)
   version                  print the version, as --version does
 
 What to run on
-  -i, --inventory FILE     inventory file or folder, may be repeated
+  -i, --inventory FILE     inventory file or directory, may be repeated
                            (default: inventory.yml)
   -e, --extra-vars VARS    variables that override all others: key=value, YAML
                            or @FILE; may be repeated
@@ -47,13 +46,13 @@ What to run on
 How to run
   -C, --check              change nothing; exit 7: something would change
       --no-restart         change and reload, but postpone restarts
-      --max-outage TIME    refuse (6) before any change, if clients could not
-                           write for longer: 0, 5s
+      --max-outage TIME    refuse (6) before any change, if writes would be
+                           unavailable for longer than TIME, such as 0 or 5s
       --local              run on this machine, which is one of the hosts
       --as HOST            with --local: which host this machine is
-      --list-hosts         list the plays' hosts and end
-      --list-tasks         list the plays' roles, actions and tags and end
-      --syntax-check       check playbook, inventory and SSH settings and end
+      --list-hosts         list the plays' hosts and exit
+      --list-tasks         list the plays' roles, actions and tags and exit
+      --syntax-check       check playbook, inventory and SSH settings and exit
 
 How to connect (the inventory's ansible_* variables and ~/.ssh/config apply)
   -u, --user USER          log in as this user
@@ -66,7 +65,7 @@ What to show
   -D, --diff               show what changes in files
   -v, --verbose            show unchanged and skipped steps too, and which
                            playbook is a built-in one
-      --output text|json   json: the events, one a line, the recap last
+      --output text|json   json: one event per line, the recap last
       --log-file FILE      append all events as JSON lines to a file
 
 Exit codes
@@ -81,7 +80,7 @@ Exit codes
   130  interrupted: running steps were finished; run again to continue
 `
 
-const verbTemplate = `{{.UsageText}}
+const subcommandTemplate = `{{.UsageText}}
 
 {{.Usage}}.{{if .Description}}
 {{.Description}}{{end}}

@@ -22,8 +22,8 @@ import (
 // defaultInventory is read when -i is not given.
 const defaultInventory = "inventory.yml"
 
-// sources returns the inventories of -i, or else the default ones.
-func sources(c *cli.Context) ([]string, error) {
+// inventorySources returns the inventories given with -i, or else the defaults.
+func inventorySources(c *cli.Context) ([]string, error) {
 	if paths := c.StringSlice("inventory"); len(paths) > 0 {
 		return paths, nil
 	}
@@ -32,13 +32,13 @@ func sources(c *cli.Context) ([]string, error) {
 		return nil, usagef("no inventory: name one with -i, or write one with pgrun init")
 	}
 	if ignored != "" {
-		warnf(c, "%s is not used, since there is an %s here: choose one with -i", ignored, defaultInventory)
+		warnf(c, "%s is ignored, because there is an %s here: choose one with -i", ignored, defaultInventory)
 	}
 	return paths, nil
 }
 
-// defaultSources returns inventory.yml if there is one, and else the inventories of Ansible's settings: a setting
-// must not turn a command on other hosts than those of inventory.yml. ignored names a setting that would.
+// defaultSources returns inventory.yml if it exists, and otherwise the inventories from Ansible's settings. That way a
+// setting cannot redirect a command to other hosts. If such a setting is overridden, ignored names it.
 func defaultSources(cfg ansiblecfg.Config) (paths []string, ignored string) {
 	setting := cfg.Get("defaults", "inventory", "ANSIBLE_INVENTORY")
 	paths = setting.Paths(",")
@@ -47,15 +47,15 @@ func defaultSources(cfg ansiblecfg.Config) (paths []string, ignored string) {
 		return paths, ""
 	}
 	for _, path := range paths {
-		if other, _ := os.Stat(path); !os.SameFile(own, other) { // nil is no file's
+		if other, _ := os.Stat(path); !os.SameFile(own, other) { // SameFile is false for nil
 			ignored = setting.From
 		}
 	}
 	return []string{defaultInventory}, ignored
 }
 
-// unlisted reads an inventory before there are instances.
-func unlisted(paths []string) inventory.Options {
+// unlistedOptions returns the options for reading an inventory before any instance exists.
+func unlistedOptions(paths []string) inventory.Options {
 	return inventory.Options{Playbook: ".", Paths: paths, Listing: inventory.Unlisted}
 }
 
@@ -67,14 +67,14 @@ func splitTags(c *cli.Context, flag string) []string {
 	return tags
 }
 
-// playbookName returns the one argument of a run.
+// playbookName returns the playbook argument, of which there must be exactly one.
 func playbookName(c *cli.Context) (string, error) {
 	switch c.NArg() {
 	case 0:
 		return "", usagef("which playbook? A file, or one that is built in: %s (pgrun --help)", strings.Join(playbooks.BuiltIns(), ", "))
 	case 1:
 		name := c.Args().First()
-		if why := noVerb(name); why != "" {
+		if why := missingCommandHint(name); why != "" {
 			return "", usagef("there is no pgrun %s: %s", name, why)
 		}
 		return name, nil
@@ -82,8 +82,8 @@ func playbookName(c *cli.Context) (string, error) {
 	return "", usagef("one playbook at a time: %s (import_playbook joins several)", strings.Join(c.Args().Slice(), ", "))
 }
 
-// noVerb says what to do instead of a verb that a user of Ansible may look for.
-func noVerb(name string) string {
+// missingCommandHint suggests an alternative for a subcommand that Ansible users may expect but pgrun lacks.
+func missingCommandHint(name string) string {
 	if _, err := os.Stat(name); err == nil {
 		return "" // a playbook
 	}
@@ -93,18 +93,19 @@ func noVerb(name string) string {
 	return ""
 }
 
-// trySite returns what site.yml would refuse of an inventory. It contacts no host.
-func (p *program) trySite(
+// validateSite checks an inventory as site.yml would, without contacting any host.
+func (p *program) validateSite(
 	ctx context.Context, inv *inventory.Inventory, problems *config.Problems, unlisted bool,
 ) error {
 	_, err := control.Prepare(ctx, control.Options{
 		Self: p.self, Registry: p.registry, Problems: problems, Inventory: inv,
-		Playbook: playbooks.Load(siteBook, &config.Files{}, problems), ListOnly: true, Unlisted: unlisted,
+		Playbook: playbooks.Load(sitePlaybook, &config.Files{}, problems), ListOnly: true, Unlisted: unlisted,
 	})
 	return err
 }
 
-// The consent to files that others could change, for mounts that ignore chmod and for root in another user's checkout.
+// The flag and the variable allow files that other users could change. They are needed on mounts that ignore chmod, and
+// for root in another user's checkout.
 const (
 	trustFlag     = "trust-files"
 	trustVariable = "PGRUN_TRUST_FILES"
@@ -113,15 +114,15 @@ const (
 `
 )
 
-// withTrust adds the flag to a verb that calls checkTrust, and to its help after -e.
-func withTrust(verb *cli.Command) *cli.Command {
+// withTrust adds --trust-files to a subcommand that calls checkTrust, and lists it in the help after -e.
+func withTrust(cmd *cli.Command) *cli.Command {
 	const extraHelp = "variables that override all others\n"
-	verb.Flags = append(verb.Flags, &cli.BoolFlag{Name: trustFlag})
-	verb.Description = strings.Replace(verb.Description, extraHelp, extraHelp+trustHelp, 1)
-	return verb
+	cmd.Flags = append(cmd.Flags, &cli.BoolFlag{Name: trustFlag})
+	cmd.Description = strings.Replace(cmd.Description, extraHelp, extraHelp+trustHelp, 1)
+	return cmd
 }
 
-// trustsAll reports whether the user consents. The flag overrides the variable.
+// trustsAll reports whether the user chose to trust all files. The flag overrides the environment variable.
 func trustsAll(c *cli.Context) bool {
 	if c.IsSet(trustFlag) {
 		return c.Bool(trustFlag)
@@ -129,15 +130,15 @@ func trustsAll(c *cli.Context) bool {
 	return slices.Contains([]string{"1", "true", "yes", "on"}, strings.ToLower(os.Getenv(trustVariable)))
 }
 
-// checkTrust refuses files that other users could change. Users may name such a
-// file, since which files to follow is their decision. For root it is refused
-// however it is named, unless root consents.
+// checkTrust rejects files that other users could change. A non-root user may still use such a file by naming it on the
+// command line. Root always needs --trust-files.
 func checkTrust(c *cli.Context, playbook string, files *config.Files, problems *config.Problems) {
 	trust, chosen := trustOf(c, playbook)
 	files.CheckTrust(trust, chosen, problems)
 }
 
-// loadInventory loads the inventory of the command line. Its scripts are under the same rules as other files.
+// loadInventory loads the inventory given on the command line. Inventory scripts get the same trust checks as other
+// files.
 func loadInventory(c *cli.Context, o inventory.Options, problems *config.Problems) *inventory.Inventory {
 	o.Resolver = net.DefaultResolver
 	o.CheckScript = func(path string) error {
@@ -149,16 +150,15 @@ func loadInventory(c *cli.Context, o inventory.Options, problems *config.Problem
 	return inventory.LoadWith(c.Context, o, problems)
 }
 
-// trustOf returns whose files may be used, and which ones whoever owns them.
+// trustOf returns the trust rules, and a predicate for the files that are exempt from them.
 func trustOf(c *cli.Context, playbook string) (trust config.Trust, chosen func(path string) bool) {
 	trust, all := config.NewTrust(), trustsAll(c)
-	trust.Consent = "add --" + trustFlag + " (or set " + trustVariable + "=1) if you trust all who can change it"
-	return trust, func(path string) bool { return all || os.Geteuid() != 0 && named(c, playbook, path) }
+	trust.Consent = "add --" + trustFlag + " (or set " + trustVariable + "=1) if you trust everyone who can change it"
+	return trust, func(path string) bool { return all || os.Geteuid() != 0 && isNamedFile(c, playbook, path) }
 }
 
-// named reports whether the command line names a file, or an inventory
-// beside which the file is.
-func named(c *cli.Context, playbook, path string) bool {
+// isNamedFile reports whether the command line names the file, or an inventory whose directory contains it.
+func isNamedFile(c *cli.Context, playbook, path string) bool {
 	if path == playbook && !slices.Contains(playbooks.BuiltIns(), playbook) {
 		return true
 	}
@@ -166,11 +166,11 @@ func named(c *cli.Context, playbook, path string) bool {
 		return true
 	}
 	return slices.ContainsFunc(c.StringSlice("inventory"), func(source string) bool {
-		folder := source
+		dir := source
 		if info, err := os.Stat(source); err != nil || !info.IsDir() {
-			folder = filepath.Dir(source)
+			dir = filepath.Dir(source)
 		}
-		below, err := filepath.Rel(folder, path)
-		return err == nil && (path == source || folder != "." && below != ".." && !strings.HasPrefix(below, "../"))
+		below, err := filepath.Rel(dir, path)
+		return err == nil && (path == source || dir != "." && below != ".." && !strings.HasPrefix(below, "../"))
 	})
 }

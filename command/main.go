@@ -1,14 +1,13 @@
-// Package command is pgrun's command line: cmd_VERB.go for each verb.
+// Package command implements pgrun's command line. Each subcommand is in a file cmd_NAME.go.
 //
 //	pgrun PLAYBOOK [flags]     run a playbook, a file or a built-in one
 //	pgrun init                 write an inventory, with what it needs
-//	pgrun inventory            show what the inventory says
+//	pgrun inventory            show the inventory
 //	pgrun version
 //
-// Flags have Ansible's letters where Ansible has them, and stand before or
-// after the playbook. Results go to stdout, diagnostics to stderr. Exit codes
-// are those of report.ExitCode; what is wrong with flags, inventory or playbook
-// is 4, and no host was contacted then.
+// Flags use the same letters as in Ansible, and may come before or after the playbook. Results go to stdout,
+// diagnostics to stderr. The exit codes come from report.ExitCode. Invalid flags, inventories or playbooks exit with 4
+// before any host is contacted.
 package command
 
 import (
@@ -29,9 +28,8 @@ import (
 	"github.com/pgrun/pgrun/runner/worker"
 )
 
-// Main runs the command line and returns the exit code. self and registry come
-// from the program's main, so that a program with roles of its own has the
-// whole command line too.
+// Main runs the command line and returns the exit code. The caller passes self and registry, so that a program with
+// custom roles can reuse the whole command line.
 func Main(self worker.Self, registry runner.Registry, args []string) int {
 	p := &program{self: self, registry: registry, stdout: os.Stdout, stderr: os.Stderr}
 	if len(args) > 0 {
@@ -40,42 +38,42 @@ func Main(self worker.Self, registry runner.Registry, args []string) int {
 	return p.main(args)
 }
 
-// program has what the verbs share.
+// program holds the state shared by all subcommands.
 type program struct {
-	name           string // of the executable
+	name           string // name of the executable
 	self           worker.Self
 	registry       runner.Registry
 	stdout, stderr *os.File
 }
 
-// exitCode is an error that was already shown.
+// exitCode is an error that was already reported, so only its exit code remains.
 type exitCode int
 
 func (c exitCode) Error() string { return fmt.Sprintf("exit %d", int(c)) }
 
-// usageError is a wrong command line.
+// usageError is an error in the command line.
 type usageError struct{ error }
 
 func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
 
 func (p *program) main(args []string) (code int) {
-	// The runtime's exit code for a panic, 2, would mean a failed host.
+	// The Go runtime exits with 2 on a panic, but for pgrun 2 means that a host failed.
 	defer func() {
 		if r := recover(); r != nil {
 			fmt.Fprintf(p.stderr, "pgrun: internal error: %v\n%s", r, debug.Stack())
 			code = report.ExitInternal
 		}
 	}()
-	app := p.app()
-	args, err := arrange(app, args)
+	app := p.newApp()
+	args, err := normalizeArgs(app, args)
 	if err == nil {
 		err = app.Run(args)
 	}
-	return tell(p.stderr, err)
+	return printError(p.stderr, err)
 }
 
-// tell prints an error and returns its exit code.
-func tell(stderr io.Writer, err error) int {
+// printError prints an error and returns its exit code.
+func printError(stderr io.Writer, err error) int {
 	var code exitCode
 	var usage usageError
 	var unmade scaffold.UsageError
@@ -96,13 +94,13 @@ func tell(stderr io.Writer, err error) int {
 	return report.ExitInternal
 }
 
-func (p *program) app() *cli.App {
+func (p *program) newApp() *cli.App {
 	return &cli.App{
 		Name:                      "pgrun",
 		Usage:                     "build and run highly available PostgreSQL clusters",
 		Flags:                     runFlags(),
-		Action:                    p.run,
-		Commands:                  p.verbs(),
+		Action:                    p.runPlaybookCommand,
+		Commands:                  p.subcommands(),
 		Writer:                    p.stdout,
 		ErrWriter:                 p.stderr,
 		HideVersion:               true,
@@ -113,23 +111,23 @@ func (p *program) app() *cli.App {
 	}
 }
 
-// verbs returns all verbs; a run of a playbook has none.
-func (p *program) verbs() []*cli.Command {
-	verbs := []*cli.Command{
-		p.initVerb(), p.inventoryVerb(), withSudo(withTrust(p.statusVerb())), p.execVerb(),
-		withSudo(withTrust(p.drillVerb())), withTrust(p.connectVerb()),
-		p.userDataVerb(), p.roleVerb(), p.completionVerb(), p.completeVerb(), p.manVerb(), p.versionVerb(),
-		p.putSecretsVerb(), p.imdsVerb(), p.vaultVerb(),
+// subcommands returns all subcommands. Running a playbook is the app's default action.
+func (p *program) subcommands() []*cli.Command {
+	commands := []*cli.Command{
+		p.initCommand(), p.inventoryCommand(), withSudo(withTrust(p.statusCommand())), p.execCommand(),
+		withSudo(withTrust(p.drillCommand())), withTrust(p.connectCommand()),
+		p.userDataCommand(), p.roleCommand(), p.completionCommand(), p.completeCommand(), p.manCommand(), p.versionVerb(),
+		p.putSecretsCommand(), p.imdsCommand(), p.vaultCommand(),
 	}
-	verbs = append(verbs, p.bootVerbs()...)
-	for _, verb := range verbs {
-		verb.OnUsageError, verb.CustomHelpTemplate, verb.HideHelpCommand = onUsageError, verbTemplate, true
-		withSettings(verb)
+	commands = append(commands, p.bootCommands()...)
+	for _, cmd := range commands {
+		cmd.OnUsageError, cmd.CustomHelpTemplate, cmd.HideHelpCommand = onUsageError, subcommandTemplate, true
+		withSettings(cmd)
 	}
-	return verbs
+	return commands
 }
 
-// onUsageError writes flags as they are written on this command line.
+// onUsageError rewrites flag names in the error to pgrun's form, with two dashes.
 func onUsageError(_ *cli.Context, err error, _ bool) error {
 	return usagef("%s", oneDash.ReplaceAllString(err.Error(), " for --$1"))
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// interrupt is an action that keeps clients from writing for two seconds.
-func interrupt(ctx context.Context, t *runner.Target) error {
+// interruptWrites is an action that keeps clients from writing for two seconds.
+func interruptWrites(ctx context.Context, t *runner.Target) error {
 	t.Plan(2*time.Second, "restarted, after a switchover")
 	return t.Ensure(ctx, modules.Func{Name: "restart", Find: func(context.Context, modules.Reader) (*modules.Change, error) {
 		return &modules.Change{Summary: "due", Apply: func(context.Context, modules.Host) error { return nil }}, nil
@@ -23,22 +23,25 @@ func interrupt(ctx context.Context, t *runner.Target) error {
 // A run that would keep clients from writing for longer than allowed changes nothing.
 func TestMaxOutage(t *testing.T) {
 	h := newHosts(t, settledRegistry(), 2)
-	play := filepath.Join(h.folder, "restart.yml")
-	h.write("restart.yml", "- {hosts: all, roles: [{role: settled, action: interrupt}]}\n")
-	for most, want := range map[string]struct {
+	play := filepath.Join(h.dir, "restart.yml")
+	h.writeFile("restart.yml", "- {hosts: all, roles: [{role: settled, action: interrupt}]}\n")
+	for limit, want := range map[string]struct {
 		code int
 		says string
 	}{
-		"0":     {6, "restarted, after a switchover: clients could not write for about 2s, and --max-outage allows 0s; nothing was changed"},
+		"0": {6, "restarted, after a switchover: clients would be unable to write for about 2s, but --max-outage " +
+			"allows 0s; nothing was changed"},
 		"1s":    {6, "--max-outage allows 1s; nothing was changed"},
 		"2s":    {0, "done: 2 steps changed"},
 		"often": {4, "--max-outage"},
 	} {
-		cmd := exec.CommandContext(t.Context(), "pgrun-settled", play, "-i", filepath.Join(h.folder, "inventory.yml"), "--max-outage="+most)
-		out, _ := cmd.CombinedOutput() // the code tells
+		cmd := exec.CommandContext(t.Context(), "pgrun-settled", play, "-i", filepath.Join(h.dir, "inventory.yml"),
+			"--max-outage="+limit)
+		out, _ := cmd.CombinedOutput() // the exit code is checked instead
 		changed := strings.Contains(string(out), "changed: restart") || strings.Contains(string(out), "steps changed")
 		if code := cmd.ProcessState.ExitCode(); code != want.code || !strings.Contains(string(out), want.says) || changed != (want.code == 0) {
-			t.Errorf("--max-outage %s: exit %d, want %d and %q\n%s", most, code, want.code, want.says, strings.Split(string(out), "Name:\t")[0])
+			t.Errorf("--max-outage %s: exit %d, want %d and %q\n%s", limit, code, want.code, want.says,
+				strings.Split(string(out), "Name:\t")[0])
 		}
 	}
 }

@@ -16,10 +16,10 @@ import (
 	"github.com/pgrun/pgrun/runner/report"
 )
 
-// reporter returns the reporters that the flags ask for. next is for people: what to do after
-// a run that has changed something.
-func (p *program) reporter(c *cli.Context, next string) (report.Reporter, error) {
-	reporters := []report.Reporter{p.view(c, next)}
+// newReporter returns the reporters selected by the flags. next is a hint shown to the user after a run that changed
+// something.
+func (p *program) newReporter(c *cli.Context, next string) (report.Reporter, error) {
+	reporters := []report.Reporter{p.stdoutReporter(c, next)}
 	if path := c.String("log-file"); path != "" {
 		log, err := report.Log(path)
 		if err != nil {
@@ -30,40 +30,40 @@ func (p *program) reporter(c *cli.Context, next string) (report.Reporter, error)
 	return report.Multi(reporters...), nil
 }
 
-func (p *program) view(c *cli.Context, next string) report.Reporter {
+func (p *program) stdoutReporter(c *cli.Context, next string) report.Reporter {
 	o := report.Options{Verbose: c.Bool("verbose"), Diff: c.Bool("diff"), Check: c.Bool("check"), Next: next}
 	switch {
 	case c.String("output") == "json":
 		return report.JSON(p.stdout)
 	case c.Command.Name == execName && !o.Verbose:
-		o.Color = colored(p.stdout)
+		o.Color = shouldColor(p.stdout)
 		return report.Answers(p.stdout, p.stderr, o)
-	case !colored(p.stdout):
+	case !shouldColor(p.stdout):
 		return report.Plain(p.stdout, o)
 	}
 	o.Color = true
-	return report.Terminal(p.stdout, func() (int, int) { return size(p.stdout) }, o)
+	return report.Terminal(p.stdout, func() (int, int) { return terminalSize(p.stdout) }, o)
 }
 
-// howToConnect names the command that says how clients reach what site.yml has built. The
-// hosts, which may run site.yml themselves, have no clients.
+// howToConnect returns a hint about `pgrun connect` to show after site.yml. It is empty with --local, because the hosts
+// are not clients.
 func howToConnect(o control.Options) string {
-	if !o.Playbook.BuiltIn || o.Playbook.Path != siteBook || o.Local {
+	if !o.Playbook.BuiltIn || o.Playbook.Path != sitePlaybook || o.Local {
 		return ""
 	}
 	return fmt.Sprintf("`pgrun connect -i %s` shows how to connect", strings.Join(o.Inventory.Paths, " -i "))
 }
 
-func colored(f *os.File) bool {
+func shouldColor(f *os.File) bool {
 	return isTerminal(f) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 }
 
 func isTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 
-// attended reports whether somebody can answer a prompt. A setting must not make cron or CI wait for one.
-func attended() bool { return isTerminal(os.Stdin) }
+// isInteractive reports whether a user can answer a prompt. A setting must not make cron or CI wait for input.
+func isInteractive() bool { return isTerminal(os.Stdin) }
 
-func size(f *os.File) (columns, rows int) {
+func terminalSize(f *os.File) (columns, rows int) {
 	columns, rows, err := term.GetSize(int(f.Fd()))
 	if err != nil || columns < 1 || rows < 1 {
 		return 80, 24
@@ -71,19 +71,19 @@ func size(f *os.File) (columns, rows int) {
 	return columns, rows
 }
 
-// list writes what --list-hosts, --list-tasks and --syntax-check ask for.
-func (p *program) list(c *cli.Context, plan *control.Plan, book *playbooks.Playbook) error {
+// printListing writes the output of --list-hosts, --list-tasks and --syntax-check.
+func (p *program) printListing(c *cli.Context, plan *control.Plan, book *playbooks.Playbook) error {
 	if c.String("output") == "json" {
 		return p.listJSON(c, plan, book)
 	}
 	if !c.Bool("list-hosts") && !c.Bool("list-tasks") {
 		_, err := fmt.Fprintf(p.stdout, "%s: no problems in %s on %s; secrets were not read\n",
-			title(book), report.Count(len(plan.Plays), "play"), report.Count(len(plan.Hosts), "host"))
+			playbookTitle(book), report.Count(len(plan.Plays), "play"), report.Count(len(plan.Hosts), "host"))
 		return err
 	}
 	known := control.Catalog(p.registry)
 	var b strings.Builder
-	fmt.Fprintf(&b, "playbook: %s\n", title(book))
+	fmt.Fprintf(&b, "playbook: %s\n", playbookTitle(book))
 	for i, planned := range plan.Plays {
 		fmt.Fprintf(&b, "\nplay %d (%s): %s%s\n", i+1, planned.Play.Hosts, planned.Play.Name, tagList(planned.Play.Tags))
 		if c.Bool("list-hosts") {
@@ -147,15 +147,15 @@ func tagList(tags []string) string {
 	return "  [" + strings.Join(tags, ", ") + "]"
 }
 
-func title(book *playbooks.Playbook) string {
+func playbookTitle(book *playbooks.Playbook) string {
 	if book.BuiltIn {
 		return book.Path + " (built in)"
 	}
 	return book.Path
 }
 
-// listed is what --list-hosts and --list-tasks write with --output json.
-type listed struct {
+// playbookListing is the JSON output of --list-hosts and --list-tasks.
+type playbookListing struct {
 	Playbook string       `json:"playbook"`
 	BuiltIn  bool         `json:"built_in"`
 	Plays    []listedPlay `json:"plays"`
@@ -167,19 +167,20 @@ type listedPlay struct {
 	Tags    []string          `json:"tags,omitempty"`
 	Hosts   []string          `json:"hosts,omitempty"` // with --list-hosts
 	Roles   []listedRole      `json:"roles,omitempty"` // with --list-tasks
-	Tasks   []taskload.Listed `json:"tasks,omitempty"` // likewise
+	Tasks   []taskload.Listed `json:"tasks,omitempty"` // with --list-tasks
 }
 
 type listedRole struct {
 	Role     string   `json:"role"`
 	Action   string   `json:"action,omitempty"`
 	OneByOne bool     `json:"one_by_one,omitempty"`
-	Takes    []string `json:"takes,omitempty"` // variables of -e
+	Takes    []string `json:"takes,omitempty"` // variables accepted from -e
 	Tags     []string `json:"tags,omitempty"`
 }
 
 func (p *program) listJSON(c *cli.Context, plan *control.Plan, book *playbooks.Playbook) error {
-	list, known := listed{Playbook: book.Path, BuiltIn: book.BuiltIn, Plays: []listedPlay{}}, control.Catalog(p.registry)
+	list, known := playbookListing{Playbook: book.Path, BuiltIn: book.BuiltIn, Plays: []listedPlay{}},
+		control.Catalog(p.registry)
 	for _, planned := range plan.Plays {
 		play := listedPlay{Name: planned.Play.Name, Pattern: planned.Play.Hosts, Tags: planned.Play.Tags}
 		play.Tasks = tasksOf(c, planned.Play)

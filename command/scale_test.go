@@ -13,9 +13,9 @@ import (
 // Eight times the hosts cost about eight times the work. A role that looks at all peers for each host makes
 // that up to sixty-four.
 func TestWorkWithinOneClusterGrowsAsItsHostsDo(t *testing.T) {
-	const few, times, most = 1500, 8, 14
+	const few, times, limit = 1500, 8, 14
 	dir := t.TempDir()
-	spent(t, dir, "init", "--topology", "production", "--user", "admin", "--address", "10.0.0.20",
+	runCPUTime(t, dir, "init", "--topology", "production", "--user", "admin", "--address", "10.0.0.20",
 		"--hosts", "10.0.0.11,10.0.0.12,10.0.0.13,10.0.0.21,10.0.0.22,10.0.0.31,10.0.0.41")
 	work := func(hosts int) float64 {
 		var text strings.Builder
@@ -29,19 +29,19 @@ func TestWorkWithinOneClusterGrowsAsItsHostsDo(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "many.yml"), []byte(text.String()), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return spent(t, dir, "site.yml", "--syntax-check", "-i", "inventory.yml", "-i", "many.yml").Seconds()
+		return runCPUTime(t, dir, "site.yml", "--syntax-check", "-i", "inventory.yml", "-i", "many.yml").Seconds()
 	}
-	ratio := float64(most)
-	for try := 0; try < 3 && ratio >= most; try++ { // what the garbage collector takes varies
+	ratio := float64(limit)
+	for try := 0; try < 3 && ratio >= limit; try++ { // garbage collection time varies
 		ratio = work(few*times) / work(few)
 	}
-	if ratio >= most {
+	if ratio >= limit {
 		t.Errorf("%d times the hosts cost %.1f times the work", times, ratio)
 	}
 }
 
-// spent runs pgrun in a folder, and returns its CPU time.
-func spent(t *testing.T, dir string, args ...string) time.Duration {
+// runCPUTime runs pgrun in a directory, and returns its CPU time.
+func runCPUTime(t *testing.T, dir string, args ...string) time.Duration {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "pgrun", args...)
 	cmd.Dir = dir

@@ -6,7 +6,7 @@
 #   pgrun site.yml -i inventory.yml             # do it
 all:
   vars:
-    # How to reach the hosts: Ansible's variables; ~/.ssh/config counts too.
+    # How to reach the hosts: Ansible's variables; ~/.ssh/config also applies.
     # Log in by key or agent; if sudo wants a password, add -K.
     ansible_user: admin
 
@@ -15,7 +15,7 @@ all:
       postgres_version: 17
       networks: [10.0.0.0/16]        # from where clients may connect
 
-    # This authority signs the servers' certificates. Clients get ca.crt, and connect
+    # This CA signs the servers' certificates. Clients get ca.crt, and connect
     # with sslmode=verify-full sslrootcert=ca.crt. The key stays on this machine.
     pki:
       ca_certificate: !file ca.crt
@@ -24,11 +24,11 @@ all:
       members: true                  # only members get into etcd; it cannot be changed later
 
     # A secret is !env NAME, !file PATH or !command [pass, show, db/superuser].
-    # `pgrun init` has made those in secrets/.
+    # `pgrun init` has generated those in secrets/.
     patroni:
       rto: norm                      # how soon a lost leader is replaced: fast, norm, safe, wide
-      # With three database hosts a commit waits for one standby, so that no host
-      # takes acknowledged commits with it. "off" saves the round trip, and a
+      # With three database hosts a commit waits for one synchronous replica, so that
+      # losing a host loses no acknowledged commit. "off" saves the round trip, but a
       # failover may then lose the last seconds of commits.
       synchronous_mode: auto         # quorum with Patroni 4, on before it
       superuser_password: !file secrets/superuser
@@ -39,10 +39,10 @@ all:
       statistics_password: !file secrets/statistics
     pgbouncer:
       password: !file secrets/pooler
-    # Backups are encrypted by it: keep a copy of secrets/backups in another place.
+    # This key encrypts the backups: keep a copy of secrets/backups in another place.
     pgbackrest:
       cipher_pass: !file secrets/backups
-    pgmonitor:                       # counts when there is a host in the group monitor
+    pgmonitor:                       # only used if the group monitor has a host
       password: !file secrets/monitor
     postgres:
       roles: [{name: app, password: !file secrets/app}]
@@ -58,17 +58,17 @@ all:
     # An odd number: 3 members survive the loss of 1, 5 that of 2.
     etcd:
       hosts: {"db[1:3]": {}}
-    # The cluster decides which of them leads.
+    # The cluster decides which of them is the leader.
     postgres:
       hosts: {"db[1:3]": {}}
     # Where clients connect: port 5000 writes, 5001 reads.
     balancers:
       hosts: {lb1: {}}
-    # PgBouncer takes writes on port 6432. Its clients wait while pgrun changes the leader,
+    # PgBouncer accepts writes on port 6432. Its clients wait while pgrun changes the leader,
     # instead of getting errors, and many of them share few connections.
     poolers:
       hosts: {lb1: {}}
-    # Keeps backups of 14 days and all WAL since, so that the cluster can be brought back to any
-    # moment of that time. Put a host there; the cluster works without it too.
+    # Keeps backups of 14 days and all WAL since, so that the cluster can be restored to any
+    # point in that period. Put a host there; the cluster works without it too.
     backup:
       hosts: {}

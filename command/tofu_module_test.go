@@ -22,7 +22,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// tofuModule evaluates the OpenTofu code of a folder as a plan does, but without a provider: all that is known
+// tofuModule evaluates the OpenTofu code of a directory as a plan does, but without a provider: all that is known
 // of a resource is the keys of its instances.
 type tofuModule struct {
 	t      *testing.T
@@ -55,11 +55,11 @@ func readText(t *testing.T, path string) string {
 	return string(text)
 }
 
-func openTofu(t *testing.T, folder string) *tofuModule {
+func openTofu(t *testing.T, dir string) *tofuModule {
 	t.Helper()
-	m := &tofuModule{t: t, folder: folder, named: map[string]func() cty.Value{}, values: map[string]cty.Value{}}
-	given := parseTofu(t, filepath.Join(folder, "cluster.auto.tfvars")).Attributes
-	files, _ := filepath.Glob(filepath.Join(folder, "*.tf"))
+	m := &tofuModule{t: t, folder: dir, named: map[string]func() cty.Value{}, values: map[string]cty.Value{}}
+	given := parseTofu(t, filepath.Join(dir, "cluster.auto.tfvars")).Attributes
+	files, _ := filepath.Glob(filepath.Join(dir, "*.tf"))
 	for _, file := range files {
 		m.blocks = append(m.blocks, parseTofu(t, file).Blocks...)
 	}

@@ -22,11 +22,11 @@ const (
 	withStandby  = "eu-west-1,eu-central-1 --standby orders-dr"
 )
 
-// awsFolder returns a folder as docs/aws.md has it before tofu apply.
-func awsFolder(t *testing.T, regions string) (string, scaffold.AWSCluster) {
+// awsDir returns a directory as docs/aws.md describes it before tofu apply.
+func awsDir(t *testing.T, regions string) (string, scaffold.AWSCluster) {
 	t.Helper()
-	folder := t.TempDir()
-	if err := os.CopyFS(folder, os.DirFS("../examples/aws")); err != nil {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("../examples/aws")); err != nil {
 		t.Fatal(err)
 	}
 	regions, standby, _ := strings.Cut(regions, " --standby ")
@@ -39,20 +39,20 @@ func awsFolder(t *testing.T, regions string) (string, scaffold.AWSCluster) {
 			t.Fatal(err)
 		}
 	}
-	if err := cluster.Write(t.Output(), folder); err != nil {
+	if err := cluster.Write(t.Output(), dir); err != nil {
 		t.Fatal(err)
 	}
-	replaceIn(t, folder, "cluster.auto.tfvars", "# ssh_keys", "github_repository = \"acme/db\"\n\nssh_keys")
+	replaceIn(t, dir, "cluster.auto.tfvars", "# ssh_keys", "github_repository = \"acme/db\"\n\nssh_keys")
 	userData := "#cloud-config\nwrite_files: [{path: /etc/pgrun/x, content: x}]\nruncmd: [start]\n"
-	if err := os.WriteFile(filepath.Join(folder, "user-data.yml"), []byte(userData), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "user-data.yml"), []byte(userData), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	return folder, cluster
+	return dir, cluster
 }
 
-func replaceIn(t *testing.T, folder, name, old, with string) {
+func replaceIn(t *testing.T, dir, name, old, with string) {
 	t.Helper()
-	path := filepath.Join(folder, name)
+	path := filepath.Join(dir, name)
 	text := readText(t, path)
 	if !strings.Contains(text, old) {
 		t.Fatalf("%s has no %q", name, old)
@@ -70,9 +70,9 @@ func TestOpenTofuCodeEvaluatesWithWhatInitWrites(t *testing.T) {
 		withStandby:              "10 instances, 6 volumes, 2 NLBs, 1 peerings",
 	} {
 		t.Run(regions, func(t *testing.T) {
-			folder, _ := awsFolder(t, regions)
-			replaceIn(t, folder, "cluster.auto.tfvars", "\nssh_keys", "\nalarm_email = \"dba@example.com\"\n\nssh_keys")
-			m := openTofu(t, folder)
+			dir, _ := awsDir(t, regions)
+			replaceIn(t, dir, "cluster.auto.tfvars", "\nssh_keys", "\nalarm_email = \"dba@example.com\"\n\nssh_keys")
+			m := openTofu(t, dir)
 			if m.plan(); m.unmet != nil {
 				t.Error(m.unmet)
 			}
@@ -87,8 +87,8 @@ func TestOpenTofuCodeEvaluatesWithWhatInitWrites(t *testing.T) {
 }
 
 func TestOpenTofuCodeHasNothingUnused(t *testing.T) {
-	folder, _ := awsFolder(t, threeRegions)
-	m := openTofu(t, folder)
+	dir, _ := awsDir(t, threeRegions)
+	m := openTofu(t, dir)
 	m.blocks = slices.DeleteFunc(m.blocks, func(b *hclsyntax.Block) bool { return b.Type == "variable" })
 	m.plan()
 	for name := range m.named {
@@ -107,10 +107,10 @@ func TestOpenTofuRefusesAnInventoryThatDisagrees(t *testing.T) {
 		{cluster, "orders", "other", "tag:pgrun:cluster"},
 		{"inventory/aws_ec2.yml", ", eu-north-1", "", "the same regions"},
 	} {
-		folder, _ := awsFolder(t, threeRegions)
-		replaceIn(t, folder, c.file, c.old, c.with)
-		replaceIn(t, folder, "cluster.auto.tfvars", "github_repository", "# github_repository")
-		m := openTofu(t, folder)
+		dir, _ := awsDir(t, threeRegions)
+		replaceIn(t, dir, c.file, c.old, c.with)
+		replaceIn(t, dir, "cluster.auto.tfvars", "github_repository", "# github_repository")
+		m := openTofu(t, dir)
 		if m.plan(); len(m.unmet) != 1 || !strings.Contains(m.unmet[0], c.want) {
 			t.Errorf("%q for %q: %q", c.with, c.old, m.unmet)
 		}
@@ -124,18 +124,18 @@ func TestOpenTofuHoldsAStandbyToItsOwnInventory(t *testing.T) {
 		{"inventory/aws_ec2.yml", "== 'eu-central-1'", "== 'eu-west-1'", "var.standby_region"},
 		{"cluster.auto.tfvars", "standby_region", "# standby_region", "var.standby_region"},
 	} {
-		folder, _ := awsFolder(t, withStandby)
-		replaceIn(t, folder, c.file, c.old, c.with)
-		m := openTofu(t, folder)
+		dir, _ := awsDir(t, withStandby)
+		replaceIn(t, dir, c.file, c.old, c.with)
+		m := openTofu(t, dir)
 		if m.plan(); !strings.Contains(strings.Join(m.unmet, "\n"), c.want) {
 			t.Errorf("%q for %q: %q", c.with, c.old, m.unmet)
 		}
 	}
 }
 
-func TestClientsOfAStandbyNameBothSides(t *testing.T) {
-	folder, _ := awsFolder(t, withStandby)
-	m := openTofu(t, folder)
+func TestClientsOfAStandbyNameBothClusters(t *testing.T) {
+	dir, _ := awsDir(t, withStandby)
+	m := openTofu(t, dir)
 	if n := m.value("aws_route53_record.nearest").LengthInt(); n > 0 {
 		t.Errorf("%d records lead to the nearest side, which may take no writes", n)
 	}
@@ -150,7 +150,7 @@ func TestClientsOfAStandbyNameBothSides(t *testing.T) {
 
 // staticHosts loads the inventory of init with hosts of a file in place of those of EC2.
 func staticHosts(
-	t *testing.T, folder string, cluster scaffold.AWSCluster, problems *config.Problems,
+	t *testing.T, dir string, cluster scaffold.AWSCluster, problems *config.Problems,
 ) *inventory.Inventory {
 	t.Helper()
 	text := "poolers: {children: {balancers: {}}}\n"
@@ -164,18 +164,18 @@ func staticHosts(
 			}
 		}
 	}
-	if err := os.Remove(filepath.Join(folder, "inventory", "aws_ec2.yml")); err != nil {
+	if err := os.Remove(filepath.Join(dir, "inventory", "aws_ec2.yml")); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(folder, "inventory", "hosts.yml"), []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "inventory", "hosts.yml"), []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	return inventory.LoadBeside(folder, []string{filepath.Join(folder, "inventory")}, nil, problems)
+	return inventory.LoadBeside(dir, []string{filepath.Join(dir, "inventory")}, nil, problems)
 }
 
 func TestSecurityGroupsHaveThePortsThatRolesClaim(t *testing.T) {
-	folder, cluster := awsFolder(t, threeRegions)
-	m := openTofu(t, folder)
+	dir, cluster := awsDir(t, threeRegions)
+	m := openTofu(t, dir)
 	var opened, claimed []string
 	for _, p := range m.value("local.ports").AsValueSlice() {
 		var hosts []string
@@ -187,8 +187,9 @@ func TestSecurityGroupsHaveThePortsThatRolesClaim(t *testing.T) {
 		opened = append(opened, fmt.Sprintln(p.GetAttr("port").AsBigFloat(), hosts, p.GetAttr("clients").True()))
 	}
 	problems := &config.Problems{}
-	for _, p := range control.Ports(staticHosts(t, folder, cluster, problems), roles.Registry(), problems) {
-		claimed = append(claimed, fmt.Sprintln(number(p.Port), slices.Sorted(slices.Values(p.Hosts)), len(p.Networks) > 0))
+	for _, p := range control.Ports(staticHosts(t, dir, cluster, problems), roles.Registry(), problems) {
+		claimed = append(claimed, fmt.Sprintln(formatPort(p.Port), slices.Sorted(slices.Values(p.Hosts)),
+			len(p.Networks) > 0))
 	}
 	if err := problems.Err(); err != nil {
 		t.Fatal(err)

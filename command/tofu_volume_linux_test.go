@@ -11,8 +11,8 @@ import (
 // mountData runs examples/aws/mount-data.sh below root. What needs privileges only writes to the file calls.
 func mountData(t *testing.T, root string) error {
 	t.Helper()
-	for _, folder := range []string{"bin", "etc", "var/log"} {
-		if err := os.MkdirAll(filepath.Join(root, folder), 0o755); err != nil {
+	for _, dir := range []string{"bin", "etc", "var/log"} {
+		if err := os.MkdirAll(filepath.Join(root, dir), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -20,19 +20,19 @@ const vaultFlagsHelp = `  -J, --ask-vault-pass     ask for the vault password (-
                            one of several: from a file, a script or "prompt"
 `
 
-// prompt is the source of a password that is asked for.
+// prompt is the password source that means asking on the terminal.
 const prompt = "prompt"
 
 const vaultFlags = "vault-id vault-password-file ask-vault-pass"
 
-// vaultOf returns what decrypts with all passwords of a command.
+// vaultOf returns a decryption function that tries all of the command's vault passwords.
 func vaultOf(c *cli.Context) config.Vault {
 	s := settingsOf(c)
 	return slices.Concat(s.given, s.configured).Decrypt
 }
 
-// vaultWords returns the flags of the vault as they were given, for a command line that pgrun suggests.
-func vaultWords(c *cli.Context) []string {
+// vaultArgs returns the vault flags as given, for use in a suggested command line.
+func vaultArgs(c *cli.Context) []string {
 	var words []string
 	for _, flag := range []string{"vault-id", "vault-password-file"} {
 		for _, source := range c.StringSlice(flag) {
@@ -48,10 +48,10 @@ func vaultWords(c *cli.Context) []string {
 func givenKeys(c *cli.Context) vault.Keyring {
 	var ring vault.Keyring
 	for _, id := range slices.Concat(c.StringSlice("vault-id"), c.StringSlice("vault-password-file")) {
-		ring = append(ring, keyOf(c, ansiblecfg.Setting{Value: id}, encrypts(c)))
+		ring = append(ring, keyOf(c, ansiblecfg.Setting{Value: id}, isEncryptOnly(c)))
 	}
 	if c.Bool("ask-vault-pass") {
-		ring = append(ring, promptKey("", encrypts(c)))
+		ring = append(ring, promptKey("", isEncryptOnly(c)))
 	}
 	return ring
 }
@@ -59,20 +59,21 @@ func givenKeys(c *cli.Context) vault.Keyring {
 func configuredKeys(c *cli.Context, cfg ansiblecfg.Config) vault.Keyring {
 	var ring vault.Keyring
 	for _, id := range cfg.Get("defaults", "vault_identity_list", "ANSIBLE_VAULT_IDENTITY_LIST").Split(",") {
-		if _, source := splitVaultID(id.Value); source != prompt || attended() {
-			ring = append(ring, keyOf(c, id, encrypts(c)))
+		if _, source := splitVaultID(id.Value); source != prompt || isInteractive() {
+			ring = append(ring, keyOf(c, id, isEncryptOnly(c)))
 		}
 	}
 	if file := cfg.Get("defaults", "vault_password_file", "ANSIBLE_VAULT_PASSWORD_FILE"); file.Value != "" {
 		ring = append(ring, fileKey(c, "", file))
 	}
-	if cfg.Get("defaults", "ask_vault_pass", "ANSIBLE_ASK_VAULT_PASS").True() && attended() && !c.Bool("ask-vault-pass") {
-		ring = append(ring, promptKey("", encrypts(c)))
+	if cfg.Get("defaults", "ask_vault_pass", "ANSIBLE_ASK_VAULT_PASS").True() && isInteractive() &&
+		!c.Bool("ask-vault-pass") {
+		ring = append(ring, promptKey("", isEncryptOnly(c)))
 	}
 	return ring
 }
 
-// splitVaultID takes LABEL@SOURCE apart. A source may stand alone, and be a path with an @ in a folder's name.
+// splitVaultID splits LABEL@SOURCE. The label is optional, and the source may be a path with an @ in a directory name.
 func splitVaultID(id string) (label, source string) {
 	if label, source, ok := strings.Cut(id, "@"); ok && !strings.Contains(label, "/") {
 		return label, source
@@ -102,7 +103,7 @@ func fileKey(c *cli.Context, label string, file ansiblecfg.Setting) *vault.Key {
 	})
 }
 
-// promptKey asks twice for a new password: what a typo has encrypted is lost.
+// promptKey prompts for a password. It asks twice for a new one, because data encrypted with a typo is lost.
 func promptKey(label string, isNew bool) *vault.Key {
 	which := ""
 	if label != "" {
@@ -123,12 +124,12 @@ func promptKey(label string, isNew bool) *vault.Key {
 	})
 }
 
-// checkScript refuses a password script that ansible.cfg names, if others could change either.
+// checkScript rejects a password script named in ansible.cfg if other users could change the script or that file.
 func checkScript(c *cli.Context, file ansiblecfg.Setting) error {
 	if file.File == "" || trustsAll(c) || !vault.IsScript(file.Path()) {
 		return nil
 	}
 	trust := config.NewTrust()
-	trust.Consent = "set " + trustVariable + "=1 if you trust all who can change it"
+	trust.Consent = "set " + trustVariable + "=1 if you trust everyone who can change it"
 	return trust.CheckScript(file.Path(), file.File)
 }

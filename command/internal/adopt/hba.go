@@ -18,8 +18,8 @@ type rule struct {
 	ClientCert                     bool
 }
 
-// reject is a rule of postgres.hba. No other kind is carried: one that lets clients in would reach past
-// cluster.networks and pki.required.
+// reject is a reject rule for postgres.hba. Only reject rules are copied, because a rule that admits clients would
+// bypass cluster.networks and pki.required.
 type reject struct{ Type, Database, User, Address, Method string }
 
 const (
@@ -27,8 +27,8 @@ const (
 	methodReject = "reject"
 )
 
-// networks returns none for a host name, samehost and samenet.
-func (r rule) networks() []netip.Prefix {
+// addressRanges returns the rule's networks, or nil for a host name, samehost and samenet.
+func (r rule) addressRanges() []netip.Prefix {
 	if r.Address == all {
 		return []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0"), netip.MustParsePrefix("::/0")}
 	}
@@ -43,7 +43,7 @@ func (r rule) networks() []netip.Prefix {
 
 // isRemote reports whether the rule is for SQL clients on other machines.
 func (r rule) isRemote() bool {
-	networks := r.networks()
+	networks := r.addressRanges()
 	loopback := r.Address == "localhost" || r.Address == "samehost" ||
 		len(networks) == 1 && networks[0].Addr().IsLoopback()
 	return r.Type != "local" && !loopback && !slices.Equal(r.Databases, []string{"replication"})
@@ -53,7 +53,7 @@ func (r rule) isGeneral() bool {
 	return slices.Contains(r.Databases, all) && slices.Contains(r.Users, all)
 }
 
-// isLikeOurs reports whether pgrun's own rule for cluster.networks takes this one's place.
+// isLikeOurs reports whether pgrun's own rule for cluster.networks replaces this rule.
 func (r rule) isLikeOurs() bool {
 	return r.isGeneral() && !r.ClientCert && slices.Contains([]string{"scram-sha-256", "md5", "password"}, r.Method)
 }
@@ -64,8 +64,9 @@ func (r rule) hasPattern() bool {
 	return slices.ContainsFunc(r.Databases, isPattern) || slices.ContainsFunc(r.Users, isPattern)
 }
 
-// matches takes a regular expression to match all names.
-func (r rule) matches(database string, user role) bool {
+// matchesLogin reports whether the rule applies to a database and role. A regular expression is assumed to match every
+// name.
+func (r rule) matchesLogin(database string, user role) bool {
 	return slices.ContainsFunc(r.Databases, func(word string) bool {
 		switch word {
 		case "sameuser":
@@ -82,16 +83,16 @@ func (r rule) matches(database string, user role) bool {
 	})
 }
 
-// mayOverlap reports whether a client could come from the addresses of both rules.
+// mayOverlap reports whether a client address could match both rules.
 func (r rule) mayOverlap(other rule) bool {
-	ours, theirs := r.networks(), other.networks()
+	ours, theirs := r.addressRanges(), other.addressRanges()
 	return ours == nil || theirs == nil ||
 		slices.ContainsFunc(ours, func(network netip.Prefix) bool { return slices.ContainsFunc(theirs, network.Overlaps) })
 }
 
 func (r rule) String() string {
 	address := r.Address
-	if networks := r.networks(); len(networks) == 1 {
+	if networks := r.addressRanges(); len(networks) == 1 {
 		address = networks[0].String()
 	}
 	text := fmt.Sprintf("line %d: %s %s %s %s %s", r.Line, r.Type, strings.Join(r.Databases, ","),
@@ -105,8 +106,9 @@ func (r rule) String() string {
 	return text
 }
 
-// rejecting returns the rule for other names. It returns nothing for names that postgres.hba would misread.
-func (r rule) rejecting(databases, users []string) (rules []reject) {
+// rejectRules returns reject rules with this rule's addresses and the given names. It returns nil if postgres.hba would
+// misparse a name.
+func (r rule) rejectRules(databases, users []string) (rules []reject) {
 	misread := func(name string) bool {
 		return strings.ContainsAny(name, `,"`) || strings.HasPrefix(name, "@") || strings.TrimSpace(name) != name ||
 			strings.ContainsFunc(name, unicode.IsControl)
@@ -114,21 +116,22 @@ func (r rule) rejecting(databases, users []string) (rules []reject) {
 	if len(users) == 0 || slices.ContainsFunc(slices.Concat(databases, users), misread) {
 		return nil
 	}
-	for _, network := range r.networks() {
+	for _, network := range r.addressRanges() {
 		rules = append(rules,
 			reject{r.Type, strings.Join(databases, ","), strings.Join(users, ","), network.String(), methodReject})
 	}
 	return rules
 }
 
-// isKeyword reports whether pg_hba.conf would not read a name as that of one role or database.
+// isKeyword reports whether a name has a special meaning in pg_hba.conf.
 func isKeyword(name string) bool {
 	return slices.Contains([]string{all, "sameuser", "samerole", "samegroup", "replication"}, name) ||
 		strings.HasPrefix(name, "+") || strings.HasPrefix(name, "/")
 }
 
-// hba returns the source's rules that reject certain roles or databases, and warns of the others that restrict.
-func (s *Source) hba() (carried []reject) {
+// hbaRejects returns the source's rules that reject specific roles or databases, and warns about restrictions that are
+// not copied.
+func (s *Source) hbaRejects() (carried []reject) {
 	var admitting []rule
 	var left []string
 	for _, r := range s.Rules {
@@ -152,15 +155,15 @@ func (s *Source) hba() (carried []reject) {
 			"cluster.networks, unless postgres.hba rejects it. These lines of the source's pg_hba.conf are not carried "+
 			"over, or only for today's roles; write in postgres.hba what you need of them:\n  "+strings.Join(left, "\n  "))
 	}
-	s.warn(s.newlyAdmitted(admitting), "no line of the source's pg_hba.conf lets these roles into these databases "+
+	s.addWarning(s.newlyAdmitted(admitting), "no line of the source's pg_hba.conf lets these roles into these databases "+
 		"from another machine, and the new cluster will: %s. To keep them out, write method: reject in postgres.hba")
 	return carried
 }
 
-// carryReject reports too whether the rules that it returns do the same. Where earlier rules admit some of those whom
-// this one matches, they name the rest.
+// carryReject converts a reject rule, and reports whether the result is equivalent. If earlier rules admit some of the
+// logins that r matches, the result lists only the remaining logins.
 func (s *Source) carryReject(r rule, earlier []rule) (rules []reject, same bool) {
-	if r.isGeneral() || r.hasPattern() { // the first would also reject the balancers
+	if r.isGeneral() || r.hasPattern() { // a general rule would also reject the balancers
 		return nil, false
 	}
 	exceptions := slices.DeleteFunc(slices.Clone(earlier), func(e rule) bool { return !e.mayOverlap(r) })
@@ -170,34 +173,34 @@ func (s *Source) carryReject(r rule, earlier []rule) (rules []reject, same bool)
 			continue
 		}
 		var users []string
-		for _, user := range s.logins() {
+		for _, user := range s.loginRoles() {
 			switch {
-			case !r.matches(d.Name, user):
+			case !r.matchesLogin(d.Name, user):
 			case anyMatches(exceptions, d.Name, user):
 				same = false
 			case !isKeyword(user.Name) && !isKeyword(d.Name):
 				users = append(users, user.Name)
 			}
 		}
-		rules = append(rules, r.rejecting([]string{d.Name}, users)...)
+		rules = append(rules, r.rejectRules([]string{d.Name}, users)...)
 	}
 	if same {
-		rules = r.rejecting(r.Databases, r.Users)
+		rules = r.rejectRules(r.Databases, r.Users)
 	}
 	return rules, same && len(rules) > 0
 }
 
 func anyMatches(rules []rule, database string, user role) bool {
-	return slices.ContainsFunc(rules, func(r rule) bool { return r.matches(database, user) })
+	return slices.ContainsFunc(rules, func(r rule) bool { return r.matchesLogin(database, user) })
 }
 
-// newlyAdmitted returns role:database for those whom the source keeps out by having no rule for them.
+// newlyAdmitted returns the role:database pairs that the source denies only because no rule matches them.
 func (s *Source) newlyAdmitted(admitting []rule) (pairs []string) {
 	const maxPairs = 40
 	rejects := slices.DeleteFunc(slices.Clone(s.Rules), func(r rule) bool {
 		return r.Method != methodReject || !r.isRemote() || r.isGeneral()
 	})
-	for _, user := range s.logins() {
+	for _, user := range s.loginRoles() {
 		for _, d := range s.Databases {
 			if !d.Closed && d.Name != "template1" && !user.NoPassword &&
 				!anyMatches(admitting, d.Name, user) && !anyMatches(rejects, d.Name, user) {

@@ -63,7 +63,7 @@ func TestRulesThatRestrictAreCarriedOrNamed(t *testing.T) {
 		},
 	} {
 		s := sourceWith(c.lines...)
-		if got := fmt.Sprint(s.hba()); got != c.carried {
+		if got := fmt.Sprint(s.hbaRejects()); got != c.carried {
 			t.Errorf("%s: carried %s, want %s", name, got, c.carried)
 		}
 		warnings := strings.Join(s.warnings, "\n")

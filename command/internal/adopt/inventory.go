@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// section is what the source decides of the section postgres.
+// section holds the keys of the postgres section that are derived from the source.
 type section struct {
 	Packages    []string `yaml:",omitempty,flow"`
 	Parameters  map[string]string
@@ -27,20 +27,20 @@ type section struct {
 
 var (
 	versionLine = regexp.MustCompile(`(?m)^( +)postgres_version: .*\n`)
-	passwordKey = regexp.MustCompile(`(?m)^( +)restapi_password: .*\n`) // the last of the section patroni
-	// exampleObjects are the keys that an example ends its section postgres with, and the items of their lists.
+	passwordKey = regexp.MustCompile(`(?m)^( +)restapi_password: .*\n`) // last key of the patroni section
+	// exampleObjects matches the last keys of an example's postgres section, with their list items.
 	exampleObjects = regexp.MustCompile(`(?m)^( +)(?:parameters: .*\n +)?roles:.*\n(?: +- .*\n)* +databases:.*\n`)
 )
 
-// Fill returns an inventory of init with what the source has, in place of the example's roles and databases.
-// It edits the text, so that the comments stay.
+// Fill replaces the example roles and databases in an inventory from init with those of the source. It edits the text
+// directly, to preserve the comments.
 func (s *Source) Fill(example []byte) ([]byte, error) {
 	text := string(example)
 	versions, objects := versionLine.FindAllStringSubmatch(text, -1), exampleObjects.FindAllStringSubmatchIndex(text, -1)
 	if len(versions) != 1 || len(objects) != 1 || strings.Contains(text, "standby_of:") {
 		return nil, errors.New("this topology is not one cluster: choose another, such as reference")
 	}
-	lines, err := s.section()
+	lines, err := s.postgresSection()
 	if err != nil {
 		return nil, err
 	}
@@ -49,49 +49,50 @@ func (s *Source) Fill(example []byte) ([]byte, error) {
 	for strings.HasPrefix(rest, indent+" ") { // the example's databases
 		_, rest, _ = strings.Cut(rest, "\n")
 	}
-	text = text[:at[0]] + indented(indent, lines) + rest
-	keys := append([]string{"postgres_version: " + strconv.Itoa(s.major())}, s.address.keys()...)
-	return s.addSlots(strings.Replace(text, versions[0][0], indented(versions[0][1], keys), 1))
+	text = text[:at[0]] + indentLines(indent, lines) + rest
+	keys := append([]string{"postgres_version: " + strconv.Itoa(s.majorVersion())}, s.address.clusterKeys()...)
+	return s.addSlots(strings.Replace(text, versions[0][0], indentLines(versions[0][1], keys), 1))
 }
 
-// addSlots declares the source's logical slots in the section patroni.
+// addSlots declares the source's logical slots in the patroni section.
 func (s *Source) addSlots(text string) ([]byte, error) {
 	if len(s.Slots) == 0 {
 		return []byte(text), nil
 	}
 	key := passwordKey.FindStringSubmatch(text)
 	if key == nil {
-		return nil, errors.New("this topology has no section patroni for the source's slots: choose another")
+		return nil, errors.New("this topology has no patroni section for the source's slots: choose another")
 	}
 	slots := map[string]slot{}
 	for _, one := range s.Slots {
 		slots[one.Name] = one
 	}
-	lines, err := encode("The source's logical slots. The switchover creates them before clients can write.",
+	lines, err := encodeYAML("The source's logical slots. The switchover creates them before clients can write.",
 		struct{ Slots map[string]slot }{slots})
 	if err != nil {
 		return nil, err
 	}
-	return []byte(strings.Replace(text, key[0], key[0]+indented(key[1], lines), 1)), nil
+	return []byte(strings.Replace(text, key[0], key[0]+indentLines(key[1], lines), 1)), nil
 }
 
-func indented(indent string, lines []string) string {
+func indentLines(indent string, lines []string) string {
 	return indent + strings.Join(lines, "\n"+indent) + "\n"
 }
 
-func (s *Source) section() ([]string, error) {
-	parameters, libraries := s.parameters()
-	return encode("As the source has them. A role without a password here keeps its own.",
-		section{s.packages(libraries), parameters, s.hba(), s.Tablespaces, s.roles(), s.databases()})
+func (s *Source) postgresSection() ([]string, error) {
+	parameters, libraries := s.copiedParameters()
+	return encodeYAML("Copied from the source. A role without a password here keeps its own.",
+		section{s.requiredPackages(libraries), parameters, s.hbaRejects(), s.Tablespaces, s.copiedRoles(),
+			s.copiedDatabases()})
 }
 
-// encode returns the lines of YAML for a value, below a comment.
-func encode[T any](comment string, described T) ([]string, error) {
+// encodeYAML returns the YAML lines for a value, preceded by a comment.
+func encodeYAML[T any](comment string, described T) ([]string, error) {
 	var node yaml.Node
 	if err := node.Encode(described); err != nil {
 		return nil, fmt.Errorf("describe the source: %w", err)
 	}
-	tidy(&node)
+	formatNode(&node)
 	var text strings.Builder
 	text.WriteString("# " + comment + "\n")
 	encoder := yaml.NewEncoder(&text)
@@ -102,9 +103,9 @@ func encode[T any](comment string, described T) ([]string, error) {
 	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n"), nil
 }
 
-// tidy gives each item of a list one line. It keeps names from being run as templates: any user of the source who
-// may create a database has chosen them.
-func tidy(n *yaml.Node) {
+// formatNode puts each list item on one line. It also marks names that look like templates as !unsafe, because any user
+// who can create a database on the source could have chosen them.
+func formatNode(n *yaml.Node) {
 	if config.IsTemplate(n) {
 		n.Tag, n.Style = "!unsafe", yaml.DoubleQuotedStyle
 	}
@@ -112,7 +113,7 @@ func tidy(n *yaml.Node) {
 		if n.Kind == yaml.SequenceNode && child.Kind == yaml.MappingNode {
 			child.Style = yaml.FlowStyle
 		}
-		tidy(child)
+		formatNode(child)
 	}
 }
 
@@ -132,35 +133,37 @@ Applications keep their passwords. The role postgres gets that of secrets/superu
 hosts, over the socket. docs/adoption.md has each step.
 `
 
-// warnOfData names what a physical standby does not take over by itself.
+// warnOfData warns about what a physical standby does not replicate.
 func (s *Source) warnOfData() {
 	var slots []string
 	for _, one := range s.Slots {
 		slots = append(slots, one.Name)
 	}
-	s.warn(slots, "the logical slots %s are in patroni.slots, and begin again at the switchover. Their clients lose "+
+	s.addWarning(slots, "the logical slots %s are in patroni.slots, and are recreated at the switchover. Their clients "+
+		"lose "+
 		"no row if they are connected when the source stops, and are pointed at the new cluster afterwards")
-	s.warn(s.unlogged, "THE ROWS OF THESE UNLOGGED TABLES WILL BE LOST, since a standby does not get them: %s. "+
+	s.addWarning(s.unlogged, "THE ROWS OF THESE UNLOGGED TABLES WILL BE LOST, since a standby does not get them: %s. "+
 		"To keep them, run ALTER TABLE ... SET LOGGED on the source. Otherwise the switchover needs -e consent=NAME")
-	s.warn(s.Subscriptions, "the subscriptions %s go on from the new cluster: "+
-		"let all its database hosts connect to their publishers")
+	s.addWarning(s.Subscriptions, "the subscriptions %s will continue on the new cluster: allow all its database hosts "+
+		"to connect to their publishers")
 	if strings.Contains(s.Build, "musl") {
-		s.warn([]string{"musl"}, "the source uses %s, which sorts text differently from the hosts' glibc. If site.yml "+
-			"refuses for that, write cluster.standby_reindex: true")
+		s.addWarning([]string{"musl"}, "the source uses %s, which sorts text differently from the hosts' glibc. If "+
+			"site.yml refuses for that reason, set cluster.standby_reindex: true")
 	}
 }
 
-// Tell says what to do next with the inventory that Fill has made, and then what could go wrong.
+// Tell prints the next steps for the inventory that Fill produced, followed by the warnings.
 func (s *Source) Tell(out, warnings io.Writer, path, cluster string) {
 	fmt.Fprintf(out, nextSteps, s.address.source, path, cluster)
 	s.warnOfLogins()
 	s.warnOfData()
-	s.warn(slices.DeleteFunc(slices.Clone(s.address.source.Hosts), func(host string) bool {
-		address, _ := netip.ParseAddr(host) // a name is no loopback address
+	s.addWarning(slices.DeleteFunc(slices.Clone(s.address.source.Hosts), func(host string) bool {
+		address, _ := netip.ParseAddr(host) // a host name gives the zero address, which is not loopback
 		return host != "localhost" && !address.IsLoopback()
-	}), "the new hosts do not reach the source at %s: write its address in cluster.standby_of")
+	}), "the new hosts cannot reach the source at %s: write its address in cluster.standby_of")
 	if s.address.login.SSLMode == "verify-ca" {
-		s.warn([]string{"verify-ca"}, "cluster.standby_of does not take %s, so the standby does not verify the source: "+
+		s.addWarning([]string{"verify-ca"}, "cluster.standby_of does not support %s, so the standby does not verify the "+
+			"source: "+
 			"write sslmode=verify-full there, and cluster.standby_ca_certificate")
 	}
 	for _, warning := range s.warnings {

@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/roles/postgres"
 )
 
-// role has no password, valid_until and settings: without those keys site.yml leaves them as they are.
+// role omits password, valid_until and settings, so that site.yml leaves them unchanged.
 type role struct {
 	Name        string
 	NoLogin     bool     `yaml:",omitempty"`
@@ -23,7 +23,7 @@ type role struct {
 	MemberOf    []string `yaml:"member_of,omitempty"`
 	MD5         bool     `yaml:"-"`
 	NoPassword  bool     `yaml:"-"`
-	Groups      []string `yaml:"-"` // itself, and all roles that it is in, directly or not
+	Groups      []string `yaml:"-"` // the role itself, and all roles it is a direct or indirect member of
 }
 
 type database struct {
@@ -49,17 +49,17 @@ func ownRoles() []string {
 	return []string{postgres.Replicator, postgres.RewindUser, postgres.Probe, postgres.Monitor, pgbouncer.Name}
 }
 
-// logins returns the roles that applications may log in as.
-func (s *Source) logins() []role {
+// loginRoles returns the roles that applications can log in as.
+func (s *Source) loginRoles() []role {
 	return slices.DeleteFunc(slices.Clone(s.Roles), func(r role) bool {
 		return r.NoLogin || r.Name == superuser || slices.Contains(ownRoles(), r.Name)
 	})
 }
 
-// warnOfLogins names the roles that cannot log in as they do on the source.
+// warnOfLogins warns about roles that will not be able to log in as they do on the source.
 func (s *Source) warnOfLogins() {
 	var unpooled, noPassword []string
-	for _, r := range s.logins() {
+	for _, r := range s.loginRoles() {
 		if r.Superuser || r.Replication {
 			unpooled = append(unpooled, r.Name)
 		}
@@ -67,13 +67,13 @@ func (s *Source) warnOfLogins() {
 			noPassword = append(noPassword, r.Name)
 		}
 	}
-	s.warn(unpooled, "PgBouncer lets in no role with SUPERUSER or REPLICATION: %s. "+
+	s.addWarning(unpooled, "PgBouncer rejects roles with SUPERUSER or REPLICATION: %s. "+
 		"Connect them to HAProxy or to the database hosts")
-	s.warn(noPassword, "these roles have no password, so they cannot log in: %s. "+
+	s.addWarning(noPassword, "these roles have no password, so they cannot log in: %s. "+
 		"Give them one on the source, or a rule in postgres.hba")
 }
 
-func (s *Source) roles() (described []role) {
+func (s *Source) copiedRoles() (described []role) {
 	var taken, md5 []string
 	for _, r := range s.Roles {
 		if r.MD5 && !r.NoLogin && r.Name != superuser {
@@ -83,24 +83,24 @@ func (s *Source) roles() (described []role) {
 		case slices.Contains(ownRoles(), r.Name):
 			taken = append(taken, r.Name)
 		case r.Name == superuser, strings.HasPrefix(r.Name, "pg_"):
-		case r.Limit != 0: // to the inventory 0 is no limit, so such a role is left alone
+		case r.Limit != 0: // 0 means unlimited in the inventory, so a role with limit 0 is left out
 			r.Limit = max(r.Limit, 0)
 			described = append(described, r)
 		}
 	}
-	s.warn(md5, "THESE ROLES WILL BE LOCKED OUT, since their passwords are stored as md5 and pgrun takes only "+
+	s.addWarning(md5, "THESE ROLES WILL BE LOCKED OUT, since their passwords are stored as md5 and pgrun accepts only "+
 		"scram-sha-256: %s. Before the switchover, set the same passwords again on the source, in psql: "+
 		`SET password_encryption = 'scram-sha-256'; and then \password ROLE`)
-	s.warn(taken, "the source has %s. pgrun uses such roles itself, and gives them its own attributes and the "+
+	s.addWarning(taken, "the source has %s. pgrun uses such roles itself, and gives them its own attributes and the "+
 		"passwords in secrets/. To keep a password, write it there before site.yml; replicator's is secrets/replication")
 	if !slices.ContainsFunc(s.Roles, func(r role) bool { return r.Name == superuser && r.Superuser && !r.NoLogin }) {
-		s.warn([]string{superuser}, "the source has no superuser %[1]s that can log in, and Patroni needs it: "+
+		s.addWarning([]string{superuser}, "the source has no superuser %[1]s that can log in, and Patroni needs it: "+
 			"before site.yml, run CREATE ROLE %[1]s SUPERUSER LOGIN there, or ALTER ROLE")
 	}
 	return described
 }
 
-func (s *Source) databases() (described []database) {
+func (s *Source) copiedDatabases() (described []database) {
 	var closed []string
 	needed, generated := slices.Clone(s.locales), []string{"c", "posix", "c.utf8"}
 	for _, d := range s.Databases {
@@ -113,7 +113,7 @@ func (s *Source) databases() (described []database) {
 			continue
 		}
 		if d.Name == "postgres" && d.Owner != superuser {
-			d.Owner = "" // the inventory takes no other, and without one the owner stays
+			d.Owner = "" // the inventory allows no other owner; omitting it keeps the current one
 		}
 		switch d.Provider {
 		case "i":
@@ -121,22 +121,28 @@ func (s *Source) databases() (described []database) {
 		case "b":
 			d.BuiltinLocale = d.ProviderLocale
 		}
-		described, generated = append(described, d), append(generated, folded(d.Locale))
+		described, generated = append(described, d), append(generated, normalizeLocale(d.Locale))
 	}
-	s.warn(closed, "these databases allow no connections, so their extensions are not known: %s. "+
+	s.addWarning(closed, "these databases allow no connections, so their extensions are not known: %s. "+
 		"They are copied all the same")
-	s.warn(slices.DeleteFunc(needed, func(name string) bool { return slices.Contains(generated, folded(name)) }),
+	s.addWarning(slices.DeleteFunc(needed, func(name string) bool {
+		return slices.Contains(generated,
+			normalizeLocale(name))
+	}),
 		"the source also uses the locales %s, which the inventory does not name: before site.yml, "+
 			"generate them on all database hosts, with /etc/locale.gen and locale-gen")
 	return described
 }
 
-// folded is the same for en_US.UTF-8 and en_US.utf8.
-func folded(locale string) string { return strings.ToLower(strings.ReplaceAll(locale, "-", "")) }
+// normalizeLocale maps spellings such as en_US.UTF-8 and en_US.utf8 to the same string.
+func normalizeLocale(locale string) string {
+	return strings.ToLower(strings.ReplaceAll(locale, "-", ""))
+}
 
-// listed quotes names that could disturb a terminal: any user of the source may have chosen them.
-func listed(names []string) string {
-	names = unique(names)
+// joinNames joins names and quotes those with spaces or control characters, because any user of the source may have
+// chosen them.
+func joinNames(names []string) string {
+	names = sortedUnique(names)
 	for i, name := range names {
 		if strings.ContainsFunc(name, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }) {
 			names[i] = strconv.Quote(name)

@@ -11,43 +11,45 @@ import (
 )
 
 type setting struct {
-	Name, Category, Type string // the last two are empty for a setting that no loaded library knows
+	Name, Category, Type string // Category and Type are empty if no loaded library defines the setting
 	Value, Running       string
-	Set                  bool // in a file, or on the command line
+	Set                  bool // set in a file or on the command line
 }
 
 var (
-	// portable are the categories that say how the database behaves, and not where and how it runs.
+	// portable matches the categories that affect database behaviour and are independent of the machine.
 	portable = regexp.MustCompile(`^(Autovacuum|Vacuuming|Client Connection|Customized|Lock|Query|Resource|` +
 		`Statistics|Version|Reporting and Logging / Wh(at|en)|Write-Ahead Log / Checkpoints|$)`)
-	// local are the settings of those categories that follow from the machine, or that pgrun's tools rely on.
+	// local matches the settings in those categories that depend on the machine, or that pgrun's tools rely on.
 	local = regexp.MustCompile(`^(shared_buffers|effective_cache_size|(maintenance_)?work_mem|huge_page.*|` +
 		`autovacuum_max_workers|max_parallel_workers|m(ax|in)_wal_size|.*shared_memory_type|max_stack_depth|` +
 		`io_method|(dynamic_library|extension_control)_path|log_line_prefix|log_timezone|` +
 		`default_transaction_read_only)$`)
-	// also are carried in spite of their category, or although they are texts of an extension.
-	also = regexp.MustCompile(`^(track_commit_timestamp|(superuser_)?reserved_connections|hot_standby_feedback|` +
+	// alwaysCopied matches settings that are copied despite their category, or despite being string settings of an
+	// extension.
+	alwaysCopied = regexp.MustCompile(`^(track_commit_timestamp|(superuser_)?reserved_connections|hot_standby_feedback|` +
 		`max_(standby_.*_delay|logical_replication_workers|active_replication_origins)|output_plugin_libraries|` +
 		`max_(sync|parallel_apply)_workers_per_subscription|commit_(delay|siblings)|scram_iterations|` +
 		`authentication_timeout|restrict_nonsystem_relation_kind|` +
 		`(plpgsql|pg_trgm|hnsw|ivfflat|auto_explain|pg_stat_statements|pgaudit)\..*|` +
 		`postgis\.(gdal_enabled_drivers|enable_outdb_rasters)|cron\.(database_name|timezone)|` +
 		`pg_partman_bgw\.(dbname|role))$`)
-	// switches are values that hold no secret, whatever their setting is.
-	switches = regexp.MustCompile(`^(?i:on|off|true|false)$`)
-	// bounds are the settings of which a standby needs as much as its source.
-	bounds = regexp.MustCompile(`^max_(connections|worker_processes|wal_senders|prepared_transactions|` +
+	// booleans matches values that cannot be secrets, whatever the setting.
+	booleans = regexp.MustCompile(`^(?i:on|off|true|false)$`)
+	// standbyMinimums matches the settings that must be at least as high on a standby as on its source.
+	standbyMinimums = regexp.MustCompile(`^max_(connections|worker_processes|wal_senders|prepared_transactions|` +
 		`locks_per_transaction|replication_slots)$`)
 )
 
-// carried leaves out texts that may be secrets or paths, as messages do.
-func (s setting) carried() bool {
-	public := postgres.Shown(s.Name, s.Type) || switches.MatchString(s.Value)
-	return also.MatchString(s.Name) || portable.MatchString(s.Category) && !local.MatchString(s.Name) && public
+// shouldCopy reports whether to copy the setting. Strings that may be secrets or paths are left out, as they are in
+// messages.
+func (s setting) shouldCopy() bool {
+	public := postgres.Shown(s.Name, s.Type) || booleans.MatchString(s.Value)
+	return alwaysCopied.MatchString(s.Name) || portable.MatchString(s.Category) && !local.MatchString(s.Name) && public
 }
 
-// parameters returns the settings to carry, and the libraries that the source loads.
-func (s *Source) parameters() (carried map[string]string, libraries []string) {
+// copiedParameters returns the settings to copy, and the libraries that the source loads.
+func (s *Source) copiedParameters() (carried map[string]string, libraries []string) {
 	defaults, _ := (&postgres.Role{}).Settings()
 	carried = map[string]string{}
 	var left []string
@@ -56,22 +58,22 @@ func (s *Source) parameters() (carried map[string]string, libraries []string) {
 			libraries = append(libraries, librariesOf(one.Value)...)
 		}
 		switch {
-		case bounds.MatchString(one.Name):
-			running, _ := strconv.Atoi(one.Running) // both are whole numbers
+		case standbyMinimums.MatchString(one.Name):
+			running, _ := strconv.Atoi(one.Running) // both are integers
 			usual, _ := strconv.Atoi(defaults[one.Name])
 			carried[one.Name] = strconv.Itoa(max(running, usual))
 		case one.Name == "shared_preload_libraries":
 			carried[one.Name] = withLibrary(librariesOf(one.Value), defaults[one.Name])
 		case one.Name == "wal_level" && one.Running == "logical":
 			carried[one.Name] = one.Running
-		case one.Name == "idle_in_transaction_session_timeout", // pgrun's default would end sessions that the source bears
-			one.Set && one.carried():
+		case one.Name == "idle_in_transaction_session_timeout", // pgrun's default would end sessions that the source allows
+			one.Set && one.shouldCopy():
 			carried[one.Name] = one.Value
 		case one.Set:
 			left = append(left, one.Name)
 		}
 	}
-	s.warn(left, "these settings of the source are not carried over, since they belong to its machine or to pgrun, "+
+	s.addWarning(left, "these settings of the source are not carried over, since they belong to its machine or to pgrun, "+
 		"or may be secret: %s. Write those that you need in postgres.parameters")
 	if slices.Contains(libraries, "pg_cron") {
 		runCronInWorkers(carried)
@@ -79,12 +81,13 @@ func (s *Source) parameters() (carried map[string]string, libraries []string) {
 	return carried, libraries
 }
 
-// runCronInWorkers has pg_cron run its jobs in background workers. Otherwise it connects without a password, which
+// runCronInWorkers makes pg_cron run its jobs in background workers. Otherwise it connects without a password, which
 // pgrun's pg_hba.conf does not allow.
 func runCronInWorkers(parameters map[string]string) {
 	const key = "cron.use_background_workers"
 	if !slices.Contains([]string{"on", "true", "yes", "1"}, strings.ToLower(parameters[key])) {
-		jobs, _ := strconv.Atoi(parameters["cron.max_running_jobs"]) // its default fits into pgrun's workers
+		// pgrun's max_worker_processes already covers the default
+		jobs, _ := strconv.Atoi(parameters["cron.max_running_jobs"])
 		workers, _ := strconv.Atoi(parameters["max_worker_processes"])
 		parameters["max_worker_processes"] = strconv.Itoa(workers + jobs)
 	}
@@ -99,7 +102,7 @@ func librariesOf(list string) (names []string) {
 	return names
 }
 
-// withLibrary keeps the order, on which some libraries depend.
+// withLibrary appends a library if it is missing. It keeps the order, because some libraries depend on it.
 func withLibrary(names []string, name string) string {
 	if !slices.Contains(names, name) {
 		names = append(names, name)
@@ -107,7 +110,7 @@ func withLibrary(names []string, name string) string {
 	return strings.Join(names, ",")
 }
 
-// contrib are the extensions and libraries that come with the server's package.
+// contrib lists the extensions and libraries that ship with the server package.
 const contrib = `adminpack amcheck auth_delay auto_explain autoinc basebackup_to_shell basic_archive bloom btree_gin
 btree_gist citext cube dblink dict_int dict_xsyn earthdistance file_fdw fuzzystrmatch hstore insert_username intagg
 intarray isn lo ltree moddatetime old_snapshot pageinspect passwordcheck pg_buffercache pg_freespacemap
@@ -117,7 +120,7 @@ tsm_system_rows tsm_system_time unaccent uuid-ossp xml2`
 
 var languageName = regexp.MustCompile(`(?:^|_)(plpython3|plperl|pltcl)u?$`)
 
-// packageOf returns Debian's package of an extension or library, with %d for the version. "" is that it is not known.
+// packageOf returns the Debian package of an extension or library, with %d for the version, or "" if it is unknown.
 func packageOf(name string) string {
 	const sameName = `credcheck decoderbufs hll hypopg http ip4r mysql_fdw orafce pg_failover_slots pg_hint_plan
 pg_qualstats pg_stat_kcache pg_wait_sampling pgaudit pglogical pgrouting pgtap plpgsql_check rum semver set_user tds_fdw
@@ -138,20 +141,22 @@ timescaledb wal2json`
 	}[name]
 }
 
-func (s *Source) packages(libraries []string) []string {
+func (s *Source) requiredPackages(libraries []string) []string {
 	var packages, unknown []string
 	for _, one := range s.Slots {
 		libraries = append(libraries, one.Plugin)
 	}
-	for _, name := range unique(append(libraries, s.extensions...)) {
+	for _, name := range sortedUnique(append(libraries, s.extensions...)) {
 		if pack := packageOf(name); pack != "" {
-			packages = append(packages, fmt.Sprintf(pack, s.major()))
+			packages = append(packages, fmt.Sprintf(pack, s.majorVersion()))
 		} else if !slices.Contains(strings.Fields(contrib), name) {
 			unknown = append(unknown, name)
 		}
 	}
-	s.warn(unknown, "the source uses %s, of which pgrun knows no package: add one to postgres.packages")
-	return unique(packages)
+	s.addWarning(unknown, "the source uses %s, for which pgrun knows no package: add one to postgres.packages")
+	return sortedUnique(packages)
 }
 
-func unique(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
+func sortedUnique(names []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}

@@ -17,11 +17,12 @@ import (
 )
 
 const (
-	patience  = 30 * time.Second // for each session
-	superuser = postgres.Superuser
+	sessionTimeout = 30 * time.Second // for each session
+	superuser      = postgres.Superuser
 )
 
-// ErrUnread is in the errors of a source that could not be read. Other sources were read, and will not do.
+// ErrUnread is wrapped by the errors for a source that could not be read. Any other error means that the source was
+// read but is unsuitable.
 var ErrUnread = errors.New("the source cannot be read")
 
 //go:embed source.sql
@@ -32,7 +33,8 @@ const readServer = `SELECT pg_catalog.json_build_object(
 'Version', pg_catalog.current_setting('server_version_num')::pg_catalog.int4,
 'Superuser', pg_catalog.current_setting('is_superuser')::pg_catalog.bool)`
 
-// readDatabase goes by the size of an unlogged table: to read it could run code of its owner.
+// readDatabase uses the size of an unlogged table to see whether it has rows, because reading it could run its owner's
+// code.
 const readDatabase = `SELECT pg_catalog.json_build_object(
 'Unlogged', ARRAY(SELECT pg_catalog.concat_ws('.', pg_catalog.current_database(), oid::pg_catalog.regclass)
   FROM pg_catalog.pg_class WHERE relpersistence OPERATOR(pg_catalog.=) 'u' AND relkind OPERATOR(pg_catalog.=) 'r'
@@ -43,7 +45,7 @@ const readDatabase = `SELECT pg_catalog.json_build_object(
     AND refclassid OPERATOR(pg_catalog.=) 'pg_catalog.pg_collation'::pg_catalog.regclass
   WHERE collprovider OPERATOR(pg_catalog.=) 'c'))`
 
-// Source is what a server has. The queries fill the exported fields.
+// Source describes the source server. The queries fill the exported fields.
 type Source struct {
 	Version       int // as server_version_num
 	Superuser     bool
@@ -53,28 +55,28 @@ type Source struct {
 	Tablespaces   []tablespace
 	Rules         []rule
 	Slots         []slot
-	Subscriptions []string // that are enabled
-	Build         string   // as version() has it
+	Subscriptions []string // enabled ones only
+	Build         string   // output of version()
 
 	address    Address
-	extensions []string // of all databases
-	locales    []string // of the collations that are in use
-	unlogged   []string // tables with rows
+	extensions []string // from all databases
+	locales    []string // used by collations
+	unlogged   []string // unlogged tables that have rows
 	warnings   []string
 }
 
-// Read reads the first of the hosts that answers. A replica has the same catalogs as its primary.
+// Read reads the first host that responds. A replica has the same catalogs as its primary.
 func Read(ctx context.Context, a Address) (*Source, error) {
 	s := &Source{address: a}
 	var failures []string
 	for _, host := range a.source.Hosts {
-		login := a.at(host)
-		err := ask(ctx, login, readServer, s)
+		login := a.loginFor(host)
+		err := queryJSON(ctx, login, readServer, s)
 		if err != nil {
-			failures = append(failures, a.explain(login, err))
+			failures = append(failures, a.explainError(login, err))
 			continue
 		}
-		if err := s.refuse(login); err != nil {
+		if err := s.checkSupported(login); err != nil {
 			return nil, err
 		}
 		return s, s.readAll(ctx, login)
@@ -82,24 +84,24 @@ func Read(ctx context.Context, a Address) (*Source, error) {
 	return nil, fmt.Errorf("%w:\n%s", ErrUnread, strings.Join(failures, "\n"))
 }
 
-func (s *Source) major() int { return s.Version / 10000 }
+func (s *Source) majorVersion() int { return s.Version / 10000 }
 
-func (s *Source) refuse(login pgclient.Login) error {
-	if s.major() < cluster.OldestPostgres || s.major() > cluster.NewestPostgres {
-		return fmt.Errorf("%s runs PostgreSQL %d, pgrun supports %d to %d, and a standby has the version of its source: "+
-			"bring the source to one of those, or dump it and restore it into a new cluster",
-			login.Host, s.major(), cluster.OldestPostgres, cluster.NewestPostgres)
+func (s *Source) checkSupported(login pgclient.Login) error {
+	if s.majorVersion() < cluster.OldestPostgres || s.majorVersion() > cluster.NewestPostgres {
+		return fmt.Errorf("%s runs PostgreSQL %d, pgrun supports %d to %d, and a standby needs the same version as its "+
+			"source: move the source to a supported version, or dump it and restore it into a new cluster",
+			login.Host, s.majorVersion(), cluster.OldestPostgres, cluster.NewestPostgres)
 	}
 	if !s.Superuser {
-		return fmt.Errorf("%s is no superuser on %s, and others do not see all settings and roles: "+
+		return fmt.Errorf("%s is not a superuser on %s, and only superusers see all settings and roles: "+
 			"log in as one, such as postgres", login.User, login.Host)
 	}
 	return nil
 }
 
 func (s *Source) readAll(ctx context.Context, login pgclient.Login) error {
-	if err := ask(ctx, login, readSource, s); err != nil {
-		return fmt.Errorf("%w:\n%s", ErrUnread, s.address.explain(login, err))
+	if err := queryJSON(ctx, login, readSource, s); err != nil {
+		return fmt.Errorf("%w:\n%s", ErrUnread, s.address.explainError(login, err))
 	}
 	for _, d := range s.Databases {
 		if d.Closed {
@@ -107,8 +109,8 @@ func (s *Source) readAll(ctx context.Context, login pgclient.Login) error {
 		}
 		var has struct{ Extensions, Locales, Unlogged []string }
 		login.Database = d.Name
-		if err := ask(ctx, login, readDatabase, &has); err != nil {
-			return fmt.Errorf("%w:\n%s", ErrUnread, s.address.explain(login, err))
+		if err := queryJSON(ctx, login, readDatabase, &has); err != nil {
+			return fmt.Errorf("%w:\n%s", ErrUnread, s.address.explainError(login, err))
 		}
 		s.extensions, s.locales = append(s.extensions, has.Extensions...), append(s.locales, has.Locales...)
 		s.unlogged = append(s.unlogged, has.Unlogged...)
@@ -116,9 +118,9 @@ func (s *Source) readAll(ctx context.Context, login pgclient.Login) error {
 	return nil
 }
 
-// ask runs a query that returns JSON, in a session that cannot write.
-func ask[T any](ctx context.Context, login pgclient.Login, sql string, into *T) error {
-	ctx, stop := context.WithTimeout(ctx, patience)
+// queryJSON runs a query that returns JSON, in a read-only transaction.
+func queryJSON[T any](ctx context.Context, login pgclient.Login, sql string, into *T) error {
+	ctx, stop := context.WithTimeout(ctx, sessionTimeout)
 	defer stop()
 	err := login.Session(ctx, func(c *pgclient.Conn) error {
 		reply, err := c.Query(ctx, "BEGIN READ ONLY; SET LOCAL search_path = pg_catalog, pg_temp;\n"+sql)
@@ -126,18 +128,18 @@ func ask[T any](ctx context.Context, login pgclient.Login, sql string, into *T) 
 			return err
 		}
 		if len(reply.Rows) != 1 || len(reply.Rows[0]) != 1 || reply.Rows[0][0] == nil {
-			return errors.New("the server does not answer as PostgreSQL does")
+			return errors.New("the server does not respond like PostgreSQL")
 		}
 		return json.Unmarshal([]byte(*reply.Rows[0][0]), into)
 	})
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Errorf("no answer within %s", patience)
+		return fmt.Errorf("timed out after %s", sessionTimeout)
 	}
 	return err
 }
 
-// explain says what has failed, and what to do.
-func (a Address) explain(l pgclient.Login, err error) string {
+// explainError describes a connection failure and what to do about it.
+func (a Address) explainError(l pgclient.Login, err error) string {
 	next := "check the URI and the password, and that the source's listen_addresses and pg_hba.conf " +
 		"let this machine into all databases"
 	switch {
@@ -146,14 +148,14 @@ func (a Address) explain(l pgclient.Login, err error) string {
 	case errors.Is(err, pgclient.ErrNoTLS):
 		next = "set ssl = on there, or write sslmode=prefer"
 	case errors.Is(err, pgclient.ErrNoCA):
-		next = "put the source's authority in " + a.authority + ", or name its file with sslrootcert"
+		next = "put the source's CA certificate in " + a.caPath + ", or name its file with sslrootcert"
 	}
 	return fmt.Sprintf("  %s, port %d, database %q: %v\n  next: %s", l.Host, l.Port, l.Database, err, next)
 }
 
-// warn notes what the operator has to see to, if there are names that it holds for.
-func (s *Source) warn(names []string, what string) {
+// addWarning records a warning about the given names, unless there are none.
+func (s *Source) addWarning(names []string, what string) {
 	if len(names) > 0 {
-		s.warnings = append(s.warnings, fmt.Sprintf(what, listed(names)))
+		s.warnings = append(s.warnings, fmt.Sprintf(what, joinNames(names)))
 	}
 }

@@ -17,18 +17,18 @@ import (
 	"github.com/pgrun/pgrun/roles/cluster"
 )
 
-// Address says where the source is, and how to log in.
+// Address holds the location of the source and the credentials for it.
 type Address struct {
-	source    cluster.Source
-	login     pgclient.Login // without the host
-	authority string         // the path of sslrootcert
+	source cluster.Source
+	login  pgclient.Login // without the host
+	caPath string         // value of sslrootcert
 }
 
-// uriForm has the user, the password, the hosts, the database and the options.
+// uriForm captures the user, the password, the hosts, the database and the options.
 var uriForm = regexp.MustCompile(
 	`^postgres(?:ql)?://(?:([^:@/?]*)(?::([^@/?]*))?@)?([^@/?]+)(?:/([^@/?]*))?(?:\?([^@]*))?$`)
 
-// Parse reads a URI as libpq does, but for TCP only. Its errors show no part of it, since that may be the password.
+// Parse parses a URI as libpq does, but for TCP only. Its errors never quote the URI, which may contain the password.
 func Parse(uri string) (Address, error) {
 	parts := uriForm.FindStringSubmatch(uri)
 	if parts == nil {
@@ -44,24 +44,24 @@ func Parse(uri string) (Address, error) {
 		return Address{}, err
 	}
 	a.login = pgclient.Login{
-		Port: a.source.Port, Password: given["password"], Dial: (&net.Dialer{Timeout: patience / 3}).DialContext,
+		Port: a.source.Port, Password: given["password"], Dial: (&net.Dialer{Timeout: sessionTimeout / 3}).DialContext,
 		User: cmp.Or(given["user"], superuser), Database: cmp.Or(given["dbname"], "postgres"),
 		SSLMode: cmp.Or(given["sslmode"], "prefer"),
 	}
 	if !slices.Contains(strings.Fields("disable allow prefer require verify-ca verify-full"), a.login.SSLMode) {
-		return Address{}, errors.New("sslmode is none of disable, allow, prefer, require, verify-ca and verify-full")
+		return Address{}, errors.New("sslmode must be disable, allow, prefer, require, verify-ca or verify-full")
 	}
-	a.authority, err = filepath.Abs(cmp.Or(given["sslrootcert"], inHome(".postgresql/root.crt")))
-	a.login.CA, _ = os.ReadFile(a.authority) // only some modes need it
+	a.caPath, err = filepath.Abs(cmp.Or(given["sslrootcert"], inHome(".postgresql/root.crt")))
+	a.login.CA, _ = os.ReadFile(a.caPath) // only some modes need it
 	return a, err
 }
 
-// optionsOf returns libpq's options by their names: those of the URI, and else those of the environment.
+// optionsOf returns the libpq options by name. The URI takes precedence over the environment.
 func optionsOf(parts []string) (map[string]string, error) {
 	given := map[string]string{
 		"user": os.Getenv("PGUSER"), "password": os.Getenv("PGPASSWORD"), "dbname": os.Getenv("PGDATABASE"),
 		"sslmode": os.Getenv("PGSSLMODE"), "sslrootcert": os.Getenv("PGSSLROOTCERT"),
-		"connect_timeout": "", "target_session_attrs": "", "application_name": "", // these change nothing
+		"connect_timeout": "", "target_session_attrs": "", "application_name": "", // accepted but ignored
 	}
 	options := []string{"user=" + parts[1], "password=" + parts[2], "dbname=" + parts[4]}
 	for _, option := range append(options, strings.FieldsFunc(parts[5], func(r rune) bool { return r == '&' })...) {
@@ -80,21 +80,21 @@ func optionsOf(parts []string) (map[string]string, error) {
 }
 
 func inHome(name string) string {
-	home, _ := os.UserHomeDir() // without one the file is not found
+	home, _ := os.UserHomeDir() // without a home directory the file is simply not found
 	return filepath.Join(home, name)
 }
 
-// at returns the login for one of the hosts.
-func (a Address) at(host string) pgclient.Login {
+// loginFor returns the login for one of the hosts.
+func (a Address) loginFor(host string) pgclient.Login {
 	login := a.login
 	login.Host = host
-	stored, _ := os.ReadFile(cmp.Or(os.Getenv("PGPASSFILE"), inHome(".pgpass"))) // most users have none
+	stored, _ := os.ReadFile(cmp.Or(os.Getenv("PGPASSFILE"), inHome(".pgpass"))) // the file is optional
 	login.Password = cmp.Or(login.Password, login.StoredPassword(string(stored)))
 	return login
 }
 
-// keys returns the lines of the section cluster that name the source.
-func (a Address) keys() []string {
+// clusterKeys returns the lines of the cluster section that point to the source.
+func (a Address) clusterKeys() []string {
 	var hosts []string
 	for _, host := range a.source.Hosts {
 		hosts = append(hosts, net.JoinHostPort(host, strconv.Itoa(a.source.Port)))
@@ -102,7 +102,7 @@ func (a Address) keys() []string {
 	key := `standby_of: "postgresql://` + strings.Join(hosts, ",")
 	switch a.login.SSLMode {
 	case "verify-full":
-		return []string{key + `?sslmode=verify-full"`, "standby_ca_certificate: !file " + strconv.Quote(a.authority)}
+		return []string{key + `?sslmode=verify-full"`, "standby_ca_certificate: !file " + strconv.Quote(a.caPath)}
 	case "require", "verify-ca":
 		return []string{key + `?sslmode=require"`}
 	}

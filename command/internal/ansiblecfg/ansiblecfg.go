@@ -15,9 +15,9 @@ import (
 
 const fileName = "ansible.cfg"
 
-// Config is the one ansible.cfg that counts. The zero value has only the variables.
+// Config is the ansible.cfg in effect. The zero value reads only the environment variables.
 type Config struct {
-	// Warnings say what was not read. Nothing is an error: the file may be there for Ansible alone.
+	// Warnings lists what could not be read. These are not errors, because the file may be meant only for Ansible.
 	Warnings []string
 
 	path   string
@@ -29,21 +29,21 @@ type name struct{ section, key string }
 // Load reads the first file that exists, in Ansible's order.
 func Load() Config {
 	var c Config
-	named := expand(".", os.Getenv("ANSIBLE_CONFIG"))
+	named := expandPath(".", os.Getenv("ANSIBLE_CONFIG"))
 	if info, err := os.Stat(named); err == nil && info.IsDir() {
 		named = filepath.Join(named, fileName)
 	}
-	for i, path := range []string{named, fileName, expand(".", "~/."+fileName), "/etc/ansible/" + fileName} {
+	for i, path := range []string{named, fileName, expandPath(".", "~/."+fileName), "/etc/ansible/" + fileName} {
 		if _, err := os.Stat(path); err != nil {
 			continue
 		}
-		if i == 1 && worldWritable(".") {
-			c.warn("%s is not read, since everybody can write to this folder: chmod o-w . or set ANSIBLE_CONFIG", path)
+		if i == 1 && isWorldWritable(".") {
+			c.addWarning("%s is ignored, because this directory is world-writable: chmod o-w . or set ANSIBLE_CONFIG", path)
 			continue
 		}
 		text, err := config.ReadFile(path)
 		if err != nil {
-			c.warn("%s is not read: %v", path, err)
+			c.addWarning("%s is ignored: %v", path, err)
 			continue
 		}
 		c.path = path
@@ -53,17 +53,17 @@ func Load() Config {
 	return c
 }
 
-func worldWritable(folder string) bool {
-	info, err := os.Stat(folder)
+func isWorldWritable(dir string) bool {
+	info, err := os.Stat(dir)
 	return err == nil && info.Mode()&0o002 != 0
 }
 
-func (c *Config) warn(format string, args ...any) {
+func (c *Config) addWarning(format string, args ...any) {
 	c.Warnings = append(c.Warnings, fmt.Sprintf(format, args...))
 }
 
 var (
-	// Only a semicolon begins a comment after a value.
+	// After a value, only a semicolon starts a comment.
 	comment    = regexp.MustCompile(`^\s*[#;].*|\s;.*`)
 	heading    = regexp.MustCompile(`^\[(.+)\]`)
 	assignment = regexp.MustCompile(`^(.+?)\s*[=:]\s*(.*)$`)
@@ -73,7 +73,7 @@ var (
 func (c *Config) parse(text string) {
 	c.values = map[name]string{}
 	var at name
-	depth := 0 // of the last key: deeper lines continue its value
+	depth := 0 // indentation of the last key; lines indented further continue its value
 	for i, written := range strings.Split(text, "\n") {
 		line := strings.TrimSpace(comment.ReplaceAllString(written, ""))
 		indent := len(written) - len(strings.TrimLeft(written, " \t"))
@@ -87,16 +87,16 @@ func (c *Config) parse(text string) {
 			at.key, depth = strings.ToLower(pair[1]), indent
 			c.values[at] = pair[2]
 		default:
-			c.warn("%s:%d is not read: write name = value, below a line such as [defaults]", c.path, i+1)
+			c.addWarning("%s:%d is ignored: write name = value, below a line such as [defaults]", c.path, i+1)
 		}
 	}
 }
 
-// Setting is a value, which is "" if nothing sets it.
+// Setting is the value of an Ansible setting and its origin. Value is "" if the setting is unset.
 type Setting struct {
 	Value string
 	From  string // for messages: the variable, or the key and its file
-	File  string // that sets it; "" for a variable
+	File  string // the file that sets it; "" for an environment variable
 }
 
 // Get returns the value of a variable, or else that of a key in the file.
@@ -127,8 +127,8 @@ func (s Setting) Split(separator string) []Setting {
 	return items
 }
 
-// Path returns the value as a path. A relative one begins at the folder of the file.
-func (s Setting) Path() string { return expand(filepath.Dir(s.File), s.Value) }
+// Path returns the value as a path. A relative path is resolved against the directory of ansible.cfg.
+func (s Setting) Path() string { return expandPath(filepath.Dir(s.File), s.Value) }
 
 // Paths returns the items of a list as paths.
 func (s Setting) Paths(separator string) []string {
@@ -139,12 +139,12 @@ func (s Setting) Paths(separator string) []string {
 	return paths
 }
 
-// expand fills in ~ and the variables that are set.
-func expand(folder, path string) string {
+// expandPath expands ~ and the environment variables that are set.
+func expandPath(dir, path string) string {
 	if path == "" {
 		return ""
 	}
-	return config.Absolute(folder, variable.ReplaceAllStringFunc(path, func(written string) string {
+	return config.Absolute(dir, variable.ReplaceAllStringFunc(path, func(written string) string {
 		return cmp.Or(os.Getenv(strings.Trim(written, "${}")), written)
 	}))
 }

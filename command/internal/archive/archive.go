@@ -18,14 +18,14 @@ import (
 const (
 	manifestName = "pgrun-archive.json"
 	format       = 1
-	mostUnpacked = 16 << 20
+	maxUnpacked  = 16 << 20
 )
 
-// Manifest says how the files are read. Its paths are relative to the archive's top.
+// Manifest describes how to load the files. Its paths are relative to the archive's root.
 type Manifest struct {
 	Format   int      `json:"format"`
-	Sources  []string `json:"sources"`            // of -i
-	Playbook string   `json:"playbook,omitempty"` // the folder whose group_vars count last
+	Sources  []string `json:"sources"`            // the values of -i
+	Playbook string   `json:"playbook,omitempty"` // the playbook directory, whose group_vars take precedence
 }
 
 // Archive is an inventory with all its files.
@@ -34,25 +34,25 @@ type Archive struct {
 	Files map[string][]byte // by path
 }
 
-// Collect reads files into an archive whose top is the lowest folder that has them all, and the sources.
+// Collect reads files into an archive. Its root is the deepest directory that contains all files and sources.
 func Collect(sources, files []string, playbook string) (*Archive, error) {
-	top, err := common(slices.Concat(sources, files))
+	top, err := commonDir(slices.Concat(sources, files))
 	if err != nil {
 		return nil, err
 	}
-	a := &Archive{Manifest: Manifest{Format: format, Playbook: below(top, playbook)}, Files: map[string][]byte{}}
+	a := &Archive{Manifest: Manifest{Format: format, Playbook: relativePath(top, playbook)}, Files: map[string][]byte{}}
 	for _, source := range sources {
-		a.Sources = append(a.Sources, below(top, source))
+		a.Sources = append(a.Sources, relativePath(top, source))
 	}
 	for _, file := range files {
-		if a.Files[below(top, file)], err = os.ReadFile(filepath.Clean(file)); err != nil {
+		if a.Files[relativePath(top, file)], err = os.ReadFile(filepath.Clean(file)); err != nil {
 			return nil, err
 		}
 	}
 	return a, nil
 }
 
-func common(paths []string) (string, error) {
+func commonDir(paths []string) (string, error) {
 	top := ""
 	for _, path := range paths {
 		full, err := filepath.Abs(path)
@@ -62,20 +62,20 @@ func common(paths []string) (string, error) {
 		if top == "" {
 			top = full
 		}
-		for top != filepath.Dir(top) && (top == full || below(top, full) == "") {
+		for top != filepath.Dir(top) && (top == full || relativePath(top, full) == "") {
 			top = filepath.Dir(top)
 		}
 	}
 	return top, nil
 }
 
-// below returns a path as seen from a folder, "" if it is not in it.
-func below(folder, path string) string {
+// relativePath returns path relative to dir, or "" if it is outside dir.
+func relativePath(dir, path string) string {
 	full, err := filepath.Abs(path)
 	if err != nil {
 		return ""
 	}
-	relative, err := filepath.Rel(folder, full)
+	relative, err := filepath.Rel(dir, full)
 	if err != nil {
 		return ""
 	}
@@ -108,9 +108,9 @@ func (a *Archive) Pack() ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// Read returns what Pack has packed.
+// Read parses an archive created by Pack.
 func Read(packed []byte) (*Archive, error) {
-	files, err := untar(packed)
+	files, err := readTarGz(packed)
 	if err != nil {
 		return nil, fmt.Errorf("not an archive of `pgrun user-data --archive`: %w", err)
 	}
@@ -126,17 +126,17 @@ func Read(packed []byte) (*Archive, error) {
 	return a, nil
 }
 
-func untar(packed []byte) (map[string][]byte, error) {
+func readTarGz(packed []byte) (map[string][]byte, error) {
 	zip, err := gzip.NewReader(bytes.NewReader(packed))
 	if err != nil {
 		return nil, err
 	}
-	plain, err := io.ReadAll(io.LimitReader(zip, mostUnpacked+1)) // to its end, where the checksum is
+	plain, err := io.ReadAll(io.LimitReader(zip, maxUnpacked+1)) // read to the end, so that the checksum is verified
 	if err != nil {
 		return nil, err
 	}
-	if len(plain) > mostUnpacked {
-		return nil, fmt.Errorf("it has more than %d MiB", mostUnpacked>>20)
+	if len(plain) > maxUnpacked {
+		return nil, fmt.Errorf("it has more than %d MiB", maxUnpacked>>20)
 	}
 	files, r := map[string][]byte{}, tar.NewReader(bytes.NewReader(plain))
 	for {
@@ -147,7 +147,7 @@ func untar(packed []byte) (map[string][]byte, error) {
 		case err != nil:
 			return nil, err
 		case header.Typeflag != tar.TypeReg || !filepath.IsLocal(header.Name):
-			return nil, fmt.Errorf("%q is no file within it", header.Name)
+			return nil, fmt.Errorf("%q is not a regular file inside the archive", header.Name)
 		}
 		if files[header.Name], err = io.ReadAll(r); err != nil {
 			return nil, err

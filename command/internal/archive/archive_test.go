@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func packed(t *testing.T, names ...string) []byte {
+func packFiles(t *testing.T, names ...string) []byte {
 	t.Helper()
 	a := &Archive{Manifest: Manifest{Format: format, Sources: []string{"inventory"}}, Files: map[string][]byte{}}
 	for _, name := range names {
@@ -21,7 +21,7 @@ func packed(t *testing.T, names ...string) []byte {
 	return text
 }
 
-func accept(*Archive) error { return nil }
+func acceptAll(*Archive) error { return nil }
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -34,7 +34,7 @@ func TestFilesKeepTheirPlacesAmongEachOther(t *testing.T) {
 	top := t.TempDir()
 	files := []string{filepath.Join(top, "prod/inventory/aws_ec2.yml"), filepath.Join(top, "prod/ca.crt")}
 	for _, file := range files {
-		must(t, write(file, []byte(file)))
+		must(t, writeFile(file, []byte(file)))
 	}
 	a, err := Collect([]string{filepath.Join(top, "prod/inventory")}, files, top)
 	must(t, err)
@@ -54,15 +54,15 @@ func TestFilesKeepTheirPlacesAmongEachOther(t *testing.T) {
 
 func TestANewerArchiveReplacesOnlyItsOwnFiles(t *testing.T) {
 	f := Folder(t.TempDir())
-	must(t, write(f.path(Name), packed(t, "inventory/group_vars/all/a.yml", "ca.crt")))
-	must(t, write(f.path("secrets/app"), []byte("of the image")))
-	must(t, f.Offer(packed(t, "inventory/between.yml", "ca.crt"), accept))
-	must(t, f.Offer(packed(t, "inventory/group_vars/all.yml", "ca.crt"), accept))
+	must(t, writeFile(f.path(Name), packFiles(t, "inventory/group_vars/all/a.yml", "ca.crt")))
+	must(t, writeFile(f.path("secrets/app"), []byte("of the image")))
+	must(t, f.Offer(packFiles(t, "inventory/between.yml", "ca.crt"), acceptAll))
+	must(t, f.Offer(packFiles(t, "inventory/group_vars/all.yml", "ca.crt"), acceptAll))
 	_, err := f.Open()
 	must(t, err)
 	var left []string
 	must(t, filepath.Walk(string(f), func(path string, _ os.FileInfo, err error) error {
-		left = append(left, below(string(f), path))
+		left = append(left, relativePath(string(f), path))
 		return err
 	}))
 	want := ". ca.crt inventory inventory/group_vars inventory/group_vars/all.yml inventory.tar.gz secrets secrets/app"
@@ -75,12 +75,12 @@ func TestANewerArchiveReplacesOnlyItsOwnFiles(t *testing.T) {
 }
 
 func TestADamagedArchiveChangesNothing(t *testing.T) {
-	f, good := Folder(t.TempDir()), packed(t, "inventory/a.yml")
-	must(t, write(f.path(Name), good))
+	f, good := Folder(t.TempDir()), packFiles(t, "inventory/a.yml")
+	must(t, writeFile(f.path(Name), good))
 	for name, text := range map[string][]byte{
-		"empty": nil, "YAML": []byte("all: {}"), "cut": good[:len(good)-3], "outside": packed(t, "../a.yml"),
+		"empty": nil, "YAML": []byte("all: {}"), "cut": good[:len(good)-3], "outside": packFiles(t, "../a.yml"),
 	} {
-		if err := f.Offer(text, accept); err == nil {
+		if err := f.Offer(text, acceptAll); err == nil {
 			t.Errorf("%s was taken", name)
 		}
 		a, err := f.Open()
@@ -92,7 +92,7 @@ func TestADamagedArchiveChangesNothing(t *testing.T) {
 }
 
 func TestAnArchiveThatIsNotAcceptedLeavesNothing(t *testing.T) {
-	good, wrong := packed(t, "inventory/a.yml"), packed(t, "inventory/b.yml")
+	good, wrong := packFiles(t, "inventory/a.yml"), packFiles(t, "inventory/b.yml")
 	for name, offer := range map[string]func(Folder){
 		"refused": func(f Folder) {
 			err := f.Offer(wrong, func(*Archive) error {
@@ -105,13 +105,13 @@ func TestAnArchiveThatIsNotAcceptedLeavesNothing(t *testing.T) {
 			}
 		},
 		"a crash": func(f Folder) {
-			must(t, errors.Join(write(f.path(nextName), wrong), write(f.path("inventory/b.yml"), nil)))
+			must(t, errors.Join(writeFile(f.path(nextName), wrong), writeFile(f.path("inventory/b.yml"), nil)))
 			_, err := f.Open()
 			must(t, err)
 		},
 	} {
 		f := Folder(t.TempDir())
-		must(t, write(f.path(Name), good))
+		must(t, writeFile(f.path(Name), good))
 		offer(f)
 		left, _ := filepath.Glob(f.path("inventory/*"))
 		kept, _ := os.ReadFile(f.path(Name))

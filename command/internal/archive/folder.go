@@ -11,27 +11,27 @@ import (
 	"github.com/pgrun/pgrun/internal/atomicfile"
 )
 
-// Name is that of the archive in the folder into which it is unpacked.
+// Name is the file name of the archive in the directory where it is unpacked.
 const Name = "inventory.tar.gz"
 
-// nextName is a newer archive that is not accepted yet. Some of its files may be unpacked.
+// nextName is the file name of a newer archive that is not accepted yet. Some of its files may be unpacked.
 const nextName = Name + ".next"
 
-// Folder is where an instance keeps its inventory: the archive, and beside it the files.
+// Folder is the directory where an instance keeps its inventory: the archive and the unpacked files.
 type Folder string
 
 func (f Folder) path(name string) string { return filepath.Join(string(f), name) }
 
-// Offer puts an archive in the place of the present one, unless judge refuses it. Judge sees it unpacked in the
-// folder, since files of the image and the memory of EC2's answers belong to that place.
-func (f Folder) Offer(packed []byte, judge func(*Archive) error) error {
+// Offer replaces the current archive, unless validate rejects the new one. The new one is unpacked in place before
+// validation, because it may need files from the machine image and the EC2 cache in that directory.
+func (f Folder) Offer(packed []byte, validate func(*Archive) error) error {
 	next, err := Read(packed)
 	if err != nil {
 		return err
 	}
 	present, err := f.Open()
-	if errors.Is(err, fs.ErrNotExist) { // it did not fit into the user data
-		return write(f.path(Name), packed)
+	if errors.Is(err, fs.ErrNotExist) { // the archive did not fit into the user data
+		return writeFile(f.path(Name), packed)
 	}
 	if err != nil {
 		return err
@@ -39,53 +39,53 @@ func (f Folder) Offer(packed []byte, judge func(*Archive) error) error {
 	if text, _ := os.ReadFile(f.path(Name)); bytes.Equal(text, packed) {
 		return nil
 	}
-	if err := write(f.path(nextName), packed); err != nil {
+	if err := writeFile(f.path(nextName), packed); err != nil {
 		return err
 	}
-	if err := f.exchange(present, next); err != nil {
+	if err := f.replaceFiles(present, next); err != nil {
 		return err
 	}
-	if refusal := judge(next); refusal != nil {
+	if refusal := validate(next); refusal != nil {
 		_, err := f.Open()
 		return errors.Join(refusal, err)
 	}
 	return os.Rename(f.path(nextName), f.path(Name))
 }
 
-// Open makes the files those of the accepted archive, from wherever an offer or a crash has left them.
+// Open returns the accepted archive and restores its files, which a rejected offer or a crash may have changed.
 func (f Folder) Open() (*Archive, error) {
-	present, err := f.read(Name)
+	present, err := f.readArchive(Name)
 	if err != nil {
 		return nil, err
 	}
-	next, err := f.read(nextName)
+	next, err := f.readArchive(nextName)
 	if errors.Is(err, fs.ErrNotExist) {
-		return present, f.unpack(present)
+		return present, f.unpackFiles(present)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := f.exchange(next, present); err != nil {
+	if err := f.replaceFiles(next, present); err != nil {
 		return nil, err
 	}
 	return present, os.Remove(f.path(nextName))
 }
 
-// exchange replaces the files of one archive by those of another. Files that neither has stay: an image may bring
-// secrets.
-func (f Folder) exchange(from, to *Archive) error {
+// replaceFiles replaces the files of one archive with those of another. It keeps files that are in neither, because the
+// machine image may provide secrets.
+func (f Folder) replaceFiles(from, to *Archive) error {
 	for name := range from.Files {
 		if _, stays := to.Files[name]; stays {
 			continue
 		}
-		if err := f.remove(name); err != nil {
+		if err := f.removeFile(name); err != nil {
 			return err
 		}
 	}
-	return f.unpack(to)
+	return f.unpackFiles(to)
 }
 
-func (f Folder) read(name string) (*Archive, error) {
+func (f Folder) readArchive(name string) (*Archive, error) {
 	packed, err := os.ReadFile(f.path(name))
 	if err != nil {
 		return nil, err
@@ -93,9 +93,9 @@ func (f Folder) read(name string) (*Archive, error) {
 	return Read(packed)
 }
 
-// remove also removes the folders that become empty: group_vars/all/ would hide a new all.yml.
-func (f Folder) remove(name string) error {
-	// After a crash, a file may stand where the name has a folder.
+// removeFile also removes directories that become empty, because group_vars/all/ would hide a new all.yml.
+func (f Folder) removeFile(name string) error {
+	// After a crash, a parent directory in the path may be a regular file.
 	if err := os.RemoveAll(f.path(name)); err != nil && !errors.Is(err, syscall.ENOTDIR) {
 		return err
 	}
@@ -105,20 +105,20 @@ func (f Folder) remove(name string) error {
 	return nil
 }
 
-func (f Folder) unpack(a *Archive) error {
+func (f Folder) unpackFiles(a *Archive) error {
 	for name, content := range a.Files {
 		if present, _ := os.ReadFile(f.path(name)); present != nil && bytes.Equal(present, content) {
 			continue
 		}
-		if err := write(f.path(name), content); err != nil {
+		if err := writeFile(f.path(name), content); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// write replaces a file at once, and makes its folder.
-func write(path string, content []byte) error {
+// writeFile replaces a file atomically, and creates its directory if needed.
+func writeFile(path string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}

@@ -1,5 +1,4 @@
-// Package helptext reads the texts of --help, so that the man page and the
-// shells' completion say the same without a second copy.
+// Package helptext parses the --help texts, so that the man page and shell completion can reuse them.
 package helptext
 
 import (
@@ -8,22 +7,22 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// Block is a paragraph, or an entry of a list: a flag, a verb, an exit code.
+// Block is a paragraph or a list entry, such as a flag, a subcommand or an exit code.
 type Block struct {
 	Term  string // "-l, --limit PATTERN"; "" in a paragraph
 	Lines []string
 }
 
-// Text returns the lines as one.
+// Text returns the lines joined by spaces.
 func (b Block) Text() string { return strings.Join(b.Lines, " ") }
 
-// entry matches a line of a list. What continues an entry is indented further.
+// entry matches the first line of a list entry. Continuation lines are indented further.
 var entry = regexp.MustCompile(`^ {2,6}(\S.*?)(?: {2,}(.*))?$`)
 
 // Parse splits a text into its blocks.
 func Parse(text string) []Block {
 	var blocks []Block
-	open := false // the last block may go on
+	open := false // the next line may continue the last block
 	for line := range strings.SplitSeq(text, "\n") {
 		found, words := entry.FindStringSubmatch(line), strings.TrimSpace(line)
 		switch {
@@ -43,11 +42,11 @@ func Parse(text string) []Block {
 	return blocks
 }
 
-// About returns what the blocks say of a flag ("--limit") or a verb, or "".
+// About returns the description of a flag ("--limit") or a subcommand, or "" if there is none.
 func About(blocks []Block, name string) string {
 	for _, b := range blocks {
 		words := strings.Fields(b.Term)
-		if len(words) > 1 && strings.HasSuffix(words[0], ",") { // the flag's letter
+		if len(words) > 1 && strings.HasSuffix(words[0], ",") { // skip the short flag
 			words = words[1:]
 		}
 		if len(words) > 0 && words[0] == name {

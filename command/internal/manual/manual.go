@@ -1,5 +1,5 @@
-// Package manual writes the man page. cli's ToMan is of no use here: it knows
-// the names of the flags, and what they do is in the texts of --help.
+// Package manual writes the man page. cli's ToMan is not used because it only knows the flag names; their descriptions
+// are in the --help texts.
 package manual
 
 import (
@@ -18,7 +18,7 @@ import (
 //go:embed pgrun.1.tmpl
 var pageText string
 
-// page has the parts of the main help that are sections of their own.
+// page holds the parts of the main help that become separate sections.
 type page struct {
 	App                                    *cli.App
 	Date                                   string
@@ -32,23 +32,23 @@ type section struct {
 	Entries []helptext.Block
 }
 
-// Write writes the page of an app whose main help is its template.
+// Write writes the man page of an app. It takes the main help from the app's CustomAppHelpTemplate.
 func Write(w io.Writer, app *cli.App, date string) error {
 	t, err := template.New("man").Funcs(template.FuncMap{
-		"roff": roff, "blocks": blocks, "parse": helptext.Parse,
+		"roff": escapeRoff, "blocks": formatBlocks, "parse": helptext.Parse,
 	}).Parse(pageText)
 	if err != nil {
 		return err
 	}
 	p := page{App: app, Date: date}
 	for _, part := range strings.Split(app.CustomAppHelpTemplate, "\n\n")[1:] { // the first is the app's Usage
-		p.add(helptext.Parse(part))
+		p.addPart(helptext.Parse(part))
 	}
 	return t.Execute(w, p)
 }
 
-// add puts a part of the main help into its section.
-func (p *page) add(part []helptext.Block) {
+// addPart adds a part of the main help to the matching section.
+func (p *page) addPart(part []helptext.Block) {
 	switch first := part[0]; {
 	case first.Term != "" && len(first.Lines) == 0:
 		p.Synopsis = append(p.Synopsis, part...)
@@ -58,7 +58,7 @@ func (p *page) add(part []helptext.Block) {
 		p.Description = append(p.Description, first)
 	case first.Text() == "Exit codes":
 		p.Exits = part[1:]
-	case strings.HasPrefix(part[1].Term, "-"): // not the list of verbs: each has its own help
+	case strings.HasPrefix(part[1].Term, "-"): // skips the list of subcommands, which have their own help
 		p.Options = append(p.Options, section{first.Text(), part[1:]})
 	}
 }
@@ -66,13 +66,13 @@ func (p *page) add(part []helptext.Block) {
 // label matches a line that explains one value of a flag.
 var label = regexp.MustCompile(`^\w+: `)
 
-// blocks returns paragraphs and entries in roff.
-func blocks(list []helptext.Block) string {
+// formatBlocks formats paragraphs and list entries as roff.
+func formatBlocks(list []helptext.Block) string {
 	var text strings.Builder
 	for i, b := range list {
 		switch {
 		case b.Term != "":
-			fmt.Fprintf(&text, ".TP\n\\fB%s\\fR\n", roff(b.Term))
+			fmt.Fprintf(&text, ".TP\n\\fB%s\\fR\n", escapeRoff(b.Term))
 		case i > 0:
 			text.WriteString(".PP\n")
 		}
@@ -80,14 +80,14 @@ func blocks(list []helptext.Block) string {
 			if n > 0 && b.Term != "" && label.MatchString(line) {
 				text.WriteString(".br\n")
 			}
-			text.WriteString(roff(line) + "\n")
+			text.WriteString(escapeRoff(line) + "\n")
 		}
 	}
 	return strings.TrimSuffix(text.String(), "\n")
 }
 
-// roff escapes a line, so that what is copied from the page works in a shell.
-func roff(line string) string {
+// escapeRoff escapes a line, so that text copied from the man page works in a shell.
+func escapeRoff(line string) string {
 	line = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "~", `\(ti`, "^", `\(ha`).Replace(line)
 	if strings.HasPrefix(line, ".") {
 		return `\&` + line

@@ -17,12 +17,12 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// AWSCluster is a new cluster on EC2, as the templates in aws/ see it.
+// AWSCluster describes a new cluster on EC2. It is the input of the templates in aws/.
 type AWSCluster struct {
 	Name    string
-	Regions []awsRegion // the leader's first
-	Standby string      // the name of a standby cluster that has the second region, or ""
-	suffix  string      // of the buckets, whose names all accounts share
+	Regions []awsRegion // the leader's region comes first
+	Standby string      // name of the standby cluster in the second region, or ""
+	suffix  string      // random suffix for bucket names, which must be globally unique
 }
 
 type awsRegion struct {
@@ -32,11 +32,11 @@ type awsRegion struct {
 
 type awsInstance struct {
 	Name   string
-	Zone   int // counted from 0 in its region
+	Zone   int // zero-based index within the region
 	Groups []string
 }
 
-// awsName is the rule of cluster.name. No role can check it here: there are no hosts yet.
+// awsName repeats the rule for cluster.name. The cluster role cannot check it here, because there are no hosts yet.
 var awsName = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,48}[a-z0-9])?$`)
 
 // awsLayouts returns the instances in each region, for one, two and three regions.
@@ -50,7 +50,7 @@ func awsLayouts() [][][]awsInstance {
 	}
 }
 
-// NewAWSCluster lays a cluster out over regions, which have commas between them.
+// NewAWSCluster lays out a cluster over a comma-separated list of regions.
 func NewAWSCluster(name, regions string) (AWSCluster, error) {
 	c := AWSCluster{Name: name, suffix: strings.ToLower(rand.Text()[:8])}
 	if err := checkName("--name", name); err != nil {
@@ -66,7 +66,7 @@ func NewAWSCluster(name, regions string) (AWSCluster, error) {
 			return c, usagef("--regions: %v", err)
 		}
 		if slices.Contains(names[:i], region) {
-			return c, usagef("--regions: %s is there twice: name each region once", region)
+			return c, usagef("--regions: %s is listed twice: name each region once", region)
 		}
 		c.Regions = append(c.Regions, awsRegion{region, fmt.Sprintf("10.%d.0.0/16", 10*(i+1)), layouts[len(names)-1][i]})
 	}
@@ -75,13 +75,13 @@ func NewAWSCluster(name, regions string) (AWSCluster, error) {
 
 func checkName(flag, name string) error {
 	if !awsName.MatchString(name) {
-		return usagef("%s: %q cannot name a cluster: use up to 50 small letters, digits and hyphens, "+
+		return usagef("%s: %q is not a valid cluster name: use up to 50 lowercase letters, digits and hyphens, "+
 			"and begin and end with a letter or digit", flag, name)
 	}
 	return nil
 }
 
-// WithStandby gives each of two regions a whole cluster, in place of a part of one.
+// WithStandby puts a complete cluster in each of two regions, instead of one cluster that spans both.
 func (c AWSCluster) WithStandby(name string) (AWSCluster, error) {
 	if len(c.Regions) != 2 {
 		return c, usagef("--standby needs two regions, not %d: the source's and then the standby's", len(c.Regions))
@@ -106,7 +106,7 @@ func (r awsRegion) Count(group string) (n int) {
 	return n
 }
 
-// Count returns how many instances of all regions are in a group, without those of a standby.
+// Count returns how many instances are in a group across all regions, excluding a standby cluster.
 func (c AWSCluster) Count(group string) (n int) {
 	if c.Standby != "" {
 		return c.Regions[0].Count(group)
@@ -117,10 +117,10 @@ func (c AWSCluster) Count(group string) (n int) {
 	return n
 }
 
-// BucketRegion is the last region, so that the backups outlive the leader's.
+// BucketRegion returns the last region, so that the backups survive the loss of the leader's region.
 func (c AWSCluster) BucketRegion() string { return c.Regions[len(c.Regions)-1].Name }
 
-// Bucket returns the name of a bucket, which may have 63 characters.
+// Bucket returns a bucket name within S3's limit of 63 characters.
 func (c AWSCluster) Bucket(purpose string) string {
 	return fmt.Sprintf("pgrun-%.40s-%s-%s", c.Name, purpose, c.suffix)
 }
@@ -139,7 +139,7 @@ const AWSTopology = "aws"
 //go:embed aws
 var awsTemplates embed.FS
 
-// awsFiles are what init writes from the templates of the same names.
+// awsFiles returns the files that init writes. Each has a template of the same name.
 func (c AWSCluster) awsFiles() []string {
 	files := []string{
 		"inventory/aws_ec2.yml", "inventory/group_vars/all/cluster.yml", "inventory/group_vars/all/services.yml",
@@ -151,29 +151,29 @@ func (c AWSCluster) awsFiles() []string {
 	return files
 }
 
-// passwordParameter matches each parameter with a password, and not that with ca.key.
+// passwordParameter matches each SSM parameter that holds a password, but not ca.key.
 var passwordParameter = regexp.MustCompile(`(?m)!ssm /pgrun/[^/]+/([a-z]+)$`)
 
-// Write makes the inventory and its secrets in a folder, and says what to do next.
-func (c AWSCluster) Write(out io.Writer, folder string) error {
+// Write creates the inventory and its secrets in a directory, and prints the next steps.
+func (c AWSCluster) Write(out io.Writer, dir string) error {
 	for _, name := range []string{"inventory", "cluster.auto.tfvars"} {
-		if _, err := os.Lstat(filepath.Join(folder, name)); err == nil {
-			return usagef("%s exists already and is left as it is; name another folder: pgrun init --topology aws DIR",
-				filepath.Join(folder, name))
+		if _, err := os.Lstat(filepath.Join(dir, name)); err == nil {
+			return usagef("%s exists already and is left as it is; name another directory: pgrun init --topology aws DIR",
+				filepath.Join(dir, name))
 		}
 	}
-	if err := os.MkdirAll(folder, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return usagef("init: %v", err)
 	}
-	if err := c.makeAuthorities(out, folder); err != nil {
+	if err := c.makeCAs(out, dir); err != nil {
 		return err
 	}
 	for _, name := range c.awsFiles() {
-		if err := c.write(folder, name); err != nil {
+		if err := c.writeFile(dir, name); err != nil {
 			return err
 		}
 	}
-	next, err := c.render("next.txt")
+	next, err := c.renderTemplate("next.txt")
 	if err != nil {
 		return err
 	}
@@ -181,32 +181,32 @@ func (c AWSCluster) Write(out io.Writer, folder string) error {
 	return err
 }
 
-// makeAuthorities gives each cluster its own, so that hosts of one cannot get into the etcd of the other.
-func (c AWSCluster) makeAuthorities(out io.Writer, folder string) error {
-	err := MakeAuthority(out, folder)
+// makeCAs creates a separate CA for each cluster, so that hosts of one cannot access the etcd of the other.
+func (c AWSCluster) makeCAs(out io.Writer, dir string) error {
+	err := MakeAuthority(out, dir)
 	if err != nil || c.Standby == "" {
 		return err
 	}
-	return makeAuthority(out, folder, "standby")
+	return ensureCA(out, dir, "standby")
 }
 
-// write makes a file, and the passwords that it names.
-func (c AWSCluster) write(folder, name string) error {
-	text, err := c.render(name)
+// writeFile renders one file, and generates the passwords that it refers to.
+func (c AWSCluster) writeFile(dir, name string) error {
+	text, err := c.renderTemplate(name)
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(folder, name)
+	path := filepath.Join(dir, name)
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return usagef("init: %v", err)
 	}
-	if err := create(path, text, 0o644); err != nil {
+	if err := createFile(path, text, 0o644); err != nil {
 		return err
 	}
-	return makeSecrets(folder, passwordParameter, text)
+	return makeSecrets(dir, passwordParameter, text)
 }
 
-func (c AWSCluster) render(name string) ([]byte, error) {
+func (c AWSCluster) renderTemplate(name string) ([]byte, error) {
 	parsed, err := template.New(path.Base(name)).Funcs(template.FuncMap{"join": strings.Join}).
 		ParseFS(awsTemplates, "aws/"+name)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Package scaffold writes what pgrun init makes: an inventory from a topology, its passwords and its authority.
+// Package scaffold writes the output of pgrun init: an inventory based on a topology, its passwords and its CA.
 package scaffold
 
 import (
@@ -17,18 +17,18 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// UsageError says that what the user has asked for cannot be made.
+// UsageError is an error in the user's input.
 type UsageError struct{ error }
 
 func usagef(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
 
-// Cluster is what a user says of a cluster that is to be built.
+// Cluster holds the user's choices for a new cluster.
 type Cluster struct {
 	Topology string
-	Hosts    string // ADDRESS or NAME=ADDRESS, with commas between them
+	Hosts    string // comma-separated ADDRESS or NAME=ADDRESS entries
 	User     string
-	Address  string // that the balancers share
-	Networks string // with commas between them
+	Address  string // virtual IP that the balancers share
+	Networks string // comma-separated
 	Name     string
 }
 
@@ -38,16 +38,16 @@ type newHost struct {
 	address netip.Addr
 }
 
-// initLine is the line of an example that says how to get this inventory.
+// initLine matches the comment in an example that shows its pgrun init command.
 var initLine = regexp.MustCompile(`(?m)^#   pgrun init .*\n`)
 
-// Inventory returns the example of the topology, with the user's values in place of its own.
+// Inventory returns the topology's example inventory, with the user's values substituted.
 func (n Cluster) Inventory(path string) ([]byte, error) {
 	example, err := openTopology(n.Topology)
 	if err != nil {
 		return nil, err
 	}
-	hosts, err := example.assign(n.Hosts)
+	hosts, err := example.assignHosts(n.Hosts)
 	if err != nil {
 		return nil, err
 	}
@@ -77,8 +77,8 @@ func (n Cluster) Inventory(path string) ([]byte, error) {
 	return []byte(strings.NewReplacer(values...).Replace(text)), nil
 }
 
-// networksOf returns the networks that the hosts are in. It leaves out public ones, where
-// the neighbours may be strangers.
+// networksOf returns the networks of the hosts. It omits public networks, whose other addresses may belong to
+// strangers.
 func networksOf(hosts []newHost) string {
 	var networks []string
 	for _, h := range hosts {
@@ -94,13 +94,13 @@ func networksOf(hosts []newHost) string {
 	return strings.Join(networks, ", ")
 }
 
-// Write makes an inventory file and its secrets, and says what to do next.
+// Write creates an inventory file and its secrets, and prints the next steps.
 func Write(out io.Writer, path string, text []byte) error {
-	if err := create(path, text, 0o644); err != nil {
+	if err := createFile(path, text, 0o644); err != nil {
 		return err
 	}
 	if err := MakeAuthority(out, filepath.Dir(path)); err != nil {
-		return errors.Join(err, os.Remove(path)) // which names the authority
+		return errors.Join(err, os.Remove(path)) // the inventory is unusable without its CA
 	}
 	if err := makeSecrets(filepath.Dir(path), passwordFile, text); err != nil {
 		return err
@@ -109,26 +109,26 @@ func Write(out io.Writer, path string, text []byte) error {
 		fmt.Fprintf(out, "This inventory has no fencing: if a balancer hangs, "+
 			"two balancers may hold the shared address at once. To prevent that, set pacemaker.fencing in %s.\n\n", path)
 	}
-	_, err := fmt.Fprintf(out, "wrote %s, and what it needs: passwords in secrets/, and an authority for TLS, "+
+	_, err := fmt.Fprintf(out, "wrote %s, and what it needs: passwords in secrets/, and a CA for TLS, "+
 		"whose certificate is ca.crt.\n"+
 		"Make sure that it has your hosts, then see what would happen:\n\n  pgrun site.yml -i %s --check\n", path, path)
 	return err
 }
 
-// questions are put to a person, one a line.
-type questions struct {
+// prompter asks the user questions, one per line.
+type prompter struct {
 	in  *bufio.Reader
 	out io.Writer
-	err error // the first; no question follows it
+	err error // first error; no more questions are asked after it
 }
 
-// ask returns the answer, or the usual one for an empty line.
-func (q *questions) ask(question, usual string) string {
+// ask returns the answer, or the default for an empty line.
+func (q *prompter) ask(question, fallback string) string {
 	if q.err != nil {
 		return ""
 	}
-	if usual != "" {
-		question += " [" + usual + "]"
+	if fallback != "" {
+		question += " [" + fallback + "]"
 	}
 	fmt.Fprintf(q.out, "%s: ", question)
 	answer, err := q.in.ReadString('\n')
@@ -136,36 +136,36 @@ func (q *questions) ask(question, usual string) string {
 		q.err = usagef("nothing was written: %v", err)
 	}
 	if answer = strings.TrimSpace(answer); answer == "" {
-		return usual
+		return fallback
 	}
 	return answer
 }
 
-// Ask asks for what init needs to know. If all answers are empty, the result is the
-// example of the default topology.
+// Ask prompts for the values that init needs. If all answers are empty, the result is the example of the default
+// topology.
 func Ask(in io.Reader, out io.Writer) (Cluster, error) {
-	q := &questions{in: bufio.NewReader(in), out: out}
+	q := &prompter{in: bufio.NewReader(in), out: out}
 	for _, name := range Topologies() {
 		t, err := openTopology(name)
 		if err != nil {
 			return Cluster{}, err
 		}
-		fmt.Fprintf(out, "  %-13s %d hosts  %s\n", name, len(t.hosts), t.purpose())
+		fmt.Fprintf(out, "  %-13s %d hosts  %s\n", name, len(t.hosts), t.summary())
 	}
 	wanted := Cluster{Topology: q.ask("Topology", "reference")}
 	t, err := openTopology(wanted.Topology)
 	if err != nil {
 		return Cluster{}, err
 	}
-	wanted.Hosts = q.ask("Addresses of "+t.names(), t.addresses())
-	hosts, err := t.assign(wanted.Hosts)
+	wanted.Hosts = q.ask("Addresses of "+t.hostNames(), t.hostAddresses())
+	hosts, err := t.assignHosts(wanted.Hosts)
 	if err != nil && q.err == nil {
 		return Cluster{}, err
 	}
 	if t.shared != "" {
 		free := t.shared
-		if wanted.Hosts != t.addresses() {
-			free = "" // nobody here knows one
+		if wanted.Hosts != t.hostAddresses() {
+			free = "" // no free address is known in the user's network
 		}
 		wanted.Address = q.ask("A free address, for the balancers to share", free)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/inventory"
 )
 
-// Everything that a user says replaces what the example has, wherever that stands.
+// Each of the user's values replaces the example's value everywhere.
 func TestNewClusterHasTheUsersValues(t *testing.T) {
 	for _, name := range Topologies() {
 		t.Run(name, func(t *testing.T) {
@@ -67,7 +67,7 @@ func TestNetworksOfHosts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		hosts, err := example.assign(list)
+		hosts, err := example.assignHosts(list)
 		if got := networksOf(hosts); err != nil || got != want {
 			t.Errorf("%s: got %q, %v", list, got, err)
 		}

@@ -12,12 +12,12 @@ import (
 	"github.com/pgrun/pgrun/playbooks"
 )
 
-// topology is an example inventory, of which a new one is made.
+// topology is an example inventory that serves as the template for a new one.
 type topology struct {
 	name, text string
 	cluster    string
-	hosts      []newHost  // in the order of the text
-	groups     [][]string // of each host
+	hosts      []newHost  // in file order
+	groups     [][]string // groups of each host
 	shared     string     // the address that the balancers share, or ""
 }
 
@@ -51,12 +51,12 @@ func openTopology(name string) (*topology, error) {
 	return t, problems.Err()
 }
 
-// assign gives the topology's hosts the addresses that a user lists, and the names, if
-// there are any.
-func (t *topology) assign(list string) ([]newHost, error) {
+// assignHosts gives the topology's hosts the addresses, and the optional names, that the user listed.
+func (t *topology) assignHosts(list string) ([]newHost, error) {
 	entries := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 	if len(entries) != len(t.hosts) {
-		return nil, usagef("--hosts: the topology %s needs %d hosts, not %d, in this order: %s", t.name, len(t.hosts), len(entries), t.roles())
+		return nil, usagef("--hosts: the topology %s needs %d hosts, not %d, in this order: %s", t.name, len(t.hosts),
+			len(entries), t.describeHosts())
 	}
 	hosts := slices.Clone(t.hosts)
 	for i, entry := range entries {
@@ -74,7 +74,7 @@ func (t *topology) assign(list string) ([]newHost, error) {
 	return hosts, nil
 }
 
-// checkShared refuses an address that is missing, or that no balancer would have.
+// checkShared requires a shared address if the topology uses one, and rejects it otherwise.
 func (t *topology) checkShared(address string) error {
 	switch {
 	case t.shared == "" && address != "":
@@ -85,13 +85,13 @@ func (t *topology) checkShared(address string) error {
 	return nil
 }
 
-// purpose returns how the example's comment begins, up to the colon.
-func (t *topology) purpose() string {
+// summary returns the example's first comment up to the colon.
+func (t *topology) summary() string {
 	text, _, _ := strings.Cut(strings.TrimPrefix(t.text, "# "), ":")
 	return text
 }
 
-func (t *topology) names() string {
+func (t *topology) hostNames() string {
 	var names []string
 	for _, h := range t.hosts {
 		names = append(names, h.name)
@@ -99,7 +99,7 @@ func (t *topology) names() string {
 	return strings.Join(names, " ")
 }
 
-func (t *topology) addresses() string {
+func (t *topology) hostAddresses() string {
 	var addresses []string
 	for _, h := range t.hosts {
 		addresses = append(addresses, h.address.String())
@@ -107,8 +107,8 @@ func (t *topology) addresses() string {
 	return strings.Join(addresses, ",")
 }
 
-// roles returns the hosts' names with their groups: "db1 db2 (etcd, postgres), lb1 (balancers)".
-func (t *topology) roles() string {
+// describeHosts returns the host names with their groups: "db1 db2 (etcd, postgres), lb1 (balancers)".
+func (t *topology) describeHosts() string {
 	var b strings.Builder
 	for i, h := range t.hosts {
 		b.WriteString(h.name)

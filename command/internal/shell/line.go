@@ -15,15 +15,15 @@ type Line struct {
 }
 
 var (
-	// A word may end within quotes, since it is not finished.
+	// A word may have an unclosed quote, because it is still being typed.
 	word       = regexp.MustCompile(`(?s)(?:\\.?|'[^']*'?|"(?:\\.?|[^"\\])*"?|[^\s\\'"])+`)
 	piece      = regexp.MustCompile(`(?s)\\.?|'[^']*'?|"(?:\\.?|[^"\\])*"?|[^\\'"]+`)
 	inQuotes   = regexp.MustCompile("\\\\[\\\\\"$`]|\"|\\$\\w+|\\$\\{\\w+\\}")
 	assignment = regexp.MustCompile(`^\w+=`)
 )
 
-// Read splits the text before and after the cursor as a shell would. It puts in
-// ~ and exported variables, and runs nothing.
+// Read splits the text before and after the cursor as a shell would. It expands ~ and exported variables, but runs no
+// commands.
 func Read(before, after string) Line {
 	text := before + after
 	var line Line
@@ -31,12 +31,12 @@ func Read(before, after string) Line {
 		raw := text[at[0]:at[1]]
 		switch {
 		case at[0] > len(before):
-			line.After = append(line.After, unquote(raw))
+			line.After = append(line.After, unquoteWord(raw))
 		case at[1] >= len(before):
-			line.Word = unquote(before[at[0]:])
+			line.Word = unquoteWord(before[at[0]:])
 		case raw == "\\\n", len(line.Before) == 0 && assignment.MatchString(raw):
 		default:
-			line.Before = append(line.Before, unquote(raw))
+			line.Before = append(line.Before, unquoteWord(raw))
 		}
 	}
 	if len(line.Before) > 0 {
@@ -45,7 +45,7 @@ func Read(before, after string) Line {
 	return line
 }
 
-func unquote(raw string) string {
+func unquoteWord(raw string) string {
 	home := ""
 	if strings.HasPrefix(raw, "~/") {
 		home, raw = os.Getenv("HOME"), raw[1:]

@@ -1,9 +1,7 @@
-// Package shell has the scripts by which shells ask pgrun for completions, and
-// reads the command lines that they send.
+// Package shell contains the shell completion scripts, and parses the command lines that they send to pgrun.
 //
-// A script runs `pgrun __complete -- BEFORE AFTER` with the text on either side
-// of the cursor. Each line of the answer has what to append to the word, a tab,
-// and a description. So a script need not know how a word is made up.
+// A script runs `pgrun __complete -- BEFORE AFTER` with the text on either side of the cursor. Each output line has the
+// text to append to the word, a tab, and a description. The scripts therefore do not need to parse words.
 package shell
 
 import (
@@ -26,8 +24,8 @@ func Names() []string { return []string{"bash", "zsh", "fish"} }
 
 var plainName = regexp.MustCompile(`^\w[\w-]*$`)
 
-// Script returns the script of a shell for a program, which may be one that embeds pgrun. The binaries of a
-// release, pgrun-OS-ARCH, are installed as pgrun.
+// Script returns a shell's completion script for the named program, which may be one that embeds pgrun. A release
+// binary named pgrun-OS-ARCH counts as pgrun, because it is installed under that name.
 func Script(name, program string) ([]byte, bool) {
 	text, err := scripts.ReadFile("pgrun." + name)
 	if plainName.MatchString(program) && !strings.HasPrefix(program, "pgrun-"+runtime.GOOS+"-") {
@@ -36,11 +34,10 @@ func Script(name, program string) ([]byte, bool) {
 	return text, err == nil
 }
 
-// Choice is a way to go on with a word.
+// Choice is one possible completion of a word.
 type Choice struct{ Rest, About string }
 
-// Answer writes the choices, each once. It leaves out those that a terminal
-// would not show as they are.
+// Answer writes the choices without duplicates. It omits those that contain control characters.
 func Answer(w io.Writer, choices []Choice) error {
 	var text strings.Builder
 	seen := map[string]bool{}

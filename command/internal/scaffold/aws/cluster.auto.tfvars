@@ -1,5 +1,5 @@
 # For the OpenTofu code in examples/aws of pgrun, whose variables.tf has more.
-# A change of the instances needs one of cluster.expected in the inventory.
+# If you change the instances, update cluster.expected in the inventory too.
 regions = {
 {{- range .Regions }}
   {{ .Name }} = {

@@ -20,6 +20,6 @@ groups:
   # Clients of port 6432 wait while the leader changes, and get no error.
   poolers: "'balancers' in tags['pgrun:groups'].split(',')"
 {{- if .Standby }}
-  # A cluster of its own, by group_vars/standby. Its instances have the same tag pgrun:cluster.
+  # A separate cluster, configured in group_vars/standby. Its instances have the same tag pgrun:cluster.
   standby: placement.region == '{{ (index .Regions 1).Name }}'
 {{- end }}

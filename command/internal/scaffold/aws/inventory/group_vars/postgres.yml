@@ -1,5 +1,5 @@
 imds:
-  user_role: {{ .Name }}-backups    # all that pgBackRest, and so a superuser, gets of AWS
+  user_role: {{ .Name }}-backups    # the only AWS access that pgBackRest, and so a superuser, has
 patroni:
   rto: norm
   synchronous_mode: auto        # a commit that was acknowledged survives the loss of the leader

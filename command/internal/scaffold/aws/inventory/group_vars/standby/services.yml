@@ -1,4 +1,4 @@
-# The passwords are those of the source, whose database roles the standby has.
+# The standby cluster uses the source's passwords, because it replicates its database roles.
 pki:
   ca_certificate: !file ../../../standby.crt
   ca_key: !ssm /pgrun/{{ .Name }}/standby.key
