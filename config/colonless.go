@@ -10,15 +10,15 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// In braces, YAML takes a name without a colon for a key whose value is null: {search_path: a,b} has the
-// keys search_path and b. The nodes do not differ from those of "b: ", so the text has to tell.
+// In a flow mapping, YAML reads a name without a colon as a key with a null value: {search_path: a,b} has the keys
+// search_path and b. The nodes are the same as for "b: ", so only the source text shows the difference.
 
-// colonless is a key in braces that has no colon.
+// colonless describes a key in a flow mapping that has no colon.
 type colonless struct {
-	key, cut *yaml.Node // the value that a comma before the key has ended, with its key; nil: none
+	key, cut *yaml.Node // the preceding entry, whose value a comma cut short; nil if there is none
 }
 
-// findColonless remembers the keys without a colon below a node.
+// findColonless records all keys without a colon below a node.
 func (s *source) findColonless(n *yaml.Node, text *cursor) {
 	var before colonless
 	for i, child := range n.Content {
@@ -36,16 +36,16 @@ func (s *source) findColonless(n *yaml.Node, text *cursor) {
 	}
 }
 
-// keyWithColon matches a key in quotes or without, up to its colon.
+// keyWithColon matches a quoted or unquoted key, up to its colon.
 var keyWithColon = regexp.MustCompile(`^(?:"(?:\\.|[^"\\])*"|'(?:''|[^'])*'|[^"',}#][^,}#]*)\s*:`)
 
-// lacksColon reports whether a key has no colon. It also mends {name:}, where yaml.v3 takes the colon for a part
-// of the name.
+// lacksColon reports whether a key has no colon. It also fixes {name:}, where yaml.v3 treats the colon as part of the
+// name.
 func lacksColon(key, value *yaml.Node, text *cursor) bool {
 	if key.Kind != yaml.ScalarNode || value.Value != "" || value.Style != 0 || !IsNull(value) {
 		return false
 	}
-	written := text.from(key)
+	written := text.advanceTo(key)
 	if key.Style != 0 || !bytes.HasPrefix(written, []byte(key.Value)) {
 		return !keyWithColon.Match(written)
 	}
@@ -57,7 +57,7 @@ func lacksColon(key, value *yaml.Node, text *cursor) bool {
 	return !colon
 }
 
-// cursor finds nodes in their text, in the order in which they are written. It counts as yaml.v3 does.
+// cursor locates nodes in the source text, in document order. It counts lines and columns like yaml.v3.
 type cursor struct {
 	rest         []byte
 	line, column int
@@ -65,8 +65,8 @@ type cursor struct {
 
 func newCursor(text []byte) *cursor { return &cursor{rest: withoutBOM(text), line: 1, column: 1} }
 
-// from returns the text from a node on.
-func (c *cursor) from(n *yaml.Node) []byte {
+// advanceTo moves to a node and returns the text from there on.
+func (c *cursor) advanceTo(n *yaml.Node) []byte {
 	for len(c.rest) > 0 && (c.line < n.Line || c.line == n.Line && c.column < n.Column) {
 		r, size := utf8.DecodeRune(c.rest)
 		c.rest, c.column = c.rest[size:], c.column+1
@@ -77,8 +77,8 @@ func (c *cursor) from(n *yaml.Node) []byte {
 	return c.rest
 }
 
-// colonless returns what is known of a key without a colon, and whether it is one.
-func (f *Files) colonless(key *yaml.Node) (colonless, bool) {
+// lookupColonless returns the record of a key without a colon, and whether there is one.
+func (f *Files) lookupColonless(key *yaml.Node) (colonless, bool) {
 	s := f.Pos(key).source
 	if s == nil {
 		return colonless{}, false
@@ -87,24 +87,24 @@ func (f *Files) colonless(key *yaml.Node) (colonless, bool) {
 	return found, ok
 }
 
-// CheckComma reports a key that is only the rest of the value before it, as b is in {search_path: a,b}.
-// It returns whether the key is one. path is the key path of its mapping.
+// CheckComma adds a problem and returns true if a key is really the rest of the previous value, like b in {search_path:
+// a,b}. path is the key path of the mapping.
 func (f *Files) CheckComma(key *yaml.Node, path string, p *Problems) bool {
-	found, _ := f.colonless(key)
+	found, _ := f.lookupColonless(key)
 	if found.cut == nil {
 		return false
 	}
-	// The message has neither part, since the value may be a secret.
+	// The message quotes neither part, because the value may be a secret.
 	p.Add(f.Pos(found.cut), JoinPath(path, found.key.Value),
 		`in braces a comma ends this value, and what follows is a name without a colon: quote the value, "a,b", `+
 			`or write "name: value" after the comma`)
 	return true
 }
 
-// lostValue reports a key of a map that is all or a part of a value, and returns whether it is one. A map takes any
-// name, so nothing else would notice.
-func (d *decoder) lostValue(key *yaml.Node, path string) bool {
-	if _, ok := d.files.colonless(key); !ok {
+// checkMisreadKey adds a problem and returns true if a map key is really a value or part of one. A map accepts any key,
+// so no other check would catch this.
+func (d *decoder) checkMisreadKey(key *yaml.Node, path string) bool {
+	if _, ok := d.files.lookupColonless(key); !ok {
 		return false
 	}
 	if d.files.CheckComma(key, path, d.problems) {
@@ -118,10 +118,10 @@ func (d *decoder) lostValue(key *yaml.Node, path string) bool {
 	return false
 }
 
-// warnColonless warns of a key that was perhaps meant to switch something on: {name: app, superuser}.
+// warnColonless warns about a key that may have been meant as a boolean flag: {name: app, superuser}.
 func (d *decoder) warnColonless(key *yaml.Node, path string) {
-	if _, ok := d.files.colonless(key); ok {
+	if _, ok := d.files.lookupColonless(key); ok {
 		d.problems.Warn(d.files.Pos(key), JoinPath(path, key.Value),
-			"has no colon, so its value is null: write the value, or %s: null", clip(key.Value))
+			"has no colon, so its value is null: write the value, or %s: null", clipValue(key.Value))
 	}
 }

@@ -31,7 +31,7 @@ func TestACommaDoesNotCutAValue(t *testing.T) {
 		"parameters: {work_mem:4MB}":                       `f.yml:1:14: role.parameters: a name and its value need ": "`,
 		"parameters: {work_mem=4MB}":                       `f.yml:1:14: role.parameters: a name and its value need ": "`,
 	} {
-		err := decode(text, &settings{}).Err()
+		err := decodeYAML(text, &settings{}).Err()
 		if err == nil {
 			t.Errorf("%q passes", text)
 			continue
@@ -51,7 +51,7 @@ func TestNullOnPurposeStaysValid(t *testing.T) {
 		"\ufeffparameters: {a: 1, b: }", "# é\r\nname: é\rparameters: {a: 1,\r\n b: }",
 	} {
 		var got settings
-		problems := decode(text, &got)
+		problems := decodeYAML(text, &got)
 		if err := problems.Err(); err != nil {
 			t.Errorf("%q: %v", text, err)
 		}
@@ -66,7 +66,7 @@ func TestAKeyWithoutAColonIsWarnedOf(t *testing.T) {
 		"{name: app, superuser}": "f.yml:1:13: role.superuser: has no colon, so its value is null",
 		"parameters: {jit}":      "f.yml:1:14: role.parameters.jit: has no colon, so its value is null",
 	} {
-		problems := decode(text, &settings{})
+		problems := decodeYAML(text, &settings{})
 		if err := problems.Err(); err != nil {
 			t.Errorf("%q: %v", text, err)
 		}

@@ -14,20 +14,21 @@ func TestCommand(t *testing.T) {
 		"a program":            {`[sh, -c, 'cat word -']`, "read and written", ""},
 		"one that fails":       {`[sh, -c, 'echo no token >&2; exit 2']`, "", "the command sh: exit status 2: no token"},
 		"none of that name":    {`[/nowhere/sign]`, "", "the command /nowhere/sign: there is no such file"},
-		"a line":               {`step ca sign`, "", "a list is expected, not the text"},
+		"a line":               {`step ca sign`, "", "a list is expected, not the string"},
 		"a secret in its list": {`[step, !env TOKEN]`, "", "run[1]: !env is for secrets"},
-		"open to others":       {`[open/sign]`, "", "the program open/sign is not run: its folder "},
-		"a script of others":   {`[sh, open/sign]`, "", "the program sh is not given open/sign: its folder "},
+		"open to others":       {`[open/sign]`, "", "the program open/sign is not run: its directory "},
+		"a script of others":   {`[sh, open/sign]`, "", "the program sh is not given open/sign: its directory "},
 		"a device":             {`[cat, /dev/null, -]`, "written", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			folder := write(t, map[string]string{"i.yml": "run: " + c.written + "\nkey: !file word\n", "word": "read and ", "open/sign": ""})
-			if err := os.Chmod(filepath.Join(folder, "open"), 0o777); err != nil {
+			dir := writeFiles(t, map[string]string{"i.yml": "run: " + c.written + "\nkey: !file word\n", "word": "read and ",
+				"open/sign": ""})
+			if err := os.Chmod(filepath.Join(dir, "open"), 0o777); err != nil {
 				t.Fatal(err)
 			}
 			var files config.Files
 			var problems config.Problems
-			n := files.Load(filepath.Join(folder, "i.yml"), &problems)
+			n := files.Load(filepath.Join(dir, "i.yml"), &problems)
 			files.CheckTrust(config.NewTrust(), func(string) bool { return false }, &problems)
 			var section struct {
 				Run config.Command `yaml:"run"`

@@ -41,7 +41,7 @@ type section struct {
 	Untagged  string
 }
 
-func decode(text string, into any) *config.Problems {
+func decodeYAML(text string, into any) *config.Problems {
 	var files config.Files
 	var problems config.Problems
 	if n := files.Parse("f.yml", []byte(text), &problems); n != nil {
@@ -52,7 +52,7 @@ func decode(text string, into any) *config.Problems {
 
 func TestDecode(t *testing.T) {
 	got := section{TTL: 30, Name: "kept", Limits: map[string]int{"kept": 1, "over": 1}, Databases: []database{{Name: "old"}}}
-	problems := decode(`
+	problems := decodeYAML(`
 port: 5_432
 ttl: null
 size: 0xff
@@ -103,7 +103,7 @@ untagged: yes
 	}
 }
 
-func TestDecodeTellsAllProblems(t *testing.T) {
+func TestDecodeReportsAllProblems(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"tll: 1", `f.yml:1:1: role: unknown key "tll" (did you mean "ttl"?)`},
 		{"inner: {zzzzz: 1}", `f.yml:1:9: role.inner: unknown key "zzzzz" (known: port)`},
@@ -116,18 +116,18 @@ func TestDecodeTellsAllProblems(t *testing.T) {
 		{`ttl: "1.5"`, "a whole number is expected"},
 		{"ttl: 017", "begins with 0"},
 		{"ttl: [1]", "a whole number is expected, not a list"},
-		{"on: maybe", `true or false is expected, not the text "maybe"`},
+		{"on: maybe", `true or false is expected, not the string "maybe"`},
 		{"on: 2", "true or false is expected, not the number 2"},
 		{"ratio: .nan", "a number is expected"},
-		{"name: true", `text is expected, not the boolean true: write "true" with quotes`},
+		{"name: true", `a string is expected, not the boolean true: write "true" with quotes`},
 		{"name: 1.10", `write "1.10" with quotes`},
 		{"name: 0755", `write "0755" with quotes`},
-		{"name: {a: 1}", "text is expected, not a mapping"},
+		{"name: {a: 1}", "a string is expected, not a mapping"},
 		{"name: !env X", "!env is for secrets"},
 		{"name: !foo X", "f.yml:1:7: an unknown tag"},
 		{"wait: 30", "the number 30 has no unit: write 30s for seconds, 30m for minutes"},
-		{"wait: soon", `a time is expected, not the text "soon": write a time with its unit`},
-		{"address: db1", `f.yml:1:10: role.address: an IP address is expected, not the text "db1"`},
+		{"wait: soon", `a duration is expected, not the string "soon": write a duration with its unit`},
+		{"address: db1", `f.yml:1:10: role.address: an IP address is expected, not the string "db1"`},
 		{"networks: 10.0.0.0/8", "a list is expected"},
 		{"networks: [10.0.0.0]", "role.networks[0]: a network like 10.0.0.0/16 is expected"},
 		{"networks: [null]", "role.networks[0]: an item of the list is empty"},
@@ -138,18 +138,18 @@ func TestDecodeTellsAllProblems(t *testing.T) {
 		{"password: [a]", "a secret is expected, not a list"},
 		{"password: !env 1x", "!env takes the name"},
 		{"password: !command pass show x", "!command takes a list"},
-		{"password: !vault x", "!vault takes an encrypted text"},
+		{"password: !vault x", "!vault takes an encrypted string"},
 		{"custom: {a: !foo x}", "f.yml:1:13: an unknown tag"},
 		{"custom: .inf", "cannot be used"},
 	} {
 		var into section
-		err := decode(c.text, &into).Err()
+		err := decodeYAML(c.text, &into).Err()
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s:\n got %v\nwant %s", c.text, err, c.want)
 		}
 	}
 	var into section
-	err := decode("tll: 1\nname: {}\nwait: 3\n", &into).Err()
+	err := decodeYAML("tll: 1\nname: {}\nwait: 3\n", &into).Err()
 	if lines := strings.Count(err.Error(), "f.yml:"); lines != 3 {
 		t.Errorf("%d problems of 3: %v", lines, err)
 	}
@@ -178,7 +178,7 @@ func TestPlainSecretWarnsOncePerPlace(t *testing.T) {
 
 func TestAliasesAndMergeKeys(t *testing.T) {
 	var got map[string]map[string]int
-	problems := decode(`
+	problems := decodeYAML(`
 base: &base {a: 1, b: 2}
 more: &more {b: 3, c: 4}
 one: {<<: *base, b: 9}
@@ -207,7 +207,7 @@ func FuzzDecode(f *testing.F) {
 	}
 	f.Fuzz(func(_ *testing.T, text string) {
 		var into section
-		if err := decode(text, &into).Err(); err != nil {
+		if err := decodeYAML(text, &into).Err(); err != nil {
 			_ = err.Error()
 		}
 	})

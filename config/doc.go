@@ -1,5 +1,5 @@
-// Package config turns YAML into Go values, and remembers what is needed to show
-// an operator where something is wrong. Of pgrun it imports only the vault's format.
+// Package config decodes YAML into Go values, and tracks positions so that errors can point to the right line. The only
+// pgrun package that it imports is the vault format.
 //
 //	var files config.Files
 //	var problems config.Problems
@@ -11,33 +11,28 @@
 //
 // # Files
 //
-// Files reads YAML files and remembers which file each node came from. It refuses
-// files that are not regular, have more than 4 MiB or 500,000 values, are not
-// UTF-8, or have several documents, unknown tags, duplicate keys, more than 100
-// levels, or aliases that expand to too much. The nodes that it returns have
-// neither aliases nor merge keys, so no other code has to deal with them.
+// Files reads YAML files and records which file each node came from. It rejects files that are not regular, exceed 4
+// MiB or 500,000 values, or are not UTF-8. It also rejects multiple documents, unknown tags, duplicate keys, more than
+// 100 levels of nesting, and aliases that expand too much. It resolves aliases and merge keys, so no other code has to
+// handle them.
 //
 // # Merging and decoding
 //
-// A Merger combines mappings at every depth; lists, scalars and null replace. Merged
-// nodes share their values and never change them, so each value keeps its place.
-// Decode follows the Go type, since yaml.v3 is strict at the top level only. Every
-// unknown key, wrong type and value out of range is a problem with its place, the
-// nearest known key and what to write instead. null keeps the default. A value
-// that a comma cuts short, as in {search_path: a,b}, is a problem too.
+// A Merger merges mappings recursively; lists, scalars and null replace. Merged nodes share their values without
+// modifying them, so each value keeps its position. Decode walks the Go type itself, because yaml.v3 is only strict at
+// the top level. Every unknown key, wrong type and out-of-range value is reported with its position, the closest known
+// key and a fix. null keeps the default. A value cut short by a comma, as in {search_path: a,b}, is reported too.
 //
 // # Secrets
 //
-// A Secret prints as ***. The file has its value, or names its source: !env NAME,
-// !file path, !command [argv], and with Stores !ssm NAME or !secretsmanager NAME.
-// Decode only checks how a source is written. Resolve
-// asks it, once, when the section is about to be sent, and Encode writes the text
-// that DecodeText reads on the host. SecretsIn collects the values for a Masker,
-// which hides them in texts in all the forms in which programs write them.
+// A Secret prints as ***. The file contains either its value or its source: !env NAME, !file path, !command [argv], and
+// with Stores also !ssm NAME or !secretsmanager NAME. Decode only checks the syntax of a source. Resolve fetches it
+// once, just before the section is sent, and Encode writes the text that DecodeText reads on the host. SecretsIn
+// collects the values for a Masker, which hides them in output, including their escaped and encoded forms.
 //
-// With a Vault, Files reads what ansible-vault has encrypted: whole files, and !vault
-// values, which are sources too. No problem shows a value of such a file.
+// With a Vault, Files decrypts ansible-vault data: whole files, and !vault values, which count as secret sources.
+// Problems never show a value from an encrypted file.
 //
-// A Text is no secret and may be in a file all the same (!file path). Decode reads it.
-// A Command is a program that a role has the controller run, such as one that signs.
+// A Text is a non-secret string that may also come from a file (!file path), which Decode reads. A Command is a program
+// that the controller runs for a role, for example to sign certificates.
 package config

@@ -8,8 +8,8 @@ import (
 	"github.com/pgrun/pgrun/config/internal/syntax"
 )
 
-// Pos is a place in a file; lines and columns count from 1. Without a line it
-// is the whole file. Without a file it is nowhere, which is where flags are.
+// Pos is a position in a file. Lines and columns start at 1. A Pos without a line refers to the whole file. The zero
+// Pos is used for problems with flags.
 type Pos struct {
 	File         string
 	Line, Column int
@@ -18,7 +18,7 @@ type Pos struct {
 	secret bool // the value there must not be shown
 }
 
-// String returns file:line:column, as far as they are known.
+// String returns file:line:column, omitting the unknown parts.
 func (p Pos) String() string {
 	text := p.File
 	for _, n := range []int{p.Line, p.Column} {
@@ -30,36 +30,35 @@ func (p Pos) String() string {
 	return text
 }
 
-// IsZero reports whether the place is nowhere.
+// IsZero reports whether the position has neither a file nor a line.
 func (p Pos) IsZero() bool { return p.File == "" && p.Line == 0 }
 
-// mostTold is how many problems are printed: with their excerpts, about two screens.
-const mostTold = 20
+// maxShownProblems is how many problems are printed. With their excerpts they fill about two screens.
+const maxShownProblems = 20
 
 // Error lists all problems of the input.
 type Error struct{ Problems []Problem }
 
 func (e *Error) Error() string {
 	var texts []string
-	for _, problem := range e.Problems[:min(len(e.Problems), mostTold)] {
+	for _, problem := range e.Problems[:min(len(e.Problems), maxShownProblems)] {
 		texts = append(texts, problem.Text())
 	}
-	if more := len(e.Problems) - mostTold; more > 0 {
+	if more := len(e.Problems) - maxShownProblems; more > 0 {
 		texts = append(texts, fmt.Sprintf("and %d more, which are shown once these are solved", more))
 	}
 	return strings.Join(texts, "\n")
 }
 
-// Text returns the problem's line, the line of the file that it is about, and a
-// caret below its column. Problems are printed and logged, so everything in
-// that line that is or may be secret is hidden.
+// Text returns the problem's message, the source line, and a caret under the column. It hides anything in that line
+// that may be secret, because problems are printed and logged.
 func (p Problem) Text() string {
 	text := p.String()
-	line, column, ok := p.Pos.excerpt()
+	line, column, ok := p.Pos.sourceExcerpt()
 	if !ok {
 		return text
 	}
-	line, column = window(line, column)
+	line, column = cropLine(line, column)
 	line = strings.ReplaceAll(Printable(line), "\t", " ")
 	number := fmt.Sprintf("%5d", p.Pos.Line)
 	text += fmt.Sprintf("\n%s | %s", number, line)
@@ -69,12 +68,12 @@ func (p Problem) Text() string {
 	return text
 }
 
-// excerpt returns the line of a place, without secrets, and the column in it.
-func (p Pos) excerpt() (line string, column int, ok bool) {
+// sourceExcerpt returns the source line at the position with secrets hidden, and the adjusted column.
+func (p Pos) sourceExcerpt() (line string, column int, ok bool) {
 	if p.source == nil || p.source.closed || p.source.vaulted || p.Line == 0 {
 		return "", 0, false
 	}
-	line, ok = p.source.line(p.Line)
+	line, ok = p.source.lineText(p.Line)
 	if !ok || strings.TrimSpace(line) == "" {
 		return "", 0, false
 	}
@@ -82,25 +81,25 @@ func (p Pos) excerpt() (line string, column int, ok bool) {
 	if p.secret {
 		from = append(from, p.Column)
 	}
-	if p.source.continues(p.Line) {
+	if p.source.continuesSecret(p.Line) {
 		from = append(from, syntax.Indent(line)+1)
 	}
-	shown, column := conceal(line, p.Column, from)
+	shown, column := redactLine(line, p.Column, from)
 	if p.Column == 0 {
 		column = 0
 	}
 	return shown, column, true
 }
 
-// window returns the part of a long line around a column.
-func window(line string, column int) (string, int) {
-	const before, most = 60, 120
+// cropLine returns the part of a long line around a column.
+func cropLine(line string, column int) (string, int) {
+	const before, limit = 60, 120
 	runes := []rune(line)
-	if len(runes) <= most {
+	if len(runes) <= limit {
 		return line, min(column, len(runes)+1)
 	}
 	from := max(0, column-1-before)
-	to := min(len(runes), from+most)
+	to := min(len(runes), from+limit)
 	from = max(0, min(from, to-1))
 	column = min(column, len(runes)+1) - from
 	cut := string(runes[from:to])

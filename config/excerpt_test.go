@@ -13,7 +13,7 @@ import (
 // roleError decodes a text as a section and returns all that is wrong with it.
 func roleError(text string) string {
 	var into section
-	if err := decode(text, &into).Err(); err != nil {
+	if err := decodeYAML(text, &into).Err(); err != nil {
 		return err.Error()
 	}
 	return ""
@@ -71,7 +71,7 @@ func TestProblemsNeverShowASecret(t *testing.T) {
 	}
 }
 
-// A secret that lies in a file of its own may be taken for YAML.
+// A secret in its own file may be mistaken for YAML.
 func TestProblemsNeverShowAFileThatIsNoYAML(t *testing.T) {
 	for _, text := range []string{"hunter2\n", "@hunter2\n", "*hunter2\n", "!hunter2 x\n", "a: b: hunter2\n", "-----BEGIN X-----\nhunter2: x\n-----END-----\n", "hunter2 \x00", "$ANSIBLE_VAULT;1.1;AES256\nhunter2\n"} {
 		path := filepath.Join(t.TempDir(), "superuser")
@@ -108,7 +108,7 @@ func TestCaretStandsBelowItsColumn(t *testing.T) {
 
 func TestAWrongSecretIsNotMissingToo(t *testing.T) {
 	var into section
-	decode("password: !hunter2 x", &into)
+	decodeYAML("password: !hunter2 x", &into)
 	if !into.Password.IsSet() {
 		t.Error("a role would report it as missing")
 	}
@@ -124,7 +124,8 @@ func TestAFileNameIsPrintable(t *testing.T) {
 }
 
 func TestSourcesWithinCommands(t *testing.T) {
-	if got := roleError("password: !command [pass, !env NAME]"); !strings.Contains(got, "f.yml:1:11: role.password: each argument of !command must be text") {
+	if got := roleError("password: !command [pass, !env NAME]"); !strings.Contains(got,
+		"f.yml:1:11: role.password: each argument of !command must be a string") {
 		t.Errorf("%q", got)
 	}
 }

@@ -17,12 +17,11 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// maxFile is the size limit of a YAML file. Inventories of thousands of hosts
-// are smaller.
+// maxFile is the size limit of a YAML file. Even inventories with thousands of hosts are smaller.
 const maxFile = 4 << 20
 
-// Files remembers which file each node came from, and the secrets that were
-// resolved. The zero value is ready to use, also by several goroutines.
+// Files records which file each node came from, and caches resolved secrets. The zero value is ready to use and safe
+// for concurrent use.
 type Files struct {
 	mu      sync.Mutex
 	nodes   map[*yaml.Node]*source
@@ -31,7 +30,7 @@ type Files struct {
 	stores  Stores
 	vault   Vault
 	opened  []string // files that were read
-	// distrust returns why a program that a file names is not run. CheckTrust sets it.
+	// distrust returns why a program named in a file must not be run, or "". CheckTrust sets it.
 	distrust func(file string, argv []string) string
 }
 
@@ -42,11 +41,10 @@ func (f *Files) Opened() []string {
 	return slices.Clone(f.opened)
 }
 
-// Named returns what is written after a tag such as !file, from which secrets and texts
-// come, sorted.
+// Named returns the sorted arguments of all uses of a source tag, such as the paths after !file.
 func (f *Files) Named(tag string) []string {
 	var names []string
-	for _, n := range f.sources() {
+	for _, n := range f.secretSources() {
 		if n.ShortTag() == tag {
 			names = append(names, n.Value)
 		}
@@ -55,19 +53,19 @@ func (f *Files) Named(tag string) []string {
 	return slices.Compact(names)
 }
 
-// Load reads and parses a YAML file. It returns nil when it cannot; p says why.
-// Aliases and merge keys are already replaced by what they stand for.
+// Load reads and parses a YAML file, and resolves its aliases and merge keys. On failure it returns nil and adds the
+// reason to p.
 func (f *Files) Load(path string, p *Problems) *yaml.Node {
 	return f.LoadWith(path, "write what it should contain", p)
 }
 
-// LoadWith is Load with a text that says what to write into an empty file.
+// LoadWith is like Load. holds is the hint to show if the file is empty.
 func (f *Files) LoadWith(path, holds string, p *Problems) *yaml.Node {
-	text, ok := f.read(path, p)
+	text, ok := f.readInput(path, p)
 	if !ok {
 		return nil
 	}
-	return f.parse(&source{name: path, text: text, holds: holds}, p)
+	return f.parseSource(&source{name: path, text: text, emptyHint: holds}, p)
 }
 
 // LoadVars reads a file of variables: a mapping, which may be empty. It returns
@@ -81,13 +79,12 @@ func (f *Files) LoadVars(path string, p *Problems) *yaml.Node {
 	return n
 }
 
-// Parse parses YAML text under a name, like Load.
+// Parse is like Load for YAML in memory. name is used as the file name.
 func (f *Files) Parse(name string, text []byte, p *Problems) *yaml.Node {
-	return f.parse(&source{name: name, text: text, holds: "write what it should contain"}, p)
+	return f.parseSource(&source{name: name, text: text, emptyHint: "write what it should contain"}, p)
 }
 
-// Pos returns a node's place. The place of a mapping that Merge made is that of
-// its first key.
+// Pos returns a node's position. A mapping created by Merge has the position of its first key.
 func (f *Files) Pos(n *yaml.Node) Pos {
 	if n == nil {
 		return Pos{}
@@ -95,30 +92,30 @@ func (f *Files) Pos(n *yaml.Node) Pos {
 	if f != nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		for at := n; at != nil; at = first(at) {
+		for at := n; at != nil; at = firstChild(at) {
 			if s, ok := f.nodes[at]; ok {
-				return s.pos(at)
+				return s.posOf(at)
 			}
 		}
 	}
 	return Pos{Line: n.Line, Column: n.Column}
 }
 
-func first(n *yaml.Node) *yaml.Node {
+func firstChild(n *yaml.Node) *yaml.Node {
 	if len(n.Content) == 0 {
 		return nil
 	}
 	return n.Content[0]
 }
 
-// Adopt gives a node the place of the one that it was made from.
+// Adopt gives a node the position of the node that it was derived from.
 func (f *Files) Adopt(made, from *yaml.Node) {
 	if pos := f.Pos(from); pos.source != nil {
-		f.place(made, pos.source, pos.Line, pos.Column)
+		f.setPos(made, pos.source, pos.Line, pos.Column)
 	}
 }
 
-func (f *Files) place(n *yaml.Node, s *source, line, column int) {
+func (f *Files) setPos(n *yaml.Node, s *source, line, column int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.nodes == nil {
@@ -127,8 +124,8 @@ func (f *Files) place(n *yaml.Node, s *source, line, column int) {
 	n.Line, n.Column, f.nodes[n] = line, column, s
 }
 
-// ReadFile reads a file that a person has written, up to the size limit of a
-// YAML file, without a byte order mark. Its errors do not name the file.
+// ReadFile reads a hand-written file, up to the size limit for YAML files, and strips a byte order mark. Its errors do
+// not include the path.
 func ReadFile(path string) ([]byte, error) {
 	text, err := readFile(path, maxFile)
 	if wide := wideEncoding(text); wide != "" {
@@ -137,26 +134,26 @@ func ReadFile(path string) ([]byte, error) {
 	return withoutBOM(text), err
 }
 
-func (f *Files) read(path string, p *Problems) ([]byte, bool) {
+func (f *Files) readInput(path string, p *Problems) ([]byte, bool) {
 	f.mu.Lock()
 	f.opened = append(f.opened, path)
 	f.mu.Unlock()
 	text, err := readFile(path, maxFile)
 	switch {
 	case errors.Is(err, errLarge):
-		p.Add(Pos{File: path}, "", "%v: split it, a folder of files can take its place", err)
+		p.Add(Pos{File: path}, "", "%v: split it into a directory of smaller files", err)
 	case err != nil:
-		p.Add(Pos{File: path}, "", "%v%s", err, beside(path))
+		p.Add(Pos{File: path}, "", "%v%s", err, suggestSibling(path))
 	}
 	return text, err == nil
 }
 
-// beside suggests a file of nearly the same name for one that is not there.
-func beside(path string) string {
+// suggestSibling suggests a similarly named file if path does not exist.
+func suggestSibling(path string) string {
 	if _, err := os.Lstat(path); err == nil {
 		return ""
 	}
-	entries, _ := os.ReadDir(filepath.Dir(path)) // without entries there is nothing to suggest
+	entries, _ := os.ReadDir(filepath.Dir(path)) // an unreadable directory gives no suggestion
 	var names []string
 	for _, entry := range entries {
 		names = append(names, entry.Name())
@@ -169,15 +166,15 @@ func beside(path string) string {
 
 var errLarge = errors.New("the most that pgrun reads of one file")
 
-// readFile reads a file of at most limit bytes; its errors do not name it.
+// readFile reads a file of at most limit bytes. Its errors do not include the path.
 func readFile(path string, limit int64) ([]byte, error) {
-	// Opening a pipe that no program writes to would block.
+	// Without O_NONBLOCK, opening a pipe with no writer would block.
 	file, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, Reason(err)
 	}
 	defer file.Close()
-	if err := readable(file); err != nil {
+	if err := checkReadable(file); err != nil {
 		return nil, err
 	}
 	text, err := io.ReadAll(io.LimitReader(file, limit+1))
@@ -190,24 +187,24 @@ func readFile(path string, limit int64) ([]byte, error) {
 	return text, nil
 }
 
-// readable refuses files that are not regular. It allows the pipe of a shell's
-// <(command), and reads it for as long as a command may take.
-func readable(file *os.File) error {
+// checkReadable rejects files that are not regular, except the pipe of a shell's <(command). Reading that pipe has the
+// same timeout as a command.
+func checkReadable(file *os.File) error {
 	info, err := file.Stat()
 	switch {
 	case err != nil:
 		return Reason(err)
 	case info.IsDir():
-		return errors.New("is a folder, not a file")
+		return errors.New("is a directory, not a file")
 	case info.Mode().IsRegular():
 		return nil
 	case info.Mode()&os.ModeNamedPipe != 0 && filepath.Dir(file.Name()) == "/dev/fd":
-		return file.SetReadDeadline(time.Now().Add(askFor))
+		return file.SetReadDeadline(time.Now().Add(commandTimeout))
 	}
 	return errors.New("is not a regular file")
 }
 
-// Reason returns an error of package os without the path.
+// Reason strips the path from an error of package os.
 func Reason(err error) error {
 	var at *fs.PathError
 	switch {
@@ -219,31 +216,32 @@ func Reason(err error) error {
 	return err
 }
 
-// Placer gives a node that was made of a text its place there, and returns it.
+// Placer records the position of a node that was built from a non-YAML text, and returns the node.
 type Placer func(n *yaml.Node, line, column int) *yaml.Node
 
-// LoadText reads a file that is not YAML. It returns a nil Placer when it cannot; p says why.
+// LoadText reads a file that is not YAML. On failure it returns a nil Placer and adds the reason to p.
 func (f *Files) LoadText(path string, p *Problems) (string, Placer) {
-	text, ok := f.read(path, p)
+	text, ok := f.readInput(path, p)
 	s := &source{name: path, text: withoutBOM(text), problems: p}
-	if !ok || !f.unlock(s, p) || !s.clean(p) {
+	if !ok || !f.decryptSource(s, p) || !s.checkEncoding(p) {
 		return "", nil
 	}
 	if !bytes.Contains(s.text, []byte("\n")) {
 		s.text = bytes.ReplaceAll(s.text, []byte("\r"), []byte("\n"))
 	}
-	return string(s.text), f.placer(s)
+	return string(s.text), f.newPlacer(s)
 }
 
-// Unwritten returns the Placer of what no file has, such as a program's output. Messages have no excerpt of it.
+// Unwritten returns a Placer for text that is not in a file, such as a program's output. Messages show no excerpt of
+// it.
 func (f *Files) Unwritten(name string, p *Problems) Placer {
-	return f.placer(&source{name: name, problems: p, closed: true})
+	return f.newPlacer(&source{name: name, problems: p, closed: true})
 }
 
-func (f *Files) placer(s *source) Placer {
+func (f *Files) newPlacer(s *source) Placer {
 	return func(n *yaml.Node, line, column int) *yaml.Node {
-		f.place(n, s, line, column)
-		if s.vaulted && n.Value != "" { // one reader makes all nodes of a text
+		f.setPos(n, s, line, column)
+		if s.vaulted && n.Value != "" { // no lock needed: a single reader creates all nodes of a text
 			s.private = append(s.private, privateText{line, n.Value})
 		}
 		return n

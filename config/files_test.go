@@ -14,15 +14,15 @@ import (
 
 // A pipe that nobody writes to is refused, and not waited for.
 func TestPipesAreNotWaitedFor(t *testing.T) {
-	folder := write(t, map[string]string{"db.yml": "a: !file pipe\n"})
-	pipe := filepath.Join(folder, "pipe")
+	dir := writeFiles(t, map[string]string{"db.yml": "a: !file pipe\n"})
+	pipe := filepath.Join(dir, "pipe")
 	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	var files config.Files
 	var problems config.Problems
 	files.Load(pipe, &problems)
-	_, err := files.Resolve(context.Background(), files.Load(filepath.Join(folder, "db.yml"), &problems), "role")
+	_, err := files.Resolve(context.Background(), files.Load(filepath.Join(dir, "db.yml"), &problems), "role")
 	problems.Absorb(err)
 	files.Load("/dev/zero", &problems)
 	got := fmt.Sprint(problems.Err())

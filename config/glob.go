@@ -2,11 +2,10 @@ package config
 
 import "strings"
 
-// Glob reports whether a name matches a pattern with *, ?, [abc], [a-c] and
-// [!abc]. After a mismatch only the last * is tried again, so that no pattern
-// takes long.
+// Glob reports whether a name matches a pattern with *, ?, [abc], [a-c] and [!abc]. It backtracks only to the last *,
+// so no pattern takes exponential time.
 func Glob(pattern, name string) bool {
-	star, from := -1, 0 // the pattern after the last *, and where in name it was tried
+	star, from := -1, 0 // index in pattern after the last *, and the index in name where that match started
 	p, n := 0, 0
 	for n < len(name) {
 		size, same := globOne(pattern[p:], name[n])
@@ -27,8 +26,7 @@ func Glob(pattern, name string) bool {
 	return strings.Trim(pattern[p:], "*") == ""
 }
 
-// globOne reports whether a character matches the first element of a pattern,
-// and how long that element is.
+// globOne reports whether a character matches the first element of a pattern, and returns the element's length.
 func globOne(pattern string, c byte) (size int, same bool) {
 	switch {
 	case pattern == "":
@@ -42,7 +40,7 @@ func globOne(pattern string, c byte) (size int, same bool) {
 	if class == "" {
 		return 1, c == '['
 	}
-	end := strings.IndexByte(class[1:], ']') + 1 // a ] at the beginning is a member
+	end := strings.IndexByte(class[1:], ']') + 1 // a leading ] is part of the class
 	if end == 0 {
 		return 1, c == '['
 	}

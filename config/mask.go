@@ -17,19 +17,18 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// minSecret is the length from which a value is masked. Masking shorter values
-// would garble every text, and values that short are not secret.
+// minSecret is the minimum length of a masked value. Masking shorter values would garble all output, and such values
+// are not secret anyway.
 const minSecret = 4
 
-// Masker replaces known secrets by ***. The zero value is ready to use, also by
-// several goroutines.
+// Masker replaces known secrets with ***. The zero value is ready to use and safe for concurrent use.
 type Masker struct {
 	mu       sync.RWMutex
 	patterns [][]byte // longest first
 }
 
-// Add adds secrets: as they are, line by line, and as base64, URLs, JSON,
-// shells and SQL write them.
+// Add registers secrets. Each is masked as a whole and line by line, both verbatim and encoded for base64, URLs, JSON,
+// shells and SQL.
 func (m *Masker) Add(values ...string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -38,7 +37,7 @@ func (m *Masker) Add(values ...string) {
 		known[string(p)] = true
 	}
 	for _, value := range values {
-		for _, form := range forms(value) {
+		for _, form := range maskedForms(value) {
 			if len(form) >= minSecret && !known[form] {
 				known[form] = true
 				m.patterns = append(m.patterns, []byte(form))
@@ -50,8 +49,7 @@ func (m *Masker) Add(values ...string) {
 	})
 }
 
-// Mask returns a text without the known secrets in any of their forms. Where
-// secrets overlap, everything that they cover is replaced.
+// Mask returns text with all forms of the known secrets replaced. Overlapping secrets are replaced completely.
 func (m *Masker) Mask(text []byte) []byte {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -82,29 +80,29 @@ func (m *Masker) Mask(text []byte) []byte {
 	return append(masked, text[end:]...)
 }
 
-// forms returns the ways in which a value can appear in a text.
-func forms(value string) []string {
+// maskedForms returns the forms in which a value can appear in output.
+func maskedForms(value string) []string {
 	if len(value) < minSecret {
 		return nil
 	}
 	list := []string{value}
-	for _, line := range strings.FieldsFunc(value, breaks) {
+	for _, line := range strings.FieldsFunc(value, isLineBreak) {
 		if line = strings.TrimSpace(line); line != value && len(line) >= minSecret {
 			list = append(list, line)
 		}
 	}
 	for _, plain := range slices.Clone(list) {
-		list = append(list, written(plain)...)
+		list = append(list, escapedForms(plain)...)
 	}
 	return list
 }
 
-// breaks reports whether some program begins a new line at a character.
-func breaks(r rune) bool {
+// isLineBreak reports whether any program treats r as a line break.
+func isLineBreak(r rune) bool {
 	return r == '\n' || r == '\r' || r == 0x85 || r == 0x2028 || r == 0x2029
 }
 
-func written(value string) []string {
+func escapedForms(value string) []string {
 	list := []string{
 		url.QueryEscape(value), url.PathEscape(value),
 		strings.ReplaceAll(value, `'`, `'\''`),
@@ -124,27 +122,26 @@ func written(value string) []string {
 		}
 	}
 	list = append(list, trimQuotes(strconv.QuoteToASCII(value)))
-	list = append(list, inYAML(value)...)
+	list = append(list, yamlForms(value)...)
 	for _, form := range slices.Clone(list) {
 		if upper := upperHex(form); upper != form {
 			list = append(list, upper)
 		}
 	}
-	return append(list, inBase64(value)...)
+	return append(list, base64Forms(value)...)
 }
 
-// inYAML returns the value as the YAML library writes it, in every style: it
-// escapes characters that it takes for unprintable (an emoji, U+2028) in its
-// own way.
-func inYAML(value string) []string {
+// yamlForms returns the value as the YAML library writes it in each style. The library has its own escapes for
+// characters that it considers unprintable, such as emoji and U+2028.
+func yamlForms(value string) []string {
 	var list []string
 	for _, style := range []yaml.Style{0, yaml.DoubleQuotedStyle, yaml.SingleQuotedStyle} {
 		text, err := yaml.Marshal(&yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: value, Style: style})
 		if err != nil {
 			continue
 		}
-		// Where a long text is folded depends on its key and the line's length:
-		// such a text is masked line by line.
+		// Skip folded strings, because the fold position depends on the key and the line length. They are masked line by
+		// line.
 		form := strings.TrimSpace(string(text))
 		if len(form) > 2 && (form[0] == '"' || form[0] == '\'') {
 			form = trimQuotes(form)
@@ -158,8 +155,7 @@ func inYAML(value string) []string {
 
 var hexEscape = regexp.MustCompile(`\\x[0-9a-f]{2}|\\u[0-9a-f]{4}|\\U[0-9a-f]{8}|%[0-9a-fA-F]{2}`)
 
-// upperHex writes the hexadecimal digits of escapes in capitals, as some
-// programs do.
+// upperHex changes the case of the hexadecimal digits in escapes, because programs differ in which case they use.
 func upperHex(text string) string {
 	return hexEscape.ReplaceAllStringFunc(text, func(escape string) string {
 		if escape[0] == '%' {
@@ -176,10 +172,10 @@ func shellEscape(value string) string {
 	return strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`").Replace(value)
 }
 
-// inBase64 returns the value in base64, alone and within a longer text
-// (user:password). There it can begin at each of the three bytes of a group,
-// and its first characters then depend on the text before it too.
-func inBase64(value string) []string {
+// base64Forms returns the value in base64, both alone and as part of a longer string (user:password). In a longer
+// string it can start at any of the three bytes of a base64 group, and its first characters also depend on the
+// preceding text.
+func base64Forms(value string) []string {
 	var list []string
 	for _, encoding := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
 		list = append(list, encoding.EncodeToString([]byte(value)))
@@ -190,7 +186,7 @@ func inBase64(value string) []string {
 			padded := append(make([]byte, offset), value...)
 			text := encoding.EncodeToString(padded)[foreign:]
 			if len(padded)%3 != 0 {
-				text = text[:len(text)-1] // depends on the text after it
+				text = text[:len(text)-1] // the last character depends on the following text
 			}
 			list = append(list, text)
 		}
@@ -198,99 +194,98 @@ func inBase64(value string) []string {
 	return list
 }
 
-// SecretsIn returns the values of all secrets below a Go value, and what sounds
-// secret in its texts: a server's setting may hold a key, and diffs show those.
+// SecretsIn returns the values of all Secrets in a Go value, and any strings in it that look like secrets. A server
+// setting may contain a key, for example, and diffs would show it.
 func SecretsIn(v any) []string {
-	s := search{seen: map[visit]bool{}}
-	s.in(reflect.ValueOf(v))
+	s := secretSearch{seen: map[visit]bool{}}
+	s.walkValue(reflect.ValueOf(v))
 	return s.found
 }
 
-type search struct {
+type secretSearch struct {
 	seen  map[visit]bool
 	found []string
 }
 
-// visit is a pointer that was followed. It has the type too, since a struct and
-// its first field have the same address.
+// visit identifies a pointer that was already followed. It includes the type, because a struct and its first field have
+// the same address.
 type visit struct {
 	address uintptr
 	of      reflect.Type
 }
 
-func (s *search) in(v reflect.Value) {
+func (s *secretSearch) walkValue(v reflect.Value) {
 	if !v.IsValid() {
 		return
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
-		s.pointer(v)
+		s.walkPointer(v)
 	case reflect.Interface:
-		s.in(v.Elem())
+		s.walkValue(v.Elem())
 	case reflect.String:
-		s.inText(v.String())
+		s.collectFromString(v.String())
 	case reflect.Struct:
-		if is[Secret](v) {
-			s.secret(v)
+		if hasType[Secret](v) {
+			s.collectSecret(v)
 			return
 		}
 		for i := range v.NumField() {
-			s.in(v.Field(i))
+			s.walkValue(v.Field(i))
 		}
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
-			s.in(v.Index(i))
+			s.walkValue(v.Index(i))
 		}
 	case reflect.Map:
 		for entries := v.MapRange(); entries.Next(); {
-			s.in(entries.Key())
-			s.in(entries.Value())
-			s.byKey(entries.Key(), entries.Value())
+			s.walkValue(entries.Key())
+			s.walkValue(entries.Value())
+			s.collectByKey(entries.Key(), entries.Value())
 		}
 	}
 }
 
-// byKey takes a text whose name sounds secret.
-func (s *search) byKey(key, value reflect.Value) {
+// collectByKey collects a string value if its map key looks like the name of a secret.
+func (s *secretSearch) collectByKey(key, value reflect.Value) {
 	if value.Kind() == reflect.Interface {
 		value = value.Elem()
 	}
 	if key.Kind() == reflect.String && value.Kind() == reflect.String && SoundsSecret(key.String()) {
-		s.take(value.String())
+		s.addCandidate(value.String())
 	}
 }
 
-// assigned is a value with the name before it, as in KEY=value.
+// assigned matches a name and its value, as in KEY=value.
 var assigned = regexp.MustCompile(`([\w.-]+)["']?\s*[:=]\s*(?:"([^"]*)"|'([^']*)'|([^\s"']+))`)
 
-func (s *search) inText(text string) {
+func (s *secretSearch) collectFromString(text string) {
 	for _, found := range assigned.FindAllStringSubmatch(text, -1) {
 		if SoundsSecret(found[1]) {
-			s.take(found[2] + found[3] + found[4])
+			s.addCandidate(found[2] + found[3] + found[4])
 		}
 	}
 	for _, found := range userInfo.FindAllStringSubmatch(text, -1) {
-		s.take(found[0][len(found[1]) : len(found[0])-1])
+		s.addCandidate(found[0][len(found[1]) : len(found[0])-1])
 	}
 }
 
-// take leaves out what is so short that other texts contain it too.
-func (s *search) take(text string) {
+// addCandidate collects a string, unless it is so short that unrelated output could contain it.
+func (s *secretSearch) addCandidate(text string) {
 	if len(text) >= Shortest {
 		s.found = append(s.found, text)
 	}
 }
 
-func (s *search) pointer(v reflect.Value) {
+func (s *secretSearch) walkPointer(v reflect.Value) {
 	if at := (visit{v.Pointer(), v.Type()}); !v.IsNil() && !s.seen[at] {
 		s.seen[at] = true
-		s.in(v.Elem())
+		s.walkValue(v.Elem())
 	}
 }
 
-// secret reads a secret without Interface: the field that holds it may be
-// unexported.
-func (s *search) secret(v reflect.Value) {
+// collectSecret reads a Secret without calling Interface, because it may be in an unexported field.
+func (s *secretSearch) collectSecret(v reflect.Value) {
 	if value := v.Field(0); !value.IsNil() && value.Elem().Len() > 0 {
 		s.found = append(s.found, value.Elem().String())
 	}

@@ -38,11 +38,11 @@ func Without(n *yaml.Node, names ...string) *yaml.Node {
 	return &copied
 }
 
-// Find returns the node at a key path ("databases[0].name"), or the nearest one
-// above it that exists. Keys may contain dots: the longest that fits is taken.
+// Find returns the node at a key path ("databases[0].name"), or its closest existing ancestor. Keys may contain dots:
+// the longest match wins.
 func Find(n *yaml.Node, path string) *yaml.Node {
 	for n != nil && path != "" {
-		next, rest := step(n, path)
+		next, rest := stepInto(n, path)
 		if next == nil {
 			break
 		}
@@ -54,12 +54,12 @@ func Find(n *yaml.Node, path string) *yaml.Node {
 // Has reports whether there is a node at a key path.
 func Has(n *yaml.Node, path string) bool {
 	for n != nil && path != "" {
-		n, path = step(n, path)
+		n, path = stepInto(n, path)
 	}
 	return n != nil
 }
 
-func step(n *yaml.Node, path string) (next *yaml.Node, rest string) {
+func stepInto(n *yaml.Node, path string) (next *yaml.Node, rest string) {
 	switch n.Kind {
 	case yaml.MappingNode:
 		return stepKey(n, strings.TrimPrefix(path, "."))
@@ -95,18 +95,17 @@ func stepIndex(n *yaml.Node, path string) (next *yaml.Node, rest string) {
 	return n.Content[i], rest
 }
 
-// Merge lays over on under, as Merger.Merge does.
+// Merge merges over into under, like Merger.Merge.
 //
 // Deprecated: Use a Merger, which merges the same two nodes only once.
 func Merge(under, over *yaml.Node) *yaml.Node { return Merger{}.Merge(under, over) }
 
-// Merger merges nodes. It remembers what it has merged, and returns the same
-// node for the same two: hosts whose values come from the same places share them.
+// Merger merges nodes and caches the results. Merging the same two nodes again returns the same node, so hosts with the
+// same inputs share their values.
 type Merger map[[2]*yaml.Node]*yaml.Node
 
-// Merge lays over on under: mappings at every depth; lists, scalars and null
-// replace. Neither is changed: what they hold is shared, so each value keeps
-// its place.
+// Merge returns under overridden by over. Mappings merge recursively; lists, scalars and null replace. Neither input is
+// modified. The result shares their values, so each value keeps its position.
 func (m Merger) Merge(under, over *yaml.Node) *yaml.Node {
 	switch {
 	case over == nil:
@@ -120,13 +119,13 @@ func (m Merger) Merge(under, over *yaml.Node) *yaml.Node {
 	}
 	merged, known := m[[2]*yaml.Node{under, over}]
 	if !known {
-		merged = m.mappings(under, over)
+		merged = m.mergeMappings(under, over)
 		m[[2]*yaml.Node{under, over}] = merged
 	}
 	return merged
 }
 
-func (m Merger) mappings(under, over *yaml.Node) *yaml.Node {
+func (m Merger) mergeMappings(under, over *yaml.Node) *yaml.Node {
 	merged := &yaml.Node{
 		Kind: yaml.MappingNode, Tag: "!!map", Line: over.Line, Column: over.Column,
 		Content: append(make([]*yaml.Node, 0, len(under.Content)+len(over.Content)), under.Content...),
@@ -147,7 +146,7 @@ func (m Merger) mappings(under, over *yaml.Node) *yaml.Node {
 	return merged
 }
 
-// IsNull reports whether a node is null, or nothing is written there.
+// IsNull reports whether a node is null or an empty value.
 func IsNull(n *yaml.Node) bool {
 	return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null"
 }
@@ -160,7 +159,7 @@ func JoinPath(path, name string) string {
 	return path + "." + name
 }
 
-// kindOf names the kind of a node in a message.
+// kindOf describes the kind of a node for a message.
 func kindOf(n *yaml.Node) string {
 	switch n.Kind {
 	case yaml.MappingNode:
@@ -168,11 +167,11 @@ func kindOf(n *yaml.Node) string {
 	case yaml.SequenceNode:
 		return "a list"
 	}
-	return "text"
+	return "a string"
 }
 
-// describe names the kind of a node in a message, and the value of a scalar.
-func describe(n *yaml.Node) string {
+// describeNode describes a node for a message: its kind and, for a scalar, its value.
+func describeNode(n *yaml.Node) string {
 	if n.Kind != yaml.ScalarNode {
 		return kindOf(n)
 	}
@@ -180,22 +179,22 @@ func describe(n *yaml.Node) string {
 	case "!!null":
 		return "nothing"
 	case "!!int", "!!float":
-		return "the number " + clip(n.Value)
+		return "the number " + clipValue(n.Value)
 	case "!!bool":
-		return "the boolean " + clip(n.Value)
+		return "the boolean " + clipValue(n.Value)
 	}
 	if at := keyAlone.FindStringSubmatch(n.Value); at != nil && SoundsSecret(at[1]) {
-		return "text (is a colon missing in it?)"
+		return "a string (is a colon missing in it?)"
 	}
-	return fmt.Sprintf("the text %q", clip(n.Value))
+	return fmt.Sprintf("the string %q", clipValue(n.Value))
 }
 
-// clip shortens a value for a message.
-func clip(value string) string {
-	const most = 40
+// clipValue shortens a value for a message.
+func clipValue(value string) string {
+	const limit = 40
 	runes := []rune(value)
-	if len(runes) <= most {
+	if len(runes) <= limit {
 		return value
 	}
-	return string(runes[:most]) + "…"
+	return string(runes[:limit]) + "…"
 }

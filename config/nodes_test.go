@@ -32,7 +32,7 @@ func TestMerge(t *testing.T) {
 	}
 }
 
-func TestPlacesSurviveMerging(t *testing.T) {
+func TestPositionsSurviveMerging(t *testing.T) {
 	var files config.Files
 	var problems config.Problems
 	under := files.Parse("group_vars/all.yml", []byte("patroni:\n  ttl: 30\n  more: {x: 1}\n"), &problems)
@@ -52,7 +52,7 @@ func TestPlacesSurviveMerging(t *testing.T) {
 	}
 }
 
-// Hosts whose values come from the same places share what is made of them.
+// Hosts with the same inputs share the merged result.
 func TestMergerRemembers(t *testing.T) {
 	var files config.Files
 	var problems config.Problems

@@ -10,30 +10,29 @@ import (
 	"github.com/pgrun/pgrun/config/internal/syntax"
 )
 
-// maxAliased limits what aliases add to a file: otherwise 100 kB of text can expand to any size.
+// maxAliased limits how many nodes aliases may add to a file. Without a limit, 100 kB of text could expand to any size.
 const maxAliased = 100_000
 
-// parse returns the document's node without aliases and merge keys, and nil when
-// there was a problem.
-func (f *Files) parse(s *source, p *Problems) *yaml.Node {
-	if !f.unlock(s, p) || !s.clean(p) {
+// parseSource returns the document's root node with aliases and merge keys resolved, or nil on error.
+func (f *Files) parseSource(s *source, p *Problems) *yaml.Node {
+	if !f.decryptSource(s, p) || !s.checkEncoding(p) {
 		return nil
 	}
-	if weigh(s.text) > maxNodes {
+	if estimateNodes(s.text) > maxNodes {
 		p.Add(Pos{File: s.name}, "", "holds more than %d values: split it into several files", maxNodes)
 		return nil
 	}
 	root, err := syntax.Parse(bytes.NewReader(s.text))
 	if err != nil {
-		s.closed = !s.calledYAML()
-		s.explain(err, p)
+		s.closed = !s.hasYAMLName()
+		s.reportSyntaxError(err, p)
 		return nil
 	}
 	if root == nil || IsNull(root) {
-		if s.holds == "" {
+		if s.emptyHint == "" {
 			return &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Line: 1, Column: 1}
 		}
-		p.Add(Pos{File: s.name}, "", "is empty: %s", s.holds)
+		p.Add(Pos{File: s.name}, "", "is empty: %s", s.emptyHint)
 		return nil
 	}
 	s.closed = root.Kind == yaml.ScalarNode
@@ -42,21 +41,21 @@ func (f *Files) parse(s *source, p *Problems) *yaml.Node {
 	if s.vaulted {
 		s.findPrivate(root)
 	}
-	return f.register(s, root, p)
+	return f.registerDocument(s, root, p)
 }
 
-// explain reports a syntax error at its place.
-func (s *source) explain(err error, p *Problems) {
+// reportSyntaxError reports a syntax error at its position.
+func (s *source) reportSyntaxError(err error, p *Problems) {
 	if second, ok := errors.AsType[syntax.SecondDocumentError](err); ok {
 		p.Add(Pos{File: s.name, Line: second.Line, Column: second.Column, source: s}, "", "%s", second)
 		return
 	}
 	at, advice := syntax.Explain(s.text, err, s.vaulted)
-	p.Add(s.at(at), "", "%s", advice)
+	p.Add(s.posAt(at), "", "%s", advice)
 }
 
-// register remembers the places of a document's nodes, and returns it as parse does.
-func (f *Files) register(s *source, root *yaml.Node, p *Problems) *yaml.Node {
+// registerDocument records the positions of a document's nodes, and returns the same result as parseSource.
+func (f *Files) registerDocument(s *source, root *yaml.Node, p *Problems) *yaml.Node {
 	w := walk{
 		files: f, source: s, problems: p,
 		extent: map[*yaml.Node]extent{}, open: map[*yaml.Node]bool{}, unfolded: map[*yaml.Node]bool{},
@@ -65,27 +64,25 @@ func (f *Files) register(s *source, root *yaml.Node, p *Problems) *yaml.Node {
 	if f.nodes == nil {
 		f.nodes = map[*yaml.Node]*source{}
 	}
-	w.register(root, 0)
+	w.registerNode(root, 0)
 	f.mu.Unlock()
 	switch {
 	case w.failed:
 		return nil
 	case !w.folded:
 		return root
-	case w.bomb(root):
+	case w.isAliasBomb(root):
 		return nil
 	}
-	return w.unfold(root)
+	return w.expandAliases(root)
 }
 
-// maxNodes is the limit of values in a file. The parser needs about 300 bytes
-// for each: half a gigabyte for a file of 4 MiB. An inventory of 10,000 hosts
-// with 20 values each is well below.
+// maxNodes limits the number of values in a file. The parser needs about 300 bytes per value, which could reach half a
+// gigabyte for a 4 MiB file. An inventory of 10,000 hosts with 20 values each is well below the limit.
 const maxNodes = 500_000
 
-// weigh estimates how many values a text has, before anything is made of them:
-// it counts what separates them.
-func weigh(text []byte) int {
+// estimateNodes estimates the number of values in a text without parsing it, by counting separators.
+func estimateNodes(text []byte) int {
 	nodes := 0
 	for line := range bytes.Lines(text) {
 		line = bytes.TrimLeft(line, " ")
@@ -112,29 +109,29 @@ type walk struct {
 	source   *source
 	problems *Problems
 	failed   bool
-	extent   map[*yaml.Node]extent // with the aliases expanded
-	open     map[*yaml.Node]bool   // being measured: an alias to it is a cycle
+	extent   map[*yaml.Node]extent // sizes with aliases expanded
+	open     map[*yaml.Node]bool   // nodes being measured; an alias to one of them is a cycle
 	total    int
-	folded   bool // has aliases or merge keys
+	folded   bool // the document has aliases or merge keys
 	unfolded map[*yaml.Node]bool
 }
 
-// fatal reports a problem that makes the document unusable.
-func (w *walk) fatal(n *yaml.Node, format string, args ...any) {
+// addFatal reports a problem that makes the document unusable.
+func (w *walk) addFatal(n *yaml.Node, format string, args ...any) {
 	w.failed = true
-	w.problem(n, format, args...)
+	w.addProblem(n, format, args...)
 }
 
-func (w *walk) problem(n *yaml.Node, format string, args ...any) {
-	w.problems.Add(w.source.pos(n), "", format, args...)
+func (w *walk) addProblem(n *yaml.Node, format string, args ...any) {
+	w.problems.Add(w.source.posOf(n), "", format, args...)
 }
 
-// register remembers the file of each node, and reports duplicate keys and keys
-// that are not scalars. The caller holds the lock of files.
-func (w *walk) register(n *yaml.Node, depth int) {
+// registerNode records the file of each node, and reports duplicate and non-scalar keys. The caller must hold
+// w.files.mu.
+func (w *walk) registerNode(n *yaml.Node, depth int) {
 	if depth > syntax.MaxDepth {
 		if !w.failed {
-			w.fatal(n, syntax.TooDeep, syntax.MaxDepth)
+			w.addFatal(n, syntax.TooDeep, syntax.MaxDepth)
 		}
 		return
 	}
@@ -142,34 +139,34 @@ func (w *walk) register(n *yaml.Node, depth int) {
 	w.folded = w.folded || n.Kind == yaml.AliasNode
 	w.files.nodes[n] = w.source
 	if n.Kind != yaml.AliasNode {
-		w.tag(n)
+		w.checkTag(n)
 	}
 	if n.Kind == yaml.MappingNode {
-		w.keys(n)
+		w.checkKeys(n)
 	}
 	for _, child := range n.Content {
-		w.register(child, depth+1)
+		w.registerNode(child, depth+1)
 	}
 }
 
-func (w *walk) keys(n *yaml.Node) {
+func (w *walk) checkKeys(n *yaml.Node) {
 	seen := make(map[string]*yaml.Node, len(n.Content)/2)
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
-		w.keyTag(key)
+		w.checkKeyTag(key)
 		if key.Kind == yaml.AliasNode && key.Alias != nil && key.Alias.Kind == yaml.ScalarNode {
 			key = key.Alias
 		}
 		switch {
 		case key.Kind == yaml.MappingNode:
-			w.fatal(key, "%s", w.mappingAsKey(key))
+			w.addFatal(key, "%s", w.mappingAsKey(key))
 			continue
 		case key.Kind != yaml.ScalarNode:
-			w.fatal(key, "a key must be text, not %s", describe(key))
+			w.addFatal(key, "a key must be a string, not %s", describeNode(key))
 			continue
 		}
 		if before, ok := seen[key.Value]; ok {
-			w.problem(n.Content[i], "the key %q is given twice: first in line %d", clip(key.Value), before.Line)
+			w.addProblem(n.Content[i], "the key %q is given twice: first in line %d", clipValue(key.Value), before.Line)
 			continue
 		}
 		seen[key.Value] = n.Content[i]
@@ -177,10 +174,10 @@ func (w *walk) keys(n *yaml.Node) {
 	}
 }
 
-// mappingAsKey says what a mapping in place of a key was meant to be.
+// mappingAsKey returns the message for a mapping used as a key, with the likely fix.
 func (w *walk) mappingAsKey(key *yaml.Node) string {
-	line, _ := w.source.line(key.Line)
-	if at := offset(line, key.Column); at > 0 && strings.HasPrefix(line[at-1:], "{{") {
+	line, _ := w.source.lineText(key.Line)
+	if at := byteOffset(line, key.Column); at > 0 && strings.HasPrefix(line[at-1:], "{{") {
 		return syntax.BareTemplate
 	}
 	return "a mapping cannot be a key: write quotes around a key that begins with {"
@@ -189,36 +186,36 @@ func (w *walk) mappingAsKey(key *yaml.Node) string {
 // extent is the size of a node with its aliases expanded.
 type extent struct{ nodes, levels int }
 
-// bomb reports aliases that contain themselves, or expand to too much.
-func (w *walk) bomb(root *yaml.Node) bool {
-	unfolded := w.measure(root)
+// isAliasBomb adds a problem and returns true if aliases are cyclic or expand too much.
+func (w *walk) isAliasBomb(root *yaml.Node) bool {
+	unfolded := w.measureNode(root)
 	switch {
 	case w.failed:
 	case unfolded.nodes > w.total+maxAliased:
-		w.fatal(root, "its aliases expand to more than %d values", maxAliased)
+		w.addFatal(root, "its aliases expand to more than %d values", maxAliased)
 	case unfolded.levels > syntax.MaxDepth:
-		w.fatal(root, "its aliases expand to more than %d levels", syntax.MaxDepth)
+		w.addFatal(root, "its aliases expand to more than %d levels", syntax.MaxDepth)
 	}
 	return w.failed
 }
 
-// measure returns the size of a node; each node is measured once.
-func (w *walk) measure(n *yaml.Node) extent {
+// measureNode returns the expanded size of a node. The result is cached.
+func (w *walk) measureNode(n *yaml.Node) extent {
 	if e, ok := w.extent[n]; ok {
 		return e
 	}
 	if w.open[n] {
-		w.fatal(n, "contains itself through an alias")
+		w.addFatal(n, "contains itself through an alias")
 		return extent{}
 	}
 	w.open[n] = true
 	e := extent{nodes: 1, levels: 1}
 	if n.Kind == yaml.AliasNode && n.Alias != nil {
-		e = w.measure(n.Alias)
+		e = w.measureNode(n.Alias)
 	}
 	for _, child := range n.Content {
-		below := w.measure(child)
-		// The limit keeps a hundred doublings from overflowing.
+		below := w.measureNode(child)
+		// The cap prevents an overflow after many doublings.
 		e.nodes = min(e.nodes+below.nodes, 1<<40)
 		e.levels = max(e.levels, below.levels+1)
 	}
@@ -227,33 +224,32 @@ func (w *walk) measure(n *yaml.Node) extent {
 	return e
 }
 
-// tag refuses unknown tags, wherever they are, and the one that marks resolved
-// secrets, which only Resolve may write. A refused value becomes null, so that
-// nothing uses it.
-func (w *walk) tag(n *yaml.Node) {
+// checkTag rejects unknown tags, and the !secret tag that only Resolve may produce. A rejected value becomes null, so
+// that nothing uses it.
+func (w *walk) checkTag(n *yaml.Node) {
 	if isPlainTag(n) || isSource(n) && n.Tag != tagDerived || w.source.sent && n.ShortTag() == tagSecret {
 		return
 	}
-	pos := w.source.pos(n)
+	pos := w.source.posOf(n)
 	pos.secret = SoundsSecret(n.Tag)
 	w.problems.Add(pos, "", syntax.UnknownTag)
-	w.problems.lose(pos, "")
+	w.problems.markLost(pos, "")
 	n.Kind, n.Tag, n.Value, n.Content, n.Style = yaml.ScalarNode, "!!null", "", nil, 0
 }
 
-// keyTag refuses tags of keys.
-func (w *walk) keyTag(key *yaml.Node) {
+// checkKeyTag rejects tags on keys.
+func (w *walk) checkKeyTag(key *yaml.Node) {
 	if key.Kind == yaml.ScalarNode && !isPlainTag(key) {
-		w.problem(key, "a key takes no tag: quote a key that begins with !")
+		w.addProblem(key, "a key takes no tag: quote a key that begins with !")
 		key.Tag = "!!str"
 	}
 }
 
-// unfold replaces aliases and merge keys by what they stand for. All aliases of
-// an anchor share its node, whose place is where it was written.
-func (w *walk) unfold(n *yaml.Node) *yaml.Node {
+// expandAliases resolves aliases and merge keys. All aliases of an anchor share its node, and so have the anchor's
+// position.
+func (w *walk) expandAliases(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.AliasNode {
-		return w.unfold(n.Alias)
+		return w.expandAliases(n.Alias)
 	}
 
 	if w.unfolded[n] {
@@ -262,7 +258,7 @@ func (w *walk) unfold(n *yaml.Node) *yaml.Node {
 	w.unfolded[n] = true
 	n.Anchor = ""
 	for i, child := range n.Content {
-		n.Content[i] = w.unfold(child)
+		n.Content[i] = w.expandAliases(child)
 	}
 	if n.Kind == yaml.MappingNode {
 		w.mergeKeys(n)
@@ -270,8 +266,8 @@ func (w *walk) unfold(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// mergeKeys replaces << by the keys that the mapping does not have itself. If
-// several mappings are merged, the first one that has a key counts.
+// mergeKeys replaces << with the merged keys that the mapping does not define itself. If several merged mappings have a
+// key, the first one wins.
 func (w *walk) mergeKeys(n *yaml.Node) {
 	var own, brought []*yaml.Node
 	for i := 0; i+1 < len(n.Content); i += 2 {
@@ -286,7 +282,7 @@ func (w *walk) mergeKeys(n *yaml.Node) {
 		}
 		for _, m := range from {
 			if m.Kind != yaml.MappingNode {
-				w.problem(m, "<< merges mappings, not %s", describe(m))
+				w.addProblem(m, "<< merges mappings, not %s", describeNode(m))
 				continue
 			}
 			brought = append(brought, m.Content...)

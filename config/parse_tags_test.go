@@ -8,8 +8,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// A tag that pgrun does not know is a problem wherever it stands, also the one
-// that marks resolved secrets on their way to a host: no file can write it.
+// An unknown tag is an error anywhere. That includes the tag for resolved secrets, which no file may contain.
 func TestUnknownTagsAreNeverValues(t *testing.T) {
 	const known = "an unknown tag: known are !env NAME, !file path, !command [argv], " +
 		"!ssm NAME and !secretsmanager NAME, which fetch secrets, and !unsafe; quote a value that begins with !"
@@ -27,7 +26,7 @@ func TestUnknownTagsAreNeverValues(t *testing.T) {
 		"password: &x !secret y\nname: *x":       "1:11",
 	} {
 		var into section
-		err := decode(text, &into).Err()
+		err := decodeYAML(text, &into).Err()
 		if err == nil || into.Password.Reveal() != "" || strings.Contains(fmt.Sprint(into), "superuser") {
 			t.Errorf("%q: %v, %+v", text, err, into)
 			continue
@@ -44,7 +43,7 @@ func TestUnknownTagsAreNeverValues(t *testing.T) {
 	}
 }
 
-// What the controller resolved arrives on the other side as before.
+// Secrets that the controller resolved reach the host unchanged.
 func TestResolvedSecretsTravel(t *testing.T) {
 	var into section
 	if err := config.DecodeText("password: !secret \"x\"\n", &into); err != nil || into.Password.Reveal() != "x" {

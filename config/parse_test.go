@@ -27,7 +27,7 @@ func parseError(t *testing.T, text string) string {
 	return ""
 }
 
-func TestParseTellsPlaceAndRemedy(t *testing.T) {
+func TestParseReportsPositionAndFix(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"a: [1,\nb: 2\n", "f.yml:1:4: the list that begins here is not closed: write ] after its last value"},
 		{"a:\n    b: 1\n  c: 2\n", "f.yml:3:3: this line fits neither"},
@@ -54,7 +54,7 @@ func TestParseTellsPlaceAndRemedy(t *testing.T) {
 		{"key\nother: 1\n", "f.yml:1:1: a key without a colon"},
 		{"a: {{ x }}/y\n", "f.yml:1:4: a value that begins with {{ needs quotes"},
 		{"a: 1\nb: {c: !env}\n", "f.yml:2:8: a tag takes a space and a value after it: !env NAME"},
-		{"a:\n  b: - c\n", "f.yml:2:6: a list item cannot stand here"},
+		{"a:\n  b: - c\n", "f.yml:2:6: a list item is not allowed here"},
 		{"a: |x\n  b\n", "f.yml:1:5: nothing may follow | or >"},
 		{"a: ? b\n", "f.yml:1:4: a value cannot begin with"},
 		{"a: {b: [1, 2}\n", "f.yml:1:8: the list that begins here is not closed"},
@@ -90,7 +90,7 @@ func TestParseTellsPlaceAndRemedy(t *testing.T) {
 		{"$ANSIBLE_VAULT;1.1;AES256\n6162\n", "f.yml: is encrypted by ansible-vault, but no vault password"},
 		{"a: 1\nb: \xff\n", "f.yml:2:4: the byte 0xff is not UTF-8"},
 		{"a: 1\nb: 2\na: 3\n", "f.yml:3:1: the key \"a\" is given twice: first in line 1"},
-		{"? [a, b]\n: 1\n", "f.yml:1:3: a key must be text, not a list"},
+		{"? [a, b]\n: 1\n", "f.yml:1:3: a key must be a string, not a list"},
 		{strings.Repeat("[", 200) + strings.Repeat("]", 200), "is nested more than 100 levels"},
 		{strings.Repeat("{a: ", 20000), "f.yml:"},
 	} {
@@ -118,16 +118,17 @@ func TestParseRefusesBombs(t *testing.T) {
 	}
 }
 
-func TestLoadRefusesWhatIsNoFile(t *testing.T) {
-	folder := t.TempDir()
-	large := filepath.Join(folder, "large.yml")
+func TestLoadRejectsNonRegularFiles(t *testing.T) {
+	dir := t.TempDir()
+	large := filepath.Join(dir, "large.yml")
 	if err := os.WriteFile(large, []byte(strings.Repeat("#\n", 3<<20)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for path, want := range map[string]string{
-		folder:                               ": is a folder",
-		filepath.Join(folder, "missing.yml"): "missing.yml: there is no such file",
-		large:                                "large.yml: is larger than 4096 KiB, the most that pgrun reads of one file: split it",
+		dir:                               ": is a directory",
+		filepath.Join(dir, "missing.yml"): "missing.yml: there is no such file",
+		large: "large.yml: is larger than 4096 KiB, the most that pgrun reads of one file: " +
+			"split it",
 	} {
 		var files config.Files
 		var problems config.Problems
@@ -189,12 +190,12 @@ func cpuTime(t *testing.T) time.Duration {
 
 // Parsing these took seconds and hundreds of megabytes.
 func TestParseBoundsValues(t *testing.T) {
-	const most = 4<<20 - 10
+	const limit = 4<<20 - 10
 	for _, text := range []string{
-		"a: [" + strings.Repeat("1,", most/2) + "1]",
-		strings.Repeat("[", most),
-		"a:\n" + strings.Repeat("- 1\n", most/4),
-		"a: {" + strings.Repeat("a,", most/2) + "}",
+		"a: [" + strings.Repeat("1,", limit/2) + "1]",
+		strings.Repeat("[", limit),
+		"a:\n" + strings.Repeat("- 1\n", limit/4),
+		"a: {" + strings.Repeat("a,", limit/2) + "}",
 	} {
 		begin := cpuTime(t)
 		if got := parseError(t, text); !strings.Contains(got, "f.yml: holds more than 500000 values: split it into several files") {

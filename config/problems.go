@@ -9,7 +9,7 @@ import (
 	"sync"
 )
 
-// Problem is something wrong with the input, at its place.
+// Problem is an error or a warning about the input, with its position.
 type Problem struct {
 	Pos     Pos
 	Path    string // "patroni.ttl"
@@ -17,7 +17,7 @@ type Problem struct {
 	Warning bool
 
 	decoding bool // the value could not be decoded
-	missing  bool // something is missing, which another problem may explain
+	missing  bool // reports something missing, which may be caused by another problem
 }
 
 // String returns one line: file:line:col: path: message.
@@ -32,61 +32,59 @@ func (p Problem) String() string {
 	return strings.Join(parts, ": ")
 }
 
-// Problems collects what is wrong, so that all of it is shown at once. The zero
-// value is ready to use, also by several goroutines.
+// Problems collects errors and warnings, so that all are shown at once. The zero value is ready to use and safe for
+// concurrent use.
 type Problems struct {
 	mu   sync.Mutex
 	list []Problem
 	seen map[key]bool
-	lost map[place]string // paths of values that could not be decoded
+	lost map[location]string // paths of values that could not be decoded
 
-	errors int // in list, without the warnings
+	errors int // number of entries in list that are not warnings
 
-	explained []string // paths where other problems explain what is missing
+	explained []string // paths where another problem explains a missing value
 }
 
-type place struct {
+type location struct {
 	file         string
 	line, column int
 }
 
 type key struct {
-	place
+	location
 	path, message string
 	warning       bool
 }
 
-func (p Pos) place() place { return place{p.File, p.Line, p.Column} }
+func (p Pos) location() location { return location{p.File, p.Line, p.Column} }
 
-func (p Problem) key() key { return key{p.Pos.place(), p.Path, p.Message, p.Warning} }
+func (p Problem) dedupKey() key { return key{p.Pos.location(), p.Path, p.Message, p.Warning} }
 
-// Add adds a problem at a place: Pos{} is nowhere (a flag), Pos{File: ...} a
-// whole file.
+// Add adds a problem at a position. Use Pos{} for a flag, and Pos{File: ...} for a whole file.
 func (p *Problems) Add(pos Pos, path, format string, args ...any) {
-	p.add(Problem{Pos: pos, Path: path, Message: fmt.Sprintf(format, args...)})
+	p.addProblem(Problem{Pos: pos, Path: path, Message: fmt.Sprintf(format, args...)})
 }
 
-// Warn adds a warning at a place.
+// Warn adds a warning at a position.
 func (p *Problems) Warn(pos Pos, path, format string, args ...any) {
-	p.add(Problem{Pos: pos, Path: path, Message: fmt.Sprintf(format, args...), Warning: true})
+	p.addProblem(Problem{Pos: pos, Path: path, Message: fmt.Sprintf(format, args...), Warning: true})
 }
 
-// add keeps the first of equal problems: a section that many hosts share is
-// decoded for each of them.
-func (p *Problems) add(problem Problem) {
+// addProblem ignores duplicates, which occur because a shared section is decoded once per host.
+func (p *Problems) addProblem(problem Problem) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	problem.Message = Printable(problem.Pos.censor(problem.Message))
-	problem.Path = Printable(problem.Pos.censor(problem.Path))
-	k, at := problem.key(), problem.Pos.place()
-	if p.seen[k] || !problem.decoding && p.follows(at, problem.Path) {
+	problem.Message = Printable(problem.Pos.hideVaultValues(problem.Message))
+	problem.Path = Printable(problem.Pos.hideVaultValues(problem.Path))
+	k, at := problem.dedupKey(), problem.Pos.location()
+	if p.seen[k] || !problem.decoding && p.isConsequence(at, problem.Path) {
 		return
 	}
 	if p.seen == nil {
 		p.seen = map[key]bool{}
 	}
 	if p.lost == nil {
-		p.lost = map[place]string{}
+		p.lost = map[location]string{}
 	}
 	p.seen[k] = true
 	if problem.decoding {
@@ -105,32 +103,31 @@ func (p *Problems) Count() int {
 	return p.errors
 }
 
-// lose remembers a place whose value was refused, so it is not known. What is
-// reported there later only follows from that.
-func (p *Problems) lose(pos Pos, path string) {
+// markLost records that the value at a position was rejected. Later problems at that position are only consequences,
+// and are dropped.
+func (p *Problems) markLost(pos Pos, path string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.lost == nil {
-		p.lost = map[place]string{}
+		p.lost = map[location]string{}
 	}
-	p.lost[pos.place()] = path
+	p.lost[pos.location()] = path
 }
 
 func (p *Problems) isLost(pos Pos) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	_, lost := p.lost[pos.place()]
+	_, lost := p.lost[pos.location()]
 	return lost
 }
 
-// follows reports whether a problem only follows from a value that could not
-// be decoded.
-func (p *Problems) follows(at place, path string) bool {
+// isConsequence reports whether a problem is only caused by a value that could not be decoded.
+func (p *Problems) isConsequence(at location, path string) bool {
 	lost, ok := p.lost[at]
-	return ok && at.line > 0 && within(path, lost)
+	return ok && at.line > 0 && isWithin(path, lost)
 }
 
-// Forget removes what was said of a file.
+// Forget removes all problems of a file.
 func (p *Problems) Forget(file string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -138,7 +135,7 @@ func (p *Problems) Forget(file string) {
 		if problem.Pos.File != file {
 			return false
 		}
-		delete(p.seen, problem.key())
+		delete(p.seen, problem.dedupKey())
 		if !problem.Warning {
 			p.errors--
 		}
@@ -148,21 +145,21 @@ func (p *Problems) Forget(file string) {
 
 // Err returns an *Error with all problems; nil when there are only warnings.
 func (p *Problems) Err() error {
-	if list := p.sorted(false); len(list) > 0 {
+	if list := p.sortedProblems(false); len(list) > 0 {
 		return &Error{Problems: list}
 	}
 	return nil
 }
 
-// Absorb adds the problems of an error that another collection returned. An
-// error of another kind becomes a problem without a place.
+// Absorb adds the problems in an error returned by another Problems. Any other error becomes a problem without a
+// position.
 func (p *Problems) Absorb(err error) {
 	var list *Error
 	switch {
 	case err == nil:
 	case errors.As(err, &list):
 		for _, problem := range list.Problems {
-			p.add(problem)
+			p.addProblem(problem)
 		}
 	default:
 		p.Add(Pos{}, "", "%v", err)
@@ -170,18 +167,18 @@ func (p *Problems) Absorb(err error) {
 }
 
 // Warnings returns the warnings, sorted.
-func (p *Problems) Warnings() []Problem { return p.sorted(true) }
+func (p *Problems) Warnings() []Problem { return p.sortedProblems(true) }
 
-func (p *Problems) sorted(warnings bool) []Problem {
+func (p *Problems) sortedProblems(warnings bool) []Problem {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	list := p.causes(warnings)
+	list := p.rootCauses(warnings)
 	slices.SortStableFunc(list, func(a, b Problem) int {
 		return cmp.Or(
 			cmp.Compare(a.Pos.File, b.Pos.File), cmp.Compare(a.Pos.Line, b.Pos.Line),
 			cmp.Compare(a.Pos.Column, b.Pos.Column))
 	})
-	return lockedOnce(list)
+	return dedupVaultProblems(list)
 }
 
 // Printable replaces the characters that could confuse a terminal.
@@ -194,15 +191,13 @@ func Printable(text string) string {
 	}, text)
 }
 
-// Missing adds the problem that something is missing. It is shown only if no
-// other problem explains it.
+// Missing adds a problem about something missing. It is shown only if no other problem explains it.
 func (p *Problems) Missing(pos Pos, path, format string, args ...any) {
-	p.add(Problem{Pos: pos, Path: path, Message: fmt.Sprintf(format, args...), missing: true})
+	p.addProblem(Problem{Pos: pos, Path: path, Message: fmt.Sprintf(format, args...), missing: true})
 }
 
-// Explain says that a problem that was added explains why something is missing
-// at a path or below it: a key with a typo in its name, for example. "" is all
-// paths.
+// Explain records that an earlier problem, such as a mistyped key, explains anything missing at or below path. An empty
+// path means all paths.
 func (p *Problems) Explain(path string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -211,14 +206,15 @@ func (p *Problems) Explain(path string) {
 	}
 }
 
-// causes returns the problems, or the warnings, without those that only follow
-// from others. If there are no others, it returns what is missing.
-func (p *Problems) causes(warnings bool) []Problem {
+// rootCauses returns the errors or the warnings, omitting missing values that another problem explains. If that leaves
+// nothing, it returns the missing values.
+func (p *Problems) rootCauses(warnings bool) []Problem {
 	var list, follow []Problem
 	for _, problem := range p.list {
 		switch {
 		case problem.Warning != warnings:
-		case problem.missing && slices.ContainsFunc(p.explained, func(path string) bool { return within(problem.Path, path) }):
+		case problem.missing &&
+			slices.ContainsFunc(p.explained, func(path string) bool { return isWithin(problem.Path, path) }):
 			follow = append(follow, problem)
 		default:
 			list = append(list, problem)
@@ -230,8 +226,8 @@ func (p *Problems) causes(warnings bool) []Problem {
 	return list
 }
 
-// within reports whether a path is the same as another one or below it.
-func within(path, above string) bool {
+// isWithin reports whether a key path equals another one or is below it.
+func isWithin(path, above string) bool {
 	rest, ok := strings.CutPrefix(path, above)
 	return ok && (above == "" || rest == "" || rest[0] == '.' || rest[0] == '[')
 }

@@ -22,14 +22,13 @@ var (
 	quoted    = regexp.MustCompile(`^(?:"(?:\\.|[^"\\])*"|'(?:''|[^'])*')(?:\s*(?:[,}\]]|$)|\s+#)`)
 )
 
-// SoundsSecret reports whether the values of a key are hidden because of its
-// name.
+// SoundsSecret reports whether a key's name suggests a secret, so that its value must be hidden.
 func SoundsSecret(name string) bool {
 	return soundsSecret.MatchString(name) && !harmless.MatchString(name)
 }
 
-// Revealing returns the first line of a text, from 1, that has or may have a secret in
-// clear text, and 0 if there is none.
+// Revealing returns the number of the first line that may contain a secret in clear text, or 0 if there is none. Lines
+// start at 1.
 func Revealing(text []byte) int {
 	for i, line := range strings.Split(string(text), "\n") {
 		if len(secretsAt(line, nil)) > 0 {
@@ -39,10 +38,10 @@ func Revealing(text []byte) int {
 	return 0
 }
 
-// conceal hides what is or may be secret in a line, and returns the new column
-// of a place in it. Secrets begin at the columns in from.
-func conceal(line string, column int, from []int) (string, int) {
-	caret, end := offset(line, column), 0
+// redactLine hides possible secrets in a line, and returns the adjusted column. from lists the columns where known
+// secrets start.
+func redactLine(line string, column int, from []int) (string, int) {
+	caret, end := byteOffset(line, column), 0
 	var shown strings.Builder
 	for _, at := range secretsAt(line, from) {
 		if at < end {
@@ -51,7 +50,7 @@ func conceal(line string, column int, from []int) (string, int) {
 		shown.WriteString(line[end:at])
 		end = at + secretEnd(line[at:])
 		switch {
-		case caret >= end: // moves with the text that is hidden before it
+		case caret >= end: // the caret shifts when text before it is hidden
 			column -= utf8.RuneCountInString(line[at:end]) - len(hidden)
 		case caret > at:
 			column = utf8.RuneCountInString(shown.String()) + 1
@@ -61,14 +60,14 @@ func conceal(line string, column int, from []int) (string, int) {
 	return shown.String() + line[end:], column
 }
 
-// secretsAt returns the bytes at which secrets begin, in order: the columns,
-// and the values of keys that sound secret.
+// secretsAt returns the sorted byte offsets where secrets start: at the given columns, and at the values of keys that
+// look secret.
 func secretsAt(line string, columns []int) []int {
 	var begins []int
 	for _, c := range columns {
-		begins = append(begins, offset(line, c))
+		begins = append(begins, byteOffset(line, c))
 	}
-	// An ARN has "secret:" in it, and is none.
+	// An ARN contains "secret:" but is not a secret.
 	line = inStore.ReplaceAllStringFunc(line, func(name string) string {
 		return "!ssm" + strings.Repeat(" ", len(name)-len("!ssm"))
 	})
@@ -87,8 +86,8 @@ func secretsAt(line string, columns []int) []int {
 	return begins
 }
 
-// offset returns the byte at a column, which counts characters from 1.
-func offset(line string, column int) int {
+// byteOffset converts a column, counted in characters from 1, to a byte offset.
+func byteOffset(line string, column int) int {
 	for at := range line {
 		if column--; column < 1 {
 			return at
@@ -97,9 +96,8 @@ func offset(line string, column int) int {
 	return len(line)
 }
 
-// secretEnd returns where the value at the beginning of a text ends. Only
-// quotes that close before the next value show the end, since a password may
-// contain any character.
+// secretEnd returns the end of the value at the start of text. A password may contain any character, so only a properly
+// quoted value ends before the end of the line.
 func secretEnd(text string) int {
 	if !quoted.MatchString(text) {
 		return len(text)
@@ -107,15 +105,14 @@ func secretEnd(text string) int {
 	return strings.LastIndexByte(quoted.FindString(text), text[0]) + 1
 }
 
-// continues reports whether a line belongs to the value of a key that
-// sounds secret: a text of several lines, or one that is indented
-// wrongly.
-func (s *source) continues(number int) bool {
-	const most = 100
-	line, _ := s.line(number)
+// continuesSecret reports whether a line continues the value of a key that looks secret, either as a multi-line string
+// or through wrong indentation.
+func (s *source) continuesSecret(number int) bool {
+	const limit = 100
+	line, _ := s.lineText(number)
 	own := keyFirst.MatchString(line)
-	for n := number - 1; n > max(0, number-most); n-- {
-		above, _ := s.line(n)
+	for n := number - 1; n > max(0, number-limit); n-- {
+		above, _ := s.lineText(n)
 		keys := keyBefore.FindAllStringSubmatchIndex(above, -1)
 		if len(keys) == 0 || own && syntax.Indent(above) >= syntax.Indent(line) {
 			continue
@@ -126,22 +123,18 @@ func (s *source) continues(number int) bool {
 	return false
 }
 
-// keyAndValue is a name with what follows it, in the forms of most files:
-// YAML, JSON, "name = value", "name value".
+// keyAndValue matches a name and the separator after it in most file formats: YAML, JSON, "name = value", "name value".
 var keyAndValue = regexp.MustCompile(`([\w.-]+)["']?(?:\s*[:=]\s*|\s+)`)
 
-// userInfo matches the user in a URL, often with a password. It reaches to the
-// last @, since a password may contain one.
+// userInfo matches the user and password in a URL. It extends to the last @, because a password may contain one.
 var userInfo = regexp.MustCompile(`([A-Za-z][\w+.-]*://)[^\s"'<>]*@`)
 
-// HideByKey hides the values of keys that sound secret in a text that somebody
-// else wrote, with secrets that pgrun does not know. It hides the rest of the
-// line, the lines below that are indented deeper (a block, a mapping, a list),
-// and the users in URLs. Lines for which known is true are shown as they are.
-// instead is written in place of what is hidden.
+// HideByKey hides the values of keys that look secret. It is for text from other programs, whose secrets pgrun does not
+// know. It replaces the rest of the line, any following lines that are indented further, and the user info in URLs with
+// the string instead. Lines for which known returns true are left unchanged.
 func HideByKey(text, instead string, known func(line string) bool) string {
 	lines := strings.Split(text, "\n")
-	below := -1 // the indentation of a secret's key: deeper lines belong to it
+	below := -1 // indentation of the current secret key; lines indented further belong to it
 	for i, line := range lines {
 		if below >= 0 && (strings.TrimSpace(line) == "" || syntax.Indent(line) > below) {
 			if strings.TrimSpace(line) != "" {
@@ -165,8 +158,8 @@ func HideByKey(text, instead string, known func(line string) bool) string {
 	return strings.Join(lines, "\n")
 }
 
-// secretValue returns where the first value begins whose key sounds secret, or
-// -1. A key without a value counts too, since the value may be below it.
+// secretValue returns the offset of the first value whose key looks secret, or -1. A key without a value counts too,
+// because the value may be on the next line.
 func secretValue(line string) int {
 	for _, at := range keyAndValue.FindAllStringSubmatchIndex(line+" ", -1) {
 		if SoundsSecret(line[at[2]:at[3]]) {

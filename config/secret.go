@@ -13,12 +13,12 @@ import (
 
 const hidden = "***"
 
-// Shortest is the least length of a role's secret, in bytes. A shorter one
-// cannot be hidden wherever it appears, since other words contain it too.
+// Shortest is the minimum length of a role's secret, in bytes. A shorter one cannot be masked reliably, because it also
+// occurs in other words.
 const Shortest = 8
 
-// Short returns the problem with a secret that is too short, and what to do. It
-// returns "" if the secret is long enough, not set, or not known here.
+// Short returns an error message with a fix if the secret is too short. It returns "" if the secret is long enough, not
+// set, or not resolved.
 func (s Secret) Short() string {
 	if n := len(s.Reveal()); n > 0 && n < Shortest {
 		return fmt.Sprintf("has %d bytes and needs at least %d: a shorter one is easily guessed, and cannot be kept out of logs; make one with `openssl rand -base64 24`", n, Shortest)
@@ -26,24 +26,23 @@ func (s Secret) Short() string {
 	return ""
 }
 
-// PlainSecret is the warning at a secret that is written where it is used.
+// PlainSecret is the warning for a secret written inline.
 const PlainSecret = "a secret in plain text: take it from !env NAME, !file path or !command [argv]"
 
-const sources = "!env NAME, !file path, !command [argv], !ssm NAME or !secretsmanager NAME"
+const sourceSyntax = "!env NAME, !file path, !command [argv], !ssm NAME or !secretsmanager NAME"
 
-// Secret is a value that is never printed: formatted or marshalled in any way,
-// it is ***. The value is behind a pointer, so that %v of a struct with a
-// Secret shows nothing of it.
+// Secret is a value that is never printed: it formats and marshals as ***. The value is behind a pointer, so that %v of
+// a struct that contains a Secret does not reveal it.
 type Secret struct {
 	value      *string
-	unresolved bool // the source is known, the value not yet
+	unresolved bool // the source is known, but the value is not fetched yet
 }
 
 // NewSecret returns a value as a Secret.
 func NewSecret(value string) Secret { return Secret{value: &value} }
 
-// Reveal returns the value. It returns "" if the secret is not set, or not
-// known here: the controller resolves a secret only when it sends it.
+// Reveal returns the value, or "" if the secret is not set or not resolved. The controller resolves a secret only when
+// it sends it.
 func (s Secret) Reveal() string {
 	if s.value == nil {
 		return ""
@@ -51,8 +50,7 @@ func (s Secret) Reveal() string {
 	return *s.value
 }
 
-// IsSet reports whether there is a value that is not empty, whether it is
-// known here or not.
+// IsSet reports whether the secret has a non-empty value or an unresolved source.
 func (s Secret) IsSet() bool { return s.unresolved || s.value != nil && *s.value != "" }
 
 func (s Secret) String() string { return hidden }
@@ -60,7 +58,7 @@ func (s Secret) String() string { return hidden }
 // GoString hides the value from %#v.
 func (s Secret) GoString() string { return hidden }
 
-// Format hides the value from every verb.
+// Format hides the value from every format verb.
 func (s Secret) Format(f fmt.State, _ rune) { fmt.Fprint(f, hidden) }
 
 // MarshalText hides the value from JSON and other encoders.
@@ -69,7 +67,7 @@ func (s Secret) MarshalText() ([]byte, error) { return []byte(hidden), nil }
 // MarshalYAML hides the value.
 func (s Secret) MarshalYAML() (any, error) { return hidden, nil }
 
-// tagSecret marks a value that Resolve found. It cannot be written in a file.
+// tagSecret marks a value fetched by Resolve. It is not allowed in files.
 const tagSecret = "!secret"
 
 var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
@@ -83,16 +81,14 @@ func isSource(n *yaml.Node) bool {
 	return false
 }
 
-// IsSource reports whether a node names the source of a secret, and in the
-// right way: then the node itself contains no secret.
+// IsSource reports whether a node is a well-formed secret source. Such a node contains no secret itself.
 func IsSource(n *yaml.Node) bool {
 	return isSource(n) && sourceFault(n) == ""
 }
 
-// secret decodes a secret. One that names its source is set, but its value is
-// not known before Resolve. One that is written wrongly is set too, so that it
-// is not also reported as missing.
-func (d *decoder) secret(n *yaml.Node, out reflect.Value, path string) {
+// decodeSecret decodes a Secret. One with a source counts as set, but has no value until Resolve. A malformed one also
+// counts as set, so that it is not reported as missing too.
+func (d *decoder) decodeSecret(n *yaml.Node, out reflect.Value, path string) {
 	if n.ShortTag() == tagSecret && n.Kind == yaml.ScalarNode {
 		out.Set(reflect.ValueOf(NewSecret(n.Value)))
 		return
@@ -102,11 +98,11 @@ func (d *decoder) secret(n *yaml.Node, out reflect.Value, path string) {
 	switch {
 	case fault != "":
 		pos.secret = true
-		d.problems.add(Problem{Pos: pos, Path: path, Message: fault, decoding: true})
+		d.problems.addProblem(Problem{Pos: pos, Path: path, Message: fault, decoding: true})
 	case !isSource(n):
-		pos.conceal()
+		pos.markSecret()
 		out.Set(reflect.ValueOf(NewSecret(n.Value)))
-		if n.Value != "" && !pos.vaulted() {
+		if n.Value != "" && !pos.isVaulted() {
 			d.problems.Warn(pos, path, PlainSecret)
 		}
 		return
@@ -114,27 +110,27 @@ func (d *decoder) secret(n *yaml.Node, out reflect.Value, path string) {
 	out.Set(reflect.ValueOf(Secret{unresolved: true}))
 }
 
-// secretFault returns what is wrong with how a secret is written, without
-// showing any of it.
+// secretFault returns the syntax error in a secret, or "". The message never quotes the secret.
 func (d *decoder) secretFault(n *yaml.Node) string {
 	switch {
 	case isSource(n):
 		return sourceFault(n)
 	case !isPlainTag(n):
-		return "an unknown tag: write quotes around a secret that begins with !, or take it from " + sources
+		return "an unknown tag: write quotes around a secret that begins with !, or take it from " + sourceSyntax
 	case n.Kind != yaml.ScalarNode:
-		return "a secret is expected, not " + kindOf(n) + ": write quotes around one that begins with a bracket, or take it from " + sources
+		return "a secret is expected, not " + kindOf(n) + ": write quotes around one that begins with a bracket, or take " +
+			"it from " + sourceSyntax
 	case d.isTemplate(n):
 		return notTemplate
 	}
 	switch n.ShortTag() {
 	case "!!bool", "!!int", "!!float":
-		return "a secret is text: write it with quotes, or take it from " + sources
+		return "a secret must be a string: write it with quotes, or take it from " + sourceSyntax
 	}
 	return ""
 }
 
-// sourceFault returns what is wrong with how a source is written.
+// sourceFault returns the syntax error in a secret source, or "".
 func sourceFault(n *yaml.Node) string {
 	switch tag := n.ShortTag(); {
 	case tag == "!env" && !envName.MatchString(n.Value):
@@ -155,19 +151,19 @@ func commandFault(n *yaml.Node) string {
 	}
 	for _, argument := range n.Content {
 		if argument.Kind != yaml.ScalarNode || IsNull(argument) || !isPlainTag(argument) {
-			return "each argument of !command must be text"
+			return "each argument of !command must be a string"
 		}
 	}
 	return ""
 }
 
-// checked returns a secret without what editors and programs write around it. It refuses what cannot be one.
-// pos is where its source is named.
-func checked(pos Pos, what, value string) (string, error) {
+// cleanSecret strips what editors and programs add around a secret, such as a final newline, and rejects empty or
+// binary values. pos is the position of the secret's source.
+func cleanSecret(pos Pos, what, value string) (string, error) {
 	if wide := wideEncoding([]byte(value)); wide != "" {
 		return "", fmt.Errorf("%s is %s: save it as UTF-8", what, wide)
 	}
-	value, remarks := trimmed(strings.TrimSuffix(strings.TrimSuffix(value, "\n"), "\r"))
+	value, remarks := trimSecret(strings.TrimSuffix(strings.TrimSuffix(value, "\n"), "\r"))
 	switch {
 	case value == "":
 		return "", fmt.Errorf("%s is empty", what)
@@ -182,24 +178,25 @@ func checked(pos Pos, what, value string) (string, error) {
 	return value, nil
 }
 
-// trimmed returns a secret without a byte order mark and empty last lines. It remarks on all that cannot be seen,
-// since another program may read the same file otherwise. A space stays: a cluster may have the password with it.
-func trimmed(value string) (secret string, remarks []string) {
+// trimSecret strips a byte order mark and trailing empty lines. It returns a remark for any invisible characters,
+// because other programs may read the same file differently. Spaces are kept, because a cluster's password may include
+// them.
+func trimSecret(value string) (secret string, remarks []string) {
 	value, marked := strings.CutPrefix(value, bom)
 	if marked {
 		remarks = append(remarks, "begins with a byte order mark, which pgrun leaves out: save it as UTF-8 without BOM")
 	}
 	line, rest, more := strings.Cut(value, "\n")
 	if strings.TrimSpace(rest) != "" {
-		return value, remarks // a key or a certificate, whose end does not matter
+		return value, remarks // a multi-line key or certificate, where trailing lines do not matter
 	}
 	if more {
 		value = strings.TrimSuffix(line, "\r")
 		remarks = append(remarks, "ends with empty lines, which pgrun leaves out: delete them")
 	}
 	if strings.TrimSpace(value) != value {
-		remarks = append(remarks, "has a space at its beginning or end, which is a part of the secret: "+
-			"delete it, unless those who log in use it too")
+		remarks = append(remarks, "has a space at its beginning or end, which is a part of the secret: delete it, unless "+
+			"the clients' password includes it too")
 	}
 	return value, remarks
 }

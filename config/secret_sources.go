@@ -16,19 +16,19 @@ import (
 
 const maxSecret = 64 << 10
 
-// resolved is the value of a source of secrets, which is asked only once.
+// resolved caches the value of a secret source, which is fetched only once.
 type resolved struct {
 	once  sync.Once
 	value string
 	err   error
 }
 
-// ask returns the value of a source, which it asks only the first time.
-func (f *Files) ask(ctx context.Context, n *yaml.Node) (string, error) {
+// fetchOnce returns the value of a source. It fetches it on first use and caches it.
+func (f *Files) fetchOnce(ctx context.Context, n *yaml.Node) (string, error) {
 	if fault := sourceFault(n); fault != "" {
 		return "", errors.New(fault)
 	}
-	id := f.identify(n)
+	id := f.cacheKey(n)
 	f.mu.Lock()
 	if f.secrets == nil {
 		f.secrets = map[string]*resolved{}
@@ -39,20 +39,20 @@ func (f *Files) ask(ctx context.Context, n *yaml.Node) (string, error) {
 		f.secrets[id] = r
 	}
 	f.mu.Unlock()
-	r.once.Do(func() { r.value, r.err = f.fetch(ctx, n) })
+	r.once.Do(func() { r.value, r.err = f.fetchSource(ctx, n) })
 	return r.value, r.err
 }
 
-// asked reports whether somebody has asked for the value of a source.
-func (f *Files) asked(n *yaml.Node) bool {
-	id := f.identify(n)
+// wasFetched reports whether the value of a source has been requested before.
+func (f *Files) wasFetched(n *yaml.Node) bool {
+	id := f.cacheKey(n)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.secrets[id] != nil
 }
 
-// identify returns what sources with the same value have in common.
-func (f *Files) identify(n *yaml.Node) string {
+// cacheKey returns a key that is equal for sources with the same value.
+func (f *Files) cacheKey(n *yaml.Node) string {
 	if isStored(n) {
 		return n.ShortTag() + "\x00" + n.Value
 	}
@@ -60,28 +60,28 @@ func (f *Files) identify(n *yaml.Node) string {
 	return strings.Join(append(parts, argvOf(n)...), "\x00")
 }
 
-func (f *Files) fetch(ctx context.Context, n *yaml.Node) (string, error) {
+func (f *Files) fetchSource(ctx context.Context, n *yaml.Node) (string, error) {
 	pos := f.Pos(n)
-	folder := filepath.Dir(pos.File)
+	dir := filepath.Dir(pos.File)
 	switch n.ShortTag() {
 	case "!env":
 		value, ok := os.LookupEnv(n.Value)
 		if !ok {
 			return "", fmt.Errorf("the environment variable %s is not set", n.Value)
 		}
-		return checked(pos, "the environment variable "+n.Value, value)
+		return cleanSecret(pos, "the environment variable "+n.Value, value)
 	case tagDerived:
 		return f.fetchDerived(ctx, n)
 	case "!file":
-		return f.fetchFile(pos, Absolute(folder, n.Value))
+		return f.fetchFile(pos, Absolute(dir, n.Value))
 	case TagSSM, TagSecretsManager:
 		return f.fetchStored(ctx, n)
 	case "!command":
-		value, err := Command{argv: argvOf(n), folder: folder}.Output(ctx, nil)
+		value, err := Command{argv: argvOf(n), dir: dir}.Output(ctx, nil)
 		if err != nil {
 			return "", err
 		}
-		return checked(pos, "the command "+n.Content[0].Value, value)
+		return cleanSecret(pos, "the command "+n.Content[0].Value, value)
 	}
 	return f.fetchVault(n)
 }
@@ -95,9 +95,8 @@ func argvOf(n *yaml.Node) []string {
 	return argv
 }
 
-// Absolute returns a path that is relative to a folder, or to the user's home,
-// as an absolute one.
-func Absolute(folder, path string) string {
+// Absolute resolves a path against dir, or against the user's home directory if it starts with ~/.
+func Absolute(dir, path string) string {
 	if rest, ok := strings.CutPrefix(path, "~/"); ok {
 		if home, err := os.UserHomeDir(); err == nil {
 			return filepath.Join(home, rest)
@@ -106,20 +105,19 @@ func Absolute(folder, path string) string {
 	if filepath.IsAbs(path) {
 		return path
 	}
-	return filepath.Join(folder, path)
+	return filepath.Join(dir, path)
 }
 
-// The tags of secrets that are kept in a store.
+// The tags for secrets in an AWS secret store.
 const (
 	TagSSM            = "!ssm"
 	TagSecretsManager = "!secretsmanager"
 )
 
-// Stores returns the value that a tag such as !ssm and the name after it stand for. Its errors
-// name what was asked for.
+// Stores fetches the value for a tag such as !ssm and a name. Its errors include the name.
 type Stores func(ctx context.Context, tag, name string) (string, error)
 
-// UseStores says who answers for !ssm and !secretsmanager. Call it before anything is decoded.
+// UseStores sets the function that resolves !ssm and !secretsmanager. Call it before decoding anything.
 func (f *Files) UseStores(stores Stores) { f.stores = stores }
 
 func isStored(n *yaml.Node) bool { return n.ShortTag() == TagSSM || n.ShortTag() == TagSecretsManager }
@@ -129,8 +127,8 @@ var (
 	secretName    = regexp.MustCompile(`^(arn:[a-z-]+:secretsmanager:[a-z0-9-]+:\d{12}:secret:)?[\w/+=.@-]+(#.+)?$`)
 )
 
-// storedFault returns what is wrong with a name in a store. It does not repeat the name, which
-// may be the secret itself.
+// storedFault returns the syntax error in a parameter or secret name, or "". It does not quote the name, which may be
+// the secret itself.
 func storedFault(n *yaml.Node) string {
 	switch {
 	case n.ShortTag() == TagSSM && !parameterName.MatchString(n.Value):
@@ -144,13 +142,13 @@ func storedFault(n *yaml.Node) string {
 
 func (f *Files) fetchStored(ctx context.Context, n *yaml.Node) (string, error) {
 	if f.stores == nil {
-		return "", errors.New(n.ShortTag() + " is read only in an inventory")
+		return "", errors.New(n.ShortTag() + " can only be used in an inventory")
 	}
 	value, err := f.stores(ctx, n.ShortTag(), n.Value)
 	if err != nil {
 		return "", err
 	}
-	return checked(f.Pos(n), "the value of "+n.Value, value)
+	return cleanSecret(f.Pos(n), "the value of "+n.Value, value)
 }
 
 // ReadSecret returns the secret in a file, as !file does. It refuses an encrypted file.
@@ -162,9 +160,9 @@ func ReadSecret(path string) (Secret, error) {
 	return NewSecret(value), err
 }
 
-// SameSecret reports whether a value from a store gives that secret, once it is trimmed as all sources are.
+// SameSecret reports whether a stored value equals secret, after the trimming applied to all sources.
 func SameSecret(stored string, secret Secret) bool {
-	value, err := checked(Pos{}, "", stored)
+	value, err := cleanSecret(Pos{}, "", stored)
 	return stored == secret.Reveal() || err == nil && value == secret.Reveal()
 }
 
@@ -173,5 +171,5 @@ func secretFile(pos Pos, path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("the file %s: %w", path, err)
 	}
-	return checked(pos, "the file "+path, string(text))
+	return cleanSecret(pos, "the file "+path, string(text))
 }

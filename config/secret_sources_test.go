@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-func TestStoresAreAskedLateAndOnce(t *testing.T) {
+func TestStoresAreQueriedLazilyAndOnce(t *testing.T) {
 	var files config.Files
 	var problems config.Problems
 	var asked []string
@@ -74,7 +74,7 @@ func TestStoredProblems(t *testing.T) {
 }
 
 func TestReadSecretTrimsAsFileDoes(t *testing.T) {
-	secret, err := config.ReadSecret(filepath.Join(write(t, map[string]string{"s": "\ufeffpassword\r\n\n"}), "s"))
+	secret, err := config.ReadSecret(filepath.Join(writeFiles(t, map[string]string{"s": "\ufeffpassword\r\n\n"}), "s"))
 	if err != nil || secret.Reveal() != "password" {
 		t.Errorf("%q: %v", secret.Reveal(), err)
 	}

@@ -32,12 +32,12 @@ func TestSecretIsNeverPrinted(t *testing.T) {
 	}
 }
 
-// write puts files into a folder.
-func write(t *testing.T, files map[string]string) string {
+// writeFiles puts files into a directory.
+func writeFiles(t *testing.T, files map[string]string) string {
 	t.Helper()
-	folder := t.TempDir()
+	dir := t.TempDir()
 	for name, text := range files {
-		path := filepath.Join(folder, name)
+		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -45,18 +45,18 @@ func write(t *testing.T, files map[string]string) string {
 			t.Fatal(err)
 		}
 	}
-	return folder
+	return dir
 }
 
 func TestResolve(t *testing.T) {
-	folder := write(t, map[string]string{
+	dir := writeFiles(t, map[string]string{
 		"vars/db.yml": "a: !env PGRUN_TEST\nb: !file ../pw\nc: !command [sh, -c, 'echo x >> ran; printf \"%s\" \"$1\"', --, \"it's\"]\nd: 17\ne: [plain, !env PGRUN_TEST]\n",
 		"pw":          "from file\r\n",
 	})
 	t.Setenv("PGRUN_TEST", "from env")
 	var files config.Files
 	var problems config.Problems
-	n := files.Load(filepath.Join(folder, "vars/db.yml"), &problems)
+	n := files.Load(filepath.Join(dir, "vars/db.yml"), &problems)
 	var text string
 	for range 2 {
 		resolved, err := files.Resolve(context.Background(), n, "")
@@ -70,7 +70,7 @@ func TestResolve(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ran, _ := os.ReadFile(filepath.Join(folder, "vars/ran"))
+	ran, _ := os.ReadFile(filepath.Join(dir, "vars/ran"))
 	if string(ran) != "x\n" {
 		t.Errorf("the command ran otherwise than once in the file's folder: %q", ran)
 	}
@@ -90,22 +90,22 @@ func TestResolve(t *testing.T) {
 	}
 }
 
-func TestResolveTellsWhatFailed(t *testing.T) {
-	folder := write(t, map[string]string{
+func TestResolveReportsWhatFailed(t *testing.T) {
+	dir := writeFiles(t, map[string]string{
 		"db.yml": "pg:\n  a: !env PGRUN_MISSING\n  b: !file nowhere\n  c: !command [sh, -c, 'echo no entry >&2; exit 3']\n" +
 			"  d: !file .\n  h: !command [sh, -c, 'sleep 60 & echo x']\n  e: !command [/nowhere/x]\n  f: !file empty\n  g: !command [sh, -c, 'yes | head -c 100000']\n",
 		"empty": "\n",
 	})
 	var files config.Files
 	var problems config.Problems
-	_, err := files.Resolve(context.Background(), files.Load(filepath.Join(folder, "db.yml"), &problems), "role")
+	_, err := files.Resolve(context.Background(), files.Load(filepath.Join(dir, "db.yml"), &problems), "role")
 	for _, want := range []string{
 		"db.yml:2:6: role.pg.a: the environment variable PGRUN_MISSING is not set",
-		"db.yml:3:6: role.pg.b: the file " + folder + "/nowhere: there is no such file",
+		"db.yml:3:6: role.pg.b: the file " + dir + "/nowhere: there is no such file",
 		"db.yml:4:6: role.pg.c: the command sh: exit status 3: no entry",
-		"pg.d: the file " + folder + ": is a folder",
+		"pg.d: the file " + dir + ": is a directory",
 		"pg.e: the command /nowhere/x: there is no such file",
-		"pg.f: the file " + folder + "/empty is empty",
+		"pg.f: the file " + dir + "/empty is empty",
 		"pg.h: the command sh: left a process behind that may still print: send its output elsewhere",
 		"pg.g: the command sh: printed more than 64 KiB",
 	} {
@@ -201,7 +201,7 @@ func FuzzEncode(f *testing.F) {
 	})
 }
 
-// TestMaskerKnowsHowWritersEscape what they take for unprintable.
+// The masker knows how encoders escape unprintable characters.
 func TestMaskerKnowsHowWritersEscape(t *testing.T) {
 	for _, secret := range []string{"emoji\U0001F600word", "line\u2028ending", "next\u0085line", "bom\ufeffx", "umlaut-\u00e4\u00f6", "tab\tand\"quote'", "bell\a\x1b", "a: b #c", "plain-and-long"} {
 		var m config.Masker

@@ -11,10 +11,10 @@ import (
 // secretIn returns the secret of a file with a content, and the warnings.
 func secretIn(t *testing.T, content string) (secret string, warnings []config.Problem, err error) {
 	t.Helper()
-	folder := write(t, map[string]string{"db.yml": "password: !file pw\n", "pw": content})
+	dir := writeFiles(t, map[string]string{"db.yml": "password: !file pw\n", "pw": content})
 	var files config.Files
 	var problems config.Problems
-	resolved, err := files.Resolve(t.Context(), files.Load(filepath.Join(folder, "db.yml"), &problems), "")
+	resolved, err := files.Resolve(t.Context(), files.Load(filepath.Join(dir, "db.yml"), &problems), "")
 	if err != nil {
 		return "", nil, err
 	}

@@ -8,37 +8,38 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Resolve returns a copy of a node in which the values of !env, !file and
-// the other sources stand as scalars tagged !secret. Paths are relative to the file that
-// they are written in. Each source is asked once in the life of f. The error is
-// an *Error with everything that failed; path is the key path of the node.
+// Resolve returns a copy of a node in which !env, !file and the other sources are replaced by their values, as scalars
+// tagged !secret. A path is relative to the file that contains it. Each source is fetched at most once per Files. The
+// error is an *Error that lists all failures. path is the key path of the node.
 func (f *Files) Resolve(ctx context.Context, n *yaml.Node, path string) (*yaml.Node, error) {
 	return f.resolveAll(ctx, n, path, func(*yaml.Node) bool { return true })
 }
 
-// ResolveTexts is Resolve without the secrets: a host learns that they are set, and not what they
-// are. A Text is no secret, and was read when it was decoded.
+// ResolveTexts is like Resolve but fetches no secrets, so a host only learns that they are set. Text values are
+// included, because Decode has already read them.
 func (f *Files) ResolveTexts(ctx context.Context, n *yaml.Node, path string) (*yaml.Node, error) {
-	return f.resolveAll(ctx, n, path, f.asked)
+	return f.resolveAll(ctx, n, path, f.wasFetched)
 }
 
-// choice reports whether a source is asked for its value.
-type choice func(n *yaml.Node) bool
+// fetchFilter reports whether to fetch the value of a source.
+type fetchFilter func(n *yaml.Node) bool
 
-func (f *Files) resolveAll(ctx context.Context, n *yaml.Node, path string, asks choice) (*yaml.Node, error) {
+func (f *Files) resolveAll(ctx context.Context, n *yaml.Node, path string, shouldFetch fetchFilter) (*yaml.Node,
+	error) {
 	var problems Problems
-	result := f.resolve(ctx, n, path, asks, &problems)
+	result := f.resolveNode(ctx, n, path, shouldFetch, &problems)
 	if err := problems.Err(); err != nil {
 		return nil, err
 	}
 	return result, nil
 }
 
-// resolveSource returns what stands in the place of a source.
-func (f *Files) resolveSource(ctx context.Context, n *yaml.Node, path string, asks choice, p *Problems) *yaml.Node {
-	made := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!env", Value: "UNKNOWN"} // hosts do not ask sources
-	if asks(n) {
-		value, err := f.ask(ctx, n)
+// resolveSource returns the node that replaces a source.
+func (f *Files) resolveSource(ctx context.Context, n *yaml.Node, path string, shouldFetch fetchFilter,
+	p *Problems) *yaml.Node {
+	made := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!env", Value: "UNKNOWN"} // a placeholder; hosts never fetch sources
+	if shouldFetch(n) {
+		value, err := f.fetchOnce(ctx, n)
 		if err != nil {
 			p.Add(f.Pos(n), path, "%v", err)
 			return n
@@ -49,13 +50,14 @@ func (f *Files) resolveSource(ctx context.Context, n *yaml.Node, path string, as
 	return made
 }
 
-// resolve copies only nodes with a source below them.
-func (f *Files) resolve(ctx context.Context, n *yaml.Node, path string, asks choice, p *Problems) *yaml.Node {
+// resolveNode copies only the nodes that contain a source.
+func (f *Files) resolveNode(ctx context.Context, n *yaml.Node, path string, shouldFetch fetchFilter,
+	p *Problems) *yaml.Node {
 	if n == nil {
 		return nil
 	}
 	if isSource(n) {
-		return f.resolveSource(ctx, n, path, asks, p)
+		return f.resolveSource(ctx, n, path, shouldFetch, p)
 	}
 	result := n
 	for i, child := range n.Content {
@@ -68,7 +70,7 @@ func (f *Files) resolve(ctx context.Context, n *yaml.Node, path string, asks cho
 		default:
 			at = JoinPath(path, n.Content[i-1].Value)
 		}
-		made := f.resolve(ctx, child, at, asks, p)
+		made := f.resolveNode(ctx, child, at, shouldFetch, p)
 		if made == child {
 			continue
 		}
@@ -83,8 +85,8 @@ func (f *Files) resolve(ctx context.Context, n *yaml.Node, path string, asks cho
 	return result
 }
 
-// Encode returns a node as YAML text, which DecodeText reads on the host. Tags
-// such as !secret stay; comments and anchors do not.
+// Encode returns a node as YAML text, which DecodeText reads on the host. It keeps tags such as !secret, and drops
+// comments and anchors.
 func Encode(n *yaml.Node) (string, error) {
 	if n == nil {
 		return "{}\n", nil
@@ -92,7 +94,7 @@ func Encode(n *yaml.Node) (string, error) {
 	var text bytes.Buffer
 	encoder := yaml.NewEncoder(&text)
 	encoder.SetIndent(2)
-	if err := encoder.Encode(portable(n)); err != nil {
+	if err := encoder.Encode(copyForSending(n)); err != nil {
 		return "", err
 	}
 	if err := encoder.Close(); err != nil {
@@ -101,9 +103,8 @@ func Encode(n *yaml.Node) (string, error) {
 	return text.String(), nil
 }
 
-// portable copies a node to be sent. Texts are quoted, so that no reader takes
-// them for something else.
-func portable(n *yaml.Node) *yaml.Node {
+// copyForSending copies a node and quotes all strings, so that no parser reads them as another type.
+func copyForSending(n *yaml.Node) *yaml.Node {
 	made := &yaml.Node{Kind: n.Kind, Tag: n.Tag, Value: n.Value}
 	if n.Kind == yaml.ScalarNode {
 		switch n.ShortTag() {
@@ -119,7 +120,7 @@ func portable(n *yaml.Node) *yaml.Node {
 		made.Style = yaml.FlowStyle
 	}
 	for _, child := range n.Content {
-		made.Content = append(made.Content, portable(child))
+		made.Content = append(made.Content, copyForSending(child))
 	}
 	return made
 }

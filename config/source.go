@@ -10,28 +10,28 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// source is a file that was read, or a text with a name.
+// source is a file that was read, or a named in-memory text.
 type source struct {
-	name  string
-	text  []byte
-	sent  bool   // from Encode
-	holds string // what to write when it is empty; "" allows that
-	split sync.Once
-	lines [][]byte // for excerpts
+	name      string
+	text      []byte
+	sent      bool   // produced by Encode
+	emptyHint string // hint to show if the text is empty; "" means that it may be empty
+	split     sync.Once
+	lines     [][]byte // for excerpts
 
-	problems  *Problems                // of parsing; warnings of its secrets join them
+	problems  *Problems                // receives parse problems, and later warnings about its secrets
 	colonless map[*yaml.Node]colonless // by key; does not change after parsing
 
-	vaulted bool          // the file is encrypted: nothing of its text is shown
-	private []privateText // its values; does not change after parsing
+	vaulted bool          // the file is encrypted, so its text is never shown
+	private []privateText // values of an encrypted file; does not change after parsing
 
-	closed  bool // not YAML and perhaps a secret: nothing of it is shown
+	closed  bool // not YAML and possibly a secret, so its text is never shown
 	mu      sync.Mutex
 	secrets map[int][]int // columns at which secrets begin, by line
 }
 
-// conceal remembers that a secret is written in plain text at a place.
-func (p Pos) conceal() {
+// markSecret records that a plain-text secret starts at the position.
+func (p Pos) markSecret() {
 	if p.source == nil {
 		return
 	}
@@ -51,15 +51,14 @@ func (s *source) secretsOf(line int) []int {
 	return slices.Clone(s.secrets[line])
 }
 
-// calledYAML reports whether a file is meant to be YAML, going by its
-// name. A folder of inventories or variables may have other files, with
-// secrets in them.
-func (s *source) calledYAML() bool {
+// hasYAMLName reports whether the file's name marks it as YAML. An inventory or variables directory may also hold other
+// files, which may contain secrets.
+func (s *source) hasYAMLName() bool {
 	return s.name == "-e" || slices.Contains([]string{".yml", ".yaml", ".json"}, filepath.Ext(s.name))
 }
 
-// clean reports what cannot be in a YAML text, or at its beginning.
-func (s *source) clean(p *Problems) bool {
+// checkEncoding reports whether the text is UTF-8 without NUL bytes, and adds a problem if it is not.
+func (s *source) checkEncoding(p *Problems) bool {
 	text := s.text
 	if wide := wideEncoding(text); wide != "" {
 		p.Add(Pos{File: s.name}, "", "is %s: save it as UTF-8", wide)
@@ -67,7 +66,7 @@ func (s *source) clean(p *Problems) bool {
 	}
 	if at := bytes.IndexByte(text, 0); at >= 0 {
 		s.closed = true
-		p.Add(s.at(at), "", "a NUL byte: this is not a text file")
+		p.Add(s.posAt(at), "", "a NUL byte: this is not a text file")
 		return false
 	}
 	if utf8.Valid(text) {
@@ -76,7 +75,7 @@ func (s *source) clean(p *Problems) bool {
 	for at := 0; at < len(text); {
 		r, size := utf8.DecodeRune(text[at:])
 		if r == utf8.RuneError && size == 1 {
-			p.Add(s.at(at), "", "the byte 0x%02x is not UTF-8: save the file as UTF-8", text[at])
+			p.Add(s.posAt(at), "", "the byte 0x%02x is not UTF-8: save the file as UTF-8", text[at])
 			break
 		}
 		at += size
@@ -84,8 +83,8 @@ func (s *source) clean(p *Problems) bool {
 	return false
 }
 
-// at returns the place of a byte.
-func (s *source) at(offset int) Pos {
+// posAt returns the position of a byte offset.
+func (s *source) posAt(offset int) Pos {
 	offset = min(max(offset, 0), len(s.text))
 	before := s.text[:offset]
 	begin := bytes.LastIndexByte(before, '\n') + 1
@@ -95,8 +94,8 @@ func (s *source) at(offset int) Pos {
 	}
 }
 
-// line returns the text of a line, counted from 1.
-func (s *source) line(n int) (string, bool) {
+// lineText returns the text of line n, counted from 1.
+func (s *source) lineText(n int) (string, bool) {
 	s.split.Do(func() { s.lines = bytes.Split(s.text, []byte("\n")) })
 	if n < 1 || n > len(s.lines) {
 		return "", false
@@ -104,18 +103,17 @@ func (s *source) line(n int) (string, bool) {
 	return string(bytes.TrimRight(s.lines[n-1], "\r")), true
 }
 
-// pos returns the place of one of its nodes.
-func (s *source) pos(n *yaml.Node) Pos {
+func (s *source) posOf(n *yaml.Node) Pos {
 	return Pos{File: s.name, Line: n.Line, Column: n.Column, source: s}
 }
 
-// bom is the byte order mark, which programs of Windows write at the beginning of UTF-8.
+// bom is the byte order mark that Windows programs write at the start of UTF-8 files.
 const bom = "\ufeff"
 
 func withoutBOM(text []byte) []byte { return bytes.TrimPrefix(text, []byte(bom)) }
 
-// wideEncoding returns UTF-16 or UTF-32 for a text that is written so, and "" for any other. Without a byte order
-// mark it goes by the first two characters, which in such a text are ASCII.
+// wideEncoding returns "UTF-16" or "UTF-32" if the text has that encoding, and "" otherwise. Without a byte order mark,
+// it assumes that the first two characters are ASCII.
 func wideEncoding(text []byte) string {
 	begins := func(mark string) bool { return bytes.HasPrefix(text, []byte(mark)) }
 	ascii := func(character, zero byte) bool { return zero == 0 && character >= '\t' && character <= '~' }

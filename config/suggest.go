@@ -15,16 +15,16 @@ func Nearest(name string, known []string) string {
 			return candidate
 		}
 		written, right := strings.ToLower(name), strings.ToLower(candidate)
-		if d := Distance(written, right); d <= least && (best == "" || d < least) && !otherWord(written, right, d) {
+		if d := Distance(written, right); d <= least && (best == "" || d < least) && !differsByWord(written, right, d) {
 			best, least = candidate, d
 		}
 	}
 	return best
 }
 
-// otherWord reports whether two names at a distance differ by a word and not by a slip, as wal_dir and
-// data_dir do. The words that they share do not make them nearer.
-func otherWord(name, candidate string, distance int) bool {
+// differsByWord reports whether two names differ by a whole word rather than by a typo, like wal_dir and data_dir.
+// Words that they share do not make them more similar.
+func differsByWord(name, candidate string, distance int) bool {
 	a, b := strings.Split(name, "_"), strings.Split(candidate, "_")
 	for len(a) > 0 && len(b) > 0 && a[0] == b[0] {
 		a, b = a[1:], b[1:]
@@ -32,13 +32,13 @@ func otherWord(name, candidate string, distance int) bool {
 	for len(a) > 0 && len(b) > 0 && a[len(a)-1] == b[len(b)-1] {
 		a, b = a[:len(a)-1], b[:len(b)-1]
 	}
-	// A word that is only added or left out is a slip: ttl_s for ttl.
+	// An added or omitted word counts as a typo: ttl_s for ttl.
 	return len(a) > 0 && len(b) > 0 && distance > max(1, len(strings.Join(a, "_"))/2, len(strings.Join(b, "_"))/2)
 }
 
-// abbreviated returns the one known name that a shorter name abbreviates, word
-// by word: statistics_password for stats_password.
-func abbreviated(name string, known []string) string {
+// expandAbbreviation returns the only known name that name abbreviates word by word, such as statistics_password for
+// stats_password.
+func expandAbbreviation(name string, known []string) string {
 	found := ""
 	words := strings.Split(name, "_")
 	for _, candidate := range known {
@@ -48,7 +48,7 @@ func abbreviated(name string, known []string) string {
 		}
 		same := 0
 		for i, word := range words {
-			if word != "" && full[i] != "" && word[0] == full[i][0] && subsequence(word, full[i]) {
+			if word != "" && full[i] != "" && word[0] == full[i][0] && isSubsequence(word, full[i]) {
 				same++
 			}
 		}
@@ -63,8 +63,8 @@ func abbreviated(name string, known []string) string {
 	return found
 }
 
-// subsequence reports whether a word has the letters of another, in order.
-func subsequence(letters, word string) bool {
+// isSubsequence reports whether word contains all of letters, in order.
+func isSubsequence(letters, word string) bool {
 	for _, letter := range letters {
 		at := strings.IndexRune(word, letter)
 		if at < 0 {
@@ -96,13 +96,13 @@ func DidYouMean(name string, known []string) string {
 	return ""
 }
 
-// Distance is that of Damerau and Levenshtein: insertions, deletions,
-// substitutions and swaps of neighbours.
+// Distance returns the Damerau-Levenshtein distance, which counts insertions, deletions, substitutions and swaps of
+// adjacent characters.
 func Distance(from, to string) int {
 	a, b := []rune(from), []rune(to)
-	const most = 64
-	if len(a) > most || len(b) > most {
-		return most
+	const limit = 64
+	if len(a) > limit || len(b) > limit {
+		return limit
 	}
 	var two, one, row []int
 	one = make([]int, len(b)+1)

@@ -9,14 +9,15 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// tagDerived marks a secret that a template makes of others. Its text is a place in Files.derived.
+// tagDerived marks a secret that a template computes from other secrets. The node's value is an index into
+// Files.derived.
 const tagDerived = "!derived"
 
-// whyNot begins the comment of a template that could not be rendered.
-const whyNot = "not rendered: "
+// unrenderedPrefix starts the comment on a template that could not be rendered.
+const unrenderedPrefix = "not rendered: "
 
-// IsTemplate reports whether a text in a section is rendered: it has {{ and }}, or {% and %}, and is not !unsafe.
-// Passwords and settings may contain other braces.
+// IsTemplate reports whether a string in a section is a template: it contains {{ and }}, or {% and %}, and is not
+// tagged !unsafe. Passwords and settings may contain other braces.
 func IsTemplate(n *yaml.Node) bool {
 	has := func(opens, closes string) bool {
 		return strings.Contains(n.Value, opens) && strings.Contains(n.Value, closes)
@@ -24,33 +25,33 @@ func IsTemplate(n *yaml.Node) bool {
 	return n.Kind == yaml.ScalarNode && (has("{{", "}}") || has("{%", "%}")) && n.ShortTag() == "!!str"
 }
 
-// MarkUnrendered notes why a template has no value. Decode reports that where it needs the value.
-func MarkUnrendered(template *yaml.Node, why string) { template.FootComment = whyNot + why }
+// MarkUnrendered records why a template could not be rendered. Decode reports this if it needs the value.
+func MarkUnrendered(template *yaml.Node, why string) { template.FootComment = unrenderedPrefix + why }
 
-// Unrendered returns what MarkUnrendered has noted, or "".
+// Unrendered returns the reason recorded by MarkUnrendered, or "".
 func Unrendered(n *yaml.Node) string {
-	if why, marked := strings.CutPrefix(n.FootComment, whyNot); marked {
+	if why, marked := strings.CutPrefix(n.FootComment, unrenderedPrefix); marked {
 		return why
 	}
 	return ""
 }
 
-// MarkRendered notes the template that a value was made of. Decode puts it back where a field takes nodes as
-// they are written.
+// MarkRendered records the template that a value was rendered from. Decode restores the template for fields that take
+// raw nodes.
 func MarkRendered(made, template *yaml.Node) { made.Alias = template }
 
-// restore changes the nodes themselves, since they are what is sent to the host.
-func (f *Files) restore(n *yaml.Node) {
+// restoreTemplates modifies the nodes in place, because those nodes are sent to the host.
+func (f *Files) restoreTemplates(n *yaml.Node) {
 	if template := n.Alias; template != nil && n.Kind != yaml.AliasNode {
 		*n = *template
 		f.Adopt(n, template)
 	}
 	for _, child := range n.Content {
-		f.restore(child)
+		f.restoreTemplates(child)
 	}
 }
 
-// Derive returns the source of a secret that is computed when it is first needed.
+// Derive returns a secret source whose value is computed on first use.
 func (f *Files) Derive(compute func(context.Context) (string, error)) *yaml.Node {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -58,7 +59,7 @@ func (f *Files) Derive(compute func(context.Context) (string, error)) *yaml.Node
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: tagDerived, Value: strconv.Itoa(len(f.derived) - 1)}
 }
 
-var errNotDerived = errors.New("an unknown tag: write quotes around a text that begins with an exclamation mark")
+var errNotDerived = errors.New("an unknown tag: write quotes around a string that begins with an exclamation mark")
 
 func (f *Files) fetchDerived(ctx context.Context, n *yaml.Node) (string, error) {
 	f.mu.Lock()
@@ -75,5 +76,5 @@ func (f *Files) fetchDerived(ctx context.Context, n *yaml.Node) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	return checked(f.Pos(n), "the result of the template", text)
+	return cleanSecret(f.Pos(n), "the result of the template", text)
 }

@@ -10,47 +10,46 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Text is a text that is no secret, and may be in a file (!file path) or a store (!ssm NAME). It is for
-// what nobody writes by hand, such as a certificate.
+// Text is a non-secret string that may come from a file (!file path) or a store (!ssm NAME). It is for generated
+// content, such as a certificate.
 type Text string
 
-// document reads the file at once: a role looks at what is in it before any host is
+// decodeText decodes a Text. It reads a file immediately, because roles validate the content before any host is
 // contacted.
-func (d *decoder) document(n *yaml.Node, out reflect.Value, path string) {
+func (d *decoder) decodeText(n *yaml.Node, out reflect.Value, path string) {
 	switch {
-	case n.ShortTag() == tagSecret && n.Kind == yaml.ScalarNode: // what was in the file
+	case n.ShortTag() == tagSecret && n.Kind == yaml.ScalarNode: // already resolved to the file's content
 		out.SetString(n.Value)
 	case n.ShortTag() != "!file" && !isStored(n) && !IsVault(n):
-		if d.plainTag(n, path) {
-			d.scalar(n, out, path)
+		if d.checkTag(n, path) {
+			d.decodeScalar(n, out, path)
 		}
 	default:
-		value, err := d.files.ask(context.Background(), n)
+		value, err := d.files.fetchOnce(context.Background(), n)
 		if err != nil {
-			d.problem(n, path, "%v", err)
+			d.addProblem(n, path, "%v", err)
 			value = n.Value // so that it is not also reported as missing
 		}
 		out.SetString(value)
 	}
 }
 
-// isPublic reports whether a file has nothing but certificates, which everybody may
-// read.
+// isPublic reports whether a file contains only certificates, which anyone may read.
 func isPublic(path string) bool {
 	text, err := readFile(path, maxSecret)
 	text = withoutBOM(text)
 	return err == nil && strings.HasPrefix(string(text), "-----BEGIN CERTIFICATE-----") && !strings.Contains(string(text), "PRIVATE KEY")
 }
 
-// Included returns the files that !file names: those with nothing but certificates that are named by a
-// relative path, which can be copied along with the inventory, and all others as they are written.
+// Included returns the files named by !file. certificates are those that have a relative path and contain only
+// certificates, so they can be copied with the inventory. others are the rest, with their paths as written.
 func (f *Files) Included() (certificates, others []string) {
-	for _, n := range f.sources() {
+	for _, n := range f.secretSources() {
 		if n.ShortTag() != "!file" {
 			continue
 		}
-		folder := filepath.Dir(f.Pos(n).File)
-		path := filepath.Join(folder, n.Value)
+		dir := filepath.Dir(f.Pos(n).File)
+		path := filepath.Join(dir, n.Value)
 		if !filepath.IsAbs(n.Value) && isPublic(path) {
 			certificates = append(certificates, path)
 		} else {

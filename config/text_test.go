@@ -18,14 +18,14 @@ func TestText(t *testing.T) {
 		"in a file":   {"!file ca.crt", strings.TrimSpace(certificate), ""},
 		"no file":     {"!file gone.crt", "", "gone.crt: there is no such file"},
 		"by !env":     {"!env HOME", "", "!env is for secrets"},
-		"not a text":  {"[a]", "", "text is expected, not a list"},
+		"not a text":  {"[a]", "", "a string is expected, not a list"},
 		"a wrong tag": {"!fiel ca.crt", "", "an unknown tag"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			folder := write(t, map[string]string{"i.yml": "ca: " + c.written + "\n", "ca.crt": certificate})
+			dir := writeFiles(t, map[string]string{"i.yml": "ca: " + c.written + "\n", "ca.crt": certificate})
 			var files config.Files
 			var problems config.Problems
-			n := files.Load(filepath.Join(folder, "i.yml"), &problems)
+			n := files.Load(filepath.Join(dir, "i.yml"), &problems)
 			var here, there struct {
 				CA config.Text `yaml:"ca"`
 			}
@@ -54,16 +54,18 @@ func TestText(t *testing.T) {
 
 // A certificate is meant to be read by everybody, a key is not.
 func TestReadableCertificateIsNoSecret(t *testing.T) {
-	folder := write(t, map[string]string{"i.yml": "ca: !file ca.crt\nkey: !file both.pem\n", "ca.crt": certificate, "both.pem": certificate + "-----BEGIN PRIVATE KEY-----\n"})
-	// The folder of a test is closed to others, and what is in it then too.
-	for path, mode := range map[string]os.FileMode{filepath.Dir(folder): 0o755, folder: 0o755, folder + "/ca.crt": 0o644, folder + "/both.pem": 0o644} {
+	dir := writeFiles(t, map[string]string{"i.yml": "ca: !file ca.crt\nkey: !file both.pem\n", "ca.crt": certificate,
+		"both.pem": certificate + "-----BEGIN PRIVATE KEY-----\n"})
+	// A test's directory is private, and so are the files in it.
+	for path, mode := range map[string]os.FileMode{filepath.Dir(dir): 0o755, dir: 0o755, dir + "/ca.crt": 0o644,
+		dir + "/both.pem": 0o644} {
 		if err := os.Chmod(path, mode); err != nil {
 			t.Fatal(err)
 		}
 	}
 	var files config.Files
 	var problems config.Problems
-	files.Load(filepath.Join(folder, "i.yml"), &problems)
+	files.Load(filepath.Join(dir, "i.yml"), &problems)
 	files.CheckTrust(config.NewTrust(), func(string) bool { return true }, &problems)
 	if w := problems.Warnings(); len(w) != 1 || !strings.Contains(w[0].String(), "both.pem") {
 		t.Errorf("warnings %v", w)

@@ -14,10 +14,10 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// Trust says whose files pgrun may use. An inventory names commands that run as
-// the user, and a playbook decides what is done to the hosts.
+// Trust defines whose files pgrun may use. This matters because an inventory can name commands that run as the user,
+// and a playbook controls what happens on the hosts.
 type Trust struct {
-	// Consent says how the user can have a refused file used all the same. It ends each refusal.
+	// Consent explains how to use a rejected file anyway. It is appended to each rejection.
 	Consent string
 
 	owners trust.Policy
@@ -31,13 +31,12 @@ func (t Trust) policy() trust.Policy {
 	return t.owners
 }
 
-// Fault says who else could change a file, and what to do; "" if nobody could.
+// Fault describes who else could change a file and how to fix that. It returns "" if nobody else could.
 func (t Trust) Fault(path string) string { return t.policy().Fault(path) }
 
-// CheckTrust reports files that users other than root and the operator could change:
-// those that were read, and the files and programs that secrets come from.
-// Files for which named is true were chosen by the user and are not checked. Decode then
-// reports the programs and arguments of each Command likewise.
+// CheckTrust reports files that users other than root and the operator could change. It checks the files that were
+// read, and the files and programs that provide secrets. It skips files for which named returns true, because the user
+// chose them. After this call, Decode applies the same check to the program and arguments of each Command.
 func (f *Files) CheckTrust(t Trust, named func(path string) bool, p *Problems) {
 	f.distrust = func(file string, argv []string) string {
 		if named(file) {
@@ -50,10 +49,10 @@ func (f *Files) CheckTrust(t Trust, named func(path string) bool, p *Problems) {
 			continue
 		}
 		if fault := t.Fault(path); fault != "" {
-			p.Add(Pos{File: path}, "", "is not used, since it can make pgrun run commands: %s", fault)
+			p.Add(Pos{File: path}, "", "is not used, because it can make pgrun run commands: %s", fault)
 		}
 	}
-	for _, n := range f.sources() {
+	for _, n := range f.secretSources() {
 		pos := f.Pos(n)
 		if fault := t.faultOfSource(n, filepath.Dir(pos.File)); fault != "" && !named(pos.File) {
 			p.Add(pos, "", "%s", fault)
@@ -73,7 +72,7 @@ func (t Trust) CheckProgram(path string) error {
 	return nil
 }
 
-// CheckScript refuses a script if others could change it, or the file that names it.
+// CheckScript rejects a script if others could change it or the file that names it.
 func (t Trust) CheckScript(script, namedIn string) error {
 	if fault := t.Fault(namedIn); fault != "" {
 		return fmt.Errorf("a program that %s names is not run: %s", namedIn, fault)
@@ -84,8 +83,8 @@ func (t Trust) CheckScript(script, namedIn string) error {
 	return nil
 }
 
-// sources returns all nodes that name the source of a secret.
-func (f *Files) sources() []*yaml.Node {
+// secretSources returns all nodes that name the source of a secret.
+func (f *Files) secretSources() []*yaml.Node {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var list []*yaml.Node
@@ -97,28 +96,28 @@ func (f *Files) sources() []*yaml.Node {
 	return list
 }
 
-// faultOfSource returns the fault of the file or program that a secret comes from.
-func (t Trust) faultOfSource(n *yaml.Node, folder string) string {
+// faultOfSource returns why the file or program that provides a secret is untrusted, or "".
+func (t Trust) faultOfSource(n *yaml.Node, dir string) string {
 	fault := ""
 	switch n.ShortTag() {
 	case "!file":
-		if fault = t.Fault(Absolute(folder, n.Value)); fault != "" {
+		if fault = t.Fault(Absolute(dir, n.Value)); fault != "" {
 			fault = "the secret in " + n.Value + " is not used: " + fault
 		}
 	case "!command":
-		fault = t.faultOfCommand(argvOf(n), folder)
+		fault = t.faultOfCommand(argvOf(n), dir)
 	}
 	return fault
 }
 
-// faultOfCommand returns the fault of a program that is run in a folder, or of a file that it is
-// given: that may be a script.
-func (t Trust) faultOfCommand(argv []string, folder string) string {
-	if fault := t.faultOfProgram(argv[0], folder); fault != "" {
+// faultOfCommand returns why a command run in dir is untrusted, or "". It also checks arguments that are files, because
+// they may be scripts.
+func (t Trust) faultOfCommand(argv []string, dir string) string {
+	if fault := t.faultOfProgram(argv[0], dir); fault != "" {
 		return fault
 	}
 	for _, argument := range argv[1:] {
-		path := Absolute(folder, argument)
+		path := Absolute(dir, argument)
 		info, err := os.Stat(path)
 		if err != nil || !info.IsDir() && !info.Mode().IsRegular() { // everybody can write to /dev/null
 			continue
@@ -130,12 +129,12 @@ func (t Trust) faultOfCommand(argv []string, folder string) string {
 	return ""
 }
 
-// faultOfProgram returns the fault of a program that is run in a folder. If it is found by the
-// PATH, only the file is checked: which folders are in the PATH is the user's decision.
-func (t Trust) faultOfProgram(name, folder string) string {
+// faultOfProgram returns why a program run in dir is untrusted, or "". For a program found in PATH it checks only the
+// file, because the user chose the PATH directories.
+func (t Trust) faultOfProgram(name, dir string) string {
 	fault := ""
 	if strings.ContainsRune(name, filepath.Separator) {
-		fault = t.Fault(Absolute(folder, name))
+		fault = t.Fault(Absolute(dir, name))
 	} else if found, err := exec.LookPath(name); err == nil {
 		fault = t.policy().FaultOfFile(found)
 	}
@@ -147,22 +146,21 @@ func (t Trust) faultOfProgram(name, folder string) string {
 
 var proxyOption = regexp.MustCompile(`(?is)^(?:-o)?\s*ProxyCommand[\s=]+(?:exec\s+)?(.*)`)
 
-// FaultOfSSHOptions returns why a ProxyCommand among the options of ssh in a node is not run, or "".
-// As for !command, others must not be able to change the program, or a file that it is given.
-// Nothing is refused before CheckTrust.
+// FaultOfSSHOptions returns why a ProxyCommand in a node's ssh options must not be run, or "". As with !command, others
+// must not be able to change the program or its file arguments. It rejects nothing until CheckTrust has been called.
 func (f *Files) FaultOfSSHOptions(n *yaml.Node, options []string) string {
 	for _, option := range options {
 		found := proxyOption.FindStringSubmatch(option)
 		if found == nil || f.distrust == nil {
 			continue
 		}
-		argv, _ := Words(found[1]) // the shell refuses what cannot be split
+		argv, _ := Words(found[1]) // the shell will reject a line that cannot be split
 		if len(argv) == 1 {        // the whole command may be in quotes
 			argv, _ = Words(argv[0])
 		}
 		for i, word := range argv {
 			if i > 0 || strings.Contains(word, "/") {
-				argv[i] = asTheShellFinds(word)
+				argv[i] = resolveShellPath(word)
 			}
 		}
 		if len(argv) == 0 {
@@ -175,8 +173,8 @@ func (f *Files) FaultOfSSHOptions(n *yaml.Node, options []string) string {
 	return ""
 }
 
-// asTheShellFinds returns the file that a word names in the working directory.
-func asTheShellFinds(word string) string {
+// resolveShellPath returns the absolute path that a shell would resolve a word to in the working directory.
+func resolveShellPath(word string) string {
 	if rest, ok := strings.CutPrefix(word, "~/"); ok {
 		word = "$HOME/" + rest
 	}

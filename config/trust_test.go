@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// owned makes files with modes in a folder of mode 0700; a name that ends with
-// a slash is a folder.
-func owned(t *testing.T, modes map[string]os.FileMode) string {
+// createWithModes creates files with the given modes in a directory of mode 0700. A name that ends with a slash is a
+// directory.
+func createWithModes(t *testing.T, modes map[string]os.FileMode) string {
 	t.Helper()
 	root := t.TempDir()
 	for name := range modes {
@@ -36,7 +36,7 @@ func owned(t *testing.T, modes map[string]os.FileMode) string {
 }
 
 func TestCheckTrust(t *testing.T) {
-	root := owned(t, map[string]os.FileMode{
+	root := createWithModes(t, map[string]os.FileMode{
 		"i.yml": 0o600, "open/": 0o777, "open/secret": 0o600, "open/program": 0o700, "mine": 0o600, "shared.yml": 0o666,
 	})
 	if err := os.WriteFile(filepath.Join(root, "i.yml"), []byte("a: !file open/secret\nb: !command [./open/program]\nc: !file mine\n"+
@@ -63,10 +63,10 @@ func TestCheckTrust(t *testing.T) {
 	}
 	got := check()
 	for _, want := range []string{
-		"i.yml:1:4: the secret in open/secret is not used: its folder open is writable by everybody",
-		"i.yml:2:4: the program ./open/program is not run: its folder open is writable by everybody",
-		"i.yml:5:4: the program sh is not given open/program: its folder open is writable by everybody",
-		"shared.yml: is not used, since it can make pgrun run commands: it is writable by everybody",
+		"i.yml:1:4: the secret in open/secret is not used: its directory open is writable by everybody",
+		"i.yml:2:4: the program ./open/program is not run: its directory open is writable by everybody",
+		"i.yml:5:4: the program sh is not given open/program: its directory open is writable by everybody",
+		"shared.yml: is not used, because it can make pgrun run commands: it is writable by everybody",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%s lacks %s", got, want)
@@ -85,7 +85,7 @@ func TestSecretsThatEverybodyCanRead(t *testing.T) {
 		folder, file os.FileMode
 		want         bool
 	}{"open": {0o755, 0o644, true}, "behind a folder": {0o700, 0o644, false}, "private": {0o755, 0o600, false}} {
-		root := owned(t, map[string]os.FileMode{"d/": c.folder, "d/secret": c.file, "d/i.yml": 0o600})
+		root := createWithModes(t, map[string]os.FileMode{"d/": c.folder, "d/secret": c.file, "d/i.yml": 0o600})
 		for at := root; at != filepath.Dir(at) && at != os.TempDir(); at = filepath.Dir(at) {
 			if err := os.Chmod(at, 0o755); err != nil {
 				t.Fatal(err)

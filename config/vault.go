@@ -18,14 +18,14 @@ import (
 
 const (
 	maxPlain = 512 << 20
-	// locked begins each message about a text that cannot be decrypted. The reason follows.
+	// locked starts each message about data that cannot be decrypted. The reason follows it.
 	locked = "is encrypted by ansible-vault, but "
 )
 
-// Vault decrypts a text that ansible-vault has encrypted. It is called only when there is one.
+// Vault decrypts data encrypted by ansible-vault. It is called only when such data is found.
 type Vault func(encrypted []byte) ([]byte, error)
 
-// UseVault says who decrypts files and !vault values. Call it before anything is read.
+// UseVault sets the function that decrypts files and !vault values. Call it before reading anything.
 func (f *Files) UseVault(v Vault) { f.vault = v }
 
 // ReadPlain returns the content of a file of up to 512 MiB, decrypted if ansible-vault has encrypted it.
@@ -39,16 +39,16 @@ func (f *Files) ReadPlain(path string) (content []byte, vaulted bool, err error)
 	if !vault.IsEncrypted(content) {
 		return content, false, nil
 	}
-	if content, err = f.decrypt(content); err != nil {
+	if content, err = f.decryptData(content); err != nil {
 		return nil, true, fmt.Errorf("%s %w", path, err)
 	}
 	return content, true, nil
 }
 
 // Vaulted reports whether a node comes from a file that ansible-vault has encrypted.
-func (f *Files) Vaulted(n *yaml.Node) bool { return f.Pos(n).vaulted() }
+func (f *Files) Vaulted(n *yaml.Node) bool { return f.Pos(n).isVaulted() }
 
-func (p Pos) vaulted() bool { return p.source != nil && p.source.vaulted }
+func (p Pos) isVaulted() bool { return p.source != nil && p.source.vaulted }
 
 // IsVault reports whether a node is a !vault value.
 func IsVault(n *yaml.Node) bool {
@@ -59,10 +59,10 @@ func vaultFault(n *yaml.Node) string {
 	if vault.IsEncrypted([]byte(strings.TrimSpace(n.Value))) {
 		return ""
 	}
-	return "!vault takes an encrypted text that begins with $ANSIBLE_VAULT: make one with pgrun vault encrypt_string"
+	return "!vault takes an encrypted string that begins with $ANSIBLE_VAULT: make one with pgrun vault encrypt_string"
 }
 
-func (f *Files) decrypt(text []byte) ([]byte, error) {
+func (f *Files) decryptData(text []byte) ([]byte, error) {
 	open := vault.Keyring{}.Decrypt
 	if f != nil && f.vault != nil {
 		open = f.vault
@@ -74,12 +74,12 @@ func (f *Files) decrypt(text []byte) ([]byte, error) {
 	return plain, nil
 }
 
-// unlock replaces the text of an encrypted file by the plain one, and reports whether there is a text to parse.
-func (f *Files) unlock(s *source, p *Problems) bool {
+// decryptSource decrypts a source in place if it is encrypted. It returns false if decryption fails.
+func (f *Files) decryptSource(s *source, p *Problems) bool {
 	if !vault.IsEncrypted(s.text) {
 		return true
 	}
-	plain, err := f.decrypt(s.text)
+	plain, err := f.decryptData(s.text)
 	if err != nil {
 		p.Add(Pos{File: s.name}, "", "%v", err)
 		return false
@@ -90,7 +90,7 @@ func (f *Files) unlock(s *source, p *Problems) bool {
 
 // fetchVault returns a !vault value exactly as it was encrypted, as Ansible does.
 func (f *Files) fetchVault(n *yaml.Node) (string, error) {
-	plain, err := f.decrypt([]byte(strings.TrimSpace(n.Value)))
+	plain, err := f.decryptData([]byte(strings.TrimSpace(n.Value)))
 	if err != nil {
 		return "", err
 	}
@@ -109,30 +109,31 @@ func (f *Files) fetchFile(pos Pos, path string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("the file %w", err)
 	}
-	return checked(pos, "the file "+path, string(plain))
+	return cleanSecret(pos, "the file "+path, string(plain))
 }
 
-// isEncrypted reports whether the file of a secret is encrypted. It leaves a pipe alone, which is read only once.
+// isEncrypted reports whether a secret's file is encrypted. It does not read a pipe, because a pipe can be read only
+// once.
 func isEncrypted(path string) bool {
 	if info, _ := os.Stat(path); info == nil || !info.Mode().IsRegular() {
 		return false
 	}
-	text, _ := readFile(path, maxFile) // whoever reads the secret reports the error
+	text, _ := readFile(path, maxFile) // the error is reported when the secret is read
 	return vault.IsEncrypted(text)
 }
 
-// lockedOnce keeps one of the problems that the same missing or wrong password causes.
-func lockedOnce(list []Problem) []Problem {
-	said := map[string]bool{}
+// dedupVaultProblems keeps only the first of the problems caused by the same missing or wrong vault password.
+func dedupVaultProblems(list []Problem) []Problem {
+	seen := map[string]bool{}
 	return slices.DeleteFunc(list, func(problem Problem) bool {
 		_, why, is := strings.Cut(problem.Message, locked)
-		again := is && said[why]
-		said[why] = is
+		again := is && seen[why]
+		seen[why] = is
 		return again
 	})
 }
 
-// Concealed returns a copy of a node to be shown, with *** for each value from an encrypted file.
+// Concealed returns a copy of a node for display, with *** for each value from an encrypted file.
 func (f *Files) Concealed(n *yaml.Node) *yaml.Node {
 	if n.Kind == yaml.ScalarNode && !IsNull(n) && f.Vaulted(n) {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: hidden}
@@ -155,7 +156,8 @@ type privateText struct {
 
 var quotedText = regexp.MustCompile(`"(?:\\.|[^"\\])*"`)
 
-// findPrivate remembers the values below a node, and the keys that may be values which lack a colon or quotes.
+// findPrivate records the values below a node. It includes keys that may really be values with a missing colon or
+// missing quotes.
 func (s *source) findPrivate(n *yaml.Node) {
 	if n.Kind == yaml.ScalarNode && n.Value != "" {
 		s.private = append(s.private, privateText{n.Line, n.Value})
@@ -165,7 +167,7 @@ func (s *source) findPrivate(n *yaml.Node) {
 		switch {
 		case n.Kind != yaml.MappingNode || i%2 == 1:
 			s.findPrivate(child)
-		case colonless || !aName.MatchString(child.Value):
+		case colonless || !plainName.MatchString(child.Value):
 			s.findPrivate(child)
 			if at := strings.IndexAny(child.Value, ":= "); at >= 0 && at+1 < len(child.Value) { // name:value
 				s.private = append(s.private, privateText{child.Line, child.Value[at+1:]})
@@ -174,20 +176,20 @@ func (s *source) findPrivate(n *yaml.Node) {
 	}
 }
 
-// censor hides the values of an encrypted file in a message about a place in it. Short values count only on
-// that line: elsewhere they are words like any other.
-func (p Pos) censor(message string) string {
-	if !p.vaulted() {
+// hideVaultValues hides the values of an encrypted file in a message about a position in it. Short values are hidden
+// only if they are on that line, because they may also be ordinary words.
+func (p Pos) hideVaultValues(message string) string {
+	if !p.isVaulted() {
 		return message
 	}
 	var values []string
 	for _, value := range p.source.private {
 		if value.line == p.Line || len(value.text) >= Shortest {
-			values = append(values, value.text, clip(value.text))
+			values = append(values, value.text, clipValue(value.text))
 		}
 	}
 	message = quotedText.ReplaceAllStringFunc(message, func(quoted string) string {
-		part, _ := strconv.Unquote(quoted) // else the whole value is found below
+		part, _ := strconv.Unquote(quoted) // on error, the loop below still hides the whole value
 		part = strings.TrimSuffix(part, "…")
 		if part != "" && slices.ContainsFunc(values, func(value string) bool { return strings.Contains(value, part) }) {
 			return `"` + hidden + `"`
@@ -212,7 +214,7 @@ var (
 	beginsInWord = regexp.MustCompile(`^\w`)
 )
 
-// hideWord hides a value where it is no part of a longer word.
+// hideWord hides a value wherever it is not part of a longer word.
 func hideWord(message, value string) string {
 	parts := strings.Split(message, value)
 	hid := parts[0]

@@ -14,7 +14,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-func sealed(t *testing.T, plain string) []byte {
+func encryptText(t *testing.T, plain string) []byte {
 	t.Helper()
 	text, err := vault.Encrypt([]byte(plain), "right", "")
 	if err != nil {
@@ -25,7 +25,7 @@ func sealed(t *testing.T, plain string) []byte {
 
 func vaultValue(t *testing.T, name, plain string) string {
 	t.Helper()
-	return fmt.Sprintf("%s: !vault %q\n", name, sealed(t, plain))
+	return fmt.Sprintf("%s: !vault %q\n", name, encryptText(t, plain))
 }
 
 func filesWith(password string) *config.Files {
@@ -47,7 +47,7 @@ func TestVaultValuesAreExact(t *testing.T) {
 	}
 }
 
-func TestAWrongVaultPasswordIsSaidOnce(t *testing.T) {
+func TestAWrongVaultPasswordIsReportedOnce(t *testing.T) {
 	files, problems := filesWith("wrong"), &config.Problems{}
 	values := files.Parse("values.yml", []byte(vaultValue(t, "a", "1")+vaultValue(t, "b", "2")), problems)
 	if err := problems.Err(); err != nil {
@@ -55,8 +55,8 @@ func TestAWrongVaultPasswordIsSaidOnce(t *testing.T) {
 	}
 	_, err := files.Resolve(t.Context(), values, "")
 	problems.Absorb(err)
-	files.Parse("a.yml", sealed(t, "a: 1"), problems)
-	files.Parse("b.yml", sealed(t, "b: 1"), problems)
+	files.Parse("a.yml", encryptText(t, "a: 1"), problems)
+	files.Parse("b.yml", encryptText(t, "b: 1"), problems)
 	problems.Forget("a.yml") // the run is not about its hosts
 	got := fmt.Sprint(problems.Err())
 	if !strings.HasPrefix(got, "b.yml: is encrypted") || strings.Count(got, "from pw is wrong") != 1 {
@@ -76,7 +76,7 @@ func TestNoProblemShowsDecryptedText(t *testing.T) {
 			Port int    `yaml:"port"`
 			Name string `yaml:"name"`
 		}
-		config.Decode(files, files.Parse("f.yml", sealed(t, plain), problems), &section, "", problems)
+		config.Decode(files, files.Parse("f.yml", encryptText(t, plain), problems), &section, "", problems)
 		got := fmt.Sprint(problems.Err(), problems.Warnings())
 		if !strings.HasPrefix(got, "f.yml:") || strings.Contains(got, "hunter") || strings.Contains(got, "4242") {
 			t.Errorf("%q: %s", plain, got)
@@ -86,7 +86,7 @@ func TestNoProblemShowsDecryptedText(t *testing.T) {
 
 func TestASecretInAnEncryptedFile(t *testing.T) {
 	files, problems := filesWith("right"), &config.Problems{}
-	_, n := config.Get(files.Parse("f.yml", sealed(t, "a: hunter2hunter2"), problems), "a")
+	_, n := config.Get(files.Parse("f.yml", encryptText(t, "a: hunter2hunter2"), problems), "a")
 	var secret config.Secret
 	config.Decode(files, n, &secret, "a", problems)
 	if secret.Reveal() != "hunter2hunter2" || len(problems.Warnings()) > 0 {
@@ -107,7 +107,7 @@ func TestEncryptedFilesThatAreNoYAML(t *testing.T) {
 	if _, _, err := files.ReadPlain(path); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing file: %v", err)
 	}
-	if err := os.WriteFile(path, sealed(t, "hunter2hunter2\n"), 0o600); err != nil {
+	if err := os.WriteFile(path, encryptText(t, "hunter2hunter2\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if content, vaulted, err := files.ReadPlain(path); string(content) != "hunter2hunter2\n" || !vaulted {

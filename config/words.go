@@ -5,20 +5,19 @@ import (
 	"strings"
 )
 
-// Words splits a line as a shell does: blanks separate words, quotes and
-// backslashes protect them; nothing is expanded.
-func Words(line string) ([]string, error) { return words(line, false, "") }
+// Words splits a line like a shell: whitespace separates words unless it is quoted or escaped. Nothing is expanded.
+func Words(line string) ([]string, error) { return splitWords(line, false, "") }
 
-// WordsBeforeComment is Words up to a word that begins with #.
-func WordsBeforeComment(line string) ([]string, error) { return words(line, true, "") }
+// WordsBeforeComment is like Words, but stops at a word that begins with #.
+func WordsBeforeComment(line string) ([]string, error) { return splitWords(line, true, "") }
 
-// Assignments is Words for name=value ..., where a backslash stays unless it protects a
-// blank, a quote or a backslash: that of a domain's user, or of a password, is meant.
-func Assignments(line string) ([]string, error) { return words(line, false, blanks+`'"\`) }
+// Assignments is like Words, for name=value pairs. A backslash is literal unless it escapes whitespace, a quote or a
+// backslash, so DOMAIN\user and passwords keep theirs.
+func Assignments(line string) ([]string, error) { return splitWords(line, false, blanks+`'"\`) }
 
-// words splits a line. Outside of quotes, a backslash protects the characters of escaped,
-// or any if that is empty.
-func words(line string, comments bool, escaped string) ([]string, error) {
+// splitWords splits a line. Outside quotes, a backslash escapes the characters in escaped, or any character if escaped
+// is empty.
+func splitWords(line string, comments bool, escaped string) ([]string, error) {
 	var list []string
 	for {
 		line = strings.TrimLeft(line, blanks)
@@ -48,7 +47,7 @@ func cutWord(line, escaped string) (word, rest string, err error) {
 			part, line, err = cutDouble(line)
 		case `\`:
 			switch {
-			case escaped != "" && (line == "" || strings.IndexByte(escaped, line[0]) < 0): // it is only itself
+			case escaped != "" && (line == "" || strings.IndexByte(escaped, line[0]) < 0): // a literal backslash
 			case line == "":
 				return "", "", errors.New("a backslash has nothing after it")
 			default:
@@ -71,8 +70,8 @@ func cutSingle(line string) (part, rest string, err error) {
 	return part, rest, err
 }
 
-// cutDouble reads up to the closing double quote. Before it, a backslash
-// protects only the characters that would mean something there.
+// cutDouble reads up to the closing double quote. Inside the quotes, a backslash escapes only the characters that are
+// special there.
 func cutDouble(line string) (part, rest string, err error) {
 	for at := 0; at < len(line); at++ {
 		switch {

@@ -8,25 +8,24 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// construct reads the lines in which the parser found a mistake, as far as
-// their brackets and quotes go, and finds the one that lacks its counterpart.
-// It knows what the parser does not: a value ends where the indentation does.
-type construct struct {
+// scanner rescans the lines where the parser failed, to find an unmatched bracket or quote. Unlike the parser, it
+// assumes that a value ends where its indentation ends.
+type scanner struct {
 	lines
 	at   int
-	open []int // where the open brackets are
+	open []int // offsets of the open brackets
 
 	flaw int
 	what string
 }
 
-func (c *construct) found(at int, what string) bool {
+func (c *scanner) setError(at int, what string) bool {
 	c.flaw, c.what = at, what
 	return true
 }
 
-// scan reports whether there is a flaw.
-func (c *construct) scan() bool {
+// scan reports whether it found an error.
+func (c *scanner) scan() bool {
 	for c.at < len(c.lines) {
 		if c.readLine() {
 			return true
@@ -35,8 +34,8 @@ func (c *construct) scan() bool {
 	return len(c.open) > 0 && c.notClosed()
 }
 
-// readLine reads a line, and those below it as far as brackets and quotes reach.
-func (c *construct) readLine() bool {
+// readLine scans one line, and the following lines while a bracket or quote is open.
+func (c *scanner) readLine() bool {
 	begin := c.at
 	for c.at < len(c.lines) {
 		switch ch := c.lines[c.at]; {
@@ -51,9 +50,9 @@ func (c *construct) readLine() bool {
 		case ch == ' ' || ch == '\t':
 			c.at++
 		case ch == '#' && c.spaceBefore():
-			c.at += len(c.line(c.at))
+			c.at += len(c.lineFrom(c.at))
 		default:
-			if c.token(begin) {
+			if c.scanToken(begin) {
 				return true
 			}
 		}
@@ -61,8 +60,8 @@ func (c *construct) readLine() bool {
 	return false
 }
 
-// token reads a bracket, a quote or a plain text.
-func (c *construct) token(begin int) bool {
+// scanToken scans a bracket, a quoted string or a plain scalar.
+func (c *scanner) scanToken(begin int) bool {
 	inside := len(c.open) > 0
 	switch ch := c.lines[c.at]; ch {
 	case '{', '[':
@@ -70,14 +69,14 @@ func (c *construct) token(begin int) bool {
 		c.at++
 		return false
 	case '}', ']':
-		return c.closes(begin)
+		return c.scanClosingBracket(begin)
 	case '"', '\'':
-		return c.quote()
+		return c.scanQuoted()
 	case '!', '&':
-		return c.tag()
+		return c.scanTag()
 	case '|', '>':
 		if !inside {
-			c.block(begin)
+			c.skipBlockScalar(begin)
 			return false
 		}
 	case ',', ':':
@@ -86,16 +85,15 @@ func (c *construct) token(begin int) bool {
 			return false
 		}
 	}
-	return c.plain()
+	return c.scanPlain()
 }
 
 const noColon = "\": \" is missing before this"
 
-// missing matches a key and a value with only a space between.
+// missing matches a key and a value separated only by a space.
 var missing = regexp.MustCompile(`^ *(?:- +)*[\w.-]+ +[\[{"']`)
 
-// closes takes a closing bracket.
-func (c *construct) closes(begin int) bool {
+func (c *scanner) scanClosingBracket(begin int) bool {
 	opening := map[byte]byte{'}': '{', ']': '['}[c.lines[c.at]]
 	last := len(c.open) - 1
 	switch {
@@ -111,78 +109,75 @@ func (c *construct) closes(begin int) bool {
 		return c.notClosed()
 	}
 	if at := missing.FindIndex(c.lines[begin:c.at]); at != nil {
-		return c.found(begin+at[1]-1, noColon)
+		return c.setError(begin+at[1]-1, noColon)
 	}
-	return c.found(c.at, "a "+string(c.lines[c.at])+" without the "+string(opening)+" that it closes: "+
+	return c.setError(c.at, "a "+string(c.lines[c.at])+" without the "+string(opening)+" that it closes: "+
 		"write the one or delete the other")
 }
 
 // notClosed reports the innermost bracket that is open.
-func (c *construct) notClosed() bool {
+func (c *scanner) notClosed() bool {
 	at := c.open[len(c.open)-1]
 	switch {
 	case bytes.HasPrefix(c.lines[at:], []byte("{{")) || at > 0 && bytes.HasPrefix(c.lines[at-1:], []byte("{{")):
-		return c.found(at, BareTemplate)
+		return c.setError(at, BareTemplate)
 	case c.lines[at] == '[':
-		return c.found(at, "the list that begins here is not closed: write ] after its last value")
+		return c.setError(at, "the list that begins here is not closed: write ] after its last value")
 	}
-	return c.found(at, "the mapping that begins here is not closed: write } after its last value")
+	return c.setError(at, "the mapping that begins here is not closed: write } after its last value")
 }
 
-// endsAbove says, at the beginning of a line, whether the innermost bracket
-// should have been closed above it: the line is indented no deeper than the
-// line of that bracket. A bracket at the end of a line may have such lines
-// below it.
-func (c *construct) endsAbove() bool {
+// endsAbove is called at the start of a line. It reports whether the innermost bracket should already have been closed,
+// because this line is indented no deeper than the bracket's line. A bracket at the end of its line is exempt.
+func (c *scanner) endsAbove() bool {
 	at := c.open[len(c.open)-1]
-	if strings.TrimSpace(comment.ReplaceAllString(c.line(at+1), "")) == "" {
+	if strings.TrimSpace(comment.ReplaceAllString(c.lineFrom(at+1), "")) == "" {
 		return false
 	}
-	line := c.line(c.written(c.at))
+	line := c.lineFrom(c.nextNonBlank(c.at))
 	if isBlank(line) || strings.IndexByte("]},", strings.TrimSpace(line)[0]) >= 0 {
 		return false
 	}
-	return Indent(line) <= Indent(c.line(c.before(at+1)))
+	return Indent(line) <= Indent(c.lineFrom(c.startBefore(at+1)))
 }
 
 var comment = regexp.MustCompile(`(?:^|\s)#.*`)
 
 // afterValue checks what follows a value outside of brackets.
-func (c *construct) afterValue(from int) bool {
-	rest := comment.ReplaceAllString(c.line(c.at), "")
+func (c *scanner) afterValue(from int) bool {
+	rest := comment.ReplaceAllString(c.lineFrom(c.at), "")
 	trimmed := strings.TrimLeft(rest, " \t")
 	at := c.at + len(rest) - len(trimmed)
 	switch {
 	case trimmed == "" || trimmed[0] == ':':
 		return false
 	case bytes.HasPrefix(c.lines[from:], []byte("{{")):
-		return c.found(from, BareTemplate)
+		return c.setError(from, BareTemplate)
 	case strings.ContainsRune("]}", rune(trimmed[0])):
-		return false // closes reports it
+		return false // scanClosingBracket reports it
 	}
-	return c.found(at, "nothing may follow the value: quote all of it, or begin a new line")
+	return c.setError(at, "nothing may follow the value: quote all of it, or begin a new line")
 }
 
-func (c *construct) spaceAfter(at int) bool {
+func (c *scanner) spaceAfter(at int) bool {
 	return at+1 >= len(c.lines) || strings.IndexByte(" \t\n", c.lines[at+1]) >= 0 ||
 		len(c.open) > 0 && strings.IndexByte(",]}", c.lines[at+1]) >= 0
 }
 
-func (c *construct) spaceBefore() bool {
+func (c *scanner) spaceBefore() bool {
 	return c.at == 0 || strings.IndexByte(" \t\n", c.lines[c.at-1]) >= 0
 }
 
-// quote reads a quoted text.
-func (c *construct) quote() bool {
+func (c *scanner) scanQuoted() bool {
 	from, mark := c.at, c.lines[c.at]
-	own := Indent(c.line(c.before(from + 1)))
+	own := Indent(c.lineFrom(c.startBefore(from + 1)))
 	for c.at++; c.at < len(c.lines); c.at++ {
 		switch ch := c.lines[c.at]; {
 		case ch == '\\' && mark == '"':
-			if c.at++; !c.escaped() {
-				return c.found(c.at-1, "an unknown escape in double quotes: use single quotes, or write \\\\")
+			if c.at++; !c.isValidEscape() {
+				return c.setError(c.at-1, "an unknown escape in double quotes: use single quotes, or write \\\\")
 			}
-		case ch == '\n' && c.dedented(own):
+		case ch == '\n' && c.isDedented(own):
 			return c.quoteOpen(from)
 		case ch != mark:
 		case mark == '\'' && c.at+1 < len(c.lines) && c.lines[c.at+1] == mark:
@@ -195,26 +190,26 @@ func (c *construct) quote() bool {
 	return c.quoteOpen(from)
 }
 
-// escaped reports whether a backslash may stand before this character.
-func (c *construct) escaped() bool {
+// isValidEscape reports whether the current character may follow a backslash.
+func (c *scanner) isValidEscape() bool {
 	return c.at >= len(c.lines) || strings.IndexByte("0abt\tnvfre \"/\\N_LPxuU\n", c.lines[c.at]) >= 0
 }
 
-// dedented says, at the end of a line, whether the next line is indented no
-// deeper than the value's own.
-func (c *construct) dedented(own int) bool {
-	line := c.line(c.written(c.at + 1))
+// isDedented is called at the end of a line. It reports whether the next line is indented no deeper than the value's
+// first line.
+func (c *scanner) isDedented(own int) bool {
+	line := c.lineFrom(c.nextNonBlank(c.at + 1))
 	return strings.TrimSpace(line) != "" && Indent(line) <= own
 }
 
-func (c *construct) quoteOpen(from int) bool {
-	return c.found(from, "the quote that begins here is not closed: write "+string(c.lines[from])+" after the value")
+func (c *scanner) quoteOpen(from int) bool {
+	return c.setError(from, "the quote that begins here is not closed: write "+string(c.lines[from])+" after the value")
 }
 
-// afterQuote checks what follows a closing quote. If the quote is on a later
-// line than the opening one, it is more likely an opening quote itself.
-func (c *construct) afterQuote(from int) bool {
-	rest := strings.TrimLeft(comment.ReplaceAllString(c.line(c.at), ""), " \t")
+// afterQuote checks what follows a closing quote. If that quote is on a later line than the opening one, it is more
+// likely the start of another string.
+func (c *scanner) afterQuote(from int) bool {
+	rest := strings.TrimLeft(comment.ReplaceAllString(c.lineFrom(c.at), ""), " \t")
 	lines := strings.Contains(string(c.lines[from:c.at]), "\n")
 	switch {
 	case rest == "" || rest[0] == ':' || len(c.open) > 0 && strings.IndexByte(",]}", rest[0]) >= 0:
@@ -222,46 +217,45 @@ func (c *construct) afterQuote(from int) bool {
 	case lines:
 		return c.quoteOpen(from)
 	case strings.IndexByte("[{", rest[0]) >= 0:
-		return c.found(c.at+strings.IndexByte(c.line(c.at), rest[0]), noColon)
+		return c.setError(c.at+strings.IndexByte(c.lineFrom(c.at), rest[0]), noColon)
 	case strings.IndexByte("]}", rest[0]) >= 0:
-		return false // closes reports it
+		return false // scanClosingBracket reports it
 	case c.lines[from] == '\'':
-		return c.found(c.at-1, "the value ends with this quote: write '' for a quote in it")
+		return c.setError(c.at-1, "the value ends with this quote: write '' for a quote in it")
 	}
-	return c.found(c.at-1, "the value ends with this quote: write \\\" for a quote in it")
+	return c.setError(c.at-1, "the value ends with this quote: write \\\" for a quote in it")
 }
 
 var tagName = regexp.MustCompile(`^[!&][^\s,\[\]{}]*`)
 
-// tag reads a tag or an anchor. A space must follow it.
-func (c *construct) tag() bool {
+// scanTag scans a tag or an anchor, which must be followed by a space.
+func (c *scanner) scanTag() bool {
 	from := c.at
 	c.at += len(tagName.Find(c.lines[c.at:]))
 	if c.at < len(c.lines) && strings.IndexByte(",]}[{", c.lines[c.at]) >= 0 {
-		return c.found(from, "a tag takes a space and a value after it: !env NAME, !file path, !command [argv]; "+
+		return c.setError(from, "a tag takes a space and a value after it: !env NAME, !file path, !command [argv]; "+
 			"quote a value that begins with ! or &")
 	}
 	return false
 }
 
-// block skips a text of several lines.
-func (c *construct) block(begin int) {
-	own := Indent(c.line(begin))
-	for c.at += len(c.line(c.at)) + 1; c.at < len(c.lines); c.at += len(c.line(c.at)) + 1 {
-		if line := c.line(c.at); strings.TrimSpace(line) != "" && Indent(line) <= own {
+func (c *scanner) skipBlockScalar(begin int) {
+	own := Indent(c.lineFrom(begin))
+	for c.at += len(c.lineFrom(c.at)) + 1; c.at < len(c.lines); c.at += len(c.lineFrom(c.at)) + 1 {
+		if line := c.lineFrom(c.at); strings.TrimSpace(line) != "" && Indent(line) <= own {
 			break
 		}
 	}
 	c.at = min(c.at, len(c.lines))
 }
 
-// plain reads a text without quotes.
-func (c *construct) plain() bool {
+// scanPlain scans an unquoted scalar.
+func (c *scanner) scanPlain() bool {
 	for from := c.at; c.at < len(c.lines) && c.lines[c.at] != '\n'; c.at++ {
 		ch := c.lines[c.at]
 		switch {
 		case ch == ':' && c.spaceAfter(c.at):
-			return c.second(from)
+			return c.checkSecondColon(from)
 		case ch == '#' && c.spaceBefore():
 			return false
 		case len(c.open) == 0:
@@ -272,30 +266,30 @@ func (c *construct) plain() bool {
 			return false
 		case '[', '{':
 			if c.lines[c.at-1] == ':' {
-				return c.found(c.at-1, "a space is missing after this colon")
+				return c.setError(c.at-1, "a space is missing after this colon")
 			}
 			if c.spaceBefore() {
-				return c.found(c.at, noColon+", or a comma")
+				return c.setError(c.at, noColon+", or a comma")
 			}
-			return c.found(from, "a name or value with a bracket in it: write quotes around it")
+			return c.setError(from, "a name or value with a bracket in it: write quotes around it")
 		}
 	}
 	return false
 }
 
-// second checks a colon: only the first one on a line makes a key.
-func (c *construct) second(from int) bool {
-	line := string(c.lines[c.before(from+1):from])
+// checkSecondColon reports a second colon in an entry. Only the first one separates key and value.
+func (c *scanner) checkSecondColon(from int) bool {
+	line := string(c.lines[c.startBefore(from+1):from])
 	if len(c.open) == 0 {
 		before := strings.TrimLeft(listItem.ReplaceAllString(line, ""), " ")
 		if before != "" && strings.HasSuffix(strings.TrimRight(before, " "), ":") {
-			return c.found(c.at, `a second ": " in a value that is not quoted, or a line that is indented too far`)
+			return c.setError(c.at, `a second ": " in a value that is not quoted, or a line that is indented too far`)
 		}
 		return false
 	}
 	before := strings.TrimRight(string(c.lines[c.open[len(c.open)-1]+1:from]), " \n")
 	if strings.HasSuffix(before, ":") {
-		return c.found(c.at, `a second ": " in a value: a comma is missing before the key, or quotes around the value`)
+		return c.setError(c.at, `a second ": " in a value: a comma is missing before the key, or quotes around the value`)
 	}
 	return false
 }

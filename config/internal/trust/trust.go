@@ -1,4 +1,4 @@
-// Package trust finds out who besides root and the operator could change a file of this machine.
+// Package trust checks whether anyone besides root and the operator could change a local file.
 package trust
 
 import (
@@ -16,11 +16,11 @@ import (
 	"syscall"
 )
 
-// Policy says whose files may be used.
+// Policy defines whose files may be used.
 type Policy struct {
 	Users   []int  // root, the user, and the user who called sudo
-	Groups  []int  // without other members: with umask 002 each user has such a group
-	Consent string // ends each refusal
+	Groups  []int  // private groups of those users; with umask 002, their files are writable by that group
+	Consent string // appended to each rejection
 }
 
 // OfThisUser trusts root and the user who runs this program.
@@ -38,38 +38,37 @@ func OfThisUser() Policy {
 		if err != nil {
 			continue
 		}
-		if privateGroup("/etc/group", "/etc/passwd", own.Username, own.Gid) {
+		if isPrivateGroup("/etc/group", "/etc/passwd", own.Username, own.Gid) {
 			t.Groups = append(t.Groups, gid)
 		}
 	}
 	return t
 }
 
-// unchecked words an error of package os without its path.
-func unchecked(err error) string {
+// uncheckedMessage formats an error of package os without its path.
+func uncheckedMessage(err error) string {
 	return "it cannot be checked: " + cmp.Or(errors.Unwrap(err), err).Error()
 }
 
-// Fault says who else could change a file or replace it, and what to do. It
-// returns "" when nobody could, or when there is no such file. Every folder on
-// the way to the file counts, as for OpenSSH: whoever can write to one can
-// replace what is below it.
+// Fault describes who else could change or replace a file, and how to fix that. It returns "" if nobody could, or if
+// the file does not exist. Like OpenSSH, it checks every parent directory, because write access to one allows replacing
+// anything below it.
 func (t Policy) Fault(path string) string {
 	file, err := filepath.Abs(path)
 	if err != nil {
 		return "it cannot be checked: " + err.Error()
 	}
-	way, err := passed(file)
+	components, err := walkPath(file)
 	if err != nil {
-		return unchecked(err)
+		return uncheckedMessage(err)
 	}
-	for _, at := range slices.Backward(way) { // the nearest place explains the most
-		what := "the folder " + at.path + ", which " + file + " is in,"
+	for _, at := range slices.Backward(components) { // the component closest to the file gives the most useful message
+		what := "the directory " + at.path + ", which " + file + " is in,"
 		switch {
 		case at.path == file || !at.IsDir():
 			what = "it"
 		case at.path == filepath.Dir(file):
-			what = "its folder " + at.path
+			what = "its directory " + at.path
 		}
 		if text := t.faultIn(at.FileInfo, at.path, what); text != "" {
 			return text
@@ -78,14 +77,14 @@ func (t Policy) Fault(path string) string {
 	return ""
 }
 
-// FaultOfFile returns the fault of a file itself, without its folders.
+// FaultOfFile is like Fault, but does not check the parent directories.
 func (t Policy) FaultOfFile(path string) string {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return ""
 	}
 	if err != nil {
-		return unchecked(err)
+		return uncheckedMessage(err)
 	}
 	return t.faultIn(info, path, "it")
 }
@@ -101,23 +100,24 @@ func (t Policy) faultIn(info fs.FileInfo, path, what string) string {
 		if mine {
 			return "" // the mode of a link has no effect
 		}
-		return t.refusal("%s is a link that belongs to %s: remove it", path, userName(int(owned.Uid)))
+		return t.formatRefusal("%s is a link that belongs to %s: remove it", path, userName(int(owned.Uid)))
 	}
 	state := fmt.Sprintf("owner %s, mode %04o", userName(int(owned.Uid)), mode.Perm())
-	// In a folder like /tmp, others can neither change nor replace our files.
+	// In a sticky directory like /tmp, others can neither change nor replace our files.
 	sticky := mode.IsDir() && mode&fs.ModeSticky != 0
 	switch {
 	case !mine:
-		return t.refusal("%s belongs to neither root nor you (%s): chown it", what, state)
+		return t.formatRefusal("%s belongs to neither root nor you (%s): chown it", what, state)
 	case mode&0o002 != 0 && !sticky:
-		return t.refusal("%s is writable by everybody (%s): chmod o-w %s", what, state, path)
+		return t.formatRefusal("%s is writable by everybody (%s): chmod o-w %s", what, state, path)
 	case mode&0o020 != 0 && !sticky && !slices.Contains(t.Groups, int(owned.Gid)):
-		return t.refusal("%s is writable by the group %s (%s): chmod g-w %s", what, groupName(int(owned.Gid)), state, path)
+		return t.formatRefusal("%s is writable by the group %s (%s): chmod g-w %s", what, groupName(int(owned.Gid)), state,
+			path)
 	}
 	return ""
 }
 
-func (t Policy) refusal(format string, args ...any) string {
+func (t Policy) formatRefusal(format string, args ...any) string {
 	text := fmt.Sprintf(format, args...)
 	if t.Consent != "" {
 		text += "; or " + t.Consent
@@ -125,8 +125,7 @@ func (t Policy) refusal(format string, args ...any) string {
 	return text
 }
 
-// ReadableByAll reports whether everybody can open a file, which depends on
-// its folders too.
+// ReadableByAll reports whether every user can open a file, taking its parent directories into account.
 func ReadableByAll(path string) bool {
 	full, err := filepath.Abs(path)
 	if err != nil {
@@ -139,22 +138,21 @@ func ReadableByAll(path string) bool {
 	if err != nil || info.Mode().Perm()&0o004 == 0 {
 		return false
 	}
-	for folder := filepath.Dir(full); ; folder = filepath.Dir(folder) {
-		if info, err := os.Stat(folder); err != nil || info.Mode().Perm()&0o001 == 0 {
+	for dir := filepath.Dir(full); ; dir = filepath.Dir(dir) {
+		if info, err := os.Stat(dir); err != nil || info.Mode().Perm()&0o001 == 0 {
 			return false
 		}
-		if folder == filepath.Dir(folder) {
+		if dir == filepath.Dir(dir) {
 			return true
 		}
 	}
 }
 
-// privateGroup reports whether a user is the only member of the group of the
-// same name. It reads both files, since a group has members by name, and as
-// their first group.
-func privateGroup(groups, users, name, gid string) bool {
+// isPrivateGroup reports whether a user is the only member of the group with the same name. It reads both files,
+// because users can be listed in /etc/group or have the group as their primary group in /etc/passwd.
+func isPrivateGroup(groups, users, name, gid string) bool {
 	found := false
-	for _, fields := range entries(groups, 4) {
+	for _, fields := range readEntries(groups, 4) {
 		if fields[2] != gid {
 			continue
 		}
@@ -163,7 +161,7 @@ func privateGroup(groups, users, name, gid string) bool {
 		}
 		found = true
 	}
-	for _, fields := range entries(users, 7) {
+	for _, fields := range readEntries(users, 7) {
 		if fields[3] == gid && fields[0] != name {
 			return false
 		}
@@ -171,8 +169,8 @@ func privateGroup(groups, users, name, gid string) bool {
 	return found
 }
 
-// entries returns the lines of a file like /etc/passwd.
-func entries(path string, fields int) [][]string {
+// readEntries returns the fields of each line in a file like /etc/passwd.
+func readEntries(path string, fields int) [][]string {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil
@@ -200,25 +198,24 @@ func groupName(id int) string {
 	return strconv.Itoa(id)
 }
 
-// waypoint is a folder, a link or a file on the way to a file.
-type waypoint struct {
+// pathComponent is a directory, link or file visited while resolving a path.
+type pathComponent struct {
 	path string
 	fs.FileInfo
 }
 
-// passed returns the places on the way to a file, from / on: every folder,
-// every link with the folders on the way to its target, and the file itself.
-// The way ends at the first place that does not exist.
-func passed(path string) ([]waypoint, error) {
-	const mostLinks = 40 // the kernel's limit
-	var way []waypoint
+// walkPath returns everything visited while resolving a path from /: each directory, each link and the directories
+// leading to its target, and the file itself. It stops at the first component that does not exist.
+func walkPath(path string) ([]pathComponent, error) {
+	const maxLinks = 40 // the kernel's limit
+	var components []pathComponent
 	at, links := "/", 0
 	left := strings.Split(strings.TrimPrefix(filepath.Clean(path), "/"), "/")
 	root, err := os.Lstat(at)
 	if err != nil {
 		return nil, err
 	}
-	for way = append(way, waypoint{at, root}); len(left) > 0; {
+	for components = append(components, pathComponent{at, root}); len(left) > 0; {
 		name := left[0]
 		left = left[1:]
 		if name == "" || name == "." {
@@ -231,17 +228,17 @@ func passed(path string) ([]waypoint, error) {
 		next := filepath.Join(at, name)
 		info, err := os.Lstat(next)
 		if errors.Is(err, fs.ErrNotExist) {
-			return way, nil
+			return components, nil
 		}
 		if err != nil {
 			return nil, err
 		}
-		way = append(way, waypoint{next, info})
+		components = append(components, pathComponent{next, info})
 		if info.Mode()&fs.ModeSymlink == 0 {
 			at = next
 			continue
 		}
-		if links++; links > mostLinks {
+		if links++; links > maxLinks {
 			return nil, syscall.ELOOP
 		}
 		target, err := os.Readlink(next)
@@ -253,5 +250,5 @@ func passed(path string) ([]waypoint, error) {
 		}
 		left = append(strings.Split(target, "/"), left...)
 	}
-	return way, nil
+	return components, nil
 }

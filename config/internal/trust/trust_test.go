@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// owned makes files with modes in a folder of mode 0700; a name that ends with
-// a slash is a folder.
-func owned(t *testing.T, modes map[string]os.FileMode) string {
+// createWithModes creates files with the given modes in a directory of mode 0700. A name that ends with a slash is a
+// directory.
+func createWithModes(t *testing.T, modes map[string]os.FileMode) string {
 	t.Helper()
 	root := t.TempDir()
 	for name := range modes {
@@ -47,15 +47,15 @@ func TestTrust(t *testing.T) {
 		"private":             {modes{"d/": 0o700, "d/i.yml": 0o600}, mine, ""},
 		"readable":            {modes{"d/": 0o755, "d/i.yml": 0o644}, mine, ""},
 		"writable":            {modes{"d/": 0o755, "d/i.yml": 0o646}, mine, "it is writable by everybody (owner "},
-		"writable folder":     {modes{"d/": 0o777, "d/i.yml": 0o644}, mine, "its folder ROOT/d is writable by everybody"},
+		"writable folder":     {modes{"d/": 0o777, "d/i.yml": 0o644}, mine, "its directory ROOT/d is writable by everybody"},
 		"like /tmp":           {modes{"d/": sticky, "d/i.yml": 0o644}, mine, ""},
 		"like /tmp, writable": {modes{"d/": sticky, "d/i.yml": 0o666}, mine, "it is writable by everybody"},
 		"a group":             {modes{"d/": 0o755, "d/i.yml": 0o664}, mine, "it is writable by the group "},
-		"a group's folder":    {modes{"d/": 0o775, "d/i.yml": 0o644}, mine, "its folder ROOT/d is writable by the group "},
+		"a group's folder":    {modes{"d/": 0o775, "d/i.yml": 0o644}, mine, "its directory ROOT/d is writable by the group "},
 		"one's own group": {modes{"d/": 0o775, "d/i.yml": 0o664}, Policy{Users: []int{0, me}, Groups: []int{group}},
 			""},
 		"a folder above": {modes{"a/": 0o777, "a/d/": 0o700, "a/d/i.yml": 0o600}, mine,
-			"the folder ROOT/a, which ROOT/a/d/i.yml is in, is writable by everybody (owner "},
+			"the directory ROOT/a, which ROOT/a/d/i.yml is in, is writable by everybody (owner "},
 		"a group's, far above": {modes{"g/": 0o775, "g/a/": 0o755, "g/a/d/": 0o700, "g/a/d/i.yml": 0o600}, mine,
 			"): chmod g-w ROOT/g"},
 		"like /tmp, above": {modes{"a/": sticky, "a/d/": 0o700, "a/d/i.yml": 0o600}, mine, ""},
@@ -66,7 +66,7 @@ func TestTrust(t *testing.T) {
 			"it belongs to neither root nor you"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			root := owned(t, c.modes)
+			root := createWithModes(t, c.modes)
 			file := "d/i.yml"
 			for name := range c.modes {
 				if strings.HasSuffix(name, "/i.yml") {
@@ -82,7 +82,7 @@ func TestTrust(t *testing.T) {
 }
 
 func TestTrustFollowsLinks(t *testing.T) {
-	root := owned(t, modes{"safe/": 0o755, "open/": 0o777, "open/i.yml": 0o644, "open/below/": 0o755,
+	root := createWithModes(t, modes{"safe/": 0o755, "open/": 0o777, "open/i.yml": 0o644, "open/below/": 0o755,
 		"open/below/j.yml": 0o644, "far/": 0o755, "far/k.yml": 0o600})
 	for _, c := range []struct{ link, target, path, want string }{
 		{"safe/i.yml", "../open/i.yml", "safe/i.yml", "ROOT/open, which ROOT/safe/i.yml is in, is writable by everybody"},
@@ -127,7 +127,7 @@ func TestPrivateGroups(t *testing.T) {
 		// erin's first group; a group of another name
 		"dave": {"1003", false}, "frank": {"50", false}, "gone": {"1010", false},
 	} {
-		if got := privateGroup(groups, users, name, c.gid); got != c.want {
+		if got := isPrivateGroup(groups, users, name, c.gid); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
