@@ -15,14 +15,14 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/variables"
 )
 
-// ClusterAddress returns where cluster members reach the host: address; else ansible_host; else the host's name.
-// A DNS name is looked up once, here, so that the cluster depends on no resolver. That takes Options.Resolver,
-// and is done only for the hosts that were given to Involve.
+// ClusterAddress returns the address that other cluster members use for the host: address, or else ansible_host, or
+// else the host's name. A DNS name is resolved once, here, so that the cluster does not depend on a resolver. Lookups
+// need Options.Resolver, and are only done for the hosts passed to Involve.
 func (i *Inventory) ClusterAddress(h *Host, p *config.Problems) netip.Addr {
-	if value := h.set("address"); value != nil {
+	if value := h.lookupVar("address"); value != nil {
 		var address netip.Addr
 		config.Decode(i.Files, value, &address, "address", p)
-		if address = address.Unmap(); unreachable(address) {
+		if address = address.Unmap(); isUnusableAddress(address) {
 			p.Add(i.Files.Pos(value), "address", "%s cannot be reached by the other hosts of the cluster", address)
 			return netip.Addr{}
 		}
@@ -33,13 +33,13 @@ func (i *Inventory) ClusterAddress(h *Host, p *config.Problems) netip.Addr {
 	}
 	why := ""
 	if name := i.dnsName(h); name != "" {
-		address, err := i.resolve(name)
+		address, err := i.resolveName(name)
 		if err == nil {
 			return address
 		}
 		why = err.Error() + "; "
 	}
-	if n := h.set("ansible_host"); n != nil && config.Unrendered(n) != "" {
+	if n := h.lookupVar("ansible_host"); n != nil && config.Unrendered(n) != "" {
 		p.Add(i.Files.Pos(n), "ansible_host", "%s", config.Unrendered(n))
 		return netip.Addr{}
 	}
@@ -48,73 +48,74 @@ func (i *Inventory) ClusterAddress(h *Host, p *config.Problems) netip.Addr {
 	return netip.Addr{}
 }
 
-// LoginAddress returns ansible_host, or without it the host's name, if that is an IP address that
-// a host can have. Otherwise it returns the zero address.
+// LoginAddress returns ansible_host, or the host's name if that is unset, provided it is a usable IP address. Otherwise
+// it returns the zero address.
 func (h *Host) LoginAddress() netip.Addr {
-	if address, err := netip.ParseAddr(h.reached()); err == nil && !unreachable(address.Unmap()) {
+	if address, err := netip.ParseAddr(h.connectTarget()); err == nil && !isUnusableAddress(address.Unmap()) {
 		return address.Unmap()
 	}
 	return netip.Addr{}
 }
 
-// reached returns the name or address to which a connection is made.
-func (h *Host) reached() string {
+// connectTarget returns the name or address to connect to.
+func (h *Host) connectTarget() string {
 	for _, name := range []string{"ansible_host", "ansible_ssh_host"} {
-		if value := h.set(name); value != nil && !variables.IsSource(value) {
+		if value := h.lookupVar(name); value != nil && !variables.IsSource(value) {
 			return value.Value
 		}
 	}
 	return h.Name
 }
 
-func unreachable(address netip.Addr) bool {
+func isUnusableAddress(address netip.Addr) bool {
 	return address.IsValid() && (address.Zone() != "" || address.IsUnspecified() || address.IsMulticast() || address.IsLinkLocalUnicast())
 }
 
-// CheckAddresses reports hosts of a cluster that have the same address, or one
-// that leads every host to itself. It warns of hosts that are reached in the
-// same way.
+// CheckAddresses reports hosts of a cluster that share an address or have a loopback address. It warns about hosts that
+// have the same SSH destination.
 func (i *Inventory) CheckAddresses(hosts []*Host, p *config.Problems) {
 	vars := []string{"address", "ansible_host", "ansible_ssh_host"}
 	owners, reached := map[netip.Addr]*Host{}, map[string]*Host{}
 	for _, h := range hosts {
-		var told config.Problems // ClusterAddress is called elsewhere to report them
-		address := i.ClusterAddress(h, &told)
+		var reported config.Problems // discarded: another call of ClusterAddress reports these problems
+		address := i.ClusterAddress(h, &reported)
 		if !address.IsValid() {
 			continue
 		}
 		if address.IsLoopback() && len(hosts) > 1 {
-			p.Add(i.pos(h, vars...), "address", "%s is a loopback address, at which the cluster's other hosts do not reach %s: write address: and its IP", address, h.Name)
+			p.Add(i.varPos(h, vars...), "address", "%s is a loopback address, at which the cluster's other hosts cannot "+
+				"reach %s: write address: and its IP", address, h.Name)
 			continue
 		}
 		if other, ok := owners[address]; ok {
-			p.Add(i.pos(h, vars...), "address", "%s has the address %s, which %s has too (%s)", h.Name, address, other.Name, i.pos(other, vars...))
+			p.Add(i.varPos(h, vars...), "address", "%s has the address %s, which %s has too (%s)", h.Name, address, other.Name,
+				i.varPos(other, vars...))
 			continue
 		}
 		owners[address] = h
-		c := i.Connection(h, &told)
+		c := i.Connection(h, &reported)
 		if other, ok := reached[c.Way()]; ok && !c.Local {
-			p.Warn(i.pos(h, vars[1:]...), vars[1], "%s is reached at %s, and so is %s (%s): give each host a machine of its own",
-				h.Name, c.Address, other.Name, i.pos(other, vars[1:]...))
+			p.Warn(i.varPos(h, vars[1:]...), vars[1], "%s is reached at %s, and so is %s (%s): give each host a machine of "+
+				"its own",
+				h.Name, c.Address, other.Name, i.varPos(other, vars[1:]...))
 		}
 		reached[c.Way()] = h
 	}
 }
 
-// Way identifies the machine that a connection leads to.
+// Way returns a key that identifies the machine at the other end of a connection.
 func (c Connection) Way() string {
 	return fmt.Sprintf("%t %q %d %q %q %q", c.Local, c.Address, c.Port, c.Args, c.CommonArgs, c.ExtraArgs)
 }
 
-// pos returns where the first of several variables is set, or the host's place.
-func (i *Inventory) pos(h *Host, names ...string) config.Pos {
+// varPos returns where the first of several variables is set, or else the host's position.
+func (i *Inventory) varPos(h *Host, names ...string) config.Pos {
 	pos, _ := i.WhereSet(h, names...)
 	return pos
 }
 
-// WhereSet returns where a connection variable of a host is set, and which of
-// its names is used there. A flag has no place. If the variable is not set, the
-// place is the host's.
+// WhereSet returns where a host's connection variable is set, and which of its names is used there. A flag has no
+// position. For an unset variable it returns the host's position.
 func (i *Inventory) WhereSet(h *Host, names ...string) (pos config.Pos, name string) {
 	if strings.HasPrefix(names[0], "--") {
 		return config.Pos{}, names[0]
@@ -130,23 +131,23 @@ func (i *Inventory) WhereSet(h *Host, names ...string) (pos config.Pos, name str
 	return h.pos, names[0]
 }
 
-// The bounds of looking up the names of all hosts.
+// Limits for the DNS lookups of all hosts together.
 const (
-	dnsPatience = 30 * time.Second
-	dnsAtOnce   = 32
+	dnsTimeout = 30 * time.Second
+	dnsAtOnce  = 32
 )
 
-// Resolver finds the addresses of a name. *net.Resolver is one.
+// Resolver looks up the addresses of a name. *net.Resolver implements it.
 type Resolver interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
-// dns keeps what the resolver has answered.
-type dns struct {
+// dnsCache caches the resolver's answers.
+type dnsCache struct {
 	resolver Resolver
 	mu       sync.Mutex
 	answers  map[string]*answer
-	next     int // the first of Inventory.Hosts that was not thought of
+	next     int // index of the first host in Inventory.Hosts not yet considered for lookup
 	spent    time.Duration
 }
 
@@ -157,19 +158,19 @@ type answer struct {
 
 // dnsName returns the name that has to be looked up for a host's address, or "".
 func (i *Inventory) dnsName(h *Host) string {
-	if i.dns.resolver == nil || !i.involved[h] || h.set("address") != nil {
+	if i.dns.resolver == nil || !i.involved[h] || h.lookupVar("address") != nil {
 		return ""
 	}
-	name := h.reached()
+	name := h.connectTarget()
 	if _, err := netip.ParseAddr(name); err == nil || !hostName.MatchString(name) {
 		return ""
 	}
 	return name
 }
 
-// resolve returns the address of a name. With it, it asks for those of the next involved hosts, and not for all:
-// a run gives up after a number of problems.
-func (i *Inventory) resolve(name string) (netip.Addr, error) {
+// resolveName returns the address of a name. It also looks up the next batch of involved hosts, but not all of them,
+// because a run stops after a limited number of problems.
+func (i *Inventory) resolveName(name string) (netip.Addr, error) {
 	d := &i.dns
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -185,9 +186,9 @@ func (i *Inventory) resolve(name string) (netip.Addr, error) {
 	return d.answers[name].address, d.answers[name].err
 }
 
-func (d *dns) lookUpAll(names []string) {
+func (d *dnsCache) lookUpAll(names []string) {
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), dnsPatience-d.spent)
+	ctx, cancel := context.WithTimeout(context.Background(), dnsTimeout-d.spent)
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, name := range names {
@@ -201,17 +202,17 @@ func (d *dns) lookUpAll(names []string) {
 	d.spent += time.Since(began)
 }
 
-func (d *dns) lookUp(ctx context.Context, name string) (netip.Addr, error) {
+func (d *dnsCache) lookUp(ctx context.Context, name string) (netip.Addr, error) {
 	all, err := d.resolver.LookupNetIP(ctx, "ip", name)
 	if failure, ok := errors.AsType[*net.DNSError](err); ok {
-		err = errors.New(failure.Err) // without the name and the server
+		err = errors.New(failure.Err) // drop the name and the server from the message
 	}
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("%s cannot be resolved (%w)", name, err)
 	}
 	var usable []netip.Addr
 	for _, address := range all {
-		if address = address.Unmap(); !address.IsLoopback() && !unreachable(address) {
+		if address = address.Unmap(); !address.IsLoopback() && !isUnusableAddress(address) {
 			usable = append(usable, address)
 		}
 	}

@@ -35,8 +35,8 @@ func (z *zone) LookupNetIP(_ context.Context, _, name string) (found []netip.Add
 
 func TestAddressesFromDNS(t *testing.T) {
 	const text = "one\nalias ansible_host=one\ntwo\nself\nnone\nset address=10.0.0.9\nip ansible_host=10.0.0.8\nother\n"
-	z, folder := &zone{}, write(t, map[string]string{"hosts": text})
-	inv := inventory.LoadWith(t.Context(), inventory.Options{Paths: []string{folder}, Resolver: z}, &config.Problems{})
+	z, dirPath := &zone{}, writeFiles(t, map[string]string{"hosts": text})
+	inv := inventory.LoadWith(t.Context(), inventory.Options{Paths: []string{dirPath}, Resolver: z}, &config.Problems{})
 	inv.Involve(inv.Hosts[:len(inv.Hosts)-1], &config.Problems{})
 	if inv.ClusterAddress(inv.Host("set"), &config.Problems{}); z.asked != nil {
 		t.Errorf("asked for %v without need", z.asked)

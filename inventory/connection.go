@@ -19,14 +19,14 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
-// Connection says how to reach a host, as Ansible's variables do.
+// Connection describes how to reach a host, based on Ansible's connection variables.
 type Connection struct {
 	Local          bool   // ansible_connection: local
 	Address        string // ansible_host, or the host's name
 	Port           int    // ansible_port; 0: as in ~/.ssh/config, or 22
 	User           string // ansible_user; "": as in ~/.ssh/config, or the operator's name
 	PrivateKeyFile string
-	Args           []string      // ansible_ssh_args, split; the first of several values counts
+	Args           []string      // ansible_ssh_args, split into words; if an option is repeated, the first value wins
 	CommonArgs     []string      // ansible_ssh_common_args
 	ExtraArgs      []string      // ansible_ssh_extra_args
 	Timeout        time.Duration // ansible_ssh_timeout; 0: the default
@@ -36,45 +36,45 @@ type Connection struct {
 	BecomePassword config.Secret // for sudo
 }
 
-// maxRetries limits ansible_ssh_retries: there may be 10 s between two tries.
+// maxRetries limits ansible_ssh_retries, because each retry may wait up to 10 s.
 const maxRetries = 20
 
 // Connection decodes the connection variables of a host.
 func (i *Inventory) Connection(h *Host, p *config.Problems) Connection {
-	r := reader{inv: i, host: h, problems: p}
+	r := connReader{inv: i, host: h, problems: p}
 	c := Connection{
-		Address:        cmp.Or(r.text("address", inNoAddress, "ansible_host", "ansible_ssh_host"), h.Name),
-		Port:           r.number(1, 65535, "ansible_port", "ansible_ssh_port"),
-		User:           r.text("user name", inNoUser, "ansible_user", "ansible_ssh_user"),
-		PrivateKeyFile: r.path("ansible_private_key_file", "ansible_ssh_private_key_file"),
-		Args:           r.args("ansible_ssh_args"),
-		CommonArgs:     r.args("ansible_ssh_common_args"),
-		ExtraArgs:      r.args("ansible_ssh_extra_args"),
-		Timeout:        time.Duration(r.number(1, 3600, "ansible_timeout", "ansible_ssh_timeout")) * time.Second,
-		Retries:        r.number(0, maxRetries, "ansible_ssh_retries"),
-		Password:       r.secret("ansible_password", "ansible_ssh_pass", "ansible_ssh_password"),
-		Become:         r.become(),
-		BecomePassword: r.secret("ansible_become_password", "ansible_become_pass", "ansible_sudo_pass"),
+		Address:        cmp.Or(r.readString("address", inNoAddress, "ansible_host", "ansible_ssh_host"), h.Name),
+		Port:           r.readNumber(1, 65535, "ansible_port", "ansible_ssh_port"),
+		User:           r.readString("user name", inNoUser, "ansible_user", "ansible_ssh_user"),
+		PrivateKeyFile: r.readPath("ansible_private_key_file", "ansible_ssh_private_key_file"),
+		Args:           r.readArgs("ansible_ssh_args"),
+		CommonArgs:     r.readArgs("ansible_ssh_common_args"),
+		ExtraArgs:      r.readArgs("ansible_ssh_extra_args"),
+		Timeout:        time.Duration(r.readNumber(1, 3600, "ansible_timeout", "ansible_ssh_timeout")) * time.Second,
+		Retries:        r.readNumber(0, maxRetries, "ansible_ssh_retries"),
+		Password:       r.readSecret("ansible_password", "ansible_ssh_pass", "ansible_ssh_password"),
+		Become:         r.readBecome(),
+		BecomePassword: r.readSecret("ansible_become_password", "ansible_become_pass", "ansible_sudo_pass"),
 	}
 	c.Local = r.oneOf("pgrun reaches hosts over SSH", []string{"local", "ansible.builtin.local"}, []string{"ssh", "ansible.builtin.ssh", "smart", "paramiko", "paramiko_ssh"}, "ansible_connection")
 	r.oneOf("pgrun becomes root through sudo", nil, []string{"sudo", "ansible.builtin.sudo"}, "ansible_become_method", "ansible_sudo_method")
-	r.program("pgrun becomes root through sudo", "sudo", "ansible_become_exe", "ansible_sudo_exe")
-	r.program("pgrun speaks SSH itself and runs no program for it", "ssh", "ansible_ssh_executable")
-	r.refused()
-	r.checked()
+	r.checkProgram("pgrun becomes root through sudo", "sudo", "ansible_become_exe", "ansible_sudo_exe")
+	r.checkProgram("pgrun speaks SSH itself and runs no program for it", "ssh", "ansible_ssh_executable")
+	r.checkUnsupported()
+	r.checkHostKeyVars()
 	return c
 }
 
-// become reads ansible_become. Tasks judge a value that is not true or false: it may be a template.
-func (r reader) become() *bool {
+// readBecome reads ansible_become. It ignores a non-boolean value, which may be a template that tasks evaluate later.
+func (r connReader) readBecome() *bool {
 	r.problems = &config.Problems{}
-	return r.boolean("ansible_become", "ansible_sudo")
+	return r.readBool("ansible_become", "ansible_sudo")
 }
 
-// ResolveConnection is Connection with the values of its secrets. It asks each
-// source once, and does not repeat the problems that Connection reports.
+// ResolveConnection is like Connection, but also fetches the secrets, each only once. It does not repeat the problems
+// that Connection reports.
 func (i *Inventory) ResolveConnection(ctx context.Context, h *Host) (Connection, error) {
-	vars, known := mapping(), connectionVars()
+	vars, known := newMapping(), connectionVars()
 	for key := range value.Pairs(h.Vars) {
 		if slices.Contains(known, key.Value) {
 			vars.Content = append(vars.Content, key, h.Section(key.Value))
@@ -89,25 +89,25 @@ func (i *Inventory) ResolveConnection(ctx context.Context, h *Host) (Connection,
 	return c, p.Err()
 }
 
-// reader reads the connection variables of a host.
-type reader struct {
+// connReader reads the connection variables of a host.
+type connReader struct {
 	inv      *Inventory
 	host     *Host
 	problems *config.Problems
 }
 
-func (r reader) problem(n *yaml.Node, name, format string, args ...any) {
+func (r connReader) addProblem(n *yaml.Node, name, format string, args ...any) {
 	r.problems.Add(r.inv.Files.Pos(n), name, format, args...)
 }
 
-// node returns the scalar of a variable that has several names.
-func (r reader) node(names ...string) (name string, n *yaml.Node) {
+// readScalar returns the value of a variable that has several alternative names.
+func (r connReader) readScalar(names ...string) (name string, n *yaml.Node) {
 	for _, candidate := range names {
-		value := r.host.set(candidate)
+		value := r.host.lookupVar(candidate)
 		switch {
 		case value == nil:
 		case n != nil && n.Value != value.Value:
-			r.problem(value, candidate, "%s has another value: keep one of them", name)
+			r.addProblem(value, candidate, "%s has another value: keep one of them", name)
 		default:
 			name, n = candidate, value
 		}
@@ -116,10 +116,10 @@ func (r reader) node(names ...string) (name string, n *yaml.Node) {
 	case n == nil:
 		return name, nil
 	case n.Kind != yaml.ScalarNode && n.ShortTag() != "!command":
-		r.problem(n, name, "one value is expected, not a list or mapping")
+		r.addProblem(n, name, "one value is expected, not a list or mapping")
 		return name, nil
 	case isUnrendered(n):
-		r.problem(n, name, "%s", cmp.Or(config.Unrendered(n), "{{ is not closed: write }}, or !unsafe before the value"))
+		r.addProblem(n, name, "%s", cmp.Or(config.Unrendered(n), "{{ is not closed: write }}, or !unsafe before the value"))
 		return name, nil
 	}
 	return name, n
@@ -129,34 +129,33 @@ func isUnrendered(n *yaml.Node) bool {
 	return config.Unrendered(n) != "" || strings.Contains(n.Value, "{{") && n.ShortTag() == "!!str"
 }
 
-// plain is node for a variable that is not a secret.
-func (r reader) plain(names ...string) (name string, n *yaml.Node) {
-	name, n = r.node(names...)
+// readNonSecret is like readScalar, for a variable that is not a secret.
+func (r connReader) readNonSecret(names ...string) (name string, n *yaml.Node) {
+	name, n = r.readScalar(names...)
 	if n != nil && strings.HasPrefix(n.Tag, "!") && !strings.HasPrefix(n.Tag, "!!") && n.Tag != "!unsafe" {
-		r.problem(n, name, "%s is for secrets: write the value itself", n.Tag)
+		r.addProblem(n, name, "%s is for secrets: write the value itself", n.Tag)
 		return name, nil
 	}
 	return name, n
 }
 
-// What OpenSSH refuses in names of hosts and users: a ProxyCommand may pass
-// them to a shell.
+// Characters that OpenSSH rejects in host and user names, because a ProxyCommand may pass them to a shell.
 const (
 	inNoAddress = "'`\"$\\;&<>|(){}"
 	inNoUser    = "'`\";&<>|(){}"
 )
 
-// text returns a value that must not contain certain characters.
-func (r reader) text(kind, without string, names ...string) string {
-	name, n := r.plain(names...)
+// readString returns a value that must not contain certain characters.
+func (r connReader) readString(kind, without string, names ...string) string {
+	name, n := r.readNonSecret(names...)
 	if n == nil {
 		return ""
 	}
 	switch {
 	case strings.HasPrefix(n.Value, "-"):
-		r.problem(n, name, "%q begins with a dash, which SSH takes for an option", n.Value)
+		r.addProblem(n, name, "%q begins with a dash, so SSH would read it as an option", n.Value)
 	case strings.ContainsAny(n.Value, " \t\r\n"):
-		r.problem(n, name, "%q contains a space", n.Value)
+		r.addProblem(n, name, "%q contains a space", n.Value)
 	default:
 		bad := strings.IndexFunc(n.Value,
 			func(c rune) bool { return !unicode.IsPrint(c) || strings.ContainsRune(without, c) })
@@ -164,102 +163,100 @@ func (r reader) text(kind, without string, names ...string) string {
 			return n.Value
 		}
 		c, _ := utf8.DecodeRuneInString(n.Value[bad:])
-		r.problem(n, name, "%q contains %q, which no %s may contain", n.Value, c, kind)
+		r.addProblem(n, name, "%q contains %q, which no %s may contain", n.Value, c, kind)
 	}
 	return ""
 }
 
-func (r reader) number(least, most int, names ...string) int {
-	name, n := r.plain(names...)
+func (r connReader) readNumber(lowest, limit int, names ...string) int {
+	name, n := r.readNonSecret(names...)
 	if n == nil {
 		return 0
 	}
 	number, err := strconv.Atoi(n.Value)
-	if err != nil || number < least || number > most {
-		r.problem(n, name, "a number from %d to %d is expected, not %q", least, most, n.Value)
+	if err != nil || number < lowest || number > limit {
+		r.addProblem(n, name, "a number from %d to %d is expected, not %q", lowest, limit, n.Value)
 		return 0
 	}
 	return number
 }
 
-// boolean accepts what Ansible accepts.
-func (r reader) boolean(names ...string) *bool {
-	name, n := r.plain(names...)
+// readBool accepts the same words as Ansible.
+func (r connReader) readBool(names ...string) *bool {
+	name, n := r.readNonSecret(names...)
 	if n == nil {
 		return nil
 	}
 	value := strings.ToLower(n.Value)
 	yes := slices.Contains([]string{"true", "yes", "on", "1", "y", "t"}, value)
 	if !yes && !slices.Contains([]string{"false", "no", "off", "0", "n", "f"}, value) {
-		r.problem(n, name, "true or false is expected, not %q", n.Value)
+		r.addProblem(n, name, "true or false is expected, not %q", n.Value)
 		return nil
 	}
 	return &yes
 }
 
-// path returns a path. A relative one is below the working folder, as in Ansible, if there
-// is such a file, and else below the folder of the file that it is written in.
-func (r reader) path(names ...string) string {
-	_, n := r.plain(names...)
+// readPath returns a path. As in Ansible, a relative path is resolved against the working directory if the file exists
+// there. Otherwise it is resolved against the directory of the file that sets it.
+func (r connReader) readPath(names ...string) string {
+	_, n := r.readNonSecret(names...)
 	if n == nil || n.Value == "" {
 		return ""
 	}
-	folder := ""
+	dirPath := ""
 	if _, err := os.Stat(n.Value); err != nil && r.inv.Files.Pos(n).File != "-e" {
-		folder = filepath.Dir(r.inv.Files.Pos(n).File)
+		dirPath = filepath.Dir(r.inv.Files.Pos(n).File)
 	}
-	return config.Absolute(folder, n.Value)
+	return config.Absolute(dirPath, n.Value)
 }
 
-func (r reader) args(name string) []string {
-	_, n := r.plain(name)
+func (r connReader) readArgs(name string) []string {
+	_, n := r.readNonSecret(name)
 	if n == nil {
 		return nil
 	}
 	words, err := config.Words(n.Value)
 	if err != nil {
-		r.problem(n, name, "%v", err)
+		r.addProblem(n, name, "%v", err)
 	}
 	if fault := r.inv.Files.FaultOfSSHOptions(n, words); fault != "" {
-		r.problem(n, name, "%s", fault)
+		r.addProblem(n, name, "%s", fault)
 	}
 	return words
 }
 
-func (r reader) secret(names ...string) config.Secret {
-	name, n := r.node(names...)
+func (r connReader) readSecret(names ...string) config.Secret {
+	name, n := r.readScalar(names...)
 	var secret config.Secret
 	config.Decode(r.inv.Files, n, &secret, name, r.problems)
 	return secret
 }
 
-// oneOf reads a variable that pgrun supports with few values only. It returns
-// whether the value is one of yes.
-func (r reader) oneOf(why string, yes, no []string, names ...string) bool {
-	name, n := r.plain(names...)
+// oneOf reads a variable for which pgrun supports only a few values. It reports whether the value is in yes.
+func (r connReader) oneOf(why string, yes, no []string, names ...string) bool {
+	name, n := r.readNonSecret(names...)
 	switch {
 	case n == nil || slices.Contains(no, n.Value):
 		return false
 	case slices.Contains(yes, n.Value):
 		return true
 	}
-	r.problem(n, name, "%s: %q is not supported, only %s", why, n.Value,
+	r.addProblem(n, name, "%s: %q is not supported, only %s", why, n.Value,
 		strings.Join(slices.Concat(yes[:min(1, len(yes))], no[:1]), " or "))
 	return false
 }
 
-// program accepts only the usual program for a purpose. Another one would be
-// ignored, and the connection made in another way than the inventory says.
-func (r reader) program(why, usual string, names ...string) {
-	name, n := r.plain(names...)
+// checkProgram accepts only the standard program for a purpose. pgrun would ignore any other, and so connect
+// differently from what the inventory specifies.
+func (r connReader) checkProgram(why, usual string, names ...string) {
+	name, n := r.readNonSecret(names...)
 	if n != nil && n.Value != "" && path.Base(n.Value) != usual {
-		r.problem(n, name, "%s: pgrun does not use %q; delete the variable", why, n.Value)
+		r.addProblem(n, name, "%s: pgrun does not use %q; delete the variable", why, n.Value)
 	}
 }
 
-// refused reports variables that would change how pgrun logs in, but that it
-// does not support.
-func (r reader) refused() {
+// checkUnsupported reports login variables that pgrun does not support.
+func (r connReader) checkUnsupported() {
 	const keys = "write ansible_ssh_private_key_file, or load the key into the agent (ssh-add)"
 	for _, v := range [][2]string{
 		{"ansible_private_key", keys}, {"ansible_ssh_private_key", keys},
@@ -267,20 +264,20 @@ func (r reader) refused() {
 		{"ansible_ssh_pkcs11_provider", "load the token into the agent (ssh-add -s)"},
 	} {
 		if key, value := config.Get(r.host.Vars, v[0]); value != nil && !config.IsNull(value) {
-			r.problem(key, v[0], "is not read: %s", v[1])
+			r.addProblem(key, v[0], "is not supported: %s", v[1])
 		}
 	}
 }
 
-// checked refuses variables that turn the checking of host keys off, as pgrun
-// refuses the options of ssh that do.
-func (r reader) checked() {
+// checkHostKeyVars rejects variables that disable host key checking. pgrun also rejects the equivalent ssh options.
+func (r connReader) checkHostKeyVars() {
 	for _, name := range []string{
 		"ansible_host_key_checking", "ansible_ssh_host_key_checking", "ansible_paramiko_host_key_checking",
 	} {
 		key, _ := config.Get(r.host.Vars, name)
-		if check := r.boolean(name); check != nil && !*check {
-			r.problem(key, name, "pgrun always checks host keys; take it out, --accept-new-host-keys lets new hosts in")
+		if check := r.readBool(name); check != nil && !*check {
+			r.addProblem(key, name, "pgrun always checks host keys; remove this variable, and use --accept-new-host-keys for "+
+				"new hosts")
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 func TestConnection(t *testing.T) {
-	folder := write(t, map[string]string{
+	dirPath := writeFiles(t, map[string]string{
 		"i.yml": `
 all:
   hosts:
@@ -40,7 +40,7 @@ all:
     db3: {}
 `})
 	var p config.Problems
-	inv := inventory.Load([]string{filepath.Join(folder, "i.yml")}, nil, &p)
+	inv := inventory.Load([]string{filepath.Join(dirPath, "i.yml")}, nil, &p)
 	inv.CheckKeys(nil, &p)
 	got := inv.Connection(inv.Hosts[0], &p)
 	if !got.Password.IsSet() || !got.BecomePassword.IsSet() || got.Become == nil || !*got.Become {
@@ -48,7 +48,7 @@ all:
 	}
 	got.Password, got.BecomePassword, got.Become = config.Secret{}, config.Secret{}, nil
 	want := inventory.Connection{
-		Address: "10.0.0.1", Port: 2222, User: "admin", PrivateKeyFile: filepath.Join(folder, "keys/id"),
+		Address: "10.0.0.1", Port: 2222, User: "admin", PrivateKeyFile: filepath.Join(dirPath, "keys/id"),
 		Args: []string{"-o", "ServerAliveInterval=5"}, CommonArgs: []string{"-J", "jump", "-o", "ProxyCommand=x y"},
 		ExtraArgs: []string{"-C"}, Timeout: 20 * time.Second, Retries: 3,
 	}
@@ -67,10 +67,11 @@ all:
 	}
 }
 
-// Ansible takes a relative key from the working folder.
-func TestAKeyInTheWorkingFolder(t *testing.T) {
-	folder := write(t, map[string]string{"here/id": "", "inventories/i.yml": "all: {hosts: {db1: {ansible_ssh_private_key_file: id}}}"})
-	t.Chdir(filepath.Join(folder, "here"))
+// Ansible resolves a relative key path against the working directory.
+func TestAKeyInTheWorkingDirectory(t *testing.T) {
+	dirPath := writeFiles(t, map[string]string{"here/id": "", "inventories/i.yml": "all: {hosts: {db1: " +
+		"{ansible_ssh_private_key_file: id}}}"})
+	t.Chdir(filepath.Join(dirPath, "here"))
 	var p config.Problems
 	inv := inventory.Load([]string{"../inventories/i.yml"}, nil, &p)
 	if got := inv.Connection(inv.Hosts[0], &p).PrivateKeyFile; got != "id" {
@@ -80,7 +81,8 @@ func TestAKeyInTheWorkingFolder(t *testing.T) {
 
 func TestResolveConnection(t *testing.T) {
 	t.Setenv("PGRUN_TEST", "hunter2")
-	inv := load(t, "all: {hosts: {db1: {ansible_user: a, ansible_password: !env PGRUN_TEST, patroni: {password: !env PGRUN_MISSING}}, "+
+	inv := mustLoad(t, "all: {hosts: {db1: {ansible_user: a, ansible_password: !env PGRUN_TEST, patroni: {password: "+
+		"!env PGRUN_MISSING}}, "+
 		"db2: {ansible_password: !env PGRUN_MISSING}}}")
 	c, err := inv.ResolveConnection(context.Background(), inv.Hosts[0])
 	if err != nil || c.Password.Reveal() != "hunter2" || c.User != "a" {
@@ -98,7 +100,7 @@ func TestVariablesOfBecomeAreAccepted(t *testing.T) {
 		"ansible_become_user: postgres", "ansible_become_user: '{{ owner }}'", "ansible_become_method: sudo",
 		"ansible_become: false", "ansible_become: '{{ wanted }}'",
 	} {
-		inv := load(t, "all: {hosts: {db1: {"+vars+"}}}")
+		inv := mustLoad(t, "all: {hosts: {db1: {"+vars+"}}}")
 		var p config.Problems
 		c := inv.Connection(inv.Hosts[0], &p)
 		if p.Err() != nil || len(p.Warnings()) > 0 || c.BecomePassword.IsSet() != strings.Contains(vars, "pass") {
@@ -117,13 +119,13 @@ func TestClusterAddress(t *testing.T) {
 		"{}":                             "i.yml:1:15: address: the host db1 has no address",
 		"{ansible_host: db.example.org}": "write address: and its IP",
 		"{ansible_connection: local}":    "has no address",
-		"{address: db1}":                 `i.yml:1:30: address: an IP address is expected, not the text "db1"`,
+		"{address: db1}":                 `i.yml:1:30: address: an IP address is expected, not the string "db1"`,
 		"{address: 0.0.0.0}":             "cannot be reached",
 		"{address: 'fe80::1%eth0'}":      "cannot be reached",
 		"{address: [10.0.0.1]}":          "an IP address is expected",
 	} {
 		var p config.Problems
-		inv := load(t, "all: {hosts: {db1: "+vars+"}}")
+		inv := mustLoad(t, "all: {hosts: {db1: "+vars+"}}")
 		got := inv.ClusterAddress(inv.Hosts[0], &p).String()
 		if err := p.Err(); err != nil {
 			got = err.Error()
@@ -146,7 +148,7 @@ func TestHostsNamedByTheirAddress(t *testing.T) {
 		"all: {hosts: {0.0.0.0: {}}}":                              "the host 0.0.0.0 has no address",
 	} {
 		var p config.Problems
-		inv := load(t, text)
+		inv := mustLoad(t, text)
 		got := inv.ClusterAddress(inv.Hosts[0], &p).String()
 		if err := p.Err(); err != nil {
 			got = err.Error()
@@ -157,23 +159,25 @@ func TestHostsNamedByTheirAddress(t *testing.T) {
 	}
 }
 
-func TestLoopbackIsNobodysAddressForOthers(t *testing.T) {
+func TestLoopbackAddressIsRejected(t *testing.T) {
 	for text, want := range map[string]string{
-		"all: {hosts: {db1: {address: 127.0.0.1}, db2: {address: 10.0.0.2}}}":                                      "i.yml:1:30: address: 127.0.0.1 is a loopback address, at which the cluster's other hosts do not reach db1: write address: and its IP",
+		"all: {hosts: {db1: {address: 127.0.0.1}, db2: {address: 10.0.0.2}}}": "i.yml:1:30: address: " +
+			"127.0.0.1 is a loopback address, at which the cluster's other hosts cannot reach db1: " +
+			"write address: and its IP",
 		"all: {hosts: {db1: {ansible_host: 127.0.1.1}, db2: {address: 10.0.0.2}}}":                                 "i.yml:1:35: address: 127.0.1.1 is a loopback address",
 		"all: {hosts: {db1: {address: '::1'}, db2: {address: 10.0.0.2}}}":                                          "::1 is a loopback address",
 		"all: {hosts: {db1: {address: 127.0.0.1}}}":                                                                "",
 		"all: {hosts: {db1: {ansible_host: 127.0.0.1, address: 10.0.0.1}, db2: {ansible_host: 10.0.0.2}}}":         "",
 		"all: {hosts: {db1: {ansible_host: 127.0.0.1, ansible_connection: local}, db2: {ansible_host: 10.0.0.2}}}": "is a loopback address",
 	} {
-		if got := problems(t, text); !strings.Contains(got, want) || want == "" && got != "" {
+		if got := problemsOf(t, text); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s\n got %s\nwant %s", text, got, want)
 		}
 	}
 }
 
 func TestExplain(t *testing.T) {
-	inv := load(t, `all:
+	inv := mustLoad(t, `all:
   vars:
     patroni: {ttl: 30, superuser_password: hunter2, tags: [a, "b"]}
     custom: {note: "value", key: !env KEY}
@@ -212,22 +216,26 @@ custom.key: !env KEY
 	}
 }
 
-// TestNothingOfALoginIsPassedOver: what pgrun cannot do is said at its place.
-func TestNothingOfALoginIsPassedOver(t *testing.T) {
+// Unsupported login variables are reported with their position.
+func TestUnsupportedLoginVariablesAreReported(t *testing.T) {
 	for vars, want := range map[string]string{
-		"ansible_host_key_checking: false":           "i.yml:1:21: ansible_host_key_checking: pgrun always checks host keys; take it out, --accept-new-host-keys",
-		"ansible_ssh_host_key_checking: no":          "pgrun always checks host keys",
-		"ansible_paramiko_host_key_checking: 'no'":   "pgrun always checks host keys",
-		"ansible_ssh_executable: /opt/bin/tsh":       `ansible_ssh_executable: pgrun speaks SSH itself and runs no program for it: pgrun does not use "/opt/bin/tsh"; delete the variable`,
-		"ansible_become_exe: doas":                   `ansible_become_exe: pgrun becomes root through sudo: pgrun does not use "doas"`,
-		"ansible_sudo_exe: /usr/bin/sudo -i":         "ansible_sudo_exe: pgrun becomes root through sudo",
-		"ansible_ssh_private_key: !env K":            "ansible_ssh_private_key: is not read: write ansible_ssh_private_key_file",
+		"ansible_host_key_checking: false": "i.yml:1:21: ansible_host_key_checking: pgrun always checks host " +
+			"keys; remove this variable, and use --accept-new-host-keys",
+		"ansible_ssh_host_key_checking: no":        "pgrun always checks host keys",
+		"ansible_paramiko_host_key_checking: 'no'": "pgrun always checks host keys",
+		"ansible_ssh_executable: /opt/bin/tsh": `ansible_ssh_executable: pgrun speaks SSH itself ` +
+			`and runs no program for it: pgrun does not use "/opt/bin/tsh"; delete the variable`,
+		"ansible_become_exe: doas": `ansible_become_exe: pgrun becomes root through sudo: ` +
+			`pgrun does not use "doas"`,
+		"ansible_sudo_exe: /usr/bin/sudo -i": "ansible_sudo_exe: pgrun becomes root through sudo",
+		"ansible_ssh_private_key: !env K": "ansible_ssh_private_key: is not supported: write " +
+			"ansible_ssh_private_key_file",
 		"ansible_private_key_passphrase: x":          "or load the key into the agent (ssh-add)",
 		"ansible_ssh_pkcs11_provider: /usr/lib/x.so": "load the token into the agent",
 		"ansible_ssh_args: -o 'x":                    "ansible_ssh_args: a quote is not closed",
 		"ansible_ssh_retries: often":                 "a number from 0 to 20 is expected",
 	} {
-		if got := problems(t, "all: {hosts: {db1: {"+vars+"}}}"); !strings.Contains(got, want) {
+		if got := problemsOf(t, "all: {hosts: {db1: {"+vars+"}}}"); !strings.Contains(got, want) {
 			t.Errorf("%s\n got %s\nwant %s", vars, got, want)
 		}
 	}

@@ -18,13 +18,14 @@ import (
 
 var ec2Suffix = regexp.MustCompile(`aws_ec2\.ya?ml$`)
 
-// sourceOf returns the source that a file describes. Ansible, too, knows an aws_ec2 file by its name and its plugin.
+// sourceOf returns the source that a file describes. Like Ansible, it recognizes an aws_ec2 file by its name and its
+// plugin key.
 func sourceOf(path string, root *yaml.Node) Source {
 	_, plugin := config.Get(root, "plugin")
 	if plugin != nil && ec2Suffix.MatchString(path) && strings.TrimPrefix(plugin.Value, "amazon.aws.") == "aws_ec2" {
 		return ec2Source{path: path, root: root}
 	}
-	return written{root}
+	return yamlSource{root}
 }
 
 // ec2Keys are the keys of an aws_ec2 file.
@@ -62,18 +63,18 @@ type keyedGroup struct {
 	key, parent expression
 }
 
-// expression is Jinja at its place in the file.
+// expression is a Jinja expression with its position in the file.
 type expression struct {
 	*jinja.Expression
 	name, at *yaml.Node // name is nil outside compose and groups
 	path     string
 }
 
-// ec2File is an aws_ec2 file that has been read.
+// ec2File is a parsed aws_ec2 file.
 type ec2File struct {
 	ec2Keys
 	files    *config.Files
-	problems *config.Problems // of this file alone
+	problems *config.Problems // problems of this file only
 
 	regions         []string
 	regionAt        map[string]*yaml.Node
@@ -82,29 +83,29 @@ type ec2File struct {
 	compose, groups []expression
 }
 
-func (f *ec2File) problem(n *yaml.Node, path, format string, args ...any) {
+func (f *ec2File) addProblem(n *yaml.Node, path, format string, args ...any) {
 	f.problems.Add(f.files.Pos(cmp.Or(n, f.Plugin)), path, format, args...)
 }
 
-func (f *ec2File) warn(n *yaml.Node, path, format string, args ...any) {
+func (f *ec2File) addWarning(n *yaml.Node, path, format string, args ...any) {
 	f.problems.Warn(f.files.Pos(cmp.Or(n, f.Plugin)), path, format, args...)
 }
 
-func (f *ec2File) decode(root *yaml.Node) {
+func (f *ec2File) decodeKeys(root *yaml.Node) {
 	f.LeadingSeparator, f.StrictPermissions = true, true
 	config.Decode(f.files, f.ownKeys(root), &f.ec2Keys, "", f.problems)
 	f.decodeRegions()
-	if set := f.filters(f.Filters, "filters"); len(set) > 0 || len(f.IncludeFilters) == 0 {
+	if set := f.decodeFilters(f.Filters, "filters"); len(set) > 0 || len(f.IncludeFilters) == 0 {
 		f.query.Include = append(f.query.Include, set)
 	}
 	for at, n := range f.IncludeFilters {
-		f.query.Include = append(f.query.Include, f.filters(n, fmt.Sprintf("include_filters[%d]", at)))
+		f.query.Include = append(f.query.Include, f.decodeFilters(n, fmt.Sprintf("include_filters[%d]", at)))
 	}
 	for at, n := range f.ExcludeFilters {
-		f.query.Exclude = append(f.query.Exclude, f.filters(n, fmt.Sprintf("exclude_filters[%d]", at)))
+		f.query.Exclude = append(f.query.Exclude, f.decodeFilters(n, fmt.Sprintf("exclude_filters[%d]", at)))
 	}
 	f.decodeHostnames()
-	f.compose, f.groups = f.expressions(f.Compose, "compose"), f.expressions(f.Groups, "groups")
+	f.compose, f.groups = f.compileExpressions(f.Compose, "compose"), f.compileExpressions(f.Groups, "groups")
 	_, entries := config.Get(root, "keyed_groups")
 	for at := range f.KeyedGroups {
 		f.decodeKeyed(&f.KeyedGroups[at], entries.Content[at], fmt.Sprintf("keyed_groups[%d]", at))
@@ -119,12 +120,12 @@ var (
 		`endpoint_url|ca_bundle)$`)
 )
 
-// ownKeys returns the keys that pgrun follows, each under its main name.
+// ownKeys returns the keys that pgrun supports, with aliases replaced by their main names.
 func (f *ec2File) ownKeys(root *yaml.Node) *yaml.Node {
 	aliases := map[string]string{
 		"aws_profile": "profile", "boto_profile": "profile", "iam_role_arn": "assume_role_arn", "aws_region": "region",
 	}
-	own := mapping()
+	own := newMapping()
 	for at := 0; at+1 < len(root.Content); at += 2 {
 		key, value := root.Content[at], root.Content[at+1]
 		name := cmp.Or(aliases[key.Value], key.Value)
@@ -133,26 +134,27 @@ func (f *ec2File) ownKeys(root *yaml.Node) *yaml.Node {
 		case ec2OnlyOff.MatchString(name):
 			var on bool
 			if config.Decode(f.files, value, &on, name, f.problems); on {
-				f.problem(value, name, "only false is supported")
+				f.addProblem(value, name, "only false is supported")
 			}
 		case ec2Elsewhere.MatchString(name):
-			f.problem(key, name, "is not read here: write profile, or set AWS's variables in the environment")
+			f.addProblem(key, name, "is not supported here: write profile, or set AWS's variables in the environment")
 		case other != nil:
-			f.problem(key, key.Value, "%s is set twice, under two names: keep one of them", name)
+			f.addProblem(key, key.Value, "%s is set twice, under two names: keep one of them", name)
 		default:
-			own.Content = append(own.Content, f.placed(jinja.Text(name), key), value)
+			own.Content = append(own.Content, f.withPos(jinja.Text(name), key), value)
 		}
 	}
 	return own
 }
 
-// isEC2List reports whether a key is kept as a node, where null would not mean that it is left out.
+// isEC2List reports whether a key is decoded as a raw node. A null value must be dropped for such a key, or it would
+// count as set.
 func isEC2List(name string) bool {
 	return slices.Contains([]string{"regions", "filters", "hostnames", "compose", "groups"}, name)
 }
 
-// items returns those of a list. Ansible takes a single value for a list of one.
-func items(n *yaml.Node) []*yaml.Node {
+// listItems returns the items of a list. As in Ansible, a single value counts as a list of one.
+func listItems(n *yaml.Node) []*yaml.Node {
 	switch {
 	case n == nil:
 		return nil
@@ -162,27 +164,27 @@ func items(n *yaml.Node) []*yaml.Node {
 	return []*yaml.Node{n}
 }
 
-// text decodes a value that has to be there.
-func (f *ec2File) text(n *yaml.Node, path string) (text string, ok bool) {
-	var told config.Problems
-	if config.Decode(f.files, n, &text, path, &told); config.IsNull(n) {
-		told.Add(f.files.Pos(n), path, "a value is missing")
+// requiredString decodes a string that must not be null.
+func (f *ec2File) requiredString(n *yaml.Node, path string) (text string, ok bool) {
+	var reported config.Problems
+	if config.Decode(f.files, n, &text, path, &reported); config.IsNull(n) {
+		reported.Add(f.files.Pos(n), path, "a value is missing")
 	}
-	f.problems.Absorb(told.Err())
-	return text, told.Count() == 0
+	f.problems.Absorb(reported.Err())
+	return text, reported.Count() == 0
 }
 
 func (f *ec2File) decodeRegions() {
 	f.regionAt = map[string]*yaml.Node{}
-	for _, n := range items(f.Regions) {
-		text, ok := f.text(n, "regions")
+	for _, n := range listItems(f.Regions) {
+		text, ok := f.requiredString(n, "regions")
 		if !ok {
 			continue
 		}
 		for region := range strings.SplitSeq(text, ",") {
 			region = strings.TrimSpace(region)
 			if err := aws.CheckRegion(region); err != nil {
-				f.problem(n, "regions", "%v", err)
+				f.addProblem(n, "regions", "%v", err)
 			} else if f.regionAt[region] == nil {
 				f.regions, f.regionAt[region] = append(f.regions, region), n
 			}
@@ -190,34 +192,35 @@ func (f *ec2File) decodeRegions() {
 	}
 }
 
-// pairs returns the keys and values of a mapping.
-func (f *ec2File) pairs(n *yaml.Node, path string) [][]*yaml.Node {
+// mappingPairs returns the keys and values of a mapping.
+func (f *ec2File) mappingPairs(n *yaml.Node, path string) [][]*yaml.Node {
 	if n == nil {
 		return nil
 	}
 	if n.Kind != yaml.MappingNode {
-		f.problem(n, path, "a mapping (key: value) is expected")
+		f.addProblem(n, path, "a mapping (key: value) is expected")
 		return nil
 	}
 	return slices.Collect(slices.Chunk(n.Content, 2))
 }
 
-// filters returns a set of filters in an order of their own: another order in the file is no change.
-func (f *ec2File) filters(n *yaml.Node, above string) []aws.Filter {
+// decodeFilters returns a set of filters in sorted order, so that reordering them in the file does not count as a
+// change.
+func (f *ec2File) decodeFilters(n *yaml.Node, above string) []aws.Filter {
 	var set []aws.Filter
-	for _, pair := range f.pairs(n, above) {
+	for _, pair := range f.mappingPairs(n, above) {
 		filter, path := aws.Filter{Name: pair[0].Value}, above+"."+pair[0].Value
-		if len(items(pair[1])) == 0 {
-			f.problem(pair[1], path, "the list is empty: write a value, or delete the filter")
+		if len(listItems(pair[1])) == 0 {
+			f.addProblem(pair[1], path, "the list is empty: write a value, or delete the filter")
 		}
-		for _, item := range items(pair[1]) {
-			text, ok := f.text(item, path)
+		for _, item := range listItems(pair[1]) {
+			text, ok := f.requiredString(item, path)
 			if truth, isBool := value.YAML11(item).(bool); isBool {
 				text = fmt.Sprint(truth)
 			}
 			known := slices.ContainsFunc(roster.States(), func(state string) bool { return roster.Matches(text, state) })
 			if ok && filter.Name == roster.StateFilter && !known {
-				f.problem(item, path, "no state is called %q%s", text, config.DidYouMean(text, roster.States()))
+				f.addProblem(item, path, "unknown state %q%s", text, config.DidYouMean(text, roster.States()))
 			}
 			filter.Values = append(filter.Values, text)
 		}
@@ -228,24 +231,25 @@ func (f *ec2File) filters(n *yaml.Node, above string) []aws.Filter {
 	return set
 }
 
-func (f *ec2File) expressions(n *yaml.Node, above string) []expression {
+func (f *ec2File) compileExpressions(n *yaml.Node, above string) []expression {
 	var list []expression
-	for _, pair := range f.pairs(n, above) {
-		e := f.compile(pair[1], above+"."+pair[0].Value, jinja.Compile)
+	for _, pair := range f.mappingPairs(n, above) {
+		e := f.compileExpression(pair[1], above+"."+pair[0].Value, jinja.Compile)
 		e.name = pair[0]
 		list = append(list, e)
 	}
 	return list
 }
 
-func (f *ec2File) compile(n *yaml.Node, path string, compile func(string) (*jinja.Expression, error)) expression {
+func (f *ec2File) compileExpression(n *yaml.Node, path string, compile func(string) (*jinja.Expression,
+	error)) expression {
 	if n.Kind != yaml.ScalarNode || config.IsNull(n) || config.IsSource(n) {
-		f.problem(n, path, "a Jinja expression is expected: write it as text, in quotes if it begins with { or [")
+		f.addProblem(n, path, "a Jinja expression is expected: write it as a string, in quotes if it begins with { or [")
 		return expression{}
 	}
 	compiled, err := compile(n.Value)
 	if err != nil {
-		f.problem(n, path, "%v", err)
+		f.addProblem(n, path, "%v", err)
 	}
 	return expression{Expression: compiled, at: n, path: path}
 }
@@ -255,11 +259,11 @@ func (f *ec2File) decodeKeyed(k *keyedGroup, entry *yaml.Node, path string) {
 		f.problems.Missing(f.files.Pos(entry), path+".key", "is missing: write the expression that names the groups")
 		return
 	}
-	k.key = f.compile(k.Key, path+".key", jinja.Compile)
+	k.key = f.compileExpression(k.Key, path+".key", jinja.Compile)
 	if k.Parent != nil && !config.IsNull(k.Parent) {
-		k.parent = f.compile(k.Parent, path+".parent_group", jinja.CompileText)
+		k.parent = f.compileExpression(k.Parent, path+".parent_group", jinja.CompileText)
 	}
 	if k.Default != nil && k.TrailingSeparator != nil {
-		f.problem(entry, path, "default_value and trailing_separator exclude each other: keep one of them")
+		f.addProblem(entry, path, "default_value and trailing_separator exclude each other: keep one of them")
 	}
 }

@@ -13,56 +13,56 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/jinja"
 )
 
-func mapping(content ...*yaml.Node) *yaml.Node {
+func newMapping(content ...*yaml.Node) *yaml.Node {
 	return &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Content: content}
 }
 
-// nested returns {a: {b: ... value}}.
-func nested(value *yaml.Node, keys ...string) *yaml.Node {
+// nestedMapping returns {a: {b: ... value}}.
+func nestedMapping(value *yaml.Node, keys ...string) *yaml.Node {
 	for _, key := range slices.Backward(keys) {
 		name := jinja.Text(key)
 		name.Style = 0
-		value = mapping(name, value)
+		value = newMapping(name, value)
 	}
 	return value
 }
 
-// placed gives a made node, and those below it that have no place, the place of what it was made by.
-func (f *ec2File) placed(n, by *yaml.Node) *yaml.Node {
+// withPos gives a generated node, and its descendants without a position, the position of the node by.
+func (f *ec2File) withPos(n, by *yaml.Node) *yaml.Node {
 	if n.Line == 0 {
 		f.files.Adopt(n, by)
 		for _, child := range n.Content {
-			f.placed(child, by)
+			f.withPos(child, by)
 		}
 	}
 	return n
 }
 
-// construct returns the hosts as a YAML inventory, in which a group may come up many times.
-func (f *ec2File) construct(hosts []ec2Host) (*yaml.Node, map[string]Machine) {
-	root := f.placed(nested(mapping(), "all", "children", "aws_ec2"), f.Plugin)
+// buildGroups returns the hosts as a YAML inventory, in which a group may appear many times.
+func (f *ec2File) buildGroups(hosts []ec2Host) (*yaml.Node, map[string]Machine) {
+	root := f.withPos(nestedMapping(newMapping(), "all", "children", "aws_ec2"), f.Plugin)
 	machines := map[string]Machine{}
 	for _, h := range hosts {
-		c := construction{ec2File: f, host: h, root: root, scopes: []*yaml.Node{f.facts(h)}}
+		c := groupBuilder{ec2File: f, host: h, root: root, scopes: []*yaml.Node{f.instanceFacts(h)}}
 		m := Machine{Instance: h.instance, Facts: c.scopes[0], Tags: f.decisiveTags(h)}
 		if h.record.Address.IsValid() {
-			m.Defaults = f.placed(nested(jinja.Text(h.record.Address.String()), "address"), f.Plugin)
+			m.Defaults = f.withPos(nestedMapping(jinja.Text(h.record.Address.String()), "address"), f.Plugin)
 		}
 		machines[h.name] = m
-		c.run()
+		c.build()
 	}
 	return root, machines
 }
 
-func (f *ec2File) facts(h ec2Host) *yaml.Node {
+func (f *ec2File) instanceFacts(h ec2Host) *yaml.Node {
 	vars := h.record.Vars()
 	for pair := range slices.Chunk(vars.Content, 2) {
 		pair[0].Value = f.VarsPrefix + pair[0].Value + f.VarsSuffix
 	}
-	return f.placed(vars, f.Plugin)
+	return f.withPos(vars, f.Plugin)
 }
 
-// decisiveTags returns the tags that the expressions for groups name, or else all.
+// decisiveTags returns the tags that the group expressions mention, or all tags if they mention none.
 func (f *ec2File) decisiveTags(h ec2Host) string {
 	written := ""
 	for _, e := range f.groups {
@@ -81,83 +81,83 @@ func (f *ec2File) decisiveTags(h ec2Host) string {
 	return cmp.Or(strings.Join(named, ", "), strings.Join(all, ", "))
 }
 
-// construction applies compose, groups and keyed_groups to a host, in this order.
-type construction struct {
+// groupBuilder applies compose, groups and keyed_groups to a host, in this order.
+type groupBuilder struct {
 	*ec2File
 	host   ec2Host
 	root   *yaml.Node
 	scopes []*yaml.Node
 }
 
-func (c construction) run() {
-	composed := mapping()
+func (c groupBuilder) build() {
+	composed := newMapping()
 	for _, e := range c.compose {
-		if value, err := e.Eval(c.scopes...); c.passes(e, err) {
-			composed.Content = append(composed.Content, e.name, c.placed(value, e.at))
+		if value, err := e.Eval(c.scopes...); c.checkResult(e, err) {
+			composed.Content = append(composed.Content, e.name, c.withPos(value, e.at))
 		}
 	}
-	c.add(c.Plugin, composed, "aws_ec2", "hosts", c.host.name)
-	c.scopes = append(c.scopes, composed, nested(jinja.Text(c.host.name), "inventory_hostname"))
+	c.addEntry(c.Plugin, composed, "aws_ec2", "hosts", c.host.name)
+	c.scopes = append(c.scopes, composed, nestedMapping(jinja.Text(c.host.name), "inventory_hostname"))
 	for _, e := range c.groups {
-		if member, err := e.True(c.scopes...); c.passes(e, err) && member {
-			c.add(e.name, mapping(), safeName(e.name.Value), "hosts", c.host.name)
+		if member, err := e.True(c.scopes...); c.checkResult(e, err) && member {
+			c.addEntry(e.name, newMapping(), safeName(e.name.Value), "hosts", c.host.name)
 		}
 	}
 	for _, k := range c.KeyedGroups {
-		c.keyed(k)
+		c.applyKeyed(k)
 	}
 }
 
-func (c construction) add(by, value *yaml.Node, keys ...string) {
-	c.root.Content = append(c.root.Content, c.placed(nested(value, keys...), by).Content...)
+func (c groupBuilder) addEntry(by, value *yaml.Node, keys ...string) {
+	c.root.Content = append(c.root.Content, c.withPos(nestedMapping(value, keys...), by).Content...)
 }
 
-// passes reports whether an expression has a value. Its failure is an error only with strict.
-func (c construction) passes(e expression, err error) bool {
+// checkResult reports whether an expression succeeded. A failure is only reported as a problem if strict is set.
+func (c groupBuilder) checkResult(e expression, err error) bool {
 	if err != nil && c.Strict {
-		c.problem(e.at, e.path, "fails for %s (instance %s): %v", c.host.name, c.host.record.ID, err)
+		c.addProblem(e.at, e.path, "fails for %s (instance %s): %v", c.host.name, c.host.record.ID, err)
 	}
 	return err == nil
 }
 
-func (c construction) keyed(k keyedGroup) {
+func (c groupBuilder) applyKeyed(k keyedGroup) {
 	value, err := k.key.Eval(c.scopes...)
-	if !c.passes(k.key, err) {
+	if !c.checkResult(k.key, err) {
 		return
 	}
-	names, err := k.names(value)
-	if !c.passes(k.key, err) {
+	names, err := k.groupNames(value)
+	if !c.checkResult(k.key, err) {
 		return
 	}
 	parent := jinja.Text("")
 	if k.parent.Expression != nil {
-		if parent, err = k.parent.Eval(c.scopes...); !c.passes(k.parent, err) {
+		if parent, err = k.parent.Eval(c.scopes...); !c.checkResult(k.parent, err) {
 			return
 		}
 	}
 	for _, name := range names {
 		if k.Prefix != "" || c.LeadingSeparator {
-			name = k.Prefix + k.separator() + name
+			name = k.Prefix + k.separatorOrDefault() + name
 		}
 		if name = safeName(name); name == "" {
 			continue
 		}
-		c.add(k.Key, mapping(), name, "hosts", c.host.name)
-		if printed(parent) != "" {
-			c.add(k.Parent, mapping(), safeName(parent.Value), "children", name)
+		c.addEntry(k.Key, newMapping(), name, "hosts", c.host.name)
+		if pythonString(parent) != "" {
+			c.addEntry(k.Parent, newMapping(), safeName(parent.Value), "children", name)
 		}
 	}
 }
 
-func (k keyedGroup) separator() string {
+func (k keyedGroup) separatorOrDefault() string {
 	if k.Separator == nil {
 		return "_"
 	}
 	return *k.Separator
 }
 
-// printed returns a scalar as Python prints it, and "" for none.
-func printed(n *yaml.Node) string {
+// pythonString formats a scalar as Python prints it, but returns "" for null.
+func pythonString(n *yaml.Node) string {
 	switch n.Tag {
 	case "!!null":
 		return ""
@@ -167,30 +167,30 @@ func printed(n *yaml.Node) string {
 	return n.Value
 }
 
-// names returns the groups that the key's value stands for, without the prefix.
-func (k keyedGroup) names(value *yaml.Node) (names []string, err error) {
+// groupNames returns the group names for the key's value, without the prefix.
+func (k keyedGroup) groupNames(value *yaml.Node) (names []string, err error) {
 	standIn := *cmp.Or(k.Default, new(string))
 	switch {
 	case value.Kind == yaml.MappingNode:
 		return k.pairNames(value, standIn), nil
 	case value.Kind == yaml.SequenceNode:
-	case printed(value) == "" && k.Default == nil:
+	case pythonString(value) == "" && k.Default == nil:
 		return nil, errors.New("the value is empty: write default_value")
 	case !config.IsNull(value) && value.Tag != "!!str" && value.Tag != "!unsafe":
-		return nil, fmt.Errorf("the value %s is no text, list or mapping: add | string", value.Value)
+		return nil, fmt.Errorf("the value %s is not a string, list or mapping: add | string", value.Value)
 	}
-	for _, item := range items(value) {
-		names = append(names, cmp.Or(printed(item), standIn))
+	for _, item := range listItems(value) {
+		names = append(names, cmp.Or(pythonString(item), standIn))
 	}
 	return names, nil
 }
 
 func (k keyedGroup) pairNames(value *yaml.Node, standIn string) (names []string) {
 	for pair := range slices.Chunk(value.Content, 2) {
-		if text := cmp.Or(printed(pair[1]), standIn); text == "" && k.TrailingSeparator != nil && !*k.TrailingSeparator {
+		if text := cmp.Or(pythonString(pair[1]), standIn); text == "" && k.TrailingSeparator != nil && !*k.TrailingSeparator {
 			names = append(names, pair[0].Value)
 		} else {
-			names = append(names, pair[0].Value+k.separator()+text)
+			names = append(names, pair[0].Value+k.separatorOrDefault()+text)
 		}
 	}
 	return names

@@ -22,13 +22,13 @@ type hostname struct {
 	separator    string
 }
 
-// namePart is tag:..., a field of the instance, or literal text, optionally with Jinja's filters.
+// namePart is tag:KEY, an instance field or a literal string, optionally followed by Jinja filters.
 type namePart struct {
 	word    string
 	filters expression
 }
 
-// nameFields returns the variables that hostnames may name, by the names of their filters in EC2.
+// nameFields maps the EC2 filter names allowed in hostnames to instance variables.
 func nameFields() map[string]string {
 	return map[string]string{
 		"dns-name": "public_dns_name", "private-dns-name": "private_dns_name", "ip-address": "public_ip_address",
@@ -42,7 +42,7 @@ func nameFields() map[string]string {
 }
 
 func (f *ec2File) decodeHostnames() {
-	for _, n := range items(f.Hostnames) {
+	for _, n := range listItems(f.Hostnames) {
 		entry := struct {
 			Name      *yaml.Node `yaml:"name"`
 			Prefix    *yaml.Node `yaml:"prefix"`
@@ -60,7 +60,7 @@ func (f *ec2File) decodeHostnames() {
 		if entry.Prefix != nil {
 			h.prefix = f.namePart(entry.Prefix)
 		} else if word := h.name.word; word != "" && !strings.HasPrefix(word, "tag:") && nameFields()[word] == "" {
-			f.problem(entry.Name, "hostnames", "%q is neither tag:KEY nor a field such as private-ip-address%s: all "+
+			f.addProblem(entry.Name, "hostnames", "%q is neither tag:KEY nor a field such as private-ip-address%s: all "+
 				"instances would have this name", word, config.Suggest(word, slices.Sorted(maps.Keys(nameFields()))))
 		}
 		f.hostnames = append(f.hostnames, h)
@@ -71,16 +71,16 @@ func (f *ec2File) decodeHostnames() {
 }
 
 func (f *ec2File) namePart(n *yaml.Node) namePart {
-	text, _ := f.text(n, "hostnames")
+	text, _ := f.requiredString(n, "hostnames")
 	word, filters, filtered := strings.Cut(text, "|")
 	if !filtered {
 		return namePart{word: word}
 	}
 	compile := func(string) (*jinja.Expression, error) { return jinja.Compile("value |" + filters) }
-	return namePart{word: strings.TrimSpace(word), filters: f.compile(n, "hostnames", compile)}
+	return namePart{word: strings.TrimSpace(word), filters: f.compileExpression(n, "hostnames", compile)}
 }
 
-// nameOf returns the first name that an instance has a value for, or "".
+// nameOf returns the name from the first hostnames entry that has a value for the instance, or "".
 func (f *ec2File) nameOf(i aws.Instance) string {
 	vars := i.Vars()
 	for _, h := range f.hostnames {
@@ -99,34 +99,34 @@ func (f *ec2File) nameOf(i aws.Instance) string {
 	return ""
 }
 
-// validName is nameOf, and "" for a name that no host can have.
+// validName is like nameOf, but returns "" for an invalid host name.
 func (f *ec2File) validName(i aws.Instance) string {
-	if name := f.nameOf(i); namesHost(name) {
+	if name := f.nameOf(i); isValidHostName(name) {
 		return name
 	}
 	return ""
 }
 
-func namesHost(name string) bool {
-	return hostName.MatchString(name) && name != "all" && len(name) <= longestName
+func isValidHostName(name string) bool {
+	return hostName.MatchString(name) && name != "all" && len(name) <= maxNameLength
 }
 
 func (f *ec2File) partOf(part namePart, id string, vars *yaml.Node) string {
-	value := part.value(vars)
+	value := part.lookupValue(vars)
 	if value != nil && part.filters.Expression != nil {
 		var err error
-		if value, err = part.filters.Eval(mapping(jinja.Text("value"), value)); err != nil {
-			f.problem(part.filters.at, "hostnames", "fails for the instance %s: %v", id, err)
+		if value, err = part.filters.Eval(newMapping(jinja.Text("value"), value)); err != nil {
+			f.addProblem(part.filters.at, "hostnames", "fails for the instance %s: %v", id, err)
 		}
 	}
-	if values := items(value); len(values) > 0 && !config.IsNull(values[0]) {
+	if values := listItems(value); len(values) > 0 && !config.IsNull(values[0]) {
 		return values[0].Value
 	}
 	return ""
 }
 
-// value returns nil if the instance has none, and a list for tag:A,B.
-func (part namePart) value(vars *yaml.Node) *yaml.Node {
+// lookupValue returns the part's value for an instance: nil if there is none, and a list for tag:A,B.
+func (part namePart) lookupValue(vars *yaml.Node) *yaml.Node {
 	keys, tagged := strings.CutPrefix(part.word, "tag:")
 	switch path := nameFields()[part.word]; {
 	case path != "" && config.Has(vars, path):
@@ -139,7 +139,7 @@ func (part namePart) value(vars *yaml.Node) *yaml.Node {
 	list := &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq"}
 	for key := range strings.SplitSeq(keys, ",") {
 		key, wanted, compared := strings.Cut(key, "=")
-		switch value := exact(vars, []string{"tags", key}); {
+		switch value := nodeAt(vars, []string{"tags", key}); {
 		case value == nil:
 		case compared && value.Value == wanted:
 			list.Content = append(list.Content, jinja.Text(key+"_"+wanted))
@@ -162,19 +162,19 @@ func firstOrAll(list *yaml.Node, all bool) *yaml.Node {
 
 var unsafeInName = regexp.MustCompile(`^\d|\W`)
 
-// safeName replaces what Ansible does not allow in the name of a group.
+// safeName replaces the characters that Ansible does not allow in a group name.
 func safeName(name string) string { return unsafeInName.ReplaceAllString(name, "_") }
 
-// ec2Host is an instance with the name of its host.
+// ec2Host is an instance with its host name.
 type ec2Host struct {
 	name     string
 	record   roster.Record
 	instance Instance
 }
 
-// hosts returns the instances that are hosts. They are sorted by name, so that a successor takes its
-// predecessor's place in every list; for Current by ID, as in Ansible.
-func (f *ec2File) hosts(regions []ec2Region, listing Listing) []ec2Host {
+// selectHosts returns the instances that become hosts. They are sorted by name, so that a replacement instance takes
+// its predecessor's place in every list. For Current they are sorted by ID, as in Ansible.
+func (f *ec2File) selectHosts(regions []ec2Region, listing Listing) []ec2Host {
 	var all, hosts []ec2Host
 	for _, region := range regions {
 		for _, r := range region.Records {
@@ -188,8 +188,8 @@ func (f *ec2File) hosts(regions []ec2Region, listing Listing) []ec2Host {
 		byName[h.name], taken[h.record.Address] = append(byName[h.name], h), true
 	}
 	for _, h := range all {
-		if h.record.Listed && f.named(h) && f.alone(h, byName[h.name], listing) {
-			h.instance.Former = former(h.name, regions, taken)
+		if h.record.Listed && f.hasValidName(h) && f.isUniqueName(h, byName[h.name], listing) {
+			h.instance.Former = formerAddresses(h.name, regions, taken)
 			hosts = append(hosts, h)
 		}
 	}
@@ -199,45 +199,46 @@ func (f *ec2File) hosts(regions []ec2Region, listing Listing) []ec2Host {
 	return hosts
 }
 
-// named reports whether an instance has a name that a host can have. It warns of one that is kept.
-func (f *ec2File) named(h ec2Host) bool {
+// hasValidName reports whether an instance has a valid host name, and warns if not. It also warns about an instance
+// that is kept although EC2 no longer lists it.
+func (f *ec2File) hasValidName(h ec2Host) bool {
 	switch {
 	case h.name == "":
-		f.warn(f.Hostnames, "", "the instance %s in %s is left out: it has none of the names in hostnames",
+		f.addWarning(f.Hostnames, "", "the instance %s in %s is left out: it has none of the names in hostnames",
 			h.record.ID, h.instance.Region)
 		return false
-	case !namesHost(h.name):
-		f.warn(f.Hostnames, "", "the instance %s in %s is left out: %q cannot name a host (letters, digits, . _ and -)",
+	case !isValidHostName(h.name):
+		f.addWarning(f.Hostnames, "", "the instance %s in %s is left out: %q cannot name a host (letters, digits, . _ and -)",
 			h.record.ID, h.instance.Region, h.name)
 		return false
 	case h.instance.Absent:
-		f.warn(f.Filters, "", "%s (instance %s) is no longer listed: %s; it stays in the inventory, since it may "+
-			"still run; to drop it, terminate it, or %s", h.name, h.record.ID, h.record.Absent, excluding(h.record.ID))
+		f.addWarning(f.Filters, "", "%s (instance %s) is no longer listed: %s; it stays in the inventory, since it may "+
+			"still run; to drop it, terminate it, or %s", h.name, h.record.ID, h.record.Absent, excludeHint(h.record.ID))
 	}
 	return true
 }
 
-// alone reports whether no other instance of a host's name may run.
-func (f *ec2File) alone(h ec2Host, sameName []ec2Host, listing Listing) bool {
+// isUniqueName reports whether h is the only instance with its name that may be running.
+func (f *ec2File) isUniqueName(h ec2Host, sameName []ec2Host, listing Listing) bool {
 	for _, other := range sameName {
 		switch {
 		case other.record.ID == h.record.ID, other.record.State == aws.Terminated:
-		case h.record.State == aws.Terminated: // the filters ask for those
+		case h.record.State == aws.Terminated: // the filters include terminated instances
 			return false
 		case listing == Current && !other.record.Listed:
-			f.warn(f.Hostnames, "", "%s", namesakes(h.name, h.instance, other.instance))
-		case other.record.Listed && other.record.ID < h.record.ID: // it was told there
+			f.addWarning(f.Hostnames, "", "%s", duplicateNameMessage(h.name, h.instance, other.instance))
+		case other.record.Listed && other.record.ID < h.record.ID: // already reported for the other instance
 			return false
 		default:
-			f.problem(f.Hostnames, "", "%s", namesakes(h.name, h.instance, other.instance))
+			f.addProblem(f.Hostnames, "", "%s", duplicateNameMessage(h.name, h.instance, other.instance))
 			return false
 		}
 	}
 	return true
 }
 
-// former returns the addresses that ended instances of a name had, and no other has now.
-func former(name string, regions []ec2Region, taken map[netip.Addr]bool) []netip.Addr {
+// formerAddresses returns the addresses of terminated instances with this name that no other instance uses now.
+func formerAddresses(name string, regions []ec2Region, taken map[netip.Addr]bool) []netip.Addr {
 	var addresses []netip.Addr
 	for _, region := range regions {
 		for _, gone := range region.Gone {

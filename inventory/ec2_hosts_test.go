@@ -12,10 +12,10 @@ import (
 	"github.com/pgrun/pgrun/internal/aws/awstest"
 )
 
-func TestEC2NeverMergesNamesakes(t *testing.T) {
+func TestEC2NeverMergesDuplicateNames(t *testing.T) {
 	for _, state := range []string{"running", "stopped", "shutting-down"} {
 		c := newCloud(t)
-		twin := tagged("i-0", "db1", "10.1.0.7", "etcd")
+		twin := taggedInstance("i-0", "db1", "10.1.0.7", "etcd")
 		twin.Region, twin.State = "eu-central-1", state
 		c.Put(twin)
 		c.expect(Ask, "", "error: ...two instances are named db1...i-3 (running...i-0 ("+state+"...terminate one")
@@ -24,7 +24,7 @@ func TestEC2NeverMergesNamesakes(t *testing.T) {
 	}
 }
 
-func TestEC2NamesakesOfTwoFiles(t *testing.T) {
+func TestEC2DuplicateNamesInTwoFiles(t *testing.T) {
 	c := newCloud(t)
 	c.write("b.aws_ec2.yml", ec2Text)
 	c.expect(Ask, allThree)
@@ -41,7 +41,7 @@ func TestEC2Successor(t *testing.T) {
 	c.SetState("i-3", "terminated")
 	c.expect(Ask, "db2=i-2 lb1=i-1")
 	c.Purge("i-3")
-	c.Put(tagged("i-4", "db1", "10.0.0.4", "etcd,postgres"))
+	c.Put(taggedInstance("i-4", "db1", "10.0.0.4", "etcd,postgres"))
 	c.expect(Ask, "db1=i-4[10.0.0.1] db2=i-2 lb1=i-1")
 	c.write("aws_ec2.yml", strings.Replace(ec2Text, "orders", "order*", 1))
 	c.expect(Ask, "db1=i-4[10.0.0.1] db2=i-2 lb1=i-1")
@@ -52,11 +52,11 @@ func TestEC2Successor(t *testing.T) {
 func TestEC2KeepsAFewTombstones(t *testing.T) {
 	c := newCloud(t)
 	for n := range 7 {
-		c.Put(tagged(fmt.Sprint("i-9", n), "db9", fmt.Sprint("10.0.9.", n), "etcd"))
+		c.Put(taggedInstance(fmt.Sprint("i-9", n), "db9", fmt.Sprint("10.0.9.", n), "etcd"))
 		c.load(Ask)
 		c.SetState(fmt.Sprint("i-9", n), "terminated")
 	}
-	c.Put(tagged("i-99", "db9", "10.0.9.6", "etcd"))
+	c.Put(taggedInstance("i-99", "db9", "10.0.9.6", "etcd"))
 	c.expect(Ask, "db1=i-3 db2=i-2 db9=i-99[10.0.9.2 10.0.9.3 10.0.9.4 10.0.9.5] lb1=i-1")
 }
 
@@ -84,16 +84,16 @@ func TestEC2AbsenceIsNoRemoval(t *testing.T) {
 		if inv, _ := c.load(Current); inv.Host("db1") != nil {
 			t.Errorf("%s: Ansible would not list it", why)
 		}
-		c.Put(tagged("i-4", "db1", "10.0.0.4", "etcd,postgres"))
-		if _, told := c.load(Ask); !strings.Contains(told, "two instances are named db1") {
-			t.Errorf("%s: %s", why, told)
+		c.Put(taggedInstance("i-4", "db1", "10.0.0.4", "etcd,postgres"))
+		if _, reported := c.load(Ask); !strings.Contains(reported, "two instances are named db1") {
+			t.Errorf("%s: %s", why, reported)
 		}
 		c.write("aws_ec2.yml", ec2Text+"exclude_filters: [{instance-id: i-3}]")
 		c.expect(Ask, "db1=i-4 db2=i-2 lb1=i-1")
 	}
 }
 
-func TestEC2EndIsFoundByID(t *testing.T) {
+func TestEC2TerminationIsFoundByID(t *testing.T) {
 	for _, end := range []func(cloud){
 		func(c cloud) { c.Purge("i-3") },
 		func(c cloud) { c.Change("i-3", func(i *awstest.Instance) { i.State, i.Tags = "terminated", nil }) },
@@ -103,14 +103,14 @@ func TestEC2EndIsFoundByID(t *testing.T) {
 			c.Change("i-3", func(i *awstest.Instance) { i.Launched = time.Now().Add(-2 * time.Hour) })
 			c.expect(Ask, allThree)
 			end(c)
-			c.Put(tagged("i-4", "db1", "10.0.0.4", "etcd,postgres"))
+			c.Put(taggedInstance("i-4", "db1", "10.0.0.4", "etcd,postgres"))
 			c.write("aws_ec2.yml", file)
 			c.expect(Ask, "db1=i-4[10.0.0.1] db2=i-2 lb1=i-1")
 		}
 	}
 }
 
-// An operator's machine may not ask in the hour in which EC2 shows a terminated instance.
+// An operator's machine may not query EC2 during the hour in which it lists a terminated instance.
 func TestEC2EmptyAnswerForAnInstanceLongGone(t *testing.T) {
 	c := newCloud(t)
 	c.Tacit = true
@@ -125,7 +125,7 @@ func TestEC2EmptyAnswerForAnInstanceLongGone(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.Put(tagged("i-4", "db1", "10.0.0.4", "etcd,postgres"))
+	c.Put(taggedInstance("i-4", "db1", "10.0.0.4", "etcd,postgres"))
 	c.expect(Ask, "db1=i-4[10.0.0.1] db2=i-2 lb1=i-1")
 }
 
@@ -136,10 +136,11 @@ func TestEC2LastAnswer(t *testing.T) {
 	if info, err := os.Stat(kept[0]); len(kept) != 2 || err != nil || info.Mode() != 0o600 {
 		t.Fatal(kept, info, err)
 	}
-	c.Put(tagged("i-4", "lb2", "10.0.0.4", "balancers"))
+	c.Put(taggedInstance("i-4", "lb2", "10.0.0.4", "balancers"))
 	c.Fail(awstest.Fault{Region: "eu-central-1", Hang: true})
 	began := time.Now()
-	inv := c.expect(Ask, allThree+" lb2=i-4", "warning: aws_ec2.yml:2:22: the hosts in eu-central-1...last answer...s old")
+	inv := c.expect(Ask, allThree+" lb2=i-4", "warning: aws_ec2.yml:2:22: the hosts in eu-central-1...cached EC2 "+
+		"answer...s old")
 	if took := time.Since(began); took > 12*time.Second || !inv.Stale() {
 		t.Errorf("took %s, stale %t", took, inv.Stale())
 	}

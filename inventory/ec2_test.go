@@ -27,14 +27,14 @@ keyed_groups:
     separator: ""
 `
 
-// cloud is a folder with an aws_ec2 file, and the EC2 that it asks.
+// cloud is a directory with an aws_ec2 file, and the fake EC2 that it queries.
 type cloud struct {
 	*awstest.EC2
 	t      *testing.T
 	folder string
 }
 
-func tagged(id, name, address, groups string) awstest.Instance {
+func taggedInstance(id, name, address, groups string) awstest.Instance {
 	return awstest.Instance{
 		ID: id, Address: address, Tags: map[string]string{"Name": name, "pgrun:cluster": "orders", "pgrun:groups": groups},
 	}
@@ -44,9 +44,10 @@ func tagged(id, name, address, groups string) awstest.Instance {
 func newCloud(t *testing.T) cloud {
 	c := cloud{&awstest.EC2{}, t, t.TempDir()}
 	awstest.Serve(t, c.EC2)
-	far := tagged("i-2", "db2", "10.1.0.2", "etcd,postgres")
+	far := taggedInstance("i-2", "db2", "10.1.0.2", "etcd,postgres")
 	far.Region = "eu-central-1"
-	c.Put(tagged("i-3", "db1", "10.0.0.1", "etcd,postgres"), far, tagged("i-1", "lb1", "10.0.0.9", "balancers"))
+	c.Put(taggedInstance("i-3", "db1", "10.0.0.1", "etcd,postgres"), far, taggedInstance("i-1", "lb1", "10.0.0.9",
+		"balancers"))
 	c.write("aws_ec2.yml", ec2Text)
 	return c
 }
@@ -68,23 +69,23 @@ func (c cloud) load(listing Listing) (*Inventory, string) {
 	inv.Involve(inv.Hosts, &p)
 	inv.CheckKeys(roles, &p)
 	inv.CheckMisplaced(roles, &p)
-	var told []string
+	var reported []string
 	if err, ok := p.Err().(*config.Error); ok {
 		for _, problem := range err.Problems {
-			told = append(told, "error: "+problem.String())
+			reported = append(reported, "error: "+problem.String())
 		}
 	}
 	for _, warning := range p.Warnings() {
-		told = append(told, "warning: "+warning.String())
+		reported = append(reported, "warning: "+warning.String())
 	}
-	return inv, strings.ReplaceAll(strings.Join(told, "\n"), c.folder+"/", "")
+	return inv, strings.ReplaceAll(strings.Join(reported, "\n"), c.folder+"/", "")
 }
 
 // expect checks the hosts, as name=ID[former addresses], and that there is one problem for each pattern, whose
 // parts are separated by "...".
 func (c cloud) expect(listing Listing, hosts string, problems ...string) *Inventory {
 	c.t.Helper()
-	inv, told := c.load(listing)
+	inv, reported := c.load(listing)
 	var got []string
 	for _, h := range inv.Hosts {
 		got = append(got, strings.TrimSuffix(fmt.Sprint(h.Name, "=", h.Instance.ID, h.Instance.Former), "[]"))
@@ -92,9 +93,9 @@ func (c cloud) expect(listing Listing, hosts string, problems ...string) *Invent
 	if got := strings.ReplaceAll(strings.Join(got, " "), " [", "["); got != hosts {
 		c.t.Errorf("hosts %q, want %q", got, hosts)
 	}
-	lines := slices.DeleteFunc(strings.Split(told, "\n"), func(line string) bool { return line == "" })
+	lines := slices.DeleteFunc(strings.Split(reported, "\n"), func(line string) bool { return line == "" })
 	if len(lines) != len(problems) {
-		c.t.Fatalf("told:\n%s\nwant %q", told, problems)
+		c.t.Fatalf("told:\n%s\nwant %q", reported, problems)
 	}
 	for at, problem := range problems {
 		for part := range strings.SplitSeq(problem, "...") {
@@ -197,9 +198,9 @@ func TestEC2Groups(t *testing.T) {
 	} {
 		c := newCloud(t)
 		c.write("aws_ec2.yml", "plugin: aws_ec2\nregions: eu-west-1\nhostnames: tag:Name\n"+keys)
-		inv, told := c.load(Current)
-		if strings.Contains(told, "error") {
-			t.Errorf("%s: %s", keys, told)
+		inv, reported := c.load(Current)
+		if strings.Contains(reported, "error") {
+			t.Errorf("%s: %s", keys, reported)
 		} else if got := strings.Join(inv.Host("db1").Groups[1:], " "); got != want {
 			t.Errorf("%s: %q, want %q", keys, got, want)
 		}
@@ -259,7 +260,7 @@ func TestEC2BadFile(t *testing.T) {
 		"hostnames: [private_ip_address]":         `did you mean "private-ip-address"`,
 		"hostnames: [{prefix: a}]":                `hostnames.name: is missing`,
 		"allow_duplicated_hosts: true":            `only false`,
-		"aws_secret_key: hush":                    `is not read here`,
+		"aws_secret_key: hush":                    `is not supported here`,
 		"profile: a\naws_profile: b":              `set twice`,
 		"profile: nobody":                         `nobody`,
 	} {
@@ -292,9 +293,9 @@ func TestEC2TagsThatFail(t *testing.T) {
 
 func TestEC2LateAndOddNames(t *testing.T) {
 	c := newCloud(t)
-	c.Put(tagged("i-4", "", "10.0.0.4", "etcd"), tagged("i-5", "db [12]", "10.0.0.5", "etcd"))
+	c.Put(taggedInstance("i-4", "", "10.0.0.4", "etcd"), taggedInstance("i-5", "db [12]", "10.0.0.5", "etcd"))
 	c.expect(Ask, allThree, "warning: ...i-4...none of the names", `warning: ...i-5..."db [12]" cannot name a host`)
-	c.Put(tagged("i-4", "db4", "10.0.0.4", "etcd"))
+	c.Put(taggedInstance("i-4", "db4", "10.0.0.4", "etcd"))
 	c.Purge("i-5")
 	c.expect(Ask, "db1=i-3 db2=i-2 db4=i-4 lb1=i-1")
 }

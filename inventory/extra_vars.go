@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// extras reads the variables of -e.
-func (l *loader) extras(extra []string) {
+// readExtraVars reads the variables given with -e.
+func (l *loader) readExtraVars(extra []string) {
 	for _, text := range extra {
 		text = strings.TrimSpace(text)
 		var n *yaml.Node
@@ -19,27 +19,27 @@ func (l *loader) extras(extra []string) {
 		case text == "":
 			continue
 		case !utf8.ValidString(text):
-			l.inv.Files.Parse("-e", []byte(text), l.problems) // reports the place
+			l.inv.Files.Parse("-e", []byte(text), l.problems) // only to report the error with its position
 		case text[0] == '@':
 			n = l.inv.Files.LoadVars(text[1:], l.problems)
 		case text[0] == '{' || text[0] == '[':
 			n = l.inv.Files.Parse("-e", []byte(text), l.problems)
 		default:
-			n = l.pairs(text)
+			n = l.parseAssignments(text)
 		}
 		switch {
 		case n == nil:
-			l.broken()
+			l.markBroken()
 		case n.Kind != yaml.MappingNode:
-			l.problem(n, "", "-e takes variables: name=value, {name: value} or @file")
+			l.addProblem(n, "", "-e takes variables: name=value, {name: value} or @file")
 		default:
 			l.inv.extra = append(l.inv.extra, layer{"-e", n})
 		}
 	}
 }
 
-// pairs reads name=value ..., where quotes protect blanks. The values are texts.
-func (l *loader) pairs(text string) *yaml.Node {
+// parseAssignments parses name=value pairs, in which quotes protect spaces. All values are strings.
+func (l *loader) parseAssignments(text string) *yaml.Node {
 	words, err := config.Assignments(text)
 	if err != nil {
 		l.problems.Add(config.Pos{File: "-e"}, "", "%v", err)
@@ -49,7 +49,7 @@ func (l *loader) pairs(text string) *yaml.Node {
 	for i, word := range words {
 		name, value, ok := strings.Cut(word, "=")
 		if !ok || name == "" {
-			l.noVariable(i, word)
+			l.reportNonAssignment(i, word)
 			return nil
 		}
 		if section, key, ok := strings.Cut(name, "."); ok {
@@ -63,9 +63,9 @@ func (l *loader) pairs(text string) *yaml.Node {
 	return l.inv.Files.Parse("-e", []byte("{"+strings.Join(written, ", ")+"}"), l.problems)
 }
 
-// noVariable reports a word of -e that is not an assignment. A word after an
-// assignment may be the rest of a secret, and is not shown.
-func (l *loader) noVariable(at int, word string) {
+// reportNonAssignment reports a word in -e that is not an assignment. It does not show a word that follows an
+// assignment, because that may be the rest of a secret.
+func (l *loader) reportNonAssignment(at int, word string) {
 	pos := config.Pos{File: "-e"}
 	if at > 0 {
 		l.problems.Add(pos, "", "word %d is not a variable: write name=value, with quotes around a value that has spaces", at+1)
@@ -74,9 +74,8 @@ func (l *loader) noVariable(at int, word string) {
 	l.problems.Add(pos, "", "%q is not a variable: write name=value, {name: value} or @file", word)
 }
 
-// TakeExtra removes a variable of -e from the hosts and returns its text. Such
-// a variable is for an action and not a section of a role. given says whether
-// it is there; the last of several counts.
+// TakeExtra removes a -e variable from the hosts and returns its value. Such a variable is a parameter of an action,
+// not a role's section. given reports whether it was set. If it was set several times, the last value wins.
 func (i *Inventory) TakeExtra(name string, p *config.Problems) (value string, given bool) {
 	for _, l := range i.extra {
 		var kept []*yaml.Node
@@ -87,7 +86,7 @@ func (i *Inventory) TakeExtra(name string, p *config.Problems) (value string, gi
 				continue
 			}
 			if node.Kind != yaml.ScalarNode {
-				p.Add(i.Files.Pos(node), name, "must be text: write -e %s=TEXT", name)
+				p.Add(i.Files.Pos(node), name, "must be a string: write -e %s=TEXT", name)
 				continue
 			}
 			value, given = node.Value, true

@@ -16,32 +16,33 @@ func TestTakeExtra(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		extra   []string
-		value   string
-		given   bool
-		problem string
+		extra      []string
+		value      string
+		given      bool
+		addProblem string
 	}{
 		{[]string{"host=db3"}, "db3", true, ""},
 		{[]string{"{host: db3}"}, "db3", true, ""},
 		{[]string{"host=db2", "host=db3"}, "db3", true, ""},
 		{[]string{"host="}, "", true, ""},
 		{nil, "", false, ""},
-		{[]string{"{host: [db3]}"}, "", false, "must be text"},
+		{[]string{"{host: [db3]}"}, "", false, "must be a string"},
 		{[]string{"host=db3 hots=db2"}, "db3", true, `unknown variable "hots"`},
 	} {
 		problems := &config.Problems{}
 		inv := Load([]string{path}, c.extra, problems)
 		value, given := inv.TakeExtra("host", problems)
 		inv.CheckKeys(nil, problems)
-		told := ""
+		reported := ""
 		if err := problems.Err(); err != nil {
-			told = err.Error()
+			reported = err.Error()
 		}
 		for _, warning := range problems.Warnings() {
-			told += warning.String()
+			reported += warning.String()
 		}
-		if value != c.value || given != c.given || c.problem == "" && told != "" || !strings.Contains(told, c.problem) {
-			t.Errorf("%q: %q, %v, %s", c.extra, value, given, told)
+		if value != c.value || given != c.given || c.addProblem == "" && reported != "" ||
+			!strings.Contains(reported, c.addProblem) {
+			t.Errorf("%q: %q, %v, %s", c.extra, value, given, reported)
 		}
 	}
 }

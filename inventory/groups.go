@@ -19,11 +19,11 @@ var (
 	hostName  = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 )
 
-// longestName is the limit of the DNS.
-const longestName = 253
+// maxNameLength is the length limit of a DNS name.
+const maxNameLength = 253
 
-// group returns the group of a name, and creates it if it is new.
-func (l *loader) group(name string, pos config.Pos) *group {
+// ensureGroup returns the named group, creating it if needed.
+func (l *loader) ensureGroup(name string, pos config.Pos) *group {
 	if g, ok := l.inv.byName[name]; ok {
 		return g
 	}
@@ -33,30 +33,29 @@ func (l *loader) group(name string, pos config.Pos) *group {
 	return g
 }
 
-// members reads what a file says about a group. It returns nil if that is not a
-// group.
-func (l *loader) members(key, body *yaml.Node, above string) *group {
+// readGroup reads a group's definition. It returns nil if the definition is invalid.
+func (l *loader) readGroup(key, body *yaml.Node, above string) *group {
 	path := config.JoinPath(above, key.Value)
 	if !groupName.MatchString(key.Value) {
-		l.lost(key, above, "%q cannot name a group: letters, digits, _ . and -", key.Value)
+		l.addFatal(key, above, "%q cannot name a group: letters, digits, _ . and -", key.Value)
 		return nil
 	}
 	if !config.IsNull(body) && body.Kind != yaml.MappingNode {
-		l.lost(body, path, "a group contains hosts, children and vars")
+		l.addFatal(body, path, "a group contains hosts, children and vars")
 		return nil
 	}
-	g := l.group(key.Value, l.inv.Files.Pos(key))
+	g := l.ensureGroup(key.Value, l.inv.Files.Pos(key))
 	for i := 0; i+1 < len(body.Content); i += 2 {
-		l.part(g, body.Content[i], body.Content[i+1], path)
+		l.readGroupKey(g, body.Content[i], body.Content[i+1], path)
 	}
 	return g
 }
 
-// part reads one key of a group, in the order of the file, as Ansible does.
-func (l *loader) part(g *group, key, body *yaml.Node, path string) {
+// readGroupKey reads one key of a group. As in Ansible, keys are processed in file order.
+func (l *loader) readGroupKey(g *group, key, body *yaml.Node, path string) {
 	known := []string{"hosts", "children", "vars"}
 	if !slices.Contains(known, key.Value) {
-		l.lost(key, path, "unknown key %q%s", key.Value, unknownPart(g, key, body, known))
+		l.addFatal(key, path, "unknown key %q%s", key.Value, unknownPart(g, key, body, known))
 		return
 	}
 	path += "." + key.Value
@@ -64,61 +63,62 @@ func (l *loader) part(g *group, key, body *yaml.Node, path string) {
 	case config.IsNull(body):
 		return
 	case body.Kind == yaml.ScalarNode && key.Value != "vars":
-		// Ansible takes a single name for a mapping of one.
+		// As in Ansible, a single name counts as a mapping with one key.
 		body = &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{body, {Kind: yaml.ScalarNode, Tag: "!!null"}}}
 	case body.Kind != yaml.MappingNode:
-		l.lost(body, path, "a mapping is expected: write each as a key, \"db1:\" and not \"- db1\", with its own below")
+		l.addFatal(body, path, "a mapping is expected: write each as a key, \"db1:\" and not \"- db1\", with its settings "+
+			"below it")
 		return
 	}
 	switch key.Value {
 	case "vars":
 		g.own = append(g.own, layer{"group " + g.name, body})
-		l.priority(g, body)
+		l.readPriority(g, body)
 	case "children":
 		for i := 0; i+1 < len(body.Content); i += 2 {
-			if child := l.members(body.Content[i], body.Content[i+1], path); child != nil {
-				l.child(g, child, l.inv.Files.Pos(body.Content[i]))
+			if child := l.readGroup(body.Content[i], body.Content[i+1], path); child != nil {
+				l.addChild(g, child, l.inv.Files.Pos(body.Content[i]))
 			}
 		}
 	case "hosts":
 		for i := 0; i+1 < len(body.Content); i += 2 {
-			l.hosts(g, body.Content[i], body.Content[i+1], path)
+			l.readHosts(g, body.Content[i], body.Content[i+1], path)
 		}
 	}
 }
 
-// priority reads the priority of a group from its variables.
-func (l *loader) priority(g *group, vars *yaml.Node) {
+// readPriority reads ansible_group_priority from a group's variables.
+func (l *loader) readPriority(g *group, vars *yaml.Node) {
 	_, value := config.Get(vars, "ansible_group_priority")
 	if value == nil {
 		return
 	}
 	priority, err := strconv.Atoi(value.Value)
 	if err != nil {
-		l.problem(value, "ansible_group_priority", "a whole number is expected")
+		l.addProblem(value, "ansible_group_priority", "a whole number is expected")
 		return
 	}
 	g.priority = priority
 }
 
-func (l *loader) child(parent, child *group, pos config.Pos) {
+func (l *loader) addChild(parent, child *group, pos config.Pos) {
 	switch {
-	case l.exceeded, slices.Contains(child.parents, parent): // a group has few parents, but "all" has many children
+	case l.exceeded, slices.Contains(child.parents, parent): // search the parents, which are few; "all" has many children
 		return
-	case child.name == "all" || parent == child || child.contains(parent):
+	case child.name == "all" || parent == child || child.hasDescendant(parent):
 		l.problems.Add(pos, parent.name+".children", "the group %s would contain itself", child.name)
 		return
 	}
 	parent.children = append(parent.children, child)
 	child.parents = append(child.parents, parent)
-	if !parent.raise(child.height + 1) {
-		l.exceed(pos, parent.name+".children",
+	if !parent.raiseHeight(child.height + 1) {
+		l.reportLimit(pos, parent.name+".children",
 			"groups are nested more than %d levels deep: list %s in a group further up", maxLevels, child.name)
 	}
 }
 
-// contains reports whether another group is below this one.
-func (g *group) contains(other *group) bool {
+// hasDescendant reports whether another group is below this one.
+func (g *group) hasDescendant(other *group) bool {
 	seen := map[*group]bool{}
 	var below func(*group) bool
 	below = func(at *group) bool {
@@ -131,34 +131,34 @@ func (g *group) contains(other *group) bool {
 	return below(g)
 }
 
-// hosts reads a host, or a range of them, and its variables.
-func (l *loader) hosts(g *group, key, vars *yaml.Node, path string) {
-	if len(key.Value) > longestName {
-		l.lost(key, path, "the name of a host has at most %d characters", longestName)
+// readHosts reads a host or a host range, with its variables.
+func (l *loader) readHosts(g *group, key, vars *yaml.Node, path string) {
+	if len(key.Value) > maxNameLength {
+		l.addFatal(key, path, "the name of a host has at most %d characters", maxNameLength)
 		return
 	}
 	if address, port := asIPv6(key.Value); address != "" {
-		l.lost(key, path, "%q is an IPv6 address, not a name: write db1: {ansible_host: %q%s}", key.Value, address, port)
+		l.addFatal(key, path, "%q is an IPv6 address, not a name: write db1: {ansible_host: %q%s}", key.Value, address, port)
 		return
 	}
-	names, port, ok := l.names(key, path)
+	names, port, ok := l.expandHostEntry(key, path)
 	if !ok {
 		return
 	}
 	if !config.IsNull(vars) && vars.Kind != yaml.MappingNode {
-		l.lost(vars, path+"."+key.Value, "the variables of a host are a mapping (name: value)")
+		l.addFatal(vars, path+"."+key.Value, "the variables of a host are a mapping (name: value)")
 		return
 	}
 	for _, name := range names {
 		if name == "all" {
-			l.lost(key, path, "\"all\" is the group of all hosts and cannot name one")
+			l.addFatal(key, path, "\"all\" is the group of all hosts and cannot name one")
 			return
 		}
 		if !hostName.MatchString(name) {
-			l.lost(key, path, "%q cannot name a host: letters, digits, . _ and -, beginning with a letter or digit", name)
+			l.addFatal(key, path, "%q cannot name a host: letters, digits, . _ and -, beginning with a letter or digit", name)
 			return
 		}
-		h := l.host(name, key)
+		h := l.ensureHost(name, key)
 		if !slices.Contains(h.direct, g) {
 			g.hosts = append(g.hosts, h)
 			h.direct = append(h.direct, g)
@@ -172,12 +172,12 @@ func (l *loader) hosts(g *group, key, vars *yaml.Node, path string) {
 	}
 }
 
-// names returns the hosts that an entry stands for, if the inventory has room for them.
-func (l *loader) names(key *yaml.Node, path string) (names []string, port string, ok bool) {
+// expandHostEntry returns the host names that an entry expands to, unless that exceeds the inventory's limits.
+func (l *loader) expandHostEntry(key *yaml.Node, path string) (names []string, port string, ok bool) {
 	if l.exceeded {
 		return nil, "", false
 	}
-	names, port, err := expand(key.Value, maxHosts)
+	names, port, err := expandEntry(key.Value, maxHosts)
 	hosts := len(l.inv.Hosts)
 	for _, name := range names {
 		if l.inv.hosts[name] == nil {
@@ -186,19 +186,19 @@ func (l *loader) names(key *yaml.Node, path string) (names []string, port string
 	}
 	switch l.listings += len(names); {
 	case errors.Is(err, errHosts) || hosts > maxHosts:
-		l.exceed(l.inv.Files.Pos(key), path, "%q: %v: correct the range, or split the inventory", key.Value, errHosts)
+		l.reportLimit(l.inv.Files.Pos(key), path, "%q: %v: correct the range, or split the inventory", key.Value, errHosts)
 	case l.listings > maxListings:
-		l.exceed(l.inv.Files.Pos(key), path,
+		l.reportLimit(l.inv.Files.Pos(key), path,
 			"the groups list more than %d hosts together: list the hosts once, and their group below children", maxListings)
 	case err != nil:
-		l.lost(key, path, "%v", err)
+		l.addFatal(key, path, "%v", err)
 	default:
 		return names, port, true
 	}
 	return nil, "", false
 }
 
-func (l *loader) host(name string, key *yaml.Node) *Host {
+func (l *loader) ensureHost(name string, key *yaml.Node) *Host {
 	if h, ok := l.inv.hosts[name]; ok {
 		return h
 	}
@@ -214,10 +214,10 @@ func (l *loader) portVar(key *yaml.Node, port string) *yaml.Node {
 	number := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: port}
 	l.inv.Files.Adopt(name, key)
 	l.inv.Files.Adopt(number, key)
-	return mapping(name, number)
+	return newMapping(name, number)
 }
 
-// unknownPart says what an invalid key of a group was meant to be.
+// unknownPart returns a hint on what an invalid key in a group was probably meant to be.
 func unknownPart(g *group, key, body *yaml.Node, known []string) string {
 	if body.Kind == yaml.MappingNode {
 		for _, part := range known {
@@ -232,13 +232,13 @@ func unknownPart(g *group, key, body *yaml.Node, known []string) string {
 	return config.DidYouMean(key.Value, known) + ": variables belong below vars"
 }
 
-// reconcile ends the reading of groups: it puts each in its place below all, sets its depth, and adds localhost.
-func (l *loader) reconcile() {
+// finishGroups attaches top-level groups to all, updates ungrouped, computes the depths, and adds localhost.
+func (l *loader) finishGroups() {
 	l.dropIfExceeded()
 	all, ungrouped := l.inv.byName["all"], l.inv.byName["ungrouped"]
 	for _, g := range l.inv.groups {
 		if g != all && len(g.parents) == 0 {
-			l.child(all, g, g.pos)
+			l.addChild(all, g, g.pos)
 		}
 	}
 	for _, h := range l.inv.Hosts {
@@ -253,13 +253,13 @@ func (l *loader) reconcile() {
 	}
 	ungrouped.hosts = slices.DeleteFunc(ungrouped.hosts,
 		func(h *Host) bool { return !slices.Contains(h.direct, ungrouped) })
-	measure(all)
-	l.imply()
+	computeDepths(all)
+	l.addImplicitHosts()
 }
 
-// measure sets the depth of each group: the longest way down from all. A group
-// is measured after all its parents.
-func measure(all *group) {
+// computeDepths sets each group's depth, which is the length of the longest path from all. Each group is processed
+// after all its parents.
+func computeDepths(all *group) {
 	waiting := map[*group]int{}
 	ready := []*group{all}
 	for len(ready) > 0 {
@@ -274,9 +274,8 @@ func measure(all *group) {
 	}
 }
 
-// ancestors returns the groups of a host, including all, in Ansible's order of
-// precedence, the lowest first.
-func (h *Host) ancestors() []*group {
+// groupsByPrecedence returns a host's groups, including all, from lowest to highest Ansible precedence.
+func (h *Host) groupsByPrecedence() []*group {
 	var groups []*group
 	seen := map[*group]bool{}
 	var above func(g *group)
@@ -299,16 +298,16 @@ func (h *Host) ancestors() []*group {
 	return groups
 }
 
-// imply adds the controller under its usual names, unless a host or group has them. It gets the variables of
-// all, but no group lists it.
-func (l *loader) imply() {
+// addImplicitHosts adds localhost and 127.0.0.1, unless a host or group has that name. They get the variables of all,
+// but no group lists them.
+func (l *loader) addImplicitHosts() {
 	for _, name := range []string{"localhost", "127.0.0.1"} {
 		if l.inv.hosts[name] != nil || l.inv.byName[name] != nil {
 			continue
 		}
 		l.inv.implicit = append(l.inv.implicit, &Host{
 			Name: name, direct: []*group{l.inv.byName["all"]},
-			own: []layer{{"implicit host " + name, nested(value.Text("local"), "ansible_connection")}},
+			own: []layer{{"implicit host " + name, nestedMapping(value.Text("local"), "ansible_connection")}},
 		})
 	}
 }

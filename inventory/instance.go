@@ -10,67 +10,67 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// Instance is the machine of a cloud that a source has found for a host.
+// Instance is the cloud machine that a source found for a host.
 type Instance struct {
 	ID     string
 	Region string
-	State  string // in the cloud's words: pending, running, stopped
-	// Former has the addresses of earlier instances with the host's name that the cloud has reported as terminated.
+	State  string // as the cloud reports it: pending, running, stopped
+	// Former lists the addresses of earlier, terminated instances that had the same host name.
 	Former []netip.Addr
-	// Absent says that the cloud no longer lists it, but has not reported it as terminated.
+	// Absent is true if the cloud no longer lists the instance, but has not reported it as terminated.
 	Absent bool
 }
 
-// namesakes describes two instances that would be one host.
-func namesakes(name string, a, b Instance) string {
+// duplicateNameMessage describes two instances that have the same host name.
+func duplicateNameMessage(name string, a, b Instance) string {
 	return fmt.Sprintf("two instances are named %s: %s (%s, %s) and %s (%s, %s); both may run, and a host is one "+
 		"machine: terminate one and wait until it is terminated, or %s",
-		name, a.ID, a.State, a.Region, b.ID, b.State, b.Region, excluding("ID"))
+		name, a.ID, a.State, a.Region, b.ID, b.State, b.Region, excludeHint("ID"))
 }
 
-func excluding(id string) string { return "add {instance-id: " + id + "} to exclude_filters" }
+func excludeHint(id string) string { return "add {instance-id: " + id + "} to exclude_filters" }
 
-// described returns the name of a host, and for an instance its ID and the tags that decide its groups.
-func (h *Host) described() string {
+// displayName returns the host's name. For an instance it adds the ID and the tags that determine its groups.
+func (h *Host) displayName() string {
 	if h.Instance == nil {
 		return h.Name
 	}
 	return fmt.Sprintf("%s (instance %s, %s)", h.Name, h.Instance.ID, cmp.Or(h.machine.Tags, "no tags"))
 }
 
-// written returns layers of a host without the facts of its instance.
-func (h *Host) written(layers []layer) []layer {
+// withoutFacts returns the layers without the facts of the host's instance.
+func (h *Host) withoutFacts(layers []layer) []layer {
 	if h.machine.Facts == nil {
 		return layers
 	}
 	return slices.DeleteFunc(slices.Clone(layers), func(l layer) bool { return l.node == h.machine.Facts })
 }
 
-// withFacts returns a host as it is shown: with the facts of its instance below its variables.
+// withFacts returns a copy of the host for display, with its instance facts merged in at the lowest precedence.
 func (h *Host) withFacts() *Host {
 	if h.machine.Facts == nil {
 		return h
 	}
 	shown := *h
-	shown.layers = append([]layer{{"instance " + h.Instance.ID, h.machine.Facts}}, h.written(h.layers)...)
+	shown.layers = append([]layer{{"instance " + h.Instance.ID, h.machine.Facts}}, h.withoutFacts(h.layers)...)
 	shown.Vars = config.Merger{}.Merge(h.machine.Facts, h.Vars)
 	return &shown
 }
 
-// warnMisnamed warns of a group that an instance has in place of one of the roles.
+// warnMisnamed warns if an instance is in a group whose name is probably a mistake for a group that the roles use.
 func (i *Inventory) warnMisnamed(g *group, p *config.Problems) {
-	right := i.nearlyConventional(g.name) + i.calledOtherwise(g.name)
+	right := i.nearestRoleGroup(g.name) + i.roleGroupForAlias(g.name)
 	if right == "" {
 		return
 	}
-	if h := i.missed(g, right); h != nil && h.Instance != nil {
-		p.Warn(g.pos, "", "no role uses the group %q of %s (did you mean %q?)", g.name, h.described(), right)
+	if h := i.firstMissingHost(g, right); h != nil && h.Instance != nil {
+		p.Warn(g.pos, "", "no role uses the group %q of %s (did you mean %q?)", g.name, h.displayName(), right)
 	}
 }
 
-// warnRoleless warns of instances whose tags name no group of the roles.
+// warnRoleless warns about instances whose tags put them in no group that the roles use.
 func (i *Inventory) warnRoleless(p *config.Problems) {
-	const most = 5
+	const limit = 5
 	hosts := slices.DeleteFunc(slices.Clone(i.Hosts), func(h *Host) bool {
 		return h.Instance == nil || i.InKnownGroup(h) || i.Misnamed(h)
 	})
@@ -78,10 +78,10 @@ func (i *Inventory) warnRoleless(p *config.Problems) {
 		return
 	}
 	var names []string
-	for _, h := range hosts[:min(len(hosts), most)] {
-		names = append(names, h.described())
+	for _, h := range hosts[:min(len(hosts), limit)] {
+		names = append(names, h.displayName())
 	}
-	if more := len(hosts) - most; more > 0 {
+	if more := len(hosts) - limit; more > 0 {
 		names = append(names, fmt.Sprintf("and %d more", more))
 	}
 	p.Warn(hosts[0].pos, "", "the tags name no group of the roles (%s) for %s: correct the tags, or groups and "+

@@ -18,35 +18,35 @@ func Conventional() []string { return []string{"etcd", "postgres", "balancers", 
 // Host is a host with its merged variables.
 type Host struct {
 	Name   string
-	Groups []string // all groups of the host but "all", in the inventory's order
+	Groups []string // all of the host's groups except "all", in inventory order
 	Vars   *yaml.Node
-	// Instance is nil for a host that only files name.
+	// Instance is nil for a host that does not come from a cloud.
 	Instance *Instance
 
 	machine Machine
 	inv     *Inventory
 
 	pos    config.Pos
-	own    []layer  // from the inventory files, below its name
+	own    []layer  // variables set on the host in the inventory files
 	direct []*group // the groups that list it
-	layers []layer  // what Vars is merged from, the lowest first
+	layers []layer  // the inputs of Vars, lowest precedence first
 }
 
 // Pos returns where the inventory first names the host.
 func (h *Host) Pos() config.Pos { return h.pos }
 
-// Section returns the node of a role's section or of another variable, or nil. Its templates are rendered, without
-// asking for a secret. One that fails stays as it is written, and config.Decode says why.
+// Section returns the node of a role's section or another variable, or nil. Templates are rendered without fetching
+// secrets. A template that fails is left as written, and config.Decode reports the reason.
 func (h *Host) Section(name string) *yaml.Node {
 	_, value := config.Get(h.Vars, name)
 	if value == nil || h.inv == nil || h.inv.templates.written[name] == nil || !holdsTemplate(value) {
 		return value
 	}
-	return h.inv.rendered(h, name, value)
+	return h.inv.renderVar(h, name, value)
 }
 
-// set returns a variable, or nil if it has no value.
-func (h *Host) set(name string) *yaml.Node {
+// lookupVar returns a variable, or nil if it has no value.
+func (h *Host) lookupVar(name string) *yaml.Node {
 	if value := h.Section(name); value != nil && !config.IsNull(value) && !variables.IsOmit(value) {
 		return value
 	}
@@ -58,12 +58,11 @@ type Inventory struct {
 	Hosts []*Host
 	Files *config.Files
 	Paths []string // the sources
-	// Groups are the groups that roles use, each with the names that other
-	// programs have for it. They must be set before the first pattern is
-	// matched.
+	// Groups maps each group that roles use to the names that other tools use for it. It must be set before the first
+	// pattern is matched.
 	Groups map[string][]string
-	// Sections are the names of the roles. Templates and tasks see these variables merged key by key. They should be
-	// set before the first is rendered; CheckKeys sets them otherwise.
+	// Sections lists the role names. Templates and tasks see these variables merged key by key. Set it before the first
+	// template is rendered; otherwise CheckKeys sets it.
 	Sections []string
 
 	groups []*group // in the inventory's order; all and ungrouped first
@@ -73,30 +72,30 @@ type Inventory struct {
 
 	implicit          []*Host  // localhost
 	lists             []string // the sources that are lists of hosts
-	playbook, working string   // folders
+	playbook, working string   // directories
 	templates         *templates
-	dns               dns
+	dns               dnsCache
 
 	dynamic, stale bool
 	local          bool
 	login          Login
-	unlisted       bool // a cloud has hosts, and was not asked for them
+	unlisted       bool // a cloud source exists but was not queried
 	regions        []string
-	spare          []layer // with unlisted: the variables of groups and hosts that may come
+	spare          []layer // if unlisted: variables of groups and hosts that the cloud may have
 
-	broken   bool     // parts could not be read
-	folders  []string // where group_vars and host_vars may be
-	strays   []stray
-	files    []varsFile
-	involved map[*Host]bool // nil: all hosts
+	broken    bool     // parts could not be read
+	varsRoots []string // directories that may contain group_vars and host_vars
+	strays    []stray
+	files     []varsFile
+	involved  map[*Host]bool // nil: all hosts
 
 	tasked    map[*Host]bool   // nil: the run has no tasks
-	taskNames []string         // the variables that they name
-	setAside  []config.Problem // of files that tasks do not need, and roles may
+	taskNames []string         // variables that the tasks refer to
+	setAside  []config.Problem // deferred problems of files that tasks do not need but roles may
 }
 
-// Host returns the host of a name, or nil. localhost and 127.0.0.1 are always there: unless the inventory has them,
-// they have a local connection, and are neither in a group nor in Hosts.
+// Host returns the named host, or nil. localhost and 127.0.0.1 always exist. Unless the inventory defines them, they
+// use a local connection, and are in no group and not in Hosts.
 func (i *Inventory) Host(name string) *Host {
 	if at := slices.IndexFunc(i.implicit, func(h *Host) bool { return h.Name == name }); at >= 0 {
 		return i.implicit[at]
@@ -109,46 +108,46 @@ type group struct {
 	name     string
 	pos      config.Pos
 	own      []layer
-	files    [][]layer // from group_vars, by folder
+	files    [][]layer // from group_vars, per directory
 	children []*group
 	parents  []*group
-	hosts    []*Host // those that it lists itself
+	hosts    []*Host // direct members only
 	priority int     // ansible_group_priority, 1 by default
 	depth    int
 	height   int // levels of groups below it
-	place    int // in the inventory's order
+	place    int // index in inventory order
 }
 
-// layer is a mapping of variables, with a name for its owner: "group etcd".
+// layer is a mapping of variables, with a label for its origin such as "group etcd".
 type layer struct {
 	of   string
 	node *yaml.Node
 }
 
-// Load is LoadBeside without the folder of a playbook.
+// Load is like LoadBeside without a playbook directory.
 func Load(paths, extra []string, p *config.Problems) *Inventory {
 	return LoadBeside("", paths, extra, p)
 }
 
-// LoadBeside reads an inventory. Each source is a file, a folder of files, or "db1,db2,".
-// They are read in order, followed by group_vars and host_vars beside them and
-// in the folder of the playbook ("" for none). The extra variables (-e)
-// override all others: "name=value ...", YAML or JSON in braces, or @file.
-// LoadBeside never returns nil; p says what is wrong.
+// LoadBeside reads an inventory. Each source is a file, a directory of files, or "db1,db2,". The sources are read in
+// order, followed by the group_vars and host_vars next to them and in the playbook directory ("" for none). The extra
+// variables (-e) override all others, and may be "name=value ...", YAML or JSON in braces, or @file. LoadBeside never
+// returns nil; it adds any problems to p.
 func LoadBeside(playbook string, paths, extra []string, p *config.Problems) *Inventory {
 	return LoadWith(context.Background(), Options{Playbook: playbook, Paths: paths, Extra: extra}, p)
 }
 
-// Options say what LoadWith reads.
+// Options configure LoadWith.
 type Options struct {
-	// Resolver finds the addresses of involved hosts that have only a name. With nil, no name is looked up.
+	// Resolver looks up the addresses of involved hosts that only have a name. If it is nil, no names are looked up.
 	Resolver Resolver
-	// CheckScript refuses an executable inventory before it is run. nil refuses those that other users could change.
+	// CheckScript can reject an inventory script before it runs. If it is nil, scripts that other users could change are
+	// rejected.
 	CheckScript func(path string) error
 
-	Playbook string   // the folder of the playbook; "" for none
-	Paths    []string // files, or folders of files
-	Sources  []Source // of a program's own, read after Paths
+	Playbook string   // the playbook directory; "" for none
+	Paths    []string // files or directories
+	Sources  []Source // custom sources, read after Paths
 	Extra    []string // the variables of -e
 	Listing  Listing
 	Local    bool // this machine is one of the hosts, and reads secrets in its own region
@@ -156,7 +155,7 @@ type Options struct {
 	Vault config.Vault // decrypts files and !vault values; nil: there is no password
 }
 
-// LoadWith is LoadBeside with a context for the sources that ask a cloud, and a choice of how they do.
+// LoadWith is like LoadBeside, with more options and a context for the sources that query a cloud.
 func LoadWith(ctx context.Context, o Options, p *config.Problems) *Inventory {
 	l := newLoader(o.Paths, p)
 	if o.CheckScript != nil {
@@ -168,32 +167,32 @@ func LoadWith(ctx context.Context, o Options, p *config.Problems) *Inventory {
 		p.Add(config.Pos{}, "", "no inventory is given: name it with -i inventory.yml")
 	}
 	for _, path := range o.Paths {
-		l.source(path, 0)
+		l.addPath(path, 0)
 	}
 	l.sources = append(l.sources, o.Sources...)
-	l.read(ctx, o.Listing)
-	l.reconcile()
+	l.readSources(ctx, o.Listing)
+	l.finishGroups()
 	inv := l.inv
 	inv.playbook, inv.dns.resolver = o.Playbook, o.Resolver
-	inv.folders = l.folders(o.Paths, o.Playbook)
-	l.groupVars(inv.folders)
-	hostFiles := l.hostVars(inv.folders)
-	l.extras(o.Extra)
+	inv.varsRoots = l.varsRoots(o.Paths, o.Playbook)
+	l.groupVars(inv.varsRoots)
+	hostFiles := l.hostVars(inv.varsRoots)
+	l.readExtraVars(o.Extra)
 	l.finishAll(hostFiles)
 	inv.forgetReused()
 	return inv
 }
 
-// Parse reads the text of an inventory, for which no file is read or needed. Problems are
-// reported as if the text were in the file of that name.
+// Parse parses an inventory from text, without reading any file. Problems are reported as if the text were in the named
+// file.
 func Parse(name string, text []byte, p *config.Problems) *Inventory {
 	l := newLoader([]string{name}, p)
 	if root := l.inv.Files.Parse(name, text, p); root != nil {
-		l.root(root)
+		l.readRoot(root)
 	} else {
-		l.broken()
+		l.markBroken()
 	}
-	l.reconcile()
+	l.finishGroups()
 	l.finishAll(nil)
 	return l.inv
 }

@@ -30,11 +30,11 @@ func TestOddHosts(t *testing.T) {
 		`all: {hosts: {db1: {ansible_host: "fe80::1%eth0", address: 1.2.3.4}}}`: "",
 		`all: {hosts: {db1: {ansible_user: "DOM\\an.user@x.org"}}}`:             "",
 	} {
-		got := problems(t, text)
+		got := problemsOf(t, text)
 		if strings.Contains(want, "9223372036854775807") {
-			inv := load(t, text)
+			inv := mustLoad(t, text)
 			if len(inv.Hosts) != 2 || inv.Hosts[0].Name != "db0" || strconv.Quote(inv.Hosts[1].Name) != want {
-				t.Errorf("%s: %s", text, names(inv.Hosts))
+				t.Errorf("%s: %s", text, hostNames(inv.Hosts))
 			}
 			continue
 		}
@@ -51,7 +51,7 @@ func TestHostsThatAreOneMachine(t *testing.T) {
 		"db1: {ansible_host: x, address: 10.0.0.1}, db2: {ansible_host: x, ansible_ssh_common_args: -Jb, address: 10.0.0.2}":          "",
 		"db1: {ansible_connection: local, address: 10.0.0.1}, db2: {ansible_host: db1, ansible_connection: local, address: 10.0.0.2}": "",
 	} {
-		inv := load(t, "all: {hosts: {"+hosts+"}}")
+		inv := mustLoad(t, "all: {hosts: {"+hosts+"}}")
 		var p config.Problems
 		inv.CheckAddresses(inv.Hosts, &p)
 		got := ""
@@ -70,7 +70,7 @@ func TestManyGroups(t *testing.T) {
 		text.WriteString("g" + strconv.Itoa(i) + ":\n")
 	}
 	begin := spentCPU(t)
-	load(t, text.String())
+	mustLoad(t, text.String())
 	if spent := spentCPU(t) - begin; spent > 10*time.Second {
 		t.Errorf("100,000 groups take %s", spent)
 	}
@@ -86,15 +86,15 @@ func spentCPU(t *testing.T) time.Duration {
 	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }
 
-// variables reads an inventory with a host db1 and what else lies beside it,
+// varsProblems reads an inventory with a host db1 and what else lies beside it,
 // and returns what is wrong.
-func variables(t *testing.T, folder string) string {
+func varsProblems(t *testing.T, dirPath string) string {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(folder, "i.yml"), []byte("all: {hosts: {db1: {}}}"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dirPath, "i.yml"), []byte("all: {hosts: {db1: {}}}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	var p config.Problems
-	inventory.Load([]string{filepath.Join(folder, "i.yml")}, nil, &p)
+	inventory.Load([]string{filepath.Join(dirPath, "i.yml")}, nil, &p)
 	var text []string
 	for _, w := range p.Warnings() {
 		text = append(text, w.String())
@@ -102,46 +102,46 @@ func variables(t *testing.T, folder string) string {
 	if err := p.Err(); err != nil {
 		text = append(text, err.Error())
 	}
-	return strings.ReplaceAll(strings.Join(text, "\n"), folder+"/", "")
+	return strings.ReplaceAll(strings.Join(text, "\n"), dirPath+"/", "")
 }
 
-// Settings that are passed over would be lost without a word.
+// Settings must not be ignored silently.
 func TestNoVariablesAreLost(t *testing.T) {
 	link := func(target, name string) func(string) error {
-		return func(folder string) error { return os.Symlink(target, filepath.Join(folder, name)) }
+		return func(dirPath string) error { return os.Symlink(target, filepath.Join(dirPath, name)) }
 	}
 	for want, c := range map[string]struct {
 		files map[string]string
-		also  func(folder string) error
+		also  func(dirPath string) error
 	}{
 		"group_vars/all.yml: there is no such file":                    {map[string]string{"group_vars/x.md": ""}, link("nowhere", "group_vars/all.yml")},
 		"group_vars: there is no such file":                            {nil, link("nowhere", "group_vars")},
-		"group_vars: is not a folder":                                  {map[string]string{"group_vars": "a: b"}, nil},
-		"host_vars: is not a folder":                                   {map[string]string{"host_vars": "a: b"}, nil},
+		"group_vars: is not a directory":                               {map[string]string{"group_vars": "a: b"}, nil},
+		"host_vars: is not a directory":                                {map[string]string{"host_vars": "a: b"}, nil},
 		"group_vars/all.yml: is ignored, since group_vars/all is read": {map[string]string{"group_vars/all/a.yml": "", "group_vars/all.yml": ""}, nil},
 		"host_vars/db1.json: is ignored, since host_vars/db1.yml":      {map[string]string{"host_vars/db1.yml": "", "host_vars/db1.json": ""}, nil},
 		"group_vars/all/again":                                         {map[string]string{"group_vars/all/a.yml": ""}, link(".", "group_vars/all/again")},
 	} {
-		folder := write(t, c.files)
+		dirPath := writeFiles(t, c.files)
 		if c.also != nil {
-			if err := c.also(folder); err != nil {
+			if err := c.also(dirPath); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if got := variables(t, folder); !strings.Contains(got, want) || strings.Contains(got, "<nil>") {
+		if got := varsProblems(t, dirPath); !strings.Contains(got, want) || strings.Contains(got, "<nil>") {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
 }
 
-func TestExtraTellsNoPartOfASecret(t *testing.T) {
+func TestExtraShowsNoPartOfASecret(t *testing.T) {
 	for extra, want := range map[string]string{
 		"password=my hunter2":      `-e: word 2 is not a variable: write name=value, with quotes around a value that has spaces`,
 		"password=my hunter2=x":    `unknown variable "hunter2"`, // a name, as it is written
 		"password=\xff":            "-e:1:10: the byte 0xff is not UTF-8",
 		"{password: [hunter2] {}}": "-e:1:",
 	} {
-		got := problems(t, "all: {hosts: {db1: {}}}", extra)
+		got := problemsOf(t, "all: {hosts: {db1: {}}}", extra)
 		if !strings.Contains(got, want) || strings.Contains(got, "hunter2") && !strings.Contains(want, "hunter2") {
 			t.Errorf("-e %q\n got %s\nwant %s", extra, got, want)
 		}
@@ -149,16 +149,17 @@ func TestExtraTellsNoPartOfASecret(t *testing.T) {
 }
 
 func TestLimitFileIsBounded(t *testing.T) {
-	folder := write(t, map[string]string{"large": strings.Repeat("#\n", 3<<20)})
-	for path, want := range map[string]string{filepath.Join(folder, "large"): "larger than", folder: "is a folder", "nowhere": "no such file"} {
-		if _, err := load(t, sample).Limit("@" + path); err == nil || !strings.Contains(err.Error(), want) {
+	dirPath := writeFiles(t, map[string]string{"large": strings.Repeat("#\n", 3<<20)})
+	for path, want := range map[string]string{filepath.Join(dirPath, "large"): "larger than", dirPath: "is a directory",
+		"nowhere": "no such file"} {
+		if _, err := mustLoad(t, sample).Limit("@" + path); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
 }
 
 func TestSecretsInListsAreHidden(t *testing.T) {
-	inv := load(t, `all:
+	inv := mustLoad(t, `all:
   vars: {custom: {tokens: [hunter2, {a: hunter2}], credentials: {of: {db: hunter2}}, private_key: hunter2, key_file: shown1, bypass: shown1, passive: shown1, password_file: shown2}}
   hosts: {db1: {}}
 `)
@@ -174,7 +175,7 @@ func TestSecretsInListsAreHidden(t *testing.T) {
 }
 
 func TestListKeysAreThoseOfPython(t *testing.T) {
-	inv := load(t, `all: {hosts: {db1: {custom: {yes: 1, 0755: 2, ~: 3, 1.0: 4, 5432: 5, 'no': 6}}}}`)
+	inv := mustLoad(t, `all: {hosts: {db1: {custom: {yes: 1, 0755: 2, ~: 3, 1.0: 4, 5432: 5, 'no': 6}}}}`)
 	var b strings.Builder
 	if err := inv.List(&b); err != nil {
 		t.Fatal(err)
@@ -188,7 +189,7 @@ func TestListKeysAreThoseOfPython(t *testing.T) {
 
 // Ansible gives a value the type that its tag names.
 func TestListOfTaggedValues(t *testing.T) {
-	inv := load(t, `all: {hosts: {db1: {custom: [!!str 5, !!int "7", !!float 3, !!bool yes, !!null ""]}}}`)
+	inv := mustLoad(t, `all: {hosts: {db1: {custom: [!!str 5, !!int "7", !!float 3, !!bool yes, !!null ""]}}}`)
 	var b strings.Builder
 	if err := inv.List(&b); err != nil {
 		t.Fatal(err)
@@ -206,7 +207,7 @@ func TestListOfEmptyGroups(t *testing.T) {
 		text.WriteString("a" + strconv.Itoa(i) + ": {children: {a" + next + ": , b" + next + ": }}\nb" + strconv.Itoa(i) + ": {children: {a" + next + ": , b" + next + ": }}\n")
 	}
 	var b strings.Builder
-	if err := load(t, text.String()).List(&b); err != nil {
+	if err := mustLoad(t, text.String()).List(&b); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/pgrun/pgrun/inventory"
 )
 
-// write puts files into a folder.
-func write(t *testing.T, files map[string]string) string {
+// writeFiles puts files into a directory.
+func writeFiles(t *testing.T, files map[string]string) string {
 	t.Helper()
-	folder := t.TempDir()
+	dirPath := t.TempDir()
 	for name, text := range files {
-		path := filepath.Join(folder, name)
+		path := filepath.Join(dirPath, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -25,48 +25,48 @@ func write(t *testing.T, files map[string]string) string {
 			t.Fatal(err)
 		}
 	}
-	return folder
+	return dirPath
 }
 
-// load reads one inventory text, which must have no problem.
-func load(t *testing.T, text string, extra ...string) *inventory.Inventory {
+// mustLoad reads one inventory text, which must have no problem.
+func mustLoad(t *testing.T, text string, extra ...string) *inventory.Inventory {
 	t.Helper()
 	var p config.Problems
-	inv := inventory.Load([]string{filepath.Join(write(t, map[string]string{"i.yml": text}), "i.yml")}, extra, &p)
+	inv := inventory.Load([]string{filepath.Join(writeFiles(t, map[string]string{"i.yml": text}), "i.yml")}, extra, &p)
 	if err := p.Err(); err != nil {
 		t.Fatal(err)
 	}
-	inv.Groups = groups()
+	inv.Groups = roleGroups()
 	return inv
 }
 
-// groups are those of pgrun's roles.
-func groups() map[string][]string {
+// roleGroups are those of pgrun's roles.
+func roleGroups() map[string][]string {
 	return map[string][]string{
 		"etcd": {"etcd_cluster"}, "postgres": {"patroni", "postgres_cluster"}, "poolers": nil, "balancers": {"haproxy", "load_balancers"},
 	}
 }
 
-// problems reads one inventory text, looks at all of it, and returns what is
+// problemsOf reads one inventory text, looks at all of it, and returns what is
 // wrong.
-func problems(t *testing.T, text string, extra ...string) string {
+func problemsOf(t *testing.T, text string, extra ...string) string {
 	t.Helper()
-	folder := write(t, map[string]string{"i.yml": text})
+	dirPath := writeFiles(t, map[string]string{"i.yml": text})
 	var p config.Problems
-	inv := inventory.Load([]string{filepath.Join(folder, "i.yml")}, extra, &p)
-	inv.Groups = groups()
+	inv := inventory.Load([]string{filepath.Join(dirPath, "i.yml")}, extra, &p)
+	inv.Groups = roleGroups()
 	inv.CheckKeys([]string{"cluster", "patroni"}, &p)
 	inv.CheckAddresses(inv.Hosts, &p)
 	for _, h := range inv.Hosts {
 		inv.Connection(h, &p)
 	}
 	if err := p.Err(); err != nil {
-		return strings.ReplaceAll(err.Error(), folder+"/", "")
+		return strings.ReplaceAll(err.Error(), dirPath+"/", "")
 	}
 	return ""
 }
 
-func names(hosts []*inventory.Host) string {
+func hostNames(hosts []*inventory.Host) string {
 	var list []string
 	for _, h := range hosts {
 		list = append(list, h.Name)
@@ -74,7 +74,7 @@ func names(hosts []*inventory.Host) string {
 	return strings.Join(list, " ")
 }
 
-func host(t *testing.T, inv *inventory.Inventory, name string) *inventory.Host {
+func mustHost(t *testing.T, inv *inventory.Inventory, name string) *inventory.Host {
 	t.Helper()
 	hosts, err := inv.Match(name)
 	if err != nil || len(hosts) != 1 {
@@ -101,12 +101,12 @@ func TestListAndGraphEqualAnsible(t *testing.T) {
 		if err := p.Err(); err != nil {
 			t.Fatal(err)
 		}
-		golden(t, filepath.Join(c.folder, "list.json.golden"), inv.List)
-		golden(t, filepath.Join(c.folder, "graph.golden"), inv.Graph)
+		checkGolden(t, filepath.Join(c.folder, "list.json.golden"), inv.List)
+		checkGolden(t, filepath.Join(c.folder, "graph.golden"), inv.Graph)
 	}
 }
 
-func golden(t *testing.T, file string, print func(io.Writer) error) {
+func checkGolden(t *testing.T, file string, print func(io.Writer) error) {
 	t.Helper()
 	want, err := os.ReadFile(file)
 	if err != nil {
@@ -119,8 +119,8 @@ func golden(t *testing.T, file string, print func(io.Writer) error) {
 }
 
 func TestGroupsInOrder(t *testing.T) {
-	inv := load(t, "all: {children: {etcd: {hosts: {db1: {}}}, db: {children: {pg: {hosts: {db1: {}}}}}}}")
-	if got := host(t, inv, "db1").Groups; !reflect.DeepEqual(got, []string{"etcd", "db", "pg"}) {
+	inv := mustLoad(t, "all: {children: {etcd: {hosts: {db1: {}}}, db: {children: {pg: {hosts: {db1: {}}}}}}}")
+	if got := mustHost(t, inv, "db1").Groups; !reflect.DeepEqual(got, []string{"etcd", "db", "pg"}) {
 		t.Errorf("%v", got)
 	}
 }
@@ -138,7 +138,7 @@ func TestParse(t *testing.T) {
 }
 
 func TestSectionsMergeInOrder(t *testing.T) {
-	folder := write(t, map[string]string{
+	dirPath := writeFiles(t, map[string]string{
 		"one/i.yml": "all:\n  vars: {patroni: {a: all, b: all, list: [1, 2]}}\n" +
 			"  children: {pg: {vars: {patroni: {b: pg, c: pg}}, hosts: {db1: {patroni: {d: host}}}}}",
 		"one/group_vars/all/10.yml":  "patroni: {c: gv_all, e: gv_all}",
@@ -150,8 +150,8 @@ func TestSectionsMergeInOrder(t *testing.T) {
 		"extra.yml":                  "patroni: {h: extra}",
 	})
 	var p config.Problems
-	inv := inventory.Load([]string{filepath.Join(folder, "one"), filepath.Join(folder, "two/j.yml")},
-		[]string{"@" + filepath.Join(folder, "extra.yml"), `{"patroni": {"i": 1}}`, "custom_a='x y' ansible_port=22"}, &p)
+	inv := inventory.Load([]string{filepath.Join(dirPath, "one"), filepath.Join(dirPath, "two/j.yml")},
+		[]string{"@" + filepath.Join(dirPath, "extra.yml"), `{"patroni": {"i": 1}}`, "custom_a='x y' ansible_port=22"}, &p)
 	if err := p.Err(); err != nil {
 		t.Fatal(err)
 	}
@@ -176,7 +176,7 @@ func TestBadInventories(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
 		{"#!/bin/sh\n", "i.yml: is a script"},
 		{"plugin: aws_ec2\n", "i.yml:1:1: inventory plugins are not run"},
-		{"hunter2\n", "i.yml:1:1: is text, and not a YAML inventory"},
+		{"hunter2\n", "i.yml:1:1: is plain text, not a YAML inventory"},
 		{"- db1\n", "i.yml:1:1: an inventory is a mapping of groups"},
 		{"", "i.yml: is empty"},
 		{"all: [db1]", "i.yml:1:6: all: a group contains hosts, children and vars"},
@@ -189,7 +189,7 @@ func TestBadInventories(t *testing.T) {
 		{"all: {children: {'a:b': {}}}", "cannot name a group"},
 		{"all: {children: {a: {children: {b: {children: {a: {}}}}}}}", "i.yml:1:33: a.children: the group b would contain itself"},
 		{"a: {children: {all: {}}}", "the group all would contain itself"},
-		{`all: {hosts: {"db[3:1]": {}}}`, "a range begins with the smaller value"},
+		{`all: {hosts: {"db[3:1]": {}}}`, "a range must begin with the smaller value"},
 		{`all: {hosts: {"db[1:999999999]": {}}}`, "more than 100000 hosts"},
 		{`all: {hosts: {"a[1:999][1:999][1:999]": {}}}`, "more than 100000 hosts"},
 		{`all: {hosts: {"db[01:100]": {}}}`, "equally long"},
@@ -210,7 +210,7 @@ func TestBadInventories(t *testing.T) {
 		{"all:\n  hosts:\n    db1: {address: 10.0.0.1}\n    db2: {ansible_host: 10.0.0.1}\n",
 			"i.yml:4:25: address: db2 has the address 10.0.0.1, which db1 has too (i.yml:3:20)"},
 	} {
-		if got := problems(t, c.text); !strings.Contains(got, c.want) {
+		if got := problemsOf(t, c.text); !strings.Contains(got, c.want) {
 			t.Errorf("%s\n got %s\nwant %s", c.text, got, c.want)
 		}
 	}
@@ -224,17 +224,17 @@ func TestBadInventories(t *testing.T) {
 		"{patronni: {}}":   `-e:1:2: unknown variable "patronni"`,
 		"ansible_port=abc": "ansible_port: a number",
 	} {
-		if got := problems(t, "all: {hosts: {db1: {}}}", extra); !strings.Contains(got, want) {
+		if got := problemsOf(t, "all: {hosts: {db1: {}}}", extra); !strings.Contains(got, want) {
 			t.Errorf("-e %s\n got %s\nwant %s", extra, got, want)
 		}
 	}
 }
 
-func TestSourcesThatAreNone(t *testing.T) {
-	folder := write(t, map[string]string{"empty/readme.md": "x"})
+func TestInvalidSources(t *testing.T) {
+	dirPath := writeFiles(t, map[string]string{"empty/readme.md": "x"})
 	for path, want := range map[string]string{
-		filepath.Join(folder, "missing.yml"): "there is no such file",
-		filepath.Join(folder, "empty"):       "the folder contains no inventory file",
+		filepath.Join(dirPath, "missing.yml"): "there is no such file",
+		filepath.Join(dirPath, "empty"):       "the directory contains no inventory file",
 	} {
 		var p config.Problems
 		inventory.Load([]string{path}, nil, &p)
@@ -250,12 +250,12 @@ func TestSourcesThatAreNone(t *testing.T) {
 }
 
 func TestStrangeVarsFilesWarn(t *testing.T) {
-	folder := write(t, map[string]string{
+	dirPath := writeFiles(t, map[string]string{
 		"i.yml": "all: {children: {etcd: {hosts: {db1: {}}}}}", "group_vars/etdc.yml": "{}", "group_vars/monitor.yml": "{}", "host_vars/db11": "",
 	})
 	var p config.Problems
-	inv := inventory.Load([]string{filepath.Join(folder, "i.yml")}, nil, &p)
-	inv.Groups = groups()
+	inv := inventory.Load([]string{filepath.Join(dirPath, "i.yml")}, nil, &p)
+	inv.Groups = roleGroups()
 	inv.WarnStrays(&p)
 	warnings := p.Warnings()
 	if len(warnings) != 2 || !strings.Contains(warnings[0].Message, `did you mean "etcd"`) || !strings.Contains(warnings[1].Message, `"db11"`) {
@@ -271,10 +271,10 @@ func FuzzLoad(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		_ = problems(t, text)
+		_ = problemsOf(t, text)
 		var p config.Problems
-		folder := write(t, map[string]string{"i.yml": text})
-		inv := inventory.Load([]string{folder}, []string{text}, &p)
+		dirPath := writeFiles(t, map[string]string{"i.yml": text})
+		inv := inventory.Load([]string{dirPath}, []string{text}, &p)
 		for _, h := range inv.Hosts {
 			if inv.Explain(io.Discard, h) != nil || inv.WriteHost(io.Discard, h) != nil {
 				t.Error("not written")

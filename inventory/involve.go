@@ -9,12 +9,12 @@ import (
 // varsFile is a file of variables.
 type varsFile struct {
 	path  string
-	hosts func() []*Host // that get them
-	read  bool           // false: it could not be
+	hosts func() []*Host // returns the hosts that get these variables
+	read  bool           // false if reading failed
 }
 
-// Involve says which hosts a run is about. From then on nothing is said of the variables
-// of others: they may be another program's, and encrypted for it.
+// Involve sets the hosts that take part in a run. Problems with the variables of other hosts are no longer reported,
+// because those may belong to another tool and be encrypted for it.
 func (i *Inventory) Involve(hosts []*Host, p *config.Problems) {
 	i.involved = setOf(hosts)
 	p.Absorb(&config.Error{Problems: i.setAside})
@@ -22,7 +22,7 @@ func (i *Inventory) Involve(hosts []*Host, p *config.Problems) {
 	i.forgetOthers(func(h *Host) bool { return i.involved[h] || i.tasked[h] }, p)
 }
 
-// forgetOthers removes what was said of the files of variables that no chosen host gets, and returns their paths.
+// forgetOthers drops the problems of variable files that apply to no chosen host, and returns those files' paths.
 func (i *Inventory) forgetOthers(chosen func(*Host) bool, p *config.Problems) map[string]bool {
 	others := map[string]bool{}
 	for _, file := range i.files {
@@ -38,11 +38,11 @@ func (i *Inventory) forgetOthers(chosen func(*Host) bool, p *config.Problems) ma
 	return others
 }
 
-// Involved reports whether a run is about a host.
+// Involved reports whether a host takes part in the run.
 func (i *Inventory) Involved(h *Host) bool { return i.involved == nil || i.involved[h] }
 
-// Unread returns a file with variables of pgrun's hosts that could not be read, "" for none. A
-// run that is not about those hosts goes on without it.
+// Unread returns an unreadable variable file that applies to hosts in pgrun's groups, or "". A run that does not
+// involve those hosts continues without it.
 func (i *Inventory) Unread() string {
 	for _, file := range i.files {
 		if !file.read && slices.ContainsFunc(file.hosts(), i.InKnownGroup) {

@@ -12,15 +12,14 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/value"
 )
 
-// List writes what ansible-inventory --list writes: the groups, and the
-// variables of the hosts as Ansible merges them (mappings replace) and reads
-// them (YAML 1.1).
+// List writes the same output as ansible-inventory --list: the groups and the host variables. Like Ansible, it replaces
+// mappings instead of merging them, and reads values as YAML 1.1.
 func (i *Inventory) List(w io.Writer) error {
 	all := map[string]any{}
 	listGroup(i.byName["all"], all, map[*group]bool{})
 	hostVars := map[string]any{}
 	for _, h := range i.Hosts {
-		if vars := h.replaced(i.Files); len(vars) > 0 {
+		if vars := h.ansibleVars(i.Files); len(vars) > 0 {
 			hostVars[h.Name] = vars
 		}
 	}
@@ -52,9 +51,8 @@ func listGroup(g *group, all map[string]any, seen map[*group]bool) {
 	}
 }
 
-// replaced merges a host's variables as Ansible does: the last level that has a
-// variable sets all of it.
-func (h *Host) replaced(files *config.Files) map[string]any {
+// ansibleVars merges a host's variables as Ansible does: the last layer that has a variable replaces all of it.
+func (h *Host) ansibleVars(files *config.Files) map[string]any {
 	vars := map[string]any{}
 	for _, layer := range h.layers {
 		if layer.node == h.machine.Defaults {
@@ -62,23 +60,23 @@ func (h *Host) replaced(files *config.Files) map[string]any {
 		}
 		for key, n := range value.Pairs(layer.node) {
 			if key.Value != "ansible_group_priority" {
-				vars[key.Value] = ansible(files.Concealed(n))
+				vars[key.Value] = ansibleValue(files.Concealed(n))
 			}
 		}
 	}
 	return vars
 }
 
-// ansible returns a node's value as Ansible's YAML reader gives it.
-func ansible(n *yaml.Node) any {
+// ansibleValue returns a node's value as Ansible's YAML loader reads it.
+func ansibleValue(n *yaml.Node) any {
 	if n.ShortTag() == "!unsafe" {
-		return unsafe(n)
+		return unsafeValue(n)
 	}
 	switch n.Kind {
 	case yaml.MappingNode:
 		mapping := make(map[string]any, len(n.Content)/2)
 		for at := 0; at+1 < len(n.Content); at += 2 {
-			mapping[pythonKey(n.Content[at])] = ansible(n.Content[at+1])
+			mapping[pythonKey(n.Content[at])] = ansibleValue(n.Content[at+1])
 		}
 		return mapping
 	case yaml.SequenceNode:
@@ -87,7 +85,7 @@ func ansible(n *yaml.Node) any {
 		}
 		list := make([]any, len(n.Content))
 		for at, item := range n.Content {
-			list[at] = ansible(item)
+			list[at] = ansibleValue(item)
 		}
 		return list
 	}
@@ -100,35 +98,35 @@ func ansible(n *yaml.Node) any {
 	return value.YAML11(n)
 }
 
-// unsafe marks all texts below a node; other values stay as they are.
-func unsafe(n *yaml.Node) any {
+// unsafeValue returns a node's value with all strings marked as unsafe. Other values are unchanged.
+func unsafeValue(n *yaml.Node) any {
 	untagged := *n
 	if n.ShortTag() == "!unsafe" {
 		untagged.Tag, untagged.Style = "", 0
 		untagged.Tag = untagged.ShortTag()
 	}
-	return marked(ansible(&untagged))
+	return markUnsafe(ansibleValue(&untagged))
 }
 
-func marked(value any) any {
+func markUnsafe(value any) any {
 	switch value := value.(type) {
 	case string:
 		return map[string]any{"__ansible_unsafe": value}
 	case []any:
 		for at := range value {
-			value[at] = marked(value[at])
+			value[at] = markUnsafe(value[at])
 		}
 	case map[string]any:
 		for name := range value {
 			if !strings.HasPrefix(name, "__ansible_") {
-				value[name] = marked(value[name])
+				value[name] = markUnsafe(value[name])
 			}
 		}
 	}
 	return value
 }
 
-// pythonKey writes a key that is not a text as Python writes it into JSON.
+// pythonKey formats a non-string key as Python does in JSON.
 func pythonKey(n *yaml.Node) string {
 	switch key := value.YAML11(n).(type) {
 	case nil:

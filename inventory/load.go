@@ -16,9 +16,8 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// deepest limits the depth of folders, since a link may lead back to a folder
-// above.
-const deepest = 10
+// maxDirDepth limits directory nesting, because a symlink may point to a parent directory.
+const maxDirDepth = 10
 
 type loader struct {
 	inv      *Inventory
@@ -27,12 +26,12 @@ type loader struct {
 	files    int // how many sources are files
 	merged   config.Merger
 	listings int  // see maxListings
-	exceeded bool // a limit
+	exceeded bool // a limit was exceeded
 
 	checkScript func(path string) error
 }
 
-// newLoader returns a loader of an inventory that has only the groups of all inventories.
+// newLoader returns a loader whose inventory has only the built-in groups all and ungrouped.
 func newLoader(paths []string, p *config.Problems) *loader {
 	inv := &Inventory{Files: &config.Files{}, Paths: paths, byName: map[string]*group{}, hosts: map[string]*Host{}}
 	inv.templates, inv.dns.answers = newTemplates(), map[string]*answer{}
@@ -40,40 +39,40 @@ func newLoader(paths []string, p *config.Problems) *loader {
 	inv.useStores()
 	l := &loader{inv: inv, problems: p, merged: config.Merger{}}
 	l.checkScript = func(path string) error { return config.NewTrust().CheckProgram(path) }
-	l.group("all", config.Pos{})
-	l.group("ungrouped", config.Pos{})
-	l.child(inv.byName["all"], inv.byName["ungrouped"], config.Pos{})
+	l.ensureGroup("all", config.Pos{})
+	l.ensureGroup("ungrouped", config.Pos{})
+	l.addChild(inv.byName["all"], inv.byName["ungrouped"], config.Pos{})
 	return l
 }
 
-// ignored matches the files in a folder of inventories that Ansible ignores.
+// ignored matches the files in an inventory directory that Ansible ignores.
 var ignored = regexp.MustCompile(`^\.|^(host_vars|group_vars|vars_plugins)$|(~|\.(pyc|pyo|swp|bak|rpm|md|txt|rst|orig|cfg|retry))$`)
 
-// source reads an inventory file, or all of a folder, sorted by name.
-func (l *loader) source(path string, depth int) {
+// addPath adds an inventory file, or all files in a directory in name order.
+func (l *loader) addPath(path string, depth int) {
 	info, err := os.Stat(path)
 	if err != nil || !info.IsDir() {
-		l.file(path, info, depth == 0)
+		l.addFile(path, info, depth == 0)
 		return
 	}
-	entries, read := l.entries(path, depth)
+	entries, read := l.readDir(path, depth)
 	before := l.files
 	for _, entry := range entries {
 		if !ignored.MatchString(entry.Name()) {
-			l.source(filepath.Join(path, entry.Name()), depth+1)
+			l.addPath(filepath.Join(path, entry.Name()), depth+1)
 		}
 	}
 	if read && depth == 0 && l.files == before && !holdsVars(entries) {
-		l.problems.Add(config.Pos{File: path}, "", "the folder contains no inventory file")
+		l.problems.Add(config.Pos{File: path}, "", "the directory contains no inventory file")
 	}
 }
 
-// holdsVars reports whether a folder contains variables.
+// holdsVars reports whether a directory contains group_vars or host_vars.
 func holdsVars(entries []os.DirEntry) bool {
 	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == "group_vars" || e.Name() == "host_vars" })
 }
 
-func (l *loader) file(path string, info os.FileInfo, named bool) {
+func (l *loader) addFile(path string, info os.FileInfo, named bool) {
 	l.files++
 	if info == nil && isHostList(path) {
 		l.sources, l.inv.lists = append(l.sources, hostList(path)), append(l.inv.lists, path)
@@ -90,60 +89,61 @@ func (l *loader) file(path string, info os.FileInfo, named bool) {
 		l.sources = append(l.sources, sourceOf(path, root))
 		return
 	}
-	l.broken()
+	l.markBroken()
 }
 
-func (l *loader) problem(n *yaml.Node, path, format string, args ...any) {
+func (l *loader) addProblem(n *yaml.Node, path, format string, args ...any) {
 	l.problems.Add(l.inv.Files.Pos(n), path, format, args...)
 }
 
-// root reads the groups at the top of a file.
-func (l *loader) root(root *yaml.Node) {
+// readRoot reads the top-level groups of a file.
+func (l *loader) readRoot(root *yaml.Node) {
 	switch root.Kind {
 	case yaml.MappingNode:
 	case yaml.ScalarNode:
-		l.lost(root, "", "is text, and not a YAML inventory (all: {hosts: {db1: ...}}) or an INI one; "+
-			"other files do not belong in a folder of inventories")
+		l.addFatal(root, "", "is plain text, not a YAML inventory (all: {hosts: {db1: ...}}) or an INI one; other files "+
+			"do not belong in an inventory directory")
 		return
 	default:
-		l.lost(root, "", "an inventory is a mapping of groups: all: {hosts: ..., children: ..., vars: ...}")
+		l.addFatal(root, "", "an inventory is a mapping of groups: all: {hosts: ..., children: ..., vars: ...}")
 		return
 	}
 	if key, _ := config.Get(root, "plugin"); key != nil {
-		l.lost(key, "", "inventory plugins are not run, except amazon.aws.aws_ec2 in a file whose name ends in "+
+		l.addFatal(key, "", "inventory plugins are not run, except amazon.aws.aws_ec2 in a file whose name ends in "+
 			"aws_ec2.yml: write that, or the hosts")
 		return
 	}
 	for i := 0; i+1 < len(root.Content); i += 2 {
-		l.members(root.Content[i], root.Content[i+1], "")
+		l.readGroup(root.Content[i], root.Content[i+1], "")
 	}
 }
 
-// Broken reports whether parts of the inventory could not be read: groups,
-// hosts or variables that seem to be missing may be in them.
+// Broken reports whether parts of the inventory could not be read. Groups, hosts or variables that seem to be missing
+// may be in those parts.
 func (i *Inventory) Broken() bool { return i.broken }
 
-// lost reports a problem that makes a part unreadable.
-func (l *loader) lost(n *yaml.Node, path, format string, args ...any) {
-	l.problem(n, path, format, args...)
-	l.broken()
+// addFatal reports a problem that makes a part of the inventory unreadable.
+func (l *loader) addFatal(n *yaml.Node, path, format string, args ...any) {
+	l.addProblem(n, path, format, args...)
+	l.markBroken()
 }
 
-func (l *loader) broken() {
+func (l *loader) markBroken() {
 	l.inv.broken = true
 	l.problems.Explain("")
 }
 
-// Lines of an INI inventory: [group], a host with variables, and one without,
-// which a file of other texts may have too.
+// These match lines of an INI inventory: [group], a host with variables, and a host without. The last may also match
+// lines in unrelated files.
 var (
 	iniGroup = regexp.MustCompile(`^\[[\w.:-]+\]\s*([;#].*)?$`)
 	iniHost  = regexp.MustCompile(`^[\w.:\[\]-]*[\w\]]\s+\w+=`)
 	iniName  = regexp.MustCompile(`^([\w.-]|\[\w*:\w+(:\d+)?\])+(:\d+)?\s*([;#].*)?$`)
 )
 
-// otherThanYAML returns the source of a regular file that is a program or INI, and nil for any other. The
-// content decides, since YAML may have any name. named says that the file was not just found in a folder.
+// otherThanYAML returns the source for a regular file that is a script or INI, and nil otherwise. It decides by
+// content, because a YAML file may have any name. named is true if the user named the file, and false if it was found
+// in a directory.
 func (l *loader) otherThanYAML(path string, info os.FileInfo, named bool) Source {
 	executable := info.Mode()&0o111 != 0
 	if head := headOf(path); bytes.HasPrefix(head, []byte("#!")) || executable && isBinary(head) {
@@ -154,7 +154,7 @@ func (l *loader) otherThanYAML(path string, info os.FileInfo, named bool) Source
 		text, _, err = l.inv.Files.ReadPlain(path)
 	}
 	if err != nil {
-		return nil // it is told where the file is read as YAML
+		return nil // the error is reported when the file is read as YAML
 	}
 	end := filepath.Ext(path)
 	if isINI(string(text), end == ".ini" || named && !slices.Contains([]string{".yml", ".yaml", ".json"}, end)) {
@@ -174,18 +174,18 @@ func headOf(path string) []byte {
 	return head[:size]
 }
 
-// isBinary knows the programs of Linux and macOS.
+// isBinary recognizes Linux and macOS executables.
 func isBinary(head []byte) bool {
 	return slices.Contains([]string{"\x7fELF", "\xcf\xfa\xed\xfe", "\xca\xfe\xba\xbe"}, string(head))
 }
 
-// isINI reports whether a text is an INI inventory. One with nothing but names of hosts is one too. A single
-// word may be a password, and counts only where the file's name makes INI likely.
+// isINI reports whether a text is an INI inventory, which may be just a list of host names. A single word could be a
+// password, so it only counts if the file name makes INI likely.
 func isINI(text string, likely bool) bool {
 	names := 0
 	for line := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
 		switch line = strings.TrimSpace(line); {
-		case isRemark(line):
+		case isBlankOrComment(line):
 		case iniGroup.MatchString(line), iniHost.MatchString(line), likely && line[0] == '[':
 			return true
 		case !iniName.MatchString(line), line == "---":
@@ -210,32 +210,32 @@ func (list hostList) Read(_ context.Context, listing Listing, files *config.File
 		p.Add(config.Pos{File: string(list)}, "", "instances cannot be given a list of hosts: write an inventory file")
 		return Yield{}
 	}
-	hosts := mapping()
+	hosts := newMapping()
 	for name := range strings.SplitSeq(string(list), ",") {
 		if name = strings.TrimSpace(name); name != "" {
 			hosts.Content = append(hosts.Content, value.Text(name), value.Null())
 		}
 	}
-	return Yield{Groups: placeAll(nested(hosts, "ungrouped", "hosts"), files.Unwritten(string(list), p), 0, 0)}
+	return Yield{Groups: placeAll(nestedMapping(hosts, "ungrouped", "hosts"), files.Unwritten(string(list), p), 0, 0)}
 }
 
-// The limits of an inventory. A few lines of ranges or children could otherwise take any time and memory.
+// Size limits of an inventory. Without them, a few lines of ranges or children could use unbounded time and memory.
 const (
 	maxHosts    = 100_000
 	maxListings = 1_000_000 // hosts, counted each time that a group lists them
-	maxLevels   = 100       // of groups within groups, without all
+	maxLevels   = 100       // nesting depth of groups, not counting all
 	maxGraph    = 32 << 20  // bytes
 )
 
-// exceed reports that the inventory is past a limit. Nothing more of it is read.
-func (l *loader) exceed(pos config.Pos, path, format string, args ...any) {
+// reportLimit reports that the inventory exceeds a limit, and stops further reading.
+func (l *loader) reportLimit(pos config.Pos, path, format string, args ...any) {
 	if !l.exceeded {
 		l.problems.Add(pos, path, format, args...)
 	}
 	l.exceeded = true
 }
 
-// dropIfExceeded forgets the groups and hosts of an inventory that is past a limit, so that no time goes into them.
+// dropIfExceeded discards the groups and hosts of an inventory that exceeds a limit, to avoid spending time on them.
 func (l *loader) dropIfExceeded() {
 	if !l.exceeded {
 		return
@@ -243,12 +243,12 @@ func (l *loader) dropIfExceeded() {
 	files := l.inv.Files
 	*l = *newLoader(l.inv.Paths, l.problems)
 	l.inv.Files = files
-	l.broken()
+	l.markBroken()
 }
 
-// raise notes that a group has that many levels of groups below it, and so have those above it. It returns false if
-// one of them has too many.
-func (g *group) raise(height int) bool {
+// raiseHeight records how many levels of groups are below g, and updates its ancestors. It returns false if any of them
+// exceeds maxLevels.
+func (g *group) raiseHeight(height int) bool {
 	if height <= g.height || g.name == "all" {
 		return true
 	}
@@ -256,7 +256,7 @@ func (g *group) raise(height int) bool {
 		return false
 	}
 	for _, parent := range g.parents {
-		if !parent.raise(height + 1) {
+		if !parent.raiseHeight(height + 1) {
 			return false
 		}
 	}

@@ -49,27 +49,27 @@ func TestBadINI(t *testing.T) {
 		"[db:children]\n  east\n":                `i.yml:2:3: no section defines the group "east"`,
 		"[db:children]\na b\n":                   "i.yml:2:1: below [db:children] each line",
 		"[all:vars]\na\n":                        "i.yml:2:1: below [all:vars] each line",
-		"[db]\ndb[3:1]\n":                        "i.yml:2:1: db.hosts: \"db[3:1]\": a range begins",
+		"[db]\ndb[3:1]\n":                        "i.yml:2:1: db.hosts: \"db[3:1]\": a range must begin",
 		"[db]\ndb1 ansible_port=x\n":             "i.yml:2:18: ansible_port: a number",
 		"[db]\ndb1 ansible_password=a hunter2\n": "db1 ansible_password=***\n",
 		"[db]\ndb1 x ansible_ssh_pass=hunter2\n": "ansible_ssh_pass=***\n",
 		"[a:children]\nb\n[b:children]\na\n":     "would contain itself",
 	} {
-		if got := problems(t, text); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
+		if got := problemsOf(t, text); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {
 			t.Errorf("%q\n got %s\nwant %s", text, got, want)
 		}
 	}
 }
 
-func TestINIInAFolder(t *testing.T) {
+func TestINIInADirectory(t *testing.T) {
 	var p config.Problems
-	inv := inventory.Load([]string{write(t, map[string]string{
+	inv := inventory.Load([]string{writeFiles(t, map[string]string{
 		"1.yml": "db: {hosts: {db1: }}", "2": "[db:vars]\na=1\n[site:children]\ndb\n", "3.ini": "lb1\n", "4.orig": "[x]\nx\n",
 	})}, nil, &p)
 	if err := p.Err(); err != nil {
 		t.Fatal(err)
 	}
-	if got := fmt.Sprint(names(inv.Hosts), inv.Hosts[0].Groups); got != "db1 lb1[db site]" {
+	if got := fmt.Sprint(hostNames(inv.Hosts), inv.Hosts[0].Groups); got != "db1 lb1[db site]" {
 		t.Error(got)
 	}
 }
@@ -90,7 +90,7 @@ func TestBadScripts(t *testing.T) {
 		{"exit 1", 0o700, inventory.Unlisted, "which instances do not run"},
 		{"exit 1", 0o700, inventory.Offline, "<nil>"},
 	} {
-		path := filepath.Join(write(t, map[string]string{"i": "#!/bin/sh\n" + c.body}), "i")
+		path := filepath.Join(writeFiles(t, map[string]string{"i": "#!/bin/sh\n" + c.body}), "i")
 		if err := os.Chmod(path, c.mode); err != nil {
 			t.Fatal(err)
 		}
@@ -103,7 +103,7 @@ func TestBadScripts(t *testing.T) {
 }
 
 func TestImplicitLocalhost(t *testing.T) {
-	inv := load(t, "all: {vars: {a: b, ansible_connection: ssh}, hosts: {db1: {ansible_connection: local}}}")
+	inv := mustLoad(t, "all: {vars: {a: b, ansible_connection: ssh}, hosts: {db1: {ansible_connection: local}}}")
 	for _, name := range []string{"localhost", "127.0.0.1"} {
 		hosts, err := inv.Match(name + ",all")
 		if err != nil {
@@ -111,14 +111,14 @@ func TestImplicitLocalhost(t *testing.T) {
 		}
 		var p config.Problems
 		h := inv.Host(name)
-		if names(hosts) != name+" db1" || h.Groups != nil || h.Section("a").Value != "b" || !inv.Connection(h, &p).Local {
-			t.Errorf("%s: %s, %+v", name, names(hosts), h)
+		if hostNames(hosts) != name+" db1" || h.Groups != nil || h.Section("a").Value != "b" || !inv.Connection(h, &p).Local {
+			t.Errorf("%s: %s, %+v", name, hostNames(hosts), h)
 		}
 	}
-	if names(inv.Hosts) != "db1" || !inv.Connection(inv.Hosts[0], &config.Problems{}).Local {
-		t.Errorf("the hosts are %s", names(inv.Hosts))
+	if hostNames(inv.Hosts) != "db1" || !inv.Connection(inv.Hosts[0], &config.Problems{}).Local {
+		t.Errorf("the hosts are %s", hostNames(inv.Hosts))
 	}
-	if inv = load(t, "all: {hosts: {localhost: }}"); inv.Connection(inv.Host("localhost"), &config.Problems{}).Local {
+	if inv = mustLoad(t, "all: {hosts: {localhost: }}"); inv.Connection(inv.Host("localhost"), &config.Problems{}).Local {
 		t.Error("the inventory's own localhost is not reached over SSH")
 	}
 }

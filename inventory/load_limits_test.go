@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/inventory"
 )
 
-// chain returns the lines of groups of which each has the next one as its child.
-func chain(groups int) []string {
+// groupChain returns the lines of groups of which each has the next one as its child.
+func groupChain(groups int) []string {
 	var lines []string
 	for i := 1; i < groups; i++ {
 		lines = append(lines, fmt.Sprintf("g%d: {children: {g%d: }}\n", i, i+1))
@@ -22,15 +22,15 @@ func chain(groups int) []string {
 
 func TestPastALimitNothingMoreIsRead(t *testing.T) {
 	const deep = "groups are nested more than 100 levels deep"
-	backward := chain(30_000)
+	backward := groupChain(30_000)
 	slices.Reverse(backward)
 	var ranges strings.Builder
 	for i := range 1000 {
 		fmt.Fprintf(&ranges, "g%d: {hosts: {\"db[1:99999]\": }}\n", i)
 	}
 	for _, c := range []struct{ text, want string }{
-		{strings.Join(chain(101), ""), "i.yml:100:19: g100.children: " + deep},
-		{strings.Join(chain(30_000), ""), deep},
+		{strings.Join(groupChain(101), ""), "i.yml:100:19: g100.children: " + deep},
+		{strings.Join(groupChain(30_000), ""), deep},
 		{strings.Join(backward, ""), deep},
 		{`all: {hosts: {"a[1:60000]": , "b[1:60000]": , c: }}`, `"b[1:60000]": the inventory has more than 100000 hosts`},
 		{ranges.String(), "i.yml:11:15: g10.hosts: the groups list more than 1000000 hosts together"},
@@ -50,7 +50,7 @@ func TestPastALimitNothingMoreIsRead(t *testing.T) {
 
 func TestUpToTheLimitsAllIsRead(t *testing.T) {
 	var problems config.Problems
-	text := strings.Join(chain(100), "") + `a: {hosts: {"db[1:100000]": }}` + "\n" + `b: {hosts: {"db[1:100000]": }}`
+	text := strings.Join(groupChain(100), "") + `a: {hosts: {"db[1:100000]": }}` + "\n" + `b: {hosts: {"db[1:100000]": }}`
 	inv := inventory.Parse("i.yml", []byte(text), &problems)
 	if err := problems.Err(); err != nil {
 		t.Fatal(err)

@@ -12,28 +12,28 @@ import (
 
 var subscript = regexp.MustCompile(`^(.+)\[(?:(-?\d+)|(\d+)[:-](\d*))\]$`)
 
-// term returns the hosts of one term.
-func (i *Inventory) term(term string) ([]*Host, error) {
+// matchTerm returns the hosts that one term matches.
+func (i *Inventory) matchTerm(term string) ([]*Host, error) {
 	if h := i.Host(term); h != nil {
 		return []*Host{h}, nil
 	}
 	parts := subscript.FindStringSubmatch(term)
 	if parts == nil || strings.HasPrefix(term, "~") {
-		return i.named(term)
+		return i.matchName(term)
 	}
-	hosts, err := i.named(parts[1])
+	hosts, err := i.matchName(parts[1])
 	if err != nil || len(hosts) == 0 {
 		return nil, err
 	}
-	from, to, err := bounds(parts, len(hosts))
+	from, to, err := parseSubscript(parts, len(hosts))
 	if err != nil || from < 0 || from >= len(hosts) {
 		return nil, fmt.Errorf("%q: %s has %d hosts, counted from 0", term, parts[1], len(hosts))
 	}
 	return hosts[from : min(to, len(hosts)-1)+1], nil
 }
 
-// bounds reads [2], [-1], [0:2] and [1:], whose last host counts too.
-func bounds(parts []string, size int) (from, to int, err error) {
+// parseSubscript parses [2], [-1], [0:2] and [1:]. The end is inclusive.
+func parseSubscript(parts []string, size int) (from, to int, err error) {
 	if parts[2] != "" {
 		from, err = strconv.Atoi(parts[2])
 		if from < 0 {
@@ -54,10 +54,10 @@ func bounds(parts []string, size int) (from, to int, err error) {
 	return from, to, err
 }
 
-// named returns the hosts of the groups that a name, glob or regular expression
-// matches. One that can match several names matches hosts too.
-func (i *Inventory) named(expression string) ([]*Host, error) {
-	matches, err := matcher(expression)
+// matchName returns the hosts of the groups that match a name, glob or regular expression. It also matches host names
+// if no group matches or the expression has wildcards.
+func (i *Inventory) matchName(expression string) ([]*Host, error) {
+	matches, err := compileMatcher(expression)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func (i *Inventory) named(expression string) ([]*Host, error) {
 	for _, g := range i.groups {
 		if matches(g.name) {
 			group = true
-			hosts = append(hosts, i.of(g)...)
+			hosts = append(hosts, i.hostsOf(g)...)
 		}
 	}
 	if !group || strings.ContainsAny(expression, "~.?*[") {
@@ -76,21 +76,22 @@ func (i *Inventory) named(expression string) ([]*Host, error) {
 			}
 		}
 	}
-	hosts = distinct(hosts)
+	hosts = dedupHosts(hosts)
 	if !group && len(hosts) == 0 && !i.mayLack(expression) {
-		return nil, fmt.Errorf("no host or group is called %q%s", expression, i.instead(expression))
+		return nil, fmt.Errorf("no host or group is called %q%s", expression, i.suggestName(expression))
 	}
 	return hosts, nil
 }
 
-// mayLack reports whether it is no mistake that nothing has a name: the roles know it, or a failed cloud may.
+// mayLack reports whether a name may match nothing without being an error: it is a group that the roles use, or a cloud
+// source failed.
 func (i *Inventory) mayLack(name string) bool {
-	return i.dynamic && i.broken || slices.Contains(i.conventional(), name)
+	return i.dynamic && i.broken || slices.Contains(i.roleGroups(), name)
 }
 
-// matcher takes a name, a glob, or ~ and a regular expression, which like
-// Ansible's need not reach to the end of the name.
-func matcher(expression string) (func(string) bool, error) {
+// compileMatcher accepts a name, a glob, or ~ followed by a regular expression. As in Ansible, the regular expression
+// is not anchored at the end.
+func compileMatcher(expression string) (func(string) bool, error) {
 	regex, ok := strings.CutPrefix(expression, "~")
 	if !ok {
 		return func(name string) bool { return config.Glob(expression, name) }, nil
@@ -102,9 +103,9 @@ func matcher(expression string) (func(string) bool, error) {
 	return compiled.MatchString, nil
 }
 
-// instead suggests what a pattern that matches nothing was meant to be.
-func (i *Inventory) instead(expression string) string {
-	if near := config.Suggest(expression, i.names()); near != "" {
+// suggestName returns a hint for a pattern that matches nothing.
+func (i *Inventory) suggestName(expression string) string {
+	if near := config.Suggest(expression, i.allNames()); near != "" {
 		return near
 	}
 	groups := []string{"all"}
@@ -119,8 +120,8 @@ func (i *Inventory) instead(expression string) string {
 	return ""
 }
 
-// distinct removes hosts that occur again.
-func distinct(hosts []*Host) []*Host {
+// dedupHosts removes duplicate hosts.
+func dedupHosts(hosts []*Host) []*Host {
 	seen := make(map[*Host]bool, len(hosts))
 	return slices.DeleteFunc(hosts, func(h *Host) bool {
 		again := seen[h]
@@ -129,9 +130,8 @@ func distinct(hosts []*Host) []*Host {
 	})
 }
 
-// of returns the hosts of a group and of the groups below it, the nearest
-// first. group[0] counts in this order.
-func (i *Inventory) of(g *group) []*Host {
+// hostsOf returns the hosts of a group and its descendants, breadth first. Subscripts such as group[0] use this order.
+func (i *Inventory) hostsOf(g *group) []*Host {
 	var hosts []*Host
 	seen := map[*group]bool{g: true}
 	for queue := []*group{g}; len(queue) > 0; queue = queue[1:] {
@@ -143,11 +143,11 @@ func (i *Inventory) of(g *group) []*Host {
 			}
 		}
 	}
-	return distinct(hosts)
+	return dedupHosts(hosts)
 }
 
-func (i *Inventory) names() []string {
-	names := i.conventional()
+func (i *Inventory) allNames() []string {
+	names := i.roleGroups()
 	for _, g := range i.groups {
 		names = append(names, g.name)
 	}
@@ -165,41 +165,39 @@ func setOf(hosts []*Host) map[*Host]bool {
 	return set
 }
 
-// Match returns the hosts of a pattern, in the order of its terms and within each in that of
-// the group, as Ansible does. A pattern is a list of terms, separated by colons or commas: names of hosts and groups,
-// all or *, globs, ~regex, group[0], group[0:2]. All plain terms are taken
-// first; then only the hosts that an &term has too; then those of a !term are
-// removed. A term that names nothing is an error, unless it is a group that the
-// roles know.
+// Match returns the hosts that match a pattern. As in Ansible, they are ordered by term, and within a term by group
+// order. A pattern is a list of terms separated by colons or commas: host and group names, all or *, globs, ~regex,
+// group[0], group[0:2]. Plain terms are applied first, then each &term intersects the result, and then each !term
+// removes hosts. A term that matches nothing is an error, unless it is a group that the roles use.
 func (i *Inventory) Match(pattern string) ([]*Host, error) {
-	list := terms(pattern)
+	list := splitTerms(pattern)
 	if len(list) == 0 {
 		return nil, fmt.Errorf("pattern %q names no host", pattern)
 	}
 	var chosen []*Host
-	for _, term := range ordered(list) {
-		hosts, err := i.term(strings.TrimLeft(term, "!&"))
+	for _, term := range orderTerms(list) {
+		hosts, err := i.matchTerm(strings.TrimLeft(term, "!&"))
 		if err != nil {
 			return nil, fmt.Errorf("pattern %q: %w", pattern, err)
 		}
-		chosen = choose(chosen, term[0], hosts)
+		chosen = applyTerm(chosen, term[0], hosts)
 	}
 	return chosen, nil
 }
 
-// choose applies the hosts of a term, whose first character says how.
-func choose(chosen []*Host, begin byte, hosts []*Host) []*Host {
+// applyTerm adds, intersects or removes a term's hosts, depending on its first character.
+func applyTerm(chosen []*Host, begin byte, hosts []*Host) []*Host {
 	if begin != '!' && begin != '&' {
-		return distinct(slices.Concat(chosen, hosts))
+		return dedupHosts(slices.Concat(chosen, hosts))
 	}
 	named := setOf(hosts)
 	return slices.DeleteFunc(chosen, func(h *Host) bool { return named[h] == (begin == '!') })
 }
 
-// Limit is Match for --limit, where @file stands for the lines of a file.
+// Limit is like Match, but for --limit, where @file expands to the lines of a file.
 func (i *Inventory) Limit(pattern string) ([]*Host, error) {
 	var all []string
-	for _, term := range terms(pattern) {
+	for _, term := range splitTerms(pattern) {
 		path, ok := strings.CutPrefix(term, "@")
 		if !ok {
 			all = append(all, term)
@@ -212,7 +210,7 @@ func (i *Inventory) Limit(pattern string) ([]*Host, error) {
 		before := len(all)
 		for line := range strings.Lines(string(text)) {
 			if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
-				all = append(all, terms(line)...)
+				all = append(all, splitTerms(line)...)
 			}
 		}
 		if len(all) == before {
@@ -222,8 +220,8 @@ func (i *Inventory) Limit(pattern string) ([]*Host, error) {
 	return i.Match(strings.Join(all, ","))
 }
 
-// terms splits a pattern at commas and colons outside of brackets.
-func terms(pattern string) []string {
+// splitTerms splits a pattern at commas and colons outside of brackets.
+func splitTerms(pattern string) []string {
 	var list []string
 	depth, from := 0, 0
 	for at, r := range pattern + "," {
@@ -242,9 +240,8 @@ func terms(pattern string) []string {
 	return list
 }
 
-// ordered puts plain terms first, then &, then !. If there are no plain terms,
-// all hosts are taken first.
-func ordered(list []string) []string {
+// orderTerms puts plain terms first, then &, then !. If there are no plain terms, it starts with all.
+func orderTerms(list []string) []string {
 	rank := func(term string) int { return strings.IndexByte("&!", term[0]) }
 	slices.SortStableFunc(list, func(a, b string) int { return rank(a) - rank(b) })
 	if rank(list[0]) >= 0 {

@@ -24,7 +24,7 @@ all:
 `
 
 func TestMatch(t *testing.T) {
-	inv := load(t, sample)
+	inv := mustLoad(t, sample)
 	for pattern, want := range map[string]string{
 		"all":                 "lone db1 db2 db3 lb1.example.org lb2.example.org db4",
 		"*":                   "lone db1 db2 db3 lb1.example.org lb2.example.org db4",
@@ -57,7 +57,7 @@ func TestMatch(t *testing.T) {
 		"ungrouped":           "lone",
 	} {
 		hosts, err := inv.Match(pattern)
-		if got := names(hosts); err != nil || got != want {
+		if got := hostNames(hosts); err != nil || got != want {
 			t.Errorf("%s is %q, %v, want %q", pattern, got, err, want)
 		}
 	}
@@ -74,7 +74,7 @@ func TestMatch(t *testing.T) {
 		"[":             "is called",
 	} {
 		if hosts, err := inv.Match(pattern); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, %v, want %q", pattern, names(hosts), err, want)
+			t.Errorf("%q: %v, %v, want %q", pattern, hostNames(hosts), err, want)
 		}
 	}
 }
@@ -90,7 +90,7 @@ func TestMatchEqualsAnsible(t *testing.T) {
 	for line := range strings.Lines(string(text)) {
 		pattern, want, _ := strings.Cut(strings.TrimSpace(line), " =")
 		hosts, err := inv.Match(pattern)
-		got := strings.Fields(names(hosts))
+		got := strings.Fields(hostNames(hosts))
 		slices.Sort(got)
 		if err != nil || strings.Join(got, " ") != strings.TrimSpace(want) {
 			t.Errorf("%s is %v, %v, want %s", pattern, got, err, want)
@@ -99,15 +99,15 @@ func TestMatchEqualsAnsible(t *testing.T) {
 }
 
 func TestLimitReadsFiles(t *testing.T) {
-	inv := load(t, sample)
-	file := filepath.Join(write(t, map[string]string{"retry": "db3\n\n# done\ndb1\n", "empty": "\n"}), "retry")
+	inv := mustLoad(t, sample)
+	file := filepath.Join(writeFiles(t, map[string]string{"retry": "db3\n\n# done\ndb1\n", "empty": "\n"}), "retry")
 	hosts, err := inv.Limit("@" + file + ":!db1")
-	if got := names(hosts); err != nil || got != "db3" {
+	if got := hostNames(hosts); err != nil || got != "db3" {
 		t.Errorf("%q, %v", got, err)
 	}
 	for _, pattern := range []string{"@" + file + "x", "@" + filepath.Join(filepath.Dir(file), "empty")} {
 		if hosts, err := inv.Limit(pattern); err == nil {
-			t.Errorf("%s: %v", pattern, names(hosts))
+			t.Errorf("%s: %v", pattern, hostNames(hosts))
 		}
 	}
 }
@@ -117,6 +117,6 @@ func FuzzMatch(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, pattern string) {
-		_, _ = load(t, sample).Match(pattern)
+		_, _ = mustLoad(t, sample).Match(pattern)
 	})
 }

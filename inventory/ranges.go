@@ -15,32 +15,32 @@ var errHosts = fmt.Errorf("the inventory has more than %d hosts", maxHosts)
 
 var withPort = regexp.MustCompile(`^(.*[^:]):(\d+)$`)
 
-// expand returns the names that a host entry stands for: "db[1:3]",
-// "db[01:50:2]", "[a:c].example.org", each with an optional ":port".
-func expand(entry string, most int) (names []string, port string, err error) {
+// expandEntry returns the names that a host entry expands to: "db[1:3]", "db[01:50:2]", "[a:c].example.org", each with
+// an optional ":port".
+func expandEntry(entry string, limit int) (names []string, port string, err error) {
 	if parts := withPort.FindStringSubmatch(entry); parts != nil && !strings.HasSuffix(parts[1], "[") &&
 		strings.Count(parts[1], "[") == strings.Count(parts[1], "]") {
 		entry, port = parts[1], parts[2]
 	}
-	names, err = expandRange(entry, most)
+	names, err = expandRange(entry, limit)
 	return names, port, err
 }
 
-func expandRange(entry string, most int) ([]string, error) {
+func expandRange(entry string, limit int) ([]string, error) {
 	open, colon, end := strings.Index(entry, "["), strings.Index(entry, ":"), strings.Index(entry, "]")
 	if open < 0 || colon < open || end < colon {
-		if most < 1 {
+		if limit < 1 {
 			return nil, errHosts
 		}
 		return []string{entry}, nil
 	}
-	items, err := sequence(entry[open+1:end], most)
+	items, err := rangeItems(entry[open+1:end], limit)
 	if err != nil {
 		return nil, fmt.Errorf("%q: %w", entry, err)
 	}
 	var names []string
 	for _, item := range items {
-		more, err := expandRange(entry[:open]+item+entry[end+1:], most-len(names))
+		more, err := expandRange(entry[:open]+item+entry[end+1:], limit-len(names))
 		if err != nil {
 			return nil, err
 		}
@@ -49,8 +49,8 @@ func expandRange(entry string, most int) ([]string, error) {
 	return names, nil
 }
 
-// sequence returns the items of a range, begin:end or begin:end:step.
-func sequence(text string, most int) ([]string, error) {
+// rangeItems returns the items of a range, begin:end or begin:end:step.
+func rangeItems(text string, limit int) ([]string, error) {
 	bounds := strings.Split(text, ":")
 	if len(bounds) > 3 || bounds[1] == "" {
 		return nil, fmt.Errorf("a range is written [begin:end] or [begin:end:step]")
@@ -59,19 +59,19 @@ func sequence(text string, most int) ([]string, error) {
 	if len(bounds) == 3 {
 		var err error
 		if step, err = strconv.Atoi(bounds[2]); err != nil || step < 1 {
-			return nil, fmt.Errorf("the step of a range is a number from 1 on")
+			return nil, fmt.Errorf("the step of a range must be a positive number")
 		}
 	}
 	if bounds[0] == "" {
 		bounds[0] = "0"
 	}
-	from, to, format, err := ends(bounds[0], bounds[1])
+	from, to, format, err := parseRangeEnds(bounds[0], bounds[1])
 	switch {
 	case err != nil:
 		return nil, err
 	case from > to:
-		return nil, fmt.Errorf("a range begins with the smaller value")
-	case (to-from)/step >= most:
+		return nil, fmt.Errorf("a range must begin with the smaller value")
+	case (to-from)/step >= limit:
 		return nil, errHosts
 	}
 	items := make([]string, (to-from)/step+1)
@@ -81,8 +81,8 @@ func sequence(text string, most int) ([]string, error) {
 	return items, nil
 }
 
-// ends reads both ends of a range, which are letters or numbers.
-func ends(begin, end string) (from, to int, format func(int) string, err error) {
+// parseRangeEnds parses both ends of a range, which are letters or numbers.
+func parseRangeEnds(begin, end string) (from, to int, format func(int) string, err error) {
 	if len(begin) == 1 && len(end) == 1 {
 		from, to = strings.Index(letters, begin), strings.Index(letters, end)
 		if from >= 0 && to >= 0 {
@@ -94,19 +94,19 @@ func ends(begin, end string) (from, to int, format func(int) string, err error) 
 		to, err = strconv.Atoi(end)
 	}
 	if err != nil || from < 0 {
-		return 0, 0, nil, fmt.Errorf("the ends of a range are two numbers or two letters")
+		return 0, 0, nil, fmt.Errorf("the ends of a range must be two numbers or two letters")
 	}
 	if begin[0] != '0' || len(begin) == 1 {
 		return from, to, strconv.Itoa, nil
 	}
 	if len(begin) != len(end) {
-		return 0, 0, nil, fmt.Errorf("the ends of a range with leading zeros are equally long: [01:10]")
+		return 0, 0, nil, fmt.Errorf("the ends of a range with leading zeros must be equally long: [01:10]")
 	}
 	return from, to, func(i int) string { return fmt.Sprintf("%0*d", len(begin), i) }, nil
 }
 
-// asIPv6 reads a name that is an IPv6 address, with a port or without; "" for
-// others. It cannot stay a name: the colons part a pattern.
+// asIPv6 parses a name that is an IPv6 address, with or without a port. It returns "" for other names. Such an address
+// cannot be a host name, because colons separate the terms of a pattern.
 func asIPv6(name string) (address, port string) {
 	if full, err := netip.ParseAddrPort(name); err == nil && full.Addr().Is6() {
 		return full.Addr().String(), fmt.Sprintf(", ansible_port: %d", full.Port())

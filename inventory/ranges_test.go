@@ -17,7 +17,7 @@ func TestExpand(t *testing.T) {
 		"db[1:2]:2222":     "db1 db2 :2222",
 		"db[8:10]-eu.x:22": "db8-eu.x db9-eu.x db10-eu.x :22",
 	} {
-		names, port, err := expand(entry, 100)
+		names, port, err := expandEntry(entry, 100)
 		got := strings.Join(names, " ")
 		if port != "" {
 			got += " :" + port
@@ -33,7 +33,7 @@ func FuzzExpand(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, entry string) {
-		names, _, err := expand(entry, 1000)
+		names, _, err := expandEntry(entry, 1000)
 		if err == nil && (len(names) == 0 || len(names) > 1000) {
 			t.Errorf("%q: %d names", entry, len(names))
 		}

@@ -30,10 +30,10 @@ type someSection struct {
 
 func withVars(t *testing.T, vars string) *inventory.Inventory {
 	t.Helper()
-	return load(t, "all: {hosts: {db1: {own: 1}, db2: {own: 2}}, vars: {"+vars+"}}")
+	return mustLoad(t, "all: {hosts: {db1: {own: 1}, db2: {own: 2}}, vars: {"+vars+"}}")
 }
 
-func encoded(t *testing.T, n *yaml.Node) string {
+func encodeNode(t *testing.T, n *yaml.Node) string {
 	t.Helper()
 	text, err := config.Encode(n)
 	if err != nil {
@@ -76,13 +76,13 @@ func TestSectionsAreRendered(t *testing.T) {
 		config.Decode(inv.Files, section, &someSection{}, "s", &p)
 		resolved, err := inv.Files.Resolve(t.Context(), section, "s")
 		p.Absorb(err)
-		if got := strings.ReplaceAll(encoded(t, resolved), "!secret ", ""); got != want || p.Count() > 0 {
+		if got := strings.ReplaceAll(encodeNode(t, resolved), "!secret ", ""); got != want || p.Count() > 0 {
 			t.Errorf("%s\n got %s, %v\nwant %s", vars, got, p.Err(), want)
 		}
 	}
 }
 
-func TestErrorsOfTemplatesAreToldOnce(t *testing.T) {
+func TestTemplateErrorsAreReportedOnce(t *testing.T) {
 	bomb := "a0: [x, x]"
 	for at := 1; at < 40; at++ {
 		bomb += fmt.Sprintf(`, a%d: ["{{ a%d }}", "{{ a%[2]d }}"]`, at, at-1)
@@ -95,7 +95,7 @@ func TestErrorsOfTemplatesAreToldOnce(t *testing.T) {
 		`s: {text: "{{ ansible_hostname }}"}`:  "facts are not available here",
 		`s: {text: "{{ a }}"}, a: "{{ a }}"`:   "the variable is recursive",
 		`s: {text: "{{ own | nothing }}"}`:     "nothing",
-		`s: {number: "{{ a }}"}, a: x`:         `i.yml:1:65: s.number: a whole number is expected, not the text "x"`,
+		`s: {number: "{{ a }}"}, a: x`:         `i.yml:1:65: s.number: a whole number is expected, not the string "x"`,
 		`s: {text: "<{{ a }}>"}, a: !env A`:    "the template uses a secret",
 		`s: {list: "{{ a39 }}"}, ` + bomb:      "more than 100000 values",
 	} {
@@ -110,7 +110,7 @@ func TestErrorsOfTemplatesAreToldOnce(t *testing.T) {
 	}
 }
 
-func TestSecretsInTemplatesAreAskedLate(t *testing.T) {
+func TestSecretsInTemplatesAreFetchedLazily(t *testing.T) {
 	for section, want := range map[string]string{
 		`{password: "{{ b }}"}`:         "password: !secret late-value",
 		`{password: "{{ b | upper }}"}`: "password: !secret LATE-VALUE",
@@ -126,7 +126,7 @@ func TestSecretsInTemplatesAreAskedLate(t *testing.T) {
 		t.Setenv("LATE", "late-value")
 		resolved, err := inv.Files.Resolve(t.Context(), n, "s")
 		p.Absorb(err)
-		if got := encoded(t, resolved); got != want || p.Count()+len(p.Warnings()) > 0 {
+		if got := encodeNode(t, resolved); got != want || p.Count()+len(p.Warnings()) > 0 {
 			t.Errorf("%s\n got %s, %v, %v\nwant %s", section, got, p.Err(), p.Warnings(), want)
 		}
 	}
@@ -139,14 +139,14 @@ func TestValuesOfEncryptedFilesAreSecrets(t *testing.T) {
 		"{{ in_yaml }}": "from-yaml", "x{{ in_yaml | upper }}": "xFROM-YAML", "{{ in_ini }}": "from-ini",
 		"{{ lookup('file', 'key') }}": "from-file",
 	} {
-		folder := write(t, map[string]string{
+		dirPath := writeFiles(t, map[string]string{
 			"hosts": header + "db1 in_ini=from-ini\n", "group_vars/all": header + "in_yaml: from-yaml",
 			"key": header + "from-file", "host_vars/db1": `s: {password: "` + password + `"}`,
 		})
 		var p config.Problems
-		o := inventory.Options{Playbook: folder, Paths: []string{filepath.Join(folder, "hosts")}, Vault: open}
+		o := inventory.Options{Playbook: dirPath, Paths: []string{filepath.Join(dirPath, "hosts")}, Vault: open}
 		inv := inventory.LoadWith(t.Context(), o, &p)
-		resolved, err := inv.Files.Resolve(t.Context(), host(t, inv, "db1").Section("s"), "s")
+		resolved, err := inv.Files.Resolve(t.Context(), mustHost(t, inv, "db1").Section("s"), "s")
 		p.Absorb(err)
 		var got someSection
 		config.Decode(inv.Files, resolved, &got, "s", &p)
@@ -199,7 +199,7 @@ func TestDataOfACloudIsNotRendered(t *testing.T) {
 }
 
 func TestTaskVars(t *testing.T) {
-	inv := load(t, `
+	inv := mustLoad(t, `
 all: {vars: {m: {a: 1}, role: {a: 1}, flag: yes}}
 db: {hosts: {db1.example.org: {m: {b: 2}, role: {b: 2}}, db2: }}`, "n=1")
 	inv.Sections = []string{"role"}
@@ -223,7 +223,7 @@ db: {hosts: {db1.example.org: {m: {b: 2}, role: {b: 2}}, db2: }}`, "n=1")
 
 func TestNamedVariablesAreKnown(t *testing.T) {
 	var p config.Problems
-	inv := load(t, `all: {hosts: {db1: }, vars: {patron: 1, clusters: 2, patroni: {ttl: "{{ patron }}"}}}`, "a=1 b=2")
+	inv := mustLoad(t, `all: {hosts: {db1: }, vars: {patron: 1, clusters: 2, patroni: {ttl: "{{ patron }}"}}}`, "a=1 b=2")
 	inv.InvolveTasks(inv.Hosts, []string{"clusters", "a"}, &p)
 	inv.CheckKeys([]string{"patroni", "cluster"}, &p)
 	if got := fmt.Sprint(p.Err(), p.Warnings()); got != "<nil> [no role knows this variable: b]" {
@@ -233,7 +233,7 @@ func TestNamedVariablesAreKnown(t *testing.T) {
 
 func TestOnlyTheFilesOfInvolvedHostsCount(t *testing.T) {
 	var p config.Problems
-	inv := inventory.Load([]string{write(t, map[string]string{
+	inv := inventory.Load([]string{writeFiles(t, map[string]string{
 		"hosts": "a\nb\nc\n", "host_vars/a": "[", "host_vars/b": "[", "host_vars/c": "[",
 	})}, nil, &p)
 	if inv.InvolveTasks(inv.Hosts[:1], nil, &p); p.Count() != 1 {
@@ -246,7 +246,7 @@ func TestOnlyTheFilesOfInvolvedHostsCount(t *testing.T) {
 
 func TestTemplatesOfGroupsWithoutHostsAreNoProblem(t *testing.T) {
 	var p config.Problems
-	inv := load(t, `empty: {vars: {s: {number: "{{ a }}", list: ["{{ a }}"], txt: x}}}`)
+	inv := mustLoad(t, `empty: {vars: {s: {number: "{{ a }}", list: ["{{ a }}"], txt: x}}}`)
 	config.Decode(inv.Files, value.Get(inv.Unused()[0], "s"), &someSection{}, "s", &p)
 	if got := fmt.Sprint(p.Err()); p.Count() != 1 || !strings.Contains(got, `unknown key "txt"`) {
 		t.Error(got)

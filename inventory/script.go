@@ -12,7 +12,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// script is the source of an executable inventory.
+// script is the source for an executable inventory.
 type script struct {
 	path       string
 	executable bool
@@ -21,9 +21,9 @@ type script struct {
 
 func (s script) Read(ctx context.Context, listing Listing, files *config.Files, p *config.Problems) Yield {
 	if listing == Offline {
-		return Yield{Groups: mapping()}
+		return Yield{Groups: newMapping()}
 	}
-	groups, err := s.groups(ctx, listing)
+	groups, err := s.readGroups(ctx, listing)
 	if err != nil {
 		p.Add(config.Pos{File: s.path}, "", "%v", err)
 		return Yield{}
@@ -31,8 +31,8 @@ func (s script) Read(ctx context.Context, listing Listing, files *config.Files, 
 	return Yield{Groups: placeAll(groups, files.Unwritten(s.path, p), 0, 0)}
 }
 
-// groups returns the program's answers as a YAML inventory.
-func (s script) groups(ctx context.Context, listing Listing) (*yaml.Node, error) {
+// readGroups returns the script's output as a YAML inventory.
+func (s script) readGroups(ctx context.Context, listing Listing) (*yaml.Node, error) {
 	switch {
 	case listing == Unlisted:
 		return nil, errors.New("is a script, which instances do not run: write the hosts as YAML or INI, or use aws_ec2")
@@ -42,11 +42,11 @@ func (s script) groups(ctx context.Context, listing Listing) (*yaml.Node, error)
 	if err := s.check(s.path); err != nil {
 		return nil, err
 	}
-	list, err := s.ask(ctx, "--list")
+	list, err := s.runScript(ctx, "--list")
 	if err != nil {
 		return nil, err
 	}
-	root, hosts := mapping(), []*yaml.Node{}
+	root, hosts := newMapping(), []*yaml.Node{}
 	for name, body := range value.Pairs(config.Without(list, "_meta")) {
 		group := scriptGroup(name, body)
 		root.Content = append(root.Content, name, group)
@@ -55,8 +55,8 @@ func (s script) groups(ctx context.Context, listing Listing) (*yaml.Node, error)
 	return root, s.addVars(ctx, hosts, value.Get(value.Get(list, "_meta"), "hostvars"))
 }
 
-// scriptGroup reads a list of hosts, or hosts, vars and children. Ansible takes any other mapping for the
-// variables of a host that has the group's name.
+// scriptGroup reads a group that is a list of hosts, or a mapping with hosts, vars and children. As in Ansible, any
+// other mapping is the variables of a host with the group's name.
 func scriptGroup(name, body *yaml.Node) *yaml.Node {
 	hosts, vars, children := value.Get(body, "hosts"), value.Get(body, "vars"), value.Get(body, "children")
 	switch {
@@ -65,23 +65,24 @@ func scriptGroup(name, body *yaml.Node) *yaml.Node {
 	case cmp.Or(hosts, vars, children) == nil:
 		hosts, vars = value.List(name), body
 	}
-	return mapping(value.Text("hosts"), keysOf(hosts), value.Text("vars"), cmp.Or(vars, value.Null()),
+	return newMapping(value.Text("hosts"), keysOf(hosts), value.Text("vars"), cmp.Or(vars, value.Null()),
 		value.Text("children"), keysOf(children))
 }
 
-// keysOf returns a list of names as a mapping.
+// keysOf converts a list of names to a mapping.
 func keysOf(list *yaml.Node) *yaml.Node {
 	if list == nil || list.Kind != yaml.SequenceNode {
 		return cmp.Or(list, value.Null())
 	}
-	keys := mapping()
+	keys := newMapping()
 	for _, name := range list.Content {
 		keys.Content = append(keys.Content, name, value.Null())
 	}
 	return keys
 }
 
-// addVars gives each host its variables where it is listed first. Without _meta the program is asked for each.
+// addVars sets each host's variables where the host is first listed. Without _meta, it runs the script with --host for
+// each host.
 func (s script) addVars(ctx context.Context, lists []*yaml.Node, meta *yaml.Node) (err error) {
 	known, seen := map[string]*yaml.Node{}, map[string]bool{}
 	for name, vars := range value.Pairs(meta) {
@@ -90,12 +91,12 @@ func (s script) addVars(ctx context.Context, lists []*yaml.Node, meta *yaml.Node
 	for _, hosts := range lists {
 		for at := 0; at+1 < len(hosts.Content); at += 2 {
 			name := hosts.Content[at].Value
-			if seen[name] || strings.HasPrefix(name, "-") { // that would be an option, and is refused as a name
+			if seen[name] || strings.HasPrefix(name, "-") { // a leading dash would be an option; the name is rejected later
 				continue
 			}
 			seen[name] = true
 			if meta == nil {
-				if known[name], err = s.ask(ctx, "--host", name); err != nil {
+				if known[name], err = s.runScript(ctx, "--host", name); err != nil {
 					return err
 				}
 			}
@@ -105,15 +106,15 @@ func (s script) addVars(ctx context.Context, lists []*yaml.Node, meta *yaml.Node
 	return nil
 }
 
-// ask runs the program. No message shows its output, which may have secrets.
-func (s script) ask(ctx context.Context, arguments ...string) (*yaml.Node, error) {
+// runScript runs the script. Messages never show its output, which may contain secrets.
+func (s script) runScript(ctx context.Context, arguments ...string) (*yaml.Node, error) {
 	asked := strings.Join(arguments, " ")
 	text, err := config.Listing(ctx, s.path, arguments...)
 	if err != nil {
 		return nil, fmt.Errorf("the script fails with %s: %w", asked, err)
 	}
 	if len(arguments) > 1 && strings.TrimSpace(text) == "" {
-		return mapping(), nil
+		return newMapping(), nil
 	}
 	n, err := value.FromJSON([]byte(text))
 	if err != nil {
@@ -127,18 +128,18 @@ func (s script) ask(ctx context.Context, arguments ...string) (*yaml.Node, error
 			n.Tag = value.TagText
 		}
 	})
-	untangle(n)
+	convertTags(n)
 	return n, nil
 }
 
-// untangle turns Ansible's JSON for !unsafe and !vault into these.
-func untangle(n *yaml.Node) {
+// convertTags converts Ansible's JSON forms of !unsafe and !vault values back to tagged nodes.
+func convertTags(n *yaml.Node) {
 	for key, tag := range map[string]string{"__ansible_unsafe": value.TagUnsafe, "__ansible_vault": "!vault"} {
 		if text := value.Get(n, key); value.IsText(text) {
 			*n = yaml.Node{Kind: yaml.ScalarNode, Tag: tag, Value: text.Value, Style: yaml.DoubleQuotedStyle}
 		}
 	}
 	for _, child := range n.Content {
-		untangle(child)
+		convertTags(child)
 	}
 }

@@ -14,13 +14,12 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// WriteHost writes a host's merged variables as YAML. It hides values whose
-// names sound secret.
+// WriteHost writes a host's merged variables as YAML. It hides the values of keys that look secret.
 func (i *Inventory) WriteHost(w io.Writer, h *Host) error {
 	var text strings.Builder
 	encoder := yaml.NewEncoder(&text)
 	encoder.SetIndent(2)
-	if err := encoder.Encode(shown(i.Files.Concealed(h.withFacts().Vars))); err != nil {
+	if err := encoder.Encode(displayCopy(i.Files.Concealed(h.withFacts().Vars))); err != nil {
 		return fmt.Errorf("host %s: %w", h.Name, err)
 	}
 	_, err := io.WriteString(w, text.String())
@@ -33,14 +32,14 @@ func (i *Inventory) Explain(w io.Writer, h *Host) error {
 	h = h.withFacts()
 	var text strings.Builder
 	fmt.Fprintf(&text, "%s: %s\n", h.Name, strings.Join(append([]string{"all"}, h.Groups...), ", "))
-	for _, leaf := range leaves(h.Vars, nil) {
+	for _, leaf := range leafPaths(h.Vars, nil) {
 		over := false
 		for _, layer := range slices.Backward(h.layers) {
-			n := exact(layer.node, leaf)
+			n := nodeAt(layer.node, leaf)
 			if n == nil {
 				continue
 			}
-			shown, pos := inline(leaf, i.Files.Concealed(n)), i.Files.Pos(n)
+			shown, pos := formatInline(leaf, i.Files.Concealed(n)), i.Files.Pos(n)
 			if over {
 				fmt.Fprintf(&text, "    over %s: %s (%s)\n", shown, pos, layer.of)
 			} else {
@@ -53,7 +52,7 @@ func (i *Inventory) Explain(w io.Writer, h *Host) error {
 	return err
 }
 
-// keyPath joins keys. It quotes those that could be taken for something else.
+// keyPath joins keys with dots. It quotes keys that are empty or unprintable.
 func keyPath(keys []string) string {
 	var shown []string
 	for _, key := range keys {
@@ -65,8 +64,8 @@ func keyPath(keys []string) string {
 	return strings.Join(shown, ".")
 }
 
-// leaves returns the key paths of all values that are not mappings with keys.
-func leaves(n *yaml.Node, path []string) [][]string {
+// leafPaths returns the key paths of all values except non-empty mappings.
+func leafPaths(n *yaml.Node, path []string) [][]string {
 	if n.Kind != yaml.MappingNode || len(n.Content) == 0 {
 		if path == nil {
 			return nil
@@ -75,26 +74,26 @@ func leaves(n *yaml.Node, path []string) [][]string {
 	}
 	var all [][]string
 	for at := 0; at+1 < len(n.Content); at += 2 {
-		all = append(all, leaves(n.Content[at+1], append(slices.Clone(path), n.Content[at].Value))...)
+		all = append(all, leafPaths(n.Content[at+1], append(slices.Clone(path), n.Content[at].Value))...)
 	}
 	return all
 }
 
-// exact returns the node at a key path, nil when there is none.
-func exact(n *yaml.Node, path []string) *yaml.Node {
+// nodeAt returns the node at a key path, or nil if there is none.
+func nodeAt(n *yaml.Node, path []string) *yaml.Node {
 	for _, name := range path {
 		_, n = config.Get(n, name)
 	}
 	return n
 }
 
-// inline writes a value on one line.
-func inline(path []string, n *yaml.Node) string {
-	made := shown(n)
+// formatInline formats a value on one line.
+func formatInline(path []string, n *yaml.Node) string {
+	made := displayCopy(n)
 	if slices.ContainsFunc(path, config.SoundsSecret) {
-		made = hide(n)
+		made = hideValues(n)
 	}
-	flow(made)
+	setFlowStyle(made)
 	text, err := yaml.Marshal(made)
 	if err != nil {
 		return "?"
@@ -102,7 +101,7 @@ func inline(path []string, n *yaml.Node) string {
 	return strings.ReplaceAll(strings.TrimSpace(string(text)), "\n", " ")
 }
 
-func flow(n *yaml.Node) {
+func setFlowStyle(n *yaml.Node) {
 	switch {
 	case n.Kind != yaml.ScalarNode:
 		n.Style = yaml.FlowStyle
@@ -110,41 +109,41 @@ func flow(n *yaml.Node) {
 		n.Style = yaml.DoubleQuotedStyle
 	}
 	for _, child := range n.Content {
-		flow(child)
+		setFlowStyle(child)
 	}
 }
 
-// shown copies a node without comments and with secrets hidden.
-func shown(n *yaml.Node) *yaml.Node {
+// displayCopy copies a node without comments and with secrets hidden.
+func displayCopy(n *yaml.Node) *yaml.Node {
 	made := &yaml.Node{Kind: n.Kind, Tag: n.Tag, Value: n.Value, Style: n.Style}
 	if config.IsNull(n) {
 		made.Value = "null" // in a flow mapping the encoder would write ''
 	}
 	for at, child := range n.Content {
 		if n.Kind == yaml.MappingNode && at%2 == 1 && config.SoundsSecret(n.Content[at-1].Value) {
-			made.Content = append(made.Content, hide(child))
+			made.Content = append(made.Content, hideValues(child))
 			continue
 		}
-		made.Content = append(made.Content, shown(child))
+		made.Content = append(made.Content, displayCopy(child))
 	}
 	return made
 }
 
-// hide hides all values of a node, except where they come from.
-func hide(n *yaml.Node) *yaml.Node {
+// hideValues hides all values in a node, but keeps secret sources such as !env NAME.
+func hideValues(n *yaml.Node) *yaml.Node {
 	switch {
 	case config.IsSource(n), config.IsNull(n), n.Kind == yaml.ScalarNode && n.Value == "":
-		return shown(n)
+		return displayCopy(n)
 	case n.Kind == yaml.ScalarNode:
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: "***"}
 	}
 	made := &yaml.Node{Kind: n.Kind, Tag: n.Tag, Style: n.Style}
 	for at, child := range n.Content {
 		if n.Kind == yaml.MappingNode && at%2 == 0 {
-			made.Content = append(made.Content, shown(child))
+			made.Content = append(made.Content, displayCopy(child))
 			continue
 		}
-		made.Content = append(made.Content, hide(child))
+		made.Content = append(made.Content, hideValues(child))
 	}
 	return made
 }
@@ -152,7 +151,7 @@ func hide(n *yaml.Node) *yaml.Node {
 // Graph writes the groups and hosts as a tree, like ansible-inventory --graph.
 func (i *Inventory) Graph(w io.Writer) error { return i.GraphOf(w, "all") }
 
-// GraphOf is Graph of a group and what is below it.
+// GraphOf is like Graph, for one group and its descendants.
 func (i *Inventory) GraphOf(w io.Writer, name string) error {
 	top := i.byName[name]
 	if top == nil {

@@ -20,7 +20,7 @@ func shownHost(t *testing.T, inv *inventory.Inventory) (values, explained string
 }
 
 func TestSecretsWithTagsAreHidden(t *testing.T) {
-	inv := load(t, `all:
+	inv := mustLoad(t, `all:
   vars:
     patroni: {superuser_password: !unsafe "hunter2{{x", rewind_password: !!str hunter2}
     custom: {tokens: !unsafe [hunter2, {a: hunter2}], vault_password: !vault hunter2, env_password: !env hunter-2}
@@ -37,7 +37,7 @@ func TestSecretsWithTagsAreHidden(t *testing.T) {
 }
 
 func TestNullIsShownAsNull(t *testing.T) {
-	values, explained := shownHost(t, load(t, "all:\n  hosts:\n    db1:\n      custom: {a: null, b: ~, c: '', d: }\n"))
+	values, explained := shownHost(t, mustLoad(t, "all:\n  hosts:\n    db1:\n      custom: {a: null, b: ~, c: '', d: }\n"))
 	if want := "custom: {a: null, b: null, c: '', d: null}\n"; values != want {
 		t.Errorf("%s", values)
 	}
@@ -48,7 +48,7 @@ func TestNullIsShownAsNull(t *testing.T) {
 
 // Keys are shown, so they must not steer the terminal.
 func TestKeysAreShownPrintable(t *testing.T) {
-	values, explained := shownHost(t, load(t, `all: {hosts: {db1: {custom: {"a\e]0;x\a": 1, "b\nc": "\e[2J"}}}}`))
+	values, explained := shownHost(t, mustLoad(t, `all: {hosts: {db1: {custom: {"a\e]0;x\a": 1, "b\nc": "\e[2J"}}}}`))
 	for _, text := range []string{values, explained} {
 		if strings.ContainsAny(text, "\x1b\a") || strings.Contains(text, "b\nc") {
 			t.Errorf("%q", text)
@@ -56,9 +56,9 @@ func TestKeysAreShownPrintable(t *testing.T) {
 	}
 }
 
-// Ansible marks all texts below !unsafe, and reads other values as ever.
+// Ansible marks all strings below !unsafe, and reads other values as usual.
 func TestListOfUnsafeValues(t *testing.T) {
-	inv := load(t, `all: {hosts: {db1: {custom: [!unsafe [a, 1, {k: "{{v}}"}], !unsafe 12, !unsafe {z: [yes]}]}}}`)
+	inv := mustLoad(t, `all: {hosts: {db1: {custom: [!unsafe [a, 1, {k: "{{v}}"}], !unsafe 12, !unsafe {z: [yes]}]}}}`)
 	var b strings.Builder
 	if err := inv.List(&b); err != nil {
 		t.Fatal(err)

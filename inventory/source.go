@@ -13,66 +13,66 @@ import (
 	"github.com/pgrun/pgrun/internal/aws"
 )
 
-// Listing says how a source that asks a cloud finds its hosts.
+// Listing controls how a cloud source finds its hosts.
 type Listing int
 
 const (
-	// Ask asks the cloud, and takes the last answer, with a warning, if none comes. An instance that is
-	// no longer listed stays until the cloud says that it has ended.
+	// Ask queries the cloud, and falls back to the cached answer with a warning if it does not respond. An instance that
+	// is no longer listed is kept until the cloud reports it as terminated.
 	Ask Listing = iota
-	// Offline contacts nobody, and yields the hosts of the last answer, if there is one.
+	// Offline makes no requests, and yields the hosts of the cached answer, if there is one.
 	Offline
-	// Unlisted contacts nobody and yields no hosts. All group_vars and host_vars are read; see Unused.
+	// Unlisted makes no requests and yields no hosts. All group_vars and host_vars are read; see Unused.
 	Unlisted
-	// Current yields what the cloud lists now, as Ansible does. The last answer is neither read nor replaced.
+	// Current yields what the cloud lists now, as Ansible does. The cache is neither read nor updated.
 	Current
 )
 
 // Source is where groups and hosts come from: a YAML or INI file, a script, a list of hosts, or an aws_ec2 file.
 type Source interface {
-	// Read reports what is wrong to p. The places of the nodes that it yields are known to files.
+	// Read adds any problems to p, and records the positions of the returned nodes in files.
 	Read(ctx context.Context, listing Listing, files *config.Files, p *config.Problems) Yield
 }
 
-// Yield is what a source has found.
+// Yield is the result of reading a source.
 type Yield struct {
-	Groups   *yaml.Node // as in a YAML inventory; nil: the source has failed
+	Groups   *yaml.Node // in the form of a YAML inventory; nil if the source failed
 	Dynamic  bool       // the hosts come from a cloud
-	Stale    bool       // some are from an earlier answer, since the cloud gave none
-	Regions  []string   // that the source covers
+	Stale    bool       // some hosts come from the cache, because the cloud did not respond
+	Regions  []string   // regions that the source covers
 	Login    Login
-	Machines map[string]Machine // by the names of their hosts
+	Machines map[string]Machine // by host name
 
 	needed []*yaml.Node // the names of groups that an earlier source must have defined
 }
 
-// Machine is what a cloud says of a host.
+// Machine holds the cloud's information about a host.
 type Machine struct {
 	Instance Instance
 	Facts    *yaml.Node // variables that are shown, but that no role reads
-	Defaults *yaml.Node // variables below all others, which Ansible does not have
-	Tags     string     // those that decide its groups, for messages
+	Defaults *yaml.Node // variables with the lowest precedence; Ansible does not have these
+	Tags     string     // the tags that determine its groups, for messages
 }
 
-// written is the source of a YAML inventory.
-type written struct{ root *yaml.Node }
+// yamlSource is the source for a YAML inventory.
+type yamlSource struct{ root *yaml.Node }
 
-func (w written) Read(context.Context, Listing, *config.Files, *config.Problems) Yield {
+func (w yamlSource) Read(context.Context, Listing, *config.Files, *config.Problems) Yield {
 	return Yield{Groups: w.root}
 }
 
-// Dynamic reports whether hosts come from a cloud, also if there are none yet.
+// Dynamic reports whether hosts come from a cloud, even if there are none yet.
 func (i *Inventory) Dynamic() bool { return i.dynamic }
 
-// Stale reports whether a cloud gave no answer, so that hosts are those of an earlier one.
+// Stale reports whether some hosts come from the cache, because a cloud did not respond.
 func (i *Inventory) Stale() bool { return i.stale }
 
-// Regions returns those of the aws_ec2 files, in their order. For a file that names none they are all that EC2
-// has named, and none with Unlisted.
+// Regions returns the regions of the aws_ec2 files, in order. A file that names no regions contributes all regions that
+// EC2 returned, or none with Unlisted.
 func (i *Inventory) Regions() []string { return slices.Clone(i.regions) }
 
-// read asks all sources at once, and takes what they yield in their order.
-func (l *loader) read(ctx context.Context, listing Listing) {
+// readSources reads all sources concurrently, and adds their results in order.
+func (l *loader) readSources(ctx context.Context, listing Listing) {
 	yields := make([]Yield, len(l.sources))
 	var wg sync.WaitGroup
 	for at, source := range l.sources {
@@ -88,55 +88,56 @@ func (l *loader) read(ctx context.Context, listing Listing) {
 			}
 		}
 		if y.Groups == nil {
-			l.broken()
+			l.markBroken()
 			continue
 		}
-		l.take(y)
+		l.addYield(y)
 	}
 	l.inv.unlisted = l.inv.dynamic && listing == Unlisted
 }
 
-// take adds the groups and hosts of a source. A machine's facts are below the variables that the source sets.
-func (l *loader) take(y Yield) {
+// addYield adds the groups and hosts of a source. A machine's facts have lower precedence than the variables that the
+// source sets.
+func (l *loader) addYield(y Yield) {
 	before := map[string]int{}
 	for name := range y.Machines {
 		if h := l.inv.hosts[name]; h != nil {
 			before[name] = len(h.own)
 		}
 	}
-	l.admit(y)
-	l.root(y.Groups)
+	l.prepareYield(y)
+	l.readRoot(y.Groups)
 	for name, m := range y.Machines {
 		neverRender(m.Facts)
 		neverRender(m.Defaults)
 		h := l.inv.hosts[name]
 		switch {
-		case h == nil: // past a limit
+		case h == nil: // a limit was exceeded
 		case h.Instance == nil:
 			h.Instance, h.machine = &m.Instance, m
 			if m.Facts != nil {
 				h.own = slices.Insert(h.own, before[name], layer{"instance " + m.Instance.ID, m.Facts})
 			}
 		case h.Instance.ID != m.Instance.ID:
-			l.problems.Add(h.pos, "", "%s", namesakes(name, *h.Instance, m.Instance))
-			l.broken()
+			l.problems.Add(h.pos, "", "%s", duplicateNameMessage(name, *h.Instance, m.Instance))
+			l.markBroken()
 		}
 	}
 }
 
-// admit prepares the groups of a source for being read.
-func (l *loader) admit(y Yield) {
+// prepareYield disables templates in a cloud's values, and checks that the groups a source refers to exist.
+func (l *loader) prepareYield(y Yield) {
 	if y.Dynamic {
 		neverRender(y.Groups)
 	}
 	for _, name := range y.needed {
 		if l.inv.byName[name.Value] == nil {
-			l.lost(name, "", "no section defines the group %q: correct the name, or add a line [%[1]s]", name.Value)
+			l.addFatal(name, "", "no section defines the group %q: correct the name, or add a line [%[1]s]", name.Value)
 		}
 	}
 }
 
-// forgetReused takes the addresses that hosts have now out of the former ones.
+// forgetReused removes addresses that are now in use from the instances' former addresses.
 func (i *Inventory) forgetReused() {
 	if !i.dynamic {
 		return
@@ -152,8 +153,8 @@ func (i *Inventory) forgetReused() {
 	}
 }
 
-// useStores has AWS answer for !ssm and !secretsmanager. It begins when the first of them is needed, so
-// after all files are read.
+// useStores resolves !ssm and !secretsmanager through AWS. The client is set up on first use, which is after all files
+// are read.
 func (i *Inventory) useStores() {
 	stores := &aws.Stores{Defaults: func() aws.Defaults {
 		return aws.Defaults{
@@ -161,7 +162,7 @@ func (i *Inventory) useStores() {
 		}
 	}}
 	i.Files.UseStores(func(ctx context.Context, tag, name string) (string, error) {
-		if i.unlisted { // only a certificate is asked for then, and nobody looks at it
+		if i.unlisted { // only a certificate is fetched in this mode, and its value is unused
 			return name, nil
 		}
 		if tag == config.TagSSM {
@@ -171,8 +172,8 @@ func (i *Inventory) useStores() {
 	})
 }
 
-// Login says as whom AWS is asked. The zero value is as the environment says.
+// Login selects the AWS credentials. The zero value takes them from the environment.
 type Login struct{ Profile, RoleARN string }
 
-// Login returns that of the first aws_ec2 file that has one.
+// Login returns the login of the first aws_ec2 file that has one.
 func (i *Inventory) Login() Login { return i.login }

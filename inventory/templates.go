@@ -11,12 +11,12 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// templates is what an inventory knows of its {{ }}, and what it has made of them.
+// templates holds an inventory's templates and caches their results.
 type templates struct {
 	written map[string][]*yaml.Node // by variable; does not change after loading
 	parsed  variables.Templates
 
-	mu       sync.Mutex // for all below, and for the whole of a rendering
+	mu       sync.Mutex // guards the fields below, and is held for a whole rendering
 	typed    map[*yaml.Node]*yaml.Node
 	groups   *yaml.Node
 	sections map[section]*yaml.Node
@@ -36,7 +36,7 @@ func newTemplates() *templates {
 	}
 }
 
-// eachTemplate visits the templates below a node. Keys and the sources of secrets have none.
+// eachTemplate visits the templates in a node. It skips keys and secret sources.
 func eachTemplate(n *yaml.Node, visit func(*yaml.Node)) {
 	if config.IsTemplate(n) {
 		visit(n)
@@ -56,8 +56,8 @@ func holdsTemplate(n *yaml.Node) (holds bool) {
 	return holds
 }
 
-// note remembers the templates of layers, so that other variables cost nothing.
-func (t *templates) note(layers []layer, seen map[*yaml.Node]bool) {
+// recordTemplates records which variables in the layers contain templates, so that the others can skip rendering.
+func (t *templates) recordTemplates(layers []layer, seen map[*yaml.Node]bool) {
 	for _, layer := range layers {
 		if seen[layer.node] {
 			continue
@@ -70,11 +70,11 @@ func (t *templates) note(layers []layer, seen map[*yaml.Node]bool) {
 	}
 }
 
-// uses returns the variables that a template names, and those that it may take from hostvars.
-func (t *templates) uses(n *yaml.Node) (names, ofOthers []string) {
+// usedVariables returns the variables that a template refers to, and those that it may read from hostvars.
+func (t *templates) usedVariables(n *yaml.Node) (names, ofOthers []string) {
 	parsed, err := t.parsed.Parse(n.Value, jinja.Options{})
 	if err != nil {
-		return nil, nil // it is told if the variable is used
+		return nil, nil // the error is reported if the variable is used
 	}
 	uses := parsed.Uses()
 	for _, path := range uses.Variables {
@@ -89,7 +89,7 @@ func (t *templates) uses(n *yaml.Node) (names, ofOthers []string) {
 	return names, ofOthers
 }
 
-// namedVariables returns those that tasks and the inventory's templates name.
+// namedVariables returns the variables that tasks and the inventory's templates refer to.
 func (i *Inventory) namedVariables() map[string]bool {
 	named := map[string]bool{}
 	add := func(lists ...[]string) {
@@ -100,13 +100,14 @@ func (i *Inventory) namedVariables() map[string]bool {
 	add(i.taskNames)
 	for _, templates := range i.templates.written {
 		for _, n := range templates {
-			add(i.templates.uses(n))
+			add(i.templates.usedVariables(n))
 		}
 	}
 	return named
 }
 
-// withoutTemplates returns variables that no host has, and so nothing can render: a template is left empty.
+// withoutTemplates returns a node with its templates blanked out. It is for variables that apply to no host, and so
+// cannot be rendered.
 func (i *Inventory) withoutTemplates(n *yaml.Node) *yaml.Node {
 	if !holdsTemplate(n) {
 		return n
@@ -127,7 +128,7 @@ func (i *Inventory) withoutTemplates(n *yaml.Node) *yaml.Node {
 	return made
 }
 
-// neverRender marks the texts of a cloud.
+// neverRender marks strings from a cloud as !unsafe, so that they are never rendered.
 func neverRender(n *yaml.Node) {
 	value.Walk(n, func(n *yaml.Node) {
 		if value.IsTemplate(n) {

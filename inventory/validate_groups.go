@@ -10,75 +10,71 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// checkGroups reports groups whose names are nearly those of groups that the
-// roles know, if they have hosts that the right group does not have: no role
-// would touch these hosts.
+// checkGroups reports a group whose name is close to that of a group the roles use, if it has hosts that the correct
+// group lacks. No role would configure those hosts.
 func (i *Inventory) checkGroups(p *config.Problems) {
 	for _, g := range i.groups {
-		right, other := i.nearlyConventional(g.name), i.calledOtherwise(g.name)
+		right, other := i.nearestRoleGroup(g.name), i.roleGroupForAlias(g.name)
 		if right == "" && other == "" {
 			continue
 		}
-		missed := i.missed(g, right+other)
+		missed := i.firstMissingHost(g, right+other)
 		switch {
 		case missed != nil && i.Groups[right] != nil:
 			p.Add(g.pos, "", "no role uses the group %q (did you mean %q?): its host %s is not in %[2]s",
-				g.name, right, missed.described())
-			i.presume(g, right)
+				g.name, right, missed.displayName())
+			i.assumeGroup(g, right)
 		case missed != nil && missed.Instance != nil:
 			i.warnMisnamed(g, p)
-		case missed != nil, other == "" && len(i.of(g)) == 0 && len(g.own) > 0:
+		case missed != nil, other == "" && len(i.hostsOf(g)) == 0 && len(g.own) > 0:
 			p.Warn(g.pos, "", "no role uses the group %q (did you mean %q?)", g.name, right+other)
 		}
 	}
 }
 
-// conventional returns the groups that the roles know, and those of roles to
-// come: inventories have them already. An inventory may lack some of them; a
-// pattern may still name them.
-func (i *Inventory) conventional() []string {
+// roleGroups returns the groups that the roles use, plus backup and monitor, which inventories may have even without
+// those roles. A pattern may name these groups even if the inventory lacks them.
+func (i *Inventory) roleGroups() []string {
 	return append(slices.Sorted(maps.Keys(i.Groups)), "backup", "monitor")
 }
 
 // KnownGroups returns the groups that the roles know, sorted.
 func (i *Inventory) KnownGroups() []string {
-	return slices.Compact(slices.Sorted(slices.Values(i.conventional())))
+	return slices.Compact(slices.Sorted(slices.Values(i.roleGroups())))
 }
 
-// InKnownGroup reports whether a host is in one of them, or below one. Where no role has a
-// group, every host is.
+// InKnownGroup reports whether a host is in one of the KnownGroups, directly or through a child group. If no role has a
+// group, it is true for every host.
 func (i *Inventory) InKnownGroup(h *Host) bool {
-	return len(i.Groups) == 0 || slices.ContainsFunc(h.Groups, i.isConventional)
+	return len(i.Groups) == 0 || slices.ContainsFunc(h.Groups, i.isRoleGroup)
 }
 
-// isConventional reports whether conventional has a group, without making the list.
-func (i *Inventory) isConventional(group string) bool {
+// isRoleGroup reports whether a group is in roleGroups, without building the list.
+func (i *Inventory) isRoleGroup(group string) bool {
 	_, known := i.Groups[group]
 	return known || group == "backup" || group == "monitor"
 }
 
-// Misnamed reports whether a group of a host has a name that was reported, since the roles
-// have another one for it.
+// Misnamed reports whether a host is in a group whose name is a typo or an alias of a group that the roles use.
 func (i *Inventory) Misnamed(h *Host) bool {
 	return slices.ContainsFunc(h.Groups,
-		func(group string) bool { return i.nearlyConventional(group)+i.calledOtherwise(group) != "" })
+		func(group string) bool { return i.nearestRoleGroup(group)+i.roleGroupForAlias(group) != "" })
 }
 
-// nearlyConventional returns the group of the roles that a name was probably
-// meant to be. It returns "" for a group of the roles, and for a name that is
-// not near one.
-func (i *Inventory) nearlyConventional(name string) string {
-	if known := i.conventional(); !slices.Contains(known, name) {
-		return near(name, known)
+// nearestRoleGroup returns the role group that a name is probably a typo of. It returns "" if the name is itself a role
+// group, or is not close to one.
+func (i *Inventory) nearestRoleGroup(name string) string {
+	if known := i.roleGroups(); !slices.Contains(known, name) {
+		return findTypoTarget(name, known)
 	}
 	return ""
 }
 
-// calledOtherwise returns the group of the roles for which other programs have
-// another name. Theirs may have hosts of other clusters.
-func (i *Inventory) calledOtherwise(name string) string {
+// roleGroupForAlias returns the role group that other tools call by this name, or "". A group with such a name may
+// contain hosts of other clusters.
+func (i *Inventory) roleGroupForAlias(name string) string {
 	for _, group := range slices.Sorted(maps.Keys(i.Groups)) {
-		same := func(other string) bool { return plain(other) == plain(name) }
+		same := func(other string) bool { return normalizeName(other) == normalizeName(name) }
 		if name != group && slices.ContainsFunc(i.Groups[group], same) {
 			return group
 		}
@@ -86,24 +82,22 @@ func (i *Inventory) calledOtherwise(name string) string {
 	return ""
 }
 
-// presume has the hosts of a group with a typo in its name count as hosts of the
-// right one, so that nothing is told that only follows from it.
-func (i *Inventory) presume(g *group, right string) {
-	for _, h := range i.of(g) {
+// assumeGroup treats the hosts of a mistyped group as members of the correct one, to avoid follow-up errors.
+func (i *Inventory) assumeGroup(g *group, right string) {
+	for _, h := range i.hostsOf(g) {
 		if !slices.Contains(h.Groups, right) {
 			h.Groups = append(h.Groups, right)
 		}
 	}
 }
 
-// missed returns the first host of a group that is not in the right one, or
-// nil.
-func (i *Inventory) missed(g *group, right string) *Host {
+// firstMissingHost returns the first host of g that is not in the group named right, or nil.
+func (i *Inventory) firstMissingHost(g *group, right string) *Host {
 	var there map[*Host]bool
 	if other := i.byName[right]; other != nil {
-		there = setOf(i.of(other))
+		there = setOf(i.hostsOf(other))
 	}
-	for _, h := range i.of(g) {
+	for _, h := range i.hostsOf(g) {
 		if !there[h] {
 			return h
 		}
@@ -111,10 +105,10 @@ func (i *Inventory) missed(g *group, right string) *Host {
 	return nil
 }
 
-// stray is a file of variables whose name is not that of a group or host.
+// stray is a variable file whose name matches no group or host.
 type stray struct{ path, kind, name string }
 
-// findStrays remembers the files whose names are not those of groups or hosts.
+// findStrays records the files whose names match no group or host.
 func (l *loader) findStrays(dir varsDir, kind string, known func(name string) bool) {
 	for _, file := range dir.names {
 		name := file
@@ -128,7 +122,8 @@ func (l *loader) findStrays(dir varsDir, kind string, known func(name string) bo
 	}
 }
 
-// readSpare reads the variables of a group or host that a cloud may have, if it was not asked.
+// readSpare reads the variables of a group or host that the cloud may have. It only does so if the cloud was not
+// queried.
 func (l *loader) readSpare(dir varsDir, kind, name string) {
 	if !l.inv.unlisted {
 		return
@@ -138,11 +133,11 @@ func (l *loader) readSpare(dir varsDir, kind, name string) {
 	}
 }
 
-// WarnStrays warns of files of variables that belong to no group or host, and of
-// hosts and groups with the same name, and of instances without a role.
+// WarnStrays warns about variable files that belong to no group or host, about hosts and groups with the same name, and
+// about instances without a role.
 func (i *Inventory) WarnStrays(p *config.Problems) {
 	i.checkStrays(p, false)
-	if slices.ContainsFunc(i.Hosts, i.InKnownGroup) { // otherwise the inventory is one for tasks
+	if slices.ContainsFunc(i.Hosts, i.InKnownGroup) { // otherwise the inventory is only used for tasks
 		i.warnRoleless(p)
 	}
 	for _, g := range i.groups {
@@ -152,35 +147,35 @@ func (i *Inventory) WarnStrays(p *config.Problems) {
 	}
 	for _, h := range i.Hosts {
 		if i.byName[h.Name] != nil {
-			warnTwins(h, p)
+			warnNameClash(h, p)
 		}
 	}
 }
 
-// checkStrays is WarnStrays for a run. There, a file whose name is nearly that
-// of a group of the roles is refused: its settings would be lost.
+// checkStrays reports the stray files. With refuse, which a run sets, a file named almost like a role group is an
+// error, because its settings would be lost.
 func (i *Inventory) checkStrays(p *config.Problems, refuse bool) {
 	names := map[string][]string{
-		"group": slices.AppendSeq(i.conventional(), maps.Keys(i.byName)), "host": slices.Collect(maps.Keys(i.hosts)),
+		"group": slices.AppendSeq(i.roleGroups(), maps.Keys(i.byName)), "host": slices.Collect(maps.Keys(i.hosts)),
 	}
 	for _, s := range i.strays {
 		if slices.Contains(names[s.kind], s.name) {
 			continue // a group that the roles know
 		}
-		tell := p.Warn
-		if refuse && s.kind == "group" && i.Groups[i.nearlyConventional(s.name)] != nil {
-			tell = p.Add
+		report := p.Warn
+		if refuse && s.kind == "group" && i.Groups[i.nearestRoleGroup(s.name)] != nil {
+			report = p.Add
 		} else if i.unlisted || i.dynamic && i.broken {
 			continue // the cloud may have it
 		}
-		tell(config.Pos{File: s.path}, "", "no %s is called %q%s", s.kind, s.name, config.DidYouMean(s.name, names[s.kind]))
+		report(config.Pos{File: s.path}, "", "no %s is called %q%s", s.kind, s.name, config.DidYouMean(s.name, names[s.kind]))
 	}
 }
 
-// WarnUnread warns of variables in the working folder that are beside neither
-// the inventory nor the playbook. Ansible does not read them either.
+// WarnUnread warns about group_vars and host_vars in the working directory if they are next to neither the inventory
+// nor the playbook. Ansible does not read them either.
 func (i *Inventory) WarnUnread(p *config.Problems) {
-	if slices.ContainsFunc(i.folders, func(read string) bool { return sameFile(read, ".") }) {
+	if slices.ContainsFunc(i.varsRoots, func(read string) bool { return sameFile(read, ".") }) {
 		return
 	}
 	for _, name := range []string{"group_vars", "host_vars"} {
@@ -194,7 +189,7 @@ func sameFile(a, b string) bool {
 	if filepath.Clean(a) == filepath.Clean(b) {
 		return true
 	}
-	first, _ := os.Stat(a) // nil is no file's
+	first, _ := os.Stat(a) // SameFile is false for nil
 	second, _ := os.Stat(b)
 	return os.SameFile(first, second)
 }

@@ -14,10 +14,9 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// CheckKeys reports variables, groups and files of variables whose names are
-// nearly those that the roles know. It warns once of all variables that no role
-// reads: other programs may use the same inventory. known are the names of the
-// roles. Groups without hosts are checked too, but not hosts that are not involved.
+// CheckKeys reports variables, groups and variable files whose names are probably typos of names that the roles use.
+// Variables that no role reads get only a single warning, because other tools may share the inventory. known lists the
+// role names. It also checks groups without hosts, but skips hosts that are not involved.
 func (i *Inventory) CheckKeys(known []string, p *config.Problems) {
 	if i.Sections == nil {
 		i.Sections = known
@@ -30,34 +29,34 @@ func (i *Inventory) CheckKeys(known []string, p *config.Problems) {
 		seen: map[*yaml.Node]bool{}, unknown: map[string]bool{}, unfollowed: map[string]bool{},
 		named: i.namedVariables(),
 	}
-	c.layers(i.ofEmptyGroups())
+	c.checkLayers(i.emptyGroupLayers())
 	for _, h := range i.Hosts {
 		if i.Involved(h) {
-			c.layers(h.written(h.layers))
+			c.checkLayers(h.withoutFacts(h.layers))
 		}
 	}
-	c.layers(i.spare)
-	c.layers(i.extra)
-	c.warn()
+	c.checkLayers(i.spare)
+	c.checkLayers(i.extra)
+	c.warnIgnored()
 }
 
 type checker struct {
 	inv      *Inventory
 	problems *config.Problems
 	known    []string
-	named    map[string]bool // by tasks and templates
+	named    map[string]bool // variables that tasks and templates refer to
 
-	seen                map[*yaml.Node]bool // layers, which hosts share
+	seen                map[*yaml.Node]bool // layers already checked; hosts share them
 	unknown, unfollowed map[string]bool
 }
 
-func (c checker) layers(layers []layer) {
+func (c checker) checkLayers(layers []layer) {
 	for _, layer := range layers {
 		if c.seen[layer.node] {
 			continue
 		}
 		c.seen[layer.node] = true
-		read := false // the variable before: those of other programs may be written in any way
+		read := false // whether pgrun reads the previous variable; other tools' variables are not checked
 		for at := 0; at+1 < len(layer.node.Content); at += 2 {
 			key := layer.node.Content[at]
 			own := slices.Contains(connectionVars(), key.Value) || slices.Contains(c.known, key.Value)
@@ -65,61 +64,62 @@ func (c checker) layers(layers []layer) {
 				continue
 			}
 			read = own && key.Value != "custom"
-			c.key(key)
+			c.checkKey(key)
 		}
 	}
 }
 
-func (c checker) key(key *yaml.Node) {
+func (c checker) checkKey(key *yaml.Node) {
 	name := key.Value
 	pos := c.inv.Files.Pos(key)
 	switch {
 	case slices.Contains(c.known, name), slices.Contains(connectionVars(), name), slices.Contains(ignoredVars(), name),
 		interpreter.MatchString(name), c.unknown[name] && pos.File != "-e":
-	case slices.Contains(notFollowed(), name):
+	case slices.Contains(unsupportedVars(), name):
 		c.unfollowed[name] = true
 	case c.named[name]:
-	case near(name, c.known) != "":
-		c.problems.Add(pos, "", "unknown variable %q (did you mean %q?)", name, near(name, c.known))
-	case near(name, connectionVars()) != "":
-		c.problems.Add(pos, "", "unknown connection variable %q (did you mean %q?)", name, near(name, connectionVars()))
-	case pos.File == "-e" && c.inv.tasked == nil: // it was written for this run, which would ignore it
+	case findTypoTarget(name, c.known) != "":
+		c.problems.Add(pos, "", "unknown variable %q (did you mean %q?)", name, findTypoTarget(name, c.known))
+	case findTypoTarget(name, connectionVars()) != "":
+		c.problems.Add(pos, "", "unknown connection variable %q (did you mean %q?)", name,
+			findTypoTarget(name, connectionVars()))
+	case pos.File == "-e" && c.inv.tasked == nil: // given for this run, which would silently ignore it
 		c.problems.Add(pos, "", "unknown variable %q%s: no role reads it", name, config.Suggest(name, c.known))
 	default:
 		c.unknown[name] = true
 	}
 }
 
-// warn warns of the variables that are ignored: once, however many there are.
-func (c checker) warn() {
+// warnIgnored emits one warning for all unknown variables, and one for all unsupported ones.
+func (c checker) warnIgnored() {
 	if len(c.unknown) > 0 {
-		c.problems.Warn(config.Pos{}, "", "no role knows %s: %s", these(c.unknown), listed(c.unknown))
+		c.problems.Warn(config.Pos{}, "", "no role knows %s: %s", countPhrase(c.unknown), joinNames(c.unknown))
 	}
 	if len(c.unfollowed) > 0 {
-		c.problems.Warn(config.Pos{}, "", "pgrun ignores %s of Ansible: %s", these(c.unfollowed), listed(c.unfollowed))
+		c.problems.Warn(config.Pos{}, "", "pgrun ignores %s of Ansible: %s", countPhrase(c.unfollowed),
+			joinNames(c.unfollowed))
 	}
 }
 
-func these(names map[string]bool) string {
+func countPhrase(names map[string]bool) string {
 	if len(names) == 1 {
 		return "this variable"
 	}
 	return fmt.Sprintf("these %d variables", len(names))
 }
 
-// listed returns the names, sorted, and at most as many as a person reads.
-func listed(names map[string]bool) string {
-	const most = 20
+// joinNames returns a sorted list of the names, truncated to a readable length.
+func joinNames(names map[string]bool) string {
+	const limit = 20
 	list := slices.Sorted(maps.Keys(names))
-	if more := len(list) - most; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(list[:most], ", "), more)
+	if more := len(list) - limit; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(list[:limit], ", "), more)
 	}
 	return strings.Join(list, ", ")
 }
 
-// CheckMisplaced reports hosts that are listed as groups. It also notes which
-// sections a variable with a typo in its name was meant for, since that
-// explains what is missing there. known are the names of the roles.
+// CheckMisplaced reports hosts that are listed as groups. It also records which section each mistyped variable was
+// meant for, because that explains missing values there. known lists the role names.
 func (i *Inventory) CheckMisplaced(known []string, p *config.Problems) {
 	for _, g := range i.groups {
 		switch h := i.hosts[g.name]; {
@@ -130,7 +130,7 @@ func (i *Inventory) CheckMisplaced(known []string, p *config.Problems) {
 			i.broken = true
 			p.Explain("")
 		default:
-			warnTwins(h, p)
+			warnNameClash(h, p)
 		}
 	}
 	named := i.namedVariables()
@@ -143,11 +143,11 @@ func (i *Inventory) CheckMisplaced(known []string, p *config.Problems) {
 	}
 }
 
-func warnTwins(h *Host, p *config.Problems) {
+func warnNameClash(h *Host, p *config.Problems) {
 	p.Warn(h.pos, "", "%s is a host and a group: a pattern of this name means the host", h.Name)
 }
 
-// explainTypo notes which section an unknown variable was meant to be.
+// explainTypo records which section an unknown variable was probably meant to be.
 func explainTypo(name string, known []string, p *config.Problems) {
 	all := slices.Concat(known, connectionVars(), []string{"address", "custom"})
 	if slices.Contains(all, name) {
@@ -169,16 +169,15 @@ func (i *Inventory) allLayers() [][]layer {
 		layers = append(layers, g.files...)
 	}
 	for _, h := range i.Hosts {
-		layers = append(layers, h.written(h.own))
+		layers = append(layers, h.withoutFacts(h.own))
 	}
 	return layers
 }
 
-// Unused returns the variables of groups that have no host. No host gets them,
-// so no other check sees them. With Unlisted, these include all group_vars and
-// host_vars of groups and hosts that the cloud may have.
+// Unused returns the variables of groups that have no hosts, which no other check sees. With Unlisted, this includes
+// all group_vars and host_vars of groups and hosts that the cloud may have.
 func (i *Inventory) Unused() []*yaml.Node {
-	layers := append(i.ofEmptyGroups(), i.spare...)
+	layers := append(i.emptyGroupLayers(), i.spare...)
 	if len(i.Hosts) == 0 {
 		layers = append(layers, i.extra...)
 	}
@@ -189,11 +188,11 @@ func (i *Inventory) Unused() []*yaml.Node {
 	return nodes
 }
 
-// ofEmptyGroups returns the variables of the groups that have no host.
-func (i *Inventory) ofEmptyGroups() []layer {
+// emptyGroupLayers returns the variables of the groups that have no host.
+func (i *Inventory) emptyGroupLayers() []layer {
 	var layers []layer
 	for _, g := range i.groups {
-		if len(i.of(g)) == 0 {
+		if len(i.hostsOf(g)) == 0 {
 			layers = append(append(layers, g.own...), slices.Concat(g.files...)...)
 		}
 	}
@@ -215,8 +214,7 @@ func connectionVars() []string {
 	}
 }
 
-// ignoredVars returns variables of Ansible that control how it runs Python on a
-// host. They have no meaning here.
+// ignoredVars returns Ansible variables that control how it runs Python on a host. They have no meaning for pgrun.
 func ignoredVars() []string {
 	return []string{
 		"ansible_async_dir", "ansible_common_remote_group", "ansible_control_path", "ansible_control_path_dir",
@@ -227,9 +225,9 @@ func ignoredVars() []string {
 	}
 }
 
-// notFollowed returns variables of Ansible that change how it works on a host,
-// and change nothing here. A warning names those that are set.
-func notFollowed() []string {
+// unsupportedVars returns Ansible variables that change how it works on a host, but have no effect in pgrun. Setting
+// one causes a warning.
+func unsupportedVars() []string {
 	return []string{
 		"ansible_become_flags", "ansible_sudo_flags", "ansible_become_plugin", "ansible_executable",
 		"ansible_shell_executable", "ansible_shell_type", "ansible_scp_executable", "ansible_scp_extra_args",
@@ -241,27 +239,26 @@ func notFollowed() []string {
 
 var interpreter = regexp.MustCompile(`^ansible_\w+_interpreter$`)
 
-// near returns the known name that a mistyped one surely means, or "". It is
-// stricter than a suggestion, since what it finds is refused: it allows one
-// slip, or two in a long name, and none in a name of three letters, to which
-// any other word is near.
-func near(name string, known []string) string {
-	written := plain(name)
-	best, least := "", 3
+// findTypoTarget returns the known name that name is almost certainly a typo of, or "". It is stricter than a
+// suggestion, because a match is an error. It allows one edit, two in a long name, and none in a name of up to three
+// letters, which is close to too many words.
+func findTypoTarget(name string, known []string) string {
+	written := normalizeName(name)
+	best, lowest := "", 3
 	for _, candidate := range known {
-		right := plain(candidate)
+		right := normalizeName(candidate)
 		if written == right {
 			return candidate
 		}
-		if slips := config.Distance(written, right); slips < least && slips <= allowed(name, candidate) {
-			best, least = candidate, slips
+		if edits := config.Distance(written, right); edits < lowest && edits <= allowedEdits(name, candidate) {
+			best, lowest = candidate, edits
 		}
 	}
 	return best
 }
 
-// plain returns a name without differences of notation.
-func plain(name string) string {
+// normalizeName removes separators and converts to lower case.
+func normalizeName(name string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '-' || r == '_' || r == '.' {
 			return -1
@@ -270,16 +267,16 @@ func plain(name string) string {
 	}, name)
 }
 
-// allowed returns how many slips there may be between two names. The prefix of
-// all of Ansible's variables does not count.
-func allowed(a, b string) int {
+// allowedEdits returns the maximum edit distance for a typo between two names. The prefix ansible_ does not count
+// towards their length.
+func allowedEdits(a, b string) int {
 	if rest, ok := strings.CutPrefix(a, "ansible_"); ok {
-		return allowedIn(max(len(rest), len(strings.TrimPrefix(b, "ansible_"))))
+		return editsForLength(max(len(rest), len(strings.TrimPrefix(b, "ansible_"))))
 	}
-	return allowedIn(min(len(a), len(b)))
+	return editsForLength(min(len(a), len(b)))
 }
 
-func allowedIn(length int) int {
+func editsForLength(length int) int {
 	switch {
 	case length >= 8:
 		return 2

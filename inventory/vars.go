@@ -13,12 +13,10 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// folders returns where group_vars and host_vars are, in the order of
-// precedence: beside each source, then beside the playbook. Of a folder that
-// comes up again only the last place counts, since Ansible reads it again
-// there.
-func (l *loader) folders(paths []string, playbook string) []string {
-	var folders []string
+// varsRoots returns the directories that may contain group_vars and host_vars, lowest precedence first: that of each
+// source, then the playbook's. A repeated directory keeps only its last position, because Ansible reads it again there.
+func (l *loader) varsRoots(paths []string, playbook string) []string {
+	var dirs []string
 	for _, path := range paths {
 		if slices.Contains(l.inv.lists, path) {
 			continue
@@ -26,36 +24,36 @@ func (l *loader) folders(paths []string, playbook string) []string {
 		if info, err := os.Stat(path); err != nil || !info.IsDir() {
 			path = filepath.Dir(path)
 		}
-		folders = append(folders, path)
+		dirs = append(dirs, path)
 	}
 	if playbook != "" {
-		folders = append(folders, playbook)
+		dirs = append(dirs, playbook)
 	}
 	var last []string
-	for at, folder := range folders {
-		if !slices.ContainsFunc(folders[at+1:], func(later string) bool { return sameFile(folder, later) }) {
-			last = append(last, folder)
+	for at, dirPath := range dirs {
+		if !slices.ContainsFunc(dirs[at+1:], func(later string) bool { return sameFile(dirPath, later) }) {
+			last = append(last, dirPath)
 		}
 	}
 	return last
 }
 
-// varsDir is a group_vars or host_vars, and what lies in it.
+// varsDir is a group_vars or host_vars directory and its entries.
 type varsDir struct {
 	path  string
 	names []string
 	has   map[string]bool
 }
 
-// varsDir opens a folder of variables. One that does not exist is empty.
-func (l *loader) varsDir(folder, name string) varsDir {
-	dir := varsDir{path: filepath.Join(folder, name), has: map[string]bool{}}
+// varsDir lists a variables directory. A missing directory is treated as empty.
+func (l *loader) varsDir(dirPath, name string) varsDir {
+	dir := varsDir{path: filepath.Join(dirPath, name), has: map[string]bool{}}
 	entries, err := os.ReadDir(dir.path)
 	if err != nil {
 		if info, statErr := os.Lstat(dir.path); statErr == nil && info.Mode().IsRegular() {
-			l.problems.Add(config.Pos{File: dir.path}, "", "is not a folder: write the variables into files below it")
+			l.problems.Add(config.Pos{File: dir.path}, "", "is not a directory: write the variables into files below it")
 		} else if statErr == nil || !errors.Is(statErr, fs.ErrNotExist) {
-			l.unreadable(dir.path, err)
+			l.reportUnreadable(dir.path, err)
 		}
 	}
 	for _, entry := range entries {
@@ -65,19 +63,19 @@ func (l *loader) varsDir(folder, name string) varsDir {
 	return dir
 }
 
-func (l *loader) unreadable(path string, err error) {
+func (l *loader) reportUnreadable(path string, err error) {
 	l.problems.Add(config.Pos{File: path}, "", "%v", config.Reason(err))
 }
 
-func (l *loader) groupVars(folders []string) {
-	for _, folder := range folders {
-		dir := l.varsDir(folder, "group_vars")
+func (l *loader) groupVars(dirs []string) {
+	for _, dirPath := range dirs {
+		dir := l.varsDir(dirPath, "group_vars")
 		for _, g := range l.inv.groups {
 			var layers []layer
-			for _, n := range l.varsFiles(dir, g.name, func() []*Host { return l.inv.heirs(g) }) {
+			for _, n := range l.varsFiles(dir, g.name, func() []*Host { return l.inv.inheritingHosts(g) }) {
 				layers = append(layers, layer{"group_vars of " + g.name, n})
 				if key, _ := config.Get(n, "ansible_group_priority"); key != nil {
-					l.problem(key, "", "ansible_group_priority has an effect only below vars in the inventory file")
+					l.addProblem(key, "", "ansible_group_priority has an effect only below vars in the inventory file")
 				}
 			}
 			g.files = append(g.files, layers)
@@ -86,10 +84,10 @@ func (l *loader) groupVars(folders []string) {
 	}
 }
 
-func (l *loader) hostVars(folders []string) map[string][]layer {
+func (l *loader) hostVars(dirs []string) map[string][]layer {
 	layers := map[string][]layer{}
-	for _, folder := range folders {
-		dir := l.varsDir(folder, "host_vars")
+	for _, dirPath := range dirs {
+		dir := l.varsDir(dirPath, "host_vars")
 		for _, h := range slices.Concat(l.inv.Hosts, l.inv.implicit) {
 			for _, n := range l.varsFiles(dir, h.Name, func() []*Host { return []*Host{h} }) {
 				layers[h.Name] = append(layers[h.Name], layer{"host_vars of " + h.Name, n})
@@ -100,9 +98,8 @@ func (l *loader) hostVars(folders []string) map[string][]layer {
 	return layers
 }
 
-// varsFiles reads the variables of a host or group: the first of name,
-// name.yml, name.yaml and name.json that exists, as Ansible does. A folder
-// stands for all files in it. hosts returns those that get the variables.
+// varsFiles reads the variables of a host or group. Like Ansible, it uses the first of name, name.yml, name.yaml and
+// name.json that exists. For a directory it reads all files in it. hosts returns the hosts that get the variables.
 func (l *loader) varsFiles(dir varsDir, name string, hosts func() []*Host) []*yaml.Node {
 	var nodes []*yaml.Node
 	var first string
@@ -118,7 +115,7 @@ func (l *loader) varsFiles(dir varsDir, name string, hosts func() []*Host) []*ya
 		first = path
 		paths := []string{path}
 		if info, err := os.Stat(path); err == nil && info.IsDir() {
-			paths = l.varsFolder(path, 0)
+			paths = l.listVarsFiles(path, 0)
 		}
 		for _, path := range paths {
 			n := l.inv.Files.LoadVars(path, l.problems)
@@ -131,13 +128,12 @@ func (l *loader) varsFiles(dir varsDir, name string, hosts func() []*Host) []*ya
 	return nodes
 }
 
-// varsFolder lists the files in a folder of variables, sorted, and those in the
-// folders below it.
-func (l *loader) varsFolder(folder string, depth int) []string {
-	entries, _ := l.entries(folder, depth)
+// listVarsFiles lists the files in a variables directory recursively, in sorted order.
+func (l *loader) listVarsFiles(dirPath string, depth int) []string {
+	entries, _ := l.readDir(dirPath, depth)
 	var paths []string
 	for _, entry := range entries {
-		name, path := entry.Name(), filepath.Join(folder, entry.Name())
+		name, path := entry.Name(), filepath.Join(dirPath, entry.Name())
 		if strings.HasPrefix(name, ".") || strings.HasSuffix(name, "~") {
 			continue
 		}
@@ -145,9 +141,9 @@ func (l *loader) varsFolder(folder string, depth int) []string {
 		end := filepath.Ext(name)
 		switch {
 		case err != nil:
-			l.unreadable(path, err)
+			l.reportUnreadable(path, err)
 		case info.IsDir() && end == "":
-			paths = append(paths, l.varsFolder(path, depth+1)...)
+			paths = append(paths, l.listVarsFiles(path, depth+1)...)
 		case !info.IsDir() && slices.Contains([]string{"", ".yml", ".yaml", ".json"}, end):
 			paths = append(paths, path)
 		}
@@ -155,42 +151,43 @@ func (l *loader) varsFolder(folder string, depth int) []string {
 	return paths
 }
 
-// entries lists a folder of inventories or of variables.
-func (l *loader) entries(folder string, depth int) ([]os.DirEntry, bool) {
-	if depth > deepest {
-		l.problems.Add(config.Pos{File: folder}, "", "is more than %d folders deep: does a link lead back?", deepest)
+// readDir lists an inventory or variables directory.
+func (l *loader) readDir(dirPath string, depth int) ([]os.DirEntry, bool) {
+	if depth > maxDirDepth {
+		l.problems.Add(config.Pos{File: dirPath}, "", "is more than %d directories deep: is there a symlink loop?",
+			maxDirDepth)
 		return nil, false
 	}
-	entries, err := os.ReadDir(folder)
+	entries, err := os.ReadDir(dirPath)
 	if err != nil {
-		l.unreadable(folder, err)
+		l.reportUnreadable(dirPath, err)
 		return nil, false
 	}
 	return entries, true
 }
 
-// heirs returns the hosts that get the variables of a group.
-func (i *Inventory) heirs(g *group) []*Host {
+// inheritingHosts returns the hosts that get the variables of a group.
+func (i *Inventory) inheritingHosts(g *group) []*Host {
 	if g.name == "all" {
-		return append(i.of(g), i.implicit...)
+		return append(i.hostsOf(g), i.implicit...)
 	}
-	return i.of(g)
+	return i.hostsOf(g)
 }
 
-// finishAll finishes the hosts, with their host_vars, and notes which variables have templates.
+// finishAll finishes all hosts with their host_vars, and records which variables contain templates.
 func (l *loader) finishAll(files map[string][]layer) {
 	seen := map[*yaml.Node]bool{}
-	l.inv.templates.note(slices.Concat(l.inv.allLayers()...), seen)
+	l.inv.templates.recordTemplates(slices.Concat(l.inv.allLayers()...), seen)
 	for _, h := range slices.Concat(l.inv.Hosts, l.inv.implicit) {
-		l.inv.templates.note(files[h.Name], seen)
+		l.inv.templates.recordTemplates(files[h.Name], seen)
 		h.inv = l.inv
-		l.finish(h, files[h.Name])
+		l.finishHost(h, files[h.Name])
 	}
 }
 
-// finish sets a host's groups, and merges its variables from all layers.
-func (l *loader) finish(h *Host, files []layer) {
-	groups := h.ancestors()
+// finishHost sets a host's groups, and merges its variables from all layers.
+func (l *loader) finishHost(h *Host, files []layer) {
+	groups := h.groupsByPrecedence()
 	for _, g := range slices.SortedFunc(slices.Values(groups), func(a, b *group) int { return a.place - b.place }) {
 		if g.name != "all" && g.name != "ungrouped" {
 			h.Groups = append(h.Groups, g.name)
@@ -203,12 +200,12 @@ func (l *loader) finish(h *Host, files []layer) {
 		h.layers = append(h.layers, g.own...)
 	}
 	all := slices.IndexFunc(groups, func(g *group) bool { return g.name == "all" })
-	h.layers = append(h.layers, byFolder(groups[all:all+1])...)
-	h.layers = append(h.layers, byFolder(slices.Delete(groups, all, all+1))...)
+	h.layers = append(h.layers, groupVarsLayers(groups[all:all+1])...)
+	h.layers = append(h.layers, groupVarsLayers(slices.Delete(groups, all, all+1))...)
 	h.layers = append(h.layers, h.own...)
 	h.layers = append(h.layers, files...)
 	h.layers = append(h.layers, l.inv.extra...)
-	h.Vars = mapping()
+	h.Vars = newMapping()
 	for _, layer := range h.layers {
 		if layer.node != h.machine.Facts {
 			h.Vars = l.merged.Merge(h.Vars, layer.node)
@@ -216,9 +213,9 @@ func (l *loader) finish(h *Host, files []layer) {
 	}
 }
 
-// byFolder returns the group_vars of groups: first those beside the first
-// source, then those beside the next.
-func byFolder(groups []*group) []layer {
+// groupVarsLayers returns the group_vars of groups by directory: first those next to the first source, then those next
+// to the second, and so on.
+func groupVarsLayers(groups []*group) []layer {
 	var layers []layer
 	for i := 0; ; i++ {
 		more := false

@@ -6,28 +6,26 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// Catalog is what playbooks may name: the roles of a program, in the order of
-// its registry.
+// Catalog lists the roles that playbooks may use, in registry order.
 type Catalog []CatalogRole
 
 // CatalogRole is a role and its actions.
 type CatalogRole struct {
 	Name    string
-	Group   string // of the hosts on which it may run; "" is every host
+	Group   string // group of hosts that the role runs on; "" means every host
 	Actions []CatalogAction
-	// Unasked marks a role that the phases of built-in plays leave out.
+	// Unasked marks a role that the phases of built-in plays skip.
 	Unasked bool
 }
 
 // CatalogAction is an action of a role.
 type CatalogAction struct {
 	Name     string
-	OneByOne bool // one host of the cluster at a time, always
+	OneByOne bool // always runs on one host of the cluster at a time
 	Takes    []string
 }
 
-// Action returns what the catalog knows of an entry, false when it is no
-// action or unknown.
+// Action returns the action that an entry names, or false if it names no known action.
 func (c Catalog) Action(e RoleEntry) (CatalogAction, bool) {
 	for _, r := range c {
 		for _, a := range r.Actions {
@@ -39,22 +37,22 @@ func (c Catalog) Action(e RoleEntry) (CatalogAction, bool) {
 	return CatalogAction{}, false
 }
 
-// Validate reports roles and actions that the catalog does not have, and plays
-// whose serial or further entries contradict an action that runs one by one.
+// Validate reports roles and actions that are not in the catalog. It also reports plays whose serial or other entries
+// conflict with an action that runs one host at a time.
 func (b *Playbook) Validate(catalog Catalog, p *config.Problems) {
 	for _, play := range b.Plays {
 		for _, entry := range play.Roles {
-			if entry.phase() {
+			if entry.isPhase() {
 				catalog.validatePhase(play, entry, p)
 				continue
 			}
-			catalog.validate(play, entry, p)
+			catalog.validateEntry(play, entry, p)
 			catalog.validateWith(entry, p)
 		}
 	}
 }
 
-func (c Catalog) validate(play Play, entry RoleEntry, p *config.Problems) {
+func (c Catalog) validateEntry(play Play, entry RoleEntry, p *config.Problems) {
 	var names, actions []string
 	var known bool
 	for _, r := range c {
@@ -75,15 +73,14 @@ func (c Catalog) validate(play Play, entry RoleEntry, p *config.Problems) {
 		p.Add(entry.ActionPos, "roles", "role %s has no actions", entry.Role)
 	case !found:
 		p.Add(entry.ActionPos, "roles", "role %s has no action %q%s", entry.Role, entry.Action, config.DidYouMean(entry.Action, actions))
-	case action.OneByOne && !play.Serial.one():
-		p.Add(play.SerialPos, "serial", "%s %s runs one host at a time, always; leave serial out", entry.Role, entry.Action)
-	case action.OneByOne && !play.single():
+	case action.OneByOne && !play.Serial.isOneByOne():
+		p.Add(play.SerialPos, "serial", "%s %s always runs one host at a time; leave serial out", entry.Role, entry.Action)
+	case action.OneByOne && !play.hasSingleEntry():
 		p.Add(entry.Pos, "roles", "%s %s runs one host at a time; give it a play of its own", entry.Role, entry.Action)
 	}
 }
 
-// validateWith reports variables that the action does not take. A role itself
-// takes none.
+// validateWith reports variables that the action does not accept. A role without an action accepts none.
 func (c Catalog) validateWith(entry RoleEntry, p *config.Problems) {
 	if entry.Action == "" && len(entry.With) > 0 {
 		p.Add(entry.WithPos, "with", "only an action takes variables; write those of role %s into its section of the inventory", entry.Role)

@@ -8,8 +8,8 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// conventional are the roles and actions that the built-in playbooks count on.
-func conventional() Catalog {
+// builtInCatalog are the roles and actions that the built-in playbooks count on.
+func builtInCatalog() Catalog {
 	one := func(name string) CatalogAction { return CatalogAction{Name: name, OneByOne: true} }
 	all := func(name string) CatalogAction { return CatalogAction{Name: name} }
 	return Catalog{
@@ -73,7 +73,7 @@ func TestBuiltInPlaybooks(t *testing.T) {
 		var problems config.Problems
 		book := Load(name, &config.Files{}, &problems)
 		pooler := CatalogRole{Name: "pgbouncer", Actions: []CatalogAction{{Name: "release"}, {Name: "reconnect"}}}
-		book.Validate(append(withMajorUpgrade(append(withRegions(conventional()), pooler)),
+		book.Validate(append(withMajorUpgrade(append(withRegions(builtInCatalog()), pooler)),
 			CatalogRole{Name: "pgmonitor", Actions: []CatalogAction{{Name: "introduce"}, {Name: "forget"}}}), &problems)
 		if err := problems.Err(); err != nil || !book.BuiltIn || len(book.Plays) == 0 {
 			t.Errorf("%s: %v", name, err)
@@ -82,7 +82,7 @@ func TestBuiltInPlaybooks(t *testing.T) {
 }
 
 func TestValidate(t *testing.T) {
-	dir := write(t, map[string]string{"p.yml": `
+	dir := writeFiles(t, map[string]string{"p.yml": `
 - {hosts: all, roles: [etdc]}
 - {hosts: all, roles: [zzzzzzzzzz]}
 - {hosts: etcd, roles: [{role: etcd, action: restat}]}
@@ -94,16 +94,16 @@ func TestValidate(t *testing.T) {
 `})
 	var problems config.Problems
 	book := Load(dir+"/p.yml", &config.Files{}, &problems)
-	book.Validate(conventional(), &problems)
+	book.Validate(builtInCatalog(), &problems)
 	want := []string{
 		`p.yml:2:24: roles: unknown role "etdc" (did you mean "etcd"?)`,
 		`p.yml:3:24: roles: unknown role "zzzzzzzzzz" (known: apt_repo, cluster, etcd, firewall, haproxy, os, patroni, pgbackrest, pki, postgres, preflight)`,
 		`p.yml:4:46: roles: role etcd has no action "restat" (did you mean "restart"?)`,
 		`p.yml:5:44: roles: role os has no actions`,
-		`p.yml:6:25: serial: etcd restart runs one host at a time, always; leave serial out`,
+		`p.yml:6:25: serial: etcd restart always runs one host at a time; leave serial out`,
 		`p.yml:8:38: roles: etcd restart runs one host at a time; give it a play of its own`,
 	}
-	if got := lines(&problems, dir); !reflect.DeepEqual(got, want) {
+	if got := problemLines(&problems, dir); !reflect.DeepEqual(got, want) {
 		t.Errorf("got:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }

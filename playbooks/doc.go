@@ -14,20 +14,17 @@
 //     roles: [{role: etcd, action: restart}]
 //   - import_playbook: balancers.yml     # relative to this file
 //
-// An entry without a role, {action: ready}, is a phase: that action of every role
-// that has it, in the order of the roles and on the hosts of each; {action: apply}
-// applies all roles. It is alone in its play.
+// An entry without a role, such as {action: ready}, is a phase. It runs that action for every role that has it, in role
+// order and on each role's hosts. {action: apply} applies all roles. A phase must be the only entry in its play.
 //
-// A play with an action that runs one host at a time holds nothing else: hosts
-// are surveyed and take turns for exactly one thing, and what comes before or
-// after it is a play of its own. Its serial, if any, is 1.
+// An action that runs one host at a time must also be the only entry in its play, because the hosts are surveyed and
+// ordered for that one action. Anything before or after it needs its own play. The play's serial, if set, must be 1.
 //
-// A play may have Ansible's tasks, handlers and role folders too; see docs/ansible.md.
+// A play may also have Ansible tasks, handlers and role directories; see docs/ansible.md.
 //
-// A batch of a serial play of which no host is left ends the run.
+// If all hosts in a batch of a serial play fail, the run ends.
 //
-// A playbook named without a folder, which does not exist in the working
-// folder, is the built-in one of that name; the same goes for import_playbook.
-// What Ansible has and pgrun does not is reported as a problem, with its place and
-// the reason.
+// A playbook name without a directory refers to the built-in playbook of that name, unless such a file exists in the
+// working directory. The same applies to import_playbook. Ansible features that pgrun does not support are reported as
+// problems, with their position and the reason.
 package playbooks

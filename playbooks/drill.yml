@@ -1,5 +1,5 @@
-# Kills a part of the cluster as a crash would, while one of its hosts writes. What was
-# acknowledged must be there afterwards. Run it with `pgrun drill --kill leader`; --check says
+# Kills a part of the cluster as a crash would, while one of its hosts writes. All acknowledged
+# writes must survive. Run it with `pgrun drill --kill leader`; --check shows
 # what would be killed. The host starts the killed service again by itself.
 - name: is the cluster well
   hosts: all

@@ -25,7 +25,7 @@ func FuzzLoad(f *testing.F) {
 		}
 		var p config.Problems
 		book := Load(path, &config.Files{}, &p)
-		book.Validate(conventional(), &p)
+		book.Validate(builtInCatalog(), &p)
 		book.Tags()
 		for _, play := range book.Plays {
 			play.Serial.Split(7)

@@ -14,25 +14,24 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 )
 
-// Imports can multiply.
+// Limits, because nested imports can grow exponentially.
 const (
 	maxPlays   = 1000
 	maxImports = 5 * maxPlays
 )
 
-// Load reads a playbook and all that it imports. A name without a folder that
-// is no file here is the built-in playbook of that name. What is wrong goes to
-// the problems; what is returned then holds what could be understood.
+// Load reads a playbook and everything that it imports. A name without a directory refers to the built-in playbook if
+// no such file exists. Errors are added to p, and the result then holds the parts that could be parsed.
 func Load(path string, files *config.Files, p *config.Problems) *Playbook {
 	return LoadWith(path, Options{}, files, p)
 }
 
-// Options are what a playbook with role folders or templates is read with.
+// Options configure how a playbook with role directories or templates is loaded.
 type Options struct {
-	// Own names the roles of the registry. They come before role folders of the same names. Without them only a
-	// name with a slash means a folder.
+	// Own lists the roles in the registry. They take precedence over role directories with the same names. If Own is nil,
+	// only a name with a slash refers to a directory.
 	Own       []string
-	RolesPath []string     // where role folders are, besides roles beside the playbook
+	RolesPath []string     // where to search for role directories, in addition to roles/ next to the playbook
 	Vars      []*yaml.Node // mappings of variables for hosts, serial and imports; a later one overrides
 }
 
@@ -40,15 +39,15 @@ type Options struct {
 func LoadWith(path string, o Options, files *config.Files, p *config.Problems) *Playbook {
 	l := newLoader(o, files, p)
 	book := &Playbook{Path: path, Library: l.library}
-	book.BuiltIn = l.load(source{written: path, path: path}, config.Pos{File: path}, nil)
+	book.BuiltIn = l.loadSource(source{written: path, path: path}, config.Pos{File: path}, nil)
 	book.Plays = l.plays
 	return book
 }
 
 // source is a playbook file, or a built-in playbook.
 type source struct {
-	written string // as it was named
-	path    string // of the file
+	written string // the name as written
+	path    string // the resolved file path
 	builtIn bool
 }
 
@@ -56,62 +55,62 @@ type loader struct {
 	files    *config.Files
 	problems *config.Problems
 	library  *taskload.Library
-	open     []source // being loaded: the importing files, outermost first
+	open     []source // the files currently being loaded, outermost first
 	plays    []Play
 	tooMany  bool
 	imports  int
 }
 
-// load reads one source; from is where it is named, inherited the tags of its
-// import. It says whether it was a built-in playbook.
-func (l *loader) load(s source, from config.Pos, inherited []string) (builtIn bool) {
-	root, s, ok := l.read(s, from)
+// loadSource reads one source, and reports whether it is a built-in playbook. from is where the source is named, and
+// inherited holds the tags of its import.
+func (l *loader) loadSource(s source, from config.Pos, inherited []string) (builtIn bool) {
+	root, s, ok := l.readSource(s, from)
 	if !ok {
 		return s.builtIn
 	}
 	l.open = append(l.open, s)
 	defer func() { l.open = l.open[:len(l.open)-1] }()
-	l.playbook(root, s, inherited)
+	l.parsePlaybook(root, s, inherited)
 	return s.builtIn
 }
 
-func (l *loader) read(s source, from config.Pos) (*yaml.Node, source, bool) {
+func (l *loader) readSource(s source, from config.Pos) (*yaml.Node, source, bool) {
 	if _, err := os.Stat(s.path); errors.Is(err, fs.ErrNotExist) {
 		s.builtIn = true
 	}
-	if slices.ContainsFunc(l.open, s.same) {
-		l.problems.Add(from, "import_playbook", "the playbook imports itself: %s", l.chain(s))
+	if slices.ContainsFunc(l.open, s.isSame) {
+		l.problems.Add(from, "import_playbook", "the playbook imports itself: %s", l.importChain(s))
 		return nil, s, false
 	}
 	if !s.builtIn {
 		root := l.files.LoadWith(s.path, `a playbook is a list of plays, each "- hosts: etcd" with "roles: [...]" below it`, l.problems)
 		return root, s, root != nil
 	}
-	text, err := BuiltIn(s.written) // none has a folder in its name
+	text, err := BuiltIn(s.written) // no built-in name contains a directory
 	if err != nil {
 		s.builtIn = false
-		l.missing(s, from)
+		l.reportMissing(s, from)
 		return nil, s, false
 	}
 	root := l.files.Parse("built-in "+s.written, text, l.problems)
 	return root, s, root != nil
 }
 
-// missing reports a playbook that is neither a file nor built in.
-func (l *loader) missing(s source, from config.Pos) {
+// reportMissing reports a playbook that is neither a file nor built in.
+func (l *loader) reportMissing(s source, from config.Pos) {
 	base, hint := filepath.Base(s.written), "; built in are "+strings.Join(BuiltIns(), ", ")
 	near := config.Nearest(base, BuiltIns())
 	switch {
 	case near == base:
-		hint = "; the built-in one is named without a folder: " + base
+		hint = "; the built-in one is named without a directory: " + base
 	case near != "":
 		hint = " (did you mean the built-in " + near + "?)"
 	}
 	l.problems.Add(from, "", "there is no playbook %q%s", s.written, hint)
 }
 
-// same compares where two sources are, however they are written.
-func (s source) same(other source) bool {
+// isSame reports whether two sources are the same playbook, even if their names differ.
+func (s source) isSame(other source) bool {
 	if s.builtIn || other.builtIn {
 		return s.builtIn == other.builtIn && s.written == other.written
 	}
@@ -120,7 +119,7 @@ func (s source) same(other source) bool {
 	return errA == nil && errB == nil && os.SameFile(a, b)
 }
 
-func (l *loader) chain(last source) string {
+func (l *loader) importChain(last source) string {
 	var names []string
 	for _, s := range append(slices.Clone(l.open), last) {
 		names = append(names, filepath.Base(s.path))
@@ -134,10 +133,10 @@ func isImport(key *yaml.Node) bool {
 	return key.Value == importPlaybook || key.Value == "ansible.builtin."+importPlaybook
 }
 
-func (l *loader) imported(n *yaml.Node, s source, inherited []string) {
+func (l *loader) parseImport(n *yaml.Node, s source, inherited []string) {
 	var file *yaml.Node
 	tags := slices.Clone(inherited)
-	for _, p := range l.pairs(n, "", importKeys(), func(key string) string {
+	for _, p := range l.knownPairs(n, "", importKeys(), func(key string) string {
 		if slices.Contains(playKeys(), key) {
 			return "not beside import_playbook, which stands for whole plays"
 		}
@@ -147,16 +146,16 @@ func (l *loader) imported(n *yaml.Node, s source, inherited []string) {
 		case importPlaybook:
 			file = p.value
 		case "tags":
-			tags = append(tags, l.tags(p.value, "tags")...)
+			tags = append(tags, l.readTags(p.value, "tags")...)
 		}
 	}
-	name, ok := l.text(file, importPlaybook, "the name of a playbook")
+	name, ok := l.readString(file, importPlaybook, "the name of a playbook")
 	if !ok {
 		return
 	}
 	if l.imports++; l.imports > maxImports {
 		if l.imports == maxImports+1 {
-			l.problem(file, importPlaybook, "more than %d imports", maxImports)
+			l.addProblem(file, importPlaybook, "more than %d imports", maxImports)
 		}
 		return
 	}
@@ -164,5 +163,5 @@ func (l *loader) imported(n *yaml.Node, s source, inherited []string) {
 	if !filepath.IsAbs(name) && !s.builtIn {
 		path = filepath.Join(filepath.Dir(s.path), name)
 	}
-	l.load(source{written: name, path: path, builtIn: s.builtIn}, l.files.Pos(file), tags)
+	l.loadSource(source{written: name, path: path, builtIn: s.builtIn}, l.files.Pos(file), tags)
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// write makes a folder of files.
-func write(t *testing.T, files map[string]string) string {
+// writeFiles makes a directory of files.
+func writeFiles(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range files {
@@ -27,16 +27,16 @@ func write(t *testing.T, files map[string]string) string {
 	return dir
 }
 
-// load loads a playbook and returns its problems, one line each, without the
-// folder.
-func load(t *testing.T, dir, name string) (*Playbook, []string) {
+// loadPlaybook loads a playbook and returns its problems, one line each, without the
+// directory.
+func loadPlaybook(t *testing.T, dir, name string) (*Playbook, []string) {
 	t.Helper()
 	var problems config.Problems
 	book := Load(filepath.Join(dir, name), &config.Files{}, &problems)
-	return book, lines(&problems, dir)
+	return book, problemLines(&problems, dir)
 }
 
-func lines(problems *config.Problems, dir string) []string {
+func problemLines(problems *config.Problems, dir string) []string {
 	var all *config.Error
 	var list []string
 	if errors.As(problems.Err(), &all) {
@@ -48,7 +48,7 @@ func lines(problems *config.Problems, dir string) []string {
 }
 
 func TestLoad(t *testing.T) {
-	dir := write(t, map[string]string{
+	dir := writeFiles(t, map[string]string{
 		"all.yml": `
 - name: first
   hosts: [etcd, "!db3"]
@@ -64,7 +64,7 @@ func TestLoad(t *testing.T) {
 		"more/two.yml":   "- {hosts: postgres, roles: [{role: patroni, action: restart}]}\n- ansible.builtin.import_playbook: three.yml\n",
 		"more/three.yml": "- {hosts: all, tags: own, roles: [os]}\n",
 	})
-	book, problems := load(t, dir, "all.yml")
+	book, problems := loadPlaybook(t, dir, "all.yml")
 	if len(problems) > 0 || len(book.Plays) != 3 || book.BuiltIn {
 		t.Fatalf("%v, %+v", problems, book)
 	}
@@ -103,20 +103,20 @@ func TestProblems(t *testing.T) {
 			"p.yml:1:105: port: say how to reach hosts in the inventory (ansible_user, ansible_port, ...) " +
 				"or with -u and --private-key"}},
 		{"a keyword of tasks", "- {hosts: all, roles: [os], check_mode: true}", []string{
-			"p.yml:1:29: check_mode: the role os does not follow it: write it at the tasks, or at a block"}},
+			"p.yml:1:29: check_mode: the role os does not support it: set it on the tasks, or on a block"}},
 		{"wrong types", "- hosts: {a: b}\n  name: [x]\n  any_errors_fatal: 3\n  tags: {a: b}\n  roles: etcd\n", []string{
-			"p.yml:1:10: hosts: must be a pattern of hosts and groups, or a list of them", "p.yml:2:9: name: must be a text",
+			"p.yml:1:10: hosts: must be a pattern of hosts and groups, or a list of them", "p.yml:2:9: name: must be a string",
 			"p.yml:3:21: any_errors_fatal: must be true or false", "p.yml:4:9: tags: must be a tag, or a list of them",
 			"p.yml:5:10: roles: must be a list of roles: a name, or {role: patroni, action: restart}"}},
 		{"nulls", "- hosts:\n  roles:\n", []string{
 			"p.yml:1:9: hosts: must be a pattern of hosts and groups, or a list of them",
 			"p.yml:2:9: roles: must be a list of roles: a name, or {role: patroni, action: restart}"}},
 		{"serial", "- {hosts: all, roles: [os], serial: [0, 101%, -1, x, \"0%\", {}]}", []string{
-			`p.yml:1:38: serial: "0" is neither a number of hosts from 1 on, nor a percentage from 1% to 100%`,
-			`p.yml:1:41: serial: "101%" is neither a number of hosts from 1 on, nor a percentage from 1% to 100%`,
-			`p.yml:1:47: serial: "-1" is neither a number of hosts from 1 on, nor a percentage from 1% to 100%`,
-			`p.yml:1:51: serial: "x" is neither a number of hosts from 1 on, nor a percentage from 1% to 100%`,
-			`p.yml:1:54: serial: "0%" is neither a number of hosts from 1 on, nor a percentage from 1% to 100%`,
+			`p.yml:1:38: serial: "0" is neither a positive number of hosts nor a percentage from 1% to 100%`,
+			`p.yml:1:41: serial: "101%" is neither a positive number of hosts nor a percentage from 1% to 100%`,
+			`p.yml:1:47: serial: "-1" is neither a positive number of hosts nor a percentage from 1% to 100%`,
+			`p.yml:1:51: serial: "x" is neither a positive number of hosts nor a percentage from 1% to 100%`,
+			`p.yml:1:54: serial: "0%" is neither a positive number of hosts nor a percentage from 1% to 100%`,
 			`p.yml:1:60: serial: must be a number of hosts or a percentage like "30%"`}},
 		{"role entries", "- hosts: all\n  roles: [{tags:   x}, {role: os, when: y}, [a], {role: os, actoin: z}, {role: {}}]", []string{
 			"p.yml:2:11: roles[0]: the entry names neither a role nor an action; write {role: patroni, action: restart}",
@@ -130,7 +130,7 @@ func TestProblems(t *testing.T) {
 		{"import of nothing", "- import_playbook: nowhere.yml\n- import_playbook:\n- import_playbook: sub/site.yml", []string{
 			`p.yml:1:20: there is no playbook "nowhere.yml"; built in are ` + strings.Join(BuiltIns(), ", "),
 			"p.yml:2:19: import_playbook: must be the name of a playbook",
-			`p.yml:3:20: there is no playbook "sub/site.yml"; the built-in one is named without a folder: site.yml`}},
+			`p.yml:3:20: there is no playbook "sub/site.yml"; the built-in one is named without a directory: site.yml`}},
 		{"imports itself", "- import_playbook: ./p.yml", []string{"p.yml:1:20: import_playbook: the playbook imports itself: p.yml imports p.yml"}},
 		{"what a terminal would obey", "- {hosts: all, roles: [os], name: \"\\e[2J\"}\n- {hosts: all, roles: [os], name: \"a\\nb\"}", []string{
 			`p.yml:1:35: name: has the character '\x1b' in it`, `p.yml:2:35: name: has the character '\n' in it`}},
@@ -147,7 +147,7 @@ func TestProblems(t *testing.T) {
 		{"duplicate key", "- hosts: a\n  hosts: b\n  roles: [os]", []string{`p.yml:2:3: the key "hosts" is given twice: first in line 1`}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			_, got := load(t, write(t, map[string]string{"p.yml": c.text}), "p.yml")
+			_, got := loadPlaybook(t, writeFiles(t, map[string]string{"p.yml": c.text}), "p.yml")
 			if !reflect.DeepEqual(got, c.want) {
 				t.Errorf("got:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(c.want, "\n"))
 			}
@@ -156,10 +156,10 @@ func TestProblems(t *testing.T) {
 }
 
 func TestImportsInACircle(t *testing.T) {
-	dir := write(t, map[string]string{
+	dir := writeFiles(t, map[string]string{
 		"a.yml": "- import_playbook: b.yml", "b.yml": "- import_playbook: c/c.yml", "c/c.yml": "- import_playbook: ../a.yml",
 	})
-	_, got := load(t, dir, "a.yml")
+	_, got := loadPlaybook(t, dir, "a.yml")
 	want := []string{"c/c.yml:1:20: import_playbook: the playbook imports itself: a.yml imports b.yml imports c.yml imports a.yml"}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v", got)
@@ -167,31 +167,32 @@ func TestImportsInACircle(t *testing.T) {
 }
 
 func TestImportsThatMultiply(t *testing.T) {
-	files := map[string]string{name(0): "- {hosts: all, roles: [os]}\n"}
+	files := map[string]string{levelFile(0): "- {hosts: all, roles: [os]}\n"}
 	for i := 1; i <= 25; i++ {
-		files[name(i)] = strings.Repeat("- import_playbook: "+name(i-1)+"\n", 2)
+		files[levelFile(i)] = strings.Repeat("- import_playbook: "+levelFile(i-1)+"\n", 2)
 	}
-	_, got := load(t, write(t, files), name(25))
+	_, got := loadPlaybook(t, writeFiles(t, files), levelFile(25))
 	if len(got) != 1 || !strings.Contains(got[0], "more than 1000 plays") {
 		t.Errorf("got %v", got)
 	}
 }
 
 func TestImportsOfNothingThatMultiply(t *testing.T) {
-	files := map[string]string{name(0): "[]\n"}
+	files := map[string]string{levelFile(0): "[]\n"}
 	for i := 1; i <= 25; i++ {
-		files[name(i)] = strings.Repeat("- import_playbook: "+name(i-1)+"\n", 2)
+		files[levelFile(i)] = strings.Repeat("- import_playbook: "+levelFile(i-1)+"\n", 2)
 	}
-	_, got := load(t, write(t, files), name(25))
+	_, got := loadPlaybook(t, writeFiles(t, files), levelFile(25))
 	if !strings.Contains(strings.Join(got, "\n"), "more than 5000 imports") {
 		t.Errorf("got %v", got)
 	}
 }
 
-func name(i int) string { return "l" + string(rune('0'+i/10)) + string(rune('0'+i%10)) + ".yml" }
+func levelFile(i int) string { return "l" + string(rune('0'+i/10)) + string(rune('0'+i%10)) + ".yml" }
 
 func TestFileBeforeBuiltIn(t *testing.T) {
-	t.Chdir(write(t, map[string]string{"rolling-upgrade.yml": "- {hosts: x, roles: [os]}", "mine.yml": "- import_playbook: site.yml"}))
+	t.Chdir(writeFiles(t, map[string]string{"rolling-upgrade.yml": "- {hosts: x, roles: [os]}",
+		"mine.yml": "- import_playbook: site.yml"}))
 	for name, want := range map[string]struct {
 		builtIn bool
 		hosts   string
@@ -205,16 +206,17 @@ func TestFileBeforeBuiltIn(t *testing.T) {
 }
 
 func TestNoSuchPlaybook(t *testing.T) {
-	t.Chdir(write(t, map[string]string{"folder/x": ""}))
+	t.Chdir(writeFiles(t, map[string]string{"folder/x": ""}))
 	for name, want := range map[string]string{
 		"sitee.yml":     `sitee.yml: there is no playbook "sitee.yml" (did you mean the built-in site.yml?)`,
 		"elsewhere.yml": `elsewhere.yml: there is no playbook "elsewhere.yml"; built in are ` + strings.Join(BuiltIns(), ", "),
-		"./site.yml":    `./site.yml: there is no playbook "./site.yml"; the built-in one is named without a folder: site.yml`,
-		"folder":        "folder: is a folder, not a file",
+		"./site.yml": `./site.yml: there is no playbook "./site.yml"; ` +
+			`the built-in one is named without a directory: site.yml`,
+		"folder": "folder: is a directory, not a file",
 	} {
 		var problems config.Problems
 		Load(name, &config.Files{}, &problems)
-		if got := lines(&problems, "-"); len(got) != 1 || got[0] != want {
+		if got := problemLines(&problems, "-"); len(got) != 1 || got[0] != want {
 			t.Errorf("%s: got %v, want %s", name, got, want)
 		}
 	}

@@ -1,7 +1,7 @@
-# Returns to the replica that a major upgrade has kept on the old version. All that was written since the upgrade
-# is lost. Write the old cluster.postgres_version again, see with --check what would be lost, and run
-# pgrun major-upgrade-undo.yml -e consent=NAME, where NAME is the cluster's.
-# An upgrade that was interrupted before the new version could start is given up, and nothing is lost.
+# Rolls back a major upgrade, using the rollback replica on the old version. All writes since the upgrade
+# are lost. Restore the old cluster.postgres_version, see with --check what would be lost, and run
+# pgrun major-upgrade-undo.yml -e consent=NAME, where NAME is the cluster name.
+# An upgrade that was interrupted before the new version could start is aborted, and nothing is lost.
 - name: an interrupted upgrade returns to the old version
   hosts: postgres
   roles:

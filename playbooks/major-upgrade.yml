@@ -1,9 +1,9 @@
 # Upgrades PostgreSQL to the major version that cluster.postgres_version was raised to:
-# pgrun major-upgrade.yml -e consent=NAME, where NAME is the cluster's.
-# -e rehearse=true only tries it out, while clients write. Until the new version takes writes, any failure
-# returns to the old one. With three or more members, one replica then stays on the old version:
-# -e finish=true upgrades it and removes the old data, and major-upgrade-undo.yml returns to it.
-# A run that was interrupted is continued by the same command.
+# pgrun major-upgrade.yml -e consent=NAME, where NAME is the cluster name.
+# -e rehearse=true only does a test run, while clients write. Until the new version accepts writes, any failure
+# rolls back to the old one. With three or more members, a rollback replica then stays on the old version:
+# -e finish=true upgrades it and removes the old data, and major-upgrade-undo.yml rolls back to it.
+# To resume an interrupted run, repeat the command.
 - name: an interrupted upgrade returns to the old version
   hosts: postgres
   roles:
@@ -43,7 +43,7 @@
 - name: replicas follow
   hosts: postgres
   roles: [{role: patroni, action: major-follow}]
-# Also without a replica that has failed.
+# This runs even if a replica has failed.
 - name: the archive goes on
   hosts: all
   roles: [{role: pgbackrest, action: major-stanza}]
@@ -51,7 +51,7 @@
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: major-serve}]
-# Only the journal tells that the stanza is of this cluster, so it stays open for a backup host that has failed.
+# Only the procedure state shows that the stanza belongs to this cluster, so it is kept if a backup host has failed.
 - name: all repositories have the new version
   hosts: all
   any_errors_fatal: true

@@ -6,27 +6,24 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// applyPhase is the phase in which every role brings its hosts to their described
-// state.
+// applyPhase is the phase in which every role brings its hosts to the desired state.
 const applyPhase = "apply"
 
 // baseTag selects the roles that run on every host.
 const baseTag = "base"
 
-// phase reports whether the entry names an action and no role: all roles that
-// have the action are meant.
-func (e RoleEntry) phase() bool { return e.Role == "" }
+// isPhase reports whether the entry names an action but no role, and so applies to all roles with that action.
+func (e RoleEntry) isPhase() bool { return e.Role == "" }
 
-// Expand returns the playbook with plays of roles in the place of phases. Each
-// play has the roles of one group, in the catalog's order, and an action that runs
-// one host at a time has a play of its own. An entry can be selected by the name of
-// its role, and by its group.
+// Expand returns the playbook with each phase replaced by plays of roles. Each play has the roles of one group, in
+// catalog order. An action that runs one host at a time gets its own play. Each entry is tagged with its role's name
+// and group.
 func (b *Playbook) Expand(catalog Catalog) *Playbook {
 	expanded := *b
 	expanded.Plays = nil
 	for _, play := range b.Plays {
-		if len(play.Roles) == 1 && play.Roles[0].phase() {
-			expanded.Plays = append(expanded.Plays, catalog.askedFor(play).expand(play)...)
+		if len(play.Roles) == 1 && play.Roles[0].isPhase() {
+			expanded.Plays = append(expanded.Plays, catalog.rolesFor(play).expandPhase(play)...)
 		} else {
 			expanded.Plays = append(expanded.Plays, play)
 		}
@@ -34,18 +31,18 @@ func (b *Playbook) Expand(catalog Catalog) *Playbook {
 	return &expanded
 }
 
-// askedFor returns the roles that a phase of the play means.
-func (c Catalog) askedFor(play Play) Catalog {
+// rolesFor returns the roles that a phase in the play applies to.
+func (c Catalog) rolesFor(play Play) Catalog {
 	return slices.DeleteFunc(slices.Clone(c), func(role CatalogRole) bool { return play.BuiltIn && role.Unasked })
 }
 
-func (c Catalog) expand(play Play) []Play {
+func (c Catalog) expandPhase(play Play) []Play {
 	phase := play.Roles[0]
 	var plays []Play
 	var group string
-	open := false // the last play takes more roles of its group
+	open := false // more roles of the same group can join the last play
 	for _, role := range c {
-		action, has := role.action(phase.Action)
+		action, has := role.findAction(phase.Action)
 		if !has {
 			continue
 		}
@@ -54,8 +51,8 @@ func (c Catalog) expand(play Play) []Play {
 		if phase.Action == applyPhase {
 			entry.Action = ""
 		}
-		if !slices.Contains(phase.Tags, tagAlways) { // which skipping a role would end
-			entry.Tags = append(slices.Clone(phase.Tags), role.tags()...)
+		if !slices.Contains(phase.Tags, tagAlways) { // with role tags, --skip-tags could skip an "always" entry
+			entry.Tags = append(slices.Clone(phase.Tags), role.implicitTags()...)
 		}
 		entry.With = slices.DeleteFunc(slices.Clone(phase.With), func(name string) bool { return !slices.Contains(action.Takes, name) })
 		if open && group == role.Group && !action.OneByOne {
@@ -64,9 +61,10 @@ func (c Catalog) expand(play Play) []Play {
 			continue
 		}
 		next := play
-		next.Name, next.Hosts, next.Roles = play.Name+", "+role.where(), role.hosts(play.Hosts), []RoleEntry{entry}
+		next.Name, next.Hosts, next.Roles = play.Name+", "+role.hostsLabel(), role.narrowPattern(play.Hosts),
+			[]RoleEntry{entry}
 		if !slices.Contains(phase.Tags, tagAlways) {
-			next.Tags = append(slices.Clone(play.Tags), role.tags()[0])
+			next.Tags = append(slices.Clone(play.Tags), role.implicitTags()[0])
 		}
 		plays = append(plays, next)
 		group, open = role.Group, !action.OneByOne
@@ -74,8 +72,8 @@ func (c Catalog) expand(play Play) []Play {
 	return plays
 }
 
-// action returns what the role has for a phase.
-func (r CatalogRole) action(phase string) (CatalogAction, bool) {
+// findAction returns the role's action for a phase.
+func (r CatalogRole) findAction(phase string) (CatalogAction, bool) {
 	if phase == applyPhase {
 		return CatalogAction{}, true
 	}
@@ -86,23 +84,23 @@ func (r CatalogRole) action(phase string) (CatalogAction, bool) {
 	return r.Actions[i], true
 }
 
-func (r CatalogRole) tags() []string {
+func (r CatalogRole) implicitTags() []string {
 	if r.Group == "" {
 		return []string{baseTag, r.Name}
 	}
 	return slices.Compact([]string{r.Group, r.Name})
 }
 
-// where names the role's hosts in the name of a play.
-func (r CatalogRole) where() string {
+// hostsLabel describes the role's hosts in the name of a play.
+func (r CatalogRole) hostsLabel() string {
 	if r.Group == "" {
 		return "every host"
 	}
 	return r.Group
 }
 
-// hosts narrows a play's pattern to the hosts on which the role may run.
-func (r CatalogRole) hosts(pattern string) string {
+// narrowPattern narrows a play's pattern to the hosts on which the role may run.
+func (r CatalogRole) narrowPattern(pattern string) string {
 	switch {
 	case r.Group == "":
 		return pattern
@@ -128,7 +126,7 @@ func (c Catalog) validatePhase(play Play, phase RoleEntry, p *config.Problems) {
 	switch {
 	case !known:
 		p.Add(phase.ActionPos, "roles", "no role has an action %q%s", phase.Action, config.DidYouMean(phase.Action, slices.Compact(actions)))
-	case !play.single():
+	case !play.hasSingleEntry():
 		p.Add(phase.ActionPos, "roles", "an action without a role runs for every role that has it; give it a play of its own, or name the role")
 	case len(play.Serial) > 0:
 		p.Add(play.SerialPos, "serial", "an action without a role acts on as many hosts at a time as each role allows; leave serial out")

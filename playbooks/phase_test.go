@@ -8,8 +8,8 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// plan is what the plays of a playbook are, a line each.
-func plan(b *Playbook) string {
+// describePlays is what the plays of a playbook are, a line each.
+func describePlays(b *Playbook) string {
 	var text strings.Builder
 	for _, p := range b.Plays {
 		fmt.Fprintf(&text, "%s (%s):", p.Name, p.Hosts)
@@ -22,7 +22,7 @@ func plan(b *Playbook) string {
 }
 
 func TestExpand(t *testing.T) {
-	dir := write(t, map[string]string{"p.yml": `
+	dir := writeFiles(t, map[string]string{"p.yml": `
 - {name: all, hosts: all, roles: [{action: apply}]}
 - {name: some, hosts: "db*", tags: [mine], roles: [{action: restart, with: [force]}]}
 - {name: before, hosts: all, tags: [always], roles: [{action: check}]}
@@ -30,7 +30,7 @@ func TestExpand(t *testing.T) {
 `})
 	var problems config.Problems
 	book := Load(dir+"/p.yml", &config.Files{}, &problems)
-	book.Validate(conventional(), &problems)
+	book.Validate(builtInCatalog(), &problems)
 	want := `all, every host (all): preflight [base preflight] []; cluster [base cluster] []; pki [base pki] []; os [base os] []; apt_repo [base apt_repo] []; firewall [base firewall] []; pgbackrest [base pgbackrest] [];
 all, etcd (etcd): etcd [etcd] [];
 all, postgres (postgres): postgres [postgres] []; patroni [postgres patroni] [];
@@ -43,13 +43,13 @@ before, etcd (etcd): etcd: check [always] [];
 before, postgres (postgres): postgres: check [always] []; patroni: check [always] [];
 one (etcd): etcd: ready [] [];
 `
-	if got := plan(book.Expand(conventional())); got != want || problems.Err() != nil {
+	if got := describePlays(book.Expand(builtInCatalog())); got != want || problems.Err() != nil {
 		t.Errorf("%v\n%s\nwant:\n%s", problems.Err(), got, want)
 	}
 }
 
-func TestPhasesThatAreNone(t *testing.T) {
-	dir := write(t, map[string]string{"p.yml": `
+func TestInvalidPhases(t *testing.T) {
+	dir := writeFiles(t, map[string]string{"p.yml": `
 - {hosts: all, roles: [{action: redy}]}
 - {hosts: all, roles: [os, {action: ready}]}
 - {hosts: all, serial: 2, roles: [{action: ready}]}
@@ -57,13 +57,13 @@ func TestPhasesThatAreNone(t *testing.T) {
 - {hosts: all, roles: [{tags: [a]}]}
 `})
 	var problems config.Problems
-	Load(dir+"/p.yml", &config.Files{}, &problems).Validate(conventional(), &problems)
+	Load(dir+"/p.yml", &config.Files{}, &problems).Validate(builtInCatalog(), &problems)
 	want := `p.yml:2:33: roles: no role has an action "redy" (did you mean "ready"?)
 p.yml:3:37: roles: an action without a role runs for every role that has it; give it a play of its own, or name the role
 p.yml:4:24: serial: an action without a role acts on as many hosts at a time as each role allows; leave serial out
 p.yml:5:48: with: restart takes no variable "to" (known: force, since)
 p.yml:6:24: roles[0]: the entry names neither a role nor an action; write {role: patroni, action: restart}`
-	if got := strings.Join(lines(&problems, dir), "\n"); got != want {
+	if got := strings.Join(problemLines(&problems, dir), "\n"); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 }

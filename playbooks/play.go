@@ -9,12 +9,12 @@ import (
 	"github.com/pgrun/pgrun/internal/ansible/tasks/taskload"
 )
 
-// Playbook is a parsed playbook, its imports in place.
+// Playbook is a parsed playbook with its imports expanded.
 type Playbook struct {
-	Path    string // as it was named
-	BuiltIn bool   // it is the one that pgrun carries
+	Path    string // the name as given
+	BuiltIn bool   // embedded in pgrun
 	Plays   []Play
-	// Library has what the tasks of all plays share. Package control reads it.
+	// Library holds the state that the tasks of all plays share. Package control reads it.
 	Library *taskload.Library
 }
 
@@ -30,28 +30,28 @@ func (b *Playbook) WithoutTasks() *Playbook {
 
 // Play is a play: roles, actions and tasks for the hosts of a pattern.
 type Play struct {
-	Name           string // its pattern, when it has no name
+	Name           string // defaults to the pattern
 	Hosts          string // pattern
 	Roles          []RoleEntry
 	Serial         Serial
 	AnyErrorsFatal bool
-	RemoteUser     string   // who logs in to hosts without ansible_user
-	Tags           []string // its own, and those of the import that brought it
+	RemoteUser     string   // login user for hosts without ansible_user
+	Tags           []string // its own tags and those of its import
 	Pos            config.Pos
-	HostsPos       config.Pos // of the pattern
+	HostsPos       config.Pos // position of the pattern
 	SerialPos      config.Pos
-	BuiltIn        bool // it is in a playbook that pgrun carries
-	// Tasks has the tasks, handlers and role folders; nil for a play without any. Package control reads it.
+	BuiltIn        bool // the play is from a built-in playbook
+	// Tasks holds the tasks, handlers and role directories, or is nil if there are none. Package control reads it.
 	Tasks *taskload.Play
 }
 
 // Empty reports whether the play has nothing to run.
 func (p Play) Empty() bool { return len(p.Roles) == 0 && p.Tasks == nil }
 
-// single reports whether the play has one entry, and nothing else.
-func (p Play) single() bool { return len(p.Roles) == 1 && p.Tasks == nil }
+// hasSingleEntry reports whether the play has one entry, and nothing else.
+func (p Play) hasSingleEntry() bool { return len(p.Roles) == 1 && p.Tasks == nil }
 
-// Steps returns how many tasks, blocks and role folders the play has at its top.
+// Steps returns the number of top-level tasks, blocks and role directories in the play.
 func (p Play) Steps() int {
 	if p.Tasks == nil {
 		return 0
@@ -61,12 +61,12 @@ func (p Play) Steps() int {
 
 // RoleEntry is a role of a play, or one of its actions.
 type RoleEntry struct {
-	Role   string   // "": every role that has the action
-	Action string   // "": Apply
+	Role   string   // "" means every role that has the action
+	Action string   // "" means Apply
 	Tags   []string // its own and those of its play
-	With   []string // variables of the action that -e may give
+	With   []string // variables of the action that can be set with -e
 	Pos    config.Pos
-	// ActionPos is the place of the action's name.
+	// ActionPos is the position of the action's name.
 	ActionPos config.Pos
 	WithPos   config.Pos
 	// After is how many steps of the play come before the entry.
@@ -78,14 +78,14 @@ func (e RoleEntry) String() string {
 	switch {
 	case e.Action == "":
 		return e.Role
-	case e.phase():
+	case e.isPhase():
 		return e.Action
 	}
 	return e.Role + ": " + e.Action
 }
 
-// Serial is how many hosts of a play work at a time: one batch after the
-// other, the last size repeated. Empty: all hosts at once.
+// Serial lists the batch sizes of a play. Batches run one after another, and the last size repeats. If it is empty, all
+// hosts run at once.
 type Serial []Batch
 
 // Batch is the size of a batch: a number of hosts, or a percentage of the
@@ -95,20 +95,20 @@ type Batch struct {
 	Percent int
 }
 
-func (b Batch) size(hosts int) int {
+func (b Batch) hostCount(hosts int) int {
 	if b.Percent > 0 {
 		return max(1, hosts*b.Percent/100)
 	}
 	return b.Hosts
 }
 
-// Split returns the sizes of the batches that a number of hosts falls into.
+// Split returns the batch sizes for a number of hosts.
 func (s Serial) Split(hosts int) []int {
 	var sizes []int
 	for i, left := 0, hosts; left > 0; i++ {
 		size := left
 		if len(s) > 0 {
-			size = min(left, s[min(i, len(s)-1)].size(hosts))
+			size = min(left, s[min(i, len(s)-1)].hostCount(hosts))
 		}
 		sizes = append(sizes, size)
 		left -= size
@@ -116,8 +116,8 @@ func (s Serial) Split(hosts int) []int {
 	return sizes
 }
 
-// one reports whether the batches are of one host each.
-func (s Serial) one() bool {
+// isOneByOne reports whether every batch has exactly one host.
+func (s Serial) isOneByOne() bool {
 	for _, b := range s {
 		if b.Hosts != 1 {
 			return false
@@ -128,15 +128,14 @@ func (s Serial) one() bool {
 
 const tagAlways = tasks.TagAlways
 
-// Selected reports whether -t/--tags (only) and --skip-tags (skip) let an
-// entry run. No only means "all". Ansible's rules: "always" runs unless
-// skipped, "never" runs only when one of the entry's tags is asked for,
-// "tagged" and "untagged" are every entry with or without tags.
+// Selected reports whether an entry runs with the given --tags (only) and --skip-tags (skip). An empty only means
+// "all". The rules are Ansible's: "always" runs unless skipped, "never" runs only if one of the entry's tags is
+// requested, and "tagged" and "untagged" select the entries with and without tags.
 func (e RoleEntry) Selected(only, skip []string) bool {
 	return tasks.Selection{Only: only, Skip: skip}.Selects(e.Tags)
 }
 
-// Select returns the play with the entries that the tags let run.
+// Select returns the play with only the entries that the tags select.
 func (p Play) Select(only, skip []string) Play {
 	var selected []RoleEntry
 	for _, e := range p.Roles {
@@ -167,8 +166,7 @@ func (b *Playbook) Tags() []string {
 	return slices.Compact(tags)
 }
 
-// UnknownTags returns those of the asked for tags that select nothing because
-// no entry has them, each with the nearest known one ("" when none is near).
+// UnknownTags maps each requested tag that no entry has to the closest known tag, or to "" if none is close.
 func (b *Playbook) UnknownTags(asked []string) map[string]string {
 	known := append(b.Tags(), tagAlways, tasks.TagNever, tasks.TagTagged, tasks.TagUntagged, tasks.TagAll)
 	unknown := map[string]string{}
@@ -180,7 +178,7 @@ func (b *Playbook) UnknownTags(asked []string) map[string]string {
 	return unknown
 }
 
-// SplitTags splits tags written with commas.
+// SplitTags splits a comma-separated list of tags.
 func SplitTags(text string) []string {
 	var tags []string
 	for tag := range strings.SplitSeq(text, ",") {

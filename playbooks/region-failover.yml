@@ -1,7 +1,7 @@
 # Promotes a standby cluster whose source is lost: pgrun region-failover.yml -e to=NAME -e consent=NAME,
-# where NAME is the standby's. What has not been replicated is lost; --check says since when.
-# For one cluster at several sites, to names the site that is left, and consent the cluster.
-# Hosts of the lost side need not be reached. A run that was interrupted is continued by the same command.
+# where NAME names the standby cluster. Unreplicated writes are lost; --check shows since when.
+# For one cluster that spans several sites, to= is the surviving site and consent= is the cluster name.
+# Hosts in the lost region may be unreachable. To resume an interrupted run, repeat the command.
 - name: the source takes no writes
   hosts: postgres
   roles: [{role: patroni, action: region-lost}]

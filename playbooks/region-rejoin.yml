@@ -1,6 +1,6 @@
-# Makes a cluster the standby of the side that takes writes, by a new copy: a source that is back after a
-# failover, or a standby that can no longer follow. Its data is kept beside the new.
-# pgrun region-rejoin.yml -e consent=NAME, where NAME is that of the cluster that is copied anew.
+# Reinitializes a cluster as a standby of the cluster that accepts writes. Use it for a source that is back
+# after a failover, or a standby cluster that can no longer follow. Its old data is kept beside the new data.
+# pgrun region-rejoin.yml -e consent=NAME, where NAME is the cluster to reinitialize.
 - name: the other side takes writes
   hosts: postgres
   any_errors_fatal: true

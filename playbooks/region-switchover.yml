@@ -1,8 +1,8 @@
-# Has a standby cluster take the writes, and its source become the standby, with no row lost:
-# pgrun region-switchover.yml -e to=NAME, where NAME is the standby's. A source that pgrun does not
-# manage must be stopped first, and -e checkpoint= is where its pg_controldata says that it ends.
+# Promotes a standby cluster and makes its source the standby, without losing data:
+# pgrun region-switchover.yml -e to=NAME, where NAME is the standby cluster. A source that pgrun does not
+# manage must be stopped first, and -e checkpoint= is its latest checkpoint location from pg_controldata.
 # If data would be lost, such as the rows of unlogged tables, it also needs -e consent=NAME.
-# A run that was interrupted is continued by the same command.
+# To resume an interrupted run, repeat the command.
 - name: both sides are well
   hosts: postgres
   any_errors_fatal: true
@@ -28,5 +28,5 @@
   roles:
     - {role: patroni, action: region-follow}
     - {role: patroni, action: region-close}
-# pgrun's own roles, slots, and a backup of the new side.
+# pgrun's own roles, slots, and a backup of the promoted cluster.
 - import_playbook: site.yml

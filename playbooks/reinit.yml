@@ -1,4 +1,4 @@
-# Deletes the data of the replica that -e host=db3 names, and copies it from the leader.
+# Reinitializes the replica named by -e host=db3: deletes its data and clones it from the leader.
 - name: reinit
   hosts: postgres
   roles: [{role: patroni, action: reinit}]

@@ -1,9 +1,9 @@
 # Takes a host out of its cluster: pgrun remove-node.yml -e host=db3
-# The host may be missing from the inventory, or gone for ever. If it can be
-# reached, its services are stopped for good; its data stays. A member that
-# somebody invented in etcd is removed too, if no Patroni answers for it. A second
+# The host may be missing from the inventory, or permanently lost. If it can be
+# reached, its services are stopped for good; its data stays. A bogus member
+# entry in etcd is removed too, if no Patroni responds for it. A second
 # run does nothing. Afterwards take the host out of the inventory and run site.yml.
-# With -t etcd only its etcd goes, and PostgreSQL stays. Afterwards take the host out of
+# With -t etcd only its etcd is removed, and PostgreSQL stays. Afterwards take the host out of
 # the group etcd and run site.yml.
 - name: may it leave etcd
   hosts: etcd

@@ -1,18 +1,18 @@
-# Brings a cluster back to an earlier moment: pgrun restore.yml -e time=2026-11-21T14:05Z
-# -e consent=NAME, where NAME is the cluster's. With --check it shows what would be lost.
-# In place of time: latest=true, xid, lsn, name (a restore point) or set (a backup). What was
-# written before an earlier restore, and is gone since, can be reached too (timeline).
+# Restores a cluster to an earlier point in time: pgrun restore.yml -e time=2026-11-21T14:05Z
+# -e consent=NAME, where NAME is the cluster name. With --check it shows what would be lost.
+# In place of time: latest=true, xid, lsn, name (a restore point) or set (a backup). With timeline,
+# data that an earlier restore discarded can be recovered too.
 # One host restores the data while the cluster still serves; then all members stop, the
-# restored data takes the place of the former, and the replicas copy it. The former data is
-# moved aside, not deleted. A run that was interrupted is continued by the same command, and
-# restore-undo.yml gives it up as long as the data has not been replaced.
+# restored data replaces the old data, and the replicas clone it. The old data is
+# moved aside, not deleted. To resume an interrupted run, repeat the command.
+# restore-undo.yml aborts it as long as the data has not been replaced.
 # On new hosts, run site.yml first, and then this with latest=true: it is refused while the former
-# hosts still answer or archive.
+# hosts still respond or archive.
 - name: members that are down archive what they have
   hosts: postgres
   roles: [{role: pgbackrest, action: archive-stopped}]
 - name: may the cluster be restored
-  hosts: postgres # also without one that cannot be reached, to say what to do then
+  hosts: postgres # runs even if a host is unreachable, to explain what to do
   roles: [{role: pgbackrest, action: restorable, with: [time, latest, xid, lsn, name, set, timeline, host, keep, ignore]}]
 - name: the data of that moment, beside the present
   hosts: postgres
@@ -53,7 +53,7 @@
   roles: [{role: pgbackrest, action: archive}]
 - name: a backup of the restored data
   hosts: all
-  roles: [{role: pgbackrest, action: begin-backup}] # that of a big database goes on after the run
+  roles: [{role: pgbackrest, action: begin-backup}] # a large backup continues after the run
 - name: it is over
   hosts: postgres
   roles: [{role: pgbackrest, action: complete}]

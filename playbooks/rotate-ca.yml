@@ -1,6 +1,6 @@
-# Replaces the authority of a cluster by pki.next_certificate while clients write. First
-# all hosts learn the new authority, then it signs all certificates, and then the hosts
-# forget the old one. If a run is interrupted, the next one continues it. Clients that
+# Replaces a cluster's CA with pki.next_certificate while clients write. First all
+# hosts trust the new CA, then it signs all certificates, and then the hosts stop
+# trusting the old one. If a run is interrupted, the next one continues it. Clients that
 # verify the server need both certificates before the first run.
 - name: may the authority be replaced
   hosts: all

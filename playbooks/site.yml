@@ -2,15 +2,15 @@
 # through the roles in their order, on the hosts of each. Groups that the inventory
 # does not have are left out.
 
-# Nothing changes on any host where one of them refuses: members that the inventory
-# does not have, hosts that would become other members, settings that PostgreSQL
+# No host is changed if any of these checks fails. They look for members that are not in
+# the inventory, hosts that would become different members, and settings that PostgreSQL
 # could not run with.
 - name: checks
   hosts: all
   tags: [always]
   roles: [{action: check}]
 
-# All running members have a locale before the leader uses it.
+# A locale is installed on all running members before the leader uses it.
 - name: locales
   hosts: all
   tags: [postgres, patroni]
@@ -24,7 +24,7 @@
   hosts: all
   roles: [{action: replace}]
 
-# When all members have applied their part.
+# Runs after all members have applied their part.
 - name: what runs
   hosts: all
   roles: [{action: verify}]
@@ -44,7 +44,7 @@
   hosts: all
   roles: [{action: complete}]
 
-# A pooler keeps the settings that its server connections began with. The tags are those of
+# A pooler's server connections keep the settings that they started with. The tags match
 # the roles that change settings.
 - name: settings reach pooled clients
   hosts: all
@@ -56,18 +56,18 @@
   hosts: all
   roles: [{action: archivable}]
 
-# The repositories are made when a leader runs, and the first backup is taken when nothing
-# restarts any more.
+# The repositories are created once a leader is running, and the first backup is taken
+# after all restarts.
 - name: backups
   hosts: all
   roles: [{action: archive}]
 
-# The services have left their old ports by now.
+# By now the services no longer use their old ports.
 - name: ports that are no longer needed
   hosts: all
   roles: [{action: tighten}]
 
-# Left out by --check and --local, and where a host has failed.
+# Skipped with --check and --local, and where a host has failed.
 - name: a client can write
   hosts: all
   tags: [prove]

@@ -1,6 +1,6 @@
 # The fewest hosts that survive the loss of any one: two databases, and a third host
 # that only votes. There is no balancer: clients name both databases, and the driver
-# finds the one that takes writes (`pgrun connect` prints the strings).
+# finds the one that accepts writes (`pgrun connect` prints the strings).
 #
 #   pgrun init bare-minimum.yml       # asks for your hosts, and writes this for them
 #   pgrun site.yml -i bare-minimum.yml

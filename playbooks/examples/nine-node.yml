@@ -1,5 +1,5 @@
-# Nine hosts with one task each: three for etcd, three for PostgreSQL and Patroni, and three
-# balancers that share the address 10.0.0.30. Each task survives the loss of one host, even
+# Nine hosts with one job each: three for etcd, three for PostgreSQL and Patroni, and three
+# balancers that share the address 10.0.0.30. Each service survives the loss of one host, even
 # if all three lose one at once. The hosts have Debian 12, and a disk for data at /data.
 #
 #   pgrun init nine-node.yml          # asks for your hosts, and writes this for them

@@ -1,7 +1,7 @@
 # What a company's main database needs: three hosts with etcd, PostgreSQL, Patroni and PgBouncer
 # each, two balancers that share the address 10.0.0.20, a host for backups and one that watches the
 # others. Any one of the seven may be lost. The backup host has 14 days of backups and all WAL
-# since, and tries a restore every week. The monitor host sends alerts, each with what to do.
+# since, and runs a restore test every week. The monitor host sends alerts, each with what to do.
 #
 #   pgrun init production.yml         # asks for your hosts, and writes this for them
 #   pgrun site.yml -i production.yml --check

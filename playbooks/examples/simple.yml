@@ -1,10 +1,10 @@
 # The smallest cluster that teaches failover: three databases, one etcd, one
-# balancer. Stop Patroni on the leader, and a client on port 5000 goes on.
+# balancer. Stop Patroni on the leader, and a client on port 5000 keeps working.
 #
 #   pgrun init simple.yml             # asks for your hosts, and writes this for them
 #   pgrun site.yml -i simple.yml
 #
-# One etcd is enough for learning. While it is down, the leader goes on, but no
+# One etcd is enough for learning. While it is down, the leader keeps running, but no
 # replica can take over: for anything else, choose the topology `reference`.
 all:
   vars:

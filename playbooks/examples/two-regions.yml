@@ -2,7 +2,7 @@
 # host. milan is a standby cluster: it follows paris, serves reads, and takes over when you say so.
 # Any one database host may be lost, or a whole region. See docs/regions.md.
 #
-# Each cluster needs an authority of its own: `pgrun init` in an empty folder makes one.
+# Each cluster needs its own CA: `pgrun init` in an empty directory creates one.
 #
 #   pgrun site.yml -i two-regions.yml
 #   pgrun region-switchover.yml -i two-regions.yml -e to=milan
@@ -11,7 +11,7 @@ all:
     ansible_user: admin
     cluster:
       postgres_version: 17
-      networks: [10.1.0.0/24, 10.2.0.0/24]    # clients of both regions must reach either side
+      networks: [10.1.0.0/24, 10.2.0.0/24]    # clients of both regions must reach both clusters
     pki: {required: true, members: true}
     pgbackrest: {cipher_pass: !file secrets/backups}
     pgbouncer: {password: !file secrets/pooler}

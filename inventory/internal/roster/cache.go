@@ -14,29 +14,29 @@ import (
 	"github.com/pgrun/pgrun/internal/aws"
 )
 
-// Cache has the last answers for an inventory file, in a file for each region.
+// Cache stores EC2's last answers for an inventory file, with one file per region.
 type Cache struct {
-	folder, prefix string
-	err            error // why there is no folder
+	dir, prefix string
+	err         error // why there is no cache directory
 }
 
-// NewCache returns the cache of a file that is asked for with some credentials.
+// NewCache returns the cache for an inventory file and a set of credentials.
 func NewCache(file string, o aws.Options) Cache {
-	folder, err := os.UserCacheDir()
-	if err != nil && os.Geteuid() == 0 { // a unit of systemd has no HOME
-		folder, err = "/var/cache", nil
+	dir, err := os.UserCacheDir()
+	if err != nil && os.Geteuid() == 0 { // a systemd unit has no HOME
+		dir, err = "/var/cache", nil
 	}
 	file, noPath := filepath.Abs(file)
 	key := fmt.Sprintf("%q", []string{file, cmp.Or(o.Profile, os.Getenv("AWS_PROFILE")), o.RoleARN})
-	return Cache{folder: filepath.Join(folder, "pgrun"), prefix: "ec2-" + digest(key) + "-", err: cmp.Or(err, noPath)}
+	return Cache{dir: filepath.Join(dir, "pgrun"), prefix: "ec2-" + shortHash(key) + "-", err: cmp.Or(err, noPath)}
 }
 
-func (c Cache) path(region string) string { return filepath.Join(c.folder, c.prefix+region+".json") }
+func (c Cache) regionPath(region string) string { return filepath.Join(c.dir, c.prefix+region+".json") }
 
-// Regions returns those that have an answer.
+// Regions returns the regions that have a cached answer.
 func (c Cache) Regions() []string {
 	var regions []string
-	entries, _ := os.ReadDir(c.folder) // Read and Write tell what is wrong with it
+	entries, _ := os.ReadDir(c.dir) // Read and Write report any error
 	for _, entry := range entries {
 		if region, ok := strings.CutPrefix(entry.Name(), c.prefix); ok && c.err == nil {
 			regions = append(regions, strings.TrimSuffix(region, ".json"))
@@ -48,9 +48,9 @@ func (c Cache) Regions() []string {
 // Read returns the last answer of a region, and the zero value if there is none.
 func (c Cache) Read(region string) (Answer, error) {
 	if c.err != nil {
-		return Answer{}, nil // Write tells
+		return Answer{}, nil // Write reports the error
 	}
-	text, err := os.ReadFile(c.path(region))
+	text, err := os.ReadFile(c.regionPath(region))
 	if errors.Is(err, fs.ErrNotExist) {
 		return Answer{}, nil
 	}
@@ -59,7 +59,7 @@ func (c Cache) Read(region string) (Answer, error) {
 	}
 	var answer Answer
 	if err := json.Unmarshal(text, &answer); err != nil {
-		return Answer{}, fmt.Errorf("%s: %w", c.path(region), err)
+		return Answer{}, fmt.Errorf("%s: %w", c.regionPath(region), err)
 	}
 	return answer, nil
 }
@@ -69,12 +69,12 @@ func (c Cache) Write(region string, answer Answer) error {
 	if c.err != nil {
 		return c.err
 	}
-	if err := os.MkdirAll(c.folder, 0o700); err != nil {
+	if err := os.MkdirAll(c.dir, 0o700); err != nil {
 		return err
 	}
 	text, err := json.Marshal(answer)
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(c.path(region), append(text, '\n'), nil)
+	return atomicfile.Write(c.regionPath(region), append(text, '\n'), nil)
 }

@@ -1,5 +1,5 @@
-// Package roster lists the instances of a region of EC2, and remembers them on disk: an instance that an answer
-// lacks does not count as removed until EC2 says that it has ended.
+// Package roster lists the EC2 instances of a region and caches them on disk. An instance that is missing from an
+// answer does not count as removed until EC2 reports it as terminated.
 package roster
 
 import (
@@ -13,24 +13,25 @@ import (
 	"github.com/pgrun/pgrun/internal/aws"
 )
 
-// Query chooses the instances that pass a set of Include, and none of Exclude.
+// Query selects the instances that match at least one filter set in Include, and none in Exclude.
 type Query struct{ Include, Exclude [][]aws.Filter }
 
-func (q Query) digest() string { return digest(fmt.Sprintf("%q", q)) }
+func (q Query) digest() string { return shortHash(fmt.Sprintf("%q", q)) }
 
-func digest(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text)))[:24] }
+func shortHash(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text)))[:24] }
 
-// Record is an instance that the filters choose, or would in another state.
+// Record is an instance that the filters select, or would select if it were in another state.
 type Record struct {
 	aws.Instance
 	Listed bool   // it is in the inventory
-	Absent string // why EC2 no longer lists it, if it is listed from an earlier answer
+	Absent string // why EC2 no longer lists it, if it is kept from an earlier answer
 	// Seen is when EC2 last showed an absent instance.
 	Seen time.Time `json:",omitzero"`
 }
 
-// ask returns the instances by their IDs. EC2 is not told the states, so that stopped and terminated ones are seen.
-func (q Query) ask(ctx context.Context, s *aws.Session, region string) (map[string]Record, error) {
+// fetchRecords returns the instances by ID. It does not send the state filter to EC2, so that stopped and terminated
+// instances are returned too.
+func (q Query) fetchRecords(ctx context.Context, s *aws.Session, region string) (map[string]Record, error) {
 	records := map[string]Record{}
 	for at, set := range slices.Concat(q.Include, q.Exclude) {
 		filters, states := withoutStates(set)
@@ -52,15 +53,15 @@ func (q Query) ask(ctx context.Context, s *aws.Session, region string) (map[stri
 	return records, nil
 }
 
-// StateFilter is the filter that is applied here, and not by EC2.
+// StateFilter is the filter that this package applies itself instead of sending it to EC2.
 const StateFilter = "instance-state-name"
 
-// States returns all that an instance can be in.
+// States returns all instance states.
 func States() []string {
 	return []string{"pending", "running", "stopping", "stopped", "shutting-down", aws.Terminated}
 }
 
-// Matches reports whether a value of StateFilter, which may have wildcards, stands for a state.
+// Matches reports whether a StateFilter value, which may have wildcards, matches a state.
 func Matches(value, state string) bool {
 	matches, _ := path.Match(value, state) // a malformed value matches nothing
 	return matches

@@ -13,46 +13,46 @@ import (
 )
 
 const (
-	// purgedAfter is how old an instance has to be before it counts as ended if EC2 does not know it: new
-	// ones appear late, and terminated ones are shown for about as long.
+	// purgedAfter is how old an instance must be to count as terminated when EC2 does not know its ID. New instances can
+	// appear late, and EC2 lists terminated ones for about this long.
 	purgedAfter = time.Hour
-	// tombstonesPerName is how many ended instances of a name are remembered in a region.
+	// tombstonesPerName is how many terminated instances are remembered per name and region.
 	tombstonesPerName = 5
 )
 
-// Answer is what is known of a region.
+// Answer is the list of instances in a region at one time.
 type Answer struct {
 	Asked   time.Time
-	Query   string      // its digest
+	Query   string      // digest of the query
 	Records []Record    // sorted by ID
-	Gone    []Tombstone // the latest last
+	Gone    []Tombstone // oldest first
 }
 
-// Tombstone is an instance that has ended.
+// Tombstone records a terminated instance.
 type Tombstone struct {
 	Name, ID string
 	Address  netip.Addr
 }
 
-// Roster asks EC2 for the instances of an inventory file.
+// Roster queries EC2 for the instances of an inventory file.
 type Roster struct {
 	Session *aws.Session
 	Query   Query
-	Name    func(aws.Instance) string // of its host; "" for none
+	Name    func(aws.Instance) string // returns the host name, or "" if there is none
 }
 
-// Fits reports whether an answer is one to the roster's filters.
+// Fits reports whether an answer was made with the roster's current filters.
 func (r Roster) Fits(a Answer) bool { return a.Query == r.Query.digest() }
 
 // Current returns what EC2 lists now.
 func (r Roster) Current(ctx context.Context, region string) (Answer, error) {
-	records, err := r.Query.ask(ctx, r.Session, region)
-	return r.answer(records, nil), err
+	records, err := r.Query.fetchRecords(ctx, r.Session, region)
+	return r.newAnswer(records, nil), err
 }
 
-// Next returns what EC2 lists now, with the instances of the last answer that have not ended.
+// Next returns what EC2 lists now, plus the instances from the last answer that are not terminated.
 func (r Roster) Next(ctx context.Context, region string, last Answer) (Answer, error) {
-	records, err := r.Query.ask(ctx, r.Session, region)
+	records, err := r.Query.fetchRecords(ctx, r.Session, region)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -61,30 +61,31 @@ func (r Roster) Next(ctx context.Context, region string, last Answer) (Answer, e
 		now, seen := records[old.ID]
 		if r.dropsOut(old, now) {
 			old.Seen = cmp.Or(old.Seen, last.Asked)
-			now = r.follow(ctx, region, old, now)
-			if !r.Fits(last) { // the user has chosen otherwise; a namesake in another state still counts
+			now = r.refreshRecord(ctx, region, old, now)
+			if !r.Fits(last) { // the user changed the filters, so drop the host; keep the record to detect duplicate names
 				now.Listed, now.Absent = false, ""
 			}
 			seen = seen || now.Listed || now.State == aws.Terminated
 		}
 		if now.State == aws.Terminated {
-			now.Instance, now.State = old.Instance, aws.Terminated // it has lost its address, and may its tags
+			// a terminated instance has lost its address, and maybe its tags
+			now.Instance, now.State = old.Instance, aws.Terminated
 		}
 		if seen {
 			now.Address = cmp.Or(now.Address, old.Address)
 			records[old.ID] = now
 		}
 	}
-	return r.answer(records, r.bury(records, gone)), nil
+	return r.newAnswer(records, r.buryTerminated(records, gone)), nil
 }
 
-// dropsOut reports whether an instance was a host, and would be none by the new answer.
+// dropsOut reports whether an instance was a host, but would not be one according to the new answer.
 func (r Roster) dropsOut(old, now Record) bool {
 	return old.Listed && r.Name(old.Instance) != "" && (!now.Listed || r.Name(now.Instance) == "")
 }
 
-// follow finds out what has become of an instance. It returns its last record, with the present state.
-func (r Roster) follow(ctx context.Context, region string, old, now Record) Record {
+// refreshRecord looks up what happened to an instance. It returns its last record, updated with the current state.
+func (r Roster) refreshRecord(ctx context.Context, region string, old, now Record) Record {
 	if now.ID != "" {
 		old.State, old.Absent, old.Seen = now.State, "it is "+now.State, time.Now()
 		if now.Listed {
@@ -108,13 +109,13 @@ func (r Roster) follow(ctx context.Context, region string, old, now Record) Reco
 	return old
 }
 
-// bury takes the terminated instances out of the records, and returns the tombstones with theirs.
-func (r Roster) bury(records map[string]Record, gone []Tombstone) []Tombstone {
+// buryTerminated removes the terminated instances from records, and returns gone with their tombstones added.
+func (r Roster) buryTerminated(records map[string]Record, gone []Tombstone) []Tombstone {
 	for _, id := range slices.Sorted(maps.Keys(records)) {
 		record := records[id]
 		at := slices.IndexFunc(gone, func(t Tombstone) bool { return t.ID == id })
 		switch {
-		case record.State != aws.Terminated && at >= 0: // it was unknown to the credentials of another account
+		case record.State != aws.Terminated && at >= 0: // it only seemed gone because another account's credentials were used
 			gone = slices.Delete(gone, at, at+1)
 		case record.State == aws.Terminated && at < 0 && record.Address.IsValid():
 			gone = append(gone, Tombstone{Name: r.Name(record.Instance), ID: id, Address: record.Address})
@@ -128,13 +129,13 @@ func (r Roster) bury(records map[string]Record, gone []Tombstone) []Tombstone {
 	return gone
 }
 
-func (r Roster) answer(records map[string]Record, gone []Tombstone) Answer {
+func (r Roster) newAnswer(records map[string]Record, gone []Tombstone) Answer {
 	sorted := slices.SortedFunc(maps.Values(records), func(a, b Record) int { return cmp.Compare(a.ID, b.ID) })
 	return Answer{Asked: time.Now(), Query: r.Query.digest(), Records: sorted, Gone: gone}
 }
 
-// Outage reports whether an error is EC2's or the network's, and so none that the user can correct.
-// ctx is that of the call.
+// Outage reports whether an error comes from EC2 or the network, so that the user cannot fix it. ctx is the context of
+// the failed call.
 func Outage(ctx context.Context, err error) bool {
 	if refusal, ok := errors.AsType[*aws.Refusal](err); ok {
 		return refusal.Passing()
