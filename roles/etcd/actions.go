@@ -17,55 +17,57 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// settle is how long an action may wait until a member is back.
-const settle = 2 * time.Minute
+// settleTimeout is how long an action waits for a member to become healthy again.
+const settleTimeout = 2 * time.Minute
 
-// Actions are those of every service, and four kinds more. check compares etcd's
-// members with the inventory. replace acts on one member at a time. removable, remove
-// and leave take a host out of the cluster. strike is the part of a drill.
+// Actions returns the common service actions and etcd's own. check compares etcd's members with the inventory. replace
+// adds or re-adds one member at a time. removable, remove and leave take a host out of the cluster. strike kills the
+// leader in a drill.
 func (r *Role) Actions() []runner.Action {
-	return append(append(service.Actions(r.service), r.reread()),
-		runner.Action{Name: "check", Unanimous: true, Do: r.members},
-		runner.Action{Name: "replace", OneByOne: true, Due: r.replaceDue, Gate: r.gateQuorum, Settle: settle, Do: r.replace},
-		runner.Action{Name: "removable", Takes: naming.Departs(), Unanimous: true, Do: r.removable},
-		runner.Action{Name: "remove", Takes: naming.Departs(), OneByOne: true, Once: true, Due: r.removeDue, Gate: r.removeGate, Do: r.remove},
-		runner.Action{Name: "leave", Takes: naming.Departs(), Unanimous: true, Do: r.leave},
-		r.strike(),
-		runner.Action{Name: regions.Refound, Do: r.refound},
+	return append(append(service.Actions(r.serviceFor), r.rereadAction()),
+		runner.Action{Name: "check", Unanimous: true, Do: r.checkMembers},
+		runner.Action{Name: "replace", OneByOne: true, Due: r.replaceDue, Gate: r.gateQuorum, Settle: settleTimeout,
+			Do: r.replaceMember},
+		runner.Action{Name: "removable", Takes: naming.Departs(), Unanimous: true, Do: r.checkRemoval},
+		runner.Action{Name: "remove", Takes: naming.Departs(), OneByOne: true, Once: true, Due: r.removeDue,
+			Gate: r.removeGate, Do: r.removeMember},
+		runner.Action{Name: "leave", Takes: naming.Departs(), Unanimous: true, Do: r.leaveCluster},
+		r.strikeAction(),
+		runner.Action{Name: regions.Refound, Do: r.recoverQuorum},
 	)
 }
 
-// reread is a restart for rotate-ca.yml, which --no-restart does not postpone: a member
-// that has not read the authorities would refuse the others after the next step.
-func (r *Role) reread() runner.Action {
-	actions := service.Actions(r.service)
+// rereadAction is the restart for rotate-ca.yml, which --no-restart does not postpone: a member that has not loaded the
+// new CA would reject the others after the next step.
+func (r *Role) rereadAction() runner.Action {
+	actions := service.Actions(r.serviceFor)
 	action := actions[slices.IndexFunc(actions, func(a runner.Action) bool { return a.Restarts })]
 	action.Name, action.Restarts = "reread", false
 	return action
 }
 
-func (r *Role) service(v *runner.View) service.Service { return newMember(r, v).service() }
+func (r *Role) serviceFor(v *runner.View) service.Service { return newMember(r, v).serviceSpec() }
 
-func (m *member) service() service.Service {
+func (m *member) serviceSpec() service.Service {
 	read := []string{configPath}
-	if m.secured() { // etcd reads its own certificate again by itself, but not the authority's
+	if m.usesTLS() { // etcd reloads its own certificate, but not the CA file
 		read = append(read, pki.AuthorityPath)
 	}
 	return service.Service{
-		Title: "etcd", Packages: packages(),
+		Title: "etcd", Packages: aptPackages(),
 		Unit:   modules.Service{Name: unit, Restart: read, NoBlock: true},
-		DropIn: fmt.Sprintf(dropInText, m.data, m.walDir(), m.permission(), configPath), Shield: m.shield(),
-		Present: m.hasData, Version: m.version, Suits: m.refuseCandidate,
-		Facts: m.facts, Left: m.full, Well: m.gateAllHealthy, Rank: m.rank, Restart: m.restart,
+		DropIn: fmt.Sprintf(dropInText, m.data, m.walDir(), m.startPermitPath(), configPath), Shield: m.unitHardening(),
+		Present: m.hasData, Version: m.runningVersion, Suits: m.refuseCandidate,
+		Facts: m.statusFacts, Left: m.quotaFaults, Well: m.gateAllHealthy, Rank: m.restartRank, Restart: m.restartMember,
 	}
 }
 
-// rank puts the leader last. So leadership moves only once, and to a member that has
-// been restarted already.
-func (m *member) rank(ctx context.Context, o *runner.Observer) (int, error) {
-	s, err := m.here(o.Get).Status(ctx)
+// restartRank puts the leader last, so that leadership moves only once, and to a member that has already been
+// restarted.
+func (m *member) restartRank(ctx context.Context, o *runner.Observer) (int, error) {
+	s, err := m.localClient(o.Get).Status(ctx)
 	if err != nil {
-		return 0, fmt.Errorf("whether %s leads etcd: %w", m.me.Name, err)
+		return 0, fmt.Errorf("check whether %s is the etcd leader: %w", m.me.Name, err)
 	}
 	if s.Leads() {
 		return 1, nil
@@ -73,29 +75,29 @@ func (m *member) rank(ctx context.Context, o *runner.Observer) (int, error) {
 	return 0, nil
 }
 
-func (m *member) version(ctx context.Context, r modules.Reader) (string, error) {
-	s, err := m.here(r.Get).Status(ctx)
+func (m *member) runningVersion(ctx context.Context, r modules.Reader) (string, error) {
+	s, err := m.localClient(r.Get).Status(ctx)
 	if err != nil {
 		return "", fmt.Errorf("version of the running etcd: %w", err)
 	}
 	return s.Version, nil
 }
 
-// restart takes a member down for a moment. A leader hands leadership over first.
-func (m *member) restart(ctx context.Context, t *runner.Target, unit modules.Restart) error {
-	c, err := m.inspect(ctx, t.Get)
+// restartMember restarts etcd. If the member is the leader, it transfers leadership first.
+func (m *member) restartMember(ctx context.Context, t *runner.Target, unit modules.Restart) error {
+	c, err := m.inspectCluster(ctx, t.Get)
 	if err != nil {
 		return err
 	}
 	if err := m.refuseInstalled(ctx, t, c); err != nil {
 		return err
 	}
-	return t.Ensure(ctx, m.transferLeadership(), unit, m.serving("etcd is back", settle))
+	return t.Ensure(ctx, m.transferLeadership(), unit, m.untilServing("etcd is back", settleTimeout))
 }
 
-// facts tell whether this member leads, and how large its data is.
-func (m *member) facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
-	s, err := m.here(o.Get).Status(ctx)
+// statusFacts reports the member's role and the size of its database.
+func (m *member) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
+	s, err := m.localClient(o.Get).Status(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -104,43 +106,43 @@ func (m *member) facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, 
 		role = "leader"
 	}
 	return []runner.Fact{{Name: "role", Value: role},
-		{Name: "data", Value: fmt.Sprintf("%.1f of %.0f MB", float64(s.Size)/1e6, float64(m.quota())/1e6)}}, nil
+		{Name: "data", Value: fmt.Sprintf("%.1f of %.0f MB", float64(s.Size)/1e6, float64(m.quotaBytes())/1e6)}}, nil
 }
 
-// quota is the most that the database may hold, in bytes.
-func (m *member) quota() int64 { return int64(m.QuotaMB) << 20 }
+// quotaBytes returns the size limit of the database.
+func (m *member) quotaBytes() int64 { return int64(m.QuotaMB) << 20 }
 
-// full says that etcd takes no more writes, or soon will not.
-func (m *member) full(ctx context.Context, o *runner.Observer) ([]string, error) {
-	s, err := m.here(o.Get).Status(ctx)
+// quotaFaults reports a database that has reached its quota or is close to it.
+func (m *member) quotaFaults(ctx context.Context, o *runner.Observer) ([]string, error) {
+	s, err := m.localClient(o.Get).Status(ctx)
 	if err != nil {
 		return nil, err
 	}
 	const advice = "find what fills it (`%s get --prefix --keys-only /`), delete that, then compact and defragment etcd"
 	switch ctl := api.Ctl(m.me.Client); {
 	case slices.ContainsFunc(s.Errors, func(text string) bool { return strings.Contains(text, "NOSPACE") }):
-		return []string{fmt.Sprintf("etcd is full and takes no writes, so no replica could take over: "+advice+", "+
-			"and end the alarm (`%s alarm disarm`)", ctl, ctl)}, nil
-	case s.Size > m.quota()/5*4:
-		return []string{fmt.Sprintf("etcd has used %d %% of its quota (etcd.quota_mb), and takes no writes when that is "+
-			"full: "+advice, s.Size*100/m.quota(), ctl)}, nil
+		return []string{fmt.Sprintf("etcd is full and rejects writes, so no replica could take over: "+advice+
+			", and clear the alarm (`%s alarm disarm`)", ctl, ctl)}, nil
+	case s.Size > m.quotaBytes()/5*4:
+		return []string{fmt.Sprintf("etcd has used %d %% of its quota (etcd.quota_mb), and rejects writes once it is full: "+
+			advice, s.Size*100/m.quotaBytes(), ctl)}, nil
 	}
 	return nil, nil
 }
 
-// strike is what `pgrun drill --kill etcd` does to the member that leads.
-func (r *Role) strike() runner.Action {
+// strikeAction kills the etcd leader for `pgrun drill --kill etcd`.
+func (r *Role) strikeAction() runner.Action {
 	return runner.Action{
 		Name: runner.ActionStrike, Takes: service.DrillVariables(),
 		Due: func(ctx context.Context, o *runner.Observer) (string, error) {
 			if service.Killed(o) != service.Etcd {
 				return "", nil
 			}
-			s, err := newMember(r, o.View).here(o.Get).Status(ctx)
+			s, err := newMember(r, o.View).localClient(o.Get).Status(ctx)
 			if err != nil || !s.Leads() {
 				return "", err
 			}
-			return "it leads etcd", nil
+			return "it is the etcd leader", nil
 		},
 		Do: func(ctx context.Context, t *runner.Target) error {
 			away := time.Duration(0)
@@ -152,46 +154,45 @@ func (r *Role) strike() runner.Action {
 	}
 }
 
-const transferDeadline = 30 * time.Second
+const transferTimeout = 30 * time.Second
 
-// transferLeadership hands leadership to another member. If the leader just stopped,
-// the cluster would have none until the next election, and every lease would start
-// again with its whole time to live, Patroni's leader key among them.
+// transferLeadership makes another member the leader. If the leader simply stopped, the cluster would have none until
+// the next election, and every lease would restart with its full TTL, including that of Patroni's leader key.
 func (m *member) transferLeadership() modules.Module {
-	return modules.Func{Name: "hand etcd's leadership over",
+	return modules.Func{Name: "transfer etcd leadership",
 		Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-			s, err := m.here(r.Get).Status(ctx)
+			s, err := m.localClient(r.Get).Status(ctx)
 			if err != nil {
 				return nil, err
 			}
 			if !s.Leads() {
 				return nil, nil
 			}
-			c, err := m.inspect(ctx, r.Get)
+			c, err := m.inspectCluster(ctx, r.Get)
 			if err != nil {
 				return nil, err
 			}
-			successor, ok := c.successor(s.MemberID)
+			successor, ok := c.pickSuccessor(s.MemberID)
 			if !ok {
 				if len(c.voters()) == 1 {
-					return nil, nil // nobody to hand it to
+					return nil, nil // single-member cluster
 				}
 				return nil, errors.New("no other member is healthy")
 			}
-			return m.handOver(successor), nil
+			return m.transferChange(successor), nil
 		}}
 }
 
-func (m *member) handOver(successor api.Member) *modules.Change {
+func (m *member) transferChange(successor api.Member) *modules.Change {
 	return &modules.Change{
-		Summary:  fmt.Sprintf("%s leads; %s takes over", m.me.Name, nameOf(successor)),
-		Deadline: transferDeadline,
+		Summary:  fmt.Sprintf("%s is the leader; %s takes over", m.me.Name, nameOf(successor)),
+		Deadline: transferTimeout,
 		Apply:    func(ctx context.Context, h modules.Host) error { return m.transferTo(ctx, h, successor) },
 	}
 }
 
-// successor returns the healthy voter that has applied most of the log.
-func (c *cluster) successor(leader uint64) (successor api.Member, ok bool) {
+// pickSuccessor returns the healthy voter with the highest applied index.
+func (c *cluster) pickSuccessor(leader uint64) (successor api.Member, ok bool) {
 	for _, l := range c.healthyVoters() {
 		if l.ID != leader && (!ok || c.status[l.ID].Applied > c.status[successor.ID].Applied) {
 			successor, ok = l, true
@@ -201,16 +202,16 @@ func (c *cluster) successor(leader uint64) (successor api.Member, ok bool) {
 }
 
 func (m *member) transferTo(ctx context.Context, h modules.Host, successor api.Member) error {
-	if err := m.here(h.Send).TransferLeadership(ctx, successor.ID); err != nil {
-		return fmt.Errorf("hand leadership to %s: %w", nameOf(successor), err)
+	if err := m.localClient(h.Send).TransferLeadership(ctx, successor.ID); err != nil {
+		return fmt.Errorf("transfer leadership to %s: %w", nameOf(successor), err)
 	}
 	for {
-		s, err := m.here(h.Get).Status(ctx)
+		s, err := m.localClient(h.Get).Status(ctx)
 		if err == nil && s.Leader != 0 && !s.Leads() {
 			return nil
 		}
 		if err := modules.Pause(ctx, pollEvery); err != nil {
-			return fmt.Errorf("%s still leads: %w", m.me.Name, err)
+			return fmt.Errorf("%s is still the leader: %w", m.me.Name, err)
 		}
 	}
 }

@@ -26,19 +26,19 @@ func TestGate(t *testing.T) {
 		"one lags": {func(s *simulator) { s.Member("db2").Applied = 400 },
 			"db2 has applied entry 400 of the leader's 1000"},
 		"a learner": {func(s *simulator) { s.Member("db2").Learner = true }, "db2 is still a learner"},
-		"one is not ours": {func(s *simulator) { s.Members[1] = old() },
-			"the inventory does not have it in the group etcd: it counts for the quorum: " +
+		"one is not ours": {func(s *simulator) { s.Members[1] = oldMember() },
+			"the inventory does not have it in the group etcd: it counts toward the quorum: " +
 				"bring old back into the inventory; or take it out of the cluster: `pgrun remove-node.yml -e host=old`"},
-		"nobody leads":    {func(s *simulator) { s.Leader = 0 }, "db1 knows no leader"},
+		"nobody leads":    {func(s *simulator) { s.Leader = 0 }, "db1 has no leader"},
 		"one never began": {func(s *simulator) { s.Member("db3").ClientURLs = nil }, "db3 is not healthy: never started"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := threeHealthy("db1")
 			c.break_(s)
 			h := fake.New()
-			s.on(h)
-			o := inventory("").Observer(t, "db1", Name, h)
-			err := inventory("").Action(t, "db1", Name, "restart").Gate(t.Context(), o)
+			s.serveOn(h)
+			o := newInventory("").Observer(t, "db1", Name, h)
+			err := newInventory("").Action(t, "db1", Name, "restart").Gate(t.Context(), o)
 			if c.want == "" && err != nil || c.want != "" && (!runner.IsRefused(err) || !strings.Contains(err.Error(), c.want)) {
 				t.Errorf("%v, want %q", err, c.want)
 			}
@@ -50,8 +50,9 @@ func TestRankPutsTheLeaderLast(t *testing.T) {
 	for name, want := range map[string]int{"db1": 0, "db2": 0, "db3": 1} {
 		s := threeHealthy(name)
 		h := fake.New()
-		s.on(h)
-		rank, err := inventory("").Action(t, name, Name, "restart").Rank(t.Context(), inventory("").Observer(t, name, Name, h))
+		s.serveOn(h)
+		rank, err := newInventory("").Action(t, name, Name, "restart").Rank(t.Context(), newInventory("").Observer(t, name,
+			Name, h))
 		if err != nil || rank != want {
 			t.Errorf("%s has rank %d, %v; want %d", name, rank, err, want)
 		}
@@ -62,7 +63,8 @@ func TestStatus(t *testing.T) {
 	s := threeHealthy("db3") // the leader
 	h := asMember(t, s, "")
 	look := func() string {
-		status, err := inventory("").Action(t, "db3", Name, "status").Show(t.Context(), inventory("").Observer(t, "db3", Name, h))
+		status, err := newInventory("").Action(t, "db3", Name, "status").Show(t.Context(), newInventory("").Observer(t, "db3",
+			Name, h))
 		return fmt.Sprint(status.Facts, status.Faults, err)
 	}
 	if got := look(); got != "[{role leader} {data 0.0 of 8590 MB} {version 3.5.16}] [] <nil>" {
@@ -73,7 +75,8 @@ func TestStatus(t *testing.T) {
 		t.Error(got)
 	}
 	s.Member("db3").Errors = []string{"memberID:3 alarm:NOSPACE "}
-	if got := look(); !strings.Contains(got, "etcd is full and takes no writes") || !strings.Contains(got, "`etcdctl alarm disarm`") {
+	if got := look(); !strings.Contains(got, "etcd is full and rejects writes") ||
+		!strings.Contains(got, "`etcdctl alarm disarm`") {
 		t.Error(got)
 	}
 	s.Member("db3").Errors, s.Member("db3").Size = nil, 8<<30
@@ -85,11 +88,11 @@ func TestStatus(t *testing.T) {
 func TestRestartIsDueAfterAChange(t *testing.T) {
 	s := threeHealthy("db3") // the leader
 	h := asMember(t, s, "")
-	restart := inventory("").Action(t, "db3", Name, "restart")
-	if why, err := restart.Due(t.Context(), inventory("").Observer(t, "db3", Name, h)); err != nil || why != "" {
+	restart := newInventory("").Action(t, "db3", Name, "restart")
+	if why, err := restart.Due(t.Context(), newInventory("").Observer(t, "db3", Name, h)); err != nil || why != "" {
 		t.Fatalf("nothing changed, but it is due: %q, %v", why, err)
 	}
-	changed := inventory("log_level: warn")
+	changed := newInventory("log_level: warn")
 	if steps, err := changed.Apply(t, "db3", Name, h, false); err != nil || slices.Contains(steps.Changed(), "service etcd.service") {
 		t.Fatalf("%v\n%s", err, steps)
 	}
@@ -119,19 +122,19 @@ func TestUpgrade(t *testing.T) {
 		fake.Package{Name: "etcd-server", Version: "3.5.33-1", Files: map[string]string{packageSums: "new\n"}},
 		fake.Package{Name: "etcd-client", Version: "3.5.33-1"},
 	)
-	upgrade := inventory("").Action(t, "db1", Name, "upgrade")
-	why, err := upgrade.Due(t.Context(), inventory("").Observer(t, "db1", Name, h))
+	upgrade := newInventory("").Action(t, "db1", Name, "upgrade")
+	why, err := upgrade.Due(t.Context(), newInventory("").Observer(t, "db1", Name, h))
 	if err != nil || !strings.Contains(why, "etcd-server is 3.5.16-4, not 3.5.33-1") {
 		t.Fatalf("due: %q, %v", why, err)
 	}
-	target, steps := inventory("").Target(t, "db1", Name, h, false)
+	target, steps := newInventory("").Target(t, "db1", Name, h, false)
 	if err := upgrade.Do(t.Context(), target); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
 	if !strings.Contains(h.Log(), "job restart") {
 		t.Errorf("the new version does not run:\n%s", h.Log())
 	}
-	if why, err := upgrade.Due(t.Context(), inventory("").Observer(t, "db1", Name, h)); err != nil || why != "" {
+	if why, err := upgrade.Due(t.Context(), newInventory("").Observer(t, "db1", Name, h)); err != nil || why != "" {
 		t.Errorf("a second upgrade is due: %q, %v", why, err)
 	}
 }
@@ -143,8 +146,8 @@ func TestDownloadFetchesWhatTheUpgradeInstalls(t *testing.T) {
 		fake.Package{Name: "etcd-server", Version: "3.5.33-1"},
 		fake.Package{Name: "etcd-client", Version: "3.5.33-1"},
 	)
-	target, steps := inventory("").Target(t, "db1", Name, h, false)
-	if err := inventory("").Action(t, "db1", Name, "download").Do(t.Context(), target); err != nil {
+	target, steps := newInventory("").Target(t, "db1", Name, h, false)
+	if err := newInventory("").Action(t, "db1", Name, "download").Do(t.Context(), target); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
 	for _, name := range []string{"etcd-server", "etcd-client"} {
@@ -169,7 +172,7 @@ func TestValidate(t *testing.T) {
 		"bootstrap_without: [db1,db2,db3]": "problem: bootstrap_without: names all members",
 		"compaction_retention: 1s":         "problem: compaction_retention:",
 	} {
-		got := strings.Join(inventory(section).Validate(t, "db1", Name).Lines(), "\n")
+		got := strings.Join(newInventory(section).Validate(t, "db1", Name).Lines(), "\n")
 		if want == "" && got != "" || !strings.HasPrefix(got, want) {
 			t.Errorf("%q reports %q, want %q", section, got, want)
 		}
@@ -177,9 +180,9 @@ func TestValidate(t *testing.T) {
 }
 
 func TestNumberOfMembersIsWarnedOfOnce(t *testing.T) {
-	two := inventory("")
+	two := newInventory("")
 	two.Hosts = two.Hosts[:2]
-	one := inventory("")
+	one := newInventory("")
 	one.Hosts = one.Hosts[:1]
 	if got := one.Validate(t, "db1", Name).Lines(); len(got) != 1 || !strings.Contains(got[0], "one etcd member") {
 		t.Errorf("one member: %q", got)
@@ -192,13 +195,13 @@ func TestNumberOfMembersIsWarnedOfOnce(t *testing.T) {
 	}
 }
 
-// A drill kills the member that leads, and keeps it down while the others have a quorum.
+// A drill kills the leader, and keeps it down if the others have a quorum.
 func TestADrillKillsTheLeader(t *testing.T) {
-	for name, want := range map[string]string{"db1": "", "db3": "it leads etcd"} {
-		s, in := threeHealthy(name), inventory("")
+	for name, want := range map[string]string{"db1": "", "db3": "it is the etcd leader"} {
+		s, in := threeHealthy(name), newInventory("")
 		in.Given = map[string]string{"kill": "etcd"}
 		h := fake.New()
-		s.on(h)
+		s.serveOn(h)
 		h.SetUnit(modules.Unit{Name: unit, ActiveState: "active"})
 		h.Say("", "systemd-run")
 		h.Say("", "systemctl")

@@ -21,92 +21,93 @@ import (
 )
 
 func (m *member) apply(ctx context.Context, t *runner.Target) error {
-	if err := m.install(ctx, t); err != nil {
+	if err := m.installPackages(ctx, t); err != nil {
 		return err
 	}
 	if err := m.refuseOtherCluster(ctx, t); err != nil {
 		return err
 	}
-	if err := m.prepare(ctx, t); err != nil {
+	if err := m.prepareHost(ctx, t); err != nil {
 		return err
 	}
-	data, err := m.settleData(ctx, t)
+	data, err := m.confirmData(ctx, t)
 	if err != nil {
 		return err
 	}
 	if data {
-		return m.resume(ctx, t)
+		return m.resumeWithData(ctx, t)
 	}
 	decision, err := m.decideStart(ctx, t)
 	if err != nil {
 		return err
 	}
-	begin := bootstrap{Cluster: decision.InitialCluster, State: stateNew}
+	initial := bootstrap{Cluster: decision.InitialCluster, State: stateNew}
 	switch decision.Verdict {
 	case founding.Replace:
-		t.Skip(ctx, "start etcd", decision.Why+": the action replace brings it in")
+		t.Skip(ctx, "start etcd", decision.Why+": the action replace adds it to the cluster")
 		return m.awaitPredecessor(ctx, t)
 	case founding.Join:
-		begin.State = stateExisting
+		initial.State = stateExisting
 	}
-	if err := m.begin(ctx, t, begin); err != nil {
+	if err := m.startWithoutData(ctx, t, initial); err != nil {
 		return err
 	}
-	return m.await(ctx, t)
+	return m.awaitQuorum(ctx, t)
 }
 
-// install looks at the version again afterwards: apt may have had no lists before.
-func (m *member) install(ctx context.Context, t *runner.Target) error {
-	if err := m.refuseHost(ctx, t.Observer); err != nil {
+// installPackages checks the version again after installing, because apt may have had no package lists before.
+func (m *member) installPackages(ctx context.Context, t *runner.Target) error {
+	if err := m.checkHost(ctx, t.Observer); err != nil {
 		return err
 	}
-	if err := t.Ensure(ctx, packages()); err != nil {
+	if err := t.Ensure(ctx, aptPackages()); err != nil {
 		return err
 	}
 	return refuseOldVersion(ctx, t.Observer)
 }
 
-// refuseHost refuses a host without a fit version, or without a place for the data.
-func (m *member) refuseHost(ctx context.Context, o *runner.Observer) error {
+// checkHost fails if the host has no supported etcd version or no usable data directory.
+func (m *member) checkHost(ctx context.Context, o *runner.Observer) error {
 	if err := refuseOldVersion(ctx, o); err != nil {
 		return err
 	}
-	return m.refusePlace(ctx, o)
+	return m.checkDataDir(ctx, o)
 }
 
-// refusePlace refuses a data folder whose disk is not mounted, or that is somebody else's.
-func (m *member) refusePlace(ctx context.Context, r modules.Reader) error {
+// checkDataDir fails if the data directory's disk is not mounted, or if another user owns the directory.
+func (m *member) checkDataDir(ctx context.Context, r modules.Reader) error {
 	switch why, err := modules.Unmounted(ctx, r, m.data); {
 	case err != nil:
 		return err
 	case why != "":
 		return runner.Refuse("%s", why)
 	}
-	return m.refuseToTake(ctx, r)
+	return m.refuseForeignDir(ctx, r)
 }
 
-// prepare makes what etcd needs before it starts, and pgrun before it asks the others.
-func (m *member) prepare(ctx context.Context, t *runner.Target) error {
-	if err := m.refusePlace(ctx, t); err != nil {
+// prepareHost creates the directories and certificates that etcd needs to start, and pgrun needs to query the other
+// members.
+func (m *member) prepareHost(ctx context.Context, t *runner.Target) error {
+	if err := m.checkDataDir(ctx, t); err != nil {
 		return err
 	}
 	own := modules.Attributes{Owner: "etcd", Group: "etcd", Mode: 0o700}
-	folders := []modules.Module{
+	dirs := []modules.Module{
 		modules.Directory{Path: "/etc/etcd", Attributes: modules.Root(0o755)},
 		modules.Directory{Path: dropInDir, Attributes: modules.Root(0o755)},
 		modules.Directory{Path: founding.RecordFolder, Attributes: modules.Root(0o755)},
 		modules.Directory{Path: runDir, Attributes: modules.Root(0o755)},
 	}
 	if m.DataDir == "" {
-		folders = append(folders, modules.Directory{Path: "/var/lib/etcd", Attributes: own})
+		dirs = append(dirs, modules.Directory{Path: "/var/lib/etcd", Attributes: own})
 	}
-	if err := t.Ensure(ctx, append(folders, modules.Directory{Path: m.data, Attributes: own})...); err != nil {
+	if err := t.Ensure(ctx, append(dirs, modules.Directory{Path: m.data, Attributes: own})...); err != nil {
 		return err
 	}
 	return pki.Ensure(ctx, t, Name)
 }
 
-func (m *member) refuseToTake(ctx context.Context, r modules.Reader) error {
+func (m *member) refuseForeignDir(ctx context.Context, r modules.Reader) error {
 	data, err := m.hasData(ctx, r)
 	if err != nil || data {
 		return err
@@ -115,9 +116,9 @@ func (m *member) refuseToTake(ctx context.Context, r modules.Reader) error {
 	if err != nil || owner == "" {
 		return err
 	}
-	return runner.Refusing("etcd: %s on %s belongs to %s and is not empty, so it is not given to etcd",
+	return runner.Refusing("etcd: %s on %s belongs to %s and is not empty, so pgrun does not use it for etcd",
 		m.data, m.me.Name, owner).
-		Next("set etcd.data_dir to a folder that holds nothing else")
+		Next("set etcd.data_dir to a directory that holds nothing else")
 }
 
 func (m *member) decideStart(ctx context.Context, t *runner.Target) (founding.Decision, error) {
@@ -133,39 +134,40 @@ func (m *member) decideStart(ctx context.Context, t *runner.Target) (founding.De
 	})
 }
 
-// resume runs a member that has data, and leaves the data alone.
-func (m *member) resume(ctx context.Context, t *runner.Target) error {
+// resumeWithData starts a member that has data, without touching the data.
+func (m *member) resumeWithData(ctx context.Context, t *runner.Target) error {
 	if err := m.refuseWrongData(ctx, t); err != nil {
 		return err
 	}
-	begin, err := m.keptBootstrap(ctx, t)
+	initial, err := m.originalBootstrap(ctx, t)
 	if err != nil {
 		return err
 	}
-	s := m.service()
-	err = t.Ensure(ctx, modules.File{Path: m.permission(), Absent: true}, m.config(begin), s.DropInFile(t.Observer),
+	s := m.serviceSpec()
+	err = t.Ensure(ctx, modules.File{Path: m.startPermitPath(), Absent: true}, m.configFile(initial),
+		s.DropInFile(t.Observer),
 		s.Running())
 	if err != nil {
 		return err
 	}
-	return m.await(ctx, t)
+	return m.awaitQuorum(ctx, t)
 }
 
-// begin permits etcd to start without data, until it has some. A member that loses its
-// data later must not start like a new one.
-func (m *member) begin(ctx context.Context, t *runner.Target, begin bootstrap) error {
-	s := m.service()
+// startWithoutData permits etcd to start without data, and withdraws the permission once it has written some. A member
+// that later loses its data must not start as a new one.
+func (m *member) startWithoutData(ctx context.Context, t *runner.Target, initial bootstrap) error {
+	s := m.serviceSpec()
 	return t.Ensure(ctx,
-		modules.File{Path: m.permission(), Content: startText, Attributes: modules.Root(0o644)},
-		m.config(begin),
+		modules.File{Path: m.startPermitPath(), Content: startText, Attributes: modules.Root(0o644)},
+		m.configFile(initial),
 		s.DropInFile(t.Observer),
 		s.Running(),
-		modules.Until{Name: "etcd has begun", Met: m.withoutData, Failed: journal.CrashLoop(unit)},
-		modules.File{Path: m.permission(), Absent: true},
+		modules.Until{Name: "etcd has created its data", Met: m.explainNoData, Failed: journal.CrashLoop(unit)},
+		modules.File{Path: m.startPermitPath(), Absent: true},
 	)
 }
 
-func (m *member) withoutData(ctx context.Context, r modules.Reader) (string, error) {
+func (m *member) explainNoData(ctx context.Context, r modules.Reader) (string, error) {
 	data, err := m.hasData(ctx, r)
 	if err != nil || data {
 		return "", err
@@ -178,22 +180,21 @@ func (m *member) withoutData(ctx context.Context, r modules.Reader) (string, err
 		"and whether another drop-in overrides %s", unit, u.ActiveState, u.SubState, m.data, m.me.Name, dropIn), nil
 }
 
-// settleData reports whether there is data, after it has stopped an etcd that could
-// still write some.
-func (m *member) settleData(ctx context.Context, t *runner.Target) (data bool, err error) {
+// confirmData reports whether the member has data. It first stops an etcd that could still create some.
+func (m *member) confirmData(ctx context.Context, t *runner.Target) (data bool, err error) {
 	if data, err = m.hasData(ctx, t); err != nil || data {
 		return data, err
 	}
-	_, err = t.Lstat(ctx, m.permission())
+	_, err = t.Lstat(ctx, m.startPermitPath())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, m.refuseOtherData(ctx, t)
 	case err != nil:
 		return false, err
 	}
-	// An earlier run permitted the start and was cut short. Before this host tells the
-	// others that it has no data, that must be certain.
-	err = t.Ensure(ctx, modules.File{Path: m.permission(), Absent: true}, modules.Service{Name: unit, Stopped: true})
+	// An earlier run permitted the start and was interrupted. Stop etcd, so that this host is certain to have no data when
+	// it announces that to the others.
+	err = t.Ensure(ctx, modules.File{Path: m.startPermitPath(), Absent: true}, modules.Service{Name: unit, Stopped: true})
 	if err != nil {
 		return false, err
 	}
@@ -205,21 +206,21 @@ func (m *member) refuseOtherData(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if !runs(u) {
+	if !isRunning(u) {
 		return nil
 	}
 	return runner.Refusing("etcd runs on %s, but not with the data in %s", m.me.Name, m.data).
-		Because("an etcd that pgrun did not set up, or data that was removed under it").
-		Next("if nobody needs it, run `systemctl disable --now etcd` there and pgrun again, which adds it again").
+		Because("pgrun did not set up this etcd, or its data was removed while it ran").
+		Next("if nobody needs it, run `systemctl disable --now etcd` there and rerun pgrun, which re-adds the member").
 		Next("or set etcd.data_dir to where its data is")
 }
 
-// await waits until the member has a quorum, and keeps a record of the cluster.
-func (m *member) await(ctx context.Context, t *runner.Target) error {
-	if err := t.Ensure(ctx, m.serving("etcd has a quorum", t.Patience)); err != nil {
+// awaitQuorum waits until the member has a quorum, then records the cluster's ID.
+func (m *member) awaitQuorum(ctx context.Context, t *runner.Target) error {
+	if err := t.Ensure(ctx, m.untilServing("etcd has a quorum", t.Patience)); err != nil {
 		return err
 	}
-	if err := m.record(ctx, t); err != nil {
+	if err := m.recordCluster(ctx, t); err != nil {
 		return err
 	}
 	if err := m.removeTerminated(ctx, t); err != nil {
@@ -228,10 +229,9 @@ func (m *member) await(ctx context.Context, t *runner.Target) error {
 	return m.refuseExtraMembersOnceKnown(ctx, t)
 }
 
-// withoutQuorum says why this member has no quorum and what the operator can do, or
-// "" if it has one.
-func (m *member) withoutQuorum(ctx context.Context, r modules.Reader) (string, error) {
-	why := m.here(r.Get).Health(ctx)
+// explainNoQuorum returns why this member has no quorum and what the operator can do, or "" if it has one.
+func (m *member) explainNoQuorum(ctx context.Context, r modules.Reader) (string, error) {
+	why := m.localClient(r.Get).Health(ctx)
 	if why == nil {
 		return "", nil
 	}
@@ -240,17 +240,17 @@ func (m *member) withoutQuorum(ctx context.Context, r modules.Reader) (string, e
 		return "", err
 	}
 	missing := []string{fmt.Sprintf("%s is %s (%s): %s", unit, u.ActiveState, u.SubState, why)}
-	advice := "start etcd on those that do not answer: run pgrun on all of them; if a majority lost its data for " +
-		"good, restore a snapshot"
-	all := founding.Gather(ctx, r.Get, m.view.Cluster, m.others())
+	advice := "start etcd on the unreachable members: run pgrun on all of them; if a majority has lost its data " +
+		"permanently, restore a snapshot"
+	all := founding.Gather(ctx, r.Get, m.view.Cluster, m.otherMembers())
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		e := all[name]
 		if e.Condition == founding.Healthy {
-			if runs(u) && m.isLearner(e.Listed) {
+			if isRunning(u) && m.isLearner(e.Listed) {
 				return "", nil // the action replace promotes it once it has caught up
 			}
 			advice = fmt.Sprintf("see `journalctl -u etcd` on %s; if its data is an old copy (a disk restored from an "+
-				"image), stop etcd, move %s away and run pgrun again, which adds it again", m.me.Name, m.data)
+				"image), stop etcd, move %s away and run pgrun again, which re-adds the member", m.me.Name, m.data)
 		}
 		missing = append(missing, name+" "+e.String())
 	}
@@ -266,15 +266,14 @@ func (m *member) isLearner(listed []api.Member) bool {
 	})
 }
 
-// record keeps a record of the cluster that this host is a member of, so that a host
-// that loses its data is not taken for a new one.
-func (m *member) record(ctx context.Context, t *runner.Target) error {
+// recordCluster stores the ID of this host's cluster, so that a host that loses its data is not mistaken for a new one.
+func (m *member) recordCluster(ctx context.Context, t *runner.Target) error {
 	var (
 		record founding.Record
 		s      api.Status
 	)
-	known, err := t.Known(ctx, "which etcd cluster this is", func(ctx context.Context) (err error) {
-		s, err = m.here(t.Get).Status(ctx)
+	known, err := t.Known(ctx, "the etcd cluster ID", func(ctx context.Context) (err error) {
+		s, err = m.localClient(t.Get).Status(ctx)
 		record = founding.Record{ClusterID: api.Hex(s.ClusterID), Member: m.me.Name}
 		return err
 	})
@@ -287,24 +286,24 @@ func (m *member) record(ctx context.Context, t *runner.Target) error {
 	if err := t.Ensure(ctx, record.File(t.Cluster)); err != nil || !s.Leads() {
 		return err
 	}
-	return m.followAlone(ctx, t)
+	return m.updateSoleMember(ctx, t)
 }
 
-// followAlone tells etcd the new address of its only member.
-func (m *member) followAlone(ctx context.Context, t *runner.Target) error {
-	_, listed, err := m.here(t.Get).Members(ctx)
+// updateSoleMember updates the peer URL of a single-member cluster whose address has changed.
+func (m *member) updateSoleMember(ctx context.Context, t *runner.Target) error {
+	_, listed, err := m.localClient(t.Get).Members(ctx)
 	if err != nil || len(listed) != 1 || m.inventoryHas(listed[0]) {
 		return err
 	}
-	return t.Ensure(ctx, m.moveAlone(listed[0]))
+	return t.Ensure(ctx, m.peerURLStep(listed[0]))
 }
 
-// moveAlone registers the new address. The only member runs under it already, since
-// no other member has to reach it.
-func (m *member) moveAlone(l api.Member) modules.Module {
+// peerURLStep registers the new peer URL. A sole member already runs at that address, since no other member has to
+// reach it.
+func (m *member) peerURLStep(l api.Member) modules.Module {
 	return modules.Always("etcd's address of "+m.me.Name, modules.Change{Summary: fmt.Sprintf("%s, not %s", l.PeerURLs,
 		m.me.Peer), Apply: func(ctx context.Context, h modules.Host) error {
-		return m.here(h.Send).MemberUpdate(ctx, l.ID, m.me.Peer)
+		return m.localClient(h.Send).MemberUpdate(ctx, l.ID, m.me.Peer)
 	}})
 }
 
@@ -313,19 +312,20 @@ func (m *member) refuseOtherRecord(ctx context.Context, r modules.Reader, id str
 	if err != nil || record.ClusterID == "" || record.ClusterID == id {
 		return err
 	}
-	return runner.Refusing("etcd: %s was a member of cluster %s by its own record, and this is cluster %s",
+	return runner.Refusing("etcd: %s was a member of cluster %s according to its membership record, and this is "+
+		"cluster %s",
 		m.me.Name, record.ClusterID, id).
-		Next("if this one counts, remove %s there", founding.RecordPath(m.view.Cluster)).
+		Next("if this is the right cluster, remove %s there", founding.RecordPath(m.view.Cluster)).
 		Next("if not, stop etcd and move its data away")
 }
 
-// serving waits until this member has a quorum. An etcd that ends soon after each of
-// its starts will not get one, which is reported with the message that it logged. This
-// takes a part of the wait, since an address may come later than etcd when a host boots.
-func (m *member) serving(name string, within time.Duration) modules.Until {
+// untilServing waits until this member has a quorum. If etcd exits soon after every start, it fails early with the
+// message that etcd logged. It allows a sixth of the timeout for such exits, because at boot the host's address may
+// come up later than etcd.
+func (m *member) untilServing(name string, timeout time.Duration) modules.Until {
 	var since time.Time
-	return modules.Until{Name: name, Deadline: within, Met: func(ctx context.Context, r modules.Reader) (string, error) {
-		missing, err := m.withoutQuorum(ctx, r)
+	return modules.Until{Name: name, Deadline: timeout, Met: func(ctx context.Context, r modules.Reader) (string, error) {
+		missing, err := m.explainNoQuorum(ctx, r)
 		if err != nil || missing == "" {
 			return "", err
 		}
@@ -337,31 +337,31 @@ func (m *member) serving(name string, within time.Duration) modules.Until {
 		case since.IsZero():
 			since = time.Now()
 		}
-		if time.Since(since) < within/6 {
-			return "etcd ended and said: " + message + "; " + missing, nil
+		if time.Since(since) < timeout/6 {
+			return "etcd exited with: " + message + "; " + missing, nil
 		}
-		return "", modules.Hopeless(modules.Hint(fmt.Errorf("etcd does not start; it said: %s", message),
-			"remove the cause, then run pgrun again; more is in `journalctl -u etcd` on %s", m.me.Name))
+		return "", modules.Hopeless(modules.Hint(fmt.Errorf("etcd does not start; it logged: %s", message),
+			"fix the cause, then run pgrun again; for details see `journalctl -u etcd` on %s", m.me.Name))
 	}}
 }
 
-// fatalMessage returns why etcd ended a moment ago, or "" if it did not. systemd starts
-// it again after two seconds.
+// fatalMessage returns the fatal error with which etcd has just exited, or "" if there is none. systemd restarts etcd
+// after two seconds.
 func fatalMessage(ctx context.Context, r modules.Reader) string {
 	journal, err := r.Query(ctx, modules.Command{Argv: []string{"journalctl", "--no-pager", "--output=cat",
 		"--unit=" + unit, "--since=-10s", "--lines=200"}})
 	if err != nil {
 		return ""
 	}
-	said := ""
+	message := ""
 	for line := range strings.Lines(string(journal.Stdout)) {
 		var entry struct{ Level, Msg, Error string }
 		if json.Unmarshal([]byte(line), &entry) != nil || entry.Level != "fatal" && entry.Level != "panic" {
 			continue
 		}
-		if said = entry.Msg; entry.Error != "" {
-			said += ": " + entry.Error
+		if message = entry.Msg; entry.Error != "" {
+			message += ": " + entry.Error
 		}
 	}
-	return said
+	return message
 }

@@ -14,20 +14,20 @@ import (
 )
 
 // Three hosts without data start at the same moment, and nothing coordinates them.
-func TestThreeHostsFoundOneCluster(t *testing.T) {
+func TestThreeHostsBootstrapOneCluster(t *testing.T) {
 	s := newSimulator("db1")
 	s.Leader = 0
 	hosts := map[string]*fake.Host{}
-	for _, m := range three() {
-		hosts[m.Name] = bare("3.5.16-4")
+	for _, m := range threeMembers() {
+		hosts[m.Name] = bareHost("3.5.16-4")
 	}
 	var group sync.WaitGroup
 	for name, h := range hosts {
-		s.on(h)
-		hear(h, hosts)
-		s.join(h, name)
+		s.serveOn(h)
+		routeAnnouncements(h, hosts)
+		s.joinOnStart(h, name)
 		group.Go(func() {
-			steps, err := inventory("").Apply(t, name, Name, h, false)
+			steps, err := newInventory("").Apply(t, name, Name, h, false)
 			if err != nil {
 				t.Errorf("%s: %v\n%s", name, err, steps)
 			}
@@ -45,7 +45,7 @@ func TestThreeHostsFoundOneCluster(t *testing.T) {
 		if got := h.Content("/run/pgrun/etcd-orders.start"); got != "" {
 			t.Errorf("%s may still start without data", name)
 		}
-		steps, err := inventory("").Apply(t, name, Name, h, false)
+		steps, err := newInventory("").Apply(t, name, Name, h, false)
 		if err != nil || len(steps.Changed()) > 0 {
 			t.Errorf("second run on %s: %v\n%s", name, err, steps)
 		}
@@ -53,14 +53,14 @@ func TestThreeHostsFoundOneCluster(t *testing.T) {
 }
 
 func TestOneHostAloneRefuses(t *testing.T) {
-	c := inventory("")
+	c := newInventory("")
 	c.Patience = 10 * time.Millisecond
-	h := bare("3.5.16-4")
+	h := bareHost("3.5.16-4")
 	_, err := c.Apply(t, "db1", Name, h, false)
 	if !runner.IsRefused(err) {
 		t.Fatalf("not refused: %v", err)
 	}
-	for _, want := range []string{"db2 did not say", "db3 did not say", "etcd.bootstrap_without"} {
+	for _, want := range []string{"db2 did not report", "db3 did not report", "etcd.bootstrap_without"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("it does not say %q: %v", want, err)
 		}
@@ -72,13 +72,13 @@ func TestOneHostAloneRefuses(t *testing.T) {
 
 func TestWithDataItStartsAndTouchesNothing(t *testing.T) {
 	s := newSimulator("db1", "db2", "db3") // db1 knows of itself by its data
-	s.Member("db1").ClientURLs = []string{three()[0].Client.String()}
-	h := bare("3.5.16-4")
-	s.on(h)
-	s.join(h, "db1")
+	s.Member("db1").ClientURLs = []string{threeMembers()[0].Client.String()}
+	h := bareHost("3.5.16-4")
+	s.serveOn(h)
+	s.joinOnStart(h, "db1")
 	h.Put("/var/lib/etcd/orders/member/wal/0.wal", "log")
 	h.Put(configPath, "initial-cluster: \"db1=http://10.0.0.1:2380\"\ninitial-cluster-state: new\n")
-	steps, err := inventory("").Apply(t, "db1", Name, h, false)
+	steps, err := newInventory("").Apply(t, "db1", Name, h, false)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
@@ -95,13 +95,13 @@ func TestLoneMemberThatMoved(t *testing.T) {
 	s := threeHealthy("db1")
 	s.Members, s.Leader = s.Members[:1], 1
 	s.Members[0].PeerURLs = []string{"http://10.0.0.7:2380"}
-	c := inventory("")
+	c := newInventory("")
 	c.Hosts = c.Hosts[:1]
-	h := bare("3.5.16-4")
+	h := bareHost("3.5.16-4")
 	h.Handle("*", "http://10.0.0.1*", func(r modules.Request) (*modules.Response, error) {
 		return s.ServeAs("db1", r)
 	})
-	h.Put(walPath, wal(1, 0xc1))
+	h.Put(walPath, walHead(1, 0xc1))
 	h.Put(configPath, strings.ReplaceAll(keptConfig, "10.0.0.1:", "10.0.0.7:"))
 	for run, want := range [][]string{{"/v3/cluster/member/update"}, nil} {
 		s.Calls = nil
@@ -117,10 +117,11 @@ func TestLoneMemberThatMoved(t *testing.T) {
 func TestReplaceIsLeftToTheAction(t *testing.T) {
 	s := newSimulator("db1", "db1", "db2", "db3")
 	s.Member("db1").Up = false
-	h := bare("3.5.16-4")
-	s.on(h)
-	steps, err := inventory("").Apply(t, "db1", Name, h, false)
-	if err != nil || !strings.Contains(steps.String(), "skipped: start etcd (the cluster has a quorum and knows db1, but its data is gone: the action replace brings it in)") {
+	h := bareHost("3.5.16-4")
+	s.serveOn(h)
+	steps, err := newInventory("").Apply(t, "db1", Name, h, false)
+	if err != nil || !strings.Contains(steps.String(), "skipped: start etcd (the cluster has a quorum and lists db1, "+
+		"but its data is gone: the action replace adds it to the cluster)") {
 		t.Errorf("%v\n%s", err, steps)
 	}
 	if u, _ := h.Unit(t.Context(), unit); u.ActiveState != "inactive" {
@@ -129,23 +130,23 @@ func TestReplaceIsLeftToTheAction(t *testing.T) {
 }
 
 func TestForeignEtcdIsRefused(t *testing.T) {
-	h := bare("3.5.16-4")
+	h := bareHost("3.5.16-4")
 	h.Install(fake.Package{Name: "etcd-server", Version: "3.5.16-4", Units: []string{unit}, Users: []string{"etcd"}})
 	h.SetUnit(modules.Unit{Name: unit, ActiveState: "active"})
-	_, err := inventory("").Apply(t, "db1", Name, h, false)
+	_, err := newInventory("").Apply(t, "db1", Name, h, false)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "not with the data in /var/lib/etcd/orders") {
 		t.Errorf("%v", err)
 	}
 }
 
-// Where a disk is not mounted, the folder is empty, but the data is not lost. Neither
-// Apply nor replace may go on then.
+// If a disk is not mounted, the directory is empty, but the data is not lost. Neither Apply nor replace may continue
+// then.
 func TestUnmountedDataIsRefused(t *testing.T) {
-	c := inventory("data_dir: /data/etcd")
+	c := newInventory("data_dir: /data/etcd")
 	s := threeHealthy("db1")
 	s.Member("db1").Up = false
-	h := bare("3.5.16-4")
-	s.on(h)
+	h := bareHost("3.5.16-4")
+	s.serveOn(h)
 	h.SetUnit(modules.Unit{Name: "data.mount", ActiveState: "failed"})
 	_, err := c.Apply(t, "db1", Name, h, false)
 	target, _ := c.Target(t, "db1", Name, h, false)
@@ -160,7 +161,7 @@ func TestUnmountedDataIsRefused(t *testing.T) {
 }
 
 func TestBalancerIsLeftAlone(t *testing.T) {
-	steps, err := inventory("").Apply(t, "lb1", Name, fake.New(), false)
+	steps, err := newInventory("").Apply(t, "lb1", Name, fake.New(), false)
 	if err != nil || len(steps.List()) > 0 {
 		t.Errorf("%v\n%s", err, steps)
 	}
@@ -174,11 +175,11 @@ func TestGolden(t *testing.T) {
 			"all":      "{data_dir: /data/etcd, client_port: 12379, peer_port: 12380, heartbeat_interval: 300, election_timeout: 3000, compaction_retention: 24h, quota_mb: 2048, log_level: warn}",
 		} {
 			t.Run(release+" "+name, func(t *testing.T) {
-				c := inventory(section)
+				c := newInventory(section)
 				for i := range c.Hosts {
 					c.Hosts[i].Facts = runner.Facts{OS: "debian", Codename: release}
 				}
-				steps, err := c.Apply(t, "db1", Name, bare(version), true)
+				steps, err := c.Apply(t, "db1", Name, bareHost(version), true)
 				if err != nil {
 					t.Fatalf("%v\n%s", err, steps)
 				}

@@ -13,50 +13,49 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// lag is how many entries of the log a member may be behind the leader. It is not 0,
-// since clients write while one member after the other answers.
-const lag = 500
+// maxLag is how many log entries a member may be behind the leader. It is not 0, because clients keep writing while the
+// members are queried.
+const maxLag = 500
 
-// cluster is the running cluster as its members describe it.
+// cluster is the state of the running cluster, as reported by its members.
 type cluster struct {
-	id     uint64
-	listed []api.Member
-	status map[uint64]api.Status // of the members that answer
-	ill    map[uint64]string     // why a member is not healthy; "" if it is
+	id        uint64
+	listed    []api.Member
+	status    map[uint64]api.Status // of the members that respond
+	unhealthy map[uint64]string     // why a member is unhealthy; "" if it is healthy
 }
 
-// inspect asks one member for the list, and then all members at the same time for
-// their status.
-func (m *member) inspect(ctx context.Context, get api.Sender) (*cluster, error) {
-	etcd := m.etcd(get)
+// inspectCluster gets the member list from one member, then queries the status of all members concurrently.
+func (m *member) inspectCluster(ctx context.Context, get api.Sender) (*cluster, error) {
+	etcd := m.clusterClient(get)
 	etcd.Deadline = api.ShortDeadline
 	id, listed, err := etcd.Members(ctx)
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{id: id, listed: listed, status: map[uint64]api.Status{}, ill: map[uint64]string{}}
+	c := &cluster{id: id, listed: listed, status: map[uint64]api.Status{}, unhealthy: map[uint64]string{}}
 	var (
 		lock  sync.Mutex
 		group sync.WaitGroup
 	)
 	for _, l := range listed {
 		group.Go(func() {
-			s, ill := m.ask(ctx, get, l)
+			s, reason := m.probeMember(ctx, get, l)
 			lock.Lock()
 			defer lock.Unlock()
 			if s != nil {
 				c.status[l.ID] = *s
 			}
-			c.ill[l.ID] = ill
+			c.unhealthy[l.ID] = reason
 		})
 	}
 	group.Wait()
 	return c, nil
 }
 
-// ask returns the status of a member that answers, and why it is not healthy, "" if it
-// is.
-func (m *member) ask(ctx context.Context, get api.Sender, l api.Member) (s *api.Status, ill string) {
+// probeMember returns a member's status (nil if it does not respond) and the reason why it is unhealthy ("" if it is
+// healthy).
+func (m *member) probeMember(ctx context.Context, get api.Sender, l api.Member) (s *api.Status, reason string) {
 	if !l.Started() {
 		return nil, "never started"
 	}
@@ -70,7 +69,7 @@ func (m *member) ask(ctx context.Context, get api.Sender, l api.Member) (s *api.
 	if err != nil {
 		return nil, err.Error()
 	}
-	if l.Learner { // its health says nothing, since it serves no linearizable reads
+	if l.Learner { // the health check is meaningless: a learner serves no linearizable reads
 		return &status, "a learner"
 	}
 	if err := api.New(get, address).Health(ctx); err != nil {
@@ -79,12 +78,12 @@ func (m *member) ask(ctx context.Context, get api.Sender, l api.Member) (s *api.
 	return &status, ""
 }
 
-func (c *cluster) healthy(id uint64) bool {
-	ill, listed := c.ill[id]
-	return listed && ill == ""
+func (c *cluster) isHealthy(id uint64) bool {
+	reason, listed := c.unhealthy[id]
+	return listed && reason == ""
 }
 
-func (c *cluster) find(peer runner.Address) (api.Member, bool) {
+func (c *cluster) findByPeer(peer runner.Address) (api.Member, bool) {
 	i := slices.IndexFunc(c.listed, func(l api.Member) bool { return l.At(peer) })
 	if i < 0 {
 		return api.Member{}, false
@@ -97,39 +96,39 @@ func (c *cluster) voters() []api.Member {
 }
 
 func (c *cluster) healthyVoters() []api.Member {
-	return slices.DeleteFunc(c.voters(), func(l api.Member) bool { return !c.healthy(l.ID) })
+	return slices.DeleteFunc(c.voters(), func(l api.Member) bool { return !c.isHealthy(l.ID) })
 }
 
-// leader returns the member that all voters name as the leader.
-func (c *cluster) leader() (uint64, error) {
+// agreedLeader returns the leader that all responding voters agree on.
+func (c *cluster) agreedLeader() (uint64, error) {
 	var leader uint64
 	for _, l := range c.voters() {
 		s, ok := c.status[l.ID]
 		switch {
 		case !ok:
 		case s.Leader == 0:
-			return 0, fmt.Errorf("%s knows no leader", nameOf(l))
+			return 0, fmt.Errorf("%s has no leader", nameOf(l))
 		case leader != 0 && s.Leader != leader:
-			return 0, errors.New("the members disagree about who leads")
+			return 0, errors.New("the members disagree about the leader")
 		default:
 			leader = s.Leader
 		}
 	}
 	if leader == 0 {
-		return 0, errors.New("no member leads")
+		return 0, errors.New("no member is the leader")
 	}
 	return leader, nil
 }
 
-// allHealthy passes when a restart of any one member is safe: every member is a
-// healthy voter of the same cluster, follows the same leader and has the same log.
-func (c *cluster) allHealthy() error {
+// checkAllHealthy returns nil if it is safe to restart any one member: all members are healthy voters of the same
+// cluster, follow the same leader and have caught up with its log.
+func (c *cluster) checkAllHealthy() error {
 	for _, l := range c.listed {
 		if l.Learner {
 			return fmt.Errorf("%s is still a learner", nameOf(l))
 		}
-		if !c.healthy(l.ID) {
-			return fmt.Errorf("%s is not healthy: %s", nameOf(l), c.ill[l.ID])
+		if !c.isHealthy(l.ID) {
+			return fmt.Errorf("%s is not healthy: %s", nameOf(l), c.unhealthy[l.ID])
 		}
 		s := c.status[l.ID]
 		if s.ClusterID != c.id {
@@ -139,25 +138,24 @@ func (c *cluster) allHealthy() error {
 			return fmt.Errorf("%s reports %q", nameOf(l), s.Errors)
 		}
 	}
-	leader, err := c.leader()
+	leader, err := c.agreedLeader()
 	if err != nil {
 		return err
 	}
 	for _, l := range c.listed {
-		if applied, index := c.status[l.ID].Applied, c.status[leader].Index; applied+lag < index {
+		if applied, index := c.status[l.ID].Applied, c.status[leader].Index; applied+maxLag < index {
 			return fmt.Errorf("%s has applied entry %d of the leader's %d", nameOf(l), applied, index)
 		}
 	}
 	return nil
 }
 
-// hasQuorum passes when the healthy voters are a majority, so that etcd takes changes
-// of its list of members.
-func (c *cluster) hasQuorum() error {
+// checkQuorum returns nil if the healthy voters are a majority, which etcd requires for membership changes.
+func (c *cluster) checkQuorum() error {
 	if n, all := len(c.healthyVoters()), len(c.voters()); n < all/2+1 {
 		return fmt.Errorf("only %d of %d etcd members are healthy", n, all)
 	}
-	_, err := c.leader()
+	_, err := c.agreedLeader()
 	return err
 }
 
@@ -166,22 +164,22 @@ func nameOf(l api.Member) string {
 		return naming.Shown(l.Name)
 	}
 	if len(l.PeerURLs) > 0 {
-		return "the member at " + shownURLs(l)
+		return "the member at " + formatPeerURLs(l)
 	}
 	return "member " + api.Hex(l.ID)
 }
 
-// gateAllHealthy is the gate of actions that take a member down for a moment.
+// gateAllHealthy is the gate for actions that briefly stop a member.
 func (m *member) gateAllHealthy(ctx context.Context, o *runner.Observer) error {
-	return m.gate(ctx, o, (*cluster).allHealthy)
+	return m.runGate(ctx, o, (*cluster).checkAllHealthy)
 }
 
 func (r *Role) gateQuorum(ctx context.Context, o *runner.Observer) error {
-	return newMember(r, o.View).gate(ctx, o, (*cluster).hasQuorum)
+	return newMember(r, o.View).runGate(ctx, o, (*cluster).checkQuorum)
 }
 
-func (m *member) gate(ctx context.Context, o *runner.Observer, pass func(*cluster) error) error {
-	c, err := m.inspect(ctx, o.Get)
+func (m *member) runGate(ctx context.Context, o *runner.Observer, pass func(*cluster) error) error {
+	c, err := m.inspectCluster(ctx, o.Get)
 	if err != nil {
 		return runner.Refuse("etcd: %w", err)
 	}

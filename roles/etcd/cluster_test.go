@@ -19,15 +19,15 @@ func newSimulator(me string, started ...string) *simulator {
 	return &simulator{etcdtest.New(etcdtest.Three(started...)...), me}
 }
 
-// on lets a machine reach the cluster.
-func (s *simulator) on(h *fake.Host) { h.Handle("*", "http://*", s.Serve) }
+// serveOn lets a machine reach the cluster.
+func (s *simulator) serveOn(h *fake.Host) { h.Handle("*", "http://*", s.Serve) }
 
-// join lets a host's etcd start as a member of the cluster.
-func (s *simulator) join(h *fake.Host, name string) {
+// joinOnStart lets a host's etcd start as a member of the cluster.
+func (s *simulator) joinOnStart(h *fake.Host, name string) {
 	h.OnJob(unit, func(verb string) error {
 		if verb == "start-no-block" || verb == "restart" {
 			h.Put("/var/lib/etcd/orders/member/wal/0.wal", "log")
-			for _, m := range three() {
+			for _, m := range threeMembers() {
 				if m.Name == name {
 					s.Locked(func() { s.Start(name, m.Peer.String()) })
 				}
@@ -37,7 +37,7 @@ func (s *simulator) join(h *fake.Host, name string) {
 	})
 }
 
-func three() []founding.Member {
+func threeMembers() []founding.Member {
 	var members []founding.Member
 	for i, name := range []string{"db1", "db2", "db3"} {
 		ip := netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})

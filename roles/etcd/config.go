@@ -31,45 +31,46 @@ const (
 	stateExisting = "existing"
 )
 
-// bootstrap has the settings that etcd reads only while a member has no data.
+// bootstrap holds the settings that etcd reads only when a member has no data.
 type bootstrap struct {
 	Cluster string `yaml:"initial-cluster"`
 	State   string `yaml:"initial-cluster-state"`
 }
 
-func (m *member) config(begin bootstrap) modules.Template {
-	timing := m.timing(m.view)
+func (m *member) configFile(initial bootstrap) modules.Template {
+	timing := m.raftTiming(m.view)
 	return modules.Template{
 		Path: configPath, Text: configText, Attributes: modules.Root(0o644),
 		Data: map[string]any{
-			"Name": m.me.Name, "DataDir": m.data, "Token": m.view.Cluster, "Begin": begin,
-			"PeerURL": m.me.Peer.String(), "ClientURL": m.me.Client.String(), "LocalURL": m.local(),
+			"Name": m.me.Name, "DataDir": m.data, "Token": m.view.Cluster, "Begin": initial,
+			"PeerURL": m.me.Peer.String(), "ClientURL": m.me.Client.String(), "LocalURL": m.loopbackURL(),
 			"HeartbeatInterval": timing.HeartbeatInterval, "ElectionTimeout": timing.ElectionTimeout,
 			"Retention": m.CompactionRetention.String(), "QuotaBytes": int64(m.QuotaMB) << 20,
-			"LogLevel": m.LogLevel, "TLS": m.tls(), "MetricsURL": m.metricsURL(),
+			"LogLevel": m.LogLevel, "TLS": m.tlsFiles(), "MetricsURL": m.metricsURL(),
 		},
 	}
 }
 
-// metricsURL is a place of their own for metrics, "" where the client port has them.
+// metricsURL returns the separate listener for metrics, or "" if the client port serves them.
 func (m *member) metricsURL() string {
-	if !m.view.Monitored() || !metricsApart(m.view) {
+	if !m.view.Monitored() || !hasMetricsPort(m.view) {
 		return ""
 	}
-	return m.metrics(m.view).String()
+	return m.metricsAddress(m.view).String()
 }
 
-// tls has the files with which etcd shows who it is, to members and clients. It asks
-// both for a certificate, and reads its own again for each connection.
-func (m *member) tls() *modules.TLS {
-	if !m.secured() {
+// tlsFiles returns the files with which etcd authenticates to peers and clients. etcd requires a certificate from both,
+// and rereads its own for each connection.
+func (m *member) tlsFiles() *modules.TLS {
+	if !m.usesTLS() {
 		return nil
 	}
 	return &modules.TLS{Authority: pki.AuthorityPath, Certificate: pki.CertificatePath(Name), Key: pki.KeyPath(Name)}
 }
 
-// shield keeps etcd from what it has no need of. Without its data it would not start.
-func (m *member) shield() string {
+// unitHardening returns the systemd sandboxing options. ProtectHome is omitted if the data is under /home, since etcd
+// could not start then.
+func (m *member) unitHardening() string {
 	const shield = `ProtectSystem=full
 PrivateTmp=yes
 ProtectKernelTunables=yes
@@ -82,20 +83,18 @@ ProtectControlGroups=yes
 	return shield + "ProtectHome=yes\n"
 }
 
-// keptBootstrap returns the settings with which a member with data once started. They
-// stay in its file: else each member that joins or leaves would change the files of
-// all others.
-func (m *member) keptBootstrap(ctx context.Context, r modules.Reader) (bootstrap, error) {
-	c, err := readConfigured(ctx, r)
+// originalBootstrap returns the bootstrap settings with which a member with data first started. They stay in its
+// configuration file; otherwise every membership change would rewrite the files of all other members.
+func (m *member) originalBootstrap(ctx context.Context, r modules.Reader) (bootstrap, error) {
+	c, err := readHostConfig(ctx, r)
 	if err != nil || c.Begin.Cluster != "" && c.Begin.State != "" {
 		return c.Begin, err
 	}
 	return bootstrap{Cluster: founding.InitialCluster(m.members), State: stateExisting}, nil
 }
 
-// configured is what the configuration file on the host says, from an earlier run or
-// from somebody else.
-type configured struct {
+// hostConfig is the etcd configuration file found on the host, whether or not pgrun wrote it.
+type hostConfig struct {
 	Token     string    `yaml:"initial-cluster-token"`
 	DataDir   string    `yaml:"data-dir"`
 	PeerURL   string    `yaml:"initial-advertise-peer-urls"`
@@ -103,8 +102,8 @@ type configured struct {
 	Begin     bootstrap `yaml:",inline"`
 }
 
-func readConfigured(ctx context.Context, r modules.Reader) (configured, error) {
-	var c configured
+func readHostConfig(ctx context.Context, r modules.Reader) (hostConfig, error) {
+	var c hostConfig
 	text, err := r.ReadFile(ctx, configPath, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return c, nil
@@ -113,15 +112,15 @@ func readConfigured(ctx context.Context, r modules.Reader) (configured, error) {
 		err = yaml.Unmarshal(text, &c)
 	}
 	if err != nil {
-		return c, fmt.Errorf("%s says which member this host is: %w", configPath, err)
+		return c, fmt.Errorf("read this host's member settings from %s: %w", configPath, err)
 	}
 	return c, nil
 }
 
-// refuseOtherName refuses a host whose etcd belongs to a cluster of another name.
-// Under the new name it would look like a host without data.
+// refuseOtherName rejects a host whose etcd belongs to a cluster with another name. Under the new name, the host would
+// appear to have no data.
 func (m *member) refuseOtherName(ctx context.Context, r modules.Reader) error {
-	c, err := readConfigured(ctx, r)
+	c, err := readHostConfig(ctx, r)
 	if err != nil || c.Token == "" || c.Token == m.view.Cluster {
 		return err
 	}
@@ -131,13 +130,13 @@ func (m *member) refuseOtherName(ctx context.Context, r modules.Reader) error {
 	return runner.Refusing("etcd of %s is a member of the cluster %q (%s), with data in %s, and the inventory says %q",
 		m.me.Name, c.Token, configPath, c.DataDir, m.view.Cluster).
 		Because("cluster.name cannot be changed once the cluster exists").
-		Next("put %q back", c.Token).
+		Next("change it back to %q", c.Token).
 		Next("or, to move this host to another cluster, take it out of that one first "+
 			"(`pgrun remove-node.yml -e host=%s` with that cluster's inventory) and move %s away", m.me.Name, c.DataDir)
 }
 
-// The timing within one site is etcd's own. That between sites bears round trips of 200 ms, and an
-// election, which begins within twice the timeout, takes less than half of Patroni's usual retry_timeout.
+// Within one site, the timing is etcd's default. The timing between sites tolerates round trips of 200 ms, and an
+// election (which starts within twice the timeout) still takes less than half of Patroni's usual retry_timeout.
 const (
 	nearHeartbeat, nearElection = 100, 1000
 	farHeartbeat, farElection   = 200, 2000
@@ -145,8 +144,8 @@ const (
 
 func spansSites(v *runner.View) bool { return len(clusterrole.Sites(v, Name)) > 1 }
 
-// timing follows from the inventory and not from a measurement, so that all members come to the same.
-func (r *Role) timing(v *runner.View) api.Timing {
+// raftTiming is derived from the inventory rather than measured, so that all members get the same values.
+func (r *Role) raftTiming(v *runner.View) api.Timing {
 	if r.HeartbeatInterval == 0 && r.ElectionTimeout == 0 && spansSites(v) {
 		return api.Timing{HeartbeatInterval: farHeartbeat, ElectionTimeout: farElection}
 	}
@@ -156,18 +155,18 @@ func (r *Role) timing(v *runner.View) api.Timing {
 	}
 }
 
-// withTiming adds the timing to what a member publishes, where the members are at several sites.
-func (r *Role) withTiming(v *runner.View, told api.Published) any {
+// withTiming adds the timing to a member's published data if the members span several sites.
+func (r *Role) withTiming(v *runner.View, published api.Published) any {
 	if !spansSites(v) {
-		return told
+		return published
 	}
 	return struct {
 		api.Published
 		api.Timing
-	}{told, r.timing(v)}
+	}{published, r.raftTiming(v)}
 }
 
-// validateEqualTiming refuses a timing that was written for one site's hosts only.
+// validateEqualTiming rejects timing settings that differ between members, such as those set for one site only.
 func validateEqualTiming(v *runner.View) {
 	first := v.First(Name)
 	here, there := api.TimingOf(v.Host), api.TimingOf(first)
@@ -178,7 +177,7 @@ func validateEqualTiming(v *runner.View) {
 	if here.ElectionTimeout == there.ElectionTimeout {
 		key = "heartbeat_interval"
 	}
-	v.Problem(key, "heartbeat_interval and election_timeout are %d and %d ms here, and %d and %d ms on %s: "+
-		"members that differ depose each other's leaders; write them where they apply to all members",
+	v.Problem(key, "heartbeat_interval and election_timeout are %d and %d ms here, and %d and %d ms on %s: different "+
+		"values cause needless leader elections; set them where they apply to all members",
 		here.HeartbeatInterval, here.ElectionTimeout, there.HeartbeatInterval, there.ElectionTimeout, first.Name)
 }

@@ -14,35 +14,34 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// existing is what is known about a host that has data.
-type existing struct {
+// dataCheck holds what is known about a host that has etcd data.
+type dataCheck struct {
 	me     founding.Member
 	others []founding.Member
-	id     identity // of the data
-	// record is the ID of the cluster that this host was a member of, by its own
-	// record.
+	id     identity // read from the data
+	// record is the cluster ID in this host's membership record.
 	record string
-	// configured is the file from which etcd runs, or ran last.
-	configured
-	runs     bool
+	// hostConfig is the configuration with which etcd runs, or last ran.
+	hostConfig
+	running  bool
 	evidence map[string]founding.Evidence
 
-	data, recordPath string // for the operator
-	move             mover
+	data, recordPath string // for messages
+	adviseMove       moveAdvisor
 }
 
-// refuseWrongData refuses to go on where the data is not what the inventory says it
-// is. At that moment no file is written yet, and etcd is not started.
+// refuseWrongData fails if the data does not match the inventory. It runs before any file is written and before etcd is
+// started.
 func (m *member) refuseWrongData(ctx context.Context, t *runner.Target) error {
 	record, err := founding.ReadRecord(ctx, t, t.Cluster)
 	if err != nil {
 		return err
 	}
-	id, err := m.identity(ctx, t)
+	id, err := m.readWALIdentity(ctx, t)
 	if err != nil {
-		return fmt.Errorf("whose data is in %s: %w", m.data, err)
+		return fmt.Errorf("identify the data in %s: %w", m.data, err)
 	}
-	known, err := readConfigured(ctx, t)
+	known, err := readHostConfig(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -50,93 +49,94 @@ func (m *member) refuseWrongData(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	h := existing{
-		me: m.me, others: m.others(), id: id, record: record.ClusterID, configured: known, runs: runs(u),
+	h := dataCheck{
+		me: m.me, others: m.otherMembers(), id: id, record: record.ClusterID, hostConfig: known, running: isRunning(u),
 		evidence: founding.Gather(ctx, t.Get, t.Cluster,
-			m.others()), data: m.data, recordPath: founding.RecordPath(t.Cluster),
-		move: m.move,
+			m.otherMembers()), data: m.data, recordPath: founding.RecordPath(t.Cluster),
+		adviseMove: m.adviseMove,
 	}
-	if err := cmp.Or(h.otherCluster(), h.otherMember(), h.elsewhere(h.me, h.runs, h.id.member, h.move)); err != nil {
+	if err := cmp.Or(h.checkClusterID(), h.checkMembership(), h.checkAddress(h.me, h.running, h.id.member,
+		h.adviseMove)); err != nil {
 		return err
 	}
-	return m.refuseExtraMembers(listedBy(h.evidence), t.Given[naming.Departing])
+	return m.refuseExtraMembers(mergeMemberLists(h.evidence), t.Given[naming.Departing])
 }
 
-// otherCluster compares the data's cluster with the host's record and with the other members.
-func (h existing) otherCluster() error {
+// checkClusterID compares the cluster ID of the data with the host's record and with the other members.
+func (h dataCheck) checkClusterID() error {
 	mine := h.record
 	if h.id.cluster != 0 {
 		mine = api.Hex(h.id.cluster)
 	}
 	if h.record != "" && h.record != mine {
-		return runner.Refusing("etcd: the data in %s is of etcd cluster %s, but %s was a member of cluster %s "+
-			"by its own record", h.data, mine, h.me.Name, h.record).
-			Because("another cluster's data, or a snapshot that was restored").
+		return runner.Refusing("etcd: the data in %s belongs to etcd cluster %s, but %s was a member of cluster %s "+
+			"according to its membership record", h.data, mine, h.me.Name, h.record).
+			Because("this is another cluster's data, or a restored snapshot").
 			Next("if it is the right data, remove %s there", h.recordPath).
 			Next("if not, stop etcd and move the data away")
 	}
 	for _, m := range h.others {
 		if other := h.evidence[m.Name].ClusterID; mine != "" && other != "" && other != mine {
 			return runner.Refusing("etcd: %s has data of cluster %s and %s of cluster %s", h.me.Name, mine, m.Name, other).
-				Because("there are two etcd clusters").Next("decide which one counts").
-				Next("on the hosts of the other stop etcd and move its data and %s away", h.recordPath)
+				Because("there are two etcd clusters").Next("decide which one to keep").
+				Next("on the hosts of the other cluster, stop etcd and move its data and %s away", h.recordPath)
 		}
 	}
 	return nil
 }
 
-// otherMember looks for the data's member in the lists of the others: the data does not change
-// when the cluster removes it. A member that was removed can never come back, and one that runs
-// at another address than the list says cannot be reached by the others.
-func (h existing) otherMember() error {
-	listed, quorum, asked := h.listed()
+// checkMembership looks up the data's member in the other members' lists, because the data does not change when the
+// cluster removes a member. A removed member can never rejoin, and the others cannot reach a member that runs at an
+// address other than the listed one.
+func (h dataCheck) checkMembership() error {
+	listed, quorum, responded := h.findOwnEntry()
 	switch {
 	case listed != nil && listed.At(h.me.Peer):
 		return nil
 	case listed != nil:
-		return h.moved(*listed, quorum)
+		return h.movedError(*listed, quorum)
 	case quorum && h.id.member != 0:
 		first := "move"
-		if h.runs {
+		if h.running {
 			first = "stop etcd on " + h.me.Name + ", move"
 		}
-		return runner.Refusing("etcd: the data in %s is of member %x, which the cluster removed, "+
-			"so it cannot be used any more", h.data, h.id.member).
+		return runner.Refusing("etcd: the data in %s belongs to member %x, which the cluster removed, so it cannot be "+
+			"used any more", h.data, h.id.member).
 			Next("%s the data away, and run pgrun again, which adds %s again", first, h.me.Name).
 			Next("or take %s out of the inventory's groups etcd and postgres", h.me.Name)
-	case !asked && len(h.others) > 0 && h.PeerURL != "" && h.PeerURL != h.me.Peer.String():
+	case !responded && len(h.others) > 0 && h.PeerURL != "" && h.PeerURL != h.me.Peer.String():
 		return runner.Refusing("etcd: %s has data as the member at %s, and the inventory says %s, "+
 			"which no running member knows", h.me.Name, h.PeerURL, h.me.Peer).
-			Next("start the others first").Next("or put the old address back")
+			Next("start the others first").Next("or restore the old address")
 	}
 	return nil
 }
 
-// listed returns this member as the others list it, whether one of the others has a
-// quorum, and whether any of them answered. Lists of members with a quorum go first.
-func (h existing) listed() (mine *api.Member, quorum, asked bool) {
+// findOwnEntry returns this member's entry in the other members' lists, whether any of them has a quorum, and whether
+// any responded. It prefers the lists of members with a quorum.
+func (h dataCheck) findOwnEntry() (mine *api.Member, quorum, responded bool) {
 	for _, condition := range []founding.Condition{founding.Healthy, founding.NoQuorum, founding.Forming} {
 		for _, m := range h.others {
 			e := h.evidence[m.Name]
 			if e.Condition != condition {
 				continue
 			}
-			quorum, asked = quorum || condition == founding.Healthy, true
+			quorum, responded = quorum || condition == founding.Healthy, true
 			for _, l := range e.Listed {
 				if l.ID == h.id.member || h.id.member == 0 && l.At(h.me.Peer) {
-					return &l, quorum, asked
+					return &l, quorum, responded
 				}
 			}
 		}
 	}
-	return nil, quorum, asked
+	return nil, quorum, responded
 }
 
-func (h existing) moved(l api.Member, quorum bool) error {
+func (h dataCheck) movedError(l api.Member, quorum bool) error {
 	for _, m := range h.others {
 		if l.At(m.Peer) {
 			return runner.Refusing("etcd: the data in %s of %s is a copy of %s's", h.data, h.me.Name, m.Name).
-				Because("two members must never run with the same").
+				Because("two members must never run with the same data").
 				Next("stop etcd on %s, move the data away", h.me.Name).
 				Next("run pgrun again, which adds %s as a member of its own", h.me.Name)
 		}
@@ -145,21 +145,20 @@ func (h existing) moved(l api.Member, quorum bool) error {
 		h.me.Name, l.PeerURLs, h.me.Peer)
 	if !quorum {
 		return moved.Because("there is no quorum to change that").
-			Next("put the old address back").Next("or start the members that are missing")
+			Next("restore the old address").Next("or start the members that are missing")
 	}
-	return h.move(moved, l.ID)
+	return h.adviseMove(moved, l.ID)
 }
 
-// identity has the IDs of the member and the cluster that some data belongs to,
-// whatever the configuration says. They are 0 where the data does not tell.
+// identity holds the member and cluster IDs stored in etcd's data, regardless of the configuration. They are 0 if the
+// data does not contain them.
 type identity struct{ member, cluster uint64 }
 
-// headBytes is enough of a write-ahead log for its first two records.
+// headBytes covers the first two records of a WAL file.
 const headBytes = "256"
 
-// identity reads the head of the newest file of the write-ahead log. Each file begins
-// with the IDs of the member that wrote it.
-func (m *member) identity(ctx context.Context, r modules.Reader) (identity, error) {
+// readWALIdentity reads the start of the newest WAL file. Each file begins with the IDs of the member that wrote it.
+func (m *member) readWALIdentity(ctx context.Context, r modules.Reader) (identity, error) {
 	files, err := r.ReadDir(ctx, m.walDir())
 	if err != nil {
 		return identity{}, err
@@ -178,13 +177,12 @@ func (m *member) identity(ctx context.Context, r modules.Reader) (identity, erro
 	if err != nil {
 		return identity{}, err
 	}
-	return readIdentity(head.Stdout), nil
+	return parseIdentity(head.Stdout), nil
 }
 
-// readIdentity finds the record with the metadata (type 1), which follows the one with
-// the checksum. A record is a frame of 8 bytes and then protobuf: the low 7 bytes of
-// the frame are the length, the high one is the padding.
-func readIdentity(head []byte) identity {
+// parseIdentity finds the metadata record (type 1), which follows the checksum record. A record is an 8-byte frame
+// followed by a protobuf message. The frame's low 7 bytes are the length, and its high byte encodes the padding.
+func parseIdentity(head []byte) identity {
 	const metadata = 1
 	for len(head) >= 8 {
 		frame := binary.LittleEndian.Uint64(head)
@@ -196,9 +194,9 @@ func readIdentity(head []byte) identity {
 		if length == 0 || length+padding > uint64(len(head)) {
 			return identity{}
 		}
-		numbers, data := protobuf(head[:length])
+		numbers, data := parseProtobuf(head[:length])
 		if numbers[1] == metadata {
-			ids, _ := protobuf(data[3])
+			ids, _ := parseProtobuf(data[3])
 			return identity{member: ids[1], cluster: ids[2]}
 		}
 		head = head[length+padding:]
@@ -206,9 +204,9 @@ func readIdentity(head []byte) identity {
 	return identity{}
 }
 
-// protobuf returns the numbers and byte strings of a message by their fields. It stops
-// at the first field of another type.
-func protobuf(text []byte) (numbers map[uint64]uint64, data map[uint64][]byte) {
+// parseProtobuf returns a message's varint and bytes fields by field number. It stops at the first field of another
+// wire type.
+func parseProtobuf(text []byte) (numbers map[uint64]uint64, data map[uint64][]byte) {
 	const varint, bytes = 0, 2
 	numbers, data = map[uint64]uint64{}, map[uint64][]byte{}
 	for len(text) > 0 {

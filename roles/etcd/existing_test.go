@@ -13,8 +13,8 @@ import (
 
 const walPath = "/var/lib/etcd/orders/member/wal/0000000000000000-0000000000000000.wal"
 
-// wal returns the head of a member's write-ahead log.
-func wal(member, cluster uint64) string {
+// walHead returns the head of a member's write-ahead log.
+func walHead(member, cluster uint64) string {
 	ids := binary.AppendUvarint([]byte{8}, member)
 	ids = binary.AppendUvarint(append(ids, 16), cluster)
 	record := append([]byte{8, 1, 16, 0, 26, byte(len(ids))}, ids...)
@@ -35,19 +35,19 @@ func TestIdentity(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := readIdentity(head), (identity{0x9e40777f9eeb99a5, 0x7dca19487ab1b40d}); got != want {
+	if got, want := parseIdentity(head), (identity{0x9e40777f9eeb99a5, 0x7dca19487ab1b40d}); got != want {
 		t.Errorf("%x, want %x", got, want)
 	}
 	for cut := range len(head) {
-		if got := readIdentity(head[:cut]); got != (identity{}) && cut < 55 {
+		if got := parseIdentity(head[:cut]); got != (identity{}) && cut < 55 {
 			t.Errorf("%d bytes give %x", cut, got)
 		}
 	}
-	if got := readIdentity([]byte(wal(7, 0xc1))); got != (identity{7, 0xc1}) {
+	if got := parseIdentity([]byte(walHead(7, 0xc1))); got != (identity{7, 0xc1}) {
 		t.Errorf("%x", got)
 	}
 	for _, broken := range []string{"", "log", strings.Repeat("\x00", 256), strings.Repeat("\xff", 256)} {
-		if got := readIdentity([]byte(broken)); got != (identity{}) {
+		if got := parseIdentity([]byte(broken)); got != (identity{}) {
 			t.Errorf("%q gives %x", broken, got)
 		}
 	}
@@ -65,37 +65,39 @@ func TestDataThatMustNotRun(t *testing.T) {
 		arrange             func(*simulator)
 		want                string // "": it starts
 	}{
-		"its own":                     {wal: wal(1, 0xc1), config: keptConfig},
-		"its own, the first to start": {wal: wal(1, 0xc1), config: keptConfig, arrange: nobody},
-		"its own, no quorum yet": {wal: wal(1, 0xc1), config: keptConfig,
+		"its own":                     {wal: walHead(1, 0xc1), config: keptConfig},
+		"its own, the first to start": {wal: walHead(1, 0xc1), config: keptConfig, arrange: stopOthers},
+		"its own, no quorum yet": {wal: walHead(1, 0xc1), config: keptConfig,
 			arrange: func(s *simulator) { s.Member("db3").Up = false }},
-		"its disk in a new machine":    {wal: wal(1, 0xc1)},
-		"the others have just started": {wal: wal(1, 0xc1), config: keptConfig, arrange: replaying},
+		"its disk in a new machine":    {wal: walHead(1, 0xc1)},
+		"the others have just started": {wal: walHead(1, 0xc1), config: keptConfig, arrange: startReplaying},
 		"unreadable":                   {wal: "log", config: keptConfig},
-		"another cluster's": {wal: wal(1, 0xc2),
+		"another cluster's": {wal: walHead(1, 0xc2),
 			want: "db1 has data of cluster c2 and db2 of cluster c1: there are two etcd clusters"},
-		"another cluster's, recorded": {wal: wal(1, 0xc2), marker: `{"cluster_id":"c1"}`, arrange: nobody,
-			want: "is of etcd cluster c2, but db1 was a member of cluster c1 by its own record"},
-		"another cluster has no quorum": {wal: wal(1, 0xc2),
+		"another cluster's, recorded": {wal: walHead(1, 0xc2), marker: `{"cluster_id":"c1"}`, arrange: stopOthers,
+			want: "belongs to etcd cluster c2, but db1 was a member of cluster c1 according to its membership record"},
+		"another cluster has no quorum": {wal: walHead(1, 0xc2),
 			arrange: func(s *simulator) { s.Member("db3").Up = false },
 			want:    "there are two etcd clusters"},
-		"removed": {wal: wal(55, 0xc1), config: keptConfig,
-			want: "is of member 37, which the cluster removed, so it cannot be used any more: move the data away"},
-		"removed, and it runs": {wal: wal(55, 0xc1), config: keptConfig, active: true,
+		"removed": {wal: walHead(55, 0xc1), config: keptConfig,
+			want: "belongs to member 37, which the cluster removed, so it cannot be used any more: move the data away"},
+		"removed, and it runs": {wal: walHead(55, 0xc1), config: keptConfig, active: true,
 			want: "stop etcd on db1, move the data away"},
-		"removed, but nobody to confirm": {wal: wal(55, 0xc1), config: keptConfig, arrange: nobody},
-		"another member's copy":          {wal: wal(2, 0xc1), config: keptConfig, want: "is a copy of db2's"},
-		"its address changed":            {wal: wal(1, 0xc1), config: moved, arrange: func(s *simulator) { s.Member("db1").PeerURLs[0] = "http://10.0.0.7:2380" }, want: "etcdctl member update 1 --peer-urls=http://10.0.0.1:2380"},
-		"changed, and etcd told":         {wal: wal(1, 0xc1), config: moved},
-		"changed, no quorum": {wal: wal(1, 0xc1), config: moved,
+		"removed, but nobody to confirm": {wal: walHead(55, 0xc1), config: keptConfig, arrange: stopOthers},
+		"another member's copy":          {wal: walHead(2, 0xc1), config: keptConfig, want: "is a copy of db2's"},
+		"its address changed": {wal: walHead(1, 0xc1), config: moved,
+			arrange: func(s *simulator) { s.Member("db1").PeerURLs[0] = "http://10.0.0.7:2380" },
+			want:    "etcdctl member update 1 --peer-urls=http://10.0.0.1:2380"},
+		"changed, and etcd told": {wal: walHead(1, 0xc1), config: moved},
+		"changed, no quorum": {wal: walHead(1, 0xc1), config: moved,
 			arrange: func(s *simulator) { s.Member("db1").PeerURLs[0] = "http://10.0.0.7:2380"; s.Member("db3").Up = false },
 			want:    "there is no quorum to change that"},
-		"all changed, none runs": {wal: wal(1, 0xc1), config: moved, arrange: nobody,
+		"all changed, none runs": {wal: walHead(1, 0xc1), config: moved, arrange: stopOthers,
 			want: "db1 has data as the member at http://10.0.0.7:2380"},
-		"client address changed, runs": {wal: wal(1, 0xc1),
+		"client address changed, runs": {wal: walHead(1, 0xc1),
 			config: strings.ReplaceAll(keptConfig, ":2379", ":4001"), active: true,
 			want: "client port 4001, and the inventory says 2379"},
-		"client address changed": {wal: wal(1, 0xc1), config: strings.ReplaceAll(keptConfig, ":2379", ":4001")},
+		"client address changed": {wal: walHead(1, 0xc1), config: strings.ReplaceAll(keptConfig, ":2379", ":4001")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := threeHealthy("db1")
@@ -103,9 +105,9 @@ func TestDataThatMustNotRun(t *testing.T) {
 			if c.arrange != nil {
 				c.arrange(s)
 			}
-			h := bare("3.5.16-4")
-			s.on(h)
-			s.join(h, "db1")
+			h := bareHost("3.5.16-4")
+			s.serveOn(h)
+			s.joinOnStart(h, "db1")
 			h.Put(walPath, c.wal)
 			if c.config != "" {
 				h.Put(configPath, c.config)
@@ -117,8 +119,8 @@ func TestDataThatMustNotRun(t *testing.T) {
 				h.Install(fake.Package{Name: "etcd-server", Version: "3.5.16-4", Units: []string{unit}, Users: []string{"etcd"}})
 				h.SetUnit(modules.Unit{Name: unit, ActiveState: "active"})
 			}
-			inventory := inventory("")
-			inventory.Patience = 1 // what is not refused may wait in vain
+			inventory := newInventory("")
+			inventory.Patience = 1 // a start that is not refused would otherwise wait for a quorum
 			steps, err := inventory.Apply(t, "db1", Name, h, false)
 			started := strings.Contains(h.Log(), "job start")
 			if c.want == "" {
@@ -137,6 +139,6 @@ func TestDataThatMustNotRun(t *testing.T) {
 	}
 }
 
-func replaying(s *simulator) { s.Member("db2").Replays, s.Member("db3").Replays = 1, 1 }
+func startReplaying(s *simulator) { s.Member("db2").Replays, s.Member("db3").Replays = 1, 1 }
 
-func nobody(s *simulator) { s.Member("db2").Up, s.Member("db3").Up = false, false }
+func stopOthers(s *simulator) { s.Member("db2").Up, s.Member("db3").Up = false, false }

@@ -8,21 +8,21 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func TestAFolderOfTheSystemIsRefused(t *testing.T) {
-	for folder, refused := range map[string]bool{
+func TestSystemDirectoryIsRefused(t *testing.T) {
+	for dir, refused := range map[string]bool{
 		"/": true, "/etc": true, "/var": true, "/home": true, "/tmp": true, "/var/lib": true, "/data": false, "/var/lib/etcd/x": false, "/etcd": false,
 	} {
-		lines := strings.Join(inventory("data_dir: "+folder).Validate(t, "db1", Name).Lines(), "\n")
+		lines := strings.Join(newInventory("data_dir: "+dir).Validate(t, "db1", Name).Lines(), "\n")
 		if strings.Contains(lines, "problem: data_dir") != refused {
-			t.Errorf("%s: %s", folder, lines)
+			t.Errorf("%s: %s", dir, lines)
 		}
 	}
 }
 
-func TestAFolderOfAnotherUserIsRefused(t *testing.T) {
-	h := bare("3.5.16-4")
+func TestAnotherUsersDirectoryIsRefused(t *testing.T) {
+	h := bareHost("3.5.16-4")
 	h.Put("/srv/shared/letter", "")
-	_, err := inventory("data_dir: /srv/shared").Apply(t, "db1", Name, h, false)
+	_, err := newInventory("data_dir: /srv/shared").Apply(t, "db1", Name, h, false)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "/srv/shared on db1 belongs to root and is not empty") {
 		t.Errorf("%v", err)
 	}
@@ -36,7 +36,7 @@ func TestAFolderOfAnotherUserIsRefused(t *testing.T) {
 func TestModesAndOwnersAreRepaired(t *testing.T) {
 	s := newSimulator("db1", "db2", "db3")
 	h := asMember(t, s, "")
-	if steps, err := inventory("").Apply(t, "db1", Name, h, false); err != nil {
+	if steps, err := newInventory("").Apply(t, "db1", Name, h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
 	places := map[string]modules.Attributes{
@@ -50,7 +50,7 @@ func TestModesAndOwnersAreRepaired(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	steps, err := inventory("").Apply(t, "db1", Name, h, false)
+	steps, err := newInventory("").Apply(t, "db1", Name, h, false)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}

@@ -15,14 +15,14 @@ import (
 // packageSums changes with every version of the package.
 const packageSums = "/var/lib/dpkg/info/etcd-server.md5sums"
 
-// inventory has the etcd hosts db1, db2, db3 and a balancer.
-func inventory(section string) roletest.Cluster {
+// newInventory has the etcd hosts db1, db2, db3 and a balancer.
+func newInventory(section string) roletest.Cluster {
 	c := roletest.Cluster{
 		Name:     "orders",
 		Registry: runner.Registry{{Name: pki.Name, New: pki.New}, {Name: Name, Group: Name, New: New, Reads: []string{pki.Name}}},
 		Patience: 5 * time.Second,
 	}
-	for _, m := range three() {
+	for _, m := range threeMembers() {
 		c.Hosts = append(c.Hosts, roletest.Host{
 			Name: m.Name, Address: m.Peer.Host.Addr().String(), Groups: []string{Name}, Sections: map[string]string{Name: section},
 		})
@@ -31,8 +31,8 @@ func inventory(section string) roletest.Cluster {
 	return c
 }
 
-// bare returns a host without etcd, on which it can be installed.
-func bare(version string) *fake.Host {
+// bareHost returns a host without etcd, on which it can be installed.
+func bareHost(version string) *fake.Host {
 	h := fake.New()
 	h.Put("/lib/systemd/system/.keep", "")
 	h.Offer(
@@ -43,9 +43,9 @@ func bare(version string) *fake.Host {
 	return h
 }
 
-// hear lets a host ask what the others announce.
-func hear(h *fake.Host, others map[string]*fake.Host) {
-	for _, m := range three() {
+// routeAnnouncements lets a host fetch the others' announcements.
+func routeAnnouncements(h *fake.Host, others map[string]*fake.Host) {
+	for _, m := range threeMembers() {
 		other, ok := others[m.Name]
 		if !ok || other == h {
 			continue
@@ -68,11 +68,11 @@ func asMember(t *testing.T, s *simulator, section string) *fake.Host {
 
 func asMemberOf(t *testing.T, s *simulator, section, version string) *fake.Host {
 	t.Helper()
-	h := bare(version)
-	s.on(h)
-	s.join(h, s.me)
+	h := bareHost(version)
+	s.serveOn(h)
+	s.joinOnStart(h, s.me)
 	h.Put("/var/lib/etcd/orders/member/wal/0.wal", "log")
-	if steps, err := inventory(section).Apply(t, s.me, Name, h, false); err != nil {
+	if steps, err := newInventory(section).Apply(t, s.me, Name, h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
 	return h

@@ -22,14 +22,14 @@ const (
 	dropInDir  = "/etc/systemd/system/etcd.service.d"
 	dropIn     = dropInDir + "/pgrun.conf"
 	runDir     = "/run/pgrun"
-	walFolder  = "/member/wal" // of the data folder
+	walSubdir  = "/member/wal" // relative to the data directory
 	startText  = "pgrun lets etcd start without data\n"
 )
 
-// pollEvery is how often etcd is asked again while something is awaited.
+// pollEvery is the polling interval while waiting for etcd.
 const pollEvery = 500 * time.Millisecond
 
-// member is a member of etcd on its own host.
+// member is the etcd member on the current host.
 type member struct {
 	*Role
 	view    *runner.View
@@ -37,7 +37,7 @@ type member struct {
 	members []founding.Member
 	data    string
 
-	departing string // the host that the operator removes
+	departing string // the host being removed
 }
 
 // newMember returns the member of a host in the group etcd.
@@ -49,26 +49,26 @@ func newMember(r *Role, v *runner.View) *member {
 	return m
 }
 
-func (m *member) others() []founding.Member {
+func (m *member) otherMembers() []founding.Member {
 	return slices.DeleteFunc(slices.Clone(m.members), func(o founding.Member) bool { return o.Name == m.me.Name })
 }
 
-// local is the client URL that works whatever happens to the host's address.
-func (m *member) local() string {
+// loopbackURL returns the client URL that keeps working if the host's address changes.
+func (m *member) loopbackURL() string {
 	return fmt.Sprintf("%s://127.0.0.1:%d", m.me.Client.Scheme, m.ClientPort)
 }
 
-// secured reports whether members and clients show each other certificates.
-func (m *member) secured() bool { return m.me.Client.Scheme == "https" }
+// usesTLS reports whether members and clients authenticate each other with certificates.
+func (m *member) usesTLS() bool { return m.me.Client.Scheme == "https" }
 
-// etcd returns a client that asks this member first, and then the others.
-func (m *member) etcd(send api.Sender) api.Client {
-	return clientOf(send, append([]founding.Member{m.me}, m.others()...))
+// clusterClient returns a client that tries this member first, then the others.
+func (m *member) clusterClient(send api.Sender) api.Client {
+	return clientOf(send, append([]founding.Member{m.me}, m.otherMembers()...))
 }
 
-func (m *member) here(send api.Sender) api.Client { return api.New(send, m.me.Client) }
+func (m *member) localClient(send api.Sender) api.Client { return api.New(send, m.me.Client) }
 
-func (m *member) peers(send api.Sender) api.Client { return clientOf(send, m.others()) }
+func (m *member) peersClient(send api.Sender) api.Client { return clientOf(send, m.otherMembers()) }
 
 func clientOf(send api.Sender, members []founding.Member) api.Client {
 	endpoints := make([]runner.Address, len(members))
@@ -91,56 +91,54 @@ func (m *member) hasData(ctx context.Context, r modules.Reader) (bool, error) {
 	return hasData(ctx, r, m.data)
 }
 
-// hasData reports whether a member has ever started with a folder: then it
-// has a write-ahead log there. Etcd may have been stopped before it wrote
-// one.
-func hasData(ctx context.Context, r modules.Reader, folder string) (bool, error) {
-	names, err := r.ReadDir(ctx, folder+walFolder)
+// hasData reports whether a member has ever started in dir, that is, whether dir contains a WAL. An etcd that was
+// stopped before it wrote a WAL has no data.
+func hasData(ctx context.Context, r modules.Reader, dir string) (bool, error) {
+	names, err := r.ReadDir(ctx, dir+walSubdir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	return len(names) > 0, err
 }
 
-func (m *member) walDir() string { return m.data + walFolder }
+func (m *member) walDir() string { return m.data + walSubdir }
 
-// permission is the file that lets the unit start without data, once. It is in /run,
-// so that it does not survive a boot.
-func (m *member) permission() string { return runDir + "/etcd-" + m.view.Cluster + ".start" }
+// startPermitPath returns the file that lets the unit start once without data. It is in /run so that it does not
+// survive a reboot.
+func (m *member) startPermitPath() string { return runDir + "/etcd-" + m.view.Cluster + ".start" }
 
-func packages() apt.Packages {
+func aptPackages() apt.Packages {
 	return apt.Packages{Names: []string{serverPackage, "etcd-client"}, Hold: true, Services: []string{"etcd"}}
 }
 
-// runs reports whether there is a process. While a member has no quorum, systemd
-// says that it is starting.
-func runs(u *modules.Unit) bool {
+// isRunning reports whether the unit has a process. systemd reports a member without a quorum as activating.
+func isRunning(u *modules.Unit) bool {
 	return u.ActiveState == "active" || u.ActiveState == "activating" && u.SubState != "auto-restart"
 }
 
-// clientAddress returns where a listed member can be asked, and whether it may be. A
-// member can register any URL, and pgrun would ask it from within the network. So it
-// asks only hosts of the inventory, and the host that the operator removes.
+// clientAddress returns a listed member's client address, and whether pgrun may query it. A member can register any
+// URL, and pgrun would request it from inside the network. So pgrun queries only inventory hosts and the host being
+// removed.
 func (m *member) clientAddress(l api.Member) (runner.Address, bool) {
-	for _, a := range addresses(l.ClientURLs) {
-		if ip := a.Host.Addr(); m.inCluster(ip) || m.departing != "" && m.is(l, m.departing) && outside(ip) && a.Port() == m.ClientPort {
+	for _, a := range parseAddresses(l.ClientURLs) {
+		if ip := a.Host.Addr(); m.inCluster(ip) || m.departing != "" && m.matchesHost(l, m.departing) && isRemoteAddr(ip) &&
+			a.Port() == m.ClientPort {
 			return a, true
 		}
 	}
 	return runner.Address{}, false
 }
 
-// peerAddresses returns where a member that the inventory does not have, or has at
-// another address, would answer if it still ran. The port must be the inventory's.
+// peerAddresses returns the addresses at which to probe a member that is missing from the inventory or has another
+// address there. Only the inventory's peer port is allowed.
 func (m *member) peerAddresses(l api.Member) []runner.Address {
-	return slices.DeleteFunc(addresses(l.PeerURLs), func(a runner.Address) bool {
-		return a.Port() != m.PeerPort || !m.inCluster(a.Host.Addr()) && !outside(a.Host.Addr())
+	return slices.DeleteFunc(parseAddresses(l.PeerURLs), func(a runner.Address) bool {
+		return a.Port() != m.PeerPort || !m.inCluster(a.Host.Addr()) && !isRemoteAddr(a.Host.Addr())
 	})
 }
 
-// addresses parses the URLs that a member registered, and leaves out what is not the
-// address of a service.
-func addresses(urls []string) []runner.Address {
+// parseAddresses parses a member's registered URLs and skips invalid ones.
+func parseAddresses(urls []string) []runner.Address {
 	var list []runner.Address
 	for _, url := range urls {
 		if a, err := runner.ParseAddress(url); err == nil {
@@ -154,7 +152,7 @@ func (m *member) inCluster(ip netip.Addr) bool {
 	return slices.ContainsFunc(m.view.Peers(), func(p runner.Peer) bool { return p.Address == ip })
 }
 
-// outside reports whether an address can belong to another host.
-func outside(ip netip.Addr) bool {
+// isRemoteAddr reports whether an address can belong to another host.
+func isRemoteAddr(ip netip.Addr) bool {
 	return !ip.IsLoopback() && !ip.IsLinkLocalUnicast() && !ip.IsMulticast() && !ip.IsUnspecified()
 }

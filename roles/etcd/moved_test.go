@@ -11,11 +11,11 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// An etcd that runs on at its old address keeps the certificate for that address.
+// An etcd that still runs at its old address keeps the certificate for that address.
 func TestARunningMemberKeepsItsCertificate(t *testing.T) {
-	now := secured(t)
+	now := tlsInventory(t)
 	now.Patience = 1
-	h := bare("3.5.16-4")
+	h := bareHost("3.5.16-4")
 	h.Install(fake.Package{Name: "etcd-server", Version: "3.5.16-4", Units: []string{unit}, Users: []string{"etcd"}})
 	now.Hosts[0].Address = "10.0.0.7"
 	before, _ := now.Target(t, "db1", Name, h, false)
@@ -23,7 +23,7 @@ func TestARunningMemberKeepsItsCertificate(t *testing.T) {
 		t.Fatal(err)
 	}
 	now.Hosts[0].Address = "10.0.0.1"
-	h.Put(walPath, wal(1, 0xc1))
+	h.Put(walPath, walHead(1, 0xc1))
 	h.Put(configPath, "data-dir: /var/lib/etcd/orders\ninitial-advertise-peer-urls: https://10.0.0.7:2380\nadvertise-client-urls: https://10.0.0.7:2379\n")
 	h.SetUnit(modules.Unit{Name: unit, ActiveState: "active", UnitFileState: "enabled", InvocationID: "1", Started: time.Now().Add(time.Hour)})
 	shown := h.Content(pki.CertificatePath(Name))
@@ -48,8 +48,8 @@ func TestARunningMemberKeepsItsCertificate(t *testing.T) {
 
 // All members have the same port, so nobody can move it host by host.
 func TestTheClientPortStays(t *testing.T) {
-	c, h := inventory("client_port: 2389"), bare("3.5.16-4")
-	h.Put(walPath, wal(1, 0xc1))
+	c, h := newInventory("client_port: 2389"), bareHost("3.5.16-4")
+	h.Put(walPath, walHead(1, 0xc1))
 	h.Put(configPath, ownConfig+"advertise-client-urls: http://10.0.0.1:2379\n")
 	h.SetUnit(modules.Unit{Name: unit, ActiveState: "active", UnitFileState: "enabled"})
 	target, _ := c.Target(t, "db1", Name, h, false)
@@ -60,10 +60,10 @@ func TestTheClientPortStays(t *testing.T) {
 }
 
 // The first refusal has all steps, so that the next run succeeds.
-func TestAllStepsOfAMoveAreSaidAtOnce(t *testing.T) {
-	c, h := inventory("client_port: 2389"), bare("3.5.16-4")
+func TestAllStepsOfAMoveAreReportedAtOnce(t *testing.T) {
+	c, h := newInventory("client_port: 2389"), bareHost("3.5.16-4")
 	c.Hosts[0].Groups = []string{Name, "postgres"}
-	h.Put(walPath, wal(0xab, 0xc1))
+	h.Put(walPath, walHead(0xab, 0xc1))
 	h.Put(configPath, "data-dir: /var/lib/etcd/orders\nadvertise-client-urls: http://10.0.0.7:2389\n")
 	h.SetUnit(modules.Unit{Name: unit, ActiveState: "active", UnitFileState: "enabled"})
 	target, _ := c.Target(t, "db1", Name, h, false)

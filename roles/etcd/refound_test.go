@@ -18,7 +18,7 @@ func (fullDisk) WriteFile(context.Context, modules.Content) error { return sysca
 
 func TestEtcdKeepsRunningIfForceNewClusterCannotBeConfigured(t *testing.T) {
 	m, h := &member{data: "/var/lib/etcd/orders"}, fake.New()
-	h.Put(m.data+walFolder+"/0000000000000000-0000000000000000.wal", "")
+	h.Put(m.data+walSubdir+"/0000000000000000-0000000000000000.wal", "")
 	h.Put(configPath, "name: db1\n")
 	h.SetUnit(modules.Unit{Name: unit, LoadState: "loaded", ActiveState: "active"})
 	if err := m.forceNewCluster(t.Context(), fullDisk{h}); !errors.Is(err, syscall.ENOSPC) {

@@ -35,11 +35,16 @@ func TestRemove(t *testing.T) {
 		"healthy, one of five is not": {hosts: 3, host: "db3", arrange: func(s *simulator) {
 			s.Members = append(s.Members, &etcdtest.Member{Member: api.Member{ID: 4, Name: "db4", PeerURLs: []string{"http://10.0.0.4:2380"}, ClientURLs: []string{"http://10.0.0.4:2379"}}})
 		}, want: "db3 is not removed: it is healthy, and another is not (db4"},
-		"no quorum":                      {hosts: 3, host: "db3", arrange: func(s *simulator) { s.Member("db2").Up, s.Member("db3").Up = false, false }, want: "removed only while there is a quorum"},
-		"the only one":                   {hosts: 2, host: "db1", arrange: func(s *simulator) { s.Members, s.Leader = s.Members[:1], 1 }, want: "it is the only member"},
-		"an extra member beside another": {hosts: 3, host: "old", arrange: func(s *simulator) { s.Members[1] = old() }, calls: []string{remove}},
+		"no quorum": {hosts: 3, host: "db3", arrange: func(s *simulator) {
+			s.Member("db2").Up, s.Member("db3").Up = false,
+				false
+		}, want: "removed only while there is a quorum"},
+		"the only one": {hosts: 2, host: "db1", arrange: func(s *simulator) { s.Members, s.Leader = s.Members[:1], 1 },
+			want: "it is the only member"},
+		"an extra member beside another": {hosts: 3, host: "old",
+			arrange: func(s *simulator) { s.Members[1] = oldMember() }, calls: []string{remove}},
 		"an extra member whose URL is a trap": {hosts: 3, host: "old", arrange: func(s *simulator) {
-			s.Members[1] = old()
+			s.Members[1] = oldMember()
 			s.Members[1].ClientURLs = []string{"http://169.254.169.254:80"}
 		}, calls: []string{remove}},
 	} {
@@ -52,14 +57,14 @@ func TestRemove(t *testing.T) {
 			if c.host == "db1" {
 				actor = "db2"
 			}
-			h := bare("3.5.16-4")
+			h := bareHost("3.5.16-4")
 			h.Handle("*", "http://*", func(r modules.Request) (*modules.Response, error) {
 				if strings.Contains(r.URL, "169.254") {
 					t.Errorf("asked %s", r.URL)
 				}
 				return s.Serve(r)
 			})
-			in := inventory("")
+			in := newInventory("")
 			in.Hosts = append(in.Hosts[:c.hosts:c.hosts], in.Hosts[3:]...)
 			in.Given = map[string]string{naming.Departing: c.host}
 			remove := in.Action(t, actor, Name, "remove")
@@ -101,9 +106,9 @@ func TestRemove(t *testing.T) {
 }
 
 // The host that leaves does not remove its own member.
-func TestRemoveIsNotDueOnTheHostThatGoes(t *testing.T) {
+func TestRemoveIsNotDueOnTheDepartingHost(t *testing.T) {
 	s := threeHealthy("db1")
-	in := inventory("")
+	in := newInventory("")
 	in.Given = map[string]string{naming.Departing: "db1"}
 	for host, machine := range map[string]*fake.Host{"db1": asMember(t, s, ""), "lb1": fake.New()} {
 		if why, err := in.Action(t, host, Name, "remove").Due(t.Context(), in.Observer(t, host, Name, machine)); err != nil || why != "" {
@@ -112,8 +117,8 @@ func TestRemoveIsNotDueOnTheHostThatGoes(t *testing.T) {
 	}
 }
 
-// Etcd is stopped for good on the host that leaves, and its data stays. Nothing happens
-// on other hosts, nor to an etcd of another cluster.
+// etcd is stopped and disabled on the departing host, and its data is kept. Nothing happens on other hosts, or to an
+// etcd of another cluster.
 func TestLeave(t *testing.T) {
 	for name, c := range map[string]struct {
 		host, config string
@@ -128,7 +133,7 @@ func TestLeave(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := threeHealthy("db1")
 			h := asMember(t, s, "")
-			s.Members = s.Members[1:] // the others took it off their list
+			s.Members = s.Members[1:] // the others have removed it
 			switch c.config {
 			case "":
 			case "-":
@@ -136,7 +141,7 @@ func TestLeave(t *testing.T) {
 			default:
 				h.Put(configPath, c.config)
 			}
-			in := inventory("")
+			in := newInventory("")
 			in.Given = map[string]string{naming.Departing: c.host}
 			for turn := range 2 {
 				target, steps := in.Target(t, "db1", Name, h, false)
@@ -158,7 +163,7 @@ func TestLeave(t *testing.T) {
 	}
 }
 
-// A member that is stopped while the others count on it would be missing.
+// Stopping a member that is still listed would cost the cluster a vote.
 func TestLeaveIsRefusedWhileOthersCountOnIt(t *testing.T) {
 	for name, arrange := range map[string]func(*simulator){
 		"still a member": func(*simulator) {},
@@ -170,7 +175,7 @@ func TestLeaveIsRefusedWhileOthersCountOnIt(t *testing.T) {
 		s := threeHealthy("db1")
 		h := asMember(t, s, "")
 		arrange(s)
-		in := inventory("")
+		in := newInventory("")
 		in.Given = map[string]string{naming.Departing: "db1"}
 		target, steps := in.Target(t, "db1", Name, h, false)
 		if err := in.Action(t, "db1", Name, "leave").Do(t.Context(), target); !runner.IsRefused(err) || len(steps.Changed()) > 0 {
@@ -179,13 +184,12 @@ func TestLeaveIsRefusedWhileOthersCountOnIt(t *testing.T) {
 	}
 }
 
-// Check mode goes on if the run would have removed the member by then. If no host of the
-// run would have done that, it refuses as the run does.
+// Check mode continues if the run would have removed the member by then. Otherwise it refuses, as the real run does.
 func TestLeaveIsForeseenInCheckMode(t *testing.T) {
 	for name, leftOut := range map[string][]string{"in the run": {"db2"}, "left out": {"db2", "db3"}} {
 		s := threeHealthy("db1")
 		h := asMember(t, s, "")
-		in := inventory("")
+		in := newInventory("")
 		in.Given, in.LeftOut = map[string]string{naming.Departing: "db1"}, leftOut
 		target, steps := in.Target(t, "db1", Name, h, true)
 		err := in.Action(t, "db1", Name, "leave").Do(t.Context(), target)

@@ -22,44 +22,44 @@ func TestReplace(t *testing.T) {
 	}{
 		"its data is gone": {
 			func(s *simulator) { s.Member("db1").Up = false },
-			"etcd knows it, but its data is gone",
+			"it is an etcd member, but its data is gone",
 			[]string{"/v3/cluster/member/remove", "/v3/cluster/member/add", "/v3/cluster/member/promote"},
 		},
 		"it is new": {
 			func(s *simulator) { s.Members = s.Members[1:] },
-			"etcd does not know it yet",
+			"it is not an etcd member yet",
 			[]string{"/v3/cluster/member/add", "/v3/cluster/member/promote"},
 		},
 		"killed after it was added": {
 			func(s *simulator) {
 				s.Members[0] = &etcdtest.Member{Member: api.Member{ID: 98, PeerURLs: []string{"http://10.0.0.1:2380"}, Learner: true}}
 			},
-			"etcd waits for it",
+			"it was added to etcd, but has not started",
 			[]string{"/v3/cluster/member/promote"},
 		},
 		"it was founded under a wrong address": {
 			func(s *simulator) {
 				s.Members[0] = &etcdtest.Member{Member: api.Member{ID: 97, Name: "db1", PeerURLs: []string{"http://10.9.9.9:2380"}}}
 			},
-			"etcd does not know it yet",
+			"it is not an etcd member yet",
 			[]string{"/v3/cluster/member/remove", "/v3/cluster/member/add", "/v3/cluster/member/promote"},
 		},
 	} {
 		t.Run(name, inBubble(func(t *testing.T) {
 			s := threeHealthy("db1")
 			c.arrange(s)
-			h := bare("3.5.16-4")
-			s.on(h)
-			s.join(h, "db1")
-			replace := inventory("").Action(t, "db1", Name, "replace")
-			o := inventory("").Observer(t, "db1", Name, h)
+			h := bareHost("3.5.16-4")
+			s.serveOn(h)
+			s.joinOnStart(h, "db1")
+			replace := newInventory("").Action(t, "db1", Name, "replace")
+			o := newInventory("").Observer(t, "db1", Name, h)
 			if why, err := replace.Due(t.Context(), o); err != nil || why != c.due {
 				t.Fatalf("due: %q, %v", why, err)
 			}
 			if err := replace.Gate(t.Context(), o); err != nil {
 				t.Fatal(err)
 			}
-			target, steps := inventory("").Target(t, "db1", Name, h, false)
+			target, steps := newInventory("").Target(t, "db1", Name, h, false)
 			if err := replace.Do(t.Context(), target); err != nil {
 				t.Fatalf("%v\n%s", err, steps)
 			}
@@ -72,7 +72,7 @@ func TestReplace(t *testing.T) {
 			if why, err := replace.Due(t.Context(), o); err != nil || why != "" {
 				t.Errorf("still due: %q, %v", why, err)
 			}
-			second, err := inventory("").Apply(t, "db1", Name, h, false)
+			second, err := newInventory("").Apply(t, "db1", Name, h, false)
 			if err != nil || len(second.Changed()) > 0 {
 				t.Errorf("the next run: %v\n%s", err, second)
 			}
@@ -80,20 +80,20 @@ func TestReplace(t *testing.T) {
 	}
 }
 
-// inBubble runs a test on a clock that makes waits free.
+// inBubble runs a test with a fake clock, so that waits take no time.
 func inBubble(test func(*testing.T)) func(*testing.T) {
 	return func(t *testing.T) { synctest.Test(t, test) }
 }
 
-// old returns a member that the inventory does not have.
-func old() *etcdtest.Member {
+// oldMember returns a member that the inventory does not have.
+func oldMember() *etcdtest.Member {
 	return &etcdtest.Member{Member: api.Member{ID: 97, Name: "old", PeerURLs: []string{"http://10.0.0.7:2380"}, ClientURLs: []string{"http://10.0.0.7:2379"}}, Version: "3.5.16", Applied: 1000}
 }
 
 // While anything is in doubt, no member is removed or added.
 func TestReplaceIsRefused(t *testing.T) {
 	elsewhere := func(s *simulator) {
-		s.Members[0] = old()
+		s.Members[0] = oldMember()
 		s.Members[0].Name = "db1"
 	}
 	for name, c := range map[string]struct {
@@ -101,27 +101,32 @@ func TestReplaceIsRefused(t *testing.T) {
 		host    func(*fake.Host)
 		want    string
 	}{
-		"its namesake is healthy": {func(s *simulator) { elsewhere(s); s.Members[0].Up = true }, nothing, "db1 answers at http://10.0.0.7:2380 and is not removed"},
+		"its namesake is healthy": {func(s *simulator) { elsewhere(s); s.Members[0].Up = true }, noSetup,
+			"db1 responds at http://10.0.0.7:2380 and is not removed"},
 		"its namesake comes back": {func(s *simulator) {
 			elsewhere(s)
-			time.AfterFunc(goneFor/2, func() { s.Locked(func() { s.Members[0].Up = true }) })
-		}, nothing, "db1 answers at http://10.0.0.7:2380 and is not removed"},
-		"one is still a learner":  {func(s *simulator) { s.Members = s.Members[1:]; s.Member("db2").Learner = true }, nothing, "db2 is still a learner"},
-		"only one of the others":  {func(s *simulator) { s.Member("db1").Up, s.Member("db2").Up = false, false }, nothing, "no leader"},
-		"record of another":       {func(s *simulator) { s.Member("db1").Up = false }, func(h *fake.Host) { h.Put("/var/lib/pgrun/etcd-orders.json", `{"cluster_id":"c2"}`) }, "db1 was a member of cluster c2 by its own record, and this is cluster c1"},
+			time.AfterFunc(goneAfter/2, func() { s.Locked(func() { s.Members[0].Up = true }) })
+		}, noSetup, "db1 responds at http://10.0.0.7:2380 and is not removed"},
+		"one is still a learner": {func(s *simulator) { s.Members = s.Members[1:]; s.Member("db2").Learner = true }, noSetup,
+			"db2 is still a learner"},
+		"only one of the others": {func(s *simulator) { s.Member("db1").Up, s.Member("db2").Up = false, false }, noSetup,
+			"no leader"},
+		"record of another": {func(s *simulator) { s.Member("db1").Up = false },
+			func(h *fake.Host) { h.Put("/var/lib/pgrun/etcd-orders.json", `{"cluster_id":"c2"}`) },
+			"db1 was a member of cluster c2 according to its membership record, and this is cluster c1"},
 		"etcd runs on other data": {nobodyElse, func(h *fake.Host) { h.SetUnit(modules.Unit{Name: unit, ActiveState: "active"}) }, "not with the data in /var/lib/etcd/orders"},
 		"it waits for its quorum": {nobodyElse, func(h *fake.Host) { h.SetUnit(modules.Unit{Name: unit, ActiveState: "activating", SubState: "start"}) }, "not with the data in /var/lib/etcd/orders"},
 	} {
 		t.Run(name, inBubble(func(t *testing.T) {
 			s := threeHealthy("db1")
 			c.arrange(s)
-			h := bare("3.5.16-4")
+			h := bareHost("3.5.16-4")
 			h.Install(fake.Package{Name: "etcd-server", Version: "3.5.16-4", Units: []string{unit}, Users: []string{"etcd"}})
 			c.host(h)
-			s.on(h)
-			s.join(h, "db1")
-			target, steps := inventory("").Target(t, "db1", Name, h, false)
-			err := inventory("").Action(t, "db1", Name, "replace").Do(t.Context(), target)
+			s.serveOn(h)
+			s.joinOnStart(h, "db1")
+			target, steps := newInventory("").Target(t, "db1", Name, h, false)
+			err := newInventory("").Action(t, "db1", Name, "replace").Do(t.Context(), target)
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%v, want %q\n%s", err, c.want, steps)
 			}
@@ -132,24 +137,24 @@ func TestReplaceIsRefused(t *testing.T) {
 	}
 }
 
-func nothing(*fake.Host) {}
+func noSetup(*fake.Host) {}
 
 func nobodyElse(s *simulator) { s.Member("db1").Up = false }
 
-// The answer to the first promotion may be lost.
+// The response to the first promotion may be lost.
 func TestPromotionAnsweredTwice(t *testing.T) {
 	s := threeHealthy("db1")
 	s.Member("db1").Learner = true
-	h := bare("3.5.16-4")
-	s.on(h)
+	h := bareHost("3.5.16-4")
+	s.serveOn(h)
 	h.Handle("POST", "http://10.0.0.2:2379/v3/cluster/member/promote", func(modules.Request) (*modules.Response, error) {
 		s.Locked(func() { s.Member("db1").Learner = false })
 		return nil, errors.New("connection reset")
 	})
-	h.Put(walPath, wal(1, 0xc1))
-	target, steps := inventory("").Target(t, "db1", Name, h, false)
+	h.Put(walPath, walHead(1, 0xc1))
+	target, steps := newInventory("").Target(t, "db1", Name, h, false)
 	inBubble(func(t *testing.T) {
-		if err := inventory("").Action(t, "db1", Name, "replace").Do(t.Context(), target); err != nil {
+		if err := newInventory("").Action(t, "db1", Name, "replace").Do(t.Context(), target); err != nil {
 			t.Errorf("%v\n%s", err, steps)
 		}
 	})(t)
@@ -159,7 +164,8 @@ func TestReplaceIsNotDueOnMembersAndOthers(t *testing.T) {
 	s := threeHealthy("db1")
 	h := asMember(t, s, "")
 	for host, machine := range map[string]*fake.Host{"db1": h, "lb1": fake.New()} {
-		why, err := inventory("").Action(t, host, Name, "replace").Due(t.Context(), inventory("").Observer(t, host, Name, machine))
+		why, err := newInventory("").Action(t, host, Name, "replace").Due(t.Context(), newInventory("").Observer(t, host,
+			Name, machine))
 		if err != nil || why != "" {
 			t.Errorf("%s: %q, %v", host, why, err)
 		}

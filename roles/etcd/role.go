@@ -1,10 +1,8 @@
-// Package etcd sets up and maintains the etcd cluster in which Patroni keeps track of
-// the leader. Hosts also take turns through it, so that only one at a time interrupts
-// a service.
+// Package etcd sets up and maintains the etcd cluster in which Patroni keeps its leader key. etcd also holds the
+// maintenance lock, which lets only one host at a time interrupt a service.
 //
-// A member without data founds a new cluster, joins one that waits for it, or leaves
-// that to the action replace. The inventory alone never decides which: pgrun asks
-// the other members each time.
+// A member without data bootstraps a new cluster, joins one that already lists it, or waits for the action replace.
+// pgrun never decides this from the inventory alone: it queries the other members each time.
 package etcd
 
 import (
@@ -25,50 +23,43 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Name of the role in the registry, and of the group of its hosts.
+// Name is the name of the role in the registry, and of its inventory group.
 const Name = "etcd"
 
 // Role is an etcd member.
 type Role struct {
-	// The folder of the member's data. The default is /var/lib/etcd/<cluster>. A
-	// disk of its own, or at least one that syncs within 10 ms, keeps the
-	// leadership stable. A system folder (/etc, /home, /var ...) is refused, and
-	// so is one that holds other things.
+	// The member's data directory. The default is /var/lib/etcd/<cluster>. A dedicated disk, or at least one that syncs
+	// within 10 ms, keeps the leadership stable. System directories (/etc, /home, /var ...) and directories with other
+	// content are refused.
 	DataDir string `yaml:"data_dir" config:"folder"`
 	// The port for clients, on the host's address and on 127.0.0.1. It must be the
 	// same on all members. The default is etcd's own.
 	ClientPort int `yaml:"client_port"`
-	// The port for the other members, on the host's address only. It is part of a
-	// member's identity, so it cannot change while there is data.
+	// The peer port, on the host's address only. It is part of a member's identity, so it cannot change once the member
+	// has data.
 	PeerPort int `yaml:"peer_port"`
-	// The port for metrics, where the cluster has a host in the group monitor and
-	// pki.members is true: the client port then asks for a certificate with which the
-	// monitor hosts could change who leads. It speaks plain text, and tells numbers alone,
-	// neither keys nor values. With the section firewall only the monitor hosts reach it.
+	// The port for metrics, used if the cluster has a host in the group monitor and pki.members is true. The client port
+	// then requires a certificate, which would also let the monitor hosts change the leader. The metrics port uses plain
+	// HTTP and exposes only numbers, no keys or values. With the section firewall, only the monitor hosts can reach it.
 	// Monitor hosts of another cluster (pgmonitor.watched_by) use this port even without pki.members.
 	MetricsPort int `yaml:"metrics_port"`
-	// The milliseconds between two heartbeats: about the round trip between
-	// members. 0 takes etcd's own 100, which fits one data centre. Where the members
-	// are at several sites (cluster.site) and election_timeout is 0 too, it takes 200.
+	// The heartbeat interval in milliseconds: about the round-trip time between members. 0 means etcd's default of 100,
+	// which suits one data centre, or 200 if the members span several sites (cluster.site) and election_timeout is 0 too.
 	HeartbeatInterval int `yaml:"heartbeat_interval"`
-	// The milliseconds without a heartbeat after which the members elect another
-	// leader: at least 5 heartbeats, better 10. Until then Patroni cannot write
-	// either. It must be the same on all members. 0 takes etcd's own 1000, or 2000
-	// where the members are at several sites and heartbeat_interval is 0 too.
+	// The milliseconds without a heartbeat after which the members elect a new leader: at least 5 heartbeats, preferably
+	// 10. Patroni cannot write to etcd during that time. It must be the same on all members. 0 means etcd's default of
+	// 1000, or 2000 if the members span several sites and heartbeat_interval is 0 too.
 	ElectionTimeout int `yaml:"election_timeout"`
-	// How long earlier values of keys are kept. Patroni needs none; an hour is
-	// enough to find out what happened.
+	// How long old revisions of keys are kept. Patroni needs none; an hour is enough to investigate an incident.
 	CompactionRetention time.Duration `yaml:"compaction_retention"`
-	// The most that the database may hold, in MiB. When it is full, etcd takes no
-	// more writes. 8 GiB is the most that etcd's authors recommend; Patroni uses a
-	// few MiB, so the limit matters only if something else fills etcd.
+	// The maximum size of the database, in MiB. When it is full, etcd rejects writes. etcd's authors recommend at most 8
+	// GiB. Patroni uses a few MiB, so the limit matters only if something else fills etcd.
 	QuotaMB int `yaml:"quota_mb"`
-	// The least severe messages that are logged: debug, info, warn or error.
+	// The minimum log level: debug, info, warn or error.
 	LogLevel string `yaml:"log_level"`
-	// Members that a new cluster does not wait for, although pgrun could not see
-	// that they hold no data. Naming a member says that no data on it is needed.
-	// It joins later, through the action replace. Remove the names when the
-	// cluster runs.
+	// Members that a new cluster is bootstrapped without, although pgrun could not verify that they have no data. Listing
+	// a member declares that any data on it is not needed. It joins later, through the action replace. Remove the names
+	// once the cluster runs.
 	BootstrapWithout []string `yaml:"bootstrap_without"`
 }
 
@@ -80,7 +71,7 @@ func New() runner.Role {
 	}
 }
 
-// Publish tells the other hosts where this member answers.
+// Publish gives the other hosts this member's addresses.
 func (r *Role) Publish(v *runner.View) any {
 	secured := runner.Section[*pki.Role](v)
 	client, peer := secured.Address(v.Host.Address, r.ClientPort), secured.Address(v.Host.Address, r.PeerPort)
@@ -90,8 +81,8 @@ func (r *Role) Publish(v *runner.View) any {
 	})
 }
 
-// Claims returns what the member has on its host. Hosts of all groups take turns
-// through etcd, so all of them are its clients.
+// Claims returns the resources that the member uses on its host. The client port is open to all groups, because every
+// host takes the maintenance lock in etcd.
 func (r *Role) Claims(v *runner.View) runner.Claims {
 	claims := runner.Claims{
 		Ports: []runner.Port{
@@ -100,13 +91,13 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 		},
 		Folders:  []string{r.dataDir(v)},
 		Units:    []string{unit},
-		Packages: packages().Names,
+		Packages: aptPackages().Names,
 	}
 	if runner.Section[*pki.Role](v).Between() {
 		claims.Certificates = []runner.Certificate{{Purpose: Name, Owner: "etcd", Client: true}}
 	}
 	if v.Monitored() {
-		address := r.metrics(v)
+		address := r.metricsAddress(v)
 		claims.Metrics = []runner.Endpoint{{Job: Name, Address: address}}
 		if address.Port() != r.ClientPort {
 			claims.Ports = append(claims.Ports, runner.Port{Number: r.MetricsPort, Key: "metrics_port", What: "etcd's metrics", Unit: unit, Groups: []string{runner.Monitors}})
@@ -115,29 +106,28 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return claims
 }
 
-// metricsApart reports whether the monitor hosts are kept from the client port, where they could
-// change who leads.
-func metricsApart(v *runner.View) bool {
+// hasMetricsPort reports whether metrics have their own port. That keeps the monitor hosts off the client port, where
+// they could change the leader.
+func hasMetricsPort(v *runner.View) bool {
 	return runner.Section[*pki.Role](v).Between() || v.Related(runner.Watches) != nil
 }
 
-// metrics is where the monitor hosts read the member's metrics.
-func (r *Role) metrics(v *runner.View) runner.Address {
-	if metricsApart(v) {
+// metricsAddress returns the address that the monitor hosts scrape.
+func (r *Role) metricsAddress(v *runner.View) runner.Address {
+	if hasMetricsPort(v) {
 		return runner.HTTP(v.Host.Address, r.MetricsPort)
 	}
 	return runner.HTTP(v.Host.Address, r.ClientPort)
 }
 
-// Installation returns etcd's packages. They may come long before etcd is set up, and
-// the package's unit would found a cluster of its own at the next boot. So they bring a
-// drop-in that keeps etcd from starting, until Apply replaces it. An etcd that is there
-// already, from wherever it came, is left alone.
+// Installation returns etcd's packages. They may be installed long before etcd is set up, and the packaged unit would
+// bootstrap a cluster of its own at the next boot. So they come with a drop-in that keeps etcd from starting until
+// Apply replaces it. An etcd that is already installed is left alone, whatever its origin.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	if err := newMember(r, o.View).refuseHost(ctx, o); err != nil {
+	if err := newMember(r, o.View).checkHost(ctx, o); err != nil {
 		return nil, err
 	}
-	installation := packages()
+	installation := aptPackages()
 	u, err := o.Unit(ctx, unit)
 	if err == nil && u.LoadState == "not-found" {
 		installation.Preseed = map[string]string{dropIn: "# Written by pgrun, until it sets etcd up.\n[Unit]\nAssertPathExists=!/\n"}
@@ -152,7 +142,7 @@ func (r *Role) dataDir(v *runner.View) string {
 	return "/var/lib/etcd/" + v.Cluster
 }
 
-// Apply makes the host a running member, or says what is in the way.
+// Apply makes the host a running member, or reports what prevents that.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if !t.Host.In(Name) {
 		return nil
@@ -160,19 +150,19 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	return newMember(r, t.View).apply(ctx, t)
 }
 
-// TakeTurn waits until this host holds the cluster's turn.
+// TakeTurn waits until this host holds the cluster's maintenance lock.
 func (r *Role) TakeTurn(ctx context.Context, t *runner.Target, h modules.Host, what string, rank int) (context.Context, runner.Turn, error) {
 	return turn.Take(ctx, t, clientOf(h.Send, nearestFirst(t.View)), what, rank)
 }
 
-// journalWithin is how long a run waits for the journal: for one member that hangs, and for the next.
-const journalWithin = api.ShortDeadline + time.Second
+// stateReadTimeout limits reading the procedure state. It allows for one member that hangs, plus a query to the next.
+const stateReadTimeout = api.ShortDeadline + time.Second
 
-// Journal returns the procedure that is open in the cluster, nil for none.
+// Journal returns the state of the cluster's open procedure, or nil if there is none.
 func (r *Role) Journal(ctx context.Context, o *runner.Observer, quorum bool) (*runner.Journal, error) {
-	ctx, cancel := context.WithTimeout(ctx, journalWithin)
+	ctx, cancel := context.WithTimeout(ctx, stateReadTimeout)
 	defer cancel()
-	now, _ := modules.Now(o.Reader) // check mode would take a member that is slow once for silent from then on
+	now, _ := modules.Now(o.Reader) // check mode's reader would treat a member as unreachable after one slow response
 	etcd := clientOf(now.Get, nearestFirst(o.View))
 	if quorum {
 		etcd.Deadline = api.ShortDeadline
@@ -181,7 +171,7 @@ func (r *Role) Journal(ctx context.Context, o *runner.Observer, quorum bool) (*r
 	return journal.Glance(ctx, etcd, o.View)
 }
 
-// nearestFirst returns the members, that of this host first.
+// nearestFirst returns the members, with this host's first.
 func nearestFirst(v *runner.View) []founding.Member {
 	members := membersOf(v)
 	slices.SortStableFunc(members, func(a, b founding.Member) int {
@@ -202,7 +192,7 @@ var (
 	_ runner.JournalKeeper = (*Role)(nil)
 )
 
-// Validate reports settings with which the cluster would not start or not be safe.
+// Validate reports settings that would keep the cluster from starting or make it unsafe.
 func (r *Role) Validate(v *runner.View) {
 	r.validateDataDir(v)
 	r.validateTimes(v)
@@ -210,7 +200,7 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("log_level", "%q is not a level: debug, info, warn or error", r.LogLevel)
 	}
 	if r.QuotaMB < 16 {
-		v.Problem("quota_mb", "%d MiB is too little: etcd needs 16 at least", r.QuotaMB)
+		v.Problem("quota_mb", "%d MiB is too small: etcd needs at least 16", r.QuotaMB)
 	}
 	r.validateMembers(v)
 }
@@ -225,12 +215,12 @@ func (r *Role) validateDataDir(v *runner.View) {
 		v.Problem("data_dir", "%s", why)
 	}
 	if strings.ContainsAny(r.DataDir, " \t\n%\"'\\") {
-		v.Problem("data_dir", "%q has a character with a meaning of its own in unit files", r.DataDir)
+		v.Problem("data_dir", "%q has a character with a special meaning in unit files", r.DataDir)
 	}
 }
 
 func (r *Role) validateTimes(v *runner.View) {
-	t := r.timing(v)
+	t := r.raftTiming(v)
 	if t.HeartbeatInterval < 10 || t.HeartbeatInterval > 5000 {
 		v.Problem("heartbeat_interval", "%d ms is not between 10 and 5000", t.HeartbeatInterval)
 	}
@@ -239,7 +229,7 @@ func (r *Role) validateTimes(v *runner.View) {
 			t.ElectionTimeout, t.HeartbeatInterval)
 	}
 	if t.ElectionTimeout > 50000 {
-		v.Problem("election_timeout", "%d ms is more than the 50000 that etcd takes", t.ElectionTimeout)
+		v.Problem("election_timeout", "%d ms is more than the 50000 that etcd accepts", t.ElectionTimeout)
 	}
 	if r.CompactionRetention < time.Minute {
 		v.Problem("compaction_retention", "%s is too short: at least 1m", r.CompactionRetention)
@@ -256,7 +246,7 @@ func (r *Role) validateMembers(v *runner.View) {
 		v.Problem("", "the host's name %q cannot name an etcd member: use letters, digits, dots and hyphens", v.Host.Name)
 	}
 	if v.Host.Name == v.First(Name).Name { // once for the cluster
-		warnOfNumber(v, membersOf(v))
+		warnMemberCount(v, membersOf(v))
 	}
 	validateEqualTiming(v)
 	for i, name := range r.BootstrapWithout {
@@ -265,7 +255,7 @@ func (r *Role) validateMembers(v *runner.View) {
 		}
 	}
 	if n := len(r.BootstrapWithout); n > 0 && n >= v.Size(Name) {
-		v.Problem("bootstrap_without", "names all members: at least one must found the cluster")
+		v.Problem("bootstrap_without", "names all members: at least one must bootstrap the cluster")
 	}
 	mine := runner.HTTP(v.Host.Address, r.ClientPort).Port()
 	type clientPort int
@@ -278,7 +268,7 @@ func (r *Role) validateMembers(v *runner.View) {
 	}
 }
 
-func warnOfNumber(v *runner.View, members []founding.Member) {
+func warnMemberCount(v *runner.View, members []founding.Member) {
 	switch {
 	case len(members) == 1:
 		v.Warning("", "the cluster has one etcd member: when %s stops, no failover is possible; use three", members[0].Name)

@@ -11,20 +11,20 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// succeeded returns a cluster in which db3 is a new instance, while etcd has a member for the one at 10.0.0.7.
-// db1 has joined before.
-func succeeded(t *testing.T, former ...netip.Addr) (roletest.Cluster, *simulator, *fake.Host) {
+// withReplacedInstance returns a cluster in which db3 is a new instance, while etcd has a member for the one at
+// 10.0.0.7. db1 has joined before.
+func withReplacedInstance(t *testing.T, former ...netip.Addr) (roletest.Cluster, *simulator, *fake.Host) {
 	t.Helper()
-	s, h := threeHealthy("db1"), bare("3.5.16-4")
+	s, h := threeHealthy("db1"), bareHost("3.5.16-4")
 	s.Members = s.Members[1:]
-	s.on(h)
-	s.join(h, "db1")
-	c := inventory("")
+	s.serveOn(h)
+	s.joinOnStart(h, "db1")
+	c := newInventory("")
 	target, steps := c.Target(t, "db1", Name, h, false)
 	if err := c.Action(t, "db1", Name, "replace").Do(t.Context(), target); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
-	*s.Member("db3"), s.Calls = *old(), nil
+	*s.Member("db3"), s.Calls = *oldMember(), nil
 	s.Member("old").Name = "db3"
 	c.Unattended, c.Hosts[2].Former = true, former
 	return c, s, h
@@ -44,7 +44,7 @@ func TestMembersRemoveWhatWasTerminated(t *testing.T) {
 		"it answers all the same":     {there, func(s *simulator) { s.Member("db3").Up = true }, false, "is not removed"},
 	} {
 		t.Run(name, inBubble(func(t *testing.T) {
-			c, s, h := succeeded(t, test.former)
+			c, s, h := withReplacedInstance(t, test.former)
 			test.arrange(s)
 			steps, err := c.Apply(t, "db1", Name, h, false)
 			if (err != nil) != (test.refusal != "") || err != nil && !strings.Contains(err.Error(), test.refusal) {
@@ -57,15 +57,15 @@ func TestMembersRemoveWhatWasTerminated(t *testing.T) {
 	}
 }
 
-// Silence is no proof: the former instance may be stopped, or cut off.
+// Being unreachable proves nothing: the former instance may be stopped or partitioned.
 func TestANewInstanceWaitsUntilItsNameIsFree(t *testing.T) {
 	inBubble(func(t *testing.T) {
-		s, h := threeHealthy("db1"), bare("3.5.16-4")
-		s.Members[0] = old()
+		s, h := threeHealthy("db1"), bareHost("3.5.16-4")
+		s.Members[0] = oldMember()
 		s.Members[0].Name = "db1"
-		s.on(h)
-		s.join(h, "db1")
-		c := inventory("")
+		s.serveOn(h)
+		s.joinOnStart(h, "db1")
+		c := newInventory("")
 		c.Unattended, c.Patience = true, time.Minute
 		_, waited := c.Apply(t, "db1", Name, h, false)
 		target, _ := c.Target(t, "db1", Name, h, false)

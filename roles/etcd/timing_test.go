@@ -10,7 +10,7 @@ import (
 
 // atSites is the inventory with sites for db1, db2, db3 and lb1.
 func atSites(section, sites string) roletest.Cluster {
-	c := inventory(section)
+	c := newInventory(section)
 	for i, site := range strings.Fields(sites) {
 		c.Hosts[i].Site = site
 	}
@@ -28,7 +28,7 @@ func TestTimingSuitsTheSites(t *testing.T) {
 		c := atSites(x.section, x.sites)
 		for _, host := range []string{"db1", "db3"} {
 			view, _ := c.View(t, host, Name)
-			change, err := newMember(c.Role(t, host, Name).(*Role), view).config(bootstrap{}).Check(t.Context(), fake.New())
+			change, err := newMember(c.Role(t, host, Name).(*Role), view).configFile(bootstrap{}).Check(t.Context(), fake.New())
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -14,14 +14,14 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// secured is the inventory with TLS between the members.
-func secured(t *testing.T) roletest.Cluster {
+// tlsInventory is the inventory with TLS between the members.
+func tlsInventory(t *testing.T) roletest.Cluster {
 	t.Helper()
-	certificate, key := authority(t)
-	return signed(certificate, key)
+	certificate, key := newCA(t)
+	return inventoryWithCA(certificate, key)
 }
 
-func authority(t *testing.T) (certificate, key string) {
+func newCA(t *testing.T) (certificate, key string) {
 	t.Helper()
 	public, private, err := pki.NewAuthority("orders")
 	if err != nil {
@@ -30,8 +30,8 @@ func authority(t *testing.T) (certificate, key string) {
 	return string(public), string(private)
 }
 
-func signed(certificate, key string) roletest.Cluster {
-	c := inventory("")
+func inventoryWithCA(certificate, key string) roletest.Cluster {
+	c := newInventory("")
 	for i := range c.Hosts {
 		c.Hosts[i].Sections = map[string]string{
 			pki.Name: "{members: true, ca_certificate: " + strconv.Quote(certificate) + ", ca_key: " + strconv.Quote(key) + "}",
@@ -41,9 +41,9 @@ func signed(certificate, key string) roletest.Cluster {
 }
 
 func TestConfigurationWithTLS(t *testing.T) {
-	c := secured(t)
+	c := tlsInventory(t)
 	view, _ := c.View(t, "db1", Name)
-	change, err := newMember(c.Role(t, "db1", Name).(*Role), view).config(bootstrap{}).Check(t.Context(), fake.New())
+	change, err := newMember(c.Role(t, "db1", Name).(*Role), view).configFile(bootstrap{}).Check(t.Context(), fake.New())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,12 +52,12 @@ func TestConfigurationWithTLS(t *testing.T) {
 
 // The certificates are there before etcd starts, and a second run changes nothing.
 func TestMembersWithTLS(t *testing.T) {
-	c := secured(t)
+	c := tlsInventory(t)
 	c.Hosts = c.Hosts[:1]
 	s := newSimulator("db1")
 	s.Members = s.Members[:1]
 	s.Members[0].PeerURLs = []string{"https://10.0.0.1:2380"}
-	h := bare("3.5.16-4")
+	h := bareHost("3.5.16-4")
 	h.Handle("*", "https://*", func(r modules.Request) (*modules.Response, error) {
 		if r.TLS.Key != pki.KeyPath("pgrun") {
 			return nil, errors.New("no certificate")
@@ -65,7 +65,7 @@ func TestMembersWithTLS(t *testing.T) {
 		return s.Serve(r)
 	})
 	h.OnJob(unit, func(string) error {
-		h.Put(walPath, wal(1, 0xc1))
+		h.Put(walPath, walHead(1, 0xc1))
 		s.Locked(func() { s.Start("db1", "https://10.0.0.1:2380") })
 		return nil
 	})
@@ -83,29 +83,29 @@ func TestMembersWithTLS(t *testing.T) {
 	}
 }
 
-// A member with data keeps the way in which it speaks with the others.
+// A member with data cannot switch between TLS and plain text.
 func TestTransportOfAnExistingMemberStays(t *testing.T) {
-	plain := inventory("")
+	plain := newInventory("")
 	for name, x := range map[string]struct {
 		wants  roletest.Cluster
 		scheme string
 		data   bool
 		want   string
 	}{
-		"plain text, and TLS is wanted":  {secured(t), "http", true, "leave pki.members out"},
+		"plain text, and TLS is wanted":  {tlsInventory(t), "http", true, "leave pki.members out"},
 		"TLS, and plain text is wanted":  {plain, "https", true, "write members: true"},
 		"plain text stays":               {plain, "http", true, ""},
-		"without data":                   {secured(t), "http", false, ""},
+		"without data":                   {tlsInventory(t), "http", false, ""},
 		"without data, it had TLS":       {plain, "https", false, ""},
-		"an etcd of which nobody knows":  {secured(t), "", true, ""},
+		"an etcd of which nobody knows":  {tlsInventory(t), "", true, ""},
 		"no etcd, and nothing is wanted": {plain, "", false, ""},
 	} {
-		h := bare("3.5.16-4")
+		h := bareHost("3.5.16-4")
 		if x.scheme != "" {
 			h.Put(configPath, "data-dir: /var/lib/etcd/orders\nadvertise-client-urls: "+x.scheme+"://10.0.0.1:2379\n")
 		}
 		if x.data {
-			h.Put(walPath, wal(1, 0xc1))
+			h.Put(walPath, walHead(1, 0xc1))
 		}
 		target, steps := x.wants.Target(t, "db1", Name, h, false)
 		err := x.wants.Action(t, "db1", Name, "check").Do(t.Context(), target)
@@ -121,12 +121,12 @@ func TestTransportOfAnExistingMemberStays(t *testing.T) {
 	}
 }
 
-// etcd reads whom it believes only when it starts, so a new authority comes in steps.
-func TestNewAuthority(t *testing.T) {
-	old, oldKey := authority(t)
-	next, nextKey := authority(t)
-	h := bare("3.5.16-4")
-	h.Put(walPath, wal(1, 0xc1))
+// etcd reads its CA file only at startup, so a new CA is introduced in steps.
+func TestNewCA(t *testing.T) {
+	old, oldKey := newCA(t)
+	next, nextKey := newCA(t)
+	h := bareHost("3.5.16-4")
+	h.Put(walPath, walHead(1, 0xc1))
 	h.Put(configPath, "data-dir: /var/lib/etcd/orders\nadvertise-client-urls: https://10.0.0.1:2379\n")
 	h.SetUnit(modules.Unit{Name: unit, ActiveState: "active", UnitFileState: "enabled", InvocationID: "1", Started: time.Now().Add(time.Hour)})
 	check := func(c roletest.Cluster, want string) {
@@ -138,12 +138,12 @@ func TestNewAuthority(t *testing.T) {
 		}
 	}
 	h.Put(pki.AuthorityPath, old)
-	check(signed(old, oldKey), "")
-	check(signed(next, nextKey), "rotate-ca.yml replace that")
-	check(signed(old+next, oldKey), "")
+	check(inventoryWithCA(old, oldKey), "")
+	check(inventoryWithCA(next, nextKey), "replace that CA with rotate-ca.yml")
+	check(inventoryWithCA(old+next, oldKey), "")
 	h.Put(pki.AuthorityPath, old+next)
-	check(signed(next+old, nextKey), "")
+	check(inventoryWithCA(next+old, nextKey), "")
 	h.SetUnit(modules.Unit{Name: unit, ActiveState: "active", UnitFileState: "enabled", InvocationID: "2", Started: time.Now().Add(-time.Hour)})
-	check(signed(old+next, oldKey), "")
-	check(signed(next+old, nextKey), "has not restarted")
+	check(inventoryWithCA(old+next, oldKey), "")
+	check(inventoryWithCA(next+old, nextKey), "has not restarted")
 }

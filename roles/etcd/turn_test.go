@@ -8,13 +8,14 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// A member asks its own etcd, and any other host the first of the inventory.
-func TestTheTurnIsTakenFromTheNearestMember(t *testing.T) {
+// A member uses its own etcd; any other host uses the first member in the inventory.
+func TestLockUsesTheNearestMember(t *testing.T) {
 	for host, want := range map[string]string{"db2": "http://10.0.0.2:2379/", "lb1": "http://10.0.0.1:2379/"} {
 		h := fake.New()
-		threeHealthy("db1").on(h)
-		target, _ := inventory("").Target(t, host, Name, h, false)
-		_, turn, err := inventory("").Role(t, host, Name).(runner.TurnKeeper).TakeTurn(t.Context(), target, h, "restart", 0)
+		threeHealthy("db1").serveOn(h)
+		target, _ := newInventory("").Target(t, host, Name, h, false)
+		_, turn, err := newInventory("").Role(t, host, Name).(runner.TurnKeeper).TakeTurn(t.Context(), target, h, "restart",
+			0)
 		if err != nil {
 			t.Fatal(err)
 		}

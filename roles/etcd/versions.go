@@ -14,16 +14,16 @@ import (
 
 const serverPackage = "etcd-server"
 
-// release is a version of etcd; the zero value is an unknown one.
+// release is an etcd version. The zero value means unknown.
 type release struct{ major, minor, patch int }
 
-func releaseOf(version string) release {
+func parseRelease(version string) release {
 	if _, rest, ok := strings.Cut(version, ":"); ok { // Debian's epoch
 		version = rest
 	}
 	var r release
 	if n, _ := fmt.Sscanf(version, "%d.%d.%d", &r.major, &r.minor, &r.patch); n < 2 {
-		return release{} // not installed yet, or numbered otherwise
+		return release{} // not installed yet, or another version scheme
 	}
 	return r
 }
@@ -32,58 +32,57 @@ func (r release) compare(other release) int {
 	return cmp.Or(cmp.Compare(r.major, other.major), cmp.Compare(r.minor, other.minor), cmp.Compare(r.patch, other.patch))
 }
 
-func (r release) known() bool { return r != release{} }
+func (r release) isKnown() bool { return r != release{} }
 
-// newerEtcd says how to get an etcd that will do.
-func newerEtcd(tooOld *runner.Refusal) *runner.Refusal {
+// addUpgradeAdvice adds the steps for getting a supported etcd version to a refusal.
+func addUpgradeAdvice(tooOld *runner.Refusal) *runner.Refusal {
 	return tooOld.Because("pgrun needs 3.4 or later, and apt.postgresql.org has no etcd").
-		Next("give the group etcd hosts with Debian 12 or 13 or Ubuntu 24.04; the other groups may stay where they are").
-		Next("or set apt_repo to a mirror or a folder with a newer etcd-server and etcd-client").
-		Next("or, if a source of the host has them already, run `apt-get update` there")
+		Next("use Debian 12 or 13 or Ubuntu 24.04 for the hosts in the group etcd; the other groups need no change").
+		Next("or set apt_repo to a mirror or a directory with a newer etcd-server and etcd-client").
+		Next("or, if one of the host's apt sources already has them, run `apt-get update` there")
 }
 
-// refuseOldVersion refuses versions without learners and without the JSON gateway under
-// /v3: the one that is installed, or else the one that would be.
+// refuseOldVersion rejects versions that lack learners and the JSON gateway under /v3. It checks the installed version,
+// or else apt's candidate.
 func refuseOldVersion(ctx context.Context, o *runner.Observer) error {
 	version, err := apt.InstalledVersion(ctx, o, serverPackage)
 	switch {
 	case err != nil:
 		return err
-	case tooOld(version):
-		return newerEtcd(runner.Refusing("etcd %s is too old on %s", version, o.Host.Name)).
+	case isTooOld(version):
+		return addUpgradeAdvice(runner.Refusing("etcd %s is too old on %s", version, o.Host.Name)).
 			Next("if this host stays in the group, remove that etcd first: " +
 				"`apt-get remove --allow-change-held-packages etcd-server etcd-client`")
 	case version != "":
 		return nil
 	}
-	if version, err = coming(ctx, o); err != nil || !tooOld(version) {
+	if version, err = candidateVersion(ctx, o); err != nil || !isTooOld(version) {
 		return err
 	}
-	return newerEtcd(runner.Refusing("etcd %s is too old, and apt has no newer one for %s", version, o.Host.Name))
+	return addUpgradeAdvice(runner.Refusing("etcd %s is too old, and apt has no newer one for %s", version, o.Host.Name))
 }
 
-// coming returns the version that apt would install, "" if that is not known yet.
-func coming(ctx context.Context, o *runner.Observer) (string, error) {
+// candidateVersion returns the version that apt would install, or "" if that is not known yet.
+func candidateVersion(ctx context.Context, o *runner.Observer) (string, error) {
 	if awaited, err := aptrepo.Awaited(ctx, o); err != nil || awaited {
 		return "", err
 	}
 	candidates, err := apt.Candidates(ctx, o, serverPackage)
-	if err != nil { // the installation tells of apt's trouble, which apt_repo may still mend
+	if err != nil { // the installation step reports apt errors, and apt_repo may still fix them
 		return "", context.Cause(ctx)
 	}
 	if candidates[serverPackage] == "" && o.Facts.OS == "ubuntu" && o.Facts.Version == "22.04" {
-		return "3.3.25", nil // an image without lists: this is what they will offer
+		return "3.3.25", nil // an image without package lists; they will offer this version
 	}
 	return candidates[serverPackage], nil
 }
 
-func tooOld(version string) bool {
-	r := releaseOf(version)
-	return r.known() && r.compare(release{3, 4, 0}) < 0
+func isTooOld(version string) bool {
+	r := parseRelease(version)
+	return r.isKnown() && r.compare(release{3, 4, 0}) < 0
 }
 
-// refuseCandidate refuses an upgrade to the version that apt offers, if the cluster
-// cannot take it.
+// refuseCandidate refuses an upgrade to apt's candidate version if that is incompatible with the cluster.
 func (m *member) refuseCandidate(ctx context.Context, o *runner.Observer) error {
 	installed, err := apt.InstalledVersion(ctx, o, serverPackage)
 	if err != nil {
@@ -97,10 +96,11 @@ func (m *member) refuseCandidate(ctx context.Context, o *runner.Observer) error 
 	if candidate == installed {
 		return nil
 	}
-	if next := releaseOf(candidate); next.known() && next.compare(releaseOf(installed)) < 0 {
-		return runner.Refuse("etcd: apt offers %s on %s, where %s is installed, and etcd does not go back: let apt_repo offer the version that is installed", candidate, m.me.Name, installed)
+	if next := parseRelease(candidate); next.isKnown() && next.compare(parseRelease(installed)) < 0 {
+		return runner.Refuse("etcd: apt offers %s on %s, where %s is installed, and etcd cannot be downgraded: make "+
+			"apt_repo offer the version that is installed", candidate, m.me.Name, installed)
 	}
-	c, err := m.inspect(ctx, o.Get)
+	c, err := m.inspectCluster(ctx, o.Get)
 	if err != nil {
 		return err
 	}
@@ -115,38 +115,38 @@ func (m *member) refuseInstalled(ctx context.Context, r modules.Reader, c *clust
 	return c.refuseVersion(m.me.Name, version)
 }
 
-// refuseVersion refuses a version that cannot run beside those of the members. Etcd goes
-// up one minor version at a time, on all members before the next one, and never back.
-// 3.6 brings removed members back if the data comes from a 3.5 before 3.5.26.
+// refuseVersion rejects a version that is incompatible with those of the members. etcd must be upgraded one minor
+// version at a time, on all members before the next, and cannot be downgraded. 3.6 resurrects removed members if the
+// data comes from a 3.5 before 3.5.26.
 func (c *cluster) refuseVersion(host, version string) error {
-	next := releaseOf(version)
-	if !next.known() {
+	next := parseRelease(version)
+	if !next.isKnown() {
 		return nil
 	}
-	who, oldest := c.oldest()
+	who, oldest := c.oldestRelease()
 	runs := fmt.Sprintf("%d.%d.%d", oldest.major, oldest.minor, oldest.patch)
 	beside := runner.Refusing("etcd: %s on %s cannot run beside %s on %s", version, host, runs, who)
-	const offers = "(`apt-cache madison " + serverPackage + "` lists what there is)"
+	const offers = "(`apt-cache madison " + serverPackage + "` lists the available versions)"
 	switch {
-	case !oldest.known():
+	case !oldest.isKnown():
 		return nil
 	case next.major != oldest.major || next.minor > oldest.minor+1:
-		return beside.Because("etcd goes up one minor version at a time").
-			Next("let apt_repo offer %d.%d first %s", oldest.major, oldest.minor+1, offers)
+		return beside.Because("etcd must be upgraded one minor version at a time").
+			Next("make apt_repo offer %d.%d first %s", oldest.major, oldest.minor+1, offers)
 	case next.minor < oldest.minor:
-		return beside.Because("etcd does not go back").Next("let apt_repo offer %d.%d there", oldest.major, oldest.minor)
+		return beside.Because("etcd cannot be downgraded").Next("make apt_repo offer %d.%d there", oldest.major, oldest.minor)
 	case next.minor == 6 && oldest.minor == 5 && oldest.patch < 26:
-		return runner.Refusing("etcd: %s on %s has to wait", version, host).
-			Because("3.6 brings removed members back to life from data of a 3.5 before 3.5.26, and %s runs %s", who, runs).
-			Next("let apt_repo offer 3.5.26 or later first %s", offers)
+		return runner.Refusing("etcd: %s on %s cannot be used yet", version, host).
+			Because("3.6 resurrects removed members from data of a 3.5 before 3.5.26, and %s runs %s", who, runs).
+			Next("make apt_repo offer 3.5.26 or later first %s", offers)
 	}
 	return nil
 }
 
-func (c *cluster) oldest() (who string, oldest release) {
+func (c *cluster) oldestRelease() (who string, oldest release) {
 	for _, l := range c.listed {
 		s, ok := c.status[l.ID]
-		if r := releaseOf(s.Version); ok && r.known() && (!oldest.known() || r.compare(oldest) < 0) {
+		if r := parseRelease(s.Version); ok && r.isKnown() && (!oldest.isKnown() || r.compare(oldest) < 0) {
 			who, oldest = nameOf(l), r
 		}
 	}

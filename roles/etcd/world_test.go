@@ -17,8 +17,8 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// world has hosts whose etcds start, found a cluster, join one and end like real ones.
-// The test fails when a second cluster begins.
+// world simulates hosts whose etcds start, bootstrap a cluster, join one and exit like real ones. The test fails if a
+// second cluster is bootstrapped.
 type world struct {
 	t        *testing.T
 	lock     sync.Mutex
@@ -36,7 +36,7 @@ type worldHost struct {
 func newWorld(t *testing.T, count int) *world {
 	w := &world{t: t, hosts: map[string]*worldHost{}, clusters: map[uint64]*etcdtest.Cluster{}}
 	for i := range count {
-		h := &worldHost{Host: bare("3.5.16-4"), name: fmt.Sprintf("db%d", i+1)}
+		h := &worldHost{Host: bareHost("3.5.16-4"), name: fmt.Sprintf("db%d", i+1)}
 		w.hosts[fmt.Sprintf("10.0.0.%d", i+1)] = h
 		h.Handle("*", "http://*", w.serve)
 		h.OnJob(unit, func(verb string) error {
@@ -46,7 +46,7 @@ func newWorld(t *testing.T, count int) *world {
 			case "stop":
 				w.lock.Lock()
 				defer w.lock.Unlock()
-				w.down(h)
+				w.stopEtcd(h)
 			}
 			return nil
 		})
@@ -62,8 +62,8 @@ func (w *world) start(h *worldHost) error {
 		if h.Content("/run/pgrun/etcd-orders.start") == "" {
 			return errors.New("assertion failed")
 		}
-		if !w.begin(h) {
-			return nil // it ends, and systemd tries again
+		if !w.createData(h) {
+			return nil // it exits, and systemd tries again
 		}
 	}
 	h.up = true
@@ -71,15 +71,15 @@ func (w *world) start(h *worldHost) error {
 	return nil
 }
 
-// begin gives a host its first data.
-func (w *world) begin(h *worldHost) bool {
+// createData gives a host its first data.
+func (w *world) createData(h *worldHost) bool {
 	var b bootstrap
 	if err := yaml.Unmarshal([]byte(h.Content(configPath)), &b); err != nil {
 		w.t.Error(err)
 	}
-	id := hash(b.Cluster)
+	id := hashString(b.Cluster)
 	if b.State == stateExisting {
-		if id = w.expects(h); id == 0 {
+		if id = w.clusterAwaiting(h); id == 0 {
 			return false
 		}
 	}
@@ -88,7 +88,7 @@ func (w *world) begin(h *worldHost) bool {
 		c.ID = id
 		for part := range strings.SplitSeq(b.Cluster, ",") {
 			_, peer, _ := strings.Cut(part, "=")
-			c.Members = append(c.Members, &etcdtest.Member{Member: api.Member{ID: hash(peer), PeerURLs: []string{peer}}})
+			c.Members = append(c.Members, &etcdtest.Member{Member: api.Member{ID: hashString(peer), PeerURLs: []string{peer}}})
 		}
 		w.clusters[id] = c
 	}
@@ -98,15 +98,15 @@ func (w *world) begin(h *worldHost) bool {
 		return false
 	}
 	h.cluster = id
-	h.Put(walPath, wal(mine.ID, id))
+	h.Put(walPath, walHead(mine.ID, id))
 	if len(w.clusters) > 1 {
 		w.t.Errorf("%s founds a second cluster: %s", h.name, b.Cluster)
 	}
 	return true
 }
 
-// expects returns the cluster that waits for a host, 0 if none does.
-func (w *world) expects(h *worldHost) uint64 {
+// clusterAwaiting returns the cluster that waits for a host, 0 if none does.
+func (w *world) clusterAwaiting(h *worldHost) uint64 {
 	for _, other := range w.hosts {
 		if other.up && w.clusters[other.cluster].At(w.peerURL(h)) != nil {
 			return other.cluster
@@ -115,15 +115,15 @@ func (w *world) expects(h *worldHost) uint64 {
 	return 0
 }
 
-// down stops a host's etcd.
-func (w *world) down(h *worldHost) {
+// stopEtcd stops a host's etcd.
+func (w *world) stopEtcd(h *worldHost) {
 	h.up = false
 	if c := w.clusters[h.cluster]; c != nil {
 		c.At(w.peerURL(h)).Up = false
 	}
 }
 
-func (w *world) quorum(id uint64) bool { return id != 0 && w.clusters[id].Quorum() }
+func (w *world) hasQuorum(id uint64) bool { return id != 0 && w.clusters[id].Quorum() }
 
 func (w *world) peerURL(h *worldHost) string { return "http://10.0.0." + h.name[2:] + ":2380" }
 
@@ -152,7 +152,7 @@ func (w *world) reboot(h *worldHost) {
 	h.Delete("/run/pgrun/etcd-orders.start")
 	h.SetUnit(modules.Unit{Name: unit, ActiveState: "inactive", UnitFileState: "enabled"})
 	w.lock.Lock()
-	w.down(h)
+	w.stopEtcd(h)
 	w.lock.Unlock()
 	if h.cluster != 0 {
 		if err := h.Job(context.Background(), unit, "start"); err != nil {
@@ -161,7 +161,7 @@ func (w *world) reboot(h *worldHost) {
 	}
 }
 
-func hash(text string) uint64 {
+func hashString(text string) uint64 {
 	sum := fnv.New64a()
 	_, _ = sum.Write([]byte(text))
 	return sum.Sum64()

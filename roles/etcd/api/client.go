@@ -1,5 +1,5 @@
-// Package api is a client of etcd's v3 API, as JSON over HTTP (its gRPC gateway).
-// The role etcd uses it, and the roles that keep something in etcd.
+// Package api is a client for etcd's v3 API, using JSON over HTTP (the gRPC gateway). It is used by the role etcd and
+// by roles that store data in etcd.
 package api
 
 import (
@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// CallDeadline is longer than an election.
+	// CallDeadline is the default request timeout. It is longer than an election.
 	CallDeadline = 5 * time.Second
-	// ShortDeadline is for questions to all members, of which some may be gone.
+	// ShortDeadline is the timeout for queries to all members, some of which may be down.
 	ShortDeadline = 2 * time.Second
 )
 
@@ -28,38 +28,38 @@ const (
 // others need Host.Send.
 type Sender func(ctx context.Context, r modules.Request) (*modules.Response, error)
 
-// Client asks the endpoints in their order until one answers.
+// Client tries its endpoints in order until one responds.
 type Client struct {
 	Send      Sender
 	Endpoints []runner.Address
 	Deadline  time.Duration // for each endpoint; 0 is CallDeadline
 }
 
-// New returns a client of the endpoints that are known.
+// New returns a client for the endpoints, skipping invalid ones.
 func New(send Sender, endpoints ...runner.Address) Client {
 	return Client{Send: send, Endpoints: slices.DeleteFunc(slices.Clone(endpoints), func(a runner.Address) bool { return !a.IsValid() })}
 }
 
-// header is part of every answer.
+// header is part of every response.
 type header struct {
 	ClusterID uint64 `json:"cluster_id,string"`
 	MemberID  uint64 `json:"member_id,string"`
 	Revision  int64  `json:"revision,string"`
 }
 
-// call goes on to the next endpoint when one does not answer or has no quorum,
-// but not when etcd refused the call itself: the next would refuse it too.
-func (c Client) call(ctx context.Context, path string, in, out any) error {
+// callAPI tries the next endpoint when one does not respond or has no quorum. It stops when etcd rejects the call
+// itself, since the next member would reject it too.
+func (c Client) callAPI(ctx context.Context, path string, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {
 		return err
 	}
 	if len(c.Endpoints) == 0 {
-		return errors.New("no etcd member to ask")
+		return errors.New("no etcd member to query")
 	}
 	var all []error
 	for _, endpoint := range c.Endpoints {
-		err := c.post(ctx, endpoint, path, body, out)
+		err := c.postJSON(ctx, endpoint, path, body, out)
 		var refusal *Refusal
 		if err == nil || errors.As(err, &refusal) && !refusal.Elsewhere() {
 			return err
@@ -72,7 +72,7 @@ func (c Client) call(ctx context.Context, path string, in, out any) error {
 	return errors.Join(all...)
 }
 
-func (c Client) post(ctx context.Context, endpoint runner.Address, path string, body []byte, out any) error {
+func (c Client) postJSON(ctx context.Context, endpoint runner.Address, path string, body []byte, out any) error {
 	response, err := c.Send(ctx, modules.Request{
 		Method: "POST", URL: endpoint.URL(path), Body: body, Deadline: cmp.Or(c.Deadline, CallDeadline),
 		Header: map[string]string{"Content-Type": "application/json"}, TLS: pki.TLS(endpoint),
@@ -81,15 +81,15 @@ func (c Client) post(ctx context.Context, endpoint runner.Address, path string, 
 		return err
 	}
 	if response.Status != statusOK {
-		return refusal(response)
+		return parseRefusal(response)
 	}
 	if err := json.Unmarshal(response.Body, out); err != nil {
-		return fmt.Errorf("answer of etcd: %w", err)
+		return fmt.Errorf("parse etcd's response: %w", err)
 	}
 	return nil
 }
 
-// Published is what the role etcd tells other hosts: where its member is found.
+// Published is the data that the role etcd shares with other hosts: its member's addresses.
 type Published struct {
 	Client  runner.Address
 	Peer    runner.Address // for the other members
@@ -102,7 +102,7 @@ type Published struct {
 // PublishedBy returns what a host publishes, and whether it is in the group etcd.
 func PublishedBy(p runner.Peer) (Published, bool) { return runner.Published[Published](p, "etcd") }
 
-// Of returns a client of all members that the inventory has.
+// Of returns a client for all members in the inventory.
 func Of(v *runner.View, send Sender) Client {
 	var endpoints []runner.Address
 	for _, p := range v.Group("etcd") {
@@ -112,10 +112,10 @@ func Of(v *runner.View, send Sender) Client {
 	return New(send, endpoints...)
 }
 
-// Ctl is how an operator calls etcd's own tool, as root on the host of any member.
+// Ctl returns the etcdctl command line for an operator, to be run as root on any member's host.
 func Ctl(member runner.Address) string {
 	if member.Scheme != "https" {
-		if member.Port() == 2379 { // where it asks by itself
+		if member.Port() == 2379 { // etcdctl's default
 			return "etcdctl"
 		}
 		return fmt.Sprintf("etcdctl --endpoints=http://127.0.0.1:%d", member.Port())
@@ -124,15 +124,13 @@ func Ctl(member runner.Address) string {
 	return fmt.Sprintf("etcdctl --endpoints=https://127.0.0.1:%d --cacert=%s --cert=%s --key=%s", member.Port(), own.Authority, own.Certificate, own.Key)
 }
 
-// AnswerWithin is how long etcd may take to answer while a service that needs it is
-// running.
+// AnswerWithin is how long etcd may take to respond while a service that needs it is running.
 const AnswerWithin = 15 * time.Second
 
-// Known asks etcd a question before a run changes anything, and reports whether there
-// was an answer. If the unit does not run, there may be none yet: the role asks again
-// later, and then does not go on without an answer.
+// Known queries etcd before a run changes anything, and reports whether it got a response. If the unit is not running,
+// having no response is not an error: the role queries again later, and requires a response then.
 func Known(ctx context.Context, t *runner.Target, what, unit string, ask func(ctx context.Context, now modules.Reader) error) (bool, error) {
-	now, _ := modules.Now(t.Reader) // the reader of check mode does not ask a slow service twice
+	now, _ := modules.Now(t.Reader) // check mode's reader does not retry a slow service
 	for end := time.Now().Add(AnswerWithin); ; {
 		err := ask(ctx, now)
 		if err == nil {
@@ -157,7 +155,7 @@ const (
 	statusTimeout     = 504
 )
 
-// Refusal is an error that etcd answered with.
+// Refusal is an error response from etcd.
 type Refusal struct {
 	Status  int
 	Message string
@@ -165,16 +163,16 @@ type Refusal struct {
 
 func (e *Refusal) Error() string { return e.Message }
 
-func refusal(response *modules.Response) error {
+func parseRefusal(response *modules.Response) error {
 	var answer struct{ Error, Message string }
-	_ = json.Unmarshal(response.Body, &answer) // without JSON, the status has to do
+	_ = json.Unmarshal(response.Body, &answer) // without a JSON body, report the status code
 	return &Refusal{
 		Status:  response.Status,
 		Message: cmp.Or(answer.Error, answer.Message, fmt.Sprintf("status %d", response.Status)),
 	}
 }
 
-// Elsewhere reports whether another member may be able to answer the same call.
+// Elsewhere reports whether the call may succeed on another member.
 func (e *Refusal) Elsewhere() bool {
 	if slices.Contains([]int{statusUnavailable, statusTimeout, statusTooMany}, e.Status) {
 		return true
@@ -185,32 +183,31 @@ func (e *Refusal) Elsewhere() bool {
 		})
 }
 
-// notPromoted is how etcd refuses to promote a learner that is not in sync yet,
-// and a member that an earlier call has promoted.
+// notPromoted is etcd's error both for a learner that is not in sync yet and for a member that an earlier call has
+// promoted.
 const notPromoted = "can only promote a learner member"
 
-// NotPromoted reports whether etcd refused a promotion for a reason that
-// passes.
+// NotPromoted reports whether etcd rejected a promotion for a transient reason.
 func (e *Refusal) NotPromoted() bool { return strings.Contains(e.Message, notPromoted) }
 
-// Timing is how soon the members miss their leader, in milliseconds.
+// Timing holds the Raft heartbeat interval and election timeout, in milliseconds.
 type Timing struct {
 	HeartbeatInterval int `json:",omitempty"`
 	ElectionTimeout   int `json:",omitempty"`
 }
 
-// TimingOf returns the timing of a member. Members tell it only where they are at several sites.
+// TimingOf returns a member's timing. Members publish it only if they span several sites.
 func TimingOf(p runner.Peer) Timing {
 	timing, _ := runner.Published[Timing](p, "etcd")
 	return timing
 }
 
-// Status is what a member says about itself.
+// Status is the status that a member reports.
 type Status struct {
 	ClusterID uint64
 	MemberID  uint64
 	Version   string
-	Leader    uint64 // 0: it knows none
+	Leader    uint64 // 0 if it has no leader
 	Index     uint64 // the last entry in its log
 	Applied   uint64 // the last entry that it has applied
 	Size      int64  // of the database, in bytes
@@ -220,7 +217,7 @@ type Status struct {
 // Leads reports whether the member is the leader.
 func (s Status) Leads() bool { return s.Leader != 0 && s.Leader == s.MemberID }
 
-// Status returns the status of the first endpoint that answers.
+// Status returns the status of the first endpoint that responds.
 func (c Client) Status(ctx context.Context) (Status, error) {
 	var answer struct {
 		Header  header
@@ -231,35 +228,33 @@ func (c Client) Status(ctx context.Context) (Status, error) {
 		Size    int64  `json:"dbSize,string"`
 		Errors  []string
 	}
-	err := c.call(ctx, "/v3/maintenance/status", struct{}{}, &answer)
+	err := c.callAPI(ctx, "/v3/maintenance/status", struct{}{}, &answer)
 	return Status{
 		ClusterID: answer.Header.ClusterID, MemberID: answer.Header.MemberID, Version: answer.Version,
 		Leader: answer.Leader, Index: answer.Index, Applied: answer.Applied, Size: answer.Size, Errors: answer.Errors,
 	}, err
 }
 
-// TransferLeadership has the leader, which must be the endpoint, hand over to
-// another member.
+// TransferLeadership makes another member the leader. The endpoint must be the current leader.
 func (c Client) TransferLeadership(ctx context.Context, to uint64) error {
 	in := struct {
 		Target uint64 `json:"targetID,string"`
 	}{to}
-	return c.call(ctx, "/v3/maintenance/transfer-leadership", in, &struct{}{})
+	return c.callAPI(ctx, "/v3/maintenance/transfer-leadership", in, &struct{}{})
 }
 
-// Health returns nil when an endpoint serves reads that a quorum agrees on, and
-// else why the last one does not.
+// Health returns nil if any endpoint serves linearizable reads, and otherwise the last endpoint's error.
 func (c Client) Health(ctx context.Context) error {
-	err := errors.New("no etcd member to ask")
+	err := errors.New("no etcd member to query")
 	for _, endpoint := range c.Endpoints {
-		if err = c.health(ctx, endpoint); err == nil {
+		if err = c.checkHealth(ctx, endpoint); err == nil {
 			return nil
 		}
 	}
 	return err
 }
 
-func (c Client) health(ctx context.Context, endpoint runner.Address) error {
+func (c Client) checkHealth(ctx context.Context, endpoint runner.Address) error {
 	response, err := c.Send(ctx,
 		modules.Request{URL: endpoint.URL("/health"), Deadline: cmp.Or(c.Deadline, CallDeadline), TLS: pki.TLS(endpoint)})
 	if err != nil {

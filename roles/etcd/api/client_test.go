@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func address(t *testing.T, url string) runner.Address {
+func parseAddress(t *testing.T, url string) runner.Address {
 	t.Helper()
 	a, err := runner.ParseAddress(url)
 	if err != nil {
@@ -23,14 +23,14 @@ func address(t *testing.T, url string) runner.Address {
 	return a
 }
 
-func two() (*etcdtest.Cluster, api.Client) {
+func twoMembers() (*etcdtest.Cluster, api.Client) {
 	c := etcdtest.New(etcdtest.Three("db1", "db2")[:2]...)
 	return c, c.Client()
 }
 
 func TestKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, c := two()
+		_, c := twoMembers()
 		ctx := t.Context()
 		lease, err := c.Grant(ctx, time.Minute)
 		if err != nil || lease == 0 {
@@ -70,7 +70,7 @@ func TestKeys(t *testing.T) {
 }
 
 func TestCreate(t *testing.T) {
-	_, c := two()
+	_, c := twoMembers()
 	key, mine, other := []byte("/turn"), api.Lease(0), api.Lease(0)
 	for _, lease := range []*api.Lease{&mine, &other} {
 		var err error
@@ -95,8 +95,8 @@ func TestCreate(t *testing.T) {
 }
 
 func TestMembers(t *testing.T) {
-	cluster, c := two()
-	ctx, peer := t.Context(), address(t, "http://10.0.0.3:2380")
+	cluster, c := twoMembers()
+	ctx, peer := t.Context(), parseAddress(t, "http://10.0.0.3:2380")
 	if err := c.MemberAdd(ctx, peer); err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func TestMembers(t *testing.T) {
 	if err != nil || id != 0xc1 || len(members) != 3 || !members[2].At(peer) || !members[2].Learner || members[2].Started() {
 		t.Errorf("%x, %+v, %v", id, members, err)
 	}
-	id, same, err := api.PeerMembers(ctx, c.Send, address(t, "http://10.0.0.1:2380"))
+	id, same, err := api.PeerMembers(ctx, c.Send, parseAddress(t, "http://10.0.0.1:2380"))
 	if err != nil || id != 0xc1 || len(same) != 3 || same[2].ID != members[2].ID {
 		t.Errorf("%x, %+v, %v", id, same, err)
 	}
@@ -112,7 +112,7 @@ func TestMembers(t *testing.T) {
 	if err := c.MemberPromote(ctx, members[2].ID); !errors.As(err, &refusal) || !refusal.NotPromoted() || refusal.Elsewhere() {
 		t.Errorf("promoted before it runs: %v", err)
 	}
-	moved := address(t, "http://10.0.0.4:2380")
+	moved := parseAddress(t, "http://10.0.0.4:2380")
 	if err := c.MemberUpdate(ctx, members[2].ID, moved); err != nil || cluster.At(moved.String()) == nil {
 		t.Error(err)
 	}
@@ -127,8 +127,7 @@ func TestMembers(t *testing.T) {
 	}
 }
 
-// The next endpoint is asked where the first does not answer, not where etcd
-// refuses.
+// The next endpoint is tried if the first does not respond, but not if etcd rejects the call.
 func TestTheNextEndpoint(t *testing.T) {
 	for name, c := range map[string]struct {
 		status int
@@ -140,11 +139,11 @@ func TestTheNextEndpoint(t *testing.T) {
 		"a learner":  {400, `{"message":"rpc not supported for learner"}`, 2, "not supported for learner"},
 		"refused":    {400, `{"error":"etcdserver: mvcc: required revision has been compacted"}`, 1, "compacted"},
 		"not etcd":   {404, "<html>", 1, "status 404"},
-		"not JSON":   {200, "<html>", 2, "answer of etcd"},
+		"not JSON":   {200, "<html>", 2, "parse etcd's response"},
 		"no answers": {0, "", 2, "connection refused"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, client := two()
+			_, client := twoMembers()
 			asked := 0
 			client.Send = func(_ context.Context, r modules.Request) (*modules.Response, error) {
 				asked++

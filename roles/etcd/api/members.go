@@ -18,7 +18,7 @@ import (
 type Member struct {
 	ID   uint64
 	Name string // "" until it has started for the first time
-	// PeerURLs and ClientURLs are texts, since a member may register any.
+	// PeerURLs and ClientURLs are strings, since a member may register invalid URLs.
 	PeerURLs   []string
 	ClientURLs []string // none until it has started for the first time
 	Learner    bool
@@ -27,47 +27,47 @@ type Member struct {
 // Started reports whether the member has ever been part of a quorum.
 func (m Member) Started() bool { return len(m.ClientURLs) > 0 }
 
-// Hex writes an ID as etcd's own tools do.
+// Hex formats an ID as etcdctl does.
 func Hex(id uint64) string { return strconv.FormatUint(id, 16) }
 
-// At reports whether the other members reach this one at an address.
+// At reports whether peer is one of the member's peer URLs.
 func (m Member) At(peer runner.Address) bool {
 	return peer.IsValid() && slices.Contains(m.PeerURLs, peer.String())
 }
 
-// Members returns the cluster's ID and its members. From 3.5 on a quorum agrees
-// on the list; 3.4 answers with what the asked member knows.
+// Members returns the cluster's ID and its members. From etcd 3.5 on the list is linearizable; 3.4 returns the queried
+// member's local view.
 func (c Client) Members(ctx context.Context) (cluster uint64, members []Member, err error) {
 	var answer struct {
 		Header  header
-		Members []listed
+		Members []memberJSON
 	}
-	if err := c.call(ctx, "/v3/cluster/member/list", map[string]bool{"linearizable": true}, &answer); err != nil {
+	if err := c.callAPI(ctx, "/v3/cluster/member/list", map[string]bool{"linearizable": true}, &answer); err != nil {
 		return 0, nil, fmt.Errorf("list of members: %w", err)
 	}
-	members, err = read(answer.Members)
+	members, err = parseMembers(answer.Members)
 	return answer.Header.ClusterID, members, err
 }
 
 // MemberAdd adds a member as a learner, which has no vote.
 func (c Client) MemberAdd(ctx context.Context, peer runner.Address) error {
 	in := map[string]any{"peerURLs": []runner.Address{peer}, "isLearner": true}
-	return c.call(ctx, "/v3/cluster/member/add", in, &struct{}{})
+	return c.callAPI(ctx, "/v3/cluster/member/add", in, &struct{}{})
 }
 
-// MemberPromote gives a learner its vote.
+// MemberPromote promotes a learner to a voting member.
 func (c Client) MemberPromote(ctx context.Context, id uint64) error {
-	return c.call(ctx, "/v3/cluster/member/promote", byID{ID: id}, &struct{}{})
+	return c.callAPI(ctx, "/v3/cluster/member/promote", byID{ID: id}, &struct{}{})
 }
 
-// MemberRemove removes a member for good: its data is of no use afterwards.
+// MemberRemove removes a member permanently: its data cannot be used afterwards.
 func (c Client) MemberRemove(ctx context.Context, id uint64) error {
-	return c.call(ctx, "/v3/cluster/member/remove", byID{ID: id}, &struct{}{})
+	return c.callAPI(ctx, "/v3/cluster/member/remove", byID{ID: id}, &struct{}{})
 }
 
 // MemberUpdate changes the address at which the other members reach this one.
 func (c Client) MemberUpdate(ctx context.Context, id uint64, peer runner.Address) error {
-	return c.call(ctx, "/v3/cluster/member/update", byID{ID: id, PeerURLs: []runner.Address{peer}}, &struct{}{})
+	return c.callAPI(ctx, "/v3/cluster/member/update", byID{ID: id, PeerURLs: []runner.Address{peer}}, &struct{}{})
 }
 
 type byID struct {
@@ -75,20 +75,20 @@ type byID struct {
 	PeerURLs []runner.Address `json:"peerURLs,omitempty"`
 }
 
-// PeerMembers asks a member at its peer port, where etcd answers without a quorum
-// too. The error is a *Refusal where something else answers.
+// PeerMembers gets the member list from a member's peer port, which works without a quorum. The error is a *Refusal if
+// something other than etcd responds.
 func PeerMembers(ctx context.Context, get Sender, peer runner.Address) (cluster uint64, members []Member, err error) {
 	response, err := get(ctx, modules.Request{URL: peer.URL("/members"), Deadline: ShortDeadline, TLS: pki.TLS(peer)})
 	if err != nil {
 		return 0, nil, err
 	}
-	var list []listed
-	cluster, err = clusterOf(response)
+	var list []memberJSON
+	cluster, err = parseClusterID(response)
 	if err == nil {
 		err = json.Unmarshal(response.Body, &list)
 	}
 	if err == nil {
-		members, err = read(list)
+		members, err = parseMembers(list)
 	}
 	if err != nil || response.Status != statusOK {
 		return 0, nil, &Refusal{Status: response.Status, Message: fmt.Sprintf("status %d at %s", response.Status, peer.URL("/members"))}
@@ -96,18 +96,17 @@ func PeerMembers(ctx context.Context, get Sender, peer runner.Address) (cluster 
 	return cluster, members, nil
 }
 
-func clusterOf(response *modules.Response) (uint64, error) {
+func parseClusterID(response *modules.Response) (uint64, error) {
 	for name, value := range response.Header {
 		if strings.EqualFold(name, "X-Etcd-Cluster-Id") {
 			return strconv.ParseUint(value, 16, 64)
 		}
 	}
-	return 0, errors.New("the answer names no cluster")
+	return 0, errors.New("the response has no cluster ID")
 }
 
-// listed is a member in JSON. The gateway writes its ID as a text, the peer port
-// as a number.
-type listed struct {
+// memberJSON is a member in JSON. The gateway encodes its ID as a string, and the peer port as a number.
+type memberJSON struct {
 	ID         json.Number
 	Name       string
 	PeerURLs   []string
@@ -115,7 +114,7 @@ type listed struct {
 	IsLearner  bool
 }
 
-func read(list []listed) ([]Member, error) {
+func parseMembers(list []memberJSON) ([]Member, error) {
 	members := make([]Member, len(list))
 	for i, l := range list {
 		id, err := strconv.ParseUint(l.ID.String(), 10, 64)

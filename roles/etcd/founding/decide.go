@@ -1,7 +1,6 @@
-// Package founding decides how a member of etcd without data starts: whether it
-// founds a new cluster, joins one, or has to wait. A second cluster beside the
-// first would lose acknowledged transactions, so a new one is founded only where
-// every member was seen without data.
+// Package founding decides how an etcd member without data starts: it bootstraps a new cluster, joins one, or waits. A
+// second cluster beside the first would lose acknowledged transactions, so a new one is bootstrapped only if every
+// member was seen to have no data.
 package founding
 
 import (
@@ -19,25 +18,24 @@ type Verdict int
 // The verdicts that Discover returns.
 const (
 	wait    Verdict = iota
-	Found           // start a new cluster
-	Join            // start as the member that a running cluster waits for
+	Found           // bootstrap a new cluster
+	Join            // start as a member that a running cluster has already added
 	Replace         // do not start: the action replace has to add the member first
 	refuse
 )
 
-// Question is what the decision rests on.
+// Question is the input of the decision.
 type Question struct {
 	Me      Member
-	Members []Member // of the inventory, this one among them
+	Members []Member // from the inventory, including this one
 	Without []string // etcd.bootstrap_without
-	Failed  []string // hosts that have failed in this run: they will not answer
-	// Record is the ID of the cluster that this host was a member of, by its own
-	// record at RecordPath.
+	Failed  []string // hosts that have failed in this run and will not respond
+	// Record is the cluster ID in this host's membership record, which is stored at RecordPath.
 	Record     string
 	RecordPath string
 
 	evidence map[string]Evidence
-	last     bool // patience has ended: refuse instead of waiting
+	timedOut bool // refuse instead of waiting any longer
 }
 
 // Decision is a verdict with its reason.
@@ -46,12 +44,11 @@ type Decision struct {
 	InitialCluster string // Found, Join
 	Why            string
 
-	refusal *runner.Refusal // Why in parts
+	refusal *runner.Refusal // the structured form of Why
 }
 
-// decide is the whole rule. In doubt it refuses: a member that waits loses
-// nothing.
-func decide(q Question) Decision {
+// decideStart contains all the rules. When in doubt it refuses, since a member that does not start loses nothing.
+func decideStart(q Question) Decision {
 	if d, ok := q.twoClusters(); ok {
 		return d
 	}
@@ -61,41 +58,42 @@ func decide(q Question) Decision {
 	if d, ok := q.formingCluster(); ok {
 		return d
 	}
-	if missing := q.missing(); len(missing) > 0 {
-		q.last = q.last || slices.ContainsFunc(q.others(), q.gone)
+	if missing := q.listBlockers(); len(missing) > 0 {
+		q.timedOut = q.timedOut || slices.ContainsFunc(q.otherMembers(), q.isGone)
 		return q.waitOrRefuse(runner.Refusing("%s", strings.Join(missing, "; ")).
-			Next("start them, or repair what they run").
-			Next("a member that is gone for good and holds no data that is needed can be left out " +
-				"with etcd.bootstrap_without: [name]"))
+			Next("start them, or repair the service on their peer port").
+			Next("a member that is permanently gone and holds no needed data can be left out with etcd.bootstrap_without: " +
+				"[name]"))
 	}
-	return q.found()
+	return q.bootstrapNew()
 }
 
-func (q Question) others() []Member { return without(q.Members, q.Me.Name) }
+func (q Question) otherMembers() []Member { return withoutNames(q.Members, q.Me.Name) }
 
-// founders are the members that a new cluster would have.
-func (q Question) founders() []Member { return without(q.Members, q.Without...) }
+// initialMembers returns the members that a new cluster would have.
+func (q Question) initialMembers() []Member { return withoutNames(q.Members, q.Without...) }
 
 func (q Question) twoClusters() (Decision, bool) {
-	id, first := q.Record, q.Me.Name+" by its own record"
-	for _, m := range q.others() {
+	id, first := q.Record, q.Me.Name+" (according to its membership record)"
+	for _, m := range q.otherMembers() {
 		e := q.evidence[m.Name]
 		if e.ClusterID == "" {
 			continue
 		}
 		if id != "" && id != e.ClusterID {
-			return refused(runner.Refusing("%s belongs to cluster %s and %s to cluster %s", first, id, m.Name, e.ClusterID).
-				Because("there are two etcd clusters").Next("decide which one counts").
-				Next("on the hosts of the other stop etcd and move its data and %s away", q.RecordPath)), true
+			return refusalDecision(runner.Refusing("%s belongs to cluster %s and %s to cluster %s", first, id, m.Name,
+				e.ClusterID).
+				Because("there are two etcd clusters").Next("decide which one to keep").
+				Next("on the hosts of the other cluster, stop etcd and move its data and %s away", q.RecordPath)), true
 		}
 		id, first = e.ClusterID, m.Name
 	}
 	return Decision{}, false
 }
 
-// runningCluster follows a cluster with a quorum: there is nothing to found.
+// runningCluster decides if another member has a quorum, in which case there is nothing to bootstrap.
 func (q Question) runningCluster() (Decision, bool) {
-	for _, m := range q.others() {
+	for _, m := range q.otherMembers() {
 		e := q.evidence[m.Name]
 		if e.Condition != Healthy {
 			continue
@@ -103,26 +101,27 @@ func (q Question) runningCluster() (Decision, bool) {
 		mine := slices.IndexFunc(e.Listed, func(l api.Member) bool { return l.At(q.Me.Peer) })
 		switch {
 		case mine < 0:
-			return Decision{Verdict: Replace, Why: "the cluster has a quorum and does not know " + q.Me.Name + " yet"}, true
+			return Decision{Verdict: Replace, Why: "the cluster has a quorum and does not list " + q.Me.Name + " yet"}, true
 		case e.Listed[mine].Started():
-			return Decision{Verdict: Replace, Why: "the cluster has a quorum and knows " + q.Me.Name + ", but its data is gone"}, true
+			return Decision{Verdict: Replace, Why: "the cluster has a quorum and lists " + q.Me.Name + ", but its data is gone"},
+				true
 		}
 		cluster, err := InitialClusterOf(e.Listed, q.Members)
 		if err != nil {
-			return refused(runner.Refusing("%w", err)), true
+			return refusalDecision(runner.Refusing("%w", err)), true
 		}
 		return Decision{Verdict: Join, InitialCluster: cluster, Why: "the cluster has a quorum and waits for " + q.Me.Name}, true
 	}
 	return Decision{}, false
 }
 
-// formingCluster follows a member that is founding the cluster. It has seen every
-// member without data in this run, or it would not have started.
+// formingCluster follows a member that is already bootstrapping the cluster. That member started only after it saw, in
+// this run, that no member has data.
 func (q Question) formingCluster() (Decision, bool) {
-	if slices.ContainsFunc(q.others(), func(m Member) bool { return q.evidence[m.Name].Condition == NoQuorum }) {
-		return Decision{}, false // that member has data, so there is nothing to found
+	if slices.ContainsFunc(q.otherMembers(), func(m Member) bool { return q.evidence[m.Name].Condition == NoQuorum }) {
+		return Decision{}, false // that member has data, so there is nothing to bootstrap
 	}
-	for _, m := range q.others() {
+	for _, m := range q.otherMembers() {
 		e := q.evidence[m.Name]
 		if e.Condition != Forming {
 			continue
@@ -132,22 +131,23 @@ func (q Question) formingCluster() (Decision, bool) {
 		case q.Record != "":
 			return q.refuseRecord(q.Me.Name, q.Record), true
 		case err != nil:
-			return refused(runner.Refusing("%w", err)), true
-		case q.stranger(e.Listed) != "":
-			return refused(runner.Refusing("%s founds a cluster with a member at %s, which the inventory does not have",
-				m.Name, q.stranger(e.Listed))), true
+			return refusalDecision(runner.Refusing("%w", err)), true
+		case q.unknownPeerURL(e.Listed) != "":
+			return refusalDecision(runner.Refusing("%s is bootstrapping a cluster with a member at %s, which the inventory "+
+				"does not have",
+				m.Name, q.unknownPeerURL(e.Listed))), true
 		case !slices.ContainsFunc(e.Listed, func(l api.Member) bool { return l.Name == q.Me.Name || l.At(q.Me.Peer) }):
-			return q.waitOrRefuse(runner.Refusing("%s founds a cluster without %s and has no quorum yet",
+			return q.waitOrRefuse(runner.Refusing("%s is bootstrapping a cluster without %s and has no quorum yet",
 				m.Name, q.Me.Name)), true
 		}
-		return Decision{Verdict: Found, InitialCluster: cluster, Why: m.Name + " founds the cluster and waits for " + q.Me.Name}, true
+		return Decision{Verdict: Found, InitialCluster: cluster, Why: m.Name + " is bootstrapping the cluster and waits " +
+			"for " + q.Me.Name}, true
 	}
 	return Decision{}, false
 }
 
-// stranger returns the address of a listed member that the inventory does not have,
-// or "".
-func (q Question) stranger(listed []api.Member) string {
+// unknownPeerURL returns the address of a listed member that is not in the inventory, or "".
+func (q Question) unknownPeerURL(listed []api.Member) string {
 	for _, l := range listed {
 		if !slices.ContainsFunc(q.Members, func(m Member) bool { return len(l.PeerURLs) == 1 && l.At(m.Peer) }) {
 			return naming.Shown(strings.Join(l.PeerURLs, ", "))
@@ -156,25 +156,26 @@ func (q Question) stranger(listed []api.Member) string {
 	return ""
 }
 
-// gone reports whether this run cannot learn any more whether a founder has data.
-func (q Question) gone(m Member) bool {
-	return q.evidence[m.Name].Condition == silent && slices.Contains(q.Failed, m.Name) && !slices.Contains(q.Without, m.Name)
+// isGone reports whether an initial member has failed, so that this run can no longer learn whether it has data.
+func (q Question) isGone(m Member) bool {
+	return q.evidence[m.Name].Condition == unreachable && slices.Contains(q.Failed, m.Name) &&
+		!slices.Contains(q.Without, m.Name)
 }
 
-func (q Question) missing() []string {
+func (q Question) listBlockers() []string {
 	var missing []string
-	for _, m := range q.others() {
+	for _, m := range q.otherMembers() {
 		e := q.evidence[m.Name]
 		switch {
 		case e.Condition == NoQuorum:
 			missing = append(missing, m.Name+" has data and no quorum")
 		case slices.Contains(q.Without, m.Name):
-		case e.Condition == silent:
-			missing = append(missing, m.Name+" did not say whether it has data ("+e.reason()+")")
+		case e.Condition == unreachable:
+			missing = append(missing, m.Name+" did not report whether it has data ("+e.reason()+")")
 		case e.Condition == foreign:
 			missing = append(missing, m.Name+" is not etcd ("+e.why+")")
-		case e.Condition == noData && e.announcement.Founders != InitialCluster(q.founders()):
-			missing = append(missing, m.Name+" was told of other members ("+e.announcement.Founders+")")
+		case e.Condition == noData && e.announcement.Founders != InitialCluster(q.initialMembers()):
+			missing = append(missing, m.Name+" has a different member list ("+e.announcement.Founders+")")
 		}
 	}
 	if slices.Contains(q.Without, q.Me.Name) {
@@ -183,33 +184,34 @@ func (q Question) missing() []string {
 	return missing
 }
 
-// found is the only place that allows a new cluster.
-func (q Question) found() Decision {
+// bootstrapNew is the only place that allows a new cluster.
+func (q Question) bootstrapNew() Decision {
 	if q.Record != "" {
 		return q.refuseRecord(q.Me.Name, q.Record)
 	}
-	for _, m := range q.others() {
+	for _, m := range q.otherMembers() {
 		if id := q.evidence[m.Name].announcement.Record; id != "" {
 			return q.refuseRecord(m.Name, id)
 		}
 	}
-	return Decision{Verdict: Found, InitialCluster: InitialCluster(q.founders()), Why: "no member of the inventory has data"}
+	return Decision{Verdict: Found, InitialCluster: InitialCluster(q.initialMembers()),
+		Why: "no member of the inventory has data"}
 }
 
 func (q Question) refuseRecord(host, id string) Decision {
-	return refused(runner.Refusing("%s was a member of etcd cluster %s and its data is gone", host, id).
-		Because("a new cluster would forget who leads PostgreSQL").
+	return refusalDecision(runner.Refusing("%s was a member of etcd cluster %s and its data is gone", host, id).
+		Because("a new cluster would lose track of the PostgreSQL leader").
 		Next("bring back the members that have the data, or restore a snapshot").
-		Next("or, if the old cluster is gone for good, remove %s on every host that has it", q.RecordPath))
+		Next("or, if the old cluster is permanently gone, remove %s on every host that has it", q.RecordPath))
 }
 
-func refused(r *runner.Refusal) Decision {
+func refusalDecision(r *runner.Refusal) Decision {
 	return Decision{Verdict: refuse, Why: r.Error(), refusal: r}
 }
 
 func (q Question) waitOrRefuse(r *runner.Refusal) Decision {
-	if q.last {
-		return refused(r)
+	if q.timedOut {
+		return refusalDecision(r)
 	}
 	return Decision{Verdict: wait, Why: r.Error()}
 }

@@ -15,23 +15,23 @@ import (
 )
 
 const (
-	askEvery = 500 * time.Millisecond
-	// lingerFor bounds how long a host that has decided answers on for those that
-	// have not. They can also decide by its etcd, once that runs.
+	pollEvery = 500 * time.Millisecond
+	// lingerFor limits how long a host that has decided keeps responding to those that have not. Once its etcd runs, they
+	// can decide from that instead.
 	lingerFor = 10 * time.Second
 )
 
-// Discover asks the other members until it is clear how this one starts, and
-// answers theirs meanwhile: each member without data says so on its peer port.
+// Discover polls the other members until it is clear how this one starts. Meanwhile it announces on the peer port that
+// this host has no data, as every member without data does.
 func Discover(ctx context.Context, t *runner.Target, q Question) (Decision, error) {
-	d := discovery{Question: q, cluster: t.Cluster, patience: t.Patience}
+	d := discovery{Question: q, cluster: t.Cluster, timeout: t.Patience}
 	if t.Check {
-		d.ask(ctx, t.Get, false)
+		d.pollMembers(ctx, t.Get, false)
 		if d.decision.Verdict == wait {
-			t.Skip(ctx, d.name(), "not yet: "+d.decision.Why)
+			t.Skip(ctx, d.stepName(), "not yet: "+d.decision.Why)
 			return Decision{Verdict: Found, InitialCluster: InitialCluster(q.Members)}, nil
 		}
-	} else if err := t.Ensure(ctx, d.module()); err != nil {
+	} else if err := t.Ensure(ctx, d.discoveryStep()); err != nil {
 		return Decision{}, err
 	}
 	if d.decision.Verdict == refuse {
@@ -43,51 +43,51 @@ func Discover(ctx context.Context, t *runner.Target, q Question) (Decision, erro
 type discovery struct {
 	Question
 	cluster  string
-	patience time.Duration
+	timeout  time.Duration
 	decision Decision
 
 	lock sync.Mutex
-	seen []string // harmless members, for the announcement
+	seen []string // members known to have no foreign data, for the announcement
 }
 
-func (*discovery) name() string { return "find the other etcd members" }
+func (*discovery) stepName() string { return "find the other etcd members" }
 
-func (d *discovery) module() modules.Module {
-	return modules.Always(d.name(), modules.Change{
+func (d *discovery) discoveryStep() modules.Module {
+	return modules.Always(d.stepName(), modules.Change{
 		Summary: "no data here", Waits: true,
-		Deadline: d.patience + lingerFor + 4*api.ShortDeadline,
+		Deadline: d.timeout + lingerFor + 4*api.ShortDeadline,
 		Apply:    d.run,
 	})
 }
 
 func (d *discovery) run(ctx context.Context, h modules.Host) error {
-	stop, err := h.Announce(ctx, d.Me.Peer.Host.String(), noDataPath, pki.TLS(d.Me.Peer), d.announce)
+	stop, err := h.Announce(ctx, d.Me.Peer.Host.String(), noDataPath, pki.TLS(d.Me.Peer), d.announcementJSON)
 	if err != nil {
-		return fmt.Errorf("answer the other members on %s: %w", d.Me.Peer, err)
+		return fmt.Errorf("listen for the other members on %s: %w", d.Me.Peer, err)
 	}
 	defer stop()
-	end := time.Now().Add(d.patience)
+	end := time.Now().Add(d.timeout)
 	for {
-		d.ask(ctx, h.Get, time.Now().After(end))
+		d.pollMembers(ctx, h.Get, time.Now().After(end))
 		if d.decision.Verdict != wait {
 			break
 		}
-		if err := modules.Pause(ctx, askEvery); err != nil {
+		if err := modules.Pause(ctx, pollEvery); err != nil {
 			return err
 		}
 	}
 	if d.decision.Verdict == Found || d.decision.Verdict == refuse && d.Record != "" {
-		return d.linger(ctx, h)
+		return d.keepAnnouncing(ctx, h)
 	}
 	return nil
 }
 
-func (d *discovery) ask(ctx context.Context, get api.Sender, last bool) {
+func (d *discovery) pollMembers(ctx context.Context, get api.Sender, timedOut bool) {
 	q := d.Question
-	q.evidence, q.last = Gather(ctx, get, d.cluster, d.others()), last
+	q.evidence, q.timedOut = Gather(ctx, get, d.cluster, d.otherMembers()), timedOut
 	var seen []string
 	for name, e := range q.evidence {
-		if e.harmless() {
+		if e.isHarmless() {
 			seen = append(seen, name)
 		}
 	}
@@ -95,14 +95,14 @@ func (d *discovery) ask(ctx context.Context, get api.Sender, last bool) {
 	d.lock.Lock()
 	d.seen = seen
 	d.lock.Unlock()
-	d.decision = decide(q)
+	d.decision = decideStart(q)
 }
 
-func (d *discovery) announce() []byte {
+func (d *discovery) announcementJSON() []byte {
 	d.lock.Lock()
 	defer d.lock.Unlock()
 	text, err := json.Marshal(announcement{
-		Cluster: d.cluster, Host: d.Me.Name, Founders: InitialCluster(d.founders()), Record: d.Record, Seen: d.seen,
+		Cluster: d.cluster, Host: d.Me.Name, Founders: InitialCluster(d.initialMembers()), Record: d.Record, Seen: d.seen,
 	})
 	if err != nil {
 		panic(err) // strings always marshal
@@ -110,25 +110,25 @@ func (d *discovery) announce() []byte {
 	return text
 }
 
-// linger answers on until every other founder has seen all that it needs, or runs
-// etcd. A host that stopped at once could leave another asking in vain.
-func (d *discovery) linger(ctx context.Context, h modules.Host) error {
-	others := without(d.founders(), d.Me.Name)
+// keepAnnouncing keeps responding until every other initial member has the evidence that it needs, or runs etcd. If
+// this host stopped at once, another could keep polling it in vain.
+func (d *discovery) keepAnnouncing(ctx context.Context, h modules.Host) error {
+	others := withoutNames(d.initialMembers(), d.Me.Name)
 	for end := time.Now().Add(lingerFor); time.Now().Before(end); {
 		evidence := Gather(ctx, h.Get, d.cluster, others)
-		if !slices.ContainsFunc(others, func(m Member) bool { return d.waits(m, evidence[m.Name]) }) {
+		if !slices.ContainsFunc(others, func(m Member) bool { return d.isWaiting(m, evidence[m.Name]) }) {
 			return nil
 		}
-		if err := modules.Pause(ctx, askEvery); err != nil {
+		if err := modules.Pause(ctx, pollEvery); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// waits reports whether another founder has not seen all the others yet.
-func (d *discovery) waits(m Member, e Evidence) bool {
-	needed := append(without(d.founders(), m.Name, d.Me.Name), d.Me)
+// isWaiting reports whether the initial member m has not seen all the others yet.
+func (d *discovery) isWaiting(m Member, e Evidence) bool {
+	needed := append(withoutNames(d.initialMembers(), m.Name, d.Me.Name), d.Me)
 	return e.Condition == noData && slices.ContainsFunc(needed, func(other Member) bool {
 		return !slices.Contains(e.announcement.Seen, other.Name)
 	})

@@ -19,44 +19,42 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Condition is the condition in which another member was seen.
+// Condition is the observed state of another member.
 type Condition int
 
-// The conditions. The zero value stands for a member that did not answer.
+// The conditions. The zero value is a member that did not respond.
 const (
-	silent   Condition = iota
-	noData             // pgrun answers: the host has no data and waits like this one
-	Forming            // etcd runs, in a new cluster that has not had a quorum yet
-	NoQuorum           // etcd runs with data, and has no quorum now
-	Healthy            // etcd runs, and has a quorum
-	foreign            // something else answers
+	unreachable Condition = iota
+	noData                // pgrun responds: the host has no data and is waiting, like this one
+	Forming               // etcd runs, in a new cluster that has not had a quorum yet
+	NoQuorum              // etcd runs with data, and has no quorum now
+	Healthy               // etcd runs, and has a quorum
+	foreign               // something other than etcd or pgrun responds
 )
 
-// Evidence is what was seen of another member.
+// Evidence is what was observed about another member.
 type Evidence struct {
 	Condition Condition
-	// ClusterID and Listed are what a running etcd says: its cluster, and the members
-	// that it knows.
+	// ClusterID and Listed are the cluster ID and the member list that a running etcd reports.
 	ClusterID string
 	Listed    []api.Member
 
 	announcement announcement // of a member without data
-	why          string       // silent, foreign: what was seen instead
+	why          string       // the error, if the condition is unreachable or foreign
 }
 
-// harmless reports whether the member is known to hold no data of another
-// cluster.
-func (e Evidence) harmless() bool {
+// isHarmless reports whether the member is known to hold no data of another cluster.
+func (e Evidence) isHarmless() bool {
 	return e.Condition == noData || e.Condition == Forming || e.Condition == Healthy
 }
 
-// String says it for a message, after the member's name.
+// String describes the member's state, to follow its name in a message.
 func (e Evidence) String() string {
 	switch e.Condition {
 	case noData:
 		return "has no data"
 	case Forming:
-		return "founds the cluster"
+		return "is bootstrapping the cluster"
 	case NoQuorum:
 		return "has no quorum"
 	case Healthy:
@@ -64,28 +62,27 @@ func (e Evidence) String() string {
 	case foreign:
 		return "is not etcd: " + e.why
 	default:
-		return "does not answer: " + e.reason()
+		return "does not respond: " + e.reason()
 	}
 }
 
-func (e Evidence) reason() string { return cmp.Or(e.why, "not asked yet") }
+func (e Evidence) reason() string { return cmp.Or(e.why, "not queried yet") }
 
-// noDataPath is where a host without data answers, on its peer port. Etcd serves
-// nothing there, so an answer can only come from pgrun.
+// noDataPath is the path on the peer port at which a host without data announces that. etcd serves nothing there, so a
+// response can only come from pgrun.
 const noDataPath = "/pgrun/etcd/no-data"
 
-// announcement is what a host without data tells the others. Hosts with other
-// versions of pgrun read it: the names in JSON stay.
+// announcement is the response of a host without data. Other versions of pgrun read it, so the JSON names must not
+// change.
 type announcement struct {
 	Cluster  string   `json:"cluster"`
 	Host     string   `json:"host"`
-	Founders string   `json:"founders"`         // the initial cluster that it would found
+	Founders string   `json:"founders"`         // the initial-cluster that it would bootstrap
 	Record   string   `json:"marker,omitempty"` // the ID of the cluster that it was a member of
-	Seen     []string `json:"seen"`             // the members that hold no data of another cluster, as far as it saw
+	Seen     []string `json:"seen"`             // the members that it has seen to hold no data of another cluster
 }
 
-// Gather asks other members, all at the same time, and returns what was seen by
-// their names.
+// Gather queries other members concurrently and returns the evidence by member name.
 func Gather(ctx context.Context, get api.Sender, cluster string, others []Member) map[string]Evidence {
 	var (
 		all   = make(map[string]Evidence, len(others))
@@ -94,7 +91,7 @@ func Gather(ctx context.Context, get api.Sender, cluster string, others []Member
 	)
 	for _, m := range others {
 		group.Go(func() {
-			e := ask(ctx, get, cluster, m)
+			e := probeMember(ctx, get, cluster, m)
 			lock.Lock()
 			defer lock.Unlock()
 			all[m.Name] = e
@@ -104,7 +101,7 @@ func Gather(ctx context.Context, get api.Sender, cluster string, others []Member
 	return all
 }
 
-func ask(ctx context.Context, get api.Sender, cluster string, m Member) Evidence {
+func probeMember(ctx context.Context, get api.Sender, cluster string, m Member) Evidence {
 	response, err := get(ctx,
 		modules.Request{URL: m.Peer.URL(noDataPath), Deadline: api.ShortDeadline, TLS: pki.TLS(m.Peer)})
 	if err != nil {
@@ -113,12 +110,12 @@ func ask(ctx context.Context, get api.Sender, cluster string, m Member) Evidence
 	if response.Status == 200 {
 		return readAnnouncement(response.Body, cluster, m)
 	}
-	// A member that has just started lists nobody until it has read its log. It has done
-	// that when it is healthy, so it is asked for its health first.
+	// A member that has just started returns an empty member list until it has replayed its log. A healthy member has done
+	// that, so check the health first.
 	healthy := api.New(get, m.Client).Health(ctx) == nil
 	id, listed, err := api.PeerMembers(ctx, get, m.Peer)
-	if err == nil && !healthy && forms(listed) {
-		if err = modules.Pause(ctx, readsLog); err == nil {
+	if err == nil && !healthy && isForming(listed) {
+		if err = modules.Pause(ctx, logReplayTime); err == nil {
 			id, listed, err = api.PeerMembers(ctx, get, m.Peer)
 		}
 	}
@@ -132,20 +129,19 @@ func ask(ctx context.Context, get api.Sender, cluster string, m Member) Evidence
 	switch {
 	case healthy:
 		e.Condition = Healthy
-	case forms(listed):
+	case isForming(listed):
 		e.Condition = Forming
 	}
 	return e
 }
 
-// readsLog is longer than a member takes after its start until it lists the others.
-const readsLog = time.Second
+// logReplayTime is longer than a member needs after its start to list the others.
+const logReplayTime = time.Second
 
-// forms reports whether the list is that of a cluster that has not had a quorum
-// yet.
-func forms(listed []api.Member) bool { return !slices.ContainsFunc(listed, api.Member.Started) }
+// isForming reports whether the member list belongs to a cluster that has never had a quorum.
+func isForming(listed []api.Member) bool { return !slices.ContainsFunc(listed, api.Member.Started) }
 
-// An announcement appears in messages, next to commands that operators paste.
+// Announcements are validated because they appear in messages, next to commands that operators paste.
 var (
 	clusterID      = regexp.MustCompile(`^[0-9a-f]{0,16}$`)
 	initialCluster = regexp.MustCompile(`^[A-Za-z0-9._:/=,\[\]-]*$`)
@@ -155,23 +151,23 @@ func readAnnouncement(body []byte, cluster string, m Member) Evidence {
 	var a announcement
 	switch err := json.Unmarshal(body, &a); {
 	case err != nil:
-		return Evidence{Condition: foreign, why: "its answer is not pgrun's: " + err.Error()}
+		return Evidence{Condition: foreign, why: "the response is not from pgrun: " + err.Error()}
 	case !clusterID.MatchString(a.Record) || !initialCluster.MatchString(a.Founders):
-		return Evidence{Condition: foreign, why: "its answer is not pgrun's"}
+		return Evidence{Condition: foreign, why: "the response is not from pgrun"}
 	case a.Cluster != cluster || a.Host != m.Name:
-		return Evidence{Condition: foreign, why: fmt.Sprintf("%s of cluster %s answers at %s", a.Host, a.Cluster, m.Peer)}
+		return Evidence{Condition: foreign, why: fmt.Sprintf("%s of cluster %s responds at %s", a.Host, a.Cluster, m.Peer)}
 	}
 	return Evidence{Condition: noData, announcement: a}
 }
 
-// Member is a host that the inventory has in the group etcd.
+// Member is a host in the inventory group etcd.
 type Member struct {
 	Name   string
 	Client runner.Address
 	Peer   runner.Address
 }
 
-// InitialCluster writes members as etcd's setting initial-cluster has them.
+// InitialCluster formats members for etcd's initial-cluster setting.
 func InitialCluster(members []Member) string {
 	parts := make([]string, len(members))
 	for i, m := range members {
@@ -181,8 +177,8 @@ func InitialCluster(members []Member) string {
 	return strings.Join(parts, ",")
 }
 
-// InitialClusterOf writes the members of a running cluster. A member that has
-// never started has no name in etcd; it gets that of the inventory.
+// InitialClusterOf formats the members of a running cluster for initial-cluster. A member that has never started has no
+// name in etcd, so its inventory name is used.
 func InitialClusterOf(listed []api.Member, inventory []Member) (string, error) {
 	var parts []string
 	for _, l := range listed {
@@ -208,22 +204,21 @@ func InitialClusterOf(listed []api.Member, inventory []Member) (string, error) {
 	return strings.Join(parts, ","), nil
 }
 
-func without(members []Member, names ...string) []Member {
+func withoutNames(members []Member, names ...string) []Member {
 	return slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return slices.Contains(names, m.Name) })
 }
 
-// RecordFolder holds the records of all clusters.
+// RecordFolder is the directory with the membership records of all clusters.
 const RecordFolder = "/var/lib/pgrun"
 
-// Record is a host's own record of the cluster that it has been a healthy member
-// of. It outlives etcd's data, so that a host that lost its data is not taken for
-// a new one.
+// Record is a host's membership record: the cluster that it has been a healthy member of. It outlives etcd's data, so
+// that a host that lost its data is not mistaken for a new one.
 type Record struct {
 	ClusterID string `json:"cluster_id"`
 	Member    string `json:"member"`
 }
 
-// RecordPath returns where the record for a cluster of pgrun is.
+// RecordPath returns the path of the record for a pgrun cluster.
 func RecordPath(cluster string) string { return RecordFolder + "/etcd-" + cluster + ".json" }
 
 // ReadRecord returns the record for a cluster, or an empty one.
@@ -237,13 +232,13 @@ func ReadRecord(ctx context.Context, r modules.Reader, cluster string) (Record, 
 	}
 	var k Record
 	if err := json.Unmarshal(text, &k); err != nil || k.ClusterID == "" {
-		return Record{}, fmt.Errorf("%s cannot be read (%v): it says which etcd cluster this host was a member of; "+
+		return Record{}, fmt.Errorf("%s cannot be read (%v): it records which etcd cluster this host was a member of; "+
 			"repair it, or remove it if there was none", RecordPath(cluster), err)
 	}
 	return k, nil
 }
 
-// File returns the step that keeps the record.
+// File returns the step that writes the record.
 func (k Record) File(cluster string) modules.File {
 	text, err := json.Marshal(k)
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func three() []Member {
+func threeMembers() []Member {
 	var members []Member
 	for i, name := range []string{"db1", "db2", "db3"} {
 		ip := netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})
@@ -17,11 +17,12 @@ func three() []Member {
 	return members
 }
 
-// Hosts with other versions of pgrun read both, and a host keeps its record for as
-// long as it lives.
-func TestWhatIsWrittenStays(t *testing.T) {
-	d := discovery{Question: Question{Me: three()[0], Members: three(), Record: "c1"}, cluster: "orders", seen: []string{"db2"}}
-	if got, want := string(d.announce()), `{"cluster":"orders","host":"db1","founders":"`+all+`","marker":"c1","seen":["db2"]}`; got != want {
+// Other versions of pgrun read both formats, and a host keeps its record forever.
+func TestStoredFormatsAreStable(t *testing.T) {
+	d := discovery{Question: Question{Me: threeMembers()[0], Members: threeMembers(), Record: "c1"}, cluster: "orders",
+		seen: []string{"db2"}}
+	if got, want := string(d.announcementJSON()), `{"cluster":"orders","host":"db1","founders":"`+all+
+		`","marker":"c1","seen":["db2"]}`; got != want {
 		t.Errorf("announced is %s, want %s", got, want)
 	}
 	if noDataPath != "/pgrun/etcd/no-data" {

@@ -9,20 +9,20 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd/api"
 )
 
-// lease is the lease under which a host queues and holds the turn.
+// lease is the etcd lease under which a host queues for and holds the maintenance lock.
 type lease struct {
 	etcd    api.Client
 	cluster string
 	id      api.Lease
 	granted time.Time
 
-	renewal time.Duration // between two renewals
-	retry   time.Duration // after a renewal that failed
-	lost    time.Duration // without a renewal; less than the TTL
+	renewal   time.Duration // between two renewals
+	retry     time.Duration // after a renewal that failed
+	lostAfter time.Duration // the lock counts as lost after this long without a renewal; less than the TTL
 }
 
 func newLease(etcd api.Client, cluster string) *lease {
-	return &lease{etcd: etcd, cluster: cluster, renewal: 15 * time.Second, retry: poll, lost: 45 * time.Second}
+	return &lease{etcd: etcd, cluster: cluster, renewal: 15 * time.Second, retry: pollEvery, lostAfter: 45 * time.Second}
 }
 
 func (l *lease) grant(ctx context.Context) (err error) {
@@ -31,21 +31,22 @@ func (l *lease) grant(ctx context.Context) (err error) {
 	return err
 }
 
-// keep renews the lease until the context ends. When the lease is lost, it calls lose: the
-// host has to stop before another one can begin.
-func (l *lease) keep(ctx context.Context, lose context.CancelCauseFunc) {
+// keepAlive renews the lease until the context is done. If the lease is lost, it calls lose, because this host must
+// stop before another one can begin.
+func (l *lease) keepAlive(ctx context.Context, lose context.CancelCauseFunc) {
 	last := l.granted
 	for wait := l.renewal; modules.Pause(ctx, wait) == nil; {
-		began := time.Now() // etcd counts from a moment between this one and its answer
+		began := time.Now() // etcd restarts the TTL at some point between now and its response
 		gone, err := l.renew(ctx)
 		switch {
 		case gone:
-			lose(l.ranOut())
+			lose(l.expiredError())
 			return
 		case err == nil:
 			last, wait = began, l.renewal
-		case time.Since(last) > l.lost-l.retry:
-			lose(fmt.Errorf("the turn of cluster %s was lost: its lease could not be renewed for %s: %w", l.cluster, l.lost, err))
+		case time.Since(last) > l.lostAfter-l.retry:
+			lose(fmt.Errorf("the maintenance lock of cluster %s was lost: its lease could not be renewed for %s: %w", l.cluster,
+				l.lostAfter, err))
 			return
 		default:
 			wait = l.retry
@@ -53,22 +54,21 @@ func (l *lease) keep(ctx context.Context, lose context.CancelCauseFunc) {
 	}
 }
 
-// confirm finds out at once what keep would find out at its next renewal. Where
-// etcd does not answer, the turn is not lost yet: keep decides how long that may
-// last.
-func (l *lease) confirm(ctx context.Context) error {
+// confirmHeld checks the lease now instead of at the next renewal. If etcd does not respond, the lock is not lost yet:
+// keepAlive decides how long that is tolerated.
+func (l *lease) confirmHeld(ctx context.Context) error {
 	gone, _ := l.renew(ctx)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	if gone {
-		return l.ranOut()
+		return l.expiredError()
 	}
 	return nil
 }
 
-func (l *lease) ranOut() error {
-	return fmt.Errorf("the turn of cluster %s was lost: its lease ran out", l.cluster)
+func (l *lease) expiredError() error {
+	return fmt.Errorf("the maintenance lock of cluster %s was lost: its lease expired", l.cluster)
 }
 
 func (l *lease) renew(ctx context.Context) (gone bool, err error) {
@@ -81,5 +81,5 @@ func (l *lease) renew(ctx context.Context) (gone bool, err error) {
 func (l *lease) revoke(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 2*api.CallDeadline)
 	defer cancel()
-	_ = l.etcd.Revoke(ctx, l.id) // without it, the lease runs out within a minute
+	_ = l.etcd.Revoke(ctx, l.id) // on error, the lease expires within a minute
 }

@@ -10,8 +10,7 @@ import (
 	"github.com/pgrun/pgrun/roles/etcd/api"
 )
 
-// queue is the turn's key and the keys of the hosts that wait for it. Hosts with
-// other versions of pgrun use the same keys.
+// queue manages the lock key and the keys of the hosts that wait for it. Other versions of pgrun use the same keys.
 type queue struct {
 	etcd    api.Client
 	cluster string
@@ -25,75 +24,75 @@ type holder struct {
 	What string `json:"what"`
 }
 
-func (q queue) turn() []byte { return []byte("/pgrun/" + q.cluster + "/turn") }
+func (q queue) lockKey() []byte { return []byte("/pgrun/" + q.cluster + "/turn") }
 
-func (q queue) prefix() string { return "/pgrun/" + q.cluster + "/queue/" }
+func (q queue) keyPrefix() string { return "/pgrun/" + q.cluster + "/queue/" }
 
-// place is this host's key in the queue. Etcd sorts keys as texts, so ranks are
-// counted from the lowest possible one, which makes none of them negative.
-func (q queue) place() []byte {
-	return fmt.Appendf(nil, "%s%010d-%s", q.prefix(), int64(q.rank)-math.MinInt32, q.me.Host)
+// queueKey returns this host's key in the queue. etcd sorts keys as strings, so the rank is offset to make it
+// non-negative.
+func (q queue) queueKey() []byte {
+	return fmt.Appendf(nil, "%s%010d-%s", q.keyPrefix(), int64(q.rank)-math.MinInt32, q.me.Host)
 }
 
-func (q queue) enter(ctx context.Context) error {
-	_, err := q.etcd.Put(ctx, q.place(), q.me.text(), q.lease)
+func (q queue) enqueueHost(ctx context.Context) error {
+	_, err := q.etcd.Put(ctx, q.queueKey(), q.me.toJSON(), q.lease)
 	return err
 }
 
-// try takes the turn if it is free and no other host is first in the queue. Else
-// it says who is before this host.
-func (q queue) try(ctx context.Context) (before string, err error) {
-	first, waiting, err := q.etcd.First(ctx, []byte(q.prefix()))
+// tryLock takes the lock if it is free and no other host is first in the queue. Otherwise it describes who is ahead of
+// this host.
+func (q queue) tryLock(ctx context.Context) (before string, err error) {
+	first, waiting, err := q.etcd.First(ctx, []byte(q.keyPrefix()))
 	if err != nil {
 		return "", err
 	}
-	if waiting && string(first.Key) != string(q.place()) {
-		if now, err := q.holder(ctx); err == nil && now.Host != "" {
-			return q.holds(now), nil
+	if waiting && string(first.Key) != string(q.queueKey()) {
+		if now, err := q.currentHolder(ctx); err == nil && now.Host != "" {
+			return q.describeHolder(now), nil
 		}
-		next, err := read(first)
-		return next.Host + " is before this host in the queue", err
+		next, err := parseHolder(first)
+		return next.Host + " is ahead of this host in the queue", err
 	}
-	taken, err := q.etcd.Create(ctx, q.turn(), q.me.text(), q.lease)
+	taken, err := q.etcd.Create(ctx, q.lockKey(), q.me.toJSON(), q.lease)
 	if err != nil || taken {
 		return "", err
 	}
-	now, err := q.holder(ctx)
+	now, err := q.currentHolder(ctx)
 	if err != nil {
 		return "", err
 	}
 	if now.Host == "" {
-		return "the turn was given back a moment ago", nil
+		return "the maintenance lock was released a moment ago", nil
 	}
-	return q.holds(now), nil
+	return q.describeHolder(now), nil
 }
 
-// holds says who holds the turn. A host has one run at a time, so a turn that this
-// host holds already was left behind by a run that was killed.
-func (q queue) holds(now holder) string {
+// describeHolder names the lock's holder. A host has only one run at a time, so a lock held by this host was left
+// behind by a killed run.
+func (q queue) describeHolder(now holder) string {
 	if now.Host == q.me.Host {
-		return fmt.Sprintf("an earlier run on %s holds the turn (%s), for %s at most", now.Host, now.What, ttl)
+		return fmt.Sprintf("an earlier run on %s holds the maintenance lock (%s), for %s at most", now.Host, now.What, ttl)
 	}
-	return fmt.Sprintf("%s holds the turn (%s)", now.Host, now.What)
+	return fmt.Sprintf("%s holds the maintenance lock (%s)", now.Host, now.What)
 }
 
-func (q queue) holder(ctx context.Context) (holder, error) {
-	kv, held, err := q.etcd.Get(ctx, q.turn())
+func (q queue) currentHolder(ctx context.Context) (holder, error) {
+	kv, held, err := q.etcd.Get(ctx, q.lockKey())
 	if err != nil || !held {
 		return holder{}, err
 	}
-	return read(kv)
+	return parseHolder(kv)
 }
 
-func read(kv api.KeyValue) (holder, error) {
+func parseHolder(kv api.KeyValue) (holder, error) {
 	var h holder
 	if err := json.Unmarshal(kv.Value, &h); err != nil {
-		return holder{}, errors.New("a key of the turn was not written by pgrun")
+		return holder{}, errors.New("a key of the maintenance lock was not written by pgrun")
 	}
 	return h, nil
 }
 
-func (h holder) text() []byte {
+func (h holder) toJSON() []byte {
 	text, err := json.Marshal(h)
 	if err != nil {
 		panic(err) // two strings always marshal

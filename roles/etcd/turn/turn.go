@@ -1,6 +1,5 @@
-// Package turn keeps hosts of a cluster from interrupting a service at the same
-// time: a host acts only while it holds the turn, a key in etcd under a lease.
-// Hosts that wait queue up.
+// Package turn implements the maintenance lock, which keeps the hosts of a cluster from interrupting a service at the
+// same time. The lock is an etcd key under a lease. Hosts wait for it in a queue.
 package turn
 
 import (
@@ -13,32 +12,34 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// The keys end with the lease, soon after the host that holds it died.
+// The keys expire with the lease, soon after the host that holds it dies.
 const (
-	ttl       = 60 * time.Second
-	patience  = 30 * time.Minute
-	poll      = time.Second
-	headStart = 2 * time.Second // for lower ranks that come at the same moment
+	ttl         = 60 * time.Second
+	lockTimeout = 30 * time.Minute
+	pollEvery   = time.Second
+	headStart   = 2 * time.Second // lets lower ranks that arrive at the same moment queue first
 )
 
-// Take waits until this host holds the turn of its cluster. The context that it
-// returns ends when the turn is lost. Of hosts that come at the same time, the
-// lowest rank is first; what says in messages why the host wants the turn.
+// Take waits until this host holds its cluster's maintenance lock. The returned context is canceled when the lock is
+// lost. Among hosts that arrive at the same time, the lowest rank goes first. what is the purpose of the lock, for
+// messages.
 func Take(ctx context.Context, t *runner.Target, etcd api.Client, what string, rank int) (context.Context, runner.Turn, error) {
 	if len(etcd.Endpoints) == 0 {
-		return nil, runner.Turn{}, runner.Refuse("cluster %s has no host in the group etcd, and only through etcd can hosts take turns", t.Cluster)
+		return nil, runner.Turn{}, runner.Refuse("cluster %s has no host in the group etcd, and the maintenance lock "+
+			"needs etcd", t.Cluster)
 	}
 	l := newLease(etcd, t.Cluster)
 	if err := l.grant(ctx); err != nil {
-		return nil, runner.Turn{}, runner.Refuse("the turn of cluster %s: etcd does not answer, and without it hosts might act at the same time: %w", t.Cluster, err)
+		return nil, runner.Turn{}, runner.Refuse("the maintenance lock of cluster %s: etcd does not respond, and without "+
+			"the lock hosts might act at the same time: %w", t.Cluster, err)
 	}
 	held, lose := context.WithCancelCause(ctx)
-	// When the run is stopped, its step goes on, and no other host may begin meanwhile.
+	// Keep the lease even if the run is canceled: its current step continues, and no other host may begin meanwhile.
 	keeping, stop := context.WithCancel(context.WithoutCancel(ctx))
 	kept := make(chan struct{})
 	go func() {
 		defer close(kept)
-		l.keep(keeping, lose)
+		l.keepAlive(keeping, lose)
 	}()
 	release := func() {
 		lose(context.Canceled)
@@ -47,39 +48,40 @@ func Take(ctx context.Context, t *runner.Target, etcd api.Client, what string, r
 		l.revoke(context.WithoutCancel(ctx))
 	}
 	q := queue{etcd: etcd, cluster: t.Cluster, lease: l.id, me: holder{Host: t.Host.Name, What: what}, rank: rank}
-	if err := q.wait(held, t); err != nil {
+	if err := q.waitForLock(held, t); err != nil {
 		release()
 		return nil, runner.Turn{}, err
 	}
-	return held, runner.Turn{Confirm: l.confirm, Release: release}, nil
+	return held, runner.Turn{Confirm: l.confirmHeld, Release: release}, nil
 }
 
-func (q queue) wait(ctx context.Context, t *runner.Target) error {
-	if err := q.enter(ctx); err != nil {
-		return fmt.Errorf("queue for the turn of cluster %s: %w", q.cluster, err)
+func (q queue) waitForLock(ctx context.Context, t *runner.Target) error {
+	if err := q.enqueueHost(ctx); err != nil {
+		return fmt.Errorf("queue for the maintenance lock of cluster %s: %w", q.cluster, err)
 	}
 	if q.rank > 0 {
 		if err := modules.Pause(ctx, headStart); err != nil {
 			return err
 		}
 	}
-	said := ""
-	for end := time.Now().Add(patience); ; {
-		before, err := q.try(ctx)
+	reported := ""
+	for end := time.Now().Add(lockTimeout); ; {
+		before, err := q.tryLock(ctx)
 		if err == nil && before == "" {
 			return nil
 		}
 		if err != nil {
-			before = "etcd does not answer: " + err.Error()
+			before = "etcd does not respond: " + err.Error()
 		}
-		if before != said {
-			said = before
-			t.Skip(ctx, "turn of cluster "+q.cluster, "waits: "+before)
+		if before != reported {
+			reported = before
+			t.Skip(ctx, "maintenance lock of cluster "+q.cluster, "waits: "+before)
 		}
 		if time.Now().After(end) {
-			return runner.Refuse("the turn of cluster %s was not free within %s: %s", q.cluster, patience, before)
+			return runner.Refuse("waiting for the maintenance lock of cluster %s timed out after %s: %s", q.cluster, lockTimeout,
+				before)
 		}
-		if err := modules.Pause(ctx, poll); err != nil {
+		if err := modules.Pause(ctx, pollEvery); err != nil {
 			return err
 		}
 	}

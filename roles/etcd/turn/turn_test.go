@@ -18,7 +18,7 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// threeMembers are db1, db2 and db3, and a client that asks them in this order.
+// threeMembers returns db1, db2 and db3, and a client that tries them in this order.
 func threeMembers() (*etcdtest.Cluster, api.Client) {
 	c := etcdtest.New(etcdtest.Three("db1", "db2", "db3")...)
 	return c, c.Client()
@@ -30,7 +30,7 @@ func (*idle) Validate(*runner.View) {}
 
 func (*idle) Apply(context.Context, *runner.Target) error { return nil }
 
-func target(t *testing.T, host string) (*runner.Target, *roletest.Steps) {
+func newTarget(t *testing.T, host string) (*runner.Target, *roletest.Steps) {
 	c := roletest.Cluster{Name: "orders", Registry: runner.Registry{{Name: "idle", New: func() runner.Role { return &idle{} }}}}
 	for i, name := range []string{"db1", "db2", "lb1"} {
 		c.Hosts = append(c.Hosts, roletest.Host{Name: name, Address: fmt.Sprintf("10.0.0.%d", i+1)})
@@ -38,15 +38,15 @@ func target(t *testing.T, host string) (*runner.Target, *roletest.Steps) {
 	return c.Target(t, host, "idle", fake.New(), false)
 }
 
-func take(ctx context.Context, t *testing.T, etcd api.Client, host string) (context.Context, runner.Turn, error) {
-	to, _ := target(t, host)
+func takeLock(ctx context.Context, t *testing.T, etcd api.Client, host string) (context.Context, runner.Turn, error) {
+	to, _ := newTarget(t, host)
 	return Take(ctx, to, etcd, "restart", 0)
 }
 
-func TestOneHostHoldsTheTurn(t *testing.T) {
+func TestOneHostHoldsTheLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, etcd := threeMembers()
-		held, turn, err := take(t.Context(), t, etcd, "db1")
+		held, turn, err := takeLock(t.Context(), t, etcd, "db1")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +55,7 @@ func TestOneHostHoldsTheTurn(t *testing.T) {
 		}
 		taken := make(chan error, 1)
 		go func() {
-			_, second, err := take(t.Context(), t, etcd, "lb1") // any host of the cluster
+			_, second, err := takeLock(t.Context(), t, etcd, "lb1") // any host of the cluster
 			if err == nil {
 				second.Release()
 			}
@@ -80,12 +80,12 @@ func TestOneHostHoldsTheTurn(t *testing.T) {
 	})
 }
 
-// The step of a run that was stopped goes on, and so does its turn.
-func TestAStoppedRunKeepsItsTurnUntilItsStepEnds(t *testing.T) {
+// When a run is canceled, its current step continues and keeps the maintenance lock.
+func TestCanceledRunKeepsTheLockUntilItsStepEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, etcd := threeMembers()
 		run, stop := context.WithCancel(t.Context())
-		_, turn, err := take(run, t, etcd, "db1")
+		_, turn, err := takeLock(run, t, etcd, "db1")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -95,7 +95,7 @@ func TestAStoppedRunKeepsItsTurnUntilItsStepEnds(t *testing.T) {
 			released = true
 			turn.Release()
 		})
-		_, second, err := take(t.Context(), t, etcd, "db2")
+		_, second, err := takeLock(t.Context(), t, etcd, "db2")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -109,15 +109,15 @@ func TestAStoppedRunKeepsItsTurnUntilItsStepEnds(t *testing.T) {
 func TestWaitingEndsWithTheContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster, etcd := threeMembers()
-		_, turn, err := take(t.Context(), t, etcd, "db1")
+		_, turn, err := takeLock(t.Context(), t, etcd, "db1")
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer turn.Release()
 		ctx, cancel := context.WithTimeout(t.Context(), ttl)
 		defer cancel()
-		if _, _, err := take(ctx, t, etcd, "db2"); err == nil {
-			t.Fatal("it holds the turn of another")
+		if _, _, err := takeLock(ctx, t, etcd, "db2"); err == nil {
+			t.Fatal("it holds the maintenance lock of another")
 		}
 		keys := cluster.Keys()
 		if want := []string{"/pgrun/orders/queue/2147483648-db1", "/pgrun/orders/turn"}; !slices.Equal(keys, want) {
@@ -129,39 +129,39 @@ func TestWaitingEndsWithTheContext(t *testing.T) {
 	})
 }
 
-func TestTurnWithoutQuorumIsRefused(t *testing.T) {
+func TestLockWithoutQuorumIsRefused(t *testing.T) {
 	cluster, etcd := threeMembers()
 	cluster.Member("db1").Up, cluster.Member("db2").Up = false, false
 	for name, etcd := range map[string]api.Client{"no quorum": etcd, "no etcd": {}} {
-		if _, _, err := take(t.Context(), t, etcd, "db1"); !runner.IsRefused(err) {
+		if _, _, err := takeLock(t.Context(), t, etcd, "db1"); !runner.IsRefused(err) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-func TestTurnThroughTheMembersThatAnswer(t *testing.T) {
+func TestLockThroughReachableMembers(t *testing.T) {
 	cluster, etcd := threeMembers()
 	cluster.Member("db1").Up = false
-	_, turn, err := take(t.Context(), t, etcd, "db1")
+	_, turn, err := takeLock(t.Context(), t, etcd, "db1")
 	if err != nil {
 		t.Fatal(err)
 	}
 	turn.Release()
 }
 
-func TestTurnIsLostWithItsLease(t *testing.T) {
+func TestLockIsLostWithItsLease(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault func(*etcdtest.Cluster)
 		want  string
 	}{
 		"no quorum":     {func(c *etcdtest.Cluster) { c.Member("db1").Up, c.Member("db2").Up = false, false }, "could not be renewed for 20ms"},
-		"it ran out":    {func(c *etcdtest.Cluster) { c.EndLeases() }, "its lease ran out"},
+		"it ran out":    {func(c *etcdtest.Cluster) { c.EndLeases() }, "its lease expired"},
 		"one went away": {func(c *etcdtest.Cluster) { c.Member("db1").Up = false }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster, etcd := threeMembers()
 			l := newLease(etcd, "orders")
-			l.renewal, l.retry, l.lost = time.Millisecond, time.Millisecond, 20*time.Millisecond
+			l.renewal, l.retry, l.lostAfter = time.Millisecond, time.Millisecond, 20*time.Millisecond
 			if err := l.grant(t.Context()); err != nil {
 				t.Fatal(err)
 			}
@@ -170,7 +170,7 @@ func TestTurnIsLostWithItsLease(t *testing.T) {
 			if c.want == "" {
 				time.AfterFunc(100*time.Millisecond, func() { lose(context.Canceled) })
 			}
-			l.keep(held, lose)
+			l.keepAlive(held, lose)
 			if c.want == "" {
 				if context.Cause(held) != context.Canceled {
 					t.Errorf("lost though others renew it: %v", context.Cause(held))
@@ -184,8 +184,8 @@ func TestTurnIsLostWithItsLease(t *testing.T) {
 	}
 }
 
-// Etcd counts from when it took a renewal, not from when the answer came.
-func TestTurnIsGivenUpBeforeTheLeaseRunsOut(t *testing.T) {
+// etcd counts the TTL from when it processed a renewal, not from when the response arrived.
+func TestLockIsGivenUpBeforeTheLeaseExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const slow = 9 * time.Second
 		cluster, etcd := threeMembers()
@@ -207,38 +207,38 @@ func TestTurnIsGivenUpBeforeTheLeaseRunsOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		held, lose := context.WithCancelCause(t.Context())
-		l.keep(held, lose)
+		l.keepAlive(held, lose)
 		if kept := time.Since(renewed); held.Err() == nil || kept >= ttl {
 			t.Errorf("it holds on for %s after the last renewal (%v)", kept, context.Cause(held))
 		}
 	})
 }
 
-// A worker that was killed in its turn leaves it behind. The others, and the next
-// run on the same host, wait until the lease has ended, and say for whom.
-func TestTurnOfADeadWorker(t *testing.T) {
+// A killed worker leaves the maintenance lock behind. The other hosts, and the next run on the same host, wait until
+// the lease expires and report who holds the lock.
+func TestLockOfADeadWorker(t *testing.T) {
 	for host, want := range map[string]string{
-		"db1": "waits: an earlier run on db1 holds the turn (etcd restart), for 1m0s at most",
-		"db2": "waits: db1 holds the turn (etcd restart)",
+		"db1": "waits: an earlier run on db1 holds the maintenance lock (etcd restart), for 1m0s at most",
+		"db2": "waits: db1 holds the maintenance lock (etcd restart)",
 	} {
 		t.Run(host, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cluster, etcd := threeMembers()
 				dead := queue{etcd: etcd, cluster: "orders", lease: cluster.Grant(ttl), me: holder{"db1", "etcd restart"}, rank: 1}
-				if err := dead.enter(t.Context()); err != nil {
+				if err := dead.enqueueHost(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				if before, err := dead.try(t.Context()); err != nil || before != "" {
+				if before, err := dead.tryLock(t.Context()); err != nil || before != "" {
 					t.Fatal(before, err)
 				}
-				to, steps := target(t, host)
+				to, steps := newTarget(t, host)
 				began := time.Now()
 				_, turn, err := Take(t.Context(), to, etcd, "restart", 0)
 				if err != nil {
 					t.Fatal(err)
 				}
 				turn.Release()
-				if waited := time.Since(began); waited < ttl || waited > ttl+2*poll {
+				if waited := time.Since(began); waited < ttl || waited > ttl+2*pollEvery {
 					t.Errorf("it waited %s", waited)
 				}
 				if !strings.Contains(steps.String(), want) {
@@ -249,22 +249,22 @@ func TestTurnOfADeadWorker(t *testing.T) {
 	}
 }
 
-// A host that was frozen asks before its next step: another may have the turn.
-func TestATurnIsConfirmedBeforeAStep(t *testing.T) {
+// A host that was frozen confirms the lock before its next step, since another may hold it by now.
+func TestLockIsConfirmedBeforeAStep(t *testing.T) {
 	cluster, etcd := threeMembers()
 	l := newLease(etcd, "orders")
 	if err := l.grant(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.confirm(t.Context()); err != nil {
+	if err := l.confirmHeld(t.Context()); err != nil {
 		t.Errorf("a turn that is held: %v", err)
 	}
 	cluster.EndLeases()
-	if err := l.confirm(t.Context()); err == nil || !strings.Contains(err.Error(), "was lost: its lease ran out") {
+	if err := l.confirmHeld(t.Context()); err == nil || !strings.Contains(err.Error(), "was lost: its lease expired") {
 		t.Errorf("a turn that was lost: %v", err)
 	}
 	l.etcd.Send = fake.New().Send
-	if err := l.confirm(t.Context()); err != nil {
+	if err := l.confirmHeld(t.Context()); err != nil {
 		t.Errorf("etcd does not answer: %v", err)
 	}
 }

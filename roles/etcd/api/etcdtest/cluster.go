@@ -1,5 +1,4 @@
-// Package etcdtest is an etcd cluster in memory, for the tests of roles that ask
-// etcd something.
+// Package etcdtest is an in-memory etcd cluster for testing roles that query etcd.
 package etcdtest
 
 import (
@@ -17,13 +16,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Cluster answers requests as its members would. The fields are for arranging a
-// test and for looking at the result; while others use the cluster, Locked is the
-// way to them.
+// Cluster is a fake etcd cluster. Tests use its fields for setup and assertions; while other goroutines use the
+// cluster, access them through Locked.
 type Cluster struct {
 	ID      uint64
 	Members []*Member
-	Leader  uint64   // 0: nobody leads
+	Leader  uint64   // 0 if there is no leader
 	Calls   []string // the paths of the calls that changed something
 
 	lock     sync.Mutex
@@ -41,13 +39,12 @@ type Member struct {
 	Version string
 	Size    int64    // of the database, in bytes
 	Errors  []string // that the member reports, such as alarms
-	// Replays is how many times more the member lists nobody, since it has just started
-	// and has not read its log. It has read it before it says that it is healthy.
+	// Replays is the number of further requests for which the member returns an empty member list, as it does until it has
+	// replayed its log after a start. A health check ends the replay.
 	Replays int
 }
 
-// New returns a cluster. Members that have started before run, and the last of
-// them leads.
+// New returns a cluster. Members that have started before are running, and the last of them is the leader.
 func New(members ...api.Member) *Cluster {
 	c := &Cluster{ID: 0xc1, keys: map[string]api.KeyValue{}, leases: map[api.Lease]lease{}}
 	for _, m := range members {
@@ -73,7 +70,7 @@ func Three(started ...string) []api.Member {
 	return members
 }
 
-// Client returns a client that asks the members in their order.
+// Client returns a client that tries the members in order.
 func (c *Cluster) Client() api.Client {
 	var endpoints []runner.Address
 	for _, m := range c.Members {
@@ -86,7 +83,7 @@ func (c *Cluster) Client() api.Client {
 	return api.New(c.Send, endpoints...)
 }
 
-// Locked runs a function while no request is answered.
+// Locked runs a function while requests are blocked.
 func (c *Cluster) Locked(do func()) {
 	c.lock.Lock()
 	defer c.lock.Unlock()
@@ -95,22 +92,22 @@ func (c *Cluster) Locked(do func()) {
 
 // Member returns the member with a name, or nil.
 func (c *Cluster) Member(name string) *Member {
-	return c.find(func(m *Member) bool { return m.Name == name })
+	return c.findMember(func(m *Member) bool { return m.Name == name })
 }
 
 // At returns the member with a peer URL, or nil.
 func (c *Cluster) At(peerURL string) *Member {
-	return c.find(func(m *Member) bool { return m.PeerURLs[0] == peerURL })
+	return c.findMember(func(m *Member) bool { return m.PeerURLs[0] == peerURL })
 }
 
-func (c *Cluster) find(is func(*Member) bool) *Member {
+func (c *Cluster) findMember(is func(*Member) bool) *Member {
 	if i := slices.IndexFunc(c.Members, is); i >= 0 {
 		return c.Members[i]
 	}
 	return nil
 }
 
-// Quorum reports whether a majority of the members with a vote runs.
+// Quorum reports whether a majority of the voters is running.
 func (c *Cluster) Quorum() bool {
 	up, all := 0, 0
 	for _, m := range c.Members {
@@ -125,8 +122,8 @@ func (c *Cluster) Quorum() bool {
 	return up > all/2
 }
 
-// Start is what happens when the etcd of a member starts. As soon as there is a
-// quorum, one member leads, and all that run register their client URLs.
+// Start simulates the start of a member. Once there is a quorum, one member becomes the leader, and all running members
+// register their client URLs.
 func (c *Cluster) Start(name, peerURL string) {
 	if m := c.At(peerURL); m != nil {
 		m.Name, m.Up = name, true
@@ -149,15 +146,14 @@ type lease struct {
 	end time.Time
 }
 
-// Put writes a key, which ends with the lease if that is not 0, and returns the
-// revision.
+// Put writes a key and returns the revision. Unless lease is 0, the key expires with the lease.
 func (c *Cluster) Put(key, value string, lease api.Lease) int64 {
 	c.lock.Lock()
 	defer c.lock.Unlock()
-	return c.put(api.KeyValue{Key: []byte(key), Value: []byte(value), Lease: lease})
+	return c.putKey(api.KeyValue{Key: []byte(key), Value: []byte(value), Lease: lease})
 }
 
-func (c *Cluster) put(kv api.KeyValue) int64 {
+func (c *Cluster) putKey(kv api.KeyValue) int64 {
 	c.revision++
 	kv.Revision = c.revision
 	c.keys[string(kv.Key)] = kv
@@ -168,15 +164,15 @@ func (c *Cluster) put(kv api.KeyValue) int64 {
 func (c *Cluster) Value(key string) string {
 	c.lock.Lock()
 	defer c.lock.Unlock()
-	c.expire()
+	c.expireLeases()
 	return string(c.keys[key].Value)
 }
 
-// Keys returns all keys in their order.
+// Keys returns all keys, sorted.
 func (c *Cluster) Keys() []string {
 	c.lock.Lock()
 	defer c.lock.Unlock()
-	c.expire()
+	c.expireLeases()
 	return slices.Sorted(maps.Keys(c.keys))
 }
 
@@ -184,25 +180,25 @@ func (c *Cluster) Keys() []string {
 func (c *Cluster) Grant(ttl time.Duration) api.Lease {
 	c.lock.Lock()
 	defer c.lock.Unlock()
-	return c.grant(ttl)
+	return c.grantLease(ttl)
 }
 
-func (c *Cluster) grant(ttl time.Duration) api.Lease {
+func (c *Cluster) grantLease(ttl time.Duration) api.Lease {
 	c.granted++
 	c.leases[c.granted] = lease{ttl, time.Now().Add(ttl)}
 	return c.granted
 }
 
-// EndLeases ends all leases before their time.
+// EndLeases expires all leases immediately.
 func (c *Cluster) EndLeases() {
 	c.lock.Lock()
 	defer c.lock.Unlock()
 	clear(c.leases)
-	c.expire()
+	c.expireLeases()
 }
 
-// expire deletes the leases that have ended, and their keys.
-func (c *Cluster) expire() {
+// expireLeases deletes expired leases and their keys.
+func (c *Cluster) expireLeases() {
 	maps.DeleteFunc(c.leases, func(_ api.Lease, l lease) bool { return !time.Now().Before(l.end) })
 	maps.DeleteFunc(c.keys, func(_ string, kv api.KeyValue) bool {
 		_, lives := c.leases[kv.Lease]
@@ -210,8 +206,8 @@ func (c *Cluster) expire() {
 	})
 }
 
-// between returns the keys from one to before another, or the one alone.
-func (c *Cluster) between(from, to []byte) []api.KeyValue {
+// keyRange returns the keys in [from, to), or only from if to is empty.
+func (c *Cluster) keyRange(from, to []byte) []api.KeyValue {
 	list := []api.KeyValue{}
 	for _, key := range slices.Sorted(maps.Keys(c.keys)) {
 		kv := c.keys[key]
@@ -222,22 +218,22 @@ func (c *Cluster) between(from, to []byte) []api.KeyValue {
 	return list
 }
 
-func (c *Cluster) member(m *Member, path string, in request) (map[string]any, error) {
-	byID := c.find(func(m *Member) bool { return m.ID == in.ID })
+func (c *Cluster) handleMemberCall(m *Member, path string, in request) (map[string]any, error) {
+	byID := c.findMember(func(m *Member) bool { return m.ID == in.ID })
 	switch path {
 	case "/v3/maintenance/status":
 		return map[string]any{
-			"version": m.Version, "leader": text(c.Leader), "isLearner": m.Learner,
-			"raftIndex": text(m.Applied), "raftAppliedIndex": text(m.Applied), "dbSize": strconv.FormatInt(m.Size,
+			"version": m.Version, "leader": formatID(c.Leader), "isLearner": m.Learner,
+			"raftIndex": formatID(m.Applied), "raftAppliedIndex": formatID(m.Applied), "dbSize": strconv.FormatInt(m.Size,
 				10), "errors": m.Errors,
 		}, nil
 	case "/v3/maintenance/transfer-leadership":
 		c.Leader = in.Target
 		return nil, nil
 	case "/v3/cluster/member/list":
-		return map[string]any{"members": c.list(func(id uint64) any { return text(id) })}, nil
+		return map[string]any{"members": c.membersJSON(func(id uint64) any { return formatID(id) })}, nil
 	case "/v3/cluster/member/add":
-		return nil, c.add(in)
+		return nil, c.addMember(in)
 	}
 	if byID == nil {
 		return nil, errors.New("member not found")
@@ -255,7 +251,7 @@ func (c *Cluster) member(m *Member, path string, in request) (map[string]any, er
 	return nil, nil
 }
 
-func (c *Cluster) add(in request) error {
+func (c *Cluster) addMember(in request) error {
 	if slices.ContainsFunc(c.Members, func(m *Member) bool { return m.Learner }) {
 		return errors.New("too many learner members in cluster")
 	}
@@ -275,8 +271,8 @@ func (m *Member) promote() error {
 	return nil
 }
 
-// list is the list of members in JSON, with their IDs as the caller writes them.
-func (c *Cluster) list(id func(uint64) any) []map[string]any {
+// membersJSON returns the member list for a JSON response. id encodes the member IDs.
+func (c *Cluster) membersJSON(id func(uint64) any) []map[string]any {
 	list := []map[string]any{}
 	for _, m := range c.Members {
 		list = append(list, map[string]any{
