@@ -20,30 +20,32 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// wanted is what a certificate should be.
-type wanted struct {
+// certSpec describes the desired certificate.
+type certSpec struct {
 	runner.Certificate
 	signer
-	host   string
-	folder Folder
-	names  names
-	guards bool // a service of the cluster lets in by certificate
-	late   bool // another role renews it early
+	host       string
+	dir        Folder
+	names      altNames
+	clientAuth bool // a service of the cluster authenticates clients by certificate
+	renewLate  bool // renew only when close to expiry; another role does the regular renewal
 }
 
-func (r *Role) wanted(v *runner.View, c runner.Certificate, by signer) wanted {
-	return wanted{Certificate: c, signer: by, host: v.Host.Name, folder: FolderOf(v), names: r.namesOf(v, c), guards: guards(v)}
+func (r *Role) specFor(v *runner.View, c runner.Certificate, by signer) certSpec {
+	return certSpec{Certificate: c, signer: by, host: v.Host.Name, dir: FolderOf(v), names: r.namesOf(v, c),
+		clientAuth: usesClientAuth(v)}
 }
 
-// subject is the name that the certificate has first. Some clients look for the host there.
-func (w wanted) subject() string { return cmp.Or(w.Name, w.host) }
+// subjectName returns the certificate's common name, which some clients match against the host.
+func (w certSpec) subjectName() string { return cmp.Or(w.Name, w.host) }
 
-// keyStep makes the private key. A renewed certificate keeps its key: so the two files
-// fit together at every moment, and the service can start.
-func (w wanted) keyStep() modules.Module {
-	file := modules.File{Path: w.folder.Key(w.Purpose), Attributes: modules.Attributes{Owner: w.Owner, Group: "root", Mode: 0o600}}
+// keyStep creates the private key. A renewal reuses the key, so the two files match at all times and the service can
+// always start.
+func (w certSpec) keyStep() modules.Module {
+	file := modules.File{Path: w.dir.Key(w.Purpose), Attributes: modules.Attributes{Owner: w.Owner, Group: "root",
+		Mode: 0o600}}
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		text, key, err := w.key(ctx, r)
+		text, key, err := w.readKey(ctx, r)
 		if err != nil {
 			return nil, err
 		}
@@ -61,58 +63,58 @@ func (w wanted) keyStep() modules.Module {
 	}}
 }
 
-// key reads the private key; nil is none that can be used.
-func (w wanted) key(ctx context.Context, r modules.Reader) (text string, key *ecdsa.PrivateKey, err error) {
-	content, err := r.ReadFile(ctx, w.folder.Key(w.Purpose), 0)
+// readKey reads the private key. key is nil if there is no usable one.
+func (w certSpec) readKey(ctx context.Context, r modules.Reader) (text string, key *ecdsa.PrivateKey, err error) {
+	content, err := r.ReadFile(ctx, w.dir.Key(w.Purpose), 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil, nil
 	}
 	if err != nil {
 		return "", nil, err
 	}
-	signer, _ := privateKey(string(content)) // one that cannot be read is replaced
+	signer, _ := parsePrivateKey(string(content)) // an unparsable key is replaced
 	if key, _ = signer.(*ecdsa.PrivateKey); key != nil && key.Curve != elliptic.P256() {
 		key = nil
 	}
 	return string(content), key, nil
 }
 
-// step has the certificate signed where there is none, or not a good one.
-func (w wanted) step(t *runner.Target) modules.Module {
-	file := modules.File{Path: w.folder.Certificate(w.Purpose), Attributes: modules.Root(0o644)}
+// certStep requests a new certificate if the current one is missing or outdated.
+func (w certSpec) certStep(t *runner.Target) modules.Module {
+	file := modules.File{Path: w.dir.Certificate(w.Purpose), Attributes: modules.Root(0o644)}
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		_, key, err := w.key(ctx, r)
+		_, key, err := w.readKey(ctx, r)
 		if err != nil || key == nil {
-			return nil, errors.Join(err, errors.New(w.folder.Key(w.Purpose)+" is not there any more"))
+			return nil, errors.Join(err, errors.New(w.dir.Key(w.Purpose)+" no longer exists"))
 		}
 		content, err := r.ReadFile(ctx, file.Path, 0)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
-		why := w.outdated(content, &key.PublicKey, time.Now())
-		if _, holds := w.holds(content, &key.PublicKey, time.Now()); why == "" || w.late && holds {
+		why := w.renewalReason(content, &key.PublicKey, time.Now())
+		if _, holds := w.canDeferRenewal(content, &key.PublicKey, time.Now()); why == "" || w.renewLate && holds {
 			file.Content = string(content)
 			return file.Check(ctx, r)
 		}
 		return &modules.Change{
-			Summary: why, Before: describe(content), After: []byte("for " + w.names.String() + "\n"), Deadline: time.Minute,
+			Summary: why, Before: describeNames(content), After: []byte("for " + w.names.String() + "\n"), Deadline: time.Minute,
 			Foresees: modules.Foreseen{Files: map[string]modules.Content{file.Path: {Path: file.Path, Attributes: file.Attributes}}},
 			Apply: func(ctx context.Context, h modules.Host) error {
-				signed, err := w.sign(ctx, t, key)
+				signed, err := w.requestCertificate(ctx, t, key)
 				if err != nil {
-					return w.keep(ctx, t, content, key, err)
+					return w.handleSignError(ctx, t, content, key, err)
 				}
-				w.warnOfShort(t, signed)
+				w.warnShortLifetime(t, signed)
 				return h.WriteFile(ctx, modules.Content{Path: file.Path, Data: signed, Attributes: file.Attributes})
 			},
 		}, nil
 	}}
 }
 
-// sign has the controller sign the key. What the request says has to be what the controller
-// finds in the inventory.
-func (w wanted) sign(ctx context.Context, t *runner.Target, key *ecdsa.PrivateKey) ([]byte, error) {
-	request, err := w.request(key)
+// requestCertificate has the controller sign the key. The request must match what the controller derives from the
+// inventory.
+func (w certSpec) requestCertificate(ctx context.Context, t *runner.Target, key *ecdsa.PrivateKey) ([]byte, error) {
+	request, err := w.buildRequest(key)
 	if err != nil {
 		return nil, err
 	}
@@ -120,18 +122,19 @@ func (w wanted) sign(ctx context.Context, t *runner.Target, key *ecdsa.PrivateKe
 	if err != nil {
 		return nil, err
 	}
-	if why := w.outdated(signed, &key.PublicKey, time.Now()); why != "" {
-		return nil, modules.Hint(fmt.Errorf("the new certificate would not do: %s", why), "compare the clocks of this host and of the machine that runs pgrun")
+	if why := w.renewalReason(signed, &key.PublicKey, time.Now()); why != "" {
+		return nil, modules.Hint(fmt.Errorf("the new certificate is unusable: %s", why),
+			"compare the clocks of this host and of the machine that runs pgrun")
 	}
 	return signed, nil
 }
 
-// wrong says what is wrong with a certificate apart from its end; "" is nothing.
-func (w wanted) wrong(content []byte, key *ecdsa.PublicKey, now time.Time) string {
+// whyInvalid returns what is wrong with a certificate, ignoring its expiry, or "" if nothing is.
+func (w certSpec) whyInvalid(content []byte, key *ecdsa.PublicKey, now time.Time) string {
 	if len(content) == 0 {
 		return "absent"
 	}
-	list, err := certificates(string(content))
+	list, err := parseCertificates(string(content))
 	if err != nil {
 		return "it cannot be read"
 	}
@@ -139,30 +142,31 @@ func (w wanted) wrong(content []byte, key *ecdsa.PublicKey, now time.Time) strin
 	switch {
 	case !key.Equal(c.PublicKey):
 		return "it is for another key"
-	case !w.signed(c):
-		return "another authority signed it"
-	case !written(c).cover(w.names): // clients may still use a name that the inventory no longer has
+	case !w.hasSigned(c):
+		return "another CA signed it"
+	// extra names are allowed: clients may still use one that was removed from the inventory
+	case !namesIn(c).containsAll(w.names):
 		return "names are missing"
-	case !w.fits(c):
-		return otherUse
+	case !w.hasRightUsage(c):
+		return wrongUsage
 	case now.Before(c.NotBefore):
 		return "it is not valid yet"
 	}
 	return ""
 }
 
-// describe writes a certificate for a diff.
-func describe(content []byte) []byte {
-	list, err := certificates(string(content))
+// describeNames lists a certificate's names for a diff.
+func describeNames(content []byte) []byte {
+	list, err := parseCertificates(string(content))
 	if err != nil {
 		return nil
 	}
-	return []byte("for " + written(list[0]).String() + "\n")
+	return []byte("for " + namesIn(list[0]).String() + "\n")
 }
 
-// Ensure makes the certificates that a role claims on this host, and renews them. The
-// role calls it when the users exist that own the keys, and before its service needs
-// them. With TLS between members, pgrun's own comes too: a run may leave this role out.
+// Ensure creates and renews the certificates that a role claims on this host. The role calls it after the keys' owners
+// exist and before its service needs them. With TLS between members, it also covers pgrun's own certificate, since a
+// run may skip the role pki.
 func Ensure(ctx context.Context, t *runner.Target, role string) error {
 	r := runner.Section[*Role](t.View)
 	var list []runner.Certificate
@@ -171,102 +175,101 @@ func Ensure(ctx context.Context, t *runner.Target, role string) error {
 			list = append(list, claims.Certificates...)
 		}
 	}
-	return r.ensure(ctx, t, role, list)
+	return r.ensureCertificates(ctx, t, role, list)
 }
 
-// ensure makes certificates of this host for a role.
-func (r *Role) ensure(ctx context.Context, t *runner.Target, role string, list []runner.Certificate) error {
+// ensureCertificates creates or renews the listed certificates on behalf of a role.
+func (r *Role) ensureCertificates(ctx context.Context, t *runner.Target, role string, list []runner.Certificate) error {
 	if len(list) == 0 {
 		return nil
 	}
-	if err := r.check(ctx, t); err != nil {
+	if err := r.checkCAChange(ctx, t); err != nil {
 		return err
 	}
-	now, err := r.stage(ctx, t.View, t)
+	now, err := r.detectStage(ctx, t.View, t)
 	if err != nil {
 		return err
 	}
 	steps := []modules.Module{
 		modules.Directory{Path: string(FolderOf(t.View)), Attributes: modules.Root(0o755)},
-		known(t.View, now.trusted),
+		caFileStep(t.View, now.trusted),
 	}
 	for _, c := range list {
-		w := r.wanted(t.View, c, now.signs)
-		// An authority that fails is asked once: the controller answers as many requests as the
-		// host has certificates.
-		w.late = c.Purpose == own && role != Name
-		steps = append(steps, w.steps(t)...)
+		w := r.specFor(t.View, c, now.signer)
+		// Do not repeat a request that a failing CA has rejected: the controller accepts only as many requests as the host
+		// has certificates.
+		w.renewLate = c.Purpose == pgrunPurpose && role != Name
+		steps = append(steps, w.keyAndCertSteps(t)...)
 	}
 	return t.Ensure(ctx, steps...)
 }
 
-// steps make the key and the certificate for a purpose.
-func (w wanted) steps(t *runner.Target) []modules.Module {
-	return []modules.Module{w.keyStep(), w.step(t)}
+// keyAndCertSteps returns the steps that create the key and the certificate.
+func (w certSpec) keyAndCertSteps(t *runner.Target) []modules.Module {
+	return []modules.Module{w.keyStep(), w.certStep(t)}
 }
 
-// spare is the part of a certificate's life, a year at most, in which a run fails if it cannot
-// renew it: a quarter. Of a year that is three months: whoever runs site.yml that often, and
-// reads no warnings, hears of it before the clients do.
-const spare = 4
+// reserveDivisor sets the last part of a certificate's lifetime (counted as a year at most) in which a failed renewal
+// fails the run: a quarter. For a year that is three months, so an operator who runs site.yml that often notices the
+// problem before the clients do, even without reading warnings.
+const reserveDivisor = 4
 
-// outdated says why a certificate has to be made anew; "" if it is good.
-func (w wanted) outdated(content []byte, key *ecdsa.PublicKey, now time.Time) string {
-	if why := w.wrong(content, key, now); why != "" {
+// renewalReason returns why a certificate must be renewed, or "" if it need not be.
+func (w certSpec) renewalReason(content []byte, key *ecdsa.PublicKey, now time.Time) string {
+	if why := w.whyInvalid(content, key, now); why != "" {
 		return why
 	}
-	if c := first(string(content)); c.NotAfter.Sub(now) < c.NotAfter.Sub(c.NotBefore)/3 {
-		return "it ends on " + c.NotAfter.Format(time.DateOnly)
+	if c := firstCertificate(string(content)); c.NotAfter.Sub(now) < c.NotAfter.Sub(c.NotBefore)/3 {
+		return "it expires on " + c.NotAfter.Format(time.DateOnly)
 	}
 	return ""
 }
 
-// holds reports whether a certificate is good for so long that it need not be renewed now, and
-// until when it is.
-func (w wanted) holds(content []byte, key *ecdsa.PublicKey, now time.Time) (end time.Time, holds bool) {
-	if w.wrong(content, key, now) != "" {
+// canDeferRenewal returns a certificate's expiry, and whether it stays valid long enough to postpone its renewal.
+func (w certSpec) canDeferRenewal(content []byte, key *ecdsa.PublicKey, now time.Time) (end time.Time, holds bool) {
+	if w.whyInvalid(content, key, now) != "" {
 		return end, false
 	}
-	c := first(string(content))
-	return c.NotAfter, c.NotAfter.Sub(now) >= min(lifetime, c.NotAfter.Sub(c.NotBefore))/spare
+	c := firstCertificate(string(content))
+	return c.NotAfter, c.NotAfter.Sub(now) >= min(lifetime, c.NotAfter.Sub(c.NotBefore))/reserveDivisor
 }
 
-// keep has the run go on without a new certificate if the present one holds. Otherwise, and where
-// the run itself has been interrupted, it returns the error for which nobody signed.
-func (w wanted) keep(ctx context.Context, t *runner.Target, present []byte, key *ecdsa.PrivateKey,
-	unsigned error,
+// handleSignError lets the run continue with a warning if the current certificate is valid for long enough. Otherwise,
+// or if the run was interrupted, it returns the signing error.
+func (w certSpec) handleSignError(ctx context.Context, t *runner.Target, present []byte, key *ecdsa.PrivateKey,
+	signErr error,
 ) error {
-	end, holds := w.holds(present, &key.PublicKey, time.Now())
-	if interrupted := (*runner.FailureError)(nil); !holds || ctx.Err() != nil || errors.As(unsigned, &interrupted) {
-		return unsigned
+	end, holds := w.canDeferRenewal(present, &key.PublicKey, time.Now())
+	if interrupted := (*runner.FailureError)(nil); !holds || ctx.Err() != nil || errors.As(signErr, &interrupted) {
+		return signErr
 	}
 	until := end.UTC().Format(time.DateTime) + " UTC"
-	t.Warn("the certificate for %s could not be renewed, and the present one ends on %s: %v. Correct that, "+
-		"and run site.yml again before then", w.Purpose, until, unsigned)
-	return &modules.LeftError{Why: "not renewed: the present one is good until " + until}
+	t.Warn("the certificate for %s could not be renewed, and the current one expires on %s: %v. Correct that, and run "+
+		"site.yml again before then", w.Purpose, until, signErr)
+	return &modules.LeftError{Why: "not renewed: the current one is valid until " + until}
 }
 
-// names are what clients verify: host names and addresses, sorted, each once.
-type names struct {
+// altNames are the subject alternative names: host names and addresses, sorted and without duplicates.
+type altNames struct {
 	hosts     []string
 	addresses []netip.Addr
 }
 
-// dnsName is what can stand in a certificate as a host's name.
+// dnsName matches the host names that a certificate may contain.
 var dnsName = regexp.MustCompile(
 	`^[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?)*$`)
 
-// namesOf returns the names of a host's certificate: its own, and for a service that
-// clients reach through doors on other hosts those of the doors, and the section's. One that has
-// a name of its own has no other.
-func (r *Role) namesOf(v *runner.View, c runner.Certificate) names {
+// namesOf returns the names for a host's certificate: the host's own name and address. If clients reach the service
+// through endpoints on other hosts, it adds the names of those hosts and pki.names. A certificate with an explicit Name
+// gets only that name.
+func (r *Role) namesOf(v *runner.View, c runner.Certificate) altNames {
 	if c.Name != "" {
-		return names{hosts: []string{c.Name}}
+		return altNames{hosts: []string{c.Name}}
 	}
-	var n names
-	n.add(v.Host.Name, v.Host.Address)
-	if c.Client { // such a service also answers programs on its own host
-		n.add("", netip.AddrFrom4([4]byte{127, 0, 0, 1}))
+	var n altNames
+	n.addHost(v.Host.Name, v.Host.Address)
+	if c.Client { // local programs also connect to such a service
+		n.addHost("", netip.AddrFrom4([4]byte{127, 0, 0, 1}))
 	}
 	if a := v.Host.Address.Unmap(); c.AddressAsName && a.Is4() {
 		n.hosts = append(n.hosts, a.String())
@@ -276,18 +279,18 @@ func (r *Role) namesOf(v *runner.View, c runner.Certificate) names {
 	}
 	for _, name := range r.Names {
 		a, _ := netip.ParseAddr(name)
-		n.add(name, a)
+		n.addHost(name, a)
 	}
 	for _, p := range v.Peers() {
-		for _, door := range p.Doors(c.Through) {
-			n.add(p.Name, p.Address, door.Address)
+		for _, endpoint := range p.Doors(c.Through) {
+			n.addHost(p.Name, p.Address, endpoint.Address)
 		}
 	}
 	return n.sorted()
 }
 
-// add leaves out a name that is an address too, or that no client could look up.
-func (n *names) add(host string, addresses ...netip.Addr) {
+// addHost adds a host name and addresses. It skips a name that is an IP address or not a valid DNS name.
+func (n *altNames) addHost(host string, addresses ...netip.Addr) {
 	if _, err := netip.ParseAddr(host); err != nil && dnsName.MatchString(host) {
 		n.hosts = append(n.hosts, strings.ToLower(host))
 	}
@@ -298,14 +301,14 @@ func (n *names) add(host string, addresses ...netip.Addr) {
 	}
 }
 
-func (n names) sorted() names {
+func (n altNames) sorted() altNames {
 	slices.Sort(n.hosts)
 	slices.SortFunc(n.addresses, netip.Addr.Compare)
-	return names{slices.Compact(n.hosts), slices.Compact(n.addresses)}
+	return altNames{slices.Compact(n.hosts), slices.Compact(n.addresses)}
 }
 
-// ips are the addresses as a certificate has them.
-func (n names) ips() []net.IP {
+// netIPs returns the addresses in the form that x509 uses.
+func (n altNames) netIPs() []net.IP {
 	list := make([]net.IP, len(n.addresses))
 	for i, a := range n.addresses {
 		list[i] = a.AsSlice()
@@ -313,9 +316,9 @@ func (n names) ips() []net.IP {
 	return list
 }
 
-// written are the names in a certificate.
-func written(c *x509.Certificate) names {
-	var n names
+// namesIn returns the names in a certificate.
+func namesIn(c *x509.Certificate) altNames {
+	var n altNames
 	for _, ip := range c.IPAddresses {
 		a, _ := netip.AddrFromSlice(ip)
 		n.addresses = append(n.addresses, a.Unmap())
@@ -324,13 +327,13 @@ func written(c *x509.Certificate) names {
 	return n.sorted()
 }
 
-// cover reports whether all of the others are among the names.
-func (n names) cover(others names) bool {
+// containsAll reports whether n includes all names in others.
+func (n altNames) containsAll(others altNames) bool {
 	return !slices.ContainsFunc(others.hosts, func(host string) bool { return !slices.Contains(n.hosts, host) }) &&
 		!slices.ContainsFunc(others.addresses, func(a netip.Addr) bool { return !slices.Contains(n.addresses, a) })
 }
 
-func (n names) String() string {
+func (n altNames) String() string {
 	list := slices.Clone(n.hosts)
 	for _, a := range n.addresses {
 		if !slices.Contains(list, a.String()) {

@@ -14,13 +14,13 @@ import (
 	"github.com/pgrun/pgrun/roles/pki"
 )
 
-// members adds `members: true` to a section.
-func members(section string) string { return "{members: true, " + strings.TrimPrefix(section, "{") }
+// withMembers adds `members: true` to a section.
+func withMembers(section string) string { return "{members: true, " + strings.TrimPrefix(section, "{") }
 
-// PostgreSQL's certificate proves who the server is, and opens no other service.
+// PostgreSQL's certificate identifies the server, and gives no access to other services.
 func TestOnlyMembersCertificatesOpenServices(t *testing.T) {
-	public, private := authority(t)
-	c, h := hosts(members(section(public, private))), machine()
+	public, private := newCA(t)
+	c, h := newCluster(withMembers(pkiSection(public, private))), newMachine()
 	steps, err := c.Apply(t, "db1", "server", h, false)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, steps)
@@ -31,7 +31,7 @@ func TestOnlyMembersCertificatesOpenServices(t *testing.T) {
 	trusted := x509.NewCertPool()
 	trusted.AppendCertsFromPEM(public)
 	for purpose, opens := range map[string]bool{"postgres": false, "pgrun": true} {
-		certificate := parse(t, h.Content(pki.CertificatePath(purpose)))
+		certificate := parseCertificate(t, h.Content(pki.CertificatePath(purpose)))
 		_, err := certificate.Verify(x509.VerifyOptions{Roots: trusted, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 		if (err == nil) != opens {
 			t.Errorf("%s: as a client: %v", purpose, err)
@@ -48,14 +48,14 @@ func TestOnlyMembersCertificatesOpenServices(t *testing.T) {
 			t.Errorf("%s again: %v\n%s", role, err, steps)
 		}
 	}
-	if steps, err := c.Apply(t, "lb1", "pki", machine(), false); err != nil || len(steps.Changed()) != 4 {
+	if steps, err := c.Apply(t, "lb1", "pki", newMachine(), false); err != nil || len(steps.Changed()) != 4 {
 		t.Errorf("balancers ask the members too: %v\n%s", err, steps)
 	}
 }
 
-// A host that leaves the cluster gets no more into etcd, and still shows who it is.
+// A host that leaves the cluster loses access to etcd, but keeps its server certificates.
 func TestADepartingHostLosesItsKeys(t *testing.T) {
-	c, h := hosts(members(section(authority(t)))), machine()
+	c, h := newCluster(withMembers(pkiSection(newCA(t)))), newMachine()
 	if _, err := c.Apply(t, "db1", "server", h, false); err != nil {
 		t.Fatal(err)
 	}
@@ -77,10 +77,9 @@ func TestADepartingHostLosesItsKeys(t *testing.T) {
 	}
 }
 
-// A host without a service of the cluster gets no way into etcd, and one that is left from
-// its time in a group goes.
+// A host that runs no service of the cluster gets no key for etcd, and a leftover key is deleted.
 func TestAHostInNoGroupHasNoKey(t *testing.T) {
-	c, h := hosts(members(section(authority(t)))), machine()
+	c, h := newCluster(withMembers(pkiSection(newCA(t)))), newMachine()
 	if _, err := c.Apply(t, "lb1", "pki", h, false); err != nil || h.Content(pki.KeyPath("pgrun")) == "" {
 		t.Fatalf("a balancer has no key: %v", err)
 	}
@@ -111,11 +110,11 @@ func TestAddressesOfMembers(t *testing.T) {
 }
 
 func TestProblemsOfMembers(t *testing.T) {
-	public, private := authority(t)
-	mine := section(public, private)
+	public, private := newCA(t)
+	mine := pkiSection(public, private)
 	check := func(name, host, want string, sections ...string) {
 		t.Helper()
-		c := hosts(mine)
+		c := newCluster(mine)
 		for i, s := range sections {
 			c.Hosts[i].Sections = map[string]string{"pki": s}
 		}
@@ -123,30 +122,33 @@ func TestProblemsOfMembers(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}
-	check("on all hosts", "db1", "", members(mine), members(mine), members(mine))
-	check("not on a balancer", "db1", "problem: members: is true, and the section pki is not the same on lb1", members(mine), members(mine))
-	check("without an authority", "db1", "problem: members: is true and there is no authority", "members: true", "members: true", "members: true")
+	check("on all hosts", "db1", "", withMembers(mine), withMembers(mine), withMembers(mine))
+	check("not on a balancer", "db1", "problem: members: is true, and the section pki is not the same on lb1",
+		withMembers(mine), withMembers(mine))
+	check("without an authority", "db1", "problem: members: is true and there is no CA", "members: true", "members: true",
+		"members: true")
 }
 
-// Whoever has a certificate of an authority above could get into etcd.
-func TestMembersNeedAnAuthorityOfTheirOwn(t *testing.T) {
-	public, private := intermediate(t)
-	s := members(section(public, private))
-	c := hosts(s)
-	if got := strings.Join(c.Validate(t, "db1", "pki").Lines(), "\n"); !strings.HasPrefix(got, "problem: members: needs an authority of its own: CN=company signed CN=orders") {
+// Anyone with a certificate from a parent CA could access etcd.
+func TestMembersNeedADedicatedCA(t *testing.T) {
+	public, private := intermediateCA(t)
+	s := withMembers(pkiSection(public, private))
+	c := newCluster(s)
+	if got := strings.Join(c.Validate(t, "db1", "pki").Lines(), "\n"); !strings.HasPrefix(got,
+		"problem: members: needs a dedicated root CA: CN=company signed CN=orders") {
 		t.Errorf("got %q", got)
 	}
 }
 
-// intermediate returns an authority that another one signed.
-func intermediate(t *testing.T) (certificate, key []byte) {
+// intermediateCA returns a CA that another CA signed.
+func intermediateCA(t *testing.T) (certificate, key []byte) {
 	t.Helper()
 	signer, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	public, key := authority(t)
-	below := parse(t, string(public))
+	public, key := newCA(t)
+	below := parseCertificate(t, string(public))
 	der, err := x509.CreateCertificate(rand.Reader, below, &x509.Certificate{Subject: pkix.Name{CommonName: "company"}}, below.PublicKey, signer)
 	if err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// server is a role with a service that shows a certificate.
+// server is a role whose service presents a certificate.
 type server struct{}
 
 func (*server) Validate(*runner.View) {}
@@ -40,26 +40,26 @@ func (*server) Claims(*runner.View) runner.Claims {
 	}
 }
 
-// door is a role of the balancers.
-type door struct{}
+// endpointRole is a role of the balancers.
+type endpointRole struct{}
 
-func (*door) Validate(*runner.View) {}
+func (*endpointRole) Validate(*runner.View) {}
 
-func (*door) Apply(context.Context, *runner.Target) error { return nil }
+func (*endpointRole) Apply(context.Context, *runner.Target) error { return nil }
 
-func (*door) Claims(v *runner.View) runner.Claims {
+func (*endpointRole) Claims(v *runner.View) runner.Claims {
 	return runner.Claims{Doors: []runner.Door{{Purpose: runner.DoorWrites, Address: v.Host.Address.Next(), Port: 5000}}}
 }
 
-func section(certificate, key []byte) string {
+func pkiSection(certificate, key []byte) string {
 	return "{names: [pg.example.com, 192.0.2.1], ca_certificate: " + strconv.Quote(string(certificate)) + ", ca_key: " + strconv.Quote(string(key)) + "}"
 }
 
-func hosts(section string) roletest.Cluster {
+func newCluster(section string) roletest.Cluster {
 	c := roletest.Cluster{Registry: runner.Registry{
 		{Name: "pki", New: pki.New},
 		{Name: "server", Group: "postgres", New: func() runner.Role { return &server{} }, Reads: []string{"pki"}},
-		{Name: "door", Group: "balancers", New: func() runner.Role { return &door{} }},
+		{Name: "door", Group: "balancers", New: func() runner.Role { return &endpointRole{} }},
 	}}
 	for _, h := range []roletest.Host{
 		{Name: "db1", Address: "10.0.0.11", Groups: []string{"postgres"}},
@@ -72,7 +72,7 @@ func hosts(section string) roletest.Cluster {
 	return c
 }
 
-func authority(t *testing.T) (certificate, key []byte) {
+func newCA(t *testing.T) (certificate, key []byte) {
 	t.Helper()
 	certificate, key, err := pki.NewAuthority("orders")
 	if err != nil {
@@ -81,14 +81,14 @@ func authority(t *testing.T) (certificate, key []byte) {
 	return certificate, key
 }
 
-func machine() *fake.Host {
+func newMachine() *fake.Host {
 	h := fake.New()
 	h.Put("/etc/passwd", "root:x:0:0:root:/root:/bin/bash\npostgres:x:100:100::/:/bin/bash\n")
 	h.Put("/etc/group", "root:x:0:\npostgres:x:100:\n")
 	return h
 }
 
-func parse(t *testing.T, text string) *x509.Certificate {
+func parseCertificate(t *testing.T, text string) *x509.Certificate {
 	t.Helper()
 	block, _ := pem.Decode([]byte(text))
 	if block == nil {
@@ -101,12 +101,11 @@ func parse(t *testing.T, text string) *x509.Certificate {
 	return c
 }
 
-// A host gets a certificate that clients accept, keeps it, and gets another when it
-// should: with the same key.
+// A host gets a certificate that clients accept, keeps it, and has it renewed with the same key when that is due.
 func TestCertificateOfAHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		certificate, key := authority(t)
-		c, h := hosts(section(certificate, key)), machine()
+		certificate, key := newCA(t)
+		c, h := newCluster(pkiSection(certificate, key)), newMachine()
 		var golden strings.Builder
 		apply := func(what string, check bool) {
 			t.Helper()
@@ -125,7 +124,8 @@ func TestCertificateOfAHost(t *testing.T) {
 		roots := x509.NewCertPool()
 		roots.AppendCertsFromPEM(certificate)
 		for _, name := range []string{"db1", "10.0.0.11", "lb1", "10.0.0.20", "10.0.0.21", "pg.example.com", "192.0.2.1"} {
-			if _, err := parse(t, h.Content(pki.CertificatePath("postgres"))).Verify(x509.VerifyOptions{Roots: roots, DNSName: name}); err != nil {
+			if _, err := parseCertificate(t, h.Content(pki.CertificatePath("postgres"))).Verify(x509.VerifyOptions{Roots: roots,
+				DNSName: name}); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
@@ -142,8 +142,8 @@ func TestCertificateOfAHost(t *testing.T) {
 		if h.Content(pki.KeyPath("postgres")) != private {
 			t.Error("a renewal changed the key, so the service could have found two files that do not fit")
 		}
-		c.Hosts[0].Sections = map[string]string{"pki": section(authority(t))}
-		h.Delete(pki.AuthorityPath) // it was away meanwhile
+		c.Hosts[0].Sections = map[string]string{"pki": pkiSection(newCA(t))}
+		h.Delete(pki.AuthorityPath) // the host was down meanwhile
 		apply("another authority", false)
 		roletest.Golden(t, "apply", golden.String())
 		if strings.Contains(golden.String(), "PRIVATE") {
@@ -153,26 +153,26 @@ func TestCertificateOfAHost(t *testing.T) {
 }
 
 // A clock that was ahead made a certificate that nobody accepts today.
-func TestACertificateOfTomorrowIsReplaced(t *testing.T) {
+func TestNotYetValidCertificateIsReplaced(t *testing.T) {
 	var certificate, key []byte
-	h := machine()
+	h := newMachine()
 	for _, ahead := range []time.Duration{48 * time.Hour, 0} { // each bubble begins at the same time
 		synctest.Test(t, func(t *testing.T) {
 			if certificate == nil {
-				certificate, key = authority(t)
+				certificate, key = newCA(t)
 			}
 			time.Sleep(ahead)
-			if steps, err := hosts(section(certificate, key)).Apply(t, "db1", "server", h, false); err != nil {
+			if steps, err := newCluster(pkiSection(certificate, key)).Apply(t, "db1", "server", h, false); err != nil {
 				t.Fatalf("%v\n%s", err, steps)
 			}
-			if c := parse(t, h.Content(pki.CertificatePath("postgres"))); time.Now().Before(c.NotBefore) {
+			if c := parseCertificate(t, h.Content(pki.CertificatePath("postgres"))); time.Now().Before(c.NotBefore) {
 				t.Errorf("it is valid from %s, and it is %s", c.NotBefore, time.Now())
 			}
 		})
 	}
 }
 
-func request(t *testing.T, template x509.CertificateRequest, key any) []byte {
+func newRequest(t *testing.T, template x509.CertificateRequest, key any) []byte {
 	t.Helper()
 	der, err := x509.CreateCertificateRequest(rand.Reader, &template, key)
 	if err != nil {
@@ -181,34 +181,42 @@ func request(t *testing.T, template x509.CertificateRequest, key any) []byte {
 	return der
 }
 
-// What a hostile host asks for is refused, unless it is its own.
+// A hostile host's request is refused unless it has only the host's own names.
 func TestSignRefuses(t *testing.T) {
-	certificate, key := authority(t)
-	c := hosts(section(certificate, key))
+	certificate, key := newCA(t)
+	c := newCluster(pkiSection(certificate, key))
 	good, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	long, _ := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
 	other, _ := rsa.GenerateKey(rand.Reader, 2048)
-	forged := request(t, x509.CertificateRequest{}, good)
+	forged := newRequest(t, x509.CertificateRequest{}, good)
 	forged[len(forged)-1] ^= 1
 	for name, x := range map[string]struct {
 		purpose string
 		request []byte
 		want    string
 	}{
-		"nothing but the key": {"postgres", request(t, x509.CertificateRequest{}, good), ""},
-		"its own names":       {"postgres", request(t, x509.CertificateRequest{DNSNames: []string{"db1"}, IPAddresses: []net.IP{net.IPv4(10, 0, 0, 20)}}, good), ""},
-		"another's name":      {"postgres", request(t, x509.CertificateRequest{DNSNames: []string{"db1", "db2"}}, good), `the name "db2"`},
-		"another's address":   {"postgres", request(t, x509.CertificateRequest{IPAddresses: []net.IP{net.IPv4(10, 0, 0, 12)}}, good), "the address 10.0.0.12"},
-		"another's subject":   {"postgres", request(t, x509.CertificateRequest{Subject: pkix.Name{CommonName: "db2"}}, good), `the name "db2"`},
-		"all names":           {"postgres", request(t, x509.CertificateRequest{DNSNames: []string{"*"}}, good), `the name "*"`},
-		"an e-mail address":   {"postgres", request(t, x509.CertificateRequest{EmailAddresses: []string{"a@b"}}, good), "names of another kind"},
-		"a URI":               {"postgres", request(t, x509.CertificateRequest{URIs: []*url.URL{{Scheme: "spiffe", Host: "x"}}}, good), "names of another kind"},
-		"another purpose":     {"etcd", request(t, x509.CertificateRequest{}, good), `no role of db1 needs a certificate "etcd"`},
-		"another's key":       {"postgres", forged, "signature"},
-		"a long key":          {"postgres", request(t, x509.CertificateRequest{}, long), "kind"},
-		"an RSA key":          {"postgres", request(t, x509.CertificateRequest{}, other), "kind"},
-		"garbage":             {"postgres", []byte("\x30\x82\xff\xff"), "no request"},
-		"nothing":             {"postgres", nil, "no request"},
+		"nothing but the key": {"postgres", newRequest(t, x509.CertificateRequest{}, good), ""},
+		"its own names": {"postgres", newRequest(t, x509.CertificateRequest{DNSNames: []string{"db1"},
+			IPAddresses: []net.IP{net.IPv4(10, 0, 0, 20)}}, good), ""},
+		"another's name": {"postgres", newRequest(t, x509.CertificateRequest{DNSNames: []string{"db1", "db2"}}, good),
+			`the name "db2"`},
+		"another's address": {"postgres", newRequest(t,
+			x509.CertificateRequest{IPAddresses: []net.IP{net.IPv4(10, 0, 0, 12)}}, good), "the address 10.0.0.12"},
+		"another's subject": {"postgres", newRequest(t, x509.CertificateRequest{Subject: pkix.Name{CommonName: "db2"}},
+			good), `the name "db2"`},
+		"all names": {"postgres", newRequest(t, x509.CertificateRequest{DNSNames: []string{"*"}}, good),
+			`the name "*"`},
+		"an e-mail address": {"postgres", newRequest(t, x509.CertificateRequest{EmailAddresses: []string{"a@b"}}, good),
+			"not host names or addresses"},
+		"a URI": {"postgres", newRequest(t,
+			x509.CertificateRequest{URIs: []*url.URL{{Scheme: "spiffe", Host: "x"}}}, good), "not host names or addresses"},
+		"another purpose": {"etcd", newRequest(t, x509.CertificateRequest{}, good),
+			`no role of db1 needs a certificate "etcd"`},
+		"another's key": {"postgres", forged, "signature"},
+		"a long key":    {"postgres", newRequest(t, x509.CertificateRequest{}, long), "kind"},
+		"an RSA key":    {"postgres", newRequest(t, x509.CertificateRequest{}, other), "kind"},
+		"garbage":       {"postgres", []byte("\x30\x82\xff\xff"), "not a certificate request"},
+		"nothing":       {"postgres", nil, "not a certificate request"},
 	} {
 		view, _ := c.View(t, "db1", "pki")
 		text, err := c.Role(t, "db1", "pki").(*pki.Role).Sign(t.Context(), view, runner.SigningRequest{Purpose: x.purpose, Request: x.request})
@@ -222,26 +230,27 @@ func TestSignRefuses(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		got := parse(t, string(text))
+		got := parseCertificate(t, string(text))
 		if !slices.Equal(got.DNSNames, []string{"db1", "lb1", "pg.example.com"}) || len(got.IPAddresses) != 4 || got.IsCA || time.Until(got.NotAfter) > 366*24*time.Hour {
 			t.Errorf("%s: %v %v, %v", name, got.DNSNames, got.IPAddresses, got.NotAfter)
 		}
 	}
 }
 
-// The request asks to become an authority; it is not copied.
-func TestSignMakesNoAuthority(t *testing.T) {
-	c := hosts(section(authority(t)))
+// The request has the CA flag, which is not copied.
+func TestSignNeverIssuesACA(t *testing.T) {
+	c := newCluster(pkiSection(newCA(t)))
 	key, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	extension := pkix.Extension{Id: []int{2, 5, 29, 19}, Critical: true, Value: []byte{0x30, 3, 1, 1, 0xff}}
 	view, _ := c.View(t, "db1", "pki")
 	text, err := c.Role(t, "db1", "pki").(*pki.Role).Sign(t.Context(), view, runner.SigningRequest{
-		Purpose: "postgres", Request: request(t, x509.CertificateRequest{ExtraExtensions: []pkix.Extension{extension}}, key),
+		Purpose: "postgres", Request: newRequest(t, x509.CertificateRequest{ExtraExtensions: []pkix.Extension{extension}},
+			key),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := parse(t, string(text)); got.IsCA || got.KeyUsage&x509.KeyUsageCertSign != 0 {
+	if got := parseCertificate(t, string(text)); got.IsCA || got.KeyUsage&x509.KeyUsageCertSign != 0 {
 		t.Error("it is an authority")
 	}
 }

@@ -16,14 +16,14 @@ import (
 
 const day = 24 * time.Hour
 
-// aged returns the same certificate with another life, of which so much is left.
-func aged(t *testing.T, text string, certificate, key []byte, life, left time.Duration) string {
+// agedCertificate returns the same certificate with another lifetime and remaining validity.
+func agedCertificate(t *testing.T, text string, certificate, key []byte, life, left time.Duration) string {
 	t.Helper()
 	by, err := tls.X509KeyPair(certificate, key)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := parse(t, text)
+	c := parseCertificate(t, text)
 	c.NotAfter = time.Now().Add(left)
 	c.NotBefore = c.NotAfter.Add(-life)
 	der, err := x509.CreateCertificate(rand.Reader, c, by.Leaf, c.PublicKey, by.PrivateKey)
@@ -33,10 +33,10 @@ func aged(t *testing.T, text string, certificate, key []byte, life, left time.Du
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 }
 
-// An authority that does not sign ends a run only where the host needs the certificate soon.
-func TestAnAuthorityThatFails(t *testing.T) {
+// A signing failure fails a run only if the host needs the certificate soon.
+func TestFailingCA(t *testing.T) {
 	t.Setenv(signs, "1")
-	certificate, key := authority(t)
+	certificate, key := newCA(t)
 	for _, x := range []struct {
 		name       string
 		life, left time.Duration
@@ -50,13 +50,14 @@ func TestAnAuthorityThatFails(t *testing.T) {
 		{"ended", 90 * day, -time.Hour, nil, true},
 		{"another name", 90 * day, 29 * day, func(c *roletest.Cluster) { c.Hosts[2].Name = "balancer" }, true},
 	} {
-		h := machine()
-		if _, err := hosts(signingBy(t, certificate, certificate, key, "")).Apply(t, "db1", "server", h, false); err != nil {
+		h := newMachine()
+		if _, err := newCluster(signingBy(t, certificate, certificate, key, "")).Apply(t, "db1", "server", h,
+			false); err != nil {
 			t.Fatal(err)
 		}
-		present := aged(t, h.Content(pki.CertificatePath("postgres")), certificate, key, x.life, x.left)
+		present := agedCertificate(t, h.Content(pki.CertificatePath("postgres")), certificate, key, x.life, x.left)
 		h.Put(pki.CertificatePath("postgres"), present)
-		c := hosts(signingBy(t, certificate, certificate, key, "refused"))
+		c := newCluster(signingBy(t, certificate, certificate, key, "refused"))
 		if x.another != nil {
 			x.another(&c)
 		}
@@ -67,26 +68,27 @@ func TestAnAuthorityThatFails(t *testing.T) {
 		if (err != nil) != x.fails || len(steps.Changed()) > 0 || h.Content(pki.CertificatePath("postgres")) != present {
 			t.Errorf("%s: %v, want an error: %t\n%s", x.name, err, x.fails, steps)
 		}
-		want := time.Now().Add(x.left).UTC().Format("ends on "+time.DateOnly) + " "
+		want := time.Now().Add(x.left).UTC().Format("expires on "+time.DateOnly) + " "
 		if warnings := fmt.Sprint(steps.Warnings()); !x.fails && (!strings.Contains(warnings, want) || !strings.Contains(warnings, "no token for CN=db1")) {
 			t.Errorf("%s: %s, want %q", x.name, warnings, want)
 		}
 	}
 }
 
-// The controller answers a request for each certificate. So only one role asks for pgrun's own as
-// long as that holds, and any role does after that.
+// The controller accepts one request per certificate. So only one role renews pgrun's own certificate while it is valid
+// for long enough, and any role does after that.
 func TestOneRoleRenewsPgrunsOwnCertificate(t *testing.T) {
-	certificate, key := authority(t)
+	certificate, key := newCA(t)
 	for _, x := range []struct {
 		left        time.Duration
 		server, pki int // changes
 	}{{100 * day, 0, 1}, {30 * day, 1, 0}} {
-		c, h := hosts(members(section(certificate, key))), machine()
+		c, h := newCluster(withMembers(pkiSection(certificate, key))), newMachine()
 		if _, err := c.Apply(t, "db1", "server", h, false); err != nil {
 			t.Fatal(err)
 		}
-		h.Put(pki.CertificatePath("pgrun"), aged(t, h.Content(pki.CertificatePath("pgrun")), certificate, key, 365*day, x.left))
+		h.Put(pki.CertificatePath("pgrun"), agedCertificate(t, h.Content(pki.CertificatePath("pgrun")), certificate, key,
+			365*day, x.left))
 		for i, role := range []string{"server", "pki"} {
 			if steps, err := c.Apply(t, "db1", role, h, false); err != nil || len(steps.Changed()) != []int{x.server, x.pki}[i] {
 				t.Errorf("%s, %s left: %v\n%s", role, x.left, err, steps)

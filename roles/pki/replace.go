@@ -10,94 +10,95 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-const nameTheKnown = "have ca_certificate and ca_key name the authority that it knows (%s), " +
-	"and rotate-ca.yml replace that"
+const useTrustedCAHint = "set ca_certificate and ca_key to the CA that it trusts (%s), then replace that CA with " +
+	"rotate-ca.yml"
 
-// Replaced compares the authorities that this host knows with those that it should know:
-// whether they differ, and whether the host knows the one that signs now. Before its first
-// certificate a host knows none, and they do not differ.
+// Replaced compares the CAs that this host trusts with those that it should trust. It reports whether they differ, and
+// whether the host trusts the current signing CA. A host without certificates trusts no CA yet, which does not count as
+// a difference.
 func (r *Role) Replaced(ctx context.Context, v *runner.View, h modules.Reader) (differ, known bool, err error) {
-	before, now, err := r.authorities(ctx, v, h)
+	before, now, err := r.currentAndDesiredCAs(ctx, v, h)
 	if err != nil || len(before) == 0 {
 		return false, true, err
 	}
-	return !slices.EqualFunc(before, now, (*x509.Certificate).Equal), contains(before, now[0]), nil
+	return !slices.EqualFunc(before, now, (*x509.Certificate).Equal), containsCert(before, now[0]), nil
 }
 
-// authorities returns those that this host knows, and those that it should know.
-func (r *Role) authorities(ctx context.Context, v *runner.View, h modules.Reader) (before, now []*x509.Certificate, err error) {
-	if _, before, err = trusted(ctx, v, h); err != nil || len(before) == 0 {
+// currentAndDesiredCAs returns the CAs that this host trusts and those that it should trust.
+func (r *Role) currentAndDesiredCAs(ctx context.Context, v *runner.View, h modules.Reader) (before,
+	now []*x509.Certificate, err error) {
+	if _, before, err = readTrustedCAs(ctx, v, h); err != nil || len(before) == 0 {
 		return nil, nil, err
 	}
-	stage, err := r.stage(ctx, v, h)
+	stage, err := r.detectStage(ctx, v, h)
 	if err != nil {
 		return nil, nil, err
 	}
-	now, err = certificates(stage.trusted)
+	now, err = parseCertificates(stage.trusted)
 	return before, now, err
 }
 
-// check refuses a new authority while a host of the cluster would not learn of it: that host
-// would refuse the certificates of the others, or they would refuse its own.
-func (r *Role) check(ctx context.Context, t *runner.Target) error {
+// checkCAChange refuses a new CA unless the run reaches every host of the cluster. A host that missed the change would
+// reject the others' certificates, or they would reject its own.
+func (r *Role) checkCAChange(ctx context.Context, t *runner.Target) error {
 	if !r.On() {
 		return nil
 	}
-	if err := r.refuseNewcomer(ctx, t); err != nil {
+	if err := r.refuseNewHost(ctx, t); err != nil {
 		return err
 	}
-	before, now, err := r.authorities(ctx, t.View, t)
+	before, now, err := r.currentAndDesiredCAs(ctx, t.View, t)
 	if err != nil || len(before) == 0 {
 		return err
 	}
-	kept := slices.DeleteFunc(slices.Clone(before), func(c *x509.Certificate) bool { return !contains(now, c) })
+	kept := slices.DeleteFunc(slices.Clone(before), func(c *x509.Certificate) bool { return !containsCert(now, c) })
 	if len(kept) == len(before) && before[0].Equal(now[0]) {
-		return nil // at most, there is one more to believe
+		return nil // at most, a trusted CA is added
 	}
-	if err := r.refuseUnknown(ctx, t, before, now, kept); err != nil {
+	if err := r.refuseUntrusted(ctx, t, before, now, kept); err != nil {
 		return err
 	}
-	// A host that knows none of the section's authorities was away while they were replaced.
-	// It has nothing to lose. If the others were not away, their etcd refuses.
-	if missing := absent(t.Observer); len(missing) > 0 {
-		return runner.Refusing("pki: the authority changes, and this run is without %s", strings.Join(missing, ", ")).
-			Because("the hosts would refuse each other's certificates").
-			Next("if a host is gone for good, take it out of the cluster first").
+	// A host that trusts none of the configured CAs was down during their rotation, and has nothing to lose. If the other
+	// hosts were not down, their etcd role refuses the change.
+	if missing := unreachedHosts(t.Observer); len(missing) > 0 {
+		return runner.Refusing("pki: the CA changes, and this run does not include %s", strings.Join(missing, ", ")).
+			Because("the hosts would reject each other's certificates").
+			Next("if a host is permanently gone, take it out of the cluster first").
 			Next("run site.yml on all hosts of the cluster, without --limit")
 	}
 	return nil
 }
 
-// refuseUnknown refuses an authority that others do not know yet. kept are those that the host
-// knows and that the inventory still has.
-func (r *Role) refuseUnknown(ctx context.Context, t *runner.Target, before, now, kept []*x509.Certificate) error {
+// refuseUntrusted refuses a CA that the hosts do not trust yet. kept are the CAs that this host trusts and that are
+// still in the inventory.
+func (r *Role) refuseUntrusted(ctx context.Context, t *runner.Target, before, now, kept []*x509.Certificate) error {
 	switch {
-	case len(kept) > 0 && !contains(before, now[0]):
-		return runner.Refusing("pki: %s does not know the authority that comes first in ca_certificate", t.Host.Name).
-			Next(nameTheKnown, FolderOf(t.View).Authority())
+	case len(kept) > 0 && !containsCert(before, now[0]):
+		return runner.Refusing("pki: %s does not trust the first CA in ca_certificate", t.Host.Name).
+			Next(useTrustedCAHint, FolderOf(t.View).Authority())
 	case len(kept) > 0:
 		return r.refuseHalfway(ctx, t, kept)
 	case !r.Members:
-		return runner.Refusing("pki: %s knows none of the authorities in ca_certificate", t.Host.Name).
-			Because("clients that verify the server would refuse its next certificate").
-			Next(nameTheKnown, FolderOf(t.View).Authority()).
-			Next("or, if only this host was away while the authority was replaced, delete that file on it and run again").
-			Next("or, if the key of the old authority is lost, give the clients both certificates, " +
+		return runner.Refusing("pki: %s trusts none of the CAs in ca_certificate", t.Host.Name).
+			Because("clients that verify the server would reject its next certificate").
+			Next(useTrustedCAHint, FolderOf(t.View).Authority()).
+			Next("or, if only this host was down while the CA was replaced, delete that file on it and run again").
+			Next("or, if the key of the old CA is lost, give the clients both certificates, " +
 				"delete the file on all hosts, and run site.yml on all of them")
 	}
 	return nil
 }
 
-// refuseHalfway refuses to forget an authority whose certificates are still in use: the
-// inventory has changed before rotate-ca.yml was through.
+// refuseHalfway refuses to drop a CA whose certificates are still in use. That happens if the inventory was changed
+// before rotate-ca.yml finished.
 func (r *Role) refuseHalfway(ctx context.Context, t *runner.Target, kept []*x509.Certificate) error {
-	own, err := shown(ctx, t.View, t)
+	own, err := readHostCertificates(ctx, t.View, t)
 	if err != nil {
 		return err
 	}
 	for _, c := range own {
-		if !slices.ContainsFunc(kept, func(a *x509.Certificate) bool { return signer{authority: a}.signed(c) }) {
-			return runner.Refusing("pki: %s still shows a certificate of an authority that is no longer in the inventory",
+		if !slices.ContainsFunc(kept, func(a *x509.Certificate) bool { return signer{ca: a}.hasSigned(c) }) {
+			return runner.Refusing("pki: %s still uses a certificate from a CA that is no longer in the inventory",
 				t.Host.Name).
 				Next("write ca_certificate, ca_key, next_certificate and next_key as they were").
 				Next("run rotate-ca.yml again until it succeeds")
@@ -106,26 +107,26 @@ func (r *Role) refuseHalfway(ctx context.Context, t *runner.Target, kept []*x509
 	return nil
 }
 
-// refuseNewcomer refuses the first certificates of a host while one authority replaces
-// another: only hosts that have some know how far that is.
-func (r *Role) refuseNewcomer(ctx context.Context, t *runner.Target) error {
+// refuseNewHost refuses to issue a host's first certificates during a CA rotation. Only a host that already has
+// certificates can tell how far the rotation has progressed.
+func (r *Role) refuseNewHost(ctx context.Context, t *runner.Target) error {
 	if r.NextCertificate == "" || len(t.Host.Certificates()) == 0 {
 		return nil
 	}
-	_, list, err := trusted(ctx, t.View, t)
+	_, list, err := readTrustedCAs(ctx, t.View, t)
 	if err != nil || len(list) > 0 {
 		return err
 	}
-	if own, err := shown(ctx, t.View, t); err != nil || len(own) > 0 {
+	if own, err := readHostCertificates(ctx, t.View, t); err != nil || len(own) > 0 {
 		return err
 	}
-	return runner.Refusing("pki: %s has no certificate yet, and next_certificate is to replace the authority",
+	return runner.Refusing("pki: %s has no certificate yet, and next_certificate is set for a CA rotation",
 		t.Host.Name).
-		Next("leave this host out of the inventory until rotate-ca.yml is through").
+		Next("leave this host out of the inventory until rotate-ca.yml has finished").
 		Next("or, for a new cluster, take next_certificate and next_key out")
 }
 
-// absent names the hosts with certificates that this run does not reach.
-func absent(o *runner.Observer) []string {
+// unreachedHosts returns the hosts with certificates that this run does not reach.
+func unreachedHosts(o *runner.Observer) []string {
 	return o.Unreached(slices.DeleteFunc(slices.Clone(o.Peers()), func(p runner.Peer) bool { return len(p.Certificates()) == 0 }))
 }

@@ -9,29 +9,33 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// A new authority comes to all hosts at the same time, or they would refuse each other.
-func TestANewAuthorityNeedsAllHosts(t *testing.T) {
-	first, firstKey := authority(t)
-	second, secondKey := authority(t)
+// A new CA must reach all hosts in the same run, or they would reject each other.
+func TestNewCANeedsAllHosts(t *testing.T) {
+	first, firstKey := newCA(t)
+	second, secondKey := newCA(t)
 	both, turned := append(first[:len(first):len(first)], second...), append(second[:len(second):len(second)], first...)
 	for name, x := range map[string]struct {
 		before, now, key []byte
 		leftOut, failed  []string
-		want             string // "": it goes on
+		want             string // "" if the run continues
 	}{
-		"the same, limited":                  {first, first, firstKey, []string{"db2"}, nil, ""},
-		"the first run, limited":             {first, both, firstKey, []string{"db2"}, nil, ""},
-		"the second run":                     {both, turned, secondKey, nil, nil, ""},
-		"the second run, limited":            {both, turned, secondKey, []string{"db2", "lb1"}, nil, "this run is without db2, lb1"},
-		"the second run, a balancer is down": {both, turned, secondKey, nil, []string{"lb1"}, "this run is without lb1"},
-		"the third run":                      {turned, second, secondKey, nil, nil, ""},
-		"the third run, limited":             {turned, second, secondKey, []string{"db2"}, nil, "this run is without db2"},
-		"it missed the first run":            {first, turned, secondKey, nil, nil, "rotate-ca.yml replace that"},
-		"it missed all runs":                 {first, second, secondKey, nil, nil, ""},
-		"one run for all three, limited":     {first, second, secondKey, []string{"db2"}, nil, "this run is without db2"},
-		"a damaged file":                     {[]byte("x"), second, secondKey, []string{"db2"}, nil, ""},
+		"the same, limited":      {first, first, firstKey, []string{"db2"}, nil, ""},
+		"the first run, limited": {first, both, firstKey, []string{"db2"}, nil, ""},
+		"the second run":         {both, turned, secondKey, nil, nil, ""},
+		"the second run, limited": {both, turned, secondKey, []string{"db2", "lb1"}, nil,
+			"this run does not include db2, lb1"},
+		"the second run, a balancer is down": {both, turned, secondKey, nil, []string{"lb1"},
+			"this run does not include lb1"},
+		"the third run": {turned, second, secondKey, nil, nil, ""},
+		"the third run, limited": {turned, second, secondKey, []string{"db2"}, nil,
+			"this run does not include db2"},
+		"it missed the first run": {first, turned, secondKey, nil, nil, "replace that CA with rotate-ca.yml"},
+		"it missed all runs":      {first, second, secondKey, nil, nil, ""},
+		"one run for all three, limited": {first, second, secondKey, []string{"db2"}, nil,
+			"this run does not include db2"},
+		"a damaged file": {[]byte("x"), second, secondKey, []string{"db2"}, nil, ""},
 	} {
-		c, h := hosts(members(section(x.now, x.key))), machine()
+		c, h := newCluster(withMembers(pkiSection(x.now, x.key))), newMachine()
 		h.PutDir("/etc/ssl/pgrun", modules.Root(0o755))
 		h.Put(pki.AuthorityPath, string(x.before))
 		c.LeftOut, c.Failed = x.leftOut, x.failed
@@ -49,16 +53,17 @@ func TestANewAuthorityNeedsAllHosts(t *testing.T) {
 	}
 }
 
-// Without TLS between members nobody else notices that the authority is another one.
-func TestAnotherAuthorityIsRefusedWithoutMembers(t *testing.T) {
-	first, _ := authority(t)
-	second, key := authority(t)
-	c, h := hosts(section(second, key)), machine()
+// Without TLS between members, no other role notices that the CA has changed.
+func TestAnotherCAIsRefusedWithoutMembers(t *testing.T) {
+	first, _ := newCA(t)
+	second, key := newCA(t)
+	c, h := newCluster(pkiSection(second, key)), newMachine()
 	h.PutDir("/etc/ssl/pgrun", modules.Root(0o755))
 	h.Put(pki.AuthorityPath, string(first))
 	target, _ := c.Target(t, "db1", "pki", h, false)
 	check := func() error { return c.Action(t, "db1", "pki", "check").Do(t.Context(), target) }
-	if err := check(); !runner.IsRefused(err) || !strings.Contains(err.Error(), "db1 knows none of the authorities in ca_certificate") {
+	if err := check(); !runner.IsRefused(err) || !strings.Contains(err.Error(), "db1 trusts none of the CAs in "+
+		"ca_certificate") {
 		t.Error(err)
 	}
 	h.Delete(pki.AuthorityPath)

@@ -22,7 +22,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// signs is the variable with which the test's own binary is a program that signs.
+// signs is the environment variable that makes the test binary act as a signing program.
 const signs = "PGRUN_TEST_SIGNS"
 
 func TestMain(m *testing.M) {
@@ -90,10 +90,10 @@ func signRequest(certificate, key, fault string) error {
 	return err
 }
 
-// signing is a section pki whose authority is a program.
-func signing(t *testing.T, fault string) string {
+// signingSection returns a section pki that signs with a program.
+func signingSection(t *testing.T, fault string) string {
 	t.Helper()
-	certificate, key := authority(t)
+	certificate, key := newCA(t)
 	t.Setenv(signs, "1")
 	return signingBy(t, certificate, certificate, key, fault)
 }
@@ -112,7 +112,7 @@ func signingBy(t *testing.T, trusted, certificate, key []byte, fault string) str
 
 // A host gets its certificate from a program as it does from a key.
 func TestAProgramSigns(t *testing.T) {
-	c, h := hosts(signing(t, "")), machine()
+	c, h := newCluster(signingSection(t, "")), newMachine()
 	for run, changes := range []bool{true, false} {
 		steps, err := c.Apply(t, "db1", "server", h, false)
 		if err != nil || (len(steps.Changed()) > 0) != changes {
@@ -122,49 +122,52 @@ func TestAProgramSigns(t *testing.T) {
 			t.Errorf("run %d: it ends in 90 days, and the warnings are %q", run+1, warnings)
 		}
 	}
-	got := parse(t, h.Content(pki.CertificatePath("postgres")))
+	got := parseCertificate(t, h.Content(pki.CertificatePath("postgres")))
 	if got.Subject.CommonName != "db1" || got.VerifyHostname("10.0.0.21") != nil || got.VerifyHostname("pg.example.com") != nil {
 		t.Errorf("%s: %s, %s", got.Subject, got.DNSNames, got.IPAddresses)
 	}
 }
 
-// The program's certificate comes to a host only if its service and clients can use it.
+// A host gets the program's certificate only if its service and clients can use it.
 func TestWhatAProgramPrintsIsChecked(t *testing.T) {
 	for fault, want := range map[string]string{
 		"name":      "names are missing. It must be for the key and the names in the request (db1, lb1, pg.example.com, 10.0.0.11, ",
-		"expired":   "it ends on ",
-		"use":       "it is for another use",
-		"authority": "it is for another use",
+		"expired":   "it expires on ",
+		"use":       "it has the wrong key usage",
+		"authority": "it has the wrong key usage",
 		"key":       "it is for another key",
 		"text":      "the program printed no certificate in PEM",
 		"refused":   "exit status 1: no token for CN=db1",
 		"both uses": "",
 	} {
-		h := machine()
-		_, err := hosts(signing(t, fault)).Apply(t, "db1", "server", h, false)
+		h := newMachine()
+		_, err := newCluster(signingSection(t, fault)).Apply(t, "db1", "server", h, false)
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want) || h.Content(pki.CertificatePath("postgres")) != "") {
 			t.Errorf("%s: %v, want %q", fault, err, want)
 		}
 	}
 	t.Setenv(signs, "1")
-	trusted, _ := authority(t)
-	certificate, key := authority(t)
-	if _, err := hosts(signingBy(t, trusted, certificate, key, "")).Apply(t, "db1", "server", machine(), false); err == nil || !strings.Contains(err.Error(), "another authority signed it") {
+	trusted, _ := newCA(t)
+	certificate, key := newCA(t)
+	if _, err := newCluster(signingBy(t, trusted, certificate, key, "")).Apply(t, "db1", "server", newMachine(),
+		false); err == nil || !strings.Contains(err.Error(), "another CA signed it") {
 		t.Errorf("another authority: %v", err)
 	}
-	if _, err := hosts(members(signing(t, "both uses"))).Apply(t, "db1", "server", machine(), false); err == nil || !strings.Contains(err.Error(), "for servers alone") {
+	if _, err := newCluster(withMembers(signingSection(t, "both uses"))).Apply(t, "db1", "server", newMachine(),
+		false); err == nil || !strings.Contains(err.Error(), "for servers only") {
 		t.Errorf("a server that could get into etcd: %v", err)
 	}
 }
 
-// Clients need to know only the root, whichever authority signs.
-func TestAnAuthorityBelowARoot(t *testing.T) {
+// Clients need to trust only the root, whichever CA signs.
+func TestIntermediateCA(t *testing.T) {
 	t.Setenv(signs, "1")
-	root, certificate, key := below(t)
+	root, certificate, key := caBelowRoot(t)
 	trusted := append(slices.Clone(certificate), root...)
-	for name, section := range map[string]string{"a key": section(trusted, key), "a program": signingBy(t, trusted, certificate, key, "")} {
-		h := machine()
-		if _, err := hosts(section).Apply(t, "db1", "server", h, false); err != nil {
+	for name, section := range map[string]string{"a key": pkiSection(trusted, key), "a program": signingBy(t, trusted,
+		certificate, key, "")} {
+		h := newMachine()
+		if _, err := newCluster(section).Apply(t, "db1", "server", h, false); err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
@@ -172,14 +175,15 @@ func TestAnAuthorityBelowARoot(t *testing.T) {
 		roots, between := x509.NewCertPool(), x509.NewCertPool()
 		roots.AppendCertsFromPEM(root)
 		between.AppendCertsFromPEM([]byte(shown))
-		if _, err := parse(t, shown).Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, DNSName: "db1"}); err != nil {
+		if _, err := parseCertificate(t, shown).Verify(x509.VerifyOptions{Roots: roots, Intermediates: between,
+			DNSName: "db1"}); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-// below makes an authority that a root signs.
-func below(t *testing.T) (root, certificate, key []byte) {
+// caBelowRoot creates a root and a CA that it signs.
+func caBelowRoot(t *testing.T) (root, certificate, key []byte) {
 	t.Helper()
 	var above *x509.Certificate
 	var signer *ecdsa.PrivateKey
@@ -203,45 +207,46 @@ func below(t *testing.T) (root, certificate, key []byte) {
 	return root, certificate, key
 }
 
-// A program may copy what is in a request, so it gets none that asks for more or less than an
-// honest host does.
+// A program may copy anything from a request, so it only gets requests that exactly match the expected one.
 func TestAProgramGetsOnlyHonestRequests(t *testing.T) {
-	c := hosts(signing(t, ""))
+	c := newCluster(signingSection(t, ""))
 	key, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	for name, asked := range map[string]x509.CertificateRequest{
 		"no names":     {},
 		"an authority": {DNSNames: []string{"db1"}, ExtraExtensions: []pkix.Extension{{Id: []int{2, 5, 29, 19}, Critical: true, Value: []byte{0x30, 3, 1, 1, 0xff}}}},
 	} {
 		view, _ := c.View(t, "db1", "pki")
-		_, err := c.Role(t, "db1", "pki").(*pki.Role).Sign(t.Context(), view, runner.SigningRequest{Purpose: "postgres", Request: request(t, asked, key)})
+		_, err := c.Role(t, "db1", "pki").(*pki.Role).Sign(t.Context(), view, runner.SigningRequest{Purpose: "postgres",
+			Request: newRequest(t, asked, key)})
 		if err == nil || !strings.Contains(err.Error(), "the request of db1 is not signed") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
 
-// One authority may replace another whichever way they sign.
-func TestAProgramSignsForTheNextAuthority(t *testing.T) {
-	next := signing(t, "")
-	old, oldKey := authority(t)
-	h := machine()
-	if _, err := hosts(section(old, oldKey)).Apply(t, "db1", "server", h, false); err != nil {
+// One CA may replace another, whether they sign with a key or a program.
+func TestAProgramSignsForTheNextCA(t *testing.T) {
+	next := signingSection(t, "")
+	old, oldKey := newCA(t)
+	h := newMachine()
+	if _, err := newCluster(pkiSection(old, oldKey)).Apply(t, "db1", "server", h, false); err != nil {
 		t.Fatal(err)
 	}
 	_, following, _ := strings.Cut(next, "ca_certificate")
-	rotating := hosts(strings.TrimSuffix(section(old, oldKey), "}") + ", next_certificate" + strings.Replace(following, "sign_command", "next_sign_command", 1))
+	rotating := newCluster(strings.TrimSuffix(pkiSection(old, oldKey), "}") + ", next_certificate" +
+		strings.Replace(following, "sign_command", "next_sign_command", 1))
 	for _, action := range []string{"introduce", "sign", "forget"} {
-		if _, err := act(t, rotating, action, h); err != nil {
+		if _, err := runAction(t, rotating, action, h); err != nil {
 			t.Fatalf("%s: %v", action, err)
 		}
 	}
-	if _, err := hosts(next).Apply(t, "db1", "server", h, false); err != nil {
+	if _, err := newCluster(next).Apply(t, "db1", "server", h, false); err != nil {
 		t.Errorf("afterwards: %v", err)
 	}
 }
 
 func TestOneOfKeyAndProgramSigns(t *testing.T) {
-	certificate, _ := authority(t)
+	certificate, _ := newCA(t)
 	text := strconv.Quote(string(certificate))
 	for section, want := range map[string]string{
 		"{ca_certificate: " + text + ", sign_command: [step]}":                            "",
@@ -250,7 +255,8 @@ func TestOneOfKeyAndProgramSigns(t *testing.T) {
 		"{ca_certificate: " + text + ", sign_command: [step], next_sign_command: [step]}": "problem: next_certificate: is missing",
 		"{ca_certificate: " + text + "}":                                                  "problem: ca_key: is missing",
 	} {
-		if got := strings.Join(hosts(section).Validate(t, "db1", "pki").Lines(), "\n"); !strings.HasPrefix(got, want) || (want == "") != (got == "") {
+		if got := strings.Join(newCluster(section).Validate(t, "db1", "pki").Lines(), "\n"); !strings.HasPrefix(got, want) ||
+			(want == "") != (got == "") {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

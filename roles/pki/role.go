@@ -1,23 +1,18 @@
-// Package pki has the cluster's authority, which signs a certificate for each
-// service that shows one to its clients. Clients of PostgreSQL and PgBouncer can connect
-// with sslmode=verify-full and the authority's certificate. With `members`, etcd,
-// Patroni and pgrun also know each other by such certificates.
+// Package pki manages the cluster's CA, which signs a certificate for each service that uses TLS. Clients of PostgreSQL
+// and PgBouncer can connect with sslmode=verify-full and the CA certificate. With `members`, etcd, Patroni and pgrun
+// also authenticate each other with such certificates.
 //
-// A host makes its private keys itself, and they never leave it. The authority's key stays
-// on the machine that runs pgrun, which signs only the names and addresses that the
-// inventory gives the host. With --local every host needs the key, and whoever is root
-// on one of them can pass for any other.
+// Each host generates its own private keys, and they never leave it. The CA key stays on the machine that runs pgrun,
+// which signs only the names and addresses that the inventory gives the host. With --local every host needs the CA key,
+// so root on any host can impersonate any other.
 //
-// A certificate is good for a year. `site.yml` renews it in the last third of that, and the
-// service reads it by a reload. So run `site.yml` at least every three months: clients that
-// verify the server refuse an expired certificate. Certificates of members are good for five
-// years, unless sign_command signs them for less. If the authority does not sign, a run only
-// warns, and goes on, while the present certificate is good for another quarter of its life
-// (three months at most).
+// A certificate is valid for a year. `site.yml` renews it in the last third of that time and reloads the service. So
+// run `site.yml` at least every three months: clients that verify the server reject an expired certificate. Member
+// certificates are valid for five years, unless sign_command signs them for less. If signing fails, the run only warns
+// as long as the current certificate has a quarter of its lifetime left (three months at most).
 //
-// A host that leaves the cluster keeps its certificates until they end. remove-node.yml
-// deletes the keys with which it got into etcd. If the host could not be reached, or you
-// do not trust it, replace the authority.
+// The certificates of a host that leaves the cluster stay valid until they expire. remove-node.yml deletes the keys
+// that gave it access to etcd. If the host was unreachable, or you do not trust it, replace the CA.
 package pki
 
 import (
@@ -36,69 +31,56 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Name of the role in the registry.
+// Name is the name of the role in the registry.
 const Name = "pki"
 
 // Role is the section pki.
 type Role struct {
-	// The authority's certificate in PEM, or !file with its path. With it, and
-	// sslmode=verify-full, clients can be sure to talk to this cluster, and replicas to
-	// copy from their leader. Without it, PostgreSQL has TLS only if postgres.parameters
-	// has ssl and a certificate, which take precedence over this section. `pgrun init`
-	// makes an authority, and rotate-ca.yml replaces it. If there are several
-	// certificates, the first is the one that signs. To end TLS in a running cluster, take
-	// the section out and write `ssl: off` into postgres.parameters.
+	// The CA certificate in PEM, or !file with its path. With it and sslmode=verify-full, clients can verify that they are
+	// connected to this cluster, and replicas that they replicate from their leader. Without it, PostgreSQL has TLS only
+	// if postgres.parameters has ssl and a certificate, which take precedence over this section. `pgrun init` creates a
+	// CA, and rotate-ca.yml replaces it. If there are several certificates, the first is the one that signs. To turn TLS
+	// off in a running cluster, remove the section and write `ssl: off` into postgres.parameters.
 	CACertificate config.Text `yaml:"ca_certificate"`
-	// The authority's private key in PEM, not encrypted. Whoever has it can pass for
-	// any server of the cluster, and get into etcd. pgrun never sends it to a host; with
-	// --local each host must have it.
+	// The CA's private key in PEM, not encrypted. Anyone who has it can impersonate any server of the cluster and access
+	// etcd. pgrun never sends it to a host; with --local each host must have it.
 	CAKey config.Secret `yaml:"ca_key"`
-	// A program that signs certificates, in place of ca_key, as a list of arguments: the client
-	// of Vault, step-ca or a cloud's authority. The machine that runs pgrun (with --local, the
-	// host) starts it without a shell, in the folder of the file that names it. The program
-	// reads a certificate request in PEM from its standard input. Within 30 seconds it must
-	// print the certificate in PEM, followed by any intermediate certificates. It runs for
-	// several hosts at the same time, which `openssl x509 -CAcreateserial` cannot. The certificate
-	// must have all names and uses of the request. With members, or where pgBackRest speaks TLS, a
-	// certificate that is requested for servers only must not be valid for clients: it would open
-	// etcd, or the backups. An example for Vault: [vault, write, -field=certificate,
-	// pki/sign-verbatim, csr=-, ttl=8760h]. With members, write ttl=43800h:
-	// the cluster has no leader once the members' certificates have expired. Error messages of
-	// the program are shown and sent to the host, so they must not contain secrets. In
-	// ca_certificate, write the certificate of the authority that signs first, and that of its
-	// root after it. With members, or a host in the group backup, the authority must be a root
-	// itself, such as a mount of its own in Vault.
+	// A program that signs certificates in place of ca_key, as a list of arguments: the client of Vault, step-ca or a
+	// cloud CA. The machine that runs pgrun (with --local, the host) starts it without a shell, in the directory of the
+	// file that names it. The program reads a certificate request in PEM from its standard input. Within 30 seconds it
+	// must print the certificate in PEM, followed by any intermediate certificates. It runs for several hosts
+	// concurrently, which `openssl x509 -CAcreateserial` does not support. The certificate must have all names and key
+	// usages of the request. With members, or if pgBackRest uses TLS, a certificate requested for servers only must not be
+	// valid for clients, since it would grant access to etcd or the backups. An example for Vault: [vault, write,
+	// -field=certificate, pki/sign-verbatim, csr=-, ttl=8760h]. With members, write ttl=43800h: the cluster has no leader
+	// once the members' certificates have expired. The program's error messages are shown and sent to the host, so they
+	// must not contain secrets. In ca_certificate, write the certificate of the signing CA first, followed by that of its
+	// root. With members, or a host in the group backup, the CA must itself be a root, such as a dedicated mount in Vault.
 	SignCommand config.Command `yaml:"sign_command"`
-	// The certificate of the authority that is to replace the one in ca_certificate.
-	// `pgrun init --next` makes it, and rotate-ca.yml does the replacement; site.yml does
-	// not. Clients that verify the server need both certificates before that. Afterwards,
-	// move the new certificate to ca_certificate and its key to ca_key, and take
-	// next_certificate and next_key out of the inventory.
+	// The certificate of the CA that will replace the one in ca_certificate. `pgrun init --next` creates it, and
+	// rotate-ca.yml does the rotation; site.yml does not. Clients that verify the server need both certificates before the
+	// rotation. Afterwards, move the new certificate to ca_certificate and its key to ca_key, and remove next_certificate
+	// and next_key from the inventory.
 	NextCertificate config.Text `yaml:"next_certificate"`
 	// The private key of next_certificate. Like ca_key, it is never sent to a host.
 	NextKey config.Secret `yaml:"next_key"`
-	// In place of next_key, the program that signs for the next authority, as sign_command
-	// does for this one.
+	// A program that signs for the next CA in place of next_key, as sign_command does for the current CA.
 	NextSignCommand config.Command `yaml:"next_sign_command"`
-	// Further names or addresses by which clients reach the cluster, such as a name in
-	// DNS that leads to the balancers. The certificates have the hosts' names and
-	// addresses in the inventory, and those of the balancers. By any other name,
-	// clients with sslmode=verify-full refuse to connect. pgrun warns if a certificate in
-	// postgres.parameters is for none of these names.
+	// Additional names or addresses by which clients reach the cluster, such as a DNS name that points to the balancers.
+	// The certificates already have the inventory names and addresses of their hosts and of the balancers. Clients with
+	// sslmode=verify-full refuse to connect by any other name. pgrun warns if a certificate in postgres.parameters matches
+	// none of these names.
 	Names []string `yaml:"names"`
-	// Lets clients of cluster.networks in only with TLS. Without it, a client that does not
-	// ask for TLS sends its queries, and gets their results, unencrypted.
-	// The drivers of most languages use TLS wherever the server offers it. The default
-	// is false, so that a cluster that runs can get certificates first; `pgrun init`
-	// writes true. Rules of postgres.hba stay as they are.
+	// Requires TLS for clients in cluster.networks. Without it, a client that does not request TLS sends queries and
+	// receives results unencrypted. The drivers of most languages use TLS whenever the server offers it. The default is
+	// false, so that a running cluster can get certificates first; `pgrun init` writes true. Rules in postgres.hba are not
+	// affected.
 	Required bool `yaml:"required"`
-	// TLS between the members of the cluster: etcd answers only those who have a
-	// certificate of the cluster for that, and Patroni's REST API proves who it is.
-	// Without it, whoever reaches etcd's port decides who leads, and can run programs
-	// on the database hosts. etcd cannot change this while it runs, so only a new
-	// cluster can get it: the default is false for those that exist, and `pgrun
-	// init` writes true. The members must reach each other at the addresses of the
-	// inventory, without NAT. The authority must sign for nobody else.
+	// Enables TLS between the members of the cluster: etcd requires a client certificate from the cluster's CA, and
+	// Patroni's REST API presents a server certificate. Without it, anyone who can reach etcd's port can change the leader
+	// and run programs on the database hosts. A running etcd cannot change this, so only a new cluster can enable it: the
+	// default is false for the sake of existing clusters, and `pgrun init` writes true. The members must reach each other
+	// at their inventory addresses, without NAT. The CA must not sign for anything else.
 	Members bool `yaml:"members"`
 }
 
@@ -106,13 +88,13 @@ type Role struct {
 // without it.
 func New() runner.Role { return &Role{} }
 
-// BaseRole has built-in playbooks run the role without a section too.
+// BaseRole makes the built-in playbooks run the role even if it has no section.
 func (*Role) BaseRole() {}
 
 // On reports whether the cluster has certificates.
 func (r *Role) On() bool { return r.CACertificate != "" }
 
-// HostRule is the kind of line in pg_hba.conf that lets clients in.
+// HostRule returns the connection type for client rules in pg_hba.conf.
 func (r *Role) HostRule() string {
 	if r.On() && r.Required {
 		return "hostssl"
@@ -120,10 +102,10 @@ func (r *Role) HostRule() string {
 	return "host"
 }
 
-// Between reports whether members speak TLS with each other.
+// Between reports whether TLS between members is enabled.
 func (r *Role) Between() bool { return r.On() && r.Members }
 
-// Address returns where a service for the other members answers.
+// Address returns the URL of a member-to-member service, with https if members use TLS.
 func (r *Role) Address(host netip.Addr, port int) runner.Address {
 	a := runner.HTTP(host, port)
 	if r.Between() {
@@ -132,22 +114,20 @@ func (r *Role) Address(host netip.Addr, port int) runner.Address {
 	return a
 }
 
-// Authority returns the certificates by which clients verify the servers: two while one
-// authority replaces another.
+// Authority returns the CA certificates with which clients verify the servers. During a CA rotation there are two.
 func (r *Role) Authority() string {
 	if r.NextCertificate == "" {
 		return string(r.CACertificate)
 	}
-	return r.both()
+	return r.bothCAs()
 }
 
-// Kept names what never leaves the controller.
+// Kept returns the configuration keys whose values never leave the controller.
 func (r *Role) Kept() []string {
 	return []string{"ca_key", "sign_command", "next_key", "next_sign_command"}
 }
 
-// Publish returns a digest, by which the hosts see that they have the same authority,
-// and the same clients.
+// Publish returns a digest with which the hosts check that they have the same CA and the same TLS settings.
 func (r *Role) Publish(*runner.View) any {
 	if !r.On() {
 		return nil
@@ -155,28 +135,27 @@ func (r *Role) Publish(*runner.View) any {
 	return fmt.Sprintf("%x %t %t", sha256.Sum256([]byte(r.CACertificate+r.NextCertificate)), r.Required, r.Members)
 }
 
-// serves reports whether a host runs a service of the cluster. Such hosts take turns
-// through etcd, and ask Patroni.
-func serves(host runner.Peer) bool {
+// runsService reports whether a host runs a service of the cluster. Such hosts take the maintenance lock in etcd and
+// query Patroni.
+func runsService(host runner.Peer) bool {
 	return slices.ContainsFunc([]string{"etcd", "postgres", "poolers", "balancers", "backup"}, host.In)
 }
 
-// Claims returns the certificate with which pgrun asks the members. Whoever has its key
-// decides who leads, so a host without a service of the cluster gets none.
+// Claims returns pgrun's client certificate for etcd and Patroni. Its key is enough to change the leader, so a host
+// that runs no service of the cluster gets none.
 func (r *Role) Claims(v *runner.View) runner.Claims {
-	if !r.Between() || !serves(v.Host) {
+	if !r.Between() || !runsService(v.Host) {
 		return runner.Claims{}
 	}
-	return runner.Claims{Certificates: []runner.Certificate{{Purpose: own, Owner: "root", Client: true}}}
+	return runner.Claims{Certificates: []runner.Certificate{{Purpose: pgrunPurpose, Owner: "root", Client: true}}}
 }
 
-// Apply makes that certificate, or deletes its key on a host that no longer runs a service of
-// the cluster. The services have their own certificates made when they need them (Ensure). Those
-// that open other services are replaced here, before the run interrupts anything: the authority
-// may have to be set up for that.
+// Apply creates pgrun's client certificate, or deletes its key on a host that no longer runs a service of the cluster.
+// The services request their own certificates through Ensure. Server certificates that are also valid for clients are
+// replaced here, before the run interrupts anything, because the CA may need to be reconfigured for that.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
-	if r.Between() && !serves(t.Host) {
-		return t.Ensure(ctx, modules.File{Path: FolderOf(t.View).Key(own), Absent: true})
+	if r.Between() && !runsService(t.Host) {
+		return t.Ensure(ctx, modules.File{Path: FolderOf(t.View).Key(pgrunPurpose), Absent: true})
 	}
 	if err := Ensure(ctx, t, Name); err != nil {
 		return err
@@ -184,26 +163,26 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.trustPartner(ctx, t); err != nil {
 		return err
 	}
-	return r.narrow(ctx, t)
+	return r.fixKeyUsage(ctx, t)
 }
 
-// folder has the certificates and keys of a host that is not a guest.
-const folder = "/etc/ssl/pgrun"
+// certDir holds the certificates and keys of a host that is not a guest.
+const certDir = "/etc/ssl/pgrun"
 
-// CertificatePath returns where the certificate for a purpose is. Its service reads it
-// again when it changes. Roles that run on guests use FolderOf.
-func CertificatePath(purpose string) string { return Folder(folder).Certificate(purpose) }
+// CertificatePath returns the path of the certificate for a purpose. Its service reloads it when it changes. Roles that
+// run on guests use FolderOf.
+func CertificatePath(purpose string) string { return Folder(certDir).Certificate(purpose) }
 
-// KeyPath returns where the private key for a purpose is.
-func KeyPath(purpose string) string { return Folder(folder).Key(purpose) }
+// KeyPath returns the path of the private key for a purpose.
+func KeyPath(purpose string) string { return Folder(certDir).Key(purpose) }
 
-// Folder has the certificates and keys of a host.
+// Folder is the directory with a host's certificates and keys.
 type Folder string
 
-// FolderOf returns the folder of this host. A guest has its own, since it has another authority.
-func FolderOf(v *runner.View) Folder { return Folder(folder + v.Suffix()) }
+// FolderOf returns this host's certificate directory. A guest has its own, since it has a different CA.
+func FolderOf(v *runner.View) Folder { return Folder(certDir + v.Suffix()) }
 
-// Authority returns the file with the authorities that the host knows.
+// Authority returns the file with the CAs that the host trusts.
 func (f Folder) Authority() string { return f.Certificate("ca") }
 
 // Certificate returns the file with the certificate for a purpose.
@@ -217,54 +196,53 @@ func (f Folder) TLS(purpose string) modules.TLS {
 	return modules.TLS{Authority: f.Authority(), Certificate: f.Certificate(purpose), Key: f.Key(purpose)}
 }
 
-// Reader returns a reader that asks members with pgrun's certificate in this folder. The clients
-// of Patroni and etcd do not know whether they run on a guest.
+// Reader returns a reader that uses pgrun's client certificate from this directory. It is needed because the Patroni
+// and etcd clients do not know whether they run on a guest.
 func (f Folder) Reader(r modules.Reader) modules.Reader { return reader{r, f} }
 
 type reader struct {
 	modules.Reader
-	folder Folder
+	dir Folder
 }
 
 func (r reader) Get(ctx context.Context, request modules.Request) (*modules.Response, error) {
-	if request.TLS.Key == KeyPath(own) {
-		request.TLS = r.folder.TLS(own)
+	if request.TLS.Key == KeyPath(pgrunPurpose) {
+		request.TLS = r.dir.TLS(pgrunPurpose)
 	}
 	return r.Reader.Get(ctx, request)
 }
 
-// AuthorityPath is the file with the certificates by which members of the cluster
-// verify each other.
-const AuthorityPath = folder + "/ca.crt"
+// AuthorityPath is the file with the CA certificates with which members of the cluster verify each other.
+const AuthorityPath = certDir + "/ca.crt"
 
-// own is the purpose of the certificate with which pgrun itself asks members.
-const own = "pgrun"
+// pgrunPurpose is the purpose of pgrun's own client certificate.
+const pgrunPurpose = "pgrun"
 
-// TLS returns how pgrun speaks with a service of a member: with the certificate of
-// this host, unless the service speaks plain text.
+// TLS returns the files for pgrun's requests to a member's service: this host's client certificate, or none if the
+// service uses plain HTTP.
 func TLS(service runner.Address) modules.TLS {
 	if service.Scheme != "https" {
 		return modules.TLS{}
 	}
-	return Folder(folder).TLS(own)
+	return Folder(certDir).TLS(pgrunPurpose)
 }
 
-// Own reports whether the authorities that the hosts know are the cluster's own. With the root of
-// a company they also know everybody else who has a certificate from there.
-func (r *Role) Own() bool { return roots(r.Authority()) }
+// Own reports whether the trusted CAs are dedicated to this cluster, that is, all are roots. Under a company root, the
+// hosts would also trust every other certificate from that root.
+func (r *Role) Own() bool { return allRoots(r.Authority()) }
 
-// WillBeOwn is Own after the replacement of the authority, where one is under way.
+// WillBeOwn is like Own, but for the state after a pending CA rotation.
 func (r *Role) WillBeOwn() bool {
-	return roots(cmp.Or(string(r.NextCertificate), string(r.CACertificate)))
+	return allRoots(cmp.Or(string(r.NextCertificate), string(r.CACertificate)))
 }
 
-func roots(text string) bool {
-	list, _ := certificates(text) // Validate reports what cannot be read
-	return !slices.ContainsFunc(list, func(c *x509.Certificate) bool { return !root(c) })
+func allRoots(text string) bool {
+	list, _ := parseCertificates(text) // Validate reports parse errors
+	return !slices.ContainsFunc(list, func(c *x509.Certificate) bool { return !isRoot(c) })
 }
 
-// validatePeers compares with the other database hosts: clients know one authority,
-// whoever leads. Members that speak TLS with each other are hosts of all groups.
+// validatePeers requires the same section on all database hosts, since clients trust one CA whichever host is the
+// leader. With TLS between members, it compares the hosts of all groups.
 func (r *Role) validatePeers(v *runner.View) {
 	if r.Between() {
 		validateMembers(v)
@@ -274,7 +252,7 @@ func (r *Role) validatePeers(v *runner.View) {
 		return
 	}
 	if others := v.ServersUnlike(Name); len(others) > 0 {
-		v.Problem("", "is not the same on %s: clients of one host would not get into the other when that leads. "+
+		v.Problem("", "is not the same on %s: clients could not connect after a failover to that host. "+
 			"Write the section pki where it applies to all hosts of the cluster", others[0].Name)
 	}
 }
@@ -290,8 +268,8 @@ func validateMembers(v *runner.View) {
 	}
 }
 
-// leave takes from the host that leaves the cluster the keys with which it gets into etcd.
-func leave(ctx context.Context, t *runner.Target) error {
+// deleteClientKeys deletes the keys that give the departing host access to etcd.
+func deleteClientKeys(ctx context.Context, t *runner.Target) error {
 	if t.Host.Name != t.Given[naming.Departing] {
 		return nil
 	}

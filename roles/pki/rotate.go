@@ -15,12 +15,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// NextPath is a file that has only the next authority, while that replaces the old one.
-// With it a host finds out whether a service shows its new certificate.
-const NextPath = folder + "/next.crt"
+// NextPath is a file that holds only the next CA during a rotation. A host uses it to check whether a service presents
+// its new certificate.
+const NextPath = certDir + "/next.crt"
 
-// Procedures has the rotation. It keeps no journal: each host's certificates tell how far it is, and the
-// cluster serves at every step.
+// Procedures returns the CA rotation. It stores no procedure state: each host's certificates show its progress, and the
+// cluster stays available at every step.
 func (*Role) Procedures() []runner.Procedure {
 	return []runner.Procedure{{Name: "rotate-ca", Playbook: "rotate-ca.yml", Scope: runner.AllHosts, Steps: []runner.Step{
 		{Role: Name, Action: "replaceable"}, {Role: "pgmonitor", Action: "introduce", Scope: runner.OnWatchers},
@@ -30,43 +30,44 @@ func (*Role) Procedures() []runner.Procedure {
 	}}}
 }
 
-// rotation returns the actions of rotate-ca.yml. Each does nothing where it is already done,
-// so the next run continues one that was interrupted.
-func (r *Role) rotation() []runner.Action {
+// rotationActions returns the actions of rotate-ca.yml. They are idempotent, so the next run continues an interrupted
+// one.
+func (r *Role) rotationActions() []runner.Action {
 	type do = func(context.Context, *runner.Target) error
 	step := func(act do) do {
 		return func(ctx context.Context, t *runner.Target) error {
 			if len(t.Host.Certificates()) == 0 {
 				return nil
 			}
-			if err := r.complete(ctx, t); err != nil {
+			if err := r.requireAllHosts(ctx, t); err != nil {
 				return err
 			}
 			return act(ctx, t)
 		}
 	}
 	return []runner.Action{
-		{Name: "replaceable", Unanimous: true, Needs: r.needsNext, Do: r.complete},
-		{Name: "introduce", Unanimous: true, Do: step(r.introduce)},
-		{Name: "sign", Unanimous: true, Do: step(r.signAnew)},
-		{Name: "forget", Unanimous: true, Do: step(r.forget)},
+		{Name: "replaceable", Unanimous: true, Needs: r.needsNext, Do: r.requireAllHosts},
+		{Name: "introduce", Unanimous: true, Do: step(r.trustNextCA)},
+		{Name: "sign", Unanimous: true, Do: step(r.reissueCertificates)},
+		{Name: "forget", Unanimous: true, Do: step(r.dropOldCA)},
 	}
 }
 
-// NextAuthority returns the certificate of the authority that replaces the present one.
+// NextAuthority returns the certificate of the CA that replaces the current one.
 func (r *Role) NextAuthority() string { return string(r.NextCertificate) }
 
-// validateNext reports what is wrong with the next authority.
+// validateNext reports problems with the next CA.
 func (r *Role) validateNext(v *runner.View) {
 	switch {
-	case r.NextCertificate == "" && r.following().signs():
-		v.Problem("next_certificate", "is missing: write the certificate of the authority that is to sign, or take next_key and next_sign_command out too")
+	case r.NextCertificate == "" && r.nextCA().canSign():
+		v.Problem("next_certificate", "is missing: write the certificate of the next CA, or take next_key and "+
+			"next_sign_command out too")
 	case r.NextCertificate == "":
 	default:
-		r.following().validateSigner(v)
-		r.validateAuthorities(v, "next_certificate", r.NextCertificate)
-		current, _ := certificates(string(r.CACertificate))
-		if next, err := r.next(); err == nil && len(current) > 0 && bytes.Equal(current[0].Raw, next.authority.Raw) {
+		r.nextCA().validateSigner(v)
+		r.validateCAs(v, "next_certificate", r.NextCertificate)
+		current, _ := parseCertificates(string(r.CACertificate))
+		if next, err := r.nextSigner(); err == nil && len(current) > 0 && bytes.Equal(current[0].Raw, next.ca.Raw) {
 			v.Problem("next_certificate", "is the first certificate of ca_certificate already: take next_certificate and next_key out")
 		}
 	}
@@ -75,185 +76,186 @@ func (r *Role) validateNext(v *runner.View) {
 func (r *Role) needsNext(v *runner.View) {
 	switch {
 	case !r.On():
-		v.Problem("ca_certificate", "is missing, so there is no authority to replace: write ca_certificate and ca_key, and run site.yml")
+		v.Problem("ca_certificate", "is missing, so there is no CA to replace: write ca_certificate and ca_key, and run "+
+			"site.yml")
 	case r.NextCertificate == "":
-		v.Problem("next_certificate", "is missing: `pgrun init --next` makes the authority that replaces this one, and says what to write")
+		v.Problem("next_certificate", "is missing: `pgrun init --next` creates the next CA and prints what to write")
 	}
 }
 
-// complete refuses to begin, or to go on, while a host is missing that would not learn of the
-// next authority.
-func (r *Role) complete(ctx context.Context, t *runner.Target) error {
-	if missing := absent(t.Observer); len(missing) > 0 {
-		return runner.Refusing("pki: the authority is being replaced, and %s cannot be reached", strings.Join(missing, ", ")).
-			Because("the other hosts would later refuse its certificates").
+// requireAllHosts refuses to start or continue a rotation while a host is unreachable, since that host would not
+// receive the next CA.
+func (r *Role) requireAllHosts(ctx context.Context, t *runner.Target) error {
+	if missing := unreachedHosts(t.Observer); len(missing) > 0 {
+		return runner.Refusing("pki: the CA is being replaced, and %s cannot be reached", strings.Join(missing, ", ")).
+			Because("the other hosts would later reject its certificates").
 			Next("bring it back, or take it out of the cluster (remove-node.yml)").Next("run rotate-ca.yml again")
 	}
-	return r.refuseNewcomer(ctx, t)
+	return r.refuseNewHost(ctx, t)
 }
 
-// introduce makes the next authority known to this host. No service shows a certificate of it
-// yet.
-func (r *Role) introduce(ctx context.Context, t *runner.Target) error {
-	next, err := r.next()
+// trustNextCA adds the next CA to this host's trusted CAs. No service uses a certificate from it yet.
+func (r *Role) trustNextCA(ctx context.Context, t *runner.Target) error {
+	next, err := r.nextSigner()
 	if err != nil {
 		return err
 	}
-	text, list, err := trusted(ctx, t.View, t)
+	text, list, err := readTrustedCAs(ctx, t.View, t)
 	if err != nil {
 		return err
 	}
-	if !contains(list, next.authority) {
-		text = r.both()
+	if !containsCert(list, next.ca) {
+		text = r.bothCAs()
 	}
 	if err := r.trustPartner(ctx, t); err != nil {
 		return err
 	}
-	return t.Ensure(ctx, known(t.View, text))
+	return t.Ensure(ctx, caFileStep(t.View, text))
 }
 
-// signAnew has the next authority sign the certificates of this host.
-func (r *Role) signAnew(ctx context.Context, t *runner.Target) error {
-	next, err := r.next()
+// reissueCertificates has the next CA sign this host's certificates.
+func (r *Role) reissueCertificates(ctx context.Context, t *runner.Target) error {
+	next, err := r.nextSigner()
 	if err != nil {
 		return err
 	}
-	text, _, err := trusted(ctx, t.View, t)
+	text, _, err := readTrustedCAs(ctx, t.View, t)
 	if err != nil {
 		return err
 	}
 	var steps []modules.Module
 	for _, c := range t.Host.Certificates() {
-		steps = append(steps, r.wanted(t.View, c, next).steps(t)...)
+		steps = append(steps, r.specFor(t.View, c, next).keyAndCertSteps(t)...)
 	}
-	// This file is last: a reload waits until the services show what it says.
+	// Write this file last: once it exists, a reload waits until the services present certificates from the CA in it.
 	if text != string(r.NextCertificate) {
 		steps = append(steps, modules.File{Path: FolderOf(t.View).Certificate("next"), Content: string(r.NextCertificate), Attributes: modules.Root(0o644)})
 	}
 	return t.Ensure(ctx, steps...)
 }
 
-// forget removes the old authority. By now all services show certificates of the next one.
-func (r *Role) forget(ctx context.Context, t *runner.Target) error {
-	err := t.Ensure(ctx, known(t.View, string(r.NextCertificate)), modules.File{Path: FolderOf(t.View).Certificate("next"), Absent: true})
+// dropOldCA removes the old CA. By now all services present certificates from the next one.
+func (r *Role) dropOldCA(ctx context.Context, t *runner.Target) error {
+	err := t.Ensure(ctx, caFileStep(t.View, string(r.NextCertificate)),
+		modules.File{Path: FolderOf(t.View).Certificate("next"), Absent: true})
 	if err == nil && !t.Check {
-		t.Warn("the next authority has replaced the old one. Now put its certificate and key (or sign_command) in the place of ca_certificate and ca_key (pki), " +
+		t.Warn("the next CA has replaced the old one. Now put its certificate and key (or sign_command) in the place of " +
+			"ca_certificate and ca_key (pki), " +
 			"and take next_certificate and next_key out of the inventory: site.yml then has nothing to change. Clients no longer need the old certificate")
 	}
 	return err
 }
 
-// stage is how far a host is in the replacement of the authority. Its own files say
-// that, so site.yml neither takes back what rotate-ca.yml has done nor runs ahead of it.
-type stage struct {
-	trusted string // the authorities that this host should know now, in PEM
-	signs   signer
+// rotationStage is a host's progress in a CA rotation. It is derived from the host's own files, so site.yml neither
+// undoes nor anticipates the steps of rotate-ca.yml.
+type rotationStage struct {
+	trusted string // the CAs that this host should trust now, in PEM
+	signer  signer
 }
 
-// signer is the authority that signs for a host now.
+// signer is the CA that currently signs for a host.
 type signer struct {
-	authority *x509.Certificate
-	next      bool // the one of next_certificate
+	ca   *x509.Certificate
+	next bool // it is the CA in next_certificate
 }
 
-func (s signer) signed(c *x509.Certificate) bool { return c.CheckSignatureFrom(s.authority) == nil }
+func (s signer) hasSigned(c *x509.Certificate) bool { return c.CheckSignatureFrom(s.ca) == nil }
 
-// stage finds out how far a host is. If the next authority signed any of its certificates,
-// all hosts know that authority, and it may sign the others too. If it signed none, all hosts
-// still know the old one.
-func (r *Role) stage(ctx context.Context, v *runner.View, h modules.Reader) (stage, error) {
-	current, err := certificates(string(r.CACertificate))
+// detectStage determines a host's rotation stage. If the next CA signed any of its certificates, all hosts trust that
+// CA, so it may sign the rest too. If it signed none, all hosts still trust the old CA.
+func (r *Role) detectStage(ctx context.Context, v *runner.View, h modules.Reader) (rotationStage, error) {
+	current, err := parseCertificates(string(r.CACertificate))
 	if err != nil {
-		return stage{}, fmt.Errorf("ca_certificate: %w", err)
+		return rotationStage{}, fmt.Errorf("ca_certificate: %w", err)
 	}
-	now := stage{trusted: string(r.CACertificate), signs: signer{authority: current[0]}}
+	now := rotationStage{trusted: string(r.CACertificate), signer: signer{ca: current[0]}}
 	if r.NextCertificate == "" {
 		return now, nil
 	}
-	next, err := r.next()
+	next, err := r.nextSigner()
 	if err != nil {
-		return stage{}, err
+		return rotationStage{}, err
 	}
-	text, list, err := trusted(ctx, v, h)
+	text, list, err := readTrustedCAs(ctx, v, h)
 	if err != nil {
-		return stage{}, err
+		return rotationStage{}, err
 	}
-	own, err := shown(ctx, v, h)
+	own, err := readHostCertificates(ctx, v, h)
 	if err != nil {
-		return stage{}, err
+		return rotationStage{}, err
 	}
-	began := slices.ContainsFunc(own, next.signed)
-	if contains(list, next.authority) {
+	began := slices.ContainsFunc(own, next.hasSigned)
+	if containsCert(list, next.ca) {
 		now.trusted = text
-		began = began || !contains(list, current[0])
-	} else if began { // somebody has damaged the file
-		now.trusted = r.both()
+		began = began || !containsCert(list, current[0])
+	} else if began { // the CA file is damaged
+		now.trusted = r.bothCAs()
 	}
 	if began {
-		now.signs = next
+		now.signer = next
 	}
 	return now, nil
 }
 
-// next returns the authority that follows.
-func (r *Role) next() (signer, error) {
-	list, err := certificates(string(r.NextCertificate))
+func (r *Role) nextSigner() (signer, error) {
+	list, err := parseCertificates(string(r.NextCertificate))
 	if err != nil {
 		return signer{}, fmt.Errorf("next_certificate: %w", err)
 	}
-	return signer{authority: list[0], next: true}, nil
+	return signer{ca: list[0], next: true}, nil
 }
 
-// both are the authorities that hosts know while one replaces the other.
-func (r *Role) both() string {
+// bothCAs returns the CAs that hosts trust during a rotation.
+func (r *Role) bothCAs() string {
 	return strings.TrimRight(string(r.CACertificate), "\n") + "\n" + string(r.NextCertificate)
 }
 
-// trusted returns the authorities that a host knows; none if their file is damaged.
-func trusted(ctx context.Context, v *runner.View, h modules.Reader) (text string, list []*x509.Certificate, err error) {
+// readTrustedCAs returns the CAs that a host trusts, or none if the CA file is damaged.
+func readTrustedCAs(ctx context.Context, v *runner.View, h modules.Reader) (text string, list []*x509.Certificate,
+	err error) {
 	content, err := h.ReadFile(ctx, FolderOf(v).Authority(), 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil, nil
 	}
-	list, _ = certificates(string(content))
+	list, _ = parseCertificates(string(content))
 	return string(content), list, err
 }
 
-// shown returns the certificates that the services of a host show.
-func shown(ctx context.Context, v *runner.View, h modules.Reader) ([]*x509.Certificate, error) {
+// readHostCertificates returns the certificates of a host's services.
+func readHostCertificates(ctx context.Context, v *runner.View, h modules.Reader) ([]*x509.Certificate, error) {
 	var own []*x509.Certificate
 	for _, c := range v.Host.Certificates() {
 		content, err := h.ReadFile(ctx, FolderOf(v).Certificate(c.Purpose), 0)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
-		if list, err := certificates(string(content)); err == nil {
+		if list, err := parseCertificates(string(content)); err == nil {
 			own = append(own, list[0])
 		}
 	}
 	return own, nil
 }
 
-func contains(list []*x509.Certificate, c *x509.Certificate) bool {
+func containsCert(list []*x509.Certificate, c *x509.Certificate) bool {
 	return slices.ContainsFunc(list, c.Equal)
 }
 
-// known is the step that writes the authorities which a host knows. Its diff names them.
-func known(v *runner.View, text string) modules.Module {
+// caFileStep writes the file with a host's trusted CAs. Its diff lists them by name.
+func caFileStep(v *runner.View, text string) modules.Module {
 	file := modules.File{Path: FolderOf(v).Authority(), Content: text, Attributes: modules.Root(0o644)}
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		change, err := file.Check(ctx, r)
 		if change != nil {
-			change.Before, change.After = ends(change.Before), ends(change.After)
+			change.Before, change.After = describeCAs(change.Before), describeCAs(change.After)
 		}
 		return change, err
 	}}
 }
 
-// ends names authorities for a diff, each with its end.
-func ends(content []byte) []byte {
+// describeCAs lists CAs and their expiry dates for a diff.
+func describeCAs(content []byte) []byte {
 	var text []byte
-	list, _ := certificates(string(content))
+	list, _ := parseCertificates(string(content))
 	for _, c := range list {
 		text = fmt.Appendf(text, "%s, until %s\n", c.Subject, c.NotAfter.Format(time.DateOnly))
 	}

@@ -8,11 +8,11 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Sides returns the file with the authorities of this cluster and of its partner. It is for replication and the
-// archive alone: etcd never trusts the other side.
+// Sides returns the file with the CAs of this cluster and of its partner cluster. It is only for replication and the
+// WAL archive: etcd never trusts the partner.
 func (f Folder) Sides() string { return f.Certificate("sides") }
 
-// Trust returns the steps that write that file, with another authority beside the cluster's own.
+// Trust returns the steps that write the Sides file, with the cluster's own CA and another one.
 func (r *Role) Trust(v *runner.View, other string) []modules.Module {
 	f := FolderOf(v)
 	text := strings.TrimSpace(r.Authority()) + "\n" + strings.TrimSpace(other) + "\n"

@@ -14,21 +14,21 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Actions are for certificates that exist: they are made with the services that show them.
+// Actions returns the actions on existing certificates. The services' roles create the certificates.
 func (r *Role) Actions() []runner.Action {
 	on := func(*runner.View) bool { return r.On() }
-	return append(r.rotation(),
-		runner.Action{Name: "check", Wanted: on, Unanimous: true, Do: r.check},
-		runner.Action{Name: "status", Show: status},
-		runner.Action{Name: "leave", Takes: naming.Departs(), Do: leave},
+	return append(r.rotationActions(),
+		runner.Action{Name: "check", Wanted: on, Unanimous: true, Do: r.checkCAChange},
+		runner.Action{Name: "status", Show: certificateStatus},
+		runner.Action{Name: "leave", Takes: naming.Departs(), Do: deleteClientKeys},
 	)
 }
 
-// status tells how many certificates this host has, and which of them ends first. One that no
-// run has renewed in its last third is a fault.
-func status(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+// certificateStatus reports how many certificates this host has and which expires first. A certificate that is overdue
+// for renewal is a fault.
+func certificateStatus(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	var s runner.Status
-	var ends []ending
+	var expiries []expiry
 	for _, c := range o.Host.Certificates() {
 		text, err := o.ReadFile(ctx, FolderOf(o.View).Certificate(c.Purpose), modules.MaxFile)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -38,50 +38,54 @@ func status(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 		if err != nil {
 			return s, err
 		}
-		list, err := certificates(string(text))
+		list, err := parseCertificates(string(text))
 		if err != nil {
 			return s, fmt.Errorf("%s %w", FolderOf(o.View).Certificate(c.Purpose), err)
 		}
 		end := list[0].NotAfter
-		ends = append(ends, ending{c.Purpose, end})
-		if time.Until(end) >= min(lifetime, end.Sub(list[0].NotBefore))/spare {
+		expiries = append(expiries, expiry{c.Purpose, end})
+		if time.Until(end) >= min(lifetime, end.Sub(list[0].NotBefore))/reserveDivisor {
 			continue
 		}
 		what := "run site.yml, which renews it"
-		if authority, err := certificates(string(runner.Section[*Role](o.View).CACertificate)); err == nil && !authority[0].NotAfter.After(end) {
-			what = "replace the authority, which ends then too"
+		if authority, err := parseCertificates(string(runner.Section[*Role](o.View).CACertificate)); err == nil &&
+			!authority[0].NotAfter.After(end) {
+			what = "replace the CA, which expires then too"
 		}
-		s.Faults = append(s.Faults, fmt.Sprintf("the certificate of %s ends on %s: %s", c.Purpose, end.Format(time.DateOnly), what))
+		s.Faults = append(s.Faults, fmt.Sprintf("the certificate of %s expires on %s: %s", c.Purpose,
+			end.Format(time.DateOnly), what))
 	}
-	if len(ends) > 0 {
-		first := slices.MinFunc(ends, func(a, b ending) int { return a.at.Compare(b.at) })
-		s.Add("certificates", strconv.Itoa(len(ends)))
+	if len(expiries) > 0 {
+		first := slices.MinFunc(expiries, func(a, b expiry) int { return a.at.Compare(b.at) })
+		s.Add("certificates", strconv.Itoa(len(expiries)))
 		s.Add("valid until", first.at.Format(time.DateOnly))
 		s.Add("first to end", first.purpose)
 	}
 	return s, nil
 }
 
-// ending is when the certificate of a purpose ends.
-type ending struct {
+// expiry is the expiry time of the certificate for a purpose.
+type expiry struct {
 	purpose string
 	at      time.Time
 }
 
-// warnOfShort says when site.yml has to run for an authority that signs for shorter than the
-// cluster's own does.
-func (w wanted) warnOfShort(t *runner.Target, signed []byte) {
-	list, err := certificates(string(signed))
+// warnShortLifetime warns if an external CA issued a much shorter lifetime than pgrun would, and states when site.yml
+// must run.
+func (w certSpec) warnShortLifetime(t *runner.Target, signed []byte) {
+	list, err := parseCertificates(string(signed))
 	if err != nil {
 		return
 	}
-	usual, then, long := lifetime, "clients then refuse it", "a year"
+	usual, then, long := lifetime, "clients then reject it", "a year"
 	if w.Client {
-		usual, then, long = between, "members then no longer know each other, so nobody leads", "five years (43800h)"
+		usual, then, long = memberLifetime, "members then reject each other, so the cluster has no leader",
+			"five years (43800h)"
 	}
 	end := list[0].NotAfter
 	if good := end.Sub(list[0].NotBefore); good < usual/2 {
-		t.Warn("the certificate for %s ends on %s UTC, and %s. site.yml renews it from %s on: run it in between, or have the authority sign for %s",
+		t.Warn("the certificate for %s expires on %s UTC, and %s. site.yml renews it from %s on: run it in between, or "+
+			"have the CA sign for %s",
 			w.Purpose, end.UTC().Format(time.DateTime), then, end.Add(-good/3).UTC().Format(time.DateTime), long)
 	}
 }

@@ -10,10 +10,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// An authority may sign for weeks. Its certificate is no fault before site.yml had time to
-// renew it.
+// A CA may sign for only weeks. Such a certificate is not a fault until site.yml has had time to renew it.
 func TestAShortCertificateIsNoFault(t *testing.T) {
-	c, h := hosts(signing(t, "")), machine()
+	c, h := newCluster(signingSection(t, "")), newMachine()
 	if _, err := c.Apply(t, "db1", "server", h, false); err != nil {
 		t.Fatal(err)
 	}
@@ -21,7 +20,7 @@ func TestAShortCertificateIsNoFault(t *testing.T) {
 	if err != nil || len(s.Faults) > 0 {
 		t.Errorf("%v, %s", err, strings.Join(s.Faults, "; "))
 	}
-	end := parse(t, h.Content(pki.CertificatePath("postgres"))).NotAfter.Format(time.DateOnly)
+	end := parseCertificate(t, h.Content(pki.CertificatePath("postgres"))).NotAfter.Format(time.DateOnly)
 	want := []runner.Fact{{Name: "certificates", Value: "1"}, {Name: "valid until", Value: end}, {Name: "first to end", Value: "postgres"}}
 	if !slices.Equal(s.Facts, want) {
 		t.Errorf("facts %v, want %v", s.Facts, want)

@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// archive is a role whose service lets in by certificate, as pgBackRest does.
-type archive struct{ door }
+// archive is a role whose service authenticates clients by certificate, as pgBackRest does.
+type archive struct{ endpointRole }
 
 func (*archive) Claims(*runner.View) runner.Claims {
 	return runner.Claims{Certificates: []runner.Certificate{{Purpose: "archive", Owner: "root", Client: true}}}
@@ -21,39 +21,40 @@ func (*archive) Apply(ctx context.Context, t *runner.Target) error {
 	return pki.Ensure(ctx, t, "archive")
 }
 
-// archiving gives a cluster such a service on lb1 alone.
-func archiving(c roletest.Cluster) roletest.Cluster {
+// withArchive gives a cluster such a service on lb1 alone.
+func withArchive(c roletest.Cluster) roletest.Cluster {
 	c.Registry = append(c.Registry, runner.Entry{Name: "archive", Group: "balancers", New: func() runner.Role { return &archive{} }, Reads: []string{"pki"}})
 	return c
 }
 
-// A service that lets in by certificate takes that of every other service if it is valid for
+// A service that authenticates clients by certificate accepts any other service's certificate that is valid for
 // clients. So a running cluster that gets such a service replaces those first.
 func TestACertificateForServersOpensNoService(t *testing.T) {
-	certificate, key := authority(t)
+	certificate, key := newCA(t)
 	t.Setenv(signs, "1")
 	by := func(fault string) string { return signingBy(t, certificate, certificate, key, fault) }
-	h := machine()
+	h := newMachine()
 	path := pki.CertificatePath("postgres")
-	if _, err := hosts(by("both uses")).Apply(t, "db1", "server", h, false); err != nil {
+	if _, err := newCluster(by("both uses")).Apply(t, "db1", "server", h, false); err != nil {
 		t.Fatalf("where nothing lets in by certificate: %v", err)
 	}
 	before := h.Content(path)
 
 	for _, role := range []string{"pki", "server"} {
-		_, err := archiving(hosts(by("both uses"))).Apply(t, "db1", role, h, false)
-		if err == nil || !strings.Contains(err.Error(), "for servers alone") || !strings.Contains(err.Error(), "pki/sign-verbatim") {
+		_, err := withArchive(newCluster(by("both uses"))).Apply(t, "db1", role, h, false)
+		if err == nil || !strings.Contains(err.Error(), "for servers only") ||
+			!strings.Contains(err.Error(), "pki/sign-verbatim") {
 			t.Errorf("%s: %v", role, err)
 		}
 		if h.Content(path) != before {
 			t.Errorf("%s: the present certificate is gone", role)
 		}
 	}
-	if steps, err := archiving(hosts(by("both uses"))).Apply(t, "lb1", "archive", machine(), false); err != nil {
+	if steps, err := withArchive(newCluster(by("both uses"))).Apply(t, "lb1", "archive", newMachine(), false); err != nil {
 		t.Errorf("the service itself needs both uses: %v\n%s", err, steps)
 	}
 
-	corrected := archiving(hosts(by("")))
+	corrected := withArchive(newCluster(by("")))
 	if steps, err := corrected.Apply(t, "db1", "pki", h, true); err != nil || len(steps.Changed()) > 0 {
 		t.Errorf("check mode shows it with its service: %v\n%s", err, steps)
 	}
