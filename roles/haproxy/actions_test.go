@@ -9,8 +9,8 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// act carries out what an action does, and returns what it did to the machine.
-func act(t *testing.T, c roletest.Cluster, b *balancer, name string) string {
+// runAction carries out what an action does, and returns what it did to the machine.
+func runAction(t *testing.T, c roletest.Cluster, b *balancer, name string) string {
 	t.Helper()
 	before := len(b.Log())
 	target, steps := c.Target(t, "lb1", "haproxy", b, false)
@@ -20,7 +20,7 @@ func act(t *testing.T, c roletest.Cluster, b *balancer, name string) string {
 	return b.Log()[before:]
 }
 
-func due(t *testing.T, c roletest.Cluster, b *balancer, name string) string {
+func dueReason(t *testing.T, c roletest.Cluster, b *balancer, name string) string {
 	t.Helper()
 	why, err := c.Action(t, "lb1", "haproxy", name).Due(t.Context(), c.Observer(t, "lb1", "haproxy", b))
 	if err != nil {
@@ -30,30 +30,30 @@ func due(t *testing.T, c roletest.Cluster, b *balancer, name string) string {
 }
 
 func TestUpgrade(t *testing.T) {
-	c, b := cluster("", "", "", ""), newBalancer()
-	apply(t, c, b, false)
-	if why := due(t, c, b, "upgrade"); why != "" {
+	c, b := newCluster("", "", "", ""), newBalancer()
+	applyRole(t, c, b, false)
+	if why := dueReason(t, c, b, "upgrade"); why != "" {
 		t.Errorf("an upgrade to the same version is due: %s", why)
 	}
 	b.offer("3.0.11-2")
-	if why := due(t, c, b, "upgrade"); !strings.Contains(why, "haproxy is 3.0.11-1, not 3.0.11-2") {
+	if why := dueReason(t, c, b, "upgrade"); !strings.Contains(why, "haproxy is 3.0.11-1, not 3.0.11-2") {
 		t.Errorf("the upgrade is due: %q", why)
 	}
-	if done := act(t, c, b, "download"); !strings.Contains(done, "--download-only") || b.installed() != "3.0.11-1" {
+	if done := runAction(t, c, b, "download"); !strings.Contains(done, "--download-only") || b.installed() != "3.0.11-1" {
 		t.Errorf("the download did\n%s", done)
 	}
-	done := act(t, c, b, "upgrade")
+	done := runAction(t, c, b, "upgrade")
 	if !strings.Contains(done, "job reload haproxy.service") || strings.Contains(done, "job restart") || b.running != "3.0.11-2" {
 		t.Errorf("the upgrade to %s did\n%s", b.running, done)
 	}
-	if why := due(t, c, b, "upgrade"); why != "" {
+	if why := dueReason(t, c, b, "upgrade"); why != "" {
 		t.Errorf("after the upgrade another is due: %s", why)
 	}
 }
 
 func TestBalancersCompareAndReport(t *testing.T) {
-	c, b := cluster("", "", "", ""), newBalancer()
-	apply(t, c, b, false)
+	c, b := newCluster("", "", "", ""), newBalancer()
+	applyRole(t, c, b, false)
 	b.offer("3.0.11-2")
 	offer, err := c.Action(t, "lb1", "haproxy", "download").Alike(t.Context(), c.Observer(t, "lb1", "haproxy", b))
 	if err != nil || offer["haproxy"] != "3.0.11" {
@@ -68,59 +68,60 @@ func TestBalancersCompareAndReport(t *testing.T) {
 	}
 }
 
-func TestWhatOthersKnowOfABalancer(t *testing.T) {
+func TestPublishedDataOfABalancer(t *testing.T) {
 	for section, want := range map[string]string{
 		"":                                      "10.0.0.101:5000 [5000 5001 5002 5003 7000] 2",
 		"bind: [10.0.0.100]\nwrites_port: 6000": "10.0.0.100:6000 [6000 5001 5002 5003 7000] 2",
 		"bind: [10.0.0.100, 10.0.0.101]\nreplicas_port: 0": "10.0.0.101:5000 [5000 5002 5003 7000] 2",
 	} {
-		view, _ := cluster(section, "").View(t, "lb1", "haproxy")
+		view, _ := newCluster(section, "").View(t, "lb1", "haproxy")
 		balancer := view.Group("balancers")[0]
-		door, _ := balancer.Door(runner.DoorWrites)
+		endpoint, _ := balancer.Door(runner.DoorWrites)
 		var ports []int
 		for _, p := range balancer.Ports() {
 			ports = append(ports, p.Number)
 		}
-		if got := fmt.Sprintf("%s:%d %v %d", door.Address, door.Port, ports, len(balancer.Doors(runner.DoorWrites))+len(balancer.Doors(runner.DoorReads))); got != want {
+		if got := fmt.Sprintf("%s:%d %v %d", endpoint.Address, endpoint.Port, ports, len(balancer.Doors(runner.DoorWrites))+
+			len(balancer.Doors(runner.DoorReads))); got != want {
 			t.Errorf("%q: others know %s, want %s", section, got, want)
 		}
 	}
 }
 
 func TestAnUpgradeThatWasCutShortIsFinished(t *testing.T) {
-	c, b := cluster("", "", "", ""), newBalancer()
-	apply(t, c, b, false)
+	c, b := newCluster("", "", "", ""), newBalancer()
+	applyRole(t, c, b, false)
 	b.running = "3.0.10-9"
-	if why := due(t, c, b, "upgrade"); why != "3.0.10-9 runs, 3.0.11-1 is installed" {
+	if why := dueReason(t, c, b, "upgrade"); why != "3.0.10-9 runs, 3.0.11-1 is installed" {
 		t.Errorf("the upgrade is due: %q", why)
 	}
-	if act(t, c, b, "upgrade"); b.running != "3.0.11-1" {
+	if runAction(t, c, b, "upgrade"); b.running != "3.0.11-1" {
 		t.Errorf("%s runs", b.running)
 	}
 }
 
 func TestRestart(t *testing.T) {
-	c, b := cluster("", "", "", ""), newBalancer()
-	apply(t, c, b, false)
-	if why := due(t, c, b, "restart"); why != "" {
+	c, b := newCluster("", "", "", ""), newBalancer()
+	applyRole(t, c, b, false)
+	if why := dueReason(t, c, b, "restart"); why != "" {
 		t.Errorf("a restart is due: %s", why)
 	}
 	b.Put("/etc/systemd/system/haproxy.service.d/pgrun.conf", "[Service]\nLimitNOFILE=7\n")
-	if why := due(t, c, b, "restart"); !strings.Contains(why, "pgrun.conf changed") {
+	if why := dueReason(t, c, b, "restart"); !strings.Contains(why, "pgrun.conf changed") {
 		t.Errorf("the restart is due: %q", why)
 	}
-	if done := act(t, c, b, "restart"); !strings.Contains(done, "job restart haproxy.service") {
+	if done := runAction(t, c, b, "restart"); !strings.Contains(done, "job restart haproxy.service") {
 		t.Errorf("the restart did\n%s", done)
 	}
-	if why := due(t, c, b, "restart"); why != "" {
+	if why := dueReason(t, c, b, "restart"); why != "" {
 		t.Errorf("after the restart another is due: %s", why)
 	}
 }
 
 func TestReady(t *testing.T) {
-	c, b := cluster("", "", "", ""), newBalancer()
-	apply(t, c, b, false)
-	if done := act(t, c, b, "ready"); done != "" {
+	c, b := newCluster("", "", "", ""), newBalancer()
+	applyRole(t, c, b, false)
+	if done := runAction(t, c, b, "ready"); done != "" {
 		t.Errorf("looking did\n%s", done)
 	}
 	b.states = "DOWN DOWN DOWN"
@@ -134,15 +135,16 @@ func TestReady(t *testing.T) {
 // The only balancer crashes and is started again at once: clients could only wait for it.
 func TestADrillKillsTheBalancer(t *testing.T) {
 	for kill, want := range map[string]string{"balancer": "it is a balancer", "leader": ""} {
-		c, b := cluster("", "", "", ""), newBalancer()
-		apply(t, c, b, false)
+		c, b := newCluster("", "", "", ""), newBalancer()
+		applyRole(t, c, b, false)
 		b.Say("", "systemd-run")
 		b.Say("", "systemctl")
 		c.Given = map[string]string{"kill": kill}
-		if why := due(t, c, b, runner.ActionStrike); why != want {
+		if why := dueReason(t, c, b, runner.ActionStrike); why != want {
 			t.Errorf("--kill %s: %q", kill, why)
 		}
-		if done := act(t, c, b, runner.ActionStrike); !strings.Contains(done, "--signal=KILL haproxy.service") || strings.Contains(done, "job stop") {
+		if done := runAction(t, c, b, runner.ActionStrike); !strings.Contains(done, "--signal=KILL haproxy.service") ||
+			strings.Contains(done, "job stop") {
 			t.Errorf("it did\n%s", done)
 		}
 	}

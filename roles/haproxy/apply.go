@@ -24,14 +24,14 @@ import (
 const (
 	unit      = "haproxy.service"
 	binary    = "/usr/sbin/haproxy"
-	saveState = "/etc/haproxy/save-state" // keeps what is known of the servers over a reload
+	saveState = "/etc/haproxy/save-state" // script that preserves the servers' state across a reload
 )
 
 //go:embed drop-in.conf
 var dropInText string
 
-// shield keeps HAProxy from what it has no need of.
-const shield = `ProtectSystem=full
+// unitHardening holds the systemd sandboxing options.
+const unitHardening = `ProtectSystem=full
 ProtectHome=yes
 PrivateTmp=yes
 ProtectKernelTunables=yes
@@ -39,17 +39,16 @@ ProtectKernelModules=yes
 ProtectControlGroups=yes
 `
 
-// Apply installs and configures HAProxy and waits until the writes port leads
-// to one server.
+// Apply installs and configures HAProxy, and waits until the writes port routes to exactly one server.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := refuseForeign(ctx, t.Observer); err != nil {
 		return err
 	}
-	content, err := r.page(t.View)
+	content, err := r.buildTemplateData(t.View)
 	if err != nil {
 		return err
 	}
-	if err := content.answerFormer(ctx, t); err != nil {
+	if err := content.keepHealthSocket(ctx, t); err != nil {
 		return err
 	}
 	config := modules.Template{
@@ -59,16 +58,16 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 		Attributes: modules.Attributes{Owner: "root", Group: "haproxy", Mode: 0o640},
 		Validate:   []string{binary, "-c", "-f", "{}"},
 	}
-	if err := prepare(ctx, t, config); err != nil {
+	if err := prepareReload(ctx, t, config); err != nil {
 		return err
 	}
-	s := r.service(t.View)
+	s := r.serviceSpec(t.View)
 	script := program.Script(balancer.SaveState(), `"$@"`)
 	saver := modules.File{Path: saveState, Content: script, Attributes: modules.Root(0o755)}
-	if err := s.Apply(ctx, t, program.Install(), saver, config, r.reopen(s, content)); err != nil {
+	if err := s.Apply(ctx, t, program.Install(), saver, config, r.reopenStep(s, content)); err != nil {
 		return err
 	}
-	if err := t.Ensure(ctx, r.open(content)); err != nil {
+	if err := t.Ensure(ctx, r.untilOpen(content)); err != nil {
 		return err
 	}
 	if err := s.RunInstalled(ctx, t); err != nil {
@@ -80,7 +79,8 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	return r.awaitPrimary(ctx, t)
 }
 
-// awaitPrimary waits until the writes port leads to one server, unless no member is left that could become one.
+// awaitPrimary waits until the writes port routes to exactly one server. It skips the wait if all database hosts have
+// left the run.
 func (r *Role) awaitPrimary(ctx context.Context, t *runner.Target) error {
 	members := t.Group("postgres")
 	if len(members) == 0 {
@@ -88,10 +88,10 @@ func (r *Role) awaitPrimary(ctx context.Context, t *runner.Target) error {
 		return nil
 	}
 	met := func(ctx context.Context, o modules.Reader) (string, error) {
-		if t.AllLeft(members) { // their errors tell what to do, and one more here would hide them
+		if t.AllLeft(members) { // their own errors explain what to do; another error here would hide them
 			return "", nil
 		}
-		return r.withoutWriter(ctx, o, t.View)
+		return r.explainNoWriter(ctx, o, t.View)
 	}
 	if !t.AllLeft(members) {
 		if err := t.Ensure(ctx, modules.Until{Name: oneWriter, Met: met}); err != nil {
@@ -102,26 +102,25 @@ func (r *Role) awaitPrimary(ctx context.Context, t *runner.Target) error {
 		t.Skip(ctx, oneWriter, "all hosts of the group postgres have left the run")
 		return nil
 	}
-	r.warnOfAside(ctx, t)
+	r.warnDisabled(ctx, t)
 	return r.updateEndpoints(ctx, t, false)
 }
 
-// prepare makes what HAProxy needs to know the servers by, and looks whether they are
-// where a new configuration leads to.
-func prepare(ctx context.Context, t *runner.Target, config modules.Template) error {
+// prepareReload creates HAProxy's certificates. If the configuration will change, it also checks that the new backends
+// are reachable.
+func prepareReload(ctx context.Context, t *runner.Target, config modules.Template) error {
 	if err := pki.Ensure(ctx, t, Name); err != nil {
 		return err
 	}
 	if change, err := config.Check(ctx, t); err != nil || change == nil {
-		return nil // the step itself reports an error
+		return nil // the template step reports any error
 	}
-	return listens(ctx, t)
+	return checkBackends(ctx, t)
 }
 
-// answerFormer goes on to answer a service that moves an address which the inventory no
-// longer has. Without an answer it would give the address up, and the clients who use it
-// would lose it.
-func (p *page) answerFormer(ctx context.Context, t *runner.Target) error {
+// keepHealthSocket keeps the health socket for a service that still manages a virtual IP which was removed from the
+// inventory. Without the socket, that service would release the address, and its clients would lose access.
+func (p *templateData) keepHealthSocket(ctx context.Context, t *runner.Target) error {
 	if p.Health != "" {
 		return nil
 	}
@@ -135,12 +134,12 @@ func (p *page) answerFormer(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// Installation returns HAProxy's package, unless somebody else's service is there.
+// Installation returns HAProxy's package. It fails if the host has an HAProxy that pgrun did not set up.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	return r.packages(), refuseForeign(ctx, o)
+	return r.aptPackages(), refuseForeign(ctx, o)
 }
 
-func (r *Role) packages() apt.Packages {
+func (r *Role) aptPackages() apt.Packages {
 	p := apt.Packages{Names: []string{"haproxy"}, Hold: true, Services: []string{"haproxy"}}
 	if r.Version != "" {
 		p.Versions = map[string]string{"haproxy": r.Version}
@@ -148,36 +147,38 @@ func (r *Role) packages() apt.Packages {
 	return p
 }
 
-// service is HAProxy in the frame of all services. A reload also runs a newly
-// installed program: it takes over the listening sockets of the old one.
-func (r *Role) service(*runner.View) service.Service {
+// serviceSpec describes HAProxy for the common service code. A reload also starts a newly installed binary, which takes
+// over the old process's listening sockets.
+func (r *Role) serviceSpec(*runner.View) service.Service {
 	return service.Service{
 		Title:    "HAProxy",
-		Packages: r.packages(),
-		Unit:     modules.Service{Name: unit, Reload: []string{configPath, pki.AuthorityPath, pki.CertificatePath(Name), pki.KeyPath(Name)}}, // a cluster may have none
+		Packages: r.aptPackages(),
+		// the certificate files may not exist
+		Unit: modules.Service{Name: unit, Reload: []string{configPath, pki.AuthorityPath, pki.CertificatePath(Name),
+			pki.KeyPath(Name)}},
 		DropIn:   dropInText,
-		Shield:   shield,
-		Versions: r.versions,
+		Shield:   unitHardening,
+		Versions: r.readVersions,
 		Trial:    []string{binary, "-c", "-f", configPath},
-		Facts:    r.facts,
-		Well:     r.gate,
-		Left:     r.faults,
-		Warn:     r.warnOfAside,
+		Facts:    r.statusFacts,
+		Well:     r.gateOneWriter,
+		Left:     r.listFaults,
+		Warn:     r.warnDisabled,
 		Rank:     virtual.Rank,
 		Restart:  virtual.Restart,
-		Outage:   time.Second, // clients behind this balancer connect again at once
+		Outage:   time.Second, // this balancer's clients reconnect at once
 	}
 }
 
-// Actions are those of every service, one that reads certificates again, and the parts of a
-// drill and of a change of region.
+// Actions returns the common service actions, a certificate reload, and HAProxy's steps of a drill and of a region
+// change.
 func (r *Role) Actions() []runner.Action {
-	return append(service.Actions(r.service), service.Reload(r.service), r.strike(), r.routeAction())
+	return append(service.Actions(r.serviceSpec), service.Reload(r.serviceSpec), r.strikeAction(), r.routeAction())
 }
 
-// gate passes when the writes port leads to exactly one server.
-func (r *Role) gate(ctx context.Context, o *runner.Observer) error {
-	missing, err := r.withoutWriter(ctx, o.Reader, o.View)
+// gateOneWriter passes when the writes port routes to exactly one server.
+func (r *Role) gateOneWriter(ctx context.Context, o *runner.Observer) error {
+	missing, err := r.explainNoWriter(ctx, o.Reader, o.View)
 	if err != nil {
 		return err
 	}
@@ -187,13 +188,13 @@ func (r *Role) gate(ctx context.Context, o *runner.Observer) error {
 	return nil
 }
 
-// refuseForeign leaves the configuration of somebody else's HAProxy alone.
+// refuseForeign refuses to overwrite an HAProxy configuration that pgrun did not write.
 func refuseForeign(ctx context.Context, o *runner.Observer) error {
 	return service.RefuseForeign(ctx, o, "haproxy", configPath, configText)
 }
 
-func (r *Role) versions(ctx context.Context, o modules.Reader) (running, installed string, err error) {
-	text, err := r.ask(ctx, o, "/metrics?scope=global")
+func (r *Role) readVersions(ctx context.Context, o modules.Reader) (running, installed string, err error) {
+	text, err := r.fetchStats(ctx, o, "/metrics?scope=global")
 	if err != nil {
 		return "", "", err
 	}
@@ -213,7 +214,7 @@ var buildInfo = regexp.MustCompile(`(?m)^haproxy_process_build_info\{version="([
 func runningVersion(metrics []byte) (string, error) {
 	found := buildInfo.FindSubmatch(metrics)
 	if found == nil {
-		return "", fmt.Errorf("the metrics of HAProxy do not tell its version")
+		return "", fmt.Errorf("the metrics of HAProxy do not include its version")
 	}
 	return string(found[1]), nil
 }
@@ -223,15 +224,14 @@ var versionLine = regexp.MustCompile(`(?i)^HA-?Proxy version (\S+)`)
 func installedVersion(output []byte) (string, error) {
 	found := versionLine.FindSubmatch(output)
 	if found == nil {
-		return "", fmt.Errorf("%s -v does not tell its version", binary)
+		return "", fmt.Errorf("%s -v does not print its version", binary)
 	}
 	return string(found[1]), nil
 }
 
-// listens passes when something accepts connections where the new configuration leads
-// to. A balancer that leads to a pooler which does not run is an outage, and one that
-// keeps its old configuration is not.
-func listens(ctx context.Context, t *runner.Target) error {
+// checkBackends verifies that the backends in the new configuration accept connections. Routing to a stopped pooler
+// would be an outage, whereas keeping the old configuration is not.
+func checkBackends(ctx context.Context, t *runner.Target) error {
 	if err := rest.RefuseMoved(ctx, t, t.View); err != nil {
 		return err
 	}
@@ -239,8 +239,8 @@ func listens(ctx context.Context, t *runner.Target) error {
 		return err
 	}
 	pooled := slices.DeleteFunc(t.Group("postgres"), func(p runner.Peer) bool {
-		door, _ := p.Door(runner.DoorServer)
-		return door.Rank == 0 // Patroni says whether the server itself runs
+		endpoint, _ := p.Door(runner.DoorServer)
+		return endpoint.Rank == 0 // no pooler; Patroni reports whether PostgreSQL itself runs
 	})
 	if len(pooled) == 0 {
 		return nil
@@ -248,14 +248,14 @@ func listens(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx,
 		modules.Until{Name: "the poolers listen", Met: func(ctx context.Context, r modules.Reader) (string, error) {
 			for _, p := range pooled {
-				door, _ := p.Door(runner.DoorServer)
+				endpoint, _ := p.Door(runner.DoorServer)
 				if _, err := patroniOf(p).Node(ctx, r); err != nil {
-					continue // HAProxy leads nobody there
+					continue // HAProxy routes no clients there
 				}
-				// It speaks no HTTP: any answer will do.
-				if _, err := r.Get(ctx, modules.Request{URL: runner.HTTP(door.Address, door.Port).URL("/")}); errors.Is(err,
+				// The pooler does not speak HTTP, so only a refused connection counts as a failure.
+				if _, err := r.Get(ctx, modules.Request{URL: runner.HTTP(endpoint.Address, endpoint.Port).URL("/")}); errors.Is(err,
 					syscall.ECONNREFUSED) {
-					return fmt.Sprintf("no pooler listens on port %d of %s: run site.yml for the group poolers too", door.Port,
+					return fmt.Sprintf("no pooler listens on port %d of %s: run site.yml for the group poolers too", endpoint.Port,
 						p.Name), nil
 				}
 			}

@@ -29,8 +29,8 @@ type balancer struct {
 	running string
 	secured bool   // whether what it has loaded has TLS for the statistics
 	states  string // of db1, db2, db3
-	// stopped is a frontend that somebody stopped, limited one whose
-	// connections somebody limited: a reload ends both.
+	// stopped is a frontend that an operator stopped, and limited one whose connections an operator limited. A reload
+	// resets both.
 	stopped, limited string
 }
 
@@ -67,7 +67,7 @@ func (b *balancer) offer(version string) {
 	})
 }
 
-// installStock is a machine to which somebody has installed HAProxy.
+// installStock simulates a manual installation of HAProxy.
 func (b *balancer) installStock() {
 	b.Install(fake.Package{
 		Name: "haproxy", Version: "3.0.11-1", Units: []string{"haproxy"}, Users: []string{"haproxy"},
@@ -112,7 +112,7 @@ func (b *balancer) page(r modules.Request, body string) (*modules.Response, erro
 	return &modules.Response{Status: 200, Body: []byte(body)}, nil
 }
 
-func apply(t *testing.T, c roletest.Cluster, b *balancer, check bool) *roletest.Steps {
+func applyRole(t *testing.T, c roletest.Cluster, b *balancer, check bool) *roletest.Steps {
 	t.Helper()
 	steps, err := c.Apply(t, "lb1", "haproxy", b, check)
 	if err != nil {
@@ -122,14 +122,14 @@ func apply(t *testing.T, c roletest.Cluster, b *balancer, check bool) *roletest.
 }
 
 func TestApply(t *testing.T) {
-	c, b := cluster("", "", "", ""), newBalancer()
-	steps := apply(t, c, b, false)
+	c, b := newCluster("", "", "", ""), newBalancer()
+	steps := applyRole(t, c, b, false)
 	roletest.Golden(t, "apply", steps.String())
 	stat, err := b.Lstat(t.Context(), configFile)
 	if err != nil || stat.Mode.Perm() != 0o640 || stat.Group != "haproxy" {
 		t.Errorf("the configuration is %+v, %v", stat, err)
 	}
-	if again := apply(t, c, b, false).Changed(); len(again) != 0 {
+	if again := applyRole(t, c, b, false).Changed(); len(again) != 0 {
 		t.Errorf("a second run changes %q", again)
 	}
 }
@@ -137,7 +137,7 @@ func TestApply(t *testing.T) {
 func TestCheckOnAnEmptyMachineRunsToItsEnd(t *testing.T) {
 	b := newBalancer()
 	before := b.Log()
-	steps := apply(t, cluster("", "", "", ""), b, true)
+	steps := applyRole(t, newCluster("", "", "", ""), b, true)
 	if b.Log() != before {
 		t.Errorf("check mode did\n%s", b.Log())
 	}
@@ -148,9 +148,9 @@ func TestCheckOnAnEmptyMachineRunsToItsEnd(t *testing.T) {
 
 func TestAChangedConfigurationIsReloaded(t *testing.T) {
 	b := newBalancer()
-	apply(t, cluster("", "", "", ""), b, false)
+	applyRole(t, newCluster("", "", "", ""), b, false)
 	before := len(b.Log())
-	apply(t, cluster("", "rto: fast", "rto: fast", "rto: fast"), b, false)
+	applyRole(t, newCluster("", "rto: fast", "rto: fast", "rto: fast"), b, false)
 	done := b.Log()[before:]
 	if !strings.Contains(done, "job reload haproxy.service") || strings.Contains(done, "job restart") {
 		t.Errorf("a changed preset did\n%s", done)
@@ -162,7 +162,7 @@ func TestApplyWaitsForOneWriter(t *testing.T) {
 		"DOWN DOWN DOWN": "0 servers of the writes port are up, not 1 (db1 DOWN, db2 DOWN, db3 DOWN)",
 		"UP DOWN UP":     "2 servers of the writes port are up, not 1 (db1 UP, db2 DOWN, db3 UP)",
 	} {
-		c, b := cluster("", "", "", ""), newBalancer()
+		c, b := newCluster("", "", "", ""), newBalancer()
 		c.Patience = 1 // ns
 		b.states = states
 		_, err := c.Apply(t, "lb1", "haproxy", b, false)
@@ -172,11 +172,11 @@ func TestApplyWaitsForOneWriter(t *testing.T) {
 	}
 }
 
-// Where every database host of the run has failed, no leader comes.
+// If every database host of the run has failed, there will be no leader.
 func TestNobodyWaitsForHostsThatFailed(t *testing.T) {
 	for _, failed := range [][]string{{"db1", "db2"}, {"db1", "db2", "db3"}} {
 		synctest.Test(t, func(t *testing.T) {
-			c, b := cluster("", "", "", ""), newBalancer()
+			c, b := newCluster("", "", "", ""), newBalancer()
 			c.Patience, c.Failed, b.states = 2*time.Minute, failed, "DOWN DOWN DOWN"
 			began := time.Now()
 			_, err := c.Apply(t, "lb1", "haproxy", b, false)
@@ -190,7 +190,7 @@ func TestNobodyWaitsForHostsThatFailed(t *testing.T) {
 // The members are applied in the same play as the balancer, so they leave the run while it waits.
 func TestTheWaitEndsWhenTheLastMemberLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, b := cluster("", "", "", ""), newBalancer()
+		c, b := newCluster("", "", "", ""), newBalancer()
 		c.Patience, b.states = 2*time.Minute, "DOWN DOWN DOWN"
 		target, steps := c.Target(t, "lb1", "haproxy", b, false)
 		began := time.Now()
@@ -212,9 +212,10 @@ func TestTheWaitEndsWhenTheLastMemberLeaves(t *testing.T) {
 
 // A password that comes from a file is not known before it is on the host.
 func TestAPasswordThatBreaksTheGrammarIsRefusedOnTheHost(t *testing.T) {
-	c, b := cluster("", ""), newBalancer()
-	c.Registry = registry("a' }\nlisten x")
-	if _, err := c.Apply(t, "lb1", "haproxy", b, false); err == nil || !strings.Contains(err.Error(), "statistics_password holds") {
+	c, b := newCluster("", ""), newBalancer()
+	c.Registry = newRegistry("a' }\nlisten x")
+	if _, err := c.Apply(t, "lb1", "haproxy", b, false); err == nil ||
+		!strings.Contains(err.Error(), "statistics_password contains") {
 		t.Errorf("the error is %v", err)
 	}
 }
@@ -222,7 +223,7 @@ func TestAPasswordThatBreaksTheGrammarIsRefusedOnTheHost(t *testing.T) {
 func TestNoDatabases(t *testing.T) {
 	b := newBalancer()
 	b.states = ""
-	steps := apply(t, cluster(""), b, false)
+	steps := applyRole(t, newCluster(""), b, false)
 	last := steps.List()[len(steps.List())-1]
 	if last.State != runner.Skipped {
 		t.Errorf("the last step is %+v", last)
@@ -233,11 +234,11 @@ func TestNoDatabases(t *testing.T) {
 // port where they are.
 func TestAPortWhereNoServerListensIsRefused(t *testing.T) {
 	b := newBalancer()
-	apply(t, cluster("", "", "", ""), b, false)
+	applyRole(t, newCluster("", "", "", ""), b, false)
 	before := b.Content(configFile)
 	b.Serve("GET", "http://10.0.0.2:8008/cluster", 200, `{"members":[{"name":"db1","port":5432},{"name":"db2","port":5432}]}`)
 	moved := "postgres_port: 5433"
-	_, err := cluster("", moved, moved, moved).Apply(t, "lb1", "haproxy", b, false)
+	_, err := newCluster("", moved, moved, moved).Apply(t, "lb1", "haproxy", b, false)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "db1 listens on port 5432, and postgres.port is 5433") {
 		t.Errorf("not refused: %v", err)
 	}
@@ -246,13 +247,12 @@ func TestAPortWhereNoServerListensIsRefused(t *testing.T) {
 	}
 }
 
-// Poolers that do not run yet would end every connection, so HAProxy stays with the
-// servers.
+// Poolers that do not run yet would fail every connection, so HAProxy keeps routing to the servers.
 func TestPoolersThatDoNotListenAreWaitedFor(t *testing.T) {
 	for _, listens := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			b := newBalancer()
-			apply(t, cluster("", "", "", ""), b, false)
+			applyRole(t, newCluster("", "", "", ""), b, false)
 			before := b.Content(configFile)
 			for _, host := range []string{"1", "2", "3"} {
 				b.Serve("GET", "http://10.0.0."+host+":8008/patroni", 200, `{"state":"running"}`)
@@ -261,7 +261,7 @@ func TestPoolersThatDoNotListenAreWaitedFor(t *testing.T) {
 				}
 			}
 			pooled := "pooler_port: 6432"
-			_, err := cluster("", pooled, pooled, pooled).Apply(t, "lb1", "haproxy", b, false)
+			_, err := newCluster("", pooled, pooled, pooled).Apply(t, "lb1", "haproxy", b, false)
 			if listens != (err == nil) || !listens && !strings.Contains(err.Error(), "no pooler listens on port 6432 of db1") {
 				t.Errorf("listens %t: %v", listens, err)
 			}
@@ -272,12 +272,13 @@ func TestPoolersThatDoNotListenAreWaitedFor(t *testing.T) {
 	}
 }
 
-// Where a host leads that the inventory does not have, no wait helps.
+// Waiting does not help if the leader is not in the inventory.
 func TestUnknownLeaderIsNamedAtOnce(t *testing.T) {
 	for leader, want := range map[string]string{
-		"db9": "db9 leads and is not in the inventory", "x`; reboot": "host=" + naming.Handle("x`; reboot") + "`", "db2": "", "": "",
+		"db9": "db9 is the leader, but is not in the inventory", "x`; reboot": "host=" + naming.Handle("x`; reboot") + "`",
+		"db2": "", "": "",
 	} {
-		c, b := cluster("", "", "", ""), newBalancer()
+		c, b := newCluster("", "", "", ""), newBalancer()
 		b.states = "DOWN DOWN DOWN"
 		b.Serve("GET", "http://10.0.0.2:8008/cluster", 200, `{"members":[{"name":"db1","role":"replica"},{"name":"`+leader+`","role":"leader"}]}`)
 		_, err := c.Apply(t, "lb1", "haproxy", b, false)

@@ -10,17 +10,17 @@ import (
 const ready = `/usr/libexec/pgrun/pgrun __host haproxy-command /run/haproxy/admin.sock ` +
 	`"set server writes/%s state ready"`
 
-// A server in maintenance that does not lead is somebody's choice: it is named,
-// with what ends it. HAProxy does not check it, and the run does not wait for that.
+// A replica in maintenance is the operator's choice: the run names it, with the command to re-enable it. HAProxy does
+// not check it, and the run does not wait for a check.
 func TestAServerThatWasTakenOutIsAWarning(t *testing.T) {
 	for states, want := range map[string]string{
 		"UP DOWN MAINT": "on lb1 somebody took writes/db3 (MAINT) out of service",
 		"UP DRAIN DOWN": "on lb1 somebody took writes/db2 (DRAIN) out of service",
 		"UP DOWN DOWN":  "",
 	} {
-		c, b := cluster("", "", "", ""), newBalancer()
+		c, b := newCluster("", "", "", ""), newBalancer()
 		b.states = states
-		steps := apply(t, c, b, false)
+		steps := applyRole(t, c, b, false)
 		told := strings.Join(steps.Warnings(), "\n")
 		if (told == "") != (want == "") || !strings.Contains(told, want) {
 			t.Errorf("%s: warned %q", states, told)
@@ -31,20 +31,20 @@ func TestAServerThatWasTakenOutIsAWarning(t *testing.T) {
 		if err := c.Action(t, "lb1", "haproxy", "restart").Gate(t.Context(), c.Observer(t, "lb1", "haproxy", b)); err != nil {
 			t.Errorf("%s, the gate: %v", states, err)
 		}
-		if again := apply(t, c, b, true).Changed(); len(again) != 0 {
+		if again := applyRole(t, c, b, true).Changed(); len(again) != 0 {
 			t.Errorf("%s: check mode would change %q", states, again)
 		}
 	}
 }
 
-// Where the leader was taken out nobody can write until somebody gives it back:
-// no wait helps.
+// If the leader was disabled, no client can write until it is re-enabled, so waiting does not help.
 func TestALeaderThatWasTakenOutIsRefusedAtOnce(t *testing.T) {
 	for _, states := range []string{"MAINT DOWN DOWN", "DRAIN DOWN DOWN"} {
-		c, b := cluster("", "", "", ""), newBalancer()
+		c, b := newCluster("", "", "", ""), newBalancer()
 		b.states = states
 		b.Serve("GET", "http://10.0.0.1:8008/cluster", 200, `{"members":[{"name":"db1","role":"leader"},{"name":"db2","role":"replica"}]}`)
-		want := "db1 leads, and somebody took it out of the writes port at HAProxy's socket on lb1 (" + strings.Fields(states)[0] + ")"
+		want := "db1 is the leader, but somebody took it out of the writes port at HAProxy's socket on lb1 (" +
+			strings.Fields(states)[0] + ")"
 		target, _ := c.Target(t, "lb1", "haproxy", b, false)
 		_, err := c.Apply(t, "lb1", "haproxy", b, false)
 		_, checked := c.Apply(t, "lb1", "haproxy", b, true)

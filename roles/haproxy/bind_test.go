@@ -20,7 +20,7 @@ func TestHAProxyListensOnIPv6(t *testing.T) {
 		{"10.0.0.101", "", "virtual_ips: [10.0.0.20, 'fd00::20']", both},
 		{"fd00::14", "bind: ['fd00::14']", "", "[fd00::14]:5000, [fd00::14]:7000"},
 	} {
-		c := cluster(x.section, "")
+		c := newCluster(x.section, "")
 		c.Registry = append(c.Registry,
 			runner.Entry{Name: "keepalived", Group: "balancers", New: keepalived.New, Reads: []string{"haproxy"}})
 		c.Hosts[0].Address, c.Hosts[0].Sections["keepalived"] = x.address, x.shared

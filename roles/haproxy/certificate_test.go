@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// certified gives a cluster an authority. Its members need not speak TLS with each other.
-func certified(t *testing.T, c roletest.Cluster) roletest.Cluster {
+// withCA gives a cluster a CA. Its members need not use TLS with each other.
+func withCA(t *testing.T, c roletest.Cluster) roletest.Cluster {
 	t.Helper()
 	certificate, key, err := pki.NewAuthority("orders")
 	if err != nil {
@@ -38,26 +38,27 @@ func needsCertificate(b *balancer) {
 }
 
 func TestANewBalancerHasACertificateFirst(t *testing.T) {
-	c, b := certified(t, cluster("", "", "", "")), newBalancer()
+	c, b := withCA(t, newCluster("", "", "", "")), newBalancer()
 	needsCertificate(b)
-	if steps := apply(t, c, b, true); !slices.Contains(steps.Changed(), "file /etc/ssl/pgrun/haproxy.crt") || b.Log() != "" {
+	if steps := applyRole(t, c, b, true); !slices.Contains(steps.Changed(), "file /etc/ssl/pgrun/haproxy.crt") ||
+		b.Log() != "" {
 		t.Errorf("check mode:\n%s\nand did\n%s", steps, b.Log())
 	}
-	apply(t, c, b, false)
+	applyRole(t, c, b, false)
 	if stat, err := b.Lstat(t.Context(), "/etc/ssl/pgrun/haproxy.key"); err != nil || !b.secured || stat.Owner != "root" || stat.Mode.Perm() != 0o600 {
 		t.Errorf("TLS %t, the key is %+v, %v", b.secured, stat, err)
 	}
-	if again := apply(t, c, b, false).Changed(); len(again) != 0 {
+	if again := applyRole(t, c, b, false).Changed(); len(again) != 0 {
 		t.Errorf("a second run changes %q", again)
 	}
 }
 
-// HAProxy is asked as it speaks at the moment, before and after a run that gives the cluster an
-// authority, and after one that takes that away.
+// HAProxy is queried with the scheme that it currently uses: before and after a run that adds a CA, and after one that
+// removes it.
 func TestARunningBalancerGetsAndLosesTLS(t *testing.T) {
-	plain, b := cluster("", "", "", ""), newBalancer()
-	apply(t, plain, b, false)
-	secured := certified(t, cluster("", "", "", ""))
+	plain, b := newCluster("", "", "", ""), newBalancer()
+	applyRole(t, plain, b, false)
+	secured := withCA(t, newCluster("", "", "", ""))
 	for _, c := range []roletest.Cluster{secured, plain} {
 		healthy := func(when string) {
 			t.Helper()
@@ -71,15 +72,15 @@ func TestARunningBalancerGetsAndLosesTLS(t *testing.T) {
 		}
 		healthy("before the run")
 		before := b.Log()
-		if steps := apply(t, c, b, true); b.Log() != before || strings.Contains(steps.String(), "protocol") {
+		if steps := applyRole(t, c, b, true); b.Log() != before || strings.Contains(steps.String(), "protocol") {
 			t.Errorf("check mode:\n%s\nand did\n%s", steps, strings.TrimPrefix(b.Log(), before))
 		}
-		apply(t, c, b, false)
+		applyRole(t, c, b, false)
 		if done := strings.TrimPrefix(b.Log(), before); strings.Count(done, "job reload") != 1 || strings.Contains(done, "job restart") {
 			t.Errorf("did\n%s", done)
 		}
 		healthy("after the run")
-		if again := apply(t, c, b, false).Changed(); len(again) != 0 {
+		if again := applyRole(t, c, b, false).Changed(); len(again) != 0 {
 			t.Errorf("a second run changes %q", again)
 		}
 	}
@@ -88,35 +89,35 @@ func TestARunningBalancerGetsAndLosesTLS(t *testing.T) {
 // site.yml reloads HAProxy for a new certificate, and so does rotate-ca.yml.
 func TestANewCertificateIsReloaded(t *testing.T) {
 	const path = "/etc/ssl/pgrun/haproxy.crt"
-	c, b := certified(t, cluster("", "", "", "")), newBalancer()
-	apply(t, c, b, false)
+	c, b := withCA(t, newCluster("", "", "", "")), newBalancer()
+	applyRole(t, c, b, false)
 	old := b.Content(path)
 	b.Delete(path)
 	before := b.Log()
-	steps := apply(t, c, b, false)
+	steps := applyRole(t, c, b, false)
 	if got := steps.Changed(); !slices.Equal(got, []string{"file " + path, "service haproxy.service"}) {
 		t.Errorf("changed %q", got)
 	}
 	b.Put(path, old)
 	for range 2 {
-		act(t, c, b, "reload")
+		runAction(t, c, b, "reload")
 	}
 	if done := strings.TrimPrefix(b.Log(), before); strings.Count(done, "job reload") != 2 || strings.Contains(done, "job restart") {
 		t.Errorf("did\n%s", done)
 	}
 }
 
-// Clients of PostgreSQL connect to HAProxy, and with sslmode=verify-full by its host's name and
-// addresses. The certificate is for none of these, also as they read it that look at the subject.
-func TestTheCertificateIsNoneOfPostgreSQLs(t *testing.T) {
+// PostgreSQL clients connect to HAProxy, and with sslmode=verify-full they verify its host's name or address. The
+// certificate matches none of these, not even for clients that check the subject.
+func TestCertificateCannotImpersonatePostgreSQL(t *testing.T) {
 	for section, want := range map[string]string{
 		"":                               "https://10.0.0.101:7000",
 		"bind: [10.0.9.101, 10.0.9.100]": "https://10.0.9.101:7000",
 	} {
-		c, b := certified(t, cluster(section, "")), newBalancer()
+		c, b := withCA(t, newCluster(section, "")), newBalancer()
 		c.Hosts = append(c.Hosts, roletest.Host{Name: "mon1", Address: "10.0.0.201", Groups: []string{"monitor"}})
 		b.states = "UP"
-		c.Patience = 1 // ns: nobody answers at the other address
+		c.Patience = 1 // ns: nothing responds at the other address
 		_, _ = c.Apply(t, "lb1", "haproxy", b, false)
 		block, _ := pem.Decode([]byte(b.Content("/etc/ssl/pgrun/haproxy.crt")))
 		if block == nil {

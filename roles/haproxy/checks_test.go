@@ -7,8 +7,7 @@ import (
 	"github.com/pgrun/pgrun/roles/haproxy"
 )
 
-// What patroni's presets promise (see its rto) is for a client behind the
-// balancers: the checks must keep their part.
+// Patroni's RTO presets apply to a client behind the balancers, so the health checks must fit within them.
 func TestChecksFitThePresets(t *testing.T) {
 	for rto, patroni := range map[string]struct{ ttl, loop, promise time.Duration }{
 		"fast": {20 * time.Second, 5 * time.Second, 29 * time.Second},

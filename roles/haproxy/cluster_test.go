@@ -31,14 +31,14 @@ func (p *publisher) Publish(v *runner.View) any {
 }
 
 func (p *publisher) Claims(v *runner.View) runner.Claims {
-	doors := []runner.Door{{Purpose: runner.DoorServer, Address: v.Host.Address, Port: p.PostgresPort}}
+	list := []runner.Door{{Purpose: runner.DoorServer, Address: v.Host.Address, Port: p.PostgresPort}}
 	if p.PoolerPort != 0 {
-		doors = append(doors, runner.Door{Purpose: runner.DoorServer, Address: v.Host.Address, Port: p.PoolerPort, Rank: 1})
+		list = append(list, runner.Door{Purpose: runner.DoorServer, Address: v.Host.Address, Port: p.PoolerPort, Rank: 1})
 	}
-	return runner.Claims{Doors: doors}
+	return runner.Claims{Doors: list}
 }
 
-func registry(password string) runner.Registry {
+func newRegistry(password string) runner.Registry {
 	return runner.Registry{
 		{Name: "cluster", New: group.New},
 		{Name: "pki", New: pki.New},
@@ -51,10 +51,10 @@ func registry(password string) runner.Registry {
 	}
 }
 
-// cluster is a balancer lb1 in front of as many databases as sections for
+// newCluster is a balancer lb1 in front of as many databases as sections for
 // patroni are given.
-func cluster(section string, databases ...string) roletest.Cluster {
-	c := roletest.Cluster{Registry: registry(password), Hosts: []roletest.Host{
+func newCluster(section string, databases ...string) roletest.Cluster {
+	c := roletest.Cluster{Registry: newRegistry(password), Hosts: []roletest.Host{
 		{Name: "lb1", Address: "10.0.0.101", Groups: []string{"balancers"}, Sections: map[string]string{
 			"haproxy": section, "cluster": "networks: [10.1.0.0/16, 'fd00:1::/64']",
 		}},

@@ -15,19 +15,19 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// endpoints describes the ports of this balancer, with that of a pooler in front of it.
-func (r *Role) endpoints(v *runner.View) hostcmd.Endpoints {
+// describeEndpoints lists this balancer's ports, including that of a pooler in front of it.
+func (r *Role) describeEndpoints(v *runner.View) hostcmd.Endpoints {
 	e := hostcmd.Endpoints{
 		Writes: hostcmd.Route{Backend: writes}, HAProxy: socketPath,
 		Members: rest.SideURLs(v.Group("postgres")), CA: pki.AuthorityPath,
 	}
 	e.Writes.Ports = []int{r.WritesPort}
-	for _, door := range v.Host.Doors(runner.DoorWrites) {
-		if !slices.Contains(e.Writes.Ports, door.Port) {
-			e.Writes.Ports, e.Pooler = append(e.Writes.Ports, door.Port), endpoints.PoolerPath
+	for _, endpoint := range v.Host.Doors(runner.DoorWrites) {
+		if !slices.Contains(e.Writes.Ports, endpoint.Port) {
+			e.Writes.Ports, e.Pooler = append(e.Writes.Ports, endpoint.Port), endpoints.PoolerPath
 		}
 	}
-	for _, l := range r.listens() {
+	for _, l := range r.listListeners() {
 		if l.Name != writes {
 			e.Reads = append(e.Reads, hostcmd.Route{Backend: l.Name, Ports: []int{l.Port}})
 		}
@@ -35,15 +35,17 @@ func (r *Role) endpoints(v *runner.View) hostcmd.Endpoints {
 	return e
 }
 
-// ensureEndpoints comes when HAProxy runs. A cluster that is no side of two keeps its ports open.
+// ensureEndpoints installs the timer that closes ports without a backend. HAProxy must be running. A cluster without a
+// partner cluster needs no timer and keeps its ports open.
 func (r *Role) ensureEndpoints(ctx context.Context, t *runner.Target) error {
 	if !cluster.Replicates(t.View) {
 		return endpoints.Remove(ctx, t)
 	}
-	return endpoints.Install(ctx, t, r.endpoints(t.View))
+	return endpoints.Install(ctx, t, r.describeEndpoints(t.View))
 }
 
-// updateEndpoints saves clients the wait for the timer, and after a promotion that for HAProxy's checks.
+// updateEndpoints opens or closes the ports now, so that clients need not wait for the timer or, after a promotion, for
+// HAProxy's health checks.
 func (r *Role) updateEndpoints(ctx context.Context, t *runner.Target, afterPromotion bool) error {
 	if t.Check || !cluster.Replicates(t.View) {
 		return nil
@@ -57,12 +59,12 @@ func (r *Role) updateEndpoints(ctx context.Context, t *runner.Target, afterPromo
 		}
 		return endpoints.Settle(ctx, h, r.WritesPort, hasPrimary)
 	}
-	return t.Ensure(ctx, modules.Always("ports that lead nowhere are closed", modules.Change{
-		Summary: "clients go on to the other side", Waits: true, Deadline: 5 * time.Minute, Apply: update,
+	return t.Ensure(ctx, modules.Always("ports without a backend are closed", modules.Change{
+		Summary: "clients move on to the other cluster", Waits: true, Deadline: 5 * time.Minute, Apply: update,
 	}))
 }
 
-// routeAction is the balancers' part of a change of region. It installs the timer where a former release has not.
+// routeAction is the balancers' step of a region change. It also installs the timer if an earlier release did not.
 func (r *Role) routeAction() runner.Action {
 	return runner.Action{Name: regions.Route, Wanted: cluster.Replicates,
 		Do: func(ctx context.Context, t *runner.Target) error {
@@ -79,9 +81,9 @@ func (r *Role) routeAction() runner.Action {
 		}}
 }
 
-// faults are what is wrong although HAProxy does its work.
-func (r *Role) faults(ctx context.Context, o *runner.Observer) ([]string, error) {
-	faults, err := r.aside(ctx, o)
+// listFaults returns the problems of an HAProxy that is otherwise working.
+func (r *Role) listFaults(ctx context.Context, o *runner.Observer) ([]string, error) {
+	faults, err := r.disabledFaults(ctx, o)
 	if err != nil {
 		return nil, err
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-func TestOnlyASideOfTwoClosesItsPorts(t *testing.T) {
-	c, b := cluster("synchronous_port: 0", "", "", ""), newBalancer()
+func TestOnlyAPartneredClusterClosesItsPorts(t *testing.T) {
+	c, b := newCluster("synchronous_port: 0", "", "", ""), newBalancer()
 	apply := func() string {
 		t.Helper()
 		b.ClearLog()

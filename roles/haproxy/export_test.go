@@ -7,7 +7,7 @@ import (
 
 // Configuration renders what Apply writes.
 func (r *Role) Configuration(v *runner.View) (string, error) {
-	content, err := r.page(v)
+	content, err := r.buildTemplateData(v)
 	if err != nil {
 		return "", err
 	}
@@ -15,7 +15,7 @@ func (r *Role) Configuration(v *runner.View) (string, error) {
 }
 
 // Checks are what ChecksFor returns.
-type Checks = checks
+type Checks = healthChecks
 
 // ChecksFor returns the checks of a preset.
 func ChecksFor(rto string) Checks {

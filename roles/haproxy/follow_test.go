@@ -9,9 +9,9 @@ import (
 	"github.com/pgrun/pgrun/roles/haproxy"
 )
 
-// HAProxy leads to the new leader, and to nobody else, when Follow returns.
+// When Follow returns, HAProxy routes only to the new leader.
 func TestFollow(t *testing.T) {
-	c, h := cluster("", "", ""), fake.New()
+	c, h := newCluster("", "", ""), fake.New()
 	view, _ := c.View(t, "lb1", "haproxy")
 	h.Serve("GET", "http://10.0.0.1:8008/primary", 503, `{"state":"running","role":"replica"}`)
 	h.Serve("GET", "http://10.0.0.2:8008/primary", 200, `{"state":"running","role":"primary"}`)

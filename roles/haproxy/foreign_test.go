@@ -11,7 +11,7 @@ func TestAConfigurationOfSomebodyElseIsNotReplaced(t *testing.T) {
 	for _, check := range []bool{false, true} {
 		b := newBalancer()
 		b.Put(configFile, "listen shop\n    bind *:80\n")
-		_, err := cluster("", "", "", "").Apply(t, "lb1", "haproxy", b, check)
+		_, err := newCluster("", "", "", "").Apply(t, "lb1", "haproxy", b, check)
 		if !runner.IsRefused(err) || !strings.Contains(err.Error(), configFile) || !strings.Contains(err.Error(), "mv ") {
 			t.Errorf("check %v: the error is %v", check, err)
 		}
@@ -25,11 +25,11 @@ func TestAConfigurationOfSomebodyElseIsNotReplaced(t *testing.T) {
 }
 
 func TestTheConfigurationOfThePackageIsReplaced(t *testing.T) {
-	c, b := cluster("", "", "", ""), newBalancer()
+	c, b := newCluster("", "", "", ""), newBalancer()
 	b.installStock()
-	apply(t, c, b, false)
+	applyRole(t, c, b, false)
 	b.Put(configFile, b.Content(configFile)+"# a change by hand\n")
-	apply(t, c, b, false)
+	applyRole(t, c, b, false)
 	if text := b.Content(configFile); !strings.HasPrefix(text, "# Written by pgrun") || strings.Contains(text, "by hand") {
 		t.Errorf("the configuration is %q", text)
 	}
@@ -39,7 +39,7 @@ func TestAChangedConfigurationOfThePackageIsNotReplaced(t *testing.T) {
 	b := newBalancer()
 	b.installStock()
 	b.Put(configFile, b.Content(configFile)+"listen shop\n")
-	if _, err := cluster("", "").Apply(t, "lb1", "haproxy", b, false); !runner.IsRefused(err) {
+	if _, err := newCluster("", "").Apply(t, "lb1", "haproxy", b, false); !runner.IsRefused(err) {
 		t.Errorf("the error is %v", err)
 	}
 }

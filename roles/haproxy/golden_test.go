@@ -23,7 +23,7 @@ func TestConfiguration(t *testing.T) {
 		{"members", "synchronous_port: 0\nasynchronous_port: 0", []string{"secured: true", "secured: true"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			cl := cluster(c.section, c.databases...)
+			cl := newCluster(c.section, c.databases...)
 			if c.name == "certified" {
 				cl.Hosts[0].Sections["pki"] = "ca_certificate: x"
 			}

@@ -8,15 +8,15 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// patroniAt has a Patroni answer, of the cluster that roletest's hosts are in.
+// patroniAt simulates a Patroni that responds at an address.
 func patroniAt(b *balancer, address, name, role, cluster string) {
 	b.Serve("GET", "http://"+address+":8008/patroni", 200, `{"state":"running","role":"`+role+`","patroni":{"scope":"`+cluster+`","name":"`+name+`"}}`)
 }
 
-// While a server runs where HAProxy leads, no other address takes its place: with a
-// wrong one in the inventory, clients would lose the leader.
+// While a server runs at the address that HAProxy routes to, that address is not replaced: with a wrong one in the
+// inventory, clients would lose the leader.
 func TestAServerThatRunsIsNotLost(t *testing.T) {
-	view, _ := cluster("", "").View(t, "lb1", "haproxy")
+	view, _ := newCluster("", "").View(t, "lb1", "haproxy")
 	mine := view.Cluster
 	move := func(addresses ...string) func(*roletest.Cluster) {
 		return func(c *roletest.Cluster) {
@@ -33,24 +33,28 @@ func TestAServerThatRunsIsNotLost(t *testing.T) {
 		cluster string
 		want    string // "": it is reloaded
 	}{
-		"a typo in the leader's address": {move("", "10.0.0.222"), map[string]string{"10.0.0.1": "db1", "10.0.0.2": "db2", "10.0.0.3": "db3"}, mine, "Patroni of db2 answers at 10.0.0.2, and not at 10.0.0.222"},
-		"all have another address":       {move("10.9.0.1", "10.9.0.2", "10.9.0.3"), map[string]string{"10.0.0.1": "db1", "10.0.0.2": "db2"}, mine, "Patroni of db1 answers at 10.0.0.1"},
-		"all have moved":                 {move("10.9.0.1", "10.9.0.2", "10.9.0.3"), map[string]string{"10.9.0.2": "db2"}, mine, ""},
-		"it answers at both":             {move("", "10.9.0.2"), map[string]string{"10.0.0.2": "db2", "10.9.0.2": "db2"}, mine, ""},
-		"all are down":                   {move("", "10.9.0.2"), nil, mine, ""},
-		"the leader is left out":         {func(c *roletest.Cluster) { c.Hosts = append(c.Hosts[:2:2], c.Hosts[3]) }, map[string]string{"10.0.0.2": "db2"}, mine, "db2 (10.0.0.2) leads and is not in the inventory"},
-		"it led to another cluster":      {func(c *roletest.Cluster) { c.Hosts = append(c.Hosts[:2:2], c.Hosts[3]) }, map[string]string{"10.0.0.2": "db2"}, "another", ""},
+		"a typo in the leader's address": {move("", "10.0.0.222"), map[string]string{"10.0.0.1": "db1", "10.0.0.2": "db2",
+			"10.0.0.3": "db3"}, mine, "Patroni of db2 responds at 10.0.0.2, and not at 10.0.0.222"},
+		"all have another address": {move("10.9.0.1", "10.9.0.2", "10.9.0.3"), map[string]string{"10.0.0.1": "db1",
+			"10.0.0.2": "db2"}, mine, "Patroni of db1 responds at 10.0.0.1"},
+		"all have moved":     {move("10.9.0.1", "10.9.0.2", "10.9.0.3"), map[string]string{"10.9.0.2": "db2"}, mine, ""},
+		"it answers at both": {move("", "10.9.0.2"), map[string]string{"10.0.0.2": "db2", "10.9.0.2": "db2"}, mine, ""},
+		"all are down":       {move("", "10.9.0.2"), nil, mine, ""},
+		"the leader is left out": {func(c *roletest.Cluster) { c.Hosts = append(c.Hosts[:2:2], c.Hosts[3]) },
+			map[string]string{"10.0.0.2": "db2"}, mine, "db2 (10.0.0.2) is the leader, but is not in the inventory"},
+		"it led to another cluster": {func(c *roletest.Cluster) { c.Hosts = append(c.Hosts[:2:2], c.Hosts[3]) },
+			map[string]string{"10.0.0.2": "db2"}, "another", ""},
 		"the others are down": {
 			move("", "10.0.0.222"), map[string]string{"10.0.0.2": "db2"},
-			mine, "put the old address back",
+			mine, "restore the old address",
 		},
 		"the address of another member": {
 			move("", "10.0.0.222"), map[string]string{"10.0.0.2": "db2", "10.0.0.222": "db7"},
-			mine, "put the old address back",
+			mine, "restore the old address",
 		},
 	} {
-		c, b := cluster("", "", "", ""), newBalancer()
-		apply(t, c, b, false)
+		c, b := newCluster("", "", "", ""), newBalancer()
+		applyRole(t, c, b, false)
 		before := b.Content(configFile)
 		for address, member := range x.running {
 			role := "replica"
@@ -73,13 +77,13 @@ func TestAServerThatRunsIsNotLost(t *testing.T) {
 }
 
 // A failover, or a lost leader, changes no address: HAProxy gets its configuration.
-func TestAFailoverHoldsNoConfigurationUp(t *testing.T) {
+func TestAFailoverDoesNotBlockAReload(t *testing.T) {
 	b := newBalancer()
-	view, _ := cluster("", "").View(t, "lb1", "haproxy")
-	apply(t, cluster("", "", "", ""), b, false)
+	view, _ := newCluster("", "").View(t, "lb1", "haproxy")
+	applyRole(t, newCluster("", "", "", ""), b, false)
 	patroniAt(b, "10.0.0.1", "db1", "replica", view.Cluster)
 	b.states = "DOWN DOWN DOWN"
-	c := cluster("", "rto: fast", "rto: fast", "rto: fast")
+	c := newCluster("", "rto: fast", "rto: fast", "rto: fast")
 	c.Patience = 1
 	_, err := c.Apply(t, "lb1", "haproxy", b, false)
 	if err == nil || runner.IsRefused(err) || !strings.Contains(b.Content(configFile), "inter 1000ms") {
@@ -87,12 +91,12 @@ func TestAFailoverHoldsNoConfigurationUp(t *testing.T) {
 	}
 }
 
-// Members that speak TLS are asked so at their old addresses too.
+// Members that use TLS are queried with TLS at their old addresses too.
 func TestAServerWithTLSIsNotLost(t *testing.T) {
 	secured := "secured: true"
-	c, b := cluster("", secured, secured), newBalancer()
+	c, b := newCluster("", secured, secured), newBalancer()
 	b.states = "UP DOWN"
-	apply(t, c, b, false)
+	applyRole(t, c, b, false)
 	view, _ := c.View(t, "lb1", "haproxy")
 	b.Serve("GET", "https://10.0.0.1:8008/patroni", 200, `{"role":"primary","patroni":{"scope":"`+view.Cluster+`","name":"db1"}}`)
 	c.Hosts[1].Address = "10.0.0.111"

@@ -8,9 +8,9 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// The page may speak plain text, so monitor hosts need no password there.
+// The page may use plain HTTP, so monitor hosts need no password there.
 func TestMonitorHostsReadTheMetrics(t *testing.T) {
-	c := cluster("", "")
+	c := newCluster("", "")
 	c.Hosts = append(c.Hosts, roletest.Host{Name: "mon1", Address: "10.0.0.201", Groups: []string{"monitor"}})
 	view, _ := c.View(t, "lb1", "haproxy")
 	text, err := c.Role(t, "lb1", "haproxy").(*haproxy.Role).Configuration(view)

@@ -12,7 +12,7 @@ import (
 // PostgreSQL may be in recovery for a while yet, and clients would get "cannot execute
 // INSERT in a read-only transaction".
 func TestWritesWaitForThePromotion(t *testing.T) {
-	c := cluster("", "", "")
+	c := newCluster("", "", "")
 	view, _ := c.View(t, "lb1", "haproxy")
 	text, err := c.Role(t, "lb1", "haproxy").(*haproxy.Role).Configuration(view)
 	if err != nil {

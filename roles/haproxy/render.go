@@ -18,82 +18,83 @@ const (
 	statePath  = "/run/haproxy-state/servers"
 	writes     = "writes"
 	statistics = "statistics"
-	// statisticsConnections are few: the page is for people and collectors.
+	// statisticsConnections is low, since only operators and metrics collectors use the page.
 	statisticsConnections = 100
 )
 
 //go:embed haproxy.cfg.tmpl
 var configText string
 
-// page is what the template is rendered from: the section, and what follows from it.
-type page struct {
+// templateData is the input of the template: the section and the values derived from it.
+type templateData struct {
 	*Role
 	Bind           []binding
-	Listens        []listen
+	Listens        []listener
 	Servers        []server
-	Checks         checks
+	Checks         healthChecks
 	Total          int
 	Socket         string
 	State          string
-	StatisticsMost int      // connections
-	Certificate    string   // that the statistics show; "" where they speak plain text
-	Clients        []string // who may connect: networks and addresses
-	Collectors     []string // who may read the metrics without the password
-	HealthUser     string   // who may ask there
-	Health         string   // the socket at which they ask; "" where nobody does
-	// Leader is the proxy that knows who leads. That of the writes does not while the cluster is a standby.
+	StatisticsMost int      // connection limit of the statistics page
+	Certificate    string   // of the statistics page; "" without TLS
+	Clients        []string // the networks and addresses that may connect
+	Collectors     []string // those that may read the metrics without the password
+	HealthUser     string   // the user that may connect to the health socket
+	Health         string   // the socket for the virtual IP's health check; "" if unused
+	// Leader is the proxy that tracks the leader. In a standby cluster, the writes proxy has no server up and cannot do
+	// that.
 	Leader string
 }
 
-// listen is a port that leads to the servers which answer 200 on Check.
-type listen struct {
+// listener is a port that routes to the servers whose Patroni returns 200 for Check.
+type listener struct {
 	Name   string
 	Port   int
 	Check  string
-	Single bool // only one server can be right
-	// Fallback leads to the server of the writes port when there is no other.
+	Single bool // at most one server should be up
+	// Fallback routes to the server of the writes port when no other server is up.
 	Fallback bool
-	// Quorum leads to the servers of the proxy "quorum" too.
+	// Quorum also routes to the servers of the proxy "quorum".
 	Quorum bool
-	// Seldom is a port in which some members are always down: see checks.Seldom.
+	// Seldom marks a port in which some members are always down; see healthChecks.Seldom.
 	Seldom bool
 }
 
-func (r *Role) page(v *runner.View) (page, error) {
+func (r *Role) buildTemplateData(v *runner.View) (templateData, error) {
 	if err := r.checkPassword(); err != nil {
-		return page{}, fmt.Errorf("statistics_password %w", err)
+		return templateData{}, fmt.Errorf("statistics_password %w", err)
 	}
 	servers, err := findServers(v)
 	if err != nil {
-		return page{}, err
+		return templateData{}, err
 	}
 	times, err := checksOf(v)
 	if err != nil {
-		return page{}, err
+		return templateData{}, err
 	}
 	health, user := "", ""
-	if told, has := virtual.Of(v.Host); has {
-		health, user = virtual.Socket, told.Mover().User
+	if published, has := virtual.Of(v.Host); has {
+		health, user = virtual.Socket, published.Mover().User
 	}
 	certificate := ""
-	if certified(v) {
+	if usesTLS(v) {
 		certificate = pki.CertificatePath(Name)
 	}
-	listens, leader := r.listens(), writes
+	listens, leader := r.listListeners(), writes
 	if cluster.Replicates(v) {
 		leader = "leader"
 	}
-	return page{
+	return templateData{
 		Leader: leader,
-		Role:   r, Bind: r.bindings(v), Listens: listens, Servers: servers, Checks: times,
-		Clients: r.clients(v), Collectors: r.collectors(v),
+		Role:   r, Bind: r.listBindings(v), Listens: listens, Servers: servers, Checks: times,
+		Clients: r.allowedClients(v), Collectors: r.allowedCollectors(v),
 		Total: len(listens)*r.MaxConnections + statisticsConnections, StatisticsMost: statisticsConnections,
 		Certificate: certificate, Socket: socketPath, State: statePath, Health: health, HealthUser: user,
 	}, nil
 }
 
-// clients are who may connect: those that may connect to PostgreSQL itself.
-func (r *Role) clients(v *runner.View) []string {
+// allowedClients returns the addresses that may connect: the same as for PostgreSQL itself.
+func (r *Role) allowedClients(v *runner.View) []string {
 	var list []string
 	for _, network := range r.Networks(v) {
 		list = append(list, network.String())
@@ -104,9 +105,9 @@ func (r *Role) clients(v *runner.View) []string {
 	return append(list, "127.0.0.0/8", "::1")
 }
 
-// collectors are the section's networks and the cluster's monitor hosts. These are not given
-// the password, since the page speaks plain text where the cluster has no certificates.
-func (r *Role) collectors(v *runner.View) []string {
+// allowedCollectors returns metrics_networks and the cluster's monitor hosts. They are not given the password, since
+// the page uses plain HTTP if the cluster has no certificates.
+func (r *Role) allowedCollectors(v *runner.View) []string {
 	var list []string
 	for _, network := range r.MetricsNetworks {
 		list = append(list, network.String())
@@ -117,7 +118,7 @@ func (r *Role) collectors(v *runner.View) []string {
 	return list
 }
 
-// Networks returns those that may connect to the balancer.
+// Networks returns the networks that may connect to the balancer.
 func (r *Role) Networks(v *runner.View) []netip.Prefix {
 	if len(r.ClientNetworks) > 0 {
 		return r.ClientNetworks
@@ -125,13 +126,13 @@ func (r *Role) Networks(v *runner.View) []netip.Prefix {
 	return runner.Section[*cluster.Role](v).Networks
 }
 
-func (r *Role) listens() []listen {
+func (r *Role) listListeners() []listener {
 	lag := ""
 	if r.MaxLag != "" {
 		lag = "?lag=" + r.MaxLag
 	}
-	var offered []listen
-	for _, l := range []listen{
+	var offered []listener
+	for _, l := range []listener{
 		{Name: writes, Port: r.WritesPort, Check: "/primary", Single: true},
 		{Name: "replicas", Port: r.ReplicasPort, Check: "/replica" + lag, Fallback: r.ReplicasFallback},
 		{Name: "synchronous", Port: r.SynchronousPort, Check: "/sync", Quorum: true, Seldom: true},
@@ -144,65 +145,65 @@ func (r *Role) listens() []listen {
 	return offered
 }
 
-// own is for whom the certificate of the statistics is, on every balancer: no host can have a name
-// that ends like this (RFC 6761). Clients of PostgreSQL connect to HAProxy by all names and addresses
-// of its host, and whoever breaks into it could pass for the database with a certificate for these.
-const own = "haproxy.invalid"
+// statsCertName is the name in the statistics certificate of every balancer. No real host can have a name under
+// .invalid (RFC 6761). PostgreSQL clients connect to HAProxy by its host's names and addresses, so a certificate for
+// those would let an intruder in HAProxy impersonate the database.
+const statsCertName = "haproxy.invalid"
 
-// certified reports whether the statistics speak TLS. Browsers and Prometheus read them, and
-// have no certificate to show, so it does not matter whether members know each other by theirs.
-func certified(v *runner.View) bool { return runner.Section[*pki.Role](v).On() }
+// usesTLS reports whether the statistics page uses TLS. It does not depend on pki.members: browsers and Prometheus read
+// the page without a client certificate.
+func usesTLS(v *runner.View) bool { return runner.Section[*pki.Role](v).On() }
 
-// certificates returns that of the statistics. HAProxy reads the key before it gives up root's
-// rights.
-func certificates(v *runner.View) []runner.Certificate {
-	if !certified(v) {
+// certificateClaims returns the statistics certificate. Root owns the key, which HAProxy reads before it drops
+// privileges.
+func certificateClaims(v *runner.View) []runner.Certificate {
+	if !usesTLS(v) {
 		return nil
 	}
-	return []runner.Certificate{{Purpose: Name, Owner: "root", Name: own}}
+	return []runner.Certificate{{Purpose: Name, Owner: "root", Name: statsCertName}}
 }
 
-// metrics is where Prometheus finds them.
-func (r *Role) metrics(v *runner.View, at netip.Addr) []runner.Endpoint {
+// metricsEndpoints returns the endpoint that Prometheus scrapes.
+func (r *Role) metricsEndpoints(v *runner.View, at netip.Addr) []runner.Endpoint {
 	if !v.Monitored() {
 		return nil
 	}
 	endpoint := runner.Endpoint{Job: Name, Address: runner.HTTP(at, r.StatisticsPort)}
-	if certified(v) {
-		endpoint.Address.Scheme, endpoint.Certificate = "https", own
+	if usesTLS(v) {
+		endpoint.Address.Scheme, endpoint.Certificate = "https", statsCertName
 	}
 	return []runner.Endpoint{endpoint}
 }
 
-// visitors are the groups that have to reach a port. Monitor hosts of another cluster are not
-// among all, and get only to the statistics.
-func (r *Role) visitors(v *runner.View, port int) []string {
+// allowedGroups returns the groups that must reach a port. Another cluster's monitor hosts are not in the group all,
+// and may reach only the statistics port.
+func (r *Role) allowedGroups(v *runner.View, port int) []string {
 	if port == r.StatisticsPort && v.Related(runner.Watches) != nil {
 		return []string{"all", runner.Monitors}
 	}
 	return []string{"all"}
 }
 
-// forClients returns the address at which * serves clients that are not in the members' network:
-// the one that pgrun logs in to, if that lies in their networks and the host's address does not.
-func (r *Role) forClients(v *runner.View) (netip.Addr, bool) {
+// clientFacingAddress returns the address at which `bind: *` serves clients outside the members' network. That is the
+// host's SSH address, if it is in the clients' networks and the host's main address is not.
+func (r *Role) clientFacingAddress(v *runner.View) (netip.Addr, bool) {
 	if !slices.Contains(r.Bind, "*") {
 		return netip.Addr{}, false
 	}
 	return v.Host.SecondIn(r.Networks(v))
 }
 
-// otherDoors are those for writes at the addresses that HAProxy listens on beside its own.
-func (r *Role) otherDoors(v *runner.View, own netip.Addr) []runner.Door {
+// extraEndpoints returns the write endpoints at HAProxy's listen addresses other than own.
+func (r *Role) extraEndpoints(v *runner.View, own netip.Addr) []runner.Door {
 	hosts := slices.Clone(r.Bind)
-	if second, ok := r.forClients(v); ok {
+	if second, ok := r.clientFacingAddress(v); ok {
 		hosts = append(hosts, second.String())
 	}
-	var doors []runner.Door
+	var list []runner.Door
 	for _, host := range hosts {
 		if other, err := netip.ParseAddr(host); err == nil && other != own {
-			doors = append(doors, runner.Door{Purpose: runner.DoorWrites, Address: other, Port: r.WritesPort, Rank: -1})
+			list = append(list, runner.Door{Purpose: runner.DoorWrites, Address: other, Port: r.WritesPort, Rank: -1})
 		}
 	}
-	return doors
+	return list
 }

@@ -1,12 +1,9 @@
-// Package haproxy runs HAProxy in front of a Patroni cluster. Clients
-// choose a server by port: the leader (5000), any replica (5001), a
-// synchronous replica (5002) or an asynchronous one (5003). HAProxy asks
-// Patroni's REST API on each server for its role, so a failover needs no
-// change here.
+// Package haproxy runs HAProxy in front of a Patroni cluster. Clients choose a server by port: the leader (5000), any
+// replica (5001), a synchronous replica (5002) or an asynchronous one (5003). HAProxy queries Patroni's REST API on
+// each server for its role, so a failover needs no change here.
 //
-// HAProxy checks a new configuration before it replaces the old one, and
-// loads it by a reload, which loses no connection. A reload also runs a
-// newly installed binary, so that even an upgrade drops nobody.
+// A new configuration is validated before it replaces the old one, and is applied by a reload, which loses no
+// connections. A reload also starts a newly installed binary, so even an upgrade disconnects no clients.
 package haproxy
 
 import (
@@ -28,43 +25,35 @@ const Name = "haproxy"
 
 // Role is the section haproxy.
 type Role struct {
-	// The addresses that HAProxy listens on: IP addresses, or * for all of IPv4,
-	// and all of IPv6 too if the host's address, a virtual IP or an ansible_host in
-	// the clients' networks is of that kind.
-	// pgrun itself connects to the first one, which must be the host's own.
+	// The addresses that HAProxy listens on: IP addresses, or * for all IPv4 addresses. * includes IPv6 if the host's
+	// address, a virtual IP or an ansible_host in the clients' networks is an IPv6 address. pgrun connects to the first
+	// address, which must be the host's own.
 	Bind []string `yaml:"bind"`
 
-	// The port that leads to the leader, the only server that can write.
+	// The port that routes to the leader, the only server that accepts writes.
 	WritesPort int `yaml:"writes_port"`
-	// The port that leads to the replicas that lag less than max_lag; 0 turns it
-	// off. A replica ends a query after 30 s if it needs rows that the leader has
-	// vacuumed away. With hot_standby_feedback: true in postgres.parameters the
-	// leader keeps them, and its tables grow meanwhile.
+	// The port that routes to the replicas that lag less than max_lag; 0 turns it off. A replica cancels a query after 30
+	// s if it needs rows that the leader has vacuumed away. With hot_standby_feedback: true in postgres.parameters the
+	// leader keeps those rows, and its tables grow meanwhile.
 	ReplicasPort int `yaml:"replicas_port"`
-	// Lets replicas_port lead to the leader while no replica serves: in a cluster
-	// of one host, or when all replicas are away or lag. Reads then go on, and the
-	// leader carries them; false refuses them instead. A client that must never
-	// write needs a database role that cannot: the port does not ensure it.
+	// Routes replicas_port to the leader while no replica is available: in a single-host cluster, or when all replicas are
+	// down or lagging. Reads then continue on the leader; false rejects them instead. The port does not enforce read-only
+	// access, so a client that must never write needs a read-only database role.
 	ReplicasFallback bool `yaml:"replicas_fallback"`
-	// The port that leads to the synchronous replicas (in quorum mode, to those of
-	// the quorum); 0 turns it off.
+	// The port that routes to the synchronous replicas (in quorum mode, to the quorum replicas); 0 turns it off.
 	SynchronousPort int `yaml:"synchronous_port"`
-	// The port that leads to the asynchronous replicas that lag less than max_lag;
-	// 0 turns it off.
+	// The port that routes to the asynchronous replicas that lag less than max_lag; 0 turns it off.
 	AsynchronousPort int `yaml:"asynchronous_port"`
 
-	// The networks that may connect to the ports of this balancer, in addition to
-	// the cluster's hosts; HAProxy rejects everybody else before it reads a byte.
-	// The default is cluster.networks. PostgreSQL sees the balancer's address and
-	// not the client's, so address rules of postgres.hba do not hold for clients
-	// that come this way. A load balancer in front of this one must be in one of
-	// the networks.
+	// The networks that may connect to this balancer's ports, in addition to the cluster's hosts; HAProxy rejects all
+	// other connections before reading from them. The default is cluster.networks. PostgreSQL sees the balancer's address
+	// instead of the client's, so the address rules in postgres.hba do not apply to these clients. A load balancer in
+	// front of this one must be in one of the networks.
 	ClientNetworks []netip.Prefix `yaml:"client_networks"`
 
-	// The port of the statistics page and, below /metrics, of the metrics for
-	// Prometheus. With the section pki it speaks TLS, with a certificate for
-	// haproxy.invalid, a name that no client connects by: a Prometheus of your own needs
-	// `server_name: haproxy.invalid`. Otherwise it speaks plain HTTP.
+	// The port of the statistics page and, at /metrics, of the Prometheus metrics. With the section pki it uses TLS, with
+	// a certificate for haproxy.invalid, a name that no client connects by: your own Prometheus needs `server_name:
+	// haproxy.invalid`. Otherwise it uses plain HTTP.
 	StatisticsPort int `yaml:"statistics_port"`
 	// The user of the statistics page.
 	StatisticsUser string `yaml:"statistics_user"`
@@ -72,29 +61,25 @@ type Role struct {
 	// page shows every address of the cluster. Without the section pki it crosses the
 	// network in plain text.
 	StatisticsPassword config.Secret `yaml:"statistics_password"`
-	// The networks of the Prometheus servers, which may read /metrics without the
-	// password. The page itself always wants it, and only client_networks reach
-	// it. Hosts of the group monitor need not be named.
+	// The networks of the Prometheus servers, which may read /metrics without the password. The page itself always
+	// requires the password, and only client_networks can reach it. Hosts in the group monitor need not be listed.
 	MetricsNetworks []netip.Prefix `yaml:"metrics_networks"`
 
-	// How far a replica may lag and still get reads: bytes, or a number with kB,
-	// MB or GB; "" is no limit. The default is enough for a burst of writes, and
-	// little enough that reads are fresh.
+	// How far a replica may lag and still get reads: bytes, or a number with kB, MB or GB; "" means no limit. The default
+	// tolerates a burst of writes and still keeps reads fresh.
 	MaxLag string `yaml:"max_lag"`
 
-	// The most clients of each port, so that a flood of readers leaves room for
-	// writers. PostgreSQL takes far fewer. Each connection costs two file
-	// descriptors here, and a port of its own towards the server, of which there
-	// are about 54000.
+	// The maximum number of clients per port, so that a flood of readers leaves room for writers. PostgreSQL accepts far
+	// fewer. Each connection uses two file descriptors on the balancer, and one of about 54000 source ports towards the
+	// server.
 	MaxConnections int `yaml:"max_connections"`
 	// How long a server may take to accept a connection before another is tried.
 	ConnectTimeout time.Duration `yaml:"connect_timeout"`
-	// How long nothing may be sent on a connection before it is closed, even while
-	// a statement runs. A day lets a long CREATE INDEX end and pools keep their
-	// connections; TCP keepalives find dead peers within a minute.
+	// How long a connection may be idle before it is closed, even while a statement runs. A day lets a long CREATE INDEX
+	// finish and pools keep their connections; TCP keepalives detect dead peers within a minute.
 	IdleTimeout time.Duration `yaml:"idle_timeout"`
-	// The longest life of the old process after a reload. It keeps its clients,
-	// but no longer checks the servers' health.
+	// How long the old process may keep running after a reload. It keeps its clients, but no longer checks the servers'
+	// health.
 	HardStopAfter time.Duration `yaml:"hard_stop_after"`
 
 	// The package's version, as dpkg writes it; a trailing * is a glob. Without
@@ -128,8 +113,8 @@ var (
 	lagSize        = regexp.MustCompile(`^([0-9]+(kB|MB|GB)?)?$`)
 )
 
-// Validate reports problems of the section. Whatever reaches the template is
-// checked here against the grammar of HAProxy's configuration.
+// Validate reports problems with the section. Every value that reaches the template is checked here against HAProxy's
+// configuration syntax.
 func (r *Role) Validate(v *runner.View) {
 	r.validateBind(v)
 	r.validateStatistics(v)
@@ -165,7 +150,8 @@ func (r *Role) validateStatistics(v *runner.View) {
 	if !userName.MatchString(r.StatisticsUser) {
 		v.Problem("statistics_user", "%q is not a user name: use letters, digits, dot, dash and underscore", r.StatisticsUser)
 	}
-	if !r.StatisticsPassword.IsSet() && v.Host.In("balancers") { // a pooler beside the server only reads the section
+	// a pooler on a database host reads the section, but needs no password
+	if !r.StatisticsPassword.IsSet() && v.Host.In("balancers") {
 		v.Problem("statistics_password", "is missing: the statistics page has no default password. Write it, "+
 			"or say where it is: statistics_password: !env HAPROXY_STATISTICS_PASSWORD")
 	}
@@ -177,22 +163,21 @@ func (r *Role) validateStatistics(v *runner.View) {
 	}
 }
 
-// ValidateSecrets reports a password that is easily guessed, or that HAProxy's
-// configuration cannot carry.
+// ValidateSecrets reports a password that is easily guessed, or that cannot be written in HAProxy's configuration.
 func (r *Role) ValidateSecrets(v *runner.View) {
 	if err := r.checkPassword(); err != nil {
 		v.Problem("statistics_password", "%v", err)
 	}
 }
 
-// checkPassword finds what HAProxy's configuration cannot carry in single
-// quotes, and what is too short. The host looks at it again.
+// checkPassword rejects a password that is too short or cannot be single-quoted in HAProxy's configuration. The check
+// is repeated on the host.
 func (r *Role) checkPassword() error {
 	if strings.ContainsFunc(r.StatisticsPassword.Reveal(), func(c rune) bool {
 		return c < 0x20 || c == 0x7f ||
 			c == '\''
 	}) {
-		return errors.New("holds a single quote or a control character, which HAProxy's configuration cannot carry")
+		return errors.New("contains a single quote or a control character, which HAProxy's configuration cannot hold")
 	}
 	if short := r.StatisticsPassword.Short(); short != "" {
 		return errors.New(short)
@@ -208,16 +193,16 @@ func (r *Role) validateLimits(v *runner.View) {
 		v.Problem("max_connections", "%d is out of range: write 10 to 50000", r.MaxConnections)
 	}
 	for _, d := range []struct {
-		key        string
-		value      time.Duration
-		least, top time.Duration
+		key      string
+		value    time.Duration
+		min, max time.Duration
 	}{
 		{"connect_timeout", r.ConnectTimeout, 100 * time.Millisecond, time.Minute},
 		{"idle_timeout", r.IdleTimeout, 10 * time.Second, 20 * 24 * time.Hour},
 		{"hard_stop_after", r.HardStopAfter, time.Second, 20 * 24 * time.Hour},
 	} {
-		if d.value < d.least || d.value > d.top {
-			v.Problem(d.key, "%s is out of range: write %s to %s", d.value, d.least, d.top)
+		if d.value < d.min || d.value > d.max {
+			v.Problem(d.key, "%s is out of range: write %s to %s", d.value, d.min, d.max)
 		}
 	}
 }
@@ -234,11 +219,11 @@ func (r *Role) validateServers(v *runner.View) {
 		v.Problem("", "%s", found.why)
 	}
 	if v.Size("postgres") == 0 {
-		v.Warning("", "the cluster %s has no host in the group postgres: there is nothing to lead clients to", v.Cluster)
+		v.Warning("", "the cluster %s has no host in the group postgres: there is nothing to route clients to", v.Cluster)
 	}
 }
 
-// Shares returns what a role needs to know to give this balancer virtual addresses.
+// Shares returns what a role needs in order to give this balancer virtual IPs.
 func (r *Role) Shares(by virtual.Mover, addresses []virtual.Address, on string) virtual.Wanted {
 	return virtual.Wanted{By: by, Addresses: addresses, Interface: on, Bind: r.Bind, Page: r.StatisticsPort}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/internal/hostcmd/helper"
 )
 
-// A reload must not forget which server leads, whatever options the servers have.
+// A reload must preserve which server is the leader, whatever options the servers have.
 func TestServersStateIsSaved(t *testing.T) {
 	for _, golden := range []string{"norm", "members"} {
 		text, err := os.ReadFile("testdata/" + golden + ".golden")
@@ -31,7 +31,7 @@ func TestServersStateIsSaved(t *testing.T) {
 		for _, s := range append(servers, []string{"", "db9", "10.0.0.99", "5432", "8008"}) { // the last one has left
 			state += fmt.Sprintf("3 writes 1 %s %s 2 0 1 1 7 15 3 4 6 0 0 0 - %s - 0 %s - - 0\n", s[1], s[2], s[3], s[4])
 		}
-		answer(t, socket, state+"\n")
+		serveSocket(t, socket, state+"\n")
 		code, err := hostcmd.SaveState().Run(t.Context(), []string{socket, config, saved}, helper.Stdio{})
 		if err != nil || code != 0 {
 			t.Fatalf("exit %d: %v", code, err)
@@ -43,8 +43,8 @@ func TestServersStateIsSaved(t *testing.T) {
 	}
 }
 
-// answer is HAProxy's socket, which answers once.
-func answer(t *testing.T, socket, text string) {
+// serveSocket simulates HAProxy's socket, and responds once.
+func serveSocket(t *testing.T, socket, text string) {
 	listener, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +52,7 @@ func answer(t *testing.T, socket, text string) {
 	t.Cleanup(func() { listener.Close() })
 	go func() {
 		if c, err := listener.Accept(); err == nil {
-			_, _ = bufio.NewReader(c).ReadString('\n') // the question
+			_, _ = bufio.NewReader(c).ReadString('\n') // the command
 			_, _ = io.WriteString(c, text)
 			c.Close()
 		}

@@ -19,12 +19,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-const oneWriter = "the writes port leads to one server"
+const oneWriter = "the writes port routes to one server"
 
-// withoutWriter returns "" when exactly one server of the writes port is up,
-// else what there is instead. It refuses where no wait helps.
-func (r *Role) withoutWriter(ctx context.Context, o modules.Reader, v *runner.View) (string, error) {
-	text, err := r.ask(ctx, o, "/;csv")
+// explainNoWriter returns "" if exactly one server of the writes port is up, and otherwise describes the port's state.
+// It returns an error if waiting cannot help.
+func (r *Role) explainNoWriter(ctx context.Context, o modules.Reader, v *runner.View) (string, error) {
+	text, err := r.fetchStats(ctx, o, "/;csv")
 	if err != nil {
 		return "", err
 	}
@@ -32,75 +32,74 @@ func (r *Role) withoutWriter(ctx context.Context, o modules.Reader, v *runner.Vi
 	if err != nil {
 		return "", err
 	}
-	missing := notOne(states)
+	missing := whyNotOneUp(states)
 	if missing == "" || rest.Standby(ctx, o, v) {
 		return "", nil
 	}
-	return missing, refuseLeader(ctx, o, v, states)
+	return missing, checkLeaderRoutable(ctx, o, v, states)
 }
 
-// notOne returns "" when exactly one server is up and every one was checked:
-// HAProxy counts a server as up until its first check, so that just after a
-// start one may be left that nobody has asked yet. One that somebody took out is
-// never checked.
-func notOne(states []state) string {
+// whyNotOneUp returns "" if exactly one server is up and all have been checked. HAProxy counts a server as up until its
+// first check, so just after a start the only one up may be unchecked. Disabled servers are never checked and are
+// exempt.
+func whyNotOneUp(states []serverState) string {
 	var up int
-	var told, unchecked []string
+	var entries, unchecked []string
 	for _, s := range states {
-		if s.up() {
+		if s.isUp() {
 			up++
 		}
-		if !s.checked() && !s.aside() {
+		if !s.isChecked() && !s.isDisabled() {
 			unchecked = append(unchecked, s.server)
 		}
-		told = append(told, s.server+" "+s.status)
+		entries = append(entries, s.server+" "+s.status)
 	}
 	switch {
 	case len(unchecked) > 0:
 		return "HAProxy has not checked " + strings.Join(unchecked, ", ") + " since it started"
 	case up != 1:
-		return fmt.Sprintf("%d servers of the writes port are up, not 1 (%s)", up, strings.Join(told, ", "))
+		return fmt.Sprintf("%d servers of the writes port are up, not 1 (%s)", up, strings.Join(entries, ", "))
 	}
 	return ""
 }
 
-// state is a server's line of the statistics.
-type state struct{ server, status, check string }
+// serverState is a server's row in the statistics.
+type serverState struct{ server, status, check string }
 
-// up reports whether HAProxy sends clients there: UP, and "UP 1/3" while
-// checks begin to fail.
-func (s state) up() bool { return s.status == "UP" || strings.HasPrefix(s.status, "UP ") }
+// isUp reports whether HAProxy routes clients to the server: its status is UP, or like "UP 1/3" while checks begin to
+// fail.
+func (s serverState) isUp() bool { return s.status == "UP" || strings.HasPrefix(s.status, "UP ") }
 
-// checked reports whether HAProxy has asked the server since it started: INI
-// is a check that was never made, and an asterisk one that is under way.
-func (s state) checked() bool {
+// isChecked reports whether HAProxy has checked the server since it started. INI means never checked, and an asterisk
+// marks a check in progress.
+func (s serverState) isChecked() bool {
 	return s.check != "" && s.check != "INI" && s.check != "UNK" && s.check != "* INI"
 }
 
-func serverStates(text []byte, proxy string) ([]state, error) {
+func serverStates(text []byte, proxy string) ([]serverState, error) {
 	lines, err := statisticsLines(text)
 	if err != nil {
 		return nil, err
 	}
-	var states []state
+	var states []serverState
 	for _, l := range lines {
 		if l.proxy == proxy && l.server != "FRONTEND" && l.server != "BACKEND" {
-			states = append(states, l.state)
+			states = append(states, l.serverState)
 		}
 	}
 	return states, nil
 }
 
-type line struct {
-	state
+type statsRow struct {
+	serverState
 	proxy, limit string
 }
 
-// ownName is what pgrun calls proxies and servers. Messages have commands with
-// these names.
-var ownName = regexp.MustCompile(`^[A-Za-z0-9._:-]+$`)
+// safeName matches the names that pgrun gives proxies and servers. Others are skipped, because names end up in commands
+// shown in messages.
+var safeName = regexp.MustCompile(`^[A-Za-z0-9._:-]+$`)
 
-func statisticsLines(text []byte) ([]line, error) {
+func statisticsLines(text []byte) ([]statsRow, error) {
 	table := csv.NewReader(bytes.NewReader(bytes.TrimPrefix(text, []byte("# "))))
 	table.FieldsPerRecord = -1
 	table.LazyQuotes = true
@@ -121,29 +120,29 @@ func statisticsLines(text []byte) ([]line, error) {
 		}
 	}
 	status, check, limit := columns["status"], columns["check_status"], columns["slim"]
-	var lines []line
+	var lines []statsRow
 	for _, fields := range records[1:] {
-		if len(fields) > max(status, check, limit) && ownName.MatchString(fields[0]) && ownName.MatchString(fields[1]) {
-			lines = append(lines, line{state{fields[1], fields[status], fields[check]}, fields[0], fields[limit]})
+		if len(fields) > max(status, check, limit) && safeName.MatchString(fields[0]) && safeName.MatchString(fields[1]) {
+			lines = append(lines, statsRow{serverState{fields[1], fields[status], fields[check]}, fields[0], fields[limit]})
 		}
 	}
 	return lines, nil
 }
 
-// ask returns a page of the statistics. Whether it comes over TLS depends on the configuration
-// that is there, which may be older than the inventory.
-func (r *Role) ask(ctx context.Context, o modules.Reader, path string) ([]byte, error) {
-	present, _ := modules.Now(o) // in check mode, HAProxy does not get another configuration
+// fetchStats returns a statistics page. It uses TLS if the configuration on the host does, which may be older than the
+// inventory.
+func (r *Role) fetchStats(ctx context.Context, o modules.Reader, path string) ([]byte, error) {
+	present, _ := modules.Now(o) // in check mode, HAProxy keeps its current configuration
 	text, err := present.ReadFile(ctx, configPath, 0)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	address := runner.HTTP(r.asked(), r.StatisticsPort)
-	request := modules.Request{User: r.StatisticsUser, Password: r.password(text)}
-	if secured.Match(text) {
+	address := runner.HTTP(r.localAddress(), r.StatisticsPort)
+	request := modules.Request{User: r.StatisticsUser, Password: r.statsPassword(text)}
+	if tlsBindLine.Match(text) {
 		address.Scheme = "https"
 		request.TLS = modules.TLS{Authority: pki.AuthorityPath, Certificate: pki.CertificatePath(Name),
-			Key: pki.KeyPath(Name), Name: own}
+			Key: pki.KeyPath(Name), Name: statsCertName}
 	}
 	request.URL = address.URL(path)
 	answer, err := o.Get(ctx, request)
@@ -151,34 +150,33 @@ func (r *Role) ask(ctx context.Context, o modules.Reader, path string) ([]byte, 
 		return nil, err
 	}
 	if answer.Status != 200 {
-		return nil, fmt.Errorf("%s answers with status %d", request.URL, answer.Status)
+		return nil, fmt.Errorf("%s returned status %d", request.URL, answer.Status)
 	}
 	return answer.Body, nil
 }
 
-// asked is the address at which pgrun asks the HAProxy of its own host.
-func (r *Role) asked() netip.Addr {
+// localAddress returns the address at which pgrun queries this host's HAProxy.
+func (r *Role) localAddress() netip.Addr {
 	if len(r.Bind) == 0 || r.Bind[0] == "*" {
 		return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	}
-	address, _ := netip.ParseAddr(r.Bind[0]) // Validate reports what is none
+	address, _ := netip.ParseAddr(r.Bind[0]) // Validate reports an invalid address
 	return address.Unmap()
 }
 
-// The lines of the configuration that tell how to ask for the statistics. No other port speaks
-// TLS.
+// These match the configuration lines that determine how to query the statistics. No other port uses TLS.
 var (
-	secured = regexp.MustCompile(`(?m)^ *bind \S+ ssl `)
-	written = regexp.MustCompile(`(?m)^ *user \S+ insecure-password '(.*)'$`)
+	tlsBindLine  = regexp.MustCompile(`(?m)^ *bind \S+ ssl `)
+	passwordLine = regexp.MustCompile(`(?m)^ *user \S+ insecure-password '(.*)'$`)
 )
 
-// password returns that of the statistics. A run that only looks does not know it, and finds it
-// where HAProxy does.
-func (r *Role) password(configuration []byte) string {
+// statsPassword returns the statistics password. A read-only run has no secrets, so it reads the password from
+// HAProxy's configuration.
+func (r *Role) statsPassword(configuration []byte) string {
 	if known := r.StatisticsPassword.Reveal(); known != "" {
 		return known
 	}
-	if found := written.FindSubmatch(configuration); found != nil {
+	if found := passwordLine.FindSubmatch(configuration); found != nil {
 		return string(found[1])
 	}
 	return ""
@@ -189,7 +187,7 @@ type frontend struct {
 	limit int
 }
 
-func (p page) frontends() []frontend {
+func (p templateData) listFrontends() []frontend {
 	var list []frontend
 	for _, l := range p.Listens {
 		list = append(list, frontend{l.Name, p.MaxConnections})
@@ -197,15 +195,14 @@ func (p page) frontends() []frontend {
 	return append(list, frontend{statistics, p.StatisticsMost})
 }
 
-// reopen reloads an HAProxy of which somebody stopped a frontend, or limited its
-// connections, at its socket: one that was shut down cannot be enabled, and only
-// a new process has it. Where the configuration is to be loaded anyway, that is
-// enough.
-func (r *Role) reopen(s service.Service, content page) modules.Func {
+// reopenStep reloads HAProxy if an operator stopped a frontend or lowered its connection limit through the admin
+// socket. A frontend that was shut down cannot be re-enabled without a new process. The step does nothing if a reload
+// is pending anyway.
+func (r *Role) reopenStep(s service.Service, content templateData) modules.Func {
 	return modules.Func{Name: "frontends", Find: func(ctx context.Context, o modules.Reader) (*modules.Change, error) {
-		wrong, err := r.notOpen(ctx, o, content)
+		wrong, err := r.whyNotOpen(ctx, o, content)
 		if err != nil {
-			if wrong, err = shut(ctx, o, err); err != nil {
+			if wrong, err = explainStatsDown(ctx, o, err); err != nil {
 				return nil, err
 			}
 		}
@@ -222,31 +219,30 @@ func (r *Role) reopen(s service.Service, content page) modules.Func {
 	}}
 }
 
-// shut says that the page of an HAProxy that runs does not answer; "" where none
-// runs.
-func shut(ctx context.Context, o modules.Reader, silent error) (string, error) {
+// explainStatsDown describes a running HAProxy whose statistics page does not respond. It returns "" if HAProxy is not
+// running.
+func explainStatsDown(ctx context.Context, o modules.Reader, cause error) (string, error) {
 	known, err := o.Unit(ctx, unit)
 	if err != nil || known.ActiveState != "active" {
 		return "", err
 	}
-	return fmt.Sprintf("frontend %s is not open (%v)", statistics, silent), nil
+	return fmt.Sprintf("frontend %s is not open (%v)", statistics, cause), nil
 }
 
-// open waits until the statistics page answers with this password, and every
-// frontend is open: until the reloaded process serves.
-func (r *Role) open(content page) modules.Until {
+// untilOpen waits until the reloaded process is serving: the statistics page accepts the current password, and every
+// frontend is open.
+func (r *Role) untilOpen(content templateData) modules.Until {
 	return modules.Until{
 		Name: "every frontend is open",
 		Met: func(ctx context.Context, o modules.Reader) (string, error) {
-			return r.notOpen(ctx, o, content)
+			return r.whyNotOpen(ctx, o, content)
 		},
 	}
 }
 
-// notOpen returns "" when every frontend takes the connections that the
-// configuration lets it take.
-func (r *Role) notOpen(ctx context.Context, o modules.Reader, content page) (string, error) {
-	text, err := r.ask(ctx, o, "/;csv")
+// whyNotOpen returns "" if every frontend is open and has its configured connection limit.
+func (r *Role) whyNotOpen(ctx context.Context, o modules.Reader, content templateData) (string, error) {
+	text, err := r.fetchStats(ctx, o, "/;csv")
 	if err != nil {
 		return "", err
 	}
@@ -254,14 +250,14 @@ func (r *Role) notOpen(ctx context.Context, o modules.Reader, content page) (str
 	if err != nil {
 		return "", err
 	}
-	known := map[string]line{}
+	known := map[string]statsRow{}
 	for _, l := range lines {
 		if l.server == "FRONTEND" {
 			known[l.proxy] = l
 		}
 	}
 	var wrong []string
-	for _, f := range content.frontends() {
+	for _, f := range content.listFrontends() {
 		l, ok := known[f.name]
 		switch {
 		case !ok:
@@ -269,7 +265,7 @@ func (r *Role) notOpen(ctx context.Context, o modules.Reader, content page) (str
 		case l.status != "OPEN":
 			wrong = append(wrong, fmt.Sprintf("frontend %s is not open (%s)", f.name, l.status))
 		case l.limit != strconv.Itoa(f.limit):
-			wrong = append(wrong, fmt.Sprintf("frontend %s takes %s connections, not %d", f.name, l.limit, f.limit))
+			wrong = append(wrong, fmt.Sprintf("frontend %s allows %s connections, not %d", f.name, l.limit, f.limit))
 		}
 	}
 	return strings.Join(wrong, ", "), nil

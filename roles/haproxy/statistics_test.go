@@ -19,7 +19,7 @@ statistics,FRONTEND,,,100,OPEN,,,
 
 func TestServerStates(t *testing.T) {
 	got, err := serverStates([]byte(page26), "writes")
-	want := []state{{"db1", "UP 2/3", "* L7OK"}, {"db2", "DOWN 1/3", "L7STS"}, {"db3", "DOWN", "L4CON"}}
+	want := []serverState{{"db1", "UP 2/3", "* L7OK"}, {"db2", "DOWN 1/3", "L7STS"}, {"db3", "DOWN", "L4CON"}}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("states are %v, %v, want %v", got, err, want)
 	}
@@ -30,7 +30,7 @@ func TestServerStates(t *testing.T) {
 	}
 }
 
-// An HAProxy that was broken into must not choose what operators paste.
+// A compromised HAProxy must not control what operators paste.
 func TestNamesThatPgrunDidNotWriteAreNoServers(t *testing.T) {
 	lines, err := statisticsLines([]byte(page26 + "writes,db1\"; reboot,0,0,,MAINT,1,,\n`reboot`,db1,0,0,,MAINT,1,,\nreplicas,db1:leader,0,0,,MAINT,1,,\n"))
 	if err != nil || len(lines) != 9 || lines[8].server != "db1:leader" {
@@ -38,25 +38,31 @@ func TestNamesThatPgrunDidNotWriteAreNoServers(t *testing.T) {
 	}
 }
 
-// Where no server is anywhere, checks fail one after another, and for a moment
-// one is left that was not asked.
+// If all servers are down, their checks fail one after another, and for a moment one unchecked server still counts as
+// up.
 func TestOneServerCountsOnlyWhenAllWereChecked(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		states []state
+		states []serverState
 		want   string
 	}{
-		{"one leads", []state{{"db1", "UP", "L7OK"}, {"db2", "DOWN", "L7STS"}}, ""},
-		{"a check is under way", []state{{"db1", "UP", "* L7OK"}, {"db2", "DOWN", "* L7STS"}}, ""},
-		{"just started", []state{{"db1", "UP", "INI"}, {"db2", "UP", "INI"}}, "HAProxy has not checked db1, db2 since it started"},
-		{"one is left", []state{{"db1", "DOWN", "L4CON"}, {"db2", "UP", "* INI"}}, "HAProxy has not checked db2 since it started"},
-		{"a leader beside one that was not asked", []state{{"db1", "UP", "L7OK"}, {"db2", "DOWN", "INI"}}, "HAProxy has not checked db2 since it started"},
-		{"one was taken out", []state{{"db1", "UP", "L7OK"}, {"db2", "MAINT", ""}}, ""},
-		{"the leader was taken out", []state{{"db1", "MAINT", ""}, {"db2", "DOWN", "L7STS"}}, "0 servers of the writes port are up, not 1 (db1 MAINT, db2 DOWN)"},
-		{"none", []state{{"db1", "DOWN", "L4CON"}, {"db2", "DOWN", "L7STS"}}, "0 servers of the writes port are up, not 1 (db1 DOWN, db2 DOWN)"},
-		{"two", []state{{"db1", "UP", "L7OK"}, {"db2", "UP 1/2", "L7STS"}}, "2 servers of the writes port are up, not 1 (db1 UP, db2 UP 1/2)"},
+		{"one leads", []serverState{{"db1", "UP", "L7OK"}, {"db2", "DOWN", "L7STS"}}, ""},
+		{"a check is under way", []serverState{{"db1", "UP", "* L7OK"}, {"db2", "DOWN", "* L7STS"}}, ""},
+		{"just started", []serverState{{"db1", "UP", "INI"}, {"db2", "UP", "INI"}},
+			"HAProxy has not checked db1, db2 since it started"},
+		{"one is left", []serverState{{"db1", "DOWN", "L4CON"}, {"db2", "UP", "* INI"}},
+			"HAProxy has not checked db2 since it started"},
+		{"a leader beside one that was not asked", []serverState{{"db1", "UP", "L7OK"}, {"db2", "DOWN", "INI"}},
+			"HAProxy has not checked db2 since it started"},
+		{"one was taken out", []serverState{{"db1", "UP", "L7OK"}, {"db2", "MAINT", ""}}, ""},
+		{"the leader was taken out", []serverState{{"db1", "MAINT", ""}, {"db2", "DOWN", "L7STS"}},
+			"0 servers of the writes port are up, not 1 (db1 MAINT, db2 DOWN)"},
+		{"none", []serverState{{"db1", "DOWN", "L4CON"}, {"db2", "DOWN", "L7STS"}},
+			"0 servers of the writes port are up, not 1 (db1 DOWN, db2 DOWN)"},
+		{"two", []serverState{{"db1", "UP", "L7OK"}, {"db2", "UP 1/2", "L7STS"}},
+			"2 servers of the writes port are up, not 1 (db1 UP, db2 UP 1/2)"},
 	} {
-		if got := notOne(c.states); got != c.want {
+		if got := whyNotOneUp(c.states); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}
@@ -66,7 +72,7 @@ func TestUp(t *testing.T) {
 	for status, want := range map[string]bool{
 		"UP": true, "UP 1/3": true, "DOWN": false, "DOWN 2/3": false, "MAINT": false, "no check": false, "UPPER": false,
 	} {
-		if got := (state{server: "db1", status: status}).up(); got != want {
+		if got := (serverState{server: "db1", status: status}).isUp(); got != want {
 			t.Errorf("%s is up: %v", status, got)
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// facts tell to which servers clients of each port get.
-func (r *Role) facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
-	text, err := r.ask(ctx, o.Reader, "/;csv")
+// statusFacts reports which servers each port routes to.
+func (r *Role) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
+	text, err := r.fetchStats(ctx, o.Reader, "/;csv")
 	if err != nil {
 		return nil, err
 	}
@@ -22,20 +22,20 @@ func (r *Role) facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, er
 		return nil, err
 	}
 	var facts []runner.Fact
-	for _, port := range r.listens() {
-		facts = append(facts, runner.Fact{Name: port.Name, Value: leadsTo(port.Name, lines)})
+	for _, port := range r.listListeners() {
+		facts = append(facts, runner.Fact{Name: port.Name, Value: routedServers(port.Name, lines)})
 	}
 	return facts, nil
 }
 
-// leadsTo names the servers of a proxy that are up. The leader stands in for replicas
-// only where there are none.
-func leadsTo(proxy string, lines []line) string {
+// routedServers lists the servers of a proxy that are up. It lists the leader, as the fallback, only if no replica is
+// up.
+func routedServers(proxy string, lines []statsRow) string {
 	var up, standIn []string
 	for _, l := range lines {
 		server, as, _ := strings.Cut(l.server, ":")
 		switch {
-		case l.proxy != proxy || !l.up() || server == "FRONTEND" || server == "BACKEND":
+		case l.proxy != proxy || !l.isUp() || server == "FRONTEND" || server == "BACKEND":
 		case as == "leader":
 			standIn = append(standIn, server)
 		case !slices.Contains(up, server):
@@ -51,9 +51,8 @@ func leadsTo(proxy string, lines []line) string {
 	return "none"
 }
 
-// strike is what `pgrun drill --kill balancer` does: the balancer with the shared address goes,
-// or else the first.
-func (r *Role) strike() runner.Action {
+// strikeAction kills a balancer for `pgrun drill --kill balancer`: the one with the virtual IP, or else the first.
+func (r *Role) strikeAction() runner.Action {
 	return runner.Action{
 		Name: runner.ActionStrike, Takes: service.DrillVariables(),
 		Due: func(_ context.Context, o *runner.Observer) (string, error) {

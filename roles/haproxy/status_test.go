@@ -7,7 +7,7 @@ import (
 )
 
 func TestStatus(t *testing.T) {
-	c, b := cluster("", "", "", ""), newBalancer()
+	c, b := newCluster("", "", "", ""), newBalancer()
 	look := func() string {
 		s, err := c.Action(t, "lb1", "haproxy", "status").Show(t.Context(), c.Observer(t, "lb1", "haproxy", b))
 		return fmt.Sprint(s.Facts, s.Faults, err)
@@ -15,7 +15,7 @@ func TestStatus(t *testing.T) {
 	if got := look(); !strings.Contains(got, "HAProxy is not installed: run site.yml") {
 		t.Error(got)
 	}
-	apply(t, c, b, false)
+	applyRole(t, c, b, false)
 	if got := look(); got != "[{writes db1} {replicas none} {synchronous none} {asynchronous none} {version 3.0.11}] [] <nil>" {
 		t.Error(got)
 	}

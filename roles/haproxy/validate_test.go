@@ -33,7 +33,7 @@ func TestValidate(t *testing.T) {
 		{"a version with an option", "version: '1 --force'", "problem: version:"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := strings.Join(cluster(c.section, "").Validate(t, "lb1", "haproxy").Lines(), "\n")
+			got := strings.Join(newCluster(c.section, "").Validate(t, "lb1", "haproxy").Lines(), "\n")
 			if c.want == "" && got != "" || !strings.HasPrefix(got, c.want) {
 				t.Errorf("reports %q, want %q", got, c.want)
 			}
@@ -44,13 +44,13 @@ func TestValidate(t *testing.T) {
 func TestPassword(t *testing.T) {
 	for password, want := range map[string]string{
 		"":         "problem: statistics_password: is missing",
-		"a'b":      "problem: statistics_password: holds a single quote",
-		"a\nb":     "problem: statistics_password: holds a single quote or a control character",
+		"a'b":      "problem: statistics_password: contains a single quote",
+		"a\nb":     "problem: statistics_password: contains a single quote or a control character",
 		"1234567":  "problem: statistics_password: has 7 bytes and needs at least 8",
 		`a  b c \`: "",
 	} {
-		c := cluster("", "")
-		c.Registry = registry(password)
+		c := newCluster("", "")
+		c.Registry = newRegistry(password)
 		problems := c.Validate(t, "lb1", "haproxy")
 		if len(problems.Lines()) == 0 {
 			var v *runner.View
@@ -66,8 +66,8 @@ func TestPassword(t *testing.T) {
 
 // A pooler beside the server reads the section, and has no statistics page.
 func TestNoPasswordWhereHAProxyDoesNotRun(t *testing.T) {
-	c := cluster("", "", "")
-	c.Registry = registry("")
+	c := newCluster("", "", "")
+	c.Registry = newRegistry("")
 	for host, want := range map[string]int{"db1": 0, "lb1": 1} {
 		v, _ := c.View(t, host, "haproxy")
 		c.Role(t, host, "haproxy").(runner.SecretValidator).ValidateSecrets(v)
@@ -88,7 +88,7 @@ func TestValidateLooksAtTheDatabases(t *testing.T) {
 		{"an unknown preset", []string{"rto: soon"}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := strings.Join(cluster("", c.databases...).Validate(t, "lb1", "haproxy").Lines(), "\n")
+			got := strings.Join(newCluster("", c.databases...).Validate(t, "lb1", "haproxy").Lines(), "\n")
 			if c.want == "" && got != "" || !strings.HasPrefix(got, c.want) {
 				t.Errorf("reports %q, want %q", got, c.want)
 			}
@@ -104,7 +104,7 @@ func TestAWrongPresetEndsTheRun(t *testing.T) {
 		`patroni.rto of db1 is "soon", which is not a preset`: {"rto: soon"},
 	} {
 		b := newBalancer()
-		_, err := cluster("", databases...).Apply(t, "lb1", "haproxy", b, false)
+		_, err := newCluster("", databases...).Apply(t, "lb1", "haproxy", b, false)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}

@@ -30,9 +30,9 @@ const (
 //go:embed pgbouncer.ini.tmpl
 var configText string
 
-// rights let the pooler run as a user of its own. As postgres, which the package
-// chose, whoever breaks into it would be the superuser of the database.
-const rights = `User=pgbouncer
+// serviceOptions run the pooler as a dedicated user. The package runs it as postgres, which would make an intruder in
+// the pooler a database superuser.
+const serviceOptions = `User=pgbouncer
 Group=pgbouncer
 RuntimeDirectory=%s
 Restart=always
@@ -43,83 +43,82 @@ NoNewPrivileges=yes
 CapabilityBoundingSet=
 `
 
-// opens is a line of the drop-in, whose change makes a restart due. PgBouncer opens its
-// port when it starts: a reload keeps the one that it has.
-const opens = "# It opens %s when it starts.\n"
+// listenComment puts the listen address into the drop-in, so that changing it triggers a restart. PgBouncer opens its
+// port only at startup, not on a reload.
+const listenComment = "# It opens %s when it starts.\n"
 
-// lines are what pgrun writes for the unit of a process: how that begins, and what all have in
-// common. folder is the process's own in /run.
-func (r *Role) lines(v *runner.View, begin, folder string) string {
-	return begin + fmt.Sprintf(rights+opens, folder, r.listen(v))
+// unitText returns the unit settings for a process: its header, followed by the options that all processes share. dir
+// is the process's directory under /run.
+func (r *Role) unitText(v *runner.View, header, dir string) string {
+	return header + fmt.Sprintf(serviceOptions+listenComment, dir, r.listenAddress(v))
 }
 
-func (r *Role) service(v *runner.View) service.Service {
+func (r *Role) serviceSpec(v *runner.View) service.Service {
 	s := service.Service{
-		Title: "PgBouncer", Packages: packages(v),
-		// 1.21 is the first with prepared statements in transaction mode.
+		Title: "PgBouncer", Packages: aptPackages(v),
+		// 1.21 is the first version with prepared statements in transaction mode.
 		Oldest: "1.21",
-		Unit:   modules.Service{Name: unit, Reload: read(v)},
-		DropIn: r.lines(v, r.begin(), "pgbouncer"), Shield: "ProtectSystem=full\nProtectHome=yes\nPrivateTmp=yes\n",
-		Outage: time.Second, // clients connect again at once
-		Facts:  r.facts, Left: r.left, Restart: r.restart, More: r.others(v),
+		Unit:   modules.Service{Name: unit, Reload: reloadFiles(v)},
+		DropIn: r.unitText(v, r.dropInHeader(), "pgbouncer"), Shield: "ProtectSystem=full\nProtectHome=yes\nPrivateTmp=yes\n",
+		Outage: time.Second, // clients reconnect at once
+		Facts:  r.statusFacts, Left: r.listFaults, Restart: r.restartProcesses, More: r.extraServices(v),
 	}
-	if front(v) {
+	if isOnBalancer(v) {
 		s.Rank = virtual.Rank
 	}
 	if r.Processes > 1 {
-		for _, p := range r.processes() { // the others reload with the first
+		for _, p := range r.wantedProcesses() { // the other processes reload with the first
 			s.Unit.Reload = append(s.Unit.Reload, p.Config())
 		}
 	}
 	return s
 }
 
-// listen is where the pooler listens, as it stands in a message. A balancer may get a
-// shared address at any time.
-func (r *Role) listen(v *runner.View) string {
-	if front(v) {
+// listenAddress returns the pooler's address and port for display. On a balancer it listens on all addresses, since a
+// virtual IP may move there at any time.
+func (r *Role) listenAddress(v *runner.View) string {
+	if isOnBalancer(v) {
 		return fmt.Sprint("*:", r.Port)
 	}
 	return netip.AddrPortFrom(v.Host.Address, uint16(r.Port)).String()
 }
 
-func addresses(v *runner.View) string {
-	if front(v) {
+func listenAddrSetting(v *runner.View) string {
+	if isOnBalancer(v) {
 		return "*"
 	}
 	return v.Host.Address.String() + ",127.0.0.1"
 }
 
-// read returns the files that a reload reads again.
-func read(v *runner.View) []string {
+// reloadFiles returns the files that PgBouncer rereads on a reload.
+func reloadFiles(v *runner.View) []string {
 	files := []string{configPath, hbaPath, usersPath}
-	if encrypts(v) {
+	if usesTLS(v) {
 		files = append(files, pki.CertificatePath(Name), pki.KeyPath(Name))
 	}
-	if encrypts(v) && front(v) {
+	if usesTLS(v) && isOnBalancer(v) {
 		files = append(files, pki.AuthorityPath)
 	}
 	return files
 }
 
-// Actions are those of every service, one that reads certificates again, one that refuses
-// what would turn clients away, one that brings changed settings to clients, and on balancers
-// those that hold clients.
+// Actions returns the common service actions, a certificate reload, a check against changes that would lock clients
+// out, a reconnect that applies changed server settings, and, on balancers, the actions that pause and resume clients.
 func (r *Role) Actions() []runner.Action {
-	return append(service.Actions(r.service), service.Reload(r.service),
-		runner.Action{Name: "check", Unanimous: true, Do: r.check},
-		runner.Action{Name: "reconnect", Do: r.renew},
-		// Clients are held by the psql of the wanted version.
-		runner.Action{Name: "major-client", Wanted: front, Do: func(ctx context.Context, t *runner.Target) error {
-			return t.Ensure(ctx, packages(t.View))
+	return append(service.Actions(r.serviceSpec), service.Reload(r.serviceSpec),
+		runner.Action{Name: "check", Unanimous: true, Do: r.checkChanges},
+		runner.Action{Name: "reconnect", Do: r.reconnectIfChanged},
+		// Pausing clients uses the psql of the configured major version.
+		runner.Action{Name: "major-client", Wanted: isOnBalancer, Do: func(ctx context.Context, t *runner.Target) error {
+			return t.Ensure(ctx, aptPackages(t.View))
 		}},
-		runner.Action{Name: runner.ActionHold, Wanted: front, Do: r.hold},
-		runner.Action{Name: runner.ActionRelease, Wanted: front, Due: held, Do: r.release},
+		runner.Action{Name: runner.ActionHold, Wanted: isOnBalancer, Do: r.holdClients},
+		runner.Action{Name: runner.ActionRelease, Wanted: isOnBalancer, Due: releaseDue, Do: r.releaseClients},
 	)
 }
 
-func (r *Role) check(ctx context.Context, t *runner.Target) error {
-	if front(t.View) {
+func (r *Role) checkChanges(ctx context.Context, t *runner.Target) error {
+	if isOnBalancer(t.View) {
 		return r.refusePassword(ctx, t)
 	}
 	if err := refuseLostTLS(ctx, t); err != nil {
@@ -143,33 +142,36 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	s := r.service(t.View)
+	s := r.serviceSpec(t.View)
 	s.Needs = needs
 	files := append([]modules.Module{
-		modules.File{Path: hbaPath, Content: hba(t.View), Attributes: private()},
-		modules.File{Path: usersPath, Content: r.users(t.View), Attributes: private()},
-		modules.Template{Path: configPath, Text: configText, Attributes: private(), Data: map[string]any{
-			"Front": front(t.View), "Server": server(t.View), "Listen": addresses(t.View), "Port": r.Port,
+		modules.File{Path: hbaPath, Content: renderHBA(t.View), Attributes: privateAttributes()},
+		modules.File{Path: usersPath, Content: r.renderUserlist(t.View), Attributes: privateAttributes()},
+		modules.Template{Path: configPath, Text: configText, Attributes: privateAttributes(), Data: map[string]any{
+			"Front": isOnBalancer(t.View), "Server": serverConninfo(t.View), "Listen": listenAddrSetting(t.View), "Port": r.Port,
 			"PoolMode": r.PoolMode, "PoolSize": r.poolSize(t.View, 1), "MaxClients": r.MaxClients,
-			"Unnamed": unnamed(t.View),
-			"Monitor": monitor(t.View), "Databases": names(t.View), "TLS": encrypts(t.View), "Certificate": pki.CertificatePath(Name), "Key": pki.KeyPath(Name), "Authority": pki.AuthorityPath,
+			"Unnamed": hasUnlistedDatabases(t.View),
+			"Monitor": monitorUser(t.View), "Databases": listedDatabases(t.View), "TLS": usesTLS(t.View),
+			"Certificate": pki.CertificatePath(Name), "Key": pki.KeyPath(Name), "Authority": pki.AuthorityPath,
 		}},
 	}, surplus...)
 	if err := s.Apply(ctx, t, files...); err != nil {
 		return err
 	}
-	if err := t.Ensure(ctx, r.siblings(t.View)...); err != nil {
+	if err := t.Ensure(ctx, r.siblingSteps(t.View)...); err != nil {
 		return err
 	}
 	return r.ensureEndpoints(ctx, t)
 }
 
-// private are the attributes of files that only the pooler may read.
-func private() modules.Attributes { return modules.Attributes{Owner: "root", Group: Name, Mode: 0o640} }
+// privateAttributes returns the attributes of files that only the pooler may read.
+func privateAttributes() modules.Attributes {
+	return modules.Attributes{Owner: "root", Group: Name, Mode: 0o640}
+}
 
-// monitor is who reads the console's statistics, from a socket of this host; "" where nobody
-// does.
-func monitor(v *runner.View) string {
+// monitorUser returns the user that reads the console's statistics over the local socket, or "" if the cluster is not
+// monitored.
+func monitorUser(v *runner.View) string {
 	if !v.Monitored() {
 		return ""
 	}
@@ -178,8 +180,8 @@ func monitor(v *runner.View) string {
 
 var listenPort = regexp.MustCompile(`(?m)^listen_port = (\d+)$`)
 
-// refuseMoved refuses another port while balancers send clients to the one that is open: the
-// pooler opens the new one only when it restarts, and closes the old one then.
+// refuseMoved refuses a port change while balancers route clients to the current port: the pooler switches ports only
+// when it restarts.
 func (r *Role) refuseMoved(ctx context.Context, t *runner.Target) error {
 	u, err := t.Unit(ctx, unit)
 	if err != nil || !u.Running() || len(t.Group("balancers")) == 0 {
@@ -200,11 +202,11 @@ func (r *Role) refuseMoved(ctx context.Context, t *runner.Target) error {
 			"and then run site.yml on all hosts")
 }
 
-// refuseLostTLS refuses to turn TLS off because the section pki is missing: it may be in a file
-// that somebody forgot to name. The way to end it is the same as for PostgreSQL.
+// refuseLostTLS refuses to turn TLS off merely because the section pki is missing: it may be in an inventory file that
+// was left out by mistake. TLS is turned off the same way as for PostgreSQL.
 func refuseLostTLS(ctx context.Context, t *runner.Target) error {
 	text, err := t.ReadFile(ctx, configPath, 0)
-	if errors.Is(err, fs.ErrNotExist) || encrypts(t.View) || !strings.Contains(string(text), pki.CertificatePath(Name)) {
+	if errors.Is(err, fs.ErrNotExist) || usesTLS(t.View) || !strings.Contains(string(text), pki.CertificatePath(Name)) {
 		return nil
 	}
 	if err != nil {
@@ -219,34 +221,34 @@ func refuseLostTLS(ctx context.Context, t *runner.Target) error {
 		Next("or, to turn TLS off, write ssl: off in postgres.parameters")
 }
 
-// draining is how long the restart of a process may take: systemd gives it 90 s to end its
-// transactions, and as long to start.
-const draining = 4 * time.Minute
+// restartTimeout limits the restart of one process. systemd allows it 90 s to finish its transactions, and as long
+// again to start.
+const restartTimeout = 4 * time.Minute
 
-// restart restarts one process after the other, so that the port stays open. Those that are no
-// longer wanted end before: the first may want the port for itself.
-func (r *Role) restart(ctx context.Context, t *runner.Target, unit modules.Restart) error {
-	surplus, err := r.surplus(ctx, t)
+// restartProcesses restarts one process at a time, so that the port stays open. It stops surplus processes first, since
+// the first process may need the port exclusively.
+func (r *Role) restartProcesses(ctx context.Context, t *runner.Target, unit modules.Restart) error {
+	surplus, err := r.stopSurplusSteps(ctx, t)
 	if err != nil {
 		return err
 	}
 	if err := t.Ensure(ctx, surplus...); err != nil {
 		return err
 	}
-	unit.Deadline = draining
-	if front(t.View) {
+	unit.Deadline = restartTimeout
+	if isOnBalancer(t.View) {
 		err = virtual.Restart(ctx, t, unit)
 	} else {
 		err = t.Ensure(ctx, unit)
 	}
 	if err == nil && len(surplus) > 0 {
-		err = r.inherit(ctx, t)
+		err = r.redistributePools(ctx, t)
 	}
 	if err != nil {
 		return err
 	}
-	for _, other := range r.others(t.View) {
-		other.RestartAtOnce, other.Deadline = true, draining
+	for _, other := range r.extraServices(t.View) {
+		other.RestartAtOnce, other.Deadline = true, restartTimeout
 		if err := t.Ensure(ctx, other); err != nil {
 			return err
 		}
@@ -254,40 +256,40 @@ func (r *Role) restart(ctx context.Context, t *runner.Target, unit modules.Resta
 	return nil
 }
 
-// clearPort ends the processes that nobody wants any more if the first is down: it may want the port
-// for itself, and could not start.
+// clearPort stops surplus processes if the first one is down: it may need the port exclusively, and could not start
+// otherwise.
 func (r *Role) clearPort(ctx context.Context, t *runner.Target) error {
 	u, err := t.Unit(ctx, unit)
 	if err != nil || u.LoadState != "loaded" || u.Running() {
 		return err
 	}
-	surplus, err := r.surplus(ctx, t)
+	surplus, err := r.stopSurplusSteps(ctx, t)
 	if err != nil {
 		return err
 	}
 	return t.Ensure(ctx, surplus...)
 }
 
-// surplus are the processes that run, or crash again and again, and that nobody wants any more.
-func (r *Role) surplus(ctx context.Context, now modules.Reader) ([]modules.Module, error) {
+// stopSurplusSteps returns the steps that stop processes beyond the configured number, including any in a crash loop.
+func (r *Role) stopSurplusSteps(ctx context.Context, now modules.Reader) ([]modules.Module, error) {
 	var list []modules.Module
-	for p := process(r.Processes) + 1; p <= mostProcesses; p++ {
+	for p := process(r.Processes) + 1; p <= maxProcesses; p++ {
 		u, err := now.Unit(ctx, p.Unit())
 		if err != nil {
 			return nil, err
 		}
 		if u.Running() {
-			list = append(list, modules.Service{Name: p.Unit(), Stopped: true, Disabled: true, Deadline: draining})
+			list = append(list, modules.Service{Name: p.Unit(), Stopped: true, Disabled: true, Deadline: restartTimeout})
 		}
 	}
 	return list, nil
 }
 
-// inherit gives the connections of processes that have ended to those that are left.
-func (r *Role) inherit(ctx context.Context, t *runner.Target) error {
+// redistributePools gives the stopped processes' share of the server connections to the remaining ones.
+func (r *Role) redistributePools(ctx context.Context, t *runner.Target) error {
 	files, surplus, err := r.processFiles(ctx, t)
 	if err != nil {
 		return err
 	}
-	return t.Ensure(ctx, append(append(files, surplus...), r.service(t.View).Running())...)
+	return t.Ensure(ctx, append(append(files, surplus...), r.serviceSpec(t.View).Running())...)
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// hba returns the pooler's rules, of which the first that matches counts. The server
-// sees only the pooler, so they have to refuse what the server would.
-func hba(v *runner.View) string {
+// renderHBA returns the pooler's HBA rules; the first match wins. The server sees only the pooler's address, so these
+// rules must reject whatever the server would.
+func renderHBA(v *runner.View) string {
 	var text strings.Builder
 	kind := "host"
 	add := func(database, user, address, method string) {
@@ -29,7 +29,7 @@ func hba(v *runner.View) string {
 		add(database, user, "::/0", "reject")
 	}
 	text.WriteString("# Written by pgrun: a change made here is lost at its next run.\nlocal pgbouncer postgres peer\n")
-	if name := monitor(v); name != "" {
+	if name := monitorUser(v); name != "" {
 		text.WriteString("local pgbouncer " + name + " peer\n")
 	}
 	reject("pgrun_login", "all")
@@ -38,21 +38,22 @@ func hba(v *runner.View) string {
 		add("postgres", postgres.Probe, postgres.Single(p), "scram-sha-256")
 	}
 	reject("postgres", "all")
-	for _, user := range []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser, postgres.Probe, Name, monitor(v)} {
+	for _, user := range []string{postgres.Superuser, postgres.Replicator, postgres.RewindUser, postgres.Probe, Name,
+		monitorUser(v)} {
 		if user != "" {
 			reject("all", user)
 		}
 	}
 	for _, rule := range runner.Section[*postgres.Role](v).HBA {
-		if counts(rule) && !unknown(rule) {
-			text.WriteString(pooled(rule).Line() + "\n")
+		if canMatchClient(rule) && !isUnsupported(rule) {
+			text.WriteString(toPoolerRule(rule).Line() + "\n")
 		}
 	}
 	kind = runner.Section[*pki.Role](v).HostRule()
 	for _, p := range inside {
 		add("all", "all", postgres.Single(p), "scram-sha-256")
 	}
-	for _, network := range networks(v) {
+	for _, network := range clientNetworks(v) {
 		add("all", "all", network.Masked().String(), "scram-sha-256")
 	}
 	kind = "host"
@@ -60,14 +61,14 @@ func hba(v *runner.View) string {
 	return text.String()
 }
 
-// counts reports whether a rule of the server can match a client of the pooler.
-func counts(r postgres.Rule) bool {
+// canMatchClient reports whether a server rule can match a client of the pooler.
+func canMatchClient(r postgres.Rule) bool {
 	return slices.Contains([]string{"", "host", "hostssl", "hostnossl", "hostnogssenc"}, r.Type)
 }
 
-// pooled returns a rule as the pooler can apply it. It knows no methods but
-// passwords, and refuses who needs another.
-func pooled(r postgres.Rule) postgres.Rule {
+// toPoolerRule converts a server rule for the pooler. The pooler supports only password authentication, so other
+// methods become reject.
+func toPoolerRule(r postgres.Rule) postgres.Rule {
 	method := "reject"
 	if slices.Contains([]string{"", "scram-sha-256", "md5"}, r.Method) {
 		method = "scram-sha-256"
@@ -79,9 +80,8 @@ func pooled(r postgres.Rule) postgres.Rule {
 	return postgres.Rule{Type: kind, Database: r.Database, User: r.User, Address: r.Address, Method: method}
 }
 
-// unknown reports whether a rule has a group, a regular expression or a word
-// that PgBouncer does not know.
-func unknown(r postgres.Rule) bool {
+// isUnsupported reports whether a rule uses a group, a regular expression or a keyword that PgBouncer does not support.
+func isUnsupported(r postgres.Rule) bool {
 	for word := range strings.SplitSeq(r.Database+","+r.User, ",") {
 		word = strings.TrimSpace(word)
 		if strings.HasPrefix(word, "+") || strings.HasPrefix(word, "/") || word == "samerole" || word == "samegroup" {
@@ -91,22 +91,22 @@ func unknown(r postgres.Rule) bool {
 	return false
 }
 
-// networks are those that may connect: on a balancer, the ones that HAProxy lets in.
-func networks(v *runner.View) []netip.Prefix {
-	if front(v) {
+// clientNetworks returns the networks that may connect. On a balancer, these are HAProxy's.
+func clientNetworks(v *runner.View) []netip.Prefix {
+	if isOnBalancer(v) {
 		return runner.Section[*haproxy.Role](v).Networks(v)
 	}
 	return runner.Section[*cluster.Role](v).Networks
 }
 
-// LeftOut names the hosts that --limit excludes although they need the same password: the
-// other poolers on balancers, and for a pooler the database hosts too.
+// LeftOut returns the hosts that --limit excludes although they need the same password: the other poolers on balancers
+// and, if this host is such a pooler, the database hosts.
 func LeftOut(o *runner.Observer) []string {
 	if !InFront(o.View) {
 		return nil
 	}
 	hosts := o.Group("poolers")
-	if front(o.View) {
+	if isOnBalancer(o.View) {
 		hosts = append(hosts, o.Group("postgres")...)
 	}
 	var names []string
@@ -118,41 +118,40 @@ func LeftOut(o *runner.Observer) []string {
 	return names
 }
 
-// refusePassword refuses another password than the one with which the pooler runs, while
-// --limit leaves out hosts that need it too: new clients would be turned away until they
-// have it.
+// refusePassword refuses a password change if --limit excludes hosts that also need it: new clients would be rejected
+// until those hosts have it.
 func (r *Role) refusePassword(ctx context.Context, t *runner.Target) error {
 	left := LeftOut(t.Observer)
 	if len(left) == 0 {
 		return nil
 	}
 	text, err := t.ReadFile(ctx, usersPath, 0)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && strings.Contains(string(text), r.user()) {
+	if errors.Is(err, fs.ErrNotExist) || err == nil && strings.Contains(string(text), r.authUserLine()) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return runner.Refusing("pgbouncer.password is another one than PgBouncer on %s has, and --limit leaves out %s",
+	return runner.Refusing("pgbouncer.password differs from the one that PgBouncer on %s has, and --limit leaves out %s",
 		t.Host.Name, strings.Join(left, ", ")).
-		Because("new clients would be turned away until all have it").
+		Because("new clients would be rejected until all hosts have it").
 		Next("run on all hosts, without --limit")
 }
 
-// users are those that the pooler knows by itself: people at its console, and its own role.
-func (r *Role) users(v *runner.View) string {
+// renderUserlist returns userlist.txt: the console users and the pooler's own database role.
+func (r *Role) renderUserlist(v *runner.View) string {
 	text := "\"postgres\" \"\"\n"
-	if name := monitor(v); name != "" {
+	if name := monitorUser(v); name != "" {
 		text += "\"" + name + "\" \"\"\n"
 	}
-	if front(v) {
-		text += r.user()
+	if isOnBalancer(v) {
+		text += r.authUserLine()
 	}
 	return text
 }
 
-// user is the line of the pooler's own role.
-func (r *Role) user() string {
+// authUserLine returns the userlist.txt line for the pooler's own role.
+func (r *Role) authUserLine() string {
 	return fmt.Sprintf("\"%s\" \"%s\"\n", Name,
-		strings.ReplaceAll(r.Password.Reveal(), `"`, `""`)) // a backslash is only itself there
+		strings.ReplaceAll(r.Password.Reveal(), `"`, `""`)) // backslashes need no escaping there
 }

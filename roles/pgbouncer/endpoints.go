@@ -11,19 +11,19 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// ensureEndpoints has the pooler's port closed while it leads nowhere, in a cluster that is one of two sides. On a
-// balancer HAProxy's role does that, and behind one nobody needs it.
+// ensureEndpoints arranges for the pooler's port to close while it has no backend, in a cluster that has a partner
+// cluster. On a balancer the role haproxy does that, and behind a balancer it is not needed.
 func (r *Role) ensureEndpoints(ctx context.Context, t *runner.Target) error {
 	isBalancer := t.Host.In("balancers")
-	if !cluster.Replicates(t.View) || !front(t.View) && t.Size("balancers") > 0 {
+	if !cluster.Replicates(t.View) || !isOnBalancer(t.View) && t.Size("balancers") > 0 {
 		if isBalancer {
 			return nil
 		}
 		return endpoints.Remove(ctx, t)
 	}
-	pooler := hostcmd.Pooler{Hold: onTimer + ".timer"}
-	for _, p := range r.processes() {
-		argv := r.console(t.View, p, "").Argv
+	pooler := hostcmd.Pooler{Hold: resumeTimer + ".timer"}
+	for _, p := range r.wantedProcesses() {
+		argv := r.consoleCommand(t.View, p, "").Argv
 		pooler.Consoles = append(pooler.Consoles, argv[:len(argv)-1])
 	}
 	if err := endpoints.DescribePooler(ctx, t, pooler); err != nil {

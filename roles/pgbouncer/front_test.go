@@ -41,7 +41,7 @@ func inFront(t *testing.T, section string) roletest.Cluster {
 const password = "password: 0123456789abcdef"
 
 func TestApplyInFront(t *testing.T) {
-	c, h := inFront(t, password), machine("1.24.1-1")
+	c, h := inFront(t, password), newMachine("1.24.1-1")
 	h.Offer(fake.Package{Name: "postgresql-client-17", Version: "17.6-1"})
 	steps, err := c.Apply(t, "lb1", "pgbouncer", h, false)
 	if err != nil {
@@ -55,7 +55,7 @@ func TestApplyInFront(t *testing.T) {
 
 // PgBouncer doubles a quote, and takes a backslash as it is.
 func TestThePoolersPasswordIsQuoted(t *testing.T) {
-	c, h := inFront(t, `password: '0123456789ab\c"d'`), machine("1.24.1-1")
+	c, h := inFront(t, `password: '0123456789ab\c"d'`), newMachine("1.24.1-1")
 	h.Offer(fake.Package{Name: "postgresql-client-17", Version: "17.6-1"})
 	if steps, err := c.Apply(t, "lb1", "pgbouncer", h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
@@ -122,7 +122,7 @@ func TestValidateInFront(t *testing.T) {
 	}
 }
 
-// Clients go on by a timer when nobody else lets them, and by pgrun when the leader takes writes.
+// pgrun resumes clients when the leader accepts writes; a timer does if pgrun does not.
 func TestClientsWait(t *testing.T) {
 	c, h := inFront(t, password), fake.New()
 	h.SetUnit(modules.Unit{Name: "pgrun-release-clients.timer", LoadState: "not-found", ActiveState: "inactive"})
@@ -132,7 +132,7 @@ func TestClientsWait(t *testing.T) {
 	}, "systemd-run")
 	h.Answer(func(command modules.Command) (string, error) {
 		if strings.HasSuffix(strings.Join(command.Argv, " "), "PAUSE") {
-			if command.Deadline > 0 { // a transaction does not end: this is how modules/local says so
+			if command.Deadline > 0 { // a transaction does not finish: this is how modules/local reports that
 				return "", errors.New("psql did not end within 5s")
 			}
 			return "", context.DeadlineExceeded
@@ -194,9 +194,9 @@ func TestAnotherPauseIsKept(t *testing.T) {
 	}
 }
 
-// Until all hosts have another password, the pooler can look up nobody's.
+// Until all hosts have the new password, the pooler cannot look up any client's.
 func TestAnotherPasswordForSomeHosts(t *testing.T) {
-	h := machine("1.24.1-1")
+	h := newMachine("1.24.1-1")
 	h.Offer(fake.Package{Name: "postgresql-client-17", Version: "17.6-1"})
 	if _, err := inFront(t, password).Apply(t, "lb1", "pgbouncer", h, false); err != nil {
 		t.Fatal(err)
@@ -220,10 +220,9 @@ func TestAnotherPasswordForSomeHosts(t *testing.T) {
 	}
 }
 
-// Somebody who paused the pooler by hand is told how to end that. While pgrun has clients wait,
-// that ends by itself.
+// The status explains how to end a manual pause. A pause by pgrun ends by itself.
 func TestStatusOfAPooler(t *testing.T) {
-	c, h := inFront(t, password), machine("1.24.1-1")
+	c, h := inFront(t, password), newMachine("1.24.1-1")
 	h.Offer(fake.Package{Name: "postgresql-client-17", Version: "17.6-1"})
 	if steps, err := c.Apply(t, "lb1", "pgbouncer", h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)

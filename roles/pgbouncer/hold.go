@@ -17,26 +17,26 @@ import (
 )
 
 const (
-	// onTimer lets clients go on when nobody else does.
-	onTimer = "pgrun-release-clients"
-	// ending is how long transactions may take to end. Those that take longer are cut off,
-	// as they would be without a pooler.
-	ending = 5 * time.Second
+	// resumeTimer is the systemd timer that resumes clients if the run does not.
+	resumeTimer = "pgrun-release-clients"
+	// pauseTimeout is how long running transactions get to finish. Longer ones are cut off, as they would be without a
+	// pooler.
+	pauseTimeout = 5 * time.Second
 )
 
-// hold makes clients wait when their transactions have ended.
-func (r *Role) hold(ctx context.Context, t *runner.Target) error {
+// holdClients pauses PgBouncer, so that clients wait once their transactions have finished.
+func (r *Role) holdClients(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, modules.Func{Name: "clients wait", Find: func(context.Context, modules.Reader) (*modules.Change, error) {
 		return &modules.Change{Summary: fmt.Sprintf("for %s at most", runner.HoldLimit), Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
-			// An earlier run may have left clients waiting, and then PAUSE is refused.
-			if err := resume(ctx, h); err != nil {
+			// PAUSE fails if an earlier run left PgBouncer paused.
+			if err := resumeIfHeld(ctx, h); err != nil {
 				return err
 			}
-			all, err := running(ctx, h)
+			all, err := runningProcesses(ctx, h)
 			if err != nil {
 				return err
 			}
-			if err := arm(ctx, h, all); err != nil {
+			if err := startResumeTimer(ctx, h, all); err != nil {
 				return err
 			}
 			return r.pauseAll(ctx, h, t.View, all)
@@ -44,24 +44,24 @@ func (r *Role) hold(ctx context.Context, t *runner.Target) error {
 	}})
 }
 
-// errTaken is the error of a PAUSE during another that pgrun did not make.
-var errTaken = errors.New("somebody else has paused this PgBouncer")
+// errForeignPause means that PAUSE failed because of a pause that pgrun did not start.
+var errForeignPause = errors.New("somebody else has paused this PgBouncer")
 
-// alreadyPaused matches PgBouncer's answer to a second PAUSE. It is the shorter one since 1.26.
+// alreadyPaused matches PgBouncer's response to a second PAUSE. Since 1.26 it is the shorter form.
 var alreadyPaused = regexp.MustCompile(`already (suspended/)?paused`)
 
-// pauseAll has the clients of all processes wait. Somebody else's pause is left as it is: the
-// timer would end it, so the clients of the other processes go on.
+// pauseAll pauses all processes. If someone else has paused one, it resumes the others and fails, because the timer
+// would also end that foreign pause.
 func (r *Role) pauseAll(ctx context.Context, h modules.Host, v *runner.View, all []process) error {
 	var each sync.WaitGroup
 	results := make([]error, len(all))
 	for i, p := range all {
-		each.Go(func() { results[i] = r.pause(ctx, h, v, p) })
+		each.Go(func() { results[i] = r.pauseProcess(ctx, h, v, p) })
 	}
 	each.Wait()
 	var ours []process
 	for i, p := range all {
-		if !errors.Is(results[i], errTaken) {
+		if !errors.Is(results[i], errForeignPause) {
 			ours = append(ours, p)
 		}
 	}
@@ -69,105 +69,106 @@ func (r *Role) pauseAll(ctx context.Context, h modules.Host, v *runner.View, all
 	if len(ours) == len(all) {
 		return failed
 	}
-	return errors.Join(failed, letGo(context.WithoutCancel(ctx), h, ours))
+	return errors.Join(failed, resumeProcesses(context.WithoutCancel(ctx), h, ours))
 }
 
-// pause has new transactions of a process wait, and waits for those that run. The pause lasts
-// even when psql gives up waiting.
-func (r *Role) pause(ctx context.Context, h modules.Host, v *runner.View, p process) error {
-	ctx, cancel := context.WithTimeout(ctx, ending)
+// pauseProcess makes new transactions wait, and waits for the running ones. The pause stays in effect even if psql
+// times out.
+func (r *Role) pauseProcess(ctx context.Context, h modules.Host, v *runner.View, p process) error {
+	ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
 	defer cancel()
-	_, err := h.Exec(ctx, r.console(v, p, "PAUSE"))
+	_, err := h.Exec(ctx, r.consoleCommand(v, p, "PAUSE"))
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return nil
 	case err != nil && alreadyPaused.MatchString(err.Error()):
-		return errTaken
+		return errForeignPause
 	}
 	return err
 }
 
-// goOn is the command that ends a pause. RESUME at the console would fail where the timer
-// has ended it already.
-func goOn(all []process) []string {
-	return append([]string{"systemctl", "kill", "--signal=USR2"}, units(all)...)
+// resumeCommand returns the command that ends a pause. It sends a signal, because RESUME on the console fails if the
+// timer has already ended the pause.
+func resumeCommand(all []process) []string {
+	return append([]string{"systemctl", "kill", "--signal=USR2"}, unitNames(all)...)
 }
 
-// arm starts the timer.
-func arm(ctx context.Context, h modules.Host, all []process) error {
+func startResumeTimer(ctx context.Context, h modules.Host, all []process) error {
 	_, err := h.Exec(ctx, modules.Command{Argv: append([]string{
-		"systemd-run", "--quiet", "--collect", "--unit=" + onTimer, "--description=Clients of PgBouncer go on",
+		"systemd-run", "--quiet", "--collect", "--unit=" + resumeTimer, "--description=Clients of PgBouncer go on",
 		"--on-active=" + strconv.Itoa(int(runner.HoldLimit.Seconds())), "--timer-property=AccuracySec=100ms",
-	}, goOn(all)...)})
+	}, resumeCommand(all)...)})
 	if err != nil {
-		return fmt.Errorf("clients do not wait, since nothing would let them go on if this run died: %w", err)
+		return fmt.Errorf("clients are not paused, since nothing would resume them if this run died: %w", err)
 	}
 	return nil
 }
 
-// resume lets clients go on. Without a timer the pause has ended, or is somebody else's.
-func resume(ctx context.Context, h modules.Host) error {
-	waits, err := armed(ctx, h)
+// resumeIfHeld resumes the clients that pgrun paused. If the timer is not running, the pause has ended or is someone
+// else's.
+func resumeIfHeld(ctx context.Context, h modules.Host) error {
+	waits, err := isResumeTimerActive(ctx, h)
 	if err != nil || !waits {
 		return err
 	}
-	all, err := running(ctx, h)
+	all, err := runningProcesses(ctx, h)
 	if err != nil {
 		return err
 	}
-	return letGo(ctx, h, all)
+	return resumeProcesses(ctx, h, all)
 }
 
-// letGo lets the clients of these processes go on, and then stops the timer.
-func letGo(ctx context.Context, h modules.Host, all []process) error {
+// resumeProcesses resumes these processes, then stops the timer.
+func resumeProcesses(ctx context.Context, h modules.Host, all []process) error {
 	if len(all) > 0 {
-		if _, err := h.Exec(ctx, modules.Command{Argv: goOn(all)}); err != nil {
+		if _, err := h.Exec(ctx, modules.Command{Argv: resumeCommand(all)}); err != nil {
 			return err
 		}
 	}
-	return h.Job(ctx, onTimer+".timer", "stop")
+	return h.Job(ctx, resumeTimer+".timer", "stop")
 }
 
-// armed reports whether the timer runs.
-func armed(ctx context.Context, r modules.Reader) (bool, error) {
-	timer, err := r.Unit(ctx, onTimer+".timer")
+func isResumeTimerActive(ctx context.Context, r modules.Reader) (bool, error) {
+	timer, err := r.Unit(ctx, resumeTimer+".timer")
 	return err == nil && timer.Running(), err
 }
 
-// held says whether clients may still be waiting.
-func held(ctx context.Context, o *runner.Observer) (string, error) {
-	if waits, err := armed(ctx, o); err != nil || !waits {
+// releaseDue returns a reason if clients may still be paused.
+func releaseDue(ctx context.Context, o *runner.Observer) (string, error) {
+	if waits, err := isResumeTimerActive(ctx, o); err != nil || !waits {
 		return "", err
 	}
 	return "clients wait", nil
 }
 
-// release lets clients go on when HAProxy leads to the leader.
-func (r *Role) release(ctx context.Context, t *runner.Target) error {
-	return t.Ensure(ctx, modules.Func{Name: "clients go on", Find: func(context.Context, modules.Reader) (*modules.Change, error) {
-		return &modules.Change{Summary: "the leader takes writes", Waits: true, Apply: func(ctx context.Context, h modules.Host) error {
+// releaseClients resumes PgBouncer once HAProxy routes to the new leader.
+func (r *Role) releaseClients(ctx context.Context, t *runner.Target) error {
+	return t.Ensure(ctx, modules.Func{Name: "clients resume", Find: func(context.Context, modules.Reader) (*modules.Change,
+		error) {
+		return &modules.Change{Summary: "the leader accepts writes", Waits: true, Apply: func(ctx context.Context,
+			h modules.Host) error {
 			if rest.Standby(ctx, h, t.View) {
-				if err := resume(ctx, h); err != nil { // KILL is refused during a pause
+				if err := resumeIfHeld(ctx, h); err != nil { // KILL fails during a pause
 					return err
 				}
-				return r.disconnect(ctx, h, t.Observer)
+				return r.disconnectClients(ctx, h, t.Observer)
 			}
 			unrouted := haproxy.Follow(ctx, h, t.View)
-			return errors.Join(unrouted, resume(ctx, h)) // clients go on in any case
+			return errors.Join(unrouted, resumeIfHeld(ctx, h)) // resume clients even if routing failed
 		}}, nil
 	}})
 }
 
-// disconnect ends the connections of all clients. In a cluster that has become the standby, they would wait for
-// query_wait_timeout before they try the other side.
-func (r *Role) disconnect(ctx context.Context, h modules.Host, o *runner.Observer) error {
-	all, failed := running(ctx, h)
+// disconnectClients closes all client connections. In a cluster that has just become the standby cluster, clients would
+// otherwise wait for query_wait_timeout before trying the other cluster.
+func (r *Role) disconnectClients(ctx context.Context, h modules.Host, o *runner.Observer) error {
+	all, failed := runningProcesses(ctx, h)
 	for _, p := range all {
-		databases, err := r.show(ctx, o, p, "DATABASES")
+		databases, err := r.showTable(ctx, o, p, "DATABASES")
 		for _, database := range databases {
 			for _, command := range []string{"KILL", "RESUME"} {
 				if name := database["name"]; name != "pgbouncer" {
-					_, refused := h.Exec(ctx, r.console(o.View, p, command+` "`+strings.ReplaceAll(name, `"`, `""`)+`"`))
+					_, refused := h.Exec(ctx, r.consoleCommand(o.View, p, command+` "`+strings.ReplaceAll(name, `"`, `""`)+`"`))
 					err = errors.Join(err, refused)
 				}
 			}

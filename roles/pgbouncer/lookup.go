@@ -5,17 +5,16 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// body returns the verifier of a role that may come in through the pooler. Roles
-// that could harm the cluster may not, nor those whose password has ended: the
-// server itself would refuse them, and the pooler stands in its place. A role without
-// a password must not be found: PgBouncer would let it in by the password "md5".
-const body = `SELECT r.rolname::pg_catalog.text, r.rolpassword FROM pg_catalog.pg_authid r
+// loginBody returns the SCRAM verifier of a role that may log in through the pooler. It excludes superusers and
+// replication roles, which could harm the cluster, and roles with an expired password, which the server itself would
+// reject. It must also exclude roles without a password: PgBouncer would accept the password "md5" for them.
+const loginBody = `SELECT r.rolname::pg_catalog.text, r.rolpassword FROM pg_catalog.pg_authid r
   WHERE r.rolname OPERATOR(pg_catalog.=) $1 AND r.rolcanlogin AND r.rolpassword IS NOT NULL AND NOT r.rolsuper AND NOT r.rolreplication
     AND (r.rolvaliduntil IS NULL OR r.rolvaliduntil OPERATOR(pg_catalog.>) pg_catalog.now())`
 
-// lookup is the function by which the pooler asks for a verifier. Its database role can
-// do nothing but call this and [settings].
-func lookup() runner.Object {
+// loginFunction is the SQL function with which the pooler looks up a verifier. The pooler's database role can only call
+// this and [settingsFunction].
+func loginFunction() runner.Object {
 	return runner.Object{
 		Name: "function " + Name + ".login",
 		Is: `SELECT pg_catalog.to_json(EXISTS (SELECT FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid OPERATOR(pg_catalog.=) p.pronamespace
@@ -23,14 +22,14 @@ func lookup() runner.Object {
     AND pg_catalog.pg_get_userbyid(p.proowner) OPERATOR(pg_catalog.=) 'postgres'
     AND pg_catalog.array_to_string(p.proconfig, ',') OPERATOR(pg_catalog.=) '` + modules.SafeSearchPath + `'
     AND pg_catalog.array_to_string(p.proacl, ',') OPERATOR(pg_catalog.=) 'postgres=X/postgres,pgbouncer=X/postgres'
-    AND p.prosrc OPERATOR(pg_catalog.=) $body$` + body + `$body$));
+    AND p.prosrc OPERATOR(pg_catalog.=) $body$` + loginBody + `$body$));
 `,
 		Make: `BEGIN;
 CREATE SCHEMA IF NOT EXISTS pgbouncer;
 ALTER SCHEMA pgbouncer OWNER TO postgres;
 DROP FUNCTION IF EXISTS pgbouncer.login(pg_catalog.text);
 CREATE FUNCTION pgbouncer.login(pg_catalog.text) RETURNS TABLE (name pg_catalog.text, secret pg_catalog.text) LANGUAGE sql STABLE SECURITY DEFINER
-  SET search_path = pg_catalog AS $body$` + body + `$body$;
+  SET search_path = pg_catalog AS $body$` + loginBody + `$body$;
 REVOKE ALL ON FUNCTION pgbouncer.login(pg_catalog.text) FROM PUBLIC;
 GRANT USAGE ON SCHEMA pgbouncer TO pgbouncer;
 GRANT EXECUTE ON FUNCTION pgbouncer.login(pg_catalog.text) TO pgbouncer;

@@ -7,10 +7,10 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// The exporter sees the console's statistics by the socket, and nobody comes in as its role by
-// the network: it has no password.
+// The exporter reads the console's statistics over the socket. Its role has no password, so it cannot log in over the
+// network.
 func TestTheExporterReadsTheStatistics(t *testing.T) {
-	c, h := inventory("", ""), machine("1.24.1-1")
+	c, h := newInventory("", ""), newMachine("1.24.1-1")
 	c.Hosts = append(c.Hosts, roletest.Host{Name: "mon1", Address: "10.0.0.41", Groups: []string{"monitor"}})
 	if steps, err := c.Apply(t, "db1", "pgbouncer", h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)

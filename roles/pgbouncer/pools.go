@@ -10,78 +10,83 @@ import (
 )
 
 const (
-	// reserved are the server's connections that are not for applications: those of Patroni,
-	// monitoring, people and pgrun.
-	reserved = 22
-	// own are those that each process of a pooler has for itself, to look up passwords and for
-	// the database postgres.
-	own = 8
+	// reservedConns is the number of server connections kept free for Patroni, monitoring, operators and pgrun.
+	reservedConns = 22
+	// internalConns is the number of connections that each pooler process uses itself, for password lookups and for the
+	// database postgres.
+	internalConns = 8
 )
 
-// plain is a name that needs no quotes anywhere.
-var plain = regexp.MustCompile(`^[A-Za-z0-9_]+$`)
+// plainName matches names that never need quoting.
+var plainName = regexp.MustCompile(`^[A-Za-z0-9_]+$`)
 
-// nameable is a name that can have a line in the section [databases]. PgBouncer's manual puts others in
-// double quotes, but no version reads those, and single ones only 1.25 and later.
-var nameable = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
+// listableName matches names that can have a line in the section [databases]. PgBouncer's manual puts other names in
+// double quotes, but no version parses those, and only 1.25 and later parse single quotes.
+var listableName = regexp.MustCompile(`^[A-Za-z0-9_.-]+$`)
 
-// taken reports whether the pooler has a database of this name itself.
-func taken(name string) bool { return name == "pgbouncer" || name == "pgrun_login" }
+// isReservedName reports whether the pooler itself uses this database name.
+func isReservedName(name string) bool { return name == "pgbouncer" || name == "pgrun_login" }
 
-// limits are the server's, as its role publishes them.
-func limits(v *runner.View) postgres.Told {
+// serverLimits returns the limits that the role postgres publishes.
+func serverLimits(v *runner.View) postgres.Told {
 	for p := range v.Each("postgres") {
-		if told, ok := runner.Published[postgres.Told](p, postgres.Name); ok {
-			return told
+		if published, ok := runner.Published[postgres.Told](p, postgres.Name); ok {
+			return published
 		}
 	}
 	return postgres.Told{}
 }
 
-// served returns the databases that applications use.
-func served(v *runner.View) []string {
-	return slices.DeleteFunc(limits(v).Databases, func(name string) bool { return name == "postgres" || taken(name) })
+// appDatabases returns the databases that applications use.
+func appDatabases(v *runner.View) []string {
+	return slices.DeleteFunc(serverLimits(v).Databases, func(name string) bool {
+		return name == "postgres" ||
+			isReservedName(name)
+	})
 }
 
-// names returns those that have a line of their own.
-func names(v *runner.View) []string {
-	return slices.DeleteFunc(served(v), func(name string) bool { return !nameable.MatchString(name) })
+// listedDatabases returns the databases that get their own line in [databases].
+func listedDatabases(v *runner.View) []string {
+	return slices.DeleteFunc(appDatabases(v), func(name string) bool { return !listableName.MatchString(name) })
 }
 
-// unnamed reports whether there are others. They get their pools from the line for *.
-func unnamed(v *runner.View) bool { return len(names(v)) < len(served(v)) }
+// hasUnlistedDatabases reports whether some databases cannot be listed. They get their pools from the line for *.
+func hasUnlistedDatabases(v *runner.View) bool { return len(listedDatabases(v)) < len(appDatabases(v)) }
 
-// databases is how many share the connections.
-func databases(v *runner.View) int { return max(1, len(served(v))) }
+// databaseCount returns how many databases share the server's connections.
+func databaseCount(v *runner.View) int { return max(1, len(appDatabases(v))) }
 
-// formerDatabases is how many shared them when only plain names got a full pool.
-func formerDatabases(v *runner.View) int {
-	return max(1, len(slices.DeleteFunc(served(v), func(name string) bool { return !plain.MatchString(name) })))
+// legacyDatabaseCount is databaseCount as in earlier releases, where only plain names got a full pool.
+func legacyDatabaseCount(v *runner.View) int {
+	return max(1, len(slices.DeleteFunc(appDatabases(v), func(name string) bool { return !plainName.MatchString(name) })))
 }
 
-// sharing is how many poolers have one server. Those on balancers share it.
-func sharing(v *runner.View) int {
-	if front(v) {
+// poolersPerServer returns how many poolers share one server. All poolers on balancers share the leader.
+func poolersPerServer(v *runner.View) int {
+	if isOnBalancer(v) {
 		return max(1, v.Size("poolers"))
 	}
 	return 1
 }
 
-// leastConnections is what the server must have for one connection to each of count databases.
-func leastConnections(v *runner.View, count int) int { return reserved + (own+count)*sharing(v) }
-
-// mostConnections is how many each of count databases can have from a pooler of n processes, so
-// that together they leave the reserved ones free.
-func mostConnections(v *runner.View, n, count int) int {
-	return (limits(v).MaxConnections - reserved - own*n*sharing(v)) / count / sharing(v)
+// minConnections returns the max_connections needed for one connection to each of count databases.
+func minConnections(v *runner.View, count int) int {
+	return reservedConns + (internalConns+count)*poolersPerServer(v)
 }
 
-// formerMost is what pgrun recommended before it counted each pooler's own connections.
-func formerMost(v *runner.View, count int) int {
-	return (limits(v).MaxConnections - reserved - own) / count / sharing(v)
+// maxPoolSize returns the largest pool for each of count databases, in a pooler with n processes, that leaves the
+// reserved connections free.
+func maxPoolSize(v *runner.View, n, count int) int {
+	return (serverLimits(v).MaxConnections - reservedConns - internalConns*n*poolersPerServer(
+		v)) / count / poolersPerServer(v)
 }
 
-// poolSize is how many connections each of n processes has to each database.
+// legacyMaxPoolSize is the limit that pgrun recommended before it counted each pooler's internal connections.
+func legacyMaxPoolSize(v *runner.View, count int) int {
+	return (serverLimits(v).MaxConnections - reservedConns - internalConns) / count / poolersPerServer(v)
+}
+
+// poolSize returns how many connections each of n processes has to each database.
 func (r *Role) poolSize(v *runner.View, n int) int {
-	return max(1, cmp.Or(r.PoolSize, mostConnections(v, n, databases(v)))/n)
+	return max(1, cmp.Or(r.PoolSize, maxPoolSize(v, n, databaseCount(v)))/n)
 }

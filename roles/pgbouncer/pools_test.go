@@ -8,8 +8,8 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// pools returns the lines of a configuration's section [databases] for applications, as name=size.
-func pools(text string) string {
+// poolLines returns the lines of a configuration's section [databases] for applications, as name=size.
+func poolLines(text string) string {
 	var list []string
 	for line := range strings.Lines(text) {
 		name, rest, is := strings.Cut(line, " = host=")
@@ -22,7 +22,7 @@ func pools(text string) string {
 }
 
 func withDatabase(section, name string) roletest.Cluster {
-	return inventory(section, fmt.Sprintf("databases: [{name: app}, {name: %q}]", name))
+	return newInventory(section, fmt.Sprintf("databases: [{name: app}, {name: %q}]", name))
 }
 
 func TestEveryDatabaseGetsTheSamePool(t *testing.T) {
@@ -31,11 +31,11 @@ func TestEveryDatabaseGetsTheSamePool(t *testing.T) {
 		"my shop": "app=85 *=85", "läden": "app=85 *=85", "*": "app=85 *=85", `a'b"c = d`: "app=85 *=85",
 		"pgbouncer": "app=170", "pgrun_login": "app=170", // PgBouncer would not start, or let nobody in
 	} {
-		h := machine("1.24.1-1")
+		h := newMachine("1.24.1-1")
 		if _, err := withDatabase("", name).Apply(t, "db1", "pgbouncer", h, false); err != nil {
 			t.Fatal(err)
 		}
-		if got := pools(h.Content("/etc/pgbouncer/pgbouncer.ini")); got != want {
+		if got := poolLines(h.Content("/etc/pgbouncer/pgbouncer.ini")); got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}
@@ -43,12 +43,12 @@ func TestEveryDatabaseGetsTheSamePool(t *testing.T) {
 
 func TestProcessesShareThePoolOfAnyName(t *testing.T) {
 	for name, want := range map[string]string{"Shop-DB": "Shop-DB=10", "my shop": "*=10"} {
-		c, h := several(t, 2, ", pool_size: 20"), balancer()
+		c, h := withProcesses(t, 2, ", pool_size: 20"), newBalancer()
 		c.Hosts[0].Sections["postgres"] = fmt.Sprintf("databases: [{name: %s}]", name)
 		if _, err := c.Apply(t, "lb1", "pgbouncer", h, false); err != nil {
 			t.Fatal(err)
 		}
-		if got := pools(h.Content("/etc/pgbouncer/process-2.ini")); got != want {
+		if got := poolLines(h.Content("/etc/pgbouncer/process-2.ini")); got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}

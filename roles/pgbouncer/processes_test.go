@@ -15,17 +15,17 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// several is a cluster whose balancers have that many processes.
-func several(t *testing.T, n int, more string) roletest.Cluster {
+// withProcesses is a cluster whose balancers have that many processes.
+func withProcesses(t *testing.T, n int, more string) roletest.Cluster {
 	t.Helper()
 	return inFront(t, fmt.Sprintf("{%s, processes: %d%s}", password, n, more))
 }
 
-// balancer is a machine that treats the processes besides the first as systemd does: a start or
-// restart of the first starts those that it wants, and leaves those alone that run. One without a
-// configuration does not start, and nobody shares a port that another has for itself.
-func balancer() *fake.Host {
-	h := machine("1.24.1-1")
+// newBalancer returns a machine that treats the extra processes as systemd does: a start or restart of the first starts
+// its Wants, and leaves running ones alone. A process without a configuration does not start, and none can share a port
+// that another holds exclusively.
+func newBalancer() *fake.Host {
+	h := newMachine("1.24.1-1")
 	h.Offer(fake.Package{Name: "postgresql-client-17", Version: "17.6-1"})
 	shared := false // by the first
 	bring := func(n int, up bool) {
@@ -41,7 +41,7 @@ func balancer() *fake.Host {
 		bring(n, false)
 		h.OnJob(sibling(n), func(verb string) error {
 			if verb != "stop" && !shared {
-				return errTaken
+				return errPortTaken
 			}
 			bring(n, verb != "stop")
 			return nil
@@ -52,11 +52,12 @@ func balancer() *fake.Host {
 			return nil
 		}
 		dropIn := h.Content("/etc/systemd/system/pgbouncer.service.d/pgrun.conf")
-		if shared = strings.Contains(dropIn, "process-1.ini"); !shared && running(h) > 1 {
-			return errTaken
+		if shared = strings.Contains(dropIn, "process-1.ini"); !shared && countRunning(h) > 1 {
+			return errPortTaken
 		}
 		for n := 2; n <= 4; n++ {
-			if !runs(h, n) && strings.Contains(dropIn, sibling(n)) && h.Content(fmt.Sprintf("/etc/pgbouncer/process-%d.ini", n)) != "" {
+			if !isRunning(h, n) && strings.Contains(dropIn, sibling(n)) &&
+				h.Content(fmt.Sprintf("/etc/pgbouncer/process-%d.ini", n)) != "" {
 				bring(n, true)
 			}
 		}
@@ -65,28 +66,28 @@ func balancer() *fake.Host {
 	return h
 }
 
-var errTaken = errors.New("the port is taken")
+var errPortTaken = errors.New("the port is taken")
 
 func sibling(n int) string { return fmt.Sprintf("pgbouncer-process@%d.service", n) }
 
-func runs(h *fake.Host, n int) bool {
+func isRunning(h *fake.Host, n int) bool {
 	_, err := h.Lstat(context.Background(), fmt.Sprint("/run/pgbouncer-process-", n))
 	return err == nil
 }
 
-// running counts the processes of a balancer.
-func running(h *fake.Host) int {
+// countRunning counts the processes of a balancer.
+func countRunning(h *fake.Host) int {
 	count := 1
 	for n := 2; n <= 4; n++ {
-		if runs(h, n) {
+		if isRunning(h, n) {
 			count++
 		}
 	}
 	return count
 }
 
-// site applies the role, and restarts what is due if that is wanted.
-func site(t *testing.T, c roletest.Cluster, h *fake.Host, restarts bool) (changed int, due string) {
+// runSite applies the role, and restarts what is due if that is wanted.
+func runSite(t *testing.T, c roletest.Cluster, h *fake.Host, restarts bool) (changed int, due string) {
 	t.Helper()
 	steps, err := c.Apply(t, "lb1", "pgbouncer", h, false)
 	if err != nil {
@@ -107,9 +108,9 @@ func site(t *testing.T, c roletest.Cluster, h *fake.Host, restarts bool) (change
 }
 
 func TestSeveralProcesses(t *testing.T) {
-	c, h := several(t, 2, ""), balancer()
-	if _, due := site(t, c, h, false); due != "" || running(h) != 2 {
-		t.Errorf("%d run, and a restart is due because of %q", running(h), due)
+	c, h := withProcesses(t, 2, ""), newBalancer()
+	if _, due := runSite(t, c, h, false); due != "" || countRunning(h) != 2 {
+		t.Errorf("%d run, and a restart is due because of %q", countRunning(h), due)
 	}
 	// The host may restart in the middle of a run.
 	if _, after, _ := strings.Cut(h.Log(), "write /etc/systemd/system/pgbouncer.service.d/pgrun.conf"); after == "" || strings.Contains(after, "write /etc/pgbouncer/process-") {
@@ -120,48 +121,50 @@ func TestSeveralProcesses(t *testing.T) {
 		fmt.Fprintf(&text, "=== %s\n%s", name, h.Content(name))
 	}
 	roletest.Golden(t, "processes", text.String())
-	if changed, due := site(t, c, h, false); changed > 0 || due != "" {
+	if changed, due := runSite(t, c, h, false); changed > 0 || due != "" {
 		t.Errorf("the second run: %d steps, due because of %q", changed, due)
 	}
 }
 
-// Until the restart, the processes that run stay, and none gets more connections. Nothing is left
-// then of those that are no longer wanted. All of them on both balancers leave the server 22 of
-// its 200 connections.
+// Until the restart, the running processes stay, and none gets more connections. Afterwards nothing is left of the
+// surplus ones. Together, the processes on both balancers leave the server 22 of its 200 connections.
 func TestAnotherNumberOfProcesses(t *testing.T) {
 	for _, x := range []struct {
 		from, to int
 		more     string
 	}{{1, 3, ""}, {3, 4, ", pool_size: 20"}, {4, 2, ""}, {4, 1, ""}, {3, 1, ", pool_size: 20"}} {
-		c := several(t, 1, x.more)
+		c := withProcesses(t, 1, x.more)
 		with := func(n int) roletest.Cluster {
 			for _, host := range c.Hosts {
 				host.Sections["pgbouncer"] = fmt.Sprintf("{%s, processes: %d%s}", password, n, x.more)
 			}
 			return c
 		}
-		h := balancer()
-		site(t, with(x.from), h, false)
-		before := pool(t, h, x.from)
+		h := newBalancer()
+		runSite(t, with(x.from), h, false)
+		before := poolSizeOf(t, h, x.from)
 		h.ClearLog()
 		if steps, err := with(x.to).Apply(t, "lb1", "pgbouncer", h, true); err != nil || h.Log() != "" || strings.Contains(strings.Join(steps.Changed(), " "), "service pgbouncer-process") {
 			t.Errorf("%+v, check: %v\n%s\n%s", x, err, steps, h.Log())
 		}
 		for range 2 {
-			if _, due := site(t, with(x.to), h, false); due == "" || running(h) != x.from || pool(t, h, x.from) > before || strings.Contains(h.Log(), "job restart") {
-				t.Errorf("%+v: %d run, due because of %q, with %d connections instead of %d", x, running(h), due, pool(t, h, x.from), before)
+			if _, due := runSite(t, with(x.to), h, false); due == "" || countRunning(h) != x.from ||
+				poolSizeOf(t, h, x.from) > before || strings.Contains(h.Log(), "job restart") {
+				t.Errorf("%+v: %d run, due because of %q, with %d connections instead of %d", x, countRunning(h), due,
+					poolSizeOf(t, h, x.from), before)
 			}
 		}
-		site(t, with(x.to), h, true)
+		runSite(t, with(x.to), h, true)
 		if _, after, _ := strings.Cut(h.Log(), "job restart"); strings.Contains(after, "job reload pgbouncer.service") != (x.to > 1 && x.to < x.from) {
 			t.Errorf("%+v: who reads the new number of connections?\n%s", x, after)
 		}
-		changed, due := site(t, with(x.to), h, false)
+		changed, due := runSite(t, with(x.to), h, false)
 		left := strings.Join(append(h.Tree("/etc/pgbouncer"), h.Tree("/etc/systemd/system")...), " ")
-		if changed > 0 || due != "" || running(h) != x.to || strings.Contains(left, fmt.Sprintf("process-%d.ini", x.to+1)) || strings.Contains(left, "process") != (x.to > 1) {
-			t.Errorf("%+v: %d run, %d steps, due because of %q, and there is %s", x, running(h), changed, due, left)
+		if changed > 0 || due != "" || countRunning(h) != x.to ||
+			strings.Contains(left, fmt.Sprintf("process-%d.ini", x.to+1)) || strings.Contains(left, "process") != (x.to > 1) {
+			t.Errorf("%+v: %d run, %d steps, due because of %q, and there is %s", x, countRunning(h), changed, due, left)
 		}
-		for n, size := range map[int]int{x.from: before, x.to: pool(t, h, x.to)} {
+		for n, size := range map[int]int{x.from: before, x.to: poolSizeOf(t, h, x.to)} {
 			const own, databases, poolers = 8, 2, 2
 			if sum := (own + databases*size) * n * poolers; sum > 200-22 || x.more == "" && sum < 200-22-databases*n*poolers {
 				t.Errorf("%+v: %d processes have %d connections", x, n, sum)
@@ -170,8 +173,8 @@ func TestAnotherNumberOfProcesses(t *testing.T) {
 	}
 }
 
-// pool is how many connections to the database a each of n processes has.
-func pool(t *testing.T, h *fake.Host, n int) int {
+// poolSizeOf is how many connections to the database a each of n processes has.
+func poolSizeOf(t *testing.T, h *fake.Host, n int) int {
 	t.Helper()
 	text := h.Content("/etc/pgbouncer/pgbouncer.ini")
 	if n > 1 {
@@ -200,17 +203,17 @@ func TestValidateProcesses(t *testing.T) {
 		{4, ", pool_size: 3", "problem: processes: 4 processes leave some without a connection"},
 		{4, ", pool_size: 4", ""},
 	} {
-		got := strings.Join(several(t, x.processes, x.more).Validate(t, "lb1", "pgbouncer").Lines(), "\n")
+		got := strings.Join(withProcesses(t, x.processes, x.more).Validate(t, "lb1", "pgbouncer").Lines(), "\n")
 		if x.want == "" && got != "" || !strings.HasPrefix(got, x.want) {
 			t.Errorf("%+v: %q", x, got)
 		}
 	}
 }
 
-// Whoever asks for the services of a host hears of all processes. Beside PostgreSQL, each that
-// runs has to connect anew when the server's role changes, whether it is still wanted or not.
+// The host's claims list all processes. On a database host, every running process must reconnect when the server's role
+// changes, even a surplus one.
 func TestClaimsOfProcesses(t *testing.T) {
-	view, _ := inventory("processes: 2", "").View(t, "db1", "pgbouncer")
+	view, _ := newInventory("processes: 2", "").View(t, "db1", "pgbouncer")
 	var units, commands []string
 	for _, c := range view.Host.Claims {
 		units, commands = append(units, c.Units...), append(commands, c.RoleChange...)
@@ -220,10 +223,10 @@ func TestClaimsOfProcesses(t *testing.T) {
 	}
 }
 
-// What a PgBouncer answers would be in Patroni's journal, among the lines of pg_rewind.
+// PgBouncer's output would appear in Patroni's log, among the lines of pg_rewind.
 func TestRoleChangeIsSilent(t *testing.T) {
 	for _, section := range []string{"", "processes: 2"} {
-		view, _ := inventory(section, "").View(t, "db1", "pgbouncer")
+		view, _ := newInventory(section, "").View(t, "db1", "pgbouncer")
 		for _, c := range view.Host.Claims {
 			for _, command := range c.RoleChange {
 				if !strings.HasSuffix(command, " >/dev/null 2>&1") {

@@ -16,43 +16,43 @@ import (
 )
 
 const (
-	// seenPath has the digest of the server's settings at the last RECONNECT. It is written after
-	// that, so the next run makes up for one that was killed.
+	// seenPath holds the digest of the server's settings at the last RECONNECT. It is written afterwards, so the next run
+	// repeats the RECONNECT if this one was killed.
 	seenPath = "/run/pgrun/pgbouncer-settings"
-	// passfile has the pooler's password while pgrun asks the leader.
+	// passfile holds the pooler's password while pgrun queries the leader.
 	passfile = "/run/pgrun/pgbouncer-passfile"
 )
 
-// renew is the action reconnect. A server connection keeps the settings that it began with, and
-// PgBouncer gives some of the first connection's to all later clients; a reload changes neither.
-// The server is asked, not the inventory: the leader may be changed in another run than the pooler.
-func (r *Role) renew(ctx context.Context, t *runner.Target) error {
+// reconnectIfChanged is the action reconnect. A server connection keeps the settings that it started with, and
+// PgBouncer passes some of the first connection's settings to all later clients; a reload changes neither. It queries
+// the server rather than the inventory, because the leader and the pooler may be updated in different runs.
+func (r *Role) reconnectIfChanged(ctx context.Context, t *runner.Target) error {
 	if t.Check {
 		return nil // no setting has changed
 	}
-	consoles, err := r.consoles(ctx, t.Observer)
+	consoles, err := r.reconnectCommands(ctx, t.Observer)
 	if err != nil || len(consoles) == 0 {
 		return err
 	}
 	var digest string
 	var unknown error
-	ask := modules.Change{Summary: "the server is asked", Waits: true}
+	ask := modules.Change{Summary: "the server is queried", Waits: true}
 	ask.Apply = func(ctx context.Context, h modules.Host) error {
-		digest, unknown = r.askDigest(ctx, h, t.View)
+		digest, unknown = r.queryDigest(ctx, h, t.View)
 		return ctx.Err()
 	}
 	if err := t.Ensure(ctx, modules.Always("settings that sessions begin with", ask)); err != nil {
 		return err
 	}
-	if unknown != nil { // a replica may still be copying
+	if unknown != nil { // a replica may still be cloning
 		t.Skip(ctx, "comparison of the settings", fmt.Sprint("PgBouncer reconnects in any case: ", unknown))
 	}
-	return t.Ensure(ctx, renewal(consoles, digest))
+	return t.Ensure(ctx, reconnectStep(consoles, digest))
 }
 
-// renewal has the pooler reconnect, unless it has done so since the settings became those of the
-// digest. Where the present or the former ones are not known, that is a precaution and no change.
-func renewal(consoles []modules.Command, digest string) modules.Module {
+// reconnectStep makes the pooler reconnect, unless it already has since the settings got this digest. If the current or
+// the previous digest is unknown, it reconnects as a precaution and reports no change.
+func reconnectStep(consoles []modules.Command, digest string) modules.Module {
 	find := func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		seen, err := r.ReadFile(ctx, seenPath, 0)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -72,17 +72,17 @@ func renewal(consoles []modules.Command, digest string) modules.Module {
 						"see `journalctl -u 'pgbouncer*'`, and run site.yml again")
 				}
 			}
-			return write(ctx, h, modules.Content{Path: seenPath, Data: []byte(digest), Attributes: modules.Root(0o600)})
+			return writeRunFile(ctx, h, modules.Content{Path: seenPath, Data: []byte(digest), Attributes: modules.Root(0o600)})
 		}
 		return change, nil
 	}
 	return modules.Func{Name: "PgBouncer's server connections", Find: find}
 }
 
-// consoles returns RECONNECT for each process that listens. Its socket has the port: one that was
-// changed counts only after a restart.
-func (r *Role) consoles(ctx context.Context, o *runner.Observer) ([]modules.Command, error) {
-	all, err := having(ctx, o, process.Sockets)
+// reconnectCommands returns a RECONNECT command for each listening process. The port is taken from the socket's name,
+// since a changed port applies only after a restart.
+func (r *Role) reconnectCommands(ctx context.Context, o *runner.Observer) ([]modules.Command, error) {
+	all, err := processesWith(ctx, o, process.Sockets)
 	if err != nil {
 		return nil, err
 	}
@@ -94,23 +94,23 @@ func (r *Role) consoles(ctx context.Context, o *runner.Observer) ([]modules.Comm
 		}
 		for _, name := range names {
 			if port, err := strconv.Atoi(strings.TrimPrefix(name, ".s.PGSQL.")); err == nil {
-				list = append(list, (&Role{Port: port}).console(o.View, p, "RECONNECT"))
+				list = append(list, (&Role{Port: port}).consoleCommand(o.View, p, "RECONNECT"))
 			}
 		}
 	}
 	return list, nil
 }
 
-// askDigest calls the function of [settings] on the pooler's server, as the pooler logs in there.
-func (r *Role) askDigest(ctx context.Context, h modules.Host, v *runner.View) (string, error) {
+// queryDigest calls [settingsFunction] on the pooler's server, logging in as the pooler does.
+func (r *Role) queryDigest(ctx context.Context, h modules.Host, v *runner.View) (string, error) {
 	pg := postgres.Wanted(v)
 	script := modules.Script{
 		Bin: pg.Bin + "/psql", Socket: pg.Socket, Port: pg.Port, Major: pg.Major, User: Name,
 		Text: "SELECT pgbouncer.settings();",
 	}
-	if front(v) {
+	if isOnBalancer(v) {
 		password := strings.NewReplacer(`\`, `\\`, ":", `\:`).Replace(r.Password.Reveal())
-		err := write(ctx, h, modules.Content{
+		err := writeRunFile(ctx, h, modules.Content{
 			Path: passfile, Data: []byte("*:*:postgres:" + Name + ":" + password + "\n"),
 			Attributes: modules.Attributes{Owner: Name, Group: Name, Mode: 0o600},
 		})
@@ -119,7 +119,7 @@ func (r *Role) askDigest(ctx context.Context, h modules.Host, v *runner.View) (s
 		}
 		defer func() { _ = h.Remove(context.WithoutCancel(ctx), passfile) }()
 		script.Remote = fmt.Sprintf("%s user=%s passfile=%s sslmode=verify-full sslrootcert=%s connect_timeout=5",
-			server(v), Name, passfile, pki.AuthorityPath)
+			serverConninfo(v), Name, passfile, pki.AuthorityPath)
 	}
 	result, err := h.Exec(ctx, script.Command())
 	if err != nil {
@@ -128,8 +128,8 @@ func (r *Role) askDigest(ctx context.Context, h modules.Host, v *runner.View) (s
 	return strings.TrimSpace(string(result.Stdout)), nil
 }
 
-// write writes a file in /run, whose folder is gone after a reboot.
-func write(ctx context.Context, h modules.Host, file modules.Content) error {
+// writeRunFile writes a file under /run, and creates its directory, which a reboot removes.
+func writeRunFile(ctx context.Context, h modules.Host, file modules.Content) error {
 	if err := modules.MakeMissingDir(ctx, h, path.Dir(file.Path)); err != nil {
 		return err
 	}

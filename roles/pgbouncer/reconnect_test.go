@@ -52,7 +52,7 @@ func (p *pooling) reconnect(t *testing.T, c roletest.Cluster, host string) (*rol
 
 func TestChangedSettingsReachClients(t *testing.T) {
 	const one, both = "/run/pgbouncer:6432", "/run/pgbouncer:6432 /run/pgbouncer-process-2:6000"
-	for host, c := range map[string]roletest.Cluster{"db1": inventory("", ""), "lb1": inFront(t, password)} {
+	for host, c := range map[string]roletest.Cluster{"db1": newInventory("", ""), "lb1": inFront(t, password)} {
 		p := newPooling()
 		for _, run := range []struct {
 			name, digest string
@@ -83,7 +83,7 @@ func TestChangedSettingsReachClients(t *testing.T) {
 }
 
 // The password is in a file for as long as psql needs it, and goes only to the cluster's leader.
-func TestABalancerAsksTheLeader(t *testing.T) {
+func TestABalancerQueriesTheLeader(t *testing.T) {
 	p := newPooling()
 	p.digest = "a"
 	if _, err := p.reconnect(t, inFront(t, `password: '0123456789ab\c:d'`), "lb1"); err != nil {
@@ -100,7 +100,7 @@ func TestABalancerAsksTheLeader(t *testing.T) {
 
 func TestAPoolerThatIsDownDoesNotReconnect(t *testing.T) {
 	p := &pooling{Host: fake.New()}
-	if _, err := p.reconnect(t, inventory("", ""), "db1"); err != nil {
+	if _, err := p.reconnect(t, newInventory("", ""), "db1"); err != nil {
 		t.Fatal(err)
 	}
 	if log := p.Log(); log != "" {

@@ -1,11 +1,10 @@
-// Package pgbouncer runs PgBouncer on the hosts of the group poolers: many clients share few
-// connections to the server. On the balancers it is in front of HAProxy, and its clients wait
-// for a moment instead of getting errors when pgrun restarts the leader or hands over. On the
-// database hosts it is beside PostgreSQL, and balancers send clients to it.
+// Package pgbouncer runs PgBouncer on the hosts of the group poolers, so that many clients share few server
+// connections. On balancers it runs in front of HAProxy, and its clients wait briefly instead of getting errors when
+// pgrun restarts the leader or switches over. On database hosts it runs beside PostgreSQL, and balancers route clients
+// to it.
 //
-// It keeps no passwords. Clients log in with those of PostgreSQL, which a function
-// in the database looks up for it, and the pooler logs in to the server with the
-// proof that the client gave (SCRAM).
+// It stores no client passwords. Clients log in with their PostgreSQL passwords, whose verifiers a function in the
+// database looks up, and the pooler logs in to the server with the client's SCRAM proof.
 package pgbouncer
 
 import (
@@ -24,8 +23,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Name of the role in the registry, of the system user that it runs as, and of the
-// database role by which it looks up passwords.
+// Name is the name of the role in the registry, of the system user that PgBouncer runs as, and of the database role
+// that looks up passwords.
 const Name = "pgbouncer"
 
 const unit = "pgbouncer.service"
@@ -39,25 +38,21 @@ type Role struct {
 	// transaction, SET, LISTEN, WITH HOLD cursors and advisory locks of a session
 	// do not work: write session for applications that need them.
 	PoolMode string `yaml:"pool_mode"`
-	// The most connections to the server for each database of postgres.databases;
-	// other databases get 5, and only pgrun can use the database postgres. 0 divides
-	// among these databases, and among the poolers on balancers, what max_connections leaves
-	// after 22 for Patroni, monitoring and people and 8 for each process of a pooler.
-	// If a name in postgres.databases has a character other than ASCII letters, digits, _, -
-	// and ., other databases get this size too: PgBouncer cannot tell them from that one.
+	// The maximum number of server connections for each database in postgres.databases. Other databases get 5, and only
+	// pgrun can use the database postgres. 0 computes the size: max_connections, minus 22 for Patroni, monitoring and
+	// operators and 8 for each pooler process, divided among these databases and among the poolers on balancers. If a name
+	// in postgres.databases has a character other than ASCII letters, digits, _, - and ., other databases get this size
+	// too, because PgBouncer cannot distinguish them from that one.
 	PoolSize int `yaml:"pool_size"`
-	// The most clients that may be connected at once. Each costs about 2 kB of
-	// memory.
+	// The maximum number of connected clients. Each uses about 2 kB of memory.
 	MaxClients int `yaml:"max_clients"`
-	// How many processes share the port. Each uses one core: when `top` shows PgBouncer near
-	// 100 %, write one for each two cores of a balancer. Another number needs a restart. They
-	// divide the connections of pool_size evenly, and each takes max_clients. The metrics of
-	// pgmonitor are those of the first process. `systemctl stop 'pgbouncer*'` stops all of
-	// them, and `systemctl start pgbouncer` starts them.
+	// How many processes share the port. Each uses one core: when `top` shows PgBouncer near 100 %, use one process for
+	// every two cores of a balancer. Changing the number needs a restart. The processes divide pool_size evenly, and each
+	// accepts max_clients. The metrics in pgmonitor are those of the first process. `systemctl stop 'pgbouncer*'` stops
+	// all of them, and `systemctl start pgbouncer` starts them.
 	Processes int `yaml:"processes"`
-	// The password with which poolers on balancers log in to the leader, to look up the
-	// verifiers of clients' passwords. Balancers and database hosts need it, so write it
-	// below all. A pooler beside its server needs none.
+	// The password with which poolers on balancers log in to the leader to look up clients' password verifiers. Balancers
+	// and database hosts need it, so set it for the group all. A pooler on a database host needs none.
 	Password config.Secret `yaml:"password"`
 }
 
@@ -75,7 +70,8 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("max_clients", "%d is out of range; write 10 to 60000", r.MaxClients)
 	}
 	if LogsIn(v) && !r.Password.IsSet() {
-		v.Problem("password", "is missing: poolers on balancers log in to the leader with it, so balancers and database hosts need it; write it below all")
+		v.Problem("password", "is missing: poolers on balancers log in to the leader with it, so balancers and database "+
+			"hosts need it; set it for the group all")
 	}
 	if !v.Host.In("poolers") {
 		return // Patroni reads the section on every database host
@@ -84,62 +80,63 @@ func (r *Role) Validate(v *runner.View) {
 	r.validateSizes(v)
 	validateNames(v)
 	for i, rule := range runner.Section[*postgres.Role](v).HBA {
-		// One that lets clients in is left out, which only refuses more.
-		if counts(rule) && unknown(rule) && pooled(rule).Method == "reject" {
-			v.Problem("", "postgres.hba[%d] refuses a group or a regular expression, which PgBouncer does not know: name the roles and databases, or take %s out of the group poolers", i, v.Host.Name)
+		// An unsupported rule that admits clients is simply omitted, which is only stricter.
+		if canMatchClient(rule) && isUnsupported(rule) && toPoolerRule(rule).Method == "reject" {
+			v.Problem("", "postgres.hba[%d] rejects a group or a regular expression, which PgBouncer does not support: name "+
+				"the roles and databases, or take %s out of the group poolers", i, v.Host.Name)
 		}
 	}
 }
 
 // validateNames warns of databases that clients cannot reach through the pooler.
 func validateNames(v *runner.View) {
-	for _, name := range limits(v).Databases {
-		if taken(name) {
+	for _, name := range serverLimits(v).Databases {
+		if isReservedName(name) {
 			v.Warning("", "clients cannot reach the database %s through PgBouncer, which has one of that name itself: "+
 				"give it another name in postgres.databases", name)
 		}
 	}
 }
 
-// validateSizes reports pools that the server has no room for. Sizes that fit the databases with
-// plain names were valid, and stay so.
+// validateSizes reports pools that exceed the server's max_connections. Sizes that fit when only plain-named databases
+// are counted were valid in earlier releases, and only get a warning.
 func (r *Role) validateSizes(v *runner.View) {
-	if n := r.Processes; n < 1 || n > int(mostProcesses) {
-		v.Problem("processes", "%d is out of range; write 1 to %d", n, mostProcesses)
+	if n := r.Processes; n < 1 || n > int(maxProcesses) {
+		v.Problem("processes", "%d is out of range; write 1 to %d", n, maxProcesses)
 		return
 	}
-	key, why, refused := r.misfit(v, databases(v))
-	if _, _, formerly := r.misfit(v, formerDatabases(v)); refused && formerly {
+	key, why, refused := r.checkPoolFit(v, databaseCount(v))
+	if _, _, formerly := r.checkPoolFit(v, legacyDatabaseCount(v)); refused && formerly {
 		v.Problem(key, "%s", why)
 	} else if why != "" {
 		v.Warning(key, "%s", why)
 	}
 }
 
-// misfit says what is wrong with the pools of count databases, and at which key; "" is nothing.
-func (r *Role) misfit(v *runner.View, count int) (key, why string, refused bool) {
-	most := mostConnections(v, r.Processes, count)
+// checkPoolFit returns the key and the reason if the pools of count databases do not fit, or "" if they do.
+func (r *Role) checkPoolFit(v *runner.View, count int) (key, why string, refused bool) {
+	limit := maxPoolSize(v, r.Processes, count)
 	switch n := r.Processes; {
-	case n > 1 && min(most, cmp.Or(r.PoolSize, most)) < n:
+	case n > 1 && min(limit, cmp.Or(r.PoolSize, limit)) < n:
 		return "processes", fmt.Sprintf("%d processes leave some without a connection to each of %d databases: "+
 			"write fewer, or raise pool_size or postgres.parameters.max_connections", n, count), true
-	case most < 1:
+	case limit < 1:
 		return "pool_size", fmt.Sprintf("postgres.parameters.max_connections leaves no connection for each of "+
-			"%d databases: write %d or more", count, leastConnections(v, count)), true
-	case r.PoolSize > most && r.PoolSize <= formerMost(v, count):
-		why = "leave too few for people when all are in use"
-	case r.PoolSize < 0 || r.PoolSize > most:
+			"%d databases: write %d or more", count, minConnections(v, count)), true
+	case r.PoolSize > limit && r.PoolSize <= legacyMaxPoolSize(v, count):
+		why = "leave too few for operators when all are in use"
+	case r.PoolSize < 0 || r.PoolSize > limit:
 		why, refused = "are more than postgres.parameters.max_connections has room for", true
 	default:
 		return "", "", false
 	}
 	return "pool_size", fmt.Sprintf("%d connections for each of %d databases %s: "+
-		"write %d or less, or raise max_connections", r.PoolSize, count, why, most), refused
+		"write %d or less, or raise max_connections", r.PoolSize, count, why, limit), refused
 }
 
-// Claims are what the pooler has on its host, and what it needs in the database.
+// Claims returns the resources that the pooler uses on its host and in the database.
 func (r *Role) Claims(v *runner.View) runner.Claims {
-	if front(v) {
+	if isOnBalancer(v) {
 		return r.claimsInFront(v)
 	}
 	return runner.Claims{
@@ -147,25 +144,25 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 			Number: r.Port, Key: "port", What: "PgBouncer", Unit: unit,
 			Groups: []string{"postgres", "balancers"}, Networks: runner.Section[*postgres.Role](v).Sources(runner.Section[*cluster.Role](v).Networks),
 		}},
-		Units:    units(r.processes()),
-		Packages: packages(v).Names,
+		Units:    unitNames(r.wantedProcesses()),
+		Packages: aptPackages(v).Names,
 		Roles:    []string{Name},
-		Rules:    []string{"local postgres " + Name + " peer", refuse},
-		Objects:  []runner.Object{lookup(), settings()},
-		// The pooler tells every client what the server said of itself when the pooler first
-		// connected. Without this, clients that ask for a server that takes writes
-		// (target_session_attrs) would take a new leader for a replica.
-		RoleChange:   []string{r.reconnect()},
-		Doors:        []runner.Door{{Purpose: runner.DoorServer, Address: v.Host.Address, Port: r.Port, Rank: 1, Plain: !encrypts(v)}},
-		Certificates: certificates(v),
+		Rules:    []string{"local postgres " + Name + " peer", rejectRule},
+		Objects:  []runner.Object{loginFunction(), settingsFunction()},
+		// The pooler passes on the parameters that the server reported when the pooler first connected. Without a reconnect,
+		// clients that require a writable server (target_session_attrs) would mistake a new leader for a replica.
+		RoleChange: []string{r.reconnectCommand()},
+		Doors: []runner.Door{{Purpose: runner.DoorServer, Address: v.Host.Address, Port: r.Port, Rank: 1,
+			Plain: !usesTLS(v)}},
+		Certificates: certificateClaims(v),
 	}
 }
 
-func encrypts(v *runner.View) bool { return runner.Section[*pki.Role](v).On() }
+func usesTLS(v *runner.View) bool { return runner.Section[*pki.Role](v).On() }
 
-// certificates are those that clients see who come through the pooler.
-func certificates(v *runner.View) []runner.Certificate {
-	if !encrypts(v) {
+// certificateClaims returns the certificate that the pooler presents to its clients.
+func certificateClaims(v *runner.View) []runner.Certificate {
+	if !usesTLS(v) {
 		return nil
 	}
 	return []runner.Certificate{{Purpose: Name, Owner: Name, Through: runner.DoorWrites}}
@@ -173,22 +170,22 @@ func certificates(v *runner.View) []runner.Certificate {
 
 // Installation returns PgBouncer's package, unless its version is too old.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	return packages(o.View), r.service(o.View).RefuseOld(ctx, o)
+	return aptPackages(o.View), r.serviceSpec(o.View).RefuseOld(ctx, o)
 }
 
-// packages are PgBouncer's. On a host without a server they include psql, with which pgrun
-// and people use the pooler's console.
-func packages(v *runner.View) apt.Packages {
+// aptPackages returns PgBouncer's packages. On a host without PostgreSQL they include psql, which pgrun and operators
+// need for the pooler's console.
+func aptPackages(v *runner.View) apt.Packages {
 	names := []string{"pgbouncer"}
-	if front(v) {
+	if isOnBalancer(v) {
 		names = append(names, fmt.Sprint("postgresql-client-", runner.Section[*cluster.Role](v).PostgresVersion))
 	}
 	return apt.Packages{Names: names, Hold: true, Services: []string{"pgbouncer"}}
 }
 
-// digestBody returns a digest of the settings that do not reach a pooler's clients by themselves:
-// those of roles and databases, and those of the server that count only when a session begins or
-// that PgBouncer remembers. xmin shows a setting that was changed by hand and then put back.
+// digestBody returns a digest of the settings that do not reach a pooler's clients automatically: role and database
+// settings, and server settings that apply only at session start or that PgBouncer caches. xmin reveals a setting that
+// was changed by hand and then reverted.
 const digestBody = `SELECT pg_catalog.encode(pg_catalog.sha256(pg_catalog.textsend(
     coalesce(pg_catalog.string_agg(line, ' ' ORDER BY line), ''))), 'hex') FROM (
   SELECT pg_catalog.concat_ws(' ', setdatabase, setrole, xmin, setconfig) AS line FROM pg_catalog.pg_db_role_setting
@@ -202,9 +199,9 @@ const digestBody = `SELECT pg_catalog.encode(pg_catalog.sha256(pg_catalog.textse
       session_preload_libraries, standard_conforming_strings, TimeZone}'::pg_catalog.text[])
   GROUP BY s.name) lines`
 
-// settings is the function by which pgrun finds out, on a pooler's host, that the pooler has to
-// reconnect. Only a superuser can read the server's files.
-func settings() runner.Object {
+// settingsFunction is the SQL function with which pgrun detects, from a pooler's host, that the pooler must reconnect.
+// It is needed because only a superuser can read the server's configuration files.
+func settingsFunction() runner.Object {
 	return runner.Object{
 		Name: "function " + Name + ".settings",
 		Is: `SELECT pg_catalog.to_json(EXISTS (SELECT FROM pg_catalog.pg_proc p
@@ -214,7 +211,7 @@ func settings() runner.Object {
     AND pg_catalog.array_to_string(p.proacl, ',') OPERATOR(pg_catalog.=) 'postgres=X/postgres,pgbouncer=X/postgres'
     AND p.prosrc OPERATOR(pg_catalog.=) $body$` + digestBody + `$body$));
 `,
-		// The schema comes with the function login.
+		// The schema is created with the function login.
 		Make: `BEGIN;
 DROP FUNCTION IF EXISTS pgbouncer.settings();
 CREATE FUNCTION pgbouncer.settings() RETURNS pg_catalog.text LANGUAGE sql SECURITY DEFINER
@@ -226,11 +223,11 @@ COMMIT;
 	}
 }
 
-// refuse is the rule of pg_hba.conf after those that let the pooler's role in.
-const refuse = "host all " + Name + " all reject"
+// rejectRule follows the pg_hba.conf rules that admit the pooler's role.
+const rejectRule = "host all " + Name + " all reject"
 
-// front reports whether the pooler is on a balancer, in front of HAProxy.
-func front(v *runner.View) bool { return !v.Host.In("postgres") }
+// isOnBalancer reports whether the pooler is on a balancer, in front of HAProxy.
+func isOnBalancer(v *runner.View) bool { return !v.Host.In("postgres") }
 
 // InFront reports whether poolers of the cluster log in to the leader over the network,
 // and so need a password.
@@ -238,16 +235,17 @@ func InFront(v *runner.View) bool {
 	return hasPooler(v, false)
 }
 
-// LogsIn reports whether this host needs the password, for poolers on the balancers of either side.
+// LogsIn reports whether this host needs the password, for poolers on the balancers of this cluster or its partner.
 func LogsIn(v *runner.View) bool {
 	return InFront(v) || v.Host.In("postgres") &&
 		slices.ContainsFunc(v.Partner().Group("poolers"), func(p runner.Peer) bool { return !p.In("postgres") })
 }
 
-// Replicated names the password of the poolers' database role.
+// Replicated returns the key of the poolers' database password, which replication shares with a partner cluster.
 func (*Role) Replicated() []string { return []string{"password"} }
 
-// hasPooler reports whether the cluster has a pooler beside a server, or else one that is not.
+// hasPooler reports whether the cluster has a pooler on a database host (if beside is true) or on another host (if it
+// is false).
 func hasPooler(v *runner.View, beside bool) bool {
 	type place bool
 	return runner.PerCluster(v, place(beside), func() bool {
@@ -257,57 +255,57 @@ func hasPooler(v *runner.View, beside bool) bool {
 
 func (r *Role) validatePlace(v *runner.View) {
 	switch {
-	case !front(v):
+	case !isOnBalancer(v):
 	case !v.Host.In("balancers"):
 		v.Problem("", "%s is in the group poolers, and neither in balancers nor in postgres: "+
 			"a pooler runs in front of HAProxy, or beside the server", v.Host.Name)
 	case hasPooler(v, true):
 		v.Problem("", "%s and database hosts are both in the group poolers: clients would go through two poolers, "+
 			"so take either the balancers or the database hosts out", v.Host.Name)
-	case !encrypts(v):
-		v.Problem("", "%s is a pooler in front of HAProxy, and gets from the leader what PostgreSQL keeps of passwords: "+
-			"that needs TLS, so write the section pki (`pgrun init` makes an authority)", v.Host.Name)
+	case !usesTLS(v):
+		v.Problem("", "%s is a pooler in front of HAProxy, and fetches password verifiers from the leader: that needs "+
+			"TLS, so write the section pki (`pgrun init` creates a CA)", v.Host.Name)
 	}
 }
 
-// ValidateSecrets reports a password that could be guessed, or that PostgreSQL cannot take.
-// With it, somebody in the network gets what PostgreSQL keeps of every password.
+// ValidateSecrets reports a password that could be guessed, or that PostgreSQL cannot accept. Anyone on the network who
+// has it can read all password verifiers.
 func (r *Role) ValidateSecrets(v *runner.View) {
 	switch n := len(r.Password.Reveal()); {
 	case n == 0:
 	case n < 16:
-		v.Problem("password", "has %d bytes; write 16 or more, for example of `openssl rand -hex 24`", n)
+		v.Problem("password", "has %d bytes; write 16 or more, for example from `openssl rand -hex 24`", n)
 	case !postgres.Encodable(r.Password.Reveal()):
 		v.Problem("password",
-			"has a character that is not printable ASCII; write another, for example of `openssl rand -hex 24`")
+			"has a character that is not printable ASCII; write another, for example from `openssl rand -hex 24`")
 	}
 }
 
-// claimsInFront are those of a pooler on a balancer.
+// claimsInFront returns the claims of a pooler on a balancer.
 func (r *Role) claimsInFront(v *runner.View) runner.Claims {
 	return runner.Claims{
 		Ports: []runner.Port{{
 			Number: r.Port, Key: "port", What: "PgBouncer", Unit: unit, Groups: []string{"all"},
 			Networks: runner.Section[*haproxy.Role](v).Networks(v),
 		}},
-		Units:    units(r.processes()),
-		Packages: packages(v).Names,
+		Units:    unitNames(r.wantedProcesses()),
+		Packages: aptPackages(v).Names,
 		Roles:    []string{Name},
-		Rules:    []string{fmt.Sprintf("host postgres %s %s scram-sha-256", Name, postgres.Single(v.Host)), refuse},
-		Objects:  []runner.Object{lookup(), settings()},
+		Rules:    []string{fmt.Sprintf("host postgres %s %s scram-sha-256", Name, postgres.Single(v.Host)), rejectRule},
+		Objects:  []runner.Object{loginFunction(), settingsFunction()},
 		Doors: []runner.Door{{Purpose: runner.DoorWrites, Address: v.Host.Address, Port: r.Port, Rank: 1,
-			Plain: !encrypts(v)}},
-		Certificates: certificates(v),
+			Plain: !usesTLS(v)}},
+		Certificates: certificateClaims(v),
 		Holds:        true,
 	}
 }
 
-// server is how the pooler connects: to HAProxy on the same host, by the address that is in
-// the servers' certificates, or to the server's socket.
-func server(v *runner.View) string {
-	for _, door := range v.Host.Doors(runner.DoorWrites) {
-		if front(v) && door.Rank == 0 && !door.Shared {
-			return fmt.Sprintf("host=%s port=%d", door.Address, door.Port)
+// serverConninfo returns the pooler's connection target: the server's socket, or HAProxy on the same host, at the
+// address that is in the servers' certificates.
+func serverConninfo(v *runner.View) string {
+	for _, endpoint := range v.Host.Doors(runner.DoorWrites) {
+		if isOnBalancer(v) && endpoint.Rank == 0 && !endpoint.Shared {
+			return fmt.Sprintf("host=%s port=%d", endpoint.Address, endpoint.Port)
 		}
 	}
 	return fmt.Sprintf("host=/var/run/postgresql port=%d", runner.Section[*postgres.Role](v).Port)

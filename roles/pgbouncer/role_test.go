@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-func inventory(section, server string) roletest.Cluster {
+func newInventory(section, server string) roletest.Cluster {
 	return roletest.Cluster{
 		Name: "orders",
 		Registry: runner.Registry{
@@ -33,7 +33,7 @@ func inventory(section, server string) roletest.Cluster {
 	}
 }
 
-func machine(version string) *fake.Host {
+func newMachine(version string) *fake.Host {
 	h := fake.New()
 	h.Put("/etc/passwd", "root:x:0:0:root:/root:/bin/bash\n")
 	h.Put("/etc/group", "root:x:0:\n")
@@ -43,7 +43,7 @@ func machine(version string) *fake.Host {
 }
 
 func TestApply(t *testing.T) {
-	c, h := inventory("", "databases: [{name: a}, {name: b}, {name: gone, state: absent}]"), machine("1.24.1-1")
+	c, h := newInventory("", "databases: [{name: a}, {name: b}, {name: gone, state: absent}]"), newMachine("1.24.1-1")
 	steps, err := c.Apply(t, "db1", "pgbouncer", h, false)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, steps)
@@ -54,9 +54,9 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// A pooler that runs speaks TLS after a reload, and reads a new certificate by another.
+// A running pooler uses TLS after a reload, and loads a new certificate with another reload.
 func TestTLS(t *testing.T) {
-	c, h := inventory("", ""), machine("1.24.1-1")
+	c, h := newInventory("", ""), newMachine("1.24.1-1")
 	if _, err := c.Apply(t, "db1", "pgbouncer", h, false); err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h.Delete(pki.AuthorityPath) // it was away while the authority was replaced
+		h.Delete(pki.AuthorityPath) // the host was down while the CA was replaced
 		c.Hosts[0].Sections["pki"] = fmt.Sprintf("{ca_certificate: %q, ca_key: %q}", certificate, key)
 		h.ClearLog()
 		steps, err := c.Apply(t, "db1", "pgbouncer", h, false)
@@ -81,15 +81,15 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// PgBouncer does not take another port or address by a reload: without a restart it would
-// stay at the old one, and balancers would lead to nobody.
+// A reload does not change PgBouncer's port or address. Without a restart it would stay at the old one, and balancers
+// would route to a closed port.
 func TestAnotherPortNeedsARestart(t *testing.T) {
 	for name, change := range map[string]func(db *roletest.Host){
 		"port":    func(db *roletest.Host) { db.Sections["pgbouncer"] = "port: 6433" },
 		"address": func(db *roletest.Host) { db.Address = "10.0.0.12" },
 		"neither": func(db *roletest.Host) { db.Sections["pgbouncer"] = "max_clients: 100" },
 	} {
-		c, h := inventory("", ""), machine("1.24.1-1")
+		c, h := newInventory("", ""), newMachine("1.24.1-1")
 		if _, err := c.Apply(t, "db1", "pgbouncer", h, false); err != nil {
 			t.Fatal(err)
 		}
@@ -111,8 +111,8 @@ func TestAnotherPortNeedsARestart(t *testing.T) {
 	}
 }
 
-// Balancers lead to the port that is open until their own play.
-func TestThePortStaysWhileBalancersLeadToIt(t *testing.T) {
+// Balancers keep routing to the old port until their own play runs.
+func TestThePortStaysWhileBalancersRouteToIt(t *testing.T) {
 	for name, x := range map[string]struct {
 		section string
 		stopped bool
@@ -122,7 +122,7 @@ func TestThePortStaysWhileBalancersLeadToIt(t *testing.T) {
 		"another port":              {section: "port: 6433", refused: true},
 		"another port, not running": {section: "port: 6433", stopped: true},
 	} {
-		c, h := inventory("", ""), machine("1.24.1-1")
+		c, h := newInventory("", ""), newMachine("1.24.1-1")
 		if _, err := c.Apply(t, "db1", "pgbouncer", h, false); err != nil {
 			t.Fatal(err)
 		}
@@ -139,7 +139,7 @@ func TestThePortStaysWhileBalancersLeadToIt(t *testing.T) {
 }
 
 func TestOldVersionsAreRefused(t *testing.T) {
-	_, err := inventory("", "").Apply(t, "db1", "pgbouncer", machine("1.18.0-1+deb12u2"), false)
+	_, err := newInventory("", "").Apply(t, "db1", "pgbouncer", newMachine("1.18.0-1+deb12u2"), false)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "PgBouncer on db1 is 1.18.0-1+deb12u2, and pgrun needs 1.21 or later") {
 		t.Error(err)
 	}
@@ -155,10 +155,10 @@ func TestValidate(t *testing.T) {
 		{"pool_size: 86", "databases: [{name: a}, {name: b}]", "problem: pool_size: 86 connections for each of 2 databases"},
 		{"pool_size: 86", "{databases: [{name: a}, {name: b}], parameters: {max_connections: 300}}", ""},
 		{"", "{databases: [{name: a}, {name: b}], parameters: {max_connections: 31}}", "problem: pool_size: postgres.parameters.max_connections leaves no connection for each of 2 databases: write 32 or more"},
-		{"", "hba: [{user: +staff, address: 0.0.0.0/0, method: reject}]", "problem: : postgres.hba[0] refuses a group"},
+		{"", "hba: [{user: +staff, address: 0.0.0.0/0, method: reject}]", "problem: : postgres.hba[0] rejects a group"},
 		{"", "hba: [{user: +staff, address: 10.9.0.0/16}]", ""},
 	} {
-		got := strings.Join(inventory(c.section, c.server).Validate(t, "db1", "pgbouncer").Lines(), "\n")
+		got := strings.Join(newInventory(c.section, c.server).Validate(t, "db1", "pgbouncer").Lines(), "\n")
 		if c.want == "" && got != "" || !strings.HasPrefix(got, c.want) {
 			t.Errorf("%q, %q: %q, want %q", c.section, c.server, got, c.want)
 		}
@@ -167,12 +167,12 @@ func TestValidate(t *testing.T) {
 
 // The server sees only the pooler, so a client is refused there or nowhere.
 func TestThePoolerAppliesTheServersRules(t *testing.T) {
-	c, h := inventory("", `hba:
+	c, h := newInventory("", `hba:
 - {database: a, user: other, address: 0.0.0.0/0, method: reject}
 - {user: app, address: 10.9.0.0/16, method: cert, type: hostssl}
 - {user: app, address: 10.9.0.0/16, method: ldap, options: {ldapserver: 10.0.0.9}}
 - {user: +staff, address: 10.9.0.0/16}
-- {user: 'one, two', address: 10.8.0.1}`), machine("1.24.1-1")
+- {user: 'one, two', address: 10.8.0.1}`), newMachine("1.24.1-1")
 	if steps, err := c.Apply(t, "db1", "pgbouncer", h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
@@ -188,16 +188,16 @@ host all all 10.0.0.11/32 scram-sha-256
 	}
 }
 
-// Balancers lead to the pooler where there is one.
-func TestThePoolerIsTheServersDoor(t *testing.T) {
-	view, _ := inventory("port: 6000", "").View(t, "db1", "pgbouncer")
-	if door, ok := view.Host.Door(runner.DoorServer); !ok || door.Port != 6000 {
-		t.Errorf("%+v, %v", door, ok)
+// Balancers route to the pooler if there is one.
+func TestThePoolerIsTheServersEndpoint(t *testing.T) {
+	view, _ := newInventory("port: 6000", "").View(t, "db1", "pgbouncer")
+	if endpoint, ok := view.Host.Door(runner.DoorServer); !ok || endpoint.Port != 6000 {
+		t.Errorf("%+v, %v", endpoint, ok)
 	}
 }
 
 func TestUpgradeRestartsThePooler(t *testing.T) {
-	c, h := inventory("", ""), machine("1.24.1-1")
+	c, h := newInventory("", ""), newMachine("1.24.1-1")
 	if steps, err := c.Apply(t, "db1", "pgbouncer", h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}

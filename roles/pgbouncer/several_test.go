@@ -15,14 +15,13 @@ const (
 	timer = "pgrun-release-clients.timer"
 )
 
-// Clients wait at all processes that can have them wait. If somebody else has paused one, that
-// stays, and clients of the others go on.
+// All processes are paused. If someone else has paused one, that pause stays, and the other processes are resumed.
 func TestClientsWaitAtAllProcesses(t *testing.T) {
 	const one = "exec systemctl kill --signal=USR2 pgbouncer.service"
 	const both = one + " pgbouncer-process@2.service\n"
 	for name, x := range map[string]struct {
 		second      error  // the answer of the second process's console
-		at, release string // who goes on at once, and by the release
+		at, release string // the processes resumed at once, and by the release
 	}{
 		"all wait":            {release: both},
 		"one does not answer": {second: fake.Exit(2, "connection refused"), release: both},
@@ -65,8 +64,8 @@ func TestClientsWaitAtAllProcesses(t *testing.T) {
 
 // The status counts the clients of all processes, and finds what is wrong with any.
 func TestStatusOfSeveralProcesses(t *testing.T) {
-	c, h := several(t, 2, ""), balancer()
-	site(t, c, h, false)
+	c, h := withProcesses(t, 2, ""), newBalancer()
+	runSite(t, c, h, false)
 	paused := "no"
 	h.Answer(func(command modules.Command) (string, error) {
 		second := command.Argv[6] == "/run/pgbouncer-process-2"
@@ -96,7 +95,7 @@ func TestStatusOfSeveralProcesses(t *testing.T) {
 	if got := look(); !strings.Contains(got, "service pgbouncer-process@2.service (it is failed)") {
 		t.Error(got)
 	}
-	if changed, due := site(t, c, h, false); changed != 1 || due != "" || running(h) != 2 {
-		t.Errorf("%d steps, due because of %q, %d run", changed, due, running(h))
+	if changed, due := runSite(t, c, h, false); changed != 1 || due != "" || countRunning(h) != 2 {
+		t.Errorf("%d steps, due because of %q, %d run", changed, due, countRunning(h))
 	}
 }

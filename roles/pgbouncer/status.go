@@ -14,12 +14,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// facts tell how many clients there are, and how many of them wait for a server.
-func (r *Role) facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
-	all, err := running(ctx, o)
+// statusFacts reports how many clients are connected, and how many of them wait for a server.
+func (r *Role) statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
+	all, err := runningProcesses(ctx, o)
 	var pools []map[string]string
 	for _, p := range all {
-		more, unknown := r.show(ctx, o, p, "POOLS")
+		more, unknown := r.showTable(ctx, o, p, "POOLS")
 		pools, err = append(pools, more...), errors.Join(err, unknown)
 	}
 	if err != nil {
@@ -27,7 +27,7 @@ func (r *Role) facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, er
 	}
 	active, waiting := 0, 0
 	for _, pool := range pools {
-		if pool["database"] == "pgbouncer" { // this console
+		if pool["database"] == "pgbouncer" { // the admin console
 			continue
 		}
 		a, _ := strconv.Atoi(pool["cl_active"])
@@ -37,61 +37,64 @@ func (r *Role) facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, er
 	return []runner.Fact{{Name: "clients", Value: strconv.Itoa(active + waiting)}, {Name: "waiting", Value: strconv.Itoa(waiting)}}, nil
 }
 
-// left says which processes are away, and where clients wait because somebody wants them to.
-// While pgrun changes the leader that is as it should be, and ends by itself.
-func (r *Role) left(ctx context.Context, o *runner.Observer) ([]string, error) {
-	faults, err := r.away(ctx, o)
+// listFaults reports missing processes and manual pauses. A pause by pgrun during a leader change is not a fault, and
+// ends by itself.
+func (r *Role) listFaults(ctx context.Context, o *runner.Observer) ([]string, error) {
+	faults, err := r.missingProcesses(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	if by, err := held(ctx, o); err != nil || by != "" {
+	if by, err := releaseDue(ctx, o); err != nil || by != "" {
 		return faults, err
 	}
-	all, err := running(ctx, o)
+	all, err := runningProcesses(ctx, o)
 	for _, p := range all {
-		more, unknown := r.paused(ctx, o, p)
+		more, unknown := r.pauseFaults(ctx, o, p)
 		faults, err = append(faults, more...), errors.Join(err, unknown)
 	}
 	return faults, err
 }
 
-// paused says what somebody paused at a process.
-func (r *Role) paused(ctx context.Context, o *runner.Observer, p process) ([]string, error) {
-	state, err := r.show(ctx, o, p, "STATE")
+// pauseFaults reports whether an operator paused a process or any of its databases.
+func (r *Role) pauseFaults(ctx context.Context, o *runner.Observer, p process) ([]string, error) {
+	state, err := r.showTable(ctx, o, p, "STATE")
 	if err != nil {
 		return nil, err
 	}
 	for _, row := range state {
 		if row["key"] == "paused" && row["value"] == "yes" {
-			return []string{fmt.Sprintf("somebody paused PgBouncer, so all clients wait: when the work is done, run there as root `%s`", strings.Join(goOn([]process{p}), " "))}, nil
+			return []string{fmt.Sprintf("somebody paused PgBouncer, so all clients wait: when the work is done, run there as "+
+				"root `%s`", strings.Join(resumeCommand([]process{p}), " "))}, nil
 		}
 	}
-	databases, err := r.show(ctx, o, p, "DATABASES")
+	databases, err := r.showTable(ctx, o, p, "DATABASES")
 	if err != nil {
 		return nil, err
 	}
 	var faults []string
 	for _, database := range databases {
 		if name := database["name"]; database["paused"] == "1" {
-			faults = append(faults, fmt.Sprintf("somebody paused the database %s at PgBouncer, so its clients wait: when the work is done, run there as root %s", name, r.unpause(p, name)))
+			faults = append(faults, fmt.Sprintf("somebody paused the database %s at PgBouncer, so its clients wait: when the "+
+				"work is done, run there as root %s", name, r.resumeAdvice(p, name)))
 		}
 	}
 	return faults, nil
 }
 
-// unpause tells how clients of a database go on. A name that is not plain is left out: it could end
-// the quotes, and be a command itself.
-func (r *Role) unpause(p process, name string) string {
+// resumeAdvice explains how to resume a database. A name that is not plain is omitted, since it could break out of the
+// quotes and inject a command.
+func (r *Role) resumeAdvice(p process, name string) string {
 	console := fmt.Sprintf("runuser -u postgres -- psql -h %s -p %d -d pgbouncer", p.Sockets(), r.Port)
-	if !plain.MatchString(name) {
+	if !plainName.MatchString(name) {
 		return "`" + console + "`, and RESUME it"
 	}
 	return fmt.Sprintf("`%s -c 'RESUME \"%s\"'`", console, name)
 }
 
-// show returns the rows of a table of the console, by the names of its columns.
-func (r *Role) show(ctx context.Context, o *runner.Observer, p process, table string) ([]map[string]string, error) {
-	result, err := o.Query(ctx, r.console(o.View, p, "SHOW "+table))
+// showTable returns the rows of a console SHOW command, keyed by column name.
+func (r *Role) showTable(ctx context.Context, o *runner.Observer, p process, table string) ([]map[string]string,
+	error) {
+	result, err := o.Query(ctx, r.consoleCommand(o.View, p, "SHOW "+table))
 	if err != nil {
 		return nil, fmt.Errorf("PgBouncer's console: %w", err)
 	}
@@ -113,10 +116,10 @@ func (r *Role) show(ctx context.Context, o *runner.Observer, p process, table st
 	return rows, nil
 }
 
-// console runs a command at the console of a process, and prints a table with the names of its
-// columns. It calls psql by its full path: the psql in the PATH is Debian's wrapper, which takes
-// longer to find the real psql than that takes to run.
-func (r *Role) console(v *runner.View, p process, command string) modules.Command {
+// consoleCommand returns the psql call that runs a command on a process's console and prints CSV with a header. It uses
+// psql's full path: the psql in the PATH is Debian's wrapper, which takes longer to find the real psql than that takes
+// to run.
+func (r *Role) consoleCommand(v *runner.View, p process, command string) modules.Command {
 	psql := fmt.Sprintf("/usr/lib/postgresql/%d/bin/psql", runner.Section[*cluster.Role](v).PostgresVersion)
 	return modules.Command{
 		Argv: []string{psql, "-X", "-q", "-w", "--csv", "-h", p.Sockets(), "-p", strconv.Itoa(r.Port), "-d", "pgbouncer", "-c", command},
