@@ -24,16 +24,15 @@ import (
 //go:embed drop-in.conf
 var dropInText string
 
-// shield keeps keepalived from what it has no need of.
-const shield = `ProtectSystem=full
+// unitHardening holds the systemd sandboxing options.
+const unitHardening = `ProtectSystem=full
 ProtectHome=yes
 PrivateTmp=yes
 ProtectKernelModules=yes
 ProtectControlGroups=yes
 `
 
-// Apply runs keepalived. HAProxy comes after it, because it may have to listen on an
-// address that another balancer has.
+// Apply runs keepalived. It comes before HAProxy, which may have to bind an address that another balancer holds.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := refuseForeign(ctx, t.Observer); err != nil {
 		return err
@@ -42,71 +41,72 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	content, err := r.page(t.View, interfaces)
+	content, err := r.buildTemplateData(t.View, interfaces)
 	if err != nil {
 		return err
 	}
-	if err := t.Ensure(ctx, r.wanted(t.View).Kernel(), modules.User{Name: virtual.Keepalived().User, System: true, Home: "/nonexistent", Shell: "/usr/sbin/nologin"}); err != nil {
+	if err := t.Ensure(ctx, r.addressSpec(t.View).Kernel(), modules.User{Name: virtual.Keepalived().User, System: true,
+		Home: "/nonexistent", Shell: "/usr/sbin/nologin"}); err != nil {
 		return err
 	}
-	return r.service(t.View).Apply(ctx, t,
+	return r.serviceSpec(t.View).Apply(ctx, t,
 		modules.Directory{Path: "/etc/keepalived", Attributes: modules.Root(0o755)},
 		program.Install(),
 		modules.File{Path: virtual.Keepalived().Check, Content: virtual.CheckText(), Attributes: modules.Root(0o755)},
 		modules.Template{
 			Path: virtual.Keepalived().Config, Text: configText, Data: content, Attributes: modules.Root(0o644),
-			// Before version 2.2.8 it ends itself when it looks at the scripts, unless no
-			// parent is in sight.
+			// Before version 2.2.8, keepalived kills itself while checking the scripts if it can see its parent process, hence
+			// the PID namespace.
 			Validate: []string{"unshare", "--pid", "--fork", "/usr/sbin/keepalived", "--config-test", "--use-file", "{}"},
 		},
-		heard(t.View),
+		awaitAdvertStep(t.View),
 	)
 }
 
-func (r *Role) service(*runner.View) service.Service {
+func (r *Role) serviceSpec(*runner.View) service.Service {
 	return service.Service{
-		Title: "keepalived", Packages: packages(),
+		Title: "keepalived", Packages: aptPackages(),
 		Unit:    modules.Service{Name: virtual.Keepalived().Unit, Reload: []string{virtual.Keepalived().Config}},
 		DropIn:  dropInText,
-		Shield:  shield,
+		Shield:  unitHardening,
 		Restart: virtual.Restart,
 		Facts:   virtual.Facts,
-		Well:    well,
+		Well:    checkHealthy,
 		Rank:    virtual.Rank,
-		Outage:  time.Second, // clients connect again at once
+		Outage:  time.Second, // clients reconnect at once
 	}
 }
 
-// Actions are those of every service, and the checks before and after all balancers have
-// applied their part.
+// Actions returns the common service actions, and the checks that run before and after the role is applied to all
+// balancers.
 func (r *Role) Actions() []runner.Action {
-	actions := append(service.Actions(r.service),
-		runner.Action{Name: "check", Unanimous: true, Do: r.check},
+	actions := append(service.Actions(r.serviceSpec),
+		runner.Action{Name: "check", Unanimous: true, Do: r.checkAddresses},
 		runner.Action{Name: "verify", Do: virtual.Verify},
 	)
 	for i := range actions {
 		if actions[i].Name == "restart" {
-			actions[i].Alike = holder
+			actions[i].Alike = holderClaim
 		}
 	}
 	return actions
 }
 
-// well passes while clients reach a balancer by the addresses.
-func well(ctx context.Context, o *runner.Observer) error {
-	told, _ := virtual.Of(o.Host)
-	if silent := told.Silent(ctx, o); silent != "" {
+// checkHealthy passes while clients can reach a balancer through the virtual IPs.
+func checkHealthy(ctx context.Context, o *runner.Observer) error {
+	published, _ := virtual.Of(o.Host)
+	if silent := published.Silent(ctx, o); silent != "" {
 		return errors.New(silent)
 	}
 	return nil
 }
 
-// Installation returns keepalived's package, unless somebody else's service is there.
+// Installation returns keepalived's package. It fails if the host has a keepalived that pgrun did not set up.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	return packages(), refuseForeign(ctx, o)
+	return aptPackages(), refuseForeign(ctx, o)
 }
 
-func packages() apt.Packages {
+func aptPackages() apt.Packages {
 	return apt.Packages{Names: []string{"keepalived"}, Hold: true, Services: []string{"keepalived"}}
 }
 
@@ -114,8 +114,8 @@ func refuseForeign(ctx context.Context, o *runner.Observer) error {
 	return service.RefuseForeign(ctx, o, "keepalived", virtual.Keepalived().Config, configText)
 }
 
-// configured returns the configuration that is there, "" for none.
-func configured(ctx context.Context, r modules.Reader) (string, error) {
+// readConfig returns the configuration on the host, or "" if there is none.
+func readConfig(ctx context.Context, r modules.Reader) (string, error) {
 	text, err := r.ReadFile(ctx, virtual.Keepalived().Config, modules.MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
@@ -123,37 +123,38 @@ func configured(ctx context.Context, r modules.Reader) (string, error) {
 	return string(text), err
 }
 
-// hearing is how long the others may take to learn of a new balancer: they do so at the
-// same time, and by a reload.
-const hearing = 30 * time.Second
+// advertTimeout is how long the other balancers may take to learn of a new one. They are reloaded concurrently, in the
+// same run.
+const advertTimeout = 30 * time.Second
 
-// heard waits, before keepalived starts, until the balancer that has the addresses tells
-// this one so. Else both would have them: messages go only to the balancers that the
-// sender knows, and a firewall may stop them.
-func heard(v *runner.View) modules.Module {
-	told, _ := virtual.Of(v.Host)
+// awaitAdvertStep waits, before keepalived starts, for a VRRP advertisement from the balancer that holds the virtual
+// IPs. Without one, both would hold them. Advertisements are unicast only to peers that the sender knows, and a
+// firewall may block them.
+func awaitAdvertStep(v *runner.View) modules.Module {
+	published, _ := virtual.Of(v.Host)
 	return modules.Func{Name: "messages of the other balancers",
 		Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 			unit, err := r.Unit(ctx, virtual.Keepalived().Unit)
-			if err != nil || unit.Running() || len(virtual.Others(v)) == 0 || !told.Serves(ctx, r, told.Addresses[0]) {
+			if err != nil || unit.Running() || len(virtual.Others(v)) == 0 || !published.Serves(ctx, r, published.Addresses[0]) {
 				return nil, err
 			}
 			version := "4"
 			if v.Host.Address.Is6() {
 				version = "6"
 			}
-			argv := program.Argv(balancer.Hear(), strconv.Itoa(int(hearing.Seconds())), version)
+			argv := program.Argv(balancer.Hear(), strconv.Itoa(int(advertTimeout.Seconds())), version)
 			for _, p := range virtual.Others(v) {
 				argv = append(argv, p.Address.Unmap().String())
 			}
 			return &modules.Change{
-				Summary: "another balancer has " + told.String(), Waits: true, Deadline: hearing + 20*time.Second,
+				Summary: "another balancer has " + published.String(), Waits: true, Deadline: advertTimeout + 20*time.Second,
 				Apply: func(ctx context.Context, h modules.Host) error {
-					_, err := h.Exec(ctx, modules.Command{Argv: argv, Deadline: hearing + 10*time.Second})
+					_, err := h.Exec(ctx, modules.Command{Argv: argv, Deadline: advertTimeout + 10*time.Second})
 					if exit := (*modules.ExitError)(nil); errors.As(err, &exit) && exit.Code == balancer.Silence {
-						return modules.Hint(fmt.Errorf("another balancer has %s and does not tell %s, which would take it too", told,
+						return modules.Hint(fmt.Errorf("another balancer has %s and its VRRP advertisements do not reach %s, which "+
+							"would take the address too", published,
 							v.Host.Name),
-							"run site.yml on all balancers, without --limit; if they have had it, let VRRP (IP protocol 112) through "+
+							"run site.yml on all balancers, without --limit; if you already have, let VRRP (IP protocol 112) through "+
 								"between them")
 					}
 					return err
@@ -162,24 +163,24 @@ func heard(v *runner.View) modules.Module {
 		}}
 }
 
-// holder is what the balancers compare: only one may say that it has the addresses.
-func holder(ctx context.Context, o *runner.Observer) (map[string]string, error) {
-	told, _ := virtual.Of(o.Host)
-	holds, err := told.Holds(ctx, o)
+// holderClaim returns the value that the balancers compare: only one may report that it holds the virtual IPs.
+func holderClaim(ctx context.Context, o *runner.Observer) (map[string]string, error) {
+	published, _ := virtual.Of(o.Host)
+	holds, err := published.Holds(ctx, o)
 	if err != nil || !holds {
 		return nil, err
 	}
-	return map[string]string{"the balancer with " + told.String() + " (where several are named, " +
-		"something stops VRRP, IP protocol 112, between them)": o.Host.Name}, nil
+	return map[string]string{"the balancer with " + published.String() +
+		" (where several are named, something blocks VRRP, IP protocol 112, between them)": o.Host.Name}, nil
 }
 
-// formerPeer matches a balancer in the configuration that is there.
+// formerPeer matches a peer in the configuration on the host.
 var formerPeer = regexp.MustCompile(`(?m)^ +(\S+) min_ttl 255$`)
 
-// check is the action check: it refuses addresses that this host could not have, or that
-// another machine has, before any host is changed. It also refuses to forget a balancer that
-// still serves: without the others' messages it would take the addresses too.
-func (r *Role) check(ctx context.Context, t *runner.Target) error {
+// checkAddresses is the action check. Before any host is changed, it rejects addresses that this host cannot have or
+// that another machine uses. It also refuses to drop a balancer that is still serving: without the others'
+// advertisements it would take the addresses too.
+func (r *Role) checkAddresses(ctx context.Context, t *runner.Target) error {
 	if err := refuseForeign(ctx, t.Observer); err != nil {
 		return err
 	}
@@ -187,10 +188,10 @@ func (r *Role) check(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if _, err := r.page(t.View, interfaces); err != nil {
+	if _, err := r.buildTemplateData(t.View, interfaces); err != nil {
 		return err
 	}
-	known, err := configured(ctx, t)
+	known, err := readConfig(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -203,6 +204,6 @@ func (r *Role) check(ctx context.Context, t *runner.Target) error {
 	if err := virtual.RefuseFormer(ctx, t, former, Name); err != nil {
 		return err
 	}
-	return r.wanted(t.View).RefuseTaken(ctx, t, interfaces,
+	return r.addressSpec(t.View).RefuseTaken(ctx, t, interfaces,
 		func(a netip.Addr) bool { return strings.Contains(known, " "+a.String()+" dev ") })
 }

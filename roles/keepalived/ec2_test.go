@@ -6,7 +6,7 @@ import (
 )
 
 func TestVirtualIPOnEC2IsWarnedOf(t *testing.T) {
-	c := balancers("", shared, shared)
+	c := newBalancers("", shared, shared)
 	for instance, want := range map[string]bool{"": false, "i-0123456789abcdef0": true} {
 		v, problems := c.View(t, "lb1", "keepalived")
 		v.Host.Instance = instance

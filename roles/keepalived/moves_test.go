@@ -9,10 +9,11 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 )
 
-// Two would have the address if the one that has it did not tell the other.
-func TestANewBalancerHearsTheOthersFirst(t *testing.T) {
-	for code, want := range map[int]string{0: "", 1: "another balancer has 10.0.0.20 and does not tell lb1"} {
-		c, h := balancers("", shared, shared), machine(nil, nil)
+// Two balancers would hold the address if the holder's advertisements did not reach the other.
+func TestANewBalancerAwaitsAnAdvertisement(t *testing.T) {
+	for code, want := range map[int]string{0: "", 1: "another balancer has 10.0.0.20 and its VRRP advertisements do " +
+		"not reach lb1"} {
+		c, h := newBalancers("", shared, shared), newMachine(nil, nil)
 		h.Serve("GET", "tcp://10.0.0.20:7000", 0, "")
 		h.Answer(func(modules.Command) (string, error) {
 			if code == 0 {
@@ -31,9 +32,9 @@ func TestANewBalancerHearsTheOthersFirst(t *testing.T) {
 // Two that have the address at once are told apart by their names.
 func TestOnlyTheHolderIsCompared(t *testing.T) {
 	for _, holds := range []bool{false, true} {
-		c, h := balancers("", shared, shared), machine(nil, nil)
+		c, h := newBalancers("", shared, shared), newMachine(nil, nil)
 		if holds {
-			have(h, "10.0.0.20")
+			setAddresses(h, "10.0.0.20")
 		}
 		alike, err := c.Action(t, "lb1", "keepalived", "restart").Alike(t.Context(), c.Observer(t, "lb1", "keepalived", h))
 		if err != nil || len(alike) > 0 != holds {
@@ -42,7 +43,7 @@ func TestOnlyTheHolderIsCompared(t *testing.T) {
 	}
 }
 
-// The holder of the address restarts last, and another balancer has the address before.
+// The holder of the address restarts last, after handing the address to another balancer.
 func TestTheHolderHandsOver(t *testing.T) {
 	for _, taken := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) { handOver(t, taken) })
@@ -50,15 +51,15 @@ func TestTheHolderHandsOver(t *testing.T) {
 }
 
 func handOver(t *testing.T, taken bool) {
-	c, h := balancers("", shared, shared), machine(nil, nil)
+	c, h := newBalancers("", shared, shared), newMachine(nil, nil)
 	if steps, err := c.Apply(t, "lb1", "keepalived", h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
-	have(h, "10.0.0.20")
+	setAddresses(h, "10.0.0.20")
 	h.Serve("GET", "tcp://10.0.0.12:7000", 0, "")
 	h.OnJob("keepalived", func(verb string) error {
 		if verb == "stop" {
-			have(h)
+			setAddresses(h)
 			if taken {
 				h.Serve("GET", "tcp://10.0.0.20:7000", 0, "")
 			}

@@ -12,41 +12,41 @@ import (
 //go:embed keepalived.conf.tmpl
 var configText string
 
-// page is what the template is rendered from.
-type page struct {
+// templateData is the input of the template.
+type templateData struct {
 	Host, User, Check  string
 	Interface, Address string
 	RouterID, Priority int
 	Loopback           string
 	Peers              []peer
-	First              string   // the address that is named in the balancers' messages
+	First              string   // the address that is included in VRRP advertisements
 	Others             []string // the other addresses
 }
 
 // peer is another balancer.
 type peer struct{ Address, Writes string }
 
-func (r *Role) page(v *runner.View, interfaces []virtual.Interface) (page, error) {
-	own, err := home(v, interfaces)
+func (r *Role) buildTemplateData(v *runner.View, interfaces []virtual.Interface) (templateData, error) {
+	own, err := ownInterface(v, interfaces)
 	if err != nil {
-		return page{}, err
+		return templateData{}, err
 	}
-	p := page{
+	p := templateData{
 		Host: v.Host.Name, User: virtual.Keepalived().User, Check: virtual.Keepalived().Check, Interface: own, Address: v.Host.Address.String(),
-		RouterID: r.routerID(), Priority: r.priority(v), Loopback: "127.0.0.1",
+		RouterID: r.routerID(), Priority: r.vrrpPriority(v), Loopback: "127.0.0.1",
 	}
 	if v.Host.Address.Is6() {
 		p.Loopback = netip.IPv6Loopback().String()
 	}
 	for _, other := range virtual.Others(v) {
-		for _, door := range virtual.OwnDoors(other) {
-			p.Peers = append(p.Peers, peer{other.Address.String(), door})
+		for _, endpoint := range virtual.OwnDoors(other) {
+			p.Peers = append(p.Peers, peer{other.Address.String(), endpoint})
 		}
 	}
 	for _, a := range r.VirtualIPs {
-		device, err := r.wanted(v).Device(v, interfaces, a.Addr)
+		device, err := r.addressSpec(v).Device(v, interfaces, a.Addr)
 		if err != nil {
-			return page{}, err
+			return templateData{}, err
 		}
 		line := a.String() + " dev " + device
 		if p.First == "" && a.Is4() == v.Host.Address.Is4() {
@@ -58,11 +58,12 @@ func (r *Role) page(v *runner.View, interfaces []virtual.Interface) (page, error
 	return p, nil
 }
 
-// home is the interface that has the host's own address.
-func home(v *runner.View, interfaces []virtual.Interface) (string, error) {
+// ownInterface returns the interface that has the host's own address.
+func ownInterface(v *runner.View, interfaces []virtual.Interface) (string, error) {
 	i := slices.IndexFunc(interfaces, func(i virtual.Interface) bool { return i.Has(v.Host.Address) })
 	if i < 0 {
-		return "", runner.Refusing("no network interface of %s has its address %s, by which the balancers know each other",
+		return "", runner.Refusing("no network interface of %s has its address %s, which the balancers use to reach each "+
+			"other",
 			v.Host.Name, v.Host.Address).Next("set `address` of the host to one that it has")
 	}
 	return interfaces[i].Name, nil

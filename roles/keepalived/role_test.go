@@ -15,9 +15,9 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// balancers are lb1, lb2 and so on, each with a section of the role, and the same one of
+// newBalancers are lb1, lb2 and so on, each with a section of the role, and the same one of
 // HAProxy.
-func balancers(balancer string, sections ...string) roletest.Cluster {
+func newBalancers(balancer string, sections ...string) roletest.Cluster {
 	c := roletest.Cluster{Name: "orders", Registry: runner.Registry{
 		{Name: "cluster", New: cluster.New},
 		{Name: "pki", New: pki.New},
@@ -35,13 +35,12 @@ func balancers(balancer string, sections ...string) roletest.Cluster {
 
 const shared = "virtual_ips: [10.0.0.20/24]"
 
-// machine is lb1. It has the further addresses, and knows the hardware of those that
-// answer in its network.
-func machine(addresses []string, neighbours map[string]string) *fake.Host {
+// newMachine returns lb1. It has the extra addresses, and knows the MAC addresses of its responding neighbours.
+func newMachine(addresses []string, neighbours map[string]string) *fake.Host {
 	h := fake.New()
 	h.Offer(fake.Package{Name: "keepalived", Version: "1:2.3.3-1", Units: []string{"keepalived"}, Files: map[string]string{"/usr/sbin/keepalived": ""}})
 	h.Say("", "unshare", "--pid", "--fork", "/usr/sbin/keepalived", "--config-test")
-	have(h, addresses...)
+	setAddresses(h, addresses...)
 	h.Say("[]", "ip", "-json", "neigh")
 	for address, mac := range neighbours {
 		h.Say(`[{"dst":"`+address+`","dev":"eth0","lladdr":"`+mac+`","state":["REACHABLE"]}]`, "ip", "-json", "neigh", "show", "to", address)
@@ -49,7 +48,7 @@ func machine(addresses []string, neighbours map[string]string) *fake.Host {
 	return h
 }
 
-func have(h *fake.Host, addresses ...string) {
+func setAddresses(h *fake.Host, addresses ...string) {
 	list := `{"family":"inet","local":"10.0.0.11","prefixlen":24},{"family":"inet6","local":"fd00::11","prefixlen":64}`
 	for _, a := range addresses {
 		list += `,{"family":"inet","local":"` + a + `","prefixlen":24}`
@@ -59,7 +58,7 @@ func have(h *fake.Host, addresses ...string) {
 }
 
 func TestApply(t *testing.T) {
-	c, h := balancers("", shared, shared, shared), machine(nil, nil)
+	c, h := newBalancers("", shared, shared, shared), newMachine(nil, nil)
 	steps, err := c.Apply(t, "lb1", "keepalived", h, false)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, steps)
@@ -74,7 +73,7 @@ func TestApply(t *testing.T) {
 // another network goes to the interface that is there.
 func TestSeveralAddresses(t *testing.T) {
 	section := "virtual_ips: ['fd00::20', 10.0.0.20, 192.0.2.10/28]\nvirtual_router_id: 7\npriority: 9"
-	c, h := balancers("bind: [10.0.0.11, 10.0.0.20, 192.0.2.10, 'fd00::20']", section), machine(nil, nil)
+	c, h := newBalancers("bind: [10.0.0.11, 10.0.0.20, 192.0.2.10, 'fd00::20']", section), newMachine(nil, nil)
 	h.Put("/proc/sys/net/ipv4/ip_nonlocal_bind", "0\n")
 	h.Put("/proc/sys/net/ipv6/ip_nonlocal_bind", "0\n")
 	if steps, err := c.Apply(t, "lb1", "keepalived", h, false); err != nil {
@@ -107,7 +106,8 @@ func TestValidate(t *testing.T) {
 		{"", []string{"virtual_ips: ['fd00::20']", "virtual_ips: ['fd00::20']"}, "problem: virtual_ips: none is of the same"},
 		{"bind: ['::']", []string{"virtual_ips: ['fd00::20']", "virtual_ips: ['fd00::20']"}, "problem: virtual_ips: none is of the same kind"},
 	} {
-		got := strings.Join(balancers(c.balancer, c.sections...).Validate(t, fmt.Sprint("lb", len(c.sections)), "keepalived").Lines(), "\n")
+		got := strings.Join(newBalancers(c.balancer, c.sections...).Validate(t, fmt.Sprint("lb", len(c.sections)),
+			"keepalived").Lines(), "\n")
 		if c.want == "" && got != "" || !strings.HasPrefix(got, c.want) {
 			t.Errorf("%q, %q: %q, want %q", c.balancer, c.sections, got, c.want)
 		}
@@ -127,10 +127,9 @@ func TestAddressesMayHaveTheLengthOfTheirNetwork(t *testing.T) {
 	}
 }
 
-// A balancer that asks at the shared address whether the other one has a leader may ask
-// itself.
+// A balancer that checks another one through the virtual IP may reach itself instead.
 func TestOthersAreAskedAtTheirOwnAddress(t *testing.T) {
-	c, h := balancers("", shared, shared), machine(nil, nil)
+	c, h := newBalancers("", shared, shared), newMachine(nil, nil)
 	c.Hosts[1].Sections["haproxy"] = "bind: [10.0.0.12, 10.0.0.20]"
 	if steps, err := c.Apply(t, "lb1", "keepalived", h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)

@@ -23,8 +23,8 @@ func TestAddressesThatCannotBeHadAreRefused(t *testing.T) {
 		"broadcast": {section: "virtual_ips: [10.0.0.255]", want: "10.0.0.255 is the address of a whole network"},
 		"interface": {section: shared + "\ninterface: eth7", want: "lb1 has no network interface eth7"},
 	} {
-		inventory := balancers("", c.section, c.section)
-		h := machine(c.addresses, c.neighbours)
+		inventory := newBalancers("", c.section, c.section)
+		h := newMachine(c.addresses, c.neighbours)
 		target, _ := inventory.Target(t, "lb1", "keepalived", h, false)
 		err := inventory.Action(t, "lb1", "keepalived", "check").Do(t.Context(), target)
 		if c.want == "" && err != nil || c.want != "" && (!runner.IsRefused(err) || !strings.HasPrefix(err.Error(), c.want)) {
@@ -36,17 +36,17 @@ func TestAddressesThatCannotBeHadAreRefused(t *testing.T) {
 	}
 }
 
-// It would not hear the others any more, and take the address too.
+// It would no longer get the others' advertisements, and would take the address too.
 func TestABalancerThatStillRunsIsNotForgotten(t *testing.T) {
-	h := machine(nil, nil)
-	if _, err := balancers("", shared, shared, shared).Apply(t, "lb1", "keepalived", h, false); err != nil {
+	h := newMachine(nil, nil)
+	if _, err := newBalancers("", shared, shared, shared).Apply(t, "lb1", "keepalived", h, false); err != nil {
 		t.Fatal(err)
 	}
 	for _, runs := range []bool{false, true} {
 		if runs {
 			h.Serve("GET", "tcp://10.0.0.13:7000", 0, "")
 		}
-		c := balancers("", shared, shared)
+		c := newBalancers("", shared, shared)
 		target, _ := c.Target(t, "lb1", "keepalived", h, false)
 		err := c.Action(t, "lb1", "keepalived", "check").Do(t.Context(), target)
 		if runs != runner.IsRefused(err) || runs && !strings.HasPrefix(err.Error(), "a balancer at 10.0.0.13 still runs, and the inventory has none there") {
@@ -56,9 +56,9 @@ func TestABalancerThatStillRunsIsNotForgotten(t *testing.T) {
 }
 
 func TestSomebodyElsesConfigurationStays(t *testing.T) {
-	h := machine(nil, nil)
+	h := newMachine(nil, nil)
 	h.Put("/etc/keepalived/keepalived.conf", "vrrp_instance router {}\n")
-	_, err := balancers("", shared, shared).Apply(t, "lb1", "keepalived", h, false)
+	_, err := newBalancers("", shared, shared).Apply(t, "lb1", "keepalived", h, false)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "/etc/keepalived/keepalived.conf on lb1 was written by somebody else") {
 		t.Error(err)
 	}

@@ -28,88 +28,89 @@ const (
 //go:embed drop-in.conf
 var dropInText string
 
-// Apply makes the host a member of the balancers' cluster. The cluster gets its resources
-// later, when all balancers and their HAProxy are there: see load.
+// Apply makes the host a member of the balancers' Pacemaker cluster. The resources are configured later, once all
+// balancers and their HAProxy are set up: see loadResources.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := refuseForeign(ctx, t.Observer); err != nil {
 		return err
 	}
-	key, err := r.key(t.View)
+	key, err := r.deriveAuthkey(t.View)
 	if err != nil {
 		return err
 	}
 	t.Hide(key)
 	mover := virtual.Pacemaker()
-	// Running members read their files when all have them: see load.
-	s := r.service(t.View)
+	// Running members reload only once all of them have the new files: see loadResources.
+	s := r.serviceSpec(t.View)
 	s.Unit.Reload = nil
-	if err := t.Ensure(ctx, r.wanted(t.View).Kernel()); err != nil {
+	if err := t.Ensure(ctx, r.addressSpec(t.View).Kernel()); err != nil {
 		return err
 	}
 	if err := s.Apply(ctx, t,
 		modules.Directory{Path: "/etc/corosync", Attributes: modules.Root(0o755)},
 		modules.File{Path: keyPath, Content: key, Attributes: modules.Root(0o400)},
 		modules.Template{
-			Path: configPath, Text: configText, Data: render(t.View), Attributes: modules.Root(0o644),
+			Path: configPath, Text: configText, Data: buildTemplateData(t.View), Attributes: modules.Root(0o644),
 			Validate: []string{"/usr/sbin/corosync", "-t", "-c", "{}"},
 		},
 		program.Install(),
 		modules.File{Path: mover.Check, Content: virtual.CheckText(), Attributes: modules.Root(0o755)},
 		modules.Directory{Path: "/usr/lib/ocf/resource.d/pgrun", Attributes: modules.Root(0o755)},
-		modules.File{Path: mover.Config, Content: agent(t.View), Attributes: modules.Root(0o755)},
+		modules.File{Path: mover.Config, Content: agentScript(t.View), Attributes: modules.Root(0o755)},
 	); err != nil {
 		return err
 	}
 	steps := []modules.Module{modules.Service{Name: mover.Unit}}
-	for _, name := range unneeded() {
+	for _, name := range unneededServices() {
 		steps = append(steps, modules.Service{Name: name + ".service", Stopped: true, Disabled: true})
 	}
 	return t.Ensure(ctx, steps...)
 }
 
-// service describes corosync. Its restart restarts pacemaker too, which needs it.
-func (r *Role) service(*runner.View) service.Service {
+// serviceSpec describes corosync. Restarting it also restarts pacemaker, which depends on it.
+func (r *Role) serviceSpec(*runner.View) service.Service {
 	return service.Service{
-		Title: "Pacemaker", PackagesOn: r.packages,
+		Title: "Pacemaker", PackagesOn: r.aptPackages,
 		Unit:    modules.Service{Name: corosync, Reload: []string{configPath, keyPath}, Restart: []string{"/var/lib/dpkg/info/corosync.md5sums"}},
 		DropIn:  dropInText,
 		Restart: virtual.Restart,
-		Facts:   facts,
-		Well:    well,
+		Facts:   statusFacts,
+		Well:    checkHealthy,
 		Rank:    virtual.Rank,
-		Outage:  5 * time.Second, // clients connect again when another balancer has the addresses
+		Outage:  5 * time.Second, // clients reconnect once another balancer holds the addresses
 	}
 }
 
-// Actions are those of every service, and what needs all balancers.
+// Actions returns the common service actions, and those that need all balancers.
 func (r *Role) Actions() []runner.Action {
-	return append(service.Actions(r.service),
-		runner.Action{Name: "check", Unanimous: true, Do: r.check},
-		runner.Action{Name: "verify", Do: r.load},
+	return append(service.Actions(r.serviceSpec),
+		runner.Action{Name: "check", Unanimous: true, Do: r.checkAddresses},
+		runner.Action{Name: "verify", Do: r.loadResources},
 	)
 }
 
-// Installation returns the packages, unless somebody else's cluster is there.
+// Installation returns the packages. It fails if the host has a cluster that pgrun did not set up.
 func (r *Role) Installation(ctx context.Context, o *runner.Observer) (modules.Module, error) {
-	return r.packages(o.Facts), refuseForeign(ctx, o)
+	return r.aptPackages(o.Facts), refuseForeign(ctx, o)
 }
 
-func (r *Role) packages(facts runner.Facts) apt.Packages {
+func (r *Role) aptPackages(facts runner.Facts) apt.Packages {
 	agents, fences := "resource-agents", []string{"fence-agents"}
-	if facts.OS == "ubuntu" { // which has split both; IPaddr2 is among the base agents
+	if facts.OS == "ubuntu" { // Ubuntu splits both packages; IPaddr2 is among the base agents
 		agents, fences = "resource-agents-base", []string{"fence-agents-base", "fence-agents-extra"}
 	}
 	names := []string{"pacemaker", "corosync", "pacemaker-cli-utils", agents, "pcs"}
 	if r.Fencing.Agent != "" {
 		names = append(names, fences...)
 	}
-	return apt.Packages{Names: names, Hold: true, Services: append([]string{"corosync", "pacemaker"}, unneeded()...)}
+	return apt.Packages{Names: names, Hold: true, Services: append([]string{"corosync", "pacemaker"},
+		unneededServices()...)}
 }
 
-// claimed are the packages of every system, since claims do not know the host's.
-func (r *Role) claimed() []string {
-	names := r.packages(runner.Facts{OS: "debian"}).Names
-	for _, name := range r.packages(runner.Facts{OS: "ubuntu"}).Names {
+// claimedPackages returns the packages for every distribution, since claims are computed without the host's facts.
+func (r *Role) claimedPackages() []string {
+	names := r.aptPackages(runner.Facts{OS: "debian"}).Names
+	for _, name := range r.aptPackages(runner.Facts{OS: "ubuntu"}).Names {
 		if !slices.Contains(names, name) {
 			names = append(names, name)
 		}
@@ -117,21 +118,21 @@ func (r *Role) claimed() []string {
 	return names
 }
 
-// unneeded are services that come with the packages: pcsd lets other hosts change the
-// cluster, and logd keeps a log beside the system's.
-func unneeded() []string { return []string{"pcsd", "pcsd-ruby", "logd"} }
+// unneededServices returns packaged services that must stay off: pcsd lets other hosts change the cluster, and logd
+// keeps a separate log.
+func unneededServices() []string { return []string{"pcsd", "pcsd-ruby", "logd"} }
 
 func refuseForeign(ctx context.Context, o *runner.Observer) error {
 	return service.RefuseForeign(ctx, o, "corosync", configPath, configText)
 }
 
-// formerNode matches a balancer in the configuration that is there.
+// formerNode matches a node in the configuration on the host.
 var formerNode = regexp.MustCompile(`(?m)^ +ring0_addr: (\S+)$`)
 
-// check is the action check: it refuses addresses that this host could not have, or that
-// another machine has, before any host is changed. It also refuses to forget a balancer that
-// still serves, since the others would take it for a lost one.
-func (r *Role) check(ctx context.Context, t *runner.Target) error {
+// checkAddresses is the action check. Before any host is changed, it rejects addresses that this host cannot have or
+// that another machine uses. It also refuses to drop a balancer that is still serving, since the others would consider
+// it lost.
+func (r *Role) checkAddresses(ctx context.Context, t *runner.Target) error {
 	if err := refuseForeign(ctx, t.Observer); err != nil {
 		return err
 	}
@@ -155,12 +156,15 @@ func (r *Role) check(ctx context.Context, t *runner.Target) error {
 	if err := virtual.RefuseFormer(ctx, t, former, "pacemaker corosync"); err != nil {
 		return err
 	}
-	now, err := configuration(ctx, t)
-	return r.wanted(t.View).RefuseTaken(ctx, t, interfaces, func(a netip.Addr) bool { return err == nil && now.moves(a) })
+	now, err := queryCIB(ctx, t)
+	return r.addressSpec(t.View).RefuseTaken(ctx, t, interfaces, func(a netip.Addr) bool {
+		return err == nil &&
+			now.managesAddress(a)
+	})
 }
 
-// refuseAnotherKey refuses to change the key on some balancers only: the others could no
-// longer read their messages, take them for lost, and switch them off.
+// refuseAnotherKey refuses to change the key on only some balancers: the others could no longer read their messages,
+// would consider them lost, and would fence them.
 func (r *Role) refuseAnotherKey(ctx context.Context, o *runner.Observer) error {
 	missing := o.Unreached(o.Group("balancers"))
 	now, err := o.ReadFile(ctx, keyPath, modules.MaxFile)
@@ -170,17 +174,17 @@ func (r *Role) refuseAnotherKey(ctx context.Context, o *runner.Observer) error {
 	if err != nil {
 		return err
 	}
-	if wanted, err := r.key(o.View); err != nil || wanted == string(now) {
+	if wanted, err := r.deriveAuthkey(o.View); err != nil || wanted == string(now) {
 		return err
 	}
 	return runner.Refusing("pacemaker.secret has changed, and this run does not reach %s", strings.Join(missing, ", ")).
-		Because("balancers with different secrets take each other for lost").Next("run site.yml on all balancers at once")
+		Because("balancers with different secrets consider each other lost").Next("run site.yml on all balancers at once")
 }
 
-// reread has corosync read its files again, if they have changed. It reads them on all
-// balancers at once, so all must have the same.
-func (r *Role) reread(ctx context.Context, t *runner.Target) error {
-	unit := r.service(t.View).Unit
+// reloadCorosync reloads corosync if its files have changed. The reload applies to all balancers at once, so all must
+// have the same files.
+func (r *Role) reloadCorosync(ctx context.Context, t *runner.Target) error {
+	unit := r.serviceSpec(t.View).Unit
 	due, err := unit.Check(ctx, t)
 	if err != nil || due == nil {
 		return err
@@ -188,7 +192,7 @@ func (r *Role) reread(ctx context.Context, t *runner.Target) error {
 	if missing := t.Unreached(t.Group("balancers")); len(missing) > 0 {
 		return runner.Refusing("corosync keeps its former settings, since this run does not reach %s",
 			strings.Join(missing, ", ")).
-			Because("balancers with different ones take each other for lost").Next("run site.yml on all balancers at once")
+			Because("balancers with different settings consider each other lost").Next("run site.yml on all balancers at once")
 	}
 	return t.Ensure(ctx, unit)
 }

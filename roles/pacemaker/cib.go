@@ -16,31 +16,31 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// load is the action verify: when all balancers have applied their part, it gives the cluster
-// its resources, and waits until one balancer has the addresses. Every balancer compares, and
-// finds what another has already written.
-func (r *Role) load(ctx context.Context, t *runner.Target) error {
-	if err := r.reread(ctx, t); err != nil {
+// loadResources is the action verify. Once the role is applied to all balancers, it configures the cluster's resources
+// and waits until one balancer holds the addresses. It runs on every balancer, and skips what another has already
+// written.
+func (r *Role) loadResources(ctx context.Context, t *runner.Target) error {
+	if err := r.reloadCorosync(ctx, t); err != nil {
 		return err
 	}
 	if err := t.Ensure(ctx, modules.Until{Name: "the balancers have a majority",
 		Met: func(ctx context.Context, o modules.Reader) (string, error) {
-			now, err := ask(ctx, o)
-			return now.missing(t.Host.Name), err
+			now, err := queryState(ctx, o)
+			return now.whyNotQuorate(t.Host.Name), err
 		}}); err != nil {
 		return err
 	}
 	if err := t.Ensure(ctx, modules.Func{Name: "resources of the cluster",
 		Find: func(ctx context.Context, o modules.Reader) (*modules.Change, error) {
-			return r.differences(ctx, o, t.View)
+			return r.diffCIB(ctx, o, t.View)
 		}}); err != nil {
 		return err
 	}
 	return virtual.Verify(ctx, t)
 }
 
-// configuration returns what the cluster does at present.
-func configuration(ctx context.Context, r modules.Reader) (element, error) {
+// queryCIB returns the cluster's current configuration.
+func queryCIB(ctx context.Context, r modules.Reader) (element, error) {
 	var now element
 	result, err := r.Query(ctx, modules.Command{Argv: []string{"cibadmin", "--query", "--scope", "configuration"}})
 	if err == nil {
@@ -52,58 +52,59 @@ func configuration(ctx context.Context, r modules.Reader) (element, error) {
 	return now, nil
 }
 
-// moves reports whether the cluster moves an address.
-func (e element) moves(a netip.Addr) bool {
-	return e.attribute("name") == "ip" && e.attribute("value") == a.String() ||
-		slices.ContainsFunc(e.Children, func(child element) bool { return child.moves(a) })
+// managesAddress reports whether the cluster has a resource for an address.
+func (e element) managesAddress(a netip.Addr) bool {
+	return e.attrValue("name") == "ip" && e.attrValue("value") == a.String() ||
+		slices.ContainsFunc(e.Children, func(child element) bool { return child.managesAddress(a) })
 }
 
-// edit is one change of the configuration.
-type edit struct {
+// cibEdit is one change to the configuration.
+type cibEdit struct {
 	argv  []string
 	input element
 }
 
-// differences returns the change to what the section describes. Resources of others stay.
-func (r *Role) differences(ctx context.Context, o modules.Reader, v *runner.View) (*modules.Change, error) {
-	now, err := configuration(ctx, o)
+// diffCIB returns the change that makes the configuration match the section. It leaves other resources alone.
+func (r *Role) diffCIB(ctx context.Context, o modules.Reader, v *runner.View) (*modules.Change, error) {
+	now, err := queryCIB(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	var edits []edit
+	var edits []cibEdit
 	var names []string
 	add := func(name string, input element, argv ...string) {
-		names, edits = append(names, name), append(edits, edit{append([]string{"cibadmin", "--xml-pipe"}, argv...), input})
+		names, edits = append(names, name), append(edits, cibEdit{append([]string{"cibadmin", "--xml-pipe"}, argv...), input})
 	}
-	settings := r.settings()
+	settings := r.clusterProperties()
 	for _, pair := range settings.Children {
-		if known, _ := now.find(pair.attribute("id")); !known.equal(pair) {
-			add("settings", tag("crm_config", nil, settings), "--modify", "--allow-create", "--scope", "crm_config")
+		if known, _ := now.findByID(pair.attrValue("id")); !known.isEqual(pair) {
+			add("settings", newElement("crm_config", nil, settings), "--modify", "--allow-create", "--scope", "crm_config")
 			break
 		}
 	}
-	for _, wanted := range r.resources(v) {
-		switch known, there := now.find(wanted.attribute("id")); {
-		case !there: // by now another balancer may have made it
-			add(wanted.attribute("id"), tag("resources", nil, wanted), "--modify", "--allow-create", "--scope", "resources")
-		case !known.equal(wanted):
-			add(wanted.attribute("id"), wanted, "--replace", "--scope", "resources")
+	for _, wanted := range r.wantedResources(v) {
+		switch known, there := now.findByID(wanted.attrValue("id")); {
+		case !there: // --allow-create, since another balancer may have created it meanwhile
+			add(wanted.attrValue("id"), newElement("resources", nil, wanted), "--modify", "--allow-create", "--scope",
+				"resources")
+		case !known.isEqual(wanted):
+			add(wanted.attrValue("id"), wanted, "--replace", "--scope", "resources")
 		}
 	}
-	for _, id := range r.former(now, v) {
-		add(id+" is no longer needed", tag("primitive", []string{"id", id}), "--delete", "--scope", "resources")
+	for _, id := range r.staleFenceDevices(now, v) {
+		add(id+" is no longer needed", newElement("primitive", []string{"id", id}), "--delete", "--scope", "resources")
 	}
 	if len(edits) == 0 {
 		return nil, nil
 	}
 	return &modules.Change{Summary: "different: " + strings.Join(names, ", "),
 		Apply: func(ctx context.Context, h modules.Host) error {
-			return write(ctx, h, edits)
+			return applyEdits(ctx, h, edits)
 		}}, nil
 }
 
-// former returns the fencing devices of pgrun's whose balancer no longer needs one.
-func (r *Role) former(now element, v *runner.View) []string {
+// staleFenceDevices returns pgrun's fencing devices that no balancer needs any more.
+func (r *Role) staleFenceDevices(now element, v *runner.View) []string {
 	needed := map[string]bool{}
 	for _, b := range v.Group("balancers") {
 		needed[deviceOf(b.Name)] = b.Name != v.Host.Name || r.Fencing.Agent != ""
@@ -114,16 +115,16 @@ func (r *Role) former(now element, v *runner.View) []string {
 		return nil
 	}
 	for _, e := range now.Children[resources].Children {
-		if id := e.attribute("id"); e.attribute("class") == "stonith" && strings.HasPrefix(id, deviceOf("")) && !needed[id] {
+		if id := e.attrValue("id"); e.attrValue("class") == "stonith" && strings.HasPrefix(id, deviceOf("")) && !needed[id] {
 			list = append(list, id)
 		}
 	}
 	return list
 }
 
-func write(ctx context.Context, h modules.Host, edits []edit) error {
+func applyEdits(ctx context.Context, h modules.Host, edits []cibEdit) error {
 	for _, e := range edits {
-		text, err := e.input.text()
+		text, err := e.input.toXML()
 		if err != nil {
 			return err
 		}
@@ -134,15 +135,15 @@ func write(ctx context.Context, h modules.Host, edits []edit) error {
 	return nil
 }
 
-// element is a part of the cluster's configuration, which is XML.
+// element is an XML element of the cluster's configuration (CIB).
 type element struct {
 	XMLName  xml.Name
 	Attrs    []xml.Attr `xml:",any,attr"`
 	Children []element  `xml:",any"`
 }
 
-// tag returns an element. attributes are names and values in turn.
-func tag(name string, attributes []string, children ...element) element {
+// newElement returns an element. attributes holds alternating names and values.
+func newElement(name string, attributes []string, children ...element) element {
 	e := element{XMLName: xml.Name{Local: name}, Children: children}
 	for i := 0; i+1 < len(attributes); i += 2 {
 		e.Attrs = append(e.Attrs, xml.Attr{Name: xml.Name{Local: attributes[i]}, Value: attributes[i+1]})
@@ -150,7 +151,7 @@ func tag(name string, attributes []string, children ...element) element {
 	return e
 }
 
-func (e element) attribute(name string) string {
+func (e element) attrValue(name string) string {
 	for _, a := range e.Attrs {
 		if a.Name.Local == name {
 			return a.Value
@@ -159,66 +160,66 @@ func (e element) attribute(name string) string {
 	return ""
 }
 
-// find returns the element with an id, at any depth.
-func (e element) find(id string) (element, bool) {
-	if e.attribute("id") == id {
+// findByID returns the element with an id, at any depth.
+func (e element) findByID(id string) (element, bool) {
+	if e.attrValue("id") == id {
 		return e, true
 	}
 	for _, child := range e.Children {
-		if found, ok := child.find(id); ok {
+		if found, ok := child.findByID(id); ok {
 			return found, true
 		}
 	}
 	return element{}, false
 }
 
-// equal compares all but the order of attributes.
-func (e element) equal(other element) bool {
+// isEqual compares two elements, ignoring the order of attributes.
+func (e element) isEqual(other element) bool {
 	byName := func(a, b xml.Attr) int { return cmp.Compare(a.Name.Local, b.Name.Local) }
 	return e.XMLName.Local == other.XMLName.Local &&
 		slices.Equal(slices.SortedFunc(slices.Values(e.Attrs), byName),
 			slices.SortedFunc(slices.Values(other.Attrs), byName)) &&
-		slices.EqualFunc(e.Children, other.Children, element.equal)
+		slices.EqualFunc(e.Children, other.Children, element.isEqual)
 }
 
-func (e element) text() ([]byte, error) { return xml.MarshalIndent(e, "", "  ") }
+func (e element) toXML() ([]byte, error) { return xml.MarshalIndent(e, "", "  ") }
 
 const (
-	group      = "balancer" // the resources that are on one host together
+	group      = "balancer" // the resources that stay together on one host
 	properties = "cib-bootstrap-options"
 )
 
-// settings are those of the whole cluster. Where there is no majority, all resources stop.
-func (r *Role) settings() element {
-	return pairs("cluster_property_set", properties,
+// clusterProperties returns the cluster-wide settings. Without a quorum, all resources stop.
+func (r *Role) clusterProperties() element {
+	return newPairSet("cluster_property_set", properties,
 		"no-quorum-policy", "stop",
 		"stonith-enabled", strconv.FormatBool(r.Fencing.Agent != ""),
 	)
 }
 
-// resources are the group with the addresses and HAProxy, and the device that switches this
-// host off.
-func (r *Role) resources(v *runner.View) []element {
+// wantedResources returns the group with the addresses and HAProxy, and this host's fencing device.
+func (r *Role) wantedResources(v *runner.View) []element {
 	members := make([]element, 0, len(r.VirtualIPs)+2)
 	for i := range r.VirtualIPs {
-		members = append(members, r.address(i))
+		members = append(members, r.addressResource(i))
 	}
 	members = append(members,
-		primitive("haproxy", []string{"class", "ocf", "provider", "pgrun", "type", "haproxy"}, nil,
-			op("haproxy", "start", "0s", "20s"), op("haproxy", "stop", "0s", "20s"), op("haproxy", "monitor", "2s", "40s")),
-		// One failure moves the group, and it stays where it is when the host is well again:
-		// each move ends connections.
-		pairs("meta_attributes", group+"-meta_attributes", "failure-timeout", "60s", "migration-threshold", "1",
+		newPrimitive("haproxy", []string{"class", "ocf", "provider", "pgrun", "type", "haproxy"}, nil,
+			newOperation("haproxy", "start", "0s", "20s"), newOperation("haproxy", "stop", "0s", "20s"),
+			newOperation("haproxy", "monitor", "2s", "40s")),
+		// One failure moves the group, and it does not move back when the host is healthy again, since each move closes
+		// connections.
+		newPairSet("meta_attributes", group+"-meta_attributes", "failure-timeout", "60s", "migration-threshold", "1",
 			"resource-stickiness", "1000"))
-	list := []element{tag("group", []string{"id", group}, members...)}
+	list := []element{newElement("group", []string{"id", group}, members...)}
 	if r.Fencing.Agent != "" {
-		list = append(list, r.device(v.Host.Name))
+		list = append(list, r.fenceDevice(v.Host.Name))
 	}
 	return list
 }
 
-// address is the resource of an address.
-func (r *Role) address(i int) element {
+// addressResource returns the resource for the i-th virtual IP.
+func (r *Role) addressResource(i int) element {
 	id, a := "virtual_ip", r.VirtualIPs[i]
 	if i > 0 {
 		id += "_" + strconv.Itoa(i+1)
@@ -227,17 +228,18 @@ func (r *Role) address(i int) element {
 	if r.Interface != "" {
 		options = append(options, "nic", r.Interface)
 	}
-	if a.Is6() { // the host's own connections come from its own address
+	if a.Is6() { // keep the host's own address as the source of its outgoing connections
 		options = append(options, "preferred_lft", "0")
 	}
-	return primitive(id, []string{"class", "ocf", "provider", "heartbeat", "type", "IPaddr2"}, options,
-		op(id, "start", "0s", "20s"), op(id, "stop", "0s", "20s"), op(id, "monitor", "10s", "20s"))
+	return newPrimitive(id, []string{"class", "ocf", "provider", "heartbeat", "type", "IPaddr2"}, options,
+		newOperation(id, "start", "0s", "20s"), newOperation(id, "stop", "0s", "20s"), newOperation(id, "monitor", "10s",
+			"20s"))
 }
 
 func deviceOf(host string) string { return "fence_" + host }
 
-// device is the one that switches a host off.
-func (r *Role) device(host string) element {
+// fenceDevice returns the resource that powers a host off.
+func (r *Role) fenceDevice(host string) element {
 	options := []string{"pcmk_host_list", host}
 	for _, name := range slices.Sorted(maps.Keys(r.Fencing.Options)) {
 		options = append(options, name, r.Fencing.Options[name])
@@ -246,29 +248,31 @@ func (r *Role) device(host string) element {
 		options = append(options, name, r.Fencing.Secrets[name].Reveal())
 	}
 	id := deviceOf(host)
-	return primitive(id, []string{"class", "stonith", "type", r.Fencing.Agent}, options, op(id, "monitor", "60s", "60s"))
+	return newPrimitive(id, []string{"class", "stonith", "type", r.Fencing.Agent}, options, newOperation(id, "monitor",
+		"60s", "60s"))
 }
 
-func primitive(id string, kind, options []string, operations ...element) element {
+func newPrimitive(id string, kind, options []string, operations ...element) element {
 	var children []element
 	if len(options) > 0 {
-		children = append(children, pairs("instance_attributes", id+"-instance_attributes", options...))
+		children = append(children, newPairSet("instance_attributes", id+"-instance_attributes", options...))
 	}
-	return tag("primitive", append([]string{"id", id}, kind...),
-		append(children, tag("operations", nil, operations...))...)
+	return newElement("primitive", append([]string{"id", id}, kind...),
+		append(children, newElement("operations", nil, operations...))...)
 }
 
-func op(resource, name, interval, timeout string) element {
-	return tag("op", []string{"id", resource + "-" + name + "-interval-" + interval, "interval", interval, "name", name,
+func newOperation(resource, name, interval, timeout string) element {
+	return newElement("op", []string{"id", resource + "-" + name + "-interval-" + interval, "interval", interval, "name",
+		name,
 		"timeout", timeout})
 }
 
-// pairs is a list of names and values, as the cluster writes it.
-func pairs(kind, id string, list ...string) element {
-	set := tag(kind, []string{"id", id})
+// newPairSet returns a set of nvpair elements from alternating names and values.
+func newPairSet(kind, id string, list ...string) element {
+	set := newElement(kind, []string{"id", id})
 	for i := 0; i+1 < len(list); i += 2 {
 		set.Children = append(set.Children,
-			tag("nvpair", []string{"id", id + "-" + list[i], "name", list[i], "value", list[i+1]}))
+			newElement("nvpair", []string{"id", id + "-" + list[i], "name", list[i], "value", list[i+1]}))
 	}
 	return set
 }

@@ -16,8 +16,8 @@ import (
 //go:embed corosync.conf.tmpl
 var configText string
 
-// page is what corosync's configuration is rendered from.
-type page struct {
+// templateData is the input of corosync's configuration template.
+type templateData struct {
 	Cluster string
 	Nodes   []node
 }
@@ -29,36 +29,37 @@ type node struct {
 	Address netip.Addr
 }
 
-func render(v *runner.View) page {
-	p := page{Cluster: v.Cluster}
+func buildTemplateData(v *runner.View) templateData {
+	p := templateData{Cluster: v.Cluster}
 	for _, b := range v.Group("balancers") {
-		p.Nodes = append(p.Nodes, node{b.Name, id(b), b.Address.Unmap()})
+		p.Nodes = append(p.Nodes, node{b.Name, nodeID(b), b.Address.Unmap()})
 	}
 	return p
 }
 
-// id is the number by which the members know a balancer: the end of its address, so that
-// nobody gets another's when balancers come and go. Corosync takes 1 to 65535.
-func id(p runner.Peer) int {
+// nodeID returns a balancer's corosync node ID: the last two bytes of its address, so that no ID is reused as balancers
+// come and go. Corosync accepts 1 to 65535.
+func nodeID(p runner.Peer) int {
 	end := p.Address.As16()
 	return max(1, int(end[14])<<8+int(end[15]))
 }
 
-// agent returns the resource agent. It names the mover's Check, by which virtual.Former knows it for pgrun's.
-func agent(v *runner.View) string {
+// agentScript returns the resource agent. It mentions the check script, by which virtual.Former recognizes it as
+// pgrun's.
+func agentScript(v *runner.View) string {
 	args := []string{`"$1"`, virtual.Socket}
 	for _, p := range virtual.Others(v) {
-		for _, door := range virtual.OwnDoors(p) {
-			args = append(args, "'"+door+"'") // an IPv6 address has brackets
+		for _, endpoint := range virtual.OwnDoors(p) {
+			args = append(args, "'"+endpoint+"'") // an IPv6 address has brackets
 		}
 	}
 	return program.Script(balancer.Agent(), args...) +
 		"# To ask HAProxy as this agent does: " + virtual.Pacemaker().Check + "\n"
 }
 
-// key is the text that corosync makes its keys from: it wants 128 bytes or more. Clusters
-// with the same secret have different ones.
-func (r *Role) key(v *runner.View) (string, error) {
+// deriveAuthkey returns corosync's authkey, which must have at least 128 bytes. Clusters with the same secret get
+// different keys.
+func (r *Role) deriveAuthkey(v *runner.View) (string, error) {
 	text, err := hkdf.Key(sha256.New, []byte(r.Secret.Reveal()), nil, "corosync of "+v.Cluster, 128)
 	return fmt.Sprintf("%x\n", text), err
 }

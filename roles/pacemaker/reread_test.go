@@ -21,14 +21,14 @@ func TestAllBalancersGetANewKeyOrNone(t *testing.T) {
 		"the same secret":  {section: unfenced, leftOut: []string{"lb3"}},
 		"a database's out": {section: another, leftOut: []string{"db1"}},
 	} {
-		h, now := machine(), &cib{}
+		h, now := newMachine(), &cib{}
 		now.serve(h)
-		online(h, "true", "lb1", "lb2", "lb3")
+		setOnline(h, "true", "lb1", "lb2", "lb3")
 		h.Serve("GET", "tcp://10.0.0.20:7000", 0, "")
-		if steps, err := balancers(unfenced, unfenced, unfenced).Apply(t, "lb1", "pacemaker", h, false); err != nil {
+		if steps, err := newBalancers(unfenced, unfenced, unfenced).Apply(t, "lb1", "pacemaker", h, false); err != nil {
 			t.Fatalf("%v\n%s", err, steps)
 		}
-		inventory := balancers(c.section, c.section, c.section)
+		inventory := newBalancers(c.section, c.section, c.section)
 		inventory.LeftOut, inventory.Failed = c.leftOut, c.failed
 		act := func(action, want string) {
 			t.Helper()

@@ -36,8 +36,8 @@ func (c *cib) serve(h *fake.Host) {
 
 var outer = regexp.MustCompile(`</?(crm_config|resources)>`)
 
-// online is what crm_mon says when these balancers are there.
-func online(h *fake.Host, quorum string, names ...string) {
+// setOnline makes crm_mon report these balancers as online.
+func setOnline(h *fake.Host, quorum string, names ...string) {
 	text := `<pacemaker-result><summary><current_dc present="true" with_quorum="` + quorum + `"/></summary><nodes>`
 	for _, name := range names {
 		text += `<node name="` + name + `" online="true" pending="false"/>`
@@ -45,11 +45,11 @@ func online(h *fake.Host, quorum string, names ...string) {
 	h.Say(text+`<node name="lost" online="false" pending="false"/></nodes></pacemaker-result>`, "crm_mon", "--output-as", "xml")
 }
 
-func TestTheClusterIsToldOnce(t *testing.T) {
+func TestTheClusterIsConfiguredOnce(t *testing.T) {
 	for name, section := range map[string]string{"unfenced": unfenced, "fenced": fenced} {
-		c, h, now := balancers(section, section, section), machine(), &cib{}
+		c, h, now := newBalancers(section, section, section), newMachine(), &cib{}
 		now.serve(h)
-		online(h, "true", "lb1", "lb2", "lb3")
+		setOnline(h, "true", "lb1", "lb2", "lb3")
 		h.Serve("GET", "tcp://10.0.0.20:7000", 0, "")
 		if steps, err := c.Apply(t, "lb1", "pacemaker", h, false); err != nil {
 			t.Fatalf("%v\n%s", err, steps)
@@ -64,11 +64,11 @@ func TestTheClusterIsToldOnce(t *testing.T) {
 	}
 }
 
-// Whoever is switched off no more is left alone, and so are resources of others.
-func TestADeviceThatNobodyNeedsGoes(t *testing.T) {
-	c, h, now := balancers(unfenced, unfenced, unfenced), machine(), &cib{}
+// A fencing device that is no longer needed is removed; other resources are left alone.
+func TestUnneededFenceDeviceIsRemoved(t *testing.T) {
+	c, h, now := newBalancers(unfenced, unfenced, unfenced), newMachine(), &cib{}
 	now.serve(h)
-	online(h, "true", "lb1", "lb2", "lb3")
+	setOnline(h, "true", "lb1", "lb2", "lb3")
 	h.Serve("GET", "tcp://10.0.0.20:7000", 0, "")
 	if steps, err := c.Apply(t, "lb1", "pacemaker", h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
@@ -84,8 +84,8 @@ func TestADeviceThatNobodyNeedsGoes(t *testing.T) {
 	}
 }
 
-// A balancer is spared only while a majority is left without it.
-func TestNoBalancerIsSparedFromTheMajority(t *testing.T) {
+// A balancer may be interrupted only if a majority remains without it.
+func TestInterruptionNeedsASpareMajority(t *testing.T) {
 	for _, c := range []struct {
 		quorum string
 		online []string
@@ -96,8 +96,8 @@ func TestNoBalancerIsSparedFromTheMajority(t *testing.T) {
 		{"true", []string{"lb2", "lb3"}, "lb1 does not take part in the cluster"},
 		{"false", []string{"lb1"}, "the balancers have no majority, so none has the addresses (online: lb1)"},
 	} {
-		inventory, h := balancers(unfenced, unfenced, unfenced), machine()
-		online(h, c.quorum, c.online...)
+		inventory, h := newBalancers(unfenced, unfenced, unfenced), newMachine()
+		setOnline(h, c.quorum, c.online...)
 		h.Serve("GET", "tcp://10.0.0.20:7000", 0, "")
 		err := inventory.Action(t, "lb1", "pacemaker", "restart").Gate(t.Context(), inventory.Observer(t, "lb1", "pacemaker", h))
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.HasPrefix(err.Error(), c.want)) {
@@ -121,7 +121,7 @@ func TestAddressesThatCannotBeHadAreRefused(t *testing.T) {
 		"keepalived": {section: unfenced, keepalived: "active", want: "keepalived still runs on lb1 and moves addresses, as pacemaker would"},
 		"stopped":    {section: unfenced, keepalived: "inactive"},
 	} {
-		inventory, h := balancers(c.section, c.section, c.section), machine(c.addresses...)
+		inventory, h := newBalancers(c.section, c.section, c.section), newMachine(c.addresses...)
 		(&cib{resources: c.resources}).serve(h)
 		if c.keepalived != "" {
 			h.Put("/etc/keepalived/keepalived.conf", "script \"/etc/keepalived/check\"\n")

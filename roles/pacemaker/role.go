@@ -1,17 +1,16 @@
-// Package pacemaker gives the balancers virtual addresses, as keepalived does, but lets a
-// majority decide: a balancer can have the addresses only while it reaches more than half of
-// all balancers. So it needs three of them, and survives the loss of one.
+// Package pacemaker gives the balancers virtual IPs, like keepalived, but requires a quorum: a balancer can hold the
+// addresses only while it reaches more than half of all balancers. So it needs three of them, and survives the loss of
+// one.
 //
-// When the network is cut in two, keepalived lets both sides have the addresses. Pacemaker
-// makes the smaller side give them up. To be sure of that, the others switch a lost balancer
-// off before they take over. This is fencing, and needs a device that can do it.
+// In a network partition, keepalived lets both parts hold the addresses. Pacemaker makes the smaller part release them.
+// To guarantee that, the others power a lost balancer off before they take over. This is fencing, and it needs a
+// suitable device.
 //
-// systemd runs HAProxy on every balancer all the time. Pacemaker only watches it, as a
-// resource that moves together with the addresses. So a balancer takes over without a
-// start, and is upgraded like any other.
+// systemd runs HAProxy on every balancer all the time. Pacemaker only monitors it, as a resource that moves with the
+// addresses. So a balancer takes over without starting HAProxy, and is upgraded like any other.
 //
-// Every host writes its own configuration, so pcsd does not run. Only corosync's port is
-// open, and its messages are encrypted. The command pcs is there for people: pcs status.
+// Every host writes its own configuration, so pcsd does not run. Only corosync's port is open, and its messages are
+// encrypted. The command pcs is installed for operators, as in `pcs status`.
 package pacemaker
 
 import (
@@ -30,28 +29,26 @@ const Name = "pacemaker"
 
 // Role is the section pacemaker.
 type Role struct {
-	// The addresses that clients connect to: free ones, in a network of the balancers.
-	// One balancer has all of them at a time. Without any, pgrun installs nothing,
-	// and does not stop a Pacemaker that runs.
+	// The addresses that clients connect to: unused ones in a network of the balancers. One balancer holds all of them at
+	// a time. If the list is empty, pgrun installs nothing and does not stop a running Pacemaker.
 	VirtualIPs []virtual.Address `yaml:"virtual_ips"`
 	// The network interface that gets the addresses, the same on all balancers. By default
 	// each address goes to the interface that is in its network.
 	Interface string `yaml:"interface"`
-	// The balancers encrypt their messages with a key that is made from this, and ignore all
-	// other messages. 16 bytes or more, the same on all balancers. Whoever knows it, such as
-	// root on one balancer, can run programs as root on all of them: Pacemaker works like that.
+	// The balancers encrypt their messages with a key derived from this secret, and ignore all other messages. 16 bytes or
+	// more, the same on all balancers. By Pacemaker's design, anyone who knows it, such as root on one balancer, can run
+	// programs as root on all of them.
 	Secret config.Secret `yaml:"secret"`
-	// How the other balancers switch this one off when they have lost it. None of them takes
-	// over its addresses before that has succeeded.
+	// How the other balancers power this one off when they lose contact with it. None of them takes over its addresses
+	// until that has succeeded.
 	Fencing Fencing `yaml:"fencing"`
-	// Goes without fencing. A balancer that hangs and comes back, or that reaches its clients
-	// but not the other balancers, then has the addresses for some seconds while another has
-	// them too. Both send clients to the same leader, so no data is at risk.
+	// Runs without fencing. A balancer that hangs and recovers, or that reaches its clients but not the other balancers,
+	// then holds the addresses for a few seconds while another holds them too. Both route clients to the same leader, so
+	// no data is at risk.
 	AcceptSplitBrain bool `yaml:"i_accept_split_brain"`
 }
 
-// Fencing is a device that switches a balancer off: its management board, its hypervisor or
-// its socket.
+// Fencing is a device that powers a balancer off: its management board, its hypervisor or a switched power outlet.
 type Fencing struct {
 	// The program that controls the device, such as fence_redfish. It must be in Debian's
 	// package fence-agents. Those that use ipmitool, such as fence_ipmilan, pass it the
@@ -71,22 +68,21 @@ func New() runner.Role { return &Role{} }
 // Wanted reports whether the balancer has virtual addresses.
 func (r *Role) Wanted(*runner.View) bool { return len(r.VirtualIPs) > 0 }
 
-func (r *Role) wanted(v *runner.View) virtual.Wanted {
+func (r *Role) addressSpec(v *runner.View) virtual.Wanted {
 	return runner.Section[*haproxy.Role](v).Shares(virtual.Pacemaker(), r.VirtualIPs, r.Interface)
 }
 
-// Publish tells the other balancers, and HAProxy on this host, of the addresses.
+// Publish shares the virtual IPs with the other balancers and with HAProxy on this host.
 func (r *Role) Publish(v *runner.View) any {
 	if !r.Wanted(v) {
 		return nil
 	}
-	told := r.wanted(v).Told()
-	told.Fenced = r.Fencing.Agent != ""
-	return told
+	published := r.addressSpec(v).Told()
+	published.Fenced = r.Fencing.Agent != ""
+	return published
 }
 
-// Claims are what the cluster has on its host, and the addresses at which clients reach
-// whichever balancer has them.
+// Claims returns the resources that Pacemaker uses on its host, and the virtual IPs.
 func (r *Role) Claims(v *runner.View) runner.Claims {
 	if !r.Wanted(v) {
 		return runner.Claims{}
@@ -94,15 +90,15 @@ func (r *Role) Claims(v *runner.View) runner.Claims {
 	return runner.Claims{
 		Ports:    []runner.Port{{Number: 5405, Protocol: "udp", What: "corosync", Unit: corosync, Groups: []string{"balancers"}}},
 		Units:    []string{corosync, virtual.Pacemaker().Unit},
-		Packages: r.claimed(),
-		Shared:   r.wanted(v).Told().Addresses,
+		Packages: r.claimedPackages(),
+		Shared:   r.addressSpec(v).Told().Addresses,
 	}
 }
 
-// fewest is how many balancers have a majority when one is lost.
-const fewest = 3
+// minBalancers is the smallest number of balancers that keeps a quorum when one is lost.
+const minBalancers = 3
 
-const shortest = 16 // bytes of the secret
+const minSecretLen = 16 // in bytes
 
 var (
 	agentName  = regexp.MustCompile(`^fence_[a-z0-9_]+$`)
@@ -111,42 +107,42 @@ var (
 	programOption = regexp.MustCompile(`[_-](path|script)$|sudo|^ssh[_-]options$`)
 )
 
-// mostMembers is Corosync's PROCESSOR_COUNT_MAX.
-const mostMembers = 384
+// maxMembers is Corosync's PROCESSOR_COUNT_MAX.
+const maxMembers = 384
 
 // Validate reports what is wrong with the section.
 func (r *Role) Validate(v *runner.View) {
-	r.wanted(v).ValidateInterface(v)
+	r.addressSpec(v).ValidateInterface(v)
 	if !r.Wanted(v) {
 		return
 	}
 	if _, both := runner.Published[virtual.Told](v.Host, virtual.Keepalived().Role); both {
-		v.Problem("virtual_ips", "keepalived.virtual_ips has addresses of %s too, and only one of both can move them: "+
+		v.Problem("virtual_ips", "keepalived.virtual_ips has addresses of %s too, and only one of the two can move them: "+
 			"leave out the section keepalived, or this one", v.Host.Name)
 		return
 	}
-	if n := v.Size("balancers"); n > mostMembers {
-		v.Problem("virtual_ips", "%d balancers are more than Corosync takes: %d at most", n, mostMembers)
+	if n := v.Size("balancers"); n > maxMembers {
+		v.Problem("virtual_ips", "%d balancers are more than Corosync supports: %d at most", n, maxMembers)
 		return
 	}
-	r.wanted(v).Validate(v)
+	r.addressSpec(v).Validate(v)
 	virtual.WarnOnEC2(v)
-	if n := len(v.Group("balancers")); n < fewest {
+	if n := len(v.Group("balancers")); n < minBalancers {
 		v.Problem("virtual_ips", "%d balancers are too few, since no majority is left when one fails: have %d or more, "+
-			"or choose keepalived, which needs two", n, fewest)
+			"or choose keepalived, which needs two", n, minBalancers)
 	}
 	r.validateOthers(v)
 	if !r.Secret.IsSet() {
-		v.Problem("secret", "is missing: the balancers could not tell each other from strangers. "+
-			"Make one with `openssl rand -base64 24`, and say where it is: secret: !file secrets/pacemaker")
+		v.Problem("secret", "is missing: the balancers need it to authenticate each other. Make one with `openssl rand "+
+			"-base64 24`, and say where it is: secret: !file secrets/pacemaker")
 	}
 	r.validateFencing(v)
 }
 
 // ValidateSecrets reports a secret that can be guessed.
 func (r *Role) ValidateSecrets(v *runner.View) {
-	if n := len(r.Secret.Reveal()); r.Wanted(v) && n > 0 && n < shortest {
-		v.Problem("secret", "has %d bytes and needs at least %d: make one with `openssl rand -base64 24`", n, shortest)
+	if n := len(r.Secret.Reveal()); r.Wanted(v) && n > 0 && n < minSecretLen {
+		v.Problem("secret", "has %d bytes and needs at least %d: make one with `openssl rand -base64 24`", n, minSecretLen)
 	}
 }
 
@@ -162,14 +158,14 @@ func (r *Role) validateFencing(v *runner.View) {
 		v.Problem("i_accept_split_brain",
 			"is true, and there is a device for fencing: leave one of them out, on all balancers")
 	case f.Agent != "" && !agentName.MatchString(f.Agent):
-		v.Problem("fencing.agent", "%q is no fence agent: their names are like fence_redfish", f.Agent)
+		v.Problem("fencing.agent", "%q is not a fence agent: their names are like fence_redfish", f.Agent)
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Options)) {
 		f.validateOption(v, "fencing.options", name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Secrets)) {
 		if _, twice := f.Options[name]; twice {
-			v.Problem("fencing.secrets", "%q is below options too: leave it in one place", name)
+			v.Problem("fencing.secrets", "%q is in options too: leave it in one place", name)
 		}
 		f.validateOption(v, "fencing.secrets", name)
 	}
@@ -179,28 +175,28 @@ func (f Fencing) validateOption(v *runner.View, list, name string) {
 	switch {
 	case !optionName.MatchString(name):
 		v.Problem(list, "%q is not the name of an option: `pcs stonith describe %s` lists them", name, f.Agent)
-	case programOption.MatchString(name) && name != "api_path": // a part of a URL
+	case programOption.MatchString(name) && name != "api_path": // api_path is part of a URL
 		v.Problem(list, "%s can name a program, which root would run on every balancer: leave it out", name)
 	}
 }
 
-// validateOthers compares with the balancers before this one.
+// validateOthers compares the section with those of the balancers listed before this one.
 func (r *Role) validateOthers(v *runner.View) {
 	for _, p := range v.Group("balancers") {
 		if p.Name == v.Host.Name {
 			return
 		}
 		if other, has := virtual.Of(p); has && other.Interface != r.Interface {
-			v.Problem("interface", "is %q, and %q on %s: the balancers have the same, or none is named", r.Interface,
+			v.Problem("interface", "is %q, and %q on %s: set the same one on all balancers, or on none", r.Interface,
 				other.Interface, p.Name)
 		}
 		if other, has := virtual.Of(p); has && other.Fenced != (r.Fencing.Agent != "") {
 			v.Problem("fencing", "only one of %s and %s can be switched off: say how for all balancers, or for none", p.Name,
 				v.Host.Name)
 		}
-		if id(p) == id(v.Host) {
-			v.Problem("virtual_ips", "the addresses of %s and %s have the same last two bytes, by which the members know "+
-				"each other: give one of them another address", p.Name, v.Host.Name)
+		if nodeID(p) == nodeID(v.Host) {
+			v.Problem("virtual_ips", "the addresses of %s and %s have the same last two bytes, which are used as the "+
+				"corosync node ID: give one of them another address", p.Name, v.Host.Name)
 		}
 	}
 }

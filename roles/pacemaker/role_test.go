@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// balancers are lb1, lb2 and so on, each with a section of the role.
-func balancers(sections ...string) roletest.Cluster {
+// newBalancers are lb1, lb2 and so on, each with a section of the role.
+func newBalancers(sections ...string) roletest.Cluster {
 	c := roletest.Cluster{Name: "orders", Registry: runner.Registry{
 		{Name: "cluster", New: cluster.New},
 		{Name: "pki", New: pki.New},
@@ -39,8 +39,8 @@ const (
 	fenced   = address + "fencing: {agent: fence_ipmilan, options: {ip: 10.0.9.21}, secrets: {password: of the board}}\n"
 )
 
-// machine is lb1, which has the further addresses.
-func machine(addresses ...string) *fake.Host {
+// newMachine is lb1, which has the further addresses.
+func newMachine(addresses ...string) *fake.Host {
 	h := fake.New()
 	for _, name := range []string{"pacemaker-cli-utils", "resource-agents", "pcs", "fence-agents"} {
 		h.Offer(fake.Package{Name: name, Version: "1"})
@@ -51,11 +51,11 @@ func machine(addresses ...string) *fake.Host {
 	)
 	h.Say("", "/usr/sbin/corosync", "-t", "-c")
 	h.Say("[]", "ip", "-json", "neigh")
-	have(h, addresses...)
+	setAddresses(h, addresses...)
 	return h
 }
 
-func have(h *fake.Host, addresses ...string) {
+func setAddresses(h *fake.Host, addresses ...string) {
 	list := `{"local":"10.0.0.11","prefixlen":24}`
 	for _, a := range addresses {
 		list += `,{"local":"` + a + `","prefixlen":24}`
@@ -64,7 +64,7 @@ func have(h *fake.Host, addresses ...string) {
 }
 
 func TestApply(t *testing.T) {
-	c, h := balancers(unfenced, unfenced, unfenced), machine()
+	c, h := newBalancers(unfenced, unfenced, unfenced), newMachine()
 	steps, err := c.Apply(t, "lb1", "pacemaker", h, false)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, steps)
@@ -75,12 +75,12 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// Members of two clusters do not believe each other, and all of one cluster do.
-func TestTheKeyIsTheClusters(t *testing.T) {
+// All members of a cluster have the same key, and different clusters have different keys.
+func TestTheKeyIsPerCluster(t *testing.T) {
 	keys := map[string]string{}
 	for _, host := range []string{"lb1", "lb2"} {
 		for _, name := range []string{"orders", "parts"} {
-			c, h := balancers(unfenced, unfenced, unfenced), machine()
+			c, h := newBalancers(unfenced, unfenced, unfenced), newMachine()
 			c.Name = name
 			if steps, err := c.Apply(t, host, "pacemaker", h, false); err != nil {
 				t.Fatalf("%v\n%s", err, steps)
@@ -106,8 +106,10 @@ func TestValidate(t *testing.T) {
 		{three(address), "problem: fencing: is missing: without it a balancer that hangs can come back"},
 		{three(fenced), "problem: fencing: only one of lb1 and lb3 can be switched off"},
 		{[]string{fenced, fenced, fenced + "i_accept_split_brain: true"}, "problem: i_accept_split_brain: is true, and there is a device for fencing"},
-		{[]string{fenced, fenced, strings.Replace(fenced, "fence_ipmilan", "ipmilan", 1)}, `problem: fencing.agent: "ipmilan" is no fence agent`},
-		{[]string{fenced, fenced, strings.Replace(fenced, "{ip:", "{password: x, ip:", 1)}, `problem: fencing.secrets: "password" is below options too`},
+		{[]string{fenced, fenced, strings.Replace(fenced, "fence_ipmilan", "ipmilan", 1)},
+			`problem: fencing.agent: "ipmilan" is not a fence agent`},
+		{[]string{fenced, fenced, strings.Replace(fenced, "{ip:", "{password: x, ip:", 1)},
+			`problem: fencing.secrets: "password" is in options too`},
 		{[]string{fenced, fenced, strings.Replace(fenced, "{ip:", "{ipmitool_path: /tmp/x, ip:", 1)}, `problem: fencing.options: ipmitool_path can name a program, which root would run`},
 		{[]string{fenced, fenced, strings.Replace(fenced, "{ip:", "{api_path: /api, ip:", 1)}, ""},
 		{[]string{fenced, fenced, strings.Replace(fenced, "{password:", "{password_script:", 1)}, `problem: fencing.secrets: password_script can name a program`},
@@ -116,7 +118,8 @@ func TestValidate(t *testing.T) {
 		{three(strings.Replace(unfenced, "10.0.0.20", "10.0.0.12", 1)), "problem: virtual_ips[0]: 10.0.0.12 is the address of lb2 itself"},
 		{three(unfenced + "interface: eth1"), `problem: interface: is "eth1", and "" on lb1`},
 	} {
-		got := strings.Join(balancers(c.sections...).Validate(t, fmt.Sprint("lb", len(c.sections)), "pacemaker").Lines(), "\n")
+		got := strings.Join(newBalancers(c.sections...).Validate(t, fmt.Sprint("lb", len(c.sections)), "pacemaker").Lines(),
+			"\n")
 		if c.want == "" && got != "" || !strings.HasPrefix(got, c.want) {
 			t.Errorf("%q: %q, want %q", c.sections, got, c.want)
 		}
@@ -124,18 +127,19 @@ func TestValidate(t *testing.T) {
 }
 
 func TestOnlyOneRoleMovesTheAddresses(t *testing.T) {
-	c := balancers(unfenced, unfenced, unfenced)
+	c := newBalancers(unfenced, unfenced, unfenced)
 	for i := range c.Hosts {
 		c.Hosts[i].Sections["keepalived"] = "virtual_ips: [10.0.0.20]"
 	}
 	got := strings.Join(c.Validate(t, "lb1", "pacemaker").Lines(), "\n")
-	if want := "problem: virtual_ips: keepalived.virtual_ips has addresses of lb1 too, and only one of both can move them"; !strings.HasPrefix(got, want) {
+	if want := "problem: virtual_ips: keepalived.virtual_ips has addresses of lb1 too, and only one of the two can " +
+		"move them"; !strings.HasPrefix(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
 
 func TestAShortSecretIsRefused(t *testing.T) {
-	c := balancers(strings.Replace(unfenced, "a secret of the balancers", "short", 1))
+	c := newBalancers(strings.Replace(unfenced, "a secret of the balancers", "short", 1))
 	view, problems := c.View(t, "lb1", "pacemaker")
 	c.Role(t, "lb1", "pacemaker").(*pacemaker.Role).ValidateSecrets(view)
 	if got := strings.Join(problems.Lines(), "\n"); !strings.HasPrefix(got, "problem: secret: has 5 bytes and needs at least 16") {

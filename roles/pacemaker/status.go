@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// state is what a member says of the cluster.
-type state struct {
+// clusterState is the state of the cluster, as crm_mon reports it.
+type clusterState struct {
 	Coordinator struct {
 		Present bool `xml:"present,attr"`
 		Quorum  bool `xml:"with_quorum,attr"`
@@ -25,8 +25,8 @@ type state struct {
 	} `xml:"nodes>node"`
 }
 
-func ask(ctx context.Context, r modules.Reader) (state, error) {
-	var now state
+func queryState(ctx context.Context, r modules.Reader) (clusterState, error) {
+	var now clusterState
 	result, err := r.Query(ctx, modules.Command{Argv: []string{"crm_mon", "--output-as", "xml"}})
 	if err == nil {
 		err = xml.Unmarshal(result.Stdout, &now)
@@ -37,8 +37,8 @@ func ask(ctx context.Context, r modules.Reader) (state, error) {
 	return now, nil
 }
 
-// online names the members that take part.
-func (s state) online() []string {
+// onlineNodes returns the members that are online and have finished joining.
+func (s clusterState) onlineNodes() []string {
 	var names []string
 	for _, n := range s.Nodes {
 		if n.Online && !n.Pending {
@@ -48,9 +48,9 @@ func (s state) online() []string {
 	return names
 }
 
-// missing returns "" when a host takes part in a cluster with a majority.
-func (s state) missing(host string) string {
-	switch online := s.online(); {
+// whyNotQuorate returns "" if a host is online in a cluster that has a quorum.
+func (s clusterState) whyNotQuorate(host string) string {
+	switch online := s.onlineNodes(); {
 	case !s.Coordinator.Present || !s.Coordinator.Quorum:
 		return "the balancers have no majority, so none has the addresses (online: " + strings.Join(online, ", ") + ")"
 	case !strings.Contains(" "+strings.Join(online, " ")+" ", " "+host+" "):
@@ -59,32 +59,32 @@ func (s state) missing(host string) string {
 	return ""
 }
 
-// facts tell whether this balancer has the addresses, and who could take them.
-func facts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
+// statusFacts reports whether this balancer holds the addresses, and which balancers could take them over.
+func statusFacts(ctx context.Context, o *runner.Observer) ([]runner.Fact, error) {
 	list, err := virtual.Facts(ctx, o)
 	if err != nil {
 		return list, err
 	}
-	now, err := ask(ctx, o)
-	return append(list, runner.Fact{Name: "online", Value: strings.Join(now.online(), " ")}), err
+	now, err := queryState(ctx, o)
+	return append(list, runner.Fact{Name: "online", Value: strings.Join(now.onlineNodes(), " ")}), err
 }
 
-// well passes while clients reach a balancer by the addresses, and would do so without one
-// more.
-func well(ctx context.Context, o *runner.Observer) error {
-	now, err := ask(ctx, o)
+// checkHealthy passes while clients can reach a balancer through the virtual IPs, and still could if one more balancer
+// failed.
+func checkHealthy(ctx context.Context, o *runner.Observer) error {
+	now, err := queryState(ctx, o)
 	if err != nil {
 		return err
 	}
-	if missing := now.missing(o.Host.Name); missing != "" {
+	if missing := now.whyNotQuorate(o.Host.Name); missing != "" {
 		return errors.New(missing)
 	}
 	all := len(o.Group("balancers"))
-	if online := now.online(); len(online)-1 <= all/2 {
+	if online := now.onlineNodes(); len(online)-1 <= all/2 {
 		return fmt.Errorf("only %d of %d balancers are online (%s): if one more fails, nobody has the addresses", len(online), all, strings.Join(online, ", "))
 	}
-	told, _ := virtual.Of(o.Host)
-	if silent := told.Silent(ctx, o); silent != "" {
+	published, _ := virtual.Of(o.Host)
+	if silent := published.Silent(ctx, o); silent != "" {
 		return errors.New(silent)
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 
 // Ubuntu 24.04 has no package resource-agents.
 func TestAgentsOfUbuntu(t *testing.T) {
-	c, h := balancers(fenced, fenced, fenced), machine()
+	c, h := newBalancers(fenced, fenced, fenced), newMachine()
 	c.Hosts[0].Facts = runner.Facts{OS: "ubuntu", Version: "24.04", Codename: "noble"}
 	offer := func(version string) {
 		for _, name := range []string{"resource-agents-base", "fence-agents-base", "fence-agents-extra"} {
