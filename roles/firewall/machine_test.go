@@ -13,8 +13,8 @@ import (
 
 const on = "enabled: true"
 
-// hosts are two database hosts and a balancer with the same section.
-func hosts(section string) roletest.Cluster {
+// newCluster are two database hosts and a balancer with the same section.
+func newCluster(section string) roletest.Cluster {
 	sections := func(more map[string]string) map[string]string {
 		all := map[string]string{"firewall": section, "cluster": "networks: [10.0.0.0/24, 192.0.2.0/24]"}
 		for role, text := range more {
@@ -37,8 +37,8 @@ func hosts(section string) roletest.Cluster {
 // kernel has the table of a fake host. It lists rules in its own way, as nftables does.
 type kernel struct{ table string }
 
-// machine is a host to which an operator came by SSH, from 203.0.113.5 to port 2222.
-func machine() (*fake.Host, *kernel) {
+// newMachine is a host to which an operator came by SSH, from 203.0.113.5 to port 2222.
+func newMachine() (*fake.Host, *kernel) {
 	h, k := fake.New(), &kernel{}
 	h.Offer(fake.Package{Name: "nftables", Version: "1.1.3-1", Units: []string{"nftables"}})
 	h.Put("/proc/self/environ", "HOME=/root\x00")
@@ -77,12 +77,12 @@ func (k *kernel) load(text string) {
 	}
 }
 
-func apply(t *testing.T, c roletest.Cluster, h *fake.Host) (*roletest.Steps, error) {
+func applyRole(t *testing.T, c roletest.Cluster, h *fake.Host) (*roletest.Steps, error) {
 	t.Helper()
 	return c.Apply(t, "db1", "firewall", h, false)
 }
 
-func act(t *testing.T, c roletest.Cluster, h *fake.Host, action string, check bool) (*roletest.Steps, error) {
+func runAction(t *testing.T, c roletest.Cluster, h *fake.Host, action string, check bool) (*roletest.Steps, error) {
 	t.Helper()
 	target, steps := c.Target(t, "db1", "firewall", h, check)
 	return steps, c.Action(t, "db1", "firewall", action).Do(t.Context(), target)

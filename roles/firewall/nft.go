@@ -14,13 +14,12 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// forget removes the table, whether it is there or not.
-const forget = "table inet pgrun\ndelete table inet pgrun\n"
+// deleteTable removes the table, and succeeds even if it does not exist.
+const deleteTable = "table inet pgrun\ndelete table inet pgrun\n"
 
-// listing returns the table as the kernel has it, "" for none. nftables writes it in its
-// own way, which differs between versions. It would write names of protocols if the host
-// knows any, which it may do later only.
-func listing(ctx context.Context, r modules.Reader) (string, error) {
+// listTable returns the table as the kernel has it, or "" if there is none. The format differs between nftables
+// versions. Protocols are listed by number, because their names may become available on the host only later.
+func listTable(ctx context.Context, r modules.Reader) (string, error) {
 	result, err := r.Query(ctx, modules.Command{Argv: []string{"nft", "--stateless", "--numeric-protocol", "list", "table", "inet", "pgrun"}})
 	var exit *modules.ExitError
 	switch {
@@ -31,60 +30,60 @@ func listing(ctx context.Context, r modules.Reader) (string, error) {
 	case errors.As(err, &exit) && strings.Contains(exit.Stderr, "No such file or directory"):
 		return "", nil
 	}
-	return "", refused(err)
+	return "", noFirewallError(err)
 }
 
-// refused explains why the kernel takes no rules.
-func refused(err error) error {
+// noFirewallError explains why the kernel rejects rules.
+func noFirewallError(err error) error {
 	return runner.Refusing("the kernel does not let this host have a firewall: %w", err).
 		Next("a container needs the capability NET_ADMIN for that").
 		Next("or leave out firewall.enabled")
 }
 
-// load gives rules to the kernel, all or none.
-func load(ctx context.Context, h modules.Host, text string) error {
+// loadRules loads rules into the kernel atomically.
+func loadRules(ctx context.Context, h modules.Host, text string) error {
 	if _, err := h.Exec(ctx, modules.Command{Argv: []string{"nft", "--file", "-"}, Stdin: []byte(text)}); err != nil {
 		return fmt.Errorf("load the rules: %w", err)
 	}
 	return nil
 }
 
-// seal is the last line of the file of confirmed rules. It has the sum of the text, and one
-// of how the kernel lists the rules, so that a change of either is seen.
-const seal = "# In effect: "
+// sealPrefix starts the last line of the confirmed rules file. That line, the seal, has checksums of the file's text
+// and of the kernel's listing, so that a change to either is detected.
+const sealPrefix = "# In effect: "
 
-// sealed returns the text with its seal.
-func sealed(text, listing string) string {
-	return text + seal + sum(text) + " " + sum(listing) + "\n"
+// addSeal appends the seal to the rules' text.
+func addSeal(text, listing string) string {
+	return text + sealPrefix + sha256Hex(text) + " " + sha256Hex(listing) + "\n"
 }
 
-// unsealed returns a file without its seal, and whether the text is as pgrun wrote it.
-func unsealed(file string) (text string, intact bool) {
-	text, sums, _ := strings.Cut(file, seal)
-	return text, strings.HasPrefix(sums, sum(text)+" ")
+// stripSeal returns a file without its seal, and whether the text is as pgrun wrote it.
+func stripSeal(file string) (text string, intact bool) {
+	text, sums, _ := strings.Cut(file, sealPrefix)
+	return text, strings.HasPrefix(sums, sha256Hex(text)+" ")
 }
 
-func sum(text string) string {
+func sha256Hex(text string) string {
 	sum := sha256.Sum256([]byte(text))
 	return hex.EncodeToString(sum[:])
 }
 
-// rulesPath has the rules that were confirmed. The host loads them when it boots.
+// rulesPath holds the confirmed rules. The host loads them at boot.
 const rulesPath = "/etc/pgrun-firewall.nft"
 
-// loading is the step that brings rules into effect.
-type loading struct {
+// loadStep is the step that puts rules into effect.
+type loadStep struct {
 	ruleset rules
-	stays   func(rule string) string // what is kept of a rule from before; "": nothing
+	keep    func(rule string) string // returns the part of an earlier rule to keep, or "" for none
 	target  *runner.Target
 }
 
-func (m loading) String() string { return "firewall " + rulesPath }
+func (m loadStep) String() string { return "firewall " + rulesPath }
 
-// Check compares the file with the wanted rules, and its seal with the rules in effect. What
-// a run that was killed has left in effect does not count: the file has what was confirmed.
-func (m loading) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-	now, err := listing(ctx, r)
+// Check compares the file with the desired rules, and its seal with the rules in effect. Earlier rules are taken from
+// the file, which holds the confirmed ones, not from what a killed run left in the kernel.
+func (m loadStep) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
+	now, err := listTable(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -92,20 +91,20 @@ func (m loading) Check(ctx context.Context, r modules.Reader) (*modules.Change, 
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	before, intact := unsealed(string(file))
+	before, intact := stripSeal(string(file))
 	ruleset := m.ruleset
 	if intact {
-		ruleset = ruleset.with(before, m.stays)
+		ruleset = ruleset.mergeEarlier(before, m.keep)
 	}
-	text := ruleset.text()
-	if string(file) == sealed(text, now) {
+	text := ruleset.renderTable()
+	if string(file) == addSeal(text, now) {
 		return nil, nil
 	}
 	change := &modules.Change{
-		Summary: "other rules", Before: []byte(before), After: []byte(text), Deadline: trial + 2*time.Minute,
-		// Check mode looks at the file again to see what would be closed.
-		Foresees: modules.Foreseen{Files: map[string]modules.Content{rulesPath: content(sealed(text, now))}},
-		Apply:    func(ctx context.Context, h modules.Host) error { return m.apply(ctx, h, text) },
+		Summary: "other rules", Before: []byte(before), After: []byte(text), Deadline: rollbackAfter + 2*time.Minute,
+		// Check mode rereads the file to see what would be closed.
+		Foresees: modules.Foreseen{Files: map[string]modules.Content{rulesPath: rulesFile(addSeal(text, now))}},
+		Apply:    func(ctx context.Context, h modules.Host) error { return m.applyRules(ctx, h, text) },
 	}
 	switch {
 	case now == "":
@@ -116,21 +115,21 @@ func (m loading) Check(ctx context.Context, r modules.Reader) (*modules.Change, 
 	return change, nil
 }
 
-func content(text string) modules.Content {
+func rulesFile(text string) modules.Content {
 	return modules.Content{Path: rulesPath, Data: []byte(text), Attributes: modules.Root(0o644)}
 }
 
-// apply tries the rules out, and keeps them if they are proven.
-func (m loading) apply(ctx context.Context, h modules.Host, text string) error {
-	proof, err := m.prove(ctx, h)
+// applyRules loads the rules provisionally, and saves them once connectivity is confirmed.
+func (m loadStep) applyRules(ctx context.Context, h modules.Host, text string) error {
+	confirm, err := m.connectivityCheck(ctx, h)
 	if err != nil {
 		return err
 	}
-	listed, err := try(ctx, h, text, proof)
+	listed, err := loadWithRollback(ctx, h, text, confirm)
 	if err != nil {
 		return err
 	}
-	if err := h.WriteFile(ctx, content(sealed(text, listed))); err != nil {
+	if err := h.WriteFile(ctx, rulesFile(addSeal(text, listed))); err != nil {
 		return fmt.Errorf("the rules are in effect, but not after a reboot: %w", err)
 	}
 	return nil

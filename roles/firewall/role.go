@@ -1,19 +1,17 @@
-// Package firewall lets in only what a host's services need, SSH, and what you allow. The
-// needs follow from the inventory: each role says which ports it has and who has to
-// reach them.
+// Package firewall admits only SSH, the traffic that a host's services need, and what you allow. The services' needs
+// are derived from the inventory: each role declares its ports and which hosts must reach them.
 //
-// The rules are a table of their own in nftables. A packet must pass the tables of others
-// (ufw, Docker, your own) too: this one opens nothing that they close. It does not see
-// what is on its way to containers.
+// The rules are a separate nftables table. A packet must also pass all other tables (ufw, Docker, your own), so this
+// one cannot open what they close. It does not filter traffic forwarded to containers.
 //
-// Once new rules are in effect, pgrun connects anew, and the gateway and the other hosts have
-// to answer the host as before. If one of them fails, the host restores the former rules within
-// a minute. With --local nobody connects from outside, so check ssh_networks yourself.
+// After loading new rules, pgrun opens a new connection, and checks that the host still reaches the gateway and the
+// other hosts. If a check fails, the host rolls back to the previous rules within a minute. With --local there is no
+// connection from outside to test, so check ssh_networks yourself.
 //
 // If the hosts reach each other through a tunnel such as VXLAN, add its port to allow.
 //
-// When a host is added or gets another address, the others learn of it by the same run. One
-// with --limit leaves them as they are, and they do not let the host in.
+// When a host is added or changes its address, the same run updates the other hosts' rules. A run with --limit does
+// not, so they will block that host.
 package firewall
 
 import (
@@ -39,65 +37,65 @@ type Role struct {
 	// host as it is, and refuses one that has pgrun's firewall: the old rules would block the
 	// ports of services that are added later.
 	Enabled *bool `yaml:"enabled"`
-	// What else to let in, such as monitoring.
+	// Additional ports to open, such as for monitoring.
 	Allow []Opening `yaml:"allow"`
-	// The networks that may connect by SSH. The default is everywhere, since nobody else
-	// can know where you will be when you need it. pgrun refuses networks without the
-	// address that you come from, if you come by SSH. To let sshd listen on another port,
-	// add that to allow first.
+	// The networks that may connect by SSH. The default is everywhere, since pgrun cannot know where you will need to
+	// connect from. If you connect by SSH, pgrun refuses a list that excludes your address. To move sshd to another port,
+	// add that port to allow first.
 	SSHNetworks []netip.Prefix `yaml:"ssh_networks"`
 }
 
-// Opening is a port of something that pgrun does not set up.
+// Opening is a port of a service that pgrun does not manage.
 type Opening struct {
 	// The port, 1 to 65535.
 	Port int `yaml:"port"`
 	// tcp or udp. The default is tcp.
 	Protocol string `yaml:"protocol"`
-	// The networks that may reach it. There is no default: an address is a network too
-	// (10.0.0.9/32), and 0.0.0.0/0 and ::/0 are everybody.
+	// The networks that may reach it. There is no default. Write a single address as 10.0.0.9/32, and everywhere as
+	// 0.0.0.0/0 and ::/0.
 	Networks []netip.Prefix `yaml:"networks"`
 }
 
 // New returns the role with its defaults.
 func New() runner.Role { return &Role{} }
 
-// BaseRole has built-in playbooks run the role without a section too.
+// BaseRole makes the built-in playbooks run the role even if it has no section.
 func (*Role) BaseRole() {}
 
-func (r *Role) on() bool { return r.Enabled != nil && *r.Enabled }
+func (r *Role) isEnabled() bool { return r.Enabled != nil && *r.Enabled }
 
-// Apply opens what is needed from now on. What was open before stays so until the action
-// tighten: services may still listen on their old ports.
+// Apply opens the ports that are now needed. Previously open ports stay open until the action tighten, since services
+// may still listen on them.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	switch {
 	case r.Enabled == nil:
 		return refuseForgotten(ctx, t.Observer)
-	case !r.on():
-		return remove(ctx, t)
+	case !r.isEnabled():
+		return removeFirewall(ctx, t)
 	}
-	// The package's own service would load rules of somebody else.
+	// Keep the package's own service from starting: it would load unrelated rules.
 	if err := t.Ensure(ctx, apt.Packages{Names: []string{"nftables"}, Services: []string{"nftables"}}); err != nil {
 		return err
 	}
-	ruleset, ssh, err := r.ruleset(ctx, t.Observer)
+	ruleset, ssh, err := r.buildRuleset(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
-	if r.untried(ssh) {
-		t.Warn("firewall.ssh_networks limits who can connect to %s by SSH, and nobody tried whether you still can, since this run did not come by SSH: make sure that your address is in one of the networks", t.Host.Name)
+	if r.isSSHUntested(ssh) {
+		t.Warn("firewall.ssh_networks limits who can connect to %s by SSH, and pgrun could not test whether you still "+
+			"can, since this run does not use SSH: make sure that your address is in one of the networks", t.Host.Name)
 	}
 	return t.Ensure(ctx,
-		loading{ruleset: ruleset, stays: whole, target: t},
+		loadStep{ruleset: ruleset, keep: keepWholeRule, target: t},
 		modules.File{Path: unitPath, Content: unitText, Attributes: modules.Root(0o644)},
 		modules.Service{Name: unit},
 	)
 }
 
-// refuseForgotten refuses a host whose firewall the inventory does not mention any more. Its
-// rules would stay as they are, and close the ports of whatever comes or moves later.
+// refuseForgotten refuses a host that has pgrun's firewall if the inventory no longer mentions it. The stale rules
+// would block services that are added or moved later.
 func refuseForgotten(ctx context.Context, o *runner.Observer) error {
-	_, err := o.Lstat(ctx, rulesPath) // the first file that comes, and the last that goes
+	_, err := o.Lstat(ctx, rulesPath) // this file is created first and removed last
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
@@ -108,53 +106,52 @@ func refuseForgotten(ctx context.Context, o *runner.Observer) error {
 		Next("write firewall.enabled: true to keep it, or false to remove it")
 }
 
-// Actions are the check before anything is changed, and what closes old ports.
+// Actions returns the preflight check and tighten, which closes old ports.
 func (r *Role) Actions() []runner.Action {
-	on := func(*runner.View) bool { return r.on() }
+	on := func(*runner.View) bool { return r.isEnabled() }
 	return []runner.Action{
-		{Name: "check", Wanted: on, Unanimous: true, Do: r.check},
-		{Name: "tighten", Wanted: on, Do: r.tighten},
+		{Name: "check", Wanted: on, Unanimous: true, Do: r.checkHost},
+		{Name: "tighten", Wanted: on, Do: r.tightenRules},
 	}
 }
 
-// check refuses a host that cannot have the firewall, and rules that would lock the
-// operator out. It names what else the first rules close.
-func (r *Role) check(ctx context.Context, t *runner.Target) error {
-	if _, err := listing(ctx, t); err != nil {
+// checkHost rejects a host that cannot have a firewall, and rules that would lock the operator out. Before the first
+// rules are loaded, it warns about other listening ports that they will close.
+func (r *Role) checkHost(ctx context.Context, t *runner.Target) error {
+	if _, err := listTable(ctx, t); err != nil {
 		return err
 	}
-	ruleset, _, err := r.ruleset(ctx, t.Observer)
+	ruleset, _, err := r.buildRuleset(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
 	if there, err := modules.Lookup(ctx, t, rulesPath); err != nil || there != nil {
 		return err
 	}
-	closed, err := ruleset.closes(ctx, t.Observer)
+	closed, err := ruleset.closedPorts(ctx, t.Observer)
 	if len(closed) > 0 {
 		t.Warn("the firewall of %s will close ports on which something listens: %s. If other hosts need one of them, add it to firewall.allow", t.Host.Name, strings.Join(closed, ", "))
 	}
 	return err
 }
 
-// tighten takes away what was open for the services as they were before the run, unless
-// one still needs it.
-func (r *Role) tighten(ctx context.Context, t *runner.Target) error {
-	ruleset, _, err := r.ruleset(ctx, t.Observer)
+// tightenRules closes the ports that were open before the run, unless a service still needs them.
+func (r *Role) tightenRules(ctx context.Context, t *runner.Target) error {
+	ruleset, _, err := r.buildRuleset(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
-	needed, err := ruleset.needed(ctx, t.Observer)
+	needed, err := ruleset.stillNeeded(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
-	return t.Ensure(ctx, loading{ruleset: ruleset, stays: needed, target: t})
+	return t.Ensure(ctx, loadStep{ruleset: ruleset, keep: needed, target: t})
 }
 
 // Validate reports what is wrong with the section.
 func (r *Role) Validate(v *runner.View) {
 	if r.Enabled == nil && (len(r.Allow) > 0 || len(r.SSHNetworks) > 0) {
-		v.Problem("enabled", "is not there, so the rest of the section has no effect: write enabled: true")
+		v.Problem("enabled", "is missing, so the rest of the section has no effect: write enabled: true")
 	}
 	for i, o := range r.Allow {
 		key := fmt.Sprintf("allow[%d]", i)
@@ -179,7 +176,7 @@ func validateNetworks(v *runner.View, key string, networks []netip.Prefix) {
 		case network.Addr().Is4In6():
 			v.Problem(fmt.Sprintf("%s[%d]", key, i), "%s is an IPv4 network in IPv6's form: write it as in 10.0.0.0/16", network)
 		case network != network.Masked():
-			v.Problem(fmt.Sprintf("%s[%d]", key, i), "%s has bits of a host: write %s, or %s/%d for that host alone",
+			v.Problem(fmt.Sprintf("%s[%d]", key, i), "%s has host bits set: write %s, or %s/%d for that host alone",
 				network, network.Masked(), network.Addr(), network.Addr().BitLen())
 		}
 	}
@@ -195,26 +192,27 @@ const (
 //go:embed pgrun-firewall.service
 var unitText string
 
-// remove takes away what an earlier run has brought. To stop the service removes the table.
-func remove(ctx context.Context, t *runner.Target) error {
+// removeFirewall removes what an earlier run installed. Stopping the service deletes the table.
+func removeFirewall(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx,
-		// Else its timer would bring rules back.
-		modules.Func{Name: "no rules on trial", Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-			timer, err := r.Unit(ctx, undo+".timer")
+		// Otherwise the rollback timer would restore rules later.
+		modules.Func{Name: "no unconfirmed rules", Find: func(ctx context.Context, r modules.Reader) (*modules.Change,
+			error) {
+			timer, err := r.Unit(ctx, rollbackUnit+".timer")
 			if err != nil || !timer.Running() {
 				return nil, err
 			}
-			return &modules.Change{Summary: "a run was killed", Apply: endFormer}, nil
+			return &modules.Change{Summary: "a run was killed", Apply: rollBackLeftover}, nil
 		}},
 		modules.Service{Name: unit, Stopped: true, Disabled: true},
-		modules.Func{Name: "no firewall of pgrun's",
+		modules.Func{Name: "no pgrun firewall",
 			Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-				now, err := listing(ctx, r)
+				now, err := listTable(ctx, r)
 				if err != nil || now == "" {
 					return nil, err
 				}
 				return &modules.Change{Summary: "rules in effect",
-					Apply: func(ctx context.Context, h modules.Host) error { return load(ctx, h, forget) }}, nil
+					Apply: func(ctx context.Context, h modules.Host) error { return loadRules(ctx, h, deleteTable) }}, nil
 			}},
 		modules.File{Path: unitPath, Absent: true},
 		modules.File{Path: rulesPath, Absent: true},

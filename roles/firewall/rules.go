@@ -21,89 +21,89 @@ import (
 var rulesetText string
 
 const (
-	// place is where the rules of a host go in the text.
-	place = "\t\t@RULES@\n"
-	// longest is how many bytes nftables takes as a comment.
-	longest = 120
+	// placeholder marks where a host's rules go in the ruleset.
+	placeholder = "\t\t@RULES@\n"
+	// maxCommentLen is the longest comment that nftables accepts, in bytes.
+	maxCommentLen = 120
 
 	// The comments of rules that no role claims.
 	sshd    = "SSH"
 	allowed = "firewall.allow"
 )
 
-// rules are what a host lets in, a line each.
+// rules are a host's accept rules, one per line.
 type rules []string
 
-// rulesOf follow from the ports that the roles of the host claim, and from the section.
-func (r *Role) rulesOf(v *runner.View, ssh access) rules {
+// rulesOf builds the rules from the ports that the host's roles claim, and from the section.
+func (r *Role) rulesOf(v *runner.View, ssh sshAccess) rules {
 	var list rules
 	for _, port := range ssh.ports {
 		what := fmt.Sprintf("tcp dport %d", port)
 		if len(r.SSHNetworks) == 0 {
 			list = append(list, what+` accept comment "`+sshd+`"`)
 		}
-		list.add(sshd, what, r.SSHNetworks)
+		list.addAccept(sshd, what, r.SSHNetworks)
 	}
 	for _, p := range v.Host.Ports() {
 		what := fmt.Sprintf("%s dport %d", cmp.Or(p.Protocol, "tcp"), p.Number)
 		if p.Portless() {
 			what = fmt.Sprintf("meta l4proto %d", p.Number)
 		}
-		list.add(p.What, what, append(members(v, p.Groups), p.Networks...))
+		list.addAccept(p.What, what, append(groupAddresses(v, p.Groups), p.Networks...))
 	}
 	for _, o := range r.Allow {
-		list.add(allowed, fmt.Sprintf("%s dport %d", cmp.Or(o.Protocol, "tcp"), o.Port), o.Networks)
+		list.addAccept(allowed, fmt.Sprintf("%s dport %d", cmp.Or(o.Protocol, "tcp"), o.Port), o.Networks)
 	}
 	return list
 }
 
-// members are the addresses of the other hosts in groups. What a host sends to itself
-// does not come through the network.
-func members(v *runner.View, groups []string) []netip.Prefix {
+// groupAddresses returns the addresses of the other hosts in groups. The host itself needs no rule, since its local
+// traffic does not cross the network.
+func groupAddresses(v *runner.View, groups []string) []netip.Prefix {
 	var list []netip.Prefix
 	for _, p := range v.Peers() {
 		in := func(group string) bool { return group == "all" || p.In(group) }
 		if p.Name != v.Host.Name && slices.ContainsFunc(groups, in) {
-			list = append(list, alone(p.Address))
+			list = append(list, hostPrefix(p.Address))
 		}
 	}
 	if slices.Contains(groups, runner.Monitors) {
 		for _, watcher := range v.RelatedHosts(runner.Watches) {
-			list = append(list, alone(watcher.Address))
+			list = append(list, hostPrefix(watcher.Address))
 		}
 	}
 	return list
 }
 
-// alone returns the network that has only one address.
-func alone(address netip.Addr) netip.Prefix {
+// hostPrefix returns the prefix that contains only this address.
+func hostPrefix(address netip.Addr) netip.Prefix {
 	address = address.Unmap().WithZone("")
 	return netip.PrefixFrom(address, address.BitLen())
 }
 
-// add appends the rules for one port: one for IPv4 and one for IPv6, if anybody has to
-// reach it by them.
-func (l *rules) add(why, what string, from []netip.Prefix) {
+// addAccept appends the rules for one port: one for IPv4 and one for IPv6, each only if it has sources.
+func (l *rules) addAccept(why, what string, from []netip.Prefix) {
 	for _, family := range []struct {
 		name, all string
 		is        func(netip.Addr) bool
 	}{{"ip", "ipv4", netip.Addr.Is4}, {"ip6", "ipv6", netip.Addr.Is6}} {
-		sources := distinct(slices.DeleteFunc(slices.Clone(from), func(n netip.Prefix) bool { return !family.is(n.Addr()) }))
+		sources := mergePrefixes(slices.DeleteFunc(slices.Clone(from),
+			func(n netip.Prefix) bool { return !family.is(n.Addr()) }))
 		switch {
 		case len(sources) == 0:
 			continue
 		case sources[0] == "":
-			*l = append(*l, fmt.Sprintf("meta nfproto %s %s accept comment %q", family.all, what, comment(why)))
+			*l = append(*l, fmt.Sprintf("meta nfproto %s %s accept comment %q", family.all, what, sanitizeComment(why)))
 		default:
-			*l = append(*l, fmt.Sprintf("%s saddr { %s } %s accept comment %q", family.name, strings.Join(sources, ", "), what, comment(why)))
+			*l = append(*l, fmt.Sprintf("%s saddr { %s } %s accept comment %q", family.name, strings.Join(sources, ", "), what,
+				sanitizeComment(why)))
 		}
 	}
 }
 
-// distinct returns networks as nftables writes them, in their order and without those
-// that are part of others: it takes no set whose elements overlap. One that has all
-// addresses is "".
-func distinct(networks []netip.Prefix) []string {
+// mergePrefixes returns networks in nftables syntax, sorted and without those contained in others, since nftables
+// rejects a set with overlapping elements. A network of all addresses becomes "".
+func mergePrefixes(networks []netip.Prefix) []string {
 	slices.SortFunc(networks, func(a, b netip.Prefix) int {
 		return cmp.Or(a.Masked().Addr().Compare(b.Masked().Addr()), cmp.Compare(a.Bits(), b.Bits()))
 	})
@@ -126,47 +126,47 @@ func distinct(networks []netip.Prefix) []string {
 	return list
 }
 
-// comment returns a text that can stand between quotes. It comes from a role, which may
-// be somebody else's.
-func comment(text string) string {
+// sanitizeComment makes a string safe to quote as a rule comment. The string comes from a role, which may be
+// third-party code.
+func sanitizeComment(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if r == '"' || r == '\\' || r > unicode.MaxASCII || !unicode.IsPrint(r) {
 			return -1
 		}
 		return r
 	}, text)
-	return text[:min(len(text), longest)]
+	return text[:min(len(text), maxCommentLen)]
 }
 
-// text is the whole table.
-func (l rules) text() string {
+// renderTable returns the whole table.
+func (l rules) renderTable() string {
 	var lines strings.Builder
 	for _, line := range l {
 		lines.WriteString("\t\t" + line + "\n")
 	}
-	return strings.Replace(rulesetText, place, lines.String(), 1)
+	return strings.Replace(rulesetText, placeholder, lines.String(), 1)
 }
 
-// sources matches who may come by a rule, which is everybody without it.
-var sources = regexp.MustCompile(`saddr \{ (.*?) \}`)
+// sourcesPattern matches a rule's source addresses. A rule without them admits everyone.
+var sourcesPattern = regexp.MustCompile(`saddr \{ (.*?) \}`)
 
-// shutOut returns a rule from before for the hosts alone that could not come any more, or "".
-// One that has left a group is among them: its services run on until somebody stops them, and
-// the HAProxy of a former balancer still leads to the database hosts. That ends when it leaves
-// the inventory. In a run without all hosts, any address may be that of one which did not move.
-func (l rules) shutOut(v *runner.View, rule string, partial bool) string {
-	found := sources.FindStringSubmatch(rule)
+// keepLockedOut narrows an earlier rule to the hosts that the new rules would lock out, or returns "" if there are
+// none. That includes a host that has left a group, until it leaves the inventory: its services run until someone stops
+// them, and a former balancer's HAProxy still routes to the database hosts. In a partial run it keeps any address,
+// since it may belong to a host that has not moved yet.
+func (l rules) keepLockedOut(v *runner.View, rule string, partial bool) string {
+	found := sourcesPattern.FindStringSubmatch(rule)
 	if found == nil {
 		return ""
 	}
 	var out []string
 	for source := range strings.SplitSeq(found[1], ", ") {
 		address, err := netip.ParseAddr(source)
-		if err != nil { // a network, which is the operator's word
+		if err != nil { // a network; those are up to the operator
 			continue
 		}
 		known := slices.ContainsFunc(v.Peers(), func(p runner.Peer) bool { return p.Address.Unmap().WithZone("") == address })
-		if (known || partial) && !l.admits(address, what(rule)) {
+		if (known || partial) && !l.isAllowed(address, ruleTarget(rule)) {
 			out = append(out, source)
 		}
 	}
@@ -176,12 +176,12 @@ func (l rules) shutOut(v *runner.View, rule string, partial bool) string {
 	return strings.Replace(rule, found[1], strings.Join(out, ", "), 1)
 }
 
-// admits reports whether an address may come to a port or protocol.
-func (l rules) admits(address netip.Addr, to string) bool {
+// isAllowed reports whether the rules let an address reach a port or protocol.
+func (l rules) isAllowed(address netip.Addr, to string) bool {
 	return slices.ContainsFunc(l, func(rule string) bool {
-		found := sources.FindStringSubmatch(rule)
+		found := sourcesPattern.FindStringSubmatch(rule)
 		switch {
-		case what(rule) != to:
+		case ruleTarget(rule) != to:
 			return false
 		case found == nil:
 			return !strings.HasPrefix(rule, "meta nfproto ") || strings.HasPrefix(rule, "meta nfproto ipv4 ") == address.Is4()
@@ -193,18 +193,18 @@ func (l rules) admits(address netip.Addr, to string) bool {
 	})
 }
 
-// claimed matches the rules that follow from claims, in a file of pgrun's.
-var claimed = regexp.MustCompile(`(?m)^\t\t(.* accept comment ".*")$`)
+// acceptLine matches the accept rules with a comment in pgrun's rules file.
+var acceptLine = regexp.MustCompile(`(?m)^\t\t(.* accept comment ".*")$`)
 
-// with returns the rules and those of a text that are not among them, as far as they stay.
-// All of them let something in, so their order does not matter.
-func (l rules) with(before string, stays func(rule string) string) rules {
+// mergeEarlier returns the rules plus the earlier ones in before, as filtered by keep. All are accept rules, so their
+// order does not matter.
+func (l rules) mergeEarlier(before string, keep func(rule string) string) rules {
 	var more rules
-	for _, found := range claimed.FindAllStringSubmatch(before, -1) {
-		if slices.Contains(l, found[1]) || slices.Contains(fixed(), found[1]) {
+	for _, found := range acceptLine.FindAllStringSubmatch(before, -1) {
+		if slices.Contains(l, found[1]) || slices.Contains(baseRules(), found[1]) {
 			continue
 		}
-		if rule := stays(found[1]); rule != "" && !slices.Contains(more, rule) {
+		if rule := keep(found[1]); rule != "" && !slices.Contains(more, rule) {
 			more = append(more, rule)
 		}
 	}
@@ -214,32 +214,30 @@ func (l rules) with(before string, stays func(rule string) string) rules {
 	return slices.Concat(l, rules{"# From before. They end when no service needs them any more."}, more)
 }
 
-// fixed are the rules that every host has.
-func fixed() []string {
+// baseRules returns the rules that every host has.
+func baseRules() []string {
 	var list []string
-	for _, found := range claimed.FindAllStringSubmatch(rulesetText, -1) {
+	for _, found := range acceptLine.FindAllStringSubmatch(rulesetText, -1) {
 		list = append(list, found[1])
 	}
 	return list
 }
 
-// whole keeps every rule.
-func whole(rule string) string { return rule }
+func keepWholeRule(rule string) string { return rule }
 
-// opening is what a rule lets in: its protocol, the number of that or of a port, and why.
-var opening = regexp.MustCompile(`(tcp dport|udp dport|meta l4proto) (\d+) accept comment "(.*)"$`)
+// acceptPattern matches a rule's protocol, its port or protocol number, and its comment.
+var acceptPattern = regexp.MustCompile(`(tcp dport|udp dport|meta l4proto) (\d+) accept comment "(.*)"$`)
 
-// what names the port or protocol that a rule lets in, as in "tcp dport 5432".
-func what(rule string) string {
-	name, _, _ := strings.Cut(opening.FindString(rule), " accept ")
+// ruleTarget returns the port or protocol that a rule opens, as in "tcp dport 5432".
+func ruleTarget(rule string) string {
+	name, _, _ := strings.Cut(acceptPattern.FindString(rule), " accept ")
 	return name
 }
 
-// needed returns what a service still needs of a rule from before at the end of a run. One
-// that the inventory no longer has on a host runs on until somebody stops it, and one whose
-// restart was postponed has its old port. A host that this run did not bring to its new
-// address still comes from the old one.
-func (l rules) needed(ctx context.Context, o *runner.Observer) (func(rule string) string, error) {
+// stillNeeded returns a filter that keeps the part of an earlier rule that is still needed at the end of a run. A
+// service that was removed from the inventory runs until someone stops it, and one whose restart was postponed still
+// uses its old port. A host that this run did not move to its new address still connects from the old one.
+func (l rules) stillNeeded(ctx context.Context, o *runner.Observer) (func(rule string) string, error) {
 	listening := map[string]map[int]service.Socket{}
 	for what, protocol := range map[string]string{"tcp dport": "tcp", "udp dport": "udp", "meta l4proto": "raw"} {
 		sockets, err := service.Listening(ctx, o, protocol)
@@ -250,21 +248,21 @@ func (l rules) needed(ctx context.Context, o *runner.Observer) (func(rule string
 	}
 	described := map[string]bool{}
 	for _, rule := range l {
-		described[what(rule)] = true
+		described[ruleTarget(rule)] = true
 	}
 	partial := len(o.Failed)+len(o.LeftOut) > 0
 	return func(rule string) string {
-		found := opening.FindStringSubmatch(rule)
-		if found == nil || found[3] == allowed { // which only the operator knows about
+		found := acceptPattern.FindStringSubmatch(rule)
+		if found == nil || found[3] == allowed { // firewall.allow is up to the operator
 			return ""
 		}
 		number, _ := strconv.Atoi(found[2])
 		_, listens := listening[found[1]][number]
-		switch here := described[what(rule)]; {
-		case found[3] == sshd && here: // who may come is in the section
+		switch here := described[ruleTarget(rule)]; {
+		case found[3] == sshd && here: // ssh_networks alone decides who may connect
 			return ""
 		case here:
-			return l.shutOut(o.View, rule, partial)
+			return l.keepLockedOut(o.View, rule, partial)
 		case partial, listens:
 			return rule
 		}
@@ -272,14 +270,15 @@ func (l rules) needed(ctx context.Context, o *runner.Observer) (func(rule string
 	}, nil
 }
 
-// closes returns the TCP ports of others' services that hosts reach now, and that no rule opens.
-func (l rules) closes(ctx context.Context, o *runner.Observer) ([]string, error) {
+// closedPorts returns the TCP ports of other services that are reachable now and that no rule opens.
+func (l rules) closedPorts(ctx context.Context, o *runner.Observer) ([]string, error) {
 	listening, err := service.Listening(ctx, o, "tcp")
 	var closed []string
 	for _, port := range slices.Sorted(maps.Keys(listening)) {
 		opens := fmt.Sprintf("tcp dport %d", port)
 		own := slices.ContainsFunc(o.Host.Ports(), func(p runner.Port) bool { return p.Number == port })
-		if !own && !listening[port].Local && !slices.ContainsFunc(l, func(rule string) bool { return what(rule) == opens }) {
+		if !own && !listening[port].Local &&
+			!slices.ContainsFunc(l, func(rule string) bool { return ruleTarget(rule) == opens }) {
 			closed = append(closed, strconv.Itoa(port))
 		}
 	}

@@ -18,20 +18,20 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// access is how operators come to the host.
-type access struct {
+// sshAccess describes how operators reach the host.
+type sshAccess struct {
 	ports []int
-	// from is where this run comes from, as the host sees it. It is not valid where the
-	// run came without SSH.
+	// from is this run's source address, as the host sees it. It is invalid if the run does not use SSH.
 	from netip.Addr
 }
 
-// untried reports whether SSH is limited to networks of which nobody has come.
-func (r *Role) untried(ssh access) bool { return len(r.SSHNetworks) > 0 && !ssh.from.IsValid() }
+// isSSHUntested reports whether SSH is limited to networks that this run cannot test, because it does not use SSH.
+func (r *Role) isSSHUntested(ssh sshAccess) bool {
+	return len(r.SSHNetworks) > 0 && !ssh.from.IsValid()
+}
 
-// ruleset returns the wanted rules, and how operators come. It refuses rules that would
-// lock the operator out.
-func (r *Role) ruleset(ctx context.Context, o *runner.Observer) (rules, access, error) {
+// buildRuleset returns the desired rules and the SSH access. It refuses rules that would lock the operator out.
+func (r *Role) buildRuleset(ctx context.Context, o *runner.Observer) (rules, sshAccess, error) {
 	ssh, err := findAccess(ctx, o)
 	if err != nil {
 		return nil, ssh, err
@@ -39,24 +39,23 @@ func (r *Role) ruleset(ctx context.Context, o *runner.Observer) (rules, access, 
 	inside := func(n netip.Prefix) bool { return n.Contains(ssh.from) }
 	if ssh.from.IsValid() && len(r.SSHNetworks) > 0 && !slices.ContainsFunc(r.SSHNetworks, inside) {
 		return nil, ssh, runner.Refusing("firewall.ssh_networks would close the port of your own connection").
-			Because("%s sees you come from %s, which is in none of them", o.Host.Name, ssh.from).
+			Because("%s sees your connection coming from %s, which is in none of them", o.Host.Name, ssh.from).
 			Next("add that address, or its network")
 	}
 	return r.rulesOf(o.View, ssh), ssh, nil
 }
 
-// findAccess finds the ports of sshd: those that it is to listen on, and the one that the
-// present connection uses.
-func findAccess(ctx context.Context, r modules.Reader) (access, error) {
-	found, err := present(ctx, r)
+// findAccess finds sshd's ports: the configured ones, and the one that the current connection uses.
+func findAccess(ctx context.Context, r modules.Reader) (sshAccess, error) {
+	found, err := currentConnection(ctx, r)
 	if err != nil {
 		return found, err
 	}
 	configured, err := configuredPorts(ctx, r)
 	switch {
-	case errors.Is(err, fs.ErrNotExist): // no sshd: nobody needs its port
+	case errors.Is(err, fs.ErrNotExist): // no sshd, so no port is needed
 	case err != nil && len(found.ports) == 0:
-		return found, modules.Hint(fmt.Errorf("which ports sshd listens on is not known: %w", err), "try `sshd -t` on the host")
+		return found, modules.Hint(fmt.Errorf("cannot determine sshd's ports: %w", err), "try `sshd -t` on the host")
 	}
 	found.ports = append(found.ports, configured...)
 	slices.Sort(found.ports)
@@ -64,14 +63,13 @@ func findAccess(ctx context.Context, r modules.Reader) (access, error) {
 	return found, nil
 }
 
-// present finds the SSH connection that this process was started over. sshd tells it to
-// the shell, and sudo keeps it from those that it starts, so it is asked for in the
-// environment of each parent.
-func present(ctx context.Context, r modules.Reader) (access, error) {
+// currentConnection finds the SSH connection that started this process. sshd sets SSH_CONNECTION for the shell, but
+// sudo removes it, so it searches the environment of each ancestor process.
+func currentConnection(ctx context.Context, r modules.Reader) (sshAccess, error) {
 	for pid := "self"; pid != "" && pid != "0"; {
 		environment, err := r.ReadFile(ctx, "/proc/"+pid+"/environ", 0)
-		if err != nil && !errors.Is(err, fs.ErrPermission) { // root may not see all in a container
-			return access{}, fmt.Errorf("where the present connection comes from: %w", err)
+		if err != nil && !errors.Is(err, fs.ErrPermission) { // in a container, root may not be able to read every process
+			return sshAccess{}, fmt.Errorf("find the source of the current connection: %w", err)
 		}
 		for variable := range strings.SplitSeq(string(environment), "\x00") {
 			if value, is := strings.CutPrefix(variable, "SSH_CONNECTION="); is {
@@ -80,32 +78,31 @@ func present(ctx context.Context, r modules.Reader) (access, error) {
 		}
 		status, err := r.ReadFile(ctx, "/proc/"+pid+"/status", 0)
 		if err != nil {
-			return access{}, fmt.Errorf("where the present connection comes from: %w", err)
+			return sshAccess{}, fmt.Errorf("find the source of the current connection: %w", err)
 		}
 		_, rest, _ := strings.Cut(string(status), "\nPPid:")
 		parent, _, _ := strings.Cut(rest, "\n")
 		pid = strings.TrimSpace(parent)
 	}
-	return access{}, nil
+	return sshAccess{}, nil
 }
 
 // parseConnection reads the client's address and port, and those of the server.
-func parseConnection(value string) (access, error) {
+func parseConnection(value string) (sshAccess, error) {
 	fields := strings.Fields(value)
 	if len(fields) != 4 {
-		return access{}, fmt.Errorf("SSH_CONNECTION is %q, not two addresses with their ports", value)
+		return sshAccess{}, fmt.Errorf("SSH_CONNECTION is %q, not two addresses with their ports", value)
 	}
 	from, err := netip.ParseAddr(fields[0])
 	if err != nil {
-		return access{}, fmt.Errorf("SSH_CONNECTION: %w", err)
+		return sshAccess{}, fmt.Errorf("SSH_CONNECTION: %w", err)
 	}
 	port, err := strconv.Atoi(fields[3])
-	return access{ports: []int{port}, from: from.Unmap().WithZone("")}, err
+	return sshAccess{ports: []int{port}, from: from.Unmap().WithZone("")}, err
 }
 
-// configuredPorts asks sshd for its configuration. -T needs what only a running sshd has,
-// which is not there before the first connection to a socket of systemd; -G does not, and
-// is newer.
+// configuredPorts queries sshd's configuration. -T needs the runtime state of a running sshd, which a socket-activated
+// one lacks before its first connection. -G does not, but only newer versions have it.
 func configuredPorts(ctx context.Context, r modules.Reader) ([]int, error) {
 	var failed error
 	for _, option := range []string{"-T", "-G"} {
@@ -126,49 +123,50 @@ func configuredPorts(ctx context.Context, r modules.Reader) ([]int, error) {
 	return nil, failed
 }
 
-// soon is longer than hosts take to notice that they are cut off.
-const soon = 10 * time.Second
+// peerWait is longer than a host takes to notice that its new rules cut it off.
+const peerWait = 10 * time.Second
 
-// neighbour is somebody outside who may answer this host.
+// neighbour is another machine whose reachability can be probed.
 type neighbour struct {
-	name    string
-	answers func(context.Context) bool
+	name     string
+	responds func(context.Context) bool
 }
 
-// fromInside returns what shows, without anybody outside, that the host is not cut off: whoever
-// answers it now still does so under the new rules. Where nobody answers now, nothing is shown.
-func (m loading) fromInside(ctx context.Context, h modules.Host) func(context.Context) error {
-	before, _ := asked(ctx, gateways(ctx, h))
-	before = append(before, awaited(ctx, h, peers(m.target.View, h))...)
+// outboundCheck returns a check that the host itself can run to show that it is not cut off: every neighbour that
+// responds now must still respond under the new rules. If none responds now, the check proves nothing.
+func (m loadStep) outboundCheck(ctx context.Context, h modules.Host) func(context.Context) error {
+	before, _ := probeAll(ctx, gatewayNeighbours(ctx, h))
+	before = append(before, awaitResponders(ctx, h, peerNeighbours(m.target.View, h))...)
 	return func(ctx context.Context) error {
-		_, silent := asked(ctx, before)
-		if _, silent = asked(ctx, silent); len(silent) == 0 { // a lost packet shows nothing
+		_, unreachable := probeAll(ctx, before)
+		if _, unreachable = probeAll(ctx, unreachable); len(unreachable) == 0 { // retry once, since a packet may be lost
 			return nil
 		}
-		return modules.Hint(fmt.Errorf("these answered this host before, and no longer do: %s", names(silent)),
+		return modules.Hint(fmt.Errorf("these were reachable from this host before, and no longer are: %s",
+			joinNames(unreachable)),
 			"if the hosts reach each other through a tunnel such as VXLAN, add its port to firewall.allow; "+
 				"if a notrack rule keeps the kernel from tracking connections, remove it; if those hosts were restarting, "+
 				"run again")
 	}
 }
 
-// awaited returns who answers, if not at once then soon. All hosts of a run come here at about
-// the same time, so one that is silent may be trying out rules that cut it off.
-func awaited(ctx context.Context, h modules.Host, silent []neighbour) (answering []neighbour) {
-	_ = modules.Wait(ctx, h, modules.Until{Name: "other hosts answer", Deadline: soon,
+// awaitResponders returns the neighbours that respond within peerWait. All hosts of a run get here at about the same
+// time, so an unreachable one may be testing rules that cut it off.
+func awaitResponders(ctx context.Context, h modules.Host, unreachable []neighbour) (responding []neighbour) {
+	_ = modules.Wait(ctx, h, modules.Until{Name: "other hosts respond", Deadline: peerWait,
 		Met: func(ctx context.Context, _ modules.Reader) (string, error) {
 			var now []neighbour
-			now, silent = asked(ctx, silent)
-			answering = append(answering, now...)
-			if len(silent) == 0 {
+			now, unreachable = probeAll(ctx, unreachable)
+			responding = append(responding, now...)
+			if len(unreachable) == 0 {
 				return "", nil
 			}
-			return "no answer yet from " + names(silent), nil
-		}}) // whoever stays silent shows nothing
-	return answering
+			return "no response yet from " + joinNames(unreachable), nil
+		}}) // neighbours that stay unreachable are left out of the check
+	return responding
 }
 
-func names(list []neighbour) string {
+func joinNames(list []neighbour) string {
 	var all []string
 	for _, n := range list {
 		all = append(all, n.name)
@@ -176,27 +174,28 @@ func names(list []neighbour) string {
 	return strings.Join(all, ", ")
 }
 
-// asked asks all at the same time, each by a new connection: a firewall lets go on what has begun.
-func asked(ctx context.Context, all []neighbour) (answering, silent []neighbour) {
+// probeAll probes all neighbours concurrently. Each probe opens a new connection, since a firewall lets established
+// ones continue.
+func probeAll(ctx context.Context, all []neighbour) (responding, unreachable []neighbour) {
 	answers := make([]bool, len(all))
 	var group sync.WaitGroup
 	for i, n := range all {
-		group.Go(func() { answers[i] = n.answers(ctx) })
+		group.Go(func() { answers[i] = n.responds(ctx) })
 	}
 	group.Wait()
 	for i, n := range all {
 		if answers[i] {
-			answering = append(answering, n)
+			responding = append(responding, n)
 		} else {
-			silent = append(silent, n)
+			unreachable = append(unreachable, n)
 		}
 	}
-	return answering, silent
+	return responding, unreachable
 }
 
-// peers are the other hosts of the inventory that this one has to reach, with a port for that. One
-// that refuses the connection answers too: its service may not run yet.
-func peers(v *runner.View, h modules.Reader) (list []neighbour) {
+// peerNeighbours returns the other inventory hosts that this one must reach, each probed on a port that it needs. A
+// refused connection counts as a response: the service may not be running yet.
+func peerNeighbours(v *runner.View, h modules.Reader) (list []neighbour) {
 	in := func(group string) bool { return group == "all" || v.Host.In(group) }
 	for _, p := range v.Peers() {
 		ports := p.Ports()
@@ -215,12 +214,13 @@ func peers(v *runner.View, h modules.Reader) (list []neighbour) {
 	return list
 }
 
-// gateways are those of the default routes. Without ping, none is known to answer.
-func gateways(ctx context.Context, h modules.Host) (list []neighbour) {
+// gatewayNeighbours returns the gateways of the default routes. If ping is not installed, none of them counts as
+// responding.
+func gatewayNeighbours(ctx context.Context, h modules.Host) (list []neighbour) {
 	for _, family := range []string{"-4", "-6"} {
 		var routes []struct {
 			hop
-			NextHops []hop // where there are several
+			NextHops []hop // for a multipath route
 		}
 		result, err := h.Exec(ctx, modules.Command{Argv: []string{"ip", family, "-json", "route", "show", "default"}})
 		if err != nil || json.Unmarshal(result.Stdout, &routes) != nil {
@@ -229,7 +229,7 @@ func gateways(ctx context.Context, h modules.Host) (list []neighbour) {
 		for _, r := range routes {
 			for _, g := range append(r.NextHops, r.hop) {
 				if g.Gateway != "" {
-					list = append(list, neighbour{"the gateway " + g.Gateway, g.answers(h)})
+					list = append(list, neighbour{"the gateway " + g.Gateway, g.pingProbe(h)})
 				}
 			}
 		}
@@ -237,10 +237,10 @@ func gateways(ctx context.Context, h modules.Host) (list []neighbour) {
 	return list
 }
 
-// hop is a gateway, and the interface that leads to it.
+// hop is a gateway and its interface.
 type hop struct{ Gateway, Dev string }
 
-func (g hop) answers(h modules.Host) func(context.Context) bool {
+func (g hop) pingProbe(h modules.Host) func(context.Context) bool {
 	return func(ctx context.Context) bool {
 		_, err := h.Exec(ctx, modules.Command{Argv: []string{"ping", "-c", "1", "-w", "3", "-I", g.Dev, g.Gateway}})
 		return err == nil

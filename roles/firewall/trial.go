@@ -12,111 +12,115 @@ import (
 )
 
 const (
-	// trial is how long rules are in effect that nobody has confirmed.
-	trial = time.Minute
-	// answer is how long their proof may take: less, so that this process takes them back
-	// itself, and says why.
-	answer = 45 * time.Second
+	// rollbackAfter is how long unconfirmed rules stay in effect.
+	rollbackAfter = time.Minute
+	// confirmTimeout limits the connectivity check. It is shorter than rollbackAfter, so that this process rolls back
+	// itself and can report why.
+	confirmTimeout = 45 * time.Second
 
-	// undo is the timer that takes them back if this process cannot, and its service.
-	undo = "pgrun-firewall-undo"
-	// formerPath has the rules as they were before. The timer loads them.
-	formerPath = "/run/pgrun/firewall-before.nft"
+	// rollbackUnit is the timer, and its service, that rolls back if this process cannot.
+	rollbackUnit = "pgrun-firewall-undo"
+	// rollbackPath holds the previous rules, which the timer loads.
+	rollbackPath = "/run/pgrun/firewall-before.nft"
 )
 
-// try brings rules into effect and returns how the kernel lists them. Unless proof
-// returns nil in time, the rules from before return. The timer runs from before the new
-// rules are loaded until they are proven, so whatever ends this process does not keep them.
-func try(ctx context.Context, h modules.Host, text string, proof func(context.Context) error) (listed string, err error) {
-	if err := endFormer(ctx, h); err != nil {
+// loadWithRollback loads rules and returns the kernel's listing of them. It rolls back unless confirm returns nil in
+// time. The rollback timer runs from before the load until the confirmation, so unconfirmed rules never stay, even if
+// this process dies.
+func loadWithRollback(ctx context.Context, h modules.Host, text string,
+	confirm func(context.Context) error) (listed string, err error) {
+	if err := rollBackLeftover(ctx, h); err != nil {
 		return "", err
 	}
-	before, err := listing(ctx, h)
+	before, err := listTable(ctx, h)
 	if err != nil {
 		return "", err
 	}
-	if err := arm(ctx, h, forget+before); err != nil {
+	if err := startRollbackTimer(ctx, h, deleteTable+before); err != nil {
 		return "", err
 	}
-	if err := load(ctx, h, text); err != nil {
-		return "", errors.Join(err, disarm(ctx, h))
+	if err := loadRules(ctx, h, text); err != nil {
+		return "", errors.Join(err, stopRollbackTimer(ctx, h))
 	}
-	if listed, err = listing(ctx, h); err == nil {
-		bounded, cancel := context.WithTimeoutCause(ctx, answer, fmt.Errorf("not within %s", answer))
+	if listed, err = listTable(ctx, h); err == nil {
+		bounded, cancel := context.WithTimeoutCause(ctx, confirmTimeout, fmt.Errorf("timed out after %s", confirmTimeout))
 		defer cancel()
-		err = proof(bounded)
+		err = confirm(bounded)
 	}
 	if err != nil {
-		if failed := back(context.WithoutCancel(ctx), h); failed != nil {
-			return "", errors.Join(err, fmt.Errorf("the host takes the new rules back within %s: %w", trial, failed))
+		if failed := rollBackNow(context.WithoutCancel(ctx), h); failed != nil {
+			return "", errors.Join(err, fmt.Errorf("the host rolls the new rules back within %s: %w", rollbackAfter, failed))
 		}
-		return "", fmt.Errorf("the new rules were taken back: %w", err)
+		return "", fmt.Errorf("the new rules were rolled back: %w", err)
 	}
-	if err := disarm(ctx, h); err != nil {
-		return "", fmt.Errorf("the host has taken the new rules back: %w", err)
+	if err := stopRollbackTimer(ctx, h); err != nil {
+		return "", fmt.Errorf("the host has rolled the new rules back: %w", err)
 	}
-	if now, err := listing(ctx, h); err != nil || now != listed {
-		return "", errors.Join(errors.New("the new rules were proven too late, and the host has taken them back"), err)
+	if now, err := listTable(ctx, h); err != nil || now != listed {
+		return "", errors.Join(errors.New("the new rules were confirmed too late, and the host has rolled them back"), err)
 	}
 	return listed, nil
 }
 
-// endFormer takes back what a run that was killed has left on trial.
-func endFormer(ctx context.Context, h modules.Host) error {
-	timer, err := h.Unit(ctx, undo+".timer")
+// rollBackLeftover rolls back the unconfirmed rules that a killed run left behind.
+func rollBackLeftover(ctx context.Context, h modules.Host) error {
+	timer, err := h.Unit(ctx, rollbackUnit+".timer")
 	if err != nil || !timer.Running() {
 		return err
 	}
-	return back(ctx, h)
+	return rollBackNow(ctx, h)
 }
 
-// arm starts the timer.
-func arm(ctx context.Context, h modules.Host, before string) error {
+// startRollbackTimer saves the previous rules and starts the timer that restores them.
+func startRollbackTimer(ctx context.Context, h modules.Host, before string) error {
 	if err := modules.MakeMissingDir(ctx, h, "/run/pgrun"); err != nil {
 		return err
 	}
-	if err := h.WriteFile(ctx, modules.Content{Path: formerPath, Data: []byte(before), Attributes: modules.Root(0o600)}); err != nil {
+	if err := h.WriteFile(ctx, modules.Content{Path: rollbackPath, Data: []byte(before),
+		Attributes: modules.Root(0o600)}); err != nil {
 		return err
 	}
 	_, err := h.Exec(ctx, modules.Command{Argv: append([]string{
-		"systemd-run", "--quiet", "--collect", "--unit=" + undo, "--description=Firewall as it was before pgrun",
-		"--on-active=" + strconv.Itoa(int(trial.Seconds())), "--timer-property=AccuracySec=1s",
-	}, former()...)})
+		"systemd-run", "--quiet", "--collect", "--unit=" + rollbackUnit, "--description=Firewall as it was before pgrun",
+		"--on-active=" + strconv.Itoa(int(rollbackAfter.Seconds())), "--timer-property=AccuracySec=1s",
+	}, rollbackCommand()...)})
 	if err != nil {
-		return fmt.Errorf("nothing was changed, since nothing would take the new rules back: %w", err)
+		return fmt.Errorf("nothing was changed, since nothing would roll the new rules back: %w", err)
 	}
 	return nil
 }
 
-// disarm stops the timer. It is an error if it has fired.
-func disarm(ctx context.Context, h modules.Host) error { return h.Job(ctx, undo+".timer", "stop") }
-
-// back does what the timer would do later. The timer goes on if that fails.
-func back(ctx context.Context, h modules.Host) error {
-	if _, err := h.Exec(ctx, modules.Command{Argv: former()}); err != nil {
-		return fmt.Errorf("load the former rules: %w", err)
-	}
-	return disarm(ctx, h)
+// stopRollbackTimer stops the timer. It fails if the timer has already fired.
+func stopRollbackTimer(ctx context.Context, h modules.Host) error {
+	return h.Job(ctx, rollbackUnit+".timer", "stop")
 }
 
-// former is the command that loads the rules as they were before.
-func former() []string { return []string{"/usr/sbin/nft", "--file", formerPath} }
+// rollBackNow does at once what the timer would do later. If it fails, the timer keeps running.
+func rollBackNow(ctx context.Context, h modules.Host) error {
+	if _, err := h.Exec(ctx, modules.Command{Argv: rollbackCommand()}); err != nil {
+		return fmt.Errorf("load the former rules: %w", err)
+	}
+	return stopRollbackTimer(ctx, h)
+}
 
-// prove returns what shows that the host is neither locked nor cut off: the controller connects
-// anew, and the other hosts answer as before. pgrun may come by another way than they do. It tries
-// both before anything is changed too, since what does not work now proves nothing later. With
-// --local nobody is outside, and what the host itself can try does not show whether others come in.
-func (m loading) prove(ctx context.Context, h modules.Host) (func(context.Context) error, error) {
-	bounded, cancel := context.WithTimeout(ctx, answer)
+// rollbackCommand returns the command that loads the previous rules.
+func rollbackCommand() []string { return []string{"/usr/sbin/nft", "--file", rollbackPath} }
+
+// connectivityCheck returns a check that the host is neither locked nor cut off: the controller can reconnect, and the
+// other hosts respond as before. Both are needed, since pgrun may use a different route than they do. It also runs both
+// before any change, since a check that fails now proves nothing later. With --local there is no outside connection, so
+// inbound access is not tested.
+func (m loadStep) connectivityCheck(ctx context.Context, h modules.Host) (func(context.Context) error, error) {
+	bounded, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	err := m.target.Reach(bounded)
 	alone := errors.Is(err, runner.ErrNobodyOutside)
 	if err != nil && !alone {
-		return nil, modules.Hint(fmt.Errorf("pgrun cannot connect to this host a second time, "+
-			"so it could not prove that new rules let it in. Nothing was changed: %w", err),
+		return nil, modules.Hint(fmt.Errorf("pgrun cannot connect to this host a second time, so it could not confirm "+
+			"that new rules admit it. Nothing was changed: %w", err),
 			"a key that asks for a confirmation each time, or a limit of sshd (MaxStartups), can be the cause")
 	}
-	inside := m.fromInside(bounded, h)
+	inside := m.outboundCheck(bounded, h)
 	return func(ctx context.Context) error {
 		if !alone {
 			if err := m.target.Reach(ctx); err != nil {

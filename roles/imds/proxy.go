@@ -8,17 +8,17 @@ import (
 	"github.com/pgrun/pgrun/roles/internal/program"
 )
 
-// Verb is the hidden verb of the command line that answers in place of the metadata service.
+// Verb is the hidden subcommand that runs the metadata proxy.
 const Verb = "__imds"
 
 const (
-	proxyPort    = 169 // below 1024, so that no user can take it
+	proxyPort    = 169 // below 1024, so that no unprivileged user can bind it
 	proxySocket  = "pgrun-imds-proxy.socket"
 	proxyService = "pgrun-imds-proxy.service"
-	// A script that runs pgrun. Another path would change the unit, and its socket would be closed for a moment.
+	// A script that runs pgrun. Changing the path would change the unit, and briefly close its socket.
 	programPath = "/usr/local/sbin/pgrun-imds-proxy"
-	cacheFolder = "/run/pgrun-imds"
-	cachePath   = cacheFolder + "/credentials"
+	cacheDir    = "/run/pgrun-imds"
+	cachePath   = cacheDir + "/credentials"
 )
 
 var (
@@ -28,8 +28,8 @@ var (
 	serviceTemplate string
 )
 
-// proxy returns the steps that have systemd start the proxy when a user asks.
-func (r *Role) proxy() []modules.Module {
+// proxySteps returns the steps that install the proxy as a socket-activated service.
+func (r *Role) proxySteps() []modules.Module {
 	data := struct {
 		Program, Verb, Role, Cache, Endpoint string
 		Port                                 int
@@ -37,34 +37,34 @@ func (r *Role) proxy() []modules.Module {
 	return []modules.Module{
 		program.Install(),
 		modules.Func{Name: "program " + programPath, Find: findProgram},
-		modules.Template{Path: units + proxyService, Text: serviceTemplate, Data: data, Attributes: modules.Root(0o644)},
-		modules.Template{Path: units + proxySocket, Text: socketTemplate, Data: data, Attributes: modules.Root(0o644)},
+		modules.Template{Path: unitDir + proxyService, Text: serviceTemplate, Data: data, Attributes: modules.Root(0o644)},
+		modules.Template{Path: unitDir + proxySocket, Text: socketTemplate, Data: data, Attributes: modules.Root(0o644)},
 		modules.Service{
 			Name: proxySocket, Starts: proxyService,
-			Restart: []string{units + proxySocket, units + proxyService}, RestartAtOnce: true,
+			Restart: []string{unitDir + proxySocket, unitDir + proxyService}, RestartAtOnce: true,
 		},
 	}
 }
 
-func noProxy() []modules.Module {
-	ended := modules.Service{Name: proxySocket, Stopped: true, Disabled: true} // the service ends with it
+func removeProxySteps() []modules.Module {
+	stopped := modules.Service{Name: proxySocket, Stopped: true, Disabled: true} // the service stops with the socket
 	return []modules.Module{
-		ended,
-		modules.File{Path: units + proxySocket, Absent: true},
-		modules.File{Path: units + proxyService, Absent: true},
-		ended, // systemd forgets it
+		stopped,
+		modules.File{Path: unitDir + proxySocket, Absent: true},
+		modules.File{Path: unitDir + proxyService, Absent: true},
+		stopped, // again, so that systemd forgets the unit
 		modules.Func{Name: "no program " + programPath, Find: findLeftovers},
 	}
 }
 
-// findLeftovers is no File, whose diff would show the program and the credentials.
+// findLeftovers is used instead of a File step, whose diff would show the program and the credentials.
 func findLeftovers(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	there, err := modules.Lookup(ctx, r, programPath)
 	if there == nil {
 		return nil, err
 	}
 	return &modules.Change{Summary: "present", Apply: func(ctx context.Context, h modules.Host) error {
-		for _, path := range []string{cachePath, cacheFolder, programPath} {
+		for _, path := range []string{cachePath, cacheDir, programPath} {
 			if err := h.Remove(ctx, path); err != nil {
 				return err
 			}
@@ -73,15 +73,15 @@ func findLeftovers(ctx context.Context, r modules.Reader) (*modules.Change, erro
 	}}, nil
 }
 
-// findProgram is no File either: earlier releases have put their binary there. It also ends
-// a proxy of a former pgrun, which may never be idle. The next request starts the new one.
+// findProgram is used instead of a File step, because earlier releases put their binary at this path. It also stops a
+// proxy from an older pgrun, which may never become idle. The next request starts the new one.
 func findProgram(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	const script = "#!/bin/sh\nexec " + program.Path + ` "$@"` + "\n"
 	unit, err := r.Unit(ctx, proxyService)
 	if err != nil {
 		return nil, err
 	}
-	// What cannot be read is written.
+	// Read errors are ignored: the script is then rewritten.
 	binary, _ := modules.Lookup(ctx, r, program.Path)
 	there, _ := modules.Lookup(ctx, r, programPath)
 	text, _ := r.ReadFile(ctx, programPath, int64(len(script)))

@@ -1,9 +1,9 @@
-// Package imds lets only root reach EC2's instance metadata service (IMDS), which hands out the
-// credentials of the instance's role. That role reads the cluster's secrets, and a superuser
-// of PostgreSQL can run programs as the user postgres.
+// Package imds restricts EC2's instance metadata service (IMDS) to root. IMDS hands out the credentials of the
+// instance's IAM role, which can read the cluster's secrets, and a PostgreSQL superuser can run programs as the user
+// postgres.
 //
-// The rules are a table of their own in nftables, with or without the role firewall. Programs
-// that read metadata as another user stop working, such as EC2 Instance Connect.
+// The rules are a separate nftables table, independent of the role firewall. Programs that read metadata as another
+// user, such as EC2 Instance Connect, stop working.
 package imds
 
 import (
@@ -36,27 +36,29 @@ type Role struct {
 // New returns the role with its defaults.
 func New() runner.Role { return &Role{} }
 
-// BaseRole has built-in playbooks run the role on any host that wants it.
+// BaseRole makes the built-in playbooks run the role on any host that configures it.
 func (*Role) BaseRole() {}
 
-// Wanted reports whether the inventory says what the host is to have.
+// Wanted reports whether any key of the section is set.
 func (r *Role) Wanted(*runner.View) bool {
 	return r.RootOnly != nil || r.UserRole != "" || r.Endpoint != ""
 }
 
-func (r *Role) on() bool { return r.RootOnly != nil && *r.RootOnly }
+func (r *Role) isEnabled() bool { return r.RootOnly != nil && *r.RootOnly }
 
 type published struct {
 	Rejects bool `json:"rejects,omitempty"`
 }
 
-// Publish tells what RejectsUsers returns.
-func (r *Role) Publish(*runner.View) any { return published{Rejects: r.on() && r.UserRole == ""} }
+// Publish shares the result of RejectsUsers with the other hosts.
+func (r *Role) Publish(*runner.View) any {
+	return published{Rejects: r.isEnabled() && r.UserRole == ""}
+}
 
 // RejectsUsers reports whether users of a host other than root get no credentials at all.
 func RejectsUsers(host runner.Peer) bool {
-	said, _ := runner.Published[published](host, Name)
-	return said.Rejects
+	data, _ := runner.Published[published](host, Name)
+	return data.Rejects
 }
 
 var roleForm = regexp.MustCompile(`^(arn:[a-z-]+:iam::\d{12}:role/([\w+=,.@-]+/)*)?[\w+=,.@-]{1,64}$`)
@@ -70,38 +72,38 @@ func (r *Role) Validate(v *runner.View) {
 		v.Problem("user_role", "%q is neither the name nor the ARN of an IAM role: write orders-backups, "+
 			"or arn:aws:iam::123456789012:role/orders-backups", r.UserRole)
 	}
-	if r.Endpoint != "" && !r.endpoint().IsValid() {
+	if r.Endpoint != "" && !r.parseEndpoint().IsValid() {
 		v.Problem("endpoint", "%q is not http:// and an IPv4 address: write it as http://10.0.0.2:1338", r.Endpoint)
 	}
 }
 
-// endpoint returns the other metadata service. It is not valid if there is none.
-func (r *Role) endpoint() netip.AddrPort {
+// parseEndpoint returns the address in imds.endpoint. The result is invalid if there is none.
+func (r *Role) parseEndpoint() netip.AddrPort {
 	text, plain := strings.CutPrefix(strings.TrimSuffix(r.Endpoint, "/"), "http://")
 	if !strings.Contains(text, ":") {
 		text += ":80"
 	}
-	at, _ := netip.ParseAddrPort(text) // what is no address is not IPv4
+	at, _ := netip.ParseAddrPort(text) // an unparsable address fails the IPv4 check below
 	if !plain || !at.Addr().Is4() || at.Port() == 0 {
 		return netip.AddrPort{}
 	}
 	return at
 }
 
-// Apply starts the proxy before the rules lead to it, and removes it after they have stopped to.
+// Apply starts the proxy before the rules redirect to it, and removes it only after they no longer do.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	switch {
 	case r.RootOnly == nil:
 		return nil
-	case !r.on():
-		return t.Ensure(ctx, append(noRules(), noProxy()...)...)
+	case !r.isEnabled():
+		return t.Ensure(ctx, append(removeRuleSteps(), removeProxySteps()...)...)
 	}
-	// The package's own service would load rules of somebody else.
+	// Keep the package's own service from starting: it would load unrelated rules.
 	if err := t.Ensure(ctx, apt.Packages{Names: []string{"nftables"}, Services: []string{"nftables"}}); err != nil {
 		return err
 	}
 	if r.UserRole == "" {
-		return t.Ensure(ctx, append(r.rules(), noProxy()...)...)
+		return t.Ensure(ctx, append(r.ruleSteps(), removeProxySteps()...)...)
 	}
-	return t.Ensure(ctx, append(r.proxy(), r.rules()...)...)
+	return t.Ensure(ctx, append(r.proxySteps(), r.ruleSteps()...)...)
 }

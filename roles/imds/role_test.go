@@ -18,7 +18,7 @@ const (
 	program   = "/usr/libexec/pgrun/pgrun"
 )
 
-func cluster(section string) roletest.Cluster {
+func newCluster(section string) roletest.Cluster {
 	return roletest.Cluster{Registry: roles.Registry(), Hosts: []roletest.Host{{
 		Name: "db1", Address: "10.0.0.11", Groups: []string{"etcd", "postgres"},
 		Sections: map[string]string{"imds": section, "pgbackrest": "{cipher_pass: a-password-of-16, " +
@@ -49,11 +49,11 @@ func newMachine() *machine {
 // converge applies a section twice, and returns the steps of the first run.
 func (m *machine) converge(t *testing.T, section string) *roletest.Steps {
 	t.Helper()
-	steps, err := cluster(section).Apply(t, "db1", "imds", m.Host, false)
+	steps, err := newCluster(section).Apply(t, "db1", "imds", m.Host, false)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
-	if again, err := cluster(section).Apply(t, "db1", "imds", m.Host, false); err != nil || len(again.Changed()) > 0 {
+	if again, err := newCluster(section).Apply(t, "db1", "imds", m.Host, false); err != nil || len(again.Changed()) > 0 {
 		t.Fatalf("the second run: %v\n%s", err, again)
 	}
 	return steps
@@ -62,7 +62,7 @@ func (m *machine) converge(t *testing.T, section string) *roletest.Steps {
 func TestApply(t *testing.T) {
 	for name, section := range map[string]string{"rejecting": rejecting, "proxying": proxying} {
 		m := newMachine()
-		if steps, err := cluster(section).Apply(t, "db1", "imds", m.Host, true); err != nil || m.table != "" {
+		if steps, err := newCluster(section).Apply(t, "db1", "imds", m.Host, true); err != nil || m.table != "" {
 			t.Fatalf("check mode: %v\n%s", err, steps)
 		}
 		roletest.Golden(t, name, m.converge(t, section).String())
@@ -120,7 +120,7 @@ func TestTurningOff(t *testing.T) {
 }
 
 func TestNotWantedWithoutASection(t *testing.T) {
-	c := cluster("{}")
+	c := newCluster("{}")
 	if v, _ := c.View(t, "db1", "imds"); runner.Wants(c.Role(t, "db1", "imds"), v) {
 		t.Error("the role runs where nobody asked for it")
 	}
@@ -136,7 +136,7 @@ func TestValidate(t *testing.T) {
 		"{root_only: true, endpoint: 'http://imds.example'}": "problem: endpoint: ",
 		"{root_only: true, endpoint: '10.0.0.2:80'}":         "problem: endpoint: ",
 	} {
-		got := strings.Join(cluster(section).Validate(t, "db1", "imds").Lines(), "\n")
+		got := strings.Join(newCluster(section).Validate(t, "db1", "imds").Lines(), "\n")
 		if !strings.HasPrefix(got, want) || want == "" && got != "" {
 			t.Errorf("%s: %q, want %q", section, got, want)
 		}
@@ -145,7 +145,7 @@ func TestValidate(t *testing.T) {
 
 func TestBackupsByRoleNeedAUserRole(t *testing.T) {
 	for section, want := range map[string]bool{rejecting: true, proxying: false, "root_only: false": false, "{}": false} {
-		got := strings.Join(cluster(section).Validate(t, "db1", "pgbackrest").Lines(), "\n")
+		got := strings.Join(newCluster(section).Validate(t, "db1", "pgbackrest").Lines(), "\n")
 		if strings.Contains(got, "problem: s3.key_type: is auto, and imds.root_only") != want {
 			t.Errorf("%s: %q", section, got)
 		}

@@ -13,15 +13,15 @@ import (
 )
 
 const (
-	units     = "/etc/systemd/system/"
+	unitDir   = "/etc/systemd/system/"
 	rulesUnit = "pgrun-imds.service"
 	rulesPath = "/etc/pgrun-imds.nft"
 	table     = "pgrun_imds"
-	// forget removes the table, whether it is there or not.
-	forget = "table inet " + table + "\ndelete table inet " + table + "\n"
-	// mark stands for the comment by which a rule is recognised: each version of nftables
-	// lists rules in its own way.
-	mark = "@MARK@"
+	// deleteTable removes the table, and succeeds even if it does not exist.
+	deleteTable = "table inet " + table + "\ndelete table inet " + table + "\n"
+	// commentPlaceholder stands for the comment that identifies pgrun's rules. They cannot be compared as text, because
+	// each version of nftables lists them differently.
+	commentPlaceholder = "@MARK@"
 )
 
 var (
@@ -31,14 +31,14 @@ var (
 	rulesTemplate string
 )
 
-// rules returns the steps that bring the rules into effect, now and at each boot.
-func (r *Role) rules() []modules.Module {
+// ruleSteps returns the steps that put the rules into effect, now and at each boot.
+func (r *Role) ruleSteps() []modules.Module {
 	type data struct {
 		Forget, Table, Address string
 		Port, Proxy            uint16
 	}
-	d := data{Forget: forget, Table: table}
-	if at := r.endpoint(); at.IsValid() {
+	d := data{Forget: deleteTable, Table: table}
+	if at := r.parseEndpoint(); at.IsValid() {
 		d.Address, d.Port = at.Addr().String(), at.Port()
 	}
 	if r.UserRole != "" {
@@ -46,35 +46,35 @@ func (r *Role) rules() []modules.Module {
 	}
 	text, err := modules.Render("rules", rulesTemplate, d)
 	if err != nil {
-		panic(err) // the template is embedded, and its data are plain
+		panic(err) // the template is embedded, and its data is simple
 	}
 	comment := fmt.Sprintf(`comment "pgrun %.6x"`, sha256.Sum256([]byte(text)))
-	text = strings.ReplaceAll(text, mark, comment)
+	text = strings.ReplaceAll(text, commentPlaceholder, comment)
 	return []modules.Module{
-		inEffect("only root reaches the metadata service", text, func(listed string) bool {
+		loadStep("only root reaches the metadata service", text, func(listed string) bool {
 			return strings.Count(listed, comment) == strings.Count(text, comment)
 		}),
 		modules.File{Path: rulesPath, Content: text, Attributes: modules.Root(0o644)},
-		modules.File{Path: units + rulesUnit, Content: rulesUnitText, Attributes: modules.Root(0o644)},
+		modules.File{Path: unitDir + rulesUnit, Content: rulesUnitText, Attributes: modules.Root(0o644)},
 		modules.Service{Name: rulesUnit},
 	}
 }
 
-func noRules() []modules.Module {
-	ended := modules.Service{Name: rulesUnit, Stopped: true, Disabled: true}
+func removeRuleSteps() []modules.Module {
+	stopped := modules.Service{Name: rulesUnit, Stopped: true, Disabled: true}
 	return []modules.Module{
-		ended,
-		inEffect("all users reach the metadata service", forget, func(listed string) bool { return listed == "" }),
-		modules.File{Path: units + rulesUnit, Absent: true},
-		ended, // systemd forgets it
+		stopped,
+		loadStep("all users reach the metadata service", deleteTable, func(listed string) bool { return listed == "" }),
+		modules.File{Path: unitDir + rulesUnit, Absent: true},
+		stopped, // again, so that systemd forgets the unit
 		modules.File{Path: rulesPath, Absent: true},
 	}
 }
 
-// inEffect loads a text in one transaction, unless the kernel's table is right.
-func inEffect(name, text string, right func(listed string) bool) modules.Module {
+// loadStep loads a ruleset in one transaction, unless the kernel's table is already correct.
+func loadStep(name, text string, right func(listed string) bool) modules.Module {
 	return modules.Func{Name: name, Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
-		listed, err := listing(ctx, r)
+		listed, err := listTable(ctx, r)
 		if err != nil {
 			return nil, modules.Hint(err, "imds.root_only needs nftables, and in a container the capability NET_ADMIN")
 		}
@@ -88,8 +88,8 @@ func inEffect(name, text string, right func(listed string) bool) modules.Module 
 	}}
 }
 
-// listing returns the table as the kernel has it, "" for none.
-func listing(ctx context.Context, r modules.Reader) (string, error) {
+// listTable returns the table as the kernel has it, or "" if there is none.
+func listTable(ctx context.Context, r modules.Reader) (string, error) {
 	argv := []string{"nft", "--stateless", "--numeric-protocol", "list", "table", "inet", table}
 	result, err := r.Query(ctx, modules.Command{Argv: argv})
 	exit, ran := errors.AsType[*modules.ExitError](err)
