@@ -11,16 +11,16 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-// host is the only one of its cluster.
-func host(group, source string) roletest.Cluster {
+// singleHost is the only one of its cluster.
+func singleHost(group, source string) roletest.Cluster {
 	return roletest.Cluster{Name: "orders", Registry: roles.Registry(), Hosts: []roletest.Host{{
 		Name: "h1", Address: "10.0.0.1", Groups: []string{group},
 		Sections: map[string]string{"apt_repo": source, "cluster": "postgres_version: 17"},
 	}}}
 }
 
-// checked runs the checks that ask the roles for their packages.
-func checked(t *testing.T, c roletest.Cluster, h *fake.Host) error {
+// runChecks runs the checks that ask the roles for their packages.
+func runChecks(t *testing.T, c roletest.Cluster, h *fake.Host) error {
 	t.Helper()
 	asking := []string{"apt_repo"}
 	if c.Hosts[0].Groups[0] == "postgres" {
@@ -35,7 +35,7 @@ func checked(t *testing.T, c roletest.Cluster, h *fake.Host) error {
 	return nil
 }
 
-func TestWhatIsInTheWayIsRefusedInTheChecks(t *testing.T) {
+func TestBlockersAreRefusedInTheChecks(t *testing.T) {
 	for _, c := range []struct{ group, file, want string }{
 		{"postgres", "/etc/postgresql/17/main/postgresql.conf", "17/main of Debian's own has port 5432"},
 		{"balancers", "/etc/haproxy/haproxy.cfg", "haproxy.cfg on h1 was written by somebody else"},
@@ -44,12 +44,12 @@ func TestWhatIsInTheWayIsRefusedInTheChecks(t *testing.T) {
 	} {
 		t.Run(c.group, func(t *testing.T) {
 			h := fake.New()
-			if err := checked(t, host(c.group, ""), h); err != nil {
+			if err := runChecks(t, singleHost(c.group, ""), h); err != nil {
 				t.Fatalf("a bare host: %v", err)
 			}
 			h.Put(c.file, "port = 5432\n")
 			h.SetUnit(modules.Unit{Name: "postgresql@17-main.service", ActiveState: "active"})
-			wantRefusal(t, checked(t, host(c.group, ""), h), c.want)
+			wantRefusal(t, runChecks(t, singleHost(c.group, ""), h), c.want)
 			if h.Log() != "" {
 				t.Errorf("the host was changed:\n%s", h.Log())
 			}
@@ -58,10 +58,10 @@ func TestWhatIsInTheWayIsRefusedInTheChecks(t *testing.T) {
 }
 
 func TestASourceIsRefusedInTheChecks(t *testing.T) {
-	c := host("balancers", "{source: folder, path: /srv}")
-	wantRefusal(t, checked(t, c, fake.New()), "has no index")
+	c := singleHost("balancers", "{source: folder, path: /srv}")
+	wantRefusal(t, runChecks(t, c, fake.New()), "has no index")
 	c.Tagged = true
-	if err := checked(t, c, fake.New()); err != nil {
+	if err := runChecks(t, c, fake.New()); err != nil {
 		t.Errorf("with tags: %v", err)
 	}
 }
@@ -76,30 +76,30 @@ func wantRefusal(t *testing.T, err error, want string) {
 	}
 }
 
-func jammy(source string) roletest.Cluster {
-	c := host("etcd", source)
+func jammyCluster(source string) roletest.Cluster {
+	c := singleHost("etcd", source)
 	c.Hosts[0].Facts = runner.Facts{OS: "ubuntu", Version: "22.04", Codename: "jammy"}
 	return c
 }
 
 func TestOldEtcdIsRefusedInTheChecks(t *testing.T) {
 	h := fake.New()
-	wantRefusal(t, checked(t, jammy(""), h), "etcd 3.3.25 is too old") // without lists
+	wantRefusal(t, runChecks(t, jammyCluster(""), h), "etcd 3.3.25 is too old") // without lists
 	h.Offer(fake.Package{Name: "etcd-server", Version: "3.3.25+dfsg-7"})
-	wantRefusal(t, checked(t, jammy(""), h), "etcd 3.3.25+dfsg-7 is too old")
-	wantRefusal(t, checked(t, jammy("source: distribution"), h), "apt.postgresql.org has no etcd")
+	wantRefusal(t, runChecks(t, jammyCluster(""), h), "etcd 3.3.25+dfsg-7 is too old")
+	wantRefusal(t, runChecks(t, jammyCluster("source: distribution"), h), "apt.postgresql.org has no etcd")
 	h.Offer(fake.Package{Name: "etcd-server", Version: "3.5.16-4"})
-	if err := checked(t, jammy(""), h); err != nil {
+	if err := runChecks(t, jammyCluster(""), h); err != nil {
 		t.Errorf("with a source of the host's own: %v", err)
 	}
 	h.Install(fake.Package{Name: "etcd-server", Version: "3.3.25+dfsg-7"})
-	wantRefusal(t, checked(t, jammy(""), h), "apt-get remove")
+	wantRefusal(t, runChecks(t, jammyCluster(""), h), "apt-get remove")
 }
 
-// The refusal advises a source with a newer etcd, so that source must get its turn.
+// The refusal recommends a source with a newer etcd, so the check must let that source be set up.
 func TestEtcdOfASourceThatIsNotSetUpYet(t *testing.T) {
 	for version, installed := range map[string]bool{"3.5.16-4": true, "3.3.25+dfsg-7": false} {
-		c, h := jammy("{source: folder, path: /srv/packages/}"), fake.New()
+		c, h := jammyCluster("{source: folder, path: /srv/packages/}"), fake.New()
 		h.Put("/srv/packages/Packages", "")
 		h.Offer(fake.Package{Name: "etcd-server", Version: "3.3.25+dfsg-7"})
 		h.Answer(func(modules.Command) (string, error) {
@@ -107,7 +107,7 @@ func TestEtcdOfASourceThatIsNotSetUpYet(t *testing.T) {
 			h.Offer(fake.Package{Name: "etcd-client", Version: version})
 			return "", nil
 		}, "apt-get", "update")
-		if err := checked(t, c, h); err != nil {
+		if err := runChecks(t, c, h); err != nil {
 			t.Fatal(err)
 		}
 		if steps, err := c.Apply(t, "h1", "apt_repo", h, false); err != nil {

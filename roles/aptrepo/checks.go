@@ -12,21 +12,21 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Actions are limited to check.
+// Actions returns the role's only action, check.
 func (r *Role) Actions() []runner.Action {
-	return []runner.Action{{Name: "check", Unanimous: true, Do: r.check}}
+	return []runner.Action{{Name: "check", Unanimous: true, Do: r.checkHost}}
 }
 
-// check refuses a source that cannot be set up, and a host on which a role would not install its
-// packages, before any host is changed.
-func (r *Role) check(ctx context.Context, t *runner.Target) error {
-	if !t.Tagged { // tags may leave the role out
+// checkHost runs before any host is changed. It rejects a source that cannot be set up, and a host on which a role
+// would refuse to install its packages.
+func (r *Role) checkHost(ctx context.Context, t *runner.Target) error {
+	if !t.Tagged { // with tags, the role may be skipped
 		if err := r.refuseSource(ctx, t); err != nil {
 			return err
 		}
 	}
-	// The check of postgres asks on its hosts. It follows that of etcd, whose advice must come
-	// before Patroni's where both refuse a change.
+	// On database hosts, the check of the role postgres does this. It runs after etcd's check, whose advice must come
+	// before Patroni's if both refuse a change.
 	if t.Host.In("postgres") {
 		return nil
 	}
@@ -37,14 +37,14 @@ func (r *Role) check(ctx context.Context, t *runner.Target) error {
 func (r *Role) refuseSource(ctx context.Context, t *runner.Target) error {
 	switch r.Source {
 	case PGDG, Mirror:
-		return refuseConflict(ctx, t, r.repository(t.Facts.Codename))
+		return refuseConflict(ctx, t, r.buildRepository(t.Facts.Codename))
 	case Folder:
-		return r.checkFolder(ctx, t)
+		return r.checkDirectory(ctx, t)
 	}
 	return nil
 }
 
-// Validate reports keys that do not go with the source.
+// Validate reports keys that do not fit the source.
 func (r *Role) Validate(v *runner.View) {
 	switch r.Source {
 	case PGDG, Mirror:
@@ -52,7 +52,7 @@ func (r *Role) Validate(v *runner.View) {
 	case Folder:
 		r.validateUnused(v)
 		if !path.IsAbs(r.Path) {
-			v.Problem("path", "%q is not an absolute path of a folder on the host", r.Path)
+			v.Problem("path", "%q is not an absolute path of a directory on the host", r.Path)
 		}
 		validateWords(v, "path", r.Path)
 	case Distribution:
@@ -65,7 +65,7 @@ func (r *Role) Validate(v *runner.View) {
 	}
 }
 
-// validateUnused finds what the source has no use for.
+// validateUnused reports keys that the source does not use.
 func (r *Role) validateUnused(v *runner.View) {
 	for _, given := range []struct {
 		key   string
@@ -91,8 +91,8 @@ func (r *Role) validateRepository(v *runner.View) {
 	validateWords(v, "suites", r.Suites...)
 	validateWords(v, "components", r.Components...)
 	switch {
-	case !slices.ContainsFunc(r.Suites, flat):
-	case !slices.ContainsFunc(r.Suites, func(suite string) bool { return !flat(suite) }):
+	case !slices.ContainsFunc(r.Suites, isFlatSuite):
+	case !slices.ContainsFunc(r.Suites, func(suite string) bool { return !isFlatSuite(suite) }):
 		if len(r.Components) > 0 {
 			v.Problem("components", "does not go with a flat repository, whose suite ends in a slash: leave it out")
 		}
@@ -102,16 +102,16 @@ func (r *Role) validateRepository(v *runner.View) {
 	r.validateKey(v)
 }
 
-// flat reports whether a suite is the folder of a flat repository.
-func flat(suite string) bool { return strings.HasSuffix(suite, "/") }
+// isFlatSuite reports whether a suite is the directory of a flat repository.
+func isFlatSuite(suite string) bool { return strings.HasSuffix(suite, "/") }
 
 var oneWord = regexp.MustCompile(`^[!-~]+$`)
 
-// validateWords keeps apart what apt separates by blanks.
+// validateWords requires each value to be one word, since apt splits on whitespace.
 func validateWords(v *runner.View, key string, values ...string) {
 	for _, value := range values {
 		if value != "" && !oneWord.MatchString(value) {
-			v.Problem(key, "%q is more than one word, or holds what apt cannot read", value)
+			v.Problem(key, "%q is more than one word, or has characters that apt cannot read", value)
 		}
 	}
 }
@@ -128,14 +128,14 @@ func validateURI(v *runner.View, uri string) {
 
 var wholeFingerprint = regexp.MustCompile(`^[0-9A-F]{40}$`)
 
-// validateKey compares the key with its fingerprint before any host is asked.
+// validateKey checks the key against its fingerprint before any host is contacted.
 func (r *Role) validateKey(v *runner.View) {
-	want := fingerprint(r.Fingerprint)
+	want := normalizeFingerprint(r.Fingerprint)
 	switch {
 	case r.Key == "" && want == "":
 		return
 	case r.Key == "":
-		v.Problem("key", "is missing: the fingerprint alone does not say which key")
+		v.Problem("key", "is missing: a fingerprint needs the key itself")
 		return
 	case !wholeFingerprint.MatchString(want):
 		v.Problem("fingerprint", "must be the key's whole fingerprint, 40 hexadecimal digits, as `gpg --show-keys` prints it")
@@ -145,11 +145,12 @@ func (r *Role) validateKey(v *runner.View) {
 	case err != nil:
 		v.Problem("key", "%v", err)
 	case have.Fingerprint != want:
-		v.Problem("fingerprint", "is %s, but the key's is %s: get the key from its owner again, and compare the fingerprint by another way", want, have.Fingerprint)
+		v.Problem("fingerprint", "is %s, but the key's is %s: get the key from its owner again, and compare the "+
+			"fingerprint through another channel", want, have.Fingerprint)
 	}
 }
 
-// fingerprint takes a fingerprint as people copy it.
-func fingerprint(text string) string {
+// normalizeFingerprint removes spaces from a pasted fingerprint and converts it to upper case.
+func normalizeFingerprint(text string) string {
 	return strings.ToUpper(strings.Join(strings.Fields(text), ""))
 }

@@ -13,23 +13,23 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// maxEntries bounds how much of a folder is looked at; a whole copy of PGDG
-// has less.
+// maxEntries limits how many directory entries are checked. A full copy of PGDG has fewer.
 const maxEntries = 100_000
 
-// checkFolder refuses a folder that apt could not read, or into which anybody
-// but root could put a package: root installs what lies there, unsigned.
-func (r *Role) checkFolder(ctx context.Context, t *runner.Target) error {
-	w := walk{reader: t}
-	why, err := w.way(ctx, r.Path)
+// checkDirectory rejects a directory that apt could not read, or that anyone but root could add a package to: root
+// installs its packages without checking signatures.
+func (r *Role) checkDirectory(ctx context.Context, t *runner.Target) error {
+	w := permissionWalker{reader: t}
+	why, err := w.checkParents(ctx, r.Path)
 	if err == nil && why == "" {
-		why, err = w.below(ctx, r.Path)
+		why, err = w.checkContents(ctx, r.Path)
 	}
 	if err != nil {
 		return err
 	}
 	if why != "" {
-		return runner.Refuse("apt_repo: root installs what lies in %s on %s, and no signature is checked, but %s", r.Path, t.Host.Name, why)
+		return runner.Refuse("apt_repo: root installs the packages in %s on %s, and no signature is checked, but %s", r.Path,
+			t.Host.Name, why)
 	}
 	for _, index := range []string{"Packages", "Packages.gz", "Packages.xz"} {
 		_, err := t.Lstat(ctx, path.Join(r.Path, index))
@@ -45,17 +45,16 @@ func (r *Role) checkFolder(ctx context.Context, t *runner.Target) error {
 		Next("copy it to the host with the packages")
 }
 
-// walk looks for what others than root could change.
-type walk struct {
+// permissionWalker looks for paths that users other than root could change.
+type permissionWalker struct {
 	reader  modules.Reader
 	entries int
 }
 
-// way looks at the folder and at all that it lies in. One that is not there is
-// no danger.
-func (w *walk) way(ctx context.Context, folder string) (string, error) {
+// checkParents checks the directory and all its parents. A missing one is harmless.
+func (w *permissionWalker) checkParents(ctx context.Context, dir string) (string, error) {
 	place := "/"
-	for _, part := range strings.Split(path.Clean(folder), "/") {
+	for _, part := range strings.Split(path.Clean(dir), "/") {
 		place = path.Join(place, part)
 		stat, err := w.reader.Lstat(ctx, place)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -64,17 +63,16 @@ func (w *walk) way(ctx context.Context, folder string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if why := open(place, stat); why != "" {
+		if why := whyInsecure(place, stat); why != "" {
 			return why, nil
 		}
 	}
 	return "", nil
 }
 
-// below looks at everything in the folder: apt reads the index, and whatever
-// file that names.
-func (w *walk) below(ctx context.Context, folder string) (string, error) {
-	names, err := w.reader.ReadDir(ctx, folder)
+// checkContents checks everything in the directory, since apt reads the index and any file that it names.
+func (w *permissionWalker) checkContents(ctx context.Context, dir string) (string, error) {
+	names, err := w.reader.ReadDir(ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
@@ -83,9 +81,10 @@ func (w *walk) below(ctx context.Context, folder string) (string, error) {
 	}
 	for _, name := range names {
 		if w.entries++; w.entries > maxEntries {
-			return fmt.Sprintf("it holds more than %d files, too many to look at: name the folder that holds the packages alone", maxEntries), nil
+			return fmt.Sprintf("it holds more than %d files, too many to check: name a directory that holds only the packages",
+				maxEntries), nil
 		}
-		place := path.Join(folder, name)
+		place := path.Join(dir, name)
 		stat, err := w.reader.Lstat(ctx, place)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -93,9 +92,9 @@ func (w *walk) below(ctx context.Context, folder string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		why := open(place, stat)
+		why := whyInsecure(place, stat)
 		if why == "" && stat.Mode.IsDir() {
-			why, err = w.below(ctx, place)
+			why, err = w.checkContents(ctx, place)
 		}
 		if why != "" || err != nil {
 			return why, err
@@ -104,25 +103,26 @@ func (w *walk) below(ctx context.Context, folder string) (string, error) {
 	return "", nil
 }
 
-// plainPath is a path that means the same to a shell.
+// plainPath matches paths that need no shell quoting.
 var plainPath = regexp.MustCompile(`^/[A-Za-z0-9/._+~:=@%-]*$`)
 
-// open says how somebody else than root could change a place, and what to do.
-// That somebody may have chosen the name, and operators paste commands.
-func open(place string, stat *modules.Stat) string {
+// whyInsecure returns how a user other than root could change a path, and what to do. That user may have chosen the
+// name, and operators paste commands, so unusual names are kept out of commands.
+func whyInsecure(place string, stat *modules.Stat) string {
 	own, shut := "chown root:root "+place, "chmod go-w "+place
 	if !plainPath.MatchString(place) {
 		place, own, shut = fmt.Sprintf("%+q", place), "remove it", "remove it"
 	}
 	switch {
 	case stat.Mode&fs.ModeSymlink != 0:
-		return fmt.Sprintf("%s is a symbolic link to %s: name the folder itself, and put files instead of links into it", place, stat.Target)
+		return fmt.Sprintf("%s is a symbolic link to %s: name the directory itself, and put files instead of links into it",
+			place, stat.Target)
 	case !stat.Mode.IsDir() && !stat.Mode.IsRegular():
-		return fmt.Sprintf("%s is neither a folder nor a file (%s): take it away", place, stat.Mode)
+		return fmt.Sprintf("%s is neither a directory nor a file (%s): remove it", place, stat.Mode)
 	case stat.UID != 0:
 		return fmt.Sprintf("%s belongs to %s: %s", place, stat.Owner, own)
 	case stat.Mode.Perm()&0o022 != 0:
-		return fmt.Sprintf("others than root can write to %s (%04o): %s", place, modules.Bits(stat.Mode), shut)
+		return fmt.Sprintf("users other than root can write to %s (%04o): %s", place, modules.Bits(stat.Mode), shut)
 	}
 	return ""
 }

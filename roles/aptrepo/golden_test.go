@@ -19,7 +19,7 @@ func TestGolden(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := fake.New()
 			h.Put("/srv/packages/Packages", "")
-			steps, err := inventory(section).Apply(t, "db1", Name, h, true)
+			steps, err := newInventory(section).Apply(t, "db1", Name, h, true)
 			if err != nil {
 				t.Fatalf("%v\n%s", err, steps)
 			}
@@ -28,8 +28,8 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-func TestFolderWithoutAnIndexIsRefused(t *testing.T) {
-	_, err := inventory("{source: folder, path: /srv}").Apply(t, "db1", Name, fake.New(), false)
+func TestDirectoryWithoutAnIndexIsRefused(t *testing.T) {
+	_, err := newInventory("{source: folder, path: /srv}").Apply(t, "db1", Name, fake.New(), false)
 	if !runner.IsRefused(err) || !strings.Contains(err.Error(), "dpkg-scanpackages") {
 		t.Errorf("%v", err)
 	}

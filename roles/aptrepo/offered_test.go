@@ -20,7 +20,7 @@ func TestOldPgBouncerIsRefusedInTheChecks(t *testing.T) {
 		"installed":         {installed: "1.18.0-1", offered: "1.26.1-1", want: "held-packages pgbouncer`"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, h := host("balancers", x.source), fake.New()
+			c, h := singleHost("balancers", x.source), fake.New()
 			c.Hosts[0].Groups = append(c.Hosts[0].Groups, "poolers")
 			if x.sources != "" {
 				h.Put("/etc/apt/sources.list.d/pgrun.sources", x.sources)
@@ -31,7 +31,7 @@ func TestOldPgBouncerIsRefusedInTheChecks(t *testing.T) {
 			if x.offered != "" {
 				h.Offer(fake.Package{Name: "pgbouncer", Version: x.offered})
 			}
-			if err := checked(t, c, h); x.want != "" {
+			if err := runChecks(t, c, h); x.want != "" {
 				wantRefusal(t, err, x.want)
 			} else if err != nil {
 				t.Error(err)

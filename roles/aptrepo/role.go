@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Name of the role in the registry.
+// Name is the name of the role in the registry.
 const Name = "apt_repo"
 
 // The sources of packages.
@@ -26,11 +26,10 @@ const (
 	Folder       = "folder"
 )
 
-// Fingerprint of the key that signs apt.postgresql.org, whole: short key ids
-// can be forged.
+// Fingerprint is the full fingerprint of the key that signs apt.postgresql.org. Short key IDs can be forged.
 const Fingerprint = "B97B0AFCAA1A47F044F244A07FCC7D46ACCC4CF8"
 
-// Where the module keeps what is pgrun's.
+// The locations of pgrun's apt source and its key.
 const (
 	sourcesDir = "/etc/apt/sources.list.d"
 	ownSources = "pgrun.sources"
@@ -42,13 +41,12 @@ const (
 //go:embed pgdg.asc
 var pgdgKey []byte
 
-// Role says where apt takes PostgreSQL and its companions from.
+// Role is the section apt_repo: where apt gets PostgreSQL and related packages.
 type Role struct {
-	// Where the packages come from. pgdg is apt.postgresql.org, which has every
-	// supported major version for every release soon after it is published. mirror
-	// is a copy of it, or another signed repository. folder is a folder of .deb
-	// files on the host, for hosts without a network. distribution adds no
-	// repository to those that the host has.
+	// Where the packages come from. pgdg is apt.postgresql.org, which has every supported major version for every
+	// distribution release soon after it is published. mirror is a copy of it, or another signed repository. folder is a
+	// directory of .deb files on the host, for hosts without a network. distribution adds no repository to those that the
+	// host has.
 	Source string `yaml:"source"`
 	// The repository's addresses. pgdg has a default,
 	// https://apt.postgresql.org/pub/repos/apt; mirror needs one. A proxy is a
@@ -67,17 +65,16 @@ type Role struct {
 	// The fingerprint of the key, all 40 digits. A key with another one is
 	// refused.
 	Fingerprint string `yaml:"fingerprint"`
-	// The folder on the host, where the source is folder. It needs an index of its
-	// packages (Packages, Packages.gz or Packages.xz), as `dpkg-scanpackages`
-	// writes it. Nothing there is signed, so all of it and the folders above must
-	// belong to root, have no links among them, and be writable by nobody else.
+	// The directory on the host, for source: folder. It needs a package index (Packages, Packages.gz or Packages.xz), as
+	// written by `dpkg-scanpackages`. Nothing in it is signed, so the directory, its contents and its parents must belong
+	// to root, be writable only by root, and not be symbolic links.
 	Path string `yaml:"path"`
 }
 
 // New returns the section with its defaults.
 func New() runner.Role { return &Role{Source: PGDG} }
 
-// BaseRole has built-in playbooks run the role without a section too.
+// BaseRole makes the built-in playbooks run the role even if it has no section.
 func (*Role) BaseRole() {}
 
 // Apply sets the repository up, and installs from it what the host's roles need.
@@ -85,34 +82,34 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	if err := r.ensureSource(ctx, t); err != nil {
 		return err
 	}
-	return install(ctx, t)
+	return installAll(ctx, t)
 }
 
-// ensureSource adds the repository, or takes an earlier one away.
+// ensureSource adds the repository, or removes one from an earlier run.
 func (r *Role) ensureSource(ctx context.Context, t *runner.Target) error {
 	if err := r.refuseSource(ctx, t); err != nil {
 		return err
 	}
 	switch r.Source {
 	case PGDG, Mirror:
-		return t.Ensure(ctx, apt.Packages{Names: []string{"ca-certificates"}}, r.repository(t.Facts.Codename))
+		return t.Ensure(ctx, apt.Packages{Names: []string{"ca-certificates"}}, r.buildRepository(t.Facts.Codename))
 	case Folder:
 		return t.Ensure(ctx, apt.Repository{
-			Name: "pgrun", URIs: []string{r.folderURI()}, Suites: []string{"./"}, Trusted: true,
-		}, noKey())
+			Name: "pgrun", URIs: []string{r.directoryURI()}, Suites: []string{"./"}, Trusted: true,
+		}, removeKeyStep())
 	default:
-		return t.Ensure(ctx, // of an earlier choice
+		return t.Ensure(ctx, // remove the files of an earlier source
 			modules.File{Path: sourcesDir + "/" + ownSources, Absent: true},
 			modules.File{Path: "/var/lib/pgrun/apt/pgrun", Absent: true},
-			noKey(),
+			removeKeyStep(),
 		)
 	}
 }
 
-// noKey takes the key of an earlier choice away.
-func noKey() modules.File { return modules.File{Path: ownKey, Absent: true} }
+// removeKeyStep removes the key of an earlier source.
+func removeKeyStep() modules.File { return modules.File{Path: ownKey, Absent: true} }
 
-func (r *Role) repository(codename string) apt.Repository {
+func (r *Role) buildRepository(codename string) apt.Repository {
 	repository := apt.Repository{
 		Name: "pgrun", URIs: r.URIs, Suites: r.Suites, Components: r.Components,
 		Key: pgdgKey, Fingerprint: Fingerprint,
@@ -123,66 +120,67 @@ func (r *Role) repository(codename string) apt.Repository {
 	if len(repository.Suites) == 0 {
 		repository.Suites = []string{codename + "-pgdg"}
 	}
-	if len(repository.Components) == 0 && !flat(repository.Suites[0]) {
+	if len(repository.Components) == 0 && !isFlatSuite(repository.Suites[0]) {
 		repository.Components = []string{"main"}
 	}
 	if r.Key != "" {
-		repository.Key, repository.Fingerprint = []byte(r.Key), fingerprint(r.Fingerprint)
+		repository.Key, repository.Fingerprint = []byte(r.Key), normalizeFingerprint(r.Fingerprint)
 	}
 	return repository
 }
 
-// published tells roles that choose by apt's candidates where the packages will come from.
+// published is the package source, for roles that decide based on apt's candidate versions.
 type published struct {
 	Source string
-	URIs   []string // of a repository that the operator fills
+	URIs   []string // of a repository that the operator maintains
 }
 
-// Publish tells of any source but apt.postgresql.org itself.
+// Publish shares the source, unless it is apt.postgresql.org itself.
 func (r *Role) Publish(*runner.View) any {
 	switch {
 	case r.Source == Folder:
-		return published{Source: Folder, URIs: []string{r.folderURI()}}
+		return published{Source: Folder, URIs: []string{r.directoryURI()}}
 	case r.Source == Distribution || len(r.URIs) > 0:
 		return published{Source: r.Source, URIs: r.URIs}
 	}
 	return nil
 }
 
-func (r *Role) folderURI() string { return "file:" + strings.TrimRight(r.Path, "/") }
+func (r *Role) directoryURI() string { return "file:" + strings.TrimRight(r.Path, "/") }
 
-// Adds reports whether the host gets a source beside those that it has.
+// Adds reports whether pgrun adds an apt source to the host.
 func Adds(v *runner.View) bool {
-	told, _ := runner.Published[published](v.Host, Name)
-	return told.Source != Distribution
+	data, _ := runner.Published[published](v.Host, Name)
+	return data.Source != Distribution
 }
 
-// Awaited reports whether the inventory names a mirror or a folder that apt does not read yet.
-// Until it does, nobody knows which versions it will offer.
+// Awaited reports whether the inventory names a mirror or a directory that apt does not read yet. Until it does, the
+// available versions are unknown.
 func Awaited(ctx context.Context, o *runner.Observer) (bool, error) {
-	told, _ := runner.Published[published](o.Host, Name)
-	if len(told.URIs) == 0 {
+	data, _ := runner.Published[published](o.Host, Name)
+	if len(data.URIs) == 0 {
 		return false, nil
 	}
-	there, err := reads(ctx, o, told.URIs)
+	there, err := hasSourceURIs(ctx, o, data.URIs)
 	return err == nil && !there, err
 }
 
 // pgdgURI is the repository of the source pgdg, unless the inventory names others.
 const pgdgURI = "https://apt.postgresql.org/pub/repos/apt"
 
-// Offered returns the version of a package that apt would install, "" while that is not known: apt
-// has no lists, or does not read the inventory's source yet. A guest leaves the question to its owner.
+// Offered returns the version of a package that apt would install. It returns "" while that is unknown, because apt has
+// no package lists or does not read the inventory's source yet. It also returns "" on a guest, whose owning cluster
+// manages the packages.
 func Offered(ctx context.Context, o *runner.Observer, name string) (string, error) {
 	if o.Host.Guest() {
 		return "", nil
 	}
-	if told, _ := runner.Published[published](o.Host, Name); told.Source != Distribution {
-		uris := told.URIs
+	if data, _ := runner.Published[published](o.Host, Name); data.Source != Distribution {
+		uris := data.URIs
 		if len(uris) == 0 {
 			uris = []string{pgdgURI}
 		}
-		there, err := reads(ctx, o, uris)
+		there, err := hasSourceURIs(ctx, o, uris)
 		if err != nil {
 			return "", err
 		}
@@ -191,14 +189,14 @@ func Offered(ctx context.Context, o *runner.Observer, name string) (string, erro
 		}
 	}
 	candidates, err := apt.Candidates(ctx, o, name)
-	if err != nil { // the installation tells of apt's trouble, which apt_repo may still mend
+	if err != nil { // the installation step reports apt errors, and apt_repo may still fix them
 		return "", context.Cause(ctx)
 	}
 	return candidates[name], nil
 }
 
-// reads reports whether pgrun's source for apt has these URIs.
-func reads(ctx context.Context, r modules.Reader, uris []string) (bool, error) {
+// hasSourceURIs reports whether pgrun's apt source has these URIs.
+func hasSourceURIs(ctx context.Context, r modules.Reader, uris []string) (bool, error) {
 	text, err := r.ReadFile(ctx, sourcesDir+"/"+ownSources, modules.MaxFile)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err

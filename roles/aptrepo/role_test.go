@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-func inventory(section string) roletest.Cluster {
+func newInventory(section string) roletest.Cluster {
 	return roletest.Cluster{
 		Registry: runner.Registry{{Name: Name, New: New}},
 		Hosts:    []roletest.Host{{Name: "db1", Address: "10.0.0.1", Sections: map[string]string{Name: section}}},
@@ -52,7 +52,7 @@ func TestValidate(t *testing.T) {
 		"{" + key + "fingerprint: '" + Fingerprint + "'}":                                "",
 		"{" + key + "fingerprint: 'B97B 0AFC AA1A 47F0 44F2  44A0 7FCC 7D46 ACCC 4CF8'}": "",
 	} {
-		got := strings.Join(inventory(section).Validate(t, "db1", Name).Lines(), "\n")
+		got := strings.Join(newInventory(section).Validate(t, "db1", Name).Lines(), "\n")
 		if want == "" && got != "" || !strings.HasPrefix(got, want) {
 			t.Errorf("%q reports %q, want %q", section, got, want)
 		}
@@ -77,18 +77,19 @@ func TestEmbeddedKeyHasTheFingerprint(t *testing.T) {
 }
 
 func TestRepository(t *testing.T) {
-	pgdg := New().(*Role).repository("bookworm")
+	pgdg := New().(*Role).buildRepository("bookworm")
 	if got := pgdg.Suites; !slices.Equal(got, []string{"bookworm-pgdg"}) {
 		t.Errorf("suites of PGDG are %q", got)
 	}
 	if pgdg.Fingerprint != Fingerprint || pgdg.Trusted {
 		t.Errorf("PGDG is not pinned: %+v", pgdg)
 	}
-	flat := (&Role{Source: Mirror, URIs: []string{"http://m"}, Suites: []string{"./"}}).repository("trixie")
+	flat := (&Role{Source: Mirror, URIs: []string{"http://m"}, Suites: []string{"./"}}).buildRepository("trixie")
 	if len(flat.Components) > 0 {
 		t.Errorf("apt reads no flat repository with components: %q", flat.Components)
 	}
-	mirror := (&Role{Source: Mirror, URIs: []string{"http://m"}, Suites: []string{"s"}, Components: []string{"c"}, Key: "k", Fingerprint: "aa bb"}).repository("trixie")
+	mirror := (&Role{Source: Mirror, URIs: []string{"http://m"}, Suites: []string{"s"}, Components: []string{"c"},
+		Key: "k", Fingerprint: "aa bb"}).buildRepository("trixie")
 	if string(mirror.Key) != "k" || mirror.Fingerprint != "AABB" || mirror.URIs[0] != "http://m" || mirror.Suites[0] != "s" || mirror.Components[0] != "c" {
 		t.Errorf("the mirror is %+v", mirror)
 	}

@@ -14,14 +14,14 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// source is one that apt reads on the host.
+// source is an apt source on the host.
 type source struct {
 	uris, suites []string
 	signedBy     string // the key's file, or the key
 }
 
-// refuseConflict finds another file that has the repository with another key:
-// apt would then read no source at all, ours or the host's.
+// refuseConflict fails if another file lists the same repository with a different key: apt would then read no sources
+// at all.
 func refuseConflict(ctx context.Context, t *runner.Target, ours apt.Repository) error {
 	files, err := sourceFiles(ctx, t)
 	if err != nil {
@@ -35,11 +35,11 @@ func refuseConflict(ctx context.Context, t *runner.Target, ours apt.Repository) 
 		if err != nil {
 			return err
 		}
-		for _, s := range parse(file, string(text)) {
-			if uri, suite := s.common(ours); uri != "" && s.signedBy != "" && s.signedBy != ownKey {
+		for _, s := range parseSources(file, string(text)) {
+			if uri, suite := s.findOverlap(ours); uri != "" && s.signedBy != "" && s.signedBy != ownKey {
 				return runner.Refusing("apt_repo: %s on %s has %s %s too, with another key", file, t.Host.Name, uri, suite).
 					Because("apt reads no source at all then").
-					Next("remove it there, since pgrun brings it").
+					Next("remove it there, since pgrun adds it").
 					Next("or leave the packages to it (apt_repo: {source: distribution})")
 			}
 		}
@@ -47,7 +47,7 @@ func refuseConflict(ctx context.Context, t *runner.Target, ours apt.Repository) 
 	return nil
 }
 
-// sourceFiles are the files that apt reads, but for ours.
+// sourceFiles returns apt's source files, except pgrun's.
 func sourceFiles(ctx context.Context, r modules.Reader) ([]string, error) {
 	names, err := r.ReadDir(ctx, sourcesDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -62,8 +62,8 @@ func sourceFiles(ctx context.Context, r modules.Reader) ([]string, error) {
 	return files, nil
 }
 
-// common returns what the source shares with a repository, "" when nothing.
-func (s source) common(ours apt.Repository) (uri, suite string) {
+// findOverlap returns the URI and suite that the source shares with a repository, or "" if there are none.
+func (s source) findOverlap(ours apt.Repository) (uri, suite string) {
 	for _, uri := range s.uris {
 		same := func(other string) bool { return strings.TrimRight(other, "/") == strings.TrimRight(uri, "/") }
 		if !slices.ContainsFunc(ours.URIs, same) {
@@ -78,7 +78,7 @@ func (s source) common(ours apt.Repository) (uri, suite string) {
 	return "", ""
 }
 
-func parse(file, text string) []source {
+func parseSources(file, text string) []source {
 	if path.Ext(file) == ".list" {
 		return parseLines(text)
 	}
@@ -112,8 +112,7 @@ func parseLines(text string) []source {
 	return list
 }
 
-// parseStanzas reads deb822: fields over several lines, and an empty line
-// between two sources.
+// parseStanzas parses the deb822 format: fields may span lines, and an empty line separates sources.
 func parseStanzas(text string) []source {
 	var list []source
 	fields, field := map[string]string{}, ""
@@ -136,10 +135,10 @@ func parseStanzas(text string) []source {
 	return list
 }
 
-// install brings the packages of all roles that this run applies to the host. Where one
-// of them refuses the host, none of them comes early: each role then installs its own,
-// until that one says why it does not go on.
-func install(ctx context.Context, t *runner.Target) error {
+// installAll installs the packages of all roles that this run applies to the host. If any role rejects the host,
+// nothing is installed here: each role then installs its own packages, until the run reaches the role that reports the
+// error.
+func installAll(ctx context.Context, t *runner.Target) error {
 	list, err := t.Installations(ctx)
 	var together apt.Together
 	switch {
@@ -152,7 +151,7 @@ func install(ctx context.Context, t *runner.Target) error {
 	for _, m := range list {
 		packages, ok := m.(apt.Packages)
 		if !ok {
-			return fmt.Errorf("%s is no installation of packages", m)
+			return fmt.Errorf("%s is not a package installation", m)
 		}
 		together = append(together, packages)
 	}

@@ -36,7 +36,7 @@ func TestAnotherSourceOfTheSameSuiteIsRefused(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := fake.New()
 			h.Put(c.file, c.text)
-			_, err := inventory("").Apply(t, "db1", Name, h, true)
+			_, err := newInventory("").Apply(t, "db1", Name, h, true)
 			if runner.IsRefused(err) != c.refused || !c.refused && err != nil {
 				t.Fatalf("the error is %v", err)
 			}
@@ -56,7 +56,7 @@ func TestAnotherSourceLeavesNothingOfTheLast(t *testing.T) {
 		h.Install(fake.Package{Name: "ca-certificates", Version: "1"})
 		h.Put("/srv/packages/Packages", "")
 		for _, section := range []string{"", section} {
-			if steps, err := inventory(section).Apply(t, "db1", Name, h, false); err != nil {
+			if steps, err := newInventory(section).Apply(t, "db1", Name, h, false); err != nil {
 				t.Fatalf("%v\n%s", err, steps)
 			}
 		}
@@ -69,40 +69,46 @@ func TestAnotherSourceLeavesNothingOfTheLast(t *testing.T) {
 	}
 }
 
-// What lies in the folder is installed by root, unsigned.
-func TestAFolderThatOthersCanWriteIsRefused(t *testing.T) {
-	const folder, index = "/srv/packages", "/srv/packages/Packages"
+// Root installs the packages in the directory without checking signatures.
+func TestADirectoryThatOthersCanWriteIsRefused(t *testing.T) {
+	const dir, index = "/srv/packages", "/srv/packages/Packages"
 	mode := func(mode fs.FileMode) modules.Attributes { return modules.Attributes{Mode: mode} }
 	for name, c := range map[string]struct {
 		spoil func(h *fake.Host)
 		want  string // "" is no refusal
 	}{
-		"root's":                     {func(*fake.Host) {}, ""},
-		"for others to write":        {func(h *fake.Host) { h.PutDir(folder, mode(0o777)) }, "chmod go-w /srv/packages"},
-		"for others, sticky":         {func(h *fake.Host) { h.PutDir(folder, mode(fs.ModeSticky|0o777)) }, "chmod go-w /srv/packages"},
-		"for a group to write":       {func(h *fake.Host) { h.PutDir(folder, mode(0o775)) }, "chmod go-w /srv/packages"},
-		"somebody else's":            {func(h *fake.Host) { h.PutDir(folder, modules.Attributes{Owner: "bob"}) }, "/srv/packages belongs to bob"},
+		"root's":              {func(*fake.Host) {}, ""},
+		"for others to write": {func(h *fake.Host) { h.PutDir(dir, mode(0o777)) }, "chmod go-w /srv/packages"},
+		"for others, sticky": {func(h *fake.Host) { h.PutDir(dir, mode(fs.ModeSticky|0o777)) },
+			"chmod go-w /srv/packages"},
+		"for a group to write": {func(h *fake.Host) { h.PutDir(dir, mode(0o775)) }, "chmod go-w /srv/packages"},
+		"somebody else's": {func(h *fake.Host) { h.PutDir(dir, modules.Attributes{Owner: "bob"}) },
+			"/srv/packages belongs to bob"},
 		"below somebody else's":      {func(h *fake.Host) { h.PutDir("/srv", modules.Attributes{Owner: "bob"}) }, "/srv belongs to bob"},
 		"below one for all to write": {func(h *fake.Host) { h.PutDir("/srv", mode(0o777)) }, "chmod go-w /srv"},
 		"an index for all to write":  {func(h *fake.Host) { h.Put(index, "", mode(0o666)) }, "chmod go-w /srv/packages/Packages"},
-		"a package of another":       {func(h *fake.Host) { h.Put(folder+"/pool/a.deb", "", modules.Attributes{Owner: "bob"}) }, "chown root:root /srv/packages/pool/a.deb"},
-		"a folder in it":             {func(h *fake.Host) { h.PutDir(folder+"/pool", mode(0o775)) }, "chmod go-w /srv/packages/pool"},
-		"a name to paste":            {func(h *fake.Host) { h.Put(folder+"/a;reboot", "", modules.Attributes{Owner: "bob"}) }, `"/srv/packages/a;reboot" belongs to bob: remove it`},
-		"a name to paste, root's":    {func(h *fake.Host) { h.Put(folder+"/$(id)", "", mode(0o666)) }, `remove it`},
-		"a link in it":               {func(h *fake.Host) { h.PutLink(folder+"/a.deb", "/home/bob/a.deb") }, "/srv/packages/a.deb is a symbolic link to /home/bob/a.deb"},
+		"a package of another": {func(h *fake.Host) { h.Put(dir+"/pool/a.deb", "", modules.Attributes{Owner: "bob"}) },
+			"chown root:root /srv/packages/pool/a.deb"},
+		"a folder in it": {func(h *fake.Host) { h.PutDir(dir+"/pool", mode(0o775)) },
+			"chmod go-w /srv/packages/pool"},
+		"a name to paste": {func(h *fake.Host) { h.Put(dir+"/a;reboot", "", modules.Attributes{Owner: "bob"}) },
+			`"/srv/packages/a;reboot" belongs to bob: remove it`},
+		"a name to paste, root's": {func(h *fake.Host) { h.Put(dir+"/$(id)", "", mode(0o666)) }, `remove it`},
+		"a link in it": {func(h *fake.Host) { h.PutLink(dir+"/a.deb", "/home/bob/a.deb") },
+			"/srv/packages/a.deb is a symbolic link to /home/bob/a.deb"},
 		"a link to it": {func(h *fake.Host) {
 			h.Delete(index)
 			h.PutDir("/data", mode(0o777))
 			h.Put("/data/Packages", "")
-			h.PutLink(folder, "/data")
+			h.PutLink(dir, "/data")
 		}, "/srv/packages is a symbolic link to /data"},
 	} {
 		h := fake.New()
 		h.PutDir("/srv", mode(0o755))
-		h.PutDir(folder, mode(0o755))
+		h.PutDir(dir, mode(0o755))
 		h.Put(index, "")
 		c.spoil(h)
-		_, err := inventory("{source: folder, path: /srv/packages}").Apply(t, "db1", Name, h, true)
+		_, err := newInventory("{source: folder, path: /srv/packages}").Apply(t, "db1", Name, h, true)
 		if runner.IsRefused(err) != (c.want != "") || c.want != "" && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: the error is %v", name, err)
 		}

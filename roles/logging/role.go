@@ -1,11 +1,11 @@
-// Package logging keeps the journal on disk, limited in size, and forwards PostgreSQL's log
-// and the journal of the cluster's services to a receiver over TLS.
+// Package logging makes journald's logs persistent and limits their size. It also forwards PostgreSQL's log and the
+// journald entries of the cluster's services to a receiver over TLS.
 //
-// A second rsyslog reads both from the disk and sends them as syslog (RFC 5424). So no
-// service waits for it or for the receiver. The system's own rsyslog stays as it is.
+// A second rsyslog instance reads both from disk and sends them as syslog (RFC 5424), so no service blocks on it or on
+// the receiver. The system's own rsyslog is not changed.
 //
-// PostgreSQL's log has a line of JSON for each message (log_destination = jsonlog), which
-// pgBadger reads as it is. Its files are overwritten after a week.
+// PostgreSQL's log has one line of JSON per message (log_destination = jsonlog), which pgBadger can read directly. Its
+// files are overwritten after a week.
 package logging
 
 import (
@@ -17,45 +17,42 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Name of the role in the registry.
+// Name is the name of the role in the registry.
 const Name = "logging"
 
 // Role is the section logging.
 type Role struct {
-	// The most disk space that the journal takes, in MiB. systemd's own limit is a tenth of
-	// the disk, up to 4 GiB, which the data could need.
+	// The maximum disk space for journald, in MiB. systemd's default is a tenth of the disk, up to 4 GiB, which the
+	// database might need.
 	JournalMaxMB int `yaml:"journal_max_mb"`
-	// Where to forward the logs: the name of a syslog receiver with TLS, as its certificate
-	// has it, and the port unless that is 6514: logs.example.com:6514. By default nothing is
-	// forwarded. Lines that are being sent when the receiver fails may not reach it, but
-	// stay on the host. Of a message that may have a password in it, only the fields before
-	// its text are forwarded.
+	// Where to forward the logs: the name of a syslog receiver with TLS, as it appears in its certificate, and the port
+	// unless that is 6514: logs.example.com:6514. By default nothing is forwarded. Lines in transit when the receiver
+	// fails may not reach it, but stay on the host. If a message may contain a password, only the fields before its text
+	// are forwarded.
 	Forward string `yaml:"forward"`
-	// The certificate of the authority that signed the receiver's, in PEM, or !file with
-	// its path. By default, any authority that the system trusts may have signed it. With
-	// the section pki, the host shows the receiver a certificate of its own.
+	// The certificate of the CA that signed the receiver's certificate, in PEM, or !file with its path. The default is any
+	// CA that the system trusts. With the section pki, the host also presents its own certificate to the receiver.
 	CACertificate config.Text `yaml:"ca_certificate"`
-	// The most disk space, in MiB, for lines that wait for the receiver. When it is full,
-	// further lines wait in the logs themselves, and those that are overwritten there are
-	// not forwarded.
+	// The maximum disk space, in MiB, for lines queued for the receiver. When the queue is full, further lines wait in the
+	// logs themselves, and any that are overwritten there are not forwarded.
 	QueueMaxMB int `yaml:"queue_max_mb"`
 }
 
 // New returns the section with its defaults.
 func New() runner.Role { return &Role{JournalMaxMB: 1024, QueueMaxMB: 1024} }
 
-// BaseRole has built-in playbooks run the role without a section too.
+// BaseRole makes the built-in playbooks run the role even if it has no section.
 func (*Role) BaseRole() {}
 
-// Claims returns the certificate that the host shows to the receiver. It does not open etcd.
+// Claims returns the certificate that the host presents to the receiver. It gives no access to etcd.
 func (r *Role) Claims(v *runner.View) runner.Claims {
-	if r.Forward == "" || !certified(v) {
+	if r.Forward == "" || !usesTLS(v) {
 		return runner.Claims{}
 	}
 	return runner.Claims{Certificates: []runner.Certificate{{Purpose: Name, Owner: user}}}
 }
 
-// Actions are for hosts that forward their logs.
+// Actions returns the actions for hosts that forward their logs.
 func (r *Role) Actions() []runner.Action {
 	forwards := func(*runner.View) bool { return r.Forward != "" }
 	return []runner.Action{
@@ -66,7 +63,7 @@ func (r *Role) Actions() []runner.Action {
 		}},
 		// For rotate-ca.yml, which applies no roles.
 		{Name: "reload", Wanted: forwards, Do: func(ctx context.Context, t *runner.Target) error {
-			return t.Ensure(ctx, r.page(t.View).running())
+			return t.Ensure(ctx, r.buildTemplateData(t.View).serviceStep())
 		}},
 	}
 }
@@ -76,19 +73,19 @@ const (
 	journalDir = "/etc/systemd/journald.conf.d"
 )
 
-// Apply bounds the journal, and forwards the logs where the section says so.
+// Apply limits journald's disk usage, and forwards the logs if the section sets forward.
 func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	const path = journalDir + "/pgrun.conf"
 	if err := t.Ensure(ctx,
 		modules.Directory{Path: journalDir, Attributes: modules.Root(0o755)},
-		modules.File{Path: path, Content: r.journal(), Attributes: modules.Root(0o644)},
-		// The services keep their connections to it.
+		modules.File{Path: path, Content: r.journaldConfig(), Attributes: modules.Root(0o644)},
+		// Services keep their connections to journald across its restart.
 		modules.Service{Name: journald, Restart: []string{path}, RestartAtOnce: true},
 	); err != nil {
 		return err
 	}
 	if r.Forward == "" {
-		return remove(ctx, t)
+		return removeForwarding(ctx, t)
 	}
-	return r.forward(ctx, t)
+	return r.ensureForwarding(ctx, t)
 }

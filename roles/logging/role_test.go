@@ -26,7 +26,7 @@ func (s *server) Claims(*runner.View) runner.Claims {
 	return runner.Claims{Logs: s.logs, LogGroup: "postgres", Units: []string{"patroni.service", "postgresql"}, Doors: []runner.Door{{Purpose: runner.DoorServer}}}
 }
 
-func hosts(section, authority string, logs ...string) roletest.Cluster {
+func newCluster(section, authority string, logs ...string) roletest.Cluster {
 	return roletest.Cluster{
 		Registry: runner.Registry{
 			{Name: pki.Name, New: pki.New},
@@ -40,7 +40,7 @@ func hosts(section, authority string, logs ...string) roletest.Cluster {
 	}
 }
 
-func authority(t *testing.T) (section, certificate string) {
+func newCA(t *testing.T) (section, certificate string) {
 	t.Helper()
 	text, key, err := pki.NewAuthority("orders")
 	if err != nil {
@@ -52,7 +52,7 @@ func authority(t *testing.T) (section, certificate string) {
 
 const logs = "/var/log/postgresql/*.json"
 
-func machine() *fake.Host {
+func newMachine() *fake.Host {
 	h := fake.New()
 	h.Put("/usr/lib/systemd/system/systemd-journald.service", "[Unit]\n")
 	h.SetUnit(modules.Unit{Name: "systemd-journald", ActiveState: "active", UnitFileState: "static"})
@@ -64,7 +64,7 @@ func machine() *fake.Host {
 	return h
 }
 
-func apply(t *testing.T, c roletest.Cluster, h *fake.Host) *roletest.Steps {
+func applyRole(t *testing.T, c roletest.Cluster, h *fake.Host) *roletest.Steps {
 	t.Helper()
 	h.ClearLog()
 	steps, err := c.Apply(t, "db1", logging.Name, h, false)
@@ -76,48 +76,48 @@ func apply(t *testing.T, c roletest.Cluster, h *fake.Host) *roletest.Steps {
 
 // A host that forwards nothing gets a bound for its journal, and no package.
 func TestJournal(t *testing.T) {
-	c, h := hosts("", "", logs), machine()
-	roletest.Golden(t, "journal", apply(t, c, h).String()+h.Log())
-	if steps := apply(t, c, h); h.Log() != "" {
+	c, h := newCluster("", "", logs), newMachine()
+	roletest.Golden(t, "journal", applyRole(t, c, h).String()+h.Log())
+	if steps := applyRole(t, c, h); h.Log() != "" {
 		t.Errorf("the second run:\n%s", steps)
 	}
 }
 
 func TestForward(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // the certificates' dates are in the golden file
-		section, _ := authority(t)
-		c, h := hosts("forward: logs.example.com", section, logs), machine()
-		roletest.Golden(t, "forward", apply(t, c, h).String())
-		if steps := apply(t, c, h); h.Log() != "" {
+		section, _ := newCA(t)
+		c, h := newCluster("forward: logs.example.com", section, logs), newMachine()
+		roletest.Golden(t, "forward", applyRole(t, c, h).String())
+		if steps := applyRole(t, c, h); h.Log() != "" {
 			t.Errorf("the second run:\n%s", steps)
 		}
-		roletest.Golden(t, "removed", apply(t, hosts("", section, logs), h).String())
+		roletest.Golden(t, "removed", applyRole(t, newCluster("", section, logs), h).String())
 	})
 }
 
 // Under Ubuntu's profile, rsyslogd could not read the file.
 func TestTheConfigurationIsCheckedUnconfined(t *testing.T) {
-	h := machine()
-	apply(t, hosts("forward: logs.example.com", "", logs), h)
+	h := newMachine()
+	applyRole(t, newCluster("forward: logs.example.com", "", logs), h)
 	if !strings.Contains(h.Log(), "--property=AppArmorProfile=-unconfined -- /usr/sbin/rsyslogd -N1 -f") {
 		t.Error(h.Log())
 	}
 }
 
-// Without certificates of the cluster, the host shows none.
-func TestAuthorityOfTheReceiver(t *testing.T) {
-	_, certificate := authority(t)
-	h := machine()
-	apply(t, hosts("{forward: 'logs:10514', ca_certificate: "+certificate+"}", "", logs), h)
+// Without the section pki, the host presents no certificate.
+func TestCAOfTheReceiver(t *testing.T) {
+	_, certificate := newCA(t)
+	h := newMachine()
+	applyRole(t, newCluster("{forward: 'logs:10514', ca_certificate: "+certificate+"}", "", logs), h)
 	roletest.Golden(t, "authority", h.Content("/etc/pgrun-logs.conf"))
 }
 
-// The rsyslog that an administrator set up goes on.
+// An rsyslog that an administrator set up keeps running.
 func TestTheSystemsRsyslogStays(t *testing.T) {
-	h := machine()
+	h := newMachine()
 	h.Install(fake.Package{Name: "rsyslog", Version: "8.2504.0-1", Units: []string{"rsyslog"}})
 	h.SetUnit(modules.Unit{Name: "rsyslog", ActiveState: "active", UnitFileState: "enabled"})
-	apply(t, hosts("forward: logs", "", logs), h)
+	applyRole(t, newCluster("forward: logs", "", logs), h)
 	if strings.Contains(h.Log(), " rsyslog.service") {
 		t.Errorf("%s", h.Log())
 	}
@@ -125,10 +125,10 @@ func TestTheSystemsRsyslogStays(t *testing.T) {
 
 // A run that ended after the installation leaves a service that would start at the next boot.
 func TestThePackagesOwnServiceStaysOff(t *testing.T) {
-	h := machine()
+	h := newMachine()
 	h.Install(fake.Package{Name: "rsyslog", Version: "8.2504.0-1", Units: []string{"rsyslog"}})
 	h.SetUnit(modules.Unit{Name: "rsyslog", ActiveState: "inactive", UnitFileState: "enabled"})
-	apply(t, hosts("forward: logs", "", logs), h)
+	applyRole(t, newCluster("forward: logs", "", logs), h)
 	if unit, err := h.Unit(t.Context(), "rsyslog"); err != nil || unit.UnitFileState != "disabled" {
 		t.Errorf("%v: %+v", err, unit)
 	}
@@ -147,12 +147,13 @@ func TestValidate(t *testing.T) {
 		"queue_max_mb: 0":                "problem: queue_max_mb: 0 is too little",
 		"ca_certificate: x":              "problem: ca_certificate: has no certificate",
 	} {
-		got := strings.Join(hosts(section, "", logs).Validate(t, "db1", logging.Name).Lines(), "\n")
+		got := strings.Join(newCluster(section, "", logs).Validate(t, "db1", logging.Name).Lines(), "\n")
 		if want == "" && got != "" || !strings.HasPrefix(got, want) {
 			t.Errorf("%q reports %q, want %q", section, got, want)
 		}
 	}
-	if got := hosts("forward: logs", "").Validate(t, "db1", logging.Name).Lines(); len(got) != 1 || !strings.HasPrefix(got[0], "warning: forward: PostgreSQL's log is not forwarded") {
+	if got := newCluster("forward: logs", "").Validate(t, "db1", logging.Name).Lines(); len(got) != 1 ||
+		!strings.HasPrefix(got[0], "warning: forward: PostgreSQL's log is not forwarded") {
 		t.Errorf("without a log: %q", got)
 	}
 }

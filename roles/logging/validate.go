@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// standardPort is that of syslog over TLS (RFC 5425).
+// standardPort is the port for syslog over TLS (RFC 5425).
 const standardPort = "6514"
 
 var hostName = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?$`)
@@ -31,14 +31,14 @@ func (r *Role) Validate(v *runner.View) {
 		return
 	}
 	r.validateReceiver(v)
-	if _, serves := v.Host.Door(runner.DoorServer); serves && len(files(v.Host)) == 0 {
-		v.Warning("forward", "PostgreSQL's log is not forwarded, because postgres.parameters changes its format or its folder, or turns its files off: "+
-			"take log_destination, log_directory and logging_collector out there")
+	if _, serves := v.Host.Door(runner.DoorServer); serves && len(logFiles(v.Host)) == 0 {
+		v.Warning("forward", "PostgreSQL's log is not forwarded, because postgres.parameters changes its format or its "+
+			"directory, or turns its files off: remove log_destination, log_directory and logging_collector from it")
 	}
 }
 
 func (r *Role) validateReceiver(v *runner.View) {
-	name, port := r.receiver()
+	name, port := r.splitReceiver()
 	if _, err := netip.ParseAddr(name); err == nil {
 		v.Problem("forward", "%s is an address, and rsyslog verifies names: write the name in the receiver's certificate", name)
 		return
@@ -52,8 +52,8 @@ func (r *Role) validateReceiver(v *runner.View) {
 	}
 }
 
-// receiver returns the name and the port of the receiver.
-func (r *Role) receiver() (name, port string) {
+// splitReceiver returns the receiver's name and port.
+func (r *Role) splitReceiver() (name, port string) {
 	if name, port, err := net.SplitHostPort(r.Forward); err == nil {
 		return name, port
 	}

@@ -1,6 +1,5 @@
-// Package naming says what members of etcd and Patroni are called in messages.
-// Whoever reaches etcd can choose such names, and operators paste commands from
-// messages. So a command contains a name only if a host can have it.
+// Package naming formats the names of etcd and Patroni members for messages. Anyone who can reach etcd can choose such
+// names, and operators paste commands from messages, so a command contains a name only if it is a valid host name.
 package naming
 
 import (
@@ -14,24 +13,24 @@ import (
 
 var hostName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
-// longest is how much is shown of a name that no host can have.
-const longest = 60
+// maxShown is how many characters of an invalid name are shown.
+const maxShown = 60
 
-// Shown is a member's name for a message: as it is where a host can have it,
-// else quoted, without control characters, and not longer than a line.
+// Shown formats a member's name for a message. A valid host name is unchanged; any other is quoted, escaped and
+// truncated.
 func Shown(name string) string {
 	if hostName.MatchString(name) {
 		return name
 	}
 	text := fmt.Sprintf("%+q", name)
-	if len(text) > longest {
-		return text[:longest] + `..."`
+	if len(text) > maxShown {
+		return text[:maxShown] + `..."`
 	}
 	return text
 }
 
-// Handle is what an operator calls a member by on the command line: its name,
-// or a digest of one that no host can have. No host's name has the colon.
+// Handle returns how an operator names a member on the command line: by its name, or by a digest if the name is not a
+// valid host name. The digest has a colon, so it cannot collide with a host name.
 func Handle(name string) string {
 	if hostName.MatchString(name) {
 		return name
@@ -49,7 +48,7 @@ func Removal(handle string) string {
 // Departing is the variable that names the host to take out of the cluster.
 const Departing = "host"
 
-// Departs returns it for the actions that take part in that.
+// Departs declares the variable Departing for the actions that remove a host.
 func Departs() []runner.Variable {
 	return []runner.Variable{{Name: Departing, What: "the host to take out of the cluster", Required: true, Departs: true}}
 }

@@ -16,7 +16,8 @@ func TestOnlyNamesOfHostsStandInCommands(t *testing.T) {
 		"", "-h", "x; reboot", "$(reboot)", "`reboot`", "a b", "a\nb", "\x1b[2J", "db1\u202e", "db\u0430", "name:0123456789abcdef", strings.Repeat("a", 64), strings.Repeat("\"", 500), "a/b", "\xff",
 	} {
 		shown, handle := Shown(name), Handle(name)
-		if !strings.HasPrefix(shown, `"`) || !strings.HasSuffix(shown, `"`) || len(shown) > longest+4 || strings.ContainsFunc(shown, func(c rune) bool { return c < ' ' || c > '~' }) {
+		if !strings.HasPrefix(shown, `"`) || !strings.HasSuffix(shown, `"`) || len(shown) > maxShown+4 ||
+			strings.ContainsFunc(shown, func(c rune) bool { return c < ' ' || c > '~' }) {
 			t.Errorf("%q is shown as %s", name, shown)
 		}
 		if !hostName.MatchString(strings.TrimPrefix(handle, "name:")) || !strings.HasPrefix(handle, "name:") || handles[handle] {

@@ -30,14 +30,14 @@ func (r *Role) validateClock(v *runner.View) {
 	}
 }
 
-// applyClock gives the time servers to the program that sets the clock. If the section has
-// none, that program uses those of the distribution or the cloud.
+// applyClock configures the host's time daemon with the time servers. If the section has none, the daemon uses those of
+// the distribution or the cloud.
 func (r *Role) applyClock(ctx context.Context, t *runner.Target) error {
 	if len(r.TimeServers) == 0 {
-		return forgetServers(ctx, t)
+		return removeTimeServers(ctx, t)
 	}
 	if t.Facts.Container {
-		t.Skip(ctx, "time servers", "a container has the clock of its machine")
+		t.Skip(ctx, "time servers", "a container uses its machine's clock")
 		return nil
 	}
 	for _, other := range []string{"ntpsec.service", "ntp.service", "openntpd.service"} {
@@ -55,19 +55,19 @@ func (r *Role) applyClock(ctx context.Context, t *runner.Target) error {
 	if err != nil {
 		return err
 	}
-	if unit.LoadState != "not-found" { // it and chrony exclude each other
-		return t.Ensure(ctx, configured(timesyncd, timesyncdFile, "[Time]\nNTP="+strings.Join(r.TimeServers, " ")+"\n")...)
+	if unit.LoadState != "not-found" { // timesyncd and chrony conflict with each other
+		return t.Ensure(ctx, daemonSteps(timesyncd, timesyncdFile, "[Time]\nNTP="+strings.Join(r.TimeServers, " ")+"\n")...)
 	}
 	var sources strings.Builder
 	for _, name := range r.TimeServers {
 		fmt.Fprintf(&sources, "server %s iburst prefer\n", name)
 	}
 	return t.Ensure(ctx, append([]modules.Module{apt.Packages{Names: []string{"chrony"}, Services: []string{"chrony"}}},
-		configured(chrony, chronySources, sources.String())...)...)
+		daemonSteps(chrony, chronySources, sources.String())...)...)
 }
 
-// configured runs a program with a file of pgrun's beside its own configuration.
-func configured(unit, file, text string) []modules.Module {
+// daemonSteps runs a time daemon with a drop-in file from pgrun.
+func daemonSteps(unit, file, text string) []modules.Module {
 	return []modules.Module{
 		modules.Directory{Path: file[:strings.LastIndex(file, "/")], Attributes: modules.Root(0o755)},
 		modules.File{Path: file, Content: writtenByPgrun + text, Attributes: modules.Root(0o644)},
@@ -75,9 +75,9 @@ func configured(unit, file, text string) []modules.Module {
 	}
 }
 
-// forgetServers takes back what an earlier run has written. The file goes last: while it is
-// there, a later run knows that the program may still use the former servers.
-func forgetServers(ctx context.Context, t *runner.Target) error {
+// removeTimeServers removes what an earlier run wrote. The file is deleted last: as long as it exists, a later run
+// knows that the daemon may still use the old servers.
+func removeTimeServers(ctx context.Context, t *runner.Target) error {
 	for file, name := range map[string]string{chronySources: chrony, timesyncdFile: timesyncd} {
 		stat, err := modules.Lookup(ctx, t, file)
 		if err != nil {
@@ -92,7 +92,7 @@ func forgetServers(ctx context.Context, t *runner.Target) error {
 		}
 		var steps []modules.Module
 		if unit.Running() {
-			steps = configured(name, file, "")
+			steps = daemonSteps(name, file, "")
 		}
 		if err := t.Ensure(ctx, append(steps, modules.File{Path: file, Absent: true})...); err != nil {
 			return err

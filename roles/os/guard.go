@@ -16,7 +16,7 @@ const (
 )
 
 func (r *Role) applyGuard(ctx context.Context, t *runner.Target) error {
-	packages, units := guarded(t.Host)
+	packages, units := guardedServices(t.Host)
 	if !r.RestartGuard || len(packages) == 0 {
 		return t.Ensure(ctx,
 			modules.File{Path: aptGuard, Absent: true},
@@ -24,14 +24,14 @@ func (r *Role) applyGuard(ctx context.Context, t *runner.Target) error {
 		)
 	}
 	return t.Ensure(ctx,
-		modules.File{Path: aptGuard, Content: blacklist(packages), Attributes: modules.Root(0o644)},
+		modules.File{Path: aptGuard, Content: renderBlacklist(packages), Attributes: modules.Root(0o644)},
 		modules.Directory{Path: "/etc/needrestart/conf.d", Attributes: modules.Root(0o755)},
-		modules.File{Path: needrestartGuard, Content: noRestarts(units), Attributes: modules.Root(0o644)},
+		modules.File{Path: needrestartGuard, Content: renderNeedrestart(units), Attributes: modules.Root(0o644)},
 	)
 }
 
-// guarded are the packages and units that only pgrun upgrades and restarts.
-func guarded(host runner.Peer) (packages, units []string) {
+// guardedServices returns the packages and units that only pgrun may upgrade and restart.
+func guardedServices(host runner.Peer) (packages, units []string) {
 	for _, c := range host.Claims {
 		packages = append(packages, c.Packages...)
 		units = append(units, c.Units...)
@@ -39,9 +39,9 @@ func guarded(host runner.Peer) (packages, units []string) {
 	return packages, units
 }
 
-// blacklist adds to the list of unattended-upgrades: apt joins the lists of
-// all its files. Its entries are regular expressions.
-func blacklist(packages []string) string {
+// renderBlacklist extends the blacklist of unattended-upgrades; apt merges the lists from all its files. The entries
+// are regular expressions.
+func renderBlacklist(packages []string) string {
 	var text strings.Builder
 	text.WriteString("// Only pgrun upgrades what the cluster runs, one host at a time.\nUnattended-Upgrade::Package-Blacklist {\n")
 	for _, name := range packages {
@@ -51,8 +51,9 @@ func blacklist(packages []string) string {
 	return text.String()
 }
 
-// noRestarts is Perl, as needrestart reads it. An @ would begin the name of an array.
-func noRestarts(units []string) string {
+// renderNeedrestart returns needrestart's configuration, which is Perl. @ is escaped, since it would start an array
+// name.
+func renderNeedrestart(units []string) string {
 	var text strings.Builder
 	text.WriteString("# Only pgrun restarts what the cluster runs, one host at a time.\n")
 	for _, name := range units {
@@ -62,6 +63,6 @@ func noRestarts(units []string) string {
 	return text.String()
 }
 
-func limits(files int) string {
+func renderLimits(files int) string {
 	return fmt.Sprintf("# Sessions of postgres: many files and connections by hand.\npostgres soft nofile %[1]d\npostgres hard nofile %[1]d\n", files)
 }

@@ -20,8 +20,8 @@ const (
 // no sysctl for it, so a oneshot unit writes it before services start.
 func (r *Role) applyHugePages(ctx context.Context, t *runner.Target) error {
 	const path = "/etc/systemd/system/" + hugePagesUnit
-	if r.TransparentHugePages == "leave" || !serves(t, runner.DoorServer) {
-		// Left by an earlier choice; what is live stays until the next boot.
+	if r.TransparentHugePages == "leave" || !hasEndpoint(t, runner.DoorServer) {
+		// Disable a unit left by an earlier setting. The live value stays until the next boot.
 		return t.Ensure(ctx, modules.Service{Name: hugePagesUnit, Stopped: true, Disabled: true})
 	}
 	if t.Facts.Container {
@@ -38,7 +38,7 @@ func (r *Role) applyHugePages(ctx context.Context, t *runner.Target) error {
 	}
 	service := modules.Service{Name: hugePagesUnit, Restart: []string{path}, RestartAtOnce: true}
 	return t.Ensure(ctx,
-		modules.File{Path: path, Content: hugePages(r.TransparentHugePages), Attributes: modules.Root(0o644)},
+		modules.File{Path: path, Content: renderHugePagesUnit(r.TransparentHugePages), Attributes: modules.Root(0o644)},
 		service,
 		modules.Func{Name: "transparent huge pages", Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 			if _, restarts, err := service.Stale(ctx, reader); err != nil || len(restarts) > 0 {
@@ -49,8 +49,7 @@ func (r *Role) applyHugePages(ctx context.Context, t *runner.Target) error {
 	)
 }
 
-// liveHugePages is the change where somebody has set the kernel to another value since the
-// unit did.
+// liveHugePages returns a change if the kernel's value was modified after the unit set it.
 func (r *Role) liveHugePages(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 	unit, err := reader.Unit(ctx, hugePagesUnit)
 	if err != nil || !unit.Running() {
@@ -65,7 +64,7 @@ func (r *Role) liveHugePages(ctx context.Context, reader modules.Reader) (*modul
 	}}, nil
 }
 
-func hugePages(value string) string {
+func renderHugePagesUnit(value string) string {
 	return fmt.Sprintf(`[Unit]
 Description=Transparent huge pages: %[1]s
 DefaultDependencies=no

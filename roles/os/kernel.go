@@ -20,7 +20,7 @@ import (
 // setting is a kernel setting and why it is set.
 type setting struct{ key, value, why string }
 
-// networkSettings belong to a network namespace: containers have their own.
+// networkSettings returns the settings that belong to a network namespace, so they also apply in containers.
 func networkSettings() []setting {
 	return []setting{
 		{"net.core.somaxconn", "4096", "bursts of connections after a failover wait in the queue and are not refused"},
@@ -28,15 +28,15 @@ func networkSettings() []setting {
 	}
 }
 
-// balancerSettings are for hosts that take in clients. Elsewhere the wider
-// range would only get into the way of what listens above 10240.
+// balancerSettings returns the settings for balancers. On other hosts the wider port range would only collide with
+// services that listen above 10240.
 func balancerSettings() []setting {
 	return []setting{
 		{"net.ipv4.ip_local_port_range", "10240 65000", "a balancer needs a port for each session; pgrun's services listen below"},
 	}
 }
 
-// databaseSettings are for hosts that run PostgreSQL. memory is in bytes.
+// databaseSettings returns the settings for hosts that run PostgreSQL. memory is in bytes.
 func databaseSettings(memory int64) []setting {
 	settings := []setting{
 		{"vm.swappiness", "1", "swap only to avoid the OOM killer: a swapped out server misses its lease"},
@@ -57,8 +57,8 @@ func databaseSettings(memory int64) []setting {
 	)
 }
 
-// dirtyBytes scales autobase's 64 and 512 MiB down on small hosts: at most
-// 1/64 and 1/8 of the memory, in steps. With another kernel the memory differs a little.
+// dirtyBytes scales Autobase's 64 and 512 MiB down on small hosts, to at most 1/64 and 1/8 of the memory. It rounds to
+// steps, because the reported memory varies slightly between kernels.
 func dirtyBytes(memory int64) (background, limit int64) {
 	const step = 8 << 20
 	return max(step, min(64<<20, memory/64/step*step)), max(64<<20, min(512<<20, memory/8/step*step))
@@ -66,15 +66,15 @@ func dirtyBytes(memory int64) (background, limit int64) {
 
 var sysctlKey = regexp.MustCompile(`^[a-z0-9_]+([./][A-Za-z0-9_-]+)+$`)
 
-// validateSysctl finds what the kernel's settings could not be.
+// validateSysctl reports invalid kernel settings.
 func (r *Role) validateSysctl(v *runner.View) {
 	seen := map[string]bool{}
-	for _, key := range sorted(r.Sysctl) {
-		switch name := dotted(key); {
+	for _, key := range sortedKeys(r.Sysctl) {
+		switch name := toDottedKey(key); {
 		case !sysctlKey.MatchString(key) || strings.Contains(key, ".."):
 			v.Problem("sysctl."+key, "is not the name of a kernel setting, as in vm.swappiness")
 		case seen[name]:
-			v.Problem("sysctl."+key, "is %s, which is there too", name)
+			v.Problem("sysctl."+key, "is the same setting as %s, which is also set", name)
 		case strings.ContainsAny(r.Sysctl[key], "\n\r"):
 			v.Problem("sysctl."+key, "has more than one line")
 		default:
@@ -85,34 +85,33 @@ func (r *Role) validateSysctl(v *runner.View) {
 
 func (r *Role) applyKernel(ctx context.Context, t *runner.Target) error {
 	settings := networkSettings()
-	if serves(t, runner.DoorWrites) {
+	if hasEndpoint(t, runner.DoorWrites) {
 		settings = append(settings, balancerSettings()...)
 	}
-	if serves(t, runner.DoorServer) {
+	if hasEndpoint(t, runner.DoorServer) {
 		settings = append(settings, databaseSettings(t.Facts.Memory)...)
 	}
-	values := r.merged(settings)
+	values := r.mergeSysctl(settings)
 	if t.Facts.Container {
-		dropMachine(ctx, t, values)
+		dropMachineSettings(ctx, t, values)
 	}
 	if err := r.dropOvercommit(ctx, t, values); err != nil {
 		return err
 	}
-	// Of files that set the same, the last one by its name counts, and Debian 12 has a
-	// 99-sysctl.conf.
+	// If several files set the same key, the last by name wins, and Debian 12 has a 99-sysctl.conf.
 	return t.Ensure(ctx,
 		modules.Sysctl{Name: "99-zz-pgrun", Values: values, Optional: true},
 		modules.File{Path: formerSysctlFile, Absent: true})
 }
 
-// formerSysctlFile is where the first release wrote the settings. A key that has left
-// os.sysctl since would come back from there at boot.
+// formerSysctlFile is where the first release wrote the settings. If it stayed, a key that was since removed from
+// os.sysctl would return at boot.
 const formerSysctlFile = "/etc/sysctl.d/90-pgrun.conf"
 
-// dropMachine leaves out what a container shares with others.
-func dropMachine(ctx context.Context, t *runner.Target, values map[string]string) {
+// dropMachineSettings omits the settings that a container shares with the whole machine.
+func dropMachineSettings(ctx context.Context, t *runner.Target, values map[string]string) {
 	var left []string
-	for _, key := range sorted(values) {
+	for _, key := range sortedKeys(values) {
 		if !strings.HasPrefix(key, "net.") {
 			delete(values, key)
 			left = append(left, key)
@@ -123,42 +122,40 @@ func dropMachine(ctx context.Context, t *runner.Target, values map[string]string
 	}
 }
 
-// merged lays the operator's settings over pgrun's.
-func (r *Role) merged(settings []setting) map[string]string {
+// mergeSysctl overrides pgrun's settings with the operator's.
+func (r *Role) mergeSysctl(settings []setting) map[string]string {
 	values := map[string]string{}
 	for _, s := range settings {
 		values[s.key] = s.value
 	}
 	for key, value := range r.Sysctl {
-		values[dotted(key)] = value
+		values[toDottedKey(key)] = value
 	}
 	maps.DeleteFunc(values, func(_, value string) bool { return value == "" })
 	return values
 }
 
-// dotted writes a key with dots between its parts. As sysctl.d(5) has it, the
-// first separator decides what separates, and the other one then stands for
-// a dot in a name: net/ipv4/conf/eth0.100.
-func dotted(key string) string {
+// toDottedKey converts a key to the form with dots. As in sysctl.d(5), the first separator decides which character
+// separates parts. With slashes, a dot is part of a name: net/ipv4/conf/eth0.100.
+func toDottedKey(key string) string {
 	if i := strings.IndexAny(key, "./"); i < 0 || key[i] == '.' {
 		return key
 	}
 	return strings.NewReplacer("/", ".", ".", "/").Replace(key)
 }
 
-func sorted(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }
+func sortedKeys(m map[string]string) []string { return slices.Sorted(maps.Keys(m)) }
 
 const (
 	overcommit      = "vm.overcommit_memory"
 	overcommitRatio = "vm.overcommit_ratio"
 )
 
-// dropOvercommit leaves out pgrun's strict overcommit where programs have asked
-// for more than it would allow: every fork would fail at once, and so the
-// login that could repair it. It also leaves it out for a Patroni that may hang
-// under it. What the operator wrote counts.
+// dropOvercommit omits pgrun's strict overcommit if programs have already committed more memory than it would allow:
+// every fork would fail at once, including the login needed to repair it. It also omits it for a Patroni that may hang
+// under it. A value set by the operator is always kept.
 func (r *Role) dropOvercommit(ctx context.Context, t *runner.Target, values map[string]string) error {
-	if values[overcommit] != "2" || r.merged(nil)[overcommit] != "" {
+	if values[overcommit] != "2" || r.mergeSysctl(nil)[overcommit] != "" {
 		return nil
 	}
 	live, err := t.ReadFile(ctx, "/proc/sys/vm/overcommit_memory", 0)
@@ -169,9 +166,9 @@ func (r *Role) dropOvercommit(ctx context.Context, t *runner.Target, values map[
 	if err != nil {
 		return err
 	}
-	if strings.TrimSpace(string(live)) == "2" { // the machine lives with it, so the operator decides
+	if strings.TrimSpace(string(live)) == "2" { // already in effect, so leave the decision to the operator
 		if hangs {
-			t.Warn("%s. Upgrade Patroni, or choose in os.sysctl: {%s: '0'} ends strict overcommit, '2' keeps it",
+			t.Warn("%s. Upgrade Patroni, or choose in os.sysctl: {%s: '0'} turns off strict overcommit, '2' keeps it",
 				patroniHangs, overcommit)
 		}
 		return nil
@@ -181,24 +178,24 @@ func (r *Role) dropOvercommit(ctx context.Context, t *runner.Target, values map[
 		if fits, err := commitmentFits(ctx, t, values[overcommitRatio]); err != nil || fits {
 			return err
 		}
-		why = "programs here have asked for nearly all that it would allow, or more (Committed_AS in /proc/meminfo): " +
-			"every fork would fail. End some"
+		why = "programs here have committed nearly all that it would allow, or more (Committed_AS in /proc/meminfo): " +
+			"every fork would fail. Stop some of them"
 	}
 	delete(values, overcommit)
 	delete(values, overcommitRatio)
-	t.Skip(ctx, "strict overcommit of memory", why+", or say what you want in os.sysctl ("+overcommit+")")
+	t.Skip(ctx, "strict overcommit of memory", why+", or set a value in os.sysctl ("+overcommit+")")
 	return nil
 }
 
-const patroniHangs = "with strict overcommit and little free memory, the REST API of a Patroni " +
-	"before 4.0.8 or 4.1.1 can hang, and the balancers then take the server for down"
+const patroniHangs = "with strict overcommit and little free memory, the REST API of a Patroni before 4.0.8 or " +
+	"4.1.1 can hang, and the balancers then consider the server down"
 
-// patroniMayHang reports whether the host has or gets a Patroni that starts a thread for each request.
-// From Python 3.11 on, a thread that gets no memory never starts, and its parent waits for ever.
+// patroniMayHang reports whether the host has, or will get, a Patroni that starts a thread for each request. From
+// Python 3.11 on, a thread that gets no memory never starts, and its parent waits forever.
 func patroniMayHang(ctx context.Context, o *runner.Observer) (bool, error) {
 	const name = "patroni"
 	runs := slices.ContainsFunc(o.Host.Claims, func(c runner.Claims) bool { return slices.Contains(c.Packages, name) })
-	if !runs || o.Facts.OS == "ubuntu" && o.Facts.Version == "22.04" { // which has Python 3.10
+	if !runs || o.Facts.OS == "ubuntu" && o.Facts.Version == "22.04" { // Ubuntu 22.04 has Python 3.10
 		return false, nil
 	}
 	version, err := apt.InstalledVersion(ctx, o, name)
@@ -206,7 +203,7 @@ func patroniMayHang(ctx context.Context, o *runner.Observer) (bool, error) {
 		return false, err
 	}
 	if version == "" {
-		if aptrepo.Adds(o.View) { // apt does not read that source yet; PGDG's Patroni is new enough
+		if aptrepo.Adds(o.View) { // apt does not read that source yet, but PGDG's Patroni is new enough
 			return false, nil
 		}
 		candidates, err := apt.Candidates(ctx, o, name)
@@ -215,7 +212,7 @@ func patroniMayHang(ctx context.Context, o *runner.Observer) (bool, error) {
 		}
 		version = candidates[name]
 	}
-	// Without lists there is no version, and every supported release has an old one.
+	// Without package lists the version is unknown, but every supported distribution ships an old one.
 	return version == "" || apt.Older(version, "4.0.8") || apt.Upstream(version) == "4.1.0", nil
 }
 

@@ -8,9 +8,9 @@ import (
 // A key that has left os.sysctl would come back at boot from the file of the first release.
 func TestTheFormerSysctlFileIsRemoved(t *testing.T) {
 	const former = "/etc/sysctl.d/90-pgrun.conf"
-	h := machine()
+	h := newMachine()
 	h.Put(former, "vm.max_map_count = 1\n")
-	steps, err := inventory("").Apply(t, "db1", Name, h, false)
+	steps, err := newInventory("").Apply(t, "db1", Name, h, false)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}

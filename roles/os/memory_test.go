@@ -6,7 +6,7 @@ import (
 )
 
 // Where more is committed than the limit allows, every fork would fail.
-func TestOvercommitIsNotForbiddenToAMachineThatLivesOnIt(t *testing.T) {
+func TestStrictOvercommitIsSkippedWhenOvercommitted(t *testing.T) {
 	for name, c := range map[string]struct {
 		section   string
 		committed int // KiB of 4 GiB
@@ -21,10 +21,10 @@ func TestOvercommitIsNotForbiddenToAMachineThatLivesOnIt(t *testing.T) {
 		"the operator leaves it": {"sysctl: {vm.overcommit_memory: ''}", 1 << 20, "0\n", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := machine()
-			h.Put("/proc/meminfo", meminfo(c.committed))
+			h := newMachine()
+			h.Put("/proc/meminfo", fakeMeminfo(c.committed))
 			h.Put("/proc/sys/vm/overcommit_memory", c.live)
-			steps, err := inventory(c.section).Apply(t, "db1", Name, h, false)
+			steps, err := newInventory(c.section).Apply(t, "db1", Name, h, false)
 			if err != nil {
 				t.Fatalf("%v\n%s", err, steps)
 			}
@@ -37,10 +37,11 @@ func TestOvercommitIsNotForbiddenToAMachineThatLivesOnIt(t *testing.T) {
 
 // Other programs set the kernel too, such as tuned.
 func TestTransparentHugePagesAreSetAgain(t *testing.T) {
-	h := machine()
+	h := newMachine()
 	for run, want := range []bool{false, true} {
 		h.ClearLog()
-		if steps, err := inventory("").Apply(t, "db1", Name, h, false); err != nil || strings.Contains(h.Log(), "job restart pgrun-transparent-huge-pages.service") != want {
+		if steps, err := newInventory("").Apply(t, "db1", Name, h, false); err != nil ||
+			strings.Contains(h.Log(), "job restart pgrun-transparent-huge-pages.service") != want {
 			t.Errorf("run %d: %v\n%s", run, err, steps)
 		}
 		h.Put("/sys/kernel/mm/transparent_hugepage/enabled", "[always] madvise never\n")
@@ -48,10 +49,10 @@ func TestTransparentHugePagesAreSetAgain(t *testing.T) {
 }
 
 func TestTransparentHugePagesAreLeftAgain(t *testing.T) {
-	h := machine()
+	h := newMachine()
 	for _, section := range []string{"", "transparent_huge_pages: leave", "transparent_huge_pages: leave"} {
 		h.ClearLog()
-		steps, err := inventory(section).Apply(t, "db1", Name, h, false)
+		steps, err := newInventory(section).Apply(t, "db1", Name, h, false)
 		if err != nil {
 			t.Fatalf("%v\n%s", err, steps)
 		}

@@ -36,7 +36,7 @@ func TestOvercommitWithAPatroniThatMayHang(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cluster, h := inventory(c.section), machine()
+			cluster, h := newInventory(c.section), newMachine()
 			cluster.Registry = append(cluster.Registry, runner.Entry{Name: aptrepo.Name, New: aptrepo.New},
 				runner.Entry{Name: "member", Group: "postgres", New: func() runner.Role { return &member{} }})
 			cluster.Hosts[0].Sections[aptrepo.Name] = c.source

@@ -1,5 +1,5 @@
-// Package os sets a host's operating system up for a database cluster: names,
-// kernel settings, limits, and a guard against restarts by the system itself.
+// Package os prepares a host's operating system for a database cluster: host names, kernel settings, limits, and a
+// guard against automatic restarts.
 package os
 
 import (
@@ -15,14 +15,13 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Name of the role in the registry.
+// Name is the name of the role in the registry.
 const Name = "os"
 
-// Role is how pgrun sets the operating system up.
+// Role is the section os.
 type Role struct {
-	// Keeps the names of the cluster's hosts in a marked block of /etc/hosts, for
-	// people and logs; pgrun itself uses addresses. The rest of the file stays as
-	// it is.
+	// Keeps the names of the cluster's hosts in a marked block of /etc/hosts, for operators and logs; pgrun itself uses
+	// addresses. The rest of the file is not changed.
 	HostsFile bool `yaml:"hosts_file"`
 	// Sets the host's name to its name in the inventory. This is off by default,
 	// since the cloud or another tool often sets the name.
@@ -42,11 +41,9 @@ type Role struct {
 	// PostgreSQL is a failover. Security updates of these packages come with
 	// rolling-upgrade.yml.
 	RestartGuard bool `yaml:"restart_guard"`
-	// The servers from which the host gets its time, as names or addresses. pgrun gives them
-	// to the program that already sets the clock, systemd-timesyncd or chrony, and installs
-	// chrony if there is none. By default pgrun changes nothing, and warns if the clock is
-	// not synchronised. Hosts without internet access cannot reach the distribution's
-	// servers: name your own.
+	// The host's NTP servers, as names or addresses. pgrun configures the installed time daemon, systemd-timesyncd or
+	// chrony, and installs chrony if there is none. By default pgrun changes nothing, and warns if the clock is not
+	// synchronised. Hosts without internet access cannot reach the distribution's servers, so list your own.
 	TimeServers []string `yaml:"time_servers"`
 }
 
@@ -55,10 +52,10 @@ func New() runner.Role {
 	return &Role{HostsFile: true, TransparentHugePages: "never", OpenFiles: 65536, RestartGuard: true}
 }
 
-// BaseRole has built-in playbooks run the role without a section too.
+// BaseRole makes the built-in playbooks run the role even if it has no section.
 func (*Role) BaseRole() {}
 
-// Validate reports what cannot be set.
+// Validate reports invalid settings.
 func (r *Role) Validate(v *runner.View) {
 	if !slices.Contains([]string{"never", "madvise", "leave"}, r.TransparentHugePages) {
 		v.Problem("transparent_huge_pages", "%q is not a choice: never, madvise or leave", r.TransparentHugePages)
@@ -82,9 +79,9 @@ func (r *Role) Apply(ctx context.Context, t *runner.Target) error {
 	return nil
 }
 
-// serves reports whether a role of the host takes in clients for a purpose:
-// what the host needs follows from that.
-func serves(t *runner.Target, purpose string) bool {
+// hasEndpoint reports whether a role on the host accepts clients for a purpose. That determines which settings the host
+// needs.
+func hasEndpoint(t *runner.Target, purpose string) bool {
 	_, ok := t.Host.Door(purpose)
 	return ok
 }
@@ -128,15 +125,15 @@ func (r *Role) applyHostname(ctx context.Context, t *runner.Target) error {
 
 func (r *Role) applyLimits(ctx context.Context, t *runner.Target) error {
 	const path = "/etc/security/limits.d/90-pgrun.conf"
-	if !serves(t, runner.DoorServer) {
+	if !hasEndpoint(t, runner.DoorServer) {
 		return t.Ensure(ctx, modules.File{Path: path, Absent: true})
 	}
-	return t.Ensure(ctx, modules.File{Path: path, Content: limits(r.OpenFiles), Attributes: modules.Root(0o644)})
+	return t.Ensure(ctx, modules.File{Path: path, Content: renderLimits(r.OpenFiles), Attributes: modules.Root(0o644)})
 }
 
 const hostsFile = "/etc/hosts"
 
-// hostsBlock is pgrun's block in /etc/hosts; without peers it is absent.
+// hostsBlock returns pgrun's block in /etc/hosts. Without peers, the block is removed.
 func hostsBlock(cluster string, peers []runner.Peer) modules.BlockInFile {
 	block := modules.BlockInFile{
 		Name: "names of the cluster in " + hostsFile, Path: hostsFile,
@@ -149,15 +146,15 @@ func hostsBlock(cluster string, peers []runner.Peer) modules.BlockInFile {
 	block.Note, block.Attributes = "cluster "+cluster, modules.Root(0o644)
 	for _, p := range peers {
 		if _, err := netip.ParseAddr(p.Name); err == nil || p.Name == "localhost" {
-			continue // no name to look up, or one that must stay where it leads
+			continue // an address needs no entry, and localhost must not be redirected
 		}
 		block.Block += fmt.Sprintf("%s %s\n", p.Address, p.Name)
 	}
 	return block
 }
 
-// isMountPoint reports whether something is mounted exactly at a path,
-// as container runtimes do with /etc/hosts: it cannot be renamed over.
+// isMountPoint reports whether something is mounted exactly at a path, as container runtimes do with /etc/hosts. Such a
+// file cannot be replaced by a rename.
 func isMountPoint(ctx context.Context, r modules.Reader, path string) (bool, error) {
 	mounts, err := r.ReadFile(ctx, "/proc/self/mountinfo", 4<<20)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-func inventory(section string) roletest.Cluster {
+func newInventory(section string) roletest.Cluster {
 	return roletest.Cluster{
 		Name: "orders",
 		Registry: runner.Registry{
@@ -38,7 +38,7 @@ func (*server) Claims(*runner.View) runner.Claims {
 	return runner.Claims{Packages: []string{"postgresql-17", "libc++"}, Units: []string{"patroni.service", "pooler@2.service"}, Doors: []runner.Door{{Purpose: runner.DoorServer}}}
 }
 
-// balancer stands for a role that leads clients to the leader.
+// balancer stands for a role that routes clients to the leader.
 type balancer struct{ server }
 
 func (*balancer) Claims(*runner.View) runner.Claims {
@@ -47,20 +47,21 @@ func (*balancer) Claims(*runner.View) runner.Claims {
 
 func TestValidate(t *testing.T) {
 	for section, want := range map[string]string{
-		"":                                                 "",
-		"transparent_huge_pages: always":                   "problem: transparent_huge_pages:",
-		"open_files: 10":                                   "problem: open_files:",
-		"time_servers: [ntp, 'fd00::1']":                   "",
-		"time_servers: ['a b']":                            `problem: time_servers[0]: "a b" is not the name`,
-		`time_servers: ["fe80::1%x\nNTP=y"]`:               `problem: time_servers[0]: "fe80::1%x\nNTP=y" is not the name`,
-		"sysctl: {vm.swappiness: '10'}":                    "",
-		"sysctl: {'a b': '1'}":                             "problem: sysctl.a b:",
-		"sysctl: {'/etc/passwd': '1'}":                     "problem: sysctl./etc/passwd:",
-		"sysctl: {net/../x: '1'}":                          "problem: sysctl.net/../x:",
-		`sysctl: {vm.swappiness: "1\n2"}`:                  "problem: sysctl.vm.swappiness: has more than one line",
-		"sysctl: {vm.swappiness: '1', vm/swappiness: '2'}": "problem: sysctl.vm/swappiness: is vm.swappiness",
+		"":                                   "",
+		"transparent_huge_pages: always":     "problem: transparent_huge_pages:",
+		"open_files: 10":                     "problem: open_files:",
+		"time_servers: [ntp, 'fd00::1']":     "",
+		"time_servers: ['a b']":              `problem: time_servers[0]: "a b" is not the name`,
+		`time_servers: ["fe80::1%x\nNTP=y"]`: `problem: time_servers[0]: "fe80::1%x\nNTP=y" is not the name`,
+		"sysctl: {vm.swappiness: '10'}":      "",
+		"sysctl: {'a b': '1'}":               "problem: sysctl.a b:",
+		"sysctl: {'/etc/passwd': '1'}":       "problem: sysctl./etc/passwd:",
+		"sysctl: {net/../x: '1'}":            "problem: sysctl.net/../x:",
+		`sysctl: {vm.swappiness: "1\n2"}`:    "problem: sysctl.vm.swappiness: has more than one line",
+		"sysctl: {vm.swappiness: '1', vm/swappiness: '2'}": "problem: sysctl.vm/swappiness: is the same setting as " +
+			"vm.swappiness",
 	} {
-		got := strings.Join(inventory(section).Validate(t, "db1", Name).Lines(), "\n")
+		got := strings.Join(newInventory(section).Validate(t, "db1", Name).Lines(), "\n")
 		if want == "" && got != "" || !strings.HasPrefix(got, want) {
 			t.Errorf("%q reports %q, want %q", section, got, want)
 		}
@@ -98,7 +99,7 @@ func TestHostsBlock(t *testing.T) {
 	}
 }
 
-// getaddrinfo joins the lines of a name: localhost would lead to the network.
+// getaddrinfo merges all lines for a name, so localhost would resolve to a network address.
 func TestTheBlockLeavesOutWhatIsNoNameOfAHost(t *testing.T) {
 	block := hostsBlock("orders", []runner.Peer{
 		{Name: "localhost", Address: netip.MustParseAddr("10.0.0.1")},
@@ -130,15 +131,15 @@ func TestSysctlKeysAsTheManualHasThem(t *testing.T) {
 		"net/ipv4/conf/eth0.100/rp_filter": "net.ipv4.conf.eth0/100.rp_filter",
 		"net.ipv4.conf.eth0/100.rp_filter": "net.ipv4.conf.eth0/100.rp_filter",
 	} {
-		if got := dotted(key); got != want {
+		if got := toDottedKey(key); got != want {
 			t.Errorf("%s is %s, want %s", key, got, want)
 		}
 	}
 }
 
 func TestSysctlOfTheOperatorCounts(t *testing.T) {
-	role := inventory("sysctl: {vm.swappiness: '10', kernel.numa_balancing: ''}").Role(t, "db1", Name).(*Role)
-	values := role.merged(databaseSettings(4 << 30))
+	role := newInventory("sysctl: {vm.swappiness: '10', kernel.numa_balancing: ''}").Role(t, "db1", Name).(*Role)
+	values := role.mergeSysctl(databaseSettings(4 << 30))
 	if values["vm.swappiness"] != "10" {
 		t.Errorf("vm.swappiness is %q", values["vm.swappiness"])
 	}

@@ -1,5 +1,5 @@
-// Package published has what the roles etcd, patroni and haproxy make known to the roles of
-// other hosts of their cluster. The claims of a runner.Peer say where any role's service is.
+// Package published defines the data that the roles etcd, patroni and haproxy share with roles on other hosts of their
+// cluster. To locate any role's service, use the claims of a runner.Peer.
 package published
 
 import (
@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Etcd is where the member on a host in the group etcd is found.
+// Etcd describes the member on a host in the group etcd.
 type Etcd struct {
 	Name      string
 	ClientURL string
@@ -17,51 +17,50 @@ type Etcd struct {
 	DataDir   string
 }
 
-// Ports are those that the member listens on.
+// Ports returns the ports that the member listens on.
 func (e Etcd) Ports() []int {
 	var ports []int
 	for _, address := range []string{e.ClientURL, e.PeerURL} {
 		if u, err := url.Parse(address); err == nil {
-			port, _ := strconv.Atoi(u.Port()) // the role etcd wrote it
+			port, _ := strconv.Atoi(u.Port()) // always valid: the role etcd wrote it
 			ports = append(ports, port)
 		}
 	}
 	return ports
 }
 
-// Patroni is of a host in the group postgres: where its PostgreSQL and its
-// REST API listen, and what balancers must know to judge it.
+// Patroni describes a host in the group postgres: the ports of its PostgreSQL and its REST API, and what balancers need
+// for their health checks.
 type Patroni struct {
 	RESTPort     int
 	PostgresPort int
-	// RTO is the preset by which Patroni and the balancers agree on how soon
-	// a lost leader is replaced: fast, norm, safe, wide.
+	// RTO is the preset that determines, for Patroni and the balancers, how soon a lost leader is replaced: fast, norm,
+	// safe or wide.
 	RTO string
-	// Synchronous is the synchronous mode: off, on or quorum. auto is off or on here, since
-	// only the hosts know whether their Patroni has quorum.
+	// Synchronous is the synchronous mode: off, on or quorum. auto appears as off or on, since only the hosts know whether
+	// their Patroni supports quorum mode.
 	Synchronous string
-	// DataDir is where PostgreSQL's data lies.
+	// DataDir is PostgreSQL's data directory.
 	DataDir string
 	Shared  Shared
 }
 
-// Shared has digests of what all members must say alike.
+// Shared holds digests of the settings that must be equal on all members.
 type Shared struct{ Settings, Parameters, Roles, Databases string }
 
-// HAProxy is of a host in the group balancers.
+// HAProxy describes a host in the group balancers.
 type HAProxy struct {
-	// Address is one of those that HAProxy listens on: where a client can try
-	// this very balancer.
+	// Address is one of HAProxy's listen addresses, at which a client reaches this particular balancer.
 	Address    string
 	WritesPort int
-	Ports      []int // all that HAProxy listens on
+	Ports      []int // all ports that HAProxy listens on
 }
 
-// EtcdOf returns what the role etcd of a host says, and whether it does.
+// EtcdOf returns what a host's role etcd publishes, and whether it publishes anything.
 func EtcdOf(p runner.Peer) (Etcd, bool) { return runner.Published[Etcd](p, "etcd") }
 
-// PatroniOf returns what the role patroni of a host says, and whether it does.
+// PatroniOf returns what a host's role patroni publishes, and whether it publishes anything.
 func PatroniOf(p runner.Peer) (Patroni, bool) { return runner.Published[Patroni](p, "patroni") }
 
-// HAProxyOf returns what the role haproxy of a host says, and whether it does.
+// HAProxyOf returns what a host's role haproxy publishes, and whether it publishes anything.
 func HAProxyOf(p runner.Peer) (HAProxy, bool) { return runner.Published[HAProxy](p, "haproxy") }
