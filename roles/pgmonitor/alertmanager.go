@@ -15,20 +15,20 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// alertmanager is Alertmanager in the frame of all services.
-func (r *Role) alertmanager(v *runner.View) service.Service {
+// alertmanagerService describes Alertmanager for the common service code.
+func (r *Role) alertmanagerService(v *runner.View) service.Service {
 	command := fmt.Sprintf("/usr/bin/prometheus-alertmanager --config.file=%s --storage.path=/var/lib/prometheus/alertmanager/ --web.listen-address=127.0.0.1:%d",
 		alertmanagerPath, r.AlertmanagerPort)
 	return service.Service{
 		Title: "Alertmanager", Packages: apt.Packages{Names: []string{alertmanager}, Hold: true, Services: []string{alertmanager}},
 		Unit:   modules.Service{Name: alertmanager, RestartAtOnce: true, Reload: []string{alertmanagerPath}},
-		DropIn: overriding(command + " " + strings.Join(r.peers(v), " ")),
+		DropIn: execStartDropIn(command + " " + strings.Join(r.clusterFlags(v), " ")),
 	}
 }
 
-// peers have the Alertmanagers of several hosts tell each other what they have sent. An
-// Alertmanager alone listens for nobody.
-func (r *Role) peers(v *runner.View) []string {
+// clusterFlags returns the flags with which several Alertmanagers deduplicate their notifications. A single
+// Alertmanager does not listen for peers.
+func (r *Role) clusterFlags(v *runner.View) []string {
 	if len(v.Group(runner.Monitors)) < 2 {
 		return []string{"--cluster.listen-address="}
 	}
@@ -50,35 +50,35 @@ const (
 	onDuty    = "everybody and who is on duty"
 )
 
-// routes is Alertmanager's configuration.
-func (r *Role) routes(private modules.Attributes) modules.Module {
+// alertmanagerConfig returns the step that writes Alertmanager's configuration.
+func (r *Role) alertmanagerConfig(private modules.Attributes) modules.Module {
 	file := modules.File{Path: alertmanagerPath, Attributes: private, Validate: []string{"amtool", "check-config", "{}"}}
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
-		text, err := yaml.Marshal(r.Receivers.configuration())
+		text, err := yaml.Marshal(r.Receivers.buildConfig())
 		if err != nil {
 			return nil, err
 		}
-		file.Content = written + string(text)
+		file.Content = fileHeader + string(text)
 		return file.Check(ctx, reader)
 	}}
 }
 
 type settings map[string]any
 
-func (r Receivers) configuration() settings {
+func (r Receivers) buildConfig() settings {
 	return settings{
 		"route": settings{
 			"receiver": everybody, "group_by": []string{"cluster", "alertname"},
-			// The alert that inhibits another may come one scrape after it.
+			// An inhibiting alert may fire one scrape after the alert that it inhibits.
 			"group_wait": "20s", "group_interval": "2m", "repeat_interval": "12h",
 			"routes": []settings{{"matchers": []string{`severity="` + alerts.Critical + `"`}, "receiver": onDuty}},
 		},
-		"inhibit_rules": inhibitions(),
-		"receivers":     []settings{r.receiver(everybody), r.onDuty()},
+		"inhibit_rules": inhibitRules(),
+		"receivers":     []settings{r.baseReceiver(everybody), r.onCallReceiver()},
 	}
 }
 
-func inhibitions() []settings {
+func inhibitRules() []settings {
 	var list []settings
 	for _, i := range alerts.Inhibitions() {
 		list = append(list, settings{"source_matchers": []string{"alertname=" + i.Source}, "target_matchers": i.Targets, "equal": i.Equal})
@@ -86,12 +86,12 @@ func inhibitions() []settings {
 	return list
 }
 
-// receiver tells all but who is on duty.
-func (r Receivers) receiver(name string) settings {
+// baseReceiver returns a receiver with all integrations except PagerDuty.
+func (r Receivers) baseReceiver(name string) settings {
 	s := settings{"name": name}
 	if m := r.Mail; m != nil {
 		mail := settings{"to": strings.Join(m.To, ", "), "from": m.From, "smarthost": m.Server, "send_resolved": true}
-		if m.local() {
+		if m.isLocal() {
 			mail["require_tls"] = false
 		}
 		if m.User != "" {
@@ -120,15 +120,15 @@ func (r Receivers) receiver(name string) settings {
 	return s
 }
 
-// local reports whether the mail server is on the monitor host itself.
-func (m *Mail) local() bool {
+// isLocal reports whether the mail server is on the monitor host itself.
+func (m *Mail) isLocal() bool {
 	host, _, _ := net.SplitHostPort(m.Server)
 	address, err := netip.ParseAddr(host)
 	return host == "localhost" || err == nil && address.IsLoopback()
 }
 
-func (r Receivers) onDuty() settings {
-	s := r.receiver(onDuty)
+func (r Receivers) onCallReceiver() settings {
+	s := r.baseReceiver(onDuty)
 	if p := r.PagerDuty; p != nil {
 		s["pagerduty_configs"] = []settings{{"routing_key": p.RoutingKey.Reveal(), "send_resolved": true}}
 	}

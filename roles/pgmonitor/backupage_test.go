@@ -11,9 +11,9 @@ import (
 	"github.com/pgrun/pgrun/roles/pgmonitor"
 )
 
-// calendar answers as `systemd-analyze calendar` does: 200 times each, on the days that a
+// fakeCalendar answers as `systemd-analyze calendar` does: 200 times each, on the days that a
 // calendar names.
-func calendar(c modules.Command) (string, error) {
+func fakeCalendar(c modules.Command) (string, error) {
 	var out strings.Builder
 	for _, expression := range c.Argv[5:] {
 		days, _, _ := strings.Cut(expression, " ")
@@ -34,7 +34,7 @@ func calendar(c modules.Command) (string, error) {
 
 func TestBackupAge(t *testing.T) {
 	h := fake.New()
-	h.Answer(calendar, "systemd-analyze", "calendar")
+	h.Answer(fakeCalendar, "systemd-analyze", "calendar")
 	for calendars, want := range map[string]time.Duration{
 		"Sun 01:00,Mon..Sat 01:00": 26 * time.Hour, // the default
 		"Sun 01:00,Mon..Fri 01:00": 50 * time.Hour,

@@ -16,8 +16,8 @@ import (
 	"github.com/pgrun/pgrun/roles/pki"
 )
 
-// site.yml renews a certificate that is good for a month in its last ten days, so that one must not
-// count as late for all its life.
+// site.yml renews a one-month certificate in its last ten days, so it must not count as expiring for its whole
+// lifetime.
 func TestCertificatesOfAShortLife(t *testing.T) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -32,7 +32,7 @@ func TestCertificatesOfAShortLife(t *testing.T) {
 		}
 		return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 	}
-	c, h := withTLS(t, monitored(t, "password: "+password)), bare()
+	c, h := withTLS(t, monitoredCluster(t, "password: "+password)), bareHost()
 	h.PutDir(pgmonitor.TextFiles, modules.Root(0o755))
 	h.Put(pki.AuthorityPath, signed(365*24*time.Hour))
 	h.Put(pki.CertificatePath(pgmonitor.Name), signed(36*24*time.Hour))

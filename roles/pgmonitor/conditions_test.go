@@ -26,13 +26,13 @@ func TestAlertsAboutBackups(t *testing.T) {
 		"by hand": {section: storage + ", schedule: {full: '', diff: ''}}", want: []string{"NoBackup", "BackupFailed"}},
 		"hosts":   {hosts: []string{"bk1", "bk2"}, late: "> 93600", want: []string{"NoBackup", "NoBackup", "BackupTooOld", "BackupFailed", "BackupNotVerified", "BackupUseless"}},
 	} {
-		c := monitored(t, "password: "+password)
+		c := monitoredCluster(t, "password: "+password)
 		c.Hosts[0].Sections = maps.Clone(c.Hosts[0].Sections)
 		c.Hosts[0].Sections["pgbackrest"] = test.section
 		for i, host := range test.hosts {
 			c.Hosts = append(c.Hosts, roletest.Host{Name: host, Address: "10.0.0.6" + strconv.Itoa(i), Groups: []string{"backup"}, Sections: c.Hosts[1].Sections})
 		}
-		h := bare()
+		h := bareHost()
 		if steps, err := c.Apply(t, "mon1", pgmonitor.Name, h, false); err != nil {
 			t.Fatalf("%s: %v\n%s", name, err, steps)
 		}

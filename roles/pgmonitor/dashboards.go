@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	grafana          = "grafana"
-	grafanaFolder    = "/etc/grafana"
-	dashboardsFolder = grafanaFolder + "/pgrun"
+	grafana       = "grafana"
+	grafanaDir    = "/etc/grafana"
+	dashboardsDir = grafanaDir + "/pgrun"
 
 	grafanaUnit   = "grafana-server"
-	grafanaDropIn = unitFolder + grafanaUnit + ".service.d"
+	grafanaDropIn = unitDir + grafanaUnit + ".service.d"
 	grafanaLocal  = grafanaDropIn + "/pgrun.conf"
 )
 
-// loopbackOnly has Grafana answer on its host alone: anybody can log in to a new one as admin.
+// loopbackOnly binds Grafana to localhost, since anyone can log in to a new Grafana as admin.
 const loopbackOnly = "# Written by pgrun.\n[Service]\nEnvironment=GF_SERVER_HTTP_ADDR=127.0.0.1\n"
 
 //go:embed datasource.yml.tmpl
@@ -30,8 +30,8 @@ var datasourceText string
 //go:embed dashboards.yml
 var providerText string
 
-// show gives Grafana the dashboards, where it is installed or can be.
-func (r *Role) show(ctx context.Context, t *runner.Target) error {
+// provisionGrafana installs Grafana if requested, and provisions the dashboards wherever Grafana is installed.
+func (r *Role) provisionGrafana(ctx context.Context, t *runner.Target) error {
 	if r.Grafana {
 		if err := t.Ensure(ctx,
 			modules.Directory{Path: grafanaDropIn, Attributes: modules.Root(0o755)},
@@ -40,14 +40,15 @@ func (r *Role) show(ctx context.Context, t *runner.Target) error {
 		); err != nil {
 			return err
 		}
-	} else if there, err := modules.Lookup(ctx, t, grafanaFolder); err != nil || there == nil {
+	} else if there, err := modules.Lookup(ctx, t, grafanaDir); err != nil || there == nil {
 		return err
 	}
-	datasource, provider := grafanaFolder+"/provisioning/datasources/pgrun.yml", grafanaFolder+"/provisioning/dashboards/pgrun.yml"
+	datasource, provider := grafanaDir+"/provisioning/datasources/pgrun.yml",
+		grafanaDir+"/provisioning/dashboards/pgrun.yml"
 	steps := []modules.Module{
-		modules.Directory{Path: dashboardsFolder, Attributes: modules.Root(0o755)},
-		modules.Directory{Path: grafanaFolder + "/provisioning/datasources", Attributes: modules.Root(0o755)},
-		modules.Directory{Path: grafanaFolder + "/provisioning/dashboards", Attributes: modules.Root(0o755)},
+		modules.Directory{Path: dashboardsDir, Attributes: modules.Root(0o755)},
+		modules.Directory{Path: grafanaDir + "/provisioning/datasources", Attributes: modules.Root(0o755)},
+		modules.Directory{Path: grafanaDir + "/provisioning/dashboards", Attributes: modules.Root(0o755)},
 		modules.Template{Path: datasource, Text: datasourceText, Data: map[string]any{"Port": r.PrometheusPort}, Attributes: modules.Root(0o644)},
 		modules.File{Path: provider, Content: providerText, Attributes: modules.Root(0o644)},
 	}
@@ -56,7 +57,7 @@ func (r *Role) show(ctx context.Context, t *runner.Target) error {
 		if err != nil {
 			return err
 		}
-		steps = append(steps, dashboard(t, dashboardsFolder+"/"+d.Name+".json", text))
+		steps = append(steps, dashboardStep(t, dashboardsDir+"/"+d.Name+".json", text))
 	}
 	if r.Grafana {
 		steps = append(steps, modules.Service{Name: grafanaUnit, RestartAtOnce: true, Restart: []string{grafanaLocal, datasource, provider}})
@@ -64,8 +65,8 @@ func (r *Role) show(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, steps...)
 }
 
-// dashboard writes a dashboard, unless somebody has edited the file: it tells so itself.
-func dashboard(t *runner.Target, path, text string) modules.Module {
+// dashboardStep writes a dashboard, unless the checksum in the file shows that it was edited.
+func dashboardStep(t *runner.Target, path, text string) modules.Module {
 	file := modules.File{Path: path, Content: text, Attributes: modules.Root(0o644)}
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		there, err := modules.Lookup(ctx, r, path)
@@ -78,13 +79,14 @@ func dashboard(t *runner.Target, path, text string) modules.Module {
 				return nil, err
 			}
 			if !dashboards.Untouched(now) {
-				t.Warn("somebody has edited %s on %s, and it stays as it is: to get pgrun's again, delete it; to keep yours, give it another name", path, t.Host.Name)
+				t.Warn("somebody has edited %s on %s, and it stays as it is: to restore pgrun's version, delete it; to keep "+
+					"yours, give it another name", path, t.Host.Name)
 				return nil, nil
 			}
 		}
 		change, err := file.Check(ctx, r)
 		if change != nil && !strings.HasPrefix(change.Summary, "absent") {
-			change.Before, change.After = nil, nil // hundreds of lines that nobody reads
+			change.Before, change.After = nil, nil // the diff would be hundreds of lines
 		} else if change != nil {
 			change.After = nil
 		}

@@ -19,16 +19,15 @@ import (
 )
 
 const (
-	// user runs the exporters, and is the database role that they log in as.
-	user   = postgres.Monitor
-	folder = "/etc/pgrun-monitor"
-	// TextFiles is the folder for the metrics of pgrun's own programs, on hosts that are
-	// watched. They write as root, so all folders above it are root's: /var/lib/prometheus
-	// belongs to a user that an attacker may have.
+	// user is the system user that runs the exporters, and the database role that they log in as.
+	user      = postgres.Monitor
+	configDir = "/etc/pgrun-monitor"
+	// TextFiles is the textfile collector directory for pgrun's own programs on monitored hosts. They write as root, so
+	// root must own all parent directories; /var/lib/prometheus belongs to a user that an attacker may control.
 	TextFiles       = textFilesParent + "/node-exporter"
 	textFilesParent = "/var/lib/prometheus-pgrun"
-	// allTextFiles matches Debian's folder too, where the operator's programs write. Before
-	// version 1.9 the exporter takes one pattern only.
+	// allTextFiles also matches Debian's directory, where the operator's programs write. Before version 1.9 the exporter
+	// accepts only one pattern.
 	allTextFiles = "/var/lib/prometheus*/node-exporter"
 
 	nodeExporter     = "prometheus-node-exporter"
@@ -36,27 +35,27 @@ const (
 	poolerExporter   = "prometheus-pgbouncer-exporter"
 )
 
-// TextFilesOf is TextFiles for roles that run on guests too. The exporter of the owner does not read
-// a guest's folder.
+// TextFilesOf is TextFiles for roles that also run on guests. The owning cluster's exporter does not read a guest's
+// directory.
 func TextFilesOf(v *runner.View) string { return TextFiles + v.Suffix() }
 
-// account is the user of the system that runs the exporters.
-func account(v *runner.View) string { return user + v.Suffix() }
+// systemUser returns the user that runs the exporters.
+func systemUser(v *runner.View) string { return user + v.Suffix() }
 
-func webPath(v *runner.View) string { return folder + "/web" + v.Suffix() + ".yml" }
+func webPath(v *runner.View) string { return configDir + "/web" + v.Suffix() + ".yml" }
 
-// exporter is a program of a Debian package, whose program and unit have the same name.
+// exporter is a Prometheus exporter whose Debian package, binary and unit have the same name.
 type exporter struct {
 	job, title, name string
-	key              string // of the section: its port
+	key              string // the configuration key of its port
 	port             int
-	files            []string // that it reads when it starts
+	files            []string // files that it reads at startup
 	environment      string
 	arguments        func(ctx context.Context, t *runner.Target) ([]string, error)
 }
 
-// exporters are those that a host needs.
-func (r *Role) exporters(v *runner.View) []exporter {
+// neededExporters returns the exporters that a host needs.
+func (r *Role) neededExporters(v *runner.View) []exporter {
 	list := []exporter{{
 		job: "node", title: "the host's exporter", name: nodeExporter, key: "node_port", port: r.NodePort,
 		arguments: nodeArguments,
@@ -76,14 +75,14 @@ func (r *Role) exporters(v *runner.View) []exporter {
 	return list
 }
 
-// poolerArguments have the exporter log in to the console by its socket.
+// poolerArguments makes the exporter log in to PgBouncer's console over its socket.
 func poolerArguments(_ context.Context, t *runner.Target) ([]string, error) {
 	return []string{fmt.Sprintf("--pgBouncer.connectionString=postgres:///pgbouncer?host=/run/pgbouncer&port=%d&user=%s&sslmode=disable",
 		runner.Section[*pgbouncer.Role](t.View).Port, user)}, nil
 }
 
-// nodeArguments add the state of the services that roles claim, and the addresses that the
-// host has. A container has the clock of its machine.
+// nodeArguments enables metrics for the units that roles claim and for the host's addresses. It disables the clock
+// metrics in a container, which uses its machine's clock.
 func nodeArguments(_ context.Context, t *runner.Target) ([]string, error) {
 	var units []string
 	for _, c := range t.Host.Claims {
@@ -106,17 +105,17 @@ func nodeArguments(_ context.Context, t *runner.Target) ([]string, error) {
 	return list, nil
 }
 
-// address is where the exporter answers, with the cluster's certificate if there is one.
-func (e exporter) address(v *runner.View) runner.Address {
+// listenAddress returns the exporter's address, with https if the cluster has certificates.
+func (e exporter) listenAddress(v *runner.View) runner.Address {
 	a := runner.HTTP(v.Host.Address, e.port)
-	if certified(v) {
+	if usesTLS(v) {
 		a.Scheme = "https"
 	}
 	return a
 }
 
-// webArgument names the file with the certificate and the password. The host's exporter had another
-// flag for it before version 1.5, as in Ubuntu 22.04.
+// webArgument returns the flag for the web configuration file (TLS and password). node_exporter used a different flag
+// before version 1.5, as in Ubuntu 22.04.
 func (e exporter) webArgument(ctx context.Context, o *runner.Observer) (string, error) {
 	flag := "--web.config.file="
 	if e.name == nodeExporter {
@@ -131,17 +130,18 @@ func (e exporter) webArgument(ctx context.Context, o *runner.Observer) (string, 
 	return flag + webPath(o.View), nil
 }
 
-// dropIn overrides the package's unit. The exporters only read: what they cannot do, nobody
-// can who breaks into them.
-func (e exporter) dropIn(v *runner.View, arguments []string) string {
-	argv := append([]string{"/usr/bin/" + e.name, "--web.listen-address=" + e.address(v).Host.String()}, arguments...)
+// renderDropIn overrides the package's unit. The exporters only read, so they are sandboxed to limit what an intruder
+// could do.
+func (e exporter) renderDropIn(v *runner.View, arguments []string) string {
+	argv := append([]string{"/usr/bin/" + e.name, "--web.listen-address=" + e.listenAddress(v).Host.String()},
+		arguments...)
 	text := `# Written by pgrun.
 [Unit]
 StartLimitIntervalSec=0
 
 [Service]
-User=` + account(v) + `
-Group=` + account(v) + `
+User=` + systemUser(v) + `
+Group=` + systemUser(v) + `
 EnvironmentFile=
 `
 	if e.environment != "" {
@@ -163,25 +163,25 @@ LockPersonality=yes
 `
 }
 
-// service is the exporter in the frame of all services. It can restart at any time.
-func (e exporter) service(v *runner.View, arguments []string) service.Service {
+// serviceSpec describes the exporter for the common service code. It can be restarted at any time.
+func (e exporter) serviceSpec(v *runner.View, arguments []string) service.Service {
 	return service.Service{
-		Title: e.title, Packages: e.packages(),
-		Unit:   modules.Service{Name: e.unit(v), RestartAtOnce: true, Restart: append([]string{webPath(v)}, e.files...)},
-		DropIn: e.dropIn(v, arguments), Shield: "ProtectSystem=full\n",
+		Title: e.title, Packages: e.aptPackages(),
+		Unit:   modules.Service{Name: e.unitName(v), RestartAtOnce: true, Restart: append([]string{webPath(v)}, e.files...)},
+		DropIn: e.renderDropIn(v, arguments), Shield: "ProtectSystem=full\n",
 	}
 }
 
-func (e exporter) unit(v *runner.View) string { return e.name + v.Suffix() }
+func (e exporter) unitName(v *runner.View) string { return e.name + v.Suffix() }
 
-func (e exporter) packages() apt.Packages {
+func (e exporter) aptPackages() apt.Packages {
 	return apt.Packages{Names: []string{e.name}, Hold: true, Services: []string{e.name}}
 }
 
 const (
 	kernelUnit    = "pgrun-kernel-metrics.service"
 	databasesUnit = "pgrun-databases-metrics"
-	unitFolder    = "/etc/systemd/system/"
+	unitDir       = "/etc/systemd/system/"
 )
 
 //go:embed kernel.service
@@ -196,18 +196,18 @@ var databasesService string
 //go:embed databases.timer
 var databasesTimer string
 
-// watchHost writes the metrics that no exporter has, by small programs of the host: at each
-// boot whether the kernel is the newest, and every ten minutes what only a session in each
-// database sees. An exporter would keep such sessions, and nobody could drop a database.
-func watchHost(ctx context.Context, t *runner.Target) error {
-	if !t.Facts.Container && !t.Host.Guest() { // these have the kernel of another host
+// ensureTextMetrics installs helpers for metrics that no exporter provides. One checks at each boot whether the kernel
+// is the newest. The other collects per-database metrics every ten minutes; an exporter would keep a session open in
+// each database, which would block DROP DATABASE.
+func ensureTextMetrics(ctx context.Context, t *runner.Target) error {
+	if !t.Facts.Container && !t.Host.Guest() { // containers and guests use another host's kernel
 		script := program.Script(metrics.Kernel(), TextFiles, `"$(uname -r)"`)
 		if err := t.Ensure(ctx,
 			program.Install(),
-			modules.File{Path: folder + "/kernel.sh", Content: script, Attributes: modules.Root(0o755)},
-			modules.File{Path: unitFolder + kernelUnit, Content: kernelService, Attributes: modules.Root(0o644)},
+			modules.File{Path: configDir + "/kernel.sh", Content: script, Attributes: modules.Root(0o755)},
+			modules.File{Path: unitDir + kernelUnit, Content: kernelService, Attributes: modules.Root(0o644)},
 			modules.Service{Name: kernelUnit, RestartAtOnce: true,
-				Restart: []string{folder + "/kernel.sh", unitFolder + kernelUnit}},
+				Restart: []string{configDir + "/kernel.sh", unitDir + kernelUnit}},
 		); err != nil {
 			return err
 		}
@@ -217,17 +217,17 @@ func watchHost(ctx context.Context, t *runner.Target) error {
 	}
 	pg := runner.Section[*postgres.Role](t.View)
 	paths := pg.Paths(runner.Section[*cluster.Role](t.View).PostgresVersion, t.Cluster)
-	data := map[string]any{"Folder": folder, "TextFiles": TextFiles, "Bin": paths.Bin, "Socket": paths.Socket,
+	data := map[string]any{"Folder": configDir, "TextFiles": TextFiles, "Bin": paths.Bin, "Socket": paths.Socket,
 		"Port": pg.Port}
-	script := program.Script(metrics.Databases(), `"$PSQL"`, folder+"/databases.sql")
+	script := program.Script(metrics.Databases(), `"$PSQL"`, configDir+"/databases.sql")
 	return t.Ensure(ctx,
 		program.Install(),
-		modules.File{Path: folder + "/databases.sh", Content: script, Attributes: modules.Root(0o755)},
-		modules.File{Path: folder + "/databases.sql", Content: databasesSQL, Attributes: modules.Root(0o644)},
-		modules.Template{Path: unitFolder + databasesUnit + ".service", Text: databasesService, Data: data,
+		modules.File{Path: configDir + "/databases.sh", Content: script, Attributes: modules.Root(0o755)},
+		modules.File{Path: configDir + "/databases.sql", Content: databasesSQL, Attributes: modules.Root(0o644)},
+		modules.Template{Path: unitDir + databasesUnit + ".service", Text: databasesService, Data: data,
 			Attributes: modules.Root(0o644)},
-		modules.File{Path: unitFolder + databasesUnit + ".timer", Content: databasesTimer, Attributes: modules.Root(0o644)},
+		modules.File{Path: unitDir + databasesUnit + ".timer", Content: databasesTimer, Attributes: modules.Root(0o644)},
 		modules.Service{Name: databasesUnit + ".timer", Starts: databasesUnit + ".service", RestartAtOnce: true,
-			Restart: []string{unitFolder + databasesUnit + ".timer"}},
+			Restart: []string{unitDir + databasesUnit + ".timer"}},
 	)
 }

@@ -16,7 +16,7 @@ const (
 // Ubuntu has no such package, and that of Debian 12 is another program.
 func TestWithoutPgBouncersExporter(t *testing.T) {
 	for _, version := range []string{"", "1.7-2"} {
-		c, h := monitored(t, "password: "+password), bare()
+		c, h := monitoredCluster(t, "password: "+password), bareHost()
 		h.Offer(fake.Package{Name: poolerExporter, Version: version})
 		steps, err := c.Apply(t, "lb1", pgmonitor.Name, h, false)
 		if err != nil {
@@ -54,7 +54,7 @@ func TestWithoutPgBouncersExporter(t *testing.T) {
 }
 
 func TestCheckModeWithoutListsMissesNoExporter(t *testing.T) {
-	steps, err := monitored(t, "password: "+password).Apply(t, "lb1", pgmonitor.Name, fake.New(), true)
+	steps, err := monitoredCluster(t, "password: "+password).Apply(t, "lb1", pgmonitor.Name, fake.New(), true)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,22 +13,22 @@ import (
 
 const others = "/etc/prometheus/pgrun/clusters"
 
-// watching is a cluster without TLS whose monitor host also watches stock, which has it.
-func watching(t *testing.T) roletest.Cluster {
+// watchingCluster is a cluster without TLS whose monitor host also watches stock, which has it.
+func watchingCluster(t *testing.T) roletest.Cluster {
 	t.Helper()
-	stock := withTLS(t, monitored(t, "password: "+password))
+	stock := withTLS(t, monitoredCluster(t, "password: "+password))
 	stock.Hosts, stock.Watch.By = stock.Hosts[:2], []netip.Addr{netip.MustParseAddr("10.0.0.41")}
 	view, _ := stock.View(t, "db1", pgmonitor.Name)
 	w := runner.Watched{Name: "stock", Authority: "old\n", InRun: true}
 	for _, p := range view.Peers() {
 		w.Hosts = append(w.Hosts, p.Outline())
 	}
-	c := monitored(t, "password: "+password)
+	c := monitoredCluster(t, "password: "+password)
 	c.Watch.Clusters = []runner.Watched{w}
 	return c
 }
 
-func applied(t *testing.T, c roletest.Cluster, h *fake.Host) *fake.Host {
+func applyRole(t *testing.T, c roletest.Cluster, h *fake.Host) *fake.Host {
 	t.Helper()
 	if steps, err := c.Apply(t, "mon1", pgmonitor.Name, h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
@@ -38,11 +38,11 @@ func applied(t *testing.T, c roletest.Cluster, h *fake.Host) *fake.Host {
 
 // Each cluster has jobs of its own, and loses them only when it is sure to be gone.
 func TestOtherClusters(t *testing.T) {
-	c := watching(t)
+	c := watchingCluster(t)
 	if steps, err := c.Apply(t, "mon1", pgmonitor.Name, fake.New(), true); err != nil {
 		t.Errorf("check mode: %v\n%s", err, steps)
 	}
-	h := applied(t, c, bare())
+	h := applyRole(t, c, bareHost())
 	roletest.Golden(t, "mon1-others", h.Content("/etc/prometheus/prometheus.yml")+h.Content(others+"/stock.services.yml"))
 	h.ClearLog()
 	c.Watch = runner.Watch{Unread: "group_vars/stock.yml"}
@@ -50,16 +50,16 @@ func TestOtherClusters(t *testing.T) {
 		t.Errorf("with a file that cannot be read: %v\n%s", err, h.Log())
 	}
 	c.Watch = runner.Watch{}
-	left, err := applied(t, c, h).ReadDir(t.Context(), others)
+	left, err := applyRole(t, c, h).ReadDir(t.Context(), others)
 	if text := h.Content("/etc/prometheus/prometheus.yml") + h.Content("/etc/prometheus/pgrun/alerts.yml"); err != nil || len(left) > 0 || strings.Contains(text, "stock") {
 		t.Errorf("%q are left: %v\n%s", left, err, text)
 	}
 }
 
-// Only the run that has replaced an authority forgets it, and site.yml does not bring it back.
-func TestAuthorityOfAnotherCluster(t *testing.T) {
-	c := watching(t)
-	h, stock := applied(t, c, bare()), &c.Watch.Clusters[0]
+// Only the run that replaced a CA removes it, and site.yml does not restore it.
+func TestCAOfAnotherCluster(t *testing.T) {
+	c := watchingCluster(t)
+	h, stock := applyRole(t, c, bareHost()), &c.Watch.Clusters[0]
 	stock.Authority, stock.Next = "old\nnext\n", "next\n"
 	for _, step := range []struct {
 		action string
@@ -69,16 +69,17 @@ func TestAuthorityOfAnotherCluster(t *testing.T) {
 		stock.InRun = step.inRun
 		target, _ := c.Target(t, "mon1", pgmonitor.Name, h, false)
 		err := c.Action(t, "mon1", pgmonitor.Name, step.action).Do(t.Context(), target)
-		if got := h.Content(others + "/stock.crt"); err != nil || got != step.want || applied(t, c, h).Content(others+"/stock.crt") != got {
+		if got := h.Content(others + "/stock.crt"); err != nil || got != step.want ||
+			applyRole(t, c, h).Content(others+"/stock.crt") != got {
 			t.Errorf("%+v: %q, %v", step, got, err)
 		}
 	}
 }
 
-// A fault is told for the cluster that has it, or else with its name.
+// A fault is reported under its own cluster, or else prefixed with that cluster's name.
 func TestFaultsOfOtherClusters(t *testing.T) {
-	c := watching(t)
-	h := applied(t, c, bare())
+	c := watchingCluster(t)
+	h := applyRole(t, c, bareHost())
 	h.Serve("GET", "http://127.0.0.1:9090/api/v1/query?query=up+unless*", 200,
 		`{"data": {"result": [{"metric": {"cluster": "stock"}, "value": [0, "0"]}]}}`)
 	h.Serve("GET", "http://127.0.0.1:9090/api/v1/alerts", 200, `{"data": {"alerts": [{"state": "firing", "labels": {"cluster": "stock"}}]}}`)
@@ -96,9 +97,9 @@ func TestFaultsOfOtherClusters(t *testing.T) {
 }
 
 func TestARemovedTargetIsNoFault(t *testing.T) {
-	c := watching(t)
+	c := watchingCluster(t)
 	c.Watch.Clusters = nil
-	h := applied(t, c, bare())
+	h := applyRole(t, c, bareHost())
 	h.Serve("GET", "http://127.0.0.1:9090/api/v1/query?query=up+unless*", 200, `{"data": {"result": [
 		{"metric": {"job": "node", "instance": "db2"}, "value": [0, "0"]},
 		{"metric": {"job": "node", "instance": "db3"}, "value": [0, "0"]}]}}`)

@@ -1,18 +1,17 @@
-// Package pgmonitor watches a cluster that has a host in the group monitor, and the clusters
-// that name it in watched_by. In any other cluster it installs nothing.
+// Package pgmonitor monitors a cluster that has a host in the group monitor, and the clusters that name that cluster in
+// watched_by. In any other cluster it installs nothing.
 //
-// Every host gets exporters, which give the metrics of the host, of PostgreSQL and of
-// PgBouncer. They show the cluster's certificates (pki) and ask for a password, and only
-// the monitor hosts have to reach them. HAProxy, Patroni and etcd give their own metrics.
+// Every host gets exporters for the metrics of the host, PostgreSQL and PgBouncer. They use the cluster's certificates
+// (pki) and require a password, and only the monitor hosts need to reach them. HAProxy, Patroni and etcd expose their
+// own metrics.
 //
-// The monitor hosts run Prometheus, which collects all of that, and Alertmanager, which sends
-// alerts to the receivers. Each alert says what it means and what to do. With two monitor
-// hosts both collect everything, and the alerts are sent once. The pages of both programs
-// answer only on the monitor host itself: `ssh -L 9090:127.0.0.1:9090 mon1` brings
-// Prometheus to your browser.
+// The monitor hosts run Prometheus, which scrapes all of these, and Alertmanager, which sends alerts to the receivers.
+// Each alert explains what it means and what to do. With two monitor hosts, both scrape everything and each alert is
+// sent once. Both programs' web interfaces listen only on localhost: use `ssh -L 9090:127.0.0.1:9090 mon1` to open
+// Prometheus in your browser.
 //
-// Alerts of your own go to /etc/prometheus/rules/*.yml on the monitor hosts; `systemctl
-// reload prometheus` reads them.
+// Put your own alerts in /etc/prometheus/rules/*.yml on the monitor hosts, and load them with `systemctl reload
+// prometheus`.
 package pgmonitor
 
 import (
@@ -28,112 +27,109 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Name of the role in the registry.
+// Name is the name of the role in the registry.
 const Name = "pgmonitor"
 
 // Role is the section pgmonitor.
 type Role struct {
-	// The password with which the monitor hosts ask the exporters, of 16 to 72 bytes.
-	// Required where a monitor host watches the cluster. All hosts need the same one, also
-	// those of other clusters that it watches, so write it below all.
+	// The password with which the monitor hosts scrape the exporters, 16 to 72 bytes long. Required if the cluster is
+	// monitored. All hosts need the same one, including those of other watched clusters, so set it for the group all.
 	Password config.Secret `yaml:"password"`
-	// The name of another cluster (its cluster.name) whose monitor hosts watch this one too. A
-	// cluster with a monitor host of its own ignores it, so one line below all has every cluster
-	// watched. There is no default, since the hosts get exporters for it, and etcd restarts once,
-	// one member at a time. Receivers, intervals and backup_max_age are those of the monitor hosts.
+	// The cluster.name of another cluster whose monitor hosts also watch this one. A cluster with its own monitor host
+	// ignores it, so one line for the group all gets every cluster monitored. There is no default, since it installs
+	// exporters on the hosts and restarts etcd once, one member at a time. The monitor hosts' receivers, intervals and
+	// backup_max_age apply.
 	WatchedBy string `yaml:"watched_by"`
 
-	// The port of the host's exporter (node_exporter). The default is its own.
+	// The port of the host's exporter (node_exporter). The default is the exporter's standard port.
 	NodePort int `yaml:"node_port"`
-	// The port of PostgreSQL's exporter on the database hosts. The default is its own.
+	// The port of PostgreSQL's exporter on the database hosts. The default is the exporter's standard port.
 	PostgresPort int `yaml:"postgres_port"`
-	// The port of PgBouncer's exporter where a pooler is. The default is its own.
+	// The port of PgBouncer's exporter on the poolers. The default is the exporter's standard port.
 	PgBouncerPort int `yaml:"pgbouncer_port"`
-	// The port of Prometheus on the monitor hosts, for the host itself alone.
+	// The port of Prometheus on the monitor hosts, on localhost only.
 	PrometheusPort int `yaml:"prometheus_port"`
-	// The port of Alertmanager on the monitor hosts, for the host itself alone.
+	// The port of Alertmanager on the monitor hosts, on localhost only.
 	AlertmanagerPort int `yaml:"alertmanager_port"`
-	// The port at which two or more Alertmanagers tell each other what they have sent. They
-	// speak plain text and ask for no password: use the section firewall, which lets only
-	// the monitor hosts in. Otherwise anybody in the network can silence alerts.
+	// The port on which two or more Alertmanagers exchange what they have sent. It has neither encryption nor a password,
+	// so use the section firewall, which admits only the monitor hosts. Otherwise anyone on the network can silence
+	// alerts.
 	AlertmanagerPeerPort int `yaml:"alertmanager_peer_port"`
 
-	// How often metrics are collected. An alert is sent later than it says, by at most this,
-	// evaluation_interval and 20 s for other alerts that belong to it.
+	// How often metrics are scraped. An alert can be delayed beyond its stated duration by up to this interval, plus
+	// evaluation_interval, plus 20 s for grouping with related alerts.
 	ScrapeInterval time.Duration `yaml:"scrape_interval"`
-	// How often the conditions of alerts are looked at.
+	// How often the alert rules are evaluated.
 	EvaluationInterval time.Duration `yaml:"evaluation_interval"`
-	// How many days metrics are kept. A month shows what was different last week.
+	// How many days metrics are kept. A month allows comparisons with earlier weeks.
 	RetentionDays int `yaml:"retention_days"`
-	// The most disk space for metrics, in GiB; the oldest go first. A cluster of five hosts
-	// takes about 1 GiB a month.
+	// The maximum disk space for metrics, in GiB; the oldest are deleted first. A cluster of five hosts uses about 1 GiB a
+	// month.
 	RetentionMaxGB int `yaml:"retention_max_gb"`
 	// How old the last backup may be before there is an alert. 0, the default, is the longest time
 	// between two backups in pgbackrest.schedule, plus two hours. With the default schedule that
 	// is 26 hours.
 	BackupMaxAge time.Duration `yaml:"backup_max_age"`
 
-	// Who gets the alerts. Without any, only `pgrun status` and the pages show them.
+	// Where alerts are sent. Without receivers, they appear only in `pgrun status` and the web interfaces.
 	Receivers Receivers `yaml:"receivers"`
 
 	// Installs Grafana on the monitor hosts. Debian does not have it: the hosts need
 	// Grafana's own repository, or a mirror of it. Where Grafana is installed already, it
 	// gets the dashboards anyway.
 	//
-	// It answers only on the monitor host itself, since its first password is admin for the
-	// user admin: `ssh -L 3000:127.0.0.1:3000 mon1` brings it to your browser, at
-	// http://127.0.0.1:3000.
+	// It listens only on localhost, since the initial password of the user admin is admin. Use `ssh -L 3000:127.0.0.1:3000
+	// mon1`, and open http://127.0.0.1:3000 in your browser.
 	Grafana bool `yaml:"grafana"`
 }
 
-// Receivers are those of alerts. Each that is given gets all alerts, and a message when one
-// is over. PagerDuty gets only the critical ones, since it wakes people.
+// Receivers are the destinations of alerts. Each configured one gets all alerts, and a notification when an alert is
+// resolved. PagerDuty gets only the critical ones, since it wakes people.
 type Receivers struct {
 	// Sends mail.
 	Mail *Mail `yaml:"mail"`
 	// Sends the alerts to a program of yours, as JSON.
 	Webhook *Webhook `yaml:"webhook"`
-	// Calls whoever is on duty.
+	// Pages the person on call.
 	PagerDuty *PagerDuty `yaml:"pagerduty"`
-	// Writes to a channel of Slack.
+	// Posts to a Slack channel.
 	Slack *Slack `yaml:"slack"`
 }
 
-// Mail is a receiver of mail.
+// Mail is an email receiver.
 type Mail struct {
-	// The addresses that get it.
+	// The recipients' addresses.
 	To []string `yaml:"to"`
-	// The address that it comes from.
+	// The sender's address.
 	From string `yaml:"from"`
 	// The mail server and its port: smtp.example.com:587. It must offer TLS, unless it is
 	// the monitor host itself.
 	Server string `yaml:"server"`
-	// The name with which to log in to the server, if it wants that.
+	// The user name, if the server requires authentication.
 	User string `yaml:"user"`
-	// The password that belongs to the name.
+	// The user's password.
 	Password config.Secret `yaml:"password"`
 }
 
-// Webhook is a program that takes alerts.
+// Webhook is an HTTP endpoint that receives alerts.
 type Webhook struct {
-	// Its address: https://alerts.example.com/pgrun. It is kept secret, since many have a
-	// token in them.
+	// Its URL: https://alerts.example.com/pgrun. It is treated as a secret, since such URLs often contain a token.
 	URL config.Secret `yaml:"url"`
-	// A token that it wants to see (Authorization: Bearer).
+	// The token that it requires, if any (Authorization: Bearer).
 	Token config.Secret `yaml:"token"`
 }
 
-// PagerDuty is a service there.
+// PagerDuty is a service in PagerDuty.
 type PagerDuty struct {
 	// The integration key of the service (Events API v2).
 	RoutingKey config.Secret `yaml:"routing_key"`
 }
 
-// Slack is a channel there.
+// Slack is a Slack channel.
 type Slack struct {
-	// The address of an incoming webhook. Whoever has it can write to the channel.
+	// The URL of an incoming webhook. Anyone who has it can post to the channel.
 	URL config.Secret `yaml:"url"`
-	// The channel, with its #. Without one, the webhook's own.
+	// The channel, with its #. The default is the webhook's own channel.
 	Channel string `yaml:"channel"`
 }
 
@@ -147,19 +143,18 @@ func New() runner.Role {
 	}
 }
 
-// BaseRole has built-in playbooks run the role without a section too.
+// BaseRole makes the built-in playbooks run the role even if it has no section.
 func (*Role) BaseRole() {}
 
 // Wanted reports whether the cluster is monitored.
 func (r *Role) Wanted(v *runner.View) bool { return v.Monitored() }
 
-// collects reports whether a host collects the metrics.
-func collects(v *runner.View) bool { return v.Host.In(runner.Monitors) }
+func isMonitorHost(v *runner.View) bool { return v.Host.In(runner.Monitors) }
 
-// longest is how many bytes of a password bcrypt takes, and shortest how many nobody guesses.
+// The password's length limits in bytes: long enough not to be guessed, and at most what bcrypt accepts.
 const (
-	shortest = 16
-	longest  = 72
+	minPasswordLen = 16
+	maxPasswordLen = 72
 )
 
 // Validate reports what is wrong with the section.
@@ -168,11 +163,10 @@ func (r *Role) Validate(v *runner.View) {
 		return
 	}
 	if !r.Password.IsSet() {
-		v.Problem("password", "is missing: the monitor hosts ask the exporters on all hosts with it; "+
-			"make one with `openssl rand -base64 24`, "+
-			"and say below all where it is: pgmonitor: {password: !file secrets/monitor}")
+		v.Problem("password", "is missing: the monitor hosts scrape the exporters on all hosts with it; make one with "+
+			"`openssl rand -base64 24`, and refer to it in the group all: pgmonitor: {password: !file secrets/monitor}")
 	}
-	if !collects(v) {
+	if !isMonitorHost(v) {
 		return
 	}
 	r.validateTimes(v)
@@ -182,16 +176,17 @@ func (r *Role) Validate(v *runner.View) {
 
 func (r *Role) validateTimes(v *runner.View) {
 	for _, d := range []struct {
-		key         string
-		value       time.Duration
-		least, most time.Duration
+		key      string
+		value    time.Duration
+		min, max time.Duration
 	}{
-		{"scrape_interval", r.ScrapeInterval, time.Second, time.Minute}, // later metrics count as lost after 5 minutes
+		// Prometheus treats samples older than 5 minutes as stale
+		{"scrape_interval", r.ScrapeInterval, time.Second, time.Minute},
 		{"evaluation_interval", r.EvaluationInterval, time.Second, time.Minute},
 		{"backup_max_age", cmp.Or(r.BackupMaxAge, time.Hour), time.Hour, 31 * 24 * time.Hour},
 	} {
-		if d.value < d.least || d.value > d.most {
-			v.Problem(d.key, "%s is out of range: write %s to %s", d.value, d.least, d.most)
+		if d.value < d.min || d.value > d.max {
+			v.Problem(d.key, "%s is out of range: write %s to %s", d.value, d.min, d.max)
 		}
 	}
 }
@@ -205,23 +200,23 @@ func (r *Role) validateRetention(v *runner.View) {
 	}
 }
 
-// ValidateSecrets reports a password that is easily guessed, or that the exporters cannot
-// take.
+// ValidateSecrets reports a password that is easily guessed, or that the exporters cannot accept.
 func (r *Role) ValidateSecrets(v *runner.View) {
-	if n := len(r.Password.Reveal()); n > 0 && (n < shortest || n > longest) {
-		v.Problem("password", "has %d bytes: write %d to %d, for example of `openssl rand -base64 24`", n, shortest, longest)
+	if n := len(r.Password.Reveal()); n > 0 && (n < minPasswordLen || n > maxPasswordLen) {
+		v.Problem("password", "has %d bytes: write %d to %d, for example from `openssl rand -base64 24`", n, minPasswordLen,
+			maxPasswordLen)
 	}
 	if strings.ContainsAny(r.Password.Reveal(), "\r\n") {
 		v.Problem("password", "has a line break, which ends it in the file that Prometheus reads")
 	}
-	if w := r.Receivers.Webhook; w != nil && w.URL.Reveal() != "" && collects(v) {
+	if w := r.Receivers.Webhook; w != nil && w.URL.Reveal() != "" && isMonitorHost(v) {
 		w.validate(v)
 	}
 }
 
 func (r Receivers) validate(v *runner.View) {
 	if r == (Receivers{}) {
-		v.Warning("receivers", "has nobody who would be told of an alert: write mail, webhook, pagerduty or slack")
+		v.Warning("receivers", "is empty, so alerts are sent to nobody: write mail, webhook, pagerduty or slack")
 	}
 	if r.Mail != nil {
 		r.Mail.validate(v)
@@ -239,7 +234,7 @@ func (r Receivers) validate(v *runner.View) {
 	}
 }
 
-// validate does not show the address.
+// validate never prints the URL, which is a secret.
 func (w *Webhook) validate(v *runner.View) {
 	u, err := url.Parse(w.URL.Reveal())
 	switch {
@@ -270,7 +265,7 @@ func (m *Mail) validate(v *runner.View) {
 		v.Problem("receivers.mail.password",
 			"is missing: %s logs in to %s with it; say where it is: password: !file secrets/mail", m.User, m.Server)
 	case m.User == "" && m.Password.IsSet():
-		v.Problem("receivers.mail.user", "is missing: whose password is it?")
+		v.Problem("receivers.mail.user", "is missing: a password needs a user")
 	}
 }
 

@@ -17,8 +17,8 @@ import (
 
 const password = "a-password-of-24-letters"
 
-// monitored is a cluster with a monitor host, and others of them where there are names.
-func monitored(t *testing.T, section string, more ...string) roletest.Cluster {
+// monitoredCluster is a cluster with a monitor host, and others of them where there are names.
+func monitoredCluster(t *testing.T, section string, more ...string) roletest.Cluster {
 	t.Helper()
 	sections := map[string]string{
 		pgmonitor.Name: section, "pgbouncer": "password: a-password-of-24-letters", "haproxy": "statistics_password: a-password-of-16",
@@ -35,7 +35,7 @@ func monitored(t *testing.T, section string, more ...string) roletest.Cluster {
 	return c
 }
 
-// withTLS gives the cluster an authority.
+// withTLS gives the cluster a CA.
 func withTLS(t *testing.T, c roletest.Cluster) roletest.Cluster {
 	t.Helper()
 	certificate, key, err := pki.NewAuthority("orders")
@@ -46,7 +46,7 @@ func withTLS(t *testing.T, c roletest.Cluster) roletest.Cluster {
 	return c
 }
 
-func bare() *fake.Host {
+func bareHost() *fake.Host {
 	h := fake.New()
 	for _, name := range []string{"node-exporter", "postgres-exporter", "pgbouncer-exporter", "alertmanager"} {
 		name = "prometheus-" + name
@@ -55,7 +55,7 @@ func bare() *fake.Host {
 	h.Offer(fake.Package{Name: "prometheus", Version: "2.53", Units: []string{"prometheus"}})
 	h.AddUser("prometheus", 990, "/var/lib/prometheus", "/usr/sbin/nologin")
 	h.Say("--collector.locks   Enable the locks collector (default:\n   enabled).\n --collector.wal Enable the wal collector (default: disabled).", "/usr/bin/prometheus-postgres-exporter", "--help")
-	h.Answer(calendar, "systemd-analyze", "calendar")
+	h.Answer(fakeCalendar, "systemd-analyze", "calendar")
 	h.Say("", "promtool")
 	h.Say("", "amtool")
 	for _, address := range []string{"10.0.0.11:9100", "10.0.0.11:9187", "10.0.0.21:9100", "10.0.0.21:9127", "10.0.0.41:9100"} {
@@ -66,9 +66,10 @@ func bare() *fake.Host {
 
 // Each host gets its exporters, and the monitor host all that it needs to know of the others.
 func TestApply(t *testing.T) {
-	c := monitored(t, "{password: "+password+", receivers: {slack: {url: 'https://hooks.example.com/a-secret'}, mail: {to: [dba@example.com], from: pgrun@example.com, server: 'mail:25'}}}")
+	c := monitoredCluster(t, "{password: "+password+", receivers: {slack: {url: 'https://hooks.example.com/a-secret'}, "+
+		"mail: {to: [dba@example.com], from: pgrun@example.com, server: 'mail:25'}}}")
 	for _, host := range []string{"db1", "lb1", "mon1"} {
-		h := bare()
+		h := bareHost()
 		h.PutDir("/etc/grafana", modules.Root(0o755))
 		steps, err := c.Apply(t, host, pgmonitor.Name, h, false)
 		if err != nil {
@@ -96,9 +97,9 @@ func TestApply(t *testing.T) {
 	}
 }
 
-// With certificates, Prometheus verifies whom it asks.
+// With certificates, Prometheus verifies its targets.
 func TestTargetsWithTLS(t *testing.T) {
-	c, h := withTLS(t, monitored(t, "password: "+password)), bare()
+	c, h := withTLS(t, monitoredCluster(t, "password: "+password)), bareHost()
 	h.Serve("GET", "https://10.0.0.41:9100/", 200, "")
 	if steps, err := c.Apply(t, "mon1", pgmonitor.Name, h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
@@ -106,9 +107,9 @@ func TestTargetsWithTLS(t *testing.T) {
 	roletest.Golden(t, "mon1-tls", h.Content("/etc/prometheus/prometheus.yml")+h.Content("/etc/prometheus/pgrun/services.yml")+h.Content("/etc/prometheus/pgrun/haproxy.invalid.yml"))
 }
 
-// Check mode ends on hosts that have nothing yet, and changes nothing.
+// Check mode completes on empty hosts, and changes nothing.
 func TestCheckOfBareHosts(t *testing.T) {
-	c := withTLS(t, monitored(t, "password: "+password))
+	c := withTLS(t, monitoredCluster(t, "password: "+password))
 	for _, host := range []string{"db1", "lb1", "mon1"} {
 		h := fake.New()
 		if steps, err := c.Apply(t, host, pgmonitor.Name, h, true); err != nil || h.Log() != "" {
@@ -120,7 +121,7 @@ func TestCheckOfBareHosts(t *testing.T) {
 // A cluster without a monitor host has nothing to do with the role, and its services are as
 // they were.
 func TestWithoutAMonitorHost(t *testing.T) {
-	c := monitored(t, "")
+	c := monitoredCluster(t, "")
 	c.Hosts = c.Hosts[:2]
 	for _, host := range []string{"db1", "lb1"} {
 		view, _ := c.View(t, host, pgmonitor.Name)
@@ -135,9 +136,9 @@ func TestWithoutAMonitorHost(t *testing.T) {
 	}
 }
 
-// The monitor hosts get no certificate that opens etcd.
-func TestMonitorHostsCannotDecideWhoLeads(t *testing.T) {
-	c := withTLS(t, monitored(t, "password: "+password))
+// The monitor hosts get no certificate that gives access to etcd.
+func TestMonitorHostsCannotChangeTheLeader(t *testing.T) {
+	c := withTLS(t, monitoredCluster(t, "password: "+password))
 	view, _ := c.View(t, "mon1", pgmonitor.Name)
 	for _, certificate := range view.Host.Certificates() {
 		if certificate.Client {
@@ -159,9 +160,9 @@ func TestMonitorHostsCannotDecideWhoLeads(t *testing.T) {
 	}
 }
 
-// Two Alertmanagers tell each other what they have sent.
+// Two Alertmanagers form a cluster.
 func TestTwoMonitorHosts(t *testing.T) {
-	view, _ := monitored(t, "password: "+password, "mon2").View(t, "mon1", pgmonitor.Name)
+	view, _ := monitoredCluster(t, "password: "+password, "mon2").View(t, "mon1", pgmonitor.Name)
 	var open []string
 	for _, p := range view.Host.Ports() {
 		if p.Number == 9094 {
@@ -173,20 +174,20 @@ func TestTwoMonitorHosts(t *testing.T) {
 	}
 }
 
-// Somebody's Prometheus goes on.
+// A Prometheus that pgrun did not set up is left running.
 func TestForeignPrometheus(t *testing.T) {
-	h := bare()
+	h := bareHost()
 	h.Put("/etc/prometheus/prometheus.yml", "global: {}\n")
-	steps, err := monitored(t, "password: "+password).Apply(t, "mon1", pgmonitor.Name, h, false)
+	steps, err := monitoredCluster(t, "password: "+password).Apply(t, "mon1", pgmonitor.Name, h, false)
 	if !runner.IsRefused(err) || h.Log() != "" {
 		t.Errorf("%v\n%s", err, steps)
 	}
 }
 
-// A dashboard that somebody has edited stays, and that is said.
+// An edited dashboard is kept, with a warning.
 func TestEditedDashboard(t *testing.T) {
 	const path = "/etc/grafana/pgrun/hosts.json"
-	c, h := monitored(t, "password: "+password), bare()
+	c, h := monitoredCluster(t, "password: "+password), bareHost()
 	h.PutDir("/etc/grafana", modules.Root(0o755))
 	if steps, err := c.Apply(t, "mon1", pgmonitor.Name, h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
@@ -200,8 +201,8 @@ func TestEditedDashboard(t *testing.T) {
 }
 
 // Anybody can log in to a new Grafana, so it never runs where others reach it.
-func TestGrafanaAnswersOnItsHostAlone(t *testing.T) {
-	c, h := monitored(t, "{grafana: true, password: "+password+"}"), bare()
+func TestGrafanaListensOnLocalhostOnly(t *testing.T) {
+	c, h := monitoredCluster(t, "{grafana: true, password: "+password+"}"), bareHost()
 	h.Offer(fake.Package{Name: "grafana", Version: "11.0", Units: []string{"grafana-server"}})
 	steps, err := c.Apply(t, "mon1", pgmonitor.Name, h, false)
 	if err != nil {
@@ -223,7 +224,7 @@ func TestGrafanaAnswersOnItsHostAlone(t *testing.T) {
 
 // What the role has installed is held, so its own action upgrades it, and the new program runs.
 func TestUpgrade(t *testing.T) {
-	c, h := monitored(t, "password: "+password), bare()
+	c, h := monitoredCluster(t, "password: "+password), bareHost()
 	if steps, err := c.Apply(t, "lb1", pgmonitor.Name, h, false); err != nil {
 		t.Fatalf("%v\n%s", err, steps)
 	}
@@ -246,9 +247,9 @@ func TestFlagOfTheHostsExporter(t *testing.T) {
 		"1.3.1-1ubuntu0.22.04.2": " --web.config=", "1.5.0-1+b6": " --web.config.file=",
 		"1.10.2-1": " --web.config.file=",
 	} {
-		h := bare()
+		h := bareHost()
 		h.Offer(fake.Package{Name: name, Version: version, Units: []string{name}})
-		if steps, err := monitored(t, "password: "+password).Apply(t, "lb1", pgmonitor.Name, h, false); err != nil {
+		if steps, err := monitoredCluster(t, "password: "+password).Apply(t, "lb1", pgmonitor.Name, h, false); err != nil {
 			t.Fatalf("%v\n%s", err, steps)
 		}
 		if text := h.Content("/etc/systemd/system/" + name + ".service.d/pgrun.conf"); !strings.Contains(text, want) {

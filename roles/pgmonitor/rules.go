@@ -14,21 +14,21 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// alerts returns the file of rules for all clusters that the host watches.
-func (r *Role) alerts(ctx context.Context, o *runner.Observer) (string, error) {
+// renderAlerts returns the rules file for all clusters that the host watches.
+func (r *Role) renderAlerts(ctx context.Context, o *runner.Observer) (string, error) {
 	var clusters []alerts.Cluster
-	for _, w := range watched(o.View) {
+	for _, w := range watchedClusters(o.View) {
 		age, err := r.backupAge(ctx, o, w.Hosts)
 		if err != nil {
 			return "", err
 		}
-		clusters = append(clusters, describe(w, age))
+		clusters = append(clusters, describeCluster(w, age))
 	}
 	return alerts.Text(alerts.Of(clusters...))
 }
 
-// describe returns what the alerts of a cluster depend on.
-func describe(w runner.Watched, backupAge time.Duration) alerts.Cluster {
+// describeCluster returns the properties that a cluster's alerts depend on.
+func describeCluster(w runner.Watched, backupAge time.Duration) alerts.Cluster {
 	c := alerts.Cluster{Name: w.Name, BackupMaxAge: backupAge}
 	for _, p := range w.Hosts {
 		if p.In("backup") {
@@ -48,56 +48,57 @@ func describe(w runner.Watched, backupAge time.Duration) alerts.Cluster {
 	return c
 }
 
-// backupAge is that of the host with the fewest backups.
+// backupAge returns the maximum backup age: the configured one, or else that of the host with the sparsest schedule.
 func (r *Role) backupAge(ctx context.Context, o *runner.Observer, hosts []runner.Peer) (time.Duration, error) {
 	if r.BackupMaxAge > 0 {
 		return r.BackupMaxAge, nil
 	}
-	schedules := map[string][]string{} // most hosts have the same
+	schedules := map[string][]string{} // most hosts have the same schedule
 	for _, p := range hosts {
 		for _, claims := range p.Claims {
 			schedules[strings.Join(claims.Backups, "\n")] = claims.Backups
 		}
 	}
-	var most time.Duration
+	var maxAge time.Duration
 	for _, calendars := range schedules {
 		age, err := BackupAge(ctx, o, calendars)
 		if err != nil {
 			return 0, err
 		}
-		most = max(most, age)
+		maxAge = max(maxAge, age)
 	}
-	return most, nil
+	return maxAge, nil
 }
 
-// begun is a line of `systemd-analyze calendar` with a time at which a timer starts something.
-var begun = regexp.MustCompile(`(?m)^ +(?:Next|Iter)[^:]*: \w+ (\S+ \S+) UTC$`)
+// elapseLine matches a line of `systemd-analyze calendar` with a time at which a timer fires.
+var elapseLine = regexp.MustCompile(`(?m)^ +(?:Next|Iter)[^:]*: \w+ (\S+ \S+) UTC$`)
 
 const (
-	// backupTakes is the time in which a backup should be complete.
-	backupTakes = 2 * time.Hour
-	// looked is how many times of each timer are looked at: a week, if it is every hour.
-	looked = "200"
+	// backupDuration is the time allowed for a backup to complete.
+	backupDuration = 2 * time.Hour
+	// calendarIterations is how many firings of each timer are examined: a week's worth for an hourly timer.
+	calendarIterations = "200"
 )
 
-// BackupAge returns how old the newest backup may be where timers with these calendars take
-// them: the longest time between two of them, and what a backup takes. 0 is any age.
+// BackupAge returns how old the newest backup may be under timers with these calendar expressions: the longest gap
+// between two backups, plus the time that a backup takes. 0 means no limit.
 func BackupAge(ctx context.Context, r modules.Reader, calendars []string) (time.Duration, error) {
 	if len(calendars) == 0 {
 		return 0, nil
 	}
-	// From a fixed day on, so that the answer is always the same.
-	argv := append([]string{"systemd-analyze", "calendar", "--iterations=" + looked, "--base-time=2024-01-01 UTC",
+	// Start from a fixed day, so that the result is stable.
+	argv := append([]string{"systemd-analyze", "calendar", "--iterations=" + calendarIterations,
+		"--base-time=2024-01-01 UTC",
 		"--"}, calendars...)
 	out, err := r.Query(ctx, modules.Command{Argv: argv, Env: []string{"TZ=UTC"}})
 	if err != nil {
 		return 0, fmt.Errorf("times of the backups: %w", err)
 	}
 	var all []time.Time
-	var known time.Time // the times of all timers are known until then
+	var known time.Time // the firings of all timers are known up to this time
 	for _, timer := range strings.Split(string(out.Stdout), "Normalized form:")[1:] {
 		var last time.Time
-		for _, found := range begun.FindAllStringSubmatch(timer, -1) {
+		for _, found := range elapseLine.FindAllStringSubmatch(timer, -1) {
 			if last, err = time.Parse(time.DateTime, found[1]); err != nil {
 				return 0, fmt.Errorf("times of the backups: %w", err)
 			}
@@ -108,19 +109,19 @@ func BackupAge(ctx context.Context, r modules.Reader, calendars []string) (time.
 		}
 	}
 	slices.SortFunc(all, time.Time.Compare)
-	var longest time.Duration
+	var maxGap time.Duration
 	for i := 1; i < len(all) && !all[i].After(known); i++ {
-		longest = max(longest, all[i].Sub(all[i-1]))
+		maxGap = max(maxGap, all[i].Sub(all[i-1]))
 	}
-	if longest == 0 {
-		return 0, nil // a time that does not come again
+	if maxGap == 0 {
+		return 0, nil // the schedule does not repeat
 	}
-	return longest + backupTakes, nil
+	return maxGap + backupDuration, nil
 }
 
-// synchronous tells the monitor hosts whether commits should wait for a standby. Neither Patroni's
-// metrics nor PostgreSQL tell a mode that is off from a standby that is missing.
-func synchronous(v *runner.View) modules.File {
+// syncModeMetric exports whether commits should wait for a synchronous replica. The metrics of Patroni and PostgreSQL
+// cannot distinguish synchronous mode being off from a missing synchronous replica.
+func syncModeMetric(v *runner.View) modules.File {
 	const name = "pgrun_synchronous_mode"
 	value := "0"
 	if mode := rest.SynchronousMode(v); mode != "" && mode != "off" && rest.Undelayed(v) > 1 {
@@ -128,18 +129,19 @@ func synchronous(v *runner.View) modules.File {
 	}
 	return modules.File{
 		Path: TextFiles + "/synchronous.prom", Attributes: modules.Root(0o644),
-		Content: gauge(name, "Whether the inventory wants a synchronous standby.") + name + " " + value + "\n" + delay(v),
+		Content: gaugeHeader(name, "Whether the inventory wants a synchronous standby.") + name + " " + value + "\n" +
+			delayMetric(v),
 	}
 }
 
-// delay tells that the host is a delayed replica. It does not come from PostgreSQL's exporter, whose
-// role a new delayed replica gets only after the delay.
-func delay(v *runner.View) string {
+// delayMetric exports that the host is a delayed replica. It cannot come from PostgreSQL's exporter, whose database
+// role reaches a new delayed replica only after the delay.
+func delayMetric(v *runner.View) string {
 	const name = "pgrun_replay_delay_seconds"
 	d := rest.Delay(v.Host)
 	if d == 0 {
 		return ""
 	}
-	return gauge(name, "By how much the inventory delays this replica.") +
+	return gaugeHeader(name, "By how much the inventory delays this replica.") +
 		fmt.Sprintf("%s{member=%q} %g\n", name, v.Host.Name, d.Seconds())
 }

@@ -16,21 +16,24 @@ import (
 	"github.com/pgrun/pgrun/runner"
 )
 
-// Actions upgrade what the role has installed, on all hosts at once, since no client uses it.
+// Actions returns the role's actions. Upgrades run on all hosts at once, since no client depends on these services.
 func (r *Role) Actions() []runner.Action {
 	return []runner.Action{
-		{Name: "status", Wanted: r.Wanted, Show: r.status},
-		{Name: "download", Wanted: func(v *runner.View) bool { return !v.Host.Guest() }, Do: r.download},
-		{Name: "upgrade", Wanted: r.Wanted, Do: r.upgrade},
-		// For rotate-ca.yml. The exporters read new certificates by themselves.
-		{Name: "reload", Wanted: r.Wanted, Do: func(ctx context.Context, t *runner.Target) error { return t.Ensure(ctx, certificates(t.View)) }},
-		{Name: "introduce", Wanted: watchesRotation, Do: knowOthers},
-		{Name: "forget", Wanted: watchesRotation, Do: forgetOld},
+		{Name: "status", Wanted: r.Wanted, Show: r.showStatus},
+		{Name: "download", Wanted: func(v *runner.View) bool { return !v.Host.Guest() }, Do: r.downloadPackages},
+		{Name: "upgrade", Wanted: r.Wanted, Do: r.upgradePackages},
+		// For rotate-ca.yml. The exporters reload new certificates automatically.
+		{Name: "reload", Wanted: r.Wanted, Do: func(ctx context.Context, t *runner.Target) error {
+			return t.Ensure(ctx,
+				certificateMetrics(t.View))
+		}},
+		{Name: "introduce", Wanted: watchesRotation, Do: writeOtherCAs},
+		{Name: "forget", Wanted: watchesRotation, Do: dropOldCAs},
 	}
 }
 
-func (r *Role) download(ctx context.Context, t *runner.Target) error {
-	packages, err := r.packages(ctx, t.Observer)
+func (r *Role) downloadPackages(ctx context.Context, t *runner.Target) error {
+	packages, err := r.hostPackages(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
@@ -38,9 +41,9 @@ func (r *Role) download(ctx context.Context, t *runner.Target) error {
 	return t.Ensure(ctx, apt.Lists{MaxAge: time.Hour}, packages)
 }
 
-// upgrade applies the role after that: the exporters' options differ between versions.
-func (r *Role) upgrade(ctx context.Context, t *runner.Target) error {
-	packages, err := r.packages(ctx, t.Observer)
+// upgradePackages reapplies the role afterwards, because the exporters' flags differ between versions.
+func (r *Role) upgradePackages(ctx context.Context, t *runner.Target) error {
+	packages, err := r.hostPackages(ctx, t.Observer)
 	if err != nil {
 		return err
 	}
@@ -51,55 +54,54 @@ func (r *Role) upgrade(ctx context.Context, t *runner.Target) error {
 	return r.Apply(ctx, t)
 }
 
-// status tells what does not run. On a monitor host it also tells which metrics are missing,
-// and the alerts.
-func (r *Role) status(ctx context.Context, o *runner.Observer) (runner.Status, error) {
+// showStatus reports services that are down. On a monitor host it also reports missing metrics and firing alerts.
+func (r *Role) showStatus(ctx context.Context, o *runner.Observer) (runner.Status, error) {
 	var status runner.Status
-	expected, err := r.expected(ctx, o)
+	expected, err := r.expectedExporters(ctx, o)
 	if err != nil {
 		return status, err
 	}
-	if len(expected) < len(r.exporters(o.View)) {
+	if len(expected) < len(r.neededExporters(o.View)) {
 		status.Add("PgBouncer's exporter", "no package")
 	}
 	for _, e := range expected {
-		down, err := service.Down(ctx, o, e.title, e.unit(o.View)+".service")
+		down, err := service.Down(ctx, o, e.title, e.unitName(o.View)+".service")
 		if err != nil {
 			return status, err
 		}
 		status.Faults = append(status.Faults, down.Faults...)
 	}
-	if !collects(o.View) {
+	if !isMonitorHost(o.View) {
 		return status, nil
 	}
-	for _, s := range []service.Service{r.prometheus(), r.alertmanager(o.View)} {
+	for _, s := range []service.Service{r.prometheusService(), r.alertmanagerService(o.View)} {
 		down, err := service.Down(ctx, o, s.Title, s.Unit.Name+".service")
 		if err != nil || len(down.Faults) > 0 {
 			status.Faults = append(status.Faults, down.Faults...)
 			return status, err
 		}
 	}
-	return status, r.collected(ctx, o, &status)
+	return status, r.addPrometheusStatus(ctx, o, &status)
 }
 
-// sample is an element of Prometheus's answer to a query.
+// sample is an element of a Prometheus query result.
 type sample struct {
 	Labels map[string]string `json:"metric"`
 	Value  [2]any            `json:"value"`
 }
 
-func (s sample) down() bool { return s.Value[1] == "0" }
+func (s sample) isDown() bool { return s.Value[1] == "0" }
 
-func (r *Role) query(ctx context.Context, reader modules.Reader, expression string) ([]sample, error) {
+func (r *Role) queryPrometheus(ctx context.Context, reader modules.Reader, expression string) ([]sample, error) {
 	var answer struct {
 		Data struct{ Result []sample }
 	}
-	err := r.api(ctx, reader, "/api/v1/query?query="+url.QueryEscape(expression), &answer)
+	err := r.getAPI(ctx, reader, "/api/v1/query?query="+url.QueryEscape(expression), &answer)
 	return answer.Data.Result, err
 }
 
-// firing returns what the alerts say that have held long enough, by cluster.
-func (r *Role) firing(ctx context.Context, o *runner.Observer) (map[string][]string, error) {
+// firingAlerts returns the texts of the firing alerts, by cluster.
+func (r *Role) firingAlerts(ctx context.Context, o *runner.Observer) (map[string][]string, error) {
 	var answer struct {
 		Data struct {
 			Alerts []struct {
@@ -110,45 +112,46 @@ func (r *Role) firing(ctx context.Context, o *runner.Observer) (map[string][]str
 		}
 	}
 	list := map[string][]string{}
-	err := r.api(ctx, o, "/api/v1/alerts", &answer)
+	err := r.getAPI(ctx, o, "/api/v1/alerts", &answer)
 	for _, a := range answer.Data.Alerts {
 		if a.State == "firing" {
-			cluster := whose(o.View, a.Labels)
-			list[cluster] = append(list[cluster], named(cluster, a.Labels)+fmt.Sprintf("%s: %s. %s", a.Labels["alertname"], a.Annotations["summary"], a.Annotations["runbook"]))
+			cluster := owningCluster(o.View, a.Labels)
+			list[cluster] = append(list[cluster], clusterPrefix(cluster, a.Labels)+fmt.Sprintf("%s: %s. %s",
+				a.Labels["alertname"], a.Annotations["summary"], a.Annotations["runbook"]))
 		}
 	}
 	return list, err
 }
 
-// api asks Prometheus on this host.
-func (r *Role) api(ctx context.Context, reader modules.Reader, path string, into any) error {
+// getAPI calls the Prometheus API on this host.
+func (r *Role) getAPI(ctx context.Context, reader modules.Reader, path string, into any) error {
 	answer, err := reader.Get(ctx, modules.Request{URL: fmt.Sprintf("http://127.0.0.1:%d%s", r.PrometheusPort, path)})
 	if err != nil {
-		return fmt.Errorf("asking Prometheus: %w", err)
+		return fmt.Errorf("query Prometheus: %w", err)
 	}
 	if answer.Status != 200 {
 		return fmt.Errorf("status %d of Prometheus for %s", answer.Status, path)
 	}
 	if err := json.Unmarshal(answer.Body, into); err != nil {
-		return fmt.Errorf("what Prometheus answers cannot be read: %w", err)
+		return fmt.Errorf("cannot parse the response of Prometheus: %w", err)
 	}
 	return nil
 }
 
-// collected tells what Prometheus has found, each fault for the cluster that has it. Those of
-// clusters that the operator has not asked about are only counted.
-func (r *Role) collected(ctx context.Context, o *runner.Observer, status *runner.Status) error {
-	up, err := r.query(ctx, o, alerts.Up)
+// addPrometheusStatus adds Prometheus's targets and alerts to the status, each fault under its own cluster. For
+// clusters outside this run it gives only counts.
+func (r *Role) addPrometheusStatus(ctx context.Context, o *runner.Observer, status *runner.Status) error {
+	up, err := r.queryPrometheus(ctx, o, alerts.Up)
 	if err != nil {
 		return err
 	}
 	targets := map[string][]sample{}
 	for _, s := range r.withoutRemoved(ctx, o, up) {
-		cluster := whose(o.View, s.Labels)
+		cluster := owningCluster(o.View, s.Labels)
 		targets[cluster] = append(targets[cluster], s)
 	}
-	firing, err := r.firing(ctx, o)
-	count, faults := answering(o.Cluster, targets[o.Cluster])
+	firing, err := r.firingAlerts(ctx, o)
+	count, faults := countTargets(o.Cluster, targets[o.Cluster])
 	status.Add("targets", count)
 	status.Add("alerts", fmt.Sprint(len(firing[o.Cluster])))
 	status.Faults = slices.Concat(status.Faults, faults, firing[o.Cluster])
@@ -156,7 +159,7 @@ func (r *Role) collected(ctx context.Context, o *runner.Observer, status *runner
 	var others []string
 	status.Others = map[string][]string{}
 	for _, c := range o.Related(runner.IsWatched) {
-		count, faults = answering(c.Name, targets[c.Name])
+		count, faults = countTargets(c.Name, targets[c.Name])
 		if len(targets[c.Name]) == 0 {
 			faults = []string{fmt.Sprintf("Prometheus does not watch %s yet: run `pgrun site.yml -l %s`", c.Name, o.Host.Name)}
 		}
@@ -169,16 +172,16 @@ func (r *Role) collected(ctx context.Context, o *runner.Observer, status *runner
 	return err
 }
 
-// withoutRemoved leaves out failures of targets that Prometheus no longer has: it keeps their last
-// sample for two more intervals. If it does not say which it has, all count.
+// withoutRemoved drops the failures of removed targets, whose last sample Prometheus keeps for two more intervals. If
+// the active targets cannot be fetched, it drops nothing.
 func (r *Role) withoutRemoved(ctx context.Context, o *runner.Observer, up []sample) []sample {
-	if !slices.ContainsFunc(up, sample.down) {
+	if !slices.ContainsFunc(up, sample.isDown) {
 		return up
 	}
 	var answer struct {
 		Data struct{ ActiveTargets []target }
 	}
-	if err := r.api(ctx, o, "/api/v1/targets?state=active", &answer); err != nil {
+	if err := r.getAPI(ctx, o, "/api/v1/targets?state=active", &answer); err != nil {
 		return up
 	}
 	active := map[target]bool{}
@@ -186,7 +189,7 @@ func (r *Role) withoutRemoved(ctx context.Context, o *runner.Observer, up []samp
 		active[t] = true
 	}
 	return slices.DeleteFunc(up, func(s sample) bool {
-		return s.down() && !active[target{targetLabels{s.Labels["cluster"], s.Labels["job"], s.Labels["instance"]}}]
+		return s.isDown() && !active[target{targetLabels{s.Labels["cluster"], s.Labels["job"], s.Labels["instance"]}}]
 	})
 }
 
@@ -194,24 +197,24 @@ type target struct{ Labels targetLabels }
 
 type targetLabels struct{ Cluster, Job, Instance string }
 
-// answering counts the targets of a cluster that answer, and has a fault for the others.
-func answering(cluster string, targets []sample) (count string, faults []string) {
-	var silent []string
+// countTargets counts a cluster's targets that are up, and returns a fault for the rest.
+func countTargets(cluster string, targets []sample) (count string, faults []string) {
+	var down []string
 	for _, s := range targets {
-		if s.down() {
-			silent = append(silent, named(cluster, s.Labels)+s.Labels["job"]+" of "+s.Labels["instance"])
+		if s.isDown() {
+			down = append(down, clusterPrefix(cluster, s.Labels)+s.Labels["job"]+" of "+s.Labels["instance"])
 		}
 	}
-	if len(silent) > 0 {
-		faults = []string{"Prometheus gets no metrics from " + strings.Join(silent,
-			", ") + ": see whether they run, and run site.yml"}
+	if len(down) > 0 {
+		faults = []string{"Prometheus gets no metrics from " + strings.Join(down,
+			", ") + ": check whether they run, and run site.yml"}
 	}
-	return fmt.Sprintf("%d of %d", len(targets)-len(silent), len(targets)), faults
+	return fmt.Sprintf("%d of %d", len(targets)-len(down), len(targets)), faults
 }
 
-// whose returns the cluster for which a target or an alert is told. What belongs to no other one
-// is told for that of the monitor host: an alert of the operator's may have no cluster.
-func whose(v *runner.View, labels map[string]string) string {
+// owningCluster returns the cluster under which a target or an alert is reported. The default is the monitor host's
+// cluster, since an operator's own alert may have no cluster label.
+func owningCluster(v *runner.View, labels map[string]string) string {
 	if slices.ContainsFunc(v.Related(runner.IsWatched), func(c runner.Watched) bool {
 		return c.Name == labels["cluster"]
 	}) {
@@ -220,16 +223,16 @@ func whose(v *runner.View, labels map[string]string) string {
 	return v.Cluster
 }
 
-// named returns a prefix for what is told for one cluster and belongs to another. Prometheus watches
-// a cluster that has left the inventory until site.yml runs.
-func named(cluster string, labels map[string]string) string {
+// clusterPrefix returns a prefix for an item that is reported under one cluster but belongs to another. Prometheus
+// keeps watching a cluster that has left the inventory until site.yml runs.
+func clusterPrefix(cluster string, labels map[string]string) string {
 	if other := labels["cluster"]; other != "" && other != cluster {
 		return "(cluster " + other + ") "
 	}
 	return ""
 }
 
-// Record writes the metrics of a run, on hosts that are watched.
+// Record writes the metrics of a run on monitored hosts.
 func (r *Role) Record(ctx context.Context, h modules.Host, last runner.LastRun) error {
 	if found, err := modules.Lookup(ctx, h, TextFiles+last.Suffix); err != nil || found == nil {
 		return err

@@ -9,12 +9,12 @@ import (
 	"github.com/pgrun/pgrun/runner/roletest"
 )
 
-func TestTheHostsTellWhetherAStandbyIsWanted(t *testing.T) {
+func TestHostsExportSynchronousMode(t *testing.T) {
 	for _, test := range []struct {
 		mode        string
 		hosts, want int
 	}{{"auto", 3, 1}, {"auto", 2, 0}, {"off", 3, 0}, {"on", 2, 1}, {"quorum", 3, 1}, {"on", 1, 0}} {
-		c, h := monitored(t, "password: "+password), bare()
+		c, h := monitoredCluster(t, "password: "+password), bareHost()
 		c.Hosts[0].Sections["patroni"] = "synchronous_mode: '" + test.mode + "'"
 		for i := 2; i <= test.hosts; i++ {
 			c.Hosts = append(c.Hosts, roletest.Host{

@@ -19,38 +19,38 @@ import (
 )
 
 const (
-	// scraper is the name under which the exporters know the password.
-	scraper = "prometheus"
-	// cost is low: nobody guesses a password of 16 characters, however fast each try is, and
-	// the exporters compute this for their clients.
-	cost = 5
+	// scrapeUser is the user name for the exporters' basic authentication.
+	scrapeUser = "prometheus"
+	// bcryptCost is low: a password of 16 characters cannot be guessed at any speed, and the exporters compute the hash
+	// for their clients' requests.
+	bcryptCost = 5
 )
 
-var hashed = regexp.MustCompile(`(?m)^  ` + scraper + `: "(.*)"$`)
+var hashLine = regexp.MustCompile(`(?m)^  ` + scrapeUser + `: "(.*)"$`)
 
-// certified reports whether the cluster has certificates.
-func certified(v *runner.View) bool { return runner.Section[*pki.Role](v).On() }
+// usesTLS reports whether the cluster has certificates.
+func usesTLS(v *runner.View) bool { return runner.Section[*pki.Role](v).On() }
 
-// web is the file by which the exporters show a certificate and ask for the password. It has
-// no more than a hash of that.
-func (r *Role) web(v *runner.View) modules.Module {
-	file := modules.File{Path: webPath(v), Attributes: modules.Attributes{Owner: "root", Group: account(v), Mode: 0o640}}
+// webConfig writes the exporters' web configuration: their certificate and the password, of which it holds only a hash.
+func (r *Role) webConfig(v *runner.View) modules.Module {
+	file := modules.File{Path: webPath(v), Attributes: modules.Attributes{Owner: "root", Group: systemUser(v),
+		Mode: 0o640}}
 	return modules.Func{Name: file.String(),
 		Find: func(ctx context.Context, reader modules.Reader) (*modules.Change, error) {
 			before, err := reader.ReadFile(ctx, file.Path, 0)
 			if err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return nil, err
 			}
-			hash, err := r.hash(before)
+			hash, err := r.passwordHash(before)
 			if err != nil {
 				return nil, err
 			}
 			file.Content = "# Written by pgrun.\n"
-			if certified(v) {
+			if usesTLS(v) {
 				file.Content += fmt.Sprintf("tls_server_config:\n  cert_file: %s\n  key_file: %s\n",
 					pki.FolderOf(v).Certificate(Name), pki.FolderOf(v).Key(Name))
 			}
-			file.Content += fmt.Sprintf("basic_auth_users:\n  %s: \"%s\"\n", scraper, hash)
+			file.Content += fmt.Sprintf("basic_auth_users:\n  %s: \"%s\"\n", scrapeUser, hash)
 			change, err := file.Check(ctx, reader)
 			if change != nil {
 				change.Before, change.After = nil, nil // a diff would show the hash
@@ -59,33 +59,32 @@ func (r *Role) web(v *runner.View) modules.Module {
 		}}
 }
 
-// hash keeps the one in the file while that is of the password: each new one is different.
-func (r *Role) hash(file []byte) (string, error) {
+// passwordHash reuses the hash in the file if it matches the password, because every new hash is different.
+func (r *Role) passwordHash(file []byte) (string, error) {
 	password := []byte(r.Password.Reveal())
-	if found := hashed.FindSubmatch(file); found != nil && bcrypt.CompareHashAndPassword(found[1], password) == nil {
+	if found := hashLine.FindSubmatch(file); found != nil && bcrypt.CompareHashAndPassword(found[1], password) == nil {
 		return string(found[1]), nil
 	}
-	hash, err := bcrypt.GenerateFromPassword(password, cost)
+	hash, err := bcrypt.GenerateFromPassword(password, bcryptCost)
 	return string(hash), err
 }
 
-// ask is a request of this host to one of its own exporters.
-func (r *Role) ask(e exporter, v *runner.View) modules.Request {
-	request := modules.Request{URL: e.address(v).URL("/"), User: scraper, Password: r.Password.Reveal()}
-	if certified(v) {
+// exporterRequest returns a request from this host to one of its own exporters.
+func (r *Role) exporterRequest(e exporter, v *runner.View) modules.Request {
+	request := modules.Request{URL: e.listenAddress(v).URL("/"), User: scrapeUser, Password: r.Password.Reveal()}
+	if usesTLS(v) {
 		request.TLS = pki.FolderOf(v).TLS(Name)
 	}
 	return request
 }
 
-// usual is how long before the end of a certificate that is good for a year somebody has to hear
-// of it. Authorities of others may sign for shorter: then a twelfth of that is enough, since site.yml
-// renews it in its last third.
-const usual = 30 * 24 * time.Hour
+// defaultExpiryWarning is how long before the expiry of a one-year certificate the alert fires. An external CA may
+// issue shorter certificates; a twelfth of the lifetime is enough then, since site.yml renews them in the last third.
+const defaultExpiryWarning = 30 * 24 * time.Hour
 
-// certificates is a file of metrics that tells when the host's certificates end. Only pgrun
-// renews them, so it is always right.
-func certificates(v *runner.View) modules.Module {
+// certificateMetrics writes the expiry times of the host's certificates as metrics. Only pgrun renews the certificates,
+// so the file is always current.
+func certificateMetrics(v *runner.View) modules.Module {
 	file := modules.File{Path: TextFilesOf(v) + "/pgrun_certificates.prom", Attributes: modules.Root(0o644)}
 	return modules.Func{Name: file.String(), Find: func(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 		places := [][2]string{{"authority", pki.FolderOf(v).Authority()}}
@@ -94,7 +93,7 @@ func certificates(v *runner.View) modules.Module {
 		}
 		var ends, spares strings.Builder
 		for _, place := range places {
-			c, err := certificate(ctx, r, place[1])
+			c, err := readCertificate(ctx, r, place[1])
 			if err != nil {
 				return nil, err
 			}
@@ -102,7 +101,7 @@ func certificates(v *runner.View) modules.Module {
 				continue
 			}
 			fmt.Fprintf(&ends, "pgrun_certificate_end_timestamp_seconds{purpose=%q} %d\n", place[0], c.NotAfter.Unix())
-			if spare := c.NotAfter.Sub(c.NotBefore) / 12; spare < usual {
+			if spare := c.NotAfter.Sub(c.NotBefore) / 12; spare < defaultExpiryWarning {
 				fmt.Fprintf(&spares, "pgrun_certificate_spare_seconds{purpose=%q} %d\n", place[0], int(spare.Seconds()))
 			}
 		}
@@ -114,8 +113,8 @@ func certificates(v *runner.View) modules.Module {
 	}}
 }
 
-// certificate returns the first one of a file, nil if there is none yet.
-func certificate(ctx context.Context, r modules.Reader, path string) (*x509.Certificate, error) {
+// readCertificate returns the first certificate in a file, or nil if there is none yet.
+func readCertificate(ctx context.Context, r modules.Reader, path string) (*x509.Certificate, error) {
 	text, err := r.ReadFile(ctx, path, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -124,7 +123,7 @@ func certificate(ctx context.Context, r modules.Reader, path string) (*x509.Cert
 		return nil, err
 	}
 	block, _ := pem.Decode(text)
-	if block == nil { // check mode foresees a file without its content
+	if block == nil { // check mode predicts the file without its content
 		return nil, nil
 	}
 	c, err := x509.ParseCertificate(block.Bytes)

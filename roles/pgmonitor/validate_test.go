@@ -13,7 +13,7 @@ func TestValidate(t *testing.T) {
 	for section, want := range map[string]string{
 		"password: p, " + told: "",
 		told:                   "problem: password: is missing",
-		"password: p":          "warning: receivers: has nobody",
+		"password: p":          "warning: receivers: is empty",
 		"password: p, retention_days: 0, " + told:                                         "problem: retention_days: 0 is out of range",
 		"password: p, retention_max_gb: 0, " + told:                                       "problem: retention_max_gb: 0 is too little",
 		"password: p, scrape_interval: 10m, " + told:                                      "problem: scrape_interval: 10m0s is out of range",
@@ -27,7 +27,7 @@ func TestValidate(t *testing.T) {
 problem: receivers.mail.from: "b" is not an address: write it as in pgrun@example.com
 problem: receivers.mail.server: "c" is not a server`,
 	} {
-		got := strings.Join(monitored(t, "{"+section+"}").Validate(t, "mon1", pgmonitor.Name).Lines(), "\n")
+		got := strings.Join(monitoredCluster(t, "{"+section+"}").Validate(t, "mon1", pgmonitor.Name).Lines(), "\n")
 		if want == "" && got != "" || !strings.HasPrefix(got, want) {
 			t.Errorf("%s reports\n%s\nwant\n%s", section, got, want)
 		}
@@ -36,7 +36,7 @@ problem: receivers.mail.server: "c" is not a server`,
 
 // A host that is only watched needs no receivers.
 func TestValidateAWatchedHost(t *testing.T) {
-	if got := monitored(t, "password: p").Validate(t, "db1", pgmonitor.Name).Lines(); len(got) > 0 {
+	if got := monitoredCluster(t, "password: p").Validate(t, "db1", pgmonitor.Name).Lines(); len(got) > 0 {
 		t.Errorf("%q", got)
 	}
 }
@@ -48,7 +48,7 @@ func TestValidateSecrets(t *testing.T) {
 		"alerts.example.com/a-token":         "problem: receivers.webhook.url: is not an address",
 		"http://alerts.example.com/a-token":  "warning: receivers.webhook.url: the token crosses the network unencrypted",
 	} {
-		c := monitored(t, "{password: "+password+", receivers: {webhook: {url: '"+url+"', token: a-token}}}")
+		c := monitoredCluster(t, "{password: "+password+", receivers: {webhook: {url: '"+url+"', token: a-token}}}")
 		view, problems := c.View(t, "mon1", pgmonitor.Name)
 		c.Role(t, "mon1", pgmonitor.Name).(runner.SecretValidator).ValidateSecrets(view)
 		got := strings.Join(problems.Lines(), "\n")

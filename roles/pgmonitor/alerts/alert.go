@@ -1,8 +1,7 @@
-// Package alerts has the conditions under which somebody is told that a cluster is not well,
-// and what he is told to do.
+// Package alerts defines the Prometheus alerts for an unhealthy cluster, with their runbooks.
 //
-// None of them holds in a healthy cluster, nor while pgrun restarts, upgrades or switches over:
-// what these do lasts less long than an alert waits.
+// No alert fires in a healthy cluster, or while pgrun restarts, upgrades or switches over: those interruptions are
+// shorter than an alert's `for` duration.
 package alerts
 
 import (
@@ -18,37 +17,36 @@ import (
 // The severities of alerts.
 const (
 	Critical = "critical" // data or service is at risk now
-	Warning  = "warning"  // it will be, unless somebody does something
+	Warning  = "warning"  // it will be at risk unless someone acts
 )
 
-// Alert is a condition and what to make of it. The texts may have the labels of its metrics
-// in them, as Prometheus's templates do.
+// Alert is an alerting rule with its explanation. The texts are Prometheus templates and may use the labels of its
+// metrics.
 type Alert struct {
 	Name     string
 	Severity string
-	// Expression has the form VALUE COMPARISON NUMBER. Without the last two it returns the
-	// value of a healthy cluster.
+	// Expression has the form VALUE COMPARISON NUMBER. VALUE alone also returns a result in a healthy cluster.
 	Expression string
 	For        time.Duration // how long it must hold
 	Labels     map[string]string
 	Summary    string // what is wrong
-	Meaning    string // what that leads to
+	Meaning    string // the consequences
 	Runbook    string // what to look at, and what to do
-	Needs      string // what not all hosts have, if without it the alert never comes; for the docs
+	Needs      string // for the docs: a prerequisite that not all hosts have, without which the alert never fires
 }
 
-// Cluster is what the alerts depend on.
+// Cluster holds the properties of a cluster that its alerts depend on.
 type Cluster struct {
 	Name         string
 	Shared       []Shared
-	Backed       bool          // it has a repository for backups
-	BackupHosts  []string      // that take them; without any, the leader does
-	BackupMaxAge time.Duration // 0: any
+	Backed       bool          // it has a backup repository
+	BackupHosts  []string      // the hosts that take the backups; if empty, the leader does
+	BackupMaxAge time.Duration // 0 means no limit
 
 	several bool // Prometheus has the metrics of other clusters too
 }
 
-// Shared is an address that one of several hosts must have.
+// Shared is a virtual IP that one of several hosts must hold.
 type Shared struct {
 	Address netip.Addr
 	Hosts   []string
@@ -57,58 +55,61 @@ type Shared struct {
 // All returns the alerts of a cluster.
 func (c Cluster) All() []Alert { return Of(c) }
 
-// Of returns the alerts of clusters whose metrics are in one Prometheus. Most are there once, and
-// keep the clusters apart by the label cluster. Those that depend on the inventory are there for each.
+// Of returns the alerts for clusters that share one Prometheus. Most rules appear once and separate the clusters by the
+// label cluster. Rules that depend on the inventory appear once per cluster.
 func Of(clusters ...Cluster) []Alert {
 	var addresses, backups []Alert
 	for _, c := range clusters {
 		c.several = len(clusters) > 1
-		addresses, backups = append(addresses, c.addresses()...), append(backups, c.labelled(c.unlessStandby(c.backups()))...)
+		addresses, backups = append(addresses, c.addressAlerts()...),
+			append(backups, c.addClusterLabel(c.unlessStandby(c.backupAlerts()))...)
 	}
-	list := slices.Concat(leadership(), replication(), synchronous(), server(), storage(), etcd(), clients(),
-		addresses, hosts(), upkeep(), backups, standby())
-	list = unless(list, "on (cluster) "+standbyLeader, "NoWriterBehindBalancer")
-	list = unless(list, "on (cluster, instance) "+standbyLeader, "ReplicaNotStreaming")
-	list = unless(list, "on (cluster, instance) (patroni_postgres_running == 1 and on (cluster) "+standbyLeader+")",
+	list := slices.Concat(leaderAlerts(), replicationAlerts(), synchronousAlerts(), serverAlerts(), storageAlerts(),
+		etcdAlerts(), clientAlerts(),
+		addresses, hostAlerts(), maintenanceAlerts(), backups, standbyAlerts())
+	list = excludeMatching(list, "on (cluster) "+standbyLeader, "NoWriterBehindBalancer")
+	list = excludeMatching(list, "on (cluster, instance) "+standbyLeader, "ReplicaNotStreaming")
+	list = excludeMatching(list, "on (cluster, instance) (patroni_postgres_running == 1 and on (cluster) "+standbyLeader+
+		")",
 		"PostgresDown")
 	for i, a := range list {
 		if a.For >= 10*time.Minute {
-			list[i].Expression = steady(a.Expression)
+			list[i].Expression = holdLastValue(a.Expression)
 		}
 	}
 	return list
 }
 
-// only joins matchers, with one that keeps out the metrics of other clusters if there are any.
-func (c Cluster) only(matchers ...string) string {
+// joinMatchers joins label matchers, and adds one for this cluster if Prometheus has several.
+func (c Cluster) joinMatchers(matchers ...string) string {
 	if c.several {
 		matchers = append([]string{`cluster="` + c.Name + `"`}, matchers...)
 	}
 	return strings.Join(matchers, ", ")
 }
 
-// metric selects a metric of this cluster.
-func (c Cluster) metric(name string) string {
+// selectMetric returns a selector for a metric of this cluster.
+func (c Cluster) selectMetric(name string) string {
 	if !c.several {
 		return name
 	}
-	return name + "{" + c.only() + "}"
+	return name + "{" + c.joinMatchers() + "}"
 }
 
-// labelled tells rules from those of other clusters. Prometheus knows a rule by its name and labels,
-// and after a reload would hand what one has seen to another.
-func (c Cluster) labelled(list []Alert) []Alert {
+// addClusterLabel distinguishes rules from those of other clusters. Prometheus identifies a rule by its name and
+// labels, and after a reload it would otherwise pass one rule's state to another.
+func (c Cluster) addClusterLabel(list []Alert) []Alert {
 	for i, a := range list {
-		if c.several && a.Labels == nil { // the others have the label
+		if c.several && a.Labels == nil { // rules with labels already have this one
 			list[i].Labels = map[string]string{"cluster": c.Name}
 		}
 	}
 	return list
 }
 
-// steady keeps the last value of a condition for two minutes. Otherwise one scrape that a busy host
-// misses would restart the alert's wait.
-func steady(expression string) string {
+// holdLastValue keeps a condition's last value for two minutes. Otherwise one missed scrape on a busy host would
+// restart the alert's `for` timer.
+func holdLastValue(expression string) string {
 	at := strings.LastIndexAny(expression, "<>")
 	return "last_over_time((" + strings.TrimSpace(expression[:at]) + ")[2m:]) " + expression[at:]
 }
@@ -121,7 +122,7 @@ type rule struct {
 	Annotations map[string]string `yaml:"annotations"`
 }
 
-// Text returns the alerts as a file of Prometheus's rules.
+// Text returns the alerts as a Prometheus rules file.
 func Text(list []Alert) (string, error) {
 	rules := make([]rule, len(list))
 	for i, a := range list {
@@ -136,19 +137,19 @@ func Text(list []Alert) (string, error) {
 	return string(text), err
 }
 
-// Inhibition keeps alerts from being sent while another one fires that says the same, or says
-// where they come from. `pgrun status` shows all of them.
+// Inhibition suppresses notifications for alerts while another one fires that duplicates them or is their cause. `pgrun
+// status` still shows all of them.
 type Inhibition struct {
 	Source  string
-	Targets []string // matchers, all of which an alert must meet
-	Equal   []string // labels that both have
+	Targets []string // an alert must match all of these
+	Equal   []string // labels that must be equal in both alerts
 }
 
-// Inhibitions returns those of every cluster.
+// Inhibitions returns the inhibition rules, which are the same for every cluster.
 func Inhibitions() []Inhibition {
 	cluster, host := []string{"cluster"}, []string{"cluster", "instance"}
 	return []Inhibition{
-		// A host that is down is one message, not one for each of its services.
+		// A host that is down causes one notification, not one for each of its services.
 		{hostDown, []string{"alertname!=" + hostDown}, host},
 		{"PostgresDown", []string{"alertname=NoMetrics", "job=patroni"}, host},
 		{"NoLeader", []string{"alertname=~NoWriterBehindBalancer|ReplicaNotStreaming"}, cluster},

@@ -48,9 +48,9 @@ func sayWhatToDo(t *testing.T, c alerts.Cluster) {
 	}
 }
 
-// promtool tries the alerts where there is one: the integration tests run these files on a
-// monitor host. Here it counts that no alert is left out.
-func TestEveryAlertIsTried(t *testing.T) {
+// promtool tests the alerts where it is installed: the integration tests run these files on a monitor host. This test
+// checks that no alert is left out.
+func TestEveryAlertIsTested(t *testing.T) {
 	var tried string
 	const lab = "../../../integration/testdata/"
 	for _, name := range []string{

@@ -15,30 +15,30 @@ const (
 	runBackup  = "Run `pgrun backup.yml`, and read what it reports."
 )
 
-// backups are for a cluster that has a repository.
-func (c Cluster) backups() []Alert {
+// backupAlerts returns the backup alerts, if the cluster has a repository.
+func (c Cluster) backupAlerts() []Alert {
 	switch {
 	case !c.Backed:
 		return nil
 	case len(c.BackupHosts) == 0:
-		return c.dated(c.backupsOfLeader())
+		return c.dropAgeAlert(c.backupsOfLeader())
 	}
-	return c.dated(c.backupsOfHosts())
+	return c.dropAgeAlert(c.backupsOfHosts())
 }
 
-// dated leaves out the alert about old backups where no timer takes any.
-func (c Cluster) dated(list []Alert) []Alert {
+// dropAgeAlert omits BackupTooOld if no backups are scheduled.
+func (c Cluster) dropAgeAlert(list []Alert) []Alert {
 	return slices.DeleteFunc(list, func(a Alert) bool { return c.BackupMaxAge == 0 && a.Name == tooOld })
 }
 
-// backupsOfHosts are about each backup host for itself: the backups of one do not help when
-// the others are lost. Database hosts may have metrics of a time when they took the backups.
+// backupsOfHosts returns separate alerts for each backup host, since each must be enough if the others are lost. It
+// ignores database hosts, which may have stale metrics from when they took the backups.
 func (c Cluster) backupsOfHosts() []Alert {
 	const on = " on {{ $labels.instance }}"
-	hosts := c.only(fmt.Sprintf(`instance=~"%s"`, strings.Join(c.BackupHosts, "|")))
+	hosts := c.joinMatchers(fmt.Sprintf(`instance=~"%s"`, strings.Join(c.BackupHosts, "|")))
 	var list []Alert
 	for _, host := range c.BackupHosts {
-		// A host without metrics counts as having a backup: other alerts report its silence.
+		// A host without metrics counts as having a backup: other alerts report the missing metrics.
 		a := c.noBackup(fmt.Sprintf(`(%s{cluster="%[2]s", instance="%[3]s", type="any"} or 1 - up{cluster="%[2]s", instance="%[3]s", job="node"})`, lastBackup, c.Name, host), " on "+host)
 		a.Labels["instance"] = host
 		list = append(list, a)
@@ -48,34 +48,36 @@ func (c Cluster) backupsOfHosts() []Alert {
 		c.backupTooOld(fmt.Sprintf(`max by (cluster, instance) (%s{%s, type="any"} > 0)`, lastBackup, hosts), on),
 		backupFailed(fmt.Sprintf(`max by (cluster, instance) (pgrun_backup_last_failed{%s})`, hosts), on),
 		Alert{
-			// Where there has been no trial yet, the time counts since the host has backups.
+			// If there has been no restore test yet, the time counts from the host's first backup.
 			Name: "BackupNotVerified", Severity: Warning, For: time.Hour,
 			Expression: fmt.Sprintf(`time() - max by (cluster, instance) (pgrun_backup_verified_timestamp_seconds{%[1]s} > 0 or pgrun_backup_first_seen_timestamp_seconds{%[1]s} > 0) > 1296000`, hosts),
 			Summary:    "No backup of {{ $labels.cluster }}" + on + " was restored for {{ $value | humanizeDuration }}",
-			Meaning:    "Nobody knows whether the backups are of any use.",
+			Meaning:    "It is unknown whether the backups can be restored.",
 			Runbook:    "Run `pgrun backup-verify.yml`.",
 		},
 		Alert{
 			Name: "BackupUseless", Severity: Critical, For: time.Minute,
 			Expression: fmt.Sprintf(`max by (cluster, instance) (pgrun_backup_verify_failed{%s}) > 0`, hosts),
 			Summary:    "A backup of {{ $labels.cluster }}" + on + " could not be restored",
-			Meaning:    "The cluster may have no backup that is of any use.",
-			Runbook:    "Run `pgrun backup-verify.yml`, and read what it reports. Take a full backup: `pgrun backup.yml -e type=full`. Then run `pgrun backup-verify.yml` again: the alert ends when a backup was restored successfully.",
+			Meaning:    "The cluster may have no usable backup.",
+			Runbook: "Run `pgrun backup-verify.yml`, and read what it reports. Take a full backup: `pgrun backup.yml -e " +
+				"type=full`. Then run `pgrun backup-verify.yml` again: the alert resolves once a backup is restored successfully.",
 		})
 }
 
-// backupsOfLeader are for a cluster without backup hosts, whose leader takes the backups.
-// Nobody restores them for a trial there. After a failover the new leader has no metrics before
-// its first backup, so those of the former one count until that is due.
+// backupsOfLeader returns the alerts for a cluster whose leader takes the backups because it has no backup hosts. Such
+// a cluster has no restore tests. After a failover the new leader has no metrics until its first backup, so the former
+// leader's count until that backup is due.
 func (c Cluster) backupsOfLeader() []Alert {
 	last := func(labels string) string {
 		return fmt.Sprintf(`max_over_time(%s{%s}[%ds])`, lastBackup, labels, int(cmp.Or(c.BackupMaxAge, month).Seconds()))
 	}
-	return append(walMissing(c.only()),
+	return append(walMissing(c.joinMatchers()),
 		c.noBackup(last(fmt.Sprintf(`cluster="%s", type="any"`, c.Name)), ""),
-		walDropped(`max by (cluster) (`+last(c.only(`type="any"`))+`)`),
-		c.backupTooOld(`max by (cluster) (`+last(c.only(`type="any"`))+` > 0)`, ""),
-		backupFailed(`max by (cluster) (`+c.metric("pgrun_backup_last_failed")+` * on (cluster, instance) `+leads+`)`, ""))
+		walDropped(`max by (cluster) (`+last(c.joinMatchers(`type="any"`))+`)`),
+		c.backupTooOld(`max by (cluster) (`+last(c.joinMatchers(`type="any"`))+` > 0)`, ""),
+		backupFailed(`max by (cluster) (`+c.selectMetric("pgrun_backup_last_failed")+` * on (cluster, instance) `+isPrimary+
+			`)`, ""))
 }
 
 func (c Cluster) noBackup(last, where string) Alert {
@@ -83,8 +85,8 @@ func (c Cluster) noBackup(last, where string) Alert {
 		Name: "NoBackup", Severity: Critical, For: time.Hour, Labels: map[string]string{"cluster": c.Name},
 		Expression: "(count(" + last + " > 0) or vector(0)) < 1",
 		Summary:    c.Name + " has no backup" + where,
-		Meaning:    "What is deleted by mistake, or lost with the hosts, cannot be brought back.",
-		Runbook:    runBackup + " If the repository itself is gone, `pgrun site.yml` says how to begin a new one.",
+		Meaning:    "Data that is deleted by mistake, or lost with the hosts, cannot be restored.",
+		Runbook:    runBackup + " If the repository itself is gone, `pgrun site.yml` explains how to create a new one.",
 	}
 }
 
@@ -93,7 +95,7 @@ func (c Cluster) backupTooOld(last, where string) Alert {
 		Name: tooOld, Severity: Critical, For: 10 * time.Minute,
 		Expression: fmt.Sprintf("time() - %s > %d", last, int(c.BackupMaxAge.Seconds())),
 		Summary:    "The last backup of {{ $labels.cluster }}" + where + " is {{ $value | humanizeDuration }} old",
-		Meaning:    "A restore needs all WAL since the last backup, so it takes ever longer.",
+		Meaning:    "A restore needs all WAL since the last backup, so it keeps getting slower.",
 		Runbook:    runBackup + " `systemctl list-timers` on the backup host, or on the leader if there is none, shows when the next one is due.",
 	}
 }
@@ -103,18 +105,19 @@ func backupFailed(failed, where string) Alert {
 		Name: "BackupFailed", Severity: Warning, For: time.Minute,
 		Expression: failed + " > 0",
 		Summary:    "The last backup of {{ $labels.cluster }}" + where + " has failed",
-		Meaning:    "The backup before it is still there.",
+		Meaning:    "The previous backup is still available.",
 		Runbook:    runBackup,
 	}
 }
 
-// walDropped compares with the last backup, from which a restore passes the hole.
+// walDropped fires if WAL was dropped after the last backup. A restore from a later backup does not need that WAL.
 func walDropped(last string) Alert {
 	return Alert{
 		Name: "WALDropped", Severity: Critical, For: time.Minute,
 		Expression: "max by (cluster) (pgrun_wal_dropped_timestamp_seconds) - " + last + " > 0",
 		Summary:    "WAL of {{ $labels.cluster }} was dropped {{ $value | humanizeDuration }} after the last backup: a repository lacks it",
 		Meaning:    "From that repository, no moment between the dropped WAL and the next backup can be restored.",
-		Runbook:    "See that the backup host runs and its disk has room. If backups are scheduled, one is taken within an hour, at most every six hours. " + runBackup,
+		Runbook: "Make sure that the backup host runs and its disk has room. If backups are scheduled, one is taken " +
+			"within an hour, at most every six hours. " + runBackup,
 	}
 }

@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-func clients() []Alert {
+func clientAlerts() []Alert {
 	return []Alert{
 		{
 			Name: "NoWriterBehindBalancer", Severity: Critical, For: time.Minute,
 			Expression: `min by (cluster, instance) (haproxy_backend_active_servers{proxy="writes"}) < 1`,
-			Summary:    "HAProxy on {{ $labels.instance }} has no server that takes writes",
+			Summary:    "HAProxy on {{ $labels.instance }} has no server that accepts writes",
 			Meaning:    "Clients of this balancer cannot write.",
-			Runbook:    "If the cluster has no leader, that comes first. Otherwise run `pgrun site.yml -t haproxy`, which says what is in the way.",
+			Runbook: "If the cluster has no leader, fix that first. Otherwise run `pgrun site.yml -t haproxy`, which " +
+				"reports the cause.",
 		},
 		{
 			Name: "ClientsWaitForPooler", Severity: Warning, For: 5 * time.Minute,
@@ -27,13 +28,13 @@ func clients() []Alert {
 	}
 }
 
-// addresses are about those that clients use, whichever host has them.
-func (c Cluster) addresses() []Alert {
+// addressAlerts returns the alerts for the virtual IPs.
+func (c Cluster) addressAlerts() []Alert {
 	var list []Alert
 	for _, shared := range c.Shared {
 		address := shared.Address.String()
 		holders := fmt.Sprintf(`count(node_network_address_info{cluster="%s", address="%s"})`, c.Name, address)
-		// A host that is up and does not tell its addresses may have this one.
+		// A host that is up but does not report its addresses may hold this one.
 		silent := fmt.Sprintf(`count(up{cluster="%[1]s", job="node", instance=~"%[2]s"} == 0 and on (instance) max by (instance) (up{cluster="%[1]s"}) == 1)`,
 			c.Name, strings.Join(shared.Hosts, "|"))
 		labels := map[string]string{"cluster": c.Name, "address": address}
@@ -42,15 +43,17 @@ func (c Cluster) addresses() []Alert {
 				Name: "AddressLost", Severity: Critical, For: time.Minute, Labels: labels,
 				Expression: "(" + holders + " or vector(0)) + (" + silent + " or vector(0)) < 1",
 				Summary:    "No host has the address " + address,
-				Meaning:    "Clients that use the address reach nothing.",
+				Meaning:    "Clients that use the address cannot connect.",
 				Runbook:    "Run `pgrun status`, and read `journalctl -u keepalived` (or `pcs status`) on the balancers. `pgrun site.yml -t balancers` starts what is stopped.",
 			},
 			Alert{
 				Name: "AddressTwice", Severity: Critical, For: time.Minute, Labels: labels,
 				Expression: holders + " > 1",
 				Summary:    "{{ $value }} hosts have the address " + address,
-				Meaning:    "The balancers do not hear each other. Clients reach one or the other, and lose connections.",
-				Runbook:    "See that the balancers reach each other by VRRP (IP protocol 112), and that no firewall is in the way: `pgrun inventory --ports` says what must be open.",
+				Meaning: "The balancers do not receive each other's heartbeats. Clients reach one or the other, and lose " +
+					"connections.",
+				Runbook: "Make sure that the balancers reach each other by VRRP (IP protocol 112), and that no firewall " +
+					"blocks it: `pgrun inventory --ports` lists what must be open.",
 			})
 	}
 	return list

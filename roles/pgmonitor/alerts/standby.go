@@ -8,8 +8,8 @@ import (
 
 const standbyLeader = `patroni_standby_leader == 1`
 
-// standby goes by Patroni's metrics: a cluster that is being adopted has no role for PostgreSQL's exporter.
-func standby() []Alert {
+// standbyAlerts uses Patroni's metrics, because a cluster that is being adopted has no role for PostgreSQL's exporter.
+func standbyAlerts() []Alert {
 	const behind = `(time() - patroni_xlog_replayed_timestamp) and on (cluster, instance) ` + standbyLeader +
 		` and on (cluster, instance) (patroni_postgres_streaming == 0` +
 		` or patroni_xlog_received_location - patroni_xlog_replayed_location > 1e8)`
@@ -19,14 +19,15 @@ func standby() []Alert {
 		Summary:    "The last commit in the standby cluster {{ $labels.cluster }} is {{ $value | humanizeDuration }} old",
 		Meaning: "It does not stream from its source, or replays too slowly. Its readers see old data, and a failover " +
 			"to it would lose more, or take longer.",
-		Runbook: "Run `pgrun status`. If the link is down, the standby catches up when it is back. If the source is lost, " +
+		Runbook: "Run `pgrun status`. If the link is down, the standby cluster catches up when it is back. If the source " +
+			"is lost, " +
 			"see `pgrun region-failover.yml --check -e to={{ $labels.cluster }}`. If the source no longer has the WAL, " +
 			"run `pgrun region-rejoin.yml -e consent={{ $labels.cluster }}`.",
 	}}
 }
 
-// unless leaves out of some alerts, or of all, what a condition matches.
-func unless(list []Alert, condition string, names ...string) []Alert {
+// excludeMatching adds "unless condition" to the named alerts, or to all alerts if none are named.
+func excludeMatching(list []Alert, condition string, names ...string) []Alert {
 	for i, a := range list {
 		if at := strings.LastIndexAny(a.Expression, "<>"); len(names) == 0 || slices.Contains(names, a.Name) {
 			list[i].Expression = "((" + strings.TrimSpace(a.Expression[:at]) + ") unless " + condition + ") " + a.Expression[at:]
@@ -35,7 +36,7 @@ func unless(list []Alert, condition string, names ...string) []Alert {
 	return list
 }
 
-// unlessStandby leaves out alerts while this cluster is a standby, which takes no backups.
+// unlessStandby suppresses alerts while this cluster is a standby cluster, which takes no backups.
 func (c Cluster) unlessStandby(list []Alert) []Alert {
-	return unless(list, `on () patroni_standby_leader{cluster="`+c.Name+`"} == 1`)
+	return excludeMatching(list, `on () patroni_standby_leader{cluster="`+c.Name+`"} == 1`)
 }

@@ -2,10 +2,11 @@ package dashboards
 
 // All returns the dashboards.
 func All() []Dashboard {
-	return []Dashboard{clusters(), cluster(), server(), statements(), backups(), etcd(), hosts()}
+	return []Dashboard{overviewDashboard(), clusterDashboard(), serverDashboard(), statementsDashboard(),
+		backupsDashboard(), etcdDashboard(), hostsDashboard()}
 }
 
-func clusters() Dashboard {
+func overviewDashboard() Dashboard {
 	return Dashboard{"clusters", "Clusters", []Panel{
 		{Title: "Leader", Expression: `max by (cluster, instance) ({__name__=~"patroni_(primary|master)", @}) == 1`, Legend: "{{cluster}}: {{instance}}", Table: true},
 		{Title: "Alerts", Expression: `count by (cluster) (ALERTS{alertstate="firing", cluster=~"$cluster"}) or 0 * count by (cluster) (up{cluster=~"$cluster"})`, Legend: "{{cluster}}", Table: true},
@@ -16,7 +17,7 @@ func clusters() Dashboard {
 	}}
 }
 
-func cluster() Dashboard {
+func clusterDashboard() Dashboard {
 	return Dashboard{"cluster", "One cluster", []Panel{
 		{Title: "Who leads", Expression: `max by (instance) ({__name__=~"patroni_(primary|master)", @})`},
 		{Title: "Timeline", Expression: `patroni_postgres_timeline{@}`},
@@ -31,7 +32,7 @@ func cluster() Dashboard {
 	}}
 }
 
-func server() Dashboard {
+func serverDashboard() Dashboard {
 	return Dashboard{"postgresql", "PostgreSQL", []Panel{
 		{Title: "Transactions per second", Expression: `sum by (instance) (rate(pg_database_commits{@}[$__rate_interval]))`},
 		{Title: "Rollbacks per second", Expression: `sum by (instance) (rate(pg_database_rollbacks{@}[$__rate_interval]))`},
@@ -51,7 +52,7 @@ func server() Dashboard {
 	}}
 }
 
-func statements() Dashboard {
+func statementsDashboard() Dashboard {
 	const legend = "{{queryid}} of {{rolname}} in {{datname}}"
 	return Dashboard{"statements", "Statements", []Panel{
 		{Title: "Time spent per second", Expression: `topk(10, sum by (datname, rolname, queryid) (rate(pg_statements_seconds{@}[$__rate_interval])))`, Unit: "s", Legend: legend},
@@ -61,7 +62,7 @@ func statements() Dashboard {
 	}}
 }
 
-func backups() Dashboard {
+func backupsDashboard() Dashboard {
 	return Dashboard{"backups", "Backups", []Panel{
 		{Title: "Age of the last backup", Expression: `time() - pgrun_backup_last_success_timestamp_seconds{cluster=~"$cluster"}`, Unit: "s", Legend: "{{type}} of {{cluster}}"},
 		{Title: "Size of the last backup", Expression: `pgrun_backup_size_bytes{cluster=~"$cluster"}`, Unit: "bytes", Legend: "{{cluster}}"},
@@ -74,7 +75,7 @@ func backups() Dashboard {
 	}}
 }
 
-func etcd() Dashboard {
+func etcdDashboard() Dashboard {
 	return Dashboard{"etcd", "etcd", []Panel{
 		{Title: "Who leads", Expression: `etcd_server_is_leader{@}`},
 		{Title: "Elections seen", Expression: `etcd_server_leader_changes_seen_total{@}`},
@@ -85,7 +86,7 @@ func etcd() Dashboard {
 	}}
 }
 
-func hosts() Dashboard {
+func hostsDashboard() Dashboard {
 	return Dashboard{"hosts", "Hosts", []Panel{
 		{Title: "Processors busy", Expression: `1 - avg by (instance) (rate(node_cpu_seconds_total{@, mode="idle"}[$__rate_interval]))`, Unit: "percentunit"},
 		{Title: "Since the last run of pgrun", Expression: `time() - pgrun_run_end_timestamp_seconds{@}`, Unit: "s", Legend: "{{instance}}: {{playbook}} by {{user}}", Table: true},

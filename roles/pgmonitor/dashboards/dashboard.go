@@ -1,5 +1,4 @@
-// Package dashboards has Grafana's dashboards of a cluster, each described by the titles and
-// expressions of its panels.
+// Package dashboards defines a cluster's Grafana dashboards by the titles and expressions of their panels.
 package dashboards
 
 import (
@@ -18,23 +17,22 @@ type Dashboard struct {
 	Panels      []Panel
 }
 
-// Panel is a diagram.
+// Panel is one graph on a dashboard.
 type Panel struct {
 	Title string
-	// Expression is of the cluster and the hosts that the reader has chosen: @ stands for
-	// the labels that say so.
+	// Expression is a PromQL query. @ stands for the label matchers of the cluster and hosts that the viewer has selected.
 	Expression string
-	Unit       string // as Grafana names it: bytes, s, percentunit; "" is a number
-	Legend     string // a template with labels; "" is the host
-	Table      bool   // it has the present values, not a diagram
+	Unit       string // as Grafana names it: bytes, s, percentunit; "" for a plain number
+	Legend     string // a template with labels; "" for the host name
+	Table      bool   // show the current values instead of a graph
 }
 
 type object map[string]any
 
-// chosen are the labels in the place of @.
-const chosen = `cluster=~"$cluster", instance=~"$instance"`
+// selectedLabels replaces @ in expressions.
+const selectedLabels = `cluster=~"$cluster", instance=~"$instance"`
 
-// width and height of a panel, on a page that is 24 wide.
+// The size of a panel, on a grid that is 24 units wide.
 const (
 	width  = 12
 	height = 8
@@ -44,13 +42,14 @@ const (
 func (d Dashboard) JSON() (string, error) {
 	panels := make([]object, len(d.Panels))
 	for i, p := range d.Panels {
-		panels[i] = p.object(i)
+		panels[i] = p.toObject(i)
 	}
 	page := object{
 		"uid": "pgrun-" + d.Name, "title": d.Title, "tags": []string{"pgrun"}, "schemaVersion": 39, "editable": false, "refresh": "30s",
 		"time": object{"from": "now-3h", "to": "now"}, "panels": panels,
-		"templating":  object{"list": []object{variable("cluster", "label_values(up, cluster)"), variable("instance", `label_values(up{cluster=~"$cluster"}, instance)`)}},
-		"description": mark + placeholder,
+		"templating": object{"list": []object{templateVariable("cluster", "label_values(up, cluster)"),
+			templateVariable("instance", `label_values(up{cluster=~"$cluster"}, instance)`)}},
+		"description": checksumPrefix + placeholder,
 	}
 	var text bytes.Buffer
 	encoder := json.NewEncoder(&text)
@@ -59,19 +58,19 @@ func (d Dashboard) JSON() (string, error) {
 	if err := encoder.Encode(page); err != nil {
 		return "", err
 	}
-	return strings.Replace(text.String(), placeholder, sum(text.Bytes()), 1), nil
+	return strings.Replace(text.String(), placeholder, sha256Hex(text.Bytes()), 1), nil
 }
 
-func variable(name, query string) object {
+func templateVariable(name, query string) object {
 	return object{
-		"name": name, "type": "query", "datasource": source(), "query": query, "refresh": 2, "sort": 1,
+		"name": name, "type": "query", "datasource": dataSource(), "query": query, "refresh": 2, "sort": 1,
 		"includeAll": true, "multi": true, "allValue": ".*", "current": object{"text": "All", "value": "$__all"},
 	}
 }
 
-func source() object { return object{"type": "prometheus", "uid": "pgrun"} }
+func dataSource() object { return object{"type": "prometheus", "uid": "pgrun"} }
 
-func (p Panel) object(i int) object {
+func (p Panel) toObject(i int) object {
 	kind, legend := "timeseries", p.Legend
 	if p.Table {
 		kind = "stat"
@@ -80,27 +79,28 @@ func (p Panel) object(i int) object {
 		legend = "{{instance}}"
 	}
 	return object{
-		"id": i + 1, "title": p.Title, "type": kind, "datasource": source(),
+		"id": i + 1, "title": p.Title, "type": kind, "datasource": dataSource(),
 		"gridPos":     object{"x": i % 2 * width, "y": i / 2 * height, "w": width, "h": height},
 		"fieldConfig": object{"defaults": object{"unit": p.Unit}, "overrides": []object{}},
-		"targets":     []object{{"refId": "A", "datasource": source(), "expr": strings.ReplaceAll(p.Expression, "@", chosen), "legendFormat": legend, "instant": p.Table}},
+		"targets": []object{{"refId": "A", "datasource": dataSource(), "expr": strings.ReplaceAll(p.Expression, "@",
+			selectedLabels), "legendFormat": legend, "instant": p.Table}},
 	}
 }
 
 const (
-	mark        = "Written by pgrun. Sum: "
-	placeholder = "0000000000000000000000000000000000000000000000000000000000000000"
+	checksumPrefix = "Written by pgrun. Sum: "
+	placeholder    = "0000000000000000000000000000000000000000000000000000000000000000"
 )
 
-var marked = regexp.MustCompile(mark + `([0-9a-f]{64})`)
+var checksumPattern = regexp.MustCompile(checksumPrefix + `([0-9a-f]{64})`)
 
-func sum(text []byte) string {
+func sha256Hex(text []byte) string {
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:])
 }
 
-// Untouched reports whether a file is as JSON returned it, whichever version of pgrun that was.
+// Untouched reports whether a file is unchanged since JSON produced it, in any version of pgrun.
 func Untouched(text []byte) bool {
-	found := marked.FindSubmatch(text)
-	return found != nil && sum(bytes.Replace(text, found[1], []byte(placeholder), 1)) == string(found[1])
+	found := checksumPattern.FindSubmatch(text)
+	return found != nil && sha256Hex(bytes.Replace(text, found[1], []byte(placeholder), 1)) == string(found[1])
 }
