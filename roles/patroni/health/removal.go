@@ -39,7 +39,7 @@ func (d Removal) Refusals() []string {
 	if leader == d.Departing {
 		after--
 	}
-	if d.Strict > after {
+	if d.Strict > max(after, 0) {
 		refusals = append(refusals, fmt.Sprintf("without %s there are %d replicas that can be synchronous, and "+
 			"patroni.synchronous_mode_strict stops all commits with fewer than %d: add a replica, or turn "+
 			"synchronous_mode_strict off", departing, max(after, 0), d.Strict))

@@ -11,6 +11,7 @@ import (
 // While a host leaves, the others must have a leader, and commits must continue.
 func TestRemovalIsRefused(t *testing.T) {
 	stay := []runner.Peer{{Name: "db1"}, {Name: "db2"}}
+	tagNosync := func(m *rest.Member) { m.Tags = map[string]any{"nosync": true} }
 	for name, c := range map[string]struct {
 		departing string
 		stay      []runner.Peer
@@ -26,6 +27,8 @@ func TestRemovalIsRefused(t *testing.T) {
 			view: withUnreachable(healthyScene(), "db1").withMember("db2",
 				func(m *rest.Member) { m.State = "starting" }).withMember("db3", func(m *rest.Member) { m.Lag = -1 }),
 			want: "db1 is the leader, and no replica could take over"},
+		"the leader, not strict, the replica has nosync": {departing: "db1", stay: stay[1:],
+			view: withUnreachable(healthyScene(), "db1").withMember("db2", tagNosync)},
 		"another replica is dead": {departing: "db3", stay: stay,
 			view: withUnreachable(withUnreachable(healthyScene(), "db3"), "db2")},
 		"nobody answers": {departing: "db3", stay: stay,
@@ -40,7 +43,7 @@ func TestRemovalIsRefused(t *testing.T) {
 		"strict, one standby stays": {departing: "db3", stay: stay, view: withUnreachable(healthyScene(), "db3"),
 			strict: 1},
 		"strict, the one that stays has nosync": {departing: "db3", stay: stay, view: withUnreachable(healthyScene(),
-			"db3").withMember("db2", func(m *rest.Member) { m.Tags = map[string]any{"nosync": true} }), strict: 1,
+			"db3").withMember("db2", tagNosync), strict: 1,
 			want: "there are 0 replicas that can"},
 		"strict, too few stay": {departing: "db3", stay: stay, view: withUnreachable(healthyScene(), "db3"),
 			strict: 2, want: "without db3 there are 1 replicas that can be synchronous"},
