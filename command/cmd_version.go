@@ -15,21 +15,21 @@ import (
 // releaseNumber is in the source, since a clone may have no tags. It ends in -dev between releases.
 const releaseNumber = "0.4.0-dev"
 
-func (p *program) versionVerb() *cli.Command {
+func (p *program) versionCommand() *cli.Command {
 	return &cli.Command{
 		Name: "version", Usage: "Prints the version", UsageText: "pgrun version",
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
 				return usagef("version takes no argument")
 			}
-			_, err := fmt.Fprintln(p.stdout, version())
+			_, err := fmt.Fprintln(p.stdout, formatVersion())
 			return err
 		},
 	}
 }
 
-// version returns the line that pgrun version prints. The release tool reads its second word.
-func version() string {
+// formatVersion returns the line that pgrun version prints. The release tool reads its second word.
+func formatVersion() string {
 	return fmt.Sprintf("pgrun %s (%s) %s %s/%s", releaseNumber, describeCommit(buildInfo()), runtime.Version(),
 		runtime.GOOS, runtime.GOARCH)
 }

@@ -29,7 +29,7 @@ func TestVersionIsInTheTableOfReleases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if number := strings.Fields(version())[1]; !strings.Contains(string(page), "\n| "+number+" |") {
+	if number := strings.Fields(formatVersion())[1]; !strings.Contains(string(page), "\n| "+number+" |") {
 		t.Errorf("docs/upgrading.md has no row for %s", number)
 	}
 }

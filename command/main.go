@@ -116,7 +116,7 @@ func (p *program) subcommands() []*cli.Command {
 	commands := []*cli.Command{
 		p.initCommand(), p.inventoryCommand(), withSudo(withTrust(p.statusCommand())), p.execCommand(),
 		withSudo(withTrust(p.drillCommand())), withTrust(p.connectCommand()),
-		p.userDataCommand(), p.roleCommand(), p.completionCommand(), p.completeCommand(), p.manCommand(), p.versionVerb(),
+		p.userDataCommand(), p.roleCommand(), p.completionCommand(), p.completeCommand(), p.manCommand(), p.versionCommand(),
 		p.putSecretsCommand(), p.imdsCommand(), p.vaultCommand(),
 	}
 	commands = append(commands, p.bootCommands()...)

@@ -1,7 +1,7 @@
 # Kills a part of the cluster as a crash would, while one of its hosts writes. All acknowledged
 # writes must survive. Run it with `pgrun drill --kill leader`; --check shows
 # what would be killed. The host starts the killed service again by itself.
-- name: is the cluster well
+- name: check the cluster's health
   hosts: all
   any_errors_fatal: true
   roles: [{action: healthy}]
@@ -15,10 +15,10 @@
   hosts: postgres
   roles: [{role: patroni, action: drill}]
 
-- name: is everything back
+- name: wait until the cluster is healthy
   hosts: all
   roles: [{action: recovered}]
 
-- name: did the promise hold
+- name: check the RTO and the rows
   hosts: postgres
   roles: [{role: patroni, action: close-drill}]

@@ -2,7 +2,7 @@
 # are lost. Restore the old cluster.postgres_version, see with --check what would be lost, and run
 # pgrun major-upgrade-undo.yml -e consent=NAME, where NAME is the cluster name.
 # An upgrade that was interrupted before the new version could start is aborted, and nothing is lost.
-- name: an interrupted upgrade returns to the old version
+- name: roll back an interrupted upgrade
   hosts: postgres
   roles:
     - {role: patroni, action: major-return}
@@ -18,21 +18,21 @@
   roles:
     - {role: patroni, action: major-undo}
     - {role: patroni, action: major-halt}
-- name: the old version leads
+- name: start the leader on the old version
   hosts: postgres
   any_errors_fatal: true
   roles:
     - {role: pgbackrest, action: major-repoint}
     - {role: patroni, action: major-revive}
-- name: the others copy it
+- name: the others clone it
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: major-recopy}]
-- name: the archive goes on
+- name: resume archiving
   hosts: all
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: major-stanza}]
-- name: it is over
+- name: close the procedure
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: major-close}]

@@ -4,7 +4,7 @@
 # rolls back to the old one. With three or more members, a rollback replica then stays on the old version:
 # -e finish=true upgrades it and removes the old data, and major-upgrade-undo.yml rolls back to it.
 # To resume an interrupted run, repeat the command.
-- name: an interrupted upgrade returns to the old version
+- name: roll back an interrupted upgrade
   hosts: postgres
   roles:
     - {role: patroni, action: major-return}
@@ -29,12 +29,12 @@
   roles:
     - {role: patroni, action: major-convert}
     - {role: patroni, action: major-link}
-- name: the new version leads
+- name: start the leader on the new version
   hosts: postgres
   roles:
     - {role: pgbackrest, action: major-repoint}
     - {role: patroni, action: major-lead}
-- name: after a failure, the old version returns
+- name: roll back after a failure
   hosts: postgres
   roles:
     - {role: patroni, action: major-return}
@@ -44,10 +44,10 @@
   hosts: postgres
   roles: [{role: patroni, action: major-follow}]
 # This runs even if a replica has failed.
-- name: the archive goes on
+- name: resume archiving
   hosts: all
   roles: [{role: pgbackrest, action: major-stanza}]
-- name: the new version serves
+- name: record the upgrade as complete
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: major-serve}]

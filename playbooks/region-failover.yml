@@ -2,7 +2,7 @@
 # where NAME names the standby cluster. Unreplicated writes are lost; --check shows since when.
 # For one cluster that spans several sites, to= is the surviving site and consent= is the cluster name.
 # Hosts in the lost region may be unreachable. To resume an interrupted run, repeat the command.
-- name: the source takes no writes
+- name: check that the source accepts no writes
   hosts: postgres
   roles: [{role: patroni, action: region-lost}]
 - name: fencing
@@ -16,12 +16,12 @@
   roles:
     - {role: patroni, action: region-force}
     - {role: patroni, action: region-close}
-- name: clients go to the new side
+- name: route clients to the new primary
   hosts: balancers
   roles: [{role: haproxy, action: region-route}]
 - name: roles and slots
   hosts: postgres
   roles: [{role: patroni, action: region-settle}]
-- name: backups go on
+- name: resume backups
   hosts: all
   roles: [{role: pgbackrest, action: region-archive}]

@@ -1,7 +1,7 @@
 # Reinitializes a cluster as a standby of the cluster that accepts writes. Use it for a source that is back
 # after a failover, or a standby cluster that can no longer follow. Its old data is kept beside the new data.
 # pgrun region-rejoin.yml -e consent=NAME, where NAME is the cluster to reinitialize.
-- name: the other side takes writes
+- name: check that the other cluster is the primary
   hosts: postgres
   any_errors_fatal: true
   roles:

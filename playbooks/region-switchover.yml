@@ -3,7 +3,7 @@
 # manage must be stopped first, and -e checkpoint= is its latest checkpoint location from pg_controldata.
 # If data would be lost, such as the rows of unlogged tables, it also needs -e consent=NAME.
 # To resume an interrupted run, repeat the command.
-- name: both sides are well
+- name: check the health of both clusters
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: region-switchable, with: [checkpoint]}]
@@ -19,7 +19,7 @@
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: region-promote}]
-- name: clients go to the new side
+- name: route clients to the new primary
   hosts: balancers
   roles: [{role: haproxy, action: region-route}]
 - name: the former source follows

@@ -5,17 +5,17 @@
 # run does nothing. Afterwards take the host out of the inventory and run site.yml.
 # With -t etcd only its etcd is removed, and PostgreSQL stays. Afterwards take the host out of
 # the group etcd and run site.yml.
-- name: may it leave etcd
+- name: check that it can leave etcd
   hosts: etcd
   tags: [etcd]
   roles: [{role: etcd, action: removable}]
 
-- name: may it leave Patroni
+- name: check that it can leave Patroni
   hosts: postgres
   tags: [patroni]
   roles: [{role: patroni, action: removable}]
 
-- name: another leads
+- name: switch over to another member
   hosts: postgres
   tags: [patroni]
   roles: [{role: patroni, action: yield}]
@@ -25,7 +25,7 @@
   tags: [patroni]
   roles: [{role: patroni, action: leave}]
 
-- name: its key
+- name: remove its member key
   hosts: postgres
   tags: [patroni]
   roles: [{role: patroni, action: forget}]
@@ -40,7 +40,7 @@
   tags: [etcd]
   roles: [{role: etcd, action: leave}]
 
-- name: its way into etcd
+- name: remove its access to etcd
   hosts: all # a balancer has one too
   tags: [pki]
   roles: [{role: pki, action: leave}]

@@ -11,14 +11,14 @@
 - name: members that are down archive what they have
   hosts: postgres
   roles: [{role: pgbackrest, action: archive-stopped}]
-- name: may the cluster be restored
+- name: check that the cluster can be restored
   hosts: postgres # runs even if a host is unreachable, to explain what to do
   roles: [{role: pgbackrest, action: restorable, with: [time, latest, xid, lsn, name, set, timeline, host, keep, ignore]}]
-- name: the data of that moment, beside the present
+- name: restore next to the current data
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: prepare}]
-- name: may the members stop
+- name: check that the members can stop
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: check-restored}]
@@ -33,7 +33,7 @@
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: check-restored}]
-- name: the restored data leads
+- name: start the leader on the restored data
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: restore}]
@@ -41,19 +41,19 @@
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: follow}]
-- name: all have it
+- name: all members have the restored data
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: pgbackrest, action: finish}]
 - name: locales of the restored databases
   hosts: postgres
   roles: [{role: patroni, action: locales}]
-- name: the archive goes on
+- name: resume archiving
   hosts: all
   roles: [{role: pgbackrest, action: archive}]
 - name: a backup of the restored data
   hosts: all
   roles: [{role: pgbackrest, action: begin-backup}] # a large backup continues after the run
-- name: it is over
+- name: close the procedure
   hosts: postgres
   roles: [{role: pgbackrest, action: complete}]

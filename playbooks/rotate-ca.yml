@@ -2,61 +2,61 @@
 # hosts trust the new CA, then it signs all certificates, and then the hosts stop
 # trusting the old one. If a run is interrupted, the next one continues it. Clients that
 # verify the server need both certificates before the first run.
-- name: may the authority be replaced
+- name: check that the CA can be replaced
   hosts: all
   any_errors_fatal: true
   roles: [{role: pki, action: replaceable}]
 
-- name: does every member run
+- name: check that every member runs
   hosts: postgres
   any_errors_fatal: true
   roles: [{role: patroni, action: healthy}]
 
-- name: monitor hosts of other clusters know the next authority
+- name: monitor hosts of other clusters trust the new CA
   hosts: all
   tags: [watchers]
   any_errors_fatal: true
   roles: [{role: pgmonitor, action: introduce}]
 
-- name: all hosts know the next authority
+- name: all hosts trust the new CA
   hosts: all
   any_errors_fatal: true
   roles: [{role: pki, action: introduce}]
 
-- name: the services know it
+- name: the services load the new CA
   hosts: all
   any_errors_fatal: true
   roles: [{action: reload}]
 
-- name: etcd knows it
+- name: etcd loads the new CA
   hosts: etcd
   roles: [{role: etcd, action: reread}]
 
-- name: it signs all certificates
+- name: the new CA signs all certificates
   hosts: all
   any_errors_fatal: true
   roles: [{role: pki, action: sign}]
 
-- name: the services show them
+- name: the services load the new certificates
   hosts: all
   any_errors_fatal: true
   roles: [{action: reload}]
 
-- name: all hosts forget the old authority
+- name: all hosts remove the old CA
   hosts: all
   any_errors_fatal: true
   roles: [{role: pki, action: forget}]
 
-- name: the services forget it
+- name: the services drop the old CA
   hosts: all
   any_errors_fatal: true
   roles: [{action: reload}]
 
-- name: etcd forgets it
+- name: etcd drops the old CA
   hosts: etcd
   roles: [{role: etcd, action: reread}]
 
-- name: monitor hosts of other clusters forget it
+- name: monitor hosts of other clusters remove the old CA
   hosts: all
   tags: [watchers]
   roles: [{role: pgmonitor, action: forget}]

@@ -52,7 +52,7 @@
   roles: [{action: reconnect}]
 
 # No new repository is made while an existing one has the backups of another cluster.
-- name: may the cluster be backed up
+- name: check that the cluster can be backed up
   hosts: all
   roles: [{action: archivable}]
 

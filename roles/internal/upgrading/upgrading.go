@@ -79,7 +79,7 @@ func Procedure() runner.Procedure {
 
 // adviseStuck returns the advice for an interrupted upgrade that can no longer roll back without data loss.
 func adviseStuck(_ *runner.View, j runner.Journal) *runner.Refusal {
-	open := runner.Refusing("%s, and that is not finished", j.What)
+	open := runner.Refusing("%s, and that has not finished", j.What)
 	switch j.Step {
 	case undoingStep:
 		return open.Next("run major-upgrade-undo.yml again")
@@ -202,7 +202,7 @@ func (p *Plan) Write(ctx context.Context, h modules.Host, o *runner.Observer) er
 			j.Parked, j.What = []string{p.Kept}, p.describeRollbackReplica()
 		}
 	case Undoing, Undone:
-		j.Step, j.What = undoingStep, fmt.Sprintf("the upgrade to PostgreSQL %d is being undone", p.To)
+		j.Step, j.What = undoingStep, fmt.Sprintf("the upgrade to PostgreSQL %d is being rolled back", p.To)
 		for member := range o.Each("postgres") {
 			if member.Name != p.Kept {
 				j.Parked = append(j.Parked, member.Name)
@@ -215,10 +215,10 @@ func (p *Plan) Write(ctx context.Context, h modules.Host, o *runner.Observer) er
 func (p Plan) describeRollbackReplica() string {
 	finish := "`pgrun major-upgrade.yml -e finish=true`"
 	if p.Phase == Finishing {
-		return fmt.Sprintf("%s is being upgraded to PostgreSQL %d: %s goes on with it", p.Kept, p.To, finish)
+		return fmt.Sprintf("%s is being upgraded to PostgreSQL %d: %s resumes that", p.Kept, p.To, finish)
 	}
-	return fmt.Sprintf("%s is stopped on PostgreSQL %d, as the way back: %s upgrades it to %d, "+
-		"and major-upgrade-undo.yml returns to it", p.Kept, p.From, finish, p.To)
+	return fmt.Sprintf("%s is stopped on PostgreSQL %d, as the rollback replica: %s upgrades it to %d, "+
+		"and major-upgrade-undo.yml rolls back to it", p.Kept, p.From, finish, p.To)
 }
 
 // Close deletes the procedure state.

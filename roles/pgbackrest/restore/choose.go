@@ -32,7 +32,7 @@ func (t target) findBackup(has repo.Stanza) (repo.Backup, error) {
 			return b, nil
 		}
 	}
-	return repo.Backup{}, runner.Refusing("the oldest backup ended at %s, and none leads to %s",
+	return repo.Backup{}, runner.Refusing("the oldest backup ended at %s, and none can be recovered to %s",
 		has.Backups[0].End().UTC().Format(time.RFC3339), t.text).Because("no data from that point in time is left")
 }
 
