@@ -13,24 +13,22 @@ import (
 	"time"
 )
 
-// The files apt*.go implement package apt. They are here because the first release had
-// their names in this package, which cannot import apt.
+// The files apt*.go implement package apt. They live here because release 0.1.0 exported their names from this package,
+// which cannot import apt.
 
 const (
 	aptUnit     = "pgrun-apt.service"
 	aptLog      = "/run/pgrun/apt.log"
 	aptLists    = "/var/lib/apt/lists"
-	aptStamp    = "/run/pgrun/apt-updated" // our own, because apt keeps the times of lists that did not change
+	aptStamp    = "/run/pgrun/apt-updated" // pgrun's own timestamp: apt does not touch lists that are unchanged
 	lockTaken   = "Could not get lock"     // apt's message
 	listsMaxAge = 24 * time.Hour
-	// updateDeadline limits apt-get update, which waits long for a mirror that
-	// does not answer.
+	// updateDeadline limits apt-get update, which waits a long time for an unreachable mirror.
 	updateDeadline = 5 * time.Minute
 )
 
-// aptRun runs apt or dpkg in a transient unit, so that dpkg goes on when the
-// worker or its session ends. The next run waits for it. The output goes to a
-// file, and an error shows its last lines.
+// aptRun runs apt or dpkg in a transient unit, so that dpkg keeps running if the worker or its session ends. The next
+// run waits for it. The output goes to a file, and an error includes its last lines.
 func aptRun(ctx context.Context, h Host, argv []string, unitOptions ...string) error {
 	if err := MakeMissingDir(ctx, h, path.Dir(aptLog)); err != nil {
 		return err
@@ -46,7 +44,7 @@ func aptRun(ctx context.Context, h Host, argv []string, unitOptions ...string) e
 		wrapped = append(wrapped, "--setenv="+variable)
 	}
 	wrapped = append(wrapped, unitOptions...)
-	stop := follow(ctx, h)
+	stop := reportProgress(ctx, h)
 	_, err := h.Exec(ctx, Command{Argv: append(append(wrapped, "--"), argv...), Deadline: packagesDeadline})
 	stop()
 	var exit *ExitError
@@ -60,8 +58,8 @@ func aptRun(ctx context.Context, h Host, argv []string, unitOptions ...string) e
 	return aptHint(failed)
 }
 
-// aptEnvironment keeps apt and the hooks of packages from asking, and
-// needrestart from restarting the very services that are clustered.
+// aptEnvironment disables the prompts of apt and of package hooks, and stops needrestart from restarting the cluster's
+// services.
 func aptEnvironment() []string {
 	return []string{
 		"DEBIAN_FRONTEND=noninteractive", "LANG=C.UTF-8", "NEEDRESTART_SUSPEND=1", "NEEDRESTART_MODE=l",
@@ -69,42 +67,47 @@ func aptEnvironment() []string {
 	}
 }
 
-// aptHint adds advice to the failures that operators meet most.
+// aptHint adds a hint to the most common apt failures.
 func aptHint(err *ExitError) error {
 	for _, known := range []struct{ sign, hint string }{
-		{"remove is disabled", "the installation would remove other packages: look with apt-get -s install, and remove them yourself if that is right"},
-		{"enough free space", "make room in /var/cache/apt/archives (apt-get clean) and on /"},
-		{"No space left on device", "make room on the disk, then run again: dpkg is repaired first"},
+		{"remove is disabled", "the installation would remove other packages: list them with apt-get -s install, and " +
+			"remove them yourself if that is intended"},
+		{"enough free space", "free up space in /var/cache/apt/archives (apt-get clean) and on /"},
+		{"No space left on device", "free up disk space, then run again: dpkg is repaired first"},
 		{"Unable to locate package", "is the package source right for this release? see role apt_repo"},
 		{"is a virtual package", "name one of the packages that provide it"},
 		{"no installation candidate", "is the package source right for this release? see role apt_repo"},
-		{"as a downgrade", "a newer version is installed, and packages are never downgraded: ask for that one, or downgrade by hand"},
+		{"as a downgrade", "a newer version is installed, and packages are never downgraded: request that version, or " +
+			"downgrade by hand"},
 		{"was not found", "list the versions with apt-cache madison <package>"},
-		{"unmet dependencies", "apt-get -s install shows which package is in the way; held ones are listed by apt-mark showhold"},
+		{"unmet dependencies", "apt-get -s install shows which package conflicts; apt-mark showhold lists held packages"},
 		{"held packages", "see apt-mark showhold"},
-		{"Held packages", "somebody holds it: see apt-mark showhold, and release it if that is right"},
-		{"were downgraded", "a newer version is installed, and packages are never downgraded: ask for that one, or downgrade by hand"},
+		{"Held packages", "the package is on hold: see apt-mark showhold, and release the hold if that is safe"},
+		{"were downgraded", "a newer version is installed, and packages are never downgraded: request that version, or " +
+			"downgrade by hand"},
 		{"NO_PUBKEY", "the package source is signed with a key that this host does not have: see role apt_repo"},
 		{"Missing key", "the package source is signed with a key that this host does not have: see role apt_repo"},
-		{"EXPKEYSIG", "the key of the package source has expired: get it again from its owner, with the new date; see role apt_repo"},
-		{"BADSIG", "the lists do not match their signature: a proxy or mirror changes them, or is being updated"},
+		{"EXPKEYSIG", "the key of the package source has expired: get the renewed key from its owner; see role apt_repo"},
+		{"BADSIG", "the lists do not match their signature: a proxy or mirror modifies them, or is being updated"},
 		{"is not valid yet", "the host's clock is behind: synchronise it"},
 		{"is expired (invalid since", "the mirror has not been updated for a long time, or the host's clock is ahead"},
-		{"Conflicting values set for option", "two files below /etc/apt/sources.list.d have the same repository with different keys: remove one"},
+		{"Conflicting values set for option", "two files in /etc/apt/sources.list.d have the same repository with " +
+			"different keys: remove one"},
 		{"is not signed", "the package source has no signature: see role apt_repo"},
-		{"Certificate verification failed", "the host does not trust the mirror's certificate: bring its CA below /usr/local/share/ca-certificates and run update-ca-certificates"},
-		{"407  ", "the proxy asks for a password: Acquire::http::Proxy below /etc/apt/apt.conf.d may hold one"},
+		{"Certificate verification failed", "the host does not trust the mirror's certificate: copy its CA certificate to " +
+			"/usr/local/share/ca-certificates and run update-ca-certificates"},
+		{"407  ", "the proxy requires a password: set it in Acquire::http::Proxy in /etc/apt/apt.conf.d"},
 		{"Temporary failure resolving", "the host cannot resolve the mirror's name: check DNS, or set a mirror or proxy"},
 		{"Could not connect", "the host cannot reach the mirror: check network, firewall and proxy"},
 		{"Unable to connect", "the host cannot reach the mirror: check network, firewall and proxy"},
 		{"Failed to fetch", "check network, firewall and proxy, and that the mirror is complete; remove sources that no longer exist from /etc/apt"},
-		{lockTaken, "another package manager runs: wait for it, or end it"},
+		{lockTaken, "another package manager is running: wait for it, or stop it"},
 	} {
 		if strings.Contains(err.Stderr, known.sign) {
 			return Hint(err, "%s", known.hint)
 		}
 	}
-	return Hint(err, "the whole output is in %s on the host", aptLog)
+	return Hint(err, "the full output is in %s on the host", aptLog)
 }
 
 // updateLists fetches all package lists.
@@ -115,9 +118,8 @@ func updateLists(ctx context.Context, h Host, env ...string) error {
 	return writeRoot(ctx, h, aptStamp, nil, 0o644)
 }
 
-// aptUpdate fetches lists, and fails when one of them cannot be fetched: by
-// default apt-get only warns. It waits for the lock on the lists, which apt-get
-// does not.
+// aptUpdate fetches the package lists and fails if any of them cannot be fetched; by default apt-get only warns. Unlike
+// apt-get, it waits for the lock on the lists.
 func aptUpdate(ctx context.Context, h Host, env []string, options ...string) error {
 	argv := append([]string{
 		"apt-get", "update", "-q", "-o", "Acquire::Retries=2", "-o", "APT::Update::Error-Mode=any",
@@ -140,9 +142,8 @@ func aptUpdate(ctx context.Context, h Host, env []string, options ...string) err
 	return err
 }
 
-// listsFresh reports whether there are package lists, and whether one of the
-// witness files is younger than the age.
-func listsFresh(ctx context.Context, r Reader, age time.Duration, witnesses ...string) (bool, error) {
+// hasFreshLists reports whether package lists exist and at least one of the stamp files is younger than age.
+func hasFreshLists(ctx context.Context, r Reader, age time.Duration, stamps ...string) (bool, error) {
 	names, err := r.ReadDir(ctx, aptLists)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
@@ -150,8 +151,8 @@ func listsFresh(ctx context.Context, r Reader, age time.Duration, witnesses ...s
 	some := slices.ContainsFunc(names, func(name string) bool {
 		return strings.HasSuffix(name, "Release") || strings.Contains(name, "_Packages")
 	})
-	for _, witness := range witnesses {
-		stat, err := Lookup(ctx, r, witness)
+	for _, stamp := range stamps {
+		stat, err := Lookup(ctx, r, stamp)
 		if err != nil {
 			return false, err
 		}
@@ -162,9 +163,8 @@ func listsFresh(ctx context.Context, r Reader, age time.Duration, witnesses ...s
 	return false, nil
 }
 
-// PackageLists are apt's lists, which are fetched again when they are older than
-// MaxAge. An action needs them to find the newest version. Fetching them does not
-// count as a change, so that an upgrade with nothing to do reports none.
+// PackageLists refreshes apt's package lists when they are older than MaxAge. Actions need fresh lists to find the
+// newest version. A refresh does not count as a change, so an upgrade with nothing to do reports no changes.
 //
 // Deprecated: Use apt.Lists.
 type PackageLists struct {
@@ -173,11 +173,11 @@ type PackageLists struct {
 
 func (m PackageLists) String() string { return "package lists" }
 
-// Check compares the age with pgrun's own last successful update. The times of the
-// lists do not show whether all of them were fetched.
+// Check uses the time of pgrun's last successful update. The modification times of the lists do not show whether all of
+// them were fetched.
 func (m PackageLists) Check(ctx context.Context, r Reader) (*Change, error) {
 	age := cmp.Or(m.MaxAge, listsMaxAge)
-	fresh, err := listsFresh(ctx, r, age, aptStamp)
+	fresh, err := hasFreshLists(ctx, r, age, aptStamp)
 	if err != nil || fresh {
 		return nil, err
 	}
@@ -191,13 +191,13 @@ func (m PackageLists) Check(ctx context.Context, r Reader) (*Change, error) {
 
 const aptEnvFile = "/run/pgrun/apt.env"
 
-// AptSession runs apt-get with arguments that the caller chooses, under the precautions of Packages: it waits
-// for other package managers, repairs an interrupted dpkg first, and lets dpkg go on when the worker ends.
-// Unlike there, services start.
+// AptSession runs apt-get with the caller's arguments and the same precautions as Packages: it waits for other package
+// managers, repairs an interrupted dpkg first, and keeps dpkg running if the worker ends. Unlike Packages, it allows
+// services to start.
 type AptSession struct {
 	Env      []string      // NAME=value, such as a proxy
-	LockWait time.Duration // for another package manager to end; 0 is 5 minutes
-	Policy   *int          // the exit code of policy-rc.d meanwhile; nil leaves the machine's policy
+	LockWait time.Duration // how long to wait for another package manager; 0 is 5 minutes
+	Policy   *int          // exit code of a temporary policy-rc.d; nil keeps the host's policy
 }
 
 func (s AptSession) lockWait() time.Duration { return Packages{LockWait: s.LockWait}.lockWait() }
@@ -213,14 +213,14 @@ func (s AptSession) Update(ctx context.Context, h Host) error {
 // Simulate returns what Run would print, and changes nothing.
 func (s AptSession) Simulate(ctx context.Context, h Host, args ...string) (string, error) {
 	argv := append([]string{"apt-get", "--simulate", "-y", "-q"}, args...)
-	result, err := h.Exec(ctx, Command{Argv: argv, Env: s.environment(), Deadline: updateDeadline})
+	result, err := h.Exec(ctx, Command{Argv: argv, Env: s.fullEnvironment(), Deadline: updateDeadline})
 	if err != nil {
 		return "", err
 	}
 	return string(result.Stdout), nil
 }
 
-// Run returns what apt-get has printed, on both of its streams.
+// Run runs apt-get and returns its combined stdout and stderr.
 func (s AptSession) Run(ctx context.Context, h Host, args ...string) (string, error) {
 	if err := prepareApt(ctx, h, s.lockWait()); err != nil {
 		return "", err
@@ -228,7 +228,8 @@ func (s AptSession) Run(ctx context.Context, h Host, args ...string) (string, er
 	if err := s.writeEnvironment(ctx, h); err != nil {
 		return "", err
 	}
-	defer func() { _ = h.Remove(context.WithoutCancel(ctx), aptEnvFile) }() // only root can read a leftover
+	// if the file is left behind, only root can read it
+	defer func() { _ = h.Remove(context.WithoutCancel(ctx), aptEnvFile) }()
 	timeout := "DPkg::Lock::Timeout=" + strconv.Itoa(int(s.lockWait()/time.Second))
 	argv := append([]string{"apt-get", "-y", "-q", "-o", "Dpkg::Use-Pty=0", "-o", timeout}, args...)
 	run := func() error { return aptRun(ctx, h, argv, "--property=EnvironmentFile="+aptEnvFile) }
@@ -245,25 +246,25 @@ func (s AptSession) Run(ctx context.Context, h Host, args ...string) (string, er
 	return string(printed), err
 }
 
-// environment ends with what the caller cannot override: apt's output is read in English.
-func (s AptSession) environment() []string {
+// fullEnvironment puts pgrun's variables last, so the caller cannot override them: apt's output must be in English.
+func (s AptSession) fullEnvironment() []string {
 	return slices.Concat(s.Env, aptEnvironment(), []string{"LC_ALL=C.UTF-8", "DEBIAN_PRIORITY=critical"})
 }
 
-// writeEnvironment keeps the password of a proxy out of the arguments of systemd-run.
+// writeEnvironment writes the variables to a file, to keep a proxy password out of systemd-run's arguments.
 func (s AptSession) writeEnvironment(ctx context.Context, h Host) error {
 	quote := strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 	var text []byte
-	for _, variable := range s.environment() {
+	for _, variable := range s.fullEnvironment() {
 		name, value, _ := strings.Cut(variable, "=")
 		text = fmt.Appendf(text, "%s=\"%s\"\n", name, quote.Replace(value))
 	}
 	return writeRoot(ctx, h, aptEnvFile, text, 0o600)
 }
 
-// prepareApt waits for other package managers, and clears up after an interrupted one.
-func prepareApt(ctx context.Context, h Host, patience time.Duration) error {
-	if err := awaitApt(ctx, h, patience); err != nil {
+// prepareApt waits for other package managers and cleans up after an interrupted one.
+func prepareApt(ctx context.Context, h Host, timeout time.Duration) error {
+	if err := awaitApt(ctx, h, timeout); err != nil {
 		return err
 	}
 	if err := dropPolicy(ctx, h); err != nil {

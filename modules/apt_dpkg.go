@@ -23,13 +23,12 @@ type Package struct {
 	Name      string
 	Arch      string
 	Version   string
-	Selection string // what is wanted: install, hold, deinstall, purge
+	Selection string // desired state: install, hold, deinstall, purge
 	State     string // installed, unpacked, half-configured, config-files, ...
-	Damaged   bool   // dpkg was interrupted while it unpacked: it must be installed again
+	Damaged   bool   // dpkg was interrupted while unpacking it, so it must be reinstalled
 }
 
-// Installed reports whether the package can be used. That is also true while it
-// waits for triggers.
+// Installed reports whether the package is usable. This includes a package with pending or awaited triggers.
 func (p Package) Installed() bool {
 	return slices.Contains([]string{"installed", "triggers-pending", "triggers-awaited"}, p.State)
 }
@@ -39,7 +38,7 @@ func (p Package) Interrupted() bool {
 	return slices.Contains([]string{"half-installed", "half-configured", "unpacked", "triggers-pending", "triggers-awaited"}, p.State)
 }
 
-// packageTable maps name:arch, and the name alone, to packages.
+// packageTable indexes packages by name:arch and by plain name.
 type packageTable map[string]Package
 
 func (t packageTable) add(p Package) {
@@ -48,9 +47,9 @@ func (t packageTable) add(p Package) {
 	}
 }
 
-// nameAlone adds keys without an architecture. As for apt, such a name means the
-// package of the machine's architecture, which is that of dpkg itself, or of "all".
-func (t packageTable) nameAlone() packageTable {
+// addPlainNames adds keys without an architecture. As in apt, a plain name means the package for the native
+// architecture (that of dpkg itself) or for "all".
+func (t packageTable) addPlainNames() packageTable {
 	native := ""
 	for _, p := range t {
 		if p.Name == "dpkg" && p.Installed() {
@@ -95,7 +94,7 @@ func InstalledPackages(ctx context.Context, r Reader) (map[string]Package, error
 		}
 		parseStatus(text, table)
 	}
-	return table.nameAlone(), nil
+	return table.addPlainNames(), nil
 }
 
 // InstalledVersion returns the version of a package, "" when it is not installed.
@@ -112,7 +111,7 @@ func InstalledVersion(ctx context.Context, r Reader, name string) (string, error
 	return "", nil
 }
 
-// dpkgJournal lists the files of dpkg's journal, the oldest first.
+// dpkgJournal lists the files of dpkg's journal, oldest first.
 func dpkgJournal(ctx context.Context, r Reader) ([]string, error) {
 	names, err := r.ReadDir(ctx, "/var/lib/dpkg/updates")
 	if errors.Is(err, fs.ErrNotExist) {
@@ -121,14 +120,14 @@ func dpkgJournal(ctx context.Context, r Reader) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(names, func(name string) bool { // tmp.i is not complete
+	return slices.DeleteFunc(names, func(name string) bool { // tmp.i is incomplete
 		_, err := strconv.Atoi(name)
 		return err != nil
 	}), nil
 }
 
-// parseStatus reads only the four fields that are needed: the file has several
-// megabytes and is read in every run.
+// parseStatus parses only the four fields that pgrun needs, because the file is several megabytes and every run reads
+// it.
 func parseStatus(text []byte, into packageTable) {
 	lines := bufio.NewScanner(bytes.NewReader(text))
 	lines.Buffer(nil, len(text)+1)
@@ -165,7 +164,7 @@ func Pristine(ctx context.Context, r Reader, name, path string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	shipped := conffile(status, name, path)
+	shipped := conffileDigest(status, name, path)
 	if shipped == "" {
 		return false, nil
 	}
@@ -176,9 +175,9 @@ func Pristine(ctx context.Context, r Reader, name, path string) (bool, error) {
 	return fmt.Sprintf("%x", md5.Sum(text)) == shipped, nil
 }
 
-// conffile returns the digest of a package's configuration file from dpkg's
-// status: the field Conffiles has lines of the form " path digest".
-func conffile(status []byte, name, path string) string {
+// conffileDigest returns the digest of a package's configuration file from dpkg's status file, where the Conffiles
+// field has lines of the form " path digest".
+func conffileDigest(status []byte, name, path string) string {
 	current, field := "", ""
 	for line := range strings.Lines(string(status)) {
 		if !strings.HasPrefix(line, " ") {
@@ -196,9 +195,8 @@ func conffile(status []byte, name, path string) string {
 	return ""
 }
 
-// repairDpkg finishes the work of an interrupted dpkg. Packages that it was
-// unpacking are installed again first: apt believes that they are installed, and
-// dpkg refuses to configure them.
+// repairDpkg finishes the work of an interrupted dpkg. It first reinstalls the packages that were being unpacked: apt
+// considers them installed, but dpkg refuses to configure them.
 func repairDpkg(ctx context.Context, h Host) error {
 	journal, err := dpkgJournal(ctx, h)
 	if err != nil {
@@ -220,9 +218,9 @@ func repairDpkg(ctx context.Context, h Host) error {
 	if !broken {
 		return nil
 	}
-	// These may be packages of any service, so none may start.
+	// The packages may belong to any service, so no service may start.
 	err = withPolicy(ctx, h, policyText(nil), func() error {
-		if err := installAgain(ctx, h, damaged, len(journal) > 0); err != nil {
+		if err := reinstallDamaged(ctx, h, damaged, len(journal) > 0); err != nil {
 			return err
 		}
 		return aptRun(ctx, h, []string{"dpkg", "--force-confdef", "--force-confold", "--configure", "-a"})
@@ -233,13 +231,13 @@ func repairDpkg(ctx context.Context, h Host) error {
 	return nil
 }
 
-func installAgain(ctx context.Context, h Host, damaged []string, journal bool) error {
+func reinstallDamaged(ctx context.Context, h Host, damaged []string, journal bool) error {
 	if len(damaged) == 0 {
 		return nil
 	}
 	if journal {
-		// apt refuses to work while there is a journal. dpkg takes it up whenever it writes
-		// its status, and this does nothing else.
+		// apt refuses to run while dpkg's journal exists. dpkg merges the journal whenever it writes its status file, and
+		// this command has no other effect.
 		if err := aptRun(ctx, h, []string{"dpkg", "--set-selections"}); err != nil {
 			return err
 		}

@@ -11,21 +11,21 @@ import (
 	"time"
 )
 
-// apply plans again after every wait, because another package manager, a repair or
-// newer lists may have changed the state.
-func (m Packages) apply(ctx context.Context, h Host) error {
+// applyChanges recomputes the plan after every wait, because another package manager, a repair or newer lists may have
+// changed the state.
+func (m Packages) applyChanges(ctx context.Context, h Host) error {
 	if err := prepareApt(ctx, h, m.lockWait()); err != nil {
 		return err
 	}
-	p, err := m.plan(ctx, h)
+	p, err := m.buildPlan(ctx, h)
 	if err != nil {
 		return err
 	}
-	if len(p.install()) > 0 {
-		if err := m.preseed(ctx, h); err != nil {
+	if len(p.installArgs()) > 0 {
+		if err := m.writePreseedFiles(ctx, h); err != nil {
 			return err
 		}
-		if err := m.install(ctx, h, p); err != nil {
+		if err := m.installPlanned(ctx, h, p); err != nil {
 			return err
 		}
 	}
@@ -35,30 +35,30 @@ func (m Packages) apply(ctx context.Context, h Host) error {
 		}
 	}
 	if m.Fetch {
-		return nil // cannot be verified: apt does not copy packages from a local folder
+		return nil // cannot be verified: apt does not copy packages from a local directory
 	}
-	return m.verify(ctx, h)
+	return m.verifyInstalled(ctx, h)
 }
 
-// verify checks the result. apt also succeeds when it has installed another package
-// that provides the name.
-func (m Packages) verify(ctx context.Context, r Reader) error {
-	p, err := m.plan(ctx, r)
-	if err != nil || len(p.lacks) == 0 {
+// verifyInstalled checks the result, because apt also succeeds if it installed a different package that provides the
+// name.
+func (m Packages) verifyInstalled(ctx context.Context, r Reader) error {
+	p, err := m.buildPlan(ctx, r)
+	if err != nil || len(p.diffs) == 0 {
 		return err
 	}
-	return Hint(fmt.Errorf("apt-get reported success, but %s", strings.Join(p.reasons(), ", ")),
-		"the name may be one that other packages provide: see apt-cache policy; the whole output is in %s on the host",
+	return Hint(fmt.Errorf("apt-get reported success, but %s", strings.Join(p.listReasons(), ", ")),
+		"the name may be a virtual package: see apt-cache policy; the full output is in %s on the host",
 		aptLog)
 }
 
-func (m Packages) preseed(ctx context.Context, h Host) error {
+func (m Packages) writePreseedFiles(ctx context.Context, h Host) error {
 	for _, name := range slices.Sorted(maps.Keys(m.Preseed)) {
 		there, err := Lookup(ctx, h, name)
 		if err != nil {
 			return err
 		}
-		if there != nil { // a service may already run with it
+		if there != nil { // a running service may already use it
 			continue
 		}
 		if err := writeRoot(ctx, h, name, []byte(m.Preseed[name]), 0o644); err != nil {
@@ -68,59 +68,58 @@ func (m Packages) preseed(ctx context.Context, h Host) error {
 	return nil
 }
 
-// install installs the packages with package lists that are fresh enough. Where apt
-// does not find what the lists name, it fetches them and tries once more.
-func (m Packages) install(ctx context.Context, h Host, p *plan) error {
-	updated, err := m.freshen(ctx, h, p)
+// installPlanned installs the packages, refreshing the package lists first if needed. If apt then fails because the
+// lists are stale, it refreshes them and retries once.
+func (m Packages) installPlanned(ctx context.Context, h Host, p *packagePlan) error {
+	updated, err := m.refreshLists(ctx, h, p)
 	if err != nil {
 		return err
 	}
 	if updated {
-		if p, err = m.plan(ctx, h); err != nil {
+		if p, err = m.buildPlan(ctx, h); err != nil {
 			return err
 		}
 	}
 	err = m.runApt(ctx, h, p)
-	if err == nil || updated || !staleLists(err) || updateLists(ctx, h) != nil {
+	if err == nil || updated || !isStaleListsError(err) || updateLists(ctx, h) != nil {
 		return err
 	}
-	if p, err = m.plan(ctx, h); err != nil {
+	if p, err = m.buildPlan(ctx, h); err != nil {
 		return err
 	}
 	return m.runApt(ctx, h, p)
 }
 
-func (m Packages) runApt(ctx context.Context, h Host, p *plan) error {
-	run := func() error { return aptRun(ctx, h, m.argv(p)) }
+func (m Packages) runApt(ctx context.Context, h Host, p *packagePlan) error {
+	run := func() error { return aptRun(ctx, h, m.installArgv(p)) }
 	if m.Fetch {
 		return run()
 	}
 	return withPolicy(ctx, h, policyText(m.Services), run)
 }
 
-// freshen fetches the package lists when they are missing or old, or lack a name. A
-// failure is ignored when the old lists have every name: a machine without a
-// network can install from apt's archive.
-func (m Packages) freshen(ctx context.Context, h Host, p *plan) (updated bool, err error) {
-	fresh, err := listsFresh(ctx, h, listsMaxAge, aptLists, aptStamp)
+// refreshLists fetches the package lists if they are missing, old, or lack one of the packages. It ignores a failure if
+// the old lists have every package, so that an offline host can install from apt's cache.
+func (m Packages) refreshLists(ctx context.Context, h Host, p *packagePlan) (updated bool, err error) {
+	fresh, err := hasFreshLists(ctx, h, listsMaxAge, aptLists, aptStamp)
 	if err != nil {
 		return false, err
 	}
-	known, err := m.known(ctx, h, p)
+	known, err := m.hasCandidates(ctx, h, p)
 	if err != nil || fresh && known {
 		return false, err
 	}
 	if err := updateLists(ctx, h); err != nil {
-		if known, knownErr := m.known(ctx, h, p); !known {
+		if known, knownErr := m.hasCandidates(ctx, h, p); !known {
 			return false, errors.Join(err, knownErr)
 		}
 	}
 	return true, nil
 }
 
-// known reports whether apt has a candidate for every name.
-func (m Packages) known(ctx context.Context, r Reader, p *plan) (bool, error) {
-	names := p.install()
+// hasCandidates reports whether apt has a candidate version for every package.
+func (m Packages) hasCandidates(ctx context.Context, r Reader, p *packagePlan) (bool, error) {
+	names := p.installArgs()
 	for i, word := range names {
 		names[i], _, _ = strings.Cut(word, "=")
 	}
@@ -131,7 +130,7 @@ func (m Packages) known(ctx context.Context, r Reader, p *plan) (bool, error) {
 	return !slices.ContainsFunc(names, func(name string) bool { return candidates[name] == "" }), nil
 }
 
-func (m Packages) argv(p *plan) []string {
+func (m Packages) installArgv(p *packagePlan) []string {
 	argv := aptInstall(m.lockWait())
 	if p.held {
 		argv = append(argv, "--allow-change-held-packages")
@@ -139,11 +138,10 @@ func (m Packages) argv(p *plan) []string {
 	if m.Fetch {
 		argv = append(argv, "--download-only")
 	}
-	return append(append(argv, "--"), p.install()...)
+	return append(append(argv, "--"), p.installArgs()...)
 }
 
-// aptInstall returns the start of every installation's command: apt asks no
-// question and removes nothing.
+// aptInstall returns the common prefix of all install commands. With it, apt neither prompts nor removes packages.
 func aptInstall(wait time.Duration) []string {
 	return []string{
 		"apt-get", "install", "-y", "-q", "--no-install-recommends", "--no-remove",
@@ -152,8 +150,8 @@ func aptInstall(wait time.Duration) []string {
 	}
 }
 
-// staleLists reports whether apt may succeed with newer lists.
-func staleLists(err error) bool {
+// isStaleListsError reports whether apt might succeed with newer lists.
+func isStaleListsError(err error) bool {
 	var exit *ExitError
 	if !errors.As(err, &exit) {
 		return false
@@ -166,20 +164,19 @@ func staleLists(err error) bool {
 	return slices.ContainsFunc(signs, func(sign string) bool { return strings.Contains(exit.Stderr, sign) })
 }
 
-// aptPartial has the packages that are being downloaded.
+// aptPartial is the directory for downloads in progress.
 const aptPartial = "/var/cache/apt/archives/partial"
 
-// follow tells the operator how far apt is, until stop is called. It reads apt's
-// output, since systemd-run cannot open the file that the option APT::Status-Fd
-// needs.
-func follow(ctx context.Context, r Reader) (stop func()) {
+// reportProgress reports apt's progress to the operator until stop is called. It parses apt's output, because
+// systemd-run cannot open the file descriptor that APT::Status-Fd needs.
+func reportProgress(ctx context.Context, r Reader) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		for Pause(ctx, time.Second) == nil {
 			if text, err := r.ReadFile(ctx, aptLog, MaxFile); err == nil {
-				Status(ctx, "%s", progress(string(text), arriving(ctx, r)))
+				Status(ctx, "%s", parseProgress(string(text), partialBytes(ctx, r)))
 			}
 		}
 	}()
@@ -189,8 +186,8 @@ func follow(ctx context.Context, r Reader) (stop func()) {
 	}
 }
 
-// arriving returns how much is there of the packages that are being downloaded.
-func arriving(ctx context.Context, r Reader) float64 {
+// partialBytes returns the current size of the downloads in progress.
+func partialBytes(ctx context.Context, r Reader) float64 {
 	names, err := r.ReadDir(ctx, aptPartial)
 	if err != nil {
 		return 0
@@ -204,9 +201,9 @@ func arriving(ctx context.Context, r Reader) float64 {
 	return sum
 }
 
-// progress returns how much is downloaded or installed, in steps of 10 % so that hosts
-// that are nearly equal share a line; "" when apt has not begun.
-func progress(log string, arriving float64) string {
+// parseProgress returns the percentage downloaded or installed, or "" if apt has not started. It uses steps of 10 %, so
+// that hosts with similar progress share an output line.
+func parseProgress(log string, partial float64) string {
 	var need, got, last float64 // bytes
 	packages, done := 0, 0
 	for line := range strings.Lines(log) {
@@ -218,26 +215,26 @@ func progress(log string, arriving float64) string {
 				packages = upgraded + added
 			}
 		case first == "Need":
-			size, _, _ := strings.Cut(strings.TrimPrefix(rest, "to get "), "/") // "1 MB/2 MB" is what is missing, and all
-			need = bytesOf(size)
+			size, _, _ := strings.Cut(strings.TrimPrefix(rest, "to get "), "/") // "1 MB/2 MB" is remaining/total
+			need = parseSize(size)
 		case strings.HasPrefix(first, "Get:"):
 			got += last // apt writes the line when a download begins
-			last = bytesOf(rest[strings.LastIndexByte(rest, '[')+1:])
+			last = parseSize(rest[strings.LastIndexByte(rest, '[')+1:])
 		case first == "Unpacking", first == "Setting" && strings.HasPrefix(rest, "up "):
 			done++
 		}
 	}
 	switch {
 	case done > 0 && packages > 0:
-		return fmt.Sprintf("%d %% installed", tens(float64(done), float64(2*packages)))
+		return fmt.Sprintf("%d %% installed", roundedPercent(float64(done), float64(2*packages)))
 	case last > 0 && need > 0:
-		return fmt.Sprintf("%d %% downloaded", tens(got+min(arriving, last), need))
+		return fmt.Sprintf("%d %% downloaded", roundedPercent(got+min(partial, last), need))
 	}
 	return ""
 }
 
-// bytesOf reads a size as apt writes it: "13.8 MB".
-func bytesOf(size string) float64 {
+// parseSize parses a size in apt's format, such as "13.8 MB".
+func parseSize(size string) float64 {
 	number, unit, _ := strings.Cut(size, " ")
 	n, err := strconv.ParseFloat(number, 64)
 	if err != nil {
@@ -254,5 +251,5 @@ func bytesOf(size string) float64 {
 	return n
 }
 
-// tens returns a part of a whole in per cent, rounded down to tens.
-func tens(part, whole float64) int { return min(int(part/whole*10), 10) * 10 }
+// roundedPercent returns part/whole as a percentage, rounded down to a multiple of 10.
+func roundedPercent(part, whole float64) int { return min(int(part/whole*10), 10) * 10 }

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// What apt 3.0 writes, with some lines left out.
-const aptWrites = `Reading package lists...
+// Output of apt 3.0, with some lines omitted.
+const aptOutput = `Reading package lists...
 The following NEW packages will be installed:
   haproxy libjemalloc2 liblua5.4-0
 1 upgraded, 3 newly installed, 0 to remove and 2 not upgraded.
@@ -36,24 +36,24 @@ func TestProgress(t *testing.T) {
 		{"Get:2", "0 % downloaded", 0},
 		{"Get:3", "0 % downloaded", 0},
 		{"Get:3", "40 % downloaded", 1e6},
-		{"Get:3", "90 % downloaded", 9e9}, // what an earlier run left counts too
+		{"Get:3", "90 % downloaded", 9e9}, // partial files from an earlier run count too
 		{"Fetched", "90 % downloaded", 0},
 		{"Unpacking haproxy", "10 % installed", 0},
 		{"", "30 % installed", 0},
 	} {
-		log, _, _ := strings.Cut(aptWrites+"\x00", c.until+map[bool]string{true: "\x00"}[c.until == ""])
-		if got := progress(log, c.arriving); got != c.want {
+		log, _, _ := strings.Cut(aptOutput+"\x00", c.until+map[bool]string{true: "\x00"}[c.until == ""])
+		if got := parseProgress(log, c.arriving); got != c.want {
 			t.Errorf("before %q: got %q, want %q", c.until, got, c.want)
 		}
 	}
 	for _, odd := range []string{"Get:", "Get:1 [", "Need to get", "Need to get x B/\nGet:1 a [1 B]", "1 upgraded, x", "0 upgraded, 0 newly installed\nUnpacking x"} {
-		if got := progress(odd, 0); got != "" {
+		if got := parseProgress(odd, 0); got != "" {
 			t.Errorf("%q: got %q", odd, got)
 		}
 	}
 }
 
-// logOnly is a machine with apt's log, and nothing else.
+// logOnly is a Reader that provides only apt's log.
 type logOnly struct {
 	Reader
 	text string
@@ -68,19 +68,19 @@ func (l *logOnly) ReadFile(context.Context, string, int64) ([]byte, error) {
 
 func (l *logOnly) ReadDir(context.Context, string) ([]string, error) { return nil, fs.ErrNotExist }
 
-func TestTheOperatorLearnsHowFarAptIs(t *testing.T) {
+func TestAptProgressIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told []string
-		ctx := WithStatus(t.Context(), func(status string) { told = append(told, status) })
+		var reported []string
+		ctx := WithStatus(t.Context(), func(status string) { reported = append(reported, status) })
 		log := &logOnly{}
-		stop := follow(ctx, log)
+		stop := reportProgress(ctx, log)
 		time.Sleep(1500 * time.Millisecond)
-		log.text = aptWrites
+		log.text = aptOutput
 		time.Sleep(time.Second)
 		stop()
 		time.Sleep(time.Minute)
-		if !slices.Equal(told, []string{"30 % installed"}) {
-			t.Errorf("told %q", told)
+		if !slices.Equal(reported, []string{"30 % installed"}) {
+			t.Errorf("reported %q", reported)
 		}
 	})
 }

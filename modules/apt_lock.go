@@ -20,10 +20,9 @@ func aptLocks() []string {
 	}
 }
 
-// awaitApt waits until no other package manager runs. That may be the apt of an
-// earlier run.
-func awaitApt(ctx context.Context, h Host, patience time.Duration) error {
-	waiting, cancel := context.WithTimeout(ctx, patience)
+// awaitApt waits until no other package manager is running, including an apt started by an earlier run.
+func awaitApt(ctx context.Context, h Host, timeout time.Duration) error {
+	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	holder := "unknown"
 	for {
@@ -36,23 +35,23 @@ func awaitApt(ctx context.Context, h Host, patience time.Duration) error {
 			return nil
 		default:
 			holder = now
-			Status(ctx, "%s; waits %s at most", holder, patience)
+			Status(ctx, "%s; waiting up to %s", holder, timeout)
 		}
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-waiting.Done():
-			return Hint(fmt.Errorf("another package manager still runs after %s: %s", patience, holder),
-				"wait for it to end, or see what it waits for: systemctl status %s; ps -p <pid>", aptUnit)
+			return Hint(fmt.Errorf("another package manager is still running after %s: %s", timeout, holder),
+				"wait for it to finish, or find out what blocks it: systemctl status %s; ps -p <pid>", aptUnit)
 		case <-time.After(time.Second):
 		}
 	}
 }
 
-// aptHolder names the process that holds one of the locks, "" when none does.
+// aptHolder describes the process that holds one of the locks, or returns "" if there is none.
 func aptHolder(ctx context.Context, r Reader) (string, error) {
-	for _, pid := range lockers(ctx, r) {
-		lock, err := opensLock(ctx, r, pid)
+	for _, pid := range writeLockHolders(ctx, r) {
+		lock, err := findOpenLock(ctx, r, pid)
 		if err != nil {
 			return "", err
 		}
@@ -70,8 +69,8 @@ func aptHolder(ctx context.Context, r Reader) (string, error) {
 	return "", nil
 }
 
-// lockers lists the processes that hold a POSIX lock for writing.
-func lockers(ctx context.Context, r Reader) []int {
+// writeLockHolders lists the processes that hold a POSIX write lock.
+func writeLockHolders(ctx context.Context, r Reader) []int {
 	text, err := r.ReadFile(ctx, "/proc/locks", MaxFile)
 	if err != nil {
 		return nil // apt itself waits for its locks
@@ -89,16 +88,15 @@ func lockers(ctx context.Context, r Reader) []int {
 	return pids
 }
 
-// opensLock names the apt lock that a process has open; "" when it has none or
-// has ended.
-func opensLock(ctx context.Context, r Reader, pid int) (string, error) {
-	folder := fmt.Sprintf("/proc/%d/fd", pid)
-	names, err := r.ReadDir(ctx, folder)
+// findOpenLock returns the apt lock file that a process has open, or "" if it has none or has exited.
+func findOpenLock(ctx context.Context, r Reader, pid int) (string, error) {
+	dir := fmt.Sprintf("/proc/%d/fd", pid)
+	names, err := r.ReadDir(ctx, dir)
 	if err != nil {
 		return "", ctx.Err()
 	}
 	for _, name := range names {
-		stat, err := r.Lstat(ctx, folder+"/"+name)
+		stat, err := r.Lstat(ctx, dir+"/"+name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

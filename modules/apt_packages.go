@@ -13,21 +13,20 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// Packages are Debian packages. Installing them starts none of their Services, asks
-// no question and removes no other package.
+// Packages installs Debian packages. The installation does not start their Services, prompt, or remove other packages.
 //
 // Deprecated: Use apt.Packages.
 type Packages struct {
 	Names []string
-	// Versions maps names to the wanted versions, as dpkg writes them; a trailing *
-	// matches any ending. A package without one stays at its installed version.
+	// Versions maps names to the wanted versions, in dpkg's format; a trailing * is a wildcard. A package without an entry
+	// stays at its installed version.
 	Versions map[string]string
-	Hold     bool              // hold the names, so that only pgrun upgrades them
+	Hold     bool              // put the packages on hold, so that only pgrun upgrades them
 	Latest   bool              // upgrade to the candidate version
 	Fetch    bool              // only download what would be installed, for a quick upgrade later
-	Preseed  map[string]string // files written before the installation where there are none, path to content (0644)
-	Services []string          // of the packages and their dependencies; they do not start. None means all services
-	LockWait time.Duration     // for another package manager to end; 0 is 5 minutes
+	Preseed  map[string]string // path to content: files (0644) to create before the installation, if missing
+	Services []string          // services of the packages and their dependencies to keep from starting; empty means all
+	LockWait time.Duration     // how long to wait for another package manager; 0 is 5 minutes
 }
 
 const (
@@ -47,27 +46,27 @@ func (m Packages) String() string {
 	return "packages " + strings.Join(m.Names, ", ")
 }
 
-// plan is the work that the packages need.
-type plan struct {
-	lacks []lack
+// packagePlan is the work needed to bring the packages to the wanted state.
+type packagePlan struct {
+	diffs []packageDiff
 	hold  []string
-	held  bool // a package to be changed is held by pgrun; an administrator's hold is respected
+	held  bool // pgrun holds a package that must change; an administrator's hold is respected
 }
 
-// lack is one difference between a package and its wanted state.
-type lack struct {
-	install       string // name or name=version, as apt-get takes it; "" where it is installed
+// packageDiff is one difference between a package and its wanted state.
+type packageDiff struct {
+	install       string // apt-get argument (name or name=version); "" if nothing has to be installed
 	reason        string
 	before, after string // for the diff
 }
 
 // isNew reports whether the package is not installed yet.
-func (l lack) isNew() bool { return l.install != "" && l.before == "" }
+func (l packageDiff) isNew() bool { return l.install != "" && l.before == "" }
 
-// words returns one field of every lack, without the empty ones.
-func (p *plan) words(of func(lack) string) []string {
+// collectField returns one field of every diff, omitting empty values.
+func (p *packagePlan) collectField(of func(packageDiff) string) []string {
 	var list []string
-	for _, l := range p.lacks {
+	for _, l := range p.diffs {
 		if word := of(l); word != "" {
 			list = append(list, word)
 		}
@@ -75,40 +74,43 @@ func (p *plan) words(of func(lack) string) []string {
 	return list
 }
 
-func (p *plan) install() []string { return p.words(func(l lack) string { return l.install }) }
+func (p *packagePlan) installArgs() []string {
+	return p.collectField(func(l packageDiff) string { return l.install })
+}
 
-func (p *plan) reasons() []string { return p.words(func(l lack) string { return l.reason }) }
+func (p *packagePlan) listReasons() []string {
+	return p.collectField(func(l packageDiff) string { return l.reason })
+}
 
-// Check reads dpkg's status file, which needs no other process. Only Latest and
-// Fetch ask apt.
+// Check reads dpkg's status file without starting a process. Only Latest and Fetch query apt.
 func (m Packages) Check(ctx context.Context, r Reader) (*Change, error) {
-	if err := m.validate(); err != nil {
+	if err := m.checkValues(); err != nil {
 		return nil, err
 	}
-	plan, err := m.plan(ctx, r)
+	plan, err := m.buildPlan(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	leftover, err := policyLeftover(ctx, r)
+	leftover, err := hasLeftoverPolicy(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	if leftover {
-		plan.lacks = append(plan.lacks, lack{reason: "an interrupted run left " + policyPath + " behind"})
+		plan.diffs = append(plan.diffs, packageDiff{reason: "an interrupted run left " + policyPath + " behind"})
 	}
-	if len(plan.lacks) == 0 {
+	if len(plan.diffs) == 0 {
 		return nil, nil
 	}
 	change := &Change{
-		Summary:  strings.Join(plan.reasons(), ", "),
-		Before:   asLines(plan.words(func(l lack) string { return l.before })),
-		After:    asLines(plan.words(func(l lack) string { return l.after })),
+		Summary:  strings.Join(plan.listReasons(), ", "),
+		Before:   asLines(plan.collectField(func(l packageDiff) string { return l.before })),
+		After:    asLines(plan.collectField(func(l packageDiff) string { return l.after })),
 		Deadline: packagesDeadline + m.lockWait(),
-		Brings:   !m.Fetch && slices.ContainsFunc(plan.lacks, lack.isNew),
-		Apply:    m.apply,
+		Brings:   !m.Fetch && slices.ContainsFunc(plan.diffs, packageDiff.isNew),
+		Apply:    m.applyChanges,
 	}
 	if change.Brings {
-		change.Foresees, err = plan.foresee(ctx, r)
+		change.Foresees, err = plan.predictStatus(ctx, r)
 	}
 	return change, err
 }
@@ -122,7 +124,7 @@ func asLines(list []string) []byte {
 	return []byte(strings.Join(list, "\n") + "\n")
 }
 
-func (m Packages) validate() error {
+func (m Packages) checkValues() error {
 	if err := checkPackageNames(m.Names); err != nil {
 		return err
 	}
@@ -136,23 +138,23 @@ func (m Packages) validate() error {
 			return fmt.Errorf("a version is given for %s, which is not one of the packages", name)
 		}
 		if version != "" && !packageVersion.MatchString(version) {
-			return fmt.Errorf("%q is not a version of a Debian package (%s)", version, name)
+			return fmt.Errorf("%q is not a valid Debian package version (%s)", version, name)
 		}
 	}
 	return nil
 }
 
-// checkPackageNames refuses invalid names, which apt could take for options.
+// checkPackageNames rejects invalid names, which apt could interpret as options.
 func checkPackageNames(names []string) error {
 	for _, name := range names {
 		if !packageName.MatchString(name) {
-			return fmt.Errorf("%q is not a valid name of a Debian package", name)
+			return fmt.Errorf("%q is not a valid Debian package name", name)
 		}
 	}
 	return nil
 }
 
-func (m Packages) plan(ctx context.Context, r Reader) (*plan, error) {
+func (m Packages) buildPlan(ctx context.Context, r Reader) (*packagePlan, error) {
 	installed, err := InstalledPackages(ctx, r)
 	if err != nil {
 		return nil, err
@@ -163,7 +165,7 @@ func (m Packages) plan(ctx context.Context, r Reader) (*plan, error) {
 			return nil, err
 		}
 	}
-	p := &plan{}
+	p := &packagePlan{}
 	for _, name := range m.Names {
 		m.planOne(p, name, installed[name], candidates[name])
 	}
@@ -173,23 +175,23 @@ func (m Packages) plan(ctx context.Context, r Reader) (*plan, error) {
 	return p, nil
 }
 
-func (m Packages) planOne(p *plan, name string, have Package, candidate string) {
-	wanted, reason := m.lacks(name, have, candidate)
+func (m Packages) planOne(p *packagePlan, name string, have Package, candidate string) {
+	wanted, reason := m.installReason(name, have, candidate)
 	if reason != "" {
-		m.add(p, name, wanted, have, candidate, reason)
+		m.addDiff(p, name, wanted, have, candidate, reason)
 	}
 	if !m.Hold || m.Fetch || reason == "" && have.Selection == "hold" {
 		return
 	}
 	p.hold = append(p.hold, name)
 	if reason == "" {
-		p.lacks = append(p.lacks, lack{reason: name + " is not held"})
+		p.diffs = append(p.diffs, packageDiff{reason: name + " is not held"})
 	}
 }
 
-// lacks returns why a package has to be installed, and the version if one is
-// wanted. The reason is empty when the package is as wanted.
-func (m Packages) lacks(name string, have Package, candidate string) (wanted, reason string) {
+// installReason returns the wanted version, if any, and why the package must be installed. The reason is empty if the
+// package is already in the wanted state.
+func (m Packages) installReason(name string, have Package, candidate string) (wanted, reason string) {
 	wanted = m.Versions[name]
 	if !have.Installed() {
 		return wanted, name + " is not installed"
@@ -203,44 +205,44 @@ func (m Packages) lacks(name string, have Package, candidate string) (wanted, re
 	return wanted, fmt.Sprintf("%s is %s, not %s", name, have.Version, wanted)
 }
 
-func (m Packages) add(p *plan, name, wanted string, have Package, candidate, reason string) {
+func (m Packages) addDiff(p *packagePlan, name, wanted string, have Package, candidate, reason string) {
 	word, version := name, candidate
 	if wanted != "" {
 		word, version = name+"="+wanted, wanted
 	}
-	l := lack{install: word, reason: reason, after: strings.TrimSpace(name + " " + version)}
+	l := packageDiff{install: word, reason: reason, after: strings.TrimSpace(name + " " + version)}
 	if have.Installed() {
 		l.before = name + " " + have.Version
 	}
-	p.lacks = append(p.lacks, l)
+	p.diffs = append(p.diffs, l)
 	p.held = p.held || (m.Hold || m.Fetch) && have.Selection == "hold"
 }
 
-// dropFetched leaves out packages that are already in apt's archive.
-func (p *plan) dropFetched(ctx context.Context, r Reader, candidates map[string]string) error {
+// dropFetched removes from the plan the packages that are already in apt's cache.
+func (p *packagePlan) dropFetched(ctx context.Context, r Reader, candidates map[string]string) error {
 	files, err := r.ReadDir(ctx, "/var/cache/apt/archives")
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	var kept []lack
-	for _, l := range p.lacks {
+	var kept []packageDiff
+	for _, l := range p.diffs {
 		name, version, pinned := strings.Cut(l.install, "=")
 		if candidate := candidates[name]; !pinned || VersionMatches(version, candidate) {
 			version = candidate
 		}
-		if version != "" && fetched(files, name, version) {
+		if version != "" && isFetched(files, name, version) {
 			continue
 		}
 		l.reason += " and not downloaded"
 		l.before = "" // a download does not replace the installed version
 		kept = append(kept, l)
 	}
-	p.lacks = kept
+	p.diffs = kept
 	return nil
 }
 
-// fetched reports whether a package is in apt's archive, for any architecture.
-func fetched(files []string, name, version string) bool {
+// isFetched reports whether a package is in apt's cache, for any architecture.
+func isFetched(files []string, name, version string) bool {
 	name, _, _ = strings.Cut(name, ":")
 	version, glob := strings.CutSuffix(version, "*")
 	begin, _ := strings.CutSuffix(ArchiveName(name, version, ""), "_.deb")
@@ -250,17 +252,16 @@ func fetched(files []string, name, version string) bool {
 	return slices.ContainsFunc(files, func(file string) bool { return strings.HasPrefix(file, begin) })
 }
 
-// foresee returns dpkg's status file with the packages that are new, so that check mode
-// names each of them once, although several roles ask for it. The version is left out
-// where apt decides it.
-func (p *plan) foresee(ctx context.Context, r Reader) (Foreseen, error) {
+// predictStatus returns dpkg's status file with the new packages added, so that check mode lists each package once even
+// if several roles require it. The version is omitted if apt chooses it.
+func (p *packagePlan) predictStatus(ctx context.Context, r Reader) (Foreseen, error) {
 	status, err := readOptional(ctx, r, statusPath, 4*MaxFile)
 	if err != nil {
 		return Foreseen{}, err
 	}
 	text := strings.Builder{}
 	text.Write(status)
-	for _, l := range p.lacks {
+	for _, l := range p.diffs {
 		if !l.isNew() {
 			continue
 		}

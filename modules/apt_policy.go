@@ -9,10 +9,9 @@ import (
 	"time"
 )
 
-// While packages are installed, a policy-rc.d keeps their services from starting:
-// postgresql and etcd would each create a cluster. An administrator's policy is
-// moved aside meanwhile and still decides about other services, so that an upgrade
-// of sshd can restart it.
+// During an installation, a policy-rc.d keeps the packages' services from starting: postgresql and etcd would each
+// create a cluster. An administrator's policy is moved aside for that time but still applies to other services, so that
+// an upgrade of sshd can restart it.
 const (
 	policyPath  = "/usr/sbin/policy-rc.d"
 	policyAside = "/usr/sbin/policy-rc.d.before-pgrun"
@@ -21,8 +20,8 @@ const (
 	policyDeny  = "exit 101\n"
 )
 
-// policyText returns the program that dpkg's helpers ask. They may put --quiet
-// before the service, and may name its unit. Without services it denies all.
+// policyText returns the policy-rc.d script that dpkg's helpers call. They may pass --quiet before the service, and may
+// pass its unit name. If services is empty, the script denies all services.
 func policyText(services []string) string {
 	if len(services) == 0 {
 		return policyHead + policyDeny
@@ -36,10 +35,10 @@ func policyText(services []string) string {
 		"[ ! -x " + policyAside + " ] || exec " + policyAside + " \"$@\"\n"
 }
 
-// withPolicy runs apt or dpkg under a policy. Where apt still runs at the end (after a deadline or an
-// interruption), it still needs the policy, and the next run removes it.
+// withPolicy runs apt or dpkg under a policy. If apt is still running afterwards (after a timeout or an interruption),
+// the policy stays in place for it, and the next run removes it.
 func withPolicy(ctx context.Context, h Host, policy string, run func() error) error {
-	err := putPolicy(ctx, h, policy)
+	err := installPolicy(ctx, h, policy)
 	if err == nil {
 		err = run()
 	}
@@ -50,15 +49,15 @@ func withPolicy(ctx context.Context, h Host, policy string, run func() error) er
 		return errors.Join(err, unitErr)
 	}
 	if dropErr := dropPolicy(last, h); dropErr != nil && err == nil {
-		err = fmt.Errorf("letting services start again: %w", dropErr)
+		err = fmt.Errorf("allowing services to start again: %w", dropErr)
 	}
 	return err
 }
 
-// policyLeftover reports whether an interrupted run has left pgrun's policy, or the
-// administrator's moved aside.
-func policyLeftover(ctx context.Context, r Reader) (bool, error) {
-	ours, err := policyIsOurs(ctx, r)
+// hasLeftoverPolicy reports whether an interrupted run left pgrun's policy in place or the administrator's policy moved
+// aside.
+func hasLeftoverPolicy(ctx context.Context, r Reader) (bool, error) {
+	ours, err := isOwnPolicy(ctx, r)
 	if err != nil || ours {
 		return ours, err
 	}
@@ -66,19 +65,19 @@ func policyLeftover(ctx context.Context, r Reader) (bool, error) {
 	return aside != nil, err
 }
 
-func policyIsOurs(ctx context.Context, r Reader) (bool, error) {
+func isOwnPolicy(ctx context.Context, r Reader) (bool, error) {
 	text, err := readOptional(ctx, r, policyPath, 0)
 	return strings.Contains(string(text), policyMark), err
 }
 
-func putPolicy(ctx context.Context, h Host, policy string) error {
-	if err := putAside(ctx, h); err != nil {
+func installPolicy(ctx context.Context, h Host, policy string) error {
+	if err := movePolicyAside(ctx, h); err != nil {
 		return err
 	}
 	return h.WriteFile(ctx, Content{Path: policyPath, Data: []byte(policy), Attributes: Root(0o755)})
 }
 
-func putAside(ctx context.Context, h Host) error {
+func movePolicyAside(ctx context.Context, h Host) error {
 	stat, err := Lookup(ctx, h, policyPath)
 	if err != nil || stat == nil {
 		return err
@@ -97,12 +96,11 @@ func putAside(ctx context.Context, h Host) error {
 	return h.WriteFile(ctx, Content{Path: policyAside, Data: theirs, Attributes: attributes})
 }
 
-// dropPolicy removes pgrun's policy and restores the administrator's, wherever a run
-// was interrupted. One replaces the other in one step, so that there is always a
-// policy. A policy in its place that is not pgrun's is newer than the one that was
-// moved aside, and stays.
+// dropPolicy removes pgrun's policy and restores the administrator's, no matter where a run was interrupted. The
+// replacement is atomic, so a policy is always in place. If the current policy is not pgrun's, it is newer than the one
+// moved aside and is kept.
 func dropPolicy(ctx context.Context, h Host) error {
-	ours, err := policyIsOurs(ctx, h)
+	ours, err := isOwnPolicy(ctx, h)
 	if err != nil {
 		return err
 	}
@@ -119,14 +117,14 @@ func dropPolicy(ctx context.Context, h Host) error {
 	case aside == nil:
 		return nil
 	case ours || there == nil:
-		if err := putBack(ctx, h, aside); err != nil {
+		if err := restorePolicy(ctx, h, aside); err != nil {
 			return err
 		}
 	}
 	return h.Remove(ctx, policyAside)
 }
 
-func putBack(ctx context.Context, h Host, aside *Stat) error {
+func restorePolicy(ctx context.Context, h Host, aside *Stat) error {
 	if aside.Mode&fs.ModeSymlink != 0 {
 		return h.Link(ctx, policyPath, aside.Target)
 	}

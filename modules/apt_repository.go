@@ -19,28 +19,28 @@ import (
 //
 // Deprecated: Use apt.Repository.
 type AptRepository struct {
-	Name        string // file name below /etc/apt/sources.list.d, without .sources
+	Name        string // file name in /etc/apt/sources.list.d, without .sources
 	URIs        []string
 	Suites      []string
 	Components  []string // none for a flat repository, whose suite ends in /
 	Key         []byte   // armoured or binary OpenPGP key
-	Fingerprint string   // the key's whole fingerprint, which it must have
-	Trusted     bool     // no key; only for a local folder
+	Fingerprint string   // the full fingerprint that Key must have
+	Trusted     bool     // no key; allowed only for a local directory
 
-	Pin map[string]int // apt's priority of this source's packages, by a glob of their names
+	Pin map[string]int // apt pin priority for this source, by package name glob
 }
 
 func (m AptRepository) String() string { return "apt repository " + m.Name }
 
-// Check compares the files, and finds out whether the lists were fetched since
-// they were written. It checks the key's fingerprint first.
+// Check verifies the key's fingerprint, compares the files, and checks that the lists were fetched after the files were
+// written.
 func (m AptRepository) Check(ctx context.Context, r Reader) (*Change, error) {
-	if err := m.validate(); err != nil {
+	if err := m.checkValues(); err != nil {
 		return nil, err
 	}
 	var reasons []string
 	var before, after []byte
-	for _, file := range m.files() {
+	for _, file := range m.wantedFiles() {
 		change, err := file.Check(ctx, r)
 		if err != nil {
 			return nil, err
@@ -52,11 +52,11 @@ func (m AptRepository) Check(ctx context.Context, r Reader) (*Change, error) {
 			}
 		}
 	}
-	fetched, err := readOptional(ctx, r, m.stamp(), 0)
+	fetched, err := readOptional(ctx, r, m.stampPath(), 0)
 	if err != nil {
 		return nil, err
 	}
-	if len(reasons) == 0 && string(fetched) != m.digest() {
+	if len(reasons) == 0 && string(fetched) != m.digestFiles() {
 		reasons = append(reasons, "its lists were not fetched")
 	}
 	if len(reasons) == 0 {
@@ -65,12 +65,12 @@ func (m AptRepository) Check(ctx context.Context, r Reader) (*Change, error) {
 	return &Change{
 		Summary: strings.Join(reasons, ", "), Before: before, After: after,
 		Deadline: 2*updateDeadline + lockWait + time.Minute,
-		Apply:    m.apply,
+		Apply:    m.applyChanges,
 	}, nil
 }
 
-func (m AptRepository) apply(ctx context.Context, h Host) error {
-	for _, file := range m.files() {
+func (m AptRepository) applyChanges(ctx context.Context, h Host) error {
+	for _, file := range m.wantedFiles() {
 		change, err := file.Check(ctx, h)
 		if err != nil {
 			return err
@@ -88,16 +88,16 @@ func (m AptRepository) apply(ctx context.Context, h Host) error {
 	if err := awaitApt(ctx, h, lockWait); err != nil {
 		return err
 	}
-	if err := m.fetch(ctx, h); err != nil {
+	if err := m.fetchLists(ctx, h); err != nil {
 		return err
 	}
-	return writeRoot(ctx, h, m.stamp(), []byte(m.digest()), 0o644)
+	return writeRoot(ctx, h, m.stampPath(), []byte(m.digestFiles()), 0o644)
 }
 
-// fetch fetches the source's lists. That makes all lists look fresh, so the others are fetched too
-// unless they are. A local folder is for hosts that could not fetch them.
-func (m AptRepository) fetch(ctx context.Context, h Host) error {
-	fresh, err := listsFresh(ctx, h, listsMaxAge, aptLists, aptStamp)
+// fetchLists fetches this source's lists. That makes all lists look fresh, so it also fetches the others if they are
+// stale. A local directory is exempt: it is meant for hosts that cannot reach the other sources.
+func (m AptRepository) fetchLists(ctx context.Context, h Host) error {
+	fresh, err := hasFreshLists(ctx, h, listsMaxAge, aptLists, aptStamp)
 	if err != nil {
 		return err
 	}
@@ -107,43 +107,42 @@ func (m AptRepository) fetch(ctx context.Context, h Host) error {
 		return fmt.Errorf("fetching the lists of %s: %w", m.Name, err)
 	}
 	if !fresh && !m.Trusted {
-		_ = updateLists(ctx, h) // a broken source matters only to an installation that needs it, which tries again
+		_ = updateLists(ctx, h) // a broken source matters only to an installation that needs it, and that one retries
 	}
 	return context.Cause(ctx)
 }
 
 func (m AptRepository) sourcesPath() string { return "/etc/apt/sources.list.d/" + m.Name + ".sources" }
 
-func (m AptRepository) stamp() string { return "/var/lib/pgrun/apt/" + m.Name }
+func (m AptRepository) stampPath() string { return "/var/lib/pgrun/apt/" + m.Name }
 
 func (m AptRepository) keyPath() string { return "/etc/apt/keyrings/" + m.Name + ".asc" }
 
-// keyText returns the key for apt. It holds only bytes that were parsed and checked.
+// keyText returns the key file for apt. It contains only bytes that were parsed and checked.
 func (m AptRepository) keyText() string {
 	key, err := openpgp.Parse(m.Key)
 	if err != nil {
-		return "" // validate has refused it
+		return "" // validate has already rejected the key
 	}
 	return key.Text()
 }
 
-// files returns the files in the order of writing, so that apt never sees a
-// source without its key.
-func (m AptRepository) files() []File {
+// wantedFiles returns the files in write order, so that apt never sees a source without its key.
+func (m AptRepository) wantedFiles() []File {
 	var list []File
 	mode := Root(0o644)
 	if !m.Trusted {
 		list = append(list, File{Path: m.keyPath(), Content: m.keyText(), Attributes: mode})
 	}
-	// A pin file that nobody asks for could make apt prefer other versions.
+	// A leftover pin file could make apt prefer other versions.
 	pins := File{
-		Path: "/etc/apt/preferences.d/" + m.Name + ".pref", Content: m.preferences(),
+		Path: "/etc/apt/preferences.d/" + m.Name + ".pref", Content: m.renderPins(),
 		Attributes: mode, Absent: len(m.Pin) == 0,
 	}
-	return append(list, pins, File{Path: m.sourcesPath(), Content: m.sources(), Attributes: mode})
+	return append(list, pins, File{Path: m.sourcesPath(), Content: m.renderSources(), Attributes: mode})
 }
 
-func (m AptRepository) sources() string {
+func (m AptRepository) renderSources() string {
 	var text strings.Builder
 	fmt.Fprintf(&text, "Types: deb\nURIs: %s\nSuites: %s\n", strings.Join(m.URIs, " "), strings.Join(m.Suites, " "))
 	if len(m.Components) > 0 {
@@ -157,8 +156,8 @@ func (m AptRepository) sources() string {
 	return text.String()
 }
 
-// preferences pins by the host that the packages come from.
-func (m AptRepository) preferences() string {
+// renderPins pins by origin, which is the host name in each URI.
+func (m AptRepository) renderPins() string {
 	var stanzas []string
 	for _, uri := range m.URIs {
 		origin := ""
@@ -173,9 +172,9 @@ func (m AptRepository) preferences() string {
 	return strings.Join(stanzas, "\n")
 }
 
-func (m AptRepository) digest() string {
+func (m AptRepository) digestFiles() string {
 	sum := sha256.New()
-	for _, file := range m.files() {
+	for _, file := range m.wantedFiles() {
 		fmt.Fprintf(sum, "%s %d\n%s", file.Path, len(file.Content), file.Content)
 	}
 	return fmt.Sprintf("%x\n", sum.Sum(nil))
@@ -183,14 +182,13 @@ func (m AptRepository) digest() string {
 
 var sourceWord = regexp.MustCompile(`^[!-~]+$`)
 
-// validate refuses values that would add a field or a source to the file, and
-// checks the key.
-func (m AptRepository) validate() error {
+// checkValues rejects values that would inject a field or a source into the file, and checks the key.
+func (m AptRepository) checkValues() error {
 	if !plainName.MatchString(m.Name) {
-		return fmt.Errorf("%q is not a valid name of a package source", m.Name)
+		return fmt.Errorf("%q is not a valid package source name", m.Name)
 	}
 	if len(m.URIs) == 0 || len(m.Suites) == 0 {
-		return fmt.Errorf("package source %s: URIs and suites are needed", m.Name)
+		return fmt.Errorf("package source %s: URIs and suites are required", m.Name)
 	}
 	for _, value := range slices.Concat(m.URIs, m.Suites, m.Components, slices.Collect(maps.Keys(m.Pin))) {
 		if !sourceWord.MatchString(value) {
@@ -198,16 +196,16 @@ func (m AptRepository) validate() error {
 		}
 	}
 	if m.Trusted {
-		return m.local()
+		return m.checkLocal()
 	}
 	return m.checkKey()
 }
 
-// local refuses a repository without a signature unless it is a local folder.
-func (m AptRepository) local() error {
+// checkLocal rejects an unsigned repository unless it is a local directory.
+func (m AptRepository) checkLocal() error {
 	for _, uri := range m.URIs {
 		if !strings.HasPrefix(uri, "file:/") && !strings.HasPrefix(uri, "copy:/") {
-			return fmt.Errorf("package source %s: %s is not a local folder (file:/...), so it needs a key", m.Name, uri)
+			return fmt.Errorf("package source %s: %s is not a local directory (file:/...), so it needs a key", m.Name, uri)
 		}
 	}
 	return nil
@@ -225,8 +223,8 @@ func (m AptRepository) checkKey() error {
 	return nil
 }
 
-// Fingerprints returns those of the primary keys in an OpenPGP key file, armoured or binary,
-// in capital hexadecimal digits.
+// Fingerprints returns the fingerprints of the primary keys in an OpenPGP key file, armoured or binary, in uppercase
+// hex.
 //
-// Deprecated: Use apt.ParseSigningKey. A package source takes a file with one key only.
+// Deprecated: Use apt.ParseSigningKey. A package source accepts only a file with a single key.
 func Fingerprints(key []byte) ([]string, error) { return openpgp.Fingerprints(key) }

@@ -9,20 +9,18 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// Offer has the versions of a package that are installed and that apt would
-// install; "" means none.
+// Offer holds the installed and the candidate version of a package; "" means none.
 //
 // Deprecated: Use apt.Offer.
 type Offer struct{ Installed, Candidate string }
 
-// Upgradable reports whether the candidate differs from the installed version.
-// apt offers a lower version only when a pin asks for it.
+// Upgradable reports whether the candidate differs from the installed version. The candidate is lower only if a pin
+// requires that.
 func (o Offer) Upgradable() bool {
 	return o.Installed != "" && o.Candidate != "" && o.Installed != o.Candidate
 }
 
-// Offers asks apt for the installed and the candidate version of packages. Names
-// that apt does not know are left out.
+// Offers queries apt for the installed and the candidate version of packages. Unknown packages are omitted.
 //
 // Deprecated: Use apt.Offers.
 func Offers(ctx context.Context, r Reader, names ...string) (map[string]Offer, error) {
@@ -31,13 +29,12 @@ func Offers(ctx context.Context, r Reader, names ...string) (map[string]Offer, e
 	}
 	result, err := r.Query(ctx, Command{Argv: append([]string{"apt-cache", "policy"}, names...)})
 	if err != nil {
-		return nil, fmt.Errorf("asking apt for versions: %w", err)
+		return nil, fmt.Errorf("querying apt for versions: %w", err)
 	}
 	return parsePolicy(string(result.Stdout)), nil
 }
 
-// Candidates asks apt which version of each package it would install. Packages
-// that it cannot install are left out.
+// Candidates returns the version of each package that apt would install. Packages without a candidate are omitted.
 //
 // Deprecated: Use apt.Candidates.
 func Candidates(ctx context.Context, r Reader, names ...string) (map[string]string, error) {
@@ -88,14 +85,14 @@ func parsePolicy(text string) map[string]Offer {
 	return offers
 }
 
-var upstream = regexp.MustCompile(`^(?:\d+:)?(\d+(?:\.\d+)*)`)
+var upstreamPattern = regexp.MustCompile(`^(?:\d+:)?(\d+(?:\.\d+)*)`)
 
 // Upstream returns the upstream part of a package's version, such as 17.11 for
 // 17.11-0+deb13u1, or "" when the version does not begin with a number.
 //
 // Deprecated: Use apt.Upstream.
 func Upstream(version string) string {
-	if found := upstream.FindStringSubmatch(version); found != nil {
+	if found := upstreamPattern.FindStringSubmatch(version); found != nil {
 		return found[1]
 	}
 	return ""
@@ -106,13 +103,12 @@ func Upstream(version string) string {
 // Deprecated: Use apt.FromTo.
 func FromTo(before, after string) string {
 	if before == after {
-		return after + ", package renewed"
+		return after + ", package updated"
 	}
 	return before + " -> " + after
 }
 
-// VersionMatches reports whether a version is the wanted one. A trailing * in the
-// wanted version matches any ending.
+// VersionMatches reports whether a version is the wanted one. A trailing * in wanted is a wildcard.
 //
 // Deprecated: Use apt.VersionMatches.
 func VersionMatches(wanted, version string) bool {
@@ -122,7 +118,7 @@ func VersionMatches(wanted, version string) bool {
 	return wanted == version
 }
 
-// ArchiveName returns the name of a package's file in apt's archive.
+// ArchiveName returns the file name of a package in apt's cache.
 //
 // Deprecated: Use apt.ArchiveName.
 func ArchiveName(name, version, arch string) string {

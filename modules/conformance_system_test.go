@@ -8,7 +8,7 @@ import (
 	"github.com/pgrun/pgrun/modules/fake"
 )
 
-func systemKinds() []kind {
+func systemCases() []conformanceCase {
 	etcd := func(state, boot string) func(h *fake.Host) {
 		return func(h *fake.Host) {
 			h.Put("/etc/etcd.conf", "a\n")
@@ -24,7 +24,7 @@ func systemKinds() []kind {
 		h.Put("/proc/sys/vm/swappiness", "60\n")
 		h.Put("/proc/sys/net/ipv4/ip_local_port_range", "32768\t60999\n")
 	}
-	return []kind{
+	return []conformanceCase{
 		{"service", modules.Service{Name: "etcd"}, etcd("inactive", "disabled")},
 		{"service without waiting", modules.Service{Name: "etcd", NoBlock: true}, etcd("inactive", "disabled")},
 		{"service whose unit was just written", modules.Service{Name: "x"}, func(h *fake.Host) { h.Put("/etc/systemd/system/x.service", "") }},

@@ -14,15 +14,15 @@ import (
 	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
-// kind is a module in a state that a machine can be brought to.
-type kind struct {
+// conformanceCase is a module together with the initial state of the machine.
+type conformanceCase struct {
 	name    string
 	module  modules.Module
 	arrange func(h *fake.Host) // nil: a bare machine
 }
 
 func TestConformance(t *testing.T) {
-	for _, k := range kinds() {
+	for _, k := range allCases() {
 		t.Run(k.name, func(t *testing.T) {
 			h := fake.New()
 			if k.arrange != nil {
@@ -34,14 +34,14 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-func kinds() []kind {
-	return slices.Concat(fileKinds(), lineKinds(), blockKinds(), systemKinds())
+func allCases() []conformanceCase {
+	return slices.Concat(fileCases(), lineCases(), blockCases(), systemCases())
 }
 
-func fileKinds() []kind {
+func fileCases() []conformanceCase {
 	put := func(content string) func(*fake.Host) { return func(h *fake.Host) { h.Put("/etc/x.conf", content) } }
 	owned := modules.Attributes{Owner: "root", Group: "adm", Mode: 0o640}
-	return []kind{
+	return []conformanceCase{
 		{"file", modules.File{Path: "/etc/x.conf", Content: "a\n", Attributes: owned}, nil},
 		{"file with other content", modules.File{Path: "/etc/x.conf", Content: "a\n"}, put("b\n")},
 		{"file with other attributes", modules.File{Path: "/etc/x.conf", Content: "a\n", Attributes: owned}, put("a\n")},
@@ -69,7 +69,7 @@ func fileKinds() []kind {
 	}
 }
 
-func TestFileRefusesWhatItMustNotReplace(t *testing.T) {
+func TestFileRefusesNonRegularFiles(t *testing.T) {
 	for name, arrange := range map[string]func(*fake.Host){
 		"symbolic link":      func(h *fake.Host) { h.PutLink("/etc/x", "/etc/shadow") },
 		"not a regular file": func(h *fake.Host) { h.PutDir("/etc/x", modules.Attributes{}) },
@@ -84,7 +84,7 @@ func TestFileRefusesWhatItMustNotReplace(t *testing.T) {
 	}
 }
 
-func TestFileOnceKeepsWhatIsThere(t *testing.T) {
+func TestFileOnceKeepsExistingFile(t *testing.T) {
 	h := fake.New()
 	h.Put("/etc/x", "the operator's\n")
 	if c := moduletest.Check(t, h, modules.File{Path: "/etc/x", Content: "a\n", Once: true}); c != nil {
@@ -104,7 +104,7 @@ func TestSymlinkReplacesNoFile(t *testing.T) {
 	}
 }
 
-func TestFileSaysBeforeAndAfter(t *testing.T) {
+func TestFileReportsBeforeAndAfter(t *testing.T) {
 	h := fake.New()
 	h.Put("/etc/x", "old\n")
 	c := moduletest.Check(t, h, modules.File{Path: "/etc/x", Content: "new\n", Attributes: modules.Attributes{Mode: 0o600}})
@@ -117,9 +117,9 @@ func TestRender(t *testing.T) {
 	secret := config.NewSecret("s3cret")
 	for _, c := range []struct{ text, want, fails string }{
 		{text: `{{ reveal .secret }}`, want: "s3cret"},
-		{text: `{{ .secret }}`, fails: "line 1 of the result holds ***"},
+		{text: `{{ .secret }}`, fails: "line 1 of the result contains ***"},
 		{text: `{{ .nothing }}`, fails: "nothing"},
-		{text: "a\n{{ .null }}", fails: "line 2 of the result holds <no value>"},
+		{text: "a\n{{ .null }}", fails: "line 2 of the result contains <no value>"},
 		{text: `{{ index .table "nothing" }}`, fails: "<no value>"},
 		{text: `{{ .null | default "x" }}`, want: "x"},
 		{text: `{{ reveal .unset }}`, fails: "not set"},
@@ -166,7 +166,7 @@ func TestUntil(t *testing.T) {
 
 	never := func(context.Context, modules.Reader) (string, error) { return "no quorum", nil }
 	c = moduletest.Check(t, h, modules.Until{Name: "quorum", Met: never, Deadline: 5 * time.Millisecond, Every: time.Millisecond})
-	if err := c.Apply(context.Background(), h); err == nil || err.Error() != "not within 5ms: no quorum" {
+	if err := c.Apply(context.Background(), h); err == nil || err.Error() != "timed out after 5ms: no quorum" {
 		t.Error(err)
 	}
 }

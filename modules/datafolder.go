@@ -11,34 +11,33 @@ import (
 	"strings"
 )
 
-// SystemFolder returns why a service must not have a folder for its data, or "".
-// Folders of the system must belong to root, and so must the folders above them:
-// the owner of a folder can replace everything in it.
-func SystemFolder(folder string) string {
-	for _, system := range systemFolders() {
-		if folder == system || isBelow(system, folder) {
-			return fmt.Sprintf("%s holds what belongs to the system: name a folder for the data alone, as in /data/NAME", folder)
+// SystemFolder returns the reason why a service must not use a directory for its data, or "". System directories and
+// their parents must belong to root, because the owner of a directory can replace everything in it.
+func SystemFolder(dir string) string {
+	for _, system := range systemDirs() {
+		if dir == system || isBelow(system, dir) {
+			return fmt.Sprintf("%s contains system files: use a dedicated data directory, such as /data/NAME", dir)
 		}
 	}
-	for _, system := range closedFolders() {
-		if isBelow(folder, system) {
-			return fmt.Sprintf("%s lies in %s, which belongs to the system or does not outlive a boot: name a folder below /var/lib, /srv, /data or /mnt", folder, system)
+	for _, system := range forbiddenDirs() {
+		if isBelow(dir, system) {
+			return fmt.Sprintf("%s is inside %s, which belongs to the system or does not survive a reboot: use a directory "+
+				"under /var/lib, /srv, /data or /mnt", dir, system)
 		}
 	}
 	return ""
 }
 
-// systemFolders returns the folders that no service may have. It may not have a
-// folder above them either.
-func systemFolders() []string {
-	return slices.Concat(closedFolders(), []string{
+// systemDirs returns the directories that no service may own. The same applies to their parents.
+func systemDirs() []string {
+	return slices.Concat(forbiddenDirs(), []string{
 		"/home", "/media", "/opt",
 		"/var/backups", "/var/lib/AccountsService", "/var/lib/polkit-1", "/var/local", "/var/log", "/var/mail", "/var/opt", "/var/spool",
 	})
 }
 
-// closedFolders returns the folders below which no service may keep data.
-func closedFolders() []string {
+// forbiddenDirs returns the directories under which no service may store data.
+func forbiddenDirs() []string {
 	return []string{
 		"/bin", "/boot", "/dev", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/proc", "/root", "/run", "/sbin",
 		"/sys", "/tmp", "/usr", "/var/cache", "/var/lib/apt", "/var/lib/dpkg", "/var/lib/pgrun", "/var/lib/systemd",
@@ -46,29 +45,28 @@ func closedFolders() []string {
 	}
 }
 
-// DataRoot reports whether a folder is, or lies below, a usual place for data.
-func DataRoot(folder string) bool {
-	return isBelow(folder, "/var/lib") || slices.ContainsFunc([]string{"/srv", "/data", "/mnt"}, func(root string) bool {
-		return folder == root || isBelow(folder, root)
+// DataRoot reports whether a directory is in a usual location for data.
+func DataRoot(dir string) bool {
+	return isBelow(dir, "/var/lib") || slices.ContainsFunc([]string{"/srv", "/data", "/mnt"}, func(root string) bool {
+		return dir == root || isBelow(dir, root)
 	})
 }
 
-func isBelow(folder, root string) bool {
-	return strings.HasPrefix(folder, strings.TrimSuffix(root, "/")+"/")
+func isBelow(dir, root string) bool {
+	return strings.HasPrefix(dir, strings.TrimSuffix(root, "/")+"/")
 }
 
-// SomebodyElses returns the owner of a folder that holds data of somebody other
-// than the service. It returns "" when the folder is missing, belongs to the
-// service, or holds nothing but the names in own and a disk's lost+found.
-func SomebodyElses(ctx context.Context, r Reader, folder, service string, own ...string) (owner string, err error) {
-	stat, err := r.Lstat(ctx, folder)
+// SomebodyElses returns the owner of a directory that holds another user's data. It returns "" if the directory is
+// missing, belongs to the service, or contains only lost+found and the names in own.
+func SomebodyElses(ctx context.Context, r Reader, dir, service string, own ...string) (owner string, err error) {
+	stat, err := r.Lstat(ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
 	if err != nil || stat.Owner == service || !stat.Mode.IsDir() {
 		return "", err
 	}
-	names, err := r.ReadDir(ctx, folder)
+	names, err := r.ReadDir(ctx, dir)
 	if err != nil {
 		return "", err
 	}
@@ -80,51 +78,51 @@ func SomebodyElses(ctx context.Context, r Reader, folder, service string, own ..
 	return "", nil
 }
 
-// Unmounted returns why a folder must not be used yet, or "". It must not when it
-// lies below a mount point that systemd knows, for example from /etc/fstab, and
-// that is not mounted: files would land on the wrong disk, and disappear once the
-// right one is mounted.
-func Unmounted(ctx context.Context, r Reader, folder string) (why string, err error) {
-	for place := folder; place != "/"; place = path.Dir(place) {
-		waits, err := loaded(ctx, r, place, "mount")
+// Unmounted returns the reason why a directory must not be used yet, or "". That is the case if it is under a mount
+// point that systemd knows (from /etc/fstab, for example) but that is not mounted. Files would be written to the wrong
+// disk and be hidden once the right one is mounted.
+func Unmounted(ctx context.Context, r Reader, dir string) (why string, err error) {
+	for place := dir; place != "/"; place = path.Dir(place) {
+		mount, err := loadedUnit(ctx, r, place, "mount")
 		if err != nil {
 			return "", err
 		}
-		if waits == nil || waits.ActiveState == "active" || seenOnly(waits) {
+		if mount == nil || mount.ActiveState == "active" || isManualMount(mount) {
 			continue
 		}
-		auto, err := loaded(ctx, r, place, "automount")
+		auto, err := loadedUnit(ctx, r, place, "automount")
 		if err != nil {
 			return "", err
 		}
 		if auto != nil && auto.ActiveState == "active" {
-			continue // it is mounted when it is used
+			continue // it is mounted on first use
 		}
-		source := cmp.Or(waits.SourcePath, waits.FragmentPath, "/etc/fstab")
-		return fmt.Sprintf("the data folder %s lies on %s, which is not mounted (%s is %s), though %s says so: mount it "+
-			"(`systemctl start %s`), or, where it is not meant for the data, "+
-			"take the mount out of %s and run `systemctl daemon-reload`",
-			folder, place, waits.Name, waits.ActiveState, source, waits.Name, source), nil
+		source := cmp.Or(mount.SourcePath, mount.FragmentPath, "/etc/fstab")
+		return fmt.Sprintf("the data directory %s is on %s, which is not mounted (%s is %s) although %s defines it: mount "+
+			"it (`systemctl start %s`), or, if it is not meant for the data, remove the mount from %s and run `systemctl "+
+			"daemon-reload`",
+			dir, place, mount.Name, mount.ActiveState, source, mount.Name, source), nil
 	}
 	return "", nil
 }
 
-// UnmountedInFstab is like [Unmounted], but reads /etc/fstab itself: systemd knows a new line only after a reload.
-func UnmountedInFstab(ctx context.Context, r Reader, folder string) (why string, err error) {
+// UnmountedInFstab is like [Unmounted], but reads /etc/fstab itself, because systemd sees a new line only after a
+// reload.
+func UnmountedInFstab(ctx context.Context, r Reader, dir string) (why string, err error) {
 	text, err := readOptional(ctx, r, "/etc/fstab", MaxFile)
 	if err != nil {
 		return "", err
 	}
 	for line := range strings.Lines(string(text)) {
 		fields := strings.Fields(line)
-		if len(fields) < 2 || fields[0][0] == '#' || !strings.HasPrefix(folder+"/", path.Clean(fields[1])+"/") {
+		if len(fields) < 2 || fields[0][0] == '#' || !strings.HasPrefix(dir+"/", path.Clean(fields[1])+"/") {
 			continue
 		}
 		_, err := r.Query(ctx, Command{Argv: []string{"mountpoint", "-q", fields[1]}}) // it follows links, as mount does
 		var exit *ExitError
 		if errors.As(err, &exit) {
 			return fmt.Sprintf("the disk of %s is in /etc/fstab and is not mounted: run `mount %s`, or remove that line",
-				folder, fields[1]), nil
+				dir, fields[1]), nil
 		}
 		if err != nil {
 			return "", err
@@ -133,14 +131,13 @@ func UnmountedInFstab(ctx context.Context, r Reader, folder string) (why string,
 	return "", nil
 }
 
-// seenOnly reports whether systemd knows a mount only because somebody once
-// mounted it by hand.
-func seenOnly(unit *Unit) bool {
+// isManualMount reports whether systemd knows a mount only because it was once mounted by hand.
+func isManualMount(unit *Unit) bool {
 	return unit.FragmentPath == "" && unit.SourcePath == "/proc/self/mountinfo"
 }
 
-// loaded returns the unit of a path, or nil when systemd does not know one.
-func loaded(ctx context.Context, r Reader, place, kind string) (*Unit, error) {
+// loadedUnit returns the mount or automount unit of a path, or nil if systemd has none.
+func loadedUnit(ctx context.Context, r Reader, place, kind string) (*Unit, error) {
 	unit, err := r.Unit(ctx, mountUnit(place)+"."+kind)
 	if err != nil || unit.LoadState != "loaded" {
 		return nil, err

@@ -1,11 +1,9 @@
-// Package modules holds the idempotent primitives that roles are made of, and
-// the two interfaces through which they see a machine.
+// Package modules provides the idempotent primitives that roles are built from, and the two interfaces through which
+// they access a machine.
 //
-// A module is a value that describes wanted state. Its Check gets a Reader,
-// which cannot change anything, and returns the Change that would bring the
-// machine there, or nil. So check mode needs no discipline: a module that
-// writes while it checks does not compile.
+// A module is a value that describes a wanted state. Its Check method gets a read-only Reader and returns the Change
+// needed to reach that state, or nil. The type system thus enforces check mode: a module that writes during Check does
+// not compile.
 //
-// modules/local implements Host for the machine that the process runs on,
-// modules/fake for tests, in memory.
+// modules/local implements Host for the local machine, and modules/fake implements it in memory for tests.
 package modules

@@ -12,11 +12,11 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// MaxFile is the largest file that a module compares, 16 MiB. What is larger
-// counts as different and is not shown in a diff.
+// MaxFile is the size of the largest file that a module compares, 16 MiB. A larger file counts as different and is not
+// shown in a diff.
 const MaxFile = 16 << 20
 
-// File is a file with this content.
+// File ensures that a file has the given content.
 type File struct {
 	Path    string
 	Content string
@@ -24,7 +24,7 @@ type File struct {
 	Validate     []string // see Content.Validate
 	ValidateUser string   // see Content.ValidateUser
 	Absent       bool     // the file must not exist
-	Once         bool     // written only where nothing is; an existing file is left as it is
+	Once         bool     // write only if the path does not exist; never modify an existing file
 }
 
 func (m File) String() string { return "file " + m.Path }
@@ -36,24 +36,24 @@ func (m File) Check(ctx context.Context, r Reader) (*Change, error) {
 		if m.Absent {
 			return nil, nil
 		}
-		return &Change{Summary: "absent", After: []byte(m.Content), Foresees: writes(m.content()), Apply: m.write}, nil
+		return &Change{Summary: "absent", After: []byte(m.Content), Foresees: writeEffect(m.toContent()), Apply: m.write}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
 	if m.Absent {
-		return m.remove(ctx, r, stat)
+		return m.removalChange(ctx, r, stat)
 	}
 	if m.Once {
 		return nil, nil
 	}
-	if err := m.replaceable(stat); err != nil {
+	if err := m.checkReplaceable(stat); err != nil {
 		return nil, err
 	}
-	return m.compare(ctx, r, stat)
+	return m.compareExisting(ctx, r, stat)
 }
 
-func (m File) compare(ctx context.Context, r Reader, stat *Stat) (*Change, error) {
+func (m File) compareExisting(ctx context.Context, r Reader, stat *Stat) (*Change, error) {
 	var before []byte
 	same := false
 	if stat.Size <= MaxFile {
@@ -64,35 +64,35 @@ func (m File) compare(ctx context.Context, r Reader, stat *Stat) (*Change, error
 		same = string(before) == m.Content
 	}
 	if !same {
-		return m.rewrite("content differs", m.drift(stat), before), nil
+		return m.rewriteChange("content differs", m.listDrift(stat), before), nil
 	}
 	return m.Change(m.Path, stat), nil
 }
 
-// rewrite is the change of a file's content, and of attributes that differ.
-func (m File) rewrite(why string, drift []string, before []byte) *Change {
+// rewriteChange returns the change that writes the file's content and fixes its attributes.
+func (m File) rewriteChange(why string, drift []string, before []byte) *Change {
 	return &Change{
 		Summary: strings.Join(append([]string{why}, drift...), ", "),
-		Before:  before, After: []byte(m.Content), Foresees: writes(m.content()), Apply: m.write,
+		Before:  before, After: []byte(m.Content), Foresees: writeEffect(m.toContent()), Apply: m.write,
 	}
 }
 
-// replaceable refuses to replace anything but a regular file.
-func (m File) replaceable(stat *Stat) error {
+// checkReplaceable returns an error for anything but a regular file.
+func (m File) checkReplaceable(stat *Stat) error {
 	switch {
 	case stat.Mode.IsRegular():
 		return nil
 	case stat.Mode&fs.ModeSymlink != 0:
-		return Hint(fmt.Errorf("%s is a symbolic link to %s: not written through it", m.Path, stat.Target),
-			"remove the link, or name the file that it leads to")
+		return Hint(fmt.Errorf("%s is a symbolic link to %s: refusing to write through it", m.Path, stat.Target),
+			"remove the link, or use the path of its target")
 	default:
 		return Hint(fmt.Errorf("%s is not a regular file (%s)", m.Path, stat.Mode), "move it away")
 	}
 }
 
-func (m File) remove(ctx context.Context, r Reader, stat *Stat) (*Change, error) {
+func (m File) removalChange(ctx context.Context, r Reader, stat *Stat) (*Change, error) {
 	if stat.Mode.IsDir() {
-		return nil, Hint(fmt.Errorf("%s is a folder, not a file: not removed", m.Path), "remove it by hand")
+		return nil, Hint(fmt.Errorf("%s is a directory, not a file: not removed", m.Path), "remove it by hand")
 	}
 	change := &Change{
 		Summary:  "present",
@@ -110,16 +110,15 @@ func (m File) remove(ctx context.Context, r Reader, stat *Stat) (*Change, error)
 }
 
 func (m File) write(ctx context.Context, h Host) error {
-	return h.WriteFile(ctx, m.content())
+	return h.WriteFile(ctx, m.toContent())
 }
 
-func (m File) content() Content {
+func (m File) toContent() Content {
 	return Content{Path: m.Path, Data: []byte(m.Content), Attributes: m.Attributes, Validate: m.Validate, ValidateUser: m.ValidateUser}
 }
 
-// Bits returns permission bits as Unix writes them: 0o2750 is setgid and
-// 0750. It accepts set-user-ID, set-group-ID and sticky as Go's flags and as
-// Unix's bits.
+// Bits returns the Unix permission bits of a mode: 0o2750 is setgid and 0750. It accepts setuid, setgid and sticky both
+// as Go's flags and as Unix bits.
 func Bits(mode fs.FileMode) uint32 {
 	bits := uint32(mode.Perm()) | uint32(mode)&0o7000
 	if mode&fs.ModeSetuid != 0 {
@@ -137,13 +136,13 @@ func Bits(mode fs.FileMode) uint32 {
 // Root returns the attributes of a file that belongs to root.
 func Root(mode fs.FileMode) Attributes { return Attributes{Owner: "root", Group: "root", Mode: mode} }
 
-// drift lists the attributes that differ from the wanted ones.
-func (a Attributes) drift(stat *Stat) []string {
+// listDrift lists the attributes that differ from the wanted ones.
+func (a Attributes) listDrift(stat *Stat) []string {
 	var list []string
-	if !names(a.Owner, stat.Owner, stat.UID) {
+	if !matchesAccount(a.Owner, stat.Owner, stat.UID) {
 		list = append(list, fmt.Sprintf("owner is %s, not %s", stat.Owner, a.Owner))
 	}
-	if !names(a.Group, stat.Group, stat.GID) {
+	if !matchesAccount(a.Group, stat.Group, stat.GID) {
 		list = append(list, fmt.Sprintf("group is %s, not %s", stat.Group, a.Group))
 	}
 	if have, want := Bits(stat.Mode), Bits(a.Mode); want != 0 && have != want {
@@ -152,14 +151,14 @@ func (a Attributes) drift(stat *Stat) []string {
 	return list
 }
 
-// names reports whether the wanted name or number is that of this account.
-func names(wanted, name string, id int) bool {
+// matchesAccount reports whether wanted is empty, or is the account's name or ID.
+func matchesAccount(wanted, name string, id int) bool {
 	return wanted == "" || wanted == name || wanted == strconv.Itoa(id)
 }
 
-// Change returns what gives these attributes to the file that stat describes; nil if it has them.
+// Change returns the change that applies these attributes to the file described by stat, or nil if it has them.
 func (a Attributes) Change(path string, stat *Stat) *Change {
-	drift := a.drift(stat)
+	drift := a.listDrift(stat)
 	if len(drift) == 0 {
 		return nil
 	}
@@ -169,7 +168,7 @@ func (a Attributes) Change(path string, stat *Stat) *Change {
 	}
 }
 
-// Directory is a folder. Missing parents are made with it (root, 0755).
+// Directory ensures that a directory exists. Missing parents are created too (root, 0755).
 type Directory struct {
 	Path string
 	Attributes
@@ -177,40 +176,40 @@ type Directory struct {
 
 func (m Directory) String() string { return "directory " + m.Path }
 
-// Check compares owner, group and mode. A link to a folder is an error, since
-// it would be another folder that gets the attributes.
+// Check compares owner, group and mode. A symbolic link to a directory is an error, because the attributes would be
+// applied to a different directory.
 func (m Directory) Check(ctx context.Context, r Reader) (*Change, error) {
 	stat, err := r.Lstat(ctx, m.Path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return &Change{Summary: "absent", Apply: m.make}, nil
+		return &Change{Summary: "absent", Apply: m.create}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
 	if stat.Mode&fs.ModeSymlink != 0 {
-		return nil, Hint(fmt.Errorf("%s is a symbolic link to %s, not a folder", m.Path, stat.Target),
-			"name the folder that it leads to")
+		return nil, Hint(fmt.Errorf("%s is a symbolic link to %s, not a directory", m.Path, stat.Target),
+			"use the path of its target")
 	}
 	if !stat.Mode.IsDir() {
-		return nil, Hint(fmt.Errorf("%s is a file, not a folder", m.Path), "move it away")
+		return nil, Hint(fmt.Errorf("%s is a file, not a directory", m.Path), "move it away")
 	}
 	return m.Change(m.Path, stat), nil
 }
 
-func (m Directory) make(ctx context.Context, h Host) error {
+func (m Directory) create(ctx context.Context, h Host) error {
 	return h.MakeDir(ctx, m.Path, m.Attributes)
 }
 
-// MakeMissingDir makes a folder where there is none.
-func MakeMissingDir(ctx context.Context, h Host, folder string) error {
-	stat, err := Lookup(ctx, h, folder)
+// MakeMissingDir creates a directory if the path does not exist.
+func MakeMissingDir(ctx context.Context, h Host, dir string) error {
+	stat, err := Lookup(ctx, h, dir)
 	if err != nil || stat != nil {
 		return err
 	}
-	return h.MakeDir(ctx, folder, Attributes{})
+	return h.MakeDir(ctx, dir, Attributes{})
 }
 
-// Lookup describes a path, nil where nothing is.
+// Lookup is like Lstat, but returns nil if the path does not exist.
 func Lookup(ctx context.Context, r Reader, name string) (*Stat, error) {
 	stat, err := r.Lstat(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -219,7 +218,7 @@ func Lookup(ctx context.Context, r Reader, name string) (*Stat, error) {
 	return stat, err
 }
 
-// readOptional returns no text for a file that is missing.
+// readOptional is like ReadFile, but returns nil if the file does not exist.
 func readOptional(ctx context.Context, r Reader, name string, limit int64) ([]byte, error) {
 	text, err := r.ReadFile(ctx, name, limit)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -228,7 +227,7 @@ func readOptional(ctx context.Context, r Reader, name string, limit int64) ([]by
 	return text, err
 }
 
-// writeRoot writes a file of root's, and makes its folder where there is none.
+// writeRoot writes a file owned by root, creating its directory if needed.
 func writeRoot(ctx context.Context, h Host, name string, data []byte, mode fs.FileMode) error {
 	if err := MakeMissingDir(ctx, h, path.Dir(name)); err != nil {
 		return err
@@ -236,7 +235,7 @@ func writeRoot(ctx context.Context, h Host, name string, data []byte, mode fs.Fi
 	return h.WriteFile(ctx, Content{Path: name, Data: data, Attributes: Root(mode)})
 }
 
-// plainName matches the name of a service or a file that needs no quoting, and is neither a path nor an option.
+// plainName matches a service or file name that needs no quoting and is neither a path nor an option.
 var plainName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
 
 // Symlink is a symbolic link.
@@ -244,7 +243,7 @@ type Symlink struct{ Path, Target string }
 
 func (m Symlink) String() string { return "link " + m.Path }
 
-// Check compares the link's target. A file or folder in its place is an error.
+// Check compares the link's target. A file or directory at the path is an error.
 func (m Symlink) Check(ctx context.Context, r Reader) (*Change, error) {
 	apply := func(ctx context.Context, h Host) error { return h.Link(ctx, m.Path, m.Target) }
 	stat, err := r.Lstat(ctx, m.Path)
@@ -259,7 +258,7 @@ func (m Symlink) Check(ctx context.Context, r Reader) (*Change, error) {
 		return nil, nil
 	}
 	return &Change{
-		Summary: "leads elsewhere",
+		Summary: "target differs",
 		Before:  []byte(stat.Target + "\n"), After: []byte(m.Target + "\n"), Apply: apply,
 	}, nil
 }

@@ -9,24 +9,21 @@ import (
 
 // Reader observes a machine and cannot change it. Every path is absolute.
 type Reader interface {
-	// Lstat describes a path without following a link at its end.
-	// A missing path is an error that wraps fs.ErrNotExist.
+	// Lstat describes a path without following a final symbolic link. For a missing path, the error wraps fs.ErrNotExist.
 	Lstat(ctx context.Context, path string) (*Stat, error)
 
-	// ReadFile returns a file's content. A file above max bytes is an error;
-	// max 0 means 1 MiB.
+	// ReadFile returns a file's content. A file larger than max bytes is an error; max 0 means 1 MiB.
 	ReadFile(ctx context.Context, path string, max int64) ([]byte, error)
 
-	// ReadDir returns the sorted names below a folder.
+	// ReadDir returns the sorted names in a directory.
 	ReadDir(ctx context.Context, path string) ([]string, error)
 
-	// Query runs a command of the read-only table (see ReadOnly); any other
-	// is refused. A command that exits non-zero is an *ExitError.
+	// Query runs a read-only command (see ReadOnly) and refuses any other. A non-zero exit code is returned as an
+	// *ExitError.
 	Query(ctx context.Context, c Command) (*Result, error)
 
-	// Get sends GET, HEAD or OPTIONS, or a POST that only reads (see
-	// ReadOnlyRequest); anything else is refused. Every status that the server
-	// answers is a Response, not an error.
+	// Get sends a GET, HEAD, OPTIONS or read-only POST request (see ReadOnlyRequest) and refuses any other. Every HTTP
+	// status is returned as a Response, not as an error.
 	Get(ctx context.Context, r Request) (*Response, error)
 
 	// Unit describes a systemd unit. A unit that systemd does not know has
@@ -34,27 +31,25 @@ type Reader interface {
 	Unit(ctx context.Context, name string) (*Unit, error)
 }
 
-// Host is a machine that can be changed. It is the only way to the machine:
-// roles and modules use neither os, nor os/exec, nor net/http.
+// Host is a machine that can be changed. All access to the machine goes through it: roles and modules do not use os,
+// os/exec or net/http.
 type Host interface {
 	Reader
 
-	// WriteFile replaces a file atomically: a temporary file in the same
-	// folder, owner and mode before content, Validate on it, fsync, rename,
-	// fsync of the folder. The folder must exist.
+	// WriteFile replaces a file atomically. It creates a temporary file in the same directory, sets owner and mode, writes
+	// and fsyncs the content, runs Validate, renames the file and fsyncs the directory. The directory must exist.
 	WriteFile(ctx context.Context, c Content) error
 
-	// MakeDir creates a folder and its missing parents (root, 0755), or sets
-	// owner and mode of an existing one.
+	// MakeDir creates a directory and its missing parents (root, 0755), or sets the owner and mode of an existing one.
 	MakeDir(ctx context.Context, path string, a Attributes) error
 
-	// Link makes or replaces a symbolic link.
+	// Link creates or replaces a symbolic link.
 	Link(ctx context.Context, path, target string) error
 
-	// SetAttributes sets owner, group and mode of what is there.
+	// SetAttributes sets the owner, group and mode of an existing path.
 	SetAttributes(ctx context.Context, path string, a Attributes) error
 
-	// Remove removes a file, a link or an empty folder; a missing one is not an error.
+	// Remove removes a file, a link or an empty directory. A missing path is not an error.
 	Remove(ctx context.Context, path string) error
 
 	// Exec runs any command. Non-zero exit is an *ExitError.
@@ -63,34 +58,31 @@ type Host interface {
 	// Send sends a request of any method.
 	Send(ctx context.Context, r Request) (*Response, error)
 
-	// Announce answers GET of a path on addr ("10.0.0.1:2380") with what body
-	// returns at that moment, as JSON, and with 404 elsewhere, until stop is called
-	// or ctx ends. Hosts that do not run a service yet tell each other so this way.
-	// With TLS, only those can ask who have a client's certificate of its authority.
-	// The port is free when stop returns.
+	// Announce starts an HTTP server on addr ("10.0.0.1:2380") that runs until stop is called or ctx ends. A GET of path
+	// returns the current result of body as JSON; other paths return 404. Hosts use it to inform each other that they do
+	// not run a service yet. With TLS, clients need a certificate signed by its CA. The port is free when stop returns.
 	Announce(ctx context.Context, addr, path string, t TLS, body func() []byte) (stop func(), err error)
 
-	// Job asks systemd for a job on a unit and waits for its end: start, stop,
-	// restart, reload, enable, disable, mask, unmask. start-no-block and
-	// restart-no-block do not wait. The unit name is ignored for daemon-reload.
+	// Job runs a systemd job on a unit and waits for it to finish: start, stop, restart, reload, enable, disable, mask or
+	// unmask. start-no-block and restart-no-block do not wait. The unit name is ignored for daemon-reload.
 	Job(ctx context.Context, unit, verb string) error
 }
 
 // Stat is the result of Lstat.
 type Stat struct {
 	Mode    fs.FileMode // type and permission bits
-	Owner   string      // user name, or the number of a user without one
+	Owner   string      // user name, or the UID if the user has no name
 	Group   string
 	UID     int
 	GID     int
 	Size    int64
 	ModTime time.Time
-	Changed time.Time // when the inode last changed: nobody can set this time
+	Changed time.Time // inode change time (ctime), which users cannot set
 	Target  string    // of a symbolic link
 }
 
-// Attributes are owner, group (names or numbers) and permission bits; "" and 0 leave as is
-// (for something new: root, root, 0644 or 0755).
+// Attributes are owner, group (names or IDs) and permission bits. "" and 0 keep the current value; new files and
+// directories default to root, root, and 0644 or 0755.
 type Attributes struct {
 	Owner, Group string
 	Mode         fs.FileMode
@@ -104,9 +96,8 @@ type Content struct {
 	// Validate is run on the temporary file before it replaces the old one;
 	// the argument "{}" stands for its path.
 	Validate []string
-	// ValidateUser is the user that Validate runs as; "" is root. A program that
-	// reads another user's folders must run as that user: files in them could make
-	// it do anything that it is allowed to.
+	// ValidateUser is the user that Validate runs as; "" is root. A program that reads another user's directories must run
+	// as that user, because files in them could take control of the program.
 	ValidateUser string
 }
 
@@ -118,61 +109,61 @@ type Command struct {
 	User     string        // run as this user; "" is root
 	Dir      string        // "" is /
 	Deadline time.Duration // 0 is 60 s
-	// Fixed is for questions whose answer only a change of the host can change, such as that of a
-	// program about itself. Query may answer them from memory until the next Exec.
+	// Fixed marks a command whose output changes only when the host is changed, such as a version query. Query may return
+	// a cached result until the next Exec.
 	Fixed bool
-	// Recall lets Query give the answer that the same command got within the last second of the round.
+	// Recall allows Query to return the cached result of the same command, if it is from the same round and at most a
+	// second old.
 	Recall bool
-	// Verbatim is for a command of the operator's: Env is its whole environment, the PATH there finds the
-	// program, and output is not shortened. More than 16 MiB on a stream is an error.
+	// Verbatim marks a command supplied by the operator: Env is its entire environment, the PATH in Env is used to find
+	// the program, and output is not truncated. More than 16 MiB on a stream is an error.
 	Verbatim bool
 
-	script bool // made by Script.Command, so that Query may run it
+	script bool // set by Script.Command, which allows Query to run it
 }
 
-// Result is the output of a command. Of a stream above 1 MiB the middle is left out.
+// Result is the output of a command. If a stream exceeds 1 MiB, its middle is omitted.
 type Result struct {
 	Stdout, Stderr []byte
 	Code           int
 }
 
-// Request is an HTTP request that the host itself sends. It follows no redirect
-// and uses no proxy but Proxy. With a URL such as tcp://10.0.0.1:2379 the host only connects, and the
-// response is empty.
+// Request is an HTTP request sent from the host. It follows no redirects and uses no proxy other than Proxy. With a URL
+// such as tcp://10.0.0.1:2379, the host only opens a connection and the response is empty.
 type Request struct {
 	Method         string // "" is GET
 	URL            string
 	Header         map[string]string
 	Body           []byte
-	User, Password string        // basic authentication where User is set
+	User, Password string        // basic authentication, if User is set
 	Deadline       time.Duration // 0 is 10 s
-	TLS            TLS           // for https; without it, the system's authorities count
-	// CA, Cert and Key are paths on the host, for https where TLS is not set. Unlike there, the
-	// authority and the client's certificate are each optional.
+	TLS            TLS           // for https; if unset, the system's CAs are used
+	// CA, Cert and Key are paths on the host, used for https if TLS is not set. Unlike in TLS, the CA and the client
+	// certificate are each optional.
 	CA, Cert, Key string
 	Socket        string // path of a Unix socket to connect to, in place of the URL's host
 
 	Proxy    string        // URL of a proxy
-	Insecure bool          // accept any certificate of the server, where TLS is not set
-	Silence  time.Duration // how long the server may send nothing; 0 is until Deadline
-	MaxBody  int64         // a longer body is an error; 0 cuts it at 1 MiB
-	// Recall lets Get answer with what the same URL has just answered in this round (see the function Recall).
+	Insecure bool          // accept any server certificate, if TLS is not set
+	Silence  time.Duration // idle timeout of the connection; 0 means only Deadline applies
+	MaxBody  int64         // a longer body is an error; 0 truncates at 1 MiB
+	// Recall allows Get to return a recent cached response for the same URL in this round (see the function Recall).
 	Recall bool
 }
 
-// TLS names the files on the host with which it speaks TLS to other hosts. Both sides
-// show a certificate, and each verifies that of the other.
+// TLS names the files that the host uses for mutual TLS with other hosts. Each peer presents a certificate and verifies
+// the other's.
 type TLS struct {
-	Authority   string // who must have signed the other side's certificate
-	Certificate string // what this side shows
+	Authority   string // CA that must have signed the peer's certificate
+	Certificate string // this host's certificate
 	Key         string
-	Name        string // for whom the other side's is, where that is not its address
+	Name        string // name expected in the peer's certificate, if not its address
 }
 
-// Response is an HTTP answer, its body capped at 1 MiB or Request.MaxBody.
+// Response is an HTTP response. Its body is limited to 1 MiB or Request.MaxBody.
 type Response struct {
 	Status int
-	Reason string // the words after the status: "Not Found"
+	Reason string // reason phrase, such as "Not Found"
 	Header map[string]string
 	Body   []byte
 }

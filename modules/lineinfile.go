@@ -9,17 +9,15 @@ import (
 	"strings"
 )
 
-// LineInFile is one line of a file whose other lines stay as they are. A
-// missing file is made.
+// LineInFile manages one line of a file and leaves the other lines unchanged. It creates a missing file.
 type LineInFile struct {
 	Path string
 	Line string
-	// Regexp finds the line that Line replaces: the last one that matches. With
-	// Absent all lines that match are removed; without it, all that equal Line.
+	// Regexp selects the line that Line replaces: the last match. Absent removes all matching lines or, if Regexp is
+	// empty, all lines equal to Line.
 	Regexp string
-	// InsertAfter and InsertBefore are regular expressions: a line that is new
-	// goes next to the last line that matches, or to the end of the file.
-	// InsertBefore "BOF" is the beginning of the file.
+	// InsertAfter and InsertBefore are regular expressions. A new line is inserted next to the last match, or at the end
+	// of the file if nothing matches. InsertBefore "BOF" is the beginning of the file.
 	InsertAfter, InsertBefore string
 	Attributes
 	Validate     []string // see Content.Validate
@@ -38,16 +36,16 @@ func (m LineInFile) String() string {
 func (m LineInFile) Check(ctx context.Context, r Reader) (*Change, error) {
 	file := File{Path: m.Path, Attributes: m.Attributes, Validate: m.Validate, ValidateUser: m.ValidateUser}
 	if m.Absent {
-		return file.edit(ctx, r, "the line is there", m.removed)
+		return file.editLines(ctx, r, "the line is present", m.removeLines)
 	}
-	return file.edit(ctx, r, "the line is missing or differs", m.placed)
+	return file.editLines(ctx, r, "the line is missing or differs", m.placeLine)
 }
 
-func (m LineInFile) removed(lines []string) ([]string, error) {
+func (m LineInFile) removeLines(lines []string) ([]string, error) {
 	if m.Line == "" && m.Regexp == "" {
-		return nil, errors.New("neither a line nor a regular expression says what to remove")
+		return nil, errors.New("a line or a regular expression is required to select what to remove")
 	}
-	matches, err := matcher(m.Regexp)
+	matches, err := compileMatcher(m.Regexp)
 	if err != nil {
 		return nil, err
 	}
@@ -57,16 +55,16 @@ func (m LineInFile) removed(lines []string) ([]string, error) {
 	return slices.DeleteFunc(lines, matches), nil
 }
 
-func (m LineInFile) placed(lines []string) ([]string, error) {
+func (m LineInFile) placeLine(lines []string) ([]string, error) {
 	if m.Line == "" || strings.Contains(m.Line, "\n") {
-		return nil, fmt.Errorf("%q is not one line", m.Line)
+		return nil, fmt.Errorf("%q is not a single line", m.Line)
 	}
-	matches, err := matcher(m.Regexp)
+	matches, err := compileMatcher(m.Regexp)
 	if err != nil {
 		return nil, err
 	}
 	for i, line := range slices.Backward(lines) {
-		// Line itself counts too: Regexp need not match what it is replaced by.
+		// Also match Line itself, since Regexp need not match its own replacement.
 		if line == m.Line || matches(line) {
 			lines[i] = m.Line
 			return lines, nil
@@ -79,9 +77,8 @@ func (m LineInFile) placed(lines []string) ([]string, error) {
 	return slices.Insert(lines, i, m.Line), nil
 }
 
-// edit returns the change of some lines in a file, and leaves its other lines as
-// they are. A missing file counts as an empty one.
-func (m File) edit(
+// editLines returns the change that applies edited to the file's lines. A missing file counts as empty.
+func (m File) editLines(
 	ctx context.Context, r Reader, why string, edited func(lines []string) ([]string, error),
 ) (*Change, error) {
 	stat, err := Lookup(ctx, r, m.Path)
@@ -94,7 +91,7 @@ func (m File) edit(
 		if before, err = r.ReadFile(ctx, m.Path, MaxFile); err != nil {
 			return nil, err
 		}
-		drift = m.drift(stat)
+		drift = m.listDrift(stat)
 	}
 	lines := splitLines(string(before))
 	after, err := edited(slices.Clone(lines))
@@ -106,7 +103,7 @@ func (m File) edit(
 		return nil, nil
 	}
 	if stat != nil {
-		if err := m.replaceable(stat); err != nil {
+		if err := m.checkReplaceable(stat); err != nil {
 			return nil, err
 		}
 	}
@@ -114,7 +111,7 @@ func (m File) edit(
 		return m.Change(m.Path, stat), nil
 	}
 	m.Content = joinLines(after)
-	return m.rewrite(why, drift, before), nil
+	return m.rewriteChange(why, drift, before), nil
 }
 
 func splitLines(text string) []string {
@@ -131,16 +128,16 @@ func joinLines(lines []string) string {
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// insertAt returns where new lines go: after or before the last line that a
-// regular expression matches, or at the end.
+// insertAt returns the index for new lines: after or before the last line that matches a regular expression, or the
+// end.
 func insertAt(lines []string, after, before string) (int, error) {
 	if after != "" && before != "" {
-		return 0, errors.New("lines go after or before another, not both")
+		return 0, errors.New("lines can be inserted after or before another line, not both")
 	}
 	if before == "BOF" {
 		return 0, nil
 	}
-	matches, err := matcher(after + before)
+	matches, err := compileMatcher(after + before)
 	if err != nil {
 		return 0, err
 	}
@@ -156,9 +153,8 @@ func insertAt(lines []string, after, before string) (int, error) {
 	return len(lines), nil
 }
 
-// matcher returns a function that reports whether a line matches. The empty
-// expression matches no line.
-func matcher(expression string) (func(line string) bool, error) {
+// compileMatcher returns a function that reports whether a line matches. An empty expression matches no line.
+func compileMatcher(expression string) (func(line string) bool, error) {
 	if expression == "" {
 		return func(string) bool { return false }, nil
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
-func lineKinds() []kind {
+func lineCases() []conformanceCase {
 	put := func(content string) func(*fake.Host) { return func(h *fake.Host) { h.Put("/etc/x.conf", content) } }
 	line := modules.LineInFile{Path: "/etc/x.conf", Line: "a = 1", Regexp: `^#?a\s*=`}
 	owned, absent, bare := line, line, modules.LineInFile{Path: "/etc/x.conf", Line: "a = 1"}
 	owned.Attributes = modules.Attributes{Owner: "root", Group: "adm", Mode: 0o640}
 	absent.Absent = true
-	return []kind{
+	return []conformanceCase{
 		{"line", line, nil},
 		{"line with other value", line, put("a = 0\nb = 2\n")},
 		{"line twice", line, put("a = 0\na = 2\n")},
@@ -58,7 +58,7 @@ func TestLineInFile(t *testing.T) {
 	}
 }
 
-func TestLineInFileTakesTextAsItIs(t *testing.T) {
+func TestLineInFileTreatsLineLiterally(t *testing.T) {
 	for _, text := range moduletest.Hostile() {
 		h := fake.New()
 		m := modules.LineInFile{Path: "/etc/x", Line: text}
@@ -77,11 +77,11 @@ func TestLineInFileTakesTextAsItIs(t *testing.T) {
 
 func TestLineInFileRefuses(t *testing.T) {
 	for fails, m := range map[string]modules.LineInFile{
-		`"" is not one line`: {Path: "/etc/x"},
-		"neither a line":     {Path: "/etc/x", Absent: true},
-		"missing closing":    {Path: "/etc/x", Line: "x", Regexp: "("},
-		"not both":           {Path: "/etc/x", Line: "x", InsertAfter: "a", InsertBefore: "b"},
-		"symbolic link":      {Path: "/etc/link", Line: "x"},
+		`"" is not a single line`:                    {Path: "/etc/x"},
+		"a line or a regular expression is required": {Path: "/etc/x", Absent: true},
+		"missing closing":                            {Path: "/etc/x", Line: "x", Regexp: "("},
+		"not both":                                   {Path: "/etc/x", Line: "x", InsertAfter: "a", InsertBefore: "b"},
+		"symbolic link":                              {Path: "/etc/link", Line: "x"},
 	} {
 		h := fake.New()
 		h.Put("/etc/y", "a\n")

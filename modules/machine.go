@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// Machine is a host that also gives what neither a file nor a request does. The modules of tasks ask for it.
+// Machine gives access to parts of a host that files and requests do not cover. Task modules require it.
 type Machine interface {
-	// Session returns the environment and the working folder that the login gave this process.
-	Session() (env []string, folder string)
+	// Session returns the environment and working directory that this process got at login.
+	Session() (env []string, dir string)
 	// Dial connects over tcp or unix. The server of a Unix socket sees the user uid as its peer.
 	Dial(ctx context.Context, network, address string, uid int) (net.Conn, error)
 	// Interfaces returns the network interfaces.
@@ -25,15 +25,15 @@ type Interface struct {
 	Addresses []netip.Prefix
 }
 
-// Capacity is the size of a file system, and what users other than root have left of it.
+// Capacity is the size of a file system and the space available to non-root users.
 type Capacity struct{ BlockSize, Blocks, FreeBlocks, Inodes, FreeInodes int }
 
-// Inode is a Stat with the rest of what the kernel knows of a file.
+// Inode is a Stat with the file's remaining inode fields.
 type Inode struct {
 	Stat
 	Number, Device, DeviceType, Links uint64
 	Blocks, BlockSize                 int64
 	Accessed                          time.Time
-	// What the host's user may do with the file, or with the one that a link leads to.
+	// The access rights of the host's user to the file, or to the target of a link.
 	Readable, Writable, Executable bool
 }

@@ -7,35 +7,32 @@ import (
 	"time"
 )
 
-// Module is one piece of wanted state. Check returns the change that would bring
-// the machine there, or nil when it is already so. An object that is missing is
-// always a change and never an error.
+// Module is one piece of wanted state. Check returns the change needed to reach that state, or nil if the machine is
+// already in it. A missing object is always a change, never an error.
 type Module interface {
-	// String is the step's name, as the operator reads it.
+	// String returns the step name shown to the operator.
 	String() string
 	Check(ctx context.Context, r Reader) (*Change, error)
 }
 
-// Change is what a module would do. Before and After are texts for the diff;
-// modules never format a diff, and need not mask secrets: the worker does.
+// Change describes what a module would do. Before and After are the inputs for the diff. The worker formats the diff
+// and masks secrets, so modules do neither.
 type Change struct {
 	Summary       string // why: "content differs", "not installed"
 	Before, After []byte
 	Deadline      time.Duration // of Apply; 0 is 5 minutes
-	// Waits marks a wait for a condition that others bring about: it changes
-	// nothing, does not run in check mode, and counts as unchanged.
+	// Waits marks a step that only waits for an external condition. It changes nothing, is not run in check mode, and
+	// counts as unchanged.
 	Waits bool
-	// Unmet marks a wait for a condition that every machine in the wanted state
-	// meets. Check mode counts it as a change unless an earlier step that it left
-	// out would meet the condition: a run would wait, perhaps until it fails.
+	// Unmet marks a wait for a condition that always holds in the wanted state. Check mode counts it as a change, because
+	// a real run would wait and might fail. The exception is when an earlier change, not applied in check mode, would
+	// satisfy the condition.
 	Unmet bool
-	// Brings marks a change that adds a program or starts a service. Later steps may
-	// query it. In check mode it is not there yet, so their errors are reported as
-	// skipped steps.
+	// Brings marks a change that installs a program or starts a service, which later steps may query. In check mode it
+	// does not exist yet, so errors of those steps are reported as skipped.
 	Brings bool
-	// Foresees is what a Reader would see after Apply. Check mode shows it to
-	// later steps, which then report what follows from the change, such as the
-	// reload of a service.
+	// Foresees is the predicted effect of Apply. Check mode shows it to later steps, so they can report the consequences
+	// of the change, such as a service reload.
 	Foresees Foreseen
 	Apply    func(ctx context.Context, h Host) error
 }
@@ -44,7 +41,7 @@ type Change struct {
 type ExitError struct {
 	Argv   []string
 	Code   int
-	Stderr string // the last 20 lines of what it printed (stdout where stderr is empty)
+	Stderr string // the last 20 lines of stderr, or of stdout if stderr is empty
 }
 
 func (e *ExitError) Error() string {
@@ -55,7 +52,7 @@ func (e *ExitError) Error() string {
 	return text
 }
 
-// LastLines returns the last lines of a text.
+// LastLines returns the last count lines of a string.
 func LastLines(text string, count int) string {
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	return strings.Join(lines[max(0, len(lines)-count):], "\n")
@@ -71,7 +68,7 @@ func (e *HintError) Error() string { return e.Err.Error() }
 
 func (e *HintError) Unwrap() error { return e.Err }
 
-// Hint adds advice to an error. Without an error there is nothing to advise.
+// Hint adds advice to an error. It returns nil if err is nil.
 func Hint(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
@@ -79,8 +76,8 @@ func Hint(err error, format string, args ...any) error {
 	return &HintError{Err: err, Hint: fmt.Sprintf(format, args...)}
 }
 
-// LeftError is returned by a change that was not made though the run can go on. The machine is
-// as it was, and the step counts as skipped.
+// LeftError is returned when a change was not made but the run can continue. The machine is unchanged, and the step
+// counts as skipped.
 type LeftError struct{ Why string }
 
 func (e *LeftError) Error() string { return e.Why }
@@ -92,15 +89,15 @@ func WithStatus(ctx context.Context, tell func(status string)) context.Context {
 	return context.WithValue(ctx, statusKey{}, tell)
 }
 
-// Status tells the operator what a step does or waits for at the moment. A change
-// that takes long calls it whenever that changes.
+// Status reports to the operator what a step is currently doing or waiting for. A long-running change calls it whenever
+// its status changes.
 func Status(ctx context.Context, format string, args ...any) {
 	if tell, ok := ctx.Value(statusKey{}).(func(string)); ok {
 		tell(fmt.Sprintf(format, args...))
 	}
 }
 
-// Func is a step of a role's own.
+// Func is a custom step that a role implements with a function.
 type Func struct {
 	Name string
 	Find func(ctx context.Context, r Reader) (*Change, error)

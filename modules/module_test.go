@@ -7,15 +7,15 @@ import (
 	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
-// Check mode relies on Brings: a service may not answer because it is not there yet.
-func TestWhatIsNewIsBrought(t *testing.T) {
+// Check mode relies on Brings: a service may fail to respond because it does not exist yet.
+func TestNewServiceSetsBrings(t *testing.T) {
 	h := etcdHost()
 	for _, c := range []struct {
 		name   string
 		module modules.Module
 		brings bool
 	}{
-		{"a start", etcd(), true},
+		{"a start", etcdService(), true},
 		{"a stop", modules.Service{Name: "etcd", Stopped: true}, false},
 		{"a file", modules.File{Path: "/etc/motd", Content: "x"}, false},
 	} {
@@ -23,11 +23,11 @@ func TestWhatIsNewIsBrought(t *testing.T) {
 			t.Errorf("%s: %+v", c.name, change)
 		}
 	}
-	if err := moduletest.Apply(t, h, etcd()); err != nil {
+	if err := moduletest.Apply(t, h, etcdService()); err != nil {
 		t.Fatal(err)
 	}
 	h.Put("/etc/etcd/cert.pem", "cert 2")
-	if change := moduletest.Check(t, h, etcd()); change == nil || change.Brings {
+	if change := moduletest.Check(t, h, etcdService()); change == nil || change.Brings {
 		t.Errorf("a reload: %+v", change)
 	}
 }

@@ -14,35 +14,36 @@ import (
 	"time"
 )
 
-// Foreseen is the effect of a change, as a Reader would see it.
+// Foreseen is the predicted effect of a change, as a Reader would see it.
 type Foreseen struct {
 	Files   map[string]Content // by path
 	Gone    []string           // files that are removed
 	Answers map[string][]byte  // responses to GET, by URL
 }
 
-// writes returns the effect of writing a file.
-func writes(c Content) Foreseen { return Foreseen{Files: map[string]Content{c.Path: c}} }
+// writeEffect returns the predicted effect of writing a file.
+func writeEffect(c Content) Foreseen { return Foreseen{Files: map[string]Content{c.Path: c}} }
 
-// Preview shows a machine as it would be after the changes that check mode left
-// out: files have their new content, and services have not read it yet.
+// Preview is a Reader that simulates the changes that check mode did not apply: files have their new content, but
+// services have not read it yet.
 type Preview struct {
-	Reader // the machine as it is
+	Reader // the real machine
 
-	mu      sync.Mutex
-	files   map[string]Content
-	gone    map[string]bool
-	times   map[string]time.Time
-	answers map[string][]byte
-	silence silence
+	mu        sync.Mutex
+	files     map[string]Content
+	gone      map[string]bool
+	times     map[string]time.Time
+	responses map[string][]byte
+	timeouts  timeoutCache
 }
 
 // NewPreview returns a preview without any change.
 func NewPreview(r Reader) *Preview {
-	return &Preview{Reader: r, files: map[string]Content{}, gone: map[string]bool{}, times: map[string]time.Time{}, answers: map[string][]byte{}}
+	return &Preview{Reader: r, files: map[string]Content{}, gone: map[string]bool{}, times: map[string]time.Time{},
+		responses: map[string][]byte{}}
 }
 
-// Foresee adds the effect of a change.
+// Foresee adds the predicted effect of a change.
 func (p *Preview) Foresee(f Foreseen) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -54,12 +55,11 @@ func (p *Preview) Foresee(f Foreseen) {
 		p.gone[name] = true
 		delete(p.files, name)
 	}
-	maps.Copy(p.answers, f.Answers)
+	maps.Copy(p.responses, f.Answers)
 }
 
-// file returns the content that a file would have, or an error when it would be
-// removed.
-func (p *Preview) file(name string) (content Content, written time.Time, foreseen bool, err error) {
+// predictedFile returns the content that a file would have, or an error if it would be removed.
+func (p *Preview) predictedFile(name string) (content Content, written time.Time, foreseen bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.gone[name] {
@@ -71,7 +71,7 @@ func (p *Preview) file(name string) (content Content, written time.Time, foresee
 
 // Lstat describes a file that would be written as if it had just been written.
 func (p *Preview) Lstat(ctx context.Context, name string) (*Stat, error) {
-	content, written, foreseen, err := p.file(name)
+	content, written, foreseen, err := p.predictedFile(name)
 	switch {
 	case err != nil:
 		return nil, err
@@ -89,24 +89,24 @@ func (p *Preview) Lstat(ctx context.Context, name string) (*Stat, error) {
 }
 
 // ReadFile returns the content that a file would have.
-func (p *Preview) ReadFile(ctx context.Context, name string, most int64) ([]byte, error) {
-	if content, _, foreseen, err := p.file(name); foreseen {
+func (p *Preview) ReadFile(ctx context.Context, name string, limit int64) ([]byte, error) {
+	if content, _, foreseen, err := p.predictedFile(name); foreseen {
 		return content.Data, err
 	}
-	return p.Reader.ReadFile(ctx, name, most)
+	return p.Reader.ReadFile(ctx, name, limit)
 }
 
 // ReadDir also lists files that would be written.
-func (p *Preview) ReadDir(ctx context.Context, folder string) ([]string, error) {
-	names, err := p.Reader.ReadDir(ctx, folder)
+func (p *Preview) ReadDir(ctx context.Context, dir string) ([]string, error) {
+	names, err := p.Reader.ReadDir(ctx, dir)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for name := range p.files {
-		if path.Dir(name) == folder && !slices.Contains(names, path.Base(name)) {
+		if path.Dir(name) == dir && !slices.Contains(names, path.Base(name)) {
 			names, err = append(names, path.Base(name)), nil
 		}
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return p.gone[path.Join(folder, name)] })
+	names = slices.DeleteFunc(names, func(name string) bool { return p.gone[path.Join(dir, name)] })
 	slices.Sort(names)
 	return names, err
 }
@@ -116,23 +116,23 @@ func (p *Preview) Get(ctx context.Context, r Request) (*Response, error) {
 	if body, ok := p.Answers(r.URL); ok && (r.Method == "" || r.Method == "GET") {
 		return &Response{Status: 200, Body: body}, nil
 	}
-	return p.silence.ask(ctx, p.Reader, r)
+	return p.timeouts.get(ctx, p.Reader, r)
 }
 
-// AskAgain allows requests again that were not answered in time. Until then they are
-// not repeated, because each would take as long again.
-func (p *Preview) AskAgain() { p.silence.forget() }
+// AskAgain allows requests that timed out to be sent again. Until it is called they are not repeated, because each
+// would wait for the full timeout again.
+func (p *Preview) AskAgain() { p.timeouts.reset() }
 
-// Answers returns the response to GET of a URL, if a change foresees one.
+// Answers returns the predicted response to a GET of a URL, if a change provides one.
 func (p *Preview) Answers(url string) ([]byte, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	body, ok := p.answers[url]
+	body, ok := p.responses[url]
 	return body, ok
 }
 
-// Now returns the machine as it is, without the foreseen changes. The result is
-// false when the reader is not a preview.
+// Now returns the real machine behind a Preview, without the predicted changes. The boolean is false if r is not a
+// Preview.
 func Now(r Reader) (Reader, bool) {
 	if p, ok := r.(*Preview); ok {
 		return p.Reader, true
@@ -140,30 +140,30 @@ func Now(r Reader) (Reader, bool) {
 	return r, false
 }
 
-// NoAnswerError is the error of a request that was not answered in time.
+// NoAnswerError is the error of a request that timed out.
 type NoAnswerError struct{ Within time.Duration }
 
-func (e *NoAnswerError) Error() string { return fmt.Sprintf("no answer within %s", e.Within) }
+func (e *NoAnswerError) Error() string { return fmt.Sprintf("no response within %s", e.Within) }
 
-// HostGone reports whether a request failed because the host did not answer at all. A
-// host that refuses the connection is there, and its service may come back.
+// HostGone reports whether a request failed because the host is unreachable. A refused connection does not count: the
+// host is up, and its service may come back.
 func HostGone(err error) bool {
 	var late *NoAnswerError
 	return errors.As(err, &late) || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
 }
 
-// silence remembers requests that were not answered in time. Other requests to the
-// same address are still sent: an etcd without a quorum answers some of them.
-type silence struct {
+// timeoutCache records requests that timed out. Other requests to the same address are still sent, because etcd
+// responds to some requests even without a quorum.
+type timeoutCache struct {
 	mu    sync.Mutex
 	known map[string]error
 }
 
-// ask sends a request, unless the same one was not answered before.
-func (s *silence) ask(ctx context.Context, from Reader, r Request) (*Response, error) {
-	question := fmt.Sprintf("%s %s %s %s %s", r.Method, r.Socket, r.URL, r.Deadline, r.Body)
+// get sends a request, unless the same request timed out earlier.
+func (s *timeoutCache) get(ctx context.Context, from Reader, r Request) (*Response, error) {
+	key := fmt.Sprintf("%s %s %s %s %s", r.Method, r.Socket, r.URL, r.Deadline, r.Body)
 	s.mu.Lock()
-	err := s.known[question]
+	err := s.known[key]
 	s.mu.Unlock()
 	if err != nil {
 		return nil, err
@@ -175,12 +175,12 @@ func (s *silence) ask(ctx context.Context, from Reader, r Request) (*Response, e
 		if s.known == nil {
 			s.known = map[string]error{}
 		}
-		s.known[question] = err
+		s.known[key] = err
 	}
 	return answer, err
 }
 
-func (s *silence) forget() {
+func (s *timeoutCache) reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.known = nil

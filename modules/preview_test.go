@@ -15,9 +15,9 @@ import (
 
 // In check mode a service sees the file that would be written, so check mode also
 // reports the reload or restart that follows.
-func TestAServiceSeesWhatWouldBeWritten(t *testing.T) {
+func TestServiceSeesPredictedFiles(t *testing.T) {
 	h := etcdHost()
-	if err := moduletest.Apply(t, h, etcd()); err != nil {
+	if err := moduletest.Apply(t, h, etcdService()); err != nil {
 		t.Fatal(err)
 	}
 	p := modules.NewPreview(h)
@@ -32,14 +32,14 @@ func TestAServiceSeesWhatWouldBeWritten(t *testing.T) {
 			p.Foresee(change.Foresees)
 		}
 	}
-	reload, restart, err := etcd().Stale(t.Context(), p)
+	reload, restart, err := etcdService().Stale(t.Context(), p)
 	if err != nil || len(reload) > 0 || !slices.Equal(restart, []string{"/etc/etcd/etcd.conf"}) {
 		t.Errorf("reload %v, restart %v, %v", reload, restart, err)
 	}
-	staleness(t, h, nil, nil) // the machine itself is as it was
+	assertStale(t, h, nil, nil) // the real machine is unchanged
 }
 
-func TestPreviewOfAFolder(t *testing.T) {
+func TestPreviewOfADirectory(t *testing.T) {
 	h := etcdHost()
 	p := modules.NewPreview(h)
 	p.Foresee(modules.Foreseen{
@@ -59,9 +59,8 @@ func TestPreviewOfAFolder(t *testing.T) {
 	}
 }
 
-// A member that hangs costs a check one deadline for each question, not one for
-// each time that a step asks it.
-func TestPreviewAsksOnceWhoDoesNotAnswer(t *testing.T) {
+// In check mode, a hung member costs one timeout per distinct request, even if several steps send that request.
+func TestPreviewDoesNotRepeatTimedOutRequests(t *testing.T) {
 	h := etcdHost()
 	asked := map[string]int{}
 	h.Handle("GET", "*", func(r modules.Request) (*modules.Response, error) {

@@ -7,8 +7,7 @@ import (
 	"strings"
 )
 
-// ReadOnly returns nil for a command in the table of commands that change nothing,
-// and an error for any other.
+// ReadOnly returns nil for a command on the allowlist of read-only commands, and an error for any other.
 func ReadOnly(c Command) error {
 	if len(c.Argv) == 0 {
 		return fmt.Errorf("no command")
@@ -20,64 +19,64 @@ func ReadOnly(c Command) error {
 	return fmt.Errorf("not a read-only command: %s", strings.Join(c.Argv, " "))
 }
 
-type rule func(c Command, args []string) bool
+type commandRule func(c Command, args []string) bool
 
-// readOnly returns the table, by the base name of the program. It has only commands
-// that roles use. A program that can also write has a rule for the arguments with
-// which it cannot.
-func readOnly() map[string]rule {
-	return map[string]rule{
-		"apt-cache": first("policy"),
-		"blkid":     first("--probe"),
+// readOnly returns the allowlist, keyed by the program's base name. It lists only commands that roles use. For a
+// program that can also write, the rule accepts only read-only arguments.
+func readOnly() map[string]commandRule {
+	return map[string]commandRule{
+		"apt-cache": allowFirstArg("policy"),
+		"blkid":     allowFirstArg("--probe"),
 		"cibadmin": func(_ Command, args []string) bool {
 			return slices.Equal(args, []string{"--query", "--scope", "configuration"})
 		},
-		"cmp":            first("--silent"),
+		"cmp":            allowFirstArg("--silent"),
 		"crm_mon":        func(_ Command, args []string) bool { return slices.Equal(args, []string{"--output-as", "xml"}) },
-		"df":             always,
-		"haproxy":        exactly("-v"),
-		"head":           first("-c"),
+		"df":             allowAll,
+		"haproxy":        allowOnlyArg("-v"),
+		"head":           allowFirstArg("-c"),
 		"ip":             ipRead,
 		"journalctl":     journalRead,
-		"locale":         always,
-		"lsblk":          always,
-		"modinfo":        always,
-		"mountpoint":     always,
+		"locale":         allowAll,
+		"lsblk":          allowAll,
+		"modinfo":        allowAll,
+		"mountpoint":     allowAll,
 		"nft":            nftRead,
-		"pg_controldata": always,
+		"pg_controldata": allowAll,
 		"pgbackrest": func(_ Command, args []string) bool {
 			return len(args) > 0 && slices.Contains([]string{"info", "repo-get", "repo-ls"}, args[0])
 		},
-		"pg_isready":                   always,
+		"pg_isready":                   allowAll,
 		"postgres":                     postgresRead,
-		"prometheus-postgres-exporter": exactly("--help"),
+		"prometheus-postgres-exporter": allowOnlyArg("--help"),
 		"psql":                         func(c Command, args []string) bool { return c.script || consoleRead(args) },
 		"sshd":                         func(_ Command, args []string) bool { return len(args) > 0 && (args[0] == "-T" || args[0] == "-G") },
-		"stat":                         always,
-		"systemd-analyze":              first("calendar"),
+		"stat":                         allowAll,
+		"systemd-analyze":              allowFirstArg("calendar"),
 		"tail":                         func(_ Command, args []string) bool { return len(args) == 3 && args[0] == "-c" },
-		"timedatectl":                  first("show"),
-		"vacant":                       func(_ Command, args []string) bool { return len(args) == 0 }, // of an archive
+		"timedatectl":                  allowFirstArg("show"),
+		// checks whether an archive is empty
+		"vacant": func(_ Command, args []string) bool { return len(args) == 0 },
 	}
 }
 
-func always(Command, []string) bool { return true }
+func allowAll(Command, []string) bool { return true }
 
-// first allows commands with this first argument.
-func first(argument string) rule {
+// allowFirstArg allows commands with the given first argument.
+func allowFirstArg(argument string) commandRule {
 	return func(_ Command, args []string) bool { return len(args) > 0 && args[0] == argument }
 }
 
-func exactly(option string) rule {
+func allowOnlyArg(option string) commandRule {
 	return func(_ Command, args []string) bool { return len(args) == 1 && args[0] == option }
 }
 
-// ipRead allows the lists of addresses and neighbours.
+// ipRead allows listing addresses and neighbours.
 func ipRead(_ Command, args []string) bool {
 	return slices.Equal(args, []string{"-json", "address"}) || len(args) == 5 && slices.Equal(args[:4], []string{"-json", "neigh", "show", "to"})
 }
 
-// nftRead allows the list of a table. nft takes several commands in one line, even within
+// nftRead allows listing a table. It rejects separators, because nft accepts several commands on one line, even within
 // one argument.
 func nftRead(_ Command, args []string) bool {
 	return len(args) == 6 && slices.Equal(args[:4], []string{"--stateless", "--numeric-protocol", "list", "table"}) && !strings.ContainsAny(args[4]+args[5], "; \n{")
@@ -94,20 +93,22 @@ func journalRead(_ Command, args []string) bool {
 	})
 }
 
-// consoleRead allows the console of one of PgBouncer's processes to show something.
+// consoleRead allows a SHOW command on the admin console of a PgBouncer process.
 func consoleRead(args []string) bool {
 	show, ok := strings.CutPrefix(args[max(0, len(args)-1)], "SHOW ")
-	return ok && len(args) == 12 && slices.Equal(args[:5], []string{"-X", "-q", "-w", "--csv", "-h"}) && consoleSocket(args[5]) && args[6] == "-p" &&
+	return ok && len(args) == 12 && slices.Equal(args[:5], []string{"-X", "-q", "-w", "--csv", "-h"}) &&
+		isConsoleSocket(args[5]) && args[6] == "-p" &&
 		slices.Equal(args[8:11], []string{"-d", "pgbouncer", "-c"}) && !strings.ContainsAny(show, "; \n\\")
 }
 
-// consoleSocket reports whether a folder is that of the first process or, with its number, of
-// another.
-func consoleSocket(folder string) bool {
-	number, another := strings.CutPrefix(folder, "/run/pgbouncer-process-")
-	return folder == "/run/pgbouncer" || another && number != "" && strings.Trim(number, "0123456789") == ""
+// isConsoleSocket reports whether dir is the socket directory of the first PgBouncer process or of an additional,
+// numbered one.
+func isConsoleSocket(dir string) bool {
+	number, another := strings.CutPrefix(dir, "/run/pgbouncer-process-")
+	return dir == "/run/pgbouncer" || another && number != "" && strings.Trim(number, "0123456789") == ""
 }
 
 func postgresRead(_ Command, args []string) bool {
-	return exactly("--describe-config")(Command{}, args) || slices.Contains(args, "-C") && !slices.Contains(args, "--single")
+	return allowOnlyArg("--describe-config")(Command{}, args) || slices.Contains(args, "-C") &&
+		!slices.Contains(args, "--single")
 }

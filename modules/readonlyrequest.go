@@ -15,8 +15,8 @@ func ReadOnlyRequest(r Request) error {
 	return fmt.Errorf("%s %s is not a read-only request", r.Method, r.URL)
 }
 
-// ReadOnlyPost reports whether a POST to a URL only reads. Every call to etcd's JSON
-// gateway is a POST, also those that change nothing.
+// ReadOnlyPost reports whether a POST to a URL only reads. Every call to etcd's JSON gateway is a POST, including the
+// read-only ones.
 func ReadOnlyPost(address string) bool {
 	u, err := url.Parse(address)
 	if err != nil {

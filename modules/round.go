@@ -6,42 +6,42 @@ import (
 	"time"
 )
 
-// round is a stretch of a play in which a host only reads. Its steps share answers and connections. The first
-// change or wait ends it, so whatever follows one sees the machine as it is then.
+// round is a part of a play during which a host only reads, so its steps share cached results and connections. The
+// first change or wait ends the round, so later steps see the current state of the machine.
 type round struct {
-	mu     sync.Mutex
-	over   bool
-	values sync.Map
-	ends   []func()
+	mu       sync.Mutex
+	over     bool
+	values   sync.Map
+	cleanups []func()
 }
 
 type roundKey struct{}
 
-// fresh is how long an answer of a round counts: other hosts may change things meanwhile.
-const fresh = time.Second
+// cacheTTL is how long a cached result stays valid. It is short because other hosts may make changes at any time.
+const cacheTTL = time.Second
 
-// WithRound begins a round of reads, in which Recall and Keep remember. The caller ends it with EndRound.
+// WithRound starts a round: a read-only phase in which Recall and Keep cache values. The caller ends it with EndRound.
 func WithRound(ctx context.Context) context.Context {
 	return context.WithValue(ctx, roundKey{}, &round{})
 }
 
-// EndRound forgets the answers of the context's round, if it has one, and closes its connections.
+// EndRound discards the cached results of the context's round, if any, and closes its connections.
 func EndRound(ctx context.Context) {
 	r, _ := ctx.Value(roundKey{}).(*round)
 	if r == nil {
 		return
 	}
 	r.mu.Lock()
-	ends := r.ends
-	r.over, r.ends = true, nil
+	ends := r.cleanups
+	r.over, r.cleanups = true, nil
 	r.mu.Unlock()
 	for _, end := range ends {
 		end()
 	}
 }
 
-// Keep returns the round's value for a key. The first call makes it with open, and end is called when the round is
-// over. Outside a round there is none. The key is of a type of the caller's own.
+// Keep returns the value that the round caches for a key. The first call creates it with open, and end is called when
+// the round is over. Outside a round, kept is false. The key should have a type private to the caller.
 func Keep[K comparable, T any](ctx context.Context, key K, open func() (value T, end func())) (value T, kept bool) {
 	r, _ := ctx.Value(roundKey{}).(*round)
 	if r == nil {
@@ -57,30 +57,30 @@ func Keep[K comparable, T any](ctx context.Context, key K, open func() (value T,
 		var end func()
 		value, end = open()
 		r.values.Store(key, value)
-		r.ends = append(r.ends, end)
+		r.cleanups = append(r.cleanups, end)
 	}
 	return value, true
 }
 
-// recalled is the last good answer to a question.
-type recalled[T any] struct {
+// cachedResult is the last successful result of a query.
+type cachedResult[T any] struct {
 	mu    sync.Mutex
 	value T
 	at    time.Time
 }
 
-// Recall returns what ask has returned for the key within the last second of the round, and otherwise asks.
-// An error is not remembered. Callers share the answer, and must not change it. It is for implementations of
-// Reader: above one, it would mix the answers of a Preview with those of the machine.
+// Recall calls ask and caches its result under key for one second within the round. Errors are not cached. Callers
+// share the result and must not modify it. Use it only inside Reader implementations: in code that calls a Reader, it
+// would mix the results of a Preview with those of the real machine.
 func Recall[K comparable, T any](ctx context.Context, key K, ask func() (T, error)) (T, error) {
-	last, kept := Keep(ctx, key, func() (*recalled[T], func()) { return &recalled[T]{}, func() {} })
+	last, kept := Keep(ctx, key, func() (*cachedResult[T], func()) { return &cachedResult[T]{}, func() {} })
 	if !kept || ctx.Err() != nil {
 		return ask()
 	}
 	last.mu.Lock()
 	value, at := last.value, last.at
 	last.mu.Unlock()
-	if time.Since(at) < fresh {
+	if time.Since(at) < cacheTTL {
 		return value, nil
 	}
 	at = time.Now()

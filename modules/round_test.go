@@ -10,7 +10,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-func TestARoundRecallsUntilAnythingMayHaveChanged(t *testing.T) {
+func TestRoundCachesUntilAChange(t *testing.T) {
 	type question string
 	for name, c := range map[string]struct {
 		between func(context.Context)
@@ -33,7 +33,7 @@ func TestARoundRecallsUntilAnythingMayHaveChanged(t *testing.T) {
 	}
 }
 
-func TestNothingIsRecalledWithoutARoundOrAfterAnError(t *testing.T) {
+func TestNothingIsCachedWithoutARoundOrAfterAnError(t *testing.T) {
 	type question string
 	for ctx, err := range map[context.Context]error{t.Context(): nil, modules.WithRound(t.Context()): errors.New("down")} {
 		modules.Recall(ctx, question("leader"), func() (string, error) { return "db1", err })
@@ -43,7 +43,7 @@ func TestNothingIsRecalledWithoutARoundOrAfterAnError(t *testing.T) {
 	}
 }
 
-func TestARoundClosesWhatItKeepsOnce(t *testing.T) {
+func TestRoundClosesCachedValuesOnce(t *testing.T) {
 	type address string
 	ctx, opened, closed := modules.WithRound(t.Context()), 0, 0
 	open := func() (int, func()) { opened++; return opened, func() { closed++ } }

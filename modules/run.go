@@ -32,7 +32,7 @@ func (m Run) Check(ctx context.Context, r Reader) (*Change, error) {
 	deadline := cmp.Or(m.Command.Deadline, DefaultDeadline)
 	return &Change{
 		Summary:  why,
-		Deadline: deadline + 10*time.Second, // the command's own deadline has the better message
+		Deadline: deadline + 10*time.Second, // let the command time out first: its error message is better
 		Apply: func(ctx context.Context, h Host) error {
 			_, err := h.Exec(ctx, m.Command)
 			return err

@@ -14,33 +14,33 @@ import (
 // Script is SQL for psql, run as a system user over the local socket. Values
 // are psql variables (`:'name'` in the text), so they never become part of the SQL.
 //
-// The owner of a database may be hostile, and can create functions and operators in
-// it and change the settings of new sessions. So each session sets its own (see
-// SessionOptions), and the text must qualify every function, operator and type with pg_catalog.
+// The owner of a database may be hostile: they can create functions and operators in it and change the settings of new
+// sessions. Each session therefore overrides those settings (see SessionOptions), and Text must qualify every function,
+// operator and type with pg_catalog.
 type Script struct {
 	Bin      string // path of psql; "" is psql on the PATH
-	Socket   string // folder of the socket; "" is /var/run/postgresql
+	Socket   string // socket directory; "" is /var/run/postgresql
 	Port     int    // 0 is 5432
 	Major    int    // version of the server; 0 if it is not known
 	Database string // "" is postgres
 	User     string // system user and database role; "" is postgres
 	Account  string // system user, if it is not User
-	Remote   string // libpq's parameters for a remote server and the role there, instead of Socket, Port and User
+	Remote   string // libpq parameters for a remote server and role; replaces Socket, Port and User
 	Text     string
 	Values   map[string]string // may be secret: they are passed on stdin
 }
 
-// Command returns the psql command that runs the script. Query accepts psql only
-// from here, and makes the session read-only. The first statement that fails ends
-// the script (exit 3). The output has one line for each row, with | between columns.
+// Command returns the psql command that runs the script. Query accepts psql scripts only from this method, and makes
+// their session read-only. The first failing statement ends the script (exit code 3). The output has one line per row,
+// with | between columns.
 func (s Script) Command() Command {
 	user := cmp.Or(s.User, "postgres")
 	argv := []string{cmp.Or(s.Bin, "psql"), "-X", "-q", "-A", "-t", "-w", "-v", "ON_ERROR_STOP=1"}
-	database := conninfo(cmp.Or(s.Database, "postgres"))
+	database := formatConninfo(cmp.Or(s.Database, "postgres"))
 	env := []string{"PGCLIENTENCODING=UTF8", "PGOPTIONS=" + SessionOptions(s.Major)}
 	if s.Remote != "" {
-		// A pooler on the way refuses settings that it cannot keep apart. The text
-		// has to do without them: in the database postgres nobody else creates anything.
+		// A connection pooler rejects settings that it cannot track per client, so the script runs without them. That is safe
+		// in the postgres database, where no other user creates objects.
 		env = env[:1]
 		argv = append(argv, "-d", s.Remote+" "+database)
 		// Otherwise a program that impersonates the server could ask for the
@@ -52,16 +52,15 @@ func (s Script) Command() Command {
 	return Command{
 		Argv:   append(argv, "-f", "-"),
 		Env:    env,
-		Stdin:  []byte(s.variables() + s.Text + "\n"),
+		Stdin:  []byte(s.renderVariables() + s.Text + "\n"),
 		User:   cmp.Or(s.Account, user),
-		script: s.Remote == "", // no session elsewhere is read-only
+		script: s.Remote == "", // a remote session cannot be made read-only
 	}
 }
 
-// pins returns the settings of a script's session. They override those of ALTER
-// DATABASE and ALTER ROLE, which a database's owner may have set. A server refuses a
-// session with a setting that it does not know.
-func pins(major int) []string {
+// pinnedSettings returns the settings of a script's session. They override any that the database owner set with ALTER
+// DATABASE or ALTER ROLE. They depend on the version, because a server rejects a session with an unknown setting.
+func pinnedSettings(major int) []string {
 	list := []string{
 		SafeSearchPath,                   // otherwise the owner's functions and operators could be called
 		"role=none",                      // the role that logged in
@@ -70,9 +69,9 @@ func pins(major int) []string {
 		"statement_timeout=0",            // the command has a deadline
 		"idle_in_transaction_session_timeout=0",
 		"idle_session_timeout=0",
-		"lock_timeout=30s", // another session may hold a lock for ever
+		"lock_timeout=30s", // another session may hold a lock forever
 		`default_transaction_isolation=read\ committed`,
-		"default_transaction_deferrable=off", // it would wait for others' transactions
+		"default_transaction_deferrable=off", // would wait for other transactions
 		sessionWrites,
 	}
 	if major >= 17 {
@@ -81,20 +80,20 @@ func pins(major int) []string {
 	return list
 }
 
-// SafeSearchPath is the setting with which SQL finds nothing that the owner of a database has created.
+// SafeSearchPath is the search_path setting that hides all objects created by a database owner.
 const SafeSearchPath = "search_path=pg_catalog"
 
-// Settings that let a session write, or not.
+// Settings that make a session read-write or read-only.
 const (
 	sessionWrites = "default_transaction_read_only=off"
 	sessionReads  = "default_transaction_read_only=on"
 )
 
-// SessionOptions returns the value of PGOPTIONS for a session in a database whose owner may be hostile.
-// major is the server's version, 0 if it is not known. Each of others, such as "lock_timeout=2s",
-// takes the place of the setting of its name, or is added.
+// SessionOptions returns the value of PGOPTIONS for a session in a database whose owner may be hostile. major is the
+// server's version, or 0 if unknown. Each setting in others, such as "lock_timeout=2s", is added and replaces any
+// setting of the same name.
 func SessionOptions(major int, others ...string) string {
-	list := pins(major)
+	list := pinnedSettings(major)
 	for _, other := range others {
 		name, _, _ := strings.Cut(other, "=")
 		list = append(slices.DeleteFunc(list, func(pin string) bool { return strings.HasPrefix(pin, name+"=") }), other)
@@ -102,7 +101,7 @@ func SessionOptions(major int, others ...string) string {
 	return "-c " + strings.Join(list, " -c ")
 }
 
-// ReadOnlySession is a variable of psql's environment that makes its session read-only.
+// ReadOnlySession is an environment variable that makes a psql session read-only.
 //
 // Deprecated: Use Command.ReadOnlySession, which keeps the other options of a script's session.
 const ReadOnlySession = "PGOPTIONS=-c default_transaction_read_only=on"
@@ -123,20 +122,20 @@ func (c Command) ReadOnlySession() Command {
 	return c
 }
 
-// conninfo returns a connection string with the database's name. psql would take a
-// bare name with an = in it, or one like a URL, for a connection string.
-func conninfo(database string) string {
+// formatConninfo returns a connection string for a database. A bare name is unsafe: psql would parse it as a connection
+// string if it contains = or looks like a URL.
+func formatConninfo(database string) string {
 	return "dbname='" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(database) + "'"
 }
 
 var variableName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
-func (s Script) variables() string {
+func (s Script) renderVariables() string {
 	var text strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(s.Values)) {
 		switch {
 		case !variableName.MatchString(key):
-			text.WriteString("\\a_variable_name_is_not_valid\n") // psql ends at an unknown command
+			text.WriteString("\\a_variable_name_is_not_valid\n") // psql exits on an unknown command
 		case strings.Contains(s.Values[key], "\x00"):
 			fmt.Fprintf(&text, "\\the_value_of_%s_has_a_null_byte\n", key)
 		default:
@@ -146,8 +145,8 @@ func (s Script) variables() string {
 	return text.String()
 }
 
-// quoteVariable quotes a value for a psql meta-command. psql knows C's escapes within
-// single quotes, and ends the command at a real line break.
+// quoteVariable quotes a value for a psql meta-command. psql supports C escapes inside single quotes, and a literal
+// newline would end the command.
 func quoteVariable(value string) string {
 	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`, "\n", `\n`, "\r", `\r`).Replace(value) + "'"
 }

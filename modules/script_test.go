@@ -28,7 +28,7 @@ func TestScriptKeepsValuesAsData(t *testing.T) {
 	}
 }
 
-func TestScriptEndsAtWhatPsqlCannotCarry(t *testing.T) {
+func TestScriptFailsOnInvalidVariables(t *testing.T) {
 	for name, value := range map[string]string{"v": "a\x00b", `v \! id`: "x"} {
 		c := modules.Script{Text: "select 1", Values: map[string]string{name: value}}.Command()
 		if strings.Contains(string(c.Stdin), `\set`) || strings.Contains(string(c.Stdin), `\!`) {
@@ -52,25 +52,24 @@ func TestScriptCommand(t *testing.T) {
 	}
 }
 
-// A balancer that somebody else runs may ask for the password in clear.
+// A load balancer run by someone else could request the password in clear text.
 func TestARemoteScriptSendsNoPasswordInClear(t *testing.T) {
 	if c := (modules.Script{Remote: "host=lb1 user=probe"}).Command(); !slices.Contains(c.Env, "PGREQUIREAUTH=scram-sha-256") {
 		t.Errorf("environment %q", c.Env)
 	}
 }
 
-// A pooler on the way refuses a session with settings that it cannot keep apart. So
-// nothing keeps such a session from writing.
-func TestARemoteScriptAsksForNoSettings(t *testing.T) {
+// A connection pooler rejects a session with settings that it cannot track per client, so a remote session cannot be
+// made read-only.
+func TestRemoteScriptSendsNoSettings(t *testing.T) {
 	c := modules.Script{Remote: "host=lb1 user=probe"}.Command()
 	if strings.Contains(strings.Join(c.Env, " "), "PGOPTIONS") || c.IsScript() {
 		t.Errorf("environment %q, as a query %v", c.Env, c.IsScript())
 	}
 }
 
-// A database's owner may set what sessions in it begin with, and put functions
-// into its schemas. Only what the client asks for goes over that, and of two
-// variables of one name the last counts.
+// A database owner can set session defaults and create functions in the database's schemas. Only the client's own
+// options override those defaults. If an environment variable is set twice, the last value wins.
 func TestScriptPinsItsSession(t *testing.T) {
 	for _, script := range []modules.Script{{Text: "select 1", Major: 16}, {Text: "select 1", Major: 17}, {Text: "select 1"}} {
 		c := script.Command()
@@ -97,7 +96,7 @@ func TestScriptPinsItsSession(t *testing.T) {
 	}
 }
 
-func TestSessionOptionsTakeOthers(t *testing.T) {
+func TestSessionOptionsAcceptOverrides(t *testing.T) {
 	got := modules.SessionOptions(17, "lock_timeout=2s", "session_replication_role=replica")
 	for _, setting := range []string{
 		"-c search_path=pg_catalog ", "-c role=none ", "-c transaction_timeout=0",

@@ -16,18 +16,17 @@ type Service struct {
 	Stopped  bool // must not run (default: must run)
 	Disabled bool // must not start at boot (default: must)
 	Masked   bool // must not run, and nothing may start it
-	// Reload and Restart name files that the unit has to be reloaded or restarted
-	// for when they change. A folder stands for the files in it. Service reloads a
-	// unit, but restarts it only with RestartAtOnce: an action restarts units that
-	// others depend on, one host at a time.
+	// Reload and Restart list the files whose changes require a reload or a restart of the unit. A directory stands for
+	// the files in it. Service reloads the unit itself, but restarts it only with RestartAtOnce. Units that others depend
+	// on are restarted by an action, one host at a time.
 	Reload        []string
 	Restart       []string
 	RestartAtOnce bool
-	Starts        string        // the unit that a timer starts: systemd has to read its files too
+	Starts        string        // the unit that a timer starts; changes to its files also need a daemon-reload
 	Deadline      time.Duration // for the start to finish; 0 is 90 s
 	NoBlock       bool          // do not wait for the start, which may need a quorum
-	// Foreign is called for each drop-in that is neither the package's nor in
-	// Restart, if Restart has one of pgrun's. Target.Ensure sets it.
+	// Foreign is called for each drop-in that is neither from the package nor listed in Restart. It is called only if
+	// Restart lists one of pgrun's drop-ins. Target.Ensure sets it.
 	Foreign func(dropIn string)
 }
 
@@ -35,8 +34,8 @@ const serviceDeadline = 90 * time.Second
 
 func (m Service) String() string { return "service " + m.Name }
 
-// step is one job of a service's change.
-type step struct {
+// unitJob is one systemd job of a service's change.
+type unitJob struct {
 	verb, why string
 }
 
@@ -59,24 +58,24 @@ func (m Service) Check(ctx context.Context, r Reader) (*Change, error) {
 		timer.NeedsReload = unit.NeedsReload || started.NeedsReload
 		unit = &timer
 	}
-	m.tellForeign(unit)
-	steps, err := m.steps(ctx, r, unit)
-	if err != nil || len(steps) == 0 {
+	m.reportForeignDropIns(unit)
+	jobs, err := m.planJobs(ctx, r, unit)
+	if err != nil || len(jobs) == 0 {
 		return nil, err
 	}
-	reasons := make([]string, len(steps))
-	for i, s := range steps {
+	reasons := make([]string, len(jobs))
+	for i, s := range jobs {
 		reasons[i] = s.why
 	}
 	return &Change{
 		Summary:  strings.Join(slices.Compact(reasons), ", "),
-		Deadline: m.deadline() + 30*time.Second, // the job's own deadline has the better message
-		Brings:   slices.ContainsFunc(steps, func(s step) bool { return strings.HasPrefix(s.verb, "start") }),
-		Apply:    func(ctx context.Context, h Host) error { return m.apply(ctx, h, steps) },
+		Deadline: m.jobTimeout() + 30*time.Second, // let the job time out first: its error message is better
+		Brings:   slices.ContainsFunc(jobs, func(s unitJob) bool { return strings.HasPrefix(s.verb, "start") }),
+		Apply:    func(ctx context.Context, h Host) error { return m.runJobs(ctx, h, jobs) },
 	}, nil
 }
 
-// checkUnitName refuses names that systemd would take for something else.
+// checkUnitName rejects names that systemd would misinterpret.
 func checkUnitName(name string) error {
 	if name == "" || strings.HasPrefix(name, "-") || strings.ContainsAny(name, "/ \t\n'\"$`*?[]{}()<>|&;") {
 		return fmt.Errorf("%q is not a valid unit name", name)
@@ -84,78 +83,77 @@ func checkUnitName(name string) error {
 	return nil
 }
 
-func (m Service) deadline() time.Duration { return cmp.Or(max(m.Deadline, 0), serviceDeadline) }
+func (m Service) jobTimeout() time.Duration { return cmp.Or(max(m.Deadline, 0), serviceDeadline) }
 
-// steps returns the jobs that bring the unit to the wanted state, in order.
-func (m Service) steps(ctx context.Context, r Reader, unit *Unit) ([]step, error) {
+// planJobs returns the jobs that bring the unit to the wanted state, in order.
+func (m Service) planJobs(ctx context.Context, r Reader, unit *Unit) ([]unitJob, error) {
 	if unit.LoadState == "not-found" && m.Stopped && m.Disabled {
 		return nil, nil // a missing unit neither runs nor starts
 	}
 	if m.Masked {
-		return maskSteps(unit), nil
+		return maskJobs(unit), nil
 	}
-	steps := append(loadSteps(unit), m.bootSteps(unit)...)
+	jobs := append(loadJobs(unit), m.bootJobs(unit)...)
 	if m.Stopped {
 		if unit.Running() {
-			steps = append(steps, step{"stop", "it runs"})
+			jobs = append(jobs, unitJob{"stop", "it is running"})
 		}
-		return steps, nil
+		return jobs, nil
 	}
-	if !m.up(unit) {
-		return append(steps, step{m.noBlock("start"), "it is " + unit.ActiveState}), nil
+	if !m.isUp(unit) {
+		return append(jobs, unitJob{m.noBlock("start"), "it is " + unit.ActiveState}), nil
 	}
-	changed, err := m.changedSteps(ctx, r, unit)
-	return append(steps, changed...), err
+	changed, err := m.staleFileJobs(ctx, r, unit)
+	return append(jobs, changed...), err
 }
 
-func maskSteps(unit *Unit) []step {
-	var steps []step
+func maskJobs(unit *Unit) []unitJob {
+	var jobs []unitJob
 	if unit.Running() {
-		steps = append(steps, step{"stop", "it runs"})
+		jobs = append(jobs, unitJob{"stop", "it is running"})
 	}
 	if unit.UnitFileState != "masked" && unit.LoadState != "masked" {
-		steps = append(steps, step{"mask", "not masked"})
+		jobs = append(jobs, unitJob{"mask", "not masked"})
 	}
-	return steps
+	return jobs
 }
 
-// loadSteps returns the jobs that make systemd read the unit's files.
-func loadSteps(unit *Unit) []step {
-	var steps []step
+// loadJobs returns the jobs that make systemd read the unit's files.
+func loadJobs(unit *Unit) []unitJob {
+	var jobs []unitJob
 	if unit.LoadState == "masked" || unit.UnitFileState == "masked" {
-		steps = append(steps, step{"unmask", "masked"})
+		jobs = append(jobs, unitJob{"unmask", "masked"})
 	}
 	if unit.LoadState == "not-found" {
-		return append(steps, step{"daemon-reload", "not known to systemd"})
+		return append(jobs, unitJob{"daemon-reload", "not known to systemd"})
 	}
 	if unit.NeedsReload {
-		steps = append(steps, step{"daemon-reload", "its unit files changed"})
+		jobs = append(jobs, unitJob{"daemon-reload", "its unit files changed"})
 	}
-	return steps
+	return jobs
 }
 
-// bootSteps returns the job that enables or disables the unit. A unit without an
-// [Install] section (static, generated, indirect) can be neither. A masked unit does
-// not show whether it is enabled.
-func (m Service) bootSteps(unit *Unit) []step {
+// bootJobs returns the job that enables or disables the unit. A unit without an [Install] section (static, generated,
+// indirect) supports neither. For a masked unit, systemd does not report whether it is enabled.
+func (m Service) bootJobs(unit *Unit) []unitJob {
 	switch state := unit.UnitFileState; {
 	case m.Disabled && (state == "enabled" || state == "enabled-runtime" || state == "masked"):
-		return []step{{"disable", "it starts at boot"}}
+		return []unitJob{{"disable", "it starts at boot"}}
 	case !m.Disabled && (state == "disabled" || state == "enabled-runtime" || state == "masked" || state == ""):
-		return []step{{"enable", "it does not start at boot"}}
+		return []unitJob{{"enable", "it does not start at boot"}}
 	}
 	return nil
 }
 
-func (m Service) changedSteps(ctx context.Context, r Reader, unit *Unit) ([]step, error) {
+func (m Service) staleFileJobs(ctx context.Context, r Reader, unit *Unit) ([]unitJob, error) {
 	reload, restart, err := m.staleSince(ctx, r, unit)
 	switch {
 	case err != nil:
 		return nil, err
 	case len(restart) > 0 && m.RestartAtOnce:
-		return []step{{m.noBlock("restart"), "started before " + strings.Join(restart, ", ")}}, nil
+		return []unitJob{{m.noBlock("restart"), "needs a restart for " + strings.Join(restart, ", ")}}, nil
 	case len(reload) > 0:
-		return []step{{"reload", "loaded before " + strings.Join(reload, ", ")}}, nil
+		return []unitJob{{"reload", "needs a reload for " + strings.Join(reload, ", ")}}, nil
 	}
 	return nil, nil
 }
@@ -167,48 +165,48 @@ func (m Service) noBlock(verb string) string {
 	return verb
 }
 
-// up reports whether the unit runs. With NoBlock it may still be starting.
-func (m Service) up(unit *Unit) bool {
+// isUp reports whether the unit is running. With NoBlock, a unit that is still starting counts too.
+func (m Service) isUp(unit *Unit) bool {
 	switch unit.ActiveState {
 	case "active", "reloading":
 		return true
-	case "activating": // auto-restart, auto-restart-queued: it failed and waits
+	case "activating": // auto-restart, auto-restart-queued: it failed and is waiting to be restarted
 		return m.NoBlock && !strings.HasPrefix(unit.SubState, "auto-restart")
 	}
 	return false
 }
 
-func (m Service) apply(ctx context.Context, h Host, steps []step) error {
-	for _, s := range steps {
-		if err := m.job(ctx, h, s.verb); err != nil {
+func (m Service) runJobs(ctx context.Context, h Host, jobs []unitJob) error {
+	for _, s := range jobs {
+		if err := m.runJob(ctx, h, s.verb); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// job does one job and records the files that the unit has read.
-func (m Service) job(ctx context.Context, h Host, verb string) error {
+// runJob runs one job and records the files that the unit has read.
+func (m Service) runJob(ctx context.Context, h Host, verb string) error {
 	before, err := h.Unit(ctx, m.Name)
 	if err != nil {
 		return err
 	}
 	// The files are read before the job, so that a change during it counts as unread.
-	files, err := m.files(ctx, h)
+	files, err := m.snapshotFiles(ctx, h)
 	if err != nil {
 		return err
 	}
-	bounded, cancel := context.WithTimeout(ctx, m.deadline())
+	bounded, cancel := context.WithTimeout(ctx, m.jobTimeout())
 	defer cancel()
 	if err := h.Job(bounded, UnitName(m.Name), verb); err != nil {
 		return err
 	}
 	switch verb {
 	case "start", "restart":
-		return m.begun(ctx, h, before, files)
+		return m.verifyStarted(ctx, h, before, files)
 	case "start-no-block", "restart-no-block":
-		if verb == "start-no-block" && m.up(before) {
-			return nil // systemd was faster
+		if verb == "start-no-block" && m.isUp(before) {
+			return nil // systemd has already started it
 		}
 		if err := awaitInvocation(bounded, h, m.Name, before.InvocationID); err != nil {
 			return err
@@ -220,17 +218,17 @@ func (m Service) job(ctx context.Context, h Host, verb string) error {
 	return nil
 }
 
-// begun checks that the unit runs after its start: systemd also reports success when
-// a condition of the unit is not met. A start that joined another one is not
-// recorded, because that one may have read older files.
-func (m Service) begun(ctx context.Context, h Host, before *Unit, files record) error {
+// verifyStarted checks that the unit is running after a start job, because systemd also reports success if a condition
+// of the unit is not met. If the job was merged with a start already in progress, nothing is recorded, because that
+// start may have read older files.
+func (m Service) verifyStarted(ctx context.Context, h Host, before *Unit, files unitRecord) error {
 	unit, err := h.Unit(ctx, m.Name)
 	if err != nil {
 		return err
 	}
 	if unit.ActiveState == "inactive" || unit.ActiveState == "failed" {
 		return Hint(fmt.Errorf("%s is %s after its start", unit.Name, unit.ActiveState),
-			"it ended at once, or one of its conditions is not met: systemctl status %s", unit.Name)
+			"it exited immediately, or one of its conditions is not met: systemctl status %s", unit.Name)
 	}
 	if unit.InvocationID == before.InvocationID {
 		return nil
@@ -238,8 +236,7 @@ func (m Service) begun(ctx context.Context, h Host, before *Unit, files record) 
 	return m.writeRecord(ctx, h, files)
 }
 
-// awaitInvocation waits until a start without blocking has begun, so that its
-// invocation can be recorded.
+// awaitInvocation waits until a non-blocking start has begun, so that its invocation ID can be recorded.
 func awaitInvocation(ctx context.Context, h Host, name, old string) error {
 	for {
 		unit, err := h.Unit(ctx, name)
@@ -271,22 +268,22 @@ func (m Restart) Check(ctx context.Context, r Reader) (*Change, error) {
 		return nil, err
 	}
 	why := cmp.Or(m.Why, "asked for")
-	steps := []step{{m.noBlock("restart"), why}}
+	jobs := []unitJob{{m.noBlock("restart"), why}}
 	if unit.NeedsReload || unit.LoadState == "not-found" {
-		steps = append([]step{{"daemon-reload", ""}}, steps...)
+		jobs = append([]unitJob{{"daemon-reload", ""}}, jobs...)
 	}
 	return &Change{
 		Summary:  why,
-		Deadline: m.deadline() + 30*time.Second,
-		Apply:    func(ctx context.Context, h Host) error { return m.apply(ctx, h, steps) },
+		Deadline: m.jobTimeout() + 30*time.Second,
+		Apply:    func(ctx context.Context, h Host) error { return m.runJobs(ctx, h, jobs) },
 	}, nil
 }
 
-// tellForeign reports drop-ins that can override pgrun's. Those in service.d apply
-// to every service of the machine and are left out.
-func (m Service) tellForeign(unit *Unit) {
-	folder := UnitName(m.Name) + ".d"
-	own := func(place string) bool { return path.Base(path.Dir(place)) == folder }
+// reportForeignDropIns reports drop-ins that can override pgrun's. It skips those in service.d, which apply to every
+// service on the machine.
+func (m Service) reportForeignDropIns(unit *Unit) {
+	dir := UnitName(m.Name) + ".d"
+	own := func(place string) bool { return path.Base(path.Dir(place)) == dir }
 	if m.Foreign == nil || !slices.ContainsFunc(m.Restart, own) {
 		return
 	}

@@ -7,9 +7,8 @@ import (
 	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
-// A drop-in that somebody else made can undo what pgrun's says: that the service
-// is started again, and how long it may take to stop.
-func TestServiceTellsOfDropInsThatPgrunDidNotWrite(t *testing.T) {
+// A foreign drop-in can override pgrun's settings, such as the restart policy and the stop timeout.
+func TestServiceReportsForeignDropIns(t *testing.T) {
 	h := etcdHost()
 	own := "/etc/systemd/system/etcd.service.d/pgrun.conf"
 	for _, place := range []string{
@@ -19,17 +18,17 @@ func TestServiceTellsOfDropInsThatPgrunDidNotWrite(t *testing.T) {
 	} {
 		h.Put(place, "[Service]\n")
 	}
-	var told []string
-	m := etcd()
-	m.Foreign = func(place string) { told = append(told, place) }
+	var reported []string
+	m := etcdService()
+	m.Foreign = func(place string) { reported = append(reported, place) }
 	moduletest.Check(t, h, m)
-	if len(told) > 0 {
-		t.Errorf("told of %v on a unit that pgrun has no drop-in for", told)
+	if len(reported) > 0 {
+		t.Errorf("reported %v on a unit that pgrun has no drop-in for", reported)
 	}
 	m.Restart = append(slices.Clone(m.Restart), own)
 	moduletest.Check(t, h, m)
 	want := []string{"/etc/systemd/system/etcd.service.d/zz.conf", "/run/systemd/system/etcd.service.d/50-limit.conf"}
-	if !slices.Equal(told, want) {
-		t.Errorf("told of %v, want %v", told, want)
+	if !slices.Equal(reported, want) {
+		t.Errorf("reported %v, want %v", reported, want)
 	}
 }

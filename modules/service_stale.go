@@ -12,10 +12,9 @@ import (
 	"time"
 )
 
-// Stale returns the files that the running unit has not read in their present state:
-// Restart files that changed since its start, and Reload files that changed or were
-// rewritten since its last reload. Without a record of this invocation, files that
-// are younger than the start count.
+// Stale returns the files whose current version the running unit has not read: Restart files that changed since its
+// start, and Reload files that changed or were rewritten since its last reload. If there is no record for this
+// invocation, any file newer than the start is stale.
 func (m Service) Stale(ctx context.Context, r Reader) (reload, restart []string, err error) {
 	unit, err := r.Unit(ctx, m.Name)
 	if err != nil {
@@ -33,34 +32,33 @@ func (m Service) staleSince(ctx context.Context, r Reader, unit *Unit) (reload, 
 		return nil, nil, err
 	}
 	if known.Invocation != unit.InvocationID {
-		known = record{}
+		known = unitRecord{}
 	}
-	if reload, err = stale(ctx, r, m.Reload, known.Reload, known.Changed, unit.Started, inode); err != nil {
+	if reload, err = findStaleFiles(ctx, r, m.Reload, known.Reload, known.Changed, unit.Started, changeTime); err != nil {
 		return nil, nil, err
 	}
-	restart, err = stale(ctx, r, m.Restart, known.Restart, nil, unit.Started, content)
+	restart, err = findStaleFiles(ctx, r, m.Restart, known.Restart, nil, unit.Started, modTime)
 	return reload, restart, err
 }
 
-// moment is one of the times of a file.
-type moment func(*Stat) time.Time
+// fileTimeFunc selects one of a file's timestamps.
+type fileTimeFunc func(*Stat) time.Time
 
-// inode returns when anything about a file changed, also when somebody restored it
-// with its time. An unneeded reload does no harm. A restart would, so content counts
-// there.
-func inode(s *Stat) time.Time { return s.Changed }
+// changeTime returns the ctime, which also changes if a file is restored with its old mtime. It is used for reloads,
+// where a false positive is harmless. An unneeded restart is not harmless, so restarts use modTime.
+func changeTime(s *Stat) time.Time { return s.Changed }
 
-func content(s *Stat) time.Time { return s.ModTime }
+func modTime(s *Stat) time.Time { return s.ModTime }
 
-// installed are the files in which dpkg keeps the time when a package was built, not when it
-// was installed.
-const installed = "/var/lib/dpkg/info/"
+// dpkgInfoDir holds files whose mtime is the package's build time, not its installation time.
+const dpkgInfoDir = "/var/lib/dpkg/info/"
 
-// stale compares the digests of the files and, where they are known, their times.
-func stale(ctx context.Context, r Reader, paths []string, known map[string]string, times map[string]int64, started time.Time, of moment) ([]string, error) {
+// findStaleFiles compares the digests of the files and, if recorded, their timestamps.
+func findStaleFiles(ctx context.Context, r Reader, paths []string, known map[string]string, times map[string]int64,
+	started time.Time, of fileTimeFunc) ([]string, error) {
 	var list []string
 	for _, name := range paths {
-		changed, err := rewritten(ctx, r, name, times)
+		changed, err := wasRewritten(ctx, r, name, times)
 		if err != nil {
 			return nil, err
 		}
@@ -69,17 +67,17 @@ func stale(ctx context.Context, r Reader, paths []string, known map[string]strin
 			continue
 		}
 		if old, ok := known[name]; ok {
-			now, err := digest(ctx, r, name)
+			now, err := digestPath(ctx, r, name)
 			if err != nil {
 				return nil, err
 			}
 			changed = now != old
 		} else {
 			when := of
-			if strings.HasPrefix(name, installed) {
-				when = inode
+			if strings.HasPrefix(name, dpkgInfoDir) {
+				when = changeTime
 			}
-			last, err := newest(ctx, r, name, when)
+			last, err := latestTime(ctx, r, name, when)
 			if err != nil {
 				return nil, err
 			}
@@ -92,20 +90,19 @@ func stale(ctx context.Context, r Reader, paths []string, known map[string]strin
 	return list, nil
 }
 
-// rewritten reports whether a file has changed since the unit read it. It is false
-// when the earlier time is not known.
-func rewritten(ctx context.Context, r Reader, name string, times map[string]int64) (bool, error) {
+// wasRewritten reports whether a file's ctime has changed since the unit read it. It returns false if no time was
+// recorded.
+func wasRewritten(ctx context.Context, r Reader, name string, times map[string]int64) (bool, error) {
 	then, ok := times[name]
 	if !ok {
 		return false, nil
 	}
-	now, err := newest(ctx, r, name, inode)
+	now, err := latestTime(ctx, r, name, changeTime)
 	return err == nil && now.UnixNano() != then, err
 }
 
-// digest returns the digest of a file, or of the files in a folder; "" when it is
-// absent.
-func digest(ctx context.Context, r Reader, name string) (string, error) {
+// digestPath returns the digest of a file or of the files in a directory, or "" if the path does not exist.
+func digestPath(ctx context.Context, r Reader, name string) (string, error) {
 	text, err := r.ReadFile(ctx, name, MaxFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
@@ -133,9 +130,9 @@ func digest(ctx context.Context, r Reader, name string) (string, error) {
 	return fmt.Sprintf("%x", sum.Sum(nil)), nil
 }
 
-// newest returns the latest such time of a file, or of a folder and the files in it.
-// It is zero if there is none.
-func newest(ctx context.Context, r Reader, name string, of moment) (time.Time, error) {
+// latestTime returns the latest timestamp of a file, or of a directory and the files in it. It returns the zero time if
+// the path does not exist.
+func latestTime(ctx context.Context, r Reader, name string, of fileTimeFunc) (time.Time, error) {
 	stat, err := r.Lstat(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return time.Time{}, nil
@@ -160,51 +157,49 @@ func newest(ctx context.Context, r Reader, name string, of moment) (time.Time, e
 	return last, nil
 }
 
-// record has the state of the files that a unit has read. It is in /run/pgrun/units,
-// so it is gone after a reboot.
-type record struct {
+// unitRecord is the state of the files that a unit has read. It is stored in /run/pgrun/units, so a reboot removes it.
+type unitRecord struct {
 	Invocation string            `json:"invocation"`
 	Reload     map[string]string `json:"reload,omitempty"`  // path to digest, at the last start or reload
 	Restart    map[string]string `json:"restart,omitempty"` // path to digest, at the last start
-	// Changed has the times at which the inodes of the Reload files had changed when
-	// the unit read them, in nanoseconds. The digest is not enough: somebody may have
-	// changed a file and reloaded the unit, and a repair restores the old digest.
+	// Changed holds the ctimes of the Reload files when the unit read them, in nanoseconds. The digest is not enough:
+	// someone may have edited a file and reloaded the unit, and pgrun's repair then restores the old digest.
 	Changed map[string]int64 `json:"changed,omitempty"`
 }
 
 func (m Service) recordPath() string { return "/run/pgrun/units/" + UnitName(m.Name) + ".json" }
 
-// readRecord returns an empty record when there is none or it is damaged. The times
-// of the files decide then.
-func (m Service) readRecord(ctx context.Context, r Reader) (record, error) {
-	var known record
+// readRecord returns an empty record if the file is missing or damaged. The timestamps of the files are used in that
+// case.
+func (m Service) readRecord(ctx context.Context, r Reader) (unitRecord, error) {
+	var known unitRecord
 	text, err := readOptional(ctx, r, m.recordPath(), 0)
 	if err != nil {
 		return known, err
 	}
 	if json.Unmarshal(text, &known) != nil {
-		return record{}, nil
+		return unitRecord{}, nil
 	}
 	return known, nil
 }
 
-// files returns the present state of the service's files.
-func (m Service) files(ctx context.Context, r Reader) (record, error) {
-	now := record{Reload: map[string]string{}, Restart: map[string]string{}, Changed: map[string]int64{}}
+// snapshotFiles returns the current state of the service's files.
+func (m Service) snapshotFiles(ctx context.Context, r Reader) (unitRecord, error) {
+	now := unitRecord{Reload: map[string]string{}, Restart: map[string]string{}, Changed: map[string]int64{}}
 	for _, name := range m.Reload {
 		// The time is read first, so that a write in between counts as unread.
-		changed, err := newest(ctx, r, name, inode)
+		changed, err := latestTime(ctx, r, name, changeTime)
 		if err != nil {
 			return now, err
 		}
-		if now.Reload[name], err = digest(ctx, r, name); err != nil {
+		if now.Reload[name], err = digestPath(ctx, r, name); err != nil {
 			return now, err
 		}
 		now.Changed[name] = changed.UnixNano()
 	}
 	for _, name := range m.Restart {
 		var err error
-		if now.Restart[name], err = digest(ctx, r, name); err != nil {
+		if now.Restart[name], err = digestPath(ctx, r, name); err != nil {
 			return now, err
 		}
 	}
@@ -213,7 +208,7 @@ func (m Service) files(ctx context.Context, r Reader) (record, error) {
 
 // recordReload keeps the digests of the Restart files: a reload does not replace a
 // restart.
-func (m Service) recordReload(ctx context.Context, h Host, now record) error {
+func (m Service) recordReload(ctx context.Context, h Host, now unitRecord) error {
 	unit, err := h.Unit(ctx, m.Name)
 	if err != nil {
 		return err
@@ -228,7 +223,7 @@ func (m Service) recordReload(ctx context.Context, h Host, now record) error {
 	return m.writeRecord(ctx, h, now)
 }
 
-func (m Service) writeRecord(ctx context.Context, h Host, now record) error {
+func (m Service) writeRecord(ctx context.Context, h Host, now unitRecord) error {
 	unit, err := h.Unit(ctx, m.Name)
 	if err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
-func etcd() modules.Service {
+func etcdService() modules.Service {
 	return modules.Service{Name: "etcd", Reload: []string{"/etc/etcd/cert.pem"}, Restart: []string{"/etc/etcd/etcd.conf"}}
 }
 
@@ -25,9 +25,9 @@ func etcdHost() *fake.Host {
 	return h
 }
 
-func staleness(t *testing.T, h *fake.Host, reload, restart []string) {
+func assertStale(t *testing.T, h *fake.Host, reload, restart []string) {
 	t.Helper()
-	gotReload, gotRestart, err := etcd().Stale(context.Background(), h)
+	gotReload, gotRestart, err := etcdService().Stale(context.Background(), h)
 	if err != nil || !slices.Equal(gotReload, reload) || !slices.Equal(gotRestart, restart) {
 		t.Errorf("reload %v, restart %v, error %v; want %v and %v", gotReload, gotRestart, err, reload, restart)
 	}
@@ -36,37 +36,37 @@ func staleness(t *testing.T, h *fake.Host, reload, restart []string) {
 func TestStaleFollowsDigests(t *testing.T) {
 	cert, conf := []string{"/etc/etcd/cert.pem"}, []string{"/etc/etcd/etcd.conf"}
 	h := etcdHost()
-	staleness(t, h, nil, nil) // it does not run
-	if err := moduletest.Apply(t, h, etcd()); err != nil {
+	assertStale(t, h, nil, nil) // the unit is not running
+	if err := moduletest.Apply(t, h, etcdService()); err != nil {
 		t.Fatal(err)
 	}
-	staleness(t, h, nil, nil)
+	assertStale(t, h, nil, nil)
 
-	h.Put("/etc/etcd/etcd.conf", "conf 1") // touched, and the same
-	staleness(t, h, nil, nil)
+	h.Put("/etc/etcd/etcd.conf", "conf 1") // rewritten with the same content
+	assertStale(t, h, nil, nil)
 	h.Put("/etc/etcd/etcd.conf", "conf 2")
 	h.Put("/etc/etcd/cert.pem", "cert 2")
-	staleness(t, h, cert, conf)
+	assertStale(t, h, cert, conf)
 
-	if err := moduletest.Apply(t, h, etcd()); err != nil { // reloads, and does not restart
+	if err := moduletest.Apply(t, h, etcdService()); err != nil { // reloads, and does not restart
 		t.Fatal(err)
 	}
 	if strings.Contains(h.Log(), "restart ") || !strings.Contains(h.Log(), "job reload etcd.service") {
 		t.Errorf("log:\n%s", h.Log())
 	}
-	staleness(t, h, nil, conf)
+	assertStale(t, h, nil, conf)
 
-	if err := moduletest.Apply(t, h, modules.Restart{Service: etcd(), Why: "etcd.conf changed"}); err != nil {
+	if err := moduletest.Apply(t, h, modules.Restart{Service: etcdService(), Why: "etcd.conf changed"}); err != nil {
 		t.Fatal(err)
 	}
-	staleness(t, h, nil, nil)
+	assertStale(t, h, nil, nil)
 }
 
-// Somebody edits the file and reloads by hand; the repair brings back the very
-// content that pgrun had loaded, and what runs is still the edited one.
-func TestARepairedFileIsLoadedWhateverTheRecordSays(t *testing.T) {
+// Someone edits the file and reloads by hand. The repair restores exactly the content that pgrun had loaded, but the
+// service still runs with the edited version.
+func TestRepairedFileIsReloadedDespiteSameDigest(t *testing.T) {
 	h := etcdHost()
-	if err := moduletest.Apply(t, h, etcd()); err != nil {
+	if err := moduletest.Apply(t, h, etcdService()); err != nil {
 		t.Fatal(err)
 	}
 	h.Put("/etc/etcd/cert.pem", "edited by hand")
@@ -76,27 +76,27 @@ func TestARepairedFileIsLoadedWhateverTheRecordSays(t *testing.T) {
 	if err := moduletest.Apply(t, h, modules.File{Path: "/etc/etcd/cert.pem", Content: "cert 1"}); err != nil {
 		t.Fatal(err)
 	}
-	// A run that is killed here leaves no trace of its repair but the file.
-	staleness(t, h, []string{"/etc/etcd/cert.pem"}, nil)
+	// If a run is killed here, the file is the only trace of the repair.
+	assertStale(t, h, []string{"/etc/etcd/cert.pem"}, nil)
 	h.ClearLog()
-	if err := moduletest.Apply(t, h, etcd()); err != nil {
+	if err := moduletest.Apply(t, h, etcdService()); err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(h.Log(), "job reload etcd.service") {
 		t.Errorf("not reloaded:\n%s", h.Log())
 	}
-	staleness(t, h, nil, nil)
-	if c := moduletest.Check(t, h, etcd()); c != nil {
+	assertStale(t, h, nil, nil)
+	if c := moduletest.Check(t, h, etcdService()); c != nil {
 		t.Errorf("a second run would still change something: %s", c.Summary)
 	}
 }
 
-// Somebody tries a change, and puts the file back as it was, with its time: what runs
-// is still what was tried.
-func TestAFileThatWasPutBackIsLoaded(t *testing.T) {
+// Someone tries a change and then restores the file with its old mtime. The service still runs with the changed
+// version.
+func TestRestoredFileIsReloaded(t *testing.T) {
 	for _, verb := range []string{"reload", "restart"} {
 		h := etcdHost()
-		if err := moduletest.Apply(t, h, etcd()); err != nil {
+		if err := moduletest.Apply(t, h, etcdService()); err != nil {
 			t.Fatal(err)
 		}
 		before, err := h.Lstat(context.Background(), "/etc/etcd/cert.pem")
@@ -108,16 +108,16 @@ func TestAFileThatWasPutBackIsLoaded(t *testing.T) {
 			t.Fatal(err)
 		}
 		h.PutBack("/etc/etcd/cert.pem", "cert 1", before.ModTime)
-		staleness(t, h, []string{"/etc/etcd/cert.pem"}, nil)
-		if err := moduletest.Apply(t, h, etcd()); err != nil {
+		assertStale(t, h, []string{"/etc/etcd/cert.pem"}, nil)
+		if err := moduletest.Apply(t, h, etcdService()); err != nil {
 			t.Fatal(err)
 		}
-		staleness(t, h, nil, nil)
+		assertStale(t, h, nil, nil)
 	}
 }
 
-// dpkg gives these files the time when the package was built, which may be before the start.
-func TestAnUpgradeAfterABootWantsARestart(t *testing.T) {
+// The mtime of these files is the package's build time, which may be before the service started.
+func TestUpgradeAfterBootNeedsRestart(t *testing.T) {
 	const sums = "/var/lib/dpkg/info/etcd-server.md5sums"
 	service := modules.Service{Name: "etcd", Restart: []string{sums}}
 	h := etcdHost()
@@ -131,32 +131,32 @@ func TestAnUpgradeAfterABootWantsARestart(t *testing.T) {
 	}
 }
 
-func TestStaleWithoutARecordGoesByTime(t *testing.T) {
+func TestStaleWithoutARecordUsesTimestamps(t *testing.T) {
 	h := etcdHost()
 	h.SetUnit(modules.Unit{Name: "etcd", UnitFileState: "enabled", ActiveState: "active"})
-	staleness(t, h, nil, nil)
+	assertStale(t, h, nil, nil)
 	h.Put("/etc/etcd/etcd.conf", "conf 2")
-	staleness(t, h, nil, []string{"/etc/etcd/etcd.conf"})
+	assertStale(t, h, nil, []string{"/etc/etcd/etcd.conf"})
 
-	// A reload records the certificate, and must not take the file that wants
-	// a restart for one that the process was started with.
+	// A reload records the certificate. It must not record the file that needs a restart as if the process had been
+	// started with it.
 	h.Put("/etc/etcd/cert.pem", "cert 2")
-	if err := moduletest.Apply(t, h, etcd()); err != nil {
+	if err := moduletest.Apply(t, h, etcdService()); err != nil {
 		t.Fatal(err)
 	}
-	staleness(t, h, nil, []string{"/etc/etcd/etcd.conf"})
+	assertStale(t, h, nil, []string{"/etc/etcd/etcd.conf"})
 
-	// Somebody restarts it by hand: the record is of another invocation.
+	// After a manual restart, the record belongs to a different invocation.
 	if err := h.Job(context.Background(), "etcd", "restart"); err != nil {
 		t.Fatal(err)
 	}
-	staleness(t, h, nil, nil)
+	assertStale(t, h, nil, nil)
 }
 
-func TestServiceSaysWhatFailed(t *testing.T) {
+func TestServiceReportsFailure(t *testing.T) {
 	h := etcdHost()
 	h.OnJob("etcd", func(string) error { return errors.New("the port is taken") })
-	if err := moduletest.Apply(t, h, etcd()); err == nil || !strings.Contains(err.Error(), "the port is taken") {
+	if err := moduletest.Apply(t, h, etcdService()); err == nil || !strings.Contains(err.Error(), "the port is taken") {
 		t.Error(err)
 	}
 	if len(h.Tree("/run/pgrun/units")) != 0 {
@@ -164,24 +164,23 @@ func TestServiceSaysWhatFailed(t *testing.T) {
 	}
 }
 
-// A start that joins one of an earlier run says nothing about the files that
-// the process has read.
-func TestStartThatWasUnderWayRecordsNothing(t *testing.T) {
+// If a start is merged with one from an earlier run, it is unknown which files the process has read.
+func TestStartInProgressRecordsNothing(t *testing.T) {
 	h := etcdHost()
 	h.SetUnit(modules.Unit{
 		Name: "etcd", UnitFileState: "enabled", ActiveState: "activating", SubState: "start", InvocationID: "1", Started: h.Now(),
 	})
 	h.Put("/etc/etcd/etcd.conf", "conf 2")
-	if err := moduletest.Apply(t, h, etcd()); err != nil {
+	if err := moduletest.Apply(t, h, etcdService()); err != nil {
 		t.Fatal(err)
 	}
-	staleness(t, h, nil, []string{"/etc/etcd/etcd.conf"})
+	assertStale(t, h, nil, []string{"/etc/etcd/etcd.conf"})
 }
 
-// Between check and apply systemd has begun its own attempt.
-func TestStartWithoutWaitingThatBeganByItself(t *testing.T) {
+// systemd starts the unit on its own between check and apply.
+func TestNoBlockStartOfAlreadyStartingUnit(t *testing.T) {
 	for _, state := range []string{"auto-restart", "auto-restart-queued"} {
-		m := etcd()
+		m := etcdService()
 		m.NoBlock, m.Deadline = true, 50*time.Millisecond
 		h := etcdHost()
 		unit := modules.Unit{Name: "etcd", UnitFileState: "enabled", ActiveState: "activating", SubState: state, InvocationID: "1"}
@@ -196,14 +195,15 @@ func TestStartWithoutWaitingThatBeganByItself(t *testing.T) {
 		if err := change.Apply(context.Background(), h); err != nil {
 			t.Error(err)
 		}
-		staleness(t, h, nil, []string{"/etc/etcd/etcd.conf"})
+		assertStale(t, h, nil, []string{"/etc/etcd/etcd.conf"})
 	}
 }
 
 func TestServiceThatSystemdDidNotStart(t *testing.T) {
 	h := etcdHost()
 	h.OnJob("etcd", func(string) error { return fake.NothingDone{} })
-	if err := moduletest.Apply(t, h, etcd()); err == nil || !strings.Contains(err.Error(), "etcd.service is inactive after its start") {
+	if err := moduletest.Apply(t, h, etcdService()); err == nil ||
+		!strings.Contains(err.Error(), "etcd.service is inactive after its start") {
 		t.Error(err)
 	}
 }

@@ -14,12 +14,12 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// Sysctl is a set of kernel parameters, in /etc/sysctl.d/<Name>.conf and live.
+// Sysctl sets kernel parameters, both in /etc/sysctl.d/<Name>.conf and in the running kernel.
 type Sysctl struct {
 	Name   string
 	Values map[string]string
-	// Optional allows keys that the kernel does not have or does not let a container
-	// write. They are only in the file then.
+	// Optional allows keys that the kernel does not have or that are read-only in a container. Such keys are only written
+	// to the file.
 	Optional bool
 }
 
@@ -27,19 +27,19 @@ func (m Sysctl) String() string { return "sysctl " + m.Name }
 
 // Check compares the file and the values under /proc/sys.
 func (m Sysctl) Check(ctx context.Context, r Reader) (*Change, error) {
-	if err := m.validate(); err != nil {
+	if err := m.checkValues(); err != nil {
 		return nil, err
 	}
-	change, err := m.file().Check(ctx, r)
+	change, err := m.configFile().Check(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	drift, err := m.drift(ctx, r)
+	drift, err := m.liveDrift(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	if m.Optional {
-		maps.DeleteFunc(drift, m.refused(ctx, r))
+		maps.DeleteFunc(drift, m.loadRefusals(ctx, r))
 	}
 	if change == nil && len(drift) == 0 {
 		return nil, nil
@@ -52,36 +52,35 @@ func (m Sysctl) Check(ctx context.Context, r Reader) (*Change, error) {
 		reasons = append(reasons, change.Summary)
 	}
 	if len(drift) > 0 {
-		reasons = append(reasons, "not live: "+keys(drift))
+		reasons = append(reasons, "not live: "+joinKeys(drift))
 	}
 	return &Change{
 		Summary: strings.Join(reasons, "; "), Before: change.Before, After: change.After,
-		Apply: func(ctx context.Context, h Host) error { return m.apply(ctx, h, change.Apply) },
+		Apply: func(ctx context.Context, h Host) error { return m.applyValues(ctx, h, change.Apply) },
 	}, nil
 }
 
-func (m Sysctl) apply(ctx context.Context, h Host, write func(context.Context, Host) error) error {
+func (m Sysctl) applyValues(ctx context.Context, h Host, write func(context.Context, Host) error) error {
 	if write != nil {
 		if err := write(ctx, h); err != nil {
 			return err
 		}
 	}
-	// This program is part of systemd, while sysctl may not be installed. It ignores
-	// keys that the kernel does not have or that belong to a container's host, and
-	// fails when the kernel refuses a value.
-	_, runErr := h.Exec(ctx, Command{Argv: []string{"/usr/lib/systemd/systemd-sysctl", m.file().Path}})
-	drift, err := m.drift(ctx, h)
+	// systemd-sysctl ships with systemd, whereas sysctl may not be installed. It ignores keys that the kernel does not
+	// have or that belong to a container's host, and fails if the kernel rejects a value.
+	_, runErr := h.Exec(ctx, Command{Argv: []string{"/usr/lib/systemd/systemd-sysctl", m.configFile().Path}})
+	drift, err := m.liveDrift(ctx, h)
 	if err != nil {
 		return err
 	}
 	if len(drift) > 0 && (runErr != nil || !m.Optional) {
-		return Hint(errors.Join(fmt.Errorf("the kernel did not accept %s", keys(drift)), runErr),
+		return Hint(errors.Join(fmt.Errorf("the kernel did not accept %s", joinKeys(drift)), runErr),
 			"check the value; in a container, set it on the host")
 	}
-	return m.remember(ctx, h, drift)
+	return m.saveRefusals(ctx, h, drift)
 }
 
-func (m Sysctl) file() File {
+func (m Sysctl) configFile() File {
 	var text strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(m.Values)) {
 		fmt.Fprintf(&text, "%s = %s\n", key, m.Values[key])
@@ -89,26 +88,25 @@ func (m Sysctl) file() File {
 	return File{Path: "/etc/sysctl.d/" + m.Name + ".conf", Content: text.String(), Attributes: Root(0o644)}
 }
 
-// drift returns the live values that differ, by key; "" stands for a value that is
-// missing or cannot be read.
-func (m Sysctl) drift(ctx context.Context, r Reader) (map[string]string, error) {
+// liveDrift returns the live values that differ, by key; "" stands for a missing or unreadable value.
+func (m Sysctl) liveDrift(ctx context.Context, r Reader) (map[string]string, error) {
 	drift := map[string]string{}
 	for key, wanted := range m.Values {
 		text, err := r.ReadFile(ctx, SysctlPath(key), 0)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
 			return nil, err
 		}
-		if live := words(string(text)); err != nil || live != words(wanted) {
+		if live := normalizeSpaces(string(text)); err != nil || live != normalizeSpaces(wanted) {
 			drift[key] = live
 		}
 	}
 	return drift, nil
 }
 
-// words replaces the tabs that the kernel writes between numbers.
-func words(value string) string { return strings.Join(strings.Fields(value), " ") }
+// normalizeSpaces replaces the tabs that the kernel writes between numbers with spaces.
+func normalizeSpaces(value string) string { return strings.Join(strings.Fields(value), " ") }
 
-func keys(drift map[string]string) string {
+func joinKeys(drift map[string]string) string {
 	return strings.Join(slices.Sorted(maps.Keys(drift)), ", ")
 }
 
@@ -121,44 +119,44 @@ func SysctlPath(key string) string {
 	return path.Join("/proc/sys", key)
 }
 
-// record returns the path of the list of keys that this machine refused, so that they
-// are not tried in every run. A reboot removes it.
-func (m Sysctl) record() string { return "/run/pgrun/sysctl/" + m.Name + ".json" }
+// refusalsPath returns the file that lists the keys this kernel refused, so that they are not retried in every run. A
+// reboot removes it.
+func (m Sysctl) refusalsPath() string { return "/run/pgrun/sysctl/" + m.Name + ".json" }
 
-// refusal has the wanted value and the one that the kernel kept.
-type refusal struct{ Wanted, Live string }
+// sysctlRefusal holds the wanted value and the value that the kernel kept.
+type sysctlRefusal struct{ Wanted, Live string }
 
-func (m Sysctl) refused(ctx context.Context, r Reader) func(key, live string) bool {
-	known := map[string]refusal{}
-	if text, err := r.ReadFile(ctx, m.record(), 0); err == nil {
+func (m Sysctl) loadRefusals(ctx context.Context, r Reader) func(key, live string) bool {
+	known := map[string]sysctlRefusal{}
+	if text, err := r.ReadFile(ctx, m.refusalsPath(), 0); err == nil {
 		_ = json.Unmarshal(text, &known) // a broken record counts as empty
 	}
 	return func(key, live string) bool {
 		old, ok := known[key]
-		return ok && old == refusal{m.Values[key], live}
+		return ok && old == sysctlRefusal{m.Values[key], live}
 	}
 }
 
-func (m Sysctl) remember(ctx context.Context, h Host, drift map[string]string) error {
+func (m Sysctl) saveRefusals(ctx context.Context, h Host, drift map[string]string) error {
 	if len(drift) == 0 {
-		return h.Remove(ctx, m.record())
+		return h.Remove(ctx, m.refusalsPath())
 	}
-	known := map[string]refusal{}
+	known := map[string]sysctlRefusal{}
 	for key, live := range drift {
-		known[key] = refusal{m.Values[key], live}
+		known[key] = sysctlRefusal{m.Values[key], live}
 	}
 	text, err := json.Marshal(known)
 	if err != nil {
 		return err
 	}
-	return writeRoot(ctx, h, m.record(), append(text, '\n'), 0o644)
+	return writeRoot(ctx, h, m.refusalsPath(), append(text, '\n'), 0o644)
 }
 
 var sysctlKey = regexp.MustCompile(`^[a-z][a-zA-Z0-9_./-]*$`)
 
-func (m Sysctl) validate() error {
+func (m Sysctl) checkValues() error {
 	if !plainName.MatchString(m.Name) {
-		return fmt.Errorf("%q is not a valid file name below /etc/sysctl.d", m.Name)
+		return fmt.Errorf("%q is not a valid file name in /etc/sysctl.d", m.Name)
 	}
 	for key, value := range m.Values {
 		if !sysctlKey.MatchString(key) || strings.Contains(key, "..") {

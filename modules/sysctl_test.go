@@ -9,8 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
-// A refused value is tried again when something has changed: a kernel module was
-// loaded, or the live value is another one.
+// A refused value is retried if a kernel module was loaded or the live value has changed.
 func TestSysctlTriesAgainWhenTheKernelChanged(t *testing.T) {
 	h := fake.New()
 	m := modules.Sysctl{Name: "90-pgrun", Values: map[string]string{"net.netfilter.nf_conntrack_max": "1000"}, Optional: true}
@@ -42,7 +41,7 @@ func TestSysctlFindsKeysWithDotsAndSlashes(t *testing.T) {
 
 // A value that the kernel refuses as invalid is an error, also with Optional. Keys that
 // are missing or belong to the host are ignored.
-func TestSysctlTellsOfAWrongValue(t *testing.T) {
+func TestSysctlReportsInvalidValue(t *testing.T) {
 	h := fake.New()
 	h.Put("/proc/sys/net/core/somaxconn", "4096\n")
 	h.Fail(1, "Couldn't write 'abc' to 'net/core/somaxconn': Invalid argument", "/usr/lib/systemd/systemd-sysctl")

@@ -16,8 +16,8 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// Template is a file rendered from a text/template with sprig's repeatable
-// functions and `reveal` for secrets. A name that Data does not have is an error.
+// Template is a file rendered from a text/template, with sprig's deterministic functions and `reveal` for secrets.
+// Using a name that is not in Data is an error.
 type Template struct {
 	Path string
 	Text string
@@ -50,37 +50,36 @@ func Render(name, text string, data any) (string, error) {
 		return "", err
 	}
 	for _, sign := range []struct{ text, why string }{
-		{config.Secret{}.String(), "a secret is printed with {{ reveal .X }}"},
+		{config.Secret{}.String(), "use {{ reveal .X }} to print a secret"},
 		{"<no value>", `the value is null or missing; {{ .X | default "..." }} gives it a value`},
 	} {
 		if before, _, found := strings.Cut(out.String(), sign.text); found {
 			line := 1 + strings.Count(before, "\n")
-			return "", fmt.Errorf("template: %s: line %d of the result holds %s: %s", name, line, sign.text, sign.why)
+			return "", fmt.Errorf("template: %s: line %d of the result contains %s: %s", name, line, sign.text, sign.why)
 		}
 	}
 	return out.String(), nil
 }
 
-// Functions returns the functions of templates: `reveal`, and those of sprig that
-// give the same result on every machine and in every run, and read only their
-// arguments.
+// Functions returns the template functions: `reveal`, and the sprig functions that depend only on their arguments and
+// so give the same result on every machine and in every run.
 func Functions() template.FuncMap {
 	funcs := sprig.HermeticTxtFuncMap()
 	for _, name := range []string{
-		// the clock and the time zone
+		// depend on the clock or the time zone
 		"ago", "must_date_modify", "mustDateModify", "toDate", "mustToDate",
-		// random numbers, also in salts and keys
+		// use random numbers, including salts and keys
 		"randInt", "shuffle", "bcrypt", "htpasswd", "encryptAES", "decryptAES", "derivePassword",
 		"genPrivateKey", "genCA", "genCAWithKey", "genSelfSignedCert", "genSelfSignedCertWithKey",
 		"genSignedCert", "genSignedCertWithKey", "buildCustomCert",
-		// the rules of the platform that pgrun was built for
+		// depend on the platform that pgrun was built for
 		"osBase", "osClean", "osDir", "osExt", "osIsAbs",
 	} {
 		delete(funcs, name)
 	}
 	funcs["keys"] = sortedKeys // sprig's order is random
 	funcs["values"] = sortedValues
-	funcs["reveal"] = reveal
+	funcs["reveal"] = revealSecret
 	return funcs
 }
 
@@ -100,7 +99,7 @@ func sortedValues(table map[string]any) []any {
 	return values
 }
 
-func reveal(secret config.Secret) (string, error) {
+func revealSecret(secret config.Secret) (string, error) {
 	if !secret.IsSet() {
 		return "", errors.New("the secret is not set")
 	}

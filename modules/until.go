@@ -7,30 +7,29 @@ import (
 	"time"
 )
 
-// Until waits for a condition. Met returns "" when it holds, and otherwise what is
-// still missing. Until asks again after an error too, but not after one of Hopeless
-// or runner.Refuse.
+// Until polls for a condition. Met returns "" if the condition holds, and otherwise describes what is still missing.
+// Until also retries after an error, unless it comes from Hopeless or runner.Refuse.
 type Until struct {
 	Name     string
 	Met      func(ctx context.Context, r Reader) (missing string, err error)
-	Deadline time.Duration // required; Target.Ensure sets the target's patience
+	Deadline time.Duration // required; Target.Ensure sets it to the target's timeout
 	Every    time.Duration // 0 is 500 ms, growing to 2 s
-	Optional bool          // the run goes on if the condition does not hold by the deadline
-	// Failed, if set, is asked during the wait whenever the condition does not hold. An error of
-	// Hopeless ends the wait. Another is a failure that may pass, and is told with what is missing.
+	Optional bool          // the run continues if the wait times out
+	// Failed, if set, is called during the wait whenever the condition does not hold. An error from Hopeless ends the
+	// wait. Any other error is treated as transient and is reported along with what is missing.
 	Failed func(ctx context.Context, r Reader) error
 }
 
 const (
-	untilFirst = 500 * time.Millisecond
-	untilMost  = 2 * time.Second
+	initialPollInterval = 500 * time.Millisecond
+	maxPollInterval     = 2 * time.Second
 )
 
 func (m Until) String() string { return m.Name }
 
-// Check asks once, and returns a change that waits.
+// Check evaluates the condition once and, if it does not hold, returns a change that waits for it.
 func (m Until) Check(ctx context.Context, r Reader) (*Change, error) {
-	missing, err := m.missing(ctx, r)
+	missing, err := m.checkCondition(ctx, r)
 	if err != nil || missing == "" {
 		return nil, err
 	}
@@ -39,11 +38,11 @@ func (m Until) Check(ctx context.Context, r Reader) (*Change, error) {
 	}
 	return &Change{
 		Summary:  missing,
-		Deadline: m.Deadline + 10*time.Second, // so that the wait itself says what was missing
+		Deadline: m.Deadline + 10*time.Second, // let the wait time out first, so that it reports what was missing
 		Waits:    true,
 		Unmet:    !m.Optional,
 		Apply: func(ctx context.Context, h Host) error {
-			err := m.wait(ctx, h, missing)
+			err := m.poll(ctx, h, missing)
 			if m.Optional && ctx.Err() == nil {
 				return nil
 			}
@@ -61,7 +60,7 @@ func Wait(ctx context.Context, h Host, m Until) error {
 	return change.Apply(ctx, h)
 }
 
-func (m Until) missing(ctx context.Context, r Reader) (string, error) {
+func (m Until) checkCondition(ctx context.Context, r Reader) (string, error) {
 	missing, err := m.Met(ctx, r)
 	if end := (*hopelessError)(nil); errors.As(err, &end) {
 		return "", err
@@ -72,9 +71,9 @@ func (m Until) missing(ctx context.Context, r Reader) (string, error) {
 	return missing, nil
 }
 
-// stillMissing is missing, with what has failed meanwhile.
+// stillMissing is like checkCondition, but appends any error from Failed.
 func (m Until) stillMissing(ctx context.Context, r Reader) (string, error) {
-	missing, err := m.missing(ctx, r)
+	missing, err := m.checkCondition(ctx, r)
 	if err != nil || missing == "" || m.Failed == nil {
 		return missing, err
 	}
@@ -88,15 +87,15 @@ func (m Until) stillMissing(ctx context.Context, r Reader) (string, error) {
 	return missing, nil
 }
 
-// hopelessError ends a wait.
+// hopelessError is a permanent error, which ends a wait.
 type hopelessError struct{ error }
 
 func (e *hopelessError) Unwrap() error { return e.error }
 
-// Hopeless returns an error that ends a wait at once.
+// Hopeless marks an error as permanent, so that it ends a wait immediately.
 func Hopeless(err error) error { return &hopelessError{err} }
 
-func (m Until) wait(ctx context.Context, r Reader, missing string) error {
+func (m Until) poll(ctx context.Context, r Reader, missing string) error {
 	if m.Deadline <= 0 {
 		return fmt.Errorf("no deadline is set for this wait")
 	}
@@ -104,31 +103,30 @@ func (m Until) wait(ctx context.Context, r Reader, missing string) error {
 	defer cancel()
 	pause := m.Every
 	if pause == 0 {
-		pause = untilFirst
+		pause = initialPollInterval
 	}
 	for {
-		Status(ctx, "%s; waits %s at most", missing, m.Deadline)
+		Status(ctx, "%s; waiting up to %s", missing, m.Deadline)
 		if Pause(waiting, pause) != nil {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			return fmt.Errorf("not within %s: %s", m.Deadline, missing)
+			return fmt.Errorf("timed out after %s: %s", m.Deadline, missing)
 		}
 		now, err := m.stillMissing(waiting, r)
 		if err != nil || now == "" {
 			return err
 		}
-		if waiting.Err() == nil { // otherwise it only says that the time is up
+		if waiting.Err() == nil { // otherwise the result only reports the timeout
 			missing = now
 		}
 		if m.Every == 0 {
-			pause = min(pause*3/2, untilMost)
+			pause = min(pause*3/2, maxPollInterval)
 		}
 	}
 }
 
-// Pause waits between two questions. It returns the context's cause when that ends
-// first.
+// Pause sleeps between two polls. If the context ends first, it returns the context's cause.
 func Pause(ctx context.Context, d time.Duration) error {
 	EndRound(ctx)
 	select {

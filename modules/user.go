@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// User is an account of the system. It may be in more groups than Groups. Its home
-// folder is not made: use a Directory for that.
+// User is a user account. It may belong to more groups than Groups. Its home directory is not created: use Directory
+// for that.
 type User struct {
 	Name   string
 	Group  string // primary; "" is a group of the same name
@@ -27,7 +27,7 @@ func (m User) String() string { return "user " + m.Name }
 
 // Check looks in /etc/passwd and /etc/group.
 func (m User) Check(ctx context.Context, r Reader) (*Change, error) {
-	if err := m.validate(); err != nil {
+	if err := m.checkValues(); err != nil {
 		return nil, err
 	}
 	accounts, err := Accounts(ctx, r)
@@ -40,16 +40,16 @@ func (m User) Check(ctx context.Context, r Reader) (*Change, error) {
 	}
 	i := slices.IndexFunc(accounts, func(a Account) bool { return a.Name == m.Name })
 	if i < 0 {
-		return accountChange("absent", m.add(groups), m.Name), nil
+		return accountChange("absent", m.useraddArgv(groups), m.Name), nil
 	}
-	reasons, argv := m.repair(accounts[i], groups)
+	reasons, argv := m.planUsermod(accounts[i], groups)
 	if len(reasons) == 0 {
 		return nil, nil
 	}
 	return accountChange(strings.Join(reasons, ", "), argv, m.Name), nil
 }
 
-// accountChange runs useradd or one of its kind for a user or group.
+// accountChange returns a change that runs useradd or a similar command for a user or group.
 func accountChange(why string, argv []string, name string) *Change {
 	return &Change{Summary: why, Apply: func(ctx context.Context, h Host) error {
 		_, err := h.Exec(ctx, Command{Argv: append(argv, "--", name)})
@@ -57,7 +57,7 @@ func accountChange(why string, argv []string, name string) *Change {
 	}}
 }
 
-func (m User) validate() error {
+func (m User) checkValues() error {
 	for _, name := range slices.Concat([]string{m.Name}, m.Groups, []string{cmp.Or(m.Group, m.Name)}) {
 		if err := checkAccountName(name); err != nil {
 			return err
@@ -65,17 +65,17 @@ func (m User) validate() error {
 	}
 	for _, place := range []string{m.Home, m.Shell} {
 		if place != "" && (!path.IsAbs(place) || strings.ContainsAny(place, ":\n")) {
-			return fmt.Errorf("user %s: %q is not a path that /etc/passwd can hold", m.Name, place)
+			return fmt.Errorf("user %s: %q is not a valid path for /etc/passwd", m.Name, place)
 		}
 	}
 	return nil
 }
 
-func (m User) add(groups []AccountGroup) []string {
+func (m User) useraddArgv(groups []AccountGroup) []string {
 	argv := []string{"useradd", "--no-create-home"}
 	group := m.Group
 	if slices.ContainsFunc(groups, func(g AccountGroup) bool { return group == "" && g.Name == m.Name }) {
-		group = m.Name // a removed account has left it
+		group = m.Name // left over from a removed account
 	}
 	if m.System {
 		argv = append(argv, "--system")
@@ -97,9 +97,9 @@ func (m User) add(groups []AccountGroup) []string {
 	return argv
 }
 
-func (m User) repair(have Account, groups []AccountGroup) (reasons, argv []string) {
+func (m User) planUsermod(have Account, groups []AccountGroup) (reasons, argv []string) {
 	argv = []string{"usermod"}
-	if missing := m.missing(have, groups); len(missing) > 0 {
+	if missing := m.missingGroups(have, groups); len(missing) > 0 {
 		reasons = append(reasons, "not in "+strings.Join(missing, ", "))
 		argv = append(argv, "--append", "--groups", strings.Join(missing, ","))
 	}
@@ -118,7 +118,7 @@ func (m User) repair(have Account, groups []AccountGroup) (reasons, argv []strin
 	return reasons, argv
 }
 
-func (m User) missing(have Account, groups []AccountGroup) []string {
+func (m User) missingGroups(have Account, groups []AccountGroup) []string {
 	var missing []string
 	for _, wanted := range m.Groups {
 		in := slices.ContainsFunc(groups, func(g AccountGroup) bool {
@@ -144,7 +144,7 @@ var accountName = regexp.MustCompile(`^[a-z_][a-z0-9_.-]{0,31}$`)
 
 func checkAccountName(name string) error {
 	if !accountName.MatchString(name) {
-		return fmt.Errorf("%q is not a valid name of a user or group", name)
+		return fmt.Errorf("%q is not a valid user or group name", name)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-//nolint:staticcheck // what is deprecated in modules implements this package
+//nolint:staticcheck // this package wraps deprecated names in modules
 package apt
 
 import (
@@ -10,23 +10,20 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Offer has the versions of a package that are installed and that apt would
-// install; "" means none.
+// Offer holds the installed and the candidate version of a package; "" means none.
 type Offer struct{ Installed, Candidate string }
 
-// Upgradable reports whether the candidate differs from the installed version.
-// apt offers a lower version only when a pin asks for it.
+// Upgradable reports whether the candidate differs from the installed version. The candidate is lower only if a pin
+// requires that.
 func (o Offer) Upgradable() bool { return modules.Offer(o).Upgradable() }
 
-// Offers asks apt for the installed and the candidate version of packages. Names
-// that apt does not know are left out.
+// Offers queries apt for the installed and the candidate version of packages. Unknown packages are omitted.
 func Offers(ctx context.Context, r modules.Reader, names ...string) (map[string]Offer, error) {
 	found, err := modules.Offers(ctx, r, names...)
-	return converted(found, func(o modules.Offer) Offer { return Offer(o) }), err
+	return convertValues(found, func(o modules.Offer) Offer { return Offer(o) }), err
 }
 
-// Candidates asks apt which version of each package it would install. Packages
-// that it cannot install are left out.
+// Candidates returns the version of each package that apt would install. Packages without a candidate are omitted.
 func Candidates(ctx context.Context, r modules.Reader, names ...string) (map[string]string, error) {
 	return modules.Candidates(ctx, r, names...)
 }
@@ -42,14 +39,14 @@ func UpstreamCandidates(ctx context.Context, r modules.Reader, names ...string) 
 // 17.11-0+deb13u1, or "" when the version does not begin with a number.
 func Upstream(version string) string { return modules.Upstream(version) }
 
-// Older reports whether the upstream part of a package's version comes before another, such as 1.5.
-// It is false where the version does not begin with a number.
+// Older reports whether the upstream part of a package version is lower than a version such as 1.5. It returns false if
+// version does not begin with a number.
 func Older(version, than string) bool {
 	upstream := Upstream(version)
-	return upstream != "" && slices.Compare(numbers(upstream), numbers(than)) < 0
+	return upstream != "" && slices.Compare(parseVersion(upstream), parseVersion(than)) < 0
 }
 
-func numbers(version string) []int {
+func parseVersion(version string) []int {
 	var list []int
 	for part := range strings.SplitSeq(version, ".") {
 		n, _ := strconv.Atoi(part)
@@ -61,13 +58,12 @@ func numbers(version string) []int {
 // FromTo describes an upgrade by the versions before and after it.
 func FromTo(before, after string) string { return modules.FromTo(before, after) }
 
-// VersionMatches reports whether a version is the wanted one. A trailing * in the
-// wanted version matches any ending.
+// VersionMatches reports whether a version is the wanted one. A trailing * in wanted is a wildcard.
 func VersionMatches(wanted, version string) bool {
 	return modules.VersionMatches(wanted, version)
 }
 
-// ArchiveName returns the name of a package's file in apt's archive.
+// ArchiveName returns the file name of a package in apt's cache.
 func ArchiveName(name, version, arch string) string {
 	return modules.ArchiveName(name, version, arch)
 }

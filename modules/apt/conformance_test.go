@@ -16,7 +16,7 @@ const fingerprint = "2DE3 ECE2 E64B F991 948B 13EF F89A FF7E E1C1 D067"
 //go:embed testdata/key.asc
 var key []byte
 
-func repository() apt.Repository {
+func testRepository() apt.Repository {
 	return apt.Repository{
 		Name: "pgdg", URIs: []string{"https://apt.postgresql.org/pub/repos/apt"}, Suites: []string{"trixie-pgdg"},
 		Components: []string{"main"}, Key: key, Fingerprint: fingerprint,
@@ -66,11 +66,12 @@ func TestConformance(t *testing.T) {
 			h.Put("/var/lib/dpkg/updates/0000", "")
 		}},
 		{"package lists", apt.Lists{}, nil},
-		{"apt repository", repository(), nil},
-		{"apt repository whose lists were not fetched", repository(), func(h *fake.Host) {
+		{"apt repository", testRepository(), nil},
+		{"apt repository whose lists were not fetched", testRepository(), func(h *fake.Host) {
 			h.Put("/etc/apt/keyrings/pgdg.asc", string(key))
 		}},
-		{"apt repository in a folder", apt.Repository{Name: "local", URIs: []string{"file:/srv/debs"}, Suites: []string{"./"}, Trusted: true}, nil},
+		{"apt repository in a directory", apt.Repository{Name: "local", URIs: []string{"file:/srv/debs"},
+			Suites: []string{"./"}, Trusted: true}, nil},
 	} {
 		t.Run(k.name, func(t *testing.T) {
 			h := fake.New()

@@ -1,4 +1,4 @@
-//nolint:staticcheck // it tests what is deprecated
+//nolint:staticcheck // tests deprecated names
 package apt_test
 
 import (
@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
-func TestPackagesWaitAsLongAsAskedForALock(t *testing.T) {
+func TestPackagesHonourLockWait(t *testing.T) {
 	h := fake.New()
 	h.Offer(fake.Package{Name: "jq", Version: "1.7"})
 	moduletest.Conform(t, h, modules.Packages{Names: []string{"jq"}, LockWait: 7 * time.Second}, h.Log)
@@ -23,7 +23,7 @@ func TestPackagesWaitAsLongAsAskedForALock(t *testing.T) {
 
 func TestARepositoryPinsAndUnpins(t *testing.T) {
 	const path = "/etc/apt/preferences.d/pgdg.pref"
-	h, source := fake.New(), modules.AptRepository(repository())
+	h, source := fake.New(), modules.AptRepository(testRepository())
 	source.Pin = map[string]int{"postgresql*": 700}
 	moduletest.Conform(t, h, source, h.Log)
 	want := "Package: postgresql*\nPin: origin \"apt.postgresql.org\"\nPin-Priority: 700\n"

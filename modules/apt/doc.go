@@ -1,4 +1,3 @@
-// Package apt has the modules for Debian packages and their repositories, and
-// reads what apt and dpkg know. No service starts while packages are installed,
-// and an installation goes on when the run that began it ends.
+// Package apt provides the modules for Debian packages and repositories, and reads the state of apt and dpkg. No
+// service starts during an installation, and an installation continues even if the run that started it ends.
 package apt

@@ -1,4 +1,4 @@
-//nolint:staticcheck // what is deprecated in modules implements this package
+//nolint:staticcheck // this package wraps deprecated names in modules
 package apt
 
 import (
@@ -8,25 +8,23 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Packages are Debian packages. Installing them starts none of their Services, asks
-// no question and removes no other package.
+// Packages installs Debian packages. The installation does not start their Services, prompt, or remove other packages.
 type Packages struct {
 	Names []string
-	// Versions maps names to the wanted versions, as dpkg writes them; a trailing *
-	// matches any ending. A package without one stays at its installed version.
+	// Versions maps names to the wanted versions, in dpkg's format; a trailing * is a wildcard. A package without an entry
+	// stays at its installed version.
 	Versions map[string]string
-	Hold     bool              // hold the names, so that only pgrun upgrades them
+	Hold     bool              // put the packages on hold, so that only pgrun upgrades them
 	Latest   bool              // upgrade to the candidate version
 	Fetch    bool              // only download what would be installed, for a quick upgrade later
-	Preseed  map[string]string // files written before the installation where there are none, path to content (0644)
-	Services []string          // of the packages and their dependencies; they do not start. None means all services
-	LockWait time.Duration     // for another package manager to end; 0 is 5 minutes
+	Preseed  map[string]string // path to content: files (0644) to create before the installation, if missing
+	Services []string          // services of the packages and their dependencies to keep from starting; empty means all
+	LockWait time.Duration     // how long to wait for another package manager; 0 is 5 minutes
 }
 
 func (m Packages) String() string { return modules.Packages(m).String() }
 
-// Check reads dpkg's status file, which needs no other process. Only Latest and
-// Fetch ask apt.
+// Check reads dpkg's status file without starting a process. Only Latest and Fetch query apt.
 func (m Packages) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	return modules.Packages(m).Check(ctx, r)
 }

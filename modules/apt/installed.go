@@ -1,4 +1,4 @@
-//nolint:staticcheck // what is deprecated in modules implements this package
+//nolint:staticcheck // this package wraps deprecated names in modules
 package apt
 
 import (
@@ -12,13 +12,12 @@ type Package struct {
 	Name      string
 	Arch      string
 	Version   string
-	Selection string // what is wanted: install, hold, deinstall, purge
+	Selection string // desired state: install, hold, deinstall, purge
 	State     string // installed, unpacked, half-configured, config-files, ...
-	Damaged   bool   // dpkg was interrupted while it unpacked: it must be installed again
+	Damaged   bool   // dpkg was interrupted while unpacking it, so it must be reinstalled
 }
 
-// Installed reports whether the package can be used. That is also true while it
-// waits for triggers.
+// Installed reports whether the package is usable. This includes a package with pending or awaited triggers.
 func (p Package) Installed() bool { return modules.Package(p).Installed() }
 
 // Interrupted reports whether dpkg was interrupted while it worked on the package.
@@ -29,7 +28,7 @@ func (p Package) Interrupted() bool { return modules.Package(p).Interrupted() }
 // installed are included.
 func InstalledPackages(ctx context.Context, r modules.Reader) (map[string]Package, error) {
 	found, err := modules.InstalledPackages(ctx, r)
-	return converted(found, func(p modules.Package) Package { return Package(p) }), err
+	return convertValues(found, func(p modules.Package) Package { return Package(p) }), err
 }
 
 // InstalledVersion returns the version of a package, "" when it is not installed.
@@ -43,7 +42,7 @@ func Pristine(ctx context.Context, r modules.Reader, name, path string) (bool, e
 	return modules.Pristine(ctx, r, name, path)
 }
 
-func converted[From, To any](byName map[string]From, convert func(From) To) map[string]To {
+func convertValues[From, To any](byName map[string]From, convert func(From) To) map[string]To {
 	if byName == nil {
 		return nil
 	}

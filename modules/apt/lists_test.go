@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
-// The lists of one source must not pass for those of the distribution.
+// Fresh lists of one source must not make the distribution's lists look fresh.
 func TestANewSourceFetchesTheListsThatAreMissing(t *testing.T) {
 	for fresh, want := range map[bool]int{true: 0, false: 1} {
 		h, all := fake.New(), 0
@@ -25,7 +25,7 @@ func TestANewSourceFetchesTheListsThatAreMissing(t *testing.T) {
 			all++
 			return "", fake.Exit(100, "E: Failed to fetch http://broken/InRelease")
 		}, "apt-get", "update")
-		if err := moduletest.Apply(t, h, repository()); err != nil {
+		if err := moduletest.Apply(t, h, testRepository()); err != nil {
 			t.Fatal(err)
 		}
 		if all != want {

@@ -28,15 +28,16 @@ func binaryKey(armoured []byte) []byte {
 // secondKey is somebody else's key: version 4, Ed25519, without a name.
 func secondKey() []byte {
 	public := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)).Public().(ed25519.PublicKey)
-	body := append([]byte{4, 0x6b, 1, 0x0e, 0x84, 22, 9}, "\x2b\x06\x01\x04\x01\xda\x47\x0f\x01"...) // made, algorithm, curve
-	body = append(append(body, 0x01, 0x07, 0x40), public...)                                         // 263 bits, no compression
+	// creation time, algorithm, curve
+	body := append([]byte{4, 0x6b, 1, 0x0e, 0x84, 22, 9}, "\x2b\x06\x01\x04\x01\xda\x47\x0f\x01"...)
+	body = append(append(body, 0x01, 0x07, 0x40), public...) // 263 bits, no compression
 	return append([]byte{0x98, byte(len(body))}, body...)
 }
 
-func digits(data []byte) string { return base64.StdEncoding.EncodeToString(data) }
+func encodeBase64(data []byte) string { return base64.StdEncoding.EncodeToString(data) }
 
-// padded fills a key with marker packets to whole groups of three bytes.
-func padded(packets []byte) []byte {
+// padKey pads a key with marker packets to a multiple of three bytes.
+func padKey(packets []byte) []byte {
 	for len(packets)%3 != 0 {
 		packets = append(packets, 0xca, 3, 'P', 'G', 'P')
 	}
@@ -56,40 +57,43 @@ func TestAnArmouredKeyIsWrittenAsItWasRead(t *testing.T) {
 		"without a sum":   regexp.MustCompile("\n=.*").ReplaceAll(key, nil),
 		"of DOS":          bytes.ReplaceAll(key, []byte("\n"), []byte("\r\n")),
 		"between blanks":  []byte("\n " + string(key) + "\n\n"),
-		"in longer lines": []byte(beginArmor + "\n" + digits(binaryKey(key)) + "\n" + endArmor),
+		"in longer lines": []byte(beginArmor + "\n" + encodeBase64(binaryKey(key)) + "\n" + endArmor),
 	} {
 		parsed, err := apt.ParseSigningKey(file)
 		if err != nil || parsed.Fingerprint != strings.ReplaceAll(fingerprint, " ", "") {
 			t.Errorf("%s: %q, %v", name, parsed.Fingerprint, err)
 		}
-		if got := parsed.Text(); got != string(key) { // gpg wrote that one
+		if got := parsed.Text(); got != string(key) { // written by gpg
 			t.Errorf("%s: it is written as\n%s", name, got)
 		}
 	}
 }
 
-// An earlier parser of pgrun's saw only the right fingerprint in each of these files.
-// sqv, which apt uses, sees another key as well.
+// An earlier pgrun parser found only the expected fingerprint in each of these files, but sqv, which apt uses, also
+// finds a second key.
 func TestAHiddenSecondKeyIsRefused(t *testing.T) {
-	hidden := digits(padded(secondKey()))
-	right := "\n\n" + digits(binaryKey(key)) + "\n" + endArmor
+	hidden := encodeBase64(padKey(secondKey()))
+	right := "\n\n" + encodeBase64(binaryKey(key)) + "\n" + endArmor
 	for name, file := range map[string]string{
 		"after a blank line of one blank": beginArmor + " \n" + hidden + right,
 		"without a header":                beginArmor + hidden + right,
 		"after a header and a blank":      beginArmor + "Comment: x\n \n" + hidden + right,
 		"after an empty line":             beginArmor + "\n" + hidden + right,
 		"after a tab":                     beginArmor + "\t\n" + hidden + right,
-		"behind the right one":            beginArmor + "\n" + digits(append(binaryKey(key), secondKey()...)) + "\n" + endArmor,
-		"before the right one":            beginArmor + "\n" + digits(append(secondKey(), binaryKey(key)...)) + "\n" + endArmor,
-		"after the checksum":              beginArmor + "\n" + digits(binaryKey(key)) + "\n=Shjl\n" + hidden + "\n" + endArmor,
-		"in a block of its own":           string(key) + beginArmor + "\n" + hidden + "\n" + endArmor,
-		"in binary":                       string(binaryKey(key)) + string(secondKey()),
-		"as a compressed packet":          string(binaryKey(key)) + "\xc8\x04\x00abc",
-		"as a literal packet":             string(binaryKey(key)) + "\xcb\x04b\x00ab",
-		"before the packets of a key":     "\xcd\x01x" + string(binaryKey(key)),
-		"behind a marker":                 "\xca\x03PGP" + string(binaryKey(key)),
+		"behind the right one": beginArmor + "\n" + encodeBase64(append(binaryKey(key), secondKey()...)) + "\n" +
+			endArmor,
+		"before the right one": beginArmor + "\n" + encodeBase64(append(secondKey(), binaryKey(key)...)) + "\n" +
+			endArmor,
+		"after the checksum": beginArmor + "\n" + encodeBase64(binaryKey(key)) + "\n=Shjl\n" + hidden + "\n" +
+			endArmor,
+		"in a block of its own":       string(key) + beginArmor + "\n" + hidden + "\n" + endArmor,
+		"in binary":                   string(binaryKey(key)) + string(secondKey()),
+		"as a compressed packet":      string(binaryKey(key)) + "\xc8\x04\x00abc",
+		"as a literal packet":         string(binaryKey(key)) + "\xcb\x04b\x00ab",
+		"before the packets of a key": "\xcd\x01x" + string(binaryKey(key)),
+		"behind a marker":             "\xca\x03PGP" + string(binaryKey(key)),
 	} {
-		m, h := repository(), fake.New()
+		m, h := testRepository(), fake.New()
 		m.Key = []byte(file)
 		if c, err := m.Check(t.Context(), h); err == nil {
 			t.Errorf("%s: %+v", name, c)
@@ -97,12 +101,12 @@ func TestAHiddenSecondKeyIsRefused(t *testing.T) {
 	}
 }
 
-// An earlier pgrun wrote the key file as its owner gave it. The new content replaces it
-// in one rename, and the source still names the same file.
+// Earlier versions of pgrun wrote the key file verbatim. The new content replaces it in one rename, and the source
+// still refers to the same file.
 func TestAnEarlierKeyFileIsReplacedInItsPlace(t *testing.T) {
 	const path = "/etc/apt/keyrings/pgdg.asc"
 	earlier := strings.Replace(string(key), "\n\n", "\nComment: as its owner gave it\n\n", 1)
-	m, h := repository(), fake.New()
+	m, h := testRepository(), fake.New()
 	if err := moduletest.Apply(t, h, m); err != nil {
 		t.Fatal(err)
 	}
@@ -123,9 +127,8 @@ func TestAnEarlierKeyFileIsReplacedInItsPlace(t *testing.T) {
 
 var strictArmor = regexp.MustCompile(`\A-----BEGIN PGP PUBLIC KEY BLOCK-----\n\n((?:[A-Za-z0-9+/]{64}\n)*[A-Za-z0-9+/]{1,64}={0,2}\n)=[A-Za-z0-9+/]{4}\n-----END PGP PUBLIC KEY BLOCK-----\n\z`)
 
-// strictly is a second parser. It accepts only the form that pgrun writes, and lists
-// the primary keys.
-func strictly(text string) ([]string, error) {
+// parseStrictly is an independent parser. It accepts only the form that pgrun writes, and lists the primary keys.
+func parseStrictly(text string) ([]string, error) {
 	found := strictArmor.FindStringSubmatch(text)
 	if found == nil {
 		return nil, errors.New("it is not in the one form")
@@ -169,18 +172,19 @@ func strictly(text string) ([]string, error) {
 	return list, nil
 }
 
-// Whatever file is accepted, the written one has only the key with that fingerprint.
+// For any accepted input, the written file contains only the key with that fingerprint.
 func FuzzParseSigningKey(f *testing.F) {
 	f.Add(key)
 	f.Add(binaryKey(key))
 	f.Add(append(binaryKey(key), secondKey()...))
-	f.Add([]byte(beginArmor + " \n" + digits(padded(secondKey())) + "\n\n" + digits(binaryKey(key)) + "\n" + endArmor))
+	f.Add([]byte(beginArmor + " \n" + encodeBase64(padKey(secondKey())) + "\n\n" + encodeBase64(binaryKey(key)) + "\n" +
+		endArmor))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		parsed, err := apt.ParseSigningKey(data)
 		if err != nil {
 			return
 		}
-		list, err := strictly(parsed.Text())
+		list, err := parseStrictly(parsed.Text())
 		if err != nil || len(list) != 1 || len(parsed.Fingerprint) == 40 && list[0] != parsed.Fingerprint {
 			t.Errorf("%s, but %q is written: %v\n%s", parsed.Fingerprint, list, err, parsed.Text())
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
-// apt does not copy packages from a local folder into its archive.
-func TestPackagesFetchFromAFolder(t *testing.T) {
+// apt does not copy packages from a local directory into its cache.
+func TestPackagesFetchFromADirectory(t *testing.T) {
 	h := fake.New()
 	h.Install(fake.Package{Name: "jq", Version: "1.6"})
 	h.Offer(fake.Package{Name: "jq", Version: "1.7"})

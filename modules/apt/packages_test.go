@@ -23,7 +23,7 @@ func TestPackagesInstallInOneCallWithoutStartingServices(t *testing.T) {
 	if err := moduletest.Apply(t, h, apt.Packages{Names: []string{"etcd-server", "jq"}, Hold: true}); err != nil {
 		t.Fatal(err)
 	}
-	want := lines(
+	want := joinLines(
 		"write /usr/sbin/policy-rc.d root:root 0755",
 		"  | #!/bin/sh",
 		"  | # pgrun: no service starts while packages are installed.",
@@ -114,9 +114,8 @@ func TestPackagesWaitForTheLockOfTheLists(t *testing.T) {
 	}
 }
 
-// apt-get update exits with 0 when a mirror does not answer, and touches its
-// folders all the same.
-func TestPackageListsBelieveOnlyWhatWasFetched(t *testing.T) {
+// apt-get update exits with 0 if a mirror is unreachable, and still touches its directories.
+func TestListsAreFreshOnlyAfterSuccessfulUpdate(t *testing.T) {
 	h := fake.New()
 	h.Offer(fake.Package{Name: "jq", Version: "1.7"})
 	h.PutDir("/var/lib/apt/lists/partial", modules.Attributes{})
@@ -128,8 +127,8 @@ func TestPackageListsBelieveOnlyWhatWasFetched(t *testing.T) {
 	}
 }
 
-// One source that is broken does not keep packages of the others away.
-func TestPackagesInstallWhatTheListsThatCameKnow(t *testing.T) {
+// One broken source does not block packages from the other sources.
+func TestPackagesInstallDespiteBrokenSource(t *testing.T) {
 	h := fake.New()
 	h.Answer(func(modules.Command) (string, error) {
 		h.Offer(fake.Package{Name: "jq", Version: "1.7"})
@@ -157,7 +156,7 @@ func TestPackagesPlanAgainAfterNewLists(t *testing.T) {
 	}
 }
 
-// A version that is asked for need not be apt's candidate.
+// A requested version need not be apt's candidate.
 func TestPackagesFetchedInAnOlderVersion(t *testing.T) {
 	h := fake.New()
 	h.Offer(fake.Package{Name: "jq", Version: "1.8"})
@@ -172,7 +171,7 @@ func TestPackagesFetchedInAnOlderVersion(t *testing.T) {
 	}
 }
 
-func TestPackagesDoNotBelieveAptAlone(t *testing.T) {
+func TestPackagesVerifyAptResult(t *testing.T) {
 	h := fake.New()
 	h.Offer(fake.Package{Name: "mail-transport-agent", Version: "1"})
 	h.Answer(func(modules.Command) (string, error) {
@@ -185,7 +184,7 @@ func TestPackagesDoNotBelieveAptAlone(t *testing.T) {
 	}
 }
 
-func TestPackagesSayWhoHoldsTheLock(t *testing.T) {
+func TestPackagesReportLockHolder(t *testing.T) {
 	h := fake.New()
 	h.Offer(fake.Package{Name: "jq", Version: "1.7"})
 	h.Put("/proc/locks", "1: FLOCK  ADVISORY  WRITE 77 00:2e:1 0 EOF\n2: POSIX  ADVISORY  WRITE 812 00:2e:1234 0 EOF\n")
@@ -202,7 +201,7 @@ func TestPackagesSayWhoHoldsTheLock(t *testing.T) {
 	}
 }
 
-func TestPackagesExplainWhatAptSays(t *testing.T) {
+func TestPackagesAddHintsToAptErrors(t *testing.T) {
 	h := fake.New()
 	h.Offer(fake.Package{Name: "jq", Version: "1.7"})
 	h.Fail(100, "E: Packages need to be removed but remove is disabled.", "apt-get", "install")
@@ -231,7 +230,7 @@ func TestPackagesChangeHeldOnesOnlyAsAsked(t *testing.T) {
 	}
 }
 
-// A hold that pgrun did not ask for is an administrator's.
+// A hold that pgrun did not request belongs to an administrator.
 func TestPackagesLeaveForeignHolds(t *testing.T) {
 	h := fake.New()
 	h.Offer(fake.Package{Name: "jq", Version: "1.7"})
@@ -260,7 +259,7 @@ func TestInstalledPackagesPreferTheMachinesArchitecture(t *testing.T) {
 	}
 }
 
-func TestPackagesTakeNoOptions(t *testing.T) {
+func TestPackagesRejectOptionsAsNames(t *testing.T) {
 	for _, text := range moduletest.Hostile() {
 		for _, m := range []apt.Packages{
 			{Names: []string{text}},
@@ -293,10 +292,10 @@ func TestInstalledPackagesReadsTheJournal(t *testing.T) {
 	}
 }
 
-// lines of a golden log, for tests that read better so.
-func lines(list ...string) string { return strings.Join(list, "\n") + "\n" }
+// joinLines builds a golden log from its lines.
+func joinLines(list ...string) string { return strings.Join(list, "\n") + "\n" }
 
-func TestANewPackageIsBrought(t *testing.T) {
+func TestNewPackageSetsBrings(t *testing.T) {
 	h := fake.New()
 	h.Offer(fake.Package{Name: "jq", Version: "1.8"})
 	h.Install(fake.Package{Name: "tree", Version: "1"})

@@ -19,50 +19,50 @@ const (
 	theirs      = "#!/bin/sh\nexit 0\n"
 )
 
-// dying is a machine that kills this process after some changes.
-type dying struct {
+// crashingHost simulates this process being killed after a number of changes.
+type crashingHost struct {
 	*fake.Host
 	left int
 }
 
-func (h *dying) die() error {
+func (h *crashingHost) die() error {
 	if h.left--; h.left < 0 {
 		return errors.New("killed")
 	}
 	return nil
 }
 
-func (h *dying) WriteFile(ctx context.Context, c modules.Content) error {
+func (h *crashingHost) WriteFile(ctx context.Context, c modules.Content) error {
 	if err := h.die(); err != nil {
 		return err
 	}
 	return h.Host.WriteFile(ctx, c)
 }
 
-func (h *dying) Remove(ctx context.Context, path string) error {
+func (h *crashingHost) Remove(ctx context.Context, path string) error {
 	if err := h.die(); err != nil {
 		return err
 	}
 	return h.Host.Remove(ctx, path)
 }
 
-func (h *dying) Link(ctx context.Context, path, target string) error {
+func (h *crashingHost) Link(ctx context.Context, path, target string) error {
 	if err := h.die(); err != nil {
 		return err
 	}
 	return h.Host.Link(ctx, path, target)
 }
 
-func (h *dying) Exec(ctx context.Context, c modules.Command) (*modules.Result, error) {
+func (h *crashingHost) Exec(ctx context.Context, c modules.Command) (*modules.Result, error) {
 	if err := h.die(); err != nil {
 		return nil, err
 	}
 	return h.Host.Exec(ctx, c)
 }
 
-// Whenever a run is killed, the next one leaves the administrator's policy as
-// it was, or as the administrator has changed it since.
-func TestPolicyOutlivesEveryInterruption(t *testing.T) {
+// No matter when a run is killed, the next run restores the administrator's policy, or keeps it if the administrator
+// has changed it since.
+func TestPolicySurvivesEveryInterruption(t *testing.T) {
 	for name, put := range map[string]func(h *fake.Host){
 		"none": func(*fake.Host) {},
 		"file": func(h *fake.Host) { h.Put(policy, theirs, modules.Attributes{Mode: 0o750}) },
@@ -73,9 +73,9 @@ func TestPolicyOutlivesEveryInterruption(t *testing.T) {
 				h := fake.New()
 				h.Offer(fake.Package{Name: "jq", Version: "1.7"})
 				put(h)
-				want := describe(t, h)
+				want := describePolicy(t, h)
 				m := apt.Packages{Names: []string{"jq"}}
-				err := moduletest.Check(t, h, m).Apply(context.Background(), &dying{h, changes})
+				err := moduletest.Check(t, h, m).Apply(context.Background(), &crashingHost{h, changes})
 				if edited && strings.HasPrefix(h.Content(policy), theirs) {
 					h.Delete(policy)
 					h.Put(policy, theirs+"# edited\n")
@@ -86,7 +86,7 @@ func TestPolicyOutlivesEveryInterruption(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				if got := describe(t, h); got != want {
+				if got := describePolicy(t, h); got != want {
 					t.Errorf("%s, edited %v, killed after %d changes: %s, want %s\n%s", name, edited, changes, got, want, h.Log())
 				}
 				if err == nil {
@@ -97,7 +97,7 @@ func TestPolicyOutlivesEveryInterruption(t *testing.T) {
 	}
 }
 
-func describe(t *testing.T, h *fake.Host) string {
+func describePolicy(t *testing.T, h *fake.Host) string {
 	t.Helper()
 	var text strings.Builder
 	for _, name := range []string{policy, policyAside} {
@@ -110,7 +110,7 @@ func describe(t *testing.T, h *fake.Host) string {
 	return text.String()
 }
 
-func TestPolicyGoesWhenARepairFails(t *testing.T) {
+func TestPolicyIsRemovedWhenARepairFails(t *testing.T) {
 	h := fake.New()
 	h.Install(fake.Package{Name: "jq", Version: "1.7", Status: "install ok half-configured"})
 	h.Fail(1, "dpkg: error processing package jq", "dpkg", "--force-confdef")
@@ -140,7 +140,7 @@ func TestPolicyStaysWhileAptRuns(t *testing.T) {
 
 // Only the packages' own services are kept from starting; the administrator's own
 // policy decides about others.
-func TestPolicyIsAboutItsServicesOnly(t *testing.T) {
+func TestPolicyBlocksOnlyItsServices(t *testing.T) {
 	h := fake.New()
 	h.Offer(fake.Package{Name: "jq", Version: "1.7"})
 	var text string

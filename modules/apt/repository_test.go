@@ -14,7 +14,7 @@ import (
 
 func TestRepositoryFiles(t *testing.T) {
 	h := fake.New()
-	if err := moduletest.Apply(t, h, repository()); err != nil {
+	if err := moduletest.Apply(t, h, testRepository()); err != nil {
 		t.Fatal(err)
 	}
 	want := "Types: deb\nURIs: https://apt.postgresql.org/pub/repos/apt\nSuites: trixie-pgdg\nComponents: main\nSigned-By: /etc/apt/keyrings/pgdg.asc\n"
@@ -29,16 +29,16 @@ func TestRepositoryFiles(t *testing.T) {
 func TestRepositoryTriesAgainWhenListsFailed(t *testing.T) {
 	h := fake.New()
 	h.Fail(100, "E: Failed to fetch", "apt-get", "update")
-	if err := moduletest.Apply(t, h, repository()); err == nil {
+	if err := moduletest.Apply(t, h, testRepository()); err == nil {
 		t.Fatal("no error")
 	}
-	c := moduletest.Check(t, h, repository())
+	c := moduletest.Check(t, h, testRepository())
 	if c == nil || c.Summary != "its lists were not fetched" {
 		t.Errorf("%+v", c)
 	}
 }
 
-func TestRepositorySaysWhatToDo(t *testing.T) {
+func TestRepositoryErrorsHaveHints(t *testing.T) {
 	for output, want := range map[string]string{
 		"W: GPG error: https://a/ x InRelease: The following signatures were invalid: EXPKEYSIG 7FCC7D46ACCC4CF8 PostgreSQL\n" +
 			"E: The repository 'https://a/ x InRelease' is not signed.": "has expired",
@@ -53,7 +53,7 @@ func TestRepositorySaysWhatToDo(t *testing.T) {
 		h := fake.New()
 		h.Fail(100, output, "apt-get", "update")
 		var hint *modules.HintError
-		if err := moduletest.Apply(t, h, repository()); !errors.As(err, &hint) || !strings.Contains(hint.Hint, want) {
+		if err := moduletest.Apply(t, h, testRepository()); !errors.As(err, &hint) || !strings.Contains(hint.Hint, want) {
 			t.Errorf("%s: the hint is %v", output, hint)
 		}
 	}
@@ -62,12 +62,12 @@ func TestRepositorySaysWhatToDo(t *testing.T) {
 func TestRepositoryRefuses(t *testing.T) {
 	for want, spoil := range map[string]func(m *apt.Repository){
 		"has the fingerprint 2DE3ECE2E64BF991948B13EFF89AFF7EE1C1D067, not B97B": func(m *apt.Repository) { m.Fingerprint = "B97B" },
-		"the armoured key has no end":                                            func(m *apt.Repository) { m.Key = m.Key[:100] },
+		"the armoured key has no END line":                                       func(m *apt.Repository) { m.Key = m.Key[:100] },
 		"it is not an OpenPGP key":                                               func(m *apt.Repository) { m.Key = []byte("junk") },
-		"is not a local folder":                                                  func(m *apt.Repository) { m.Trusted = true },
+		"is not a local directory":                                               func(m *apt.Repository) { m.Trusted = true },
 		"not a single word":                                                      func(m *apt.Repository) { m.Suites = []string{"x\nTrusted: yes"} },
-		"is not a valid name of a package source":                                func(m *apt.Repository) { m.Name = "../../cron.d/x" },
-		"there is no OpenPGP public key in it":                                   func(m *apt.Repository) { m.Key = nil },
+		"is not a valid package source name":                                     func(m *apt.Repository) { m.Name = "../../cron.d/x" },
+		"it contains no OpenPGP public key":                                      func(m *apt.Repository) { m.Key = nil },
 		"there is text outside": func(m *apt.Repository) {
 			evil := "-----BEGIN PGP MESSAGE-----\n\nmDMEawEOhBYJ\n-----END PGP MESSAGE-----\n" // apt takes the first block of any kind
 			m.Key = append([]byte(evil), m.Key...)
@@ -75,12 +75,12 @@ func TestRepositoryRefuses(t *testing.T) {
 		"there is text outside the armoured key": func(m *apt.Repository) {
 			m.Key = append(append([]byte("pub\n"), m.Key...), m.Key...)
 		},
-		"there is a secret key in it": func(m *apt.Repository) {
-			m.Key = append(binaryKey(m.Key), 0xc5, 1, 4) // packet 5, which sqv takes for a certificate too
+		"it contains a secret key": func(m *apt.Repository) {
+			m.Key = append(binaryKey(m.Key), 0xc5, 1, 4) // packet type 5, which sqv also treats as a certificate
 		},
 	} {
 		h := fake.New()
-		m := repository()
+		m := testRepository()
 		spoil(&m)
 		_, err := m.Check(context.Background(), h)
 		if err == nil || !strings.Contains(err.Error(), want) {

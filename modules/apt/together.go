@@ -9,20 +9,20 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Together installs the packages of several roles in one transaction, so that apt plans
-// once and dpkg runs its triggers once. It installs only what is missing. Upgrades,
-// other versions and packages that pgrun does not hold are left to the roles.
+// Together installs the packages of several roles in one transaction, so that apt resolves dependencies once and dpkg
+// runs its triggers once. It installs only missing packages. Upgrades, version changes and packages without Hold are
+// left to the roles.
 type Together []Packages
 
 func (m Together) String() string { return "packages of all roles" }
 
-// Check finds what is not installed.
+// Check finds the packages that are not installed.
 func (m Together) Check(ctx context.Context, r modules.Reader) (*modules.Change, error) {
 	installed, err := InstalledPackages(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	missing := m.missing(installed)
+	missing := m.mergeMissing(installed)
 	if len(missing.Names) == 0 {
 		return nil, nil
 	}
@@ -33,11 +33,11 @@ func (m Together) Check(ctx context.Context, r modules.Reader) (*modules.Change,
 	return change, err
 }
 
-// missing returns one installation of what is not installed. Its services are those of
-// all the packages, so that none of them starts.
-func (m Together) missing(installed map[string]Package) Packages {
+// mergeMissing merges the missing packages into one installation. It also merges their Services, so that none of them
+// starts.
+func (m Together) mergeMissing(installed map[string]Package) Packages {
 	one := Packages{Hold: true, Versions: map[string]string{}, Preseed: map[string]string{}}
-	all := false // the services of some package are not known
+	all := false // true if the services of some package are unknown
 	for _, part := range m {
 		names := slices.DeleteFunc(slices.Clone(part.Names), func(name string) bool {
 			return installed[name].Installed() || slices.Contains(one.Names, name)

@@ -12,7 +12,7 @@ import (
 
 const noCluster = "/etc/postgresql-common/createcluster.d/pgrun.conf"
 
-func together() apt.Together {
+func allRolePackages() apt.Together {
 	return apt.Together{
 		{Names: []string{"etcd-server"}, Hold: true, Services: []string{"etcd"}},
 		{Names: []string{"postgresql-17"}, Hold: true, Services: []string{"postgresql"}, Preseed: map[string]string{noCluster: "create_main_cluster = off\n"}},
@@ -21,7 +21,7 @@ func together() apt.Together {
 	}
 }
 
-func sources() *fake.Host {
+func hostWithSources() *fake.Host {
 	h := fake.New()
 	h.Offer(
 		fake.Package{Name: "etcd-server", Version: "3.5.16-4"}, fake.Package{Name: "postgresql-17", Version: "17.11-0+deb13u1"},
@@ -31,8 +31,8 @@ func sources() *fake.Host {
 }
 
 func TestPackagesOfAllRolesComeInOneTransaction(t *testing.T) {
-	h := sources()
-	if err := moduletest.Apply(t, h, together()); err != nil {
+	h := hostWithSources()
+	if err := moduletest.Apply(t, h, allRolePackages()); err != nil {
 		t.Fatal(err)
 	}
 	var commands []string
@@ -57,34 +57,35 @@ func TestPackagesOfAllRolesComeInOneTransaction(t *testing.T) {
 	}
 }
 
-// An upgrade interrupts a service, so it is no business of this step.
+// An upgrade interrupts a service, so this step must not upgrade.
 func TestInstalledPackagesStayAsTheyAre(t *testing.T) {
-	h := sources()
+	h := hostWithSources()
 	h.Install(fake.Package{Name: "haproxy", Version: "2.9.1-1"}, fake.Package{Name: "postgresql-17", Version: "17.1-1"})
-	if err := moduletest.Apply(t, h, together()); err != nil {
+	if err := moduletest.Apply(t, h, allRolePackages()); err != nil {
 		t.Fatal(err)
 	}
 	if log := h.Log(); !strings.Contains(log, "-- etcd-server\n") || !strings.Contains(log, "hold etcd-server\n") || strings.Contains(log, noCluster) {
 		t.Errorf("got:\n%s", log)
 	}
-	if c := moduletest.Check(t, h, together()); c != nil {
+	if c := moduletest.Check(t, h, allRolePackages()); c != nil {
 		t.Errorf("it still wants: %s", c.Summary)
 	}
 }
 
-// The file may be what keeps a running service right.
+// A running service may depend on the existing file.
 func TestPreseededFilesReplaceNone(t *testing.T) {
-	h := sources()
+	h := hostWithSources()
 	h.Put(noCluster, "# an administrator's\n")
-	if err := moduletest.Apply(t, h, together()); err != nil || h.Content(noCluster) != "# an administrator's\n" {
+	if err := moduletest.Apply(t, h, allRolePackages()); err != nil || h.Content(noCluster) != "# an administrator's\n" {
 		t.Errorf("%v\n%s", err, h.Log())
 	}
 }
 
-// Where the services of one package are not known, none starts.
+// If the services of one package are unknown, no service starts.
 func TestUnknownServicesDoNotStart(t *testing.T) {
-	h := sources()
-	if err := moduletest.Apply(t, h, append(together(), apt.Packages{Names: []string{"jq"}, Hold: true})); err != nil {
+	h := hostWithSources()
+	if err := moduletest.Apply(t, h, append(allRolePackages(), apt.Packages{Names: []string{"jq"},
+		Hold: true})); err != nil {
 		t.Fatal(err)
 	}
 	if !strings.Contains(h.Log(), "installation ends; a leftover may be deleted.\n  | exit 101\n") {
@@ -92,22 +93,22 @@ func TestUnknownServicesDoNotStart(t *testing.T) {
 	}
 }
 
-// Check mode names a package once, although the role asks for it as well.
-func TestCheckModeForeseesTheInstallation(t *testing.T) {
-	h := sources()
+// Check mode lists a package once, even though its role also requires it.
+func TestCheckModePredictsTheInstallation(t *testing.T) {
+	h := hostWithSources()
 	h.Install(fake.Package{Name: "etcd-server", Version: "3.4.1-1", Status: "deinstall ok config-files"})
 	preview := modules.NewPreview(h)
-	change := moduletest.Check(t, preview, together())
+	change := moduletest.Check(t, preview, allRolePackages())
 	if change == nil || change.Summary != "not installed: etcd-server, postgresql-17, haproxy" {
 		t.Fatalf("%+v", change)
 	}
 	preview.Foresee(change.Foresees)
-	for _, part := range together()[:3] {
+	for _, part := range allRolePackages()[:3] {
 		if c := moduletest.Check(t, preview, part); c != nil {
 			t.Errorf("%s would change once more: %s", part, c.Summary)
 		}
 	}
-	if c := moduletest.Check(t, preview, together()[3]); c == nil {
-		t.Error("a package that would not come is not told")
+	if c := moduletest.Check(t, preview, allRolePackages()[3]); c == nil {
+		t.Error("a package that would not come is not reported")
 	}
 }

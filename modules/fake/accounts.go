@@ -8,8 +8,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// AddUser adds an account, and a group with the same name and number, without
-// recording it.
+// AddUser adds an account and a group with the same name and ID, without logging a change.
 func (h *Host) AddUser(name string, id int, home, shell string) {
 	h.appendLine("/etc/passwd", fmt.Sprintf("%s:x:%d:%d::%s:%s", name, id, id, home, shell))
 	h.appendLine("/etc/group", fmt.Sprintf("%s:x:%d:", name, id))
@@ -17,16 +16,16 @@ func (h *Host) AddUser(name string, id int, home, shell string) {
 
 func (h *Host) appendLine(path, line string) { h.Put(path, h.Content(path)+line+"\n") }
 
-func (h *Host) accounts() []modules.Account {
+func (h *Host) readAccounts() []modules.Account {
 	return modules.ParsePasswd([]byte(h.Content("/etc/passwd")))
 }
 
-func (h *Host) groups() []modules.AccountGroup {
+func (h *Host) readGroups() []modules.AccountGroup {
 	return modules.ParseGroup([]byte(h.Content("/etc/group")))
 }
 
-func (h *Host) group(name string) (modules.AccountGroup, bool) {
-	groups := h.groups()
+func (h *Host) findGroup(name string) (modules.AccountGroup, bool) {
+	groups := h.readGroups()
 	i := slices.IndexFunc(groups, func(g modules.AccountGroup) bool { return g.Name == name })
 	if i < 0 {
 		return modules.AccountGroup{}, false
@@ -34,30 +33,30 @@ func (h *Host) group(name string) (modules.AccountGroup, bool) {
 	return groups[i], true
 }
 
-func (h *Host) groupadd(c modules.Command) (string, error) {
-	_, name := options(c.Argv[1:])
-	if _, there := h.group(name); there {
+func (h *Host) fakeGroupadd(c modules.Command) (string, error) {
+	_, name := parseOptions(c.Argv[1:])
+	if _, there := h.findGroup(name); there {
 		return "", Exit(9, "groupadd: group '"+name+"' already exists")
 	}
-	h.appendLine("/etc/group", fmt.Sprintf("%s:x:%d:", name, 900-len(h.groups())))
+	h.appendLine("/etc/group", fmt.Sprintf("%s:x:%d:", name, 900-len(h.readGroups())))
 	return "", nil
 }
 
-func (h *Host) useradd(c modules.Command) (string, error) {
-	given, name := options(c.Argv[1:])
-	for _, a := range h.accounts() {
+func (h *Host) fakeUseradd(c modules.Command) (string, error) {
+	given, name := parseOptions(c.Argv[1:])
+	for _, a := range h.readAccounts() {
 		if a.Name == name {
 			return "", Exit(9, "useradd: user '"+name+"' already exists")
 		}
 	}
-	gid := 900 - len(h.groups())
+	gid := 900 - len(h.readGroups())
 	if wanted := given["--gid"]; wanted != "" {
-		g, ok := h.group(wanted)
+		g, ok := h.findGroup(wanted)
 		if !ok {
 			return "", Exit(6, "useradd: group '"+wanted+"' does not exist")
 		}
 		gid = g.GID
-	} else if _, err := h.groupadd(modules.Command{Argv: []string{"groupadd", name}}); err != nil {
+	} else if _, err := h.fakeGroupadd(modules.Command{Argv: []string{"groupadd", name}}); err != nil {
 		return "", err
 	}
 	home, shell := given["--home-dir"], given["--shell"]
@@ -67,12 +66,12 @@ func (h *Host) useradd(c modules.Command) (string, error) {
 	if shell == "" {
 		shell = "/bin/sh"
 	}
-	h.appendLine("/etc/passwd", fmt.Sprintf("%s:x:%d:%d::%s:%s", name, 900-len(h.accounts()), gid, home, shell))
-	return "", h.join(name, given["--groups"])
+	h.appendLine("/etc/passwd", fmt.Sprintf("%s:x:%d:%d::%s:%s", name, 900-len(h.readAccounts()), gid, home, shell))
+	return "", h.joinGroups(name, given["--groups"])
 }
 
-func (h *Host) usermod(c modules.Command) (string, error) {
-	given, name := options(c.Argv[1:])
+func (h *Host) fakeUsermod(c modules.Command) (string, error) {
+	given, name := parseOptions(c.Argv[1:])
 	lines := strings.Split(strings.TrimSpace(h.Content("/etc/passwd")), "\n")
 	for i, line := range lines {
 		f := strings.Split(line, ":")
@@ -80,7 +79,7 @@ func (h *Host) usermod(c modules.Command) (string, error) {
 			continue
 		}
 		if wanted := given["--gid"]; wanted != "" {
-			g, ok := h.group(wanted)
+			g, ok := h.findGroup(wanted)
 			if !ok {
 				return "", Exit(6, "usermod: group '"+wanted+"' does not exist")
 			}
@@ -94,13 +93,13 @@ func (h *Host) usermod(c modules.Command) (string, error) {
 		}
 		lines[i] = strings.Join(f, ":")
 		h.Put("/etc/passwd", strings.Join(lines, "\n")+"\n")
-		return "", h.join(name, given["--groups"])
+		return "", h.joinGroups(name, given["--groups"])
 	}
 	return "", Exit(6, "usermod: user '"+name+"' does not exist")
 }
 
-// join adds an account to groups.
-func (h *Host) join(name, groups string) error {
+// joinGroups adds an account to a comma-separated list of groups.
+func (h *Host) joinGroups(name, groups string) error {
 	if groups == "" {
 		return nil
 	}
@@ -120,9 +119,9 @@ func (h *Host) join(name, groups string) error {
 	return nil
 }
 
-// options parses the arguments of useradd and similar programs: options with a
-// value, flags, and the name after "--".
-func options(args []string) (given map[string]string, name string) {
+// parseOptions parses the arguments of useradd and similar programs: options with a value, flags, and the name after
+// "--".
+func parseOptions(args []string) (given map[string]string, name string) {
 	given = map[string]string{}
 	flags := []string{"--system", "--no-create-home", "--append", "--create-home", "--user-group"}
 	for i := 0; i < len(args); i++ {

@@ -12,15 +12,15 @@ import (
 	"github.com/pgrun/pgrun/modules/apt"
 )
 
-// aptGet supports update, install and the options that modules use.
-func (h *Host) aptGet(c modules.Command) (string, error) {
-	verb, names := aptWords(c.Argv[1:])
+// fakeAptGet supports update, install and the options that modules use.
+func (h *Host) fakeAptGet(c modules.Command) (string, error) {
+	verb, names := parseAptArgs(c.Argv[1:])
 	switch verb {
 	case "update":
 		h.Put("/var/lib/apt/lists/mirror_debian_dists_trixie_InRelease", "")
 		return "", nil
 	case "install":
-		if h.interrupted() {
+		if h.isDpkgInterrupted() {
 			return "", Exit(100, "E: dpkg was interrupted, you must manually run 'dpkg --configure -a' to correct the problem.")
 		}
 	default:
@@ -28,7 +28,7 @@ func (h *Host) aptGet(c modules.Command) (string, error) {
 	}
 	var wanted []Package
 	for _, word := range names {
-		p, err := h.offer(word)
+		p, err := h.findCandidate(word)
 		if err != nil {
 			return "", err
 		}
@@ -39,32 +39,32 @@ func (h *Host) aptGet(c modules.Command) (string, error) {
 			h.Put("/var/cache/apt/archives/"+apt.ArchiveName(p.Name, p.Version, cmp.Or(p.Arch, "amd64")), "")
 			continue
 		}
-		if h.damaged(p.Name) {
+		if h.isDamaged(p.Name) {
 			if !slices.Contains(c.Argv, "--reinstall") {
-				continue // apt believes that it is installed
+				continue // apt considers it installed
 			}
 			p.Status = ""
 		}
-		h.unpack(p)
+		h.unpackPackage(p)
 	}
 	return "", nil
 }
 
-// interrupted reports whether dpkg has left a journal.
-func (h *Host) interrupted() bool {
+// isDpkgInterrupted reports whether dpkg has left a journal.
+func (h *Host) isDpkgInterrupted() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return len(h.below("/var/lib/dpkg/updates")) > 0
+	return len(h.listChildren("/var/lib/dpkg/updates")) > 0
 }
 
-// damaged reports whether dpkg was interrupted while it unpacked a package.
-func (h *Host) damaged(name string) bool {
+// isDamaged reports whether dpkg was interrupted while unpacking a package.
+func (h *Host) isDamaged(name string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return strings.Contains(h.packages[name].Status, " reinstreq ")
 }
 
-func (h *Host) offer(word string) (Package, error) {
+func (h *Host) findCandidate(word string) (Package, error) {
 	name, version, pinned := strings.Cut(word, "=")
 	name, _, _ = strings.Cut(name, ":")
 	h.mu.Lock()
@@ -82,8 +82,8 @@ func (h *Host) offer(word string) (Package, error) {
 	return p, nil
 }
 
-// aptWords returns the verb and what follows it, without options.
-func aptWords(args []string) (verb string, names []string) {
+// parseAptArgs returns the subcommand and its arguments, without options.
+func parseAptArgs(args []string) (verb string, names []string) {
 	for i := 0; i < len(args); i++ {
 		switch {
 		case args[i] == "-o" || args[i] == "-t":
@@ -98,8 +98,8 @@ func aptWords(args []string) (verb string, names []string) {
 	return verb, names
 }
 
-func (h *Host) aptMark(c modules.Command) (string, error) {
-	verb, names := aptWords(c.Argv[1:])
+func (h *Host) fakeAptMark(c modules.Command) (string, error) {
+	verb, names := parseAptArgs(c.Argv[1:])
 	wanted := map[string]string{"hold": "hold", "unhold": "install"}[verb]
 	if wanted == "" {
 		return "", Exit(1, "E: Invalid operation "+verb)
@@ -118,9 +118,9 @@ func (h *Host) aptMark(c modules.Command) (string, error) {
 	return "", nil
 }
 
-// aptCache supports policy.
-func (h *Host) aptCache(c modules.Command) (string, error) {
-	verb, names := aptWords(c.Argv[1:])
+// fakeAptCache supports policy.
+func (h *Host) fakeAptCache(c modules.Command) (string, error) {
+	verb, names := parseAptArgs(c.Argv[1:])
 	if verb != "policy" {
 		return "", Exit(100, "E: Invalid operation "+verb)
 	}
@@ -138,12 +138,11 @@ func (h *Host) aptCache(c modules.Command) (string, error) {
 	return text.String(), nil
 }
 
-// dpkg supports --configure -a, and --set-selections without any. Both take up the
-// journal first.
-func (h *Host) dpkg(c modules.Command) (string, error) {
+// fakeDpkg supports --configure -a, and --set-selections with empty input. Both merge the journal first.
+func (h *Host) fakeDpkg(c modules.Command) (string, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, name := range h.below("/var/lib/dpkg/updates") {
+	for _, name := range h.listChildren("/var/lib/dpkg/updates") {
 		delete(h.files, "/var/lib/dpkg/updates/"+name)
 	}
 	if slices.Contains(c.Argv, "--set-selections") {
@@ -174,15 +173,15 @@ type Package struct {
 	Users   []string // accounts with a group of the same name
 }
 
-// Install puts packages on the machine without recording it.
+// Install installs packages without logging a change.
 func (h *Host) Install(packages ...Package) {
 	for _, p := range packages {
-		h.unpack(p)
+		h.unpackPackage(p)
 	}
 }
 
-// Offer adds packages to the machine's package sources: apt-get installs only those.
-// It also makes the package lists fresh.
+// Offer adds packages to the machine's package sources; apt-get can install only these. It also marks the package lists
+// as fresh.
 func (h *Host) Offer(packages ...Package) {
 	h.Put("/var/lib/apt/lists/mirror_debian_dists_trixie_InRelease", "")
 	h.mu.Lock()
@@ -192,7 +191,7 @@ func (h *Host) Offer(packages ...Package) {
 	}
 }
 
-func (h *Host) unpack(p Package) {
+func (h *Host) unpackPackage(p Package) {
 	for name, content := range p.Files {
 		h.Put(name, content)
 	}
@@ -200,8 +199,8 @@ func (h *Host) unpack(p Package) {
 		h.Put(unitFile(unit), "[Unit]\n")
 	}
 	for _, user := range p.Users {
-		_, _ = h.groupadd(modules.Command{Argv: []string{"groupadd", "--system", user}})
-		_, _ = h.useradd(modules.Command{Argv: []string{"useradd", "--system", "--gid", user, user}})
+		_, _ = h.fakeGroupadd(modules.Command{Argv: []string{"groupadd", "--system", user}})
+		_, _ = h.fakeUseradd(modules.Command{Argv: []string{"useradd", "--system", "--gid", user, user}})
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -213,23 +212,23 @@ func (h *Host) unpack(p Package) {
 	h.packages[p.Name] = p
 }
 
-// status writes the package table as dpkg does.
-func (h *Host) status() string {
+// renderStatus formats the package table as dpkg's status file.
+func (h *Host) renderStatus() string {
 	var text strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(h.packages)) {
 		p := h.packages[name]
 		fmt.Fprintf(&text, "Package: %s\nStatus: %s\nArchitecture: %s\nVersion: %s\n%sDescription: %s\n of the fake host\n\n",
-			p.Name, p.Status, p.Arch, p.Version, p.conffiles(), p.Name)
+			p.Name, p.Status, p.Arch, p.Version, p.renderConffiles(), p.Name)
 	}
 	return text.String()
 }
 
-// conffiles lists the package's files below /etc, as dpkg does.
-func (p Package) conffiles() string {
+// renderConffiles lists the package's files under /etc, as dpkg does.
+func (p Package) renderConffiles() string {
 	lines := ""
 	for _, name := range slices.Sorted(maps.Keys(p.Files)) {
 		if strings.HasPrefix(name, "/etc/") {
-			lines += fmt.Sprintf(" %s %x\n", name, md5.Sum([]byte(p.Files[name]))) // as dpkg has it
+			lines += fmt.Sprintf(" %s %x\n", name, md5.Sum([]byte(p.Files[name]))) // dpkg uses MD5
 		}
 	}
 	if lines == "" {

@@ -13,29 +13,28 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Answer is what a scripted command does. A *modules.ExitError (see Exit) is
-// a command that failed; its argv is filled in.
+// Answer is a stub for a command. It returns a *modules.ExitError (see Exit) to simulate a failure; the error's Argv is
+// filled in automatically.
 type Answer func(c modules.Command) (stdout string, err error)
 
-type answer struct {
+type commandStub struct {
 	prefix []string
-	give   Answer
+	run    Answer
 }
 
-// Answer scripts the commands whose argv begins with the prefix, for Query and
-// Exec. The latest script that matches is used.
-func (h *Host) Answer(give Answer, prefix ...string) {
+// Answer stubs the commands whose argv begins with prefix, for Query and Exec. The most recent matching stub is used.
+func (h *Host) Answer(stub Answer, prefix ...string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.answers = append(h.answers, answer{prefix, give})
+	h.commandStubs = append(h.commandStubs, commandStub{prefix, stub})
 }
 
-// Say scripts a command that prints a text and succeeds.
+// Say stubs a command that prints stdout and succeeds.
 func (h *Host) Say(stdout string, prefix ...string) {
 	h.Answer(func(modules.Command) (string, error) { return stdout, nil }, prefix...)
 }
 
-// Fail scripts a command that exits with a code.
+// Fail stubs a command that fails with an exit code.
 func (h *Host) Fail(code int, stderr string, prefix ...string) {
 	h.Answer(func(modules.Command) (string, error) { return "", Exit(code, stderr) }, prefix...)
 }
@@ -43,10 +42,10 @@ func (h *Host) Fail(code int, stderr string, prefix ...string) {
 // Exit is the error of a command that exited with a code.
 func Exit(code int, stderr string) error { return &modules.ExitError{Code: code, Stderr: stderr} }
 
-func (h *Host) find(argv []string) Answer {
-	for _, a := range slices.Backward(h.answers) {
+func (h *Host) findStub(argv []string) Answer {
+	for _, a := range slices.Backward(h.commandStubs) {
 		if len(argv) >= len(a.prefix) && slices.Equal(argv[:len(a.prefix)], a.prefix) {
-			return a.give
+			return a.run
 		}
 	}
 	return nil
@@ -59,39 +58,39 @@ func (h *Host) Query(_ context.Context, c modules.Command) (*modules.Result, err
 		return nil, err
 	}
 	h.mu.Lock()
-	give := h.find(c.Argv)
+	stub := h.findStub(c.Argv)
 	h.mu.Unlock()
-	if give == nil {
-		give = h.builtin(c)
+	if stub == nil {
+		stub = h.builtinStub(c)
 	}
-	if give == nil {
-		return nil, missing(c.Argv)
+	if stub == nil {
+		return nil, notInstalledError(c.Argv)
 	}
-	return finish(c.Argv, give, c)
+	return runStub(c.Argv, stub, c)
 }
 
 // Exec implements modules.Host.
 func (h *Host) Exec(_ context.Context, c modules.Command) (*modules.Result, error) {
-	c.Argv = unwrap(c.Argv)
+	c.Argv = stripSystemdRun(c.Argv)
 	if len(c.Argv) == 0 {
 		return nil, errors.New("no command")
 	}
 	h.mu.Lock()
-	give := h.find(c.Argv)
-	h.tick()
+	stub := h.findStub(c.Argv)
+	h.advanceClock()
 	h.recordCommand(c)
 	h.mu.Unlock()
-	if give == nil {
-		give = h.builtin(c)
+	if stub == nil {
+		stub = h.builtinStub(c)
 	}
-	if give == nil {
-		return nil, missing(c.Argv)
+	if stub == nil {
+		return nil, notInstalledError(c.Argv)
 	}
-	return finish(c.Argv, give, c)
+	return runStub(c.Argv, stub, c)
 }
 
-// unwrap removes the systemd-run that a command is wrapped in.
-func unwrap(argv []string) []string {
+// stripSystemdRun removes a systemd-run wrapper from a command.
+func stripSystemdRun(argv []string) []string {
 	if len(argv) > 0 && argv[0] == "systemd-run" {
 		if i := slices.Index(argv, "--"); i >= 0 {
 			return argv[i+1:]
@@ -100,13 +99,14 @@ func unwrap(argv []string) []string {
 	return argv
 }
 
-func missing(argv []string) error {
-	return fmt.Errorf("%s is not installed: %w (the fake host has no answer for: %s)", argv[0], fs.ErrNotExist, words(argv))
+func notInstalledError(argv []string) error {
+	return fmt.Errorf("%s is not installed: %w (the fake host has no stub for: %s)", argv[0], fs.ErrNotExist,
+		quoteArgv(argv))
 }
 
-func finish(argv []string, give Answer, c modules.Command) (*modules.Result, error) {
+func runStub(argv []string, stub Answer, c modules.Command) (*modules.Result, error) {
 	c.Stdin = bytes.Clone(c.Stdin)
-	stdout, err := give(c)
+	stdout, err := stub(c)
 	result := &modules.Result{Stdout: []byte(stdout)}
 	var exit *modules.ExitError
 	if errors.As(err, &exit) {
@@ -121,38 +121,38 @@ func finish(argv []string, give Answer, c modules.Command) (*modules.Result, err
 	return result, nil
 }
 
-// builtin returns the machine's own answer to a command that modules use.
-func (h *Host) builtin(c modules.Command) Answer {
+// builtinStub returns the built-in stub for a command that modules use.
+func (h *Host) builtinStub(c modules.Command) Answer {
 	tools := map[string]Answer{
-		"apt-get":                         h.aptGet,
-		"apt-mark":                        h.aptMark,
-		"apt-cache":                       h.aptCache,
-		"dpkg":                            h.dpkg,
-		"cmp":                             h.cmp,
-		"head":                            h.head,
-		"tail":                            h.tail,
-		"groupadd":                        h.groupadd,
-		"useradd":                         h.useradd,
-		"usermod":                         h.usermod,
-		"/usr/lib/systemd/systemd-sysctl": h.sysctl,
+		"apt-get":                         h.fakeAptGet,
+		"apt-mark":                        h.fakeAptMark,
+		"apt-cache":                       h.fakeAptCache,
+		"dpkg":                            h.fakeDpkg,
+		"cmp":                             h.fakeCmp,
+		"head":                            h.fakeHead,
+		"tail":                            h.fakeTail,
+		"groupadd":                        h.fakeGroupadd,
+		"useradd":                         h.fakeUseradd,
+		"usermod":                         h.fakeUsermod,
+		"/usr/lib/systemd/systemd-sysctl": h.fakeSysctl,
 	}
 	return tools[strings.TrimPrefix(c.Argv[0], "/usr/bin/")]
 }
 
-// cmp supports --silent FILE FILE.
-func (h *Host) cmp(c modules.Command) (string, error) {
+// fakeCmp supports --silent FILE FILE.
+func (h *Host) fakeCmp(c modules.Command) (string, error) {
 	if len(c.Argv) != 4 || h.Content(c.Argv[2]) != h.Content(c.Argv[3]) {
 		return "", Exit(1, "")
 	}
 	return "", nil
 }
 
-// head supports -c NUMBER FILE.
-func (h *Host) head(c modules.Command) (string, error) {
+// fakeHead supports -c NUMBER FILE.
+func (h *Host) fakeHead(c modules.Command) (string, error) {
 	if len(c.Argv) != 4 || c.Argv[1] != "-c" {
 		return "", Exit(1, "head: the fake host does not know this")
 	}
-	most, err := strconv.Atoi(c.Argv[2])
+	limit, err := strconv.Atoi(c.Argv[2])
 	if err != nil {
 		return "", Exit(1, "head: invalid number of bytes")
 	}
@@ -160,12 +160,12 @@ func (h *Host) head(c modules.Command) (string, error) {
 		return "", Exit(1, "head: "+err.Error())
 	}
 	text := h.Content(c.Argv[3])
-	return text[:min(most, len(text))], nil
+	return text[:min(limit, len(text))], nil
 }
 
-// tail supports -c NUMBER FILE.
-func (h *Host) tail(c modules.Command) (string, error) {
-	most, err := strconv.Atoi(c.Argv[2])
+// fakeTail supports -c NUMBER FILE.
+func (h *Host) fakeTail(c modules.Command) (string, error) {
+	limit, err := strconv.Atoi(c.Argv[2])
 	if err != nil {
 		return "", Exit(1, "tail: invalid number of bytes")
 	}
@@ -173,5 +173,5 @@ func (h *Host) tail(c modules.Command) (string, error) {
 		return "", Exit(1, "tail: "+err.Error())
 	}
 	text := h.Content(c.Argv[3])
-	return text[max(0, len(text)-most):], nil
+	return text[max(0, len(text)-limit):], nil
 }

@@ -20,19 +20,18 @@ type file struct {
 	data         string
 	target       string
 	modified     time.Time
-	changed      time.Time // where it is not modified
+	changed      time.Time // ctime, if it differs from modified
 }
 
-// Put places a file and its folders without recording it. Only the first attributes
-// are used.
+// Put creates a file and its parent directories without logging a change. Only the first element of a is used.
 func (h *Host) Put(name, content string, a ...modules.Attributes) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.parents(name)
-	h.files[path.Clean(name)] = h.fresh(0o644, append(a, modules.Attributes{})[0], content)
+	h.makeParents(name)
+	h.files[path.Clean(name)] = h.newFile(0o644, append(a, modules.Attributes{})[0], content)
 }
 
-// PutBack places a file as somebody does who has kept its time (cp -p, mv).
+// PutBack restores a file with its old modification time, like cp -p or mv.
 func (h *Host) PutBack(name, content string, modified time.Time) {
 	h.Put(name, content)
 	h.mu.Lock()
@@ -41,48 +40,48 @@ func (h *Host) PutBack(name, content string, modified time.Time) {
 	f.modified, f.changed = modified, f.modified
 }
 
-// PutDir places a folder without recording it.
+// PutDir creates a directory without logging a change.
 func (h *Host) PutDir(name string, a modules.Attributes) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.parents(name)
-	h.files[path.Clean(name)] = h.fresh(fs.ModeDir|0o755, a, "")
+	h.makeParents(name)
+	h.files[path.Clean(name)] = h.newFile(fs.ModeDir|0o755, a, "")
 }
 
-// PutLink places a symbolic link without recording it.
+// PutLink creates a symbolic link without logging a change.
 func (h *Host) PutLink(name, target string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.parents(name)
-	link := h.fresh(fs.ModeSymlink|0o777, modules.Attributes{}, "")
+	h.makeParents(name)
+	link := h.newFile(fs.ModeSymlink|0o777, modules.Attributes{}, "")
 	link.target = target
 	h.files[path.Clean(name)] = link
 }
 
-// Delete removes a file without recording it.
+// Delete removes a file without logging a change.
 func (h *Host) Delete(name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.files, path.Clean(name))
 }
 
-// Content returns a file's content; "" when there is none.
+// Content returns a file's content, or "" if the file does not exist.
 func (h *Host) Content(name string) string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if f := h.files[h.resolve(name)]; f != nil {
+	if f := h.files[h.resolvePath(name)]; f != nil {
 		return f.data
 	}
 	return ""
 }
 
-func (h *Host) fresh(mode fs.FileMode, a modules.Attributes, content string) *file {
-	f := &file{mode: mode, owner: "root", group: "root", data: content, modified: h.tick()}
-	f.set(a)
+func (h *Host) newFile(mode fs.FileMode, a modules.Attributes, content string) *file {
+	f := &file{mode: mode, owner: "root", group: "root", data: content, modified: h.advanceClock()}
+	f.setAttributes(a)
 	return f
 }
 
-func (f *file) set(a modules.Attributes) {
+func (f *file) setAttributes(a modules.Attributes) {
 	if a.Owner != "" {
 		f.owner = a.Owner
 	}
@@ -99,40 +98,40 @@ func (f *file) set(a modules.Attributes) {
 	}
 }
 
-func (h *Host) parents(name string) {
-	for folder := path.Dir(path.Clean(name)); h.files[folder] == nil; folder = path.Dir(folder) {
-		h.files[folder] = h.fresh(fs.ModeDir|0o755, modules.Attributes{}, "")
+func (h *Host) makeParents(name string) {
+	for dir := path.Dir(path.Clean(name)); h.files[dir] == nil; dir = path.Dir(dir) {
+		h.files[dir] = h.newFile(fs.ModeDir|0o755, modules.Attributes{}, "")
 	}
 }
 
-// resolve follows all links in a path.
-func (h *Host) resolve(name string) string {
+// resolvePath follows all links in a path.
+func (h *Host) resolvePath(name string) string {
 	name = path.Clean(name)
 	for range 20 {
-		folder := h.resolveFolder(name)
-		name = path.Join(folder, path.Base(name))
+		dir := h.resolveParent(name)
+		name = path.Join(dir, path.Base(name))
 		f := h.files[name]
 		if f == nil || f.mode&fs.ModeSymlink == 0 {
 			break
 		}
-		name = absolute(folder, f.target)
+		name = absolutePath(dir, f.target)
 	}
 	return name
 }
 
-func (h *Host) resolveFolder(name string) string {
-	folder := path.Dir(name)
-	if folder == "/" {
-		return folder
+func (h *Host) resolveParent(name string) string {
+	dir := path.Dir(name)
+	if dir == "/" {
+		return dir
 	}
-	return h.resolve(folder)
+	return h.resolvePath(dir)
 }
 
-func absolute(folder, target string) string {
+func absolutePath(dir, target string) string {
 	if path.IsAbs(target) {
 		return path.Clean(target)
 	}
-	return path.Join(folder, target)
+	return path.Join(dir, target)
 }
 
 func pathError(op, name string, err error) error { return &fs.PathError{Op: op, Path: name, Err: err} }
@@ -141,7 +140,7 @@ func pathError(op, name string, err error) error { return &fs.PathError{Op: op, 
 func (h *Host) Lstat(_ context.Context, name string) (*modules.Stat, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f := h.files[h.place(name)]
+	f := h.files[h.resolveNoFollow(name)]
 	if f == nil {
 		return nil, pathError("lstat", name, fs.ErrNotExist)
 	}
@@ -154,19 +153,20 @@ func (h *Host) Lstat(_ context.Context, name string) (*modules.Stat, error) {
 		uid = 0
 	}
 	return &modules.Stat{
-		Mode: f.mode, Owner: f.owner, Group: f.group, UID: uid, GID: -1, Size: int64(len(h.data(name, f))), ModTime: f.modified, Changed: changed, Target: f.target,
+		Mode: f.mode, Owner: f.owner, Group: f.group, UID: uid, GID: -1, Size: int64(len(h.fileData(name, f))),
+		ModTime: f.modified, Changed: changed, Target: f.target,
 	}, nil
 }
 
-// place follows the links in a path, except one at its end.
-func (h *Host) place(name string) string {
+// resolveNoFollow follows the links in a path, except in the last component.
+func (h *Host) resolveNoFollow(name string) string {
 	name = path.Clean(name)
-	return path.Join(h.resolveFolder(name), path.Base(name))
+	return path.Join(h.resolveParent(name), path.Base(name))
 }
 
-func (h *Host) data(name string, f *file) string {
+func (h *Host) fileData(name string, f *file) string {
 	if path.Clean(name) == "/var/lib/dpkg/status" && f.data == "" {
-		return h.status()
+		return h.renderStatus()
 	}
 	return f.data
 }
@@ -175,7 +175,7 @@ func (h *Host) data(name string, f *file) string {
 func (h *Host) ReadFile(_ context.Context, name string, limit int64) ([]byte, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f := h.files[h.resolve(name)]
+	f := h.files[h.resolvePath(name)]
 	if f == nil {
 		return nil, pathError("open", name, fs.ErrNotExist)
 	}
@@ -185,7 +185,7 @@ func (h *Host) ReadFile(_ context.Context, name string, limit int64) ([]byte, er
 	if limit == 0 {
 		limit = 1 << 20
 	}
-	data := h.data(name, f)
+	data := h.fileData(name, f)
 	if int64(len(data)) > limit {
 		return nil, fmt.Errorf("%s: larger than %d bytes", name, limit)
 	}
@@ -196,21 +196,21 @@ func (h *Host) ReadFile(_ context.Context, name string, limit int64) ([]byte, er
 func (h *Host) ReadDir(_ context.Context, name string) ([]string, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	folder := h.resolve(name)
-	f := h.files[folder]
+	dir := h.resolvePath(name)
+	f := h.files[dir]
 	if f == nil {
 		return nil, pathError("open", name, fs.ErrNotExist)
 	}
 	if !f.mode.IsDir() {
 		return nil, pathError("readdir", name, syscall.ENOTDIR)
 	}
-	return h.below(folder), nil
+	return h.listChildren(dir), nil
 }
 
-func (h *Host) below(folder string) []string {
+func (h *Host) listChildren(dir string) []string {
 	names := []string{}
 	for other := range maps.Keys(h.files) {
-		if other != "/" && path.Dir(other) == folder {
+		if other != "/" && path.Dir(other) == dir {
 			names = append(names, path.Base(other))
 		}
 	}
@@ -218,13 +218,13 @@ func (h *Host) below(folder string) []string {
 	return names
 }
 
-// Tree lists all files below a folder, sorted, for assertions about leftovers.
-func (h *Host) Tree(folder string) []string {
+// Tree lists all files under a directory, sorted, for assertions about leftover files.
+func (h *Host) Tree(dir string) []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	var names []string
 	for name := range maps.Keys(h.files) {
-		if strings.HasPrefix(name, strings.TrimSuffix(folder, "/")+"/") {
+		if strings.HasPrefix(name, strings.TrimSuffix(dir, "/")+"/") {
 			names = append(names, name)
 		}
 	}

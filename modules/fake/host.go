@@ -1,10 +1,8 @@
-// Package fake is a machine in memory: a modules.Host for tests. It begins as
-// a bare Debian machine. Tests arrange it with Put, Install, SetUnit, Answer and
-// Serve, and compare the changes in Log with golden files.
+// Package fake is an in-memory modules.Host for tests. It starts as a bare Debian machine. Tests set it up with Put,
+// Install, SetUnit, Answer and Serve, and compare the changes in Log with golden files.
 //
-// It has its own version of the programs that modules need, such as apt-get and
-// systemd-sysctl. Tests must script the others: any other command is not installed,
-// and any other URL refuses the connection.
+// It simulates the programs that modules need, such as apt-get and systemd-sysctl. Tests must stub everything else:
+// other commands are reported as not installed, and connections to other URLs are refused.
 package fake
 
 import (
@@ -17,28 +15,27 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Host is a machine in memory. It may be used by several goroutines.
+// Host is an in-memory machine. It is safe for concurrent use.
 type Host struct {
-	mu       sync.Mutex
-	files    map[string]*file
-	packages map[string]Package // installed
-	offered  map[string]Package // in the package sources
-	units    map[string]*modules.Unit
-	unmasked map[string]string // the state of masked units before
-	jobs     map[string]func(verb string) error
-	answers  []answer
-	replies  []reply
-	log      []string
+	mu           sync.Mutex
+	files        map[string]*file
+	packages     map[string]Package // installed
+	offered      map[string]Package // in the package sources
+	units        map[string]*modules.Unit
+	unmasked     map[string]string // the state of each masked unit before it was masked
+	jobs         map[string]func(verb string) error
+	commandStubs []commandStub
+	requestStubs []requestStub
+	log          []string
 
 	announced map[string]func() []byte
 	clock     time.Time
-	starts    int // so that every invocation has its own number
+	starts    int // counter that makes invocation IDs unique
 }
 
 var _ modules.Host = (*Host)(nil)
 
-// New returns a bare Debian machine: the usual folders, root's account, no
-// packages, no units.
+// New returns a bare Debian machine with the usual directories and the root account, but no packages or units.
 func New() *Host {
 	h := &Host{
 		files:     map[string]*file{},
@@ -50,8 +47,8 @@ func New() *Host {
 		announced: map[string]func() []byte{},
 		clock:     time.Now().Add(-time.Hour), // so that no file is from the future
 	}
-	for _, folder := range folders() {
-		h.PutDir(folder, modules.Attributes{})
+	for _, dir := range defaultDirs() {
+		h.PutDir(dir, modules.Attributes{})
 	}
 	h.Put("/etc/passwd", "root:x:0:0:root:/root:/bin/bash\n")
 	h.Put("/etc/group", "root:x:0:\n")
@@ -61,7 +58,7 @@ func New() *Host {
 	return h
 }
 
-func folders() []string {
+func defaultDirs() []string {
 	return []string{
 		"/etc/apt/apt.conf.d", "/etc/apt/keyrings", "/etc/apt/preferences.d", "/etc/apt/sources.list.d",
 		"/etc/default", "/etc/logrotate.d", "/etc/modules-load.d", "/etc/security/limits.d", "/etc/ssl/certs",
@@ -80,13 +77,13 @@ func (h *Host) Now() time.Time {
 	return h.clock
 }
 
-func (h *Host) tick() time.Time {
+func (h *Host) advanceClock() time.Time {
 	h.clock = h.clock.Add(time.Second)
 	return h.clock
 }
 
-// Log returns the changes since ClearLog, in order. Each has one line, followed by
-// the written text with "  | " before each line.
+// Log returns the changes since ClearLog, in order. Each change is one line, followed by any written content with " | "
+// before each line.
 func (h *Host) Log() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -100,7 +97,7 @@ func (h *Host) ClearLog() {
 	h.log = nil
 }
 
-func (h *Host) record(format string, args ...any) {
+func (h *Host) recordLine(format string, args ...any) {
 	h.log = append(h.log, fmt.Sprintf(format, args...)+"\n")
 }
 
@@ -117,8 +114,8 @@ func (h *Host) recordBody(body []byte) {
 	}
 }
 
-// words joins argv and quotes where needed, so that the arguments can be told apart.
-func words(argv []string) string {
+// quoteArgv joins argv, quoting where needed to keep the arguments distinct.
+func quoteArgv(argv []string) string {
 	quoted := make([]string, len(argv))
 	for i, word := range argv {
 		quoted[i] = word
@@ -130,13 +127,13 @@ func words(argv []string) string {
 }
 
 func (h *Host) recordCommand(c modules.Command) {
-	line := "exec " + words(c.Argv)
+	line := "exec " + quoteArgv(c.Argv)
 	if c.User != "" {
-		line = "exec as " + c.User + " " + words(c.Argv)
+		line = "exec as " + c.User + " " + quoteArgv(c.Argv)
 	}
-	h.record("%s", line)
+	h.recordLine("%s", line)
 	for _, variable := range c.Env {
-		h.record("  env %s", variable)
+		h.recordLine("  env %s", variable)
 	}
 	h.recordBody(c.Stdin)
 }
@@ -152,28 +149,27 @@ func (h *Host) Announced(addr, path string) string {
 	return string(body())
 }
 
-// Announce implements modules.Host. Nothing listens: Announced has the answer.
+// Announce implements modules.Host. It opens no socket; use Announced to read the response.
 func (h *Host) Announce(ctx context.Context, addr, path string, _ modules.TLS, body func() []byte) (func(), error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.announced[addr+path] = body
-	h.record("announce http://%s%s", addr, path)
+	h.recordLine("announce http://%s%s", addr, path)
 	var once sync.Once
 	stop := func() {
 		once.Do(func() {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			delete(h.announced, addr+path)
-			h.record("announce no more http://%s%s", addr, path)
+			h.recordLine("announce no more http://%s%s", addr, path)
 		})
 	}
 	context.AfterFunc(ctx, stop)
 	return stop, nil
 }
 
-// sysctl applies a file of /etc/sysctl.d. Like systemd's, it ignores keys that the
-// kernel does not have or that are read-only.
-func (h *Host) sysctl(c modules.Command) (string, error) {
+// fakeSysctl applies a file in /etc/sysctl.d. Like systemd-sysctl, it ignores missing and read-only keys.
+func (h *Host) fakeSysctl(c modules.Command) (string, error) {
 	for line := range strings.Lines(h.Content(c.Argv[len(c.Argv)-1])) {
 		key, value, ok := strings.Cut(line, "=")
 		if !ok || strings.HasPrefix(line, "#") {

@@ -10,72 +10,70 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-type reply struct {
+type requestStub struct {
 	method, url string
-	give        func(modules.Request) (*modules.Response, error)
+	respond     func(modules.Request) (*modules.Response, error)
 }
 
-// Handle scripts the requests with a method and a URL; a URL that ends in *
-// matches all that begin like it, and the method * matches any. The latest script that
-// matches is used.
-func (h *Host) Handle(method, url string, give func(modules.Request) (*modules.Response, error)) {
+// Handle stubs requests by method and URL. A URL that ends in * matches by prefix, and the method * matches any method.
+// The most recent matching stub is used.
+func (h *Host) Handle(method, url string, stub func(modules.Request) (*modules.Response, error)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.replies = append(h.replies, reply{method, url, give})
+	h.requestStubs = append(h.requestStubs, requestStub{method, url, stub})
 }
 
-// Serve scripts a fixed answer.
+// Serve stubs a fixed response.
 func (h *Host) Serve(method, url string, status int, body string) {
 	h.Handle(method, url, func(modules.Request) (*modules.Response, error) {
 		return &modules.Response{Status: status, Header: map[string]string{}, Body: []byte(body)}, nil
 	})
 }
 
-// Get implements modules.Reader. A URL without a script refuses the
-// connection.
+// Get implements modules.Reader. Connections to a URL without a stub are refused.
 func (h *Host) Get(_ context.Context, r modules.Request) (*modules.Response, error) {
-	r.Method = method(r)
+	r.Method = requestMethod(r)
 	if err := modules.ReadOnlyRequest(r); err != nil {
 		return nil, err
 	}
-	return h.request(r)
+	return h.serveRequest(r)
 }
 
 // Send implements modules.Host.
 func (h *Host) Send(_ context.Context, r modules.Request) (*modules.Response, error) {
-	r.Method = method(r)
+	r.Method = requestMethod(r)
 	h.mu.Lock()
-	h.tick()
-	h.record("send %s %s", r.Method, r.URL)
+	h.advanceClock()
+	h.recordLine("send %s %s", r.Method, r.URL)
 	h.recordBody(r.Body)
 	h.mu.Unlock()
-	return h.request(r)
+	return h.serveRequest(r)
 }
 
-func method(r modules.Request) string {
+func requestMethod(r modules.Request) string {
 	if r.Method == "" {
 		return "GET"
 	}
 	return r.Method
 }
 
-func (h *Host) request(r modules.Request) (*modules.Response, error) {
+func (h *Host) serveRequest(r modules.Request) (*modules.Response, error) {
 	h.mu.Lock()
-	var give func(modules.Request) (*modules.Response, error)
-	for _, known := range slices.Backward(h.replies) {
-		if (known.method == "*" || known.method == r.Method) && matches(known.url, r.URL) {
-			give = known.give
+	var stub func(modules.Request) (*modules.Response, error)
+	for _, known := range slices.Backward(h.requestStubs) {
+		if (known.method == "*" || known.method == r.Method) && matchesURL(known.url, r.URL) {
+			stub = known.respond
 			break
 		}
 	}
 	h.mu.Unlock()
-	if give == nil {
+	if stub == nil {
 		return nil, fmt.Errorf("%s %s: %w", r.Method, r.URL, syscall.ECONNREFUSED)
 	}
-	return give(r)
+	return stub(r)
 }
 
-func matches(pattern, url string) bool {
+func matchesURL(pattern, url string) bool {
 	if prefix, ok := strings.CutSuffix(pattern, "*"); ok {
 		return strings.HasPrefix(url, prefix)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// SetUnit arranges a unit without recording it.
+// SetUnit sets the state of a unit without logging a change.
 func (h *Host) SetUnit(u modules.Unit) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -24,19 +24,19 @@ func (h *Host) SetUnit(u modules.Unit) {
 		u.ActiveState = "inactive"
 	}
 	if u.ActiveState == "active" && u.InvocationID == "" {
-		h.begin(&u)
+		h.startInvocation(&u)
 	}
 	h.units[u.Name] = &u
 }
 
-// NothingDone is an answer of OnJob: systemd reports success but does nothing,
-// because a condition of the unit is not met.
+// NothingDone can be returned by an OnJob function. It simulates a job that succeeds without doing anything because a
+// condition of the unit is not met.
 type NothingDone struct{}
 
 func (NothingDone) Error() string { return "nothing was done" }
 
-// OnJob sets a function that is called before each job on a unit. Its error is that
-// of the job.
+// OnJob sets a function that is called before each job on a unit. If it returns an error, the job fails with that
+// error.
 func (h *Host) OnJob(unit string, ask func(verb string) error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -47,7 +47,7 @@ func (h *Host) OnJob(unit string, ask func(verb string) error) {
 func (h *Host) Unit(_ context.Context, name string) (*modules.Unit, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	u := *h.unit(modules.UnitName(name))
+	u := *h.lookupUnit(modules.UnitName(name))
 	u.DropIns = h.dropIns(u.Name)
 	return &u, nil
 }
@@ -57,8 +57,8 @@ func (h *Host) dropIns(unit string) []string {
 	var list []string
 	for place := range h.files {
 		for _, root := range []string{"/usr/lib", "/run", "/etc"} {
-			for _, folder := range []string{"service.d", unit + ".d"} {
-				if path.Dir(place) == root+"/systemd/system/"+folder && path.Ext(place) == ".conf" {
+			for _, dir := range []string{"service.d", unit + ".d"} {
+				if path.Dir(place) == root+"/systemd/system/"+dir && path.Ext(place) == ".conf" {
 					list = append(list, place)
 				}
 			}
@@ -68,13 +68,13 @@ func (h *Host) dropIns(unit string) []string {
 	return list
 }
 
-// unit returns a unit that was arranged or has a file.
-func (h *Host) unit(name string) *modules.Unit {
+// lookupUnit returns a unit that was set with SetUnit or has a unit file.
+func (h *Host) lookupUnit(name string) *modules.Unit {
 	if u := h.units[name]; u != nil {
 		return u
 	}
-	for _, folder := range []string{"/etc/systemd/system/", "/usr/lib/systemd/system/"} {
-		if h.files[folder+name] != nil {
+	for _, dir := range []string{"/etc/systemd/system/", "/usr/lib/systemd/system/"} {
+		if h.files[dir+name] != nil {
 			h.units[name] = &modules.Unit{
 				Name: name, LoadState: "loaded", ActiveState: "inactive", SubState: "dead", UnitFileState: "disabled",
 			}
@@ -103,7 +103,7 @@ func (h *Host) Job(_ context.Context, name, verb string) error {
 	if verb == "daemon-reload" {
 		name = ""
 	}
-	h.record("%s", strings.TrimSpace("job "+verb+" "+name))
+	h.recordLine("%s", strings.TrimSpace("job "+verb+" "+name))
 	ask := h.jobs[name]
 	h.mu.Unlock()
 	if ask != nil {
@@ -117,23 +117,23 @@ func (h *Host) Job(_ context.Context, name, verb string) error {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.tick()
+	h.advanceClock()
 	if verb == "daemon-reload" {
 		for _, u := range h.units {
 			u.NeedsReload = false
 		}
 		return nil
 	}
-	return h.job(h.unit(name), verb)
+	return h.applyJob(h.lookupUnit(name), verb)
 }
 
-func (h *Host) job(u *modules.Unit, verb string) error {
+func (h *Host) applyJob(u *modules.Unit, verb string) error {
 	verb = strings.TrimSuffix(verb, "-no-block")
-	if err := refusal(u, verb); err != nil {
+	if err := checkJob(u, verb); err != nil {
 		return fmt.Errorf("%s of %s failed: %w", verb, u.Name, err)
 	}
-	if verb == "restart" || verb == "start" && !underWay(u) {
-		h.begin(u)
+	if verb == "restart" || verb == "start" && !isStarted(u) {
+		h.startInvocation(u)
 	}
 	switch verb {
 	case "start":
@@ -151,12 +151,12 @@ func (h *Host) job(u *modules.Unit, verb string) error {
 	return nil
 }
 
-// underWay reports whether the unit is already starting.
-func underWay(u *modules.Unit) bool {
+// isStarted reports whether the unit is already active or starting.
+func isStarted(u *modules.Unit) bool {
 	return u.ActiveState == "active" || u.ActiveState == "activating" && !strings.HasPrefix(u.SubState, "auto-restart")
 }
 
-func refusal(u *modules.Unit, verb string) error {
+func checkJob(u *modules.Unit, verb string) error {
 	known := []string{"start", "restart", "stop", "reload", "enable", "disable", "mask", "unmask"}
 	switch {
 	case !slices.Contains(known, verb):
@@ -171,12 +171,12 @@ func refusal(u *modules.Unit, verb string) error {
 	return nil
 }
 
-func (h *Host) begin(u *modules.Unit) {
+func (h *Host) startInvocation(u *modules.Unit) {
 	h.starts++
 	u.ActiveState, u.SubState = "active", "running"
 	u.InvocationID = fmt.Sprintf("%032x", h.starts)
 	u.MainPID = 1000 + h.starts
-	u.Started = h.tick()
+	u.Started = h.advanceClock()
 }
 
 func unitFile(name string) string {

@@ -11,38 +11,37 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// WriteFile implements modules.Host. The validation command can be
-// scripted; without a script the content is valid.
+// WriteFile implements modules.Host. The validation command can be stubbed; without a stub, the content is valid.
 func (h *Host) WriteFile(_ context.Context, c modules.Content) error {
-	if err := h.validate(c); err != nil {
+	if err := h.validateContent(c); err != nil {
 		return err
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	place := h.place(c.Path)
-	if folder := h.files[path.Dir(place)]; folder == nil || !folder.mode.IsDir() {
+	place := h.resolveNoFollow(c.Path)
+	if dir := h.files[path.Dir(place)]; dir == nil || !dir.mode.IsDir() {
 		return pathError("write", c.Path, fs.ErrNotExist)
 	}
 	f := h.files[place]
 	switch {
 	case f == nil:
-		f = h.fresh(0o644, c.Attributes, "")
+		f = h.newFile(0o644, c.Attributes, "")
 	case !f.mode.IsRegular():
 		return pathError("write", c.Path, fmt.Errorf("is not a regular file (%s)", f.mode))
 	}
-	f.set(c.Attributes)
-	f.data, f.modified = string(c.Data), h.tick()
+	f.setAttributes(c.Attributes)
+	f.data, f.modified = string(c.Data), h.advanceClock()
 	h.files[place] = f
-	h.record("write %s %s:%s %04o", c.Path, f.owner, f.group, modules.Bits(f.mode))
+	h.recordLine("write %s %s:%s %04o", c.Path, f.owner, f.group, modules.Bits(f.mode))
 	h.recordBody(c.Data)
 	if len(c.Validate) > 0 {
-		h.record("  validated by %s", words(c.Validate))
+		h.recordLine("  validated by %s", quoteArgv(c.Validate))
 	}
 	h.noticeUnitFile(place)
 	return nil
 }
 
-func (h *Host) validate(c modules.Content) error {
+func (h *Host) validateContent(c modules.Content) error {
 	if len(c.Validate) == 0 {
 		return nil
 	}
@@ -52,12 +51,12 @@ func (h *Host) validate(c modules.Content) error {
 		argv[i] = strings.ReplaceAll(word, "{}", temporary)
 	}
 	h.mu.Lock()
-	give := h.find(argv)
+	stub := h.findStub(argv)
 	h.mu.Unlock()
-	if give == nil {
+	if stub == nil {
 		return nil
 	}
-	if _, err := finish(argv, give, modules.Command{Argv: argv, Stdin: c.Data, User: c.ValidateUser}); err != nil {
+	if _, err := runStub(argv, stub, modules.Command{Argv: argv, Stdin: c.Data, User: c.ValidateUser}); err != nil {
 		return fmt.Errorf("%s is not valid: %w", c.Path, err)
 	}
 	return nil
@@ -67,18 +66,18 @@ func (h *Host) validate(c modules.Content) error {
 func (h *Host) MakeDir(_ context.Context, name string, a modules.Attributes) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	place := h.resolve(name)
+	place := h.resolvePath(name)
 	f := h.files[place]
 	if f == nil {
-		h.parents(place)
-		f = h.fresh(fs.ModeDir|0o755, a, "")
+		h.makeParents(place)
+		f = h.newFile(fs.ModeDir|0o755, a, "")
 		h.files[place] = f
 	}
 	if !f.mode.IsDir() {
 		return pathError("mkdir", name, syscall.ENOTDIR)
 	}
-	f.set(a)
-	h.record("mkdir %s %s:%s %04o", name, f.owner, f.group, modules.Bits(f.mode))
+	f.setAttributes(a)
+	h.recordLine("mkdir %s %s:%s %04o", name, f.owner, f.group, modules.Bits(f.mode))
 	return nil
 }
 
@@ -86,17 +85,17 @@ func (h *Host) MakeDir(_ context.Context, name string, a modules.Attributes) err
 func (h *Host) Link(_ context.Context, name, target string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	place := h.place(name)
-	if folder := h.files[path.Dir(place)]; folder == nil || !folder.mode.IsDir() {
+	place := h.resolveNoFollow(name)
+	if dir := h.files[path.Dir(place)]; dir == nil || !dir.mode.IsDir() {
 		return pathError("symlink", name, fs.ErrNotExist)
 	}
 	if f := h.files[place]; f != nil && f.mode.IsDir() {
 		return pathError("symlink", name, syscall.EISDIR)
 	}
-	link := h.fresh(fs.ModeSymlink|0o777, modules.Attributes{}, "")
+	link := h.newFile(fs.ModeSymlink|0o777, modules.Attributes{}, "")
 	link.target = target
 	h.files[place] = link
-	h.record("link %s -> %s", name, target)
+	h.recordLine("link %s -> %s", name, target)
 	h.noticeUnitFile(place)
 	return nil
 }
@@ -105,13 +104,13 @@ func (h *Host) Link(_ context.Context, name, target string) error {
 func (h *Host) SetAttributes(_ context.Context, name string, a modules.Attributes) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f := h.files[h.place(name)]
+	f := h.files[h.resolveNoFollow(name)]
 	if f == nil {
 		return pathError("chmod", name, fs.ErrNotExist)
 	}
-	f.set(a)
-	h.tick()
-	h.record("attributes %s %s:%s %04o", name, f.owner, f.group, modules.Bits(f.mode))
+	f.setAttributes(a)
+	h.advanceClock()
+	h.recordLine("attributes %s %s:%s %04o", name, f.owner, f.group, modules.Bits(f.mode))
 	return nil
 }
 
@@ -119,16 +118,16 @@ func (h *Host) SetAttributes(_ context.Context, name string, a modules.Attribute
 func (h *Host) Remove(_ context.Context, name string) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	place := h.place(name)
+	place := h.resolveNoFollow(name)
 	if h.files[place] == nil {
 		return nil
 	}
-	if h.files[place].mode.IsDir() && len(h.below(place)) > 0 {
+	if h.files[place].mode.IsDir() && len(h.listChildren(place)) > 0 {
 		return pathError("remove", name, syscall.ENOTEMPTY)
 	}
 	delete(h.files, place)
-	h.tick()
-	h.record("remove %s", name)
+	h.advanceClock()
+	h.recordLine("remove %s", name)
 	h.noticeUnitFile(place)
 	return nil
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// accounts are the users and groups of this machine. Their files are read again
-// when they change, since packages add accounts while pgrun runs.
+// accounts caches the users and groups of this machine. The files are reread when they change, because packages add
+// accounts while pgrun runs.
 type accounts struct {
 	mu     sync.Mutex
 	read   [2]time.Time
@@ -40,7 +40,7 @@ func (a *accounts) refresh() {
 	}
 }
 
-func (a *accounts) user(uid uint32) string {
+func (a *accounts) userName(uid uint32) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.refresh()
@@ -52,7 +52,7 @@ func (a *accounts) user(uid uint32) string {
 	return strconv.Itoa(int(uid))
 }
 
-func (a *accounts) group(gid uint32) string {
+func (a *accounts) groupName(gid uint32) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.refresh()
@@ -64,8 +64,8 @@ func (a *accounts) group(gid uint32) string {
 	return strconv.Itoa(int(gid))
 }
 
-// account returns a user by name, and the user's groups.
-func (a *accounts) account(name string) (user modules.Account, groups []uint32, err error) {
+// lookupUser returns a user and the user's supplementary groups.
+func (a *accounts) lookupUser(name string) (user modules.Account, groups []uint32, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.refresh()
@@ -85,26 +85,26 @@ func (a *accounts) account(name string) (user modules.Account, groups []uint32, 
 	return user, nil, fmt.Errorf("there is no user %q", name)
 }
 
-// numbers returns the numbers of owner and group; -1 leaves them as they are.
-func (a *accounts) numbers(attributes modules.Attributes) (uid, gid int, err error) {
+// resolveIDs returns the UID and GID for the attributes; -1 means unchanged.
+func (a *accounts) resolveIDs(attributes modules.Attributes) (uid, gid int, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.refresh()
 	uid, gid = -1, -1
 	if attributes.Owner != "" {
-		if uid, err = a.uid(attributes.Owner); err != nil {
+		if uid, err = a.lookupUID(attributes.Owner); err != nil {
 			return 0, 0, err
 		}
 	}
 	if attributes.Group != "" {
-		if gid, err = a.gid(attributes.Group); err != nil {
+		if gid, err = a.lookupGID(attributes.Group); err != nil {
 			return 0, 0, err
 		}
 	}
 	return uid, gid, nil
 }
 
-func (a *accounts) uid(name string) (int, error) {
+func (a *accounts) lookupUID(name string) (int, error) {
 	for _, u := range a.users {
 		if u.Name == name {
 			return u.UID, nil
@@ -116,7 +116,7 @@ func (a *accounts) uid(name string) (int, error) {
 	return 0, fmt.Errorf("there is no user %q", name)
 }
 
-func (a *accounts) gid(name string) (int, error) {
+func (a *accounts) lookupGID(name string) (int, error) {
 	for _, g := range a.groups {
 		if g.Name == name {
 			return g.GID, nil

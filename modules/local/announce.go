@@ -18,10 +18,10 @@ import (
 
 // Announce implements modules.Host.
 func (h *Host) Announce(ctx context.Context, addr, path string, t modules.TLS, body func() []byte) (func(), error) {
-	if err := begin(ctx); err != nil {
+	if err := checkContext(ctx); err != nil {
 		return nil, err
 	}
-	secure, err := configure(t)
+	secure, err := loadTLSConfig(t)
 	if err != nil {
 		return nil, fmt.Errorf("announcing on %s: %w", addr, err)
 	}
@@ -34,7 +34,7 @@ func (h *Host) Announce(ctx context.Context, addr, path string, t modules.TLS, b
 		listener = tls.NewListener(listener, secure)
 	}
 	server := &http.Server{
-		ErrorLog: log.New(io.Discard, "", 0), // strangers who come without a certificate
+		ErrorLog: log.New(io.Discard, "", 0), // do not log clients without a certificate
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method != http.MethodGet || r.URL.Path != path {
 				http.NotFound(w, r)
@@ -43,7 +43,7 @@ func (h *Host) Announce(ctx context.Context, addr, path string, t modules.TLS, b
 			w.Header().Set("Content-Type", "application/json")
 			_, _ = w.Write(body())
 		}),
-		ReadTimeout: 5 * time.Second, WriteTimeout: 5 * time.Second, MaxHeaderBytes: mostHeader,
+		ReadTimeout: 5 * time.Second, WriteTimeout: 5 * time.Second, MaxHeaderBytes: maxHeader,
 	}
 	server.SetKeepAlivesEnabled(false)
 	served := make(chan struct{})

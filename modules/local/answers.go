@@ -9,43 +9,44 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// answers are those of fixed questions. Several roles ask the same, and some programs take long to start.
-type answers struct {
-	mu      sync.Mutex
-	known   map[string]*modules.Result
-	changes int // how often the host may have changed
+// queryCache holds the results of Fixed commands. Several roles run the same queries, and some programs are slow to
+// start.
+type queryCache struct {
+	mu         sync.Mutex
+	known      map[string]*modules.Result
+	generation int // incremented whenever the host may have changed
 }
 
-func question(c modules.Command) string {
+func commandKey(c modules.Command) string {
 	return fmt.Sprintf("%q %q %q %q %q", c.Argv, c.Env, c.Stdin, c.User, c.Dir)
 }
 
-// get returns the answer, or nil and what keep needs.
-func (a *answers) get(c modules.Command) (known *modules.Result, changes int) {
+// get returns the cached result or nil, and the generation to pass to put.
+func (a *queryCache) get(c modules.Command) (known *modules.Result, generation int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if c.Fixed {
-		known = a.known[question(c)]
+		known = a.known[commandKey(c)]
 	}
-	return known, a.changes
+	return known, a.generation
 }
 
-// keep remembers an answer, unless the host may have changed since the question.
-func (a *answers) keep(c modules.Command, r *modules.Result, changes int) {
+// put caches a result, unless the host may have changed since the call to get.
+func (a *queryCache) put(c modules.Command, r *modules.Result, generation int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if !c.Fixed || changes != a.changes {
+	if !c.Fixed || generation != a.generation {
 		return
 	}
 	if a.known == nil {
 		a.known = map[string]*modules.Result{}
 	}
-	a.known[question(c)] = r
+	a.known[commandKey(c)] = r
 }
 
-func (a *answers) forget() {
+func (a *queryCache) invalidate() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.known = nil
-	a.changes++
+	a.generation++
 }

@@ -23,15 +23,15 @@ type identity struct {
 	other  bool // not the user of this process
 }
 
-// As returns the host for the tasks of a user, who is given by name or ID; "" is who runs this process.
-// Files are read and written with that user's rights, new ones get the umask's mode, and commands run as
-// that user. It takes relative paths and follows symbolic links; root follows another user's link only to
-// what that user owns.
+// As returns a host that runs tasks as a user, given by name or ID; "" is the user of this process. Files are accessed
+// with that user's permissions, new files get their mode from the umask, and commands run as that user. The host
+// accepts relative paths and follows symbolic links, but root follows another user's link only if that user also owns
+// the target.
 func (h *Host) As(ctx context.Context, user string) (modules.Host, modules.Account, error) {
-	if err := begin(ctx); err != nil {
+	if err := checkContext(ctx); err != nil {
 		return nil, modules.Account{}, err
 	}
-	who, err := h.identify(user)
+	who, err := h.lookupIdentity(user)
 	if err != nil {
 		return nil, modules.Account{}, err
 	}
@@ -42,16 +42,16 @@ func (h *Host) As(ctx context.Context, user string) (modules.Host, modules.Accou
 	return userHost{&Host{root: h.root, task: who, shared: h.shared}}, who.Account, nil
 }
 
-func (h *Host) identify(user string) (*identity, error) {
+func (h *Host) lookupIdentity(user string) (*identity, error) {
 	self := strconv.Itoa(os.Geteuid())
 	if user == "" {
 		user = self
 	}
 	if id, err := strconv.ParseUint(user, 10, 31); err == nil {
-		user = h.names.user(uint32(id))
+		user = h.accounts.userName(uint32(id))
 	}
-	account, groups, err := h.names.account(user)
-	if err != nil && user == self { // a user of a directory service
+	account, groups, err := h.accounts.lookupUser(user)
+	if err != nil && user == self { // a user from a directory service such as LDAP
 		account = modules.Account{
 			Name: os.Getenv("USER"), UID: os.Geteuid(), GID: os.Getegid(), Home: os.Getenv("HOME"),
 		}
@@ -65,8 +65,8 @@ func (h *Host) identify(user string) (*identity, error) {
 	return who, nil
 }
 
-// do calls act on a thread that has the user's rights for files.
-func (who *identity) do(act func() error) error {
+// runAs calls act on a thread that has the user's file system credentials.
+func (who *identity) runAs(act func() error) error {
 	if who == nil || !who.other {
 		return act()
 	}
@@ -75,13 +75,13 @@ func (who *identity) do(act func() error) error {
 		runtime.LockOSThread()
 		groups, err := unix.Getgroups()
 		if err == nil {
-			err = assume(who.UID, who.GID, who.groups)
+			err = setThreadCredentials(who.UID, who.GID, who.groups)
 		}
 		if err == nil {
 			err = act()
 		}
-		// A thread that cannot get its rights back ends with this goroutine.
-		if assume(os.Geteuid(), os.Getegid(), groups) == nil {
+		// If the credentials cannot be restored, the thread stays locked and exits with this goroutine.
+		if setThreadCredentials(os.Geteuid(), os.Getegid(), groups) == nil {
 			runtime.UnlockOSThread()
 		}
 		done <- err
@@ -89,26 +89,26 @@ func (who *identity) do(act func() error) error {
 	return <-done
 }
 
-// assume changes this thread alone, unlike the calls of package syscall.
-func assume(uid, gid int, groups []int) error {
+// setThreadCredentials affects only the calling thread, unlike the functions in package syscall.
+func setThreadCredentials(uid, gid int, groups []int) error {
 	if err := errors.Join(unix.Setgroups(groups), unix.Setfsgid(gid), unix.Setfsuid(uid)); err != nil {
-		return fmt.Errorf("taking the rights of user %d: %w", uid, err)
+		return fmt.Errorf("switching to user %d: %w", uid, err)
 	}
-	// These calls report no failure. With -1 they return what holds.
+	// These calls do not report failure. Called with -1, they return the current value.
 	user, _ := unix.SetfsuidRetUid(-1)
 	group, _ := unix.SetfsgidRetGid(-1)
 	if user != uid || group != gid {
-		return fmt.Errorf("taking the rights of user %d: %w", uid, unix.EPERM)
+		return fmt.Errorf("switching to user %d: %w", uid, unix.EPERM)
 	}
 	return nil
 }
 
-// command makes a command the user's.
-func (who *identity) command(c modules.Command) (modules.Command, error) {
+// adaptCommand adjusts a command to run as this user.
+func (who *identity) adaptCommand(c modules.Command) (modules.Command, error) {
 	switch {
 	case who == nil:
 	case c.User != "" && c.User != who.Name:
-		return c, who.needsRoot("run a command as " + c.User)
+		return c, who.requireRoot("run a command as " + c.User)
 	case who.other:
 		c.User = who.Name
 	default:
@@ -117,53 +117,53 @@ func (who *identity) command(c modules.Command) (modules.Command, error) {
 	return c, nil
 }
 
-func (who *identity) needsRoot(what string) error {
+func (who *identity) requireRoot(what string) error {
 	if who.UID == 0 {
 		return nil
 	}
 	return modules.Hint(fmt.Errorf("user %s may not %s", who.Name, what), "set become: true, with root as become_user")
 }
 
-// userHost is a Host with the rights of its task's user.
+// userHost is a Host with the permissions of the task's user.
 type userHost struct{ *Host }
 
 func (u userHost) Lstat(ctx context.Context, name string) (stat *modules.Stat, err error) {
-	err = u.task.do(func() error { stat, err = u.Host.Lstat(ctx, name); return err })
+	err = u.task.runAs(func() error { stat, err = u.Host.Lstat(ctx, name); return err })
 	return stat, err
 }
 
 func (u userHost) ReadFile(ctx context.Context, name string, limit int64) (data []byte, err error) {
-	err = u.task.do(func() error { data, err = u.Host.ReadFile(ctx, name, limit); return err })
+	err = u.task.runAs(func() error { data, err = u.Host.ReadFile(ctx, name, limit); return err })
 	return data, err
 }
 
 func (u userHost) ReadDir(ctx context.Context, name string) (names []string, err error) {
-	err = u.task.do(func() error { names, err = u.Host.ReadDir(ctx, name); return err })
+	err = u.task.runAs(func() error { names, err = u.Host.ReadDir(ctx, name); return err })
 	return names, err
 }
 
 func (u userHost) WriteFile(ctx context.Context, c modules.Content) error {
-	return u.task.do(func() error { return u.Host.WriteFile(ctx, c) })
+	return u.task.runAs(func() error { return u.Host.WriteFile(ctx, c) })
 }
 
 func (u userHost) MakeDir(ctx context.Context, name string, a modules.Attributes) error {
-	return u.task.do(func() error { return u.Host.MakeDir(ctx, name, a) })
+	return u.task.runAs(func() error { return u.Host.MakeDir(ctx, name, a) })
 }
 
 func (u userHost) Link(ctx context.Context, name, target string) error {
-	return u.task.do(func() error { return u.Host.Link(ctx, name, target) })
+	return u.task.runAs(func() error { return u.Host.Link(ctx, name, target) })
 }
 
 func (u userHost) SetAttributes(ctx context.Context, name string, a modules.Attributes) error {
-	return u.task.do(func() error { return u.Host.SetAttributes(ctx, name, a) })
+	return u.task.runAs(func() error { return u.Host.SetAttributes(ctx, name, a) })
 }
 
 func (u userHost) Remove(ctx context.Context, name string) error {
-	return u.task.do(func() error { return u.Host.Remove(ctx, name) })
+	return u.task.runAs(func() error { return u.Host.Remove(ctx, name) })
 }
 
 func (u userHost) Query(ctx context.Context, c modules.Command) (*modules.Result, error) {
-	c, err := u.task.command(c)
+	c, err := u.task.adaptCommand(c)
 	if err != nil {
 		return nil, err
 	}
@@ -171,7 +171,7 @@ func (u userHost) Query(ctx context.Context, c modules.Command) (*modules.Result
 }
 
 func (u userHost) Exec(ctx context.Context, c modules.Command) (*modules.Result, error) {
-	c, err := u.task.command(c)
+	c, err := u.task.adaptCommand(c)
 	if err != nil {
 		return nil, err
 	}
@@ -179,7 +179,7 @@ func (u userHost) Exec(ctx context.Context, c modules.Command) (*modules.Result,
 }
 
 func (u userHost) Job(ctx context.Context, unit, verb string) error {
-	if err := u.task.needsRoot(strings.TrimSpace("run systemctl " + verb + " " + unit)); err != nil {
+	if err := u.task.requireRoot(strings.TrimSpace("run systemctl " + verb + " " + unit)); err != nil {
 		return err
 	}
 	return u.Host.Job(ctx, unit, verb)

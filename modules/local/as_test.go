@@ -17,7 +17,7 @@ func TestRootFollowsLinkOfUserOnlyToWhatThatUserOwns(t *testing.T) {
 	h.task = &identity{}
 	for owner, refused := range map[int]bool{0: false, os.Geteuid(): false, os.Geteuid() + 1: true} {
 		for _, target := range []string{name, name + "/new"} {
-			d, _, err := h.through("/link", target, uint32(owner), new(int))
+			d, _, err := h.followTaskLink("/link", target, uint32(owner), new(int))
 			if err == nil {
 				d.close()
 			}
@@ -28,7 +28,7 @@ func TestRootFollowsLinkOfUserOnlyToWhatThatUserOwns(t *testing.T) {
 	}
 }
 
-func TestUserGetsNothingOfRoot(t *testing.T) {
+func TestUserGetsNoRootPrivileges(t *testing.T) {
 	h := New(Options{})
 	h.task = &identity{Account: modules.Account{Name: "dba", UID: 1234}}
 	user := userHost{h}

@@ -17,29 +17,29 @@ import (
 
 // MakeDir implements modules.Host.
 func (h *Host) MakeDir(ctx context.Context, name string, a modules.Attributes) error {
-	if err := begin(ctx); err != nil {
+	if err := checkContext(ctx); err != nil {
 		return err
 	}
-	if _, _, err := h.names.numbers(a); err != nil {
-		return failed("mkdir", name, err)
+	if _, _, err := h.accounts.resolveIDs(a); err != nil {
+		return newPathError("mkdir", name, err)
 	}
-	d, err := h.open(name)
+	d, err := h.openDir(name)
 	if err == nil {
 		defer d.close()
-		return h.set(d.fd, name, a)
+		return h.applyAttributes(d.fd, name, a)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := h.parents(path.Dir(path.Clean(name))); err != nil {
+	if err := h.makeParents(path.Dir(path.Clean(name))); err != nil {
 		return err
 	}
-	return h.makeOne(name, a)
+	return h.makeSingleDir(name, a)
 }
 
-// parents makes the missing parents of a path.
-func (h *Host) parents(name string) error {
-	d, err := h.open(name)
+// makeParents creates a directory and its missing parents with default attributes.
+func (h *Host) makeParents(name string) error {
+	d, err := h.openDir(name)
 	if err == nil {
 		d.close()
 		return nil
@@ -47,14 +47,14 @@ func (h *Host) parents(name string) error {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := h.parents(path.Dir(name)); err != nil {
+	if err := h.makeParents(path.Dir(name)); err != nil {
 		return err
 	}
-	return h.makeOne(name, modules.Attributes{})
+	return h.makeSingleDir(name, modules.Attributes{})
 }
 
-func (h *Host) makeOne(name string, a modules.Attributes) error {
-	d, base, err := h.place(name)
+func (h *Host) makeSingleDir(name string, a modules.Attributes) error {
+	d, base, err := h.openParent(name)
 	if err != nil {
 		return err
 	}
@@ -62,21 +62,21 @@ func (h *Host) makeOne(name string, a modules.Attributes) error {
 	if a.Mode == 0 && h.task == nil {
 		a.Mode = 0o755
 	}
-	// Until it gets its owner, only root can write in it. It is not left with a
-	// wider mode if this process ends before that.
+	// Only root can write to the directory until its owner is set, so it is not left too permissive if this process dies
+	// before then.
 	bits := modules.Bits(a.Mode) & 0o755
 	if a.Mode == 0 {
 		bits = 0o777 // the umask decides
 	}
 	if err := unix.Mkdirat(d.fd, base, bits); err != nil && !errors.Is(err, unix.EEXIST) {
-		return d.explain(name, 0, err)
+		return d.writeError(name, 0, err)
 	}
-	made, err := d.enter(base)
+	made, err := d.openChild(base)
 	if err != nil {
-		return failed("mkdir", name, err)
+		return newPathError("mkdir", name, err)
 	}
 	defer made.close()
-	if err := h.set(made.fd, name, a); err != nil {
+	if err := h.applyAttributes(made.fd, name, a); err != nil {
 		return err
 	}
 	return d.sync()
@@ -84,47 +84,48 @@ func (h *Host) makeOne(name string, a modules.Attributes) error {
 
 // SetAttributes implements modules.Host.
 func (h *Host) SetAttributes(ctx context.Context, name string, a modules.Attributes) error {
-	if err := begin(ctx); err != nil {
+	if err := checkContext(ctx); err != nil {
 		return err
 	}
-	d, base, err := h.place(name)
+	d, base, err := h.openParent(name)
 	if err != nil {
 		return err
 	}
 	defer d.close()
 	fd, err := unix.Openat(d.fd, base, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
-		return failed("open", name, err)
+		return newPathError("open", name, err)
 	}
 	defer func() { _ = unix.Close(fd) }()
 	var stat unix.Stat_t
 	if err := unix.Fstat(fd, &stat); err != nil {
-		return failed("stat", name, err)
+		return newPathError("stat", name, err)
 	}
 	switch kind := stat.Mode & unix.S_IFMT; {
 	case kind == unix.S_IFLNK && h.task == nil:
-		return failed("chmod", name, errors.New("is a symbolic link: not followed"))
+		return newPathError("chmod", name, errors.New("is a symbolic link: not followed"))
 	case kind == unix.S_IFREG && stat.Nlink > 1 && !d.safe && h.task == nil:
 		// It may be a hard link that another user made to a file of the system.
-		return failed("chmod", name, fmt.Errorf("has %d names and lies in a folder that other users can write", stat.Nlink))
+		return newPathError("chmod", name, fmt.Errorf("has %d hard links and is in a directory that other users can write to",
+			stat.Nlink))
 	}
-	return h.set(fd, name, a)
+	return h.applyAttributes(fd, name, a)
 }
 
-// set sets owner, group and mode of the file behind an O_PATH descriptor.
-func (h *Host) set(fd int, name string, a modules.Attributes) error {
-	uid, gid, err := h.names.numbers(a)
+// applyAttributes sets the owner, group and mode of the file that an O_PATH descriptor refers to.
+func (h *Host) applyAttributes(fd int, name string, a modules.Attributes) error {
+	uid, gid, err := h.accounts.resolveIDs(a)
 	if err != nil {
-		return failed("chown", name, err)
+		return newPathError("chown", name, err)
 	}
 	if uid >= 0 || gid >= 0 { // before the mode: chown clears set-user-ID
 		if err := unix.Fchownat(fd, "", uid, gid, unix.AT_EMPTY_PATH); err != nil {
-			return failed("chown", name, err)
+			return newPathError("chown", name, err)
 		}
 	}
 	if bits := modules.Bits(a.Mode); bits != 0 {
 		if err := unix.Fchmodat(unix.AT_FDCWD, fmt.Sprintf("/proc/self/fd/%d", fd), bits, 0); err != nil {
-			return failed("chmod", name, err)
+			return newPathError("chmod", name, err)
 		}
 	}
 	return nil
@@ -132,31 +133,31 @@ func (h *Host) set(fd int, name string, a modules.Attributes) error {
 
 // Link implements modules.Host.
 func (h *Host) Link(ctx context.Context, name, target string) error {
-	if err := begin(ctx); err != nil {
+	if err := checkContext(ctx); err != nil {
 		return err
 	}
-	d, base, err := h.place(name)
+	d, base, err := h.openParent(name)
 	if err != nil {
 		return err
 	}
 	defer d.close()
-	sweep(d, base)
+	removeStaleTemps(d, base)
 	temporary := temporaryName(base)
 	if err := unix.Symlinkat(target, d.fd, temporary); err != nil {
-		return d.explain(name, 0, err)
+		return d.writeError(name, 0, err)
 	}
 	if err := unix.Renameat(d.fd, temporary, d.fd, base); err != nil {
-		return failed("symlink", name, errors.Join(err, drop(d, temporary)))
+		return newPathError("symlink", name, errors.Join(err, removeTemp(d, temporary)))
 	}
 	return d.sync()
 }
 
 // Remove implements modules.Host.
 func (h *Host) Remove(ctx context.Context, name string) error {
-	if err := begin(ctx); err != nil {
+	if err := checkContext(ctx); err != nil {
 		return err
 	}
-	d, base, err := h.place(name)
+	d, base, err := h.openParent(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -172,7 +173,7 @@ func (h *Host) Remove(ctx context.Context, name string) error {
 		return nil
 	}
 	if err != nil {
-		return failed("remove", name, err)
+		return newPathError("remove", name, err)
 	}
 	return d.sync()
 }

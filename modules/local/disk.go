@@ -18,32 +18,33 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// at calls act, with the rights of the host's user, for the folder of a path and the last name in it.
-func (h *Host) at(ctx context.Context, op, name string, follow bool, act func(d folder, base string) error) error {
-	if err := begin(ctx); err != nil {
+// withParentDir calls act with the parent directory and base name of a path, using the permissions of the host's user.
+func (h *Host) withParentDir(ctx context.Context, op, name string, follow bool,
+	act func(d dirHandle, base string) error) error {
+	if err := checkContext(ctx); err != nil {
 		return err
 	}
-	return h.task.do(func() error {
-		d, base, err := h.locate(name, follow, new(int))
+	return h.task.runAs(func() error {
+		d, base, err := h.locateTaskPath(name, follow, new(int))
 		if err != nil {
 			return err
 		}
 		defer d.close()
 		if err := act(d, base); err != nil {
-			return failed(op, name, bare(err))
+			return newPathError(op, name, unwrapPathError(err))
 		}
 		return nil
 	})
 }
 
-// Inspect is Lstat with all that the kernel knows.
+// Inspect is like Lstat, but returns all inode fields.
 func (h *Host) Inspect(ctx context.Context, name string) (inode *modules.Inode, err error) {
-	err = h.at(ctx, "lstat", name, false, func(d folder, base string) error {
+	err = h.withParentDir(ctx, "lstat", name, false, func(d dirHandle, base string) error {
 		var raw unix.Stat_t
 		if err := unix.Fstatat(d.fd, base, &raw, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 			return err
 		}
-		stat, err := h.describe(d, base, &raw)
+		stat, err := h.convertStat(d, base, &raw)
 		if err != nil {
 			return err
 		}
@@ -60,14 +61,14 @@ func (h *Host) Inspect(ctx context.Context, name string) (inode *modules.Inode, 
 
 // Open opens a regular file of any size for reading. The file is also an io.ReaderAt.
 func (h *Host) Open(ctx context.Context, name string) (file fs.File, err error) {
-	err = h.at(ctx, "open", name, true, func(d folder, base string) error {
-		file, err = d.regular(base, unix.O_RDONLY)
+	err = h.withParentDir(ctx, "open", name, true, func(d dirHandle, base string) error {
+		file, err = d.openRegular(base, unix.O_RDONLY)
 		return err
 	})
 	return file, err
 }
 
-func (d folder) regular(base string, flags int) (*os.File, error) {
+func (d dirHandle) openRegular(base string, flags int) (*os.File, error) {
 	fd, err := unix.Openat(d.fd, base, flags|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
@@ -79,12 +80,12 @@ func (d folder) regular(base string, flags int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), path.Join(d.path, base)), nil
 }
 
-// Stage writes a temporary file beside a path, which only the user can read, and returns its path.
+// Stage writes a temporary file next to a path and returns its name. Only the user can read the file.
 func (h *Host) Stage(ctx context.Context, name string, data io.Reader) (temporary string, err error) {
-	err = h.at(ctx, "write", name, false, func(d folder, base string) error {
+	err = h.withParentDir(ctx, "write", name, false, func(d dirHandle, base string) error {
 		base = temporaryName(base)
-		if err := d.fill(base, ownership{uid: -1, gid: -1, mode: 0o600}, data); err != nil {
-			return errors.Join(err, drop(d, base))
+		if err := d.writeTemp(base, ownership{uid: -1, gid: -1, mode: 0o600}, data); err != nil {
+			return errors.Join(err, removeTemp(d, base))
 		}
 		temporary = path.Join(d.path, base)
 		return nil
@@ -92,10 +93,10 @@ func (h *Host) Stage(ctx context.Context, name string, data io.Reader) (temporar
 	return temporary, err
 }
 
-// Overwrite writes into a file that cannot be replaced, such as a mounted one. It is not atomic.
+// Overwrite writes in place to a file that cannot be replaced, such as a bind mount. It is not atomic.
 func (h *Host) Overwrite(ctx context.Context, name string, data io.Reader) error {
-	return h.at(ctx, "write", name, true, func(d folder, base string) error {
-		file, err := d.regular(base, unix.O_WRONLY|unix.O_TRUNC)
+	return h.withParentDir(ctx, "write", name, true, func(d dirHandle, base string) error {
+		file, err := d.openRegular(base, unix.O_WRONLY|unix.O_TRUNC)
 		if err != nil {
 			return err
 		}
@@ -104,23 +105,23 @@ func (h *Host) Overwrite(ctx context.Context, name string, data io.Reader) error
 	})
 }
 
-// Commit puts the file that Stage wrote in its place.
+// Commit renames the file that Stage wrote to its final name.
 func (h *Host) Commit(ctx context.Context, temporary, name string) error {
-	return h.at(ctx, "write", name, false, func(d folder, base string) error {
+	return h.withParentDir(ctx, "write", name, false, func(d dirHandle, base string) error {
 		if err := unix.Renameat(d.fd, path.Base(temporary), d.fd, base); err != nil {
 			return err
 		}
-		if err := d.sync(); !errors.Is(err, unix.EACCES) { // the user need not be able to read the folder
+		if err := d.sync(); !errors.Is(err, unix.EACCES) { // the user may lack read permission on the directory
 			return err
 		}
 		return nil
 	})
 }
 
-// HardLink makes or replaces another name of a file.
+// HardLink creates or replaces a hard link to a file.
 func (h *Host) HardLink(ctx context.Context, name, target string) error {
-	return h.at(ctx, "link", name, false, func(d folder, base string) error {
-		from, old, err := h.locate(target, false, new(int))
+	return h.withParentDir(ctx, "link", name, false, func(d dirHandle, base string) error {
+		from, old, err := h.locateTaskPath(target, false, new(int))
 		if err != nil {
 			return err
 		}
@@ -129,13 +130,13 @@ func (h *Host) HardLink(ctx context.Context, name, target string) error {
 		if err := unix.Linkat(from.fd, old, d.fd, temporary, 0); err != nil {
 			return err
 		}
-		return errors.Join(unix.Renameat(d.fd, temporary, d.fd, base), drop(d, temporary))
+		return errors.Join(unix.Renameat(d.fd, temporary, d.fd, base), removeTemp(d, temporary))
 	})
 }
 
 // Chmod sets permission bits, 0 included. It does not follow a link.
 func (h *Host) Chmod(ctx context.Context, name string, bits uint32) error {
-	return h.at(ctx, "chmod", name, false, func(d folder, base string) error {
+	return h.withParentDir(ctx, "chmod", name, false, func(d dirHandle, base string) error {
 		fd, err := unix.Openat(d.fd, base, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return err
@@ -145,10 +146,10 @@ func (h *Host) Chmod(ctx context.Context, name string, bits uint32) error {
 	})
 }
 
-// SetTimes sets when a file was read and modified. With two zero times it is touched, which the right to
-// write allows.
+// SetTimes sets a file's access and modification times. If both are zero, it sets them to the current time, which
+// requires only write permission.
 func (h *Host) SetTimes(ctx context.Context, name string, accessed, modified time.Time) error {
-	return h.at(ctx, "touch", name, false, func(d folder, base string) error {
+	return h.withParentDir(ctx, "touch", name, false, func(d dirHandle, base string) error {
 		var times []unix.Timespec
 		if !accessed.IsZero() || !modified.IsZero() {
 			times = []unix.Timespec{unix.NsecToTimespec(accessed.UnixNano()), unix.NsecToTimespec(modified.UnixNano())}
@@ -157,17 +158,17 @@ func (h *Host) SetTimes(ctx context.Context, name string, accessed, modified tim
 	})
 }
 
-// RemoveTree removes a path with all below it, and follows no link there.
+// RemoveTree removes a path recursively, without following symbolic links.
 func (h *Host) RemoveTree(ctx context.Context, name string) error {
-	return h.at(ctx, "remove", name, false, func(d folder, base string) error {
+	return h.withParentDir(ctx, "remove", name, false, func(d dirHandle, base string) error {
 		if base == "." || base == ".." {
-			return errors.New("the root folder, . and .. are never removed")
+			return errors.New("the root directory, . and .. are never removed")
 		}
 		return os.RemoveAll(fmt.Sprintf("/proc/self/fd/%d/%s", d.fd, base))
 	})
 }
 
-// Umask returns the bits that new files do not get. The system call could only tell by changing them.
+// Umask returns the process's umask. It reads /proc, because the system call cannot read the umask without changing it.
 func (h *Host) Umask() uint32 {
 	mask := uint32(0o022)
 	status, _ := os.ReadFile("/proc/self/status")

@@ -1,4 +1,3 @@
-// Package local is the machine that the process runs on: a modules.Host for
-// Linux with systemd. It is the one place that touches files, processes,
-// sockets and systemd.
+// Package local implements modules.Host for the local machine, which must run Linux with systemd. All access to files,
+// processes, sockets and systemd goes through it.
 package local

@@ -22,11 +22,10 @@ import (
 
 const (
 	searchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-	// grace is the time between asking a command to end and killing it.
-	grace = 5 * time.Second
-	// mostOutput is the output after which a command is stopped, since it is kept
-	// in memory.
-	mostOutput = 64 << 20
+	// killGrace is the time between SIGTERM and SIGKILL.
+	killGrace = 5 * time.Second
+	// maxOutput is the output size at which a command is stopped, because output is kept in memory.
+	maxOutput = 64 << 20
 )
 
 // Query implements modules.Reader.
@@ -34,7 +33,7 @@ func (h *Host) Query(ctx context.Context, c modules.Command) (*modules.Result, e
 	if err := modules.ReadOnly(c); err != nil {
 		return nil, err
 	}
-	known, changes := h.answers.get(c)
+	known, generation := h.queries.get(c)
 	if known != nil {
 		return known, nil
 	}
@@ -44,32 +43,31 @@ func (h *Host) Query(ctx context.Context, c modules.Command) (*modules.Result, e
 	}
 	result, err := query(ctx, c)
 	if err == nil {
-		h.answers.keep(c, result, changes)
+		h.queries.put(c, result, generation)
 	}
 	return result, err
 }
 
-// queryProgram shares a program's answer within a round, if the command allows it.
+// queryProgram runs a program and caches its result within a round, if the command allows it.
 func (h *Host) queryProgram(ctx context.Context, c modules.Command) (*modules.Result, error) {
 	type asked string
 	if !c.Recall {
-		return h.exec(ctx, c)
+		return h.runCommand(ctx, c)
 	}
-	return modules.Recall(ctx, asked(question(c)), func() (*modules.Result, error) { return h.exec(ctx, c) })
+	return modules.Recall(ctx, asked(commandKey(c)), func() (*modules.Result, error) { return h.runCommand(ctx, c) })
 }
 
 // Exec implements modules.Host.
 func (h *Host) Exec(ctx context.Context, c modules.Command) (*modules.Result, error) {
-	defer h.answers.forget()
-	return h.exec(ctx, c)
+	defer h.queries.invalidate()
+	return h.runCommand(ctx, c)
 }
 
-// exec runs a command. It has its own process group, which is stopped when ctx ends. The
-// kernel also stops the command when this process ends. The output goes to files in
-// memory: a daemon that the command leaves behind neither blocks the wait nor gets a
-// broken pipe.
-func (h *Host) exec(ctx context.Context, c modules.Command) (*modules.Result, error) {
-	if err := begin(ctx); err != nil {
+// runCommand runs a command in its own process group, which is stopped when ctx ends. The kernel also kills the command
+// if this process exits. Output goes to in-memory files rather than pipes, so a daemon started by the command neither
+// blocks the wait nor gets a broken pipe.
+func (h *Host) runCommand(ctx context.Context, c modules.Command) (*modules.Result, error) {
+	if err := checkContext(ctx); err != nil {
 		return nil, err
 	}
 	if len(c.Argv) == 0 || c.Argv[0] == "" {
@@ -81,7 +79,7 @@ func (h *Host) exec(ctx context.Context, c modules.Command) (*modules.Result, er
 	}
 	bounded, cancel := context.WithTimeout(ctx, deadline)
 	defer cancel()
-	cmd, err := h.command(c)
+	cmd, err := h.buildCmd(c)
 	if err != nil {
 		return nil, err
 	}
@@ -91,16 +89,16 @@ func (h *Host) exec(ctx context.Context, c modules.Command) (*modules.Result, er
 	}
 	defer files.close()
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = files.in, files.out, files.err
-	waitErr := run(bounded, cmd, files)
-	result, err := files.result()
+	waitErr := runProcess(bounded, cmd, files)
+	result, err := files.readResult()
 	if err != nil {
 		return nil, err
 	}
-	return finish(ctx, bounded, c, deadline, result, waitErr)
+	return commandResult(ctx, bounded, c, deadline, result, waitErr)
 }
 
-func (h *Host) command(c modules.Command) (*exec.Cmd, error) {
-	program, err := find(c)
+func (h *Host) buildCmd(c modules.Command) (*exec.Cmd, error) {
+	program, err := findProgram(c)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +111,7 @@ func (h *Host) command(c modules.Command) (*exec.Cmd, error) {
 	}
 	user, home := "root", "/root"
 	if c.User != "" {
-		account, groups, err := h.names.account(c.User)
+		account, groups, err := h.accounts.lookupUser(c.User)
 		if err != nil {
 			return nil, err
 		}
@@ -129,24 +127,24 @@ func (h *Host) command(c modules.Command) (*exec.Cmd, error) {
 		"HOME=" + home, "USER=" + user, "LOGNAME=" + user,
 	}, c.Env...)
 	if c.Verbatim {
-		cmd.Env = append([]string{}, c.Env...) // nil would be that of this process
+		cmd.Env = append([]string{}, c.Env...) // nil would inherit this process's environment
 	}
 	return cmd, nil
 }
 
-// find looks for a program in a fixed list of folders, or in the PATH of a verbatim command.
-func find(c modules.Command) (string, error) {
-	name, folders := c.Argv[0], searchPath
+// findProgram looks for a program in a fixed list of directories, or in the PATH of a verbatim command.
+func findProgram(c modules.Command) (string, error) {
+	name, dirs := c.Argv[0], searchPath
 	for _, variable := range c.Env {
 		if list, is := strings.CutPrefix(variable, "PATH="); is && c.Verbatim {
-			folders = list
+			dirs = list
 		}
 	}
 	places := []string{name}
 	if !strings.Contains(name, "/") {
 		places = nil
-		for folder := range strings.SplitSeq(folders, ":") {
-			places = append(places, path.Join(folder, name))
+		for dir := range strings.SplitSeq(dirs, ":") {
+			places = append(places, path.Join(dir, name))
 		}
 	}
 	for _, place := range places {
@@ -161,9 +159,9 @@ func find(c modules.Command) (string, error) {
 	return "", fmt.Errorf("%s is not installed: %w", name, fs.ErrNotExist)
 }
 
-// run starts the command and waits for its end. It keeps its thread meanwhile: the
-// kernel signals the child when the thread that started it ends, not the process.
-func run(ctx context.Context, cmd *exec.Cmd, files *streams) error {
+// runProcess starts the command and waits for it to exit. It locks the OS thread for that time, because Pdeathsig fires
+// when the parent thread exits, not the parent process.
+func runProcess(ctx context.Context, cmd *exec.Cmd, files *streams) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := cmd.Start(); err != nil {
@@ -171,7 +169,7 @@ func run(ctx context.Context, cmd *exec.Cmd, files *streams) error {
 	}
 	ended := make(chan struct{})
 	watched := make(chan error, 1)
-	go func() { watched <- watch(ctx, cmd.Process.Pid, files, ended) }()
+	go func() { watched <- watchProcess(ctx, cmd.Process.Pid, files, ended) }()
 	err := cmd.Wait()
 	close(ended)
 	if watchErr := <-watched; watchErr != nil {
@@ -180,39 +178,39 @@ func run(ctx context.Context, cmd *exec.Cmd, files *streams) error {
 	return err
 }
 
-// watch stops the command's process group when ctx ends or the output is too large.
-func watch(ctx context.Context, pid int, files *streams, ended <-chan struct{}) error {
-	tick := time.NewTicker(100 * time.Millisecond) // a command can print some hundred MB in this time
+// watchProcess stops the command's process group when ctx ends or the output is too large.
+func watchProcess(ctx context.Context, pid int, files *streams, ended <-chan struct{}) error {
+	tick := time.NewTicker(100 * time.Millisecond) // a command can print a few hundred MB in this time
 	defer tick.Stop()
 	for {
 		select {
 		case <-ended:
 			return nil
 		case <-ctx.Done():
-			end(pid, ended)
+			terminateGroup(pid, ended)
 			return nil
 		case <-tick.C:
-			if files.size() > mostOutput {
-				end(pid, ended)
-				return fmt.Errorf("it was stopped after it had printed more than %d bytes", mostOutput)
+			if files.outputSize() > maxOutput {
+				terminateGroup(pid, ended)
+				return fmt.Errorf("it was stopped after printing more than %d bytes", maxOutput)
 			}
 		}
 	}
 }
 
-// end asks the process group to end and kills it after a while. The second signal is
-// always sent: the group may have processes left when its leader has ended.
-func end(pid int, ended <-chan struct{}) {
+// terminateGroup sends SIGTERM to the process group, then SIGKILL. It always sends SIGKILL, because other processes in
+// the group may outlive the leader.
+func terminateGroup(pid int, ended <-chan struct{}) {
 	_ = unix.Kill(-pid, unix.SIGTERM)
 	select {
 	case <-ended:
-	case <-time.After(grace):
+	case <-time.After(killGrace):
 	}
 	_ = unix.Kill(-pid, unix.SIGKILL)
 }
 
-// finish returns the result of a command, or its error.
-func finish(ctx, bounded context.Context, c modules.Command, deadline time.Duration, result *modules.Result, waitErr error) (*modules.Result, error) {
+func commandResult(ctx, bounded context.Context, c modules.Command, deadline time.Duration, result *modules.Result,
+	waitErr error) (*modules.Result, error) {
 	words := strings.Join(c.Argv, " ")
 	if waitErr == nil {
 		return result, nil
@@ -221,7 +219,7 @@ func finish(ctx, bounded context.Context, c modules.Command, deadline time.Durat
 		return result, fmt.Errorf("%s: %w", words, context.Cause(ctx))
 	}
 	if bounded.Err() != nil {
-		return result, fmt.Errorf("%s did not end within %s%s", words, deadline, lastWords(result))
+		return result, fmt.Errorf("%s did not end within %s%s", words, deadline, outputSuffix(result))
 	}
 	var exit *exec.ExitError
 	if !errors.As(waitErr, &exit) {
@@ -231,10 +229,10 @@ func finish(ctx, bounded context.Context, c modules.Command, deadline time.Durat
 	if status, ok := exit.Sys().(syscall.WaitStatus); ok && status.Signaled() {
 		result.Code = 128 + int(status.Signal())
 	}
-	return result, &modules.ExitError{Argv: append([]string{}, c.Argv...), Code: result.Code, Stderr: said(result)}
+	return result, &modules.ExitError{Argv: append([]string{}, c.Argv...), Code: result.Code, Stderr: outputTail(result)}
 }
 
-func said(result *modules.Result) string {
+func outputTail(result *modules.Result) string {
 	text := string(result.Stderr)
 	if strings.TrimSpace(text) == "" {
 		text = string(result.Stdout)
@@ -242,8 +240,8 @@ func said(result *modules.Result) string {
 	return modules.LastLines(text, 20)
 }
 
-func lastWords(result *modules.Result) string {
-	if text := strings.TrimSpace(said(result)); text != "" {
+func outputSuffix(result *modules.Result) string {
+	if text := strings.TrimSpace(outputTail(result)); text != "" {
 		return ": " + text
 	}
 	return ""

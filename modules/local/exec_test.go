@@ -20,12 +20,12 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-func shell(text string, args ...string) modules.Command {
+func shellCommand(text string, args ...string) modules.Command {
 	return modules.Command{Argv: append([]string{"sh", "-c", text, "sh"}, args...)}
 }
 
 func TestExecKeepsArgumentsAsData(t *testing.T) {
-	h, _ := rooted(t)
+	h, _ := newRootedHost(t)
 	hostile := []string{"$(touch /x)", "`id`", "'", `"`, "two\nlines", "-rf", "", "a b", `\`, "*", "~"}
 	result, err := h.Exec(context.Background(), modules.Command{Argv: append([]string{"printf", "%s\\0"}, hostile...)})
 	if err != nil || string(result.Stdout) != strings.Join(hostile, "\x00")+"\x00" {
@@ -36,7 +36,7 @@ func TestExecKeepsArgumentsAsData(t *testing.T) {
 func TestExecGivesASmallEnvironment(t *testing.T) {
 	t.Setenv("PGPASSWORD", "of the operator")
 	t.Setenv("HTTP_PROXY", "http://proxy")
-	h, _ := rooted(t)
+	h, _ := newRootedHost(t)
 	result, err := h.Exec(context.Background(), modules.Command{Argv: []string{"env"}, Env: []string{"X=1"}})
 	want := "PATH=" + searchPath + "\nLANG=C.UTF-8\nDEBIAN_FRONTEND=noninteractive\nHOME=/root\nUSER=root\nLOGNAME=root\nX=1\n"
 	if err != nil || string(result.Stdout) != want {
@@ -44,9 +44,9 @@ func TestExecGivesASmallEnvironment(t *testing.T) {
 	}
 }
 
-// Several roles ask a program the same. Only a command that may change the host makes the answer old.
-func TestQueryRemembersFixedAnswers(t *testing.T) {
-	h, _ := rooted(t)
+// Several roles run the same query. Only a command that may change the host invalidates the cached result.
+func TestQueryCachesFixedCommands(t *testing.T) {
+	h, _ := newRootedHost(t)
 	path := filepath.Join(t.TempDir(), "answer")
 	ask := func(fixed bool) string {
 		t.Helper()
@@ -73,7 +73,7 @@ func TestQueryRemembersFixedAnswers(t *testing.T) {
 }
 
 func TestExecCarriesSecretsOnStdin(t *testing.T) {
-	h, _ := rooted(t)
+	h, _ := newRootedHost(t)
 	text := bytes.Repeat([]byte("secret\n"), 100000)
 	c := modules.Command{Argv: []string{"cat"}, Stdin: text}
 	result, err := h.Exec(context.Background(), c)
@@ -82,11 +82,11 @@ func TestExecCarriesSecretsOnStdin(t *testing.T) {
 	}
 }
 
-// Some programs read a configuration only from a path. The file in memory is
-// opened once more by the user that the command runs as.
+// Some programs read their configuration only from a path. The user that the command runs as must be able to reopen the
+// in-memory file.
 func TestExecOpensStdinByItsPath(t *testing.T) {
-	h, _ := rooted(t)
-	other := h.names.user(uint32(cmp.Or(os.Geteuid(), 65534))) // root can be anybody
+	h, _ := newRootedHost(t)
+	other := h.accounts.userName(uint32(cmp.Or(os.Geteuid(), 65534))) // root can switch to any user
 	result, err := h.Exec(context.Background(), modules.Command{Argv: []string{"cat", "/dev/stdin"}, Stdin: []byte("secret"), User: other})
 	if err != nil || string(result.Stdout) != "secret" {
 		t.Errorf("%+v, %v", result, err)
@@ -94,13 +94,13 @@ func TestExecOpensStdinByItsPath(t *testing.T) {
 }
 
 func TestExecFails(t *testing.T) {
-	h, _ := rooted(t)
-	_, err := h.Exec(context.Background(), shell("seq 1 30 >&2; exit 3"))
+	h, _ := newRootedHost(t)
+	_, err := h.Exec(context.Background(), shellCommand("seq 1 30 >&2; exit 3"))
 	var exit *modules.ExitError
 	if !errors.As(err, &exit) || exit.Code != 3 || !strings.HasPrefix(exit.Stderr, "11\n") || !strings.HasSuffix(exit.Stderr, "\n30") {
 		t.Errorf("%v", err)
 	}
-	_, err = h.Exec(context.Background(), shell("echo only here; kill -9 $$"))
+	_, err = h.Exec(context.Background(), shellCommand("echo only here; kill -9 $$"))
 	if !errors.As(err, &exit) || exit.Code != 137 || exit.Stderr != "only here" {
 		t.Errorf("%v", err)
 	}
@@ -111,31 +111,32 @@ func TestExecFails(t *testing.T) {
 }
 
 func TestExecKeepsHeadAndTail(t *testing.T) {
-	h, _ := rooted(t)
-	result, err := h.Exec(context.Background(), shell("echo first; head -c 3000000 /dev/zero; echo last"))
+	h, _ := newRootedHost(t)
+	result, err := h.Exec(context.Background(), shellCommand("echo first; head -c 3000000 /dev/zero; echo last"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	out := string(result.Stdout)
-	if !strings.HasPrefix(out, "first\n") || !strings.HasSuffix(out, "last\n") || !strings.Contains(out, "[1951435 bytes left out]") || len(out) > mostKept+100 {
+	if !strings.HasPrefix(out, "first\n") || !strings.HasSuffix(out, "last\n") ||
+		!strings.Contains(out, "[1951435 bytes left out]") || len(out) > maxCaptured+100 {
 		t.Errorf("%d bytes, begins %q, ends %q", len(out), out[:10], out[len(out)-10:])
 	}
 }
 
 func TestExecDoesNotWaitForADaemon(t *testing.T) {
-	h, _ := rooted(t)
-	// The daemon outlives go test's timeout: who waits for it hangs.
-	result, err := h.Exec(context.Background(), shell("setsid sleep 900 & echo $!"))
+	h, _ := newRootedHost(t)
+	// The daemon outlives go test's timeout, so waiting for it would hang the test.
+	result, err := h.Exec(context.Background(), shellCommand("setsid sleep 900 & echo $!"))
 	must(t, err)
 	pid, err := strconv.Atoi(strings.TrimSpace(string(result.Stdout)))
 	must(t, err)
 	must(t, unix.Kill(pid, unix.SIGKILL))
 }
 
-func TestExecEndsTheWholeGroup(t *testing.T) {
-	h, root := rooted(t)
+func TestExecKillsTheProcessGroup(t *testing.T) {
+	h, root := newRootedHost(t)
 	note := filepath.Join(root, "pid")
-	c := shell(`sleep 30 & echo $! > "$1"; wait`, note)
+	c := shellCommand(`sleep 30 & echo $! > "$1"; wait`, note)
 	c.Deadline = 500 * time.Millisecond
 	_, err := h.Exec(context.Background(), c)
 	if err == nil || !strings.Contains(err.Error(), "did not end within 500ms") {
@@ -146,7 +147,7 @@ func TestExecEndsTheWholeGroup(t *testing.T) {
 	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	must(t, err)
 	for range 100 {
-		if gone(pid) {
+		if hasExited(pid) {
 			return
 		}
 		time.Sleep(10 * time.Millisecond)
@@ -154,15 +155,14 @@ func TestExecEndsTheWholeGroup(t *testing.T) {
 	t.Error("a child of the command is still there")
 }
 
-// gone also counts a process that only waits to be reaped: in a container there may
-// be nobody to do it.
-func gone(pid int) bool {
+// hasExited also counts a zombie, because a container may have no process that reaps it.
+func hasExited(pid int) bool {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	return err != nil || strings.Contains(string(text), ") Z ")
 }
 
 func TestExecEndsWithItsContext(t *testing.T) {
-	h, _ := rooted(t)
+	h, _ := newRootedHost(t)
 	why := errors.New("the operator interrupted")
 	ctx, cancel := context.WithCancelCause(context.Background())
 	time.AfterFunc(50*time.Millisecond, func() { cancel(why) })
@@ -174,8 +174,8 @@ func TestExecEndsWithItsContext(t *testing.T) {
 	}
 }
 
-func TestQueryRefusesWhatChanges(t *testing.T) {
-	h, root := rooted(t)
+func TestQueryRefusesWritingCommands(t *testing.T) {
+	h, root := newRootedHost(t)
 	_, err := h.Query(context.Background(), modules.Command{Argv: []string{"touch", filepath.Join(root, "x")}})
 	if err == nil || !strings.Contains(err.Error(), "not a read-only command") {
 		t.Error(err)
@@ -186,7 +186,7 @@ func TestQueryRefusesWhatChanges(t *testing.T) {
 }
 
 func TestQueryMakesAScriptsSessionReadOnly(t *testing.T) {
-	h, root := rooted(t)
+	h, root := newRootedHost(t)
 	psql := filepath.Join(root, "psql")
 	must(t, os.WriteFile(psql, []byte("#!/bin/sh\necho \"$PGOPTIONS\"; cat\n"), 0o755))
 	c := modules.Script{Bin: psql, Text: "select 1;"}.Command()
@@ -200,8 +200,8 @@ func TestQueryMakesAScriptsSessionReadOnly(t *testing.T) {
 	}
 }
 
-func TestQueryRecallsWithinARoundOnly(t *testing.T) {
-	h, _ := rooted(t)
+func TestQueryCachesWithinARoundOnly(t *testing.T) {
+	h, _ := newRootedHost(t)
 	path := filepath.Join(t.TempDir(), "answer")
 	ctx := modules.WithRound(t.Context())
 	ask := func(now string, recall bool) string {

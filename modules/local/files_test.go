@@ -20,7 +20,7 @@ import (
 	"github.com/pgrun/pgrun/modules/moduletest"
 )
 
-func rooted(t *testing.T) (*Host, string) {
+func newRootedHost(t *testing.T) (*Host, string) {
 	t.Helper()
 	root := t.TempDir()
 	h := New(Options{Root: root})
@@ -36,8 +36,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// tree describes all that is below a folder.
-func tree(root string) string {
+// describeTree describes everything under a directory.
+func describeTree(root string) string {
 	var text strings.Builder
 	_ = filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -92,17 +92,17 @@ func TestConformance(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h, root := rooted(t)
+			h, root := newRootedHost(t)
 			if c.arrange != nil {
 				c.arrange(t, root)
 			}
-			moduletest.Conform(t, h, c.module, func() string { return tree(root) })
+			moduletest.Conform(t, h, c.module, func() string { return describeTree(root) })
 		})
 	}
 }
 
 func TestLinkMakesAndReplaces(t *testing.T) {
-	h, root := rooted(t)
+	h, root := newRootedHost(t)
 	for _, target := range []string{"y", "$(id)"} {
 		must(t, h.Link(context.Background(), "/etc/x", target))
 		if got, err := os.Readlink(filepath.Join(root, "etc/x")); err != nil || got != target {
@@ -112,9 +112,9 @@ func TestLinkMakesAndReplaces(t *testing.T) {
 }
 
 func TestWriteFileThatIsNotValidLeavesTheOldOne(t *testing.T) {
-	h, root := rooted(t)
+	h, root := newRootedHost(t)
 	must(t, os.WriteFile(filepath.Join(root, "etc/x"), []byte("old"), 0o600))
-	before := tree(root)
+	before := describeTree(root)
 	err := h.WriteFile(context.Background(), modules.Content{
 		Path: "/etc/x", Data: []byte("new"), Validate: []string{"cat", "{}", "/nothing"},
 	})
@@ -122,49 +122,50 @@ func TestWriteFileThatIsNotValidLeavesTheOldOne(t *testing.T) {
 	if !errors.As(err, &exit) || !strings.Contains(err.Error(), "/etc/x is not valid and was not written: cat /etc/x /nothing exited with 1") {
 		t.Error(err)
 	}
-	if after := tree(root); after != before {
+	if after := describeTree(root); after != before {
 		t.Errorf("it left:\n%s", after)
 	}
 }
 
 func TestWriteFileKeepsTheAttributesOfTheOldOne(t *testing.T) {
-	h, root := rooted(t)
+	h, root := newRootedHost(t)
 	must(t, os.WriteFile(filepath.Join(root, "etc/x"), []byte("old"), 0o600))
 	must(t, os.WriteFile(filepath.Join(root, "etc/.x.pgrun-dead"), []byte("of a run that was killed"), 0o600))
 	must(t, h.WriteFile(context.Background(), modules.Content{Path: "/etc/x", Data: []byte("new")}))
-	if got := tree(filepath.Join(root, "etc")); !strings.HasSuffix(got, "\n/x -rw------- \"new\"\n") || strings.Contains(got, "dead") {
+	if got := describeTree(filepath.Join(root, "etc")); !strings.HasSuffix(got, "\n/x -rw------- \"new\"\n") ||
+		strings.Contains(got, "dead") {
 		t.Error(got)
 	}
 }
 
-func TestMakeDirBeginsNothingThatItCannotEnd(t *testing.T) {
-	h, root := rooted(t)
-	before := tree(root)
+func TestFailedMakeDirCreatesNothing(t *testing.T) {
+	h, root := newRootedHost(t)
+	before := describeTree(root)
 	err := h.MakeDir(context.Background(), "/etc/x/y", modules.Attributes{Owner: "no-such-user"})
 	if err == nil || !strings.Contains(err.Error(), `there is no user "no-such-user"`) {
 		t.Error(err)
 	}
-	if after := tree(root); after != before {
+	if after := describeTree(root); after != before {
 		t.Errorf("it left:\n%s", after)
 	}
 }
 
-func TestWriteFileNeedsItsFolder(t *testing.T) {
-	h, _ := rooted(t)
+func TestWriteFileNeedsItsDirectory(t *testing.T) {
+	h, _ := newRootedHost(t)
 	err := h.WriteFile(context.Background(), modules.Content{Path: "/none/x"})
 	if !errors.Is(err, fs.ErrNotExist) {
 		t.Error(err)
 	}
 }
 
-// Links lead to other places only where nobody else can have made them.
-func TestLinksInFoldersOfOthers(t *testing.T) {
+// Links are followed only where no other user could have created them.
+func TestLinksInOtherUsersDirectories(t *testing.T) {
 	ctx := context.Background()
 	for name, c := range map[string]struct {
 		mode    fs.FileMode
 		follows bool
 	}{"of our own": {0o755, true}, "of everybody": {0o777, false}, "of a group": {0o775, false}} {
-		h, root := rooted(t)
+		h, root := newRootedHost(t)
 		shared := filepath.Join(root, "shared")
 		must(t, os.Mkdir(shared, 0o755))
 		must(t, os.WriteFile(filepath.Join(root, "etc/secret"), []byte("secret"), 0o600))
@@ -172,17 +173,18 @@ func TestLinksInFoldersOfOthers(t *testing.T) {
 		must(t, os.Symlink("/etc", filepath.Join(shared, "folder")))
 		must(t, os.Chmod(shared, c.mode))
 		for what, do := range map[string]func() error{
-			"read through a file":   func() error { _, err := h.ReadFile(ctx, "/shared/file", 0); return err },
-			"read through a folder": func() error { _, err := h.ReadFile(ctx, "/shared/folder/secret", 0); return err },
-			"list":                  func() error { _, err := h.ReadDir(ctx, "/shared/folder"); return err },
-			"write":                 func() error { return h.WriteFile(ctx, modules.Content{Path: "/shared/folder/x"}) },
-			"make a folder":         func() error { return h.MakeDir(ctx, "/shared/folder/y", modules.Attributes{}) },
+			"read through a file":      func() error { _, err := h.ReadFile(ctx, "/shared/file", 0); return err },
+			"read through a directory": func() error { _, err := h.ReadFile(ctx, "/shared/folder/secret", 0); return err },
+			"list":                     func() error { _, err := h.ReadDir(ctx, "/shared/folder"); return err },
+			"write":                    func() error { return h.WriteFile(ctx, modules.Content{Path: "/shared/folder/x"}) },
+			"make a directory":         func() error { return h.MakeDir(ctx, "/shared/folder/y", modules.Attributes{}) },
 		} {
 			if err := do(); (err == nil) != c.follows {
-				t.Errorf("%s in a folder %s: %v", what, name, err)
+				t.Errorf("%s in a directory %s: %v", what, name, err)
 			}
 		}
-		if err := h.WriteFile(ctx, modules.Content{Path: "/shared/file", Data: []byte("x")}); err == nil || !strings.Contains(err.Error(), "not written through it") {
+		if err := h.WriteFile(ctx, modules.Content{Path: "/shared/file", Data: []byte("x")}); err == nil ||
+			!strings.Contains(err.Error(), "refusing to write through it") {
 			t.Errorf("writing through a link: %v", err)
 		}
 		if err := h.SetAttributes(ctx, "/shared/file", modules.Attributes{Mode: 0o777}); err == nil {
@@ -195,7 +197,7 @@ func TestLinksInFoldersOfOthers(t *testing.T) {
 }
 
 func TestSetAttributesSparesHardLinksOfOthers(t *testing.T) {
-	h, root := rooted(t)
+	h, root := newRootedHost(t)
 	must(t, os.Mkdir(filepath.Join(root, "shared"), 0o755))
 	must(t, os.WriteFile(filepath.Join(root, "etc/x"), nil, 0o600))
 	must(t, os.Link(filepath.Join(root, "etc/x"), filepath.Join(root, "shared/x")))
@@ -206,7 +208,7 @@ func TestSetAttributesSparesHardLinksOfOthers(t *testing.T) {
 }
 
 func TestLinkLoopEnds(t *testing.T) {
-	h, root := rooted(t)
+	h, root := newRootedHost(t)
 	must(t, os.Symlink("loop", filepath.Join(root, "etc/loop")))
 	if _, err := h.ReadFile(context.Background(), "/etc/loop", 0); !errors.Is(err, unix.ELOOP) {
 		t.Error(err)
@@ -218,7 +220,7 @@ func TestLinkLoopEnds(t *testing.T) {
 
 func TestReadFile(t *testing.T) {
 	ctx := context.Background()
-	h, root := rooted(t)
+	h, root := newRootedHost(t)
 	must(t, os.WriteFile(filepath.Join(root, "etc/x"), []byte("12345"), 0o600))
 	must(t, unix.Mkfifo(filepath.Join(root, "etc/pipe"), 0o600))
 	if text, err := h.ReadFile(ctx, "/etc/x", 5); err != nil || string(text) != "12345" {
@@ -243,7 +245,7 @@ func TestReadFile(t *testing.T) {
 
 func TestRemove(t *testing.T) {
 	ctx := context.Background()
-	h, root := rooted(t)
+	h, root := newRootedHost(t)
 	must(t, os.MkdirAll(filepath.Join(root, "etc/a/b"), 0o755))
 	if err := h.Remove(ctx, "/etc/a"); !errors.Is(err, unix.ENOTEMPTY) {
 		t.Error(err)
@@ -256,11 +258,11 @@ func TestRemove(t *testing.T) {
 }
 
 func TestFullDiskIsExplained(t *testing.T) {
-	h, _ := rooted(t)
-	d, err := h.open("/etc")
+	h, _ := newRootedHost(t)
+	d, err := h.openDir("/etc")
 	must(t, err)
 	defer d.close()
-	err = d.explain("/etc/x", 4096, unix.ENOSPC)
+	err = d.writeError("/etc/x", 4096, unix.ENOSPC)
 	var hint *modules.HintError
 	if !errors.As(err, &hint) || !strings.Contains(err.Error(), "write /etc/x: no space left on device (4096 bytes needed; ") || !strings.Contains(err.Error(), "inodes are free in /etc") {
 		t.Error(err)

@@ -8,30 +8,30 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Options of a Host.
+// Options configures a Host.
 type Options struct {
-	// Root is put before the path of every file, for tests; "" is /. It does not
-	// apply to commands, accounts, requests and units.
+	// Root is prepended to every file path, for tests; "" is /. It does not apply to commands, accounts, requests and
+	// units.
 	Root string
 }
 
-// Host is this machine. It may be used by several goroutines.
+// Host is the local machine. It is safe for concurrent use.
 type Host struct {
 	root string
-	task *identity // nil unless As made this host
+	task *identity // nil unless the host was created by As
 	*shared
 }
 
-// shared is what the hosts of all users have in common.
+// shared is the state that the hosts of all users share.
 type shared struct {
-	names   accounts
-	bus     bus
-	answers answers
+	accounts accounts
+	bus      systemdBus
+	queries  queryCache
 }
 
 var _ modules.Host = (*Host)(nil)
 
-// New returns this machine.
+// New returns a Host for the local machine.
 func New(o Options) *Host {
 	if o.Root == "" {
 		o.Root = "/"
@@ -39,13 +39,13 @@ func New(o Options) *Host {
 	return &Host{root: o.Root, shared: &shared{}}
 }
 
-// Close ends the connection to systemd.
+// Close closes the connection to systemd.
 func (h *Host) Close() error {
 	h.bus.close()
 	return nil
 }
 
-func begin(ctx context.Context) error {
+func checkContext(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}

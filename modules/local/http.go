@@ -22,8 +22,8 @@ import (
 
 const (
 	requestDeadline = 10 * time.Second
-	mostBody        = 1 << 20
-	mostHeader      = 64 << 10
+	maxBody         = 1 << 20
+	maxHeader       = 64 << 10
 )
 
 // Get implements modules.Reader.
@@ -40,7 +40,7 @@ func (h *Host) Get(ctx context.Context, r modules.Request) (*modules.Response, e
 
 // Send implements modules.Host.
 func (h *Host) Send(ctx context.Context, r modules.Request) (*modules.Response, error) {
-	if err := begin(ctx); err != nil {
+	if err := checkContext(ctx); err != nil {
 		return nil, err
 	}
 	if r.Method == "" {
@@ -52,7 +52,7 @@ func (h *Host) Send(ctx context.Context, r modules.Request) (*modules.Response, 
 	}
 	bounded, cancel := context.WithTimeout(ctx, deadline)
 	defer cancel()
-	response, err := h.exchange(bounded, r)
+	response, err := h.roundTrip(bounded, r)
 	switch {
 	case err == nil:
 		return response, nil
@@ -64,14 +64,14 @@ func (h *Host) Send(ctx context.Context, r modules.Request) (*modules.Response, 
 	return nil, fmt.Errorf("%s %s: %w", r.Method, r.URL, err)
 }
 
-// exchange sends a request, on a connection of its own unless a round keeps one.
-func (h *Host) exchange(ctx context.Context, r modules.Request) (*modules.Response, error) {
+// roundTrip sends a request. It uses a new connection unless the current round has one to reuse.
+func (h *Host) roundTrip(ctx context.Context, r modules.Request) (*modules.Response, error) {
 	if address, only := strings.CutPrefix(r.URL, "tcp://"); only {
-		return connect(ctx, address)
+		return probeTCP(ctx, address)
 	}
 	request, err := http.NewRequestWithContext(ctx, r.Method, r.URL, bytes.NewReader(r.Body))
 	if err != nil {
-		return nil, cause(err)
+		return nil, unwrapURLError(err)
 	}
 	for name, value := range r.Header {
 		request.Header.Set(name, value)
@@ -80,86 +80,87 @@ func (h *Host) exchange(ctx context.Context, r modules.Request) (*modules.Respon
 	if r.User != "" {
 		request.SetBasicAuth(r.User, r.Password)
 	}
-	transport, err := h.keptTransport(ctx, r)
+	transport, err := h.sharedTransport(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	if !transport.DisableKeepAlives {
-		request.Header["Idempotency-Key"] = nil // not sent; a POST is repeated too if the server has closed meanwhile
+		// not sent; makes net/http retry a POST if the server closed the idle connection
+		request.Header["Idempotency-Key"] = nil
 	}
 	client := http.Client{
 		Transport:     transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
-	answer, err := client.Do(request)
+	response, err := client.Do(request)
 	if err != nil {
-		return nil, cause(err)
+		return nil, unwrapURLError(err)
 	}
-	defer answer.Body.Close()
-	return receive(answer, r.MaxBody)
+	defer response.Body.Close()
+	return readResponse(response, r.MaxBody)
 }
 
-func receive(answer *http.Response, most int64) (*modules.Response, error) {
-	limit := int64(mostBody)
-	if most > 0 {
-		limit = most + 1
+func readResponse(raw *http.Response, maxBytes int64) (*modules.Response, error) {
+	limit := int64(maxBody)
+	if maxBytes > 0 {
+		limit = maxBytes + 1
 	}
 	var body bytes.Buffer
-	if answer.Body != http.NoBody { // growing by steps would take several times the memory
-		body.Grow(int(min(max(answer.ContentLength, 0), limit)) + bytes.MinRead)
+	if raw.Body != http.NoBody { // preallocate: growing incrementally would use several times the memory
+		body.Grow(int(min(max(raw.ContentLength, 0), limit)) + bytes.MinRead)
 	}
-	size, err := body.ReadFrom(io.LimitReader(answer.Body, limit))
+	size, err := body.ReadFrom(io.LimitReader(raw.Body, limit))
 	if err != nil {
 		return nil, err
 	}
-	if most > 0 && size > most {
-		return nil, fmt.Errorf("the answer is larger than %d bytes", most)
+	if maxBytes > 0 && size > maxBytes {
+		return nil, fmt.Errorf("the response is larger than %d bytes", maxBytes)
 	}
-	_, reason, _ := strings.Cut(answer.Status, " ")
+	_, reason, _ := strings.Cut(raw.Status, " ")
 	response := &modules.Response{
-		Status: answer.StatusCode, Reason: reason, Header: map[string]string{}, Body: body.Bytes(),
+		Status: raw.StatusCode, Reason: reason, Header: map[string]string{}, Body: body.Bytes(),
 	}
-	for name, values := range answer.Header {
+	for name, values := range raw.Header {
 		response.Header[name] = values[0]
 	}
 	return response, nil
 }
 
-// route is what a transport depends on.
-type route struct {
+// transportKey holds the request fields that determine a transport.
+type transportKey struct {
 	tls                          modules.TLS
 	ca, cert, key, socket, proxy string
 	insecure                     bool
-	silence                      time.Duration
+	idleTimeout                  time.Duration
 }
 
-// keptTransport returns the round's transport for a request that only reads, and otherwise a new one.
-func (h *Host) keptTransport(ctx context.Context, r modules.Request) (*http.Transport, error) {
-	transport, err := h.transport(ctx, r)
+// sharedTransport returns the round's transport for a read-only request, and a new one for any other.
+func (h *Host) sharedTransport(ctx context.Context, r modules.Request) (*http.Transport, error) {
+	transport, err := h.newTransport(ctx, r)
 	if err != nil {
 		return nil, err
 	}
 	if modules.ReadOnlyRequest(r) != nil {
 		return transport, nil
 	}
-	key := route{r.TLS, r.CA, r.Cert, r.Key, r.Socket, r.Proxy, r.Insecure, r.Silence}
+	key := transportKey{r.TLS, r.CA, r.Cert, r.Key, r.Socket, r.Proxy, r.Insecure, r.Silence}
 	kept, _ := modules.Keep(ctx, key, func() (*http.Transport, func()) {
-		transport.DisableKeepAlives, transport.IdleConnTimeout = false, idleSession
+		transport.DisableKeepAlives, transport.IdleConnTimeout = false, maxSessionIdle
 		return transport, transport.CloseIdleConnections
 	})
 	return cmp.Or(kept, transport), nil
 }
 
-func (h *Host) transport(ctx context.Context, r modules.Request) (*http.Transport, error) {
+func (h *Host) newTransport(ctx context.Context, r modules.Request) (*http.Transport, error) {
 	secure, err := h.clientTLS(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: mostHeader, TLSClientConfig: secure}
+	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: maxHeader, TLSClientConfig: secure}
 	if r.Proxy != "" {
 		proxy, err := url.Parse(r.Proxy)
 		if err != nil {
-			return nil, errors.New("the address of the proxy is not a URL") // it may have a password in it
+			return nil, errors.New("the address of the proxy is not a URL") // omit the address: it may contain a password
 		}
 		transport.Proxy = http.ProxyURL(proxy)
 	}
@@ -172,44 +173,44 @@ func (h *Host) transport(ctx context.Context, r modules.Request) (*http.Transpor
 			return nil, err
 		}
 		if tcp, is := conn.(*net.TCPConn); is {
-			conn = acknowledging{tcp}
+			conn = quickAckConn{tcp}
 		}
 		if r.Silence > 0 {
-			conn = impatient{conn, r.Silence}
+			conn = idleTimeoutConn{conn, r.Silence}
 		}
 		return conn, nil
 	}
 	return transport, nil
 }
 
-// acknowledging is a connection without delayed ACKs. Patroni sends header and body apart, and with Nagle's
-// algorithm: each of its answers would take 40 ms longer.
-type acknowledging struct{ *net.TCPConn }
+// quickAckConn is a connection without delayed ACKs. Patroni sends header and body separately with Nagle's algorithm
+// enabled, so delayed ACKs would add 40 ms to each response.
+type quickAckConn struct{ *net.TCPConn }
 
-func (c acknowledging) Read(data []byte) (int, error) {
-	if raw, err := c.SyscallConn(); err == nil { // the kernel forgets the option
+func (c quickAckConn) Read(data []byte) (int, error) {
+	if raw, err := c.SyscallConn(); err == nil { // TCP_QUICKACK is not permanent, so set it on every read
 		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 1) })
 	}
 	return c.TCPConn.Read(data)
 }
 
-// impatient is a connection that fails when nothing has moved for a while.
-type impatient struct {
+// idleTimeoutConn is a connection that fails if a read or write makes no progress within the timeout.
+type idleTimeoutConn struct {
 	net.Conn
-	silence time.Duration
+	timeout time.Duration
 }
 
-func (c impatient) Read(data []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(c.silence))
+func (c idleTimeoutConn) Read(data []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(c.timeout))
 	return c.Conn.Read(data)
 }
 
-func (c impatient) Write(data []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(c.silence))
+func (c idleTimeoutConn) Write(data []byte) (int, error) {
+	_ = c.SetDeadline(time.Now().Add(c.timeout))
 	return c.Conn.Write(data)
 }
 
-func connect(ctx context.Context, address string) (*modules.Response, error) {
+func probeTCP(ctx context.Context, address string) (*modules.Response, error) {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
@@ -217,8 +218,8 @@ func connect(ctx context.Context, address string) (*modules.Response, error) {
 	return &modules.Response{}, conn.Close()
 }
 
-// cause removes method and URL from an error: Send adds them.
-func cause(err error) error {
+// unwrapURLError removes the method and URL from an error, because Send adds them.
+func unwrapURLError(err error) error {
 	var urlError *url.Error
 	if errors.As(err, &urlError) {
 		return urlError.Err

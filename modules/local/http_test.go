@@ -18,7 +18,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-func echo(w http.ResponseWriter, r *http.Request) {
+func echoHandler(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/redirect":
 		http.Redirect(w, r, "/elsewhere", http.StatusFound)
@@ -38,8 +38,8 @@ func echo(w http.ResponseWriter, r *http.Request) {
 func TestSend(t *testing.T) {
 	t.Setenv("HTTP_PROXY", "http://127.0.0.1:1")
 	ctx := context.Background()
-	h, _ := rooted(t)
-	server := httptest.NewServer(http.HandlerFunc(echo))
+	h, _ := newRootedHost(t)
+	server := httptest.NewServer(http.HandlerFunc(echoHandler))
 	defer server.Close()
 	answer, err := h.Send(ctx, modules.Request{
 		Method: "PATCH", URL: server.URL + "/config", Header: map[string]string{"X-Question": "q"}, Body: []byte("{}"), User: "u", Password: "p",
@@ -50,7 +50,7 @@ func TestSend(t *testing.T) {
 	if answer, err = h.Get(ctx, modules.Request{URL: server.URL + "/redirect"}); err != nil || answer.Status != http.StatusFound {
 		t.Errorf("%+v, %v", answer, err)
 	}
-	if answer, err = h.Get(ctx, modules.Request{URL: server.URL + "/large"}); err != nil || len(answer.Body) != mostBody {
+	if answer, err = h.Get(ctx, modules.Request{URL: server.URL + "/large"}); err != nil || len(answer.Body) != maxBody {
 		t.Error(err)
 	}
 	tcp := strings.Replace(server.URL, "http:", "tcp:", 1)
@@ -58,7 +58,8 @@ func TestSend(t *testing.T) {
 		t.Errorf("%+v, %v", answer, err)
 	}
 	_, err = h.Get(ctx, modules.Request{URL: server.URL + "/slow", Deadline: 50 * time.Millisecond})
-	if late := (*modules.NoAnswerError)(nil); !errors.As(err, &late) || err.Error() != "GET "+server.URL+"/slow: no answer within 50ms" {
+	if late := (*modules.NoAnswerError)(nil); !errors.As(err, &late) ||
+		err.Error() != "GET "+server.URL+"/slow: no response within 50ms" {
 		t.Error(err)
 	}
 	if _, err = h.Get(ctx, modules.Request{Method: "DELETE", URL: server.URL}); err == nil {
@@ -71,8 +72,8 @@ func TestSend(t *testing.T) {
 }
 
 func TestGetRefusesAnUnknownCertificate(t *testing.T) {
-	h, _ := rooted(t)
-	secure := httptest.NewTLSServer(http.HandlerFunc(echo))
+	h, _ := newRootedHost(t)
+	secure := httptest.NewTLSServer(http.HandlerFunc(echoHandler))
 	defer secure.Close()
 	if _, err := h.Get(context.Background(), modules.Request{URL: secure.URL}); err == nil {
 		t.Error("an unknown certificate is trusted")
@@ -80,7 +81,7 @@ func TestGetRefusesAnUnknownCertificate(t *testing.T) {
 }
 
 func TestAnnounce(t *testing.T) {
-	h, _ := rooted(t)
+	h, _ := newRootedHost(t)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	addr := listener.Addr().String()
@@ -100,7 +101,7 @@ func TestAnnounce(t *testing.T) {
 }
 
 func TestReadsOfARoundShareAConnection(t *testing.T) {
-	h, _ := rooted(t)
+	h, _ := newRootedHost(t)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, r.RemoteAddr)
 	}))
@@ -121,8 +122,8 @@ func TestReadsOfARoundShareAConnection(t *testing.T) {
 	}
 }
 
-func TestARecalledAnswerHidesNoForeseenOne(t *testing.T) {
-	h, _ := rooted(t)
+func TestCachedResponseDoesNotHidePredictedOne(t *testing.T) {
+	h, _ := newRootedHost(t)
 	asked := 0
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		asked++

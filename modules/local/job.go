@@ -14,10 +14,9 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Job implements modules.Host. A job that fails comes with the last lines of
-// the unit's journal.
+// Job implements modules.Host. The error of a failed job includes the unit's last lines from journald.
 func (h *Host) Job(ctx context.Context, unit, verb string) error {
-	if err := begin(ctx); err != nil {
+	if err := checkContext(ctx); err != nil {
 		return err
 	}
 	unit = modules.UnitName(unit)
@@ -71,8 +70,8 @@ func (h *Host) runJob(ctx context.Context, conn *dbus.Conn, unit, verb string) e
 		return fmt.Errorf("systemd has no job %q", verb)
 	}
 	if name == "start" || name == "restart" {
-		// Otherwise systemd refuses to start a unit that failed too often in a short
-		// time. The error for a unit that did not fail does not matter.
+		// Reset the start rate limit, or systemd may refuse to start a unit that failed repeatedly. The error for a unit that
+		// has not failed is harmless.
 		_ = conn.ResetFailedUnitContext(ctx, unit)
 	}
 	var done chan string
@@ -86,7 +85,7 @@ func (h *Host) runJob(ctx context.Context, conn *dbus.Conn, unit, verb string) e
 	if unblocked {
 		return nil
 	}
-	result, err := h.await(ctx, conn, unit, name, done)
+	result, err := h.awaitJob(ctx, conn, unit, name, done)
 	switch {
 	case result == "done":
 		return nil
@@ -95,21 +94,22 @@ func (h *Host) runJob(ctx context.Context, conn *dbus.Conn, unit, verb string) e
 	case !errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("systemctl %s %s: %w", name, unit, err)
 	}
-	return h.jobError(ctx, unit, name, fmt.Sprintf("not done after %s", time.Since(started).Round(time.Second)), started)
+	return h.jobError(ctx, unit, name, fmt.Sprintf("still running after %s", time.Since(started).Round(time.Second)),
+		started)
 }
 
-// jobError returns an error like systemctl's, with the unit's own messages.
+// jobError returns an error like systemctl's, including the unit's log messages.
 func (h *Host) jobError(ctx context.Context, unit, verb, result string, since time.Time) error {
 	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
-	said := "the job's result is: " + result
+	output := "the job's result is: " + result
 	journal, err := h.Exec(asking, modules.Command{Argv: []string{
 		"journalctl", "--no-pager", "--quiet", "--output=short-iso", "--lines=20", "--unit=" + unit,
 		fmt.Sprintf("--since=@%d", since.Unix()), // rounded down, so that no message is missing
 	}})
 	if err == nil && len(journal.Stdout) > 0 {
-		said += "\n" + string(journal.Stdout)
+		output += "\n" + string(journal.Stdout)
 	}
-	failed := &modules.ExitError{Argv: []string{"systemctl", verb, unit}, Code: 1, Stderr: modules.LastLines(said, 21)}
-	return modules.Hint(failed, "look on the host: systemctl status %s; journalctl -u %s", unit, unit)
+	failed := &modules.ExitError{Argv: []string{"systemctl", verb, unit}, Code: 1, Stderr: modules.LastLines(output, 21)}
+	return modules.Hint(failed, "check on the host: systemctl status %s; journalctl -u %s", unit, unit)
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 )
 
-// await waits for the end of a job and returns its result in systemd's words.
-func (h *Host) await(ctx context.Context, conn *dbus.Conn, unit, verb string, done <-chan string) (string, error) {
+// awaitJob waits for a job to finish and returns systemd's result string.
+func (h *Host) awaitJob(ctx context.Context, conn *dbus.Conn, unit, verb string, done <-chan string) (string, error) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -20,10 +20,9 @@ func (h *Host) await(ctx context.Context, conn *dbus.Conn, unit, verb string, do
 		case <-ctx.Done():
 			return "", context.Cause(ctx)
 		case <-tick.C:
-			// When systemd was re-executed because its package was upgraded, the job
-			// goes on, but its end is not reported.
+			// If systemd re-executes itself after a package upgrade, the job continues but its completion is never reported.
 			if !conn.Connected() {
-				if result := h.ended(ctx, unit, verb); result != "" {
+				if result := h.inferJobResult(ctx, unit, verb); result != "" {
 					return result, nil
 				}
 			}
@@ -31,9 +30,8 @@ func (h *Host) await(ctx context.Context, conn *dbus.Conn, unit, verb string, do
 	}
 }
 
-// ended returns the result of a job from the state of its unit; "" when it is not
-// known yet.
-func (h *Host) ended(ctx context.Context, unit, verb string) string {
+// inferJobResult derives the result of a job from the state of its unit. It returns "" if the result is not known yet.
+func (h *Host) inferJobResult(ctx context.Context, unit, verb string) string {
 	conn, err := h.bus.open()
 	if err != nil {
 		return ""

@@ -16,29 +16,29 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// locate opens the folder of a task's path and returns the last name in it. It follows links as the kernel
-// does, the last one if follow is set, and counts them in links.
-func (h *Host) locate(name string, follow bool, links *int) (folder, string, error) {
+// locateTaskPath opens the parent directory of a task's path and returns it with the base name. It follows symbolic
+// links as the kernel does, including the last component if follow is set, and counts them in links.
+func (h *Host) locateTaskPath(name string, follow bool, links *int) (dirHandle, string, error) {
 	if name == "" {
-		return folder{}, "", errors.New("the path is empty")
+		return dirHandle{}, "", errors.New("the path is empty")
 	}
 	if !path.IsAbs(name) {
 		here, err := os.Getwd()
 		if err != nil {
-			return folder{}, "", err
+			return dirHandle{}, "", err
 		}
 		name = here + "/" + name
 	}
 	above, base := path.Split(strings.TrimRight(name, "/"))
 	if base == "" {
-		d, err := h.descend("/", 0)
+		d, err := h.walkPath("/", 0)
 		return d, ".", err
 	}
-	d, err := h.inside(above, links)
+	d, err := h.openTaskDir(above, links)
 	if err != nil || !follow {
 		return d, base, err
 	}
-	target, owner := d.link(base)
+	target, owner := d.readLink(base)
 	if target == "" {
 		return d, base, nil
 	}
@@ -46,25 +46,26 @@ func (h *Host) locate(name string, follow bool, links *int) (folder, string, err
 	if !path.IsAbs(target) {
 		target = d.path + "/" + target
 	}
-	return h.through(path.Join(d.path, base), target, owner, links)
+	return h.followTaskLink(path.Join(d.path, base), target, owner, links)
 }
 
-// inside opens a task's folder.
-func (h *Host) inside(name string, links *int) (folder, error) {
-	d, base, err := h.locate(name, true, links)
+// openTaskDir opens a directory for a task.
+func (h *Host) openTaskDir(name string, links *int) (dirHandle, error) {
+	d, base, err := h.locateTaskPath(name, true, links)
 	if err != nil {
-		return folder{}, err
+		return dirHandle{}, err
 	}
 	defer d.close()
-	next, err := d.enter(base)
+	next, err := d.openChild(base)
 	if err != nil {
-		return folder{}, failed("open", path.Join(d.path, base), err)
+		return dirHandle{}, newPathError("open", path.Join(d.path, base), err)
 	}
 	return next, nil
 }
 
-// link returns the target and the owner of one and the same link; "" for anything else.
-func (d folder) link(base string) (target string, owner uint32) {
+// readLink returns the target and owner of a link. It reads both from one descriptor to avoid a race. The target is ""
+// if base is not a link.
+func (d dirHandle) readLink(base string) (target string, owner uint32) {
 	fd, err := unix.Openat(d.fd, base, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return "", 0
@@ -72,37 +73,37 @@ func (d folder) link(base string) (target string, owner uint32) {
 	defer func() { _ = unix.Close(fd) }()
 	var stat unix.Stat_t
 	if unix.Fstat(fd, &stat) == nil {
-		target, _ = readlink(fd, "")
+		target, _ = readlinkAt(fd, "")
 	}
 	return target, stat.Uid
 }
 
-// through locates the target of a link. Whoever can make a link must not lead root to the files of others.
-func (h *Host) through(link, target string, owner uint32, links *int) (folder, string, error) {
+// followTaskLink locates the target of a link. It prevents a user's link from redirecting root to another user's files.
+func (h *Host) followTaskLink(link, target string, owner uint32, links *int) (dirHandle, string, error) {
 	if *links++; *links > maxLinks {
-		return folder{}, "", failed("open", link, unix.ELOOP)
+		return dirHandle{}, "", newPathError("open", link, unix.ELOOP)
 	}
-	d, base, err := h.locate(target, true, links)
+	d, base, err := h.locateTaskPath(target, true, links)
 	if err != nil || owner == 0 || h.task == nil || h.task.UID != 0 {
 		return d, base, err
 	}
 	var stat unix.Stat_t
 	if unix.Fstatat(d.fd, base, &stat, unix.AT_SYMLINK_NOFOLLOW) != nil {
-		_ = unix.Fstat(d.fd, &stat) // a new file: its folder counts. After a failure it is root's.
+		_ = unix.Fstat(d.fd, &stat) // for a new file, use the directory's owner; if Fstat fails, assume root
 	}
 	if stat.Uid == owner {
 		return d, base, nil
 	}
 	d.close()
-	err = fmt.Errorf("%s is a symbolic link of user %s to %s, which belongs to %s: root does not follow it",
-		link, h.names.user(owner), path.Join(d.path, base), h.names.user(stat.Uid))
-	return folder{}, "", modules.Hint(err, "name the path that it leads to, or give the link to root (chown -h)")
+	err = fmt.Errorf("%s is a symbolic link owned by %s to %s, which belongs to %s: root does not follow it",
+		link, h.accounts.userName(owner), path.Join(d.path, base), h.accounts.userName(stat.Uid))
+	return dirHandle{}, "", modules.Hint(err, "use the path of its target, or make root the owner of the link (chown -h)")
 }
 
-// Resolve returns a path without symbolic links. Its end need not exist.
+// Resolve returns a path with all symbolic links resolved. Its last components need not exist.
 func (h *Host) Resolve(ctx context.Context, name string) (string, error) {
 	var found string
-	err := h.at(ctx, "open", name, true, func(d folder, base string) error {
+	err := h.withParentDir(ctx, "open", name, true, func(d dirHandle, base string) error {
 		found = path.Join(d.path, base)
 		return nil
 	})

@@ -18,9 +18,9 @@ import (
 var _ modules.Machine = (*Host)(nil)
 
 // Session implements modules.Machine.
-func (h *Host) Session() (env []string, folder string) {
-	folder, _ = os.Getwd() // "" if it was removed
-	return os.Environ(), folder
+func (h *Host) Session() (env []string, dir string) {
+	dir, _ = os.Getwd() // "" if it was removed
+	return os.Environ(), dir
 }
 
 // Dial implements modules.Machine.
@@ -29,7 +29,7 @@ func (h *Host) Dial(ctx context.Context, network, address string, uid int) (net.
 	if network != "unix" || uid == own {
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	// The kernel notes the effective user of the thread that connects. The raw call changes this thread alone.
+	// The kernel records the effective UID of the connecting thread. The raw system call changes only this thread.
 	const keep = ^uintptr(0)
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -38,7 +38,7 @@ func (h *Host) Dial(ctx context.Context, network, address string, uid int) (net.
 	}
 	defer func() {
 		if _, _, errno := unix.RawSyscall(unix.SYS_SETRESUID, keep, uintptr(own), keep); errno != 0 {
-			panic(errno) // other work must not get a thread with the wrong rights
+			panic(errno) // other goroutines must not get a thread with the wrong credentials
 		}
 	}()
 	return new(net.Dialer).DialContext(ctx, network, address)
@@ -53,7 +53,7 @@ func (h *Host) Interfaces() ([]modules.Interface, error) {
 	list := make([]modules.Interface, len(all))
 	for at, device := range all {
 		list[at].Interface = device
-		addresses, _ := device.Addrs() // none if it has just gone
+		addresses, _ := device.Addrs() // empty if the interface has just been removed
 		for _, address := range addresses {
 			if prefix, err := netip.ParsePrefix(address.String()); err == nil {
 				list[at].Addresses = append(list[at].Addresses, prefix)

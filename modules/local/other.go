@@ -9,7 +9,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Options of a Host.
+// Options configures a Host.
 type Options struct{ Root string }
 
 // Host works on Linux only. Elsewhere pgrun can only be a controller, and every
@@ -18,72 +18,76 @@ type Host struct{}
 
 var _ modules.Host = (*Host)(nil)
 
-// New returns this machine.
+// New returns a Host for the local machine.
 func New(Options) *Host { return &Host{} }
 
 // Close does nothing.
 func (h *Host) Close() error { return nil }
 
-func refused() error {
+func unsupportedError() error {
 	return errors.New("pgrun configures machines that run Linux; this one can only be a controller")
 }
 
-// Lstat is refused.
-func (h *Host) Lstat(context.Context, string) (*modules.Stat, error) { return nil, refused() }
+// Lstat returns an error.
+func (h *Host) Lstat(context.Context, string) (*modules.Stat, error) { return nil, unsupportedError() }
 
-// ReadFile is refused.
-func (h *Host) ReadFile(context.Context, string, int64) ([]byte, error) { return nil, refused() }
+// ReadFile returns an error.
+func (h *Host) ReadFile(context.Context, string, int64) ([]byte, error) {
+	return nil, unsupportedError()
+}
 
-// ReadDir is refused.
-func (h *Host) ReadDir(context.Context, string) ([]string, error) { return nil, refused() }
+// ReadDir returns an error.
+func (h *Host) ReadDir(context.Context, string) ([]string, error) { return nil, unsupportedError() }
 
-// Query is refused.
+// Query returns an error.
 func (h *Host) Query(context.Context, modules.Command) (*modules.Result, error) {
-	return nil, refused()
+	return nil, unsupportedError()
 }
 
-// Get is refused.
+// Get returns an error.
 func (h *Host) Get(context.Context, modules.Request) (*modules.Response, error) {
-	return nil, refused()
+	return nil, unsupportedError()
 }
 
-// Unit is refused.
-func (h *Host) Unit(context.Context, string) (*modules.Unit, error) { return nil, refused() }
+// Unit returns an error.
+func (h *Host) Unit(context.Context, string) (*modules.Unit, error) { return nil, unsupportedError() }
 
-// WriteFile is refused.
-func (h *Host) WriteFile(context.Context, modules.Content) error { return refused() }
+// WriteFile returns an error.
+func (h *Host) WriteFile(context.Context, modules.Content) error { return unsupportedError() }
 
-// MakeDir is refused.
-func (h *Host) MakeDir(context.Context, string, modules.Attributes) error { return refused() }
+// MakeDir returns an error.
+func (h *Host) MakeDir(context.Context, string, modules.Attributes) error { return unsupportedError() }
 
-// Link is refused.
-func (h *Host) Link(context.Context, string, string) error { return refused() }
+// Link returns an error.
+func (h *Host) Link(context.Context, string, string) error { return unsupportedError() }
 
-// SetAttributes is refused.
-func (h *Host) SetAttributes(context.Context, string, modules.Attributes) error { return refused() }
+// SetAttributes returns an error.
+func (h *Host) SetAttributes(context.Context, string, modules.Attributes) error {
+	return unsupportedError()
+}
 
-// Remove is refused.
-func (h *Host) Remove(context.Context, string) error { return refused() }
+// Remove returns an error.
+func (h *Host) Remove(context.Context, string) error { return unsupportedError() }
 
-// Exec is refused.
+// Exec returns an error.
 func (h *Host) Exec(context.Context, modules.Command) (*modules.Result, error) {
-	return nil, refused()
+	return nil, unsupportedError()
 }
 
-// Send is refused.
+// Send returns an error.
 func (h *Host) Send(context.Context, modules.Request) (*modules.Response, error) {
-	return nil, refused()
+	return nil, unsupportedError()
 }
 
-// Announce is refused.
+// Announce returns an error.
 func (h *Host) Announce(context.Context, string, string, modules.TLS, func() []byte) (func(), error) {
-	return nil, refused()
+	return nil, unsupportedError()
 }
 
-// Job is refused.
-func (h *Host) Job(context.Context, string, string) error { return refused() }
+// Job returns an error.
+func (h *Host) Job(context.Context, string, string) error { return unsupportedError() }
 
-// As is refused.
+// As returns an error.
 func (h *Host) As(context.Context, string) (modules.Host, modules.Account, error) {
-	return nil, modules.Account{}, refused()
+	return nil, modules.Account{}, unsupportedError()
 }

@@ -17,14 +17,16 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// oneQuery matches a script that leaves nothing in its session: variables, and one query.
+// oneQuery matches a script that leaves no state in its session: variable assignments followed by a single query.
 var oneQuery = regexp.MustCompile(`^(\\set [^\n]*\n)*\s*(SELECT|WITH)\s[^;\\]*;?\s*$`)
 
-// idleSession is how long a kept session is trusted to be alive: others may restart its server.
-const idleSession = time.Second
+// maxSessionIdle is how long an idle session may be reused. It is short because the server may be restarted at any
+// time.
+const maxSessionIdle = time.Second
 
-// keptPsql is the psql of a round. There is one, so that many databases do not take many connections.
-type keptPsql struct {
+// sharedPsql is the psql process of a round. There is only one, so that querying many databases does not use many
+// connections.
+type sharedPsql struct {
 	mu      sync.Mutex
 	session *psqlSession
 	over    bool
@@ -41,53 +43,54 @@ type psqlSession struct {
 	wait    func() error
 }
 
-// queryScript runs a read-only script, in the round's psql if it can: a new one costs more than most queries.
+// queryScript runs a read-only script. It reuses the round's psql if possible, because starting psql costs more than
+// most queries.
 func (h *Host) queryScript(ctx context.Context, c modules.Command) (*modules.Result, error) {
 	type key struct{}
-	k, kept := modules.Keep(ctx, key{}, func() (*keptPsql, func()) {
-		k := &keptPsql{}
-		return k, k.end
+	k, kept := modules.Keep(ctx, key{}, func() (*sharedPsql, func()) {
+		k := &sharedPsql{}
+		return k, k.close
 	})
 	if !kept || ctx.Err() != nil || !k.mu.TryLock() {
-		return h.exec(ctx, c)
+		return h.runCommand(ctx, c)
 	}
 	defer k.mu.Unlock()
 	if k.over || !oneQuery.Match(c.Stdin) {
-		k.drop() // a full server may have only one reserved connection
-		return h.exec(ctx, c)
+		k.closeSession() // a server at max_connections may have only one reserved connection
+		return h.runCommand(ctx, c)
 	}
 	bare := c
 	bare.Stdin = nil
-	if s := k.session; s == nil || s.command != question(bare) || time.Since(s.used) > idleSession {
-		k.drop()
+	if s := k.session; s == nil || s.command != commandKey(bare) || time.Since(s.used) > maxSessionIdle {
+		k.closeSession()
 		var err error
 		if k.session, err = h.openPsql(bare); err != nil {
 			return nil, err
 		}
 	}
-	result, err := k.session.ask(ctx, c)
+	result, err := k.session.runScript(ctx, c)
 	if err != nil {
-		k.drop()
+		k.closeSession()
 	}
 	return result, err
 }
 
-func (k *keptPsql) end() {
+func (k *sharedPsql) close() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.over = true
-	k.drop()
+	k.closeSession()
 }
 
-// drop lets psql say goodbye to the server, which would log a lost connection otherwise.
-func (k *keptPsql) drop() {
+// closeSession lets psql disconnect cleanly; otherwise the server would log a lost connection.
+func (k *sharedPsql) closeSession() {
 	s := k.session
 	if s == nil {
 		return
 	}
 	k.session = nil
 	_ = s.in.Close()
-	defer time.AfterFunc(grace, s.stop).Stop()
+	defer time.AfterFunc(killGrace, s.stop).Stop()
 	_ = s.wait()
 	s.stop()
 	_ = s.out.Close()
@@ -95,11 +98,11 @@ func (k *keptPsql) drop() {
 }
 
 func (h *Host) openPsql(c modules.Command) (*psqlSession, error) {
-	cmd, err := h.command(c)
+	cmd, err := h.buildCmd(c)
 	if err != nil {
 		return nil, err
 	}
-	s := &psqlSession{command: question(c)}
+	s := &psqlSession{command: commandKey(c)}
 	if s.files, err = openStreams(c); err != nil {
 		return nil, err
 	}
@@ -116,16 +119,17 @@ func (h *Host) openPsql(c modules.Command) (*psqlSession, error) {
 	life, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() {
-		ended <- run(life, cmd, s.files)
+		ended <- runProcess(life, cmd, s.files)
 		_, _ = stdin.Close(), stdout.Close()
 	}()
 	s.stop, s.wait = stop, sync.OnceValue(func() error { return <-ended })
-	s.lines = bufio.NewReader(io.LimitReader(s.out, mostOutput))
+	s.lines = bufio.NewReader(io.LimitReader(s.out, maxOutput))
 	return s, nil
 }
 
-// ask returns what psql prints up to a mark behind the script. After an error psql ends without the mark.
-func (s *psqlSession) ask(ctx context.Context, c modules.Command) (*modules.Result, error) {
+// runScript sends the script followed by an end marker, and returns psql's output up to that marker. On an error, psql
+// exits without printing the marker.
+func (s *psqlSession) runScript(ctx context.Context, c modules.Command) (*modules.Result, error) {
 	deadline := cmp.Or(c.Deadline, modules.DefaultDeadline)
 	bounded, cancel := context.WithTimeout(ctx, deadline)
 	defer cancel()
@@ -144,8 +148,8 @@ func (s *psqlSession) ask(ctx context.Context, c modules.Command) (*modules.Resu
 			return &modules.Result{Stdout: answer}, nil
 		}
 	}
-	_ = s.out.Close() // a psql that prints too much ends by that
+	_ = s.out.Close() // this also stops a psql that prints too much
 	failed := cmp.Or(s.wait(), io.ErrUnexpectedEOF)
-	stderr, _ := s.files.kept(s.files.err)
-	return finish(ctx, bounded, c, deadline, &modules.Result{Stdout: printed, Stderr: stderr}, failed)
+	stderr, _ := s.files.readTruncated(s.files.err)
+	return commandResult(ctx, bounded, c, deadline, &modules.Result{Stdout: printed, Stderr: stderr}, failed)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// standInPsql answers each query with its process id.
+// standInPsql responds to each query with its process ID.
 const standInPsql = `#!/bin/sh
 while read -r word rest; do case "$word $rest" in
  'SELECT wrong'*) echo 'ERROR: wrong' >&2; exit 3;;
@@ -25,8 +25,8 @@ while read -r word rest; do case "$word $rest" in
 esac; done
 `
 
-func askingPsql(t *testing.T) func(ctx context.Context, database, text string) (string, error) {
-	h, root := rooted(t)
+func newPsqlQuerier(t *testing.T) func(ctx context.Context, database, text string) (string, error) {
+	h, root := newRootedHost(t)
 	bin := filepath.Join(root, "psql")
 	must(t, os.WriteFile(bin, []byte(standInPsql), 0o700))
 	me, err := user.Current()
@@ -41,7 +41,7 @@ func askingPsql(t *testing.T) func(ctx context.Context, database, text string) (
 }
 
 func TestQueriesOfARoundShareOnePsql(t *testing.T) {
-	ask := askingPsql(t)
+	ask := newPsqlQuerier(t)
 	for name, c := range map[string]struct {
 		database, text string
 		shared         bool
@@ -68,8 +68,8 @@ func TestQueriesOfARoundShareOnePsql(t *testing.T) {
 	}
 }
 
-func TestAKeptPsqlFailsLikeOneOfItsOwn(t *testing.T) {
-	ask := askingPsql(t)
+func TestSharedPsqlFailsLikeASeparateOne(t *testing.T) {
+	ask := newPsqlQuerier(t)
 	ctx := modules.WithRound(t.Context())
 	defer modules.EndRound(ctx)
 	_, err := ask(ctx, "postgres", "SELECT wrong")

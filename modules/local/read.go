@@ -24,30 +24,30 @@ const defaultMax = 1 << 20
 
 // Lstat implements modules.Reader.
 func (h *Host) Lstat(ctx context.Context, name string) (*modules.Stat, error) {
-	if err := begin(ctx); err != nil {
+	if err := checkContext(ctx); err != nil {
 		return nil, err
 	}
-	d, base, err := h.place(name)
+	d, base, err := h.openParent(name)
 	if err != nil {
 		return nil, err
 	}
 	defer d.close()
 	var raw unix.Stat_t
 	if err := unix.Fstatat(d.fd, base, &raw, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-		return nil, failed("lstat", name, err)
+		return nil, newPathError("lstat", name, err)
 	}
-	return h.describe(d, base, &raw)
+	return h.convertStat(d, base, &raw)
 }
 
-func (h *Host) describe(d folder, base string, raw *unix.Stat_t) (*modules.Stat, error) {
+func (h *Host) convertStat(d dirHandle, base string, raw *unix.Stat_t) (*modules.Stat, error) {
 	stat := &modules.Stat{
-		Mode: fileMode(raw.Mode), Owner: h.names.user(raw.Uid), Group: h.names.group(raw.Gid),
+		Mode: fileMode(raw.Mode), Owner: h.accounts.userName(raw.Uid), Group: h.accounts.groupName(raw.Gid),
 		UID: int(raw.Uid), GID: int(raw.Gid), Size: raw.Size, ModTime: time.Unix(raw.Mtim.Unix()), Changed: time.Unix(raw.Ctim.Unix()),
 	}
 	if stat.Mode&fs.ModeSymlink != 0 {
 		var err error
-		if stat.Target, err = readlink(d.fd, base); err != nil {
-			return nil, failed("readlink", path.Join(d.path, base), err)
+		if stat.Target, err = readlinkAt(d.fd, base); err != nil {
+			return nil, newPathError("readlink", path.Join(d.path, base), err)
 		}
 	}
 	return stat, nil
@@ -79,10 +79,10 @@ func fileMode(bits uint32) fs.FileMode {
 	return mode
 }
 
-// ReadFile implements modules.Reader. It follows a link at the end of the path only
-// in a folder that no other user can write.
+// ReadFile implements modules.Reader. It follows a final symbolic link only in a directory that no other user can write
+// to.
 func (h *Host) ReadFile(ctx context.Context, name string, limit int64) ([]byte, error) {
-	if err := begin(ctx); err != nil {
+	if err := checkContext(ctx); err != nil {
 		return nil, err
 	}
 	if limit == 0 {
@@ -98,28 +98,28 @@ func (h *Host) ReadFile(ctx context.Context, name string, limit int64) ([]byte, 
 		return nil, err
 	}
 	if info.IsDir() {
-		return nil, failed("read", name, unix.EISDIR)
+		return nil, newPathError("read", name, unix.EISDIR)
 	}
 	if !info.Mode().IsRegular() {
-		return nil, failed("read", name, fmt.Errorf("is not a regular file (%s)", info.Mode()))
+		return nil, newPathError("read", name, fmt.Errorf("is not a regular file (%s)", info.Mode()))
 	}
 	data := bytes.NewBuffer(make([]byte, 0, max(0, min(info.Size(), limit))+bytes.MinRead))
 	if _, err := data.ReadFrom(io.LimitReader(file, limit+1)); err != nil {
-		return nil, failed("read", name, errors.Unwrap(err))
+		return nil, newPathError("read", name, errors.Unwrap(err))
 	}
 	if int64(data.Len()) > limit {
-		return nil, failed("read", name, fmt.Errorf("is larger than %d bytes", limit))
+		return nil, newPathError("read", name, fmt.Errorf("is larger than %d bytes", limit))
 	}
 	return data.Bytes(), nil
 }
 
 func (h *Host) openFile(name string, links int) (*os.File, error) {
 	if links > maxLinks {
-		return nil, failed("open", name, unix.ELOOP)
+		return nil, newPathError("open", name, unix.ELOOP)
 	}
-	place := h.place
+	place := h.openParent
 	if h.task != nil {
-		place = func(name string) (folder, string, error) { return h.locate(name, true, &links) }
+		place = func(name string) (dirHandle, string, error) { return h.locateTaskPath(name, true, &links) }
 	}
 	d, base, err := place(name)
 	if err != nil {
@@ -129,37 +129,37 @@ func (h *Host) openFile(name string, links int) (*os.File, error) {
 	// O_NONBLOCK: opening a pipe without a writer would block.
 	fd, err := unix.Openat(d.fd, base, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ELOOP) && h.task == nil {
-		target, err := d.follow(base)
+		target, err := d.safeLinkTarget(base)
 		if err != nil {
 			return nil, err
 		}
 		return h.openFile(target, links+1)
 	}
 	if err != nil {
-		return nil, failed("open", name, err)
+		return nil, newPathError("open", name, err)
 	}
 	return os.NewFile(uintptr(fd), path.Join(d.path, base)), nil
 }
 
 // ReadDir implements modules.Reader.
 func (h *Host) ReadDir(ctx context.Context, name string) ([]string, error) {
-	if err := begin(ctx); err != nil {
+	if err := checkContext(ctx); err != nil {
 		return nil, err
 	}
-	d, err := h.open(name)
+	d, err := h.openDir(name)
 	if err != nil {
 		return nil, err
 	}
 	defer d.close()
-	names, err := d.list()
+	names, err := d.listNames()
 	if err != nil {
-		return nil, failed("readdir", name, err)
+		return nil, newPathError("readdir", name, err)
 	}
 	return names, nil
 }
 
-// list returns the sorted names in a folder.
-func (d folder) list() ([]string, error) {
+// listNames returns the sorted names in the directory.
+func (d dirHandle) listNames() ([]string, error) {
 	fd, err := unix.Openat(d.fd, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err

@@ -17,11 +17,11 @@ import (
 )
 
 func TestRequestOverAUnixSocket(t *testing.T) {
-	h, root := rooted(t)
+	h, root := newRootedHost(t)
 	socket := filepath.Join(root, "s")
 	listener, err := net.Listen("unix", socket)
 	must(t, err)
-	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(echo)}}
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(echoHandler)}}
 	server.Start()
 	defer server.Close()
 	answer, err := h.Get(t.Context(), modules.Request{URL: "http://service.invalid/", Socket: socket})
@@ -31,26 +31,26 @@ func TestRequestOverAUnixSocket(t *testing.T) {
 	}
 }
 
-func TestRequestWithAnAuthorityAndAnOptionalCertificate(t *testing.T) {
+func TestRequestWithCAAndOptionalCertificate(t *testing.T) {
 	h := New(Options{})
 	defer h.Close()
-	ours := newAuthority(t)
-	secure, err := configure(ours.signed(t, "server", x509.ExtKeyUsageServerAuth))
+	ours := newTestCA(t)
+	secure, err := loadTLSConfig(ours.issueTLS(t, "server", x509.ExtKeyUsageServerAuth))
 	must(t, err)
-	client := ours.signed(t, "client", x509.ExtKeyUsageClientAuth)
+	client := ours.issueTLS(t, "client", x509.ExtKeyUsageClientAuth)
 	const open, closed = tls.NoClientCert, tls.RequireAndVerifyClientCert
 	for name, c := range map[string]struct {
 		server   tls.ClientAuthType
 		request  modules.Request
 		answered bool
 	}{
-		"the authority":     {open, modules.Request{CA: client.Authority}, true},
-		"another authority": {open, modules.Request{CA: newAuthority(t).folder + "/ca.crt"}, false},
-		"no authority":      {open, modules.Request{}, false},
-		"a certificate":     {closed, modules.Request{CA: client.Authority, Cert: client.Certificate, Key: client.Key}, true},
-		"no certificate":    {closed, modules.Request{CA: client.Authority}, false},
+		"the CA":         {open, modules.Request{CA: client.Authority}, true},
+		"another CA":     {open, modules.Request{CA: newTestCA(t).dir + "/ca.crt"}, false},
+		"no CA":          {open, modules.Request{}, false},
+		"a certificate":  {closed, modules.Request{CA: client.Authority, Cert: client.Certificate, Key: client.Key}, true},
+		"no certificate": {closed, modules.Request{CA: client.Authority}, false},
 	} {
-		server := httptest.NewUnstartedServer(http.HandlerFunc(echo))
+		server := httptest.NewUnstartedServer(http.HandlerFunc(echoHandler))
 		server.Config.ErrorLog = log.New(io.Discard, "", 0)
 		server.TLS = secure.Clone()
 		server.TLS.ClientAuth = c.server

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A clock that was two hours ahead when the service started was set right since.
-func TestAStartIsWhereTheTimeSinceSays(t *testing.T) {
+// The clock was two hours ahead when the service started and has been corrected since.
+func TestStartTimeIsCorrectedByMonotonicClock(t *testing.T) {
 	now := time.Date(2026, 12, 21, 12, 30, 0, 0, time.UTC)
 	const since, uptime = time.Minute, 31 * time.Minute
 	right := now.Add(-30 * time.Minute)
@@ -18,7 +18,7 @@ func TestAStartIsWhereTheTimeSinceSays(t *testing.T) {
 		right.Add(10 * time.Second): right.Add(10 * time.Second), // clocks differ a little
 		right.Add(-time.Hour):       right.Add(-time.Hour),       // the host slept since
 	} {
-		if got := earlier(stamp, since, now, uptime); !got.Equal(want) {
+		if got := correctStartTime(stamp, since, now, uptime); !got.Equal(want) {
 			t.Errorf("%s: %s, want %s", stamp, got, want)
 		}
 	}

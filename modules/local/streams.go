@@ -12,14 +12,13 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// mostKept is how much of a stream is returned: one half from its head, one
-// from its tail.
-const mostKept = 1 << 20
+// maxCaptured is the most output returned per stream: half from its head and half from its tail.
+const maxCaptured = 1 << 20
 
-// mostVerbatim is how much a verbatim command may print on a stream.
-const mostVerbatim = 16 << 20
+// maxVerbatim is the most output that a verbatim command may print per stream.
+const maxVerbatim = 16 << 20
 
-// streams are a command's standard files, in memory.
+// streams are a command's stdin, stdout and stderr, as in-memory files.
 type streams struct {
 	in, out, err *os.File
 	whole        bool
@@ -28,30 +27,31 @@ type streams struct {
 func openStreams(c modules.Command) (*streams, error) {
 	s := &streams{whole: c.Verbatim}
 	var err error
-	if s.in, err = input(c.Stdin); err != nil {
+	if s.in, err = openStdin(c.Stdin); err != nil {
 		return nil, err
 	}
-	if s.out, err = memory("stdout"); err != nil {
+	if s.out, err = createMemFile("stdout"); err != nil {
 		s.close()
 		return nil, err
 	}
-	if s.err, err = memory("stderr"); err != nil {
+	if s.err, err = createMemFile("stderr"); err != nil {
 		s.close()
 		return nil, err
 	}
 	if c.Verbatim {
-		// "> /dev/stderr" opens the file anew. What is printed after it must not overwrite it.
+		// "> /dev/stderr" reopens the file. Use append mode so that later output does not overwrite what was written that
+		// way.
 		_, _ = unix.FcntlInt(s.out.Fd(), unix.F_SETFL, unix.O_APPEND)
 		_, _ = unix.FcntlInt(s.err.Fd(), unix.F_SETFL, unix.O_APPEND)
 	}
 	return s, nil
 }
 
-func input(stdin []byte) (*os.File, error) {
+func openStdin(stdin []byte) (*os.File, error) {
 	if len(stdin) == 0 {
 		return os.Open(os.DevNull)
 	}
-	file, err := memory("stdin")
+	file, err := createMemFile("stdin")
 	if err != nil {
 		return nil, err
 	}
@@ -62,15 +62,14 @@ func input(stdin []byte) (*os.File, error) {
 	return file, nil
 }
 
-func memory(name string) (*os.File, error) {
-	// A hardened kernel (vm.memfd_noexec=2) refuses files without the flag, and a
-	// kernel before 6.3 does not know it.
+func createMemFile(name string) (*os.File, error) {
+	// A hardened kernel (vm.memfd_noexec=2) requires MFD_NOEXEC_SEAL, but kernels before 6.3 do not support it.
 	fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC|unix.MFD_NOEXEC_SEAL)
 	if errors.Is(err, unix.EINVAL) {
 		fd, err = unix.MemfdCreate(name, unix.MFD_CLOEXEC)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("a file in memory: %w", err)
+		return nil, fmt.Errorf("creating an in-memory file: %w", err)
 	}
 	return os.NewFile(uintptr(fd), name), nil
 }
@@ -83,8 +82,8 @@ func (s *streams) close() {
 	}
 }
 
-// size returns how much was printed so far.
-func (s *streams) size() int64 {
+// outputSize returns how much was printed so far.
+func (s *streams) outputSize() int64 {
 	var sum int64
 	for _, file := range []*os.File{s.out, s.err} {
 		if info, err := file.Stat(); err == nil {
@@ -94,46 +93,46 @@ func (s *streams) size() int64 {
 	return sum
 }
 
-func (s *streams) result() (*modules.Result, error) {
-	stdout, err := s.kept(s.out)
+func (s *streams) readResult() (*modules.Result, error) {
+	stdout, err := s.readTruncated(s.out)
 	if err != nil {
 		return nil, err
 	}
-	stderr, err := s.kept(s.err)
+	stderr, err := s.readTruncated(s.err)
 	if err != nil {
 		return nil, err
 	}
 	return &modules.Result{Stdout: stdout, Stderr: stderr}, nil
 }
 
-// kept reads a stream and leaves out the middle of a long one.
-func (s *streams) kept(file *os.File) ([]byte, error) {
+// readTruncated reads a stream, omitting the middle of a long one.
+func (s *streams) readTruncated(file *os.File) ([]byte, error) {
 	info, err := file.Stat()
 	if err != nil {
 		return nil, err
 	}
 	size := info.Size()
-	if s.whole && size > mostVerbatim {
-		return nil, fmt.Errorf("the command printed more than %d MiB: send its output to a file", mostVerbatim>>20)
+	if s.whole && size > maxVerbatim {
+		return nil, fmt.Errorf("the command printed more than %d MiB: send its output to a file", maxVerbatim>>20)
 	}
-	if s.whole || size <= mostKept {
-		return section(file, 0, size)
+	if s.whole || size <= maxCaptured {
+		return readSection(file, 0, size)
 	}
-	const half = mostKept / 2
-	head, err := section(file, 0, half)
+	const half = maxCaptured / 2
+	head, err := readSection(file, 0, half)
 	if err != nil {
 		return nil, err
 	}
-	tail, err := section(file, size-half, half)
+	tail, err := readSection(file, size-half, half)
 	if err != nil {
 		return nil, err
 	}
-	note := fmt.Sprintf("\n[%d bytes left out]\n", size-mostKept)
+	note := fmt.Sprintf("\n[%d bytes left out]\n", size-maxCaptured)
 	return append(append(head, note...), tail...), nil
 }
 
-// section reads at an offset, because the command moves the file's position.
-func section(file *os.File, at, length int64) ([]byte, error) {
+// readSection reads at an explicit offset, because the command moves the file position.
+func readSection(file *os.File, at, length int64) ([]byte, error) {
 	data := make([]byte, length)
 	n, err := file.ReadAt(data, at)
 	if int64(n) == length || n > 0 && err != nil {

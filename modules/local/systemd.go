@@ -18,32 +18,30 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// answer is the deadline for a connection to systemd and for each of its answers. It
-// is the default of D-Bus.
-const answer = 25 * time.Second
+// dbusTimeout limits connecting to systemd and each call to it. The value is the D-Bus default.
+const dbusTimeout = 25 * time.Second
 
-// bus is the connection to systemd. It is opened when it is first needed, and again
-// when systemd was re-executed.
-type bus struct {
+// systemdBus is the D-Bus connection to systemd. It is opened on first use, and reopened after systemd is re-executed.
+type systemdBus struct {
 	mu   sync.Mutex
 	conn *dbus.Conn
 	end  context.CancelFunc
 }
 
-func (b *bus) open() (*dbus.Conn, error) {
+func (b *systemdBus) open() (*dbus.Conn, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.conn != nil && b.conn.Connected() {
 		return b.conn, nil
 	}
-	b.drop()
-	// The connection ends with its context, so it must not be that of a step.
+	b.closeLocked()
+	// The connection closes when its context ends, so it must not use a step's context.
 	ctx, end := context.WithCancel(context.Background())
 	dial := dbus.NewSystemConnectionContext
 	if os.Geteuid() == 0 { // needs no dbus daemon
 		dial = dbus.NewSystemdConnectionContext
 	}
-	conn, err := within(ctx, answer, dial)
+	conn, err := dialWithTimeout(ctx, dbusTimeout, dial)
 	if err != nil {
 		end()
 		return nil, modules.Hint(fmt.Errorf("systemd cannot be reached: %w", err),
@@ -53,9 +51,10 @@ func (b *bus) open() (*dbus.Conn, error) {
 	return conn, nil
 }
 
-// within gives dial a deadline, which it does not have itself. A late connection is
-// closed when its context ends.
-func within(ctx context.Context, limit time.Duration, dial func(context.Context) (*dbus.Conn, error)) (*dbus.Conn, error) {
+// dialWithTimeout adds a timeout to dial, which has none. A connection that arrives too late is closed when its context
+// ends.
+func dialWithTimeout(ctx context.Context, limit time.Duration, dial func(context.Context) (*dbus.Conn,
+	error)) (*dbus.Conn, error) {
 	type result struct {
 		conn *dbus.Conn
 		err  error
@@ -73,7 +72,7 @@ func within(ctx context.Context, limit time.Duration, dial func(context.Context)
 	}
 }
 
-func (b *bus) drop() {
+func (b *systemdBus) closeLocked() {
 	if b.conn != nil {
 		b.conn.Close()
 		b.end()
@@ -81,20 +80,20 @@ func (b *bus) drop() {
 	}
 }
 
-func (b *bus) close() {
+func (b *systemdBus) close() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.drop()
+	b.closeLocked()
 }
 
 // Unit implements modules.Reader.
 func (h *Host) Unit(ctx context.Context, name string) (*modules.Unit, error) {
-	if err := begin(ctx); err != nil {
+	if err := checkContext(ctx); err != nil {
 		return nil, err
 	}
 	type key string
 	name = modules.UnitName(name)
-	shared, err := modules.Recall(ctx, key(name), func() (*modules.Unit, error) { return h.askUnit(ctx, name) })
+	shared, err := modules.Recall(ctx, key(name), func() (*modules.Unit, error) { return h.queryUnit(ctx, name) })
 	if err != nil {
 		return nil, err
 	}
@@ -103,26 +102,26 @@ func (h *Host) Unit(ctx context.Context, name string) (*modules.Unit, error) {
 	return &unit, nil
 }
 
-func (h *Host) askUnit(ctx context.Context, name string) (*modules.Unit, error) {
-	bounded, cancel := context.WithTimeout(ctx, answer)
+func (h *Host) queryUnit(ctx context.Context, name string) (*modules.Unit, error) {
+	bounded, cancel := context.WithTimeout(ctx, dbusTimeout)
 	defer cancel()
 	unit, err := h.readUnit(bounded, name)
-	if err != nil && bounded.Err() == nil && h.bus.lost() {
+	if err != nil && bounded.Err() == nil && h.bus.isDisconnected() {
 		unit, err = h.readUnit(bounded, name)
 	}
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case err != nil && bounded.Err() != nil:
-		return nil, fmt.Errorf("asking systemd about %s: no answer within %s", name, answer)
+		return nil, fmt.Errorf("querying systemd for %s: no response within %s", name, dbusTimeout)
 	case err != nil:
-		return nil, fmt.Errorf("asking systemd about %s: %w", name, err)
+		return nil, fmt.Errorf("querying systemd for %s: %w", name, err)
 	}
 	return unit, nil
 }
 
-// lost reports whether the connection broke, so that a call can be repeated.
-func (b *bus) lost() bool {
+// isDisconnected reports whether the connection broke, in which case a call can be retried.
+func (b *systemdBus) isDisconnected() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.conn != nil && !b.conn.Connected()
@@ -139,17 +138,17 @@ func (h *Host) readUnit(ctx context.Context, name string) (*modules.Unit, error)
 	}
 	unit := &modules.Unit{
 		Name:          name,
-		LoadState:     text(properties["LoadState"]),
-		ActiveState:   text(properties["ActiveState"]),
-		SubState:      text(properties["SubState"]),
-		UnitFileState: text(properties["UnitFileState"]),
-		FragmentPath:  text(properties["FragmentPath"]),
-		SourcePath:    text(properties["SourcePath"]),
+		LoadState:     asString(properties["LoadState"]),
+		ActiveState:   asString(properties["ActiveState"]),
+		SubState:      asString(properties["SubState"]),
+		UnitFileState: asString(properties["UnitFileState"]),
+		FragmentPath:  asString(properties["FragmentPath"]),
+		SourcePath:    asString(properties["SourcePath"]),
 	}
 	if id, ok := properties["InvocationID"].([]byte); ok && len(id) > 0 {
 		unit.InvocationID = hex.EncodeToString(id)
 	}
-	unit.Started = started(properties)
+	unit.Started = unitStartTime(properties)
 	unit.NeedsReload, _ = properties["NeedDaemonReload"].(bool)
 	if known, ok := properties["DropInPaths"].([]string); ok && unit.LoadState == "loaded" {
 		unread := newDropIns(name, known)
@@ -162,28 +161,30 @@ func (h *Host) readUnit(ctx context.Context, name string) (*modules.Unit, error)
 	return unit, err
 }
 
-// started is when a unit's start began, not when the unit became active: a process may read
-// its files and then wait for its cluster. It has not read what is written meanwhile.
-func started(properties map[string]any) time.Time {
+// unitStartTime returns when a unit began to start, not when it became active. A process may read its files and then
+// wait for its cluster, so it has not read files written during that wait.
+func unitStartTime(properties map[string]any) time.Time {
 	micros, _ := properties["InactiveExitTimestamp"].(uint64)
 	since, _ := properties["InactiveExitTimestampMonotonic"].(uint64)
 	if micros == 0 {
 		return time.Time{}
 	}
-	return earlier(time.UnixMicro(int64(micros)), time.Duration(since)*time.Microsecond, time.Now(), uptime()) // a time of this millennium
+	// the values fit in an int64
+	return correctStartTime(time.UnixMicro(int64(micros)), time.Duration(since)*time.Microsecond, time.Now(),
+		monotonicUptime())
 }
 
-// earlier corrects the time of a start by the time that has passed since. A clock that was
-// ahead then, and was set right later, would hide what has changed meanwhile.
-func earlier(started time.Time, since time.Duration, now time.Time, uptime time.Duration) time.Time {
+// correctStartTime corrects a start time using the monotonic clock. If the wall clock was ahead at the start and was
+// fixed later, files changed since then would appear older than the start.
+func correctStartTime(started time.Time, since time.Duration, now time.Time, uptime time.Duration) time.Time {
 	if passed := now.Add(since - uptime); uptime > 0 && started.Sub(passed) > time.Minute {
 		return passed
 	}
 	return started
 }
 
-// uptime is the time on the clock that nobody sets; 0 if it cannot be read.
-func uptime() time.Duration {
+// monotonicUptime returns the monotonic clock, or 0 if it cannot be read.
+func monotonicUptime() time.Duration {
 	var now unix.Timespec
 	if unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) != nil {
 		return 0
@@ -200,24 +201,23 @@ func mainPID(ctx context.Context, conn *dbus.Conn, name string) (int, error) {
 	return int(pid), nil
 }
 
-// newDropIns returns the drop-ins that systemd has not read yet. systemd does not
-// notice a folder of drop-ins that is newer than its last reload. Links are left
-// out: systemd never lists one to /dev/null as read.
+// newDropIns returns the drop-ins that systemd has not read yet. systemd does not notice a drop-in directory created
+// after its last reload. Symbolic links are skipped, because systemd never lists a link to /dev/null as read.
 func newDropIns(name string, known []string) []string {
 	var list []string
-	folders := []string{"/etc/systemd/system/" + name + ".d"}
+	dirs := []string{"/etc/systemd/system/" + name + ".d"}
 	if template, instance, ok := strings.Cut(name, "@"); ok {
 		if dot := strings.LastIndexByte(instance, '.'); dot >= 0 {
-			folders = append(folders, "/etc/systemd/system/"+template+"@"+instance[dot:]+".d")
+			dirs = append(dirs, "/etc/systemd/system/"+template+"@"+instance[dot:]+".d")
 		}
 	}
-	for _, folder := range folders {
-		entries, err := os.ReadDir(folder)
-		if err != nil { // there is none
+	for _, dir := range dirs {
+		entries, err := os.ReadDir(dir)
+		if err != nil { // the directory does not exist
 			continue
 		}
 		for _, e := range entries {
-			place := folder + "/" + e.Name()
+			place := dir + "/" + e.Name()
 			if e.Type().IsRegular() && strings.HasSuffix(place, ".conf") && !slices.Contains(known, place) {
 				list = append(list, place)
 			}
@@ -226,7 +226,7 @@ func newDropIns(name string, known []string) []string {
 	return list
 }
 
-func text(value any) string {
+func asString(value any) string {
 	s, _ := value.(string)
 	return s
 }

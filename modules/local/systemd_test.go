@@ -12,17 +12,17 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 )
 
-// TestASystemdThatTakesNoConnection is not waited for.
-func TestASystemdThatTakesNoConnection(t *testing.T) {
+// pgrun does not hang on a systemd that accepts no connections.
+func TestUnresponsiveSystemdTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		defer end()
 		began := time.Now()
-		_, err := within(ctx, answer, func(ctx context.Context) (*dbus.Conn, error) {
+		_, err := dialWithTimeout(ctx, dbusTimeout, func(ctx context.Context) (*dbus.Conn, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
-		if err == nil || !strings.Contains(err.Error(), "no connection within 25s") || time.Since(began) > answer {
+		if err == nil || !strings.Contains(err.Error(), "no connection within 25s") || time.Since(began) > dbusTimeout {
 			t.Errorf("%v after %s", err, time.Since(began))
 		}
 	})

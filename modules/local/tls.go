@@ -14,25 +14,25 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// configure returns how this machine speaks TLS with files of its own, as either side;
-// nil where none are named. The files are read each time, since they are renewed.
-func configure(t modules.TLS) (*tls.Config, error) {
+// loadTLSConfig returns the TLS configuration for this machine as client or server, or nil if t names no files. It
+// reads the files on every call, because certificates get renewed.
+func loadTLSConfig(t modules.TLS) (*tls.Config, error) {
 	if t == (modules.TLS{}) {
 		return nil, nil
 	}
 	text, err := os.ReadFile(t.Authority)
-	if errors.Is(err, fs.ErrNotExist) { // as on a bare host in check mode
-		return nil, fmt.Errorf("this host has no certificate to show there yet: %w", err)
+	if errors.Is(err, fs.ErrNotExist) { // for example on a new host in check mode
+		return nil, fmt.Errorf("this host has no certificate for that connection yet: %w", err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	authorities, err := certificatePool(t.Authority, text)
+	caPool, err := certificatePool(t.Authority, text)
 	if err != nil {
 		return nil, err
 	}
-	if t.Certificate == "" && t.Key == "" { // for a service of another cluster, which asks for none
-		return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: t.Name, RootCAs: authorities}, nil
+	if t.Certificate == "" && t.Key == "" { // for a service of another cluster, which requires no client certificate
+		return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: t.Name, RootCAs: caPool}, nil
 	}
 	own, err := tls.LoadX509KeyPair(t.Certificate, t.Key)
 	if err != nil {
@@ -40,7 +40,7 @@ func configure(t modules.TLS) (*tls.Config, error) {
 	}
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{own}, ServerName: t.Name,
-		RootCAs: authorities, ClientCAs: authorities, ClientAuth: tls.RequireAndVerifyClientCert,
+		RootCAs: caPool, ClientCAs: caPool, ClientAuth: tls.RequireAndVerifyClientCert,
 	}, nil
 }
 
@@ -52,10 +52,10 @@ func certificatePool(path string, text []byte) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// clientTLS returns how a request speaks TLS; nil where it names no files.
+// clientTLS returns the TLS configuration of a request, or nil if it names no files.
 func (h *Host) clientTLS(ctx context.Context, r modules.Request) (*tls.Config, error) {
 	if r.TLS != (modules.TLS{}) || r.CA == "" && r.Cert == "" && !r.Insecure {
-		return configure(r.TLS)
+		return loadTLSConfig(r.TLS)
 	}
 	secure := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: r.Insecure}
 	if r.CA != "" {

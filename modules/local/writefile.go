@@ -24,31 +24,31 @@ const temporaryMark = ".pgrun-"
 
 // WriteFile implements modules.Host.
 func (h *Host) WriteFile(ctx context.Context, c modules.Content) error {
-	if err := begin(ctx); err != nil {
+	if err := checkContext(ctx); err != nil {
 		return err
 	}
-	d, base, err := h.place(c.Path)
+	d, base, err := h.openParent(c.Path)
 	if err != nil {
 		return err
 	}
 	defer d.close()
-	wanted, err := h.wanted(d, base, c)
+	wanted, err := h.resolveOwnership(d, base, c)
 	if err != nil {
-		return failed("write", c.Path, err)
+		return newPathError("write", c.Path, err)
 	}
-	sweep(d, base)
+	removeStaleTemps(d, base)
 	temporary := temporaryName(base)
-	if err := d.fill(temporary, wanted, bytes.NewReader(c.Data)); err != nil {
-		return d.explain(c.Path, len(c.Data), errors.Join(err, drop(d, temporary)))
+	if err := d.writeTemp(temporary, wanted, bytes.NewReader(c.Data)); err != nil {
+		return d.writeError(c.Path, len(c.Data), errors.Join(err, removeTemp(d, temporary)))
 	}
-	if err := h.validate(ctx, c, path.Join(d.path, temporary)); err != nil {
-		return errors.Join(err, drop(d, temporary))
+	if err := h.validateFile(ctx, c, path.Join(d.path, temporary)); err != nil {
+		return errors.Join(err, removeTemp(d, temporary))
 	}
 	if err := unix.Renameat(d.fd, temporary, d.fd, base); err != nil {
-		return d.explain(c.Path, len(c.Data), errors.Join(err, drop(d, temporary)))
+		return d.writeError(c.Path, len(c.Data), errors.Join(err, removeTemp(d, temporary)))
 	}
 	if err := d.sync(); err != nil {
-		return failed("sync", path.Dir(c.Path), err)
+		return newPathError("sync", path.Dir(c.Path), err)
 	}
 	return nil
 }
@@ -60,23 +60,23 @@ type ownership struct {
 	mode     uint32
 }
 
-// wanted returns the ownership of the new file. What c does not set comes from the
-// file that is replaced, or from the defaults.
-func (h *Host) wanted(d folder, base string, c modules.Content) (ownership, error) {
-	uid, gid, err := h.names.numbers(c.Attributes)
+// resolveOwnership returns the ownership of the new file. Attributes that c does not set come from the replaced file,
+// or from the defaults.
+func (h *Host) resolveOwnership(d dirHandle, base string, c modules.Content) (ownership, error) {
+	uid, gid, err := h.accounts.resolveIDs(c.Attributes)
 	if err != nil {
 		return ownership{}, err
 	}
 	o := ownership{uid: uid, gid: gid, mode: modules.Bits(c.Mode)}
-	fallback := h.fresh()
+	fallback := h.defaultOwnership()
 	var old unix.Stat_t
 	switch err := unix.Fstatat(d.fd, base, &old, unix.AT_SYMLINK_NOFOLLOW); {
 	case errors.Is(err, unix.ENOENT):
 	case err != nil:
 		return o, err
 	case old.Mode&unix.S_IFMT == unix.S_IFLNK:
-		target, _ := readlink(d.fd, base)
-		return o, fmt.Errorf("is a symbolic link to %s: not written through it", target)
+		target, _ := readlinkAt(d.fd, base)
+		return o, fmt.Errorf("is a symbolic link to %s: refusing to write through it", target)
 	case old.Mode&unix.S_IFMT != unix.S_IFREG:
 		return o, fmt.Errorf("is not a regular file (%s)", fileMode(old.Mode))
 	default:
@@ -94,8 +94,8 @@ func (h *Host) wanted(d folder, base string, c modules.Content) (ownership, erro
 	return o, nil
 }
 
-// fresh returns the ownership of a new file of which nothing is said.
-func (h *Host) fresh() ownership {
+// defaultOwnership returns the ownership of a new file without explicit attributes.
+func (h *Host) defaultOwnership() ownership {
 	switch {
 	case h.task != nil:
 		return ownership{uid: -1, gid: -1, mode: 0o666 &^ h.Umask()}
@@ -114,9 +114,9 @@ func temporaryName(base string) string {
 	return fmt.Sprintf("%s%x", temporaryPrefix(base), random)
 }
 
-// sweep removes the temporary files that killed runs have left.
-func sweep(d folder, base string) {
-	names, err := d.list()
+// removeStaleTemps removes temporary files left by killed runs.
+func removeStaleTemps(d dirHandle, base string) {
+	names, err := d.listNames()
 	if err != nil {
 		return
 	}
@@ -127,9 +127,8 @@ func sweep(d folder, base string) {
 	}
 }
 
-// fill writes the temporary file. It sets owner and mode before there is any content
-// to protect.
-func (d folder) fill(name string, o ownership, data io.Reader) error {
+// writeTemp writes the temporary file. It sets owner and mode first, so the content is never exposed.
+func (d dirHandle) writeTemp(name string, o ownership, data io.Reader) error {
 	fd, err := unix.Openat(d.fd, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0o600)
 	if err != nil {
 		return err
@@ -145,16 +144,16 @@ func (d folder) fill(name string, o ownership, data io.Reader) error {
 		return err
 	}
 	if _, err := io.Copy(file, data); err != nil {
-		return bare(err)
+		return unwrapPathError(err)
 	}
 	if err := file.Sync(); err != nil {
-		return bare(err)
+		return unwrapPathError(err)
 	}
-	return bare(file.Close())
+	return unwrapPathError(file.Close())
 }
 
-// bare removes the temporary file's name from an error.
-func bare(err error) error {
+// unwrapPathError removes the temporary file's name from an error.
+func unwrapPathError(err error) error {
 	var pathError *fs.PathError
 	if errors.As(err, &pathError) {
 		return pathError.Err
@@ -162,9 +161,9 @@ func bare(err error) error {
 	return err
 }
 
-// validate runs the command on the temporary file. Its messages get the file's real
-// name.
-func (h *Host) validate(ctx context.Context, c modules.Content, temporary string) error {
+// validateFile runs the validation command on the temporary file. In its messages, the temporary name is replaced with
+// the real one.
+func (h *Host) validateFile(ctx context.Context, c modules.Content, temporary string) error {
 	if len(c.Validate) == 0 {
 		return nil
 	}
@@ -173,7 +172,7 @@ func (h *Host) validate(ctx context.Context, c modules.Content, temporary string
 	for i, word := range c.Validate {
 		argv[i] = strings.ReplaceAll(word, "{}", temporary)
 	}
-	command, err := h.task.command(modules.Command{Argv: argv, User: c.ValidateUser})
+	command, err := h.task.adaptCommand(modules.Command{Argv: argv, User: c.ValidateUser})
 	if err != nil {
 		return err
 	}
@@ -191,28 +190,29 @@ func (h *Host) validate(ctx context.Context, c modules.Content, temporary string
 	return nil
 }
 
-// explain adds the file's name and, when the disk is full, its free space.
-func (d folder) explain(name string, need int, err error) error {
+// writeError adds the file name to an error and, if the disk is full, the free space.
+func (d dirHandle) writeError(name string, need int, err error) error {
 	if !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) {
-		return failed("write", name, err)
+		return newPathError("write", name, err)
 	}
 	var disk unix.Statfs_t
 	if unix.Fstatfs(d.fd, &disk) == nil {
 		err = fmt.Errorf("%w (%d bytes needed; %d bytes and %d inodes are free in %s)",
 			err, need, int64(disk.Bavail)*disk.Bsize, disk.Ffree, d.path)
 	}
-	return modules.Hint(failed("write", name, err), "make room on the disk of %s and run again; the old file is untouched", d.path)
+	return modules.Hint(newPathError("write", name, err), "free up space on the disk of %s and run again; the old file "+
+		"is untouched", d.path)
 }
 
-func drop(d folder, name string) error {
+func removeTemp(d dirHandle, name string) error {
 	if err := unix.Unlinkat(d.fd, name, 0); err != nil && !errors.Is(err, unix.ENOENT) {
 		return err
 	}
 	return nil
 }
 
-// sync writes the folder to the disk, so that a rename survives a crash.
-func (d folder) sync() error {
+// sync flushes the directory to disk, so that a rename survives a crash.
+func (d dirHandle) sync() error {
 	fd, err := unix.Openat(d.fd, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return err

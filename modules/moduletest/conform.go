@@ -1,4 +1,4 @@
-// Package moduletest checks what all modules promise, and has helpers for their tests.
+// Package moduletest checks the contract that all modules must meet, and provides helpers for their tests.
 package moduletest
 
 import (
@@ -8,9 +8,9 @@ import (
 	"github.com/pgrun/pgrun/modules"
 )
 
-// Conform checks a module on a machine that is not in the wanted state, applies the
-// change, and checks again. The change must have a reason, Check must not change the
-// machine (state describes it), and nothing may be left to do after Apply.
+// Conform checks a module on a machine that is not in the wanted state, applies the change, and checks again. The
+// change must have a reason, Check must not modify the machine (as described by state), and no change may remain after
+// Apply.
 func Conform(t *testing.T, h modules.Host, m modules.Module, state func() string) {
 	t.Helper()
 	ctx := context.Background()
@@ -39,17 +39,17 @@ func Conform(t *testing.T, h modules.Host, m modules.Module, state func() string
 		t.Fatalf("check after apply: %v", err)
 	}
 	if again != nil {
-		t.Errorf("after apply it still wants: %s\n%s", again.Summary, state())
+		t.Errorf("a change remains after apply: %s\n%s", again.Summary, state())
 	}
 }
 
-// Machine is a host for tests that remembers what was changed.
+// Machine is a test host that logs its changes.
 type Machine interface {
 	modules.Host
 	ClearLog()
 }
 
-// Check returns the change that a module wants; nil means none.
+// Check returns the module's change, or nil if there is none.
 func Check(t *testing.T, r modules.Reader, m modules.Module) *modules.Change {
 	t.Helper()
 	change, err := m.Check(context.Background(), r)
@@ -59,8 +59,8 @@ func Check(t *testing.T, r modules.Reader, m modules.Module) *modules.Change {
 	return change
 }
 
-// Apply makes the change of a module that has one, and returns its error. The
-// log then holds this change alone.
+// Apply applies the module's change, which must exist, and returns its error. Afterwards the log contains only this
+// change.
 func Apply(t *testing.T, h Machine, m modules.Module) error {
 	t.Helper()
 	h.ClearLog()

@@ -2,7 +2,7 @@ package openpgp
 
 import "strings"
 
-// Fingerprints returns those of all primary keys in a key file, armoured or binary.
+// Fingerprints returns the fingerprints of all primary keys in a key file, armoured or binary.
 func Fingerprints(file []byte) ([]string, error) {
 	rest, err := allPackets(file)
 	if err != nil {
@@ -10,7 +10,7 @@ func Fingerprints(file []byte) ([]string, error) {
 	}
 	var list []string
 	for len(rest) > 0 {
-		kind, body, after, err := packet(rest)
+		kind, body, after, err := splitPacket(rest)
 		if err != nil {
 			return nil, err
 		}
@@ -18,7 +18,7 @@ func Fingerprints(file []byte) ([]string, error) {
 		case packetSecretKey, packetSecretSubkey:
 			return nil, errSecret
 		case packetPublicKey:
-			found, err := fingerprint(body)
+			found, err := computeFingerprint(body)
 			if err != nil {
 				return nil, err
 			}
@@ -34,7 +34,7 @@ func Fingerprints(file []byte) ([]string, error) {
 
 // allPackets decodes every armoured block of a file.
 func allPackets(file []byte) ([]byte, error) {
-	if !armoured(file) {
+	if !isArmoured(file) {
 		return file, nil
 	}
 	var all []byte
@@ -42,7 +42,7 @@ func allPackets(file []byte) ([]byte, error) {
 		if strings.TrimSpace(block) == "" {
 			continue
 		}
-		packets, err := unarmor(block)
+		packets, err := decodeKeyFile(block)
 		if err != nil {
 			return nil, err
 		}

@@ -1,4 +1,4 @@
-// Package openpgp reads the keys with which package sources are signed.
+// Package openpgp parses the signing keys of package sources.
 package openpgp
 
 import (
@@ -23,7 +23,7 @@ const (
 	armorEnd   = "-----END PGP PUBLIC KEY BLOCK-----"
 )
 
-// The kinds of packets that make up a public key (RFC 9580, section 5).
+// The packet types that make up a public key (RFC 9580, section 5).
 const (
 	packetSignature     = 2
 	packetSecretKey     = 5
@@ -35,33 +35,33 @@ const (
 )
 
 var (
-	errSecret = errors.New("there is a secret key in it")
-	errNoKey  = errors.New("there is no OpenPGP public key in it")
+	errSecret = errors.New("it contains a secret key")
+	errNoKey  = errors.New("it contains no OpenPGP public key")
 )
 
 // Key is one OpenPGP public key. It holds only packets that belong to the key.
 type Key struct {
-	Fingerprint string // of the primary key, in capital hexadecimal digits
+	Fingerprint string // of the primary key, in uppercase hex
 	packets     []byte
 }
 
-// Parse reads an OpenPGP key file, armoured or binary, that holds one
-// public key and nothing else. apt trusts every key that it finds in a file, and
-// its parser may be more lenient than this one. So apt gets Text, never the file.
+// Parse parses an OpenPGP key file, armoured or binary, that contains exactly one public key. apt trusts every key in a
+// file, and its parser may be more lenient than this one, so always give apt the result of Text rather than the
+// original file.
 func Parse(file []byte) (Key, error) {
 	key := Key{packets: file}
-	if armoured(file) {
+	if isArmoured(file) {
 		var err error
-		if key.packets, err = unarmor(string(file)); err != nil {
+		if key.packets, err = decodeKeyFile(string(file)); err != nil {
 			return Key{}, err
 		}
 	}
 	for rest := key.packets; len(rest) > 0; {
-		kind, body, after, err := packet(rest)
+		kind, body, after, err := splitPacket(rest)
 		if err != nil {
 			return Key{}, err
 		}
-		if err := key.take(kind, body); err != nil {
+		if err := key.addPacket(kind, body); err != nil {
 			return Key{}, err
 		}
 		rest = after
@@ -72,17 +72,18 @@ func Parse(file []byte) (Key, error) {
 	return key, nil
 }
 
-// take adds the key's next packet, or refuses it.
-func (k *Key) take(kind int, body []byte) error {
+// addPacket accepts or rejects the key's next packet.
+func (k *Key) addPacket(kind int, body []byte) error {
 	switch kind {
 	case packetSecretKey, packetSecretSubkey:
 		return errSecret
 	case packetPublicKey:
 		if k.Fingerprint != "" {
-			return errors.New("there is more than one key in it: give the one that signs, as `gpg --armor --export FINGERPRINT` prints it")
+			return errors.New("it contains more than one key: export only the signing key with `gpg --armor --export " +
+				"FINGERPRINT`")
 		}
 		var err error
-		k.Fingerprint, err = fingerprint(body)
+		k.Fingerprint, err = computeFingerprint(body)
 		return err
 	case packetPublicSubkey, packetUserID, packetUserAttribute, packetSignature:
 		if k.Fingerprint == "" {
@@ -90,24 +91,24 @@ func (k *Key) take(kind int, body []byte) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("there is a packet of kind %d in it, which does not belong in a public key: give the key as `gpg --armor --export FINGERPRINT` prints it", kind)
+	return fmt.Errorf("it contains a packet of type %d, which does not belong in a public key: export the key with "+
+		"`gpg --armor --export FINGERPRINT`", kind)
 }
 
-// Text returns the key in the plainest armoured form, which every parser reads
-// the same way.
+// Text returns the key in minimal armoured form, which all parsers read the same way.
 func (k Key) Text() string {
 	var text strings.Builder
 	text.WriteString(armorBegin + "\n\n")
 	for data := range slices.Chunk(k.packets, 48) { // 64 characters a line
 		text.WriteString(base64.StdEncoding.EncodeToString(data) + "\n")
 	}
-	sum := binary.BigEndian.AppendUint32(nil, checksum(k.packets))
+	sum := binary.BigEndian.AppendUint32(nil, armorChecksum(k.packets))
 	text.WriteString("=" + base64.StdEncoding.EncodeToString(sum[1:]) + "\n" + armorEnd + "\n")
 	return text.String()
 }
 
-// checksum returns the CRC-24 that follows armoured data (RFC 9580, section 6.1.1).
-func checksum(data []byte) uint32 {
+// armorChecksum returns the CRC-24 that follows armoured data (RFC 9580, section 6.1.1).
+func armorChecksum(data []byte) uint32 {
 	sum := uint32(0xb704ce)
 	for _, b := range data {
 		sum ^= uint32(b) << 16
@@ -120,12 +121,11 @@ func checksum(data []byte) uint32 {
 	return sum & 0xffffff
 }
 
-func armoured(key []byte) bool { return bytes.Contains(key, []byte(armorBegin)) }
+func isArmoured(key []byte) bool { return bytes.Contains(key, []byte(armorBegin)) }
 
-// unarmor decodes a file that is one armoured block and nothing else. It refuses
-// a file that other parsers would read differently: somebody may have tampered
-// with it.
-func unarmor(text string) ([]byte, error) {
+// decodeKeyFile decodes a file that consists of exactly one armoured block. It rejects a file that other parsers would
+// read differently, because it may have been tampered with.
+func decodeKeyFile(text string) ([]byte, error) {
 	block, err := onlyBlock(strings.ReplaceAll(text, "\r\n", "\n"))
 	if err != nil {
 		return nil, err
@@ -150,9 +150,9 @@ func onlyBlock(text string) (string, error) {
 	case strings.TrimSpace(outside) != "", strings.TrimSpace(rest) != "" && !strings.HasPrefix(strings.TrimSpace(rest), armorBegin):
 		return "", errors.New("there is text outside the armoured key: remove it")
 	case strings.TrimSpace(rest) != "":
-		return "", errors.New("there is more than one armoured block in it: give one")
+		return "", errors.New("it contains more than one armoured block: keep only one")
 	case !found:
-		return "", errors.New("the armoured key has no end")
+		return "", errors.New("the armoured key has no END line")
 	}
 	return block, nil
 }
@@ -177,8 +177,8 @@ func decodeArmor(body string) ([]byte, error) {
 	return data, nil
 }
 
-// packet splits the first packet from the rest (RFC 9580, section 4.2).
-func packet(data []byte) (tag int, body, rest []byte, err error) {
+// splitPacket splits off the first packet (RFC 9580, section 4.2).
+func splitPacket(data []byte) (tag int, body, rest []byte, err error) {
 	bad := errors.New("it is not an OpenPGP key")
 	if len(data) < 2 || data[0]&0x80 == 0 {
 		return 0, nil, nil, bad
@@ -186,10 +186,10 @@ func packet(data []byte) (tag int, body, rest []byte, err error) {
 	var head, length int
 	if data[0]&0x40 != 0 {
 		tag = int(data[0] & 0x3f)
-		head, length = newLength(data)
+		head, length = newFormatLength(data)
 	} else {
 		tag = int(data[0]>>2) & 0x0f
-		head, length = oldLength(data)
+		head, length = oldFormatLength(data)
 	}
 	if head == 0 || length < 0 || length > len(data)-head {
 		return 0, nil, nil, bad
@@ -197,9 +197,9 @@ func packet(data []byte) (tag int, body, rest []byte, err error) {
 	return tag, data[head : head+length], data[head+length:], nil
 }
 
-// newLength returns the sizes of the header and the body. They are 0 when the data
-// is too short or split into parts, which keys never are.
-func newLength(data []byte) (head, length int) {
+// newFormatLength returns the header and body sizes of a new-format packet. Both are 0 if the data is too short or uses
+// partial lengths, which keys never do.
+func newFormatLength(data []byte) (head, length int) {
 	switch first := data[1]; {
 	case first < 192:
 		return 2, int(first)
@@ -211,7 +211,7 @@ func newLength(data []byte) (head, length int) {
 	return 0, 0
 }
 
-func oldLength(data []byte) (head, length int) {
+func oldFormatLength(data []byte) (head, length int) {
 	switch kind := data[0] & 3; {
 	case kind == 0:
 		return 2, int(data[1])
@@ -223,9 +223,9 @@ func oldLength(data []byte) (head, length int) {
 	return 0, 0
 }
 
-// fingerprint hashes a public key's packet. The method depends on its version.
-func fingerprint(body []byte) (string, error) {
-	if len(body) == 0 || len(body) > 1<<16-1 { // a version 4 key counts its bytes in two
+// computeFingerprint hashes a public key packet. The algorithm depends on the key version.
+func computeFingerprint(body []byte) (string, error) {
+	if len(body) == 0 || len(body) > 1<<16-1 { // a version 4 key has a two-byte length
 		return "", errors.New("it is not an OpenPGP key")
 	}
 	switch body[0] {
@@ -236,5 +236,5 @@ func fingerprint(body []byte) (string, error) {
 		head := binary.BigEndian.AppendUint32([]byte{0x9b}, uint32(len(body))) // a packet is below 4 GiB
 		return fmt.Sprintf("%X", sha256.Sum256(append(head, body...))), nil
 	}
-	return "", fmt.Errorf("OpenPGP keys of version %d are not known", body[0])
+	return "", fmt.Errorf("OpenPGP keys of version %d are not supported", body[0])
 }
