@@ -1,6 +1,6 @@
-// Package client writes to and reads from a cluster's published endpoint as an application does, and keeps the books:
-// which rows the database acknowledged and when. What was acknowledged must be there afterwards; how long nobody could write is
-// the longest gap between two acknowledgements. Every load is bounded in time and count.
+// Package client uses a cluster's published endpoint like an application and records which rows the database
+// acknowledged, and when. Every acknowledged row must exist afterwards. The write downtime is the longest gap between
+// two acknowledgements. Every load is limited in duration and row count.
 package client
 
 import (
@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// Ledger is what one writer knows. Ids count from 1; each is tried until the database acknowledges it.
+// Ledger is the record of one writer. IDs start at 1, and each is retried until the database acknowledges it.
 type Ledger struct {
 	acked    []ack
-	tried    int64 // the highest id that was sent at all
+	tried    int64 // the highest ID sent so far
 	Errors   int   // attempts that failed, and were repeated
-	ReadOnly int   // of those: the server was a standby (SQLSTATE 25006)
+	ReadOnly int   // failures because the server was read-only (SQLSTATE 25006)
 	Last     error // the last such failure
 }
 
@@ -22,14 +22,14 @@ type ack struct {
 	at time.Time // carries the monotonic clock
 }
 
-func (l *Ledger) try(id int64) { l.tried = max(l.tried, id) }
+func (l *Ledger) recordAttempt(id int64) { l.tried = max(l.tried, id) }
 
-func (l *Ledger) ack(id int64, at time.Time) { l.acked = append(l.acked, ack{id, at}) }
+func (l *Ledger) recordAck(id int64, at time.Time) { l.acked = append(l.acked, ack{id, at}) }
 
-// Acked is how many rows the database said it has.
+// Acked returns the number of acknowledged rows.
 func (l *Ledger) Acked() int { return len(l.acked) }
 
-// LastBefore is the last row that was acknowledged before a moment; 0 is none.
+// LastBefore returns the ID of the last row acknowledged before a given time, or 0.
 func (l *Ledger) LastBefore(moment time.Time) (id int64) {
 	for _, a := range l.acked {
 		if a.at.Before(moment) {
@@ -39,15 +39,15 @@ func (l *Ledger) LastBefore(moment time.Time) (id int64) {
 	return id
 }
 
-// Unknown is how many rows were sent and never answered: they may be there or not.
+// Unknown returns the number of rows that were sent but never acknowledged. They may or may not exist.
 func (l *Ledger) Unknown() int { return int(l.tried) - len(l.acked) }
 
-// Gap is a time without an acknowledgement.
+// Gap is a period without an acknowledgement.
 type Gap struct {
 	From, To time.Time
 }
 
-// Length of the gap.
+// Length returns the duration of the gap.
 func (g Gap) Length() time.Duration { return g.To.Sub(g.From) }
 
 // Longest is the longest gap between two acknowledged rows.
@@ -61,17 +61,17 @@ func (l *Ledger) Longest() Gap {
 	return longest
 }
 
-// Verdict compares the ledger with the table.
+// Verdict is the result of comparing the ledger with the table.
 type Verdict struct {
-	Lost       []int64 // acknowledged and not there
-	Duplicates []int64 // there more than once
-	Foreign    []int64 // there and never sent
+	Lost       []int64 // acknowledged but missing
+	Duplicates []int64 // present more than once
+	Foreign    []int64 // present but never sent
 }
 
-// Clean says that nothing is wrong.
+// Clean reports whether the table matches the ledger.
 func (v Verdict) Clean() bool { return len(v.Lost)+len(v.Duplicates)+len(v.Foreign) == 0 }
 
-// Judge takes the ids that the table holds.
+// Judge compares the ledger with the IDs in the table.
 func (l *Ledger) Judge(rows []int64) Verdict {
 	var v Verdict
 	times := map[int64]int{}

@@ -19,38 +19,38 @@ const (
 	inWorkDir = `mkdir -p ` + workDir + ` && cd ` + workDir + ` && PATH=/usr/lib/postgresql/$POSTGRES/bin:$PATH && `
 )
 
-// Machine is a host of the lab on which clients run: psql on any that has it, JDBC on one of the stage "clients".
+// Machine is a lab host that runs clients. psql works on any host that has it; JDBC needs the image stage "clients".
 type Machine struct {
 	Container string
 	Password  string
 }
 
-// shell returns the arguments of docker that run a script. Its arguments begin with $1.
-func (m Machine) shell(script string, args ...string) []string {
+// shellArgs returns the docker arguments that run a script. The script's arguments start at $1.
+func (m Machine) shellArgs(script string, args ...string) []string {
 	return append([]string{
 		"exec", "--interactive", "--env", "PGPASSWORD=" + m.Password, m.Container, "sh", "-c", inWorkDir + script, "sh",
 	}, args...)
 }
 
-func (m Machine) run(ctx context.Context, stdin io.Reader, script string, args ...string) (string, error) {
-	out, err := docker.Run(ctx, stdin, "docker", m.shell(script, args...)...)
+func (m Machine) runScript(ctx context.Context, stdin io.Reader, script string, args ...string) (string, error) {
+	out, err := docker.Run(ctx, stdin, "docker", m.shellArgs(script, args...)...)
 	return strings.TrimSpace(out), err
 }
 
-// WriteFile saves a file where the clients find it by that path, which may be relative.
+// WriteFile writes a file on the machine. A relative path is relative to the clients' working directory.
 func (m Machine) WriteFile(ctx context.Context, path, content string) error {
-	_, err := m.run(ctx, strings.NewReader(content), `mkdir -p "$(dirname "$1")" && cat >"$1"`, path)
+	_, err := m.runScript(ctx, strings.NewReader(content), `mkdir -p "$(dirname "$1")" && cat >"$1"`, path)
 	return err
 }
 
-// Psql runs one statement by the printed psql line, and returns its rows.
+// Psql runs one statement with the psql command that pgrun connect printed, and returns its rows.
 func (m Machine) Psql(ctx context.Context, p Printed, statement string) (string, error) {
-	return m.run(ctx, nil, `timeout 120 `+p.Psql+` -XAtqwc "$1"`, statement)
+	return m.runScript(ctx, nil, `timeout 120 `+p.Psql+` -XAtqwc "$1"`, statement)
 }
 
-// JDBC runs one statement by the printed JDBC URL, and returns the first column of its rows.
+// JDBC runs one statement with the printed JDBC URL, and returns the first column of its rows.
 func (m Machine) JDBC(ctx context.Context, p Printed, statement string) (string, error) {
 	const script = `{ [ -e Query.class ] || { cat >Query.java && javac Query.java; }; } &&
 timeout 120 java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -classpath ` + classPath + ` Query "$1" "$2"`
-	return m.run(ctx, strings.NewReader(querySource), script, p.JDBC, statement)
+	return m.runScript(ctx, strings.NewReader(querySource), script, p.JDBC, statement)
 }

@@ -10,7 +10,7 @@ import (
 
 // Printed holds the connection strings in the output of pgrun connect.
 type Printed struct {
-	Psql string // a line for the shell
+	Psql string // a shell command line
 	URI  string
 	JDBC string
 }
@@ -34,7 +34,7 @@ var (
 	hostList     = regexp.MustCompile(`(?:@|jdbc:postgresql://)([^/]+)/`)
 )
 
-// CAFile returns the path of the CA's certificate that the strings name, or "" without TLS.
+// CAFile returns the path of the CA certificate in the connection strings, or "" without TLS.
 func (p Printed) CAFile() (string, error) {
 	found := rootOption.FindStringSubmatch(p.URI)
 	if found == nil {

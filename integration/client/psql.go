@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// psqlEvery is the time between two rows of psql, each of which costs a process and a login.
-const psqlEvery = 250 * time.Millisecond
+// psqlInterval is the time between two rows written with psql. Each row costs a process and a login.
+const psqlInterval = 250 * time.Millisecond
 
-// NewPsqlWriter is like NewWriter, but each row goes through a new psql on the machine, started by the printed line.
-// The endpoint serves only to create and verify the table.
+// NewPsqlWriter is like NewWriter, but writes each row with a new psql process on the machine, using the printed
+// command. The endpoint is used only to create and verify the table.
 func NewPsqlWriter(ctx context.Context, e Endpoint, table string, m Machine, p Printed) (*Writer, error) {
 	w, err := NewWriter(ctx, e, table)
 	if err != nil {
@@ -25,7 +25,8 @@ func NewPsqlWriter(ctx context.Context, e Endpoint, table string, m Machine, p P
 	return w, nil
 }
 
-// psqlLoop is a shell that starts psql for each statement on its input: docker exec is too costly to run for each.
+// psqlLoop is a shell that starts psql for each statement on its input. Running docker exec per statement would be too
+// slow.
 type psqlLoop struct {
 	machine Machine
 	line    string
@@ -38,7 +39,7 @@ func (l *psqlLoop) start(ctx context.Context, timeout time.Duration) error {
 	script := fmt.Sprintf(`while read -r statement; do
   output=$(timeout %.0f %s -XAtqwc "$statement" 2>&1 </dev/null); echo $? $(echo "$output" | tr -d '*?[')
 done`, timeout.Seconds(), l.line)
-	cmd := exec.CommandContext(ctx, "docker", l.machine.shell(script)...)
+	cmd := exec.CommandContext(ctx, "docker", l.machine.shellArgs(script)...)
 	input, err := cmd.StdinPipe()
 	if err != nil {
 		return err
@@ -54,7 +55,7 @@ done`, timeout.Seconds(), l.line)
 	return nil
 }
 
-// exec runs a statement of one line. The shell ends with the context of the first call.
+// exec runs a single-line statement. The shell exits when the context of the first call ends.
 func (l *psqlLoop) exec(ctx context.Context, statement string, timeout time.Duration) error {
 	if l.cmd == nil {
 		if err := l.start(ctx, timeout); err != nil {

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	every = 10 * time.Millisecond // between two rows
-	pause = 50 * time.Millisecond // between two attempts
-	most  = 60_000                // rows: ten minutes of them
-	long  = 15 * time.Minute      // a run, whatever the caller forgets
+	rowInterval   = 10 * time.Millisecond
+	retryInterval = 50 * time.Millisecond
+	maxRows       = 60_000           // ten minutes at rowInterval
+	maxDuration   = 15 * time.Minute // in case the caller never cancels
 )
 
 // Writer inserts one row after the other.
@@ -25,11 +25,11 @@ type Writer struct {
 	Table  string
 	Ledger Ledger
 	conn   *pgx.Conn
-	psql   *psqlLoop // writes in place of conn
+	psql   *psqlLoop // if set, used instead of conn
 	acked  chan struct{}
 }
 
-// NewWriter makes the table and a writer to it.
+// NewWriter creates the table and returns a writer for it.
 func NewWriter(ctx context.Context, e Endpoint, table string) (*Writer, error) {
 	w := &Writer{Endpoint: e, Table: pgx.Identifier{table}.Sanitize(), acked: make(chan struct{}, 1)}
 	return w, e.Do(ctx, func(ctx context.Context, conn *pgx.Conn) error {
@@ -38,35 +38,36 @@ func NewWriter(ctx context.Context, e Endpoint, table string) (*Writer, error) {
 	})
 }
 
-// Run writes until ctx ends, or a bound is reached. The ledger may be read when it has returned.
+// Run writes until ctx ends or a limit is reached. The ledger may be read after Run returns.
 func (w *Writer) Run(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, long)
+	ctx, cancel := context.WithTimeout(ctx, maxDuration)
 	defer cancel()
-	defer w.drop()
-	tick := time.NewTicker(every)
+	defer w.closeConn()
+	tick := time.NewTicker(rowInterval)
 	if w.psql != nil {
 		defer w.psql.stop()
-		tick.Reset(psqlEvery)
+		tick.Reset(psqlInterval)
 	}
 	defer tick.Stop()
-	for id := int64(1); id <= most; id++ {
+	for id := int64(1); id <= maxRows; id++ {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		if !w.insist(ctx, id) {
+		if !w.writeUntilAcked(ctx, id) {
 			return
 		}
 	}
 }
 
-// insist sends the same row until it is acknowledged; a row that arrived although the answer got lost is not a second one.
-func (w *Writer) insist(ctx context.Context, id int64) bool {
+// writeUntilAcked resends a row until it is acknowledged. If only the response was lost, the retry creates no
+// duplicate.
+func (w *Writer) writeUntilAcked(ctx context.Context, id int64) bool {
 	for {
-		err := w.send(ctx, id)
+		err := w.sendRow(ctx, id)
 		if err == nil {
-			w.Ledger.ack(id, time.Now())
+			w.Ledger.recordAck(id, time.Now())
 			select {
 			case w.acked <- struct{}{}:
 			default:
@@ -76,7 +77,7 @@ func (w *Writer) insist(ctx context.Context, id int64) bool {
 		if ctx.Err() != nil {
 			return false
 		}
-		w.failed(err)
+		w.recordFailure(err)
 		select {
 		case <-ctx.Done():
 			return false
@@ -87,14 +88,15 @@ func (w *Writer) insist(ctx context.Context, id int64) bool {
 
 func (w *Writer) retryPause() time.Duration {
 	if w.psql != nil {
-		return psqlEvery
+		return psqlInterval
 	}
-	return pause
+	return retryInterval
 }
 
-// failed closes the connection, always: behind it is a host that died, was demoted, or is a standby after all.
-func (w *Writer) failed(err error) {
-	w.drop()
+// recordFailure counts an error and always closes the connection, because the server has died, was demoted, or is a
+// replica.
+func (w *Writer) recordFailure(err error) {
+	w.closeConn()
 	w.Ledger.Errors++
 	w.Ledger.Last = err
 	var server *pgconn.PgError
@@ -103,41 +105,42 @@ func (w *Writer) failed(err error) {
 	}
 }
 
-// insert returns the statement for a row. One that is there already may be on this server only, where a cancelled wait
-// for a standby left it. An answer that nothing was to be done would not wait for one: so it is written once more.
-func (w *Writer) insert(id string) string {
+// insertSQL returns the statement for a row. An existing row may be on this server only, if the wait for the
+// synchronous replica was cancelled. DO NOTHING would not wait for replication, so the statement updates the row
+// instead.
+func (w *Writer) insertSQL(id string) string {
 	return "insert into " + w.Table + " (id) values (" + id + ") on conflict (id) do update set id = excluded.id"
 }
 
-func (w *Writer) send(ctx context.Context, id int64) (err error) {
+func (w *Writer) sendRow(ctx context.Context, id int64) (err error) {
 	if w.psql != nil {
-		w.Ledger.try(id)
-		return w.psql.exec(ctx, w.insert(strconv.FormatInt(id, 10)), cmp.Or(w.Patience, answering))
+		w.Ledger.recordAttempt(id)
+		return w.psql.exec(ctx, w.insertSQL(strconv.FormatInt(id, 10)), cmp.Or(w.Patience, statementTimeout))
 	}
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(w.Patience, answering))
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(w.Patience, statementTimeout))
 	defer cancel()
 	if w.conn == nil {
 		if w.conn, err = w.Connect(ctx); err != nil {
 			return err
 		}
 	}
-	w.Ledger.try(id)
-	_, err = w.conn.Exec(ctx, w.insert("$1"), id)
+	w.Ledger.recordAttempt(id)
+	_, err = w.conn.Exec(ctx, w.insertSQL("$1"), id)
 	return err
 }
 
-func (w *Writer) drop() {
+func (w *Writer) closeConn() {
 	if w.conn != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		_ = w.conn.Close(ctx) // it is being given up
+		_ = w.conn.Close(ctx) // the connection is discarded anyway
 		w.conn = nil
 	}
 }
 
-// Flows returns when another row is acknowledged.
+// Flows waits until another row is acknowledged.
 func (w *Writer) Flows(ctx context.Context) error {
-	for range 2 { // the first may have been waiting since before
+	for range 2 { // the first signal may predate this call
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("no row was acknowledged: %w", ctx.Err())
@@ -147,10 +150,10 @@ func (w *Writer) Flows(ctx context.Context) error {
 	return nil
 }
 
-// Verify reads the table back and judges.
+// Verify reads the table and compares it with the ledger.
 func (w *Writer) Verify(ctx context.Context) (verdict Verdict, err error) {
 	err = w.Do(ctx, func(ctx context.Context, conn *pgx.Conn) error {
-		// Not through the index, which knows no duplicates.
+		// Bypass the index, which would hide duplicates.
 		if _, err := conn.Exec(ctx, "set enable_indexscan = off; set enable_indexonlyscan = off; set enable_bitmapscan = off"); err != nil {
 			return err
 		}

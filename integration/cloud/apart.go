@@ -9,13 +9,15 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// Apart has the packets between two sets of a lab's hosts go through a router, which delays them by half the round
-// trip. The router needs /dev/net/tun, and its FORWARD chain can cut the two off. A host forgets its routes at a boot.
+// Apart routes the traffic between two sets of lab hosts through a router, which delays each packet by half of
+// roundTrip. The router needs /dev/net/tun, and its FORWARD chain can partition the two sets. A host loses these routes
+// when it reboots.
 func Apart(ctx context.Context, router *lab.Host, roundTrip time.Duration, one, other []*lab.Host) error {
 	if err := installFront(ctx, router); err != nil {
 		return err
 	}
-	script := detour + "systemd-run --quiet --unit=front --nice=-10 /usr/local/bin/front -metadata 127.0.0.1:80 " +
+	script := tunRoutingScript + "systemd-run --quiet --unit=front --nice=-10 /usr/local/bin/front -metadata " +
+		"127.0.0.1:80 " +
 		"-api 127.0.0.1:4566 -tun far -delay " + (roundTrip / 2).String()
 	if _, err := router.Exec(ctx, "sh", "-ec", script); err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-func unstarted(t *testing.T) *Cloud {
+func newUnstartedCloud(t *testing.T) *Cloud {
 	return &Cloud{
 		Lab:     &lab.Lab{Config: lab.Config{Dir: t.TempDir(), Subnet: netip.MustParsePrefix("10.89.7.0/24")}},
 		AWS:     &lab.Host{Address: netip.MustParseAddr("10.89.7.11")},
@@ -20,24 +20,24 @@ func unstarted(t *testing.T) *Cloud {
 }
 
 func TestBothEndpointsMustBeInTheLab(t *testing.T) {
-	c := unstarted(t)
-	both := c.endpoints()
-	if err := confined(both, c.Lab.Subnet); err != nil {
+	c := newUnstartedCloud(t)
+	both := c.endpointVars()
+	if err := checkEndpoints(both, c.Lab.Subnet); err != nil {
 		t.Fatal(err)
 	}
 	for _, env := range [][]string{
 		nil, both[:1], both[1:], {both[0], metadataVariable + "="}, {both[0], both[1], apiVariable + "=http://192.0.2.1"},
 	} {
-		if confined(env, c.Lab.Subnet) == nil {
+		if checkEndpoints(env, c.Lab.Subnet) == nil {
 			t.Errorf("%q passes", env)
 		}
 	}
 }
 
-func TestNothingOfTheUserIsPassedOn(t *testing.T) {
+func TestUserEnvironmentIsNotInherited(t *testing.T) {
 	t.Setenv("AWS_PROFILE", "of-the-user")
 	t.Setenv("HOME", "/home/of-the-user")
-	env, err := unstarted(t).Environment()
+	env, err := newUnstartedCloud(t).Environment()
 	if err != nil {
 		t.Fatal(err)
 	}

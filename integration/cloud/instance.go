@@ -15,10 +15,10 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// mostUserData is EC2's limit.
-const mostUserData = 16 << 10
+// maxUserData is EC2's limit.
+const maxUserData = 16 << 10
 
-// Spec says what an instance is.
+// Spec describes an instance to launch.
 type Spec struct {
 	Name, Cluster, Groups string // the tags Name, pgrun:cluster and pgrun:groups
 	Tags                  map[string]string
@@ -27,7 +27,7 @@ type Spec struct {
 	UserData              string
 }
 
-// Instance is one that EC2 lists.
+// Instance is an instance that EC2 lists.
 type Instance struct {
 	Spec
 	ID      string
@@ -36,7 +36,7 @@ type Instance struct {
 	disk    string
 }
 
-// Launch has EC2 list an instance at a new address, and boots it.
+// Launch registers an instance with EC2 at a new address and boots it.
 func (c *Cloud) Launch(ctx context.Context, spec Spec) (*Instance, error) {
 	i, err := c.List(ctx, spec)
 	if err != nil {
@@ -45,10 +45,11 @@ func (c *Cloud) Launch(ctx context.Context, spec Spec) (*Instance, error) {
 	return i, c.Boot(ctx, i)
 }
 
-// List has EC2 list an instance as running, with no machine behind it yet.
+// List registers an instance with EC2 as running, without booting a machine for it.
 func (c *Cloud) List(ctx context.Context, spec Spec) (*Instance, error) {
-	if len(spec.UserData) > mostUserData {
-		return nil, fmt.Errorf("%s: user data of %d bytes, and EC2 takes %d", spec.Name, len(spec.UserData), mostUserData)
+	if len(spec.UserData) > maxUserData {
+		return nil, fmt.Errorf("%s: the user data has %d bytes, but EC2 accepts at most %d", spec.Name, len(spec.UserData),
+			maxUserData)
 	}
 	if !slices.Contains(c.Regions, spec.Region) {
 		return nil, fmt.Errorf("%s: the lab has no region %q", spec.Name, spec.Region)
@@ -56,9 +57,10 @@ func (c *Cloud) List(ctx context.Context, spec Spec) (*Instance, error) {
 	i := &Instance{Spec: spec}
 	c.mu.Lock()
 	c.launched[spec.Region]++
-	i.Address = c.address(int(c.Network(spec.Region).Addr().As4()[3]) + 4 + c.launched[spec.Region]) // AWS keeps four
+	// AWS reserves the first four addresses
+	i.Address = c.subnetAddress(int(c.Network(spec.Region).Addr().As4()[3]) + 4 + c.launched[spec.Region])
 	c.mu.Unlock()
-	ids, err := c.ec2(ctx, spec.Region, "RunInstances", url.Values{
+	ids, err := c.callEC2(ctx, spec.Region, "RunInstances", url.Values{
 		"ImageId": {"ami-12345678"}, "InstanceType": {"m5.large"}, "MinCount": {"1"}, "MaxCount": {"1"},
 		"SubnetId": {c.subnets[spec.Region]}, "PrivateIpAddress": {i.Address.String()},
 	})
@@ -83,14 +85,14 @@ func (c *Cloud) Tag(ctx context.Context, i *Instance) error {
 			form.Set("Tag."+strconv.Itoa(n)+".Value", value)
 		}
 	}
-	_, err := c.ec2(ctx, i.Region, "CreateTags", form)
+	_, err := c.callEC2(ctx, i.Region, "CreateTags", form)
 	return err
 }
 
-// Boot starts the machine of a listed instance, and returns while cloud-init still works. /var/lib/postgresql is the
-// volume that a terminated namesake has left, or a new one.
+// Boot starts the machine of a listed instance and returns while cloud-init is still running. /var/lib/postgresql is
+// the volume left by a terminated instance of the same name, or a new one.
 func (c *Cloud) Boot(ctx context.Context, i *Instance) error {
-	err := c.change(ctx, func(s *front.State) {
+	err := c.updateState(ctx, func(s *front.State) {
 		s.Instances[i.Address] = front.Instance{ID: i.ID, Region: i.Region, UserData: i.UserData}
 		i.disk = cmp.Or(c.disks[i.Name], i.ID)
 		delete(c.disks, i.Name)
@@ -98,22 +100,22 @@ func (c *Cloud) Boot(ctx context.Context, i *Instance) error {
 	if err != nil {
 		return err
 	}
-	if err := confined(c.endpoints(), c.Lab.Subnet); err != nil {
+	if err := checkEndpoints(c.endpointVars(), c.Lab.Subnet); err != nil {
 		return err
 	}
-	if i.Host, err = c.Lab.Add(ctx, i.Name, i.Address, c.machine(i)); err != nil {
+	if i.Host, err = c.Lab.Add(ctx, i.Name, i.Address, c.instanceExtras(i)); err != nil {
 		return err
 	}
 	env, err := i.Host.Exec(ctx, "systemctl", "show-environment")
 	if err != nil {
 		return err
 	}
-	return confined(strings.Fields(env), c.Lab.Subnet)
+	return checkEndpoints(strings.Fields(env), c.Lab.Subnet)
 }
 
-// machine has the user data in NoCloud's seed, and the endpoints for units, logins, sudo and Exec.
-func (c *Cloud) machine(i *Instance) lab.Extras {
-	boot := noMetadata + `mkdir -p /var/lib/cloud/seed
+// instanceExtras puts the user data in the NoCloud seed, and sets the endpoints for units, logins, sudo and Exec.
+func (c *Cloud) instanceExtras(i *Instance) lab.Extras {
+	boot := blockMetadataRoute + `mkdir -p /var/lib/cloud/seed
 ln -sfn /seed /var/lib/cloud/seed/nocloud
 chmod 0600 /seed/user-data
 chown postgres: /disk
@@ -126,23 +128,23 @@ mount --bind /disk /var/lib/postgresql
 	}
 	return lab.Extras{
 		Stage: "instance", Boot: boot, Disk: i.disk,
-		Env: map[string]string{apiVariable: c.endpoint(), metadataVariable: c.Metadata()},
+		Env: map[string]string{apiVariable: c.apiURL(), metadataVariable: c.Metadata()},
 		Files: map[string]string{
 			"/seed/user-data":                     i.UserData,
 			"/seed/meta-data":                     "instance-id: " + i.ID + "\n",
-			"/etc/systemd/system.conf.d/lab.conf": "[Manager]\nDefaultEnvironment=" + strings.Join(c.endpoints(), " ") + "\n",
-			"/etc/environment":                    strings.Join(c.endpoints(), "\n") + "\n",
+			"/etc/systemd/system.conf.d/lab.conf": "[Manager]\nDefaultEnvironment=" + strings.Join(c.endpointVars(), " ") + "\n",
+			"/etc/environment":                    strings.Join(c.endpointVars(), "\n") + "\n",
 			"/etc/sudoers.d/lab":                  "Defaults env_file=/etc/environment\n",
 		},
 	}
 }
 
-func (c *Cloud) tell(ctx context.Context, action string, i *Instance) error {
-	_, err := c.ec2(ctx, i.Region, action, url.Values{"InstanceId.1": {i.ID}})
+func (c *Cloud) callInstanceAction(ctx context.Context, action string, i *Instance) error {
+	_, err := c.callEC2(ctx, i.Region, action, url.Values{"InstanceId.1": {i.ID}})
 	return err
 }
 
-// Terminate ends an instance without a shutdown. EC2 goes on listing it, without an address.
+// Terminate destroys an instance without a shutdown. EC2 keeps listing it, without an address.
 func (c *Cloud) Terminate(ctx context.Context, i *Instance) error {
 	if i.Host != nil {
 		if err := i.Host.Remove(ctx); err != nil {
@@ -152,28 +154,28 @@ func (c *Cloud) Terminate(ctx context.Context, i *Instance) error {
 		c.disks[i.Name] = i.disk
 		c.mu.Unlock()
 	}
-	return c.tell(ctx, "TerminateInstances", i)
+	return c.callInstanceAction(ctx, "TerminateInstances", i)
 }
 
-// Stop takes an instance's power. It keeps its address and its disks.
+// Stop powers off an instance. It keeps its address and its disks.
 func (c *Cloud) Stop(ctx context.Context, i *Instance) error {
 	if i.Host != nil {
 		if err := i.Host.Kill(ctx); err != nil {
 			return err
 		}
 	}
-	return c.tell(ctx, "StopInstances", i)
+	return c.callInstanceAction(ctx, "StopInstances", i)
 }
 
 // Start boots a stopped instance.
 func (c *Cloud) Start(ctx context.Context, i *Instance) error {
-	if err := c.tell(ctx, "StartInstances", i); err != nil {
+	if err := c.callInstanceAction(ctx, "StartInstances", i); err != nil {
 		return err
 	}
 	return i.Host.PowerOn(ctx)
 }
 
-// Reboot resets an instance. EC2 lists it as running all the while.
+// Reboot resets an instance. EC2 lists it as running throughout.
 func (c *Cloud) Reboot(ctx context.Context, i *Instance) error {
 	if err := i.Host.Kill(ctx); err != nil {
 		return err

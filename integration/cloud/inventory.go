@@ -13,7 +13,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// Files of pgrun init --topology aws, in the inventory's folder.
+// Files that pgrun init --topology aws writes to the inventory directory.
 const (
 	Source      = "aws_ec2.yml"
 	ClusterVars = "group_vars/all/cluster.yml"
@@ -22,10 +22,10 @@ const (
 	StandbyVars = "group_vars/standby/cluster.yml" // only with --standby
 )
 
-// Inventory is a folder that pgrun init --topology aws has written.
+// Inventory is a directory written by pgrun init --topology aws.
 type Inventory string
 
-// Inventory is the one in the lab's folder.
+// Inventory returns the inventory in the lab's directory.
 func (c *Cloud) Inventory() Inventory { return Inventory(filepath.Join(c.Lab.Dir, "inventory")) }
 
 // Adapt makes the inventory fit the lab: Debian's packages, plain SSH in place of Session Manager, the lab's metadata
@@ -45,10 +45,11 @@ func (c *Cloud) Adapt() error {
 	)
 }
 
-// leadsOut matches what no variable can turn away from the real AWS. pgBackRest has the metadata address built in.
-var leadsOut = regexp.MustCompile(`(?m)^[^#\n]*(key_type["']?:\s*["']?auto|amazonaws\.com|aws ssm start-session)`)
+// realAWSPattern matches settings that contact the real AWS regardless of the environment. pgBackRest, for example, has
+// the metadata address built in.
+var realAWSPattern = regexp.MustCompile(`(?m)^[^#\n]*(key_type["']?:\s*["']?auto|amazonaws\.com|aws ssm start-session)`)
 
-// Check refuses an inventory with which a real cloud or metadata address would be contacted.
+// Check rejects an inventory that would contact a real cloud or metadata address.
 func (i Inventory) Check() error {
 	return filepath.WalkDir(string(i), func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
@@ -58,14 +59,14 @@ func (i Inventory) Check() error {
 			return nil
 		}
 		text, err := os.ReadFile(path)
-		if found := leadsOut.FindSubmatch(text); found != nil {
-			return fmt.Errorf("%s has %q, which leads to the real AWS: the lab does not run it", path, found[1])
+		if found := realAWSPattern.FindSubmatch(text); found != nil {
+			return fmt.Errorf("%s has %q, which would contact the real AWS: the lab does not run it", path, found[1])
 		}
 		return err
 	})
 }
 
-// Set gives a key of a file, such as patroni.rto, a value in YAML. An empty value removes the key.
+// Set sets a key in a file, such as patroni.rto, to a YAML value. An empty value removes the key.
 func (i Inventory) Set(file, key, value string) error {
 	path := filepath.Join(string(i), file)
 	text, err := os.ReadFile(path)
@@ -79,15 +80,15 @@ func (i Inventory) Set(file, key, value string) error {
 	if len(whole.Content) == 0 {
 		return fmt.Errorf("%s is empty", path)
 	}
-	set(whole.Content[0], strings.Split(key, "."), part.Content)
+	setNode(whole.Content[0], strings.Split(key, "."), part.Content)
 	if text, err = yaml.Marshal(&whole); err != nil {
 		return err
 	}
 	return os.WriteFile(path, text, 0o600)
 }
 
-// set takes one node as the value, or none.
-func set(mapping *yaml.Node, keys []string, value []*yaml.Node) {
+// setNode sets a nested key to the single node in value, or removes the key if value is empty.
+func setNode(mapping *yaml.Node, keys []string, value []*yaml.Node) {
 	at := 0
 	for at < len(mapping.Content) && mapping.Content[at].Value != keys[0] {
 		at += 2
@@ -98,7 +99,7 @@ func set(mapping *yaml.Node, keys []string, value []*yaml.Node) {
 	}
 	switch {
 	case len(keys) > 1:
-		set(mapping.Content[at+1], keys[1:], value)
+		setNode(mapping.Content[at+1], keys[1:], value)
 	case len(value) == 0:
 		mapping.Content = slices.Delete(mapping.Content, at, at+2)
 	default:

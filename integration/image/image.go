@@ -1,5 +1,5 @@
-// Package image makes the images of the lab's hosts. It needs only the docker command, so it compiles fast: the images are built
-// while the rest is compiled.
+// Package image builds the images for lab hosts. It depends only on the docker CLI, so it compiles quickly and the
+// images can be built while the rest is compiling.
 package image
 
 import (
@@ -37,8 +37,8 @@ var clientStages []byte
 //go:embed fixture.Dockerfile
 var fixtureStages []byte
 
-// recipe returns the Dockerfile that has a stage.
-func recipe(stage string) []byte {
+// dockerfileFor returns the Dockerfile that contains a stage.
+func dockerfileFor(stage string) []byte {
 	for _, more := range [][]byte{awsStages, ansibleStages, clientStages, fixtureStages} {
 		if bytes.Contains(more, []byte(" AS "+stage+"\n")) {
 			return slices.Concat(dockerfile, more)
@@ -47,53 +47,55 @@ func recipe(stage string) []byte {
 	return dockerfile
 }
 
-// archiveKeys are those that Debian's archive is signed with, from its package debian-archive-keyring.
+// archiveKeys is the keyring for Debian's archive, from the package debian-archive-keyring.
 const archiveKeys = "/usr/share/keyrings/debian-archive-keyring.gpg"
 
-// label of the digest of the Dockerfile that an image came from.
-const label = "org.pgrun.lab.dockerfile"
+// digestLabel holds the digest of the Dockerfile that an image was built from.
+const digestLabel = "org.pgrun.lab.dockerfile"
 
-// Releases are the Debian releases that hosts can run, each with its PostgreSQL. forky is the one in the making: it
-// changes from day to day, so no test may rest on it.
+// Releases maps the Debian releases that hosts can run to their PostgreSQL versions. forky is still in development and
+// changes daily, so no test may depend on it.
 func Releases() map[string]string {
 	return map[string]string{"bookworm": "15", "trixie": "17", "forky": "18"}
 }
 
-// Make returns the name of the image for a stage of the Dockerfile, which it builds unless the image that is there came from this
-// very Dockerfile.
+// Make returns the image name for a stage of the Dockerfile. It builds the image unless the existing one came from an
+// identical Dockerfile.
 func Make(ctx context.Context, stage, release string) (string, error) {
 	name := "pgrun-lab-" + stage + ":" + release
-	digest := sha256.Sum256(recipe(stage))
+	digest := sha256.Sum256(dockerfileFor(stage))
 	want := hex.EncodeToString(digest[:])
-	if there(ctx, name, want) {
+	if isUpToDate(ctx, name, want) {
 		return name, nil
 	}
-	unlock, err := lock(release)
+	unlock, err := lockBuild(release)
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
-	if there(ctx, name, want) { // by now
+	if isUpToDate(ctx, name, want) { // built while waiting for the lock
 		return name, nil
 	}
-	if err := base(ctx, release); err != nil {
+	if err := ensureBaseImage(ctx, release); err != nil {
 		return "", err
 	}
-	_, err = docker.Run(ctx, bytes.NewReader(recipe(stage)), "docker", "build", "--target", stage, "--tag", name,
-		"--build-arg", "RELEASE="+release, "--build-arg", "POSTGRES="+Releases()[release], "--label", label+"="+want, "-")
+	_, err = docker.Run(ctx, bytes.NewReader(dockerfileFor(stage)), "docker", "build", "--target", stage, "--tag", name,
+		"--build-arg", "RELEASE="+release, "--build-arg", "POSTGRES="+Releases()[release], "--label", digestLabel+"="+want,
+		"-")
 	if err != nil {
 		return "", fmt.Errorf("building %s: %w", name, err)
 	}
 	return name, nil
 }
 
-func there(ctx context.Context, name, digest string) bool {
-	have, err := docker.Command(ctx, "image", "inspect", "--format", `{{index .Config.Labels "`+label+`"}}`, name)
+func isUpToDate(ctx context.Context, name, digest string) bool {
+	have, err := docker.Command(ctx, "image", "inspect", "--format", `{{index .Config.Labels "`+digestLabel+`"}}`, name)
 	return err == nil && strings.TrimSpace(have) == digest
 }
 
-// lock keeps others on this machine from building images of a release at the same time, each from its own copy of the base.
-func lock(release string) (unlock func(), err error) {
+// lockBuild prevents concurrent builds for a release on this machine, which would each use their own copy of the base
+// image.
+func lockBuild(release string) (unlock func(), err error) {
 	f, err := os.OpenFile(filepath.Join(os.TempDir(), "pgrun-lab-"+release+".lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, err
@@ -104,8 +106,9 @@ func lock(release string) (unlock func(), err error) {
 	return func() { _ = f.Close() }, nil
 }
 
-// base makes the tag debian:<release> exist: here already, from the registry, or from Debian's mirror.
-func base(ctx context.Context, release string) error {
+// ensureBaseImage makes sure that debian:<release> exists. If it is missing, it is pulled from the registry or built
+// from Debian's mirror.
+func ensureBaseImage(ctx context.Context, release string) error {
 	name := "debian:" + release
 	if _, err := docker.Command(ctx, "image", "inspect", name); err == nil {
 		return nil
@@ -116,14 +119,14 @@ func base(ctx context.Context, release string) error {
 	if pulled == nil {
 		return nil
 	}
-	if err := bootstrap(ctx, release, name); err != nil {
+	if err := runDebootstrap(ctx, release, name); err != nil {
 		return fmt.Errorf("%w (and before that: %w)", err, pulled)
 	}
 	return nil
 }
 
-// bootstrap builds Debian's smallest system from its packages.
-func bootstrap(ctx context.Context, release, name string) error {
+// runDebootstrap builds a minimal Debian image from packages.
+func runDebootstrap(ctx context.Context, release, name string) error {
 	if os.Getuid() != 0 {
 		return fmt.Errorf("%s cannot be pulled, and only root can make it with debootstrap", name)
 	}
@@ -140,8 +143,8 @@ func bootstrap(ctx context.Context, release, name string) error {
 	}
 	defer os.RemoveAll(dir)
 	root, archive := filepath.Join(dir, "root"), filepath.Join(dir, "root.tar")
-	// The script is the same for every release; naming it lets debootstrap make one that is newer than itself.
-	// Without --force-check-gpg it only warns where it has no keys, and root runs what it got.
+	// The sid script works for every release, including those newer than debootstrap itself. Without --force-check-gpg,
+	// missing keys cause only a warning, and root would run unverified packages.
 	if _, err := docker.Run(ctx, nil, "debootstrap", "--variant=minbase", "--force-check-gpg", "--keyring="+archiveKeys, release, root, "http://deb.debian.org/debian",
 		"/usr/share/debootstrap/scripts/sid"); err != nil {
 		return err

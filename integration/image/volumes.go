@@ -8,15 +8,16 @@ import (
 	"github.com/pgrun/pgrun/integration/docker"
 )
 
-// Folders are where nearly all of a host's packages and data are. Docker's storage for images can be a slow one, in user space
-// even, and a copy of them for each host takes seconds.
+// Folders are the directories that hold nearly all of a host's packages and data. They get volumes because Docker's
+// image storage can be slow, or even run in user space, and copying them for each host takes seconds.
 var Folders = []string{"/usr", "/var/lib"}
 
-// volumeLabel marks the volumes with the folders of an image; its value is the image's name.
+// volumeLabel marks the volumes that hold an image's directories. Its value is the image name.
 const volumeLabel = "org.pgrun.lab.folders"
 
-// Volumes returns the name of a volume for each folder, which has what the image has there and is for all hosts to read. It makes
-// them when an image is used first, and removes those of the image that had the name before.
+// Volumes returns a volume name for each directory in Folders. The volumes hold the image's content and are shared
+// read-only by all hosts. They are created on the first use of an image, and the volumes of any previous image of that
+// name are removed.
 func Volumes(ctx context.Context, image string) (map[string]string, error) {
 	id, err := docker.Command(ctx, "image", "inspect", "--format", "{{.Id}}", image)
 	if err != nil {
@@ -24,10 +25,10 @@ func Volumes(ctx context.Context, image string) (map[string]string, error) {
 	}
 	_, digest, _ := strings.Cut(strings.TrimSpace(id), ":")
 	prefix, volumes := "pgrun-lab-"+digest[:min(12, len(digest))], map[string]string{}
-	for _, folder := range Folders {
-		volumes[folder] = prefix + strings.ReplaceAll(folder, "/", "-")
+	for _, dir := range Folders {
+		volumes[dir] = prefix + strings.ReplaceAll(dir, "/", "-")
 	}
-	unlock, err := lock("volumes")
+	unlock, err := lockBuild("volumes")
 	if err != nil {
 		return nil, err
 	}
@@ -43,24 +44,24 @@ func Volumes(ctx context.Context, image string) (map[string]string, error) {
 			return volumes, nil
 		}
 	}
-	_, _ = docker.Command(ctx, "rm", "--force", prefix) // of a copy that was killed, if there is one
+	_, _ = docker.Command(ctx, "rm", "--force", prefix) // left over if a copy was killed
 	for _, name := range old {
-		_, _ = docker.Command(ctx, "volume", "rm", name) // a lab that is up may need it
+		_, _ = docker.Command(ctx, "volume", "rm", name) // fails if a running lab uses it
 	}
-	return volumes, fill(ctx, image, prefix, whole, volumes)
+	return volumes, fillVolumes(ctx, image, prefix, whole, volumes)
 }
 
-// fill has docker copy the folders: it does so when a container gets an empty volume.
-func fill(ctx context.Context, image, prefix, whole string, volumes map[string]string) error {
+// fillVolumes makes Docker copy the directories, which it does when a container mounts an empty volume.
+func fillVolumes(ctx context.Context, image, prefix, whole string, volumes map[string]string) error {
 	create := []string{"create", "--name", prefix}
-	for folder, name := range volumes {
+	for dir, name := range volumes {
 		if err := makeVolume(ctx, image, name); err != nil {
 			return err
 		}
-		create = append(create, "--volume", name+":"+folder)
+		create = append(create, "--volume", name+":"+dir)
 	}
 	if _, err := docker.Command(ctx, append(create, image)...); err != nil {
-		return fmt.Errorf("copying the folders of %s: %w", image, err)
+		return fmt.Errorf("copying the directories of %s: %w", image, err)
 	}
 	if _, err := docker.Command(ctx, "rm", prefix); err != nil {
 		return err

@@ -18,23 +18,23 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 )
 
-// Extras are what a host has beyond the usual.
+// Extras are optional additions to a host.
 type Extras struct {
 	Stage   string            // of the Dockerfile
-	Files   map[string]string // there before the first boot, by path; not below image.Folders
-	Env     map[string]string // of what Exec runs
+	Files   map[string]string // created before the first boot, by path; not under image.Folders
+	Env     map[string]string // environment for Exec
 	Boot    string            // shell commands before systemd starts, at every boot
-	Disk    string            // names a volume at /disk, which lasts as long as the lab
-	Devices []string          // of this machine
+	Disk    string            // name of a volume at /disk, which lasts as long as the lab
+	Devices []string          // devices of the local machine to pass through
 }
 
-func (e Extras) environment() map[string]string {
+func (e Extras) containerEnv() map[string]string {
 	env := map[string]string{"container": "docker"}
 	maps.Copy(env, e.Env)
 	return env
 }
 
-func (e Extras) files(key *key) []testcontainers.ContainerFile {
+func (e Extras) containerFiles(key *key) []testcontainers.ContainerFile {
 	files := []testcontainers.ContainerFile{
 		{Reader: bytes.NewReader(key.authorized), ContainerFilePath: "/home/admin/.ssh/authorized_keys", FileMode: 0o644},
 	}
@@ -45,7 +45,7 @@ func (e Extras) files(key *key) []testcontainers.ContainerFile {
 	return files
 }
 
-func (e Extras) attach(c *container.HostConfig, lab string) {
+func (e Extras) attachDevices(c *container.HostConfig, lab string) {
 	for _, path := range e.Devices {
 		c.Devices = append(c.Devices,
 			container.DeviceMapping{PathOnHost: path, PathInContainer: path, CgroupPermissions: "rw"})
@@ -58,8 +58,8 @@ func (e Extras) attach(c *container.HostConfig, lab string) {
 	}
 }
 
-// Add boots one more host, which may have the name of another. It returns when a login works, which may be long before
-// the boot ends. Down removes the host, but Hosts does not list it.
+// Add boots another host, which may reuse the name of an existing one. It returns as soon as a login works, possibly
+// long before the boot finishes. Down removes the host, but Hosts does not list it.
 func (l *Lab) Add(ctx context.Context, name string, address netip.Addr, extras Extras) (*Host, error) {
 	from, err := image.Make(ctx, extras.Stage, l.Release)
 	if err != nil {
@@ -74,23 +74,23 @@ func (l *Lab) Add(ctx context.Context, name string, address netip.Addr, extras E
 		return nil, err
 	}
 	h := &Host{Name: name, Address: address, lab: l.Name, id: fmt.Sprintf("-%d", address.As4()[3])}
-	if err := h.create(ctx, system{from, volumes, extras}, key); err != nil {
+	if err := h.create(ctx, hostTemplate{from, volumes, extras}, key); err != nil {
 		return nil, err
 	}
-	if err := until(ctx, key, h.login); err != nil {
+	if err := pollUntilReady(ctx, key, h.checkLogin); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	return h, l.know(h)
+	return h, l.addKnownHost(h)
 }
 
-// AddClients boots a host for an application's clients, which is in no inventory and on no side of a router.
+// AddClients boots a host for application clients. The host is in no inventory, and its traffic bypasses any router.
 func (l *Lab) AddClients(ctx context.Context) (*Host, error) {
 	const clientsIndex = 239 // beyond any lab's hosts
-	return l.Add(ctx, "clients", address(l.Subnet, clientsIndex), Extras{Stage: "clients"})
+	return l.Add(ctx, "clients", hostAddress(l.Subnet, clientsIndex), Extras{Stage: "clients"})
 }
 
-// know adds a host's keys to known_hosts.
-func (l *Lab) know(h *Host) error {
+// addKnownHost adds a host's keys to known_hosts.
+func (l *Lab) addKnownHost(h *Host) error {
 	f, err := os.OpenFile(filepath.Join(l.Dir, "known_hosts"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -99,10 +99,10 @@ func (l *Lab) know(h *Host) error {
 	return errors.Join(err, f.Close())
 }
 
-// PowerOn boots a killed host, and waits for nothing.
-func (h *Host) PowerOn(ctx context.Context) error { return h.do(ctx, "start") }
+// PowerOn boots a killed host without waiting for it.
+func (h *Host) PowerOn(ctx context.Context) error { return h.runDocker(ctx, "start") }
 
-// Remove ends a host for good. Only its Disk stays.
+// Remove deletes a host permanently. Only its Disk is kept.
 func (h *Host) Remove(ctx context.Context) error {
 	_, err := docker.Command(ctx, "rm", "--force", "--volumes", h.Container())
 	return err

@@ -7,8 +7,8 @@ import (
 	"github.com/pgrun/pgrun/integration/docker"
 )
 
-// Copy puts what a folder holds, or the files named, into a folder of the host, past pgrun and sshd. It goes through tar, since docker cp
-// cannot write to a tmpfs.
+// Copy copies a directory's content, or only the named files, to a directory on the host, bypassing pgrun and sshd. It
+// uses tar, because docker cp cannot write to a tmpfs.
 func (h *Host) Copy(ctx context.Context, from, to string, names ...string) error {
 	if len(names) == 0 {
 		names = []string{"."}

@@ -13,20 +13,21 @@ import (
 )
 
 var (
-	addressed = regexp.MustCompile(`(\w+): \{ansible_host: [0-9.]+`)
-	shared    = regexp.MustCompile(`virtual_ips: \[[0-9.]+`)
-	named     = regexp.MustCompile(`(?m)^( +cluster:\n +name:) \S+`)
-	secret    = regexp.MustCompile(`!file (secrets/[a-z]+)\b[^.]`)
+	hostAddressPattern = regexp.MustCompile(`(\w+): \{ansible_host: [0-9.]+`)
+	virtualIPPattern   = regexp.MustCompile(`virtual_ips: \[[0-9.]+`)
+	clusterNamePattern = regexp.MustCompile(`(?m)^( +cluster:\n +name:) \S+`)
+	secretFilePattern  = regexp.MustCompile(`!file (secrets/[a-z]+)\b[^.]`)
 )
 
-// Describe makes an inventory of the documentation the lab's: its hosts get the lab's addresses. The program at that path, pgrun,
-// makes the authority and the passwords. What the lab needs besides is in group_vars.
+// Describe installs an example inventory from the documentation as the lab's inventory, with the lab's addresses.
+// program is the path of pgrun, which creates the CA and the passwords. Lab-specific settings go into group_vars.
 func (l *Lab) Describe(ctx context.Context, program, text string) error {
 	starter := filepath.Join(l.Dir, "starter.yml")
 	if out, err := exec.CommandContext(ctx, program, "init", starter).CombinedOutput(); err != nil {
 		return fmt.Errorf("pgrun init: %w: %s", err, out)
 	}
-	if err := errors.Join(os.Remove(starter), l.secrets(text), os.MkdirAll(filepath.Join(l.Dir, "group_vars"), 0o700)); err != nil {
+	if err := errors.Join(os.Remove(starter), l.createMissingSecrets(text), os.MkdirAll(filepath.Join(l.Dir, "group_vars"),
+		0o700)); err != nil {
 		return err
 	}
 	untested := ""
@@ -42,9 +43,9 @@ apt_repo: {source: distribution}
 %[4]s`, l.Dir, l.Subnet, l.Postgres(), untested), 0o600))
 }
 
-// secrets makes those that only this text names.
-func (l *Lab) secrets(text string) error {
-	for _, found := range secret.FindAllStringSubmatch(text, -1) {
+// createMissingSecrets creates the secrets that text refers to and that do not exist yet.
+func (l *Lab) createMissingSecrets(text string) error {
+	for _, found := range secretFilePattern.FindAllStringSubmatch(text, -1) {
 		path := filepath.Join(l.Dir, found[1])
 		if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -56,17 +57,19 @@ func (l *Lab) secrets(text string) error {
 	return nil
 }
 
-// Here gives the hosts in a text the lab's addresses, and its balancers a free one to share.
+// Here rewrites an inventory to use the lab's host addresses and a free virtual IP for the balancers.
 func (l *Lab) Here(text string) string {
-	text = addressed.ReplaceAllStringFunc(text, func(line string) string {
-		name := addressed.FindStringSubmatch(line)[1]
+	text = hostAddressPattern.ReplaceAllStringFunc(text, func(line string) string {
+		name := hostAddressPattern.FindStringSubmatch(line)[1]
 		if h := l.Host(name); h != nil {
 			return fmt.Sprintf("%s: {ansible_host: %s", name, h.Address)
 		}
 		return line
 	})
-	return shared.ReplaceAllString(text, "virtual_ips: ["+l.free().String())
+	return virtualIPPattern.ReplaceAllString(text, "virtual_ips: ["+l.virtualIP().String())
 }
 
-// Named gives the cluster of an example the lab's name, which is what a person types as consent.
-func (l *Lab) Named(text string) string { return named.ReplaceAllString(text, "$1 "+l.Name) }
+// Named renames the cluster of an example to the lab's name, which is what the user types to confirm an action.
+func (l *Lab) Named(text string) string {
+	return clusterNamePattern.ReplaceAllString(text, "$1 "+l.Name)
+}

@@ -8,39 +8,39 @@ import (
 	"github.com/pgrun/pgrun/integration/docker"
 )
 
-// Kill ends every process of the host at once: a power failure.
-func (h *Host) Kill(ctx context.Context) error { return h.do(ctx, "kill") }
+// Kill kills all processes of the host at once, simulating a power failure.
+func (h *Host) Kill(ctx context.Context) error { return h.runDocker(ctx, "kill") }
 
 // Start boots a killed host and waits for a login.
 func (l *Lab) Start(ctx context.Context, h *Host) error {
-	if err := h.do(ctx, "start"); err != nil {
+	if err := h.runDocker(ctx, "start"); err != nil {
 		return err
 	}
 	key, err := readKey(filepath.Join(l.Dir, "key"))
 	if err != nil {
 		return err
 	}
-	return h.await(ctx, key)
+	return h.awaitBoot(ctx, key)
 }
 
 // Pause freezes every process of the host.
-func (h *Host) Pause(ctx context.Context) error { return h.do(ctx, "pause") }
+func (h *Host) Pause(ctx context.Context) error { return h.runDocker(ctx, "pause") }
 
-// Unpause lets a frozen host go on, unaware of the time that went by.
-func (h *Host) Unpause(ctx context.Context) error { return h.do(ctx, "unpause") }
+// Unpause resumes a frozen host.
+func (h *Host) Unpause(ctx context.Context) error { return h.runDocker(ctx, "unpause") }
 
-func (h *Host) do(ctx context.Context, verb string) error {
+func (h *Host) runDocker(ctx context.Context, verb string) error {
 	_, err := docker.Command(ctx, verb, h.Container())
 	return err
 }
 
-// Cut pulls the host's cable. Its interface comes back as another one (eth1).
+// Cut disconnects the host from the network. After Heal, its interface has a different name (eth1).
 func (h *Host) Cut(ctx context.Context) error {
 	_, err := docker.Command(ctx, "network", "disconnect", networkName(h.lab), h.Container())
 	return err
 }
 
-// Heal plugs it in again, at the same address.
+// Heal reconnects the host at the same address.
 func (h *Host) Heal(ctx context.Context) error {
 	_, err := docker.Command(ctx, "network", "connect", "--ip", h.Address.String(), networkName(h.lab), h.Container())
 	return err

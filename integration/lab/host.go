@@ -22,56 +22,56 @@ type Host struct {
 	Name    string
 	Address netip.Addr
 	lab     string
-	keys    []string // its public host keys, as known_hosts has them
-	id      string   // tells it from hosts of the same name
+	keys    []string // public host keys, in known_hosts format
+	id      string   // distinguishes hosts of the same name
 }
 
-// Container is the name that docker knows the host by.
+// Container returns the name of the host's Docker container.
 func (h *Host) Container() string { return "pgrun-" + h.lab + "-" + h.Name + h.id }
 
-// system is what hosts are made of: an image, and volumes with some of its folders.
-type system struct {
+// hostTemplate is what hosts are created from: an image, and volumes with some of its directories.
+type hostTemplate struct {
 	image   string
 	volumes map[string]string
 	Extras
 }
 
-// ownFolders gives a host the image's packages and data below its own changes to them, which land on the machine's file system. All
-// hosts read the same files, so they are in memory once. Then systemd takes over.
-const ownFolders = `for folder in usr var/lib; do
+// overlayScript mounts overlays on the image's packages and data before systemd starts. A host's changes are written to
+// the local machine's file system. All hosts read the same lower files, so these are cached in memory only once.
+const overlayScript = `for folder in usr var/lib; do
   mkdir -p /own/$folder /own/work/$folder
   mount -t overlay -o lowerdir=/image/$folder,upperdir=/own/$folder,workdir=/own/work/$folder $folder /$folder
 done
 `
 
 // boot creates the container, starts it and waits for a login.
-func (h *Host) boot(ctx context.Context, from system, key *key) error {
+func (h *Host) boot(ctx context.Context, from hostTemplate, key *key) error {
 	if err := h.create(ctx, from, key); err != nil {
 		return err
 	}
-	return h.await(ctx, key)
+	return h.awaitBoot(ctx, key)
 }
 
-func (h *Host) create(ctx context.Context, from system, key *key) error {
-	// The reaper is an image from a registry, which a lab must not need; labels do its work.
-	log.SetDefault(quiet{})
+func (h *Host) create(ctx context.Context, from hostTemplate, key *key) error {
+	// testcontainers' reaper needs an image from a registry, which a lab must not depend on. Cleanup uses labels instead.
+	log.SetDefault(quietLogger{})
 	if err := os.Setenv("TESTCONTAINERS_RYUK_DISABLED", "true"); err != nil {
 		return err
 	}
 	_, err := testcontainers.GenericContainer(ctx, testcontainers.GenericContainerRequest{
 		Started: true,
-		Logger:  quiet{},
+		Logger:  quietLogger{},
 		ContainerRequest: testcontainers.ContainerRequest{
 			Image:              from.image,
-			Cmd:                []string{"sh", "-ec", ownFolders + from.Boot + "\nexec /lab-init", "init"},
+			Cmd:                []string{"sh", "-ec", overlayScript + from.Boot + "\nexec /lab-init", "init"},
 			Name:               h.Container(),
 			Networks:           []string{networkName(h.lab)},
-			Env:                from.environment(),
+			Env:                from.containerEnv(),
 			Tmpfs:              map[string]string{"/run": "exec", "/run/lock": "", "/tmp": "exec"},
 			Labels:             map[string]string{label: h.lab, label + ".host": h.Name, label + ".address": h.Address.String()},
-			Files:              from.files(key),
+			Files:              from.containerFiles(key),
 			ConfigModifier:     func(c *container.Config) { c.Hostname, c.StopSignal = h.Name, "SIGRTMIN+3" },
-			HostConfigModifier: func(c *container.HostConfig) { machine(c, from); from.attach(c, h.lab) },
+			HostConfigModifier: func(c *container.HostConfig) { configureContainer(c, from); from.attachDevices(c, h.lab) },
 			EndpointSettingsModifier: func(settings map[string]*network.EndpointSettings) {
 				settings[networkName(h.lab)].IPAMConfig = &network.EndpointIPAMConfig{IPv4Address: h.Address}
 			},
@@ -80,23 +80,27 @@ func (h *Host) create(ctx context.Context, from system, key *key) error {
 	return err
 }
 
-// machine gives a container what systemd and a database host need, and no more: privileged asks for capabilities that
-// a nested container is refused.
-func machine(c *container.HostConfig, from system) {
+// configureContainer grants only what systemd and a database host need. Privileged mode would request capabilities that
+// a nested container cannot get.
+func configureContainer(c *container.HostConfig, from hostTemplate) {
 	c.CgroupnsMode = container.CgroupnsModePrivate
 	c.CapAdd = []string{"SYS_ADMIN", "NET_ADMIN", "NET_RAW", "SYS_PTRACE", "SYS_NICE", "IPC_LOCK"}
 	c.SecurityOpt = []string{"seccomp=unconfined", "apparmor=unconfined"}
 	c.MaskedPaths, c.ReadonlyPaths = []string{}, []string{} // what systempaths=unconfined means: sysctl is writable
-	for folder, volume := range from.volumes {
-		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: volume, Target: "/image" + folder, ReadOnly: true})
+	for dir, volume := range from.volumes {
+		c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Source: volume, Target: "/image" + dir,
+			ReadOnly: true})
 	}
 	c.Mounts = append(c.Mounts, mount.Mount{Type: mount.TypeVolume, Target: "/own"})
 }
 
-// await returns when systemd has settled and a login with the lab's key works. It learns the host's keys on the way.
-func (h *Host) await(ctx context.Context, key *key) error { return until(ctx, key, h.ready) }
+// awaitBoot waits until systemd has finished booting and a login with the lab's key works. It also reads the host's
+// keys.
+func (h *Host) awaitBoot(ctx context.Context, key *key) error {
+	return pollUntilReady(ctx, key, h.checkBooted)
+}
 
-func until(ctx context.Context, key *key, ready func(context.Context, *key) error) error {
+func pollUntilReady(ctx context.Context, key *key, ready func(context.Context, *key) error) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute) // many hosts may boot at once
 	defer cancel()
 	var last error
@@ -112,33 +116,33 @@ func until(ctx context.Context, key *key, ready func(context.Context, *key) erro
 	}
 }
 
-func (h *Host) ready(ctx context.Context, key *key) error {
+func (h *Host) checkBooted(ctx context.Context, key *key) error {
 	if out, err := h.Exec(ctx, "systemctl", "is-system-running"); err != nil {
 		return fmt.Errorf("systemd: %s: %w", strings.TrimSpace(out), err)
 	}
-	return h.login(ctx, key)
+	return h.checkLogin(ctx, key)
 }
 
-func (h *Host) login(ctx context.Context, key *key) error {
+func (h *Host) checkLogin(ctx context.Context, key *key) error {
 	out, err := h.Exec(ctx, "sh", "-c", "cat /etc/ssh/ssh_host_*_key.pub")
 	if err != nil {
 		return err
 	}
 	h.keys = strings.Split(strings.TrimSpace(out), "\n")
-	return h.handshake(ctx, key)
+	return h.sshHandshake(ctx, key)
 }
 
-// Exec runs a command as root, past sshd, and returns what it printed on stdout: for what a test asserts.
+// Exec runs a command as root, bypassing sshd, and returns its stdout. Tests use it for assertions.
 func (h *Host) Exec(ctx context.Context, argv ...string) (string, error) {
 	return docker.Command(ctx, append([]string{"exec", h.Container()}, argv...)...)
 }
 
-// Feed is Exec with something on stdin.
+// Feed is like Exec, with input on stdin.
 func (h *Host) Feed(ctx context.Context, stdin io.Reader, argv ...string) (string, error) {
 	return docker.Run(ctx, stdin, "docker", append([]string{"exec", "--interactive", h.Container()}, argv...)...)
 }
 
-// quiet swallows testcontainers' progress.
-type quiet struct{}
+// quietLogger discards testcontainers' progress output.
+type quietLogger struct{}
 
-func (quiet) Printf(string, ...any) {}
+func (quietLogger) Printf(string, ...any) {}

@@ -16,10 +16,10 @@ import (
 //go:embed inventory.yml.tmpl
 var files embed.FS
 
-// write leaves in the folder what a pgrun command needs: inventory.yml, known_hosts and secrets.
-func (l *Lab) write() error {
+// writeFiles writes the files that pgrun needs to the lab's directory: inventory.yml, known_hosts and secrets.
+func (l *Lab) writeFiles() error {
 	for _, h := range l.Hosts {
-		if err := l.know(h); err != nil {
+		if err := l.addKnownHost(h); err != nil {
 			return err
 		}
 	}
@@ -45,16 +45,17 @@ func (l *Lab) Secret(name string) (string, error) {
 	return strings.TrimSpace(string(text)), err
 }
 
-// Postgres is the major version that the release has.
+// Postgres returns the PostgreSQL major version of the lab's Debian release.
 func (l *Lab) Postgres() string { return image.Releases()[l.Release] }
 
-// Databases are the hosts that carry etcd and PostgreSQL.
-func (l *Lab) Databases() []*Host { return l.named("db") }
+// Databases returns the hosts that run etcd and PostgreSQL.
+func (l *Lab) Databases() []*Host { return l.hostsWithPrefix("db") }
 
 // Balancers are the hosts that clients connect to.
-func (l *Lab) Balancers() []*Host { return l.named("lb") }
+func (l *Lab) Balancers() []*Host { return l.hostsWithPrefix("lb") }
 
-// Entry is where clients connect: an address that the balancers share, if there are several. Without a balancer there is none.
+// Entry returns the address that clients connect to: the balancer's, or the virtual IP if there are several. Without a
+// balancer it is the zero address.
 func (l *Lab) Entry() netip.Addr {
 	balancers := l.Balancers()
 	switch len(balancers) {
@@ -63,13 +64,13 @@ func (l *Lab) Entry() netip.Addr {
 	case 1:
 		return balancers[0].Address
 	}
-	return l.free()
+	return l.virtualIP()
 }
 
-// free is an address that no host has, for balancers to share.
-func (l *Lab) free() netip.Addr { return address(l.Subnet, -1) }
+// virtualIP returns an unused address for the balancers to share.
+func (l *Lab) virtualIP() netip.Addr { return hostAddress(l.Subnet, -1) }
 
-func (l *Lab) named(prefix string) (hosts []*Host) {
+func (l *Lab) hostsWithPrefix(prefix string) (hosts []*Host) {
 	for _, h := range l.Hosts {
 		if strings.HasPrefix(h.Name, prefix) {
 			hosts = append(hosts, h)

@@ -1,12 +1,13 @@
-// Package lab makes real hosts on one machine: systemd containers with sshd, a network of their own and static addresses,
-// as bare as a cloud's first boot. Debian packages come from Debian's mirror, or from the cache in the image.
+// Package lab creates realistic hosts on one machine: systemd containers with sshd, their own network and static
+// addresses, as bare as a new cloud instance. Debian packages come from Debian's mirror or from the cache in the image.
 //
 //	l, err := lab.Up(ctx, lab.Config{Name: "demo", Dir: ".lab", Hosts: []string{"db1", "db2", "db3", "lb1"}})
 //	defer l.Down(ctx)
 //
-// Up leaves inventory.yml, key, known_hosts and secrets/ in Dir: what any pgrun command needs. Labs of different names live side by
-// side. testcontainers creates the containers; everything else is the docker command, whose messages people know. Nothing
-// outlives Down: containers, volumes and the network are found by the label that carries the lab's name.
+// Up writes everything that pgrun needs to Dir: inventory.yml, key, known_hosts and secrets/. Labs with different names
+// can run side by side. testcontainers creates the containers; everything else uses the docker CLI, because its
+// messages are familiar. Down removes all containers, volumes and the network, which it finds by a label with the lab's
+// name.
 package lab
 
 import (
@@ -27,17 +28,17 @@ import (
 // label marks everything that belongs to a lab; its value is the lab's name.
 const label = "org.pgrun.lab"
 
-// Config says what a lab is. The zero value of every field but Hosts has a meaning.
+// Config configures a lab. Every field except Hosts is optional.
 type Config struct {
-	Name    string       // "demo"
-	Dir     string       // where inventory and key are written; ".lab"
-	Release string       // "trixie", "bookworm" or "forky"; trixie
-	Bare    bool         // no packages cached: the whole installation is seen
-	Ready   bool         // the packages are installed: a test of what comes after begins sooner
-	Older   bool         // knowing older versions only, until Publish
-	Subnet  netip.Prefix // a free 10.89.x.0/24
+	Name    string       // default: "demo"
+	Dir     string       // where inventory and key are written; default: ".lab"
+	Release string       // "trixie" (default), "bookworm" or "forky"
+	Bare    bool         // no cached packages, to test the full installation
+	Ready   bool         // packages preinstalled, to speed up tests of later steps
+	Older   bool         // apt sees only older versions until Publish
+	Subnet  netip.Prefix // default: a free 10.89.x.0/24
 	Hosts   []string     // db*: etcd and postgres; lb*: balancers; others belong to no group
-	Extras               // of those hosts
+	Extras               // for all of these hosts
 }
 
 // Lab is a running lab.
@@ -46,12 +47,12 @@ type Lab struct {
 	Hosts []*Host
 }
 
-// Default is the lab of make demo.
+// Default returns the configuration that make demo uses.
 func Default() Config {
-	return Config{Name: "demo", Hosts: []string{"db1", "db2", "db3", "lb1"}}.complete()
+	return Config{Name: "demo", Hosts: []string{"db1", "db2", "db3", "lb1"}}.withDefaults()
 }
 
-func (c Config) complete() Config {
+func (c Config) withDefaults() Config {
 	if c.Name == "" {
 		c.Name = "demo"
 	}
@@ -64,8 +65,8 @@ func (c Config) complete() Config {
 	return c
 }
 
-// stage is that of the Dockerfile which the hosts are made of.
-func (c Config) stage() string {
+// imageStage returns the Dockerfile stage that the hosts are created from.
+func (c Config) imageStage() string {
 	switch {
 	case c.Stage != "":
 		return c.Stage
@@ -92,17 +93,17 @@ func (c Config) validate() error {
 	return nil
 }
 
-// Up makes a lab from nothing: what was left of one by the same name is removed first.
+// Up creates a new lab. It first removes any leftovers of a lab with the same name.
 func Up(ctx context.Context, config Config) (*Lab, error) {
-	config = config.complete()
+	config = config.withDefaults()
 	if err := config.validate(); err != nil {
 		return nil, err
 	}
-	name, err := image.Make(ctx, config.stage(), config.Release)
+	name, err := image.Make(ctx, config.imageStage(), config.Release)
 	if err != nil {
 		return nil, err
 	}
-	if err := remove(ctx, config.Name); err != nil {
+	if err := removeLab(ctx, config.Name); err != nil {
 		return nil, err
 	}
 	volumes, err := image.Volumes(ctx, name)
@@ -110,14 +111,14 @@ func Up(ctx context.Context, config Config) (*Lab, error) {
 		return nil, err
 	}
 	l := &Lab{Config: config}
-	if err := l.start(ctx, system{name, volumes, config.Extras}); err != nil {
-		return nil, errors.Join(err, remove(context.WithoutCancel(ctx), config.Name))
+	if err := l.start(ctx, hostTemplate{name, volumes, config.Extras}); err != nil {
+		return nil, errors.Join(err, removeLab(context.WithoutCancel(ctx), config.Name))
 	}
 	return l, nil
 }
 
-func (l *Lab) start(ctx context.Context, from system) error {
-	if err := l.prepare(); err != nil {
+func (l *Lab) start(ctx context.Context, from hostTemplate) error {
+	if err := l.prepareDir(); err != nil {
 		return err
 	}
 	key, err := newKey(filepath.Join(l.Dir, "key"))
@@ -128,21 +129,21 @@ func (l *Lab) start(ctx context.Context, from system) error {
 		return err
 	}
 	for i, name := range l.Config.Hosts {
-		l.Hosts = append(l.Hosts, &Host{Name: name, Address: address(l.Subnet, i), lab: l.Name})
+		l.Hosts = append(l.Hosts, &Host{Name: name, Address: hostAddress(l.Subnet, i), lab: l.Name})
 	}
-	if err := l.each(ctx, func(ctx context.Context, h *Host) error { return h.boot(ctx, from, key) }); err != nil {
+	if err := l.forEachHost(ctx, func(ctx context.Context, h *Host) error { return h.boot(ctx, from, key) }); err != nil {
 		return err
 	}
 	if l.Older {
-		if err := l.each(ctx, l.holdBack); err != nil {
+		if err := l.forEachHost(ctx, l.holdBack); err != nil {
 			return err
 		}
 	}
-	return l.write()
+	return l.writeFiles()
 }
 
-// prepare empties the folder, which holds nothing but what Up writes.
-func (l *Lab) prepare() (err error) {
+// prepareDir removes the files of an earlier Up from the lab's directory.
+func (l *Lab) prepareDir() (err error) {
 	if l.Dir, err = filepath.Abs(l.Dir); err != nil {
 		return err
 	}
@@ -156,7 +157,7 @@ func (l *Lab) prepare() (err error) {
 
 // Attach finds a lab that is up.
 func Attach(ctx context.Context, config Config) (*Lab, error) {
-	config = config.complete()
+	config = config.withDefaults()
 	out, err := docker.Command(ctx, "ps", "--all", "--filter", "label="+label+"="+config.Name,
 		"--format", `{{.Label "`+label+`.host"}} {{.Label "`+label+`.address"}}`)
 	if err != nil {
@@ -180,8 +181,8 @@ func Attach(ctx context.Context, config Config) (*Lab, error) {
 	return l, nil
 }
 
-// Down removes the lab's containers, volumes and network. The folder stays for a look; Up empties it.
-func (l *Lab) Down(ctx context.Context) error { return remove(ctx, l.Name) }
+// Down removes the lab's containers, volumes and network. The directory is kept for inspection until the next Up.
+func (l *Lab) Down(ctx context.Context) error { return removeLab(ctx, l.Name) }
 
 // Host finds a host by name.
 func (l *Lab) Host(name string) *Host {
@@ -196,7 +197,7 @@ func (l *Lab) Host(name string) *Host {
 // Inventory is the path of the lab's inventory.
 func (l *Lab) Inventory() string { return filepath.Join(l.Dir, "inventory.yml") }
 
-func (l *Lab) each(ctx context.Context, do func(context.Context, *Host) error) error {
+func (l *Lab) forEachHost(ctx context.Context, do func(context.Context, *Host) error) error {
 	group, ctx := errgroup.WithContext(ctx)
 	for _, h := range l.Hosts {
 		group.Go(func() error {

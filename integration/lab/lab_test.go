@@ -11,16 +11,17 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-func example(t *testing.T, names ...string) *Lab {
+func exampleLab(t *testing.T, names ...string) *Lab {
 	t.Helper()
-	l := &Lab{Config: Config{Hosts: names, Dir: t.TempDir(), Subnet: netip.MustParsePrefix("10.89.7.0/24")}.complete()}
+	l := &Lab{Config: Config{Hosts: names, Dir: t.TempDir(), Subnet: netip.MustParsePrefix("10.89.7.0/24")}.withDefaults()}
 	for i, name := range names {
-		l.Hosts = append(l.Hosts, &Host{Name: name, Address: address(l.Subnet, i), keys: []string{"ssh-ed25519 AAAA root@" + name}})
+		l.Hosts = append(l.Hosts, &Host{Name: name, Address: hostAddress(l.Subnet, i),
+			keys: []string{"ssh-ed25519 AAAA root@" + name}})
 	}
-	if err := l.prepare(); err != nil {
+	if err := l.prepareDir(); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.write(); err != nil {
+	if err := l.writeFiles(); err != nil {
 		t.Fatal(err)
 	}
 	return l
@@ -34,7 +35,7 @@ func TestInventory(t *testing.T) {
 	}
 	for names, want := range cases {
 		t.Run(names, func(t *testing.T) {
-			l := example(t, strings.Fields(names)...)
+			l := exampleLab(t, strings.Fields(names)...)
 			text, err := os.ReadFile(l.Inventory())
 			if err != nil {
 				t.Fatal(err)
@@ -57,7 +58,7 @@ func TestInventory(t *testing.T) {
 				t.Errorf("groups %v, want %v", groups, want)
 			}
 			for i, h := range l.Hosts {
-				if got := inventory.All.Hosts[h.Name]["ansible_host"]; got != address(l.Subnet, i).String() {
+				if got := inventory.All.Hosts[h.Name]["ansible_host"]; got != hostAddress(l.Subnet, i).String() {
 					t.Errorf("%s is at %q", h.Name, got)
 				}
 			}
@@ -66,14 +67,14 @@ func TestInventory(t *testing.T) {
 }
 
 func TestKnownHosts(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join(example(t, "db1", "db2").Dir, "known_hosts"))
+	text, err := os.ReadFile(filepath.Join(exampleLab(t, "db1", "db2").Dir, "known_hosts"))
 	if want := "10.89.7.11 ssh-ed25519 AAAA\n10.89.7.12 ssh-ed25519 AAAA\n"; err != nil || string(text) != want {
 		t.Errorf("got %q, %v; want %q", text, err, want)
 	}
 }
 
 func TestSecretsDiffer(t *testing.T) {
-	l, seen := example(t, "db1"), map[string]bool{}
+	l, seen := exampleLab(t, "db1"), map[string]bool{}
 	for _, name := range []string{"superuser", "replication", "rewind", "restapi", "app", "haproxy"} {
 		secret, err := l.Secret(name)
 		if err != nil || len(secret) < 20 || seen[secret] {
@@ -92,7 +93,7 @@ func TestValidate(t *testing.T) {
 	}
 	for name, config := range cases {
 		t.Run(name, func(t *testing.T) {
-			if config.complete().validate() == nil {
+			if config.withDefaults().validate() == nil {
 				t.Errorf("%+v is taken", config)
 			}
 		})
@@ -115,7 +116,7 @@ func TestLeader(t *testing.T) {
 
 func TestBalancersShareAnAddress(t *testing.T) {
 	for names, want := range map[string]string{"db1": "invalid IP", "db1 lb1": "10.89.7.12", "db1 lb1 lb2": "10.89.7.10"} {
-		l := example(t, strings.Fields(names)...)
+		l := exampleLab(t, strings.Fields(names)...)
 		text, err := os.ReadFile(l.Inventory())
 		shared := strings.Contains(string(text), "keepalived: {virtual_ips: [10.89.7.10]}")
 		if got := l.Entry().String(); err != nil || got != want || shared != (want == "10.89.7.10") {
@@ -124,9 +125,10 @@ func TestBalancersShareAnAddress(t *testing.T) {
 	}
 }
 
-func TestInventoriesOfTheDocumentationAreMovedHere(t *testing.T) {
+func TestExampleInventoriesGetLabAddresses(t *testing.T) {
 	for _, names := range []string{"db1 lb1", "db1 lb1 lb2", "db1"} {
-		got := example(t, strings.Fields(names)...).Here("db1: {ansible_host: 10.0.0.11, keepalived: {virtual_ips: [10.0.0.20]}}")
+		got := exampleLab(t, strings.Fields(names)...).Here("db1: {ansible_host: 10.0.0.11, keepalived: {virtual_ips: " +
+			"[10.0.0.20]}}")
 		if want := "db1: {ansible_host: 10.89.7.11, keepalived: {virtual_ips: [10.89.7.10]}}"; got != want {
 			t.Errorf("%s: got %s", names, got)
 		}
@@ -143,7 +145,8 @@ func TestTheClusterOfTheDemoIsNamedDemo(t *testing.T) {
 			Vars struct{ Cluster struct{ Name string } }
 		}
 	}
-	if err := yaml.Unmarshal([]byte(example(t, "db1").Named(string(text))), &inventory); err != nil || inventory.All.Vars.Cluster.Name != "demo" {
+	if err := yaml.Unmarshal([]byte(exampleLab(t, "db1").Named(string(text))), &inventory); err != nil ||
+		inventory.All.Vars.Cluster.Name != "demo" {
 		t.Errorf("the cluster is %+v: %v", inventory.All.Vars.Cluster, err)
 	}
 }

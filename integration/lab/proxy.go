@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Delay lets connections to an address take a detour by which everything arrives later, each way. It returns where to connect instead, and ends
-// with ctx. The kernel could do it (tc netem), but not every machine's has that.
+// Delay starts a TCP proxy to target that adds latency in each direction, and returns the proxy's address. The proxy
+// stops when ctx ends. tc netem could add the latency, but not every kernel has it.
 func Delay(ctx context.Context, target string, oneWay time.Duration) (*net.TCPAddr, error) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -20,15 +20,15 @@ func Delay(ctx context.Context, target string, oneWay time.Duration) (*net.TCPAd
 			if err != nil {
 				return // closed: ctx ended
 			}
-			go detour(ctx, near, target, oneWay)
+			go proxyConn(ctx, near, target, oneWay)
 		}
 	}()
 	return listener.Addr().(*net.TCPAddr), nil
 }
 
-func detour(ctx context.Context, near net.Conn, target string, oneWay time.Duration) {
+func proxyConn(ctx context.Context, near net.Conn, target string, oneWay time.Duration) {
 	defer near.Close()
-	time.Sleep(2 * oneWay) // the distance itself: the handshake of TCP takes a round trip too
+	time.Sleep(2 * oneWay) // the TCP handshake also takes a round trip
 	far, err := new(net.Dialer).DialContext(ctx, "tcp", target)
 	if err != nil {
 		return
@@ -37,42 +37,42 @@ func detour(ctx context.Context, near net.Conn, target string, oneWay time.Durat
 	stop := context.AfterFunc(ctx, func() { near.Close(); far.Close() })
 	defer stop()
 	back := make(chan struct{})
-	go func() { defer close(back); later(near, far, oneWay) }()
-	later(far, near, oneWay)
+	go func() { defer close(back); copyDelayed(near, far, oneWay) }()
+	copyDelayed(far, near, oneWay)
 	<-back
 }
 
-type parcel struct {
+type delayedChunk struct {
 	due  time.Time
 	data []byte
 }
 
-// later copies; what is in flight does not hold up what follows.
-func later(to, from net.Conn, delay time.Duration) {
-	road := make(chan parcel, 4096)
+// copyDelayed copies data with a delay. Data in flight does not block later reads.
+func copyDelayed(to, from net.Conn, delay time.Duration) {
+	queue := make(chan delayedChunk, 4096)
 	go func() {
-		defer close(road)
+		defer close(queue)
 		for {
 			buffer := make([]byte, 32<<10)
 			n, err := from.Read(buffer)
 			if n > 0 {
-				road <- parcel{time.Now().Add(delay), buffer[:n]}
+				queue <- delayedChunk{time.Now().Add(delay), buffer[:n]}
 			}
 			if err != nil {
 				return
 			}
 		}
 	}()
-	for p := range road {
-		time.Sleep(time.Until(p.due)) // the distance itself
+	for p := range queue {
+		time.Sleep(time.Until(p.due)) // simulated latency
 		if _, err := to.Write(p.data); err != nil {
-			_ = from.Close() // its reader ends with it
-			for range road {
+			_ = from.Close() // stops the reading goroutine
+			for range queue {
 			}
 			return
 		}
 	}
 	if c, ok := to.(interface{ CloseWrite() error }); ok {
-		_ = c.CloseWrite() // closed already, then
+		_ = c.CloseWrite() // fails only if it is already closed
 	}
 }

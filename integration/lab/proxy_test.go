@@ -34,7 +34,7 @@ func TestDelay(t *testing.T) {
 	}
 	defer conn.Close()
 	lines := bufio.NewReader(conn)
-	for i := range 3 { // the first has to connect as well
+	for i := range 3 { // the first round also includes connecting
 		begun := time.Now()
 		fmt.Fprintf(conn, "%d\n", i)
 		if got, err := lines.ReadString('\n'); err != nil || got != fmt.Sprintf("%d\n", i) {

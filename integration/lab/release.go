@@ -13,8 +13,8 @@ const (
 	sources = "/etc/apt/sources.list.d/lab.sources"
 )
 
-// Former is the release whose etcd and Patroni hosts begin with that were held back, so that there are truly newer ones for
-// them; "" is none that would still run there.
+// Former returns the previous Debian release. With Config.Older, hosts start with its etcd and Patroni, so that real
+// upgrades exist. It returns "" if no previous release's packages would run.
 func (l *Lab) Former() string {
 	if l.Release == "trixie" {
 		return "bookworm"
@@ -36,8 +36,8 @@ func (l *Lab) Newer(ctx context.Context, h *Host, name string) (bool, error) {
 	return len(versions) > 1, err
 }
 
-// holdBack hides the security suite's PostgreSQL and HAProxy from apt, where they are newer: the point release is then the
-// newest that the host knows of. Of etcd and Patroni it knows what the former release has.
+// holdBack hides newer PostgreSQL and HAProxy versions in the security suite from apt, so the host sees only the point
+// release. For etcd and Patroni, it sees only the versions of the former release.
 func (l *Lab) holdBack(ctx context.Context, h *Host) error {
 	pins := ""
 	for name, family := range map[string]string{"postgresql-" + l.Postgres(): "postgresql-* libpq5 libpq-dev", "haproxy": "haproxy"} {
@@ -66,25 +66,25 @@ func (l *Lab) holdBack(ctx context.Context, h *Host) error {
 	return err
 }
 
-// Publish lets hosts that were held back see the newer versions: from now on there is something to upgrade.
+// Publish makes the newer versions visible to all held-back hosts, so that there is something to upgrade.
 func (l *Lab) Publish(ctx context.Context) error {
-	return l.each(ctx, func(ctx context.Context, h *Host) error { return h.Publish(ctx) })
+	return l.forEachHost(ctx, func(ctx context.Context, h *Host) error { return h.Publish(ctx) })
 }
 
-// Publish lets one host see them, as a mirror does that is ahead of the others'.
+// Publish makes the newer versions visible to one host, as if its mirror were ahead of the others.
 func (h *Host) Publish(ctx context.Context) error {
 	_, err := h.Exec(ctx, "rm", "--force", pin)
 	return err
 }
 
-// PublishPatroni lets one host see the newer Patroni, and nothing else that is newer.
+// PublishPatroni makes only the newer Patroni visible to one host.
 func (h *Host) PublishPatroni(ctx context.Context) error {
 	_, err := h.Exec(ctx, "sed", "--in-place", "s/ patroni$//", pin)
 	return err
 }
 
-// OfferFormerPostgres lets apt know the former release, where that has what this one lacks: its major version of
-// PostgreSQL, which it returns.
+// OfferFormerPostgres adds the former Debian release as a low-priority apt source, which makes its PostgreSQL major
+// version installable. It returns that version.
 func (l *Lab) OfferFormerPostgres(ctx context.Context) (string, error) {
 	former := map[string]string{"trixie": "bookworm", "forky": "trixie"}[l.Release]
 	files := map[string]string{
@@ -92,7 +92,7 @@ func (l *Lab) OfferFormerPostgres(ctx context.Context) (string, error) {
 		sources: "Types: deb\nURIs: http://deb.debian.org/debian\nSuites: " + former + "\nComponents: main\n" +
 			"Signed-By: /usr/share/keyrings/debian-archive-keyring.gpg\n",
 	}
-	return image.Releases()[former], l.each(ctx, func(ctx context.Context, h *Host) error {
+	return image.Releases()[former], l.forEachHost(ctx, func(ctx context.Context, h *Host) error {
 		if strings.HasPrefix(h.Name, "mon") {
 			return nil
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/pgrun/pgrun/integration/docker"
 )
 
-// remove ends everything that carries the lab's label.
-func remove(ctx context.Context, name string) error {
+// removeLab removes everything that has the lab's label.
+func removeLab(ctx context.Context, name string) error {
 	filter := "label=" + label + "=" + name
 	ids, err := docker.Command(ctx, "ps", "--all", "--quiet", "--filter", filter)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// User is whom every host lets in, with sudo and no password.
+// User is the login user on every host. It has passwordless sudo.
 const User = "admin"
 
 type key struct {
@@ -48,8 +48,8 @@ func readKey(path string) (*key, error) {
 	return &key{signer: signer, authorized: ssh.MarshalAuthorizedKey(signer.PublicKey())}, nil
 }
 
-// handshake logs in and out: an open port says nothing, and bare probes of it are punished by sshd.
-func (h *Host) handshake(ctx context.Context, key *key) error {
+// sshHandshake logs in and out. An open port proves nothing, and sshd penalizes connections that do not authenticate.
+func (h *Host) sshHandshake(ctx context.Context, key *key) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(h.Address.String(), "22"))
@@ -61,7 +61,7 @@ func (h *Host) handshake(ctx context.Context, key *key) error {
 	client, _, _, err := ssh.NewClientConn(conn, h.Address.String(), &ssh.ClientConfig{
 		User:            User,
 		Auth:            []ssh.AuthMethod{ssh.PublicKeys(key.signer)},
-		HostKeyCallback: h.check,
+		HostKeyCallback: h.checkHostKey,
 	})
 	if err != nil {
 		return err
@@ -69,8 +69,8 @@ func (h *Host) handshake(ctx context.Context, key *key) error {
 	return client.Close()
 }
 
-// check compares with the keys that were read from the host's own disk.
-func (h *Host) check(_ string, _ net.Addr, offered ssh.PublicKey) error {
+// checkHostKey compares the offered key with those read from the host's disk.
+func (h *Host) checkHostKey(_ string, _ net.Addr, offered ssh.PublicKey) error {
 	for _, line := range h.keys {
 		if known, _, _, _, err := ssh.ParseAuthorizedKey([]byte(line)); err == nil && string(known.Marshal()) == string(offered.Marshal()) {
 			return nil

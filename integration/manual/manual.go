@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// Task is a section of a page, from its heading of the second level to the next.
+// Task is a section of a page, from one second-level heading to the next.
 type Task struct {
 	Page, Title, Text string
 }
 
 var item = regexp.MustCompile(`(?m)^[0-9]+\. \[(.+)\]\((.+\.md)#.+\)$`)
 
-// Tasks returns the sections that day-two.md lists, in its order: each rests on the changes of those before it.
+// Tasks returns the sections that day-two.md lists, in order. Each depends on the changes made by the earlier ones.
 func Tasks(docs fs.FS) ([]Task, error) {
 	list, err := fs.ReadFile(docs, "day-two.md")
 	if err != nil {

@@ -13,20 +13,20 @@ import (
 
 var credential = regexp.MustCompile(`Credential=([^/]+)/\d+/[^/]+/([^/]+)/aws4_request`)
 
-// instanceRights are all that the role of an instance may do.
-var instanceRights = []string{
+// instancePermissions are the only actions that the instance role allows.
+var instancePermissions = []string{
 	"ec2:DescribeInstances", "ssm:GetParameter", "ssm:GetParameters", "secretsmanager:GetSecretValue", "s3:GetObject",
 	"sts:AssumeRole",
 }
 
-// request is a call in the words of a policy.
+// request describes a call in the terms of an IAM policy.
 type request struct {
 	key, service, action string
 	form                 url.Values
 }
 
-func parse(r *http.Request, body []byte) request {
-	q := request{service: "s3"} // only S3 is ever asked without a signature
+func parseRequest(r *http.Request, body []byte) request {
+	q := request{service: "s3"} // only S3 requests may be unsigned
 	if found := credential.FindStringSubmatch(r.Header.Get("Authorization")); found != nil {
 		q.key, q.service = found[1], found[2]
 	}
@@ -34,7 +34,7 @@ func parse(r *http.Request, body []byte) request {
 	switch {
 	case isJSON:
 	case q.service != "s3":
-		q.form, _ = url.ParseQuery(string(body)) // moto refuses what is no form
+		q.form, _ = url.ParseQuery(string(body)) // moto rejects a malformed form
 		name = q.form.Get("Action")
 	case r.Method == http.MethodGet || r.Method == http.MethodHead:
 		name = "GetObject"
@@ -45,19 +45,19 @@ func parse(r *http.Request, body []byte) request {
 	return q
 }
 
-func (s *Server) call(w http.ResponseWriter, r *http.Request) {
+func (s *Server) handleCall(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	q := parse(r, body)
+	q := parseRequest(r, body)
 	// Only moto knows the secrets of assumed roles.
-	if (q.key == OperatorKey || q.key == InstanceKey) && !signedRightly(r, q.service, body) {
+	if (q.key == OperatorKey || q.key == InstanceKey) && !hasValidSignature(r, q.service, body) {
 		refuseEC2(w, http.StatusForbidden, "SignatureDoesNotMatch", "The request's signature is wrong.")
 		return
 	}
-	if s.intercept(w, r, q) {
+	if s.interceptCall(w, r, q) {
 		return
 	}
 	if q.action == "ec2:DescribeInstances" {
@@ -68,8 +68,8 @@ func (s *Server) call(w http.ResponseWriter, r *http.Request) {
 	s.moto.ServeHTTP(w, r)
 }
 
-// intercept reports whether it has answered in moto's place.
-func (s *Server) intercept(w http.ResponseWriter, r *http.Request, q request) bool {
+// interceptCall reports whether it responded instead of moto.
+func (s *Server) interceptCall(w http.ResponseWriter, r *http.Request, q request) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	faults := s.state.Faults
@@ -77,9 +77,9 @@ func (s *Server) intercept(w http.ResponseWriter, r *http.Request, q request) bo
 	case faults.Outage && q.service == "ec2":
 		s.counts.Unavailable++
 		refuseEC2(w, http.StatusServiceUnavailable, "Unavailable", "The service is unavailable.")
-	case !allowed(r, q, faults.Denied):
+	case !isAllowed(r, q, faults.Denied):
 		s.counts.Denied++
-		deny(w, q)
+		denyAccess(w, q)
 	case q.action != "ec2:DescribeInstances":
 		return false
 	case s.counts.Throttled < faults.Throttled:
@@ -93,17 +93,17 @@ func (s *Server) intercept(w http.ResponseWriter, r *http.Request, q request) bo
 	return true
 }
 
-func allowed(r *http.Request, q request, denied []string) bool {
+func isAllowed(r *http.Request, q request, denied []string) bool {
 	if slices.ContainsFunc(denied, func(action string) bool { return strings.HasPrefix(q.action, action) }) {
 		return false
 	}
 	if q.key == InstanceKey {
-		return r.Header.Get("X-Amz-Security-Token") == sessionToken && slices.Contains(instanceRights, q.action)
+		return r.Header.Get("X-Amz-Security-Token") == sessionToken && slices.Contains(instancePermissions, q.action)
 	}
 	return q.key != ""
 }
 
-// emptyPage answers with no instances and a token for the page that was asked for. A call with that token is for moto.
+// emptyPage responds with no instances and a token for the requested page. A call with that token is passed to moto.
 func (s *Server) emptyPage(w http.ResponseWriter, form url.Values) bool {
 	const mark = "after-an-empty-page-"
 	token, after := strings.CutPrefix(form.Get("NextToken"), mark)
@@ -123,8 +123,9 @@ func (s *Server) emptyPage(w http.ResponseWriter, form url.Values) bool {
 	return false
 }
 
-// deny refuses as each service does. It names no action and no resource: that is left to the caller.
-func deny(w http.ResponseWriter, q request) {
+// denyAccess responds with each service's access-denied error. It omits the action and resource, which the client must
+// report itself.
+func denyAccess(w http.ResponseWriter, q request) {
 	switch q.service {
 	case "ec2":
 		refuseEC2(w, http.StatusForbidden, "UnauthorizedOperation", "You are not authorized to perform this operation.")

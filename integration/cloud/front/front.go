@@ -1,5 +1,5 @@
-// Package front stands before moto and adds what it lacks of AWS: instance metadata, rights, faults, and the distance
-// between regions. It runs in the lab's host aws, and is told what to do by a PUT of State to /lab.
+// Package front is a proxy in front of moto that adds what moto lacks: instance metadata, permissions, faults, and
+// latency between regions. It runs on the lab host aws and is controlled by a PUT of State to /lab.
 package front
 
 import (
@@ -11,7 +11,7 @@ import (
 	"sync"
 )
 
-// The account is moto's. An instance's role has keys of its own, so that a test can tell them from all others.
+// Account is moto's default account. The instance role has its own keys, so that tests can identify its calls.
 const (
 	Account     = "123456789012"
 	OperatorKey = "AKIALABOPERATOR00000"
@@ -22,25 +22,25 @@ const (
 	sessionToken = "the-session-of-an-instance"
 )
 
-// State is all that the server is told.
+// State is the server's complete configuration.
 type State struct {
 	Instances map[netip.Addr]Instance
 	Faults    Faults
-	Cut       []netip.Prefix // networks that no other reaches
+	Cut       []netip.Prefix // networks that are partitioned from all others
 }
 
-// Instance is what the metadata service knows of a caller.
+// Instance is the metadata of one instance.
 type Instance struct{ ID, Region, UserData string }
 
-// Faults are what goes wrong with the API.
+// Faults are the failures to inject into the API.
 type Faults struct {
-	Throttled  int      // so many of the next DescribeInstances get RequestLimitExceeded
-	EmptyPages bool     // an answer has pages of two instances, and an empty one before each
+	Throttled  int      // number of DescribeInstances calls to fail with RequestLimitExceeded
+	EmptyPages bool     // return pages of two instances, each preceded by an empty page
 	Outage     bool     // EC2 is unavailable
-	Denied     []string // actions that nobody is allowed, such as ssm:GetParameter, with all that begin so
+	Denied     []string // prefixes of actions to deny to everyone, such as ssm:GetParameter
 }
 
-// Counts say how often a fault has struck since the state was set. A GET of /lab returns them.
+// Counts records how often each fault was triggered since the state was set. A GET of /lab returns it.
 type Counts struct{ Throttled, EmptyPages, Unavailable, Denied int }
 
 // Server is the API, the metadata service and the router.
@@ -52,20 +52,20 @@ type Server struct {
 	counts Counts
 }
 
-// New returns a server before the moto at that address.
+// New returns a server that proxies to moto at the given URL.
 func New(moto *url.URL) *Server {
 	s := &Server{moto: httputil.NewSingleHostReverseProxy(moto)}
-	s.moto.ModifyResponse = forgetAddresses
+	s.moto.ModifyResponse = stripTerminatedAddresses
 	return s
 }
 
-func (s *Server) current() State {
+func (s *Server) currentState() State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state
 }
 
-// API answers for all services and regions.
+// API returns the handler for all services and regions.
 func (s *Server) API() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("PUT /lab", func(w http.ResponseWriter, r *http.Request) {
@@ -81,12 +81,12 @@ func (s *Server) API() http.Handler {
 	mux.HandleFunc("GET /lab", func(w http.ResponseWriter, _ *http.Request) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		reply(w, s.counts)
+		writeJSON(w, s.counts)
 	})
-	mux.HandleFunc("/", s.call)
+	mux.HandleFunc("/", s.handleCall)
 	return mux
 }
 
-func reply[T any](w http.ResponseWriter, answer T) {
-	_ = json.NewEncoder(w).Encode(answer) // the caller has gone
+func writeJSON[T any](w http.ResponseWriter, answer T) {
+	_ = json.NewEncoder(w).Encode(answer) // fails only if the client has disconnected
 }

@@ -14,16 +14,16 @@ const (
 	tokenHeader = "X-Aws-Ec2-Metadata-Token"
 )
 
-// Metadata is IMDSv2. It knows an instance by the address that it calls from.
+// Metadata serves IMDSv2. It identifies an instance by its source address.
 func (s *Server) Metadata(w http.ResponseWriter, r *http.Request) {
-	from, _ := netip.ParseAddrPort(r.RemoteAddr) // net/http has written it
-	me, known := s.current().Instances[from.Addr()]
+	from, _ := netip.ParseAddrPort(r.RemoteAddr) // set by net/http, so it is valid
+	me, known := s.currentState().Instances[from.Addr()]
 	token := "token-of-" + me.ID
-	page, exists := me.pages(from.Addr())[r.URL.Path]
+	page, exists := me.metadataPages(from.Addr())[r.URL.Path]
 	asksForToken := r.Method == http.MethodPut && r.URL.Path == "/latest/api/token"
 	switch {
 	case !known:
-		http.Error(w, "the caller is no instance", http.StatusForbidden)
+		http.Error(w, "the caller is not an instance", http.StatusForbidden)
 	case asksForToken && r.Header.Get(ttlHeader) == "":
 		http.Error(w, "Bad Request", http.StatusBadRequest)
 	case asksForToken:
@@ -38,7 +38,7 @@ func (s *Server) Metadata(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (i Instance) pages(address netip.Addr) map[string]string {
+func (i Instance) metadataPages(address netip.Addr) map[string]string {
 	const meta, roles = "/latest/meta-data/", "/latest/meta-data/iam/security-credentials"
 	now := time.Now().UTC()
 	return map[string]string{
@@ -49,20 +49,20 @@ func (i Instance) pages(address netip.Addr) map[string]string {
 		meta + "placement/availability-zone": i.Region + "a",
 		roles:                                Role,
 		roles + "/":                          Role,
-		roles + "/" + Role: document(map[string]string{
+		roles + "/" + Role: formatDocument(map[string]string{
 			"Code": "Success", "Type": "AWS-HMAC", "AccessKeyId": InstanceKey, "SecretAccessKey": SecretKey,
 			"Token": sessionToken, "LastUpdated": now.Format(time.RFC3339),
 			"Expiration": now.Add(6 * time.Hour).Format(time.RFC3339),
 		}),
-		"/latest/dynamic/instance-identity/document": document(map[string]string{
+		"/latest/dynamic/instance-identity/document": formatDocument(map[string]string{
 			"accountId": Account, "instanceId": i.ID, "region": i.Region, "availabilityZone": i.Region + "a",
 			"privateIp": address.String(), "version": "2017-09-30",
 		}),
 	}
 }
 
-// document is laid out as EC2's are, with a space before each colon: a script that reads one has to expect that.
-func document(fields map[string]string) string {
+// formatDocument formats JSON as EC2 does, with a space before each colon. Scripts that parse it must handle that.
+func formatDocument(fields map[string]string) string {
 	text, _ := json.MarshalIndent(fields, "", "  ") // strings cannot fail
 	return strings.ReplaceAll(string(text), `": `, `" : `)
 }

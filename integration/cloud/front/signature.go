@@ -11,8 +11,8 @@ import (
 
 var signature = regexp.MustCompile(`Credential=[^/]+/([^,]+), *SignedHeaders=([^,]+), *Signature=(\w+)`)
 
-// signedRightly checks Signature Version 4, which moto does not. S3 wants the body's digest in a header.
-func signedRightly(r *http.Request, service string, body []byte) bool {
+// hasValidSignature verifies Signature Version 4, which moto does not check. S3 takes the body's digest from a header.
+func hasValidSignature(r *http.Request, service string, body []byte) bool {
 	found := signature.FindStringSubmatch(r.Header.Get("Authorization"))
 	if found == nil {
 		return false

@@ -17,8 +17,8 @@ type element struct {
 	Children []*element `xml:",any"`
 }
 
-// forgetAddresses takes from a terminated instance what EC2 no longer reports of one, and moto does.
-func forgetAddresses(response *http.Response) error {
+// stripTerminatedAddresses removes the fields of terminated instances that moto reports but EC2 does not.
+func stripTerminatedAddresses(response *http.Response) error {
 	if !strings.Contains(response.Request.Header.Get("Authorization"), "/ec2/") {
 		return nil
 	}
@@ -34,7 +34,7 @@ func forgetAddresses(response *http.Response) error {
 		if err := xml.Unmarshal(text, &root); err != nil {
 			return err
 		}
-		root.forget()
+		root.stripAddresses()
 		if text, err = xml.Marshal(root); err != nil {
 			return err
 		}
@@ -44,20 +44,20 @@ func forgetAddresses(response *http.Response) error {
 	return nil
 }
 
-func (e *element) forget() {
+func (e *element) stripAddresses() {
 	e.XMLName.Space, e.Text = "", strings.TrimSpace(e.Text)
-	if e.child("instanceState").child("name").Text == "terminated" {
+	if e.findChild("instanceState").findChild("name").Text == "terminated" {
 		gone := []string{"privateIpAddress", "ipAddress", "subnetId", "vpcId", "networkInterfaceSet"}
 		e.Children = slices.DeleteFunc(e.Children, func(c *element) bool { return slices.Contains(gone, c.XMLName.Local) })
-		e.child("privateDnsName").Text, e.child("dnsName").Text = "", ""
+		e.findChild("privateDnsName").Text, e.findChild("dnsName").Text = "", ""
 	}
 	for _, c := range e.Children {
-		c.forget()
+		c.stripAddresses()
 	}
 }
 
-// child returns an empty element where there is none of that name.
-func (e *element) child(name string) *element {
+// findChild returns the child with the given name, or an empty element if there is none.
+func (e *element) findChild(name string) *element {
 	for _, c := range e.Children {
 		if c.XMLName.Local == name {
 			return c

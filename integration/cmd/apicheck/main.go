@@ -21,11 +21,11 @@ func main() {
 }
 
 func run() error {
-	root, err := output(".", "git", "rev-parse", "--show-toplevel")
+	root, err := commandOutput(".", "git", "rev-parse", "--show-toplevel")
 	if err != nil {
 		return err
 	}
-	breaks, err := check(strings.TrimSpace(root), release)
+	breaks, err := checkCompatibility(strings.TrimSpace(root), release)
 	if err != nil {
 		return err
 	}
@@ -38,9 +38,9 @@ func run() error {
 	return nil
 }
 
-// check returns the incompatible changes of the working tree at root since a commit.
-func check(root, commit string) ([]string, error) {
-	public, err := listed(filepath.Join(root, "docs", "library.md"))
+// checkCompatibility returns the incompatible changes in the working tree at root since a commit.
+func checkCompatibility(root, commit string) ([]string, error) {
+	public, err := readPublicPackages(filepath.Join(root, "docs", "library.md"))
 	if err != nil {
 		return nil, err
 	}
@@ -49,12 +49,12 @@ func check(root, commit string) ([]string, error) {
 		return nil, err
 	}
 	defer func() { _ = os.RemoveAll(released) }()
-	if err := export(root, commit, released); err != nil {
+	if err := exportCommit(root, commit, released); err != nil {
 		return nil, err
 	}
 	roles, err := rolePackages(released)
 	if err != nil {
 		return nil, err
 	}
-	return compare(released, root, promise{public: public, roles: roles})
+	return compareTrees(released, root, stableAPI{public: public, roles: roles})
 }

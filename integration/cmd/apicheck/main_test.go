@@ -30,8 +30,8 @@ func (f files) write(t *testing.T, root string) {
 	}
 }
 
-// repository has a release as its only commit, and the changes in its working tree.
-func repository(t *testing.T, changes files) string {
+// newRepository creates a repository with a release as its only commit and the changes in its working tree.
+func newRepository(t *testing.T, changes files) string {
 	t.Helper()
 	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
 	root := t.TempDir()
@@ -41,7 +41,7 @@ func repository(t *testing.T, changes files) string {
 		"roles/roles.go": "package roles\nimport _ \"" + module + "/roles/etcd\"\n",
 	}.write(t, root)
 	for _, args := range []string{"init", "add .", "-c user.name=test -c user.email=test@example.org commit -m release"} {
-		if _, err := output(root, "git", strings.Fields(args)...); err != nil {
+		if _, err := commandOutput(root, "git", strings.Fields(args)...); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -64,7 +64,7 @@ func TestWhatBreaksAProgram(t *testing.T) {
 		"a role's method": {roleWithout("func (*Role) Apply() {}"), "roles/etcd: (*Role).Apply: removed"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			breaks, err := check(repository(t, c.changes), "HEAD")
+			breaks, err := checkCompatibility(newRepository(t, c.changes), "HEAD")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -86,7 +86,7 @@ func TestItDoesNotPassWithoutComparing(t *testing.T) {
 		"a compile error": {files{"config/config.go": library + "var _ int = \"\"\n"}, "HEAD", "does not load"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if _, err := check(repository(t, c.changes), c.commit); !strings.Contains(fmt.Sprint(err), c.want) {
+			if _, err := checkCompatibility(newRepository(t, c.changes), c.commit); !strings.Contains(fmt.Sprint(err), c.want) {
 				t.Errorf("%v, want an error with %q", err, c.want)
 			}
 		})

@@ -15,46 +15,46 @@ import (
 
 const module = "github.com/pgrun/pgrun"
 
-// export writes the files of a commit into a folder.
-func export(root, commit, folder string) error {
-	if _, err := output(root, "git", "cat-file", "-e", commit+"^{commit}"); err != nil {
+// exportCommit writes the files of a commit to a directory.
+func exportCommit(root, commit, dir string) error {
+	if _, err := commandOutput(root, "git", "cat-file", "-e", commit+"^{commit}"); err != nil {
 		return fmt.Errorf("this clone lacks the commit %s of the last release, so nothing was compared: "+
 			"in a shallow clone, run `git fetch --unshallow`: %w", commit, err)
 	}
-	archive := filepath.Join(folder, "release.tar")
-	if _, err := output(root, "git", "archive", "--output", archive, commit); err != nil {
+	archive := filepath.Join(dir, "release.tar")
+	if _, err := commandOutput(root, "git", "archive", "--output", archive, commit); err != nil {
 		return err
 	}
-	_, err := output(folder, "tar", "-xf", archive)
+	_, err := commandOutput(dir, "tar", "-xf", archive)
 	return err
 }
 
-// rolePackages returns the folders of the roles in a tree: those that the registry imports.
+// rolePackages returns the directories of the roles that a tree's registry imports.
 func rolePackages(tree string) ([]string, error) {
-	imports, err := output(tree, "go", "list", "-f", `{{join .Imports " "}}`, "./roles")
+	imports, err := commandOutput(tree, "go", "list", "-f", `{{join .Imports " "}}`, "./roles")
 	if err != nil {
 		return nil, err
 	}
-	var folders []string
+	var dirs []string
 	for path := range strings.FieldsSeq(imports) {
 		if name, ok := strings.CutPrefix(path, module+"/roles/"); ok {
-			folders = append(folders, "roles/"+name)
+			dirs = append(dirs, "roles/"+name)
 		}
 	}
-	if len(folders) == 0 {
+	if len(dirs) == 0 {
 		return nil, fmt.Errorf("package roles in %s imports no role, so the roles cannot be compared", tree)
 	}
-	return folders, nil
+	return dirs, nil
 }
 
-// load compiles the packages in some folders of a tree, and returns their types by folder.
-func load(tree string, folders []string) (map[string]*types.Package, error) {
-	// With -trimpath a package that has not changed is in the build cache, wherever the tree is.
+// loadPackages compiles the packages in the given directories of a tree and returns their types by directory.
+func loadPackages(tree string, dirs []string) (map[string]*types.Package, error) {
+	// With -trimpath, an unchanged package hits the build cache regardless of the tree's location.
 	args := []string{"list", "-trimpath", "-export", "-f", "{{.ImportPath}} {{.Export}}"}
-	for _, folder := range folders {
-		args = append(args, "./"+folder)
+	for _, dir := range dirs {
+		args = append(args, "./"+dir)
 	}
-	lines, err := output(tree, "go", args...)
+	lines, err := commandOutput(tree, "go", args...)
 	if err != nil {
 		return nil, err
 	}
@@ -67,18 +67,18 @@ func load(tree string, folders []string) (map[string]*types.Package, error) {
 		return os.Open(files[path])
 	})
 	packages := map[string]*types.Package{}
-	for _, folder := range folders {
-		if packages[folder], err = compiled.Import(module + "/" + folder); err != nil {
-			return nil, fmt.Errorf("package %s: %w", folder, err)
+	for _, dir := range dirs {
+		if packages[dir], err = compiled.Import(module + "/" + dir); err != nil {
+			return nil, fmt.Errorf("package %s: %w", dir, err)
 		}
 	}
 	return packages, nil
 }
 
-func output(folder, program string, args ...string) (string, error) {
+func commandOutput(dir, program string, args ...string) (string, error) {
 	var stderr bytes.Buffer
 	cmd := exec.Command(program, args...)
-	cmd.Dir, cmd.Stderr = folder, &stderr
+	cmd.Dir, cmd.Stderr = dir, &stderr
 	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0", "GOWORK=off")
 	out, err := cmd.Output()
 	if err != nil {

@@ -1,6 +1,7 @@
 //go:build linux
 
-// Command front serves the lab's AWS. Package cloud starts it in the host aws, where it lasts as long as the lab.
+// Command front serves the lab's simulated AWS. Package cloud starts it on the host aws, where it runs as long as the
+// lab.
 package main
 
 import (
@@ -17,7 +18,7 @@ import (
 func main() {
 	if err := run(); err != nil {
 		fmt.Fprintln(os.Stderr, "front:", err)
-		os.Exit(1) // nothing is left to undo
+		os.Exit(1) // no cleanup is needed
 	}
 }
 
@@ -26,7 +27,7 @@ func run() error {
 	metadata := flag.String("metadata", "", "address and port of the metadata service")
 	moto := flag.String("moto", "", "address and port of moto")
 	device := flag.String("tun", "", "the TUN device that packets between regions are routed to")
-	delay := flag.Duration("delay", 0, "of such a packet")
+	delay := flag.Duration("delay", 0, "delay of each packet between regions")
 	flag.Parse()
 	tun, err := openTUN(*device)
 	if err != nil {

@@ -1,4 +1,4 @@
-// Command image builds an image of the lab's hosts ahead of time: make demo does so while the rest is compiled.
+// Command image builds an image for lab hosts in advance. make demo runs it while the rest is compiling.
 //
 //	go run ./integration/cmd/image cached trixie
 package main
@@ -15,13 +15,13 @@ import (
 
 func main() {
 	if len(os.Args) != 3 {
-		fmt.Fprintln(os.Stderr, "image STAGE RELEASE: a stage of the Dockerfile, a release of Debian")
+		fmt.Fprintln(os.Stderr, "usage: image STAGE RELEASE (a Dockerfile stage and a Debian release)")
 		os.Exit(2)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if _, err := image.Make(ctx, os.Args[1], os.Args[2]); err != nil {
 		fmt.Fprintln(os.Stderr, "image:", err)
-		os.Exit(1) // nothing is left to undo
+		os.Exit(1) // no cleanup is needed
 	}
 }

@@ -1,4 +1,5 @@
-// Command lab brings hosts up on this machine and takes them down: what make demo runs, and what one types to try something.
+// Command lab starts and stops lab hosts on this machine. make demo uses it, and it is also useful for manual
+// experiments.
 //
 //	go run ./integration/cmd/lab up                                     # db1 db2 db3 lb1; inventory in .lab/
 //	go run ./integration/cmd/lab -name mine -dir /tmp/mine -hosts db1 -bare up
@@ -23,7 +24,7 @@ func main() {
 	defer stop()
 	if err := run(ctx, os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "lab:", err)
-		os.Exit(1) // nothing is left to undo
+		os.Exit(1) // no cleanup is needed
 	}
 }
 
@@ -31,12 +32,14 @@ func run(ctx context.Context, args []string) error {
 	config := lab.Default()
 	flags := flag.NewFlagSet("lab", flag.ContinueOnError)
 	flags.StringVar(&config.Name, "name", config.Name, "name of the lab")
-	flags.StringVar(&config.Dir, "dir", config.Dir, "folder for inventory.yml, key, known_hosts and secrets")
-	flags.StringVar(&config.Release, "release", config.Release, "Debian release: bookworm, trixie or forky (in the making)")
+	flags.StringVar(&config.Dir, "dir", config.Dir, "directory for inventory.yml, key, known_hosts and secrets")
+	flags.StringVar(&config.Release, "release", config.Release,
+		"Debian release: bookworm, trixie or forky (in development)")
 	flags.BoolVar(&config.Bare, "bare", false, "hosts without cached packages")
 	flags.BoolVar(&config.Ready, "ready", false, "hosts with the packages of a cluster installed")
-	flags.BoolVar(&config.Older, "older", false, "hosts that know older versions only, until the verb publish")
-	inventory := flags.String("inventory", "", "an inventory of playbooks/examples to use instead of the lab's own; it needs bin/pgrun")
+	flags.BoolVar(&config.Older, "older", false, "hosts that see only older package versions until the publish subcommand")
+	inventory := flags.String("inventory", "", "an inventory from playbooks/examples to use instead of the lab's own; "+
+		"it needs bin/pgrun")
 	hosts := flags.String("hosts", strings.Join(config.Hosts, ","), "names of the hosts: db* and lb* get their groups")
 	flags.Usage = func() {
 		fmt.Fprintln(flags.Output(), "lab [flags] up | down | list | publish | exec H ARGV... | kill|start|pause|unpause|cut|heal H")
@@ -46,5 +49,5 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	config.Hosts = strings.Split(*hosts, ",")
-	return verb(ctx, config, *inventory, flags.Args())
+	return runSubcommand(ctx, config, *inventory, flags.Args())
 }

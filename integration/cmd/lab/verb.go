@@ -12,17 +12,17 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-func verb(ctx context.Context, config lab.Config, inventory string, args []string) error {
+func runSubcommand(ctx context.Context, config lab.Config, inventory string, args []string) error {
 	if len(args) == 0 {
-		return errors.New("a verb is missing: see -help")
+		return errors.New("a subcommand is missing: see -help")
 	}
 	if args[0] == "up" {
-		return up(ctx, config, inventory)
+		return startLab(ctx, config, inventory)
 	}
 	l, err := lab.Attach(ctx, config)
 	if err != nil {
 		if args[0] == "down" {
-			return nil // it is
+			return nil // already down
 		}
 		return err
 	}
@@ -30,14 +30,14 @@ func verb(ctx context.Context, config lab.Config, inventory string, args []strin
 	case "down":
 		return l.Down(ctx)
 	case "list":
-		return list(l)
+		return printHosts(l)
 	case "publish":
 		return l.Publish(ctx)
 	}
 	return onHost(ctx, l, args[0], args[1:])
 }
 
-func up(ctx context.Context, config lab.Config, inventory string) error {
+func startLab(ctx context.Context, config lab.Config, inventory string) error {
 	l, err := lab.Up(ctx, config)
 	if err != nil {
 		return err
@@ -51,10 +51,10 @@ func up(ctx context.Context, config lab.Config, inventory string) error {
 			return err
 		}
 	}
-	return list(l)
+	return printHosts(l)
 }
 
-func list(l *lab.Lab) error {
+func printHosts(l *lab.Lab) error {
 	for _, h := range l.Hosts {
 		fmt.Printf("%-8s %-14s %s\n", h.Name, h.Address, h.Container())
 	}
@@ -78,10 +78,10 @@ func onHost(ctx context.Context, l *lab.Lab, name string, args []string) error {
 	}
 	do, ok := faults[name]
 	if !ok {
-		return fmt.Errorf("unknown verb %q (of a host: %v)", name, slices.Sorted(maps.Keys(faults)))
+		return fmt.Errorf("unknown subcommand %q (host subcommands: %v)", name, slices.Sorted(maps.Keys(faults)))
 	}
 	if len(args) == 0 {
-		return fmt.Errorf("%s: which host?", name)
+		return fmt.Errorf("%s: a host name is required", name)
 	}
 	h := l.Host(args[0])
 	if h == nil {
