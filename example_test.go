@@ -15,14 +15,13 @@ import (
 	"github.com/pgrun/pgrun/runner/worker"
 )
 
-// Greeting is a role of the program's own: the struct is the section
-// `greeting` of the inventory.
+// Greeting is a custom role. The struct is the inventory section `greeting`.
 type Greeting struct {
 	// Text is shown at every login.
 	Text string `yaml:"text"`
 }
 
-// Validate sees no machine; what it reports comes with its place in the file.
+// Validate has no access to hosts. Its problems are reported with their position in the file.
 func (g *Greeting) Validate(v *runner.View) {
 	if g.Text == "" {
 		v.Problem("text", "is empty: say something, or leave the role out")
@@ -39,9 +38,8 @@ func (g *Greeting) Apply(ctx context.Context, t *runner.Target) error {
 	})
 }
 
-// A program with a role of its own, beside those of pgrun. Its main begins
-// with worker.Hook: on the hosts the same program is the worker. For the whole
-// command line instead, main is one more line:
+// This example adds a custom role to pgrun's built-in roles. main starts with worker.Hook, because the same program
+// runs as the worker on the hosts. To get pgrun's full command line instead, main needs only one more line:
 //
 //	os.Exit(command.Main(self, registry, os.Args))
 //

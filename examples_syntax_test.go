@@ -10,10 +10,9 @@ import (
 	"github.com/pgrun/pgrun/config"
 )
 
-// Of pgrun's own inventories one character that YAML needs is deleted at a
-// time. Where that is an error of syntax, the message names the line of the
-// deletion.
-func TestSyntaxErrorsAreShownWhereTheyAre(t *testing.T) {
+// The test deletes one YAML syntax character at a time from pgrun's own inventories. If that causes a syntax error, the
+// message must name the line of the deletion.
+func TestSyntaxErrorsNameTheRightLine(t *testing.T) {
 	right, total := 0, 0
 	for name, text := range ownInventories(t) {
 		for at, c := range text {
@@ -66,8 +65,7 @@ func inComment(text string, at int) bool {
 	return strings.Contains(" "+text[begin:at], " #")
 }
 
-// syntaxError returns the line and text of the problem that a text has when it
-// is no YAML at all.
+// syntaxError returns the line and message of the error for input that is not valid YAML.
 func syntaxError(text string) (line int, message string) {
 	var files config.Files
 	var problems config.Problems

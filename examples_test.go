@@ -18,8 +18,7 @@ import (
 	"github.com/pgrun/pgrun/runner/worker"
 )
 
-// The inventories of playbooks/examples have no problems with any of the
-// built-in playbooks.
+// The inventories in playbooks/examples are valid for all built-in playbooks.
 func TestExamples(t *testing.T) {
 	examples, err := filepath.Glob("playbooks/examples/*.yml")
 	if err != nil || len(examples) == 0 {
@@ -34,12 +33,12 @@ func TestExamples(t *testing.T) {
 			if !appliesTo(text, name) {
 				continue
 			}
-			t.Run(filepath.Base(example)+" "+name, func(t *testing.T) { prepare(t, text, name) })
+			t.Run(filepath.Base(example)+" "+name, func(t *testing.T) { prepareRuns(t, text, name) })
 		}
 	}
 }
 
-// appliesTo reports whether an inventory has what a built-in playbook works on.
+// appliesTo reports whether a built-in playbook is applicable to an inventory.
 func appliesTo(text []byte, playbook string) bool {
 	if strings.HasPrefix(playbook, "backup") || strings.HasPrefix(playbook, "restore") {
 		return bytes.Contains(text, []byte("\n    backup:"))
@@ -47,7 +46,7 @@ func appliesTo(text []byte, playbook string) bool {
 	return !strings.HasPrefix(playbook, "region-") || hasStandby(text)
 }
 
-// Nor has the inventory of the README.
+// The inventory in the README is valid too.
 func TestReadme(t *testing.T) {
 	text, err := os.ReadFile("README.md")
 	if err != nil {
@@ -58,14 +57,14 @@ func TestReadme(t *testing.T) {
 	if !found {
 		t.Fatal("the README has no inventory")
 	}
-	// Nobody who runs the tests has this secret.
+	// This secret does not exist where the tests run.
 	example = strings.ReplaceAll(example, "!command [pass, show, haproxy]", "!command [echo, a secret]")
 	t.Setenv("APP_PASSWORD", "a secret")
-	prepare(t, []byte("all:\n"+example), "site.yml")
+	prepareRuns(t, []byte("all:\n"+example), "site.yml")
 }
 
-// prepare does all of a run that can be done without a host.
-func prepare(t *testing.T, text []byte, path string) {
+// prepareRuns performs every part of a run that needs no host.
+func prepareRuns(t *testing.T, text []byte, path string) {
 	t.Helper()
 	playbook := filepath.Base(path)
 	self := worker.Hook(roles.Registry())
@@ -79,7 +78,7 @@ func prepare(t *testing.T, text []byte, path string) {
 	switch playbook {
 	case "region-switchover.yml", "region-failover.yml":
 		extra = []string{"to=milan"}
-	case "reinit.yml", "remove-node.yml": // which want to be told whom
+	case "reinit.yml", "remove-node.yml": // these require a target host
 		extra = []string{"host=db2"}
 	case "drill.yml":
 		extra = []string{"kill=leader", "consent=" + clusterOf(text)}
@@ -100,19 +99,19 @@ func prepare(t *testing.T, text []byte, path string) {
 
 func hasStandby(text []byte) bool { return bytes.Contains(text, []byte("standby_of:")) }
 
-var named = regexp.MustCompile(`(?m)^ {6}(?:  cluster: \{)?name: (\w+)\}?$`)
+var clusterNamePattern = regexp.MustCompile(`(?m)^ {6}(?:  cluster: \{)?name: (\w+)\}?$`)
 
 // clusterOf is the name of an example's first cluster.
-func clusterOf(text []byte) string { return string(named.FindSubmatch(text)[1]) }
+func clusterOf(text []byte) string { return string(clusterNamePattern.FindSubmatch(text)[1]) }
 
-// withSecrets writes an inventory beside the secrets that it names.
+// withSecrets writes an inventory together with the secret files that it refers to.
 func withSecrets(t *testing.T, text []byte) string {
 	t.Helper()
-	folder := t.TempDir()
-	copied := filepath.Join(folder, "inventory.yml")
+	dir := t.TempDir()
+	copied := filepath.Join(dir, "inventory.yml")
 	files := map[string][]byte{copied: text}
 	for _, name := range []string{"superuser", "replication", "rewind", "restapi", "app", "statistics", "pooler", "pacemaker", "backups", "monitor"} {
-		files[filepath.Join(folder, "secrets", name)] = []byte("secret of " + name + "\n")
+		files[filepath.Join(dir, "secrets", name)] = []byte("secret of " + name + "\n")
 	}
 	for _, name := range []string{"ca", "next", "paris/ca", "milan/ca"} {
 		certificate, key, err := pki.NewAuthority(name)
@@ -120,8 +119,8 @@ func withSecrets(t *testing.T, text []byte) string {
 			t.Fatal(err)
 		}
 		side, base := filepath.Split(name)
-		files[filepath.Join(folder, name+".crt")] = certificate
-		files[filepath.Join(folder, side, "secrets", base+".key")] = key
+		files[filepath.Join(dir, name+".crt")] = certificate
+		files[filepath.Join(dir, side, "secrets", base+".key")] = key
 	}
 	for path, content := range files {
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/runner/control"
 )
 
-// withGuest loads two clusters that share a backup host, with one text replaced.
+// withGuest loads two clusters that share a backup host, after replacing one string in the inventory.
 func withGuest(t *testing.T, old, with string) (*inventory.Inventory, *config.Problems) {
 	t.Helper()
 	text, err := os.ReadFile("integration/testdata/guest.yml")
@@ -40,7 +40,7 @@ func TestGuestsAreChecked(t *testing.T) {
 		{", members: true", "", "site.yml", "stock", "needs pki.members"},
 		{"10.0.0.31, cluster", "10.0.0.32, cluster", "site.yml", "", "they are one machine"},
 		{"port: 8433, ", "", "site.yml", "", "8432 is the port of pgBackRest on backup1"},
-		{"port: 8433, ", "", "site.yml", "orders", "8432 is the port"}, // the owner would close the port that the guest has
+		{"port: 8433, ", "", "site.yml", "orders", "8432 is the port"}, // the owner would close the port that the guest uses
 		{"node_port: 9101", "node_port: 9100", "site.yml", "", "9100 is the port"},
 		{"pgbackrest-stock", "pgbackrest/stock", "site.yml", "", "another cluster has /var/lib/pgbackrest"},
 		{"name: stock", "name: stock-of-all-the-shops", "site.yml", "", "too long"},
@@ -56,7 +56,7 @@ func TestGuestsAreChecked(t *testing.T) {
 	}
 }
 
-// The owner's firewall lets only the guest's cluster to the guest's ports.
+// The owner's firewall opens the guest's ports only to the guest's cluster.
 func TestPortsOfAGuest(t *testing.T) {
 	hosts, problems := withGuest(t, "", "")
 	var got []string

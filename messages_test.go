@@ -14,9 +14,9 @@ import (
 	"github.com/pgrun/pgrun/runner/worker"
 )
 
-// told does all of a run that can be done without a host, and returns warnings
-// and what is wrong, without the excerpts.
-func told(t *testing.T, inventoryText, play string, extra ...string) []string {
+// collectMessages performs every part of a run that needs no host, and returns the warnings and errors without
+// excerpts.
+func collectMessages(t *testing.T, inventoryText, play string, extra ...string) []string {
 	t.Helper()
 	t.Chdir(t.TempDir())
 	name := "site.yml"
@@ -30,11 +30,11 @@ func told(t *testing.T, inventoryText, play string, extra ...string) []string {
 			t.Fatal(err)
 		}
 	}
-	return toldOf(t, "inventory.yml", name, extra...)
+	return collectFileMessages(t, "inventory.yml", name, extra...)
 }
 
-// toldOf is told of files that are there.
-func toldOf(t *testing.T, source, name string, extra ...string) []string {
+// collectFileMessages is like collectMessages, for existing files.
+func collectFileMessages(t *testing.T, source, name string, extra ...string) []string {
 	t.Helper()
 	problems := &config.Problems{}
 	hosts := inventory.Load([]string{source}, extra, problems)
@@ -54,7 +54,7 @@ func toldOf(t *testing.T, source, name string, extra ...string) []string {
 	return lines
 }
 
-const sound = `all:
+const validInventory = `all:
   vars:
     ansible_user: admin
     cluster: {name: orders, postgres_version: 17, networks: [10.0.0.0/16]}
@@ -84,10 +84,9 @@ const sound = `all:
         haproxy: {statistics_password: !env P}
 `
 
-// A mistake is told once, at its place, with what to write, and without what
-// only follows from it.
+// A mistake is reported once, with its position and a suggested fix, and without follow-on errors.
 func TestMistakesInInventories(t *testing.T) {
-	if got := told(t, sound, ""); len(got) != 1 || got[0] != "<nil>" {
+	if got := collectMessages(t, validInventory, ""); len(got) != 1 || got[0] != "<nil>" {
 		t.Fatalf("the sound inventory: %q", got)
 	}
 	for _, c := range []struct{ old, new, want string }{
@@ -154,24 +153,24 @@ func TestMistakesInInventories(t *testing.T) {
 			"inventory.yml:7:27: an unknown tag: known are !env NAME, !file path, !command [argv], " +
 				"!ssm NAME and !secretsmanager NAME, which fetch secrets, and !unsafe; quote a value that begins with !"},
 	} {
-		if !strings.Contains(sound, c.old) {
+		if !strings.Contains(validInventory, c.old) {
 			t.Fatalf("nothing is replaced: %q", c.old)
 		}
-		check(t, c.new, told(t, strings.Replace(sound, c.old, c.new, 1), ""), c.want)
+		checkMessages(t, c.new, collectMessages(t, strings.Replace(validInventory, c.old, c.new, 1), ""), c.want)
 	}
 }
 
-func check(t *testing.T, mistake string, got []string, want string) {
+func checkMessages(t *testing.T, mistake string, got []string, want string) {
 	t.Helper()
 	if strings.HasPrefix(want, "warning: ") && len(got) == 2 && got[1] == "<nil>" {
-		got = got[:1] // and nothing is wrong
+		got = got[:1] // there are no errors
 	}
 	if len(got) != 1 || got[0] != want {
 		t.Errorf("%s\n got %s\nwant %s", mistake, strings.Join(got, "\n     "), want)
 	}
 }
 
-func TestInventoriesThatAreNone(t *testing.T) {
+func TestFilesThatAreNotInventories(t *testing.T) {
 	for text, want := range map[string]string{
 		"the hosts are db1 and db2\n": "inventory.yml:1:1: is text, and not a YAML inventory (all: {hosts: {db1: ...}}) " +
 			"or an INI one; other files do not belong in a folder of inventories",
@@ -179,10 +178,12 @@ func TestInventoriesThatAreNone(t *testing.T) {
 		"": "inventory.yml: is empty: an inventory is a mapping of groups, " +
 			"all: {hosts: ..., children: ..., vars: ...}; pgrun init writes one to begin with",
 	} {
-		check(t, text, told(t, text, "- {hosts: all, roles: [os]}\n"), want)
+		checkMessages(t, text, collectMessages(t, text, "- {hosts: all, roles: [os]}\n"), want)
 	}
-	check(t, "a name with a typo", toldOf(t, "inventry.yml", "site.yml"), "inventry.yml: there is no such file (did you mean inventory.yml?)")
-	check(t, "-e", told(t, sound, "", "{patroni:{rto: fast}}"), "-e:1:9: a space is missing after this colon")
+	checkMessages(t, "a name with a typo", collectFileMessages(t, "inventry.yml", "site.yml"),
+		"inventry.yml: there is no such file (did you mean inventory.yml?)")
+	checkMessages(t, "-e", collectMessages(t, validInventory, "", "{patroni:{rto: fast}}"),
+		"-e:1:9: a space is missing after this colon")
 }
 
 func TestMistakesInPlaybooks(t *testing.T) {
@@ -205,36 +206,36 @@ func TestMistakesInPlaybooks(t *testing.T) {
 		"- hosts: all\n  tasks:\n  - debog: {msg: x}\n": `play.yml:3:5: pgrun has no module or keyword "debog" ` +
 			`(did you mean "debug"?)`,
 	} {
-		check(t, play, told(t, sound, play), want)
+		checkMessages(t, play, collectMessages(t, validInventory, play), want)
 	}
 }
 
 // The sections of groups without hosts are checked too.
 func TestSectionsWithoutHosts(t *testing.T) {
-	got := told(t, "all:\n  vars:\n    patroni: {ttll: 30}\n    cluster: {nam: x}\n", "")
+	got := collectMessages(t, "all:\n  vars:\n    patroni: {ttll: 30}\n    cluster: {nam: x}\n", "")
 	want := []string{`inventory.yml:3:15: patroni: unknown key "ttll" (did you mean "ttl"?)`, `inventory.yml:4:15: cluster: unknown key "nam" (did you mean "name"?)`}
 	if strings.Join(got, "\n") != strings.Join(want, "\n") {
 		t.Errorf("%s", strings.Join(got, "\n"))
 	}
 }
 
-// What is missing is told where nothing else explains it, beside other problems.
-func TestWhatIsMissingIsTold(t *testing.T) {
-	text := strings.Replace(sound, "{statistics_password: !env P}", "{}", 1)
-	got := told(t, strings.Replace(text, "rto: norm", "rot: norm", 1), "")
+// A missing value is reported along with other problems, unless one of them explains it.
+func TestMissingValuesAreReported(t *testing.T) {
+	text := strings.Replace(validInventory, "{statistics_password: !env P}", "{}", 1)
+	got := collectMessages(t, strings.Replace(text, "rto: norm", "rot: norm", 1), "")
 	if len(got) != 2 || !strings.Contains(got[0], `patroni: unknown key "rot"`) || !strings.Contains(got[1], "haproxy.statistics_password: is missing") {
 		t.Errorf("%s", strings.Join(got, "\n"))
 	}
 }
 
-// An answer is no longer than about two screens.
+// The output is limited to about two screens.
 func TestManyProblemsAreCounted(t *testing.T) {
 	hosts := ""
 	for i := range 1000 {
 		hosts += fmt.Sprintf("    h%d: {ansible_host: 10.1.%d.%d, patroni: {tll%d: 1}}\n", i, i/200, i%200+1, i)
 	}
-	text := strings.Replace(sound, "postgres:\n      hosts: {", "postgres:\n      hosts: {\"h[0:999]\": {}, ", 1)
-	got := told(t, strings.Replace(text, "  hosts:\n", "  hosts:\n"+hosts, 1), "")
+	text := strings.Replace(validInventory, "postgres:\n      hosts: {", "postgres:\n      hosts: {\"h[0:999]\": {}, ", 1)
+	got := collectMessages(t, strings.Replace(text, "  hosts:\n", "  hosts:\n"+hosts, 1), "")
 	if len(got) != 21 || got[20] != "and 980 more, which are shown once these are solved" {
 		t.Errorf("%d lines, the last: %s", len(got), got[len(got)-1])
 	}

@@ -10,8 +10,7 @@ import (
 	"testing"
 )
 
-// A pattern that a function compiles is compiled at each call, for each host
-// and each line.
+// A pattern compiled inside a function would be recompiled on every call, for every host and line.
 func TestPatternsAreCompiledOnce(t *testing.T) {
 	files, functions := token.NewFileSet(), 0
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {

@@ -8,15 +8,15 @@ import (
 
 // Users keep copies of a release's playbooks and inventories. These are such copies: never edit them.
 func TestPlaybooksAndInventoriesOfTheFirstRelease(t *testing.T) {
-	const folder = "testdata/releases/cc3ec25"
+	const dir = "testdata/releases/cc3ec25"
 	for _, example := range []string{"reference.yml", "simple.yml"} {
-		text, err := os.ReadFile(filepath.Join(folder, "examples", example))
+		text, err := os.ReadFile(filepath.Join(dir, "examples", example))
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range []string{"site.yml", "rolling-upgrade.yml"} {
-			t.Run(example+" its own "+name, func(t *testing.T) { prepare(t, text, filepath.Join(folder, name)) })
-			t.Run(example+" the built-in "+name, func(t *testing.T) { prepare(t, text, name) })
+			t.Run(example+" its own "+name, func(t *testing.T) { prepareRuns(t, text, filepath.Join(dir, name)) })
+			t.Run(example+" the built-in "+name, func(t *testing.T) { prepareRuns(t, text, name) })
 		}
 	}
 }
@@ -33,8 +33,8 @@ func TestPlaybooksAndInventoriesOfTheLastRelease(t *testing.T) {
 			if !appliesTo(text, name) {
 				continue
 			}
-			t.Run(filepath.Base(example)+" its own "+name, func(t *testing.T) { prepare(t, text, path) })
-			t.Run(filepath.Base(example)+" the built-in "+name, func(t *testing.T) { prepare(t, text, name) })
+			t.Run(filepath.Base(example)+" its own "+name, func(t *testing.T) { prepareRuns(t, text, path) })
+			t.Run(filepath.Base(example)+" the built-in "+name, func(t *testing.T) { prepareRuns(t, text, name) })
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/runner/control"
 )
 
-// The checks of all roles come before anything that changes a host, and one that
-// fails ends the run for all hosts. Whether clients can write is tried last.
+// The checks of all roles run before any change to a host, and a failed check ends the run for all hosts. The client
+// write test comes last.
 func TestSiteChecksBeforeItChanges(t *testing.T) {
 	problems := &config.Problems{}
 	book := playbooks.Load("site.yml", &config.Files{}, problems)
@@ -45,7 +45,7 @@ func TestSiteChecksBeforeItChanges(t *testing.T) {
 	}
 }
 
-// Poolers reconnect after all that changes settings, also in a run that is only for PostgreSQL.
+// Poolers reconnect after all steps that change settings, even in a run limited to PostgreSQL.
 func TestPoolersReconnectAfterSettingsChange(t *testing.T) {
 	book := playbooks.Load("site.yml", &config.Files{}, &config.Problems{})
 	for _, tags := range [][]string{nil, {"postgres"}, {"patroni"}, {"poolers"}} {

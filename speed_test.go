@@ -17,14 +17,13 @@ import (
 	"github.com/pgrun/pgrun/runner/worker"
 )
 
-// Four times the hosts cost about four times the work before a run. Sixteen
-// times would be a minute for 20,000 hosts.
-func TestWorkGrowsAsTheHostsDo(t *testing.T) {
+// Preparing a run scales linearly with the number of hosts. Quadratic growth would take a minute for 20,000 hosts.
+func TestPreparationScalesLinearly(t *testing.T) {
 	const few, times, most = 1500, 4, 6
 	for _, limit := range []string{"", "postgres:&etcd"} {
 		ratio := 0.0
-		for range 3 { // what the garbage collector takes varies
-			ratio = work(t, few*times, limit).Seconds() / work(t, few, limit).Seconds()
+		for range 3 { // garbage collection time varies
+			ratio = measurePreparation(t, few*times, limit).Seconds() / measurePreparation(t, few, limit).Seconds()
 			if ratio < most {
 				break
 			}
@@ -36,8 +35,8 @@ func TestWorkGrowsAsTheHostsDo(t *testing.T) {
 	}
 }
 
-// work is the CPU time that site.yml takes before it contacts a host.
-func work(t *testing.T, hosts int, limit string) time.Duration {
+// measurePreparation returns the CPU time that site.yml uses before it contacts a host.
+func measurePreparation(t *testing.T, hosts int, limit string) time.Duration {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "inventory.yml")
 	if err := os.WriteFile(path, []byte(clustersOfThree(hosts)), 0o600); err != nil {
@@ -62,7 +61,7 @@ func clustersOfThree(hosts int) string {
 		fmt.Fprintf(&listed, "    h%d: {ansible_host: 10.%d.%d.%d, cluster: {name: c%d}}\n", i, 1+i>>16, i>>8&255, i&255, i/3)
 		fmt.Fprintf(&members, "        h%d:\n", i)
 	}
-	text := strings.ReplaceAll(sound, "      hosts: {\"db[1:3]\": {}}\n", "      hosts:\n"+members.String())
+	text := strings.ReplaceAll(validInventory, "      hosts: {\"db[1:3]\": {}}\n", "      hosts:\n"+members.String())
 	before, rest, _ := strings.Cut(text, "    db1: ")
 	_, after, _ := strings.Cut(rest, "    lb1: ")
 	return before + listed.String() + "    lb1: " + after

@@ -13,17 +13,16 @@ import (
 	"testing"
 )
 
-// A database belongs to its owner, and the owner may be hostile: what is not
-// named by pg_catalog may be his. Script pins the search path; this is for the
-// day when that fails.
-func TestSQLNamesWhatItCallsByPgCatalog(t *testing.T) {
+// The owner of a database may be hostile and may have created any object that is not qualified with pg_catalog. Script
+// pins the search path; qualifying names is a second line of defence.
+func TestSQLIsQualifiedWithPgCatalog(t *testing.T) {
 	texts := 0
-	for _, s := range literals(t) {
+	for _, s := range collectLiterals(t) {
 		if !statement.MatchString(s.text) {
 			continue
 		}
 		texts++
-		for _, what := range unqualified(s.text) {
+		for _, what := range findUnqualified(s.text) {
 			t.Errorf("%s: %s in\n%s", s.place, what, s.text)
 		}
 	}
@@ -32,12 +31,12 @@ func TestSQLNamesWhatItCallsByPgCatalog(t *testing.T) {
 	}
 }
 
-// Who runs psql otherwise runs it without the pins. `pgrun connect` starts it for a
-// person, who logs in as an application's role and needs none. PgBouncer's console has
-// no search path, and refuses the pins. A replication connection has none either.
-// The verbs have no Host for a script, and take the pins from SessionOptions.
+// Running psql without Script bypasses the pinned session settings. The exceptions are: `pgrun connect`, where a person
+// logs in as an application role and needs none; PgBouncer's console, which has no search path and rejects the
+// settings; replication connections, which have no search path either; and helper commands, which have no Host and use
+// SessionOptions directly.
 func TestPsqlIsRunByScriptOnly(t *testing.T) {
-	for _, s := range literals(t) {
+	for _, s := range collectLiterals(t) {
 		if file, _, _ := strings.Cut(s.place, ":"); s.text == "psql" && strings.HasPrefix(file, "internal/hostcmd/") {
 			source, _ := os.ReadFile(file)
 			if !regexp.MustCompile(`modules\.SessionOptions\(|replication=yes`).Match(source) {
@@ -69,7 +68,7 @@ func TestUnqualified(t *testing.T) {
 		"GRANT EXECUTE ON FUNCTION pg_catalog.pg_ls_dir(text, boolean, boolean) TO :\"name\";\n": "",
 		"SET a.b = 'c';": "",
 	} {
-		if got := strings.Join(unqualified(text), "; "); got != want {
+		if got := strings.Join(findUnqualified(text), "; "); got != want {
 			t.Errorf("%s\n%q, want %q", text, got, want)
 		}
 	}
@@ -77,8 +76,8 @@ func TestUnqualified(t *testing.T) {
 
 type literal struct{ place, text string }
 
-// literals are all strings of the product, joined where + joins them.
-func literals(t *testing.T) []literal {
+// collectLiterals returns all string literals in the product, with + concatenations joined.
+func collectLiterals(t *testing.T) []literal {
 	t.Helper()
 	var list []literal
 	err := filepath.WalkDir(".", func(path string, entry fs.DirEntry, err error) error {
@@ -98,7 +97,7 @@ func literals(t *testing.T) []literal {
 			if !ok {
 				return true
 			}
-			text, ok := joined(e)
+			text, ok := joinLiteral(e)
 			if ok {
 				list = append(list, literal{files.Position(e.Pos()).String(), text})
 			}
@@ -112,8 +111,8 @@ func literals(t *testing.T) []literal {
 	return list
 }
 
-// joined is the text of a string; what is not known before the run is a name.
-func joined(e ast.Expr) (string, bool) {
+// joinLiteral returns the value of a string expression, with a placeholder name for parts that are not constant.
+func joinLiteral(e ast.Expr) (string, bool) {
 	switch e := e.(type) {
 	case *ast.BasicLit:
 		text, err := strconv.Unquote(e.Value)
@@ -122,8 +121,8 @@ func joined(e ast.Expr) (string, bool) {
 		if e.Op != token.ADD {
 			return "", false
 		}
-		left, ok := joined(e.X)
-		right, also := joined(e.Y)
+		left, ok := joinLiteral(e.X)
+		right, also := joinLiteral(e.Y)
 		switch {
 		case ok && also:
 			return left + right, true
@@ -152,8 +151,8 @@ var (
 	hidden    = regexp.MustCompile(`\b(IN|NOT IN|LIKE|ILIKE|BETWEEN|SIMILAR TO|IS DISTINCT FROM|IS NOT DISTINCT FROM|USING)\b`)
 )
 
-// unqualified names what the search path decides in a text.
-func unqualified(text string) (list []string) {
+// findUnqualified lists the names in SQL that are resolved through the search path.
+func findUnqualified(text string) (list []string) {
 	text = named.ReplaceAllString(quoted.ReplaceAllString(text, " "), " ")
 	text = extract.ReplaceAllString(text, "extract(")
 	text = setting.ReplaceAllString(signature.ReplaceAllString(text, " "), " ")
@@ -162,9 +161,9 @@ func unqualified(text string) (list []string) {
 		made[m[1]] = true
 	}
 	for _, m := range callee.FindAllStringSubmatch(text, -1) {
-		// The schema pgbouncer is pgrun's, and belongs to postgres.
+		// pgrun creates the schema pgbouncer, and postgres owns it.
 		trusted := strings.HasPrefix(m[1], "pg_catalog.") || strings.HasPrefix(m[1], "pgbouncer.")
-		if !trusted && !grammar[strings.ToUpper(m[1])] && !made[m[1]] {
+		if !trusted && !sqlKeywords[strings.ToUpper(m[1])] && !made[m[1]] {
 			list = append(list, m[1]+" is not named by pg_catalog")
 		}
 	}
@@ -174,7 +173,7 @@ func unqualified(text string) (list []string) {
 		}
 	}
 	for _, m := range relation.FindAllStringSubmatch(text, -1) {
-		if !strings.Contains(m[1], ".") && !made[m[1]] && !grammar[m[1]] {
+		if !strings.Contains(m[1], ".") && !made[m[1]] && !sqlKeywords[m[1]] {
 			list = append(list, m[1]+" is not named by its schema")
 		}
 	}
@@ -188,8 +187,8 @@ func unqualified(text string) (list []string) {
 	return list
 }
 
-// grammar are words before a parenthesis that call nothing by the search path.
-var grammar = map[string]bool{
+// sqlKeywords are words that can precede a parenthesis without being a function call through the search path.
+var sqlKeywords = map[string]bool{
 	"AS": true, "SELECT": true, "FROM": true, "WHERE": true, "AND": true, "OR": true, "NOT": true, "ON": true, "EXISTS": true, "COALESCE": true, "EXTRACT": true,
 	"ANY": true, "ALL": true, "CASE": true, "WHEN": true, "THEN": true, "ELSE": true, "BY": true, "FILTER": true, "LATERAL": true, "VALUES": true, "JOIN": true, "UNION": true,
 	"IN": true, "ARRAY": true, "GREATEST": true,

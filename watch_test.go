@@ -38,7 +38,7 @@ all:
     monitor: {hosts: {mon1: {}}}
 `
 
-func limited(t *testing.T, text, playbook, limit string, skipped ...string) (*control.Plan, error) {
+func planWithLimit(t *testing.T, text, playbook, limit string, skipped ...string) (*control.Plan, error) {
 	t.Helper()
 	problems := &config.Problems{}
 	hosts := inventory.Load([]string{withSecrets(t, []byte(text))}, nil, problems)
@@ -47,7 +47,7 @@ func limited(t *testing.T, text, playbook, limit string, skipped ...string) (*co
 	})
 }
 
-// What would leave a cluster unwatched is found before any host is contacted.
+// Mistakes that would leave a cluster unmonitored are found before any host is contacted.
 func TestMistakesOfWatchedClusters(t *testing.T) {
 	const other, differs = "pgmonitor: {password: !file secrets/statistics}", "is not the same in stock as on mon1"
 	for _, c := range []struct{ from, to, playbook, limit, want string }{
@@ -68,16 +68,16 @@ func TestMistakesOfWatchedClusters(t *testing.T) {
 		{"", "", "rotate-ca.yml", "stock", "write -l 'stock,mon1'"},
 		{"", "", "rotate-ca.yml", "db2,mon1", "all hosts of a cluster take part"},
 	} {
-		_, err := limited(t, strings.Replace(twoClusters, c.from, c.to, 1), c.playbook, c.limit)
+		_, err := planWithLimit(t, strings.Replace(twoClusters, c.from, c.to, 1), c.playbook, c.limit)
 		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }
 
-// The monitor host learns of the next authority of another cluster, and keeps that of its own.
+// The monitor host receives the new CA of another cluster and keeps the CA of its own.
 func TestRotationOfAWatchedCluster(t *testing.T) {
-	plan, err := limited(t, twoClusters, "rotate-ca.yml", "stock,mon1")
+	plan, err := planWithLimit(t, twoClusters, "rotate-ca.yml", "stock,mon1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,8 +92,9 @@ func TestRotationOfAWatchedCluster(t *testing.T) {
 	if want := []string{"pgmonitor introduce[mon1]", "pki sign[db2 db3]", "pgmonitor forget[mon1]"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
-	// A key that has leaked cannot wait for a monitor host that is down.
-	if plan, err = limited(t, twoClusters, "rotate-ca.yml", "stock", "watchers"); err != nil || slices.Contains(plan.Hosts, "mon1") {
+	// Replacing a leaked key must not wait for a monitor host that is down.
+	if plan, err = planWithLimit(t, twoClusters, "rotate-ca.yml", "stock", "watchers"); err != nil ||
+		slices.Contains(plan.Hosts, "mon1") {
 		t.Errorf("without the monitor host: %v", err)
 	}
 }

@@ -10,23 +10,24 @@ import (
 	"github.com/pgrun/pgrun/roles/pgmonitor/alerts"
 )
 
-// label is the place of a label's value in a text.
-var label = regexp.MustCompile(`\{\{ \$labels\.(\w+) \}\}`)
+// labelPlaceholder matches a reference to a label in an alert template.
+var labelPlaceholder = regexp.MustCompile(`\{\{ \$labels\.(\w+) \}\}`)
 
-// alertList describes all alerts, as those of a cluster with a shared address and a backup host.
+// alertList documents all alerts, using an example cluster with a virtual IP and a backup host.
 func alertList() string {
 	var text strings.Builder
 	text.WriteString(`# Alerts
 
-The alerts of the monitor hosts ([pgmonitor](roles.md#pgmonitor)): how long a fault must last, what
-it leads to, and what to do. None is sent in a healthy cluster, nor while pgrun restarts, upgrades
-or switches over. ` + "`make generate`" + ` writes this list.
+The alerts that the monitor hosts send ([pgmonitor](roles.md#pgmonitor)): how long a fault must last, what
+its impact is, and what to do. No alert fires in a healthy cluster, or during a restart, upgrade
+or switchover by pgrun. ` + "`make generate`" + ` writes this list.
 
 `)
 	address := alerts.Shared{Address: netip.MustParseAddr("10.0.0.20"), Hosts: []string{"lb1", "lb2"}}
 	c := alerts.Cluster{Name: "NAME", Shared: []alerts.Shared{address}, Backed: true, BackupHosts: []string{"HOST"}, BackupMaxAge: 26 * time.Hour}
 	for _, a := range c.All() {
-		fmt.Fprintf(&text, "## %s\n\n%s, %s. %s\n\n%s\n\n", a.Name, a.Severity, after(a.For), plain(a.Meaning), plain(a.Runbook))
+		fmt.Fprintf(&text, "## %s\n\n%s, %s. %s\n\n%s\n\n", a.Name, a.Severity, describeDelay(a.For),
+			replaceLabels(a.Meaning), replaceLabels(a.Runbook))
 		if a.Needs != "" {
 			text.WriteString(a.Needs + "\n\n")
 		}
@@ -34,10 +35,10 @@ or switches over. ` + "`make generate`" + ` writes this list.
 	return strings.TrimSuffix(text.String(), "\n")
 }
 
-func after(wait time.Duration) string {
+func describeDelay(wait time.Duration) string {
 	switch wait {
 	case 0:
-		return "at once"
+		return "immediately"
 	case time.Minute:
 		return "after a minute"
 	case time.Hour:
@@ -46,10 +47,10 @@ func after(wait time.Duration) string {
 	return fmt.Sprintf("after %d minutes", int(wait.Minutes()))
 }
 
-// plain names labels instead of their values.
-func plain(text string) string {
-	return label.ReplaceAllStringFunc(text, func(found string) string {
-		name := label.FindStringSubmatch(found)[1]
+// replaceLabels replaces each label reference with the label's name in capitals.
+func replaceLabels(text string) string {
+	return labelPlaceholder.ReplaceAllStringFunc(text, func(found string) string {
+		name := labelPlaceholder.FindStringSubmatch(found)[1]
 		if name == "instance" {
 			name = "host"
 		}

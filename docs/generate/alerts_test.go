@@ -7,6 +7,6 @@ import (
 
 func TestAlertsAreFresh(t *testing.T) {
 	if got, err := os.ReadFile("../alerts.md"); err != nil || string(got) != alertList() {
-		t.Errorf("docs/alerts.md is not what the source says: run `make generate` (%v)", err)
+		t.Errorf("docs/alerts.md is out of date: run `make generate` (%v)", err)
 	}
 }

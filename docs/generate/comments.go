@@ -12,17 +12,17 @@ import (
 
 const module = "github.com/pgrun/pgrun/"
 
-// comments are the doc comments in the source below root: those of packages
-// under "", those of the fields of structs under "Type.Field".
-type comments struct {
+// commentIndex holds the doc comments of the source under root. The key is "" for a package comment and "Type.Field"
+// for a struct field.
+type commentIndex struct {
 	root   string
 	parsed map[string]map[string]string // by import path
 }
 
-// of returns the comment on a field of a struct; with "" that on its package.
-func (c *comments) of(t reflect.Type, field string) (string, error) {
+// lookup returns the comment on a struct field, or the package comment if field is "".
+func (c *commentIndex) lookup(t reflect.Type, field string) (string, error) {
 	if c.parsed[t.PkgPath()] == nil {
-		found, err := c.parse(t.PkgPath())
+		found, err := c.parsePackage(t.PkgPath())
 		if err != nil {
 			return "", err
 		}
@@ -34,10 +34,10 @@ func (c *comments) of(t reflect.Type, field string) (string, error) {
 	return c.parsed[t.PkgPath()][field], nil
 }
 
-func (c *comments) parse(path string) (map[string]string, error) {
+func (c *commentIndex) parsePackage(path string) (map[string]string, error) {
 	rest, ours := strings.CutPrefix(path, module)
 	if !ours {
-		return nil, fmt.Errorf("%s is not pgrun's: its types cannot be keys", path)
+		return nil, fmt.Errorf("%s is not a pgrun package, so its types cannot be used as keys", path)
 	}
 	names, err := filepath.Glob(filepath.Join(c.root, rest, "*.go"))
 	if err != nil {
@@ -57,7 +57,7 @@ func (c *comments) parse(path string) (map[string]string, error) {
 		}
 		ast.Inspect(file, func(n ast.Node) bool {
 			if declared, ok := n.(*ast.TypeSpec); ok {
-				noteFields(found, declared)
+				indexFields(found, declared)
 			}
 			return true
 		})
@@ -65,7 +65,7 @@ func (c *comments) parse(path string) (map[string]string, error) {
 	return found, nil
 }
 
-func noteFields(found map[string]string, declared *ast.TypeSpec) {
+func indexFields(found map[string]string, declared *ast.TypeSpec) {
 	fields, ok := declared.Type.(*ast.StructType)
 	if !ok {
 		return

@@ -1,6 +1,5 @@
-// Generate writes the reference of the roles from their structs: keys and
-// types by reflection, defaults from New, meanings from the doc comments in
-// the source. It also writes the list of alerts.
+// Generate writes the role reference from the roles' structs. It gets keys and types by reflection, defaults from New,
+// and descriptions from doc comments. It also writes the list of alerts.
 package main
 
 import (
@@ -19,9 +18,9 @@ func main() {
 
 func run(args []string) error {
 	if len(args) != 2 {
-		return fmt.Errorf("wants the files to write, in the folder docs: the reference, and the list of alerts")
+		return fmt.Errorf("usage: generate REFERENCE ALERTS (the two files to write; run it in the docs directory)")
 	}
-	text, err := reference("..", roles.Registry())
+	text, err := renderReference("..", roles.Registry())
 	if err != nil {
 		return err
 	}

@@ -13,54 +13,54 @@ import (
 const head = `# The roles
 
 Each role is a section of the inventory. This page lists its keys; a key that is
-left out, or null, has its default. ` + "`pgrun role NAME`" + ` shows the part of one role.
-The page is made from the source by ` + "`make generate`" + `.
+omitted or null gets its default. ` + "`pgrun role NAME`" + ` shows the section for one role.
+The page is generated from the source by ` + "`make generate`" + `.
 
-An action is what a role does in a play of its own. The built-in playbooks run them:
+An action is an operation that a role runs in a separate play. The built-in playbooks use these actions:
 
-- ` + "`site.yml`" + `: ` + "`check`" + ` refuses a run that would do harm, before anything is changed.
-  ` + "`locales`" + ` gives running members the [locales](locales.md) of the databases.
-  ` + "`replace`" + ` adds a member of etcd that has no data. ` + "`verify`" + ` compares once more what
-  runs with the inventory. ` + "`admit`" + ` lets applications into a new cluster, unless a repository has
-  the backups of another. ` + "`restart`" + ` makes the restarts that are due.
-  ` + "`complete`" + ` creates the extensions and slots that waited for them.
-  ` + "`reconnect`" + ` brings changed settings to the clients of PgBouncer. ` + "`archivable`" + ` refuses
-  to go on if one of several repositories belongs to another cluster. ` + "`tighten`" + ` lets
-  the firewall close old ports. ` + "`prove`" + ` writes through every balancer.
-- ` + "`rolling-upgrade.yml`" + `: ` + "`ready`" + ` refuses an upgrade of hosts that are not healthy.
+- ` + "`site.yml`" + `: ` + "`check`" + ` refuses an unsafe run before anything is changed.
+  ` + "`locales`" + ` installs the databases' [locales](locales.md) on running members.
+  ` + "`replace`" + ` adds an etcd member that has no data. ` + "`verify`" + ` compares the running
+  state with the inventory again. ` + "`admit`" + ` opens a new cluster to applications, unless a repository has
+  another cluster's backups. ` + "`restart`" + ` performs pending restarts.
+  ` + "`complete`" + ` creates the extensions and slots that needed those restarts.
+  ` + "`reconnect`" + ` applies changed settings to PgBouncer's clients. ` + "`archivable`" + ` refuses
+  to continue if one of several repositories belongs to another cluster. ` + "`tighten`" + ` closes
+  old ports in the firewall. ` + "`prove`" + ` tests a write through every balancer.
+- ` + "`rolling-upgrade.yml`" + `: ` + "`ready`" + ` refuses to upgrade unhealthy hosts.
   ` + "`download`" + ` fetches the packages, ` + "`upgrade`" + ` installs and starts the new version, and
   ` + "`close`" + ` checks the result.
-- ` + "`remove-node.yml`" + `: ` + "`removable`" + ` refuses a removal that would do harm. ` + "`yield`" + ` lets another
-  member lead. ` + "`leave`" + ` stops the services of the host. ` + "`forget`" + ` and ` + "`remove`" + ` delete its
-  membership of Patroni and of etcd.
-- ` + "`rotate-ca.yml`" + `: ` + "`replaceable`" + ` refuses while a host is missing. ` + "`introduce`" + ` makes
-  the next authority known, ` + "`sign`" + ` has it sign all certificates, and ` + "`forget`" + ` of pki drops
-  the old one. ` + "`reload`" + ` and ` + "`reread`" + ` have the services read their changed files.
+- ` + "`remove-node.yml`" + `: ` + "`removable`" + ` refuses an unsafe removal. ` + "`yield`" + ` switches over to
+  another member. ` + "`leave`" + ` stops the host's services. ` + "`forget`" + ` and ` + "`remove`" + ` delete its
+  Patroni and etcd membership.
+- ` + "`rotate-ca.yml`" + `: ` + "`replaceable`" + ` refuses while a host is missing. ` + "`introduce`" + ` distributes
+  the new CA, ` + "`sign`" + ` reissues all certificates with it, and ` + "`forget`" + ` of pki drops
+  the old CA. ` + "`reload`" + ` and ` + "`reread`" + ` make the services read their changed files.
 - ` + "`switchover`" + `, ` + "`pause`" + `, ` + "`resume`" + ` and ` + "`reinit`" + ` have playbooks of the same names.
 `
 
-// page is the reference while it is written.
+// page accumulates the text of the reference.
 type page struct {
 	strings.Builder
-	comments *comments
+	comments *commentIndex
 }
 
-// reference returns the reference of a registry whose source is below root.
-func reference(root string, registry runner.Registry) (string, error) {
-	p := page{comments: &comments{root: root, parsed: map[string]map[string]string{}}}
+// renderReference returns the reference for a registry whose source is under root.
+func renderReference(root string, registry runner.Registry) (string, error) {
+	p := page{comments: &commentIndex{root: root, parsed: map[string]map[string]string{}}}
 	p.WriteString(head)
 	for _, entry := range registry {
-		if err := p.role(entry); err != nil {
+		if err := p.writeRole(entry); err != nil {
 			return "", fmt.Errorf("role %s: %w", entry.Name, err)
 		}
 	}
 	return p.String(), nil
 }
 
-func (p *page) role(entry runner.Entry) error {
+func (p *page) writeRole(entry runner.Entry) error {
 	role := entry.New()
 	v := reflect.ValueOf(role).Elem()
-	about, err := p.comments.of(v.Type(), "")
+	about, err := p.comments.lookup(v.Type(), "")
 	if err != nil {
 		return err
 	}
@@ -73,27 +73,26 @@ func (p *page) role(entry runner.Entry) error {
 		fmt.Fprintf(p, "\nIt runs on the hosts in the group `%s`.\n", entry.Group)
 	}
 	if actor, ok := role.(runner.Actor); ok {
-		p.actions(actor.Actions())
+		p.writeActions(actor.Actions())
 	}
 	if len(entry.Reads) > 0 {
-		fmt.Fprintf(p, "\nIt also reads these sections of its host: %s.\n", strings.Join(entry.Reads, ", "))
+		fmt.Fprintf(p, "\nIt also reads these sections of the host's configuration: %s.\n", strings.Join(entry.Reads, ", "))
 	}
 	p.WriteString("\nKeys:\n")
-	if err := p.keys(v, "", false); err != nil {
+	if err := p.writeKeys(v, "", false); err != nil {
 		return err
 	}
-	p.defaults(role)
+	p.writeDefaults(role)
 	return nil
 }
 
-// defaults lists the settings that a role has where its section is silent, each
-// with its reason.
-func (p *page) defaults(role runner.Role) {
+// writeDefaults lists a role's default settings, each with its reason.
+func (p *page) writeDefaults(role runner.Role) {
 	r, ok := role.(interface{ Defaults() []postgres.Default })
 	if !ok {
 		return
 	}
-	p.WriteString("\nWhat pgrun sets, unless `parameters` say otherwise:\n")
+	p.WriteString("\nDefaults that pgrun sets unless `parameters` overrides them:\n")
 	for _, d := range r.Defaults() {
 		var settings []string
 		for i, s := range d.Settings {
@@ -102,12 +101,12 @@ func (p *page) defaults(role runner.Role) {
 			}
 			settings = append(settings, s)
 		}
-		fmt.Fprintf(p, "\n- %s\n  %s\n", wrapped(settings), wrapped(strings.Fields(d.Why)))
+		fmt.Fprintf(p, "\n- %s\n  %s\n", wrapWords(settings), wrapWords(strings.Fields(d.Why)))
 	}
 }
 
-// wrapped puts words into lines below a dash.
-func wrapped(words []string) string {
+// wrapWords wraps words into the indented lines of a list item.
+func wrapWords(words []string) string {
 	const width = 76
 	var lines []string
 	line := ""
@@ -120,8 +119,8 @@ func wrapped(words []string) string {
 	return strings.Join(append(lines, line), "\n  ")
 }
 
-func (p *page) actions(actions []runner.Action) {
-	p.WriteString("\nActions, and the variables that they take from -e (`pgrun status` runs `status`):\n\n")
+func (p *page) writeActions(actions []runner.Action) {
+	p.WriteString("\nActions, and the variables that they accept with -e (`pgrun status` runs `status`):\n\n")
 	for _, a := range actions {
 		fmt.Fprintf(p, "- `%s`", a.Name)
 		if a.OneByOne {
@@ -134,9 +133,9 @@ func (p *page) actions(actions []runner.Action) {
 	}
 }
 
-// keys writes the keys of a struct, each with those below it. What is listed is
-// an item of a list or mapping, and has no defaults: New makes none.
-func (p *page) keys(v reflect.Value, prefix string, listed bool) error {
+// writeKeys writes the keys of a struct, including nested keys. listed is true for an item of a list or mapping, which
+// has no defaults because New creates no items.
+func (p *page) writeKeys(v reflect.Value, prefix string, listed bool) error {
 	t := v.Type()
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -145,12 +144,12 @@ func (p *page) keys(v reflect.Value, prefix string, listed bool) error {
 		switch {
 		case !f.IsExported() || name == "-":
 		case option == "inline" && f.Type.Kind() == reflect.Struct:
-			err = p.keys(v.Field(i), prefix, listed)
-		case option == "inline": // all other keys: the comment on the struct's own key tells
+			err = p.writeKeys(v.Field(i), prefix, listed)
+		case option == "inline": // catch-all for other keys, documented on the struct's own key
 		case name == "":
 			err = fmt.Errorf("%s.%s has no yaml tag", t, f.Name)
 		default:
-			err = p.key(t, f, v.Field(i), prefix+name, listed)
+			err = p.writeKey(t, f, v.Field(i), prefix+name, listed)
 		}
 		if err != nil {
 			return err
@@ -159,15 +158,16 @@ func (p *page) keys(v reflect.Value, prefix string, listed bool) error {
 	return nil
 }
 
-func (p *page) key(t reflect.Type, f reflect.StructField, v reflect.Value, name string, listed bool) error {
-	meaning, err := p.comments.of(t, f.Name)
+func (p *page) writeKey(t reflect.Type, f reflect.StructField, v reflect.Value, name string, listed bool) error {
+	meaning, err := p.comments.lookup(t, f.Name)
 	switch {
 	case err != nil:
 		return err
 	case meaning == "":
-		return fmt.Errorf("%s.%s has no comment: it would have no meaning in the reference", t, f.Name)
+		return fmt.Errorf("%s.%s has no comment: it would have no description in the reference", t, f.Name)
 	case strings.Contains(f.Tag.Get("yaml"), "_") && strings.Contains(meaning, f.Name):
-		return fmt.Errorf("the comment on %s.%s names the field, which readers of the reference do not know", t, f.Name)
+		return fmt.Errorf("the comment on %s.%s names the field by its Go name, which readers of the reference do not know",
+			t, f.Name)
 	}
 	fmt.Fprintf(p, "\n- **%s**: %s", name, typeName(f.Type))
 	if !listed && !hasKeys(f.Type) {
@@ -177,11 +177,11 @@ func (p *page) key(t reflect.Type, f reflect.StructField, v reflect.Value, name 
 	for line := range strings.Lines(meaning) {
 		p.WriteString(strings.TrimRight("  "+line, " \n") + "\n")
 	}
-	return p.below(v, name, listed)
+	return p.writeNestedKeys(v, name, listed)
 }
 
-// below writes the keys of the struct that a value is or holds.
-func (p *page) below(v reflect.Value, name string, listed bool) error {
+// writeNestedKeys writes the keys of v if it is a struct, or of the struct that it contains.
+func (p *page) writeNestedKeys(v reflect.Value, name string, listed bool) error {
 	t := v.Type()
 	for {
 		switch t.Kind() {
@@ -192,7 +192,7 @@ func (p *page) below(v reflect.Value, name string, listed bool) error {
 			if t != v.Type() {
 				v, listed = reflect.New(t).Elem(), true
 			}
-			return p.keys(v, name+".", listed)
+			return p.writeKeys(v, name+".", listed)
 		case reflect.Slice:
 			name += "[]"
 		case reflect.Map:

@@ -14,7 +14,7 @@ import (
 )
 
 func TestReferenceIsFresh(t *testing.T) {
-	want, err := reference("../..", roles.Registry())
+	want, err := renderReference("../..", roles.Registry())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +23,7 @@ func TestReferenceIsFresh(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(got) != want {
-		t.Error("docs/roles.md is not what the source says: run `make generate`")
+		t.Error("docs/roles.md is out of date: run `make generate`")
 	}
 }
 
@@ -53,21 +53,21 @@ type limits struct {
 	Files int `yaml:"files"`
 }
 
-// comment returns comments on the types above, since those in tests are not
-// read.
-func comment(names ...string) *comments {
+// fakeComments returns comments for the types above, because the generator does not parse test files.
+func fakeComments(names ...string) *commentIndex {
 	found := map[string]string{}
 	for _, name := range names {
 		found[name] = "What " + name + " is for.\n"
 	}
-	return &comments{parsed: map[string]map[string]string{module + "docs/generate": found, "main": found}}
+	return &commentIndex{parsed: map[string]map[string]string{module + "docs/generate": found, "main": found}}
 }
 
 func TestKeys(t *testing.T) {
-	p := page{comments: comment("demo.Port", "demo.Password", "demo.Networks", "demo.Wait", "demo.Fast",
+	p := page{comments: fakeComments("demo.Port", "demo.Password", "demo.Networks", "demo.Wait", "demo.Fast",
 		"demo.Owners", "demo.Tags", "demo.Limits", "owner.Name", "limits.Files")}
 	role := &demo{Port: 5432, Wait: time.Hour, Tags: map[string]string{"a": "b"}, Limits: limits{Files: 7}}
-	if err := p.role(runner.Entry{Name: "demo", New: func() runner.Role { return role }, Reads: []string{"cluster"}}); err != nil {
+	if err := p.writeRole(runner.Entry{Name: "demo", New: func() runner.Role { return role },
+		Reads: []string{"cluster"}}); err != nil {
 		t.Fatal(err)
 	}
 	want, err := os.ReadFile("testdata/demo.md")
@@ -85,8 +85,9 @@ func TestCommentsThatCannotBeShownAreRefused(t *testing.T) {
 		MaxLag int `yaml:"max_lag"`
 	}
 	for text, want := range map[string]string{"": "MaxLag has no comment", "MaxLag is the most.\n": "names the field"} {
-		p := page{comments: &comments{parsed: map[string]map[string]string{module + "docs/generate": {"wrong.MaxLag": text}}}}
-		err := p.role(runner.Entry{Name: "wrong", New: func() runner.Role { return &wrong{} }})
+		p := page{comments: &commentIndex{parsed: map[string]map[string]string{module +
+			"docs/generate": {"wrong.MaxLag": text}}}}
+		err := p.writeRole(runner.Entry{Name: "wrong", New: func() runner.Role { return &wrong{} }})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: the error is %v", text, err)
 		}

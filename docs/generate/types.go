@@ -19,16 +19,16 @@ func hasKeys(t reflect.Type) bool {
 		slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool { return f.Tag.Get("yaml") != "" })
 }
 
-// singular matches what several values of a type are called with an s behind it.
-var singular = regexp.MustCompile(`\b(secret|duration|network|addresse|list|mapping|text|number|value)\b`)
+// singularNoun matches the type names that form their plural by adding an s.
+var singularNoun = regexp.MustCompile(`\b(secret|duration|network|addresse|list|mapping|string|number|value)\b`)
 
-// typeName returns what a value of a type is called.
+// typeName returns the name that the reference uses for a type.
 func typeName(t reflect.Type) string {
 	switch {
 	case t == reflect.TypeFor[config.Secret]():
 		return "secret"
 	case t == reflect.TypeFor[config.Command]():
-		return "list of texts"
+		return "list of strings"
 	case t == reflect.TypeFor[time.Duration]():
 		return "duration"
 	case t == reflect.TypeFor[netip.Prefix]():
@@ -38,21 +38,21 @@ func typeName(t reflect.Type) string {
 	case t.Kind() == reflect.Pointer:
 		return typeName(t.Elem())
 	case t.Kind() == reflect.Slice:
-		return "list of " + several(typeName(t.Elem()))
+		return "list of " + pluralize(typeName(t.Elem()))
 	case t.Kind() == reflect.Map:
-		return "mapping of names to " + several(typeName(t.Elem()))
+		return "mapping of names to " + pluralize(typeName(t.Elem()))
 	}
 	return plainName(t)
 }
 
-func several(one string) string {
-	return singular.ReplaceAllString(strings.Replace(one, "address", "addresse", 1), "${1}s")
+func pluralize(one string) string {
+	return singularNoun.ReplaceAllString(strings.Replace(one, "address", "addresse", 1), "${1}s")
 }
 
 func plainName(t reflect.Type) string {
 	switch kind := t.Kind(); {
 	case hasKeys(t) && reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()):
-		return "text or mapping"
+		return "string or mapping"
 	case hasKeys(t):
 		return "mapping"
 	case kind == reflect.Bool:
@@ -62,10 +62,10 @@ func plainName(t reflect.Type) string {
 	case kind == reflect.Interface:
 		return "value"
 	}
-	return "text"
+	return "string"
 }
 
-// defaultText returns a value as it would stand in the inventory.
+// defaultText formats a value as it would appear in the inventory.
 func defaultText(v reflect.Value) string {
 	var node yaml.Node
 	if v.Type() == reflect.TypeFor[config.Secret]() || node.Encode(v.Interface()) != nil {

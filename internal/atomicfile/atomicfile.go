@@ -1,4 +1,4 @@
-// Package atomicfile replaces a file of this machine so that a crash leaves the old content or the new.
+// Package atomicfile replaces a local file atomically: after a crash it has either the old or the new content.
 package atomicfile
 
 import (
@@ -9,7 +9,7 @@ import (
 	"syscall"
 )
 
-// Write replaces the file at a path. It gets the mode and the owner of like; with nil it is private.
+// Write replaces the file at path. The new file gets the mode and owner of like; if like is nil, the mode is 0600.
 func Write(path string, content []byte, like fs.FileInfo) error {
 	file, err := os.CreateTemp(filepath.Dir(path), ".pgrun-new-") // inventories ignore that name
 	if err != nil {
@@ -19,7 +19,7 @@ func Write(path string, content []byte, like fs.FileInfo) error {
 	_, err = file.Write(content)
 	if like != nil {
 		if owner, ok := like.Sys().(*syscall.Stat_t); ok {
-			_ = file.Chown(int(owner.Uid), int(owner.Gid)) // only root can give a file away
+			_ = file.Chown(int(owner.Uid), int(owner.Gid)) // only root can change the owner
 		}
 		err = cmp.Or(err, file.Chmod(like.Mode().Perm()))
 	}

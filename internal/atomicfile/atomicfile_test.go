@@ -29,12 +29,12 @@ func TestWrite(t *testing.T) {
 }
 
 func TestAFailedWriteLeavesNothing(t *testing.T) {
-	folder := t.TempDir()
-	if err := os.Mkdir(filepath.Join(folder, "taken"), 0o700); err != nil {
+	dir := t.TempDir()
+	if err := os.Mkdir(filepath.Join(dir, "taken"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	err := Write(filepath.Join(folder, "taken"), []byte("secret"), nil)
-	if entries, _ := os.ReadDir(folder); err == nil || len(entries) != 1 {
-		t.Errorf("%v, and the folder has %v", err, entries)
+	err := Write(filepath.Join(dir, "taken"), []byte("secret"), nil)
+	if entries, _ := os.ReadDir(dir); err == nil || len(entries) != 1 {
+		t.Errorf("%v, and the directory has %v", err, entries)
 	}
 }

@@ -16,61 +16,61 @@ import (
 )
 
 const (
-	mostAnswer   = 32 << 20
-	attemptFor   = 15 * time.Second
-	longestPause = 5 * time.Second
-	// A throttled call will pass later. One that got no answer mostly will not, and status waits for it.
-	attemptsAnswered, attemptsSilent = 8, 2
+	maxResponse    = 32 << 20
+	attemptTimeout = 15 * time.Second
+	maxBackoff     = 5 * time.Second
+	// A throttled call succeeds eventually. A call without a response rarely does, and it delays pgrun status.
+	transientAttempts, noResponseAttempts = 8, 2
 )
 
 // Service is a service of AWS.
 type Service struct {
-	name   string // in addresses, signatures and the actions of IAM
+	name   string // used in endpoints, signatures and IAM actions
 	id     string // in AWS_ENDPOINT_URL_<id>
-	target string // before the action, for those that speak JSON
+	target string // X-Amz-Target prefix, for JSON services
 }
 
 // EC2 is the service that lists instances.
 func EC2() Service { return Service{name: "ec2", id: "EC2"} }
 
-// SSM is the service that has Parameter Store.
+// SSM is the service that provides Parameter Store.
 func SSM() Service { return Service{name: "ssm", id: "SSM", target: "AmazonSSM."} }
 
-// SecretsManager is the service of that name.
+// SecretsManager is the AWS Secrets Manager service.
 func SecretsManager() Service {
 	return Service{name: "secretsmanager", id: "SECRETS_MANAGER", target: "secretsmanager."}
 }
 
-// Call is one request, in the words of an IAM policy.
+// Call describes one request in the terms of an IAM policy.
 type Call struct {
 	Service  Service
 	Region   string
 	Action   string // DescribeInstances
-	Resource string // what it is about, for messages; "" is all
+	Resource string // for messages; "" means all resources
 }
 
-// Query makes a call that takes a form, as those of EC2 do, and returns the answer's XML.
+// Query makes a form-encoded call, as EC2 uses, and returns the XML response.
 func (s *Session) Query(ctx context.Context, call Call, form url.Values) ([]byte, error) {
-	address := s.endpoint(call.Service, call.Region)
+	address := s.endpointURL(call.Service, call.Region)
 	body := url.Values{"Action": {call.Action}, "Version": {"2016-11-15"}}.Encode()
 	if len(form) > 0 {
 		body += "&" + form.Encode()
 	}
-	return s.send(ctx, request{
+	return s.sendWithRetry(ctx, request{
 		Call: call, method: http.MethodPost, url: address + "/", body: []byte(body),
 		header: http.Header{"Content-Type": {"application/x-www-form-urlencoded; charset=utf-8"}},
 	})
 }
 
-// JSON makes a call of a service that speaks JSON.
+// JSON makes a call to a service with a JSON API.
 func JSON[Answer, Input any](ctx context.Context, s *Session, call Call, input Input) (Answer, error) {
 	var answer Answer
 	body, err := json.Marshal(input)
 	if err != nil {
 		return answer, err
 	}
-	address := s.endpoint(call.Service, call.Region)
-	text, err := s.send(ctx, request{
+	address := s.endpointURL(call.Service, call.Region)
+	text, err := s.sendWithRetry(ctx, request{
 		Call: call, method: http.MethodPost, url: address + "/", body: body,
 		header: http.Header{
 			"Content-Type": {"application/x-amz-json-1.1"}, "X-Amz-Target": {call.Service.target + call.Action},
@@ -79,8 +79,8 @@ func JSON[Answer, Input any](ctx context.Context, s *Session, call Call, input I
 	if err != nil {
 		return answer, err
 	}
-	if json.Unmarshal(text, &answer) != nil { // its error could show a part of a secret
-		return answer, fmt.Errorf("%s: the answer is not the JSON of that call", call)
+	if json.Unmarshal(text, &answer) != nil { // the decoder's error could reveal part of a secret
+		return answer, fmt.Errorf("%s: the response is not the expected JSON", call)
 	}
 	return answer, nil
 }
@@ -92,21 +92,21 @@ type request struct {
 	body        []byte
 }
 
-// send repeats a request with back-off while its failure may pass.
-func (s *Session) send(ctx context.Context, r request) ([]byte, error) {
+// sendWithRetry retries a request with backoff as long as the failure is transient.
+func (s *Session) sendWithRetry(ctx context.Context, r request) ([]byte, error) {
 	if err := CheckRegion(r.Region); err != nil {
 		return nil, err
 	}
-	pauses := retry.NewExponentialJitterBackoff(longestPause)
+	pauses := retry.NewExponentialJitterBackoff(maxBackoff)
 	for attempt := 1; ; attempt++ {
-		text, err := s.attempt(ctx, r)
+		text, err := s.sendOnce(ctx, r)
 		if err == nil {
 			return text, nil
 		}
-		if attempt >= attemptsFor(err) {
+		if attempt >= maxAttempts(err) {
 			return nil, err
 		}
-		pause, _ := pauses.BackoffDelay(attempt-1, err) // fails only without a source of random numbers
+		pause, _ := pauses.BackoffDelay(attempt-1, err) // fails only if no random source is available
 		select {
 		case <-ctx.Done():
 			return nil, err
@@ -115,10 +115,10 @@ func (s *Session) send(ctx context.Context, r request) ([]byte, error) {
 	}
 }
 
-func (s *Session) attempt(ctx context.Context, r request) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, attemptFor)
+func (s *Session) sendOnce(ctx context.Context, r request) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	signed, err := s.sign(ctx, r)
+	signed, err := s.signRequest(ctx, r)
 	if err != nil {
 		return nil, err
 	}
@@ -127,19 +127,19 @@ func (s *Session) attempt(ctx context.Context, r request) ([]byte, error) {
 		return nil, &Unanswered{Call: r.Call, Err: err}
 	}
 	defer response.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(response.Body, mostAnswer+1))
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxResponse+1))
 	switch {
 	case err != nil:
 		return nil, &Unanswered{Call: r.Call, Err: err}
-	case len(text) > mostAnswer:
-		return nil, fmt.Errorf("%s: the answer is larger than %d MiB", r.Call, mostAnswer>>20)
+	case len(text) > maxResponse:
+		return nil, fmt.Errorf("%s: the response is larger than %d MiB", r.Call, maxResponse>>20)
 	case response.StatusCode != http.StatusOK:
-		return nil, refusalOf(r.Call, response, text)
+		return nil, parseRefusal(r.Call, response, text)
 	}
 	return text, nil
 }
 
-func (s *Session) sign(ctx context.Context, r request) (*http.Request, error) {
+func (s *Session) signRequest(ctx context.Context, r request) (*http.Request, error) {
 	credentials, err := s.Credentials(ctx)
 	if err != nil {
 		return nil, err
@@ -151,6 +151,6 @@ func (s *Session) sign(ctx context.Context, r request) (*http.Request, error) {
 	digest := fmt.Sprintf("%x", sha256.Sum256(r.body))
 	signed.Header = r.header.Clone()
 	signed.Header.Set("X-Amz-Content-Sha256", digest)
-	signer := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }) // as S3 wants it
+	signer := v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }) // required by S3
 	return signed, signer.SignHTTP(ctx, credentials, signed, digest, r.Service.name, r.Region, time.Now())
 }

@@ -16,7 +16,7 @@ import (
 // Terminated is the only state from which an instance never runs again.
 const Terminated = "terminated"
 
-// Instance is what EC2 says of one.
+// Instance is an EC2 instance, as DescribeInstances returns it.
 type Instance struct {
 	ID       string     `xml:"instanceId"`
 	State    string     `xml:"instanceState>name"`
@@ -41,7 +41,7 @@ type Reservation struct {
 	Requester string `xml:"requesterId"`
 }
 
-// Filter chooses the instances that have one of the values.
+// Filter selects the instances that match one of the values.
 type Filter struct {
 	Name   string
 	Values []string
@@ -57,12 +57,12 @@ func (s *Session) Instances(ctx context.Context, region string, filters []Filter
 			form.Set(prefix+".Value."+strconv.Itoa(j+1), value)
 		}
 	}
-	return s.describe(ctx, region, form)
+	return s.describeInstances(ctx, region, form)
 }
 
-// Instance asks for one instance by its ID. The code of the error is NoInstance if EC2 does not know it.
+// Instance returns one instance by ID. The error code is NoInstance if EC2 does not know the ID.
 func (s *Session) Instance(ctx context.Context, region, id string) (Instance, error) {
-	found, err := s.describe(ctx, region, url.Values{"InstanceId.1": {id}})
+	found, err := s.describeInstances(ctx, region, url.Values{"InstanceId.1": {id}})
 	if err != nil {
 		return Instance{}, err
 	}
@@ -73,18 +73,19 @@ func (s *Session) Instance(ctx context.Context, region, id string) (Instance, er
 	return found[at], nil
 }
 
-// ErrEmpty is how EC2 answers, in place of NoInstance, for a while after it has stopped showing a terminated instance.
-var ErrEmpty = errors.New("the answer is empty")
+// ErrEmpty means that EC2 returned an empty list instead of NoInstance. It does so for a while after it stops listing a
+// terminated instance.
+var ErrEmpty = errors.New("the response is empty")
 
-// NoInstance is the code for an ID that EC2 does not know yet, or no longer.
+// NoInstance is the error code for an ID that EC2 does not know yet or has already purged.
 const NoInstance = "InvalidInstanceID.NotFound"
 
-// describe reads all pages. An empty one need not be the last.
-func (s *Session) describe(ctx context.Context, region string, form url.Values) ([]Instance, error) {
-	const mostPages = 10_000
+// describeInstances reads all pages. An empty page is not necessarily the last.
+func (s *Session) describeInstances(ctx context.Context, region string, form url.Values) ([]Instance, error) {
+	const maxPages = 10_000
 	call := Call{Service: EC2(), Region: region, Action: "DescribeInstances", Resource: "*"}
 	var all []Instance
-	for range mostPages {
+	for range maxPages {
 		var page struct {
 			XMLName      xml.Name `xml:"DescribeInstancesResponse"`
 			Next         string   `xml:"nextToken"`
@@ -93,7 +94,7 @@ func (s *Session) describe(ctx context.Context, region string, form url.Values) 
 				Instances []Instance `xml:"instancesSet>item"`
 			} `xml:"reservationSet>item"`
 		}
-		if err := query(ctx, s, call, form, &page); err != nil {
+		if err := queryXML(ctx, s, call, form, &page); err != nil {
 			return nil, err
 		}
 		for _, r := range page.Reservations {
@@ -107,28 +108,29 @@ func (s *Session) describe(ctx context.Context, region string, form url.Values) 
 		}
 		form.Set("NextToken", page.Next)
 	}
-	return nil, &Unanswered{Call: call, Err: fmt.Errorf("the list does not end after %d pages", mostPages)}
+	return nil, &Unanswered{Call: call, Err: fmt.Errorf("the list does not end after %d pages", maxPages)}
 }
 
-// Regions returns those that the account has enabled. It asks in a region, or in that of the configuration.
+// Regions returns the regions that the account has enabled. It queries the given region, or else the configured one.
 func (s *Session) Regions(ctx context.Context, region string) ([]string, error) {
 	var answer struct {
 		XMLName xml.Name `xml:"DescribeRegionsResponse"`
 		Names   []string `xml:"regionInfo>item>regionName"`
 	}
 	region = cmp.Or(region, s.config.Region, "us-east-1")
-	err := query(ctx, s, Call{Service: EC2(), Region: region, Action: "DescribeRegions", Resource: "*"}, nil, &answer)
+	err := queryXML(ctx, s, Call{Service: EC2(), Region: region, Action: "DescribeRegions", Resource: "*"}, nil, &answer)
 	return slices.DeleteFunc(answer.Names, func(name string) bool { return CheckRegion(name) != nil }), err
 }
 
-// query does not take a proxy's page for an empty list.
-func query[Answer any](ctx context.Context, s *Session, call Call, form url.Values, answer *Answer) error {
+// queryXML makes a call and decodes the response. It rejects other content, so that a proxy's error page is not
+// mistaken for an empty list.
+func queryXML[Answer any](ctx context.Context, s *Session, call Call, form url.Values, answer *Answer) error {
 	text, err := s.Query(ctx, call, form)
 	if err != nil {
 		return err
 	}
 	if err := xml.Unmarshal(text, answer); err != nil {
-		return &Unanswered{Call: call, Err: fmt.Errorf("what came is not EC2's XML: %w", err)}
+		return &Unanswered{Call: call, Err: fmt.Errorf("the response is not EC2's XML: %w", err)}
 	}
 	return nil
 }

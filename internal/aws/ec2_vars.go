@@ -20,12 +20,12 @@ type element struct {
 	Children []element `xml:",any"`
 }
 
-// Vars returns the fields of an instance under the names and with the types that they have in Ansible.
+// Vars returns the fields of an instance with the names and types that Ansible uses.
 func (i Instance) Vars() *yaml.Node {
 	var root element
-	_ = xml.Unmarshal([]byte("<instance>"+i.XML+"</instance>"), &root) // it was parsed when it came
+	_ = xml.Unmarshal([]byte("<instance>"+i.XML+"</instance>"), &root) // already parsed successfully when it was received
 	root.Children = slices.DeleteFunc(root.Children, func(e element) bool { return e.XMLName.Local == "tagSet" })
-	vars, tags := root.mapping(), &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}
+	vars, tags := root.toMapping(), &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}
 	seen := map[string]bool{}
 	for _, tag := range i.Tags {
 		if !seen[tag.Key] {
@@ -33,30 +33,30 @@ func (i Instance) Vars() *yaml.Node {
 		}
 		seen[tag.Key] = true
 	}
-	put(vars, "tags", tags)
-	put(vars, "ec2_tags", tags)
-	put(vars, "owner_id", jinja.Text(i.Reservation.Owner))
-	put(vars, "requester_id", jinja.Text(i.Reservation.Requester))
-	put(vars, "reservation_id", jinja.Text(i.Reservation.ID))
+	addEntry(vars, "tags", tags)
+	addEntry(vars, "ec2_tags", tags)
+	addEntry(vars, "owner_id", jinja.Text(i.Reservation.Owner))
+	addEntry(vars, "requester_id", jinja.Text(i.Reservation.Requester))
+	addEntry(vars, "reservation_id", jinja.Text(i.Reservation.ID))
 	return vars
 }
 
-func put(mapping *yaml.Node, name string, value *yaml.Node) {
+func addEntry(mapping *yaml.Node, name string, value *yaml.Node) {
 	key := jinja.Text(name)
 	key.Style = 0
 	mapping.Content = append(mapping.Content, key, value)
 }
 
-func (e element) mapping() *yaml.Node {
+func (e element) toMapping() *yaml.Node {
 	n := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}
 	seen := map[string]bool{}
 	for _, child := range e.Children {
-		name := variable(e.XMLName.Local, child.XMLName.Local)
+		name := ansibleVarName(e.XMLName.Local, child.XMLName.Local)
 		if !seen[name] {
-			put(n, name, child.value(e.XMLName.Local))
+			addEntry(n, name, child.toNode(e.XMLName.Local))
 		}
 		if zone := child.Text; name == "availability_zone" && zone != "" && !seen[name] {
-			put(n, "region", jinja.Text(zone[:len(zone)-1]))
+			addEntry(n, "region", jinja.Text(zone[:len(zone)-1]))
 		}
 		seen[name] = true
 	}
@@ -72,17 +72,17 @@ var (
 	digits       = regexp.MustCompile(`^[0-9]{1,9}$`)
 )
 
-func (e element) value(parent string) *yaml.Node {
+func (e element) toNode(parent string) *yaml.Node {
 	name := e.XMLName.Local
 	switch {
 	case listField.MatchString(name):
 		list := &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq"}
 		for _, item := range e.Children {
-			list.Content = append(list.Content, item.value(name))
+			list.Content = append(list.Content, item.toNode(name))
 		}
 		return list
 	case len(e.Children) > 0:
-		return e.mapping()
+		return e.toMapping()
 	case numberField.MatchString(parent+"."+name) && digits.MatchString(e.Text):
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: e.Text}
 	case (e.Text == "true" || e.Text == "false") && !textField.MatchString(name):
@@ -94,8 +94,8 @@ func (e element) value(parent string) *yaml.Node {
 	return jinja.Text(e.Text)
 }
 
-// variable returns the name of a field in Ansible, which is that of Python's SDK in snake case.
-func variable(parent, field string) string {
+// ansibleVarName returns Ansible's name for a field: the Python SDK's name in snake case.
+func ansibleVarName(parent, field string) string {
 	if parent == "instance" {
 		field = cmp.Or(map[string]string{
 			"instanceState": "state", "dnsName": "publicDnsName", "ipAddress": "publicIpAddress",

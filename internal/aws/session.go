@@ -1,5 +1,5 @@
-// Package aws asks the few services of AWS that pgrun needs. The SDK finds the credentials and
-// signs; the requests are written here, since the SDK's client of EC2 alone would double the binary.
+// Package aws calls the few AWS services that pgrun needs. The SDK finds credentials and signs requests. The requests
+// themselves are built here, because the SDK's EC2 client alone would double the size of the binary.
 package aws
 
 import (
@@ -22,37 +22,37 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// Options say as whom a session acts. The zero value is what the AWS CLI would use: the
-// environment, ~/.aws, or the instance's role.
+// Options select the identity of a session. The zero value uses the same sources as the AWS CLI: the environment,
+// ~/.aws, or the instance role.
 type Options struct {
 	Profile string
 	RoleARN string // assumed with those credentials
-	Region  string // of STS, where the configuration has none
+	Region  string // for STS, if the configuration has no region
 }
 
-// Session has credentials for all regions. Several goroutines may use it.
+// Session holds credentials for all regions. It is safe for concurrent use.
 type Session struct {
 	config sdk.Config
 }
 
-// Open reads the configuration. It contacts nobody.
+// Open reads the configuration. It makes no network requests.
 func Open(ctx context.Context, o Options) (*Session, error) {
 	c, err := config.LoadDefaultConfig(ctx, config.WithSharedConfigProfile(o.Profile), config.WithLogger(logging.Nop{}))
 	if err != nil {
-		return nil, fmt.Errorf("read the configuration of AWS: %w", err)
+		return nil, fmt.Errorf("read the AWS configuration: %w", err)
 	}
 	if o.RoleARN != "" {
 		client := sts.NewFromConfig(c, func(s *sts.Options) { s.Region = cmp.Or(s.Region, o.Region, "us-east-1") })
 		c.Credentials = sdk.NewCredentialsCache(stscreds.NewAssumeRoleProvider(client, o.RoleARN,
 			func(a *stscreds.AssumeRoleOptions) { a.RoleSessionName = "pgrun" }))
 	}
-	if c.HTTPClient == nil { // it is there with AWS_CA_BUNDLE
+	if c.HTTPClient == nil { // already set if AWS_CA_BUNDLE is used
 		c.HTTPClient = transport.NewBuildableClient()
 	}
 	return &Session{config: c}, nil
 }
 
-// Credentials returns what the session signs with.
+// Credentials returns the credentials that the session signs requests with.
 func (s *Session) Credentials(ctx context.Context) (sdk.Credentials, error) {
 	credentials, err := s.config.Credentials.Retrieve(ctx)
 	if err != nil {
@@ -61,10 +61,10 @@ func (s *Session) Credentials(ctx context.Context) (sdk.Credentials, error) {
 	return credentials, nil
 }
 
-// ErrNoCredentials is the cause where nothing could be signed.
+// ErrNoCredentials means that no credentials were found to sign a request.
 var ErrNoCredentials = errors.New("no credentials for AWS (set AWS_PROFILE, log in, or give the instance a role)")
 
-// Region returns the region of the configuration, or else that of the instance on which this runs.
+// Region returns the configured region, or else the region of the current instance.
 func (s *Session) Region(ctx context.Context) (string, error) {
 	if s.config.Region != "" {
 		return s.config.Region, nil
@@ -78,16 +78,16 @@ func (s *Session) Region(ctx context.Context) (string, error) {
 
 var regionName = regexp.MustCompile(`^[a-z]{2,4}(-gov|-iso[a-z]?|-de)?-(central|(north|south)?(east|west)?)-[0-9]+$`)
 
-// CheckRegion refuses what cannot be a region's name. It has no list, since AWS adds regions.
+// CheckRegion rejects a malformed region name. It checks only the format, because AWS keeps adding regions.
 func CheckRegion(name string) error {
 	if !regionName.MatchString(name) || strings.Contains(name, "--") {
-		return fmt.Errorf("%q is no region of AWS: write one such as eu-west-1", name)
+		return fmt.Errorf("%q is not an AWS region: use a name such as eu-west-1", name)
 	}
 	return nil
 }
 
-// endpoint returns the address of a service.
-func (s *Session) endpoint(service Service, region string) string {
+// endpointURL returns the URL of a service in a region.
+func (s *Session) endpointURL(service Service, region string) string {
 	if address := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_"+service.id), sdk.ToString(s.config.BaseEndpoint)); address != "" {
 		return strings.TrimSuffix(address, "/")
 	}
@@ -98,7 +98,7 @@ func (s *Session) endpoint(service Service, region string) string {
 	return fmt.Sprintf("https://%s.%s.%s", service.name, region, domain)
 }
 
-// Temporary are credentials that expire, with the names that the metadata service has for them.
+// Temporary holds temporary credentials, with the field names of the metadata service.
 type Temporary struct {
 	AccessKeyID     string `json:"AccessKeyId"`
 	SecretAccessKey string
@@ -106,28 +106,28 @@ type Temporary struct {
 	Expiration      time.Time
 }
 
-// AssumeHere returns credentials of a role, from STS in this instance's region. role is an ARN, or
-// a name in the instance's account. They last an hour, the most that one role gets of another.
+// AssumeHere assumes a role through STS in this instance's region and returns its credentials. role is an ARN, or a
+// role name in the instance's account. The credentials last one hour, the maximum for role chaining.
 func (s *Session) AssumeHere(ctx context.Context, role string) (Temporary, error) {
 	me, err := s.Identity(ctx)
 	if err != nil {
 		return Temporary{}, err
 	}
 	if !strings.HasPrefix(role, "arn:") {
-		role = fmt.Sprintf("arn:%s:iam::%s:role/%s", partition(me.Region), me.Account, role)
+		role = fmt.Sprintf("arn:%s:iam::%s:role/%s", partitionOf(me.Region), me.Account, role)
 	}
 	client := sts.NewFromConfig(s.config, func(o *sts.Options) { o.Region = me.Region })
 	got, err := stscreds.NewAssumeRoleProvider(client, role, func(o *stscreds.AssumeRoleOptions) {
 		o.RoleSessionName, o.Duration = "pgrun-"+me.Instance, time.Hour
 	}).Retrieve(ctx)
 	if err != nil {
-		return Temporary{}, fmt.Errorf("sts:AssumeRole on %s, which the instance's role needs "+
-			"and that role's trust policy must allow: %w", role, err)
+		return Temporary{}, fmt.Errorf("sts:AssumeRole on %s failed (the instance's role needs this permission, and the "+
+			"target role's trust policy must allow it): %w", role, err)
 	}
 	return Temporary{got.AccessKeyID, got.SecretAccessKey, got.SessionToken, got.Expires.UTC().Truncate(time.Second)}, nil
 }
 
-func partition(region string) string {
+func partitionOf(region string) string {
 	switch {
 	case strings.HasPrefix(region, "cn-"):
 		return "aws-cn"
@@ -137,15 +137,16 @@ func partition(region string) string {
 	return "aws"
 }
 
-// Identity is who an instance is.
+// Identity identifies an EC2 instance.
 type Identity struct{ Instance, Region, Account string }
 
-// Identity asks IMDSv2 on which instance this runs.
+// Identity queries IMDSv2 for the identity of the current instance.
 func (s *Session) Identity(ctx context.Context) (Identity, error) {
 	client := imds.NewFromConfig(s.config, func(o *imds.Options) { o.EnableFallback = sdk.FalseTernary })
 	document, err := client.GetInstanceIdentityDocument(ctx, nil)
 	if err != nil {
-		return Identity{}, fmt.Errorf("the instance metadata service (IMDSv2) does not say which instance this is: %w", err)
+		return Identity{}, fmt.Errorf("the instance metadata service (IMDSv2) did not return this instance's identity: %w",
+			err)
 	}
 	return Identity{Instance: document.InstanceID, Region: document.Region, Account: document.AccountID}, nil
 }

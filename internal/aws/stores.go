@@ -13,21 +13,21 @@ import (
 	"github.com/pgrun/pgrun/internal/lazy/regexp"
 )
 
-// Defaults say as whom and where secrets are read.
+// Defaults select the identity and region used to read secrets.
 type Defaults struct {
 	Options
-	Regions    []string // of the inventory, in its order
-	OnInstance bool     // this runs on a host of the inventory, which reads in its own region
+	Regions    []string // the inventory's regions, in order
+	OnInstance bool     // running on an inventory host, which reads from its own region
 }
 
 // Stores reads secrets for one run. It opens its session when the first one is needed.
 type Stores struct {
 	Defaults func() Defaults
 
-	mu      sync.Mutex
-	session *Session
-	region  string
-	gone    error // no credentials or no answer: each further secret would wait as long, for the same
+	mu       sync.Mutex
+	session  *Session
+	region   string
+	fatalErr error // missing credentials or no response; cached so that later reads fail without waiting
 }
 
 // Parameter returns a value of Parameter Store, by name or ARN.
@@ -40,21 +40,21 @@ func (s *Stores) Secret(ctx context.Context, name string) (string, error) {
 	return s.read(ctx, name, (*Session).Secret)
 }
 
-type reading func(s *Session, ctx context.Context, region, name string) (string, error)
+type readFunc func(s *Session, ctx context.Context, region, name string) (string, error)
 
-func (s *Stores) read(ctx context.Context, name string, read reading) (string, error) {
+func (s *Stores) read(ctx context.Context, name string, read readFunc) (string, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.session == nil && s.gone == nil {
-		s.session, s.gone = Open(ctx, s.Defaults().Options)
+	if s.session == nil && s.fatalErr == nil {
+		s.session, s.fatalErr = Open(ctx, s.Defaults().Options)
 	}
-	if s.gone != nil {
-		return "", s.gone
+	if s.fatalErr != nil {
+		return "", s.fatalErr
 	}
 	region, _ := ParseARN(name)
 	if region == "" && s.region == "" {
-		if s.region, s.gone = s.session.home(ctx, s.Defaults()); s.gone != nil {
-			return "", s.gone
+		if s.region, s.fatalErr = s.session.defaultRegion(ctx, s.Defaults()); s.fatalErr != nil {
+			return "", s.fatalErr
 		}
 	}
 	if region == "" {
@@ -62,14 +62,14 @@ func (s *Stores) read(ctx context.Context, name string, read reading) (string, e
 	}
 	value, err := read(s.session, ctx, region, name)
 	if _, silent := errors.AsType[*Unanswered](err); silent || errors.Is(err, ErrNoCredentials) {
-		s.gone = err
+		s.fatalErr = err
 	}
 	return value, err
 }
 
-// home returns the region for names that have none. The inventory's secrets are in its regions, so
-// an operator's default region counts only if it is one of them.
-func (s *Session) home(ctx context.Context, d Defaults) (string, error) {
+// defaultRegion returns the region for names that do not include one. The inventory's secrets are stored in its
+// regions, so the operator's default region is used only if it is one of them.
+func (s *Session) defaultRegion(ctx context.Context, d Defaults) (string, error) {
 	if d.OnInstance && len(d.Regions) > 0 {
 		me, err := s.Identity(ctx)
 		return me.Region, err
@@ -89,10 +89,10 @@ func ParseARN(name string) (region, resource string) {
 	return "", name
 }
 
-// Object is the place of an object in S3.
+// Object is the location of an object in S3.
 type Object struct{ Bucket, Key string }
 
-// A key is limited to what needs no escaping in a URL, a shell or a unit file.
+// Keys are limited to characters that need no escaping in a URL, a shell or a unit file.
 var objectURL = regexp.MustCompile(`^s3://([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])/([A-Za-z0-9_.-][A-Za-z0-9_./-]*)$`)
 
 // ParseObject reads s3://bucket/key.
@@ -106,25 +106,26 @@ func ParseObject(url string) (Object, error) {
 
 func (o Object) String() string { return "s3://" + o.Bucket + "/" + o.Key }
 
-// Get returns the content of an object. It asks in one region, and then in the one that S3 names.
+// Get returns the content of an object. It tries the given region first, then the bucket's region if S3 reports a
+// different one.
 func (s *Session) Get(ctx context.Context, o Object, region string) ([]byte, error) {
-	content, err := s.get(ctx, o, region)
+	content, err := s.getObject(ctx, o, region)
 	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal.bucketRegion != "" && refusal.bucketRegion != region {
-		return s.get(ctx, o, refusal.bucketRegion)
+		return s.getObject(ctx, o, refusal.bucketRegion)
 	}
 	return content, err
 }
 
-// get has the bucket in the path, which works for a name with dots too.
-func (s *Session) get(ctx context.Context, o Object, region string) ([]byte, error) {
+// getObject uses a path-style URL, which also works for bucket names with dots.
+func (s *Session) getObject(ctx context.Context, o Object, region string) ([]byte, error) {
 	service := Service{name: "s3", id: "S3"}
-	return s.send(ctx, request{
+	return s.sendWithRetry(ctx, request{
 		Call:   Call{Service: service, Region: region, Action: "GetObject", Resource: o.String()},
-		method: http.MethodGet, url: s.endpoint(service, region) + "/" + o.Bucket + "/" + o.Key, header: http.Header{},
+		method: http.MethodGet, url: s.endpointURL(service, region) + "/" + o.Bucket + "/" + o.Key, header: http.Header{},
 	})
 }
 
-// Secret returns the current value of a secret in Secrets Manager. NAME#key is a value in its JSON.
+// Secret returns the current value of a secret in Secrets Manager. NAME#key selects one value of a JSON secret.
 func (s *Session) Secret(ctx context.Context, region, reference string) (string, error) {
 	type input struct {
 		ID string `json:"SecretId"`
@@ -143,7 +144,7 @@ func (s *Session) Secret(ctx context.Context, region, reference string) (string,
 	case !keyed:
 		return *got.SecretString, nil
 	}
-	return textAt(name, *got.SecretString, key)
+	return jsonStringField(name, *got.SecretString, key)
 }
 
 func noSuchSecret(name, region string) error {
@@ -154,11 +155,12 @@ func noSuchSecret(name, region string) error {
 	return fmt.Errorf("%s in %s: Secrets Manager has no such secret, or it has no value yet%s", name, region, advice)
 }
 
-// textAt returns a value of a JSON object. It drops the decoder's errors, which could show a part of the secret.
-func textAt(name, object, key string) (string, error) {
+// jsonStringField returns a string value of a JSON object. It discards decoder errors, which could reveal part of the
+// secret.
+func jsonStringField(name, object, key string) (string, error) {
 	var values map[string]json.RawMessage
 	if json.Unmarshal([]byte(object), &values) != nil {
-		return "", fmt.Errorf("the secret %s is no JSON object: leave out #%s to take all of it", name, key)
+		return "", fmt.Errorf("the secret %s is not a JSON object: omit #%s to use the whole value", name, key)
 	}
 	value, ok := values[key]
 	if !ok {
@@ -166,12 +168,12 @@ func textAt(name, object, key string) (string, error) {
 	}
 	var text string
 	if json.Unmarshal(value, &text) != nil {
-		return "", fmt.Errorf("the key %q of the secret %s is no text: put its value in quotes", key, name)
+		return "", fmt.Errorf("the key %q of the secret %s is not a string: put its value in quotes", key, name)
 	}
 	return text, nil
 }
 
-// ErrNoParameter is the cause where Parameter Store has no such name.
+// ErrNoParameter means that Parameter Store has no parameter of that name.
 var ErrNoParameter = errors.New("there is no such parameter")
 
 // Parameter returns a value of Parameter Store, decrypted.

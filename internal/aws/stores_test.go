@@ -14,7 +14,7 @@ import (
 
 const goneByARN = "arn:aws:secretsmanager:us-west-2:123456789012:secret:gone"
 
-// serveStores answers as an instance in ap-south-1. The parameter "region" is where it was asked for.
+// serveStores simulates an instance in ap-south-1. The parameter "region" returns the region of the request.
 func serveStores(t *testing.T) (metadata *atomic.Int32) {
 	metadata = &atomic.Int32{}
 	answers := map[string]string{
@@ -84,14 +84,14 @@ func TestStoresChooseTheRegion(t *testing.T) {
 	}
 }
 
-func TestStoresNameTheCause(t *testing.T) {
+func TestStoresReportTheCause(t *testing.T) {
 	serveStores(t)
 	stores := storesWith(aws.Defaults{})
 	for name, want := range map[string]string{
 		"plain": "hush-hush", "json#password": "hush-hush",
 		"json#user": `the JSON of the secret json has no key "user"`,
-		"json#port": `the key "port" of the secret json is no text`,
-		"plain#key": "the secret plain is no JSON object",
+		"json#port": `the key "port" of the secret json is not a string`,
+		"plain#key": "the secret plain is not a JSON object",
 		"binary":    "the secret binary is binary",
 		"gone":      "gone in eu-west-1: Secrets Manager has no such secret",
 		"/gone":     "/gone in eu-west-1: there is no such parameter",

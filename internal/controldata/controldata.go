@@ -1,4 +1,4 @@
-// Package controldata reads the output of pg_controldata, and WAL locations.
+// Package controldata parses pg_controldata output and WAL locations.
 package controldata
 
 import (
@@ -30,11 +30,11 @@ type Control struct {
 	MinRecoveryTimeline int
 	SegmentBytes        int64
 	Checksums           bool
-	// Settings are the primary's limits that a replica must match, by their names in postgresql.conf.
+	// Settings are the primary's limits that a replica must match, keyed by their names in postgresql.conf.
 	Settings map[string]int
 }
 
-// Read runs pg_controldata of the directory bin on a data directory.
+// Read runs pg_controldata from the directory bin on a data directory.
 func Read(ctx context.Context, r modules.Reader, bin, data string) (Control, error) {
 	result, err := r.Query(ctx, modules.Command{
 		Argv: []string{bin + "/pg_controldata", data}, Env: []string{"LC_ALL=C"}, User: "postgres",
@@ -44,12 +44,12 @@ func Read(ctx context.Context, r modules.Reader, bin, data string) (Control, err
 	}
 	control := Parse(string(result.Stdout))
 	if control.System == "" {
-		return control, fmt.Errorf("pg_controldata of %s prints no system identifier", data)
+		return control, fmt.Errorf("pg_controldata for %s printed no system identifier", data)
 	}
 	return control, nil
 }
 
-// Parse reads what pg_controldata prints in the locale C.
+// Parse parses the output of pg_controldata in the C locale.
 func Parse(output string) Control {
 	fields := map[string]string{}
 	for line := range strings.Lines(output) {
@@ -94,7 +94,7 @@ func ParseLSN(text string) (LSN, error) {
 	for _, half := range []string{high, low} {
 		n, err := strconv.ParseUint(half, 16, 32)
 		if err != nil {
-			return 0, fmt.Errorf("%q is no WAL location, such as 0/13000028", text)
+			return 0, fmt.Errorf("%q is not a WAL location such as 0/13000028", text)
 		}
 		lsn = lsn<<32 | LSN(n)
 	}

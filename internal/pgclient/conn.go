@@ -1,5 +1,5 @@
-// Package pgclient connects to PostgreSQL with pgconn, by libpq's rules for TLS and passwords. It is for callers that
-// need column types and command tags, or that run where there is no psql.
+// Package pgclient connects to PostgreSQL with pgconn, following libpq's rules for TLS and passwords. It is for callers
+// that need column types and command tags, or that run on machines without psql.
 package pgclient
 
 import (
@@ -12,15 +12,15 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
-// Callers add to these errors what their users can do.
+// Callers wrap these errors with advice for their users.
 var (
-	ErrNoPassword = errors.New("the server asks for a password")
+	ErrNoPassword = errors.New("the server requires a password")
 	ErrNoCA       = errors.New("no certificate can be read")
-	ErrNoTLS      = errors.New("the server does not speak TLS")
+	ErrNoTLS      = errors.New("the server does not support TLS")
 	ErrCopy       = errors.New("COPY cannot use STDIN or STDOUT here")
 )
 
-// maxReply bounds what a query returns, in bytes.
+// maxReply limits the size of a query result, in bytes.
 const maxReply = 16 << 20
 
 // Conn is a session. It uses the simple query protocol.
@@ -32,28 +32,28 @@ type Column struct {
 	Type int // an OID
 }
 
-// Reply is what the last statement of a query has returned.
+// Reply is the result of the last statement of a query.
 type Reply struct {
 	Tag     string
 	Columns []Column
 	Rows    [][]*string // nil is NULL
 }
 
-// Query runs SQL. After an error the session is of no more use.
+// Query runs SQL. After an error, the session is no longer usable.
 func (c *Conn) Query(ctx context.Context, sql string) (Reply, error) {
 	if strings.Contains(sql, "\x00") {
-		return Reply{}, errors.New("SQL cannot have a null byte in it")
+		return Reply{}, errors.New("SQL cannot contain a null byte")
 	}
-	// pgconn's Exec would wait for ever at a COPY FROM STDIN.
+	// pgconn's Exec would block forever on COPY FROM STDIN.
 	c.conn.Frontend().SendQuery(&pgproto3.Query{String: sql})
 	if err := c.flush(ctx); err != nil {
-		return Reply{}, describe(err)
+		return Reply{}, describeError(err)
 	}
 	var last, next Reply
 	for size := 0; size <= maxReply; {
 		message, err := c.conn.ReceiveMessage(ctx)
 		if err != nil {
-			return last, describe(err)
+			return last, describeError(err)
 		}
 		switch m := message.(type) {
 		case *pgproto3.RowDescription:
@@ -63,7 +63,7 @@ func (c *Conn) Query(ctx context.Context, sql string) (Reply, error) {
 		case *pgproto3.CommandComplete:
 			last, next = Reply{string(m.CommandTag), next.Columns, next.Rows}, Reply{}
 		case *pgproto3.ErrorResponse:
-			return last, describe(pgconn.ErrorResponseToPgError(m))
+			return last, describeError(pgconn.ErrorResponseToPgError(m))
 		case *pgproto3.CopyInResponse, *pgproto3.CopyOutResponse:
 			return last, ErrCopy
 		case *pgproto3.ReadyForQuery:
@@ -73,7 +73,7 @@ func (c *Conn) Query(ctx context.Context, sql string) (Reply, error) {
 	return last, errors.New("the query returns more than 16 MiB: select less")
 }
 
-// flush ends with ctx even if the server reads nothing.
+// flush returns when ctx ends, even if the server is not reading.
 func (c *Conn) flush(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() { _ = c.conn.Conn().Close() })()
 	return c.conn.Frontend().Flush()
@@ -87,7 +87,8 @@ func columnsOf(m *pgproto3.RowDescription) []Column {
 	return columns
 }
 
-// addRow returns the size of the row. The row has a value for each column, whatever the server has sent.
+// addRow appends a row and returns its size. The row always has one value per column, regardless of how many the server
+// sent.
 func (r *Reply) addRow(m *pgproto3.DataRow) (size int) {
 	row := make([]*string, len(r.Columns))
 	for i, value := range m.Values[:min(len(row), len(m.Values))] {
@@ -100,8 +101,8 @@ func (r *Reply) addRow(m *pgproto3.DataRow) (size int) {
 	return size + 2 + 4*len(row)
 }
 
-// describe returns an error as psql would print it, without pgconn's wrapping.
-func describe(err error) error {
+// describeError formats an error as psql would, without pgconn's wrapping.
+func describeError(err error) error {
 	if reported, is := errors.AsType[*pgconn.PgError](err); is {
 		text := reported.Message
 		if reported.Detail != "" {

@@ -15,15 +15,15 @@ import (
 	"github.com/xdg-go/stringprep"
 )
 
-// closeTimeout bounds the cancel request and the goodbye at the end of a session.
+// closeTimeout limits the cancel request and the Terminate message at the end of a session.
 const closeTimeout = 5 * time.Second
 
-// Login says where and as whom to connect. Neither the environment nor the home directory of the process adds to it.
+// Login holds connection parameters. The process's environment and home directory are ignored.
 type Login struct {
 	Host                     string // or the directory of a socket
 	Port                     int
 	Database, User, Password string
-	SSLMode                  string // as in libpq, but allow is prefer
+	SSLMode                  string // as in libpq, except that allow is treated as prefer
 	CA                       []byte // certificates in PEM; nil if there is no such file
 	Dial                     func(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -40,16 +40,16 @@ func (l *Login) Session(ctx context.Context, work func(*Conn) error) error {
 	if ctx.Err() != nil {
 		_ = conn.CancelRequest(closing) // the server also ends the statement when it next writes
 	}
-	_ = conn.Close(closing) // the outcome is that of work
+	_ = conn.Close(closing) // only the result of work matters
 	return err
 }
 
-// connect tries TLS first, and then without if the mode allows that: pg_hba.conf may have hostnossl.
+// connect tries TLS first, then plain text if the mode allows it, because pg_hba.conf may use hostnossl.
 func (l *Login) connect(ctx context.Context) (*pgconn.PgConn, error) {
 	if l.Port < 1 || l.Port > math.MaxUint16 {
 		return nil, fmt.Errorf("%d is not a port", l.Port)
 	}
-	config, err := l.config()
+	config, err := l.buildConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -71,15 +71,15 @@ func (l *Login) connect(ctx context.Context) (*pgconn.PgConn, error) {
 	return nil, fmt.Errorf("%w; without TLS: %w", err, plain)
 }
 
-// authenticate gives SCRAM the password after SASLprep, and other methods the password as it is. pgconn takes one
-// password for all methods, and normalizes it by other rules than PostgreSQL.
+// authenticate uses the SASLprep-normalized password for SCRAM and the raw password for other methods. pgconn accepts
+// only one password for all methods and normalizes it differently from PostgreSQL.
 func (l *Login) authenticate(ctx context.Context, base *pgconn.Config, encrypted *tls.Config) (*pgconn.PgConn, error) {
 	attempt := func(password, methods string) (*pgconn.PgConn, error) {
 		config := base.Copy()
 		config.TLSConfig, config.Password, config.RequireAuth = encrypted, password, methods
 		conn, err := pgconn.ConnectConfig(ctx, config)
 		if err != nil {
-			return nil, describeLogin(err)
+			return nil, describeLoginError(err)
 		}
 		return conn, nil
 	}
@@ -90,7 +90,7 @@ func (l *Login) authenticate(ctx context.Context, base *pgconn.Config, encrypted
 		}
 		return conn, err
 	}
-	if prepared := prepare(l.Password); prepared != l.Password {
+	if prepared := saslPrep(l.Password); prepared != l.Password {
 		if conn, err := attempt(prepared, "none,scram-sha-256"); !errors.Is(err, errOtherMethod) {
 			return conn, err
 		}
@@ -98,8 +98,9 @@ func (l *Login) authenticate(ctx context.Context, base *pgconn.Config, encrypted
 	return attempt(l.Password, "none,password,md5,scram-sha-256")
 }
 
-// prepare returns a password after SASLprep. Like PostgreSQL, it leaves one as it is that SASLprep prohibits.
-func prepare(password string) string {
+// saslPrep returns the SASLprep-normalized password. Like PostgreSQL, it returns the password unchanged if SASLprep
+// prohibits it.
+func saslPrep(password string) string {
 	prepared, err := stringprep.SASLprep.Prepare(password)
 	if err != nil {
 		return password
@@ -108,15 +109,15 @@ func prepare(password string) string {
 }
 
 var errOtherMethod = errors.New(
-	"pg_hba.conf asks for a method other than peer, trust, password, md5 and scram-sha-256")
+	"pg_hba.conf requires a method other than peer, trust, password, md5 and scram-sha-256")
 
-// dialError is a failure before the server has answered.
+// dialError is a failure to open the connection.
 type dialError struct{ error }
 
 func (e dialError) Unwrap() error { return e.error }
 
-// describeLogin goes by the text where pgconn exports no error.
-func describeLogin(err error) error {
+// describeLoginError classifies a login error. It matches the message where pgconn exports no error type.
+func describeLoginError(err error) error {
 	if failed, is := errors.AsType[dialError](err); is {
 		return failed
 	}
@@ -129,10 +130,10 @@ func describeLogin(err error) error {
 	case strings.Contains(text, "server refused TLS connection"):
 		return ErrNoTLS
 	}
-	return describe(err)
+	return describeError(err)
 }
 
-func (l *Login) config() (*pgconn.Config, error) {
+func (l *Login) buildConfig() (*pgconn.Config, error) {
 	config, err := neutralConfig()
 	if err != nil {
 		return nil, err
@@ -151,17 +152,17 @@ func (l *Login) config() (*pgconn.Config, error) {
 	return config, nil
 }
 
-// neutral overrides each PG* variable and default file that pgconn would read.
-const neutral = `host=localhost port=5432 user=none password=none connect_timeout=0 sslmode=disable sslrootcert=''
+// neutralDSN overrides every PG* variable and default file that pgconn would read.
+const neutralDSN = `host=localhost port=5432 user=none password=none connect_timeout=0 sslmode=disable sslrootcert=''
 sslcert='' sslkey='' sslcertmode=disable sslnegotiation=postgres target_session_attrs=any channel_binding=prefer
 require_auth='' min_protocol_version=3.0 max_protocol_version=3.0`
 
-// neutralConfig returns a configuration without anything of the environment. Only ParseConfig can make one.
+// neutralConfig returns a configuration that ignores the environment. pgconn requires it to come from ParseConfig.
 func neutralConfig() (*pgconn.Config, error) {
 	if os.Getenv("PGSERVICE") == "" {
-		return pgconn.ParseConfig(neutral)
+		return pgconn.ParseConfig(neutralDSN)
 	}
-	// Nothing but another service overrides that variable.
+	// PGSERVICE can be overridden only by naming another service.
 	file, err := os.CreateTemp("", "pgrun-service")
 	if err != nil {
 		return nil, fmt.Errorf("override PGSERVICE: %w", err)
@@ -172,5 +173,5 @@ func neutralConfig() (*pgconn.Config, error) {
 		return nil, fmt.Errorf("override PGSERVICE: %w", err)
 	}
 	quoted := strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(file.Name())
-	return pgconn.ParseConfig(neutral + " service=empty servicefile='" + quoted + "'")
+	return pgconn.ParseConfig(neutralDSN + " service=empty servicefile='" + quoted + "'")
 }

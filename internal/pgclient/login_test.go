@@ -25,8 +25,8 @@ import (
 	"github.com/pgrun/pgrun/internal/pgclient/pgtest"
 )
 
-// serve returns a login whose dialer reaches the server, whatever its host is.
-func serve(t *testing.T, s pgtest.Server) Login {
+// startServer returns a login whose dialer always connects to the test server, regardless of the host.
+func startServer(t *testing.T, s pgtest.Server) Login {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -43,14 +43,14 @@ func serve(t *testing.T, s pgtest.Server) Login {
 	return Login{Host: "db.test", Port: 5432, User: "app", Database: "shop", SSLMode: "prefer", Dial: dial}
 }
 
-func query(ctx context.Context, l Login, sql string) error {
+func runQuery(ctx context.Context, l Login, sql string) error {
 	return l.Session(ctx, func(c *Conn) error {
 		_, err := c.Query(ctx, sql)
 		return err
 	})
 }
 
-// wantError wants no error if the text is empty.
+// wantError expects no error if text is empty.
 func wantError(t *testing.T, name string, err error, text string) {
 	t.Helper()
 	if err == nil {
@@ -99,9 +99,9 @@ func TestHostIsVerifiedAsByLibpq(t *testing.T) {
 		{"192.0.2.2", "192.0.2.2", nil, address, "not for 192.0.2.2"},
 	} {
 		config, ca := selfSigned(t, c.common, c.names, c.addresses...)
-		l := serve(t, pgtest.Server{TLS: config})
+		l := startServer(t, pgtest.Server{TLS: config})
 		l.Host, l.SSLMode, l.CA = c.host, "verify-full", ca
-		wantError(t, c.host+" and "+c.common, query(t.Context(), l, "SELECT"), c.want)
+		wantError(t, c.host+" and "+c.common, runQuery(t.Context(), l, "SELECT"), c.want)
 	}
 }
 
@@ -134,14 +134,14 @@ func TestSSLModes(t *testing.T) {
 		"verify-ca, another CA": {only(false), "verify-ca", "unknown authority", foreign},
 		"verify-ca, no CA":      {only(true), "verify-ca", ErrNoCA.Error(), nil},
 	} {
-		l := serve(t, c.server)
+		l := startServer(t, c.server)
 		l.SSLMode, l.CA = c.mode, c.ca
-		wantError(t, name, query(t.Context(), l, "SELECT"), c.want)
+		wantError(t, name, runQuery(t.Context(), l, "SELECT"), c.want)
 	}
 }
 
-// scram is the server's part of RFC 5802, for a password that is normalized already.
-func scram(password string) func(pgtest.Session) string {
+// scramServer implements the server side of RFC 5802 for an already normalized password.
+func scramServer(password string) func(pgtest.Session) string {
 	sign := func(key []byte, text string) []byte {
 		mac := hmac.New(sha256.New, key)
 		mac.Write([]byte(text))
@@ -187,18 +187,18 @@ func TestPasswords(t *testing.T) {
 		server         func(pgtest.Session) string
 		password, want string
 	}{
-		"SCRAM":                     {scram("secret"), "secret", ""},
-		"SCRAM, wrong":              {scram("secret"), "other", "password authentication failed"},
-		"SCRAM, none":               {scram("secret"), "", ErrNoPassword.Error()},
-		"SCRAM, a ligature":         {scram("fine IX"), "\ufb01ne\u00a0\u2168", ""},
-		"SCRAM, a soft hyphen":      {scram("ab"), "a\u00adb", ""},
-		"SCRAM, prohibited":         {scram("\ufb01\a"), "\ufb01\a", ""},
+		"SCRAM":                     {scramServer("secret"), "secret", ""},
+		"SCRAM, wrong":              {scramServer("secret"), "other", "password authentication failed"},
+		"SCRAM, none":               {scramServer("secret"), "", ErrNoPassword.Error()},
+		"SCRAM, a ligature":         {scramServer("fine IX"), "\ufb01ne\u00a0\u2168", ""},
+		"SCRAM, a soft hyphen":      {scramServer("ab"), "a\u00adb", ""},
+		"SCRAM, prohibited":         {scramServer("\ufb01\a"), "\ufb01\a", ""},
 		"clear text is not changed": {pgtest.Password("\ufb01ne"), "\ufb01ne", ""},
 		"clear text, none":          {pgtest.Password("secret"), "", ErrNoPassword.Error()},
 	} {
-		l := serve(t, pgtest.Server{Authenticate: c.server})
+		l := startServer(t, pgtest.Server{Authenticate: c.server})
 		l.Password = c.password
-		wantError(t, name, query(t.Context(), l, "SELECT"), c.want)
+		wantError(t, name, runQuery(t.Context(), l, "SELECT"), c.want)
 	}
 }
 
@@ -209,11 +209,11 @@ MINPROTOCOLVERSION MAXPROTOCOLVERSION CHANNELBINDING REQUIREAUTH`) {
 		t.Setenv("PG"+name, "stray,stray")
 	}
 	got := make(chan map[string]string, 1)
-	l := serve(t, pgtest.Server{Authenticate: func(s pgtest.Session) string {
+	l := startServer(t, pgtest.Server{Authenticate: func(s pgtest.Session) string {
 		got <- s.Parameters
 		return ""
 	}})
-	if err := query(t.Context(), l, "SELECT"); err != nil {
+	if err := runQuery(t.Context(), l, "SELECT"); err != nil {
 		t.Fatal(err)
 	}
 	want := map[string]string{"user": "app", "database": "shop", "client_encoding": "UTF8", "DateStyle": "ISO"}
@@ -230,20 +230,20 @@ func TestRepliesThatEndAQuery(t *testing.T) {
 		ErrCopy.Error():             {&pgproto3.CopyInResponse{}},
 		"no\nHINT:  why":            pgtest.Failure("no", "why"),
 	} {
-		l := serve(t, pgtest.Server{Answer: func(string, string) pgtest.Reply { return reply }})
-		wantError(t, want, query(t.Context(), l, "SELECT"), want)
+		l := startServer(t, pgtest.Server{Answer: func(string, string) pgtest.Reply { return reply }})
+		wantError(t, want, runQuery(t.Context(), l, "SELECT"), want)
 	}
 }
 
 func TestStatementIsCancelled(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	cancelled := make(chan bool, 2)
-	l := serve(t, pgtest.Server{Cancel: func() { cancelled <- true }, Answer: func(string, string) pgtest.Reply {
+	l := startServer(t, pgtest.Server{Cancel: func() { cancelled <- true }, Answer: func(string, string) pgtest.Reply {
 		interrupt()
 		<-t.Context().Done()
 		return nil
 	}})
-	if err := query(ctx, l, "SELECT"); !errors.Is(err, context.Canceled) {
+	if err := runQuery(ctx, l, "SELECT"); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 	if len(cancelled) == 0 {

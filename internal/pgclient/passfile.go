@@ -13,8 +13,8 @@ var (
 	escaped      = regexp.MustCompile(`\\(.)`)
 )
 
-// StoredPassword returns the password that the text of a ~/.pgpass has for the login. pgconn's own reader
-// cuts spaces off the end of a password.
+// StoredPassword returns the login's password from the content of a ~/.pgpass file. It does not use pgconn's parser,
+// which trims trailing spaces from passwords.
 func (l *Login) StoredPassword(text string) string {
 	wanted := []string{l.Host, strconv.Itoa(l.Port), l.Database, l.User}
 	if path.IsAbs(l.Host) {

@@ -10,22 +10,22 @@ import (
 	"strings"
 )
 
-// certificateError says why the server's certificate is not trusted.
+// certificateError means that the server's certificate is not trusted.
 type certificateError struct{ error }
 
 func (e certificateError) Unwrap() error { return e.error }
 
 func (l *Login) requiresTLS() bool { return l.SSLMode != "allow" && l.SSLMode != "prefer" }
 
-// tlsConfig returns nil where TLS is not used.
+// tlsConfig returns nil if TLS is not used.
 func (l *Login) tlsConfig() *tls.Config {
 	if path.IsAbs(l.Host) || l.SSLMode == "disable" {
 		return nil
 	}
-	config := &tls.Config{ServerName: l.Host, InsecureSkipVerify: true} // VerifyConnection does it as libpq does
+	config := &tls.Config{ServerName: l.Host, InsecureSkipVerify: true} // VerifyConnection below applies libpq's rules
 	if strings.HasPrefix(l.SSLMode, "verify") || l.SSLMode == "require" && l.CA != nil {
 		config.VerifyConnection = func(state tls.ConnectionState) error {
-			if err := l.verify(state.PeerCertificates); err != nil {
+			if err := l.verifyChain(state.PeerCertificates); err != nil {
 				return certificateError{err}
 			}
 			return nil
@@ -34,7 +34,7 @@ func (l *Login) tlsConfig() *tls.Config {
 	return config
 }
 
-func (l *Login) verify(chain []*x509.Certificate) error {
+func (l *Login) verifyChain(chain []*x509.Certificate) error {
 	options := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}
 	if !options.Roots.AppendCertsFromPEM(l.CA) {
 		return ErrNoCA
@@ -51,8 +51,8 @@ func (l *Login) verify(chain []*x509.Certificate) error {
 	return verifyHost(chain[0], l.Host)
 }
 
-// verifyHost follows libpq: the Common Name counts if no alternative name is of the host's kind (name or address),
-// and an address may be written as a name.
+// verifyHost follows libpq's rules. The Common Name is used only if there is no subject alternative name of the host's
+// type (DNS name or IP address). An IP address may also appear as a DNS name.
 func verifyHost(certificate *x509.Certificate, host string) error {
 	names, alternatives := slices.Clone(certificate.DNSNames), len(certificate.DNSNames)
 	if net.ParseIP(host) != nil {

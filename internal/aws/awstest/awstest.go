@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// Serve has a handler answer all calls of this test, those for instance metadata too, and returns its
-// address. The test gets credentials, a region and a cache folder of its own, and none of the user's.
+// Serve routes all AWS calls of this test to handler, including those for instance metadata, and returns the server's
+// address. The test gets its own credentials, region and cache directory instead of the user's.
 func Serve(t *testing.T, handler http.Handler) string {
 	t.Helper()
 	server := httptest.NewServer(handler)
@@ -27,12 +27,12 @@ func Serve(t *testing.T, handler http.Handler) string {
 	return server.URL
 }
 
-// Environment returns the variables with which a process asks nobody but the server at an address.
-func Environment(address, folder string) []string {
+// Environment returns the variables that make a process send all AWS calls to the server at address.
+func Environment(address, dir string) []string {
 	return []string{
 		"AWS_ENDPOINT_URL=" + address, "AWS_EC2_METADATA_SERVICE_ENDPOINT=" + address,
 		"AWS_ACCESS_KEY_ID=testing", "AWS_SECRET_ACCESS_KEY=testing", "AWS_REGION=eu-west-1",
-		"AWS_CONFIG_FILE=" + folder + "/config", "AWS_SHARED_CREDENTIALS_FILE=" + folder + "/credentials",
-		"XDG_CACHE_HOME=" + folder,
+		"AWS_CONFIG_FILE=" + dir + "/config", "AWS_SHARED_CREDENTIALS_FILE=" + dir + "/credentials",
+		"XDG_CACHE_HOME=" + dir,
 	}
 }

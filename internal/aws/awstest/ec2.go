@@ -15,36 +15,36 @@ import (
 	"time"
 )
 
-// Account owns the instances of EC2.
+// Account is the ID of the account that owns the instances.
 const Account = "123456789012"
 
-// Instance is an instance of EC2.
+// Instance is a fake EC2 instance.
 type Instance struct {
 	ID       string
 	Region   string    // default: eu-west-1
 	State    string    // default: running
-	Address  string    // private; not told once it is terminated
-	Launched time.Time // default: when it is first put
+	Address  string    // private address; omitted once the instance is terminated
+	Launched time.Time // default: the time of the first Put
 	Tags     map[string]string
 	XML      string // further fields
 }
 
-// Fault is how EC2 fails.
+// Fault describes a simulated EC2 failure.
 type Fault struct {
-	Region string // "": in all
+	Region string // "": all regions
 	ByID   bool   // only calls that name an instance
 	Times  int    // 0: until the next Fail
-	Hang   bool   // no answer comes
+	Hang   bool   // never respond
 	Status int
 	Code   string
 }
 
-// EC2 answers DescribeInstances and DescribeRegions, and the token and identity document of IMDSv2. The
-// zero value has no instances. Pass it to Serve; its methods may be called while it serves.
+// EC2 serves DescribeInstances, DescribeRegions, and the IMDSv2 token and identity document. The zero value has no
+// instances. Pass it to Serve; its methods may be called while it is serving.
 type EC2 struct {
-	// Paged gives each instance a page of its own, after an empty one.
+	// Paged returns each instance on its own page, preceded by an empty page.
 	Paged bool
-	// Tacit answers for an unknown ID with an empty list, in place of an error.
+	// Tacit returns an empty list instead of an error for an unknown ID.
 	Tacit bool
 
 	mu        sync.Mutex
@@ -60,7 +60,7 @@ func (e *EC2) Put(instances ...Instance) {
 	defer e.mu.Unlock()
 	for _, i := range instances {
 		i.Region, i.State, i.Tags = cmp.Or(i.Region, "eu-west-1"), cmp.Or(i.State, "running"), maps.Clone(i.Tags)
-		at := e.index(i.ID)
+		at := e.indexOf(i.ID)
 		if at < 0 {
 			at, e.instances = len(e.instances), append(e.instances, Instance{Launched: time.Now()})
 		}
@@ -69,17 +69,17 @@ func (e *EC2) Put(instances ...Instance) {
 	}
 }
 
-// Change changes the instance of an ID.
+// Change modifies the instance with the given ID.
 func (e *EC2) Change(id string, change func(*Instance)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	change(&e.instances[e.index(id)])
+	change(&e.instances[e.indexOf(id)])
 }
 
 // SetState sets the state of an instance.
 func (e *EC2) SetState(id, state string) { e.Change(id, func(i *Instance) { i.State = state }) }
 
-// Purge forgets an instance, as EC2 does an hour after its end.
+// Purge removes an instance, as EC2 does an hour after termination.
 func (e *EC2) Purge(id string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -93,50 +93,50 @@ func (e *EC2) RunOn(id string) {
 	e.self = id
 }
 
-// Fail sets how calls of EC2 fail from now on. The zero value ends that.
+// Fail makes later EC2 calls fail as described by f. The zero value clears the fault.
 func (e *EC2) Fail(f Fault) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.fault = f
 }
 
-// Calls returns the forms of all calls of EC2 so far.
+// Calls returns the form parameters of all EC2 calls so far.
 func (e *EC2) Calls() []url.Values {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return slices.Clone(e.calls)
 }
 
-func (e *EC2) index(id string) int {
+func (e *EC2) indexOf(id string) int {
 	return slices.IndexFunc(e.instances, func(i Instance) bool { return i.ID == id })
 }
 
 func (e *EC2) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if strings.HasPrefix(r.URL.Path, "/latest/") {
-		e.metadata(w, r)
+		e.serveMetadata(w, r)
 		return
 	}
 	scope := strings.Split(r.Header.Get("Authorization"), "/") // key/day/region/service/...
 	if r.ParseForm() != nil || len(scope) < 4 {
-		refuse(w, http.StatusUnauthorized, "AuthFailure")
+		writeError(w, http.StatusUnauthorized, "AuthFailure")
 		return
 	}
-	switch fault := e.note(scope[2], r.Form); {
+	switch fault := e.recordCall(scope[2], r.Form); {
 	case fault.Hang:
 		<-r.Context().Done()
 	case fault.Status != 0:
-		refuse(w, fault.Status, fault.Code)
+		writeError(w, fault.Status, fault.Code)
 	case r.Form.Get("Action") == "DescribeRegions":
-		e.regions(w)
+		e.serveRegions(w)
 	case r.Form.Get("Action") == "DescribeInstances":
-		e.describe(w, scope[2], r.Form)
+		e.serveInstances(w, scope[2], r.Form)
 	default:
-		refuse(w, http.StatusBadRequest, "InvalidAction")
+		writeError(w, http.StatusBadRequest, "InvalidAction")
 	}
 }
 
-// note records a call, and returns how it fails.
-func (e *EC2) note(region string, form url.Values) Fault {
+// recordCall records a call and returns the fault that applies to it.
+func (e *EC2) recordCall(region string, form url.Values) Fault {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.calls = append(e.calls, form)
@@ -150,16 +150,16 @@ func (e *EC2) note(region string, form url.Values) Fault {
 	return fault
 }
 
-func refuse(w http.ResponseWriter, status int, code string) {
+func writeError(w http.ResponseWriter, status int, code string) {
 	w.WriteHeader(status)
 	fmt.Fprintf(w, "<Response><Errors><Error><Code>%s</Code><Message>refused</Message></Error></Errors></Response>", code)
 }
 
-func (e *EC2) metadata(w http.ResponseWriter, r *http.Request) {
+func (e *EC2) serveMetadata(w http.ResponseWriter, r *http.Request) {
 	const token, lifetime = "token", "X-Aws-Ec2-Metadata-Token-Ttl-Seconds"
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	switch at := e.index(e.self); {
+	switch at := e.indexOf(e.self); {
 	case r.Method == http.MethodPut && r.URL.Path == "/latest/api/token":
 		w.Header().Set(lifetime, r.Header.Get(lifetime))
 		fmt.Fprint(w, token)
@@ -173,8 +173,8 @@ func (e *EC2) metadata(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// regions lists those that have instances.
-func (e *EC2) regions(w http.ResponseWriter) {
+// serveRegions lists the regions that have instances.
+func (e *EC2) serveRegions(w http.ResponseWriter) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	regions := map[string]bool{}
@@ -185,18 +185,18 @@ func (e *EC2) regions(w http.ResponseWriter) {
 		strings.Join(slices.Sorted(maps.Keys(regions)), ""))
 }
 
-func (e *EC2) describe(w http.ResponseWriter, region string, form url.Values) {
+func (e *EC2) serveInstances(w http.ResponseWriter, region string, form url.Values) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	var items []string
 	id := form.Get("InstanceId.1")
 	for _, i := range e.instances {
-		if i.Region == region && cmp.Or(id, i.ID) == i.ID && i.passes(form) {
-			items = append(items, i.reservation())
+		if i.Region == region && cmp.Or(id, i.ID) == i.ID && i.matchesFilters(form) {
+			items = append(items, i.reservationXML())
 		}
 	}
 	if id != "" && len(items) == 0 && !e.Tacit {
-		refuse(w, http.StatusBadRequest, "InvalidInstanceID.NotFound")
+		writeError(w, http.StatusBadRequest, "InvalidInstanceID.NotFound")
 		return
 	}
 	next := ""
@@ -211,8 +211,8 @@ func (e *EC2) describe(w http.ResponseWriter, region string, form url.Values) {
 		"<reservationSet>%s</reservationSet>%s</DescribeInstancesResponse>", strings.Join(items, ""), next)
 }
 
-// passes knows the filters tag:KEY, instance-id and instance-state-name.
-func (i Instance) passes(form url.Values) bool {
+// matchesFilters supports the filters tag:KEY, instance-id and instance-state-name.
+func (i Instance) matchesFilters(form url.Values) bool {
 	has := map[string]string{"instance-id": i.ID, "instance-state-name": i.State}
 	for key, value := range i.Tags {
 		has["tag:"+key] = value
@@ -231,7 +231,7 @@ func (i Instance) passes(form url.Values) bool {
 	return true
 }
 
-func (i Instance) reservation() string {
+func (i Instance) reservationXML() string {
 	fields := i.XML
 	if i.Address != "" && i.State != "terminated" {
 		fields += fmt.Sprintf("<privateIpAddress>%s</privateIpAddress><privateDnsName>ip-%s.%s.compute.internal"+

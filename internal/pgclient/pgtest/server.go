@@ -1,4 +1,4 @@
-// Package pgtest stands in for PostgreSQL in unit tests.
+// Package pgtest is a fake PostgreSQL server for unit tests.
 package pgtest
 
 import (
@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
-// Reply is the messages that answer a query.
+// Reply is the sequence of messages sent in response to a query.
 type Reply = []pgproto3.BackendMessage
 
 // Value is a reply of one row, whose column n has the type integer.
@@ -36,10 +36,10 @@ type Session struct {
 	Encrypted  bool
 }
 
-// Server answers sessions.
+// Server is a fake PostgreSQL server.
 type Server struct {
 	TLS *tls.Config // nil for a server without TLS
-	// Authenticate returns why the client is refused, or "". Without it all are let in.
+	// Authenticate returns the reason for rejecting a client, or "". If it is nil, all clients are accepted.
 	Authenticate func(Session) string
 	Answer       func(database, sql string) Reply
 	Cancel       func() // called for each cancel request
@@ -49,7 +49,7 @@ type Server struct {
 func Password(password string) func(Session) string {
 	return func(s Session) string {
 		s.Send(&pgproto3.AuthenticationCleartextPassword{})
-		_ = s.Flush() // Receive fails too
+		_ = s.Flush() // on failure, Receive fails too
 		message, _ := s.Receive()
 		if given, is := message.(*pgproto3.PasswordMessage); !is || given.Password != password {
 			return "password authentication failed"
@@ -58,7 +58,7 @@ func Password(password string) func(Session) string {
 	}
 }
 
-// Serve answers until the listener is closed.
+// Serve accepts connections until the listener is closed.
 func (s Server) Serve(listener net.Listener) {
 	for {
 		conn, err := listener.Accept()
@@ -67,33 +67,33 @@ func (s Server) Serve(listener net.Listener) {
 		}
 		go func() {
 			defer conn.Close()
-			s.start(conn, false)
+			s.handleStartup(conn, false)
 		}()
 	}
 }
 
-func (s Server) start(conn net.Conn, encrypted bool) {
+func (s Server) handleStartup(conn net.Conn, encrypted bool) {
 	backend := pgproto3.NewBackend(conn, conn)
 	message, _ := backend.ReceiveStartupMessage() // an error ends the session
 	switch m := message.(type) {
 	case *pgproto3.SSLRequest:
 		if s.TLS == nil {
 			_, _ = io.WriteString(conn, "N")
-			s.start(conn, false)
+			s.handleStartup(conn, false)
 			return
 		}
 		_, _ = io.WriteString(conn, "S")
-		s.start(tls.Server(conn, s.TLS), true)
+		s.handleStartup(tls.Server(conn, s.TLS), true)
 	case *pgproto3.CancelRequest:
 		if s.Cancel != nil {
 			s.Cancel()
 		}
 	case *pgproto3.StartupMessage:
-		s.run(Session{backend, m.Parameters, encrypted})
+		s.serveSession(Session{backend, m.Parameters, encrypted})
 	}
 }
 
-func (s Server) run(session Session) {
+func (s Server) serveSession(session Session) {
 	if s.Authenticate != nil {
 		if why := s.Authenticate(session); why != "" {
 			session.Send(&pgproto3.ErrorResponse{Severity: "FATAL", Message: why})
@@ -105,7 +105,7 @@ func (s Server) run(session Session) {
 	session.Send(&pgproto3.BackendKeyData{ProcessID: 1, SecretKey: []byte("1234")})
 	for {
 		session.Send(&pgproto3.ReadyForQuery{TxStatus: 'I'})
-		_ = session.Flush() // Receive fails too
+		_ = session.Flush() // on failure, Receive fails too
 		message, _ := session.Receive()
 		query, is := message.(*pgproto3.Query)
 		if !is {
