@@ -34,7 +34,8 @@ const small = `all:
     backup: {hosts: {backup1: {}}}
 `
 
-var bringsBack = regexp.MustCompile(`(?s)to bring a table back: ssh backup1 (.*) \| ssh db1 '(.*)'\n.*with its owner's password: ssh -t db1 (pg_restore .*? TABLE\.dump)`)
+var bringsBack = regexp.MustCompile(
+	`(?s)to recover a table: ssh backup1 (.*) \| ssh db1 '(.*)'\n.*with its owner's password: ssh -t db1 (pg_restore .*? TABLE\.dump)`)
 
 // TestCopyBeside brings a dropped table back as the run says. What was written since stays, and a backup can be tried meanwhile.
 func TestCopyBeside(t *testing.T) {

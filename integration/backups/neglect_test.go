@@ -16,7 +16,7 @@ func neglected(t *testing.T, c *harness.Cluster) {
 	harness.Exec(t, backup, "sh", "-ec", "systemctl stop pgrun-backup-diff.timer; cd /var/lib/pgbackrest; mkdir away; "+
 		"mv backup/production/2*F away")
 	r := harness.Run(t, "status", "-i", c.Inventory()).Want(t, harness.ExitRefused)
-	for _, fault := range []string{"has set archive_command by ALTER SYSTEM", "pgrun-backup-diff.timer is stopped",
+	for _, fault := range []string{"archive_command was set with ALTER SYSTEM", "pgrun-backup-diff.timer is stopped",
 		"F are gone from"} {
 		r.WantOutput(t, fault)
 	}

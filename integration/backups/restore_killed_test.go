@@ -81,7 +81,7 @@ func checkOtherRunsRefused(t *testing.T, c *harness.Cluster, p procedure) {
 		args = append([]string{args[0], "-i", c.Inventory()}, args[1:]...)
 		harness.Run(t, args...).Want(t, harness.ExitRefused).WantOutput(t, "run "+p.playbook+" again")
 	}
-	harness.Run(t, "status", "-i", c.Inventory()).WantOutput(t, p.name+" is open at its step")
+	harness.Run(t, "status", "-i", c.Inventory()).WantOutput(t, p.name+" is in progress at step")
 }
 
 // resumeFormerRestores gives up one restore and continues another, of which etcd has only what a former release wrote.
@@ -128,7 +128,7 @@ func withBackups(t *testing.T, name string) *harness.Cluster {
 
 func killRestores(t *testing.T, c *harness.Cluster) {
 	// In the end the plan is gone: then the same command is another restore.
-	k := newKiller(c, restoreProcedure(), "it is over: plan in etcd ends", "it is over ends")
+	k := newKiller(c, restoreProcedure(), "close the procedure: plan in etcd ends", "close the procedure ends")
 	for _, x := range []struct {
 		table  string
 		target func(*testing.T, *harness.Cluster) []string
@@ -150,7 +150,7 @@ func killRestores(t *testing.T, c *harness.Cluster) {
 func killRollbacks(t *testing.T, c *harness.Cluster) {
 	undo := newKiller(c, restoreProcedure())
 	for i, at := range []string{
-		"copy of the backup", "members stop ends", "the restored data leads begins", "end of the recovery ends",
+		"copy of the backup", "members stop ends", "start the leader on the restored data begins", "end of the recovery ends",
 	} {
 		if !t.Run(at, func(t *testing.T) {
 			r := beginRestore(t, c, fmt.Sprintf("undone_%d", i+1), toTime)
@@ -181,7 +181,7 @@ func resumeAfterKilledRollback(t *testing.T, c *harness.Cluster) {
 		at   string
 		args []string
 	}{
-		{"the restored data leads begins", r.args},
+		{"start the leader on the restored data begins", r.args},
 		{"the first member starts ends", []string{"restore-undo.yml", "-i", c.Inventory()}},
 	} {
 		k := &harness.Killer{Hit: map[string]bool{}, Only: x.at}

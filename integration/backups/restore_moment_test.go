@@ -122,7 +122,7 @@ func restoreBeforeDrop(t *testing.T, c *harness.Cluster) {
 	checkRefusedWhileServing(t, c, restore).WantOutput(t, "would not work on "+replica.Name).WantOutput(t, stopwords)
 	harness.Exec(t, replica, "touch", stopwords)
 	done := harness.Run(t, restore...).Want(t, 0).WantOutput(t, "the database store is new").
-		WantOutput(t, "are disabled in the restored data: prices in app").WantOutput(t, "do not send again: prices in app")
+		WantOutput(t, "are disabled in the restored data: prices in app").WantOutput(t, "do not resend: prices in app")
 	t.Logf("measured: restored in %s", done.Took.Round(time.Second))
 	c.CheckHealthy(t)
 	for _, h := range c.Databases() {

@@ -63,7 +63,7 @@ func (s staging) run(t *testing.T, without, playbook string, args ...string) har
 }
 
 func (s staging) keepsTheBackupHost(t *testing.T) {
-	answers := "still answer (" + s.production.Address.String()
+	answers := "still respond (" + s.production.Address.String()
 	if changes := s.run(t, "", "site.yml").Want(t, harness.ExitRefused).WantOutput(t,
 		answers).Changes(); len(changes) > 0 {
 		t.Errorf("the refused run changed %q", changes)
@@ -76,7 +76,7 @@ func (s staging) keepsTheBackupHost(t *testing.T) {
 
 func (s staging) keepsTheBucket(t *testing.T) {
 	s.run(t, "backup1", "site.yml").Want(t, harness.ExitRefused).WantOutput(t, "backups of another cluster")
-	s.run(t, "backup1", "restore.yml").Want(t, harness.ExitRefused).WantOutput(t, "still answer")
+	s.run(t, "backup1", "restore.yml").Want(t, harness.ExitRefused).WantOutput(t, "still respond")
 
 	harness.Must(t, s.production.Iptables(t.Context(), "-I", "INPUT", "-s", s.machine.Address.String(), "-j", "DROP"))
 	harness.Exec(t, s.production, "systemd-run", "--unit=writes", "--uid=postgres", "sh", "-c",

@@ -35,7 +35,7 @@ func TestUndoAfterTheRestoredDataLed(t *testing.T) {
 	loseMemberForGood(t, c, leader)
 
 	undo := []string{"restore-undo.yml", "-i", c.Inventory()}
-	k := &harness.Killer{Hit: map[string]bool{}, Only: "what etcd has of the former data ends", MaxKills: 1}
+	k := &harness.Killer{Hit: map[string]bool{}, Only: "Patroni's state of the old data in etcd ends", MaxKills: 1}
 	k.RunUntilDone(t, c, undo...).Want(t, 0).WantOutput(t, "loses all that clients wrote")
 	next := c.Leader(t)
 	leadsWith(t, next, "former")
@@ -59,7 +59,7 @@ func TestUndoWithoutTheLeader(t *testing.T) {
 	undo := []string{"restore-undo.yml", "-i", c.Inventory()}
 
 	// Without the archive, only the replica that stopped first has the rows.
-	loseRestoringMember(t, c, leader, replicas[1], "streamed", "what etcd has of the former data ends")
+	loseRestoringMember(t, c, leader, replicas[1], "streamed", "Patroni's state of the old data in etcd ends")
 	harness.Exec(t, archive, "systemctl", "stop", "pgbackrest")
 	harness.Run(t, append(undo, "-e", "without=archive")...).Want(t, 0)
 	leadsWith(t, replicas[0], "streamed")
@@ -68,7 +68,7 @@ func TestUndoWithoutTheLeader(t *testing.T) {
 	harness.Run(t, "backup.yml", "-i", c.Inventory()).Want(t, 0)
 
 	// Only the archive has them.
-	loseRestoringMember(t, c, replicas[0], replicas[1], "archived", "the restored data leads begins")
+	loseRestoringMember(t, c, replicas[0], replicas[1], "archived", "start the leader on the restored data begins")
 	harness.Exec(t, archive, "systemctl", "stop", "pgbackrest")
 	harness.Run(t, undo...).Want(t, harness.ExitRefused).WantOutput(t, "without=archive")
 	harness.Exec(t, archive, "systemctl", "start", "pgbackrest")

@@ -45,7 +45,8 @@ func (c *troubled) fallBehind(t *testing.T) (lag, slot trouble) {
 	harness.SQL(t, c.primary, "CHECKPOINT") // a new slot begins at the last one
 	harness.SQL(t, c.primary, "SELECT pg_create_physical_replication_slot('forgotten', true)")
 	harness.SQL(t, c.replica, "SELECT pg_wal_replay_pause()")
-	lag = trouble{alert: "ReplicationLag", label: fmt.Sprintf("member=%q", c.replica.Name), stated: 5 * time.Minute, runbook: "ends by itself"}.
+	lag = trouble{alert: "ReplicationLag", label: fmt.Sprintf("member=%q", c.replica.Name), stated: 5 * time.Minute,
+		runbook: "catches up once the cause is gone"}.
 		by(func() { c.writeWAL(t, 8) })
 	slot = trouble{alert: "SlotRetainsWAL", label: `slot_name="forgotten"`, stated: 10 * time.Minute, runbook: dropForgotten}.
 		by(func() { c.writeWAL(t, 10) })
@@ -56,7 +57,8 @@ const dropForgotten = "SELECT pg_drop_replication_slot('forgotten')"
 
 // loseRepository cuts the power of a backup host while the leader has something to archive.
 func (c *troubled) loseRepository(t *testing.T) trouble {
-	return trouble{alert: "ArchiveFailing", label: instance(c.primary), stated: 5 * time.Minute, runbook: "See that the backup host runs"}.by(func() {
+	return trouble{alert: "ArchiveFailing", label: instance(c.primary), stated: 5 * time.Minute,
+		runbook: "Make sure that the backup host runs"}.by(func() {
 		harness.Must(t, c.Host("backup1").Kill(t.Context()))
 		c.writeWAL(t, 1)
 	})

@@ -45,7 +45,7 @@ func TestOneMonitorForTwoClusters(t *testing.T) {
 	mon.AwaitTargets(t, ordersTargets+stockTargets)
 	c.Site(t).WantUnchanged(t, len(c.Hosts)+1) // and the guest
 	c.Site(t, "-l", "orders").WantUnchanged(t, 3)
-	c.Site(t, "-l", "stock").WantUnchanged(t, 3).WantOutput(t, "the run leaves out mon1")
+	c.Site(t, "-l", "stock").WantUnchanged(t, 3).WantOutput(t, "the run excludes mon1")
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
 
 	checkMonitorConfined(t, c, mon)
@@ -110,7 +110,7 @@ func checkAlertForOneCluster(t *testing.T, c *harness.Cluster, mon monitor.Prome
 	awaitResults(t, mon, 90*time.Second, `ALERTS{alertname="NoLeader", alertstate="firing"}`, "stock")
 	awaitResults(t, mon, 10*time.Second, `count by (cluster) (ALERTS{alertstate="firing"})`, "stock")
 	harness.Run(t, "status", "-i", c.Inventory(), "--output", "text").Want(t, harness.ExitRefused).
-		WantOutput(t, "orders: well").WantOutput(t, "stock: not well").WantOutput(t, "NoLeader: stock has no leader")
+		WantOutput(t, "orders: healthy").WantOutput(t, "stock: unhealthy").WantOutput(t, "NoLeader: stock has no leader")
 	harness.Run(t, "status", "-i", c.Inventory(), "-l", "orders").Want(t, 0)
 }
 

@@ -52,7 +52,7 @@ UPDATE pg_database SET datcollate = 'sv_SE.UTF-8', datctype = 'sv_SE.UTF-8' WHER
 
 	machine := client.Machine{Container: a.old.Container(), Password: "app"}
 	app := client.Printed{Psql: fmt.Sprintf("psql postgresql://app@%s/app", db1.Address)}
-	a.switchOver(t, a.checkpoint(t)).Want(t, 2).WantMentions(t, `unique index "folded"`, "clients stay out")
+	a.switchOver(t, a.checkpoint(t)).Want(t, 2).WantMentions(t, `unique index "folded"`, "clients stay blocked")
 	if _, err := machine.Psql(t.Context(), app, "SELECT 1"); !strings.Contains(fmt.Sprint(err), "pg_hba.conf") {
 		t.Errorf("a client beside an index that is out of order: %v", err)
 	}

@@ -89,7 +89,7 @@ func (a adoption) writeInventory(t *testing.T) {
 	harness.Run(t, "init", inventory, "--from", fmt.Sprintf("postgresql://postgres:former@%s/postgres", a.old.Address),
 		"--name", "shop", "--topology", "bare-minimum", "--hosts", strings.Join(list, ",")).Want(t, 0).
 		WantMentions(t, "get them: app.shop.carts.", "scram-sha-256: legacy.", "REPLICATION: cdc.", "slots outbox are",
-			"subscriptions feed go on", "host alpine all all reject")
+			"subscriptions feed will continue", "host alpine all all reject")
 	text := strings.Replace(string(harness.ReadFile(t, inventory)), "    patroni:\n", `    pgbackrest: {encrypt: false}
     haproxy: {statistics_password: !file secrets/statistics}
     pgbouncer: {password: !file secrets/pooler}
@@ -107,7 +107,7 @@ func (a adoption) buildStandby(t *testing.T) {
 	}
 	admitStandby(t, a.Cluster, a.old, site().Want(t, harness.ExitRefused))
 	refused := site("-e", "{postgres: {parameters: {max_connections: 100}}}").Want(t, harness.ExitRefused).
-		WantMentions(t, "max_connections: 300", "connect to the database swedish, by pg_hba.conf and GRANT CONNECT")
+		WantMentions(t, "max_connections: 300", "connect to the database swedish, with pg_hba.conf and GRANT CONNECT")
 	harness.SQL(t, a.old, "GRANT CONNECT ON DATABASE swedish TO replicator")
 	copyDictionary(t, refused, a.old, a.members...)
 	key := findAdvice(t, site().Want(t, harness.ExitRefused).WantMentions(t, "the database alpine sorts differently"),
@@ -135,7 +135,7 @@ func (a adoption) refuseUnprovenEnds(t *testing.T, w *harness.Traffic) {
 	harness.Run(t, "status", "-i", a.Inventory()).WantOutput(t, "unknown")
 	harness.Exec(t, a.old, "pg_ctlcluster", a.Postgres(), "main", "stop")
 	a.switchOver(t).Want(t, harness.ExitRefused).WantMentions(t, "-e checkpoint=")
-	a.switchOver(t, a.checkpoint(t)).Want(t, harness.ExitRefused).WantMentions(t, "has not got all WAL")
+	a.switchOver(t, a.checkpoint(t)).Want(t, harness.ExitRefused).WantMentions(t, "has not received all WAL")
 	restart()
 	harness.SQL(t, a.old, "ALTER ROLE replicator LOGIN")
 	w.AwaitWrites(t, time.Minute)
@@ -154,7 +154,7 @@ func (a adoption) removeObstacles(t *testing.T) (consent string) {
 		replica = a.members[1]
 	}
 	harness.Exec(t, replica, "sh", "-c", "rm /usr/share/postgresql/*/tsearch_data/shop.stop")
-	refused := a.switchOver(t).Want(t, harness.ExitRefused).WantMentions(t, "still runs", "md5: legacy.",
+	refused := a.switchOver(t).Want(t, harness.ExitRefused).WantMentions(t, "is still running", "md5: legacy.",
 		"public.sessions in app",
 		"no client is connected to the logical slot outbox")
 	t.Logf("the refusal:\n%s", harness.Tail(refused.Stdout+refused.Stderr, 4000))
@@ -165,7 +165,7 @@ func (a adoption) removeObstacles(t *testing.T) (consent string) {
 	harness.InApp(t, a.old, strings.Replace(findAdvice(t, refused, `ALTER TABLE \.\.\. SET LOGGED`), "...", "sessions", 1))
 	harness.SQL(t, a.old, findAdvice(t, refused, `SET password_encryption.*?;`)+" ALTER ROLE legacy PASSWORD 'legacy'")
 	harness.AwaitAnswer(t, replica, "app", "SELECT left(rolpassword, 5) FROM pg_authid WHERE rolname = 'legacy'", "SCRAM")
-	left := a.switchOver(t).Want(t, harness.ExitRefused).WantMentions(t, "still runs", "shop.carts in app").Output()
+	left := a.switchOver(t).Want(t, harness.ExitRefused).WantMentions(t, "is still running", "shop.carts in app").Output()
 	if gone := regexp.MustCompile(`legacy|sessions in app|spare|no client|\.stop`).FindString(left); gone != "" {
 		t.Errorf("the refusal still names %s:\n%s", gone, left)
 	}

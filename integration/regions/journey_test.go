@@ -131,7 +131,7 @@ func (j *journey) adopt(t *testing.T) {
 		Machine: j.clients.Machine, Printed: client.Printed{Psql: "psql '" + uri + "'", URI: uri},
 	})
 	switchover := j.Args("region-switchover.yml", "-e", "to=paris", "-e", "consent=paris")
-	harness.Run(t, switchover...).Want(t, harness.ExitRefused).WantOutput(t, "still runs")
+	harness.Run(t, switchover...).Want(t, harness.ExitRefused).WantOutput(t, "is still running")
 	switchover = append(switchover, "-e", "checkpoint="+harness.Exec(t, old, "sh", "-ec", `pg_ctlcluster 15 main stop
 /usr/lib/postgresql/15/bin/pg_controldata /var/lib/postgresql/15/main | sed -n 's/Latest checkpoint location: *//p'`))
 	j.plans(t, switchover, "shop.carts", "legacy")
@@ -166,7 +166,7 @@ func (j *journey) upgradeAndRollBack(t *testing.T) {
 	before, upgraded, begun := j.upgrade(t)
 	j.setMajor(t, "15")
 	undo := j.Args("major-upgrade-undo.yml", "-e", "consent=paris")
-	j.plans(t, undo, "all that was written since", "shop.carts", "feed")
+	j.plans(t, undo, "everything written since", "shop.carts", "feed")
 	w := j.connect(t).WriteByPsql(t, "by_pgx")
 	j.perform(t, undo)
 	w.AwaitWrites(t, time.Minute)

@@ -66,7 +66,7 @@ func killSwitchover(t *testing.T, r *regionlab.Regions) {
 func abortSwitchover(t *testing.T, r *regionlab.Regions) {
 	w, standby := r.StartWriting(t, "given_up"), r.AwaitStandbyLeader(t, "paris")
 	harness.Exec(t, standby, "pkill", "-STOP", "-f", "^postgres: .*startup")
-	done := r.Run(t, "region-switchover.yml", "-e", "to=paris").WantOutput(t, "given up, and nothing is lost")
+	done := r.Run(t, "region-switchover.yml", "-e", "to=paris").WantOutput(t, "aborted with no data loss")
 	if done.Code == 0 {
 		t.Error("the run has not failed")
 	}

@@ -134,7 +134,7 @@ func resolveTwoPrimaries(t *testing.T, r *regionlab.Regions) {
 	heal := cutOffRegion(t, r, "paris")
 	failover := []string{"-e", "to=milan", "-e", "consent=milan"}
 	r.Run(t, "region-failover.yml", append(failover, "--check")...).Want(t, harness.ExitWouldChange).
-		WantOutput(t, "public.carts").WantOutput(t, "begin anew").WantOutput(t, "feed in app")
+		WantOutput(t, "public.carts").WantOutput(t, "logical slots are recreated").WantOutput(t, "feed in app")
 	r.Run(t, "region-failover.yml", failover...).Want(t, 0)
 	const slots = "SELECT slot_name FROM pg_replication_slots WHERE database = 'app'"
 	if got := harness.SQL(t, r.Sides["milan"].Leader(t), slots); got != "outbox" {

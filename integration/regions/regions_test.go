@@ -42,8 +42,8 @@ func buildRegions(t *testing.T, r *regionlab.Regions) {
 		t.Errorf("the standby does not verify its source: %s", got)
 	}
 	r.Run(t, "region-failover.yml", "-e", "to=milan", "-e", "consent=milan").Want(t, harness.ExitRefused).
-		WantOutput(t, "paris takes writes")
-	r.Run(t, "region-rejoin.yml", "-e", "consent=paris").Want(t, harness.ExitRefused).WantOutput(t, "is not given up")
+		WantOutput(t, "paris accepts writes")
+	r.Run(t, "region-rejoin.yml", "-e", "consent=paris").Want(t, harness.ExitRefused).WantOutput(t, "is not discarded")
 	r.Run(t, "region-switchover.yml", "-e", "to=milan", "--check").Want(t, harness.ExitWouldChange).WantOutput(t,
 		"becomes the standby")
 	r.Site(t).WantUnchanged(t, r.HostCount())
@@ -112,7 +112,7 @@ func catchUpFromArchive(t *testing.T, r *regionlab.Regions) {
 	}
 	harness.InApp(t, leader, "CHECKPOINT; SELECT pg_switch_wal()")
 	harness.AwaitAnswer(t, standby, "app", "SELECT count(*) FROM archived", "12")
-	r.Run(t, "status").WantOutput(t, "milan does not stream from paris")
+	r.Run(t, "status").WantOutput(t, "milan is not streaming from paris")
 	r.Run(t, "region-switchover.yml", "-e", "to=milan").Want(t, harness.ExitRefused)
 	harness.SQL(t, leader, "ALTER SYSTEM RESET ALL")
 	harness.SQL(t, leader, "SELECT pg_reload_conf()")

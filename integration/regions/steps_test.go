@@ -33,7 +33,7 @@ func checkTwoPrimariesReported(t *testing.T, r *regionlab.Regions) {
 	const advice = "region-failover.yml -e to=milan -e consent=milan"
 	t.Log(r.Run(t, "status").Want(t, harness.ExitRefused).WantOutput(t, "accept writes").WantOutput(t, advice).Stdout)
 	r.Run(t, "status", "-l", "paris").Want(t, harness.ExitRefused).WantOutput(t,
-		"paris gets no answer from any member of milan")
+		"paris cannot reach any member of milan")
 	if changes := r.Site(t).Want(t, harness.ExitRefused).WantOutput(t, advice).Changes(); len(changes) > 0 {
 		t.Errorf("the refused run has changed %q", changes)
 	}

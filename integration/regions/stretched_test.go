@@ -36,7 +36,7 @@ func TestStretchedFailover(t *testing.T) {
 `))
 	c.Site(t).Want(t, 0)
 	args := []string{"region-failover.yml", "-i", c.Inventory(), "-e", "to=milan", "-e", "consent=orders"}
-	harness.Run(t, args...).Want(t, harness.ExitRefused).WantOutput(t, "takes writes")
+	harness.Run(t, args...).Want(t, harness.ExitRefused).WantOutput(t, "accepts writes")
 	harness.InApp(t, c.Leader(t), "CREATE TABLE before AS SELECT 1 AS n")
 	harness.AwaitAnswer(t, c.Host("db3"), "app", "TABLE before", "1")
 	lost := []*lab.Host{c.Host("db1"), c.Host("db2")}
