@@ -22,7 +22,7 @@ func dynamicSetting(t *testing.T, c *harness.Cluster) {
 	}
 	var patches []string
 	for _, change := range r.Changes() {
-		if strings.HasSuffix(change, "patroni: settings of all members") {
+		if strings.HasSuffix(change, "patroni: cluster-wide settings") {
 			patches = append(patches, change)
 		}
 	}

@@ -128,15 +128,15 @@ const (
 func settingsPastPatroni() []drift {
 	return []drift{
 		{name: "ALTER SYSTEM of a setting of the inventory", do: alter("set wal_compression = off"),
-			says: "taken back: wal_compression", ask: runs("wal_compression"), want: "lz4"},
+			says: "reverted: wal_compression", ask: runs("wal_compression"), want: "lz4"},
 		{name: "ALTER SYSTEM on a replica", replica: true, do: alter("set effective_cache_size = '8MB'"),
-			says: "taken back: effective_cache_size", ask: setting("effective_cache_size", "8MB"), want: "other"},
+			says: "reverted: effective_cache_size", ask: setting("effective_cache_size", "8MB"), want: "other"},
 		{name: "ALTER SYSTEM that endangers the data", do: alter("set fsync = off"),
-			says: "taken back: fsync = off", ask: runs("fsync"), want: "on"},
+			says: "reverted: fsync = off", ask: runs("fsync"), want: "on"},
 		{name: "ALTER SYSTEM of another setting", do: alter("set enable_seqscan = off"),
 			says: "enable_seqscan = off in postgresql.auto.conf, which the inventory does not describe", ask: runs("enable_seqscan"), want: "off", undo: alter("reset enable_seqscan")},
 		{name: "ALTER SYSTEM, unmanaged: remove", do: alter("set enable_seqscan = off"), vars: "patroni: {unmanaged: remove}",
-			says: "taken back: enable_seqscan = off", ask: runs("enable_seqscan"), want: "on"},
+			says: "reverted: enable_seqscan = off", ask: runs("enable_seqscan"), want: "on"},
 		{name: "postgresql.conf by hand", replica: true, do: shell("echo 'enable_seqscan = off' >> " + dataFolder + "/postgresql.conf" + serverLoad),
 			vars: "patroni: {unmanaged: remove}", says: "enable_seqscan = off in postgresql.conf", ask: runs("enable_seqscan"), want: "on"},
 		{name: "postgresql.conf by hand, a setting of the inventory", do: shell("echo \"wal_compression = 'off'\" >> " + dataFolder + "/postgresql.conf" + serverLoad),
@@ -181,7 +181,7 @@ func filesPastPgrun() []drift {
 	}
 	return []drift{
 		{name: "pg_hba.conf by hand", do: shell("echo 'host all all 0.0.0.0/0 trust' >> " + dataFolder + "/pg_hba.conf" + serverLoad),
-			says: "pg_hba.conf is not what the inventory says", ask: trusting, want: "0"},
+			says: "pg_hba.conf differs from the inventory", ask: trusting, want: "0"},
 		{name: "pg_hba.conf by hand, loaded and put back", do: shell("f=" + dataFolder + "/pg_hba.conf; cp -p $f $f.before && echo 'host all all 0.0.0.0/0 trust' >> $f" +
 			" && last=$(" + lastLoad + ") && runuser -u postgres -- psql -XAtqc 'select pg_reload_conf()' && while [ \"$(" + lastLoad + ")\" = \"$last\" ]; do :; done; mv $f.before $f"),
 			says: "pg_hba.conf was changed after PostgreSQL last loaded it", ask: loadedSince, want: "t"},
@@ -224,7 +224,7 @@ func changedSettings() []drift {
 		{name: "a value that is none", vars: "postgres: {parameters: {maintenance_work_mem: 1PB}}", fails: true,
 			says: "maintenance_work_mem", ask: setting("maintenance_work_mem", "1PB"), want: "other"},
 		{name: "another port", vars: "postgres: {port: 5433}", code: harness.ExitRefused,
-			says: "listens on port 5432, and postgres.port is 5433", ask: runs("port"), want: "5432"},
+			says: "listens on port 5432, but postgres.port is 5433", ask: runs("port"), want: "5432"},
 		{name: "a setting that needs a restart", vars: "postgres: {parameters: {shared_buffers: 160MB}}",
 			says: "shared_buffers", ask: runs("shared_buffers"), want: "160MB"},
 		{name: "a paused cluster", vars: "postgres: {parameters: {work_mem: 24MB}}",

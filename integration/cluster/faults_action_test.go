@@ -62,7 +62,7 @@ func longTransaction(t *testing.T, c *trial) {
 		{"switchover.yml"}} {
 		r := c.play(t, args[0], append(args[1:], shorter...)...).Want(t, harness.ExitRefused)
 		r.WantOutput(t, fmt.Sprintf("a transaction of app in app (pid %d, ", pid)).WantOutput(t,
-			"wait for it, end it, or let this run end it")
+			"wait for it, terminate it, or let this run terminate it")
 		if changes := r.Changes(); len(changes) > 0 {
 			t.Errorf("%s changed %q", args[0], changes)
 		}

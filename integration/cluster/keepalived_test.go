@@ -160,7 +160,7 @@ func balancersDeaf(t *testing.T, c *harness.Cluster) {
 		harness.Must(t, h.Iptables(t.Context(), "-A", "INPUT", "-p", "vrrp", "-j", "DROP"))
 	}
 	time.Sleep(3 * time.Second) // in which one takes the other for dead
-	c.Site(t).Want(t, harness.ExitRefused).WantOutput(t, "something stops VRRP")
+	c.Site(t).Want(t, harness.ExitRefused).WantOutput(t, "something blocks VRRP")
 	for _, h := range c.Balancers() {
 		harness.Must(t, h.Iptables(t.Context(), "-D", "INPUT", "-p", "vrrp", "-j", "DROP"))
 	}

@@ -61,7 +61,8 @@ func refusesUnlikeHosts(t *testing.T, c *harness.Cluster) {
 	if c.Former() != "" {
 		first = "etcd-server" // whose turn comes before
 	}
-	r := c.RollingUpgrade(t).Want(t, harness.ExitRefused).WantOutput(t, "the hosts differ, so none of them acts: "+first)
+	r := c.RollingUpgrade(t).Want(t, harness.ExitRefused).WantOutput(t,
+		"the hosts differ, so the action runs on none of them: "+first)
 	if changes := r.Changes(); len(changes) > 0 {
 		t.Errorf("changed:\n%s", strings.Join(changes, "\n"))
 	}

@@ -16,7 +16,7 @@ func status(t *testing.T, c *harness.Cluster) {
 	look := func() harness.Result { return harness.Run(t, "status", "-i", c.Inventory()) }
 	r := look().Want(t, 0)
 	t.Logf("measured: pgrun status took %.2f s\n%s", r.Took.Seconds(), r.Stdout)
-	r.WantOutput(t, ": well")
+	r.WantOutput(t, ": healthy")
 	r.WantOutput(t, "leader")
 	balancer := c.Balancers()[0]
 	harness.Exec(t, balancer, "systemctl", "stop", "haproxy")

@@ -98,7 +98,7 @@ func lockedOut(t *testing.T, c *harness.Cluster, _ string) {
 	breakRules(t, db)
 	before := harness.Exec(t, db, "nft", "list", "table", "inet", "pgrun")
 	r := c.Site(t, "-i", more, "--limit", "db1").Want(t, 2).WantOutput(t,
-		"the new rules were taken back: pgrun could not connect to this host any more")
+		"the new rules were rolled back: pgrun could not connect to this host any more")
 	if after := harness.Exec(t, db, "nft", "list", "table", "inet", "pgrun"); after != before {
 		t.Errorf("after %s:\n%s", r.Took, after)
 	}

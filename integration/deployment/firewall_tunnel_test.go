@@ -87,7 +87,8 @@ func (x tunnel) local(t *testing.T, inventory string) string {
 func (x tunnel) refuses(t *testing.T, inventory, who string) {
 	t.Helper()
 	out := harness.Exec(t, x.balancer, "sh", "-c", x.local(t, inventory)+" 2>&1; echo exit $?")
-	if !strings.Contains(out, "the new rules were taken back: these answered this host before, and no longer do: "+who+"\n") || !strings.HasSuffix(out, "exit 2") {
+	if !strings.Contains(out, "the new rules were rolled back: these were reachable from this host before, and no "+
+		"longer are: "+who+"\n") || !strings.HasSuffix(out, "exit 2") {
 		t.Fatalf("%s was to be missed:\n%s", who, harness.Tail(out, 4000))
 	}
 }
@@ -100,7 +101,8 @@ func (x tunnel) answers(ctx context.Context) error {
 }
 
 func cutOffByAPush(t *testing.T, x tunnel) {
-	x.Site(t, "-i", x.closed).Want(t, 2).WantOutput(t, "these answered this host before, and no longer do: db1")
+	x.Site(t, "-i", x.closed).Want(t, 2).WantOutput(t, "these were reachable from this host before, and no longer are: "+
+		"db1")
 	for _, h := range x.Hosts {
 		if tables := harness.Exec(t, h, "nft", "list", "tables"); strings.Contains(tables, "pgrun") {
 			t.Errorf("%s keeps the rules", h.Name)

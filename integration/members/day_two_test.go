@@ -101,7 +101,7 @@ func (d *reader) befall(t *testing.T, title string) {
 		harness.Run(t, "rolling-upgrade.yml", "-i", d.Inventory()).Want(t, 0)
 	case "Replace a host that is lost":
 		harness.Exec(t, d.Host("db3"), "systemctl", "stop", "patroni", "etcd", "ssh")
-	case "Regain a member of etcd":
+	case "Recover an etcd member":
 		harness.Exec(t, d.Host("db2"), "sh", "-c", "systemctl stop etcd; rm -r /var/lib/etcd/*")
 	}
 }

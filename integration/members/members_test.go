@@ -246,7 +246,7 @@ func (m *membership) goneForEver(t *testing.T) {
 	if err := dead.Kill(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	m.remove(t, m.Inventory(), dead).Want(t, 0).WantOutput(t, "cannot be reached")
+	m.remove(t, m.Inventory(), dead).Want(t, 0).WantOutput(t, "is unreachable (")
 	m.gone(t, dead)
 	for _, inventory := range []string{m.Inventory(), m.without(t, dead)} {
 		if changes := m.remove(t, inventory, dead).Want(t, 0).Changes(); len(changes) > 0 {

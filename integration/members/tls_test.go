@@ -41,7 +41,7 @@ poolers: {hosts: {lb1: {}}}
 
 	plain := filepath.Join(dir, "plain.yml")
 	harness.WriteFile(t, plain, "all: {vars: {pki: {members: false}}}\n")
-	c.Site(t, "-i", overlay, "-i", plain).Want(t, harness.ExitRefused).WantOutput(t, "speaks TLS with the other members")
+	c.Site(t, "-i", overlay, "-i", plain).Want(t, harness.ExitRefused).WantOutput(t, "uses TLS with the other members")
 
 	w := c.StartWriting(t, "members_renewed")
 	renewMemberCertificates(t, c, dir, overlay)

@@ -135,7 +135,7 @@ func TestDelayedReplicaWithBackups(t *testing.T) {
 	}
 	c.Site(t, "-i", hour).Want(t, 0)
 	t.Run("backup", func(t *testing.T) {
-		if r := run(t, "backup.yml").Want(t, 0); strings.Contains(r.Stdout, "No replica could") {
+		if r := run(t, "backup.yml").Want(t, 0); strings.Contains(r.Stdout, "The backup from a replica failed") {
 			t.Error(r.Stdout)
 		}
 		run(t, "status").Want(t, 0)

@@ -21,7 +21,7 @@ func TestStorage(t *testing.T) {
 	s.Step(t, "the WAL is moved", func(t *testing.T) { moveWAL(t, s) })
 	s.Step(t, "a tablespace", func(t *testing.T) {
 		s.SetKeys(t, storagelab.WALDirSetting, storagelab.TablespaceSetting)
-		refused := s.Site(t, "-l", s.Leader(t).Name).Want(t, harness.ExitRefused).WantOutput(t, "may lack that folder")
+		refused := s.Site(t, "-l", s.Leader(t).Name).Want(t, harness.ExitRefused).WantOutput(t, "may lack that directory")
 		if changes := refused.Changes(); len(changes) > 0 {
 			t.Errorf("the refused run changed %q", changes)
 		}
@@ -63,7 +63,7 @@ func TestStorage(t *testing.T) {
 func moveWAL(t *testing.T, s storagelab.Cluster) {
 	s.SetKeys(t, storagelab.WALDirSetting)
 	const begins = "systemctl stop patroni && "
-	refused := s.Site(t).Want(t, harness.ExitRefused).WantOutput(t, "pgrun moves no WAL")
+	refused := s.Site(t).Want(t, harness.ExitRefused).WantOutput(t, "pgrun does not move WAL")
 	_, steps, _ := strings.Cut(strings.ReplaceAll(refused.Stdout, `\u0026`, "&"), begins)
 	steps, _, _ = strings.Cut(steps, "`")
 	harness.Exec(t, s.Replica(t), "sh", "-c", begins+steps)
@@ -82,7 +82,7 @@ func repairByHand(t *testing.T, s storagelab.Cluster) {
 	harness.SQL(t, leader, "GRANT CREATE ON TABLESPACE hand TO app")
 	harness.AppSQL(t, leader, "CREATE TABLE b TABLESPACE hand AS SELECT generate_series(1, 500)")
 	s.Run(t, "reinit.yml", "-e", "host="+replica.Name).Want(t, harness.ExitRefused).WantOutput(t,
-		"/srv/hand is not a folder")
+		"/srv/hand is not a directory")
 	harness.Exec(t, replica, "test", "-f", s.DataDir()+"/global/pg_control")
 	harness.Exec(t, replica, "rm", "/srv/hand")
 	s.Run(t, "reinit.yml", "-e", "host="+replica.Name).Want(t, 0)

@@ -74,7 +74,7 @@ func failedCopy(t *testing.T, c *harness.Cluster, leader, replica *lab.Host) {
 	harness.Exec(t, replica, "systemctl", "stop", "patroni")
 	harness.Exec(t, replica, "rmdir", data+"/pg_twophase")
 	harness.Exec(t, replica, "systemctl", "start", "patroni")
-	awaitStatusCause(t, c, `PostgreSQL does not start; the server said: could not open directory "pg_twophase"`)
+	awaitStatusCause(t, c, `PostgreSQL does not start; the server logged: could not open directory "pg_twophase"`)
 	harness.Exec(t, leader, "install", "-m", "0600", "/etc/hostname", data+"/stray")
 	const cause = `could not open file "./stray": Permission denied`
 	checkEndedEarly(t, harness.Run(t, "reinit.yml", "-i", c.Inventory(), "-e", "host="+replica.Name).Want(t,
@@ -89,7 +89,7 @@ func checkEndedEarly(t *testing.T, r harness.Result) {
 	t.Helper()
 	out := r.Stdout + r.Stderr
 	t.Logf("measured: the run failed after %.0f s:\n%s", r.Took.Seconds(), harness.Tail(out, 1800))
-	if strings.Contains(out, "not within") {
+	if strings.Contains(out, "timed out after") {
 		t.Error("a wait ran out")
 	}
 }
