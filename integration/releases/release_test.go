@@ -7,12 +7,16 @@ import (
 	"debug/macho"
 	"encoding/json"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
+
+// debWithCommit matches a package name with a version such as 0.4.0~dev+20270101000000.0123456789ab.
+var debWithCommit = regexp.MustCompile(`^pgrun_\d+\.\d+\.\d+(~[0-9a-z.]+)?\+\d{14}\.[0-9a-f]{12}_\w+\.deb$`)
 
 // TestRelease builds a release of the same commit in two folders: the bytes are the same, and all that belongs to a
 // release is there.
@@ -39,8 +43,8 @@ func TestRelease(t *testing.T) {
 			t.Errorf("%s has no checksum:\n%s", name, sums[0])
 		}
 	}
-	if name := filepath.Base(debIn(t, dist)); strings.HasPrefix(name, "pgrun_0.0.0~0_") {
-		t.Errorf("%s does not have the version of its commit", name)
+	if name := filepath.Base(debIn(t, dist)); !debWithCommit.MatchString(name) {
+		t.Errorf("%s does not have a version of the form NUMBER+TIME.COMMIT", name)
 	}
 	checkMacArchive(t, dist)
 	var bill struct {
