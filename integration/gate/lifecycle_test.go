@@ -46,7 +46,7 @@ func upgradeUnderLoad(t *testing.T, c *harness.Cluster) {
 	older, timeline := c.RunningVersions(t), lab.Leader(c.AwaitMembers(t, time.Minute)).Timeline
 	harness.Must(t, c.Publish(t.Context()))
 	w := c.StartWriting(t, "upgrade")
-	c.RollingUpgrade(t).Want(t, 0).WantOutput(t, "a run of site.yml is due") // for what Patroni 4 can do
+	c.RollingUpgrade(t).Want(t, 0).WantOutput(t, "run site.yml next") // for what Patroni 4 can do
 	w.AwaitWrites(t, 10*time.Second)
 	w.Finish(t, "rolling upgrade", harness.SwitchoverNorm)
 	if n := lab.Leader(c.AwaitMembers(t, time.Minute)).Timeline - timeline; n != 1 {

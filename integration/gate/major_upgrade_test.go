@@ -42,7 +42,7 @@ ALTER DATABASE archive SET default_transaction_read_only = on; ALTER DATABASE ar
 	s.LogGap(t, r)
 	w.AwaitWrites(t, time.Minute)
 	w.Finish(t, "major upgrade of a subscriber", upgradelab.MaxGap)
-	if strings.Contains(r.Stdout, "copied anew") {
+	if strings.Contains(r.Stdout, "reinitialized") {
 		t.Error("the replica has not linked its files")
 	}
 	s.CheckIntegrity(t, s.Databases()...)

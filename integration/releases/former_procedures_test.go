@@ -62,7 +62,7 @@ func (k keptByFormat3) finish(t *testing.T) {
 func (k keptByFormat3) rollBack(t *testing.T) {
 	k.RewriteInventory(t, "postgres_version: 17", "postgres_version: 15")
 	undo := []string{"major-upgrade-undo.yml", "-i", k.Inventory(), "-e", "consent=" + k.Name}
-	harness.Run(t, append(undo, "--check")...).Want(t, harness.ExitWouldChange).WantOutput(t, "all that was written since")
+	harness.Run(t, append(undo, "--check")...).Want(t, harness.ExitWouldChange).WantOutput(t, "everything written since")
 	harness.Run(t, undo...).Want(t, 0)
 	k.serves(t, 15)
 	k.before.WantUnchanged(t, k.Leader(t), fixturelab.EmptiedCarts)
@@ -87,7 +87,7 @@ func TestStandbyOfFormat3(t *testing.T) {
 	stored := storeRows(t, r.Sides["paris"])
 	former.Run(t, r.Cluster, "region-switchover.yml", "-e", "to=milan")
 	// That release's balancers accept connections on the standby's side too, where libpq then gives up.
-	r.Run(t, "status").Want(t, harness.ExitRefused).WantMentions(t, "pgrun-endpoints.timer does not run", "run site.yml")
+	r.Run(t, "status").Want(t, harness.ExitRefused).WantMentions(t, "pgrun-endpoints.timer is not running", "run site.yml")
 
 	w := r.StartWriting(t, "meanwhile")
 	r.Site(t).Want(t, 0)

@@ -18,7 +18,7 @@ func failRepointing(t *testing.T, u *upgradelab.Upgrade) {
 	const config = "/etc/pgbackrest/pgbackrest.conf"
 	w, leader := u.StartWriting(t, "repointed"), u.Leader(t)
 	harness.Exec(t, leader, "mount", "--bind", config, config) // no file can take its place
-	r := u.Run(t).WantOutput(t, "PostgreSQL "+u.From+" serves again with nothing lost: "+leader.Name+": ")
+	r := u.Run(t).WantOutput(t, "failed and was rolled back to PostgreSQL "+u.From+" with no data loss: "+leader.Name+": ")
 	harness.Exec(t, leader, "umount", config)
 	if r.Code == 0 {
 		t.Fatal("pgBackRest's step failed, and the run did not")

@@ -37,7 +37,7 @@ func injectFailures(t *testing.T, u *upgradelab.Upgrade) {
 		harness.Exec(t, leader, "sh", "-c", `mv $0 $0.real && printf '#!/bin/sh\n%s\n' "$1" >$0 && chmod +x $0`,
 			bin+x.program,
 			x.script)
-		r := u.Run(t).WantOutput(t, "PostgreSQL "+u.From+" serves again with nothing lost")
+		r := u.Run(t).WantOutput(t, "failed and was rolled back to PostgreSQL "+u.From+" with no data loss")
 		harness.Exec(t, leader, "mv", bin+x.program+".real", bin+x.program)
 		if r.Code == 0 {
 			t.Fatalf("%s failed, and the run did not", x.program)
@@ -56,12 +56,12 @@ func killAtEachStep(t *testing.T, u *upgradelab.Upgrade) {
 	u.SetVersion(t, u.To)
 	w := u.StartWriting(t, "killed")
 	for _, at := range []string{
-		"journal: begun", "begins: service patroni", "and PostgreSQL stop ends", "pg_upgrade --link goes on",
-		"linked to the old ends", "journal: committed", "PostgreSQL starts ends", "the old data is retired",
-		"journal: upgraded", "journal: finishing", "no data in",
+		"procedure state: begun", "begins: service patroni", "stop Patroni and PostgreSQL ends", "pg_upgrade --link goes on",
+		"fetch the leader's new catalogs ends", "procedure state: committed", ": start PostgreSQL ends",
+		"disable the old data directory", "procedure state: upgraded", "procedure state: finishing", "delete the data in",
 	} {
 		args := u.Args("major-upgrade.yml")
-		if at == "journal: finishing" {
+		if at == "procedure state: finishing" {
 			args = append(args, "-e", "finish=true")
 		}
 		k := &harness.Killer{Hit: map[string]bool{}, Only: at}
@@ -70,9 +70,9 @@ func killAtEachStep(t *testing.T, u *upgradelab.Upgrade) {
 		}
 		t.Logf("killed: %s", at)
 		u.AwaitUnlocked(t)
-		if at == "linked to the old ends" {
+		if at == "fetch the leader's new catalogs ends" {
 			u.Site(t).Want(t, harness.ExitRefused).WantOutput(t, "run major-upgrade.yml again")
-			u.Run(t, "-e", "rehearse=true").Want(t, harness.ExitRefused).WantOutput(t, "with nothing lost, and rehearse then")
+			u.Run(t, "-e", "rehearse=true").Want(t, harness.ExitRefused).WantOutput(t, "with no data loss, then rehearse")
 			if running := u.RunningVersion(t); len(running) > 0 {
 				t.Errorf("a rehearsal has started %s", running[0].Name)
 			}

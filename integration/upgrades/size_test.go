@@ -95,7 +95,7 @@ func timeUpgrade(t *testing.T, u *upgradelab.Upgrade, table string) (gap, predic
 	u.LogGap(t, r)
 	w.AwaitWrites(t, time.Minute)
 	w.Finish(t, "major upgrade with "+table+" tables", 10*time.Minute)
-	if strings.Contains(r.Stdout, "copied anew") {
+	if strings.Contains(r.Stdout, "reinitialized") {
 		t.Error("the replica has not linked its files")
 	}
 	for _, e := range r.Events {

@@ -45,7 +45,7 @@ func runWrapped(t *testing.T, s upgradelab.Subscriber, script string) harness.Re
 func checkTransactionRollback(t *testing.T, s upgradelab.Subscriber) {
 	r := runWrapped(t, s, `sleep 1; exec "$0.real" "$@" "--old-options=-c max_worker_processes=8 `+
 		`-c max_logical_replication_workers=4 -c synchronous_standby_names="`)
-	r.WantOutput(t, "serves again with nothing lost").WantOutput(t,
+	r.WantOutput(t, "failed and was rolled back to PostgreSQL "+s.From+" with no data loss").WantOutput(t,
 		"has written to the old data after the shutdown checkpoint")
 	s.AwaitMembers(t, 2*time.Minute)
 	s.CheckIntegrity(t, s.Databases()...)

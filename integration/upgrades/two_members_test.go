@@ -44,15 +44,16 @@ postgres:
 	full := c.Host("db2")
 	harness.Exec(t, full, "sh", "-c",
 		"mkdir -p /var/lib/postgresql/$0 && mount -t tmpfs -o size=64m small /var/lib/postgresql/$0", u.To)
-	u.Run(t).Want(t, harness.ExitRefused).WantOutput(t, "make room").WantOutput(t, "same file system")
+	u.Run(t).Want(t, harness.ExitRefused).WantOutput(t, "free up space").WantOutput(t, "same file system")
 	harness.Exec(t, full, "sh", "-c", "umount /var/lib/postgresql/$0 && rmdir /var/lib/postgresql/$0", u.To)
 
 	w := harness.WriteTo(t, e, "two")
-	r := u.Run(t).Want(t, 0).WantOutput(t, "upgraded PostgreSQL from").WantOutput(t, "another version of its collation")
+	r := u.Run(t).Want(t, 0).WantOutput(t, "upgraded PostgreSQL from").WantOutput(t,
+		"a different version of its collation")
 	u.LogGap(t, r)
 	w.AwaitWrites(t, time.Minute)
 	w.Finish(t, "major upgrade of two members", upgradelab.MaxGap)
-	if strings.Contains(r.Stdout, "copied anew") {
+	if strings.Contains(r.Stdout, "reinitialized") {
 		t.Error("the replica has not linked its files")
 	}
 	// The one row is that whose commit waited.

@@ -114,7 +114,7 @@ func checkBadInput(t *testing.T, u *upgradelab.Upgrade) {
 
 	down := u.Replica(t)
 	harness.Exec(t, down, "systemctl", "stop", "patroni")
-	u.Run(t).Want(t, harness.ExitRefused).WantOutput(t, "the REST API of "+down.Name+" does not answer")
+	u.Run(t).Want(t, harness.ExitRefused).WantOutput(t, "the REST API of "+down.Name+" does not respond")
 	harness.Exec(t, down, "systemctl", "start", "patroni")
 	u.AwaitMembers(t, time.Minute)
 	checkLagRefused(t, u)
@@ -136,7 +136,7 @@ SELECT pg_create_logical_replication_slot('cdc', 'pgoutput');`)
 	r.WantOutput(t, "for the same reason as")
 	u.AppSQL(t, leader, `DROP EXTENSION adminpack; DROP TABLE procs; SELECT pg_drop_replication_slot('cdc');
 ALTER SYSTEM RESET vacuum_defer_cleanup_age;`)
-	harness.Run(t, rehearse...).Want(t, 0).WantOutput(t, "has passed, and predicts")
+	harness.Run(t, rehearse...).Want(t, 0).WantOutput(t, "passed, and predicts")
 	checkServing(t, u, u.From, "1000")
 	w.Finish(t, "rehearsals", 10*time.Second)
 	if w.Ledger.Errors > 0 {
@@ -162,10 +162,10 @@ func upgradeCopying(t *testing.T, u *upgradelab.Upgrade, copied string) {
 	u.AppSQL(t, u.Leader(t), "INSERT INTO unlogged SELECT generate_series(1, 1000) ON CONFLICT DO NOTHING")
 	w, before := u.StartWriting(t, fmt.Sprint("upgraded_", time.Now().Unix())), listInodes(t, u, u.Databases())
 	u.BeforeUpgrade = time.Now()
-	r := u.Run(t).Want(t, 0).WantOutput(t, "as the way back")
+	r := u.Run(t).Want(t, 0).WantOutput(t, "as the rollback replica")
 	u.LogGap(t, r)
 	if copied != "" {
-		r.WantOutput(t, copied+" is copied anew")
+		r.WantOutput(t, copied+" will be reinitialized")
 	}
 	w.AwaitWrites(t, time.Minute)
 	w.Finish(t, "major upgrade", upgradelab.MaxGap)
@@ -220,10 +220,10 @@ func checkRollbackReplica(t *testing.T, u *upgradelab.Upgrade) {
 func rollBack(t *testing.T, u *upgradelab.Upgrade) {
 	u.AppSQL(t, u.Leader(t), "CREATE TABLE since_the_upgrade ()")
 	harness.Run(t, u.Args("major-upgrade-undo.yml")...).Want(t, harness.ExitRefused).WantOutput(t,
-		"write postgres_version: "+u.From)
+		"set postgres_version: "+u.From)
 	u.SetVersion(t, u.From)
 	harness.Run(t, "major-upgrade-undo.yml", "-i", u.Inventory(), "--check").Want(t, harness.ExitWouldChange).
-		WantOutput(t, "all that was written since")
+		WantOutput(t, "everything written since")
 	harness.Run(t, u.Args("major-upgrade-undo.yml")...).Want(t, 0)
 	u.AwaitMembers(t, 2*time.Minute)
 	checkServing(t, u, u.From, "0")
@@ -261,7 +261,7 @@ func checkFinished(t *testing.T, u *upgradelab.Upgrade) {
 // checkBackups restores one from before the upgrade beside the cluster, and one from after it in its place.
 func checkBackups(t *testing.T, u *upgradelab.Upgrade) {
 	before := harness.TimeTarget(u.BeforeUpgrade)
-	harness.Run(t, u.RestoreArgs(before)...).Want(t, harness.ExitRefused).WantOutput(t, "is of PostgreSQL "+u.From)
+	harness.Run(t, u.RestoreArgs(before)...).Want(t, harness.ExitRefused).WantOutput(t, "is from PostgreSQL "+u.From)
 	copied := harness.Run(t, "restore-copy.yml", "-i", u.Inventory(), "-e", before).Want(t, 0)
 	socket := regexp.MustCompile(`-h (\S+/copy)`).FindStringSubmatch(copied.Stdout)
 	if socket == nil {
@@ -315,7 +315,7 @@ func writeThroughPoolers(t *testing.T, u *upgradelab.Upgrade, table string) *har
 func checkClientHeld(t *testing.T, w *harness.Traffic, r harness.Result) {
 	t.Helper()
 	if w.Ledger.Errors > 0 && w.Ledger.Longest().Length() < harness.MaxHold &&
-		!strings.Contains(r.Stdout, "they would wait") {
+		!strings.Contains(r.Stdout, "clients would wait for") {
 		t.Errorf("%d errors, the last %v", w.Ledger.Errors, w.Ledger.Last)
 	}
 }

@@ -33,4 +33,4 @@ func (r Result) WantOutput(t *testing.T, text string) Result {
 
 // LabWarnings matches the warnings that are true of containers, and of an example without receivers of alerts.
 var LabWarnings = regexp.MustCompile(
-	`has no watchdog|the clock is not synchronised|nobody who would be told of an alert`)
+	`has no watchdog|the clock is not synchronised|alerts are sent to nobody`)

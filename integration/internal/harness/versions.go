@@ -19,9 +19,9 @@ func QuorumMode(t *testing.T, c *Cluster, older map[string]string) {
 	}
 	r := c.Site(t).Want(t, 0)
 	for _, e := range r.Events {
-		if e.Event == "step" && e.State == "changed" && e.Step == "settings of all members" &&
+		if e.Event == "step" && e.State == "changed" && e.Step == "cluster-wide settings" &&
 			e.Why != "differ: synchronous_mode" {
-			t.Errorf("the settings of all members: %s", e.Why)
+			t.Errorf("cluster-wide settings: %s", e.Why)
 		}
 	}
 	c.AwaitMembers(t, time.Minute)
