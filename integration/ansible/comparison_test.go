@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/twins"
 )
 
-// twinState prints all that the playbooks may leave on a host.
+// twinState prints all state that the playbooks may change on a host.
 const twinState = `export LC_ALL=C
 for top in /srv/twin /home /etc/cron.d /var/spool/cron/crontabs /etc/sysctl.d /etc/sysctl.conf /etc/logrotate.d \
   /etc/apt/sources.list.d /etc/apt/keyrings /etc/systemd/system /etc/sudoers.d; do
@@ -48,14 +48,15 @@ func TestSameAsAnsible(t *testing.T) {
 			if second := compareRuns(t, w, "the second run", book...); len(second) > 0 {
 				t.Errorf("the second run changed %q", second)
 			}
-			if name == "commands" { // most of its tasks can be checked only where they have run
+			if name == "commands" { // most of its tasks support --check only after a real run
 				compareRuns(t, w, "--check at last", append(book, "--check")...)
 			}
 		})
 	}
 }
 
-// compareRuns compares a run under both programs and what it leaves, and returns the tasks that pgrun changed.
+// compareRuns compares the results and the host state of a run under both programs, and returns the tasks that pgrun
+// changed.
 func compareRuns(t *testing.T, w twins.Lab, run string, args ...string) []string {
 	t.Helper()
 	theirs, ours := w.Play(t, twins.ByAnsible, args...), w.Play(t, twins.ByPgrun, args...)
@@ -69,10 +70,10 @@ func compareRuns(t *testing.T, w twins.Lab, run string, args ...string) []string
 	if ours.Code != code {
 		t.Errorf("%s: pgrun exits %s:\n%s", run, ours.Code, harness.Tail(ours.Output, 3000))
 	}
-	differ(t, run+", changed tasks", strings.Join(theirs.Changed, "\n"), strings.Join(ours.Changed, "\n"))
+	reportDiff(t, run+", changed tasks", strings.Join(theirs.Changed, "\n"), strings.Join(ours.Changed, "\n"))
 	for _, host := range []string{"one", "two"} {
 		state := func(by string) string { return harness.Exec(t, w.Host(by+"-"+host), "sh", "-c", twinState) }
-		differ(t, run+", on "+host, state(twins.ByAnsible), state(twins.ByPgrun))
+		reportDiff(t, run+", on "+host, state(twins.ByAnsible), state(twins.ByPgrun))
 	}
 	for _, secret := range []string{"s3cret-of-the-vault", "an inline secret", "only for no_log", "PRIVATE PART"} {
 		if strings.Contains(ours.Output, secret) {
@@ -83,7 +84,7 @@ func compareRuns(t *testing.T, w twins.Lab, run string, args ...string) []string
 	return ours.Changed
 }
 
-func differ(t *testing.T, what, theirs, ours string) {
+func reportDiff(t *testing.T, what, theirs, ours string) {
 	t.Helper()
 	if theirs != ours {
 		t.Errorf("%s:\n%s", what, udiff.Unified(twins.ByAnsible, twins.ByPgrun, theirs+"\n", ours+"\n"))

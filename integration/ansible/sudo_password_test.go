@@ -22,19 +22,19 @@ import (
 
 const loginPassword = `open 'sesame' $5 %p`
 
-// TestSudoPassword has two hosts whose sudo wants a password. They are in no group, so that runs are short.
+// TestSudoPassword uses two hosts on which sudo requires a password. They are in no group, so that runs are short.
 func TestSudoPassword(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "sudo", Hosts: []string{"one", "two"}})
 	for _, h := range c.Hosts {
-		wantPassword(t, h)
+		requireSudoPassword(t, h)
 	}
 	right, wrong, log := filepath.Join(c.Dir, "right"), filepath.Join(c.Dir, "wrong"), filepath.Join(c.Dir, "log")
 	harness.WriteFile(t, right, loginPassword+"\n")
 	harness.WriteFile(t, wrong, "not this one\n")
 	variable := filepath.Join(c.Dir, "variable.yml")
 	harness.WriteFile(t, variable, "ansible_become_password: !file "+right+"\n")
-	// While the worker runs, this keeps the arguments and the environment of every process.
+	// This records the arguments and the environment of every process while the worker runs.
 	look := []string{"exec", "all", "-i", c.Inventory(), "--log-file", log, "-b", "-m", "shell", "-a",
 		"cat /proc/[0-9]*/cmdline /proc/[0-9]*/environ >>/root/seen 2>/dev/null; id -un"}
 	run := func(args ...string) harness.Result {
@@ -48,7 +48,7 @@ func TestSudoPassword(t *testing.T) {
 	run().Want(t, 2).WantOutput(t, "one, two | failed").WantOutput(t, "add -K")
 	r := run("--become-password-file", wrong, "-v").Want(t, 2)
 	if n := strings.Count(r.Stdout+r.Stderr, "incorrect password"); n != 1 {
-		t.Errorf("said %d times:\n%s%s", n, r.Stdout, r.Stderr)
+		t.Errorf("reported %d times:\n%s%s", n, r.Stdout, r.Stderr)
 	}
 	for _, h := range c.Hosts {
 		if n := harness.Exec(t, h, "grep", "-c", "^try", "/root/tries"); n != "1" {
@@ -80,8 +80,8 @@ func TestSudoPassword(t *testing.T) {
 	}
 }
 
-// wantPassword makes sudo lecture and ask, and note in /root/tries each password that PAM gets.
-func wantPassword(t *testing.T, h *lab.Host) {
+// requireSudoPassword makes sudo show its lecture and prompt for a password, and logs each attempt in /root/tries.
+func requireSudoPassword(t *testing.T, h *lab.Host) {
 	t.Helper()
 	const script = `set -e; chpasswd
 printf 'Defaults use_pty, lecture=always, timestamp_timeout=0\nadmin ALL=(ALL) ALL\n' >/etc/sudoers.d/admin
@@ -93,7 +93,7 @@ sed -i '/common-auth/i auth optional pam_exec.so seteuid expose_authtok /usr/loc
 	}
 }
 
-// typePassword runs pgrun with a terminal, and answers its question there.
+// typePassword runs pgrun on a pseudo-terminal, and types the password at its prompt.
 func typePassword(t *testing.T, args []string) harness.Result {
 	t.Helper()
 	keyboard, terminal := openTerminal(t)

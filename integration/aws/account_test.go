@@ -15,8 +15,8 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// bootFails waits for an attempt that fails with all these words, and wants its cause in the journal too.
-func bootFails(t *testing.T, i *cloud.Instance, words ...string) {
+// awaitBootFailure waits for a boot attempt that fails with all these words, and checks that journald has them too.
+func awaitBootFailure(t *testing.T, i *cloud.Instance, words ...string) {
 	t.Helper()
 	awslab.AwaitLogLine(t, i, 2*time.Minute, fmt.Sprintf("a failed boot with %q", words), func(e harness.Event) bool {
 		lacks := slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(e.Why, word) })

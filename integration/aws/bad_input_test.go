@@ -16,8 +16,8 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// TestEC2BadInput has EC2 list a whole cluster, of which db1 has a machine. Each mistake names its cause, to the
-// operator or in that instance's logs, and nothing is founded.
+// TestEC2BadInput lists a whole cluster in EC2, but only db1 has a machine. Each mistake must be reported with its
+// cause, to the operator or in that instance's logs, and nothing may be bootstrapped.
 func TestEC2BadInput(t *testing.T) {
 	t.Parallel()
 	a := awslab.Open(t, cloud.Config{Name: "ec2-bad", Regions: []string{awslab.Ireland}})
@@ -34,14 +34,14 @@ func TestEC2BadInput(t *testing.T) {
 		do   func(*testing.T, *awslab.Account)
 	}{
 		{"wrong checksum", wrongChecksum},
-		{"missing rights of the operator", operatorLacksRights},
-		{"two instances with one name", twoWithOneName},
+		{"missing permissions of the operator", operatorLacksPermissions},
+		{"two instances with one name", duplicateName},
 		{"tags that name no group", tagsNameNoGroup},
 		{"user data over the limit", userDataTooLarge},
 		{"unknown region", unknownRegion},
 		{"failing expression", failingExpression},
 		{"missing parameter", missingParameter}, // from here on the instance has the right binary
-		{"missing rights of the instance", instanceLacksRights},
+		{"missing permissions of the instance", instanceLacksPermissions},
 	} {
 		t.Run(step.name, func(t *testing.T) {
 			step.do(t, a)
@@ -52,19 +52,19 @@ func TestEC2BadInput(t *testing.T) {
 
 const appParameter = "/pgrun/" + awslab.ClusterName + "/app"
 
-// wantSiteRefused runs site.yml, which must end before it contacts a host.
+// wantSiteRefused runs site.yml, which must fail before it contacts a host.
 func wantSiteRefused(t *testing.T, a *awslab.Account) harness.Result {
 	t.Helper()
 	return a.Run(t, "site.yml", "-i", "inventory").Want(t, harness.ExitBadInput)
 }
 
-// denyAction takes a right from everybody until the test ends.
+// denyAction denies an IAM action to all callers until the test ends.
 func denyAction(t *testing.T, a *awslab.Account, action string) {
 	harness.Must(t, a.Inject(t.Context(), front.Faults{Denied: []string{action}}))
 	t.Cleanup(func() { harness.Must(t, a.Inject(context.Background(), front.Faults{})) })
 }
 
-// overrideInventoryKey gives a key of the inventory a value until the test ends.
+// overrideInventoryKey sets an inventory key until the test ends.
 func overrideInventoryKey(t *testing.T, a *awslab.Account, file, key, value string) {
 	path := filepath.Join(string(a.Inventory()), file)
 	before := harness.ReadFile(t, path)
@@ -72,36 +72,36 @@ func overrideInventoryKey(t *testing.T, a *awslab.Account, file, key, value stri
 	harness.Must(t, a.Inventory().Set(file, key, value))
 }
 
-// addListedInstance has EC2 list one more instance until the test ends.
+// addListedInstance adds an instance to EC2's list until the test ends.
 func addListedInstance(t *testing.T, a *awslab.Account, spec cloud.Spec) *cloud.Instance {
 	i := a.ListInstance(t, spec)
 	t.Cleanup(func() { harness.Must(t, a.Terminate(context.Background(), i)) })
 	return i
 }
 
-// triggerNextAttempt has db1 make its next attempt now.
+// triggerNextAttempt starts db1's next boot attempt now, and expects it to fail with these words.
 func triggerNextAttempt(t *testing.T, a *awslab.Account, words ...string) {
 	t.Helper()
 	harness.Exec(t, a.Members["db1"].Host, "systemctl", "restart", "pgrun-build")
-	bootFails(t, a.Members["db1"], words...)
+	awaitBootFailure(t, a.Members["db1"], words...)
 }
 
 func wrongChecksum(t *testing.T, a *awslab.Account) {
 	db1 := a.Members["db1"]
-	bootFails(t, db1, "checksum", "s3://"+awslab.BootBucket+"/pgrun")
+	awaitBootFailure(t, db1, "checksum", "s3://"+awslab.BootBucket+"/pgrun")
 	if found := harness.Exec(t, db1.Host, "sh", "-c", "ls /ran /usr/local/bin/pgrun 2>/dev/null; true"); found != "" {
 		t.Errorf("there is %s", found)
 	}
 }
 
-func operatorLacksRights(t *testing.T, a *awslab.Account) {
+func operatorLacksPermissions(t *testing.T, a *awslab.Account) {
 	denyAction(t, a, "ec2:DescribeInstances")
 	wantSiteRefused(t, a).WantOutput(t, "ec2:DescribeInstances").WantOutput(t, awslab.Ireland)
 	denyAction(t, a, "ssm:GetParameter")
 	wantSiteRefused(t, a).WantOutput(t, "ssm:GetParameter").WantOutput(t, appParameter)
 }
 
-func twoWithOneName(t *testing.T, a *awslab.Account) {
+func duplicateName(t *testing.T, a *awslab.Account) {
 	second := addListedInstance(t, a, a.Spec("db1", awslab.Ireland, awslab.Server))
 	wantSiteRefused(t, a).WantOutput(t, "db1").WantOutput(t, a.Members["db1"].ID).WantOutput(t, second.ID)
 }
@@ -150,7 +150,7 @@ func missingParameter(t *testing.T, a *awslab.Account) {
 	triggerNextAttempt(t, a, appParameter, "put-secrets")
 }
 
-func instanceLacksRights(t *testing.T, a *awslab.Account) {
+func instanceLacksPermissions(t *testing.T, a *awslab.Account) {
 	for action, resource := range map[string]string{
 		"ec2:DescribeInstances": awslab.Ireland, "ssm:GetParameter": appParameter, "s3:GetObject": awslab.BootBucket +
 			"/inventory.tar.gz",

@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// TestCloud shows, without pgrun, that the lab's AWS is what the other tests take it for.
+// TestCloud checks, without pgrun, that the lab's AWS behaves as the other tests assume.
 func TestCloud(t *testing.T) {
 	t.Parallel()
 	a := awslab.Open(t, cloud.Config{Name: "cloud", Regions: []string{awslab.Ireland, awslab.Frankfurt}})
@@ -34,7 +34,7 @@ func TestCloud(t *testing.T) {
 	})
 	t.Run("metadata", func(t *testing.T) {
 		if id := a.QueryMetadata(t, far, "root", "meta-data/instance-id"); id != far.ID {
-			t.Errorf("%s is told %q", far.ID, id)
+			t.Errorf("%s gets the instance ID %q", far.ID, id)
 		}
 		if out := harness.Exec(t, far.Host, "curl", "--silent", a.Metadata()+"/latest/user-data"); out != "Unauthorized" {
 			t.Errorf("without a token: %q", out)
@@ -55,11 +55,11 @@ func TestCloud(t *testing.T) {
 			}
 		}
 	})
-	t.Run("distance", func(t *testing.T) { distance(t, a, near, far) })
-	t.Run("successor", func(t *testing.T) { successor(t, a, far) })
+	t.Run("latency and partition", func(t *testing.T) { checkLatencyAndPartition(t, a, near, far) })
+	t.Run("replacement instance", func(t *testing.T) { checkReplacement(t, a, far) })
 }
 
-func distance(t *testing.T, a *awslab.Account, near, far *cloud.Instance) {
+func checkLatencyAndPartition(t *testing.T, a *awslab.Account, near, far *cloud.Instance) {
 	connect := func(ctx context.Context) error {
 		out, err := near.Host.Exec(ctx, "python3", "-c", "import socket, sys, time; begun = time.time(); "+
 			"socket.create_connection((sys.argv[1], 22), 2); print(int(1000 * (time.time() - begun)))", far.Address.String())
@@ -75,18 +75,19 @@ func distance(t *testing.T, a *awslab.Account, near, far *cloud.Instance) {
 	harness.Must(t, connect(t.Context()))
 	harness.Must(t, a.CutSite(t.Context(), awslab.Frankfurt))
 	if connect(t.Context()) == nil {
-		t.Error("a site that is cut off answers")
+		t.Error("a site that is cut off still responds")
 	}
 	if region := a.QueryMetadata(t, far, "root", "meta-data/placement/region"); region != awslab.Frankfurt {
-		t.Errorf("while it is cut off, it is told %q", region)
+		t.Errorf("while it is cut off, it gets the region %q", region)
 	}
 	harness.Must(t, a.Heal(t.Context()))
 	harness.Must(t, a.Reboot(t.Context(), far))
 	harness.Eventually(t, 30*time.Second, connect)
 }
 
-// successor has a new address and the old volume, and boto3 lists both instances in spite of faults.
-func successor(t *testing.T, a *awslab.Account, old *cloud.Instance) {
+// checkReplacement checks that a replacement instance gets a new address and the old volume, and that boto3 lists both
+// instances despite injected faults.
+func checkReplacement(t *testing.T, a *awslab.Account, old *cloud.Instance) {
 	harness.Exec(t, old.Host, "cloud-init", "status", "--wait")
 	harness.Must(t, a.Terminate(t.Context(), old))
 	a.LaunchMembers(t, old.Spec)
@@ -104,9 +105,9 @@ for page in boto3.client("ec2", sys.argv[1]).get_paginator("describe_instances")
 	if want := old.ID + " terminated None\n" + next.ID + " running " + next.Address.String() + "\n"; out != want {
 		t.Errorf("EC2 lists\n%swant\n%s", out, want)
 	}
-	struck, err := a.Struck(t.Context())
+	injected, err := a.Struck(t.Context())
 	harness.Must(t, err)
-	if struck != (front.Counts{Throttled: 1, EmptyPages: 1}) {
-		t.Errorf("faults: %+v", struck)
+	if injected != (front.Counts{Throttled: 1, EmptyPages: 1}) {
+		t.Errorf("faults: %+v", injected)
 	}
 }

@@ -17,12 +17,11 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// TestEC2Inventory holds pgrun's reading of an aws_ec2 file against that of Ansible's own plugin, and then lets the
-// API fail.
+// TestEC2Inventory compares how pgrun and Ansible's plugin read an aws_ec2 file, and then injects API failures.
 func TestEC2Inventory(t *testing.T) {
 	t.Parallel()
 	a := awslab.Open(t, cloud.Config{Name: "ec2", Regions: []string{awslab.Ireland, awslab.Frankfurt}, Ansible: true})
-	listAllSorts(t, a)
+	addSampleInstances(t, a)
 	want := compareWithAnsibleInventory(t, a)
 	if hosts := strings.Count(strings.Join(want, "\n"), "host "); hosts != 8 {
 		t.Fatalf("Ansible lists %d hosts:\n%s", hosts, strings.Join(want, "\n"))
@@ -30,21 +29,21 @@ func TestEC2Inventory(t *testing.T) {
 	lists := func(t *testing.T, faults front.Faults) (harness.Result, front.Counts) {
 		harness.Must(t, a.Inject(t.Context(), faults))
 		r := a.Run(t, "inventory", "-i", "compared", "--list").Want(t, 0)
-		if got := listing(t, r.Stdout); !slices.Equal(got, want) {
+		if got := parseListing(t, r.Stdout); !slices.Equal(got, want) {
 			t.Errorf("pgrun lists\n%s\n\nAnsible lists\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
-		struck, err := a.Struck(t.Context())
+		injected, err := a.Struck(t.Context())
 		harness.Must(t, err)
-		return r, struck
+		return r, injected
 	}
 	t.Run("as Ansible", func(t *testing.T) { lists(t, front.Faults{}) })
 	t.Run("throttled, with empty pages", func(t *testing.T) {
-		r, struck := lists(t, front.Faults{Throttled: 5, EmptyPages: true})
-		if struck.Throttled != 5 || struck.EmptyPages < 4 || strings.Contains(r.Stderr, "RequestLimitExceeded") {
-			t.Errorf("faults: %+v\n%s", struck, r.Stderr)
+		r, injected := lists(t, front.Faults{Throttled: 5, EmptyPages: true})
+		if injected.Throttled != 5 || injected.EmptyPages < 4 || strings.Contains(r.Stderr, "RequestLimitExceeded") {
+			t.Errorf("faults: %+v\n%s", injected, r.Stderr)
 		}
 	})
-	t.Run("the last answer in an outage", func(t *testing.T) {
+	t.Run("cached response in an outage", func(t *testing.T) {
 		before := a.Run(t, "inventory", "-i", "compared", "--graph").Want(t, 0).WantOutput(t, "db3")
 		harness.Must(t, a.Inject(t.Context(), front.Faults{Outage: true}))
 		r := a.Run(t, "inventory", "-i", "compared", "--graph").Want(t, 0).WantOutput(t, "Unavailable")
@@ -52,11 +51,11 @@ func TestEC2Inventory(t *testing.T) {
 			t.Errorf("it was\n%s\nand is\n%s", before.Stdout, r.Stdout)
 		}
 	})
-	t.Run("status in an outage", func(t *testing.T) { statusInAnOutage(t, a) })
+	t.Run("status in an outage", func(t *testing.T) { checkStatusInOutage(t, a) })
 }
 
-// listAllSorts has EC2 list what each key of the file takes, renames or leaves out.
-func listAllSorts(t *testing.T, a *awslab.Account) {
+// addSampleInstances adds instances to EC2 that the keys of the file select, rename or exclude.
+func addSampleInstances(t *testing.T, a *awslab.Account) {
 	type tags = map[string]string
 	for _, spec := range []cloud.Spec{
 		{Name: "db1", Region: awslab.Ireland, Groups: awslab.Server, Cluster: "second", Tags: tags{"Team": "shop & pay"}},
@@ -79,7 +78,7 @@ func listAllSorts(t *testing.T, a *awslab.Account) {
 	harness.Must(t, a.Stop(t.Context(), a.ListInstance(t, gone)))
 }
 
-// compareWithAnsibleInventory gives the file and its profile to both programs, and returns what Ansible makes of it.
+// compareWithAnsibleInventory gives the file and its AWS profile to both programs, and returns Ansible's listing.
 func compareWithAnsibleInventory(t *testing.T, a *awslab.Account) []string {
 	for path, text := range map[string]string{
 		"compared/aws_ec2.yml": string(harness.ReadFile(t, harness.Testdata(t, "all_keys.aws_ec2.yml"))),
@@ -95,11 +94,12 @@ func compareWithAnsibleInventory(t *testing.T, a *awslab.Account) []string {
 	out, err := a.OnAWS(t.Context(), "env", "--unset=AWS_ACCESS_KEY_ID", "--unset=AWS_SECRET_ACCESS_KEY", "HOME=/srv/home",
 		"ANSIBLE_INVENTORY_UNPARSED_FAILED=true", "ansible-inventory", "-i", "/srv/compared/aws_ec2.yml", "--list")
 	harness.Must(t, err)
-	return listing(t, out)
+	return parseListing(t, out)
 }
 
-// listing returns a line for each group and host of --list, a host's with the variables that the file composes.
-func listing(t *testing.T, text string) (lines []string) {
+// parseListing returns a line for each group and host in the output of --list. A host's line includes its composed
+// variables.
+func parseListing(t *testing.T, text string) (lines []string) {
 	t.Helper()
 	var groups map[string]struct {
 		Hosts, Children []string
@@ -122,7 +122,7 @@ func listing(t *testing.T, text string) (lines []string) {
 	return lines
 }
 
-// plainText is a string, also one that Ansible marks as no template.
+// plainText is a string that also decodes from Ansible's __ansible_unsafe wrapper.
 type plainText string
 
 func (p *plainText) UnmarshalJSON(data []byte) error {
@@ -136,8 +136,9 @@ func (p *plainText) UnmarshalJSON(data []byte) error {
 	return json.Unmarshal(data, (*string)(p))
 }
 
-// statusInAnOutage finds the same hosts as before it. They have no cluster, so all is not well.
-func statusInAnOutage(t *testing.T, a *awslab.Account) {
+// checkStatusInOutage checks that pgrun status finds the same hosts as before the outage. They run no cluster, so the
+// status is unhealthy.
+func checkStatusInOutage(t *testing.T, a *awslab.Account) {
 	harness.Must(t, a.Inject(t.Context(), front.Faults{}))
 	a.WriteInventory(t)
 	a.LaunchMembers(t, a.Spec("db1", awslab.Ireland, awslab.Server))

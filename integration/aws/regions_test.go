@@ -20,8 +20,9 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestTwoRegions has two database hosts and a balancer in each of two regions, and a witness in a third. They get
-// nothing but user data, and nobody ever pushes. With PGRUN_DEMO, a folder, the cluster stays: make demo-aws.
+// TestTwoRegions has two database hosts and a balancer in each of two regions, and a witness in a third. They configure
+// themselves from user data alone, without a controller. If PGRUN_DEMO names a directory, the cluster is kept (make
+// demo-aws).
 func TestTwoRegions(t *testing.T) {
 	t.Parallel()
 	config := cloud.Config{Name: "regions", Regions: []string{awslab.Ireland, awslab.Frankfurt, awslab.Paris}}
@@ -39,13 +40,13 @@ func TestTwoRegions(t *testing.T) {
 	}{
 		{"boot in any order", bootInAnyOrder},
 		{"psql through each balancer", psqlInEachRegion},
-		{"the leader is terminated and replaced", leaderReplaced},
-		{"backups", backedUp},
-		{"a namesake of a stopped instance", namesakeOfAStoppedOne},
-		{"a wrong inventory", wrongInventory},
-		{"a newer inventory", newerInventory},
-		{"a site is cut off", siteCutOff},
-		{"status", allIsWell},
+		{"the leader is terminated and replaced", replaceLeader},
+		{"backups", checkBackups},
+		{"a stopped instance's name is reused", reuseStoppedName},
+		{"a wrong inventory", publishBadInventory},
+		{"a newer inventory", publishNewerInventory},
+		{"a site is cut off", cutOffLeaderSite},
+		{"status", awaitHealthyStatus},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, a) }) {
 			return
@@ -53,7 +54,8 @@ func TestTwoRegions(t *testing.T) {
 	}
 }
 
-// backUpToS3 gives the cluster a bucket with keys, since pgBackRest would ask the real metadata address for a role.
+// backUpToS3 gives the cluster a bucket with static keys, because pgBackRest would otherwise query the real metadata
+// address for a role.
 func backUpToS3(t *testing.T, a *awslab.Account) {
 	t.Helper()
 	a.ClusterIn().ServeBucket(t, a.AWS, harness.BuildGateway(t))
@@ -73,8 +75,9 @@ s3:
 	a.Run(t, "put-secrets", "-i", "inventory").Want(t, 0)
 }
 
-// backedUp wants one first backup, although every instance ran by itself, and the WAL of the new leader.
-func backedUp(t *testing.T, a *awslab.Account) {
+// checkBackups expects exactly one initial backup, although each instance ran independently, and archived WAL from the
+// new leader.
+func checkBackups(t *testing.T, a *awslab.Account) {
 	leader := a.ClusterIn().Leader(t)
 	info := harness.Exec(t, leader, "runuser", "-u", "postgres", "--", "pgbackrest", "--stanza="+awslab.ClusterName,
 		"info")
@@ -89,7 +92,7 @@ func backedUp(t *testing.T, a *awslab.Account) {
 	})
 }
 
-// balancerIn names the one of a region with database hosts.
+// balancerIn maps each region with database hosts to its balancer.
 var balancerIn = map[string]string{awslab.Ireland: "lb1", awslab.Frankfurt: "lb2"}
 
 func bootInAnyOrder(t *testing.T, a *awslab.Account) {
@@ -104,7 +107,7 @@ func bootInAnyOrder(t *testing.T, a *awslab.Account) {
 	early, late := specs[:len(specs)-1], specs[len(specs)-1]
 	begun := time.Now()
 	a.LaunchMembers(t, early...)
-	t.Logf("%s comes two minutes late", late.Name)
+	t.Logf("%s boots two minutes late", late.Name)
 	time.Sleep(time.Until(begun.Add(2 * time.Minute)))
 	for _, i := range a.Members {
 		awslab.AwaitWaitingLog(t, i, "cluster.expected")
@@ -117,7 +120,7 @@ func bootInAnyOrder(t *testing.T, a *awslab.Account) {
 	awslab.AwaitLogLine(t, unlucky, 5*time.Minute, "a change of etcd", func(e harness.Event) bool {
 		return e.Role == "etcd" && e.State == "changed"
 	})
-	harness.Exec(t, unlucky.Host, "systemctl", "is-enabled", "pgrun-build") // it has not built all
+	harness.Exec(t, unlucky.Host, "systemctl", "is-enabled", "pgrun-build") // its build is not finished yet
 	t.Logf("%s is rebooted midway", unlucky.Name)
 	harness.Must(t, a.Reboot(t.Context(), unlucky))
 
@@ -143,14 +146,14 @@ func psqlInEachRegion(t *testing.T, a *awslab.Account) {
 	}
 }
 
-// etcdMembers returns etcd's list, as a member has it.
+// etcdMembers returns the output of etcdctl member list on a host.
 func etcdMembers(t *testing.T, h *lab.Host) string {
 	t.Helper()
 	return harness.Exec(t, h, "etcdctl", "--endpoints=https://127.0.0.1:2379", "--cacert=/etc/ssl/pgrun/ca.crt",
 		"--cert=/etc/ssl/pgrun/pgrun.crt", "--key=/etc/ssl/pgrun/pgrun.key", "member", "list")
 }
 
-// awaitAddressRemoved waits until no member has an address in the files of its services.
+// awaitAddressRemoved waits until the address is gone from the configuration files of all members.
 func awaitAddressRemoved(t *testing.T, a *awslab.Account, address string) {
 	t.Helper()
 	const script = `! grep --recursive --files-with-matches --no-messages --fixed-strings --word-regexp "$0" \
@@ -163,7 +166,7 @@ func awaitAddressRemoved(t *testing.T, a *awslab.Account, address string) {
 	}
 }
 
-func leaderReplaced(t *testing.T, a *awslab.Account) {
+func replaceLeader(t *testing.T, a *awslab.Account) {
 	old := a.Members[a.ClusterIn().Leader(t).Name]
 	w := harness.WriteTo(t, a.BalancerEndpoint(t, "lb2"), "replaced")
 	begun := time.Now()
@@ -174,7 +177,7 @@ func leaderReplaced(t *testing.T, a *awslab.Account) {
 	a.AwaitBoot(t, 10*time.Minute)
 	a.ClusterIn().AwaitMembers(t, 5*time.Minute)
 	awaitAddressRemoved(t, a, old.Address.String())
-	t.Logf("measured: whole again %.0f s after the termination", time.Since(begun).Seconds())
+	t.Logf("measured: all members are back %.0f s after the termination", time.Since(begun).Seconds())
 	list := etcdMembers(t, next.Host)
 	if strings.Count(list, ", started, ") != 5 || strings.Count(list, ", false") != 5 ||
 		!strings.Contains(list, next.Address.String()+":") || strings.Contains(list, old.Address.String()+":") {
@@ -184,8 +187,9 @@ func leaderReplaced(t *testing.T, a *awslab.Account) {
 	w.Finish(t, "leader terminated and replaced", time.Minute)
 }
 
-// namesakeOfAStoppedOne must not take its place: a stopped instance can start again, and here it does.
-func namesakeOfAStoppedOne(t *testing.T, a *awslab.Account) {
+// reuseStoppedName checks that a new instance does not replace a stopped one of the same name, because a stopped
+// instance can start again.
+func reuseStoppedName(t *testing.T, a *awslab.Account) {
 	leader := a.ClusterIn().Leader(t)
 	stopped := a.Members["db4"]
 	if leader.Name == stopped.Name {
@@ -208,8 +212,8 @@ func namesakeOfAStoppedOne(t *testing.T, a *awslab.Account) {
 	}
 }
 
-// wrongInventory waits only for the first instance that sees it. The next step uploads a good one.
-func wrongInventory(t *testing.T, a *awslab.Account) {
+// publishBadInventory waits only until the first instance rejects the inventory. The next step uploads a valid one.
+func publishBadInventory(t *testing.T, a *awslab.Account) {
 	const cause = "neither allow nor postpone"
 	harness.Must(t, a.Inventory().Set(cloud.ServerVars, "cluster.restarts", "never"))
 	a.Publish(t)
@@ -221,25 +225,26 @@ func wrongInventory(t *testing.T, a *awslab.Account) {
 				return nil
 			}
 		}
-		time.Sleep(time.Second) // the instances need the cores
+		time.Sleep(time.Second) // leave CPU time for the instances
 		return errors.New("no instance has refused the inventory")
 	})
 	if kept := harness.Exec(t, first, "tar", "-xzOf", "/etc/pgrun/inventory.tar.gz"); strings.Contains(kept,
 		"restarts: never") {
-		t.Errorf("%s has given up its inventory", first.Name)
+		t.Errorf("%s has replaced its valid inventory", first.Name)
 	}
 	a.Run(t, "status", "-i", "inventory").Want(t, harness.ExitRefused).WantOutput(t, "failed to configure itself")
 }
 
-// newerInventory has a setting that needs a reload, and one for which the replicas restart before the leader.
-func newerInventory(t *testing.T, a *awslab.Account) {
+// publishNewerInventory changes a setting that needs a reload, and one for which the replicas restart before the
+// leader.
+func publishNewerInventory(t *testing.T, a *awslab.Account) {
 	harness.Must(t, a.Inventory().Set(cloud.ServerVars, "postgres.parameters.work_mem", "13MB"))
 	harness.Must(t, a.Inventory().Set(cloud.ServerVars, "postgres.parameters.max_connections", "250"))
 	w := harness.WriteTo(t, a.BalancerEndpoint(t, "lb2"), "newer")
 	a.Publish(t)
 	begun := time.Now()
 	awaitAnswerOnAll(t, a, "SHOW work_mem", "13MB")
-	t.Logf("measured: taken up after %.0f s", time.Since(begun).Seconds())
+	t.Logf("measured: applied after %.0f s", time.Since(begun).Seconds())
 	awaitAnswerOnAll(t, a, "SHOW max_connections", "250")
 	t.Logf("measured: all restarted after %.0f s", time.Since(begun).Seconds())
 	a.ClusterIn().AwaitMembers(t, 2*time.Minute)
@@ -254,7 +259,7 @@ func newerInventory(t *testing.T, a *awslab.Account) {
 	w.Finish(t, "max_connections raised by the timers", time.Minute)
 }
 
-// awaitAnswerOnAll waits until each database host gives an answer. They may restart meanwhile.
+// awaitAnswerOnAll waits until the query returns want on each database host. The hosts may restart meanwhile.
 func awaitAnswerOnAll(t *testing.T, a *awslab.Account, query, want string) {
 	t.Helper()
 	for _, h := range a.ClusterIn().Databases() {
@@ -263,14 +268,14 @@ func awaitAnswerOnAll(t *testing.T, a *awslab.Account, query, want string) {
 			if strings.TrimSpace(have) == want {
 				return nil
 			}
-			time.Sleep(time.Second) // the instances need the cores
-			return fmt.Errorf("%s answers %q to %s (%v)", h.Name, have, query, err)
+			time.Sleep(time.Second) // leave CPU time for the instances
+			return fmt.Errorf("%s returns %q for %s (%v)", h.Name, have, query, err)
 		})
 	}
 }
 
-// siteCutOff takes the leader's site, and a client of the other one writes on.
-func siteCutOff(t *testing.T, a *awslab.Account) {
+// cutOffLeaderSite isolates the leader's site while a client in the other site keeps writing.
+func cutOffLeaderSite(t *testing.T, a *awslab.Account) {
 	lost, left := awslab.Ireland, awslab.Frankfurt
 	if a.Members[a.ClusterIn().Leader(t).Name].Region == left {
 		lost, left = left, lost
@@ -282,18 +287,18 @@ func siteCutOff(t *testing.T, a *awslab.Account) {
 	harness.Eventually(t, 3*time.Minute, func(ctx context.Context) error {
 		members, err := a.ClusterIn(left).Members(ctx)
 		if leader := lab.Leader(members); leader == nil || a.Members[leader.Name].Region != left {
-			return fmt.Errorf("nobody leads in %s (%v): %+v", left, err, members)
+			return fmt.Errorf("no leader in %s (%v): %+v", left, err, members)
 		}
 		return nil
 	})
 	w.AwaitWrites(t, time.Minute)
 	time.Sleep(10 * time.Second) // rows that the other site has to catch up on
 	harness.Must(t, a.Heal(t.Context()))
-	// A member of that site may still report the cluster as it was, so the leader is asked.
+	// A member of the isolated site may still report stale state, so query the leader.
 	leader := a.ClusterIn(left).Leader(t)
 	harness.Eventually(t, 5*time.Minute, func(context.Context) error {
 		if n := harness.SQL(t, leader, "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"); n != "3" {
-			time.Sleep(time.Second) // the instances need the cores
+			time.Sleep(time.Second) // leave CPU time for the instances
 			return fmt.Errorf("%s streams to %s replicas", leader.Name, n)
 		}
 		return nil
@@ -303,7 +308,7 @@ func siteCutOff(t *testing.T, a *awslab.Account) {
 	w.Finish(t, "the leader's site cut off", time.Minute)
 }
 
-func allIsWell(t *testing.T, a *awslab.Account) {
+func awaitHealthyStatus(t *testing.T, a *awslab.Account) {
 	harness.Eventually(t, 3*time.Minute, func(context.Context) error {
 		r := a.Run(t, "status", "-i", "inventory")
 		if r.Code != 0 {

@@ -17,8 +17,8 @@ import (
 
 const awsStandby = "main-dr"
 
-// TestStandbyFromUserData boots a cluster and its standby from the same user data, changes their sides, and lets the
-// timers run.
+// TestStandbyFromUserData boots a cluster and its standby cluster from the same user data, switches over, and checks
+// that the timers do not undo that.
 func TestStandbyFromUserData(t *testing.T) {
 	t.Parallel()
 	a := awslab.Open(t, cloud.Config{Name: "standby", Regions: []string{awslab.Ireland, awslab.Frankfurt}})
@@ -33,9 +33,9 @@ func TestStandbyFromUserData(t *testing.T) {
 		do   func(*testing.T, *awslab.Account)
 	}{
 		{"the standby boots first", standbyBootsFirst},
-		{"the archive in S3 is the fallback", standbyReadsS3},
-		{"timers keep a switchover", timersKeepASwitchover},
-		{"status", allIsWell},
+		{"the archive in S3 is the fallback", checkS3Fallback},
+		{"timers keep a switchover", checkTimersKeepSwitchover},
+		{"status", awaitHealthyStatus},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, a) }) {
 			return
@@ -43,7 +43,7 @@ func TestStandbyFromUserData(t *testing.T) {
 	}
 }
 
-// asRegions has the account for the helpers of TestRegions.
+// asRegions wraps the account for use with the helpers of regionlab.
 func asRegions(a *awslab.Account) *regionlab.Regions {
 	return &regionlab.Regions{Sides: map[string]*harness.Cluster{awslab.ClusterName: a.ClusterIn(awslab.Ireland),
 		awsStandby: a.ClusterIn(awslab.Frankfurt)}}
@@ -68,21 +68,21 @@ func standbyBootsFirst(t *testing.T, a *awslab.Account) {
 			return err
 		}
 		if !follows {
-			return fmt.Errorf("lb2 does not lead to a standby of %s", awslab.ClusterName)
+			return fmt.Errorf("lb2 does not route to a standby of %s", awslab.ClusterName)
 		}
 		return nil
 	})
 	a.Run(t, "site.yml", "-i", "inventory", "--output", "json").WantUnchanged(t, len(a.Members))
 }
 
-// standbyReadsS3 lets no member of the standby reach the source's PostgreSQL.
-func standbyReadsS3(t *testing.T, a *awslab.Account) {
+// checkS3Fallback blocks the standby cluster's access to the source's PostgreSQL, so that it must replay from S3.
+func checkS3Fallback(t *testing.T, a *awslab.Account) {
 	leader, standby := a.ClusterIn(awslab.Ireland).Leader(t), asRegions(a).AwaitStandbyLeader(t, awsStandby)
-	rules := func(verb string) {
+	rules := func(op string) {
 		for _, from := range a.ClusterIn(awslab.Frankfurt).Databases() {
 			for _, to := range a.ClusterIn(awslab.Ireland).Databases() {
 				rule := " OUTPUT -p tcp --dport 5432 -j REJECT --reject-with tcp-reset -d " + to.Address.String()
-				harness.Must(t, from.Iptables(t.Context(), strings.Fields(verb+rule)...))
+				harness.Must(t, from.Iptables(t.Context(), strings.Fields(op+rule)...))
 			}
 		}
 	}
@@ -101,7 +101,7 @@ func standbyReadsS3(t *testing.T, a *awslab.Account) {
 	asRegions(a).AwaitStandbyLeader(t, awsStandby)
 }
 
-func timersKeepASwitchover(t *testing.T, a *awslab.Account) {
+func checkTimersKeepSwitchover(t *testing.T, a *awslab.Account) {
 	e := a.BalancerEndpoint(t, "lb1")
 	e.URI = fmt.Sprintf("postgresql://app@%s:6432,%s:6432/app?target_session_attrs=read-write&sslmode=require",
 		a.Members["lb1"].Address, a.Members["lb2"].Address)
@@ -111,7 +111,7 @@ func timersKeepASwitchover(t *testing.T, a *awslab.Account) {
 	w.AwaitWrites(t, time.Minute)
 	w.Finish(t, "switchover of instances", regionlab.SwitchoverGap)
 
-	// The newer inventory still has standby_of on the side that now takes writes.
+	// The newer inventory still sets standby_of on the cluster that is now the primary.
 	w = harness.WriteTo(t, a.BalancerEndpoint(t, "lb2"), "timers")
 	harness.Must(t, a.Inventory().Set(cloud.ServerVars, "postgres.parameters.work_mem", "13MB"))
 	a.Publish(t)

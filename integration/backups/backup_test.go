@@ -17,7 +17,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestBackups builds the example with a backup host, loses that host, and brings the cluster back to earlier moments.
+// TestBackups builds the example with a backup host, loses that host, and runs point-in-time restores.
 func TestBackups(t *testing.T) {
 	t.Parallel()
 	c := harness.StartExample(t, "production", lab.Config{Hosts: []string{"db1", "db2", "db3", "lb1", "lb2", "backup1",
@@ -27,49 +27,49 @@ func TestBackups(t *testing.T) {
 		do   func(*testing.T, *harness.Cluster)
 	}{
 		{"monitored", scenario.CheckMonitoring},
-		{"neglected", neglected},
-		{"backup host of another cluster", backupHostTaken},
-		{"what would fail later", refusedEarly},
-		{"backup host lost", backupHostLost},
-		{"history lost", historyLost},
-		{"restore to one moment and another", restoreToMoments},
-		{"restore that is given up", restoreGivenUp},
-		{"trial of a backup", trialOfABackup},
-		{"every expression has data", expressionsHaveData},
-		{"gap in the archive", gapInTheArchive},
+		{"backups disabled by hand", disableBackupsByHand},
+		{"backup host of another cluster", checkForeignBackupHost},
+		{"early refusals", checkEarlyRefusals},
+		{"backup host lost", loseBackupHost},
+		{"history lost", loseTimelineHistory},
+		{"two point-in-time restores", restoreToMoments},
+		{"aborted restore", abortRestore},
+		{"restore test", verifyHostileBackup},
+		{"every expression has data", checkExpressionsHaveData},
+		{"gap in the archive", checkArchiveGap},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, c) }) {
-			return // the next rests on it
+			return // the next step depends on this one
 		}
 	}
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 }
 
-// backupHostTaken has another cluster's inventory name the backup host. Whatever that run changed, the last one of the
-// test would find.
-func backupHostTaken(t *testing.T, c *harness.Cluster) {
+// checkForeignBackupHost uses the backup host in the inventory of another cluster. The test's final run would detect
+// any change that this makes.
+func checkForeignBackupHost(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, "site.yml", "-i", c.Inventory(), "-l", "backup1", "-e", `{"cluster": {"name": "stock"}}`).Want(t,
 		6).WantOutput(t, "the backups of the cluster production")
 }
 
-// refusedEarly has an inventory that would end the archive, and a target that no WAL reaches. The last run of the test
-// would find what was changed.
-func refusedEarly(t *testing.T, c *harness.Cluster) {
+// checkEarlyRefusals tries an inventory that would break archiving, and a restore target beyond the end of the WAL. The
+// test's final run would detect any change.
+func checkEarlyRefusals(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, "site.yml", "-i", c.Inventory(), "-e",
 		`{"pgbackrest": {"cipher_pass": "another password of many characters"}}`).Want(t, harness.ExitRefused).WantOutput(t,
 		"cipher_pass and encrypt cannot change")
 	harness.Run(t, c.RestoreArgs("lsn=FFFF/0")...).Want(t, harness.ExitRefused).WantOutput(t, "is in the future")
 }
 
-// backupHostLost holds for the time without it: clients write, and what they wrote is archived when it is back, also if
-// the leader is lost meanwhile.
-func backupHostLost(t *testing.T, c *harness.Cluster) {
+// loseBackupHost checks that clients can write while the backup host is down, and that their WAL is archived when it is
+// back, even if the leader failed meanwhile.
+func loseBackupHost(t *testing.T, c *harness.Cluster) {
 	backup, lost := c.Host("backup1"), c.Leader(t)
 	w := c.StartWriting(t, "unarchived")
 	harness.Must(t, backup.Kill(t.Context()))
 	left := harness.SQL(t, lost, "SELECT pg_walfile_name(pg_switch_wal())")
 	w.AwaitWrites(t, 10*time.Second)
-	harness.Must(t, lost.Kill(t.Context())) // a replica that takes over asks the repository for WAL
+	harness.Must(t, lost.Kill(t.Context())) // a replica fetches WAL from the repository before its promotion
 	w.AwaitWrites(t, time.Minute)
 	kept := harness.SQL(t, c.Leader(t), "SELECT pg_walfile_name(pg_switch_wal())")
 	w.AwaitWrites(t, 10*time.Second)
@@ -84,9 +84,9 @@ func backupHostLost(t *testing.T, c *harness.Cluster) {
 	c.AwaitArchived(t, kept)
 }
 
-// historyLost takes the history of the failover out of the archive. A restore is refused until the command that it
-// advises has run.
-func historyLost(t *testing.T, c *harness.Cluster) {
+// loseTimelineHistory deletes the failover's timeline history file from the archive. A restore is refused until the
+// command in the refusal has been run.
+func loseTimelineHistory(t *testing.T, c *harness.Cluster) {
 	harness.Exec(t, c.Host("backup1"), "sh", "-ec", "rm /var/lib/pgbackrest/archive/production/*/00000002.history")
 	refusal := harness.Run(t, append(c.RestoreArgs(harness.TimeTarget(time.Now())), "--output", "json")...).Want(t,
 		harness.ExitRefused).WantOutput(t, "lacks 00000002.history")
@@ -96,8 +96,8 @@ func historyLost(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, append(c.RestoreArgs("latest=true"), "--check")...).Want(t, harness.ExitWouldChange)
 }
 
-// gapInTheArchive is where a restore of all WAL would end, and say nothing.
-func gapInTheArchive(t *testing.T, c *harness.Cluster) {
+// checkArchiveGap deletes a WAL segment from the archive. A restore of all WAL would silently stop at that gap.
+func checkArchiveGap(t *testing.T, c *harness.Cluster) {
 	leader, segments := c.Leader(t), [2]string{}
 	for i := range segments {
 		harness.SQL(t, leader, "SELECT pg_logical_emit_message(false, 'lab', 'x')")
@@ -109,7 +109,7 @@ func gapInTheArchive(t *testing.T, c *harness.Cluster) {
 		"lacks the segment "+segments[0])
 	harness.Run(t, append(c.RestoreArgs("latest=incomplete"), "--check")...).Want(t, 7)
 
-	// The hourly look takes a backup. A segment may come late, so only those count that have others long after them.
+	// The hourly check takes a backup. A segment may arrive late, so it counts as missing only if later segments are old.
 	harness.Exec(t, c.Host("backup1"), "sh", "-ec", "touch -d '1 hour ago' "+
 		"/var/lib/pgbackrest/archive/production/*/*/*; systemctl start pgrun-missing-wal")
 	harness.Eventually(t, time.Minute, func(ctx context.Context) error {
@@ -123,10 +123,10 @@ func gapInTheArchive(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, append(c.RestoreArgs("latest=true"), "--check")...).Want(t, 7)
 }
 
-// restoreToMoments brings the cluster back while a client writes, and then to a later moment, which only the former
-// timeline has.
+// restoreToMoments restores the cluster while a client writes, and then restores it to a later point that exists only
+// on the old timeline.
 func restoreToMoments(t *testing.T, c *harness.Cluster) {
-	load := c.StartWriting(t, "meanwhile") // its table must be there at that moment
+	load := c.StartWriting(t, "meanwhile") // its table must exist at the restore target
 	w := c.StartWriting(t, "moment")
 	rows := func() time.Time {
 		for range 10 {
@@ -135,27 +135,27 @@ func restoreToMoments(t *testing.T, c *harness.Cluster) {
 		return time.Now()
 	}
 	moment, later := rows(), rows()
-	rows() // that are to go
+	rows() // rows that the restore discards
 	w.Stop()
 	r := harness.Run(t, c.RestoreArgs(harness.TimeTarget(moment))...).Want(t, 0)
 	load.AwaitWrites(t, time.Minute)
 	load.Stop()
-	t.Logf("measured: restored in %.0f s, of which nobody could write for %.0f s", r.Took.Seconds(),
+	t.Logf("measured: restored in %.0f s, with writes blocked for %.0f s", r.Took.Seconds(),
 		load.Ledger.Longest().Length().Seconds())
 	c.CheckRowsUntil(t, w, moment)
 	c.AwaitMembers(t, 2*time.Minute)
 
-	harness.AppSQL(t, c.Leader(t), "INSERT INTO moment VALUES (0)") // which the former timeline does not have
+	harness.AppSQL(t, c.Leader(t), "INSERT INTO moment VALUES (0)") // a row that the old timeline does not have
 	killRestore(t, c, c.RestoreArgs(harness.TimeTarget(later)))
 	c.CheckRowsUntil(t, w, later)
 	c.AwaitMembers(t, 2*time.Minute)
 	c.AwaitWritable(t, time.Minute)
 }
 
-// restoreChanges is less than the steps that a restore changes before it is over.
+// restoreChanges is lower than the number of changes in a complete restore.
 const restoreChanges = 12
 
-// killRestore kills the controller at some step of a restore. The same command ends it.
+// killRestore kills the controller at a random step of a restore, and reruns the command to finish it.
 func killRestore(t *testing.T, c *harness.Cluster, restore []string) {
 	t.Helper()
 	harness.KillAtChange(t, 1+rand.N(restoreChanges), restore...)
@@ -163,9 +163,9 @@ func killRestore(t *testing.T, c *harness.Cluster, restore []string) {
 	harness.Run(t, restore...).Want(t, 0)
 }
 
-// restoreGivenUp kills the controller while the members stop. Nobody else may start them then, and every row comes
-// back. Then the same restore is done: it is to all that was written, so every row is there too.
-func restoreGivenUp(t *testing.T, c *harness.Cluster) {
+// abortRestore kills the controller while the members stop. site.yml must refuse to start them, and restore-undo.yml
+// must keep every row. Then the restore is rerun; its target is the latest WAL, so it keeps every row too.
+func abortRestore(t *testing.T, c *harness.Cluster) {
 	restore := c.RestoreArgs("latest=true")
 	harness.Run(t, "pause.yml", "-i", c.Inventory()).Want(t, 0)
 	harness.Run(t, restore...).Want(t, harness.ExitRefused).WantOutput(t, "run resume.yml")
@@ -179,7 +179,7 @@ func restoreGivenUp(t *testing.T, c *harness.Cluster) {
 				return nil
 			}
 		}
-		return errors.New("all members run")
+		return errors.New("all members are still running")
 	})
 	harness.Must(t, p.Cmd.Process.Signal(syscall.SIGKILL))
 	p.Wait(t)
@@ -190,6 +190,6 @@ func restoreGivenUp(t *testing.T, c *harness.Cluster) {
 	c.AwaitMembers(t, 2*time.Minute)
 	harness.Run(t, restore...).Want(t, 0)
 	w.AwaitWrites(t, time.Minute)
-	w.Finish(t, "restore given up, and done", 2*time.Minute)
+	w.Finish(t, "restore aborted and rerun", 2*time.Minute)
 	c.AwaitMembers(t, 2*time.Minute)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-const small = `all:
+const smallInventory = `all:
   vars:
     cluster: {name: orders, postgres_version: 17, networks: [10.0.0.0/24]}
     pki: {ca_certificate: !file ca.crt, ca_key: !file secrets/ca.key, members: true}
@@ -34,14 +34,16 @@ const small = `all:
     backup: {hosts: {backup1: {}}}
 `
 
-var bringsBack = regexp.MustCompile(
-	`(?s)to recover a table: ssh backup1 (.*) \| ssh db1 '(.*)'\n.*with its owner's password: ssh -t db1 (pg_restore .*? TABLE\.dump)`)
+var recoveryCommands = regexp.MustCompile(
+	`(?s)to recover a table: ssh backup1 (.*) \| ssh db1 '(.*)'\n` +
+		`.*with its owner's password: ssh -t db1 (pg_restore .*? TABLE\.dump)`)
 
-// TestCopyBeside brings a dropped table back as the run says. What was written since stays, and a backup can be tried meanwhile.
+// TestCopyBeside recovers a dropped table with the commands that restore-copy.yml prints. Later writes are kept, and a
+// restore test can run while the copy exists.
 func TestCopyBeside(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "beside", Ready: true, Hosts: []string{"db1", "backup1"}})
-	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), small))
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), smallInventory))
 	c.Site(t).Want(t, 0)
 	db, backup := c.Host("db1"), c.Host("backup1")
 	harness.AppSQL(t, db, "CREATE TABLE invoices (id serial PRIMARY KEY, what text); ALTER TABLE invoices OWNER TO "+
@@ -52,9 +54,9 @@ func TestCopyBeside(t *testing.T) {
 	harness.AppSQL(t, db, "DROP TABLE invoices; CREATE TABLE later AS SELECT 1 AS id")
 
 	made := harness.Run(t, "restore-copy.yml", "-i", c.Inventory(), "-e", harness.TimeTarget(moment)).Want(t, 0)
-	typed := bringsBack.FindStringSubmatch(made.Stdout)
+	typed := recoveryCommands.FindStringSubmatch(made.Stdout)
 	if typed == nil {
-		t.Fatalf("nothing says how to bring a table back:\n%s", made.Stdout)
+		t.Fatalf("the output does not show how to recover a table:\n%s", made.Stdout)
 	}
 	for i := range typed {
 		typed[i] = strings.NewReplacer("TABLE", "invoices", "DATABASE", "app", "OWNER", "app").Replace(typed[i])

@@ -20,9 +20,9 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/monitor"
 )
 
-// expressionsHaveData asks Prometheus everything that alerts and dashboards ask. The cluster has all services, and a
-// backup that was tried.
-func expressionsHaveData(t *testing.T, c *harness.Cluster) {
+// checkExpressionsHaveData runs every query of the alerts and dashboards. The cluster has all services and a completed
+// restore test.
+func checkExpressionsHaveData(t *testing.T, c *harness.Cluster) {
 	mon, leader := monitor.Prometheus{Host: c.Host("mon1")}, c.Leader(t)
 	harness.AppSQL(t, leader, `CREATE TABLE numbered (n int GENERATED ALWAYS AS IDENTITY);
 		INSERT INTO numbered SELECT FROM generate_series(1, 300000); DELETE FROM numbered WHERE n % 10 > 0`)
@@ -43,12 +43,13 @@ func expressionsHaveData(t *testing.T, c *harness.Cluster) {
 	t.Logf("measured: %d expressions of alerts and panels", len(expressions))
 	// A healthy cluster in containers has no value for these.
 	awaitData(t, mon, expressions, []string{"WatchdogNotArmed", "ClockNotSynchronized", "OlderKernel", "DiskNotSeen"})
-	harness.AppSQL(t, leader, "DROP TABLE numbered") // the next run would grant it to the readers
+	// otherwise the next run would grant privileges on it to the read-only roles
+	harness.AppSQL(t, leader, "DROP TABLE numbered")
 }
 
-var limit = regexp.MustCompile(` [<>] [0-9.e+]+$`)
+var thresholdSuffix = regexp.MustCompile(` [<>] [0-9.e+]+$`)
 
-// listRuleExpressions returns the value that each alert compares with its limit, and the alert's name for it.
+// listRuleExpressions maps each alert's expression, without its threshold, to the alert's name.
 func listRuleExpressions(t *testing.T, p monitor.Prometheus) map[string]string {
 	t.Helper()
 	replies, err := p.Query(t.Context(), "rules")
@@ -59,13 +60,13 @@ func listRuleExpressions(t *testing.T, p monitor.Prometheus) map[string]string {
 			if r.Health != "ok" {
 				t.Errorf("%s is %s: %s", r.Name, r.Health, r.LastError)
 			}
-			names[limit.ReplaceAllString(r.Query, "")] = r.Name
+			names[thresholdSuffix.ReplaceAllString(r.Query, "")] = r.Name
 		}
 	}
 	return names
 }
 
-// listPanelExpressions returns each expression of the dashboards as Grafana would ask it, and the panel's name for it.
+// listPanelExpressions maps each dashboard expression, with Grafana's variables expanded, to the panel's name.
 func listPanelExpressions(t *testing.T, p monitor.Prometheus) map[string]string {
 	t.Helper()
 	variables := strings.NewReplacer("$cluster", "production", "$instance", ".*", "$__rate_interval", "1m")
@@ -87,7 +88,7 @@ func listPanelExpressions(t *testing.T, p monitor.Prometheus) map[string]string 
 	return names
 }
 
-// awaitData waits until exactly the expressions with those names have no data.
+// awaitData waits until all expressions return data, except those named in without, which must return none.
 func awaitData(t *testing.T, p monitor.Prometheus, names map[string]string, without []string) {
 	t.Helper()
 	expressions := slices.Sorted(maps.Keys(names))

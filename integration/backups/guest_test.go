@@ -12,15 +12,15 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestSharedBackupHost has one machine keep the backups of two clusters. It has pgBackRest 2.45;
-// TestOneMonitorForTwoClusters shares a machine with 2.55.
+// TestSharedBackupHost stores the backups of two clusters on one machine, with pgBackRest 2.45.
+// TestOneMonitorForTwoClusters covers a shared machine with 2.55.
 func TestSharedBackupHost(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "guest", Release: "bookworm", Hosts: []string{"db1", "db2", "backup1"}})
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t),
 		string(harness.ReadFile(t, harness.Testdata(t, "guest.yml")))))
 	harness.Must(t, os.Mkdir(c.Dir+"/stock", 0o700))
-	harness.Run(t, "init", c.Dir+"/stock/starter.yml").Want(t, 0) // for its authority
+	harness.Run(t, "init", c.Dir+"/stock/starter.yml").Want(t, 0) // creates its CA
 	alone := c.Site(t, "-l", "stock").Want(t, harness.ExitRefused).WantOutput(t, "only backup1 installs packages")
 	if changes := alone.Changes(); len(changes) > 0 {
 		t.Errorf("a guest without its owner changed %q", changes)
@@ -29,7 +29,7 @@ func TestSharedBackupHost(t *testing.T) {
 	c.Site(t).Want(t, 0)
 	c.Site(t).WantUnchanged(t, 4)
 
-	t.Run("kept apart", func(t *testing.T) { checkRepositoriesIsolated(t, c) })
+	t.Run("isolated repositories", func(t *testing.T) { checkRepositoriesIsolated(t, c) })
 	t.Run("restored", func(t *testing.T) { restoreGuest(t, c) })
 	t.Run("hostile table", func(t *testing.T) { checkHostileTableName(t, c) })
 	t.Run("after a boot", func(t *testing.T) {
@@ -48,7 +48,7 @@ func TestSharedBackupHost(t *testing.T) {
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
 }
 
-// checkRepositoriesIsolated has a database host of each cluster ask for the backups of the other.
+// checkRepositoriesIsolated checks that a database host of one cluster cannot read the backups of the other.
 func checkRepositoriesIsolated(t *testing.T, c *harness.Cluster) {
 	for _, x := range []struct{ host, own, option, want string }{
 		{"db2", "stock", "--repo1-path=/var/lib/pgbackrest", "Permission denied"},
@@ -65,7 +65,8 @@ func checkRepositoriesIsolated(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// checkHostileTableName has a name that breaks out of its quotes, with settings that a database's owner can make.
+// checkHostileTableName runs a restore test on a table name that escapes its quotes under settings that a database
+// owner can change.
 func checkHostileTableName(t *testing.T, c *harness.Cluster) {
 	harness.SQL(t, c.Host("db1"), "CREATE DATABASE app")
 	harness.AppSQL(t, c.Host("db1"), `CREATE TABLE U&"\00A5';COPY(SELECT)TO PROGRAM $$id>/tmp/ran$$;--" AS SELECT 1 n;
@@ -76,7 +77,7 @@ func checkHostileTableName(t *testing.T, c *harness.Cluster) {
 	harness.Exec(t, c.Host("backup1"), "test", "!", "-e", "/tmp/ran")
 }
 
-// restoreGuest takes the guest's cluster back to a moment, and the other one keeps its data.
+// restoreGuest restores the guest's cluster to a point in time, and checks that the other cluster keeps its data.
 func restoreGuest(t *testing.T, c *harness.Cluster) {
 	for _, h := range c.Databases() {
 		harness.SQL(t, h, "CREATE TABLE kept AS SELECT generate_series(1, 1000) n")

@@ -55,7 +55,8 @@ func removeRepositories(t *testing.T, c *harness.Cluster) {
 	c.Site(t).WantUnchanged(t, 1)
 }
 
-// replaceHosts also adds a backup host: a backup of the empty cluster there would be the one that is restored.
+// replaceHosts replaces the database host and adds a backup host. The new repository must get no backup of the empty
+// cluster, or the restore would pick that one.
 func replaceHosts(t *testing.T, c *harness.Cluster, restore []string) {
 	lost, next := c.Host("db1"), c.Host("db2")
 	harness.Must(t, lost.Kill(t.Context()))
@@ -83,7 +84,7 @@ func replaceHosts(t *testing.T, c *harness.Cluster, restore []string) {
 	}
 }
 
-// hideBackupDisk hides the backups, as if their disk were not mounted. The backup host still answers.
+// hideBackupDisk hides the backups, as if their disk were not mounted. The backup host stays reachable.
 func hideBackupDisk(t *testing.T, c *harness.Cluster, db *lab.Host) {
 	backup := c.Host("backup1")
 	harness.Exec(t, backup, "mv", "/var/lib/pgbackrest/backup", "/var/lib/hidden")
@@ -93,7 +94,7 @@ func hideBackupDisk(t *testing.T, c *harness.Cluster, db *lab.Host) {
 	c.Site(t, "-t", "pgbackrest").Want(t, harness.ExitRefused).WantOutput(t, "disk is mounted")
 	harness.Exec(t, backup, "mv", "-T", "/var/lib/hidden", "/var/lib/pgbackrest/backup")
 
-	// systemd is not told
+	// no daemon-reload, so systemd does not know this mount
 	harness.Exec(t, backup, "sh", "-c", "echo '/var/lib/pgbackrest /var/lib/pgbackrest none bind' >>/etc/fstab")
 	c.Site(t).Want(t, harness.ExitRefused).WantOutput(t, "run `mount /var/lib/pgbackrest`")
 	harness.Exec(t, backup, "mount", "/var/lib/pgbackrest")
@@ -106,8 +107,8 @@ func loseRepositoryWhileStopped(t *testing.T, c *harness.Cluster, restore []stri
 	harness.AppSQL(t, db, "INSERT INTO kept SELECT generate_series(1, 1000)")
 	p := harness.Prepare(t.Context(), t, append(restore, "--output", "json")...)
 	p.Cmd.Stdout = &harness.EventWriter{Do: func(e harness.Event) {
-		if e.Play == "members stop" && e.Event == "step" && e.State == "changed" { // the member goes on to stop
-			_ = p.Cmd.Process.Kill() // it may have been killed at the step before
+		if e.Play == "members stop" && e.Event == "step" && e.State == "changed" { // the member still finishes stopping
+			_ = p.Cmd.Process.Kill() // it may already have been killed at the previous step
 		}
 	}}
 	p.Start(t).Wait(t)
@@ -117,7 +118,7 @@ func loseRepositoryWhileStopped(t *testing.T, c *harness.Cluster, restore []stri
 	harness.Must(t, lost.Kill(t.Context()))
 
 	r := harness.Run(t, restore...).Want(t, harness.ExitUnreachable)
-	t.Logf("measured: the restore went on for %s", r.Took.Round(time.Second))
+	t.Logf("measured: the restore took %s", r.Took.Round(time.Second))
 	if got := harness.AppSQL(t, db, "SELECT count(*) FROM kept"); got != "2000" {
 		t.Errorf("%s rows, want 2000", got)
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// neglected has somebody end the backups by hand, in ways that no service takes for an error.
-func neglected(t *testing.T, c *harness.Cluster) {
+// disableBackupsByHand breaks the backups in ways that no service reports as an error. pgrun status must detect them.
+func disableBackupsByHand(t *testing.T, c *harness.Cluster) {
 	leader, backup := c.Leader(t), c.Host("backup1")
 	harness.SQL(t, leader, "ALTER SYSTEM SET archive_command = '/etc/pgbackrest/wal push %p || true'")
 	harness.SQL(t, leader, "SELECT pg_reload_conf()")

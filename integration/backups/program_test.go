@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// TestMissingProgram removes the binary that archive_command and restore_command call. A replica still takes over,
-// the status names the cause, and site.yml has the archive go on.
+// TestMissingProgram removes the binary that archive_command and restore_command call. Failover still works, pgrun
+// status reports the cause, and site.yml gets archiving working again.
 func TestMissingProgram(t *testing.T) {
 	t.Parallel()
 	const program = "/usr/libexec/pgrun/pgrun"
@@ -31,11 +31,11 @@ func TestMissingProgram(t *testing.T) {
 	c.AwaitMembers(t, 2*time.Minute)
 	leader := c.Leader(t)
 	if leader == former {
-		t.Fatalf("%s leads again", former.Name)
+		t.Fatalf("%s is the leader again", former.Name)
 	}
 	harness.Eventually(t, time.Minute, func(context.Context) error {
 		if harness.SQL(t, leader, "SELECT failed_count > 0 FROM pg_stat_archiver") != "t" {
-			return errors.New("PostgreSQL counts no failure of its archive, so no alert would fire")
+			return errors.New("PostgreSQL counts no archiving failure, so no alert would fire")
 		}
 		return nil
 	})

@@ -14,9 +14,9 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestRestoreKilledAtEveryStep kills the controller at each step of a restore, and the run that goes on with it at the
-// next. In the end the cluster has the data of the target, or all that it had, and never anything between. Each round
-// restores to another kind of target.
+// TestRestoreKilledAtEveryStep kills the controller at each step of a restore, and the resumed run at the next step.
+// Afterwards the cluster has either the target's data or all of its old data, never a mix. Each round uses a different
+// kind of target.
 func TestRestoreKilledAtEveryStep(t *testing.T) {
 	t.Parallel()
 	c := withBackups(t, "restore-steps")
@@ -25,33 +25,33 @@ func TestRestoreKilledAtEveryStep(t *testing.T) {
 	}
 }
 
-// TestUndoKilledAtEveryStep does the same to the runs that give a restore up.
+// TestUndoKilledAtEveryStep does the same to restore-undo.yml.
 func TestUndoKilledAtEveryStep(t *testing.T) {
 	t.Parallel()
 	c := withBackups(t, "undo-steps")
-	if t.Run("given up", func(t *testing.T) { killRollbacks(t, c) }) &&
-		t.Run("given up, and not", func(t *testing.T) { resumeAfterKilledRollback(t, c) }) &&
-		t.Run("left by a former release", func(t *testing.T) { resumeFormerRestores(t, c) }) {
+	if t.Run("rolled back", func(t *testing.T) { killRollbacks(t, c) }) &&
+		t.Run("resumed after a killed rollback", func(t *testing.T) { resumeAfterKilledRollback(t, c) }) &&
+		t.Run("left by an earlier release", func(t *testing.T) { resumeFormerRestores(t, c) }) {
 		c.Site(t).WantUnchanged(t, len(c.Hosts))
 	}
 }
 
-// procedure is what the tests need to know of one.
+// procedure describes a resumable procedure for these tests.
 type procedure struct {
 	name, playbook string
-	whole          string // the step from which other runs go on
+	unblockedAt    string // from this step on, other runs are allowed again
 }
 
 func restoreProcedure() procedure { return procedure{"restore", "restore.yml", "finish"} }
 
-// newKiller returns a killer for the runs of a procedure, which spares them at some moments. After a kill it checks
-// that other runs are refused, once for each step at which the journal is found.
+// newKiller returns a killer for the runs of a procedure, which skips the kill points in spares. After a kill it checks
+// that other runs are refused, once for each step found in the procedure state.
 func newKiller(c *harness.Cluster, p procedure, spares ...string) *harness.Killer {
-	k := &harness.Killer{Hit: map[string]bool{}, MaxKills: 10} // a client writes for a quarter of an hour at most
+	k := &harness.Killer{Hit: map[string]bool{}, MaxKills: 10} // a client writes for at most 15 minutes
 	for _, moment := range spares {
 		k.Hit[moment] = true
 	}
-	checked := map[string]bool{"": true, p.whole: true}
+	checked := map[string]bool{"": true, p.unblockedAt: true}
 	k.AfterKill = func(t *testing.T) {
 		var stored struct{ Journal struct{ Step string } }
 		if text := accessProcedureState(t, c, "get", "--print-value-only"); strings.TrimSpace(text) != "" {
@@ -65,13 +65,13 @@ func newKiller(c *harness.Cluster, p procedure, spares ...string) *harness.Kille
 	return k
 }
 
-// accessProcedureState runs etcdctl with the key of the journal.
-func accessProcedureState(t *testing.T, c *harness.Cluster, verb string, args ...string) string {
+// accessProcedureState runs an etcdctl subcommand on the key of the procedure state.
+func accessProcedureState(t *testing.T, c *harness.Cluster, subcommand string, args ...string) string {
 	t.Helper()
-	return harness.Etcdctl(t, c.Host("vote1"), append([]string{verb, "/pgrun/minimum/restore"}, args...)...)
+	return harness.Etcdctl(t, c.Host("vote1"), append([]string{subcommand, "/pgrun/minimum/restore"}, args...)...)
 }
 
-// checkOtherRunsRefused checks that the runs that would disturb an open procedure are refused, and the status shows it.
+// checkOtherRunsRefused checks that conflicting runs are refused during a procedure, and that pgrun status shows it.
 func checkOtherRunsRefused(t *testing.T, c *harness.Cluster, p procedure) {
 	t.Helper()
 	for _, args := range [][]string{
@@ -84,13 +84,14 @@ func checkOtherRunsRefused(t *testing.T, c *harness.Cluster, p procedure) {
 	harness.Run(t, "status", "-i", c.Inventory()).WantOutput(t, p.name+" is in progress at step")
 }
 
-// resumeFormerRestores gives up one restore and continues another, of which etcd has only what a former release wrote.
+// resumeFormerRestores rolls back one restore and resumes another, with the etcd state that an earlier release would
+// have written.
 func resumeFormerRestores(t *testing.T, c *harness.Cluster) {
 	left := func(table string) *restore {
 		r := beginRestore(t, c, table, toTime)
 		k := &harness.Killer{Hit: map[string]bool{}, Only: "members stop ends"}
 		if _, killed := k.Run(t, true, r.args...); killed == "" {
-			t.Fatal("the restore has ended")
+			t.Fatal("the restore finished before the kill")
 		}
 		c.AwaitUnlocked(t)
 		var stored map[string]json.RawMessage
@@ -105,14 +106,14 @@ func resumeFormerRestores(t *testing.T, c *harness.Cluster) {
 	r := left("former_undone")
 	harness.Run(t, "restore-undo.yml", "-i", c.Inventory()).Want(t, 0)
 	r.AwaitWrites(t, time.Minute)
-	r.Finish(t, "restore given up", 10*time.Minute)
+	r.Finish(t, "restore rolled back", 10*time.Minute)
 	c.CheckHealthy(t)
 
 	r = left("former_continued")
-	r.restored(t, (&harness.Killer{OnEvent: r.saw}).RunUntilDone(t, c, r.args...))
+	r.checkRestored(t, (&harness.Killer{OnEvent: r.recordEvent}).RunUntilDone(t, c, r.args...))
 }
 
-// withBackups builds the example bare-minimum, with backups on the host that only votes.
+// withBackups builds the example bare-minimum, with backups on the etcd-only host.
 func withBackups(t *testing.T, name string) *harness.Cluster {
 	t.Helper()
 	c := harness.StartLab(t, lab.Config{Name: name, Ready: true, Hosts: []string{"db1", "db2", "vote1"}})
@@ -120,14 +121,14 @@ func withBackups(t *testing.T, name string) *harness.Cluster {
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), text))
 	harness.WriteFile(t, c.Dir+"/group_vars/etcd.yml", "pgbackrest: {cipher_pass: a password of many characters}\n")
 	c.Site(t).Want(t, 0)
-	harness.Run(t, "init", "--next", c.Dir+"/starter.yml").Want(t, 0) // for a rotate-ca.yml that gets as far as the hosts
+	harness.Run(t, "init", "--next", c.Dir+"/starter.yml").Want(t, 0) // so that rotate-ca.yml gets as far as the hosts
 	harness.WriteFile(t, c.Dir+"/next.yml",
 		"all: {vars: {pki: {next_certificate: !file next.crt, next_key: !file secrets/next.key}}}\n")
 	return c
 }
 
 func killRestores(t *testing.T, c *harness.Cluster) {
-	// In the end the plan is gone: then the same command is another restore.
+	// The last play deletes the plan; after that, the same command would start a new restore.
 	k := newKiller(c, restoreProcedure(), "close the procedure: plan in etcd ends", "close the procedure ends")
 	for _, x := range []struct {
 		table  string
@@ -138,15 +139,15 @@ func killRestores(t *testing.T, c *harness.Cluster) {
 	} {
 		if !t.Run(x.table, func(t *testing.T) {
 			r := beginRestore(t, c, x.table, x.target)
-			k.OnEvent = r.saw
-			r.restored(t, k.RunUntilDone(t, c, r.args...))
+			k.OnEvent = r.recordEvent
+			r.checkRestored(t, k.RunUntilDone(t, c, r.args...))
 		}) {
-			return // the next rests on it
+			return // the next round depends on this one
 		}
 	}
 }
 
-// killRollbacks gives restores up that were killed at different moments, and kills the runs that do so.
+// killRollbacks rolls back restores that were killed at different points, and kills the rollbacks too.
 func killRollbacks(t *testing.T, c *harness.Cluster) {
 	undo := newKiller(c, restoreProcedure())
 	for i, at := range []string{
@@ -154,19 +155,19 @@ func killRollbacks(t *testing.T, c *harness.Cluster) {
 	} {
 		if !t.Run(at, func(t *testing.T) {
 			r := beginRestore(t, c, fmt.Sprintf("undone_%d", i+1), toTime)
-			k := &harness.Killer{Hit: map[string]bool{}, Only: at, OnEvent: r.saw}
+			k := &harness.Killer{Hit: map[string]bool{}, Only: at, OnEvent: r.recordEvent}
 			if _, killed := k.Run(t, true, r.args...); killed == "" {
-				t.Fatal("the restore has ended")
+				t.Fatal("the restore finished before the kill")
 			}
 			c.AwaitUnlocked(t)
 			ended := undo.RunUntilDone(t, c, "restore-undo.yml", "-i", c.Inventory())
-			if ended.Code == harness.ExitRefused { // the data was replaced before the workers ended
-				r.restored(t, k.RunUntilDone(t, c, r.args...))
+			if ended.Code == harness.ExitRefused { // the workers replaced the data before they exited
+				r.checkRestored(t, k.RunUntilDone(t, c, r.args...))
 				return
 			}
 			ended.Want(t, 0)
 			r.AwaitWrites(t, time.Minute)
-			r.Finish(t, "restore given up", 10*time.Minute)
+			r.Finish(t, "restore rolled back", 10*time.Minute)
 			c.CheckHealthy(t)
 		}) {
 			return
@@ -174,7 +175,7 @@ func killRollbacks(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// resumeAfterKilledRollback goes on with a restore that was half given up: the former data leads again by then.
+// resumeAfterKilledRollback resumes a partly rolled back restore, when a leader already runs on the old data again.
 func resumeAfterKilledRollback(t *testing.T, c *harness.Cluster) {
 	r := beginRestore(t, c, "half_undone", toTime)
 	for _, x := range []struct {
@@ -190,6 +191,6 @@ func resumeAfterKilledRollback(t *testing.T, c *harness.Cluster) {
 		}
 		c.AwaitUnlocked(t)
 	}
-	k := &harness.Killer{OnEvent: r.saw}
-	r.restored(t, k.RunUntilDone(t, c, r.args...))
+	k := &harness.Killer{OnEvent: r.recordEvent}
+	r.checkRestored(t, k.RunUntilDone(t, c, r.args...))
 }

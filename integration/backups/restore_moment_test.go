@@ -11,8 +11,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestRestoreToAMoment goes back to just before commands that act before their commit, and has restored data refused
-// that could not serve.
+// TestRestoreToAMoment restores to just before commands that take effect before their commit, and checks that unusable
+// restored data is refused.
 func TestRestoreToAMoment(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "moment", Ready: true, Hosts: []string{"db1", "db2", "backup1"}})
@@ -21,7 +21,7 @@ func TestRestoreToAMoment(t *testing.T) {
 		"postgres: {hosts: {db1: {}}}", "postgres: {hosts: {db1: {}, db2: {}}}",
 		"      roles:",
 		"      tablespaces: [{name: spare, location: /srv/spare}, {name: fast, location: /srv/fast}]\n      roles:",
-	).Replace(small))))
+	).Replace(smallInventory))))
 	c.Site(t).Want(t, 0)
 	t.Run("copies", func(t *testing.T) { restoreCopies(t, c) })
 	t.Run("within DROP DATABASE", func(t *testing.T) { restoreWithinDrop(t, c) })
@@ -100,7 +100,7 @@ func restoreWithinDrop(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, "restore-undo.yml", "-i", c.Inventory()).Want(t, 0)
 }
 
-// restoreBeforeDrop brings back a database with a dictionary whose file only the leader has.
+// restoreBeforeDrop restores a dropped database that uses a dictionary file which only the leader has.
 func restoreBeforeDrop(t *testing.T, c *harness.Cluster) {
 	const stopwords = "/usr/share/postgresql/17/tsearch_data/ours.stop"
 	leader, replica := c.Leader(t), c.Host("db2")

@@ -26,7 +26,7 @@ func TestRepositoryOfARunningCluster(t *testing.T) {
 	programs := harness.BuildGateway(t)
 	c := harness.StartLab(t, lab.Config{Name: "takeover", Ready: true, Hosts: []string{"db1", "db2", "backup1"}})
 	s := staging{c, c.Host("db1"), c.Host("db2"), c.Host("backup1")}
-	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.PostponeBackups(small)))
+	harness.Must(t, c.Describe(t.Context(), harness.Binary(t), harness.PostponeBackups(smallInventory)))
 	c.ServeBucket(t, s.backup, programs)
 	harness.WriteFile(t, c.Inventory(), strings.Replace(string(harness.ReadFile(t, c.Inventory())), "cipher_pass:",
 		fmt.Sprintf(
@@ -35,18 +35,18 @@ func TestRepositoryOfARunningCluster(t *testing.T) {
 	c.Site(t).Want(t, 0)
 	harness.AppSQL(t, s.production, "CREATE TABLE kept AS SELECT generate_series(1, 1000)")
 
-	t.Run("the backup host", s.keepsTheBackupHost)
-	t.Run("the bucket", s.keepsTheBucket)
+	t.Run("the backup host", s.checkBackupHostProtected)
+	t.Run("the bucket", s.checkBucketProtected)
 	c.Site(t).WantUnchanged(t, 2)
 	if found := harness.Exec(t, s.backup, "find", "/var/lib/pgbackrest/archive", "/srv/s3", "-name",
 		"0*.history"); found != "" {
 		t.Errorf("the repositories have another timeline: %s", found)
 	}
-	t.Run("after the disaster", s.recovers)
+	t.Run("after the disaster", s.recoverFromDisaster)
 }
 
-// run runs a playbook with the copied inventory, without the lines that have a word.
-func (s staging) run(t *testing.T, without, playbook string, args ...string) harness.Result {
+// runPlaybook runs a playbook with the copied inventory, minus the lines that contain without.
+func (s staging) runPlaybook(t *testing.T, without, playbook string, args ...string) harness.Result {
 	t.Helper()
 	var text string
 	for line := range strings.Lines(string(harness.ReadFile(t, s.Inventory()))) {
@@ -62,40 +62,40 @@ func (s staging) run(t *testing.T, without, playbook string, args ...string) har
 	return harness.Run(t, append([]string{playbook, "-i", file, "--output", "json"}, args...)...)
 }
 
-func (s staging) keepsTheBackupHost(t *testing.T) {
+func (s staging) checkBackupHostProtected(t *testing.T) {
 	answers := "still respond (" + s.production.Address.String()
-	if changes := s.run(t, "", "site.yml").Want(t, harness.ExitRefused).WantOutput(t,
+	if changes := s.runPlaybook(t, "", "site.yml").Want(t, harness.ExitRefused).WantOutput(t,
 		answers).Changes(); len(changes) > 0 {
 		t.Errorf("the refused run changed %q", changes)
 	}
-	// The backup host knows the name of the host, and so lets it in.
-	s.run(t, "", "site.yml", "-l", "db1").Want(t, harness.ExitRefused).WantOutput(t, "backups of another cluster")
-	s.run(t, "", "restore.yml").Want(t, harness.ExitRefused).WantOutput(t, answers)
-	s.run(t, "", "restore-undo.yml").Want(t, 0)
+	// The backup host accepts the connection, because the host name is the same.
+	s.runPlaybook(t, "", "site.yml", "-l", "db1").Want(t, harness.ExitRefused).WantOutput(t, "backups of another cluster")
+	s.runPlaybook(t, "", "restore.yml").Want(t, harness.ExitRefused).WantOutput(t, answers)
+	s.runPlaybook(t, "", "restore-undo.yml").Want(t, 0)
 }
 
-func (s staging) keepsTheBucket(t *testing.T) {
-	s.run(t, "backup1", "site.yml").Want(t, harness.ExitRefused).WantOutput(t, "backups of another cluster")
-	s.run(t, "backup1", "restore.yml").Want(t, harness.ExitRefused).WantOutput(t, "still respond")
+func (s staging) checkBucketProtected(t *testing.T) {
+	s.runPlaybook(t, "backup1", "site.yml").Want(t, harness.ExitRefused).WantOutput(t, "backups of another cluster")
+	s.runPlaybook(t, "backup1", "restore.yml").Want(t, harness.ExitRefused).WantOutput(t, "still respond")
 
 	harness.Must(t, s.production.Iptables(t.Context(), "-I", "INPUT", "-s", s.machine.Address.String(), "-j", "DROP"))
 	harness.Exec(t, s.production, "systemd-run", "--unit=writes", "--uid=postgres", "sh", "-c",
 		"for i in $(seq 60); do psql -Xc 'SELECT txid_current(), pg_switch_wal()'; sleep 5; done")
-	s.run(t, "backup1", "restore.yml").Want(t, harness.ExitRefused).WantOutput(t, "its WAL still arrives")
+	s.runPlaybook(t, "backup1", "restore.yml").Want(t, harness.ExitRefused).WantOutput(t, "its WAL still arrives")
 	harness.Exec(t, s.production, "systemctl", "stop", "writes")
-	s.run(t, "backup1", "restore-undo.yml").Want(t, 0)
+	s.runPlaybook(t, "backup1", "restore-undo.yml").Want(t, 0)
 }
 
-// recovers follows the advice of the refusals, moments after the last segment was archived.
-func (s staging) recovers(t *testing.T) {
+// recoverFromDisaster follows the advice in the refusals, right after the last segment was archived.
+func (s staging) recoverFromDisaster(t *testing.T) {
 	harness.AppSQL(t, s.production, "INSERT INTO kept VALUES (0)")
 	harness.Exec(t, s.production, "runuser", "-u", "postgres", "--", "pgbackrest", "check", "--stanza=orders")
 	harness.Exec(t, s.production, "systemctl", "disable", "--now", "patroni", "pgbackrest")
-	s.run(t, "", "site.yml").Want(t, harness.ExitRefused).WantOutput(t, "restore.yml -e latest=true")
-	// The firewall is still there, so without the operator's word the run would watch the archive for minutes.
-	restored := s.run(t, "", "restore.yml", "-e", "ignore=former-hosts").Want(t, 0)
+	s.runPlaybook(t, "", "site.yml").Want(t, harness.ExitRefused).WantOutput(t, "restore.yml -e latest=true")
+	// The firewall rule is still in place, so without ignore=former-hosts the run would watch the archive for minutes.
+	restored := s.runPlaybook(t, "", "restore.yml", "-e", "ignore=former-hosts").Want(t, 0)
 	t.Logf("measured: restored in %s", restored.Took.Round(time.Second))
-	s.run(t, "", "site.yml").Want(t, 0)
+	s.runPlaybook(t, "", "site.yml").Want(t, 0)
 	if got := harness.AppSQL(t, s.machine, "SELECT count(*) FROM kept"); got != "1001" {
 		t.Errorf("%s rows, want 1001", got)
 	}

@@ -11,14 +11,14 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// restore is one to a moment at which a client wrote.
+// restore is a restore to a point at which a client was writing.
 type restore struct {
 	*harness.Cluster
 	*harness.Traffic
-	table    string
-	args     []string
-	from, to time.Time // the moment is between them
-	leads    time.Time // when a run first said that the restored data leads
+	table      string
+	args       []string
+	from, to   time.Time // the target lies between them
+	promotedAt time.Time // when a run first reported a leader on the restored data
 }
 
 func beginRestore(t *testing.T, c *harness.Cluster, table string,
@@ -33,20 +33,20 @@ func beginRestore(t *testing.T, c *harness.Cluster, table string,
 	}
 	r.to = time.Now()
 	for range 10 {
-		r.AwaitWrites(t, 10*time.Second) // rows that are to go
+		r.AwaitWrites(t, 10*time.Second) // rows that the restore discards
 	}
 	return r
 }
 
-func (r *restore) saw(e harness.Event) {
-	if r.leads.IsZero() && e.Play == "the others follow" {
-		r.leads = time.Now()
+func (r *restore) recordEvent(e harness.Event) {
+	if r.promotedAt.IsZero() && e.Play == "the others follow" {
+		r.promotedAt = time.Now()
 	}
 }
 
-// restored holds when the table has all rows up to the moment, none that were written between it and the end of the
-// former data, and all that were written since.
-func (r *restore) restored(t *testing.T, ended harness.Result) {
+// checkRestored checks that the table has all rows up to the target, none between the target and the end of the old
+// data, and all rows written after the restore.
+func (r *restore) checkRestored(t *testing.T, ended harness.Result) {
 	t.Helper()
 	ended.Want(t, 0)
 	r.AwaitWrites(t, time.Minute)
@@ -58,10 +58,11 @@ func (r *restore) restored(t *testing.T, ended harness.Result) {
 		&next, &end); err != nil {
 		t.Fatalf("the table lacks %q: %v", gaps, err)
 	}
-	first, most, pending := r.Ledger.LastBefore(r.from), r.Ledger.LastBefore(r.to)+1, r.Ledger.LastBefore(r.leads)+1
-	if last < first || last > most || next > pending || end < int64(r.Ledger.Acked()) {
+	first, maxLast, pending := r.Ledger.LastBefore(r.from), r.Ledger.LastBefore(r.to)+1, r.Ledger.LastBefore(r.promotedAt)+
+		1
+	if last < first || last > maxLast || next > pending || end < int64(r.Ledger.Acked()) {
 		t.Errorf("rows %d to %d are gone, and %d is the last: want the first of them after %d to %d, no more than to %d, "+
-			"and %d as the last", last+1, next-1, end, first, most, pending-1, r.Ledger.Acked())
+			"and %d as the last", last+1, next-1, end, first, maxLast, pending-1, r.Ledger.Acked())
 	}
 	r.CheckHealthy(t)
 }
@@ -81,7 +82,7 @@ func toPoint(t *testing.T, c *harness.Cluster) []string {
 	return []string{"name='before the mistake'", "timeline=latest"}
 }
 
-// toBackup goes back to the end of a backup.
+// toBackup takes a backup and returns it as the restore target.
 func toBackup(t *testing.T, c *harness.Cluster) []string {
 	harness.Run(t, "backup.yml", "-i", c.Inventory()).Want(t, 0)
 	var has []struct{ Backup []struct{ Label string } }

@@ -14,7 +14,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestUndoAfterTheRestoredDataLed loses the host that restores when it has archived a timeline of the restored data.
+// TestUndoAfterTheRestoredDataLed loses the restoring host after it has archived a timeline of the restored data.
 func TestUndoAfterTheRestoredDataLed(t *testing.T) {
 	t.Parallel()
 	c := harness.StartAsyncCluster(t, "undo-led")
@@ -32,13 +32,13 @@ func TestUndoAfterTheRestoredDataLed(t *testing.T) {
 			"--stanza=minimum", "archive/minimum/"+c.Postgres()+"-1/00000002.history")
 	}
 	archived := history()
-	loseMemberForGood(t, c, leader)
+	loseMemberPermanently(t, c, leader)
 
 	undo := []string{"restore-undo.yml", "-i", c.Inventory()}
 	k := &harness.Killer{Hit: map[string]bool{}, Only: "Patroni's state of the old data in etcd ends", MaxKills: 1}
 	k.RunUntilDone(t, c, undo...).Want(t, 0).WantOutput(t, "loses all that clients wrote")
 	next := c.Leader(t)
-	leadsWith(t, next, "former")
+	checkLeaderHasTable(t, next, "former")
 	harness.Eventually(t, 2*time.Minute, func(context.Context) error {
 		if harness.SQL(t, next, "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'") != "1" {
 			return errors.New("the replica does not stream")
@@ -50,7 +50,7 @@ func TestUndoAfterTheRestoredDataLed(t *testing.T) {
 	}
 }
 
-// TestUndoWithoutTheLeader loses the host that restores for good, twice, while a replica lags.
+// TestUndoWithoutTheLeader permanently loses the restoring host, twice, while a replica lags.
 func TestUndoWithoutTheLeader(t *testing.T) {
 	t.Parallel()
 	c := harness.StartAsyncCluster(t, "undo")
@@ -62,7 +62,7 @@ func TestUndoWithoutTheLeader(t *testing.T) {
 	loseRestoringMember(t, c, leader, replicas[1], "streamed", "Patroni's state of the old data in etcd ends")
 	harness.Exec(t, archive, "systemctl", "stop", "pgbackrest")
 	harness.Run(t, append(undo, "-e", "without=archive")...).Want(t, 0)
-	leadsWith(t, replicas[0], "streamed")
+	checkLeaderHasTable(t, replicas[0], "streamed")
 	harness.Exec(t, archive, "systemctl", "start", "pgbackrest")
 	c.Site(t).Want(t, 0)
 	harness.Run(t, "backup.yml", "-i", c.Inventory()).Want(t, 0)
@@ -73,11 +73,11 @@ func TestUndoWithoutTheLeader(t *testing.T) {
 	harness.Run(t, undo...).Want(t, harness.ExitRefused).WantOutput(t, "without=archive")
 	harness.Exec(t, archive, "systemctl", "start", "pgbackrest")
 	harness.Run(t, undo...).Want(t, 0)
-	leadsWith(t, replicas[1], "archived")
+	checkLeaderHasTable(t, replicas[1], "archived")
 }
 
-// loseRestoringMember makes a table that a replica does not get, and loses the leader at a step of a restore to the
-// moment before.
+// loseRestoringMember creates a table that the lagging replica does not receive, starts a restore to just before that,
+// and loses the leader at the given step.
 func loseRestoringMember(t *testing.T, c *harness.Cluster, leader, lags *lab.Host, table, step string) {
 	t.Helper()
 	stream := []string{"INPUT", "!", "-i", "lo", "-p", "tcp", "--sport=5432", "-j", "DROP"}
@@ -86,7 +86,7 @@ func loseRestoringMember(t *testing.T, c *harness.Cluster, leader, lags *lab.Hos
 	before := harness.TimeTarget(time.Now())
 	harness.AppSQL(t, leader, "CREATE TABLE "+table+" AS SELECT generate_series(1, 1000)")
 	killRestoreAt(t, c, step, before)
-	loseMemberForGood(t, c, leader)
+	loseMemberPermanently(t, c, leader)
 	harness.Must(t, lags.Iptables(t.Context(), append([]string{"-D"}, stream...)...))
 	harness.Exec(t, lags, "sed", "-i", "2d", "/etc/pgbackrest/wal")
 }
@@ -97,11 +97,11 @@ func killRestoreAt(t *testing.T, c *harness.Cluster, step, target string) {
 	k := &harness.Killer{Hit: map[string]bool{}, Only: step}
 	if r, killed := k.Run(t, true, "restore.yml", "-i", c.Inventory(), "-e", "consent=minimum", "-e",
 		target); killed == "" {
-		t.Fatalf("the restore has ended: %s", harness.Tail(r.Stdout, 2000))
+		t.Fatalf("the restore finished before the kill: %s", harness.Tail(r.Stdout, 2000))
 	}
 }
 
-func loseMemberForGood(t *testing.T, c *harness.Cluster, leader *lab.Host) {
+func loseMemberPermanently(t *testing.T, c *harness.Cluster, leader *lab.Host) {
 	t.Helper()
 	harness.Must(t, leader.Kill(t.Context()))
 	harness.WriteFile(t, c.Inventory(), strings.Replace(string(harness.ReadFile(t, c.Inventory())), leader.Name+":",
@@ -110,10 +110,10 @@ func loseMemberForGood(t *testing.T, c *harness.Cluster, leader *lab.Host) {
 	c.AwaitUnlocked(t)
 }
 
-func leadsWith(t *testing.T, h *lab.Host, table string) {
+func checkLeaderHasTable(t *testing.T, h *lab.Host, table string) {
 	t.Helper()
 	if got := harness.AppSQL(t, h, "SELECT count(*) FROM "+table+" WHERE NOT pg_is_in_recovery()"); got != "1000" {
-		t.Fatalf("%s leads with %s rows of %s, want 1000", h.Name, got, table)
+		t.Fatalf("%s is the leader with %s rows of %s, want 1000", h.Name, got, table)
 	}
-	t.Logf("%s leads with all rows of %s", h.Name, table)
+	t.Logf("%s is the leader with all rows of %s", h.Name, table)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestS3 builds a cluster whose backups are in a bucket only, with a certificate of a private authority. The cluster
-// writes on without the bucket, and is brought back to an earlier moment from there.
+// TestS3 builds a cluster whose only repository is a bucket with a certificate from a private CA. The cluster accepts
+// writes while the bucket is gone, and is restored from it to an earlier point.
 func TestS3(t *testing.T) {
 	t.Parallel()
 	programs := harness.BuildGateway(t)
@@ -27,7 +27,7 @@ func TestS3(t *testing.T) {
 		name string
 		do   func(*testing.T, *harness.Cluster)
 	}{
-		{"bucket gone", bucketGone},
+		{"bucket gone", loseBucket},
 		{"restore from the bucket", restoreFromBucket},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, c) }) {
@@ -36,7 +36,7 @@ func TestS3(t *testing.T) {
 	}
 }
 
-// storeInBucket has a host serve the bucket, and the cluster keep its backups there.
+// storeInBucket serves the bucket on a host, and configures it as the cluster's repository.
 func storeInBucket(t *testing.T, c *harness.Cluster, h *lab.Host, programs string) {
 	t.Helper()
 	c.ServeBucket(t, h, programs)
@@ -53,28 +53,28 @@ func storeInBucket(t *testing.T, c *harness.Cluster, h *lab.Host, programs strin
 `, h.Container()))
 }
 
-// bucketGone holds for the time without it: clients write, the operator is told why there are no backups, and the WAL
-// arrives later.
-func bucketGone(t *testing.T, c *harness.Cluster) {
+// loseBucket checks that, while the bucket is gone, clients can write and pgrun status reports the cause. The WAL is
+// archived once the bucket is back.
+func loseBucket(t *testing.T, c *harness.Cluster) {
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
 	harness.Exec(t, c.Host("vote1"), "mv", "/srv/s3/backups", "/srv/elsewhere")
 	c.AwaitWritable(t, 10*time.Second)
 	kept := harness.SQL(t, c.Leader(t), "SELECT pg_walfile_name(pg_switch_wal())")
 	r := harness.Run(t, "status", "-i", c.Inventory())
 	if r.Code == 0 || !strings.Contains(r.Stdout+r.Stderr, "NoSuchBucket") {
-		t.Errorf("exit %d, and it does not say that the bucket is gone:\n%s%s", r.Code, r.Stdout, r.Stderr)
+		t.Errorf("exit %d, and the output does not report that the bucket is gone:\n%s%s", r.Code, r.Stdout, r.Stderr)
 	}
 	harness.Exec(t, c.Host("vote1"), "mv", "/srv/elsewhere", "/srv/s3/backups")
 	c.AwaitArchived(t, kept)
 }
 
-// restoreFromBucket brings a table back that was dropped.
+// restoreFromBucket recovers a dropped table.
 func restoreFromBucket(t *testing.T, c *harness.Cluster) {
 	moment := harness.SQL(t, c.Leader(t), "SELECT to_char(now() AT TIME ZONE 'UTC', 'YYYY-MM-DD\"T\"HH24:MI:SS.US\"Z\"')")
 	harness.AppSQL(t, c.Leader(t), "DROP TABLE came")
 	harness.Run(t, "restore.yml", "-i", c.Inventory(), "-e", "time="+moment, "-e", "consent=minimum").Want(t, 0)
 	if rows := harness.AppSQL(t, c.Leader(t), "SELECT count(*) > 0 FROM came"); !strings.HasPrefix(rows, "t") {
-		t.Errorf("the table is there: %s", rows)
+		t.Errorf("the restored table has no rows: %s", rows)
 	}
 	c.AwaitMembers(t, 2*time.Minute)
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestSeveralBackupHosts loses one of two. The other one gets all WAL meanwhile, and the lost one does when it is back.
+// TestSeveralBackupHosts loses one of two backup hosts. The other gets all WAL meanwhile, and the lost one catches up
+// when it is back.
 func TestSeveralBackupHosts(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "several", Ready: true, Hosts: []string{"db1", "db2", "vote1", "backup1"}})
@@ -35,8 +36,8 @@ func TestSeveralBackupHosts(t *testing.T) {
 	harness.Must(t, lost.Heal(t.Context()))
 	awaitSegment(t, c, lost, switchSegment(t, c), 5*time.Minute)
 
-	// The next leader does not archive what this one has. The lost host needs a backup then, and the other must have it
-	// all.
+	// The next leader does not archive the WAL of this one. The lost host then needs a new backup, and the other host must
+	// have all WAL.
 	harness.Must(t, lost.Cut(t.Context()))
 	awaitSegment(t, c, other, switchSegment(t, c), 3*time.Minute)
 	harness.Run(t, "switchover.yml", "-i", c.Inventory()).Want(t, 0)
@@ -49,11 +50,11 @@ func TestSeveralBackupHosts(t *testing.T) {
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 }
 
-// switchSegment ends one of WAL and returns its name.
+// switchSegment closes the current WAL segment and returns its name.
 func switchSegment(t *testing.T, c *harness.Cluster) string {
 	t.Helper()
 	leader := c.Leader(t)
-	harness.SQL(t, leader, "SELECT pg_create_restore_point('end')") // an empty segment would not end
+	harness.SQL(t, leader, "SELECT pg_create_restore_point('end')") // pg_switch_wal ignores an empty segment
 	return harness.SQL(t, leader, "SELECT pg_walfile_name(pg_switch_wal())")
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestStorageIsRestored restores a cluster with a WAL folder and tablespaces, one of them younger than the backup.
+// TestStorageIsRestored restores a cluster with a WAL directory and tablespaces, one of them newer than the backup.
 func TestStorageIsRestored(t *testing.T) {
 	t.Parallel()
 	s := storagelab.Start(t, "storage-restore")
@@ -52,7 +52,7 @@ func TestStorageIsRestored(t *testing.T) {
 		s.Run(t, "restore.yml", "-e", "consent=minimum", "-e", early, "-e", "keep=leader").Want(t, 0)
 		s.WantOnBoth(t, "SELECT count(*), to_regclass('b') FROM a", "1000|")
 		if kept := harness.Exec(t, s.Replica(t), "find", "/srv", "-name", "*.before-*"); len(strings.Fields(kept)) != 3 {
-			t.Errorf("the replica keeps %s, want only the folders of the first restore", kept)
+			t.Errorf("the replica keeps %s, want only the directories of the first restore", kept)
 		}
 	})
 	s.Step(t, "all that was archived", func(t *testing.T) {
@@ -62,7 +62,7 @@ func TestStorageIsRestored(t *testing.T) {
 	})
 }
 
-// interruptSwap has a restore fail when its tablespaces are in their place, and its WAL is not.
+// interruptSwap makes a restore fail after it has moved the tablespaces into place, but before it moves the WAL.
 func interruptSwap(t *testing.T, s storagelab.Cluster, moment string) {
 	t.Helper()
 	leader, wal := s.Leader(t), s.WALDir()+".restored"
@@ -73,7 +73,7 @@ func interruptSwap(t *testing.T, s storagelab.Cluster, moment string) {
 	s.Run(t, "restore.yml", "-e", "consent=minimum", "-e", moment).Want(t, 2).WantOutput(t, "busy")
 }
 
-// countLeftovers counts the folders of a restore that each member has outside its data.
+// countLeftovers checks how many restore directories each member has outside its data directory.
 func countLeftovers(t *testing.T, s storagelab.Cluster, pattern string, want int) {
 	t.Helper()
 	for _, h := range s.Databases() {
@@ -83,7 +83,7 @@ func countLeftovers(t *testing.T, s storagelab.Cluster, pattern string, want int
 	}
 }
 
-// checkFormerData starts the data that a restore has kept aside.
+// checkFormerData starts a server on the old data that a restore moved aside, and checks a query's result.
 func checkFormerData(t *testing.T, s storagelab.Cluster, h *lab.Host, query, want string) {
 	t.Helper()
 	former := harness.Exec(t, h, "find", "/var/lib/postgresql", "-maxdepth", "2", "-name", "*.before-*")
@@ -95,6 +95,6 @@ func checkFormerData(t *testing.T, s storagelab.Cluster, h *lab.Host, query, wan
 		"-c primary_conninfo= -c restore_command= -c archive_mode=off -c recovery_target_timeline=current")
 	defer asPostgres(control, "stop", "-D", former)
 	if got := asPostgres("psql", "-XAtq", "-p", "5440", "-c", query, "app"); got != want {
-		t.Errorf("the former data of %s has %s, want %s", h.Name, got, want)
+		t.Errorf("the old data of %s has %s, want %s", h.Name, got, want)
 	}
 }

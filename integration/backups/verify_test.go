@@ -8,9 +8,10 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/harness"
 )
 
-// traps is SQL that attacks a trial. The owner of the database has a function that pg_amcheck would prefer, and settings that end
-// sessions. The superuser has a trigger that knows the trial's server by its empty listen_addresses. It deletes backups, directly
-// and through /proc/PID/root of other processes. Another trigger needs a library, as that of pgaudit does.
+// traps is SQL that attacks a restore test. The database owner defines a function that pg_amcheck would prefer, and
+// settings that end sessions. The superuser defines a trigger that recognizes the test server by its empty
+// listen_addresses and deletes backups, directly and through /proc/PID/root of other processes. Another trigger needs a
+// library, as pgaudit's does.
 const traps = `CREATE EXTENSION amcheck SCHEMA public;
 SET ROLE app;
 CREATE TABLE indexed (n int PRIMARY KEY);
@@ -29,8 +30,8 @@ CREATE EVENT TRIGGER audit ON ddl_command_end EXECUTE FUNCTION audit();
 ALTER DATABASE app SET default_text_search_config = 'unknown';
 ALTER DATABASE app SET transaction_timeout = '1ms'`
 
-// trialOfABackup tries a backup of hostile data. The backup is good, and all backups are still there.
-func trialOfABackup(t *testing.T, c *harness.Cluster) {
+// verifyHostileBackup runs a restore test on hostile data. The test must pass and leave all backups intact.
+func verifyHostileBackup(t *testing.T, c *harness.Cluster) {
 	leader, backup := c.Leader(t), c.Host("backup1")
 	harness.AppSQL(t, leader, traps)
 	harness.Run(t, "backup.yml", "-i", c.Inventory(), "-e", "type=diff").Want(t, 0)
@@ -44,7 +45,7 @@ func trialOfABackup(t *testing.T, c *harness.Cluster) {
 		"archive/production/archive.info")
 
 	harness.SQL(t, leader, "ALTER DATABASE app RESET transaction_timeout")
-	// each login is warned of the unknown configuration
+	// every login gets a warning about the unknown text search configuration
 	harness.Exec(t, leader, "systemctl", "start", "pgrun-databases-metrics")
 	harness.Exec(t, leader, "sh", "-ec", "! grep -v ^pgrun_ /var/lib/prometheus-pgrun/node-exporter/pgrun_databases.prom")
 	harness.SQL(t, leader, "ALTER DATABASE app RESET default_text_search_config")

@@ -16,11 +16,11 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestAlarms causes what wakes people, expects every alert in the time that it states, and its end after what its
-// runbook says.
+// TestAlarms causes critical faults. Each alert must fire after its documented delay, and resolve once its runbook is
+// followed.
 func TestAlarms(t *testing.T) {
 	t.Parallel()
-	c, mon := watched(t, lab.Config{Name: "alarms", Ready: true})
+	c, mon := startMonitoredLab(t, lab.Config{Name: "alarms", Ready: true})
 	c.Site(t).Want(t, 0)
 	mon.AwaitTargets(t, 5+3+1+3+3+1+2) // as in TestMonitor
 	c.AwaitMembers(t, time.Minute)
@@ -59,10 +59,10 @@ func TestAlarms(t *testing.T) {
 	mon.AwaitAlerts(t, slack)
 }
 
-// slack is for a scrape, an evaluation and a machine that is busy.
+// slack allows for a scrape, a rule evaluation and a busy machine.
 const slack = 25 * time.Second
 
-// includeMemoryDisks has the alerts about disks fire for those in memory: a container can mount no others.
+// includeMemoryDisks extends the disk alerts to tmpfs, because a container cannot mount other file systems.
 func includeMemoryDisks(t *testing.T, p monitor.Prometheus) {
 	t.Helper()
 	harness.Exec(t, p.Host, "sh", "-ec",
@@ -72,7 +72,7 @@ promtool check rules /etc/prometheus/rules/memory.yml
 systemctl reload prometheus`)
 }
 
-// awaitAlertsAfter waits until exactly these alerts fire, and expects them no sooner than they state.
+// awaitAlertsAfter waits until exactly these alerts fire, and checks that they did not fire before the stated delay.
 func awaitAlertsAfter(t *testing.T, p monitor.Prometheus, since time.Time, stated time.Duration, want ...string) {
 	t.Helper()
 	slices.Sort(want)
@@ -84,8 +84,8 @@ func awaitAlertsAfter(t *testing.T, p monitor.Prometheus, since time.Time, state
 	}
 }
 
-// awaitNotifications waits until Alertmanager tells who is on duty of exactly these: the others are inhibited, or no
-// reason to wake anybody.
+// awaitNotifications waits until Alertmanager routes exactly these alerts to the on-call receiver. The others are
+// inhibited or not critical.
 func awaitNotifications(t *testing.T, p monitor.Prometheus, want ...string) {
 	t.Helper()
 	harness.Eventually(t, slack, func(ctx context.Context) error {
@@ -114,11 +114,11 @@ func awaitNotifications(t *testing.T, p monitor.Prometheus, want ...string) {
 	})
 }
 
-// applyRunbooks does what the runbooks say, and waits until only the alert about the disk is left.
+// applyRunbooks follows the runbooks, and waits until only the disk alert is left.
 func applyRunbooks(t *testing.T, c *harness.Cluster, mon monitor.Prometheus, left string) {
 	t.Helper()
 	begun := time.Now()
 	c.Site(t).Want(t, 0)
 	mon.AwaitAlerts(t, time.Minute, left) // Patroni is in failsafe mode for some time after etcd is back
-	t.Logf("measured: the alerts end %.0f s after the beginning of site.yml", time.Since(begun).Seconds())
+	t.Logf("measured: the alerts resolve %.0f s after the start of site.yml", time.Since(begun).Seconds())
 }

@@ -18,7 +18,7 @@ import (
 // TestMonitor builds a monitored cluster with a firewall, and breaks things.
 func TestMonitor(t *testing.T) {
 	t.Parallel()
-	c, mon := watched(t, lab.Config{Name: "monitor", Ready: true})
+	c, mon := startMonitoredLab(t, lab.Config{Name: "monitor", Ready: true})
 	c.Site(t).Want(t, 0)
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
 
@@ -31,8 +31,8 @@ func TestMonitor(t *testing.T) {
 	checkAlerts(t, c, mon)
 }
 
-// watched describes a cluster that has a monitor host.
-func watched(t *testing.T, config lab.Config) (*harness.Cluster, monitor.Prometheus) {
+// startMonitoredLab starts a lab with a monitor host, and writes its inventory.
+func startMonitoredLab(t *testing.T, config lab.Config) (*harness.Cluster, monitor.Prometheus) {
 	t.Helper()
 	config.Hosts = []string{"db1", "db2", "db3", "lb1", "mon1"}
 	c := harness.StartLab(t, config)
@@ -41,7 +41,7 @@ func watched(t *testing.T, config lab.Config) (*harness.Cluster, monitor.Prometh
 	return c, monitor.Prometheus{Host: c.Host("mon1")}
 }
 
-// checkAlerts stops a replica and an exporter, and waits for what is said of them, and for the end of that.
+// checkAlerts stops a replica and an exporter, and waits for their alerts to fire and to resolve.
 func checkAlerts(t *testing.T, c *harness.Cluster, mon monitor.Prometheus) {
 	t.Helper()
 	leader, balancer := c.Leader(t), c.Balancers()[0]
@@ -63,15 +63,15 @@ func checkAlerts(t *testing.T, c *harness.Cluster, mon monitor.Prometheus) {
 	mon.AwaitAlerts(t, 30*time.Second)
 }
 
-// awaitPendingAlert waits until an alert about a service is about to fire: nothing else tells that the exporter still
-// knows a service that is stopped.
+// awaitPendingAlert waits until an alert about a service is pending. Nothing else shows that the exporter still reports
+// a stopped service.
 func awaitPendingAlert(t *testing.T, p monitor.Prometheus, alert, service string) {
 	t.Helper()
 	harness.Eventually(t, 30*time.Second, func(ctx context.Context) error {
 		replies, err := p.Query(ctx, "query?query="+url.QueryEscape(fmt.Sprintf("ALERTS{alertname=%q, name=%q}", alert,
 			service)))
 		if err == nil && len(replies[0].Data.Result) == 0 {
-			err = fmt.Errorf("%s is not about to fire for %s", alert, service)
+			err = fmt.Errorf("%s is not pending for %s", alert, service)
 		}
 		return err
 	})

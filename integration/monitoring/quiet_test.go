@@ -13,17 +13,18 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestPlannedWorkIsQuiet moves the leader, restarts and upgrades a monitored cluster: no alert fires meanwhile, or is about to afterwards.
+// TestPlannedWorkIsQuiet switches over, restarts and upgrades a monitored cluster. No alert may fire meanwhile, or stay
+// pending afterwards.
 func TestPlannedWorkIsQuiet(t *testing.T) {
 	t.Parallel()
-	c, mon := watched(t, lab.Config{Name: "quiet", Older: true})
+	c, mon := startMonitoredLab(t, lab.Config{Name: "quiet", Older: true})
 	c.Site(t).Want(t, 0)
 	began := time.Now()
 	harness.Run(t, "switchover.yml", "-i", c.Inventory()).Want(t, 0)
 	harness.Run(t, "restart.yml", "-i", c.Inventory(), "-t", "postgres", "-e", "force=true").Want(t, 0)
 	harness.Must(t, c.Publish(t.Context()))
 	c.RollingUpgrade(t).Want(t, 0)
-	// An alert that waits for two minutes would still come.
+	// A pending alert with a two-minute delay could still fire.
 	harness.Eventually(t, 3*time.Minute, func(ctx context.Context) error {
 		replies, err := mon.Query(ctx, "alerts")
 		if err == nil && len(replies[0].Data.Alerts) > 0 {

@@ -17,8 +17,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestReceivers has two monitor hosts tell every kind of receiver of a fault. Each gets it once, with its runbook, and learns of its
-// end although a monitor host is lost by then.
+// TestReceivers has two monitor hosts send an alert to every kind of receiver. Each receiver gets it once, with its
+// runbook, and gets the resolution even though one monitor host is down by then.
 func TestReceivers(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "receivers", Ready: true, Hosts: []string{"db1", "mon1", "mon2"}})
@@ -26,7 +26,7 @@ func TestReceivers(t *testing.T) {
 		string(harness.ReadFile(t, harness.Testdata(t, "receivers.yml")))))
 	monitors := []*lab.Host{c.Host("mon1"), c.Host("mon2")}
 	for _, h := range monitors {
-		playsReceivers(t, h)
+		startReceivers(t, h)
 	}
 	c.Site(t).Want(t, 0)
 	c.Site(t).WantUnchanged(t, len(c.Hosts))
@@ -45,16 +45,16 @@ func TestReceivers(t *testing.T) {
 	}
 	begun := time.Now()
 	harness.Exec(t, c.Host("db1"), "systemctl", "stop", "patroni")
-	toldOnce(t, monitors, 2*time.Minute, firing)
+	awaitOneMessageEach(t, monitors, 2*time.Minute, firing)
 	t.Logf("measured: NoLeader reaches all receivers after %.0f s", time.Since(begun).Seconds())
-	// That alert comes a minute later, long after the second monitor host would have repeated the first.
+	// PostgresDown fires a minute later, long after the second monitor host would have sent a duplicate of NoLeader.
 	monitor.Prometheus{Host: monitors[1]}.AwaitAlerts(t, 2*time.Minute, "NoLeader  ", "NoMetrics db1 patroni",
 		"PostgresDown db1 ")
-	toldOnce(t, monitors, slack, firing)
+	awaitOneMessageEach(t, monitors, slack, firing)
 
 	harness.Must(t, monitors[0].Kill(t.Context()))
 	harness.Exec(t, c.Host("db1"), "systemctl", "start", "patroni")
-	toldOnce(t, monitors[1:], 4*time.Minute, map[string][]string{
+	awaitOneMessageEach(t, monitors[1:], 4*time.Minute, map[string][]string{
 		"mail":        {"RESOLVED"},
 		"/webhook":    {`"status":"resolved"`},
 		"/slack":      {"resolved: NoLeader (told)"},
@@ -62,8 +62,8 @@ func TestReceivers(t *testing.T) {
 	})
 }
 
-// playsReceivers starts the receivers on a host. PagerDuty's name leads there too, so nothing leaves the host.
-func playsReceivers(t *testing.T, h *lab.Host) {
+// startReceivers starts mock receivers on a host. PagerDuty's name resolves to that host, so nothing leaves it.
+func startReceivers(t *testing.T, h *lab.Host) {
 	t.Helper()
 	harness.Must(t, h.Copy(t.Context(), harness.Testdata(t), "/root", "receivers.py"))
 	harness.Exec(t, h, "sh", "-ec", `echo 127.0.0.1 events.pagerduty.com >>/etc/hosts
@@ -73,8 +73,9 @@ update-ca-certificates
 systemd-run python3 /root/receivers.py`)
 }
 
-// toldOnce waits until each receiver has, from all hosts together, one message about NoLeader with all of its words.
-func toldOnce(t *testing.T, monitors []*lab.Host, within time.Duration, want map[string][]string) {
+// awaitOneMessageEach waits until each receiver has exactly one message about NoLeader with all its words, counted over
+// all hosts.
+func awaitOneMessageEach(t *testing.T, monitors []*lab.Host, within time.Duration, want map[string][]string) {
 	t.Helper()
 	harness.Eventually(t, within, func(context.Context) (err error) {
 		var received string
@@ -82,7 +83,7 @@ func toldOnce(t *testing.T, monitors []*lab.Host, within time.Duration, want map
 			received += harness.Exec(t, h, "sed", "-n", "/NoLeader/p", "/root/received") + "\n"
 		}
 		for receiver, words := range want {
-			if n := messages(received, receiver, words); n != 1 {
+			if n := countMessages(received, receiver, words); n != 1 {
 				err = errors.Join(err, fmt.Errorf("%s has %d messages with %q", receiver, n, words))
 			}
 		}
@@ -93,8 +94,8 @@ func toldOnce(t *testing.T, monitors []*lab.Host, within time.Duration, want map
 	})
 }
 
-// messages counts those to a receiver that have all the words.
-func messages(received, receiver string, words []string) (n int) {
+// countMessages counts the messages to a receiver that contain all the words.
+func countMessages(received, receiver string, words []string) (n int) {
 	for line := range strings.Lines(received) {
 		var m struct{ Receiver, Text string }
 		lacks := func(word string) bool { return !strings.Contains(m.Text, word) }

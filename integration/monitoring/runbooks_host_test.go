@@ -11,8 +11,9 @@ import (
 )
 
 // dropAddress stops keepalived on all balancers.
-func (c *troubled) dropAddress(t *testing.T) trouble {
-	return trouble{alert: "AddressLost", label: wholeCluster, stated: time.Minute, runbook: "pgrun site.yml -t balancers"}.by(func() {
+func (c *faultLab) dropAddress(t *testing.T) fault {
+	return fault{alert: "AddressLost", label: wholeCluster, stated: time.Minute,
+		runbook: "pgrun site.yml -t balancers"}.causedBy(func() {
 		for _, h := range c.Balancers() {
 			harness.Exec(t, h, "systemctl", "stop", "keepalived")
 		}
@@ -20,11 +21,12 @@ func (c *troubled) dropAddress(t *testing.T) trouble {
 }
 
 // fillEtcd writes 54 of the 64 MiB that etcd may hold.
-func (c *troubled) fillEtcd(t *testing.T) trouble {
+func (c *faultLab) fillEtcd(t *testing.T) fault {
 	const etcdctl = "etcdctl --command-timeout=1m --endpoints=https://127.0.0.1:2379 " +
 		"--cacert=/etc/ssl/pgrun/ca.crt --cert=/etc/ssl/pgrun/pgrun.crt --key=/etc/ssl/pgrun/pgrun.key"
-	return trouble{alert: "EtcdNearQuota", label: wholeCluster, stated: 5 * time.Minute, runbook: "etcdctl defrag"}.by(func() {
-		// The file grows by more than what is written, so its size is asked for.
+	return fault{alert: "EtcdNearQuota", label: wholeCluster, stated: 5 * time.Minute,
+		runbook: "etcdctl defrag"}.causedBy(func() {
+		// The database grows by more than what is written, so check its size.
 		harness.Exec(t, c.primary, "sh", "-ec", `for i in $(seq 54); do
   yes | head -c 1M | $0 put /ballast/$i
   [ "$($0 endpoint status -w fields | sed -n 's/^"DBSize" : //p')" -lt $((54 << 20)) ] || break
@@ -33,7 +35,7 @@ done`, etcdctl)
 }
 
 // emptyEtcd follows the runbook, with the command that pgrun status shows.
-func (c *troubled) emptyEtcd(t *testing.T) {
+func (c *faultLab) emptyEtcd(t *testing.T) {
 	shown := harness.Run(t, "status", "-i", c.Inventory()).Want(t, harness.ExitRefused).Stdout
 	found := regexp.MustCompile("`(etcdctl[^`]*)\\sget\\s").FindStringSubmatch(shown)
 	if found == nil {

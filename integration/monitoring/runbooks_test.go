@@ -13,26 +13,26 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestRunbooks causes the faults that TestAlarms and TestMonitor do not. It expects each alert in the time that it states, with
-// its runbook, and its end after what that says. Three faults last all the time; the others come and go.
+// TestRunbooks causes the faults that TestAlarms and TestMonitor do not. Each alert must fire after its documented
+// delay, carry its runbook, and resolve once that is followed. Three faults last for the whole test; the others are
+// brief.
 func TestRunbooks(t *testing.T) {
 	t.Parallel()
-	c := untroubled(t)
-	restart, trial, certificate := c.leaveRestart(t), c.ageTrial(t), c.ageCertificate(t)
+	c := startFaultLab(t)
+	restart, restoreTest, certificate := c.leaveRestart(t), c.ageRestoreTest(t), c.ageCertificate(t)
 	paused, backup := c.leavePaused(t), c.ageBackup(t)
 
-	c.besideServers(t)
-	c.ofTheLeader(t)
-	checkAlertClears(t, c.mon, backup, c.playbook(t, "backup.yml"))
-	c.ofASecondLeader(t)
-	checkAlertClears(t, c.mon, paused, c.playbook(t, "resume.yml"))
+	c.checkHostFaults(t)
+	c.checkLeaderFaults(t)
+	checkAlertClears(t, c.mon, backup, c.playbookFunc(t, "backup.yml"))
+	c.checkSecondLeader(t)
+	checkAlertClears(t, c.mon, paused, c.playbookFunc(t, "resume.yml"))
 	c.rebuildRogue(t)
-	c.ofTheWatchdog(t)
-	c.afterAnHour(t, restart, trial, certificate)
+	c.checkWatchdog(t)
+	c.checkSlowAlerts(t, restart, restoreTest, certificate)
 }
 
-// untroubled builds the cluster.
-func untroubled(t *testing.T) *troubled {
+func startFaultLab(t *testing.T) *faultLab {
 	t.Helper()
 	c := harness.StartLab(t, lab.Config{Name: "runbooks", Ready: true, Hosts: []string{"db1", "db2", "db3", "lb1", "lb2",
 		"backup1", "mon1"}})
@@ -41,31 +41,31 @@ func untroubled(t *testing.T) *troubled {
 	c.Site(t).Want(t, 0)
 	c.AwaitMembers(t, time.Minute)
 	shortenWaits(t, monitor.Prometheus{Host: c.Host("mon1")})
-	return cast(t, c)
+	return newFaultLab(t, c)
 }
 
-// troubled is the cluster of testdata/troubled.yml.
-type troubled struct {
+// faultLab is the cluster of testdata/troubled.yml.
+type faultLab struct {
 	*harness.Cluster
 	mon     monitor.Prometheus
 	primary *lab.Host
-	replica *lab.Host // runs all the time, so that alerts about it can wait for an hour
+	replica *lab.Host // runs throughout, so that alerts about it can stay pending for an hour
 	rogue   *lab.Host // becomes a second leader
 }
 
-// cast gives the hosts their parts.
-func cast(t *testing.T, c *harness.Cluster) *troubled {
+// newFaultLab picks the primary, the replica and the rogue host.
+func newFaultLab(t *testing.T, c *harness.Cluster) *faultLab {
 	t.Helper()
 	leader := c.Leader(t)
 	replicas := slices.DeleteFunc(c.Databases(), func(h *lab.Host) bool { return h == leader })
-	return &troubled{c, monitor.Prometheus{Host: c.Host("mon1")}, leader, replicas[0], replicas[1]}
+	return &faultLab{c, monitor.Prometheus{Host: c.Host("mon1")}, leader, replicas[0], replicas[1]}
 }
 
-// playbook returns a run that must succeed.
-func (c *troubled) playbook(t *testing.T, args ...string) func() {
+// playbookFunc returns a function that runs a playbook, which must succeed.
+func (c *faultLab) playbookFunc(t *testing.T, args ...string) func() {
 	return func() { harness.Run(t, append(args, "-i", c.Inventory())...).Want(t, 0) }
 }
 
 const wholeCluster = `cluster="troubled"`
 
-func instance(h *lab.Host) string { return fmt.Sprintf("instance=%q", h.Name) }
+func instanceLabel(h *lab.Host) string { return fmt.Sprintf("instance=%q", h.Name) }

@@ -14,15 +14,15 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/monitor"
 )
 
-// shortened is how long an alert waits in TestRunbooks. Some state an hour: only make bench sits that out.
-func shortened(stated time.Duration) time.Duration {
+// shortenWait returns an alert's delay in TestRunbooks. Some delays are an hour; only make bench waits that long.
+func shortenWait(stated time.Duration) time.Duration {
 	if harness.IsBenchmarking() {
 		return stated
 	}
 	return min(stated, time.Minute)
 }
 
-// ruleFile is a file of Prometheus's rules.
+// ruleFile is a Prometheus rule file.
 type ruleFile struct{ Groups []ruleGroup }
 
 type ruleGroup struct {
@@ -36,8 +36,8 @@ type alertRule struct {
 	Labels, Annotations yaml.Node
 }
 
-// shortenWaits gives the slow alerts of TestRunbooks twins that differ only in their wait. They are among the
-// user's own rules, which site.yml leaves alone.
+// shortenWaits adds copies of the slow alerts with a shorter delay. They go into the user's rules directory, which
+// site.yml does not touch.
 func shortenWaits(t *testing.T, p monitor.Prometheus) {
 	t.Helper()
 	if harness.IsBenchmarking() {
@@ -54,7 +54,7 @@ func shortenWaits(t *testing.T, p monitor.Prometheus) {
 	for _, group := range deployed.Groups {
 		for _, rule := range group.Rules {
 			if slices.Contains(slow, rule.Alert) {
-				rule.For = shortened(rule.For)
+				rule.For = shortenWait(rule.For)
 				twins.Rules = append(twins.Rules, rule)
 			}
 		}
@@ -66,7 +66,7 @@ func shortenWaits(t *testing.T, p monitor.Prometheus) {
 	harness.Must(t, err)
 }
 
-// listWaits returns how long each rule for an alert waits, as Prometheus runs it.
+// listWaits returns the `for` duration of each loaded rule for an alert.
 func listWaits(t *testing.T, p monitor.Prometheus, alert string) (waits []time.Duration) {
 	t.Helper()
 	replies, err := p.Query(t.Context(), "rules")

@@ -31,7 +31,7 @@ func TestOneMonitorForTwoClusters(t *testing.T) {
 	mon := monitor.Prometheus{Host: c.Host("mon1")}
 	harness.Must(t, c.Describe(t.Context(), harness.Binary(t),
 		string(harness.ReadFile(t, harness.Testdata(t, "two_clusters.yml")))))
-	// the monitor host is no client
+	// keeps the monitor host out of the client networks
 	harness.WriteFile(t, filepath.Join(c.Dir, "group_vars", "stock.yml"), "cluster: {networks: [192.0.2.0/24]}\n")
 	harness.Must(t, os.Mkdir(filepath.Join(c.Dir, "stock"), 0o700))
 	harness.Run(t, "init", filepath.Join(c.Dir, "stock", "starter.yml")).Want(t, 0)
@@ -60,8 +60,8 @@ func TestOneMonitorForTwoClusters(t *testing.T) {
 	}
 }
 
-// checkMonitorConfined expects that the monitor host gets only to the metrics of stock, and that stock cannot speak for
-// orders.
+// checkMonitorConfined checks that the monitor host can reach only the metrics ports of stock, and that stock cannot
+// forge metrics of orders.
 func checkMonitorConfined(t *testing.T, c *harness.Cluster, mon monitor.Prometheus) {
 	t.Helper()
 	for host, ports := range map[string]map[int]bool{"db2": {2381: true, 2379: false, 2380: false, 5432: false},
@@ -83,7 +83,7 @@ func checkMonitorConfined(t *testing.T, c *harness.Cluster, mon monitor.Promethe
 	awaitResults(t, mon, 30*time.Second, `pgrun_backup_last_success_timestamp_seconds{type="any"}`, "orders", "stock")
 }
 
-// rotateMonitoredCA replaces the authority of stock. No scrape of an exporter fails for that.
+// rotateMonitoredCA replaces the CA of stock. No scrape of an exporter may fail meanwhile.
 func rotateMonitoredCA(t *testing.T, c *harness.Cluster, mon monitor.Prometheus) {
 	t.Helper()
 	harness.Run(t, "init", "--next", filepath.Join(c.Dir, "stock", "starter.yml")).Want(t, 0)
@@ -94,7 +94,7 @@ func rotateMonitoredCA(t *testing.T, c *harness.Cluster, mon monitor.Prometheus)
 	next := string(harness.ReadFile(t, filepath.Join(c.Dir, "stock", "next.crt")))
 	if known := harness.Exec(t, mon.Host, "cat",
 		"/etc/prometheus/pgrun/clusters/stock.crt"); strings.TrimSpace(known) != strings.TrimSpace(next) {
-		t.Errorf("the monitor host knows other authorities of stock than the next:\n%s", known)
+		t.Errorf("the monitor host should trust only the next CA of stock:\n%s", known)
 	}
 	awaitResults(t, mon, 30*time.Second, fmt.Sprintf("min by (cluster) (timestamp(up) * up) > %d", time.Now().Unix()+1),
 		"orders", "stock")
@@ -103,7 +103,7 @@ func rotateMonitoredCA(t *testing.T, c *harness.Cluster, mon monitor.Prometheus)
 	c.Site(t).WantUnchanged(t, len(c.Hosts)+1)
 }
 
-// checkAlertForOneCluster takes the leader from stock while orders has one.
+// checkAlertForOneCluster stops the leader of stock, and checks that only stock has alerts.
 func checkAlertForOneCluster(t *testing.T, c *harness.Cluster, mon monitor.Prometheus) {
 	t.Helper()
 	harness.Exec(t, c.Host("db2"), "systemctl", "stop", "patroni")

@@ -13,8 +13,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestAdoptionWithABrokenIndex adopts a source with another ICU, and with a unique index that glibc finds duplicates
-// in. Clients stay out until that is mended.
+// TestAdoptionWithABrokenIndex adopts a source with another ICU version, and with a unique index that has duplicates
+// under glibc's collation. Clients stay blocked until the duplicates are removed.
 func TestAdoptionWithABrokenIndex(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "reindex", Ready: true, Hosts: []string{"db1", "old"}})
@@ -46,19 +46,19 @@ UPDATE pg_database SET datcollate = 'sv_SE.UTF-8', datctype = 'sv_SE.UTF-8' WHER
 	key := findAdvice(t, harness.Run(t, "site.yml", "-i", c.Inventory()).Want(t, harness.ExitRefused).
 		WantMentions(t, "de-x-icu (version 1.1, here", "default (version unknown, here"), `standby_reindex: \w+`)
 	harness.Exec(t, a.old, "pg_ctlcluster", c.Postgres(), "main", "stop")
-	a.switchOver(t, a.checkpoint(t)).Want(t, harness.ExitRefused).WantMentions(t, "sorts differently")
+	a.switchOver(t, a.checkpointFlag(t)).Want(t, harness.ExitRefused).WantMentions(t, "sorts differently")
 	harness.WriteFile(t, c.Inventory(), strings.Replace(string(harness.ReadFile(t, c.Inventory())), "standby_of:",
 		key+", standby_of:", 1))
 
 	machine := client.Machine{Container: a.old.Container(), Password: "app"}
 	app := client.Printed{Psql: fmt.Sprintf("psql postgresql://app@%s/app", db1.Address)}
-	a.switchOver(t, a.checkpoint(t)).Want(t, 2).WantMentions(t, `unique index "folded"`, "clients stay blocked")
+	a.switchOver(t, a.checkpointFlag(t)).Want(t, 2).WantMentions(t, `unique index "folded"`, "clients stay blocked")
 	if _, err := machine.Psql(t.Context(), app, "SELECT 1"); !strings.Contains(fmt.Sprint(err), "pg_hba.conf") {
-		t.Errorf("a client beside an index that is out of order: %v", err)
+		t.Errorf("a client was not blocked while an index is corrupt: %v", err)
 	}
 	harness.Run(t, "site.yml", "-i", c.Inventory()).Want(t, harness.ExitRefused)
 	harness.InApp(t, db1, "DELETE FROM names WHERE german = 'B'")
-	a.switchOver(t, a.checkpoint(t)).Want(t, 0)
+	a.switchOver(t, a.checkpointFlag(t)).Want(t, 0)
 	const stale = "SELECT count(*) FROM pg_collation WHERE collversion <> pg_collation_actual_version(oid)"
 	if got, err := machine.Psql(t.Context(), app, stale); got != "0" {
 		t.Errorf("collations with another version: %q (%v)", got, err)

@@ -14,9 +14,9 @@ import (
 
 const legacyPassword = "the password of the shop"
 
-// legacyServer starts Debian's own cluster with the fixture, as an application's administrator has set it up. The
-// database alpine is as musl leaves one: its index is in byte order, under a locale without a version.
-func legacyServer(t *testing.T, c *harness.Cluster) *lab.Host {
+// startLegacyServer starts Debian's default cluster with the fixture and typical manual settings. The database alpine
+// imitates one created under musl: its index is in byte order, and its locale has no version.
+func startLegacyServer(t *testing.T, c *harness.Cluster) *lab.Host {
 	old := c.Host("old")
 	fixturelab.PrepareHosts(t, old)
 	harness.Exec(t, old, "sh", "-ec", `rm -f /usr/sbin/policy-rc.d; pg_dropcluster --stop $0 main || true
@@ -62,7 +62,7 @@ func findAdvice(t *testing.T, r harness.Result, pattern string) string {
 	return found
 }
 
-// admitStandby does on the source what a refusal has printed.
+// admitStandby applies the SQL and pg_hba.conf rules from a refusal on the source.
 func admitStandby(t *testing.T, c *harness.Cluster, old *lab.Host, refused harness.Result) {
 	password, err := c.Secret("replication")
 	harness.Must(t, err)

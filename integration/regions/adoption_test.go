@@ -17,50 +17,50 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// adoption is a plain Debian PostgreSQL on its way to pgrun. It receives a subscription, and has a subscriber.
+// adoption is a plain Debian PostgreSQL server that pgrun adopts. It is both a subscriber and a publisher.
 type adoption struct {
 	*harness.Cluster
-	old     *lab.Host
-	members []*lab.Host
-	outside fixturelab.ExternalServer
+	old      *lab.Host
+	members  []*lab.Host
+	external fixturelab.ExternalServer
 }
 
-// TestAdoption brings a plain Debian PostgreSQL to pgrun by following the messages.
+// TestAdoption migrates a plain Debian PostgreSQL server to pgrun by following the advice in its messages.
 func TestAdoption(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, lab.Config{Name: "adoption", Ready: true, Hosts: []string{"db1", "db2", "vote1", "old"}})
-	a := adoption{Cluster: c, old: legacyServer(t, c), members: c.Hosts[:2]}
-	a.outside = fixturelab.StartExternalServer(t, c.Host("vote1"))
-	a.outside.StartFeed(t, a.old)
-	subscribeToOutbox(t, a.outside, a.old, a.old, c.Hosts[0], c.Hosts[1])
+	a := adoption{Cluster: c, old: startLegacyServer(t, c), members: c.Hosts[:2]}
+	a.external = fixturelab.StartExternalServer(t, c.Host("vote1"))
+	a.external.StartFeed(t, a.old)
+	subscribeToOutbox(t, a.external, a.old, a.old, c.Hosts[0], c.Hosts[1])
 	a.writeInventory(t)
-	w := harness.WriteTo(t, a.as("app", legacyPassword, "app").Endpoint(), "by_pgx")
+	w := harness.WriteTo(t, a.connectAs("app", legacyPassword, "app").Endpoint(), "by_pgx")
 	a.buildStandby(t)
-	a.refuseUnprovenEnds(t, w)
+	a.checkMissingWALRefused(t, w)
 	w.Finish(t, "adoptions that are refused", time.Minute)
 	consent := a.removeObstacles(t)
 
 	before := fixturelab.TakeSnapshot(t, a.old)
-	w = a.as("app", legacyPassword, "app").WriteByPsql(t, "by_psql")
+	w = a.connectAs("app", legacyPassword, "app").WriteByPsql(t, "by_psql")
 	harness.Exec(t, a.old, "pg_ctlcluster", c.Postgres(), "main", "stop")
-	done := a.switchOver(t, a.checkpoint(t), "-e", consent).Want(t, 0).WantMentions(t, "with all WAL", "full backup")
+	done := a.switchOver(t, a.checkpointFlag(t), "-e", consent).Want(t, 0).WantMentions(t, "with all WAL", "full backup")
 	t.Logf("the switchover ended with:\n%s", harness.Tail(done.Stdout+done.Stderr, 2500))
 	w.AwaitWrites(t, time.Minute)
 	w.Finish(t, "adoption", regionlab.SwitchoverGap)
 	c.AwaitMembers(t, time.Minute)
-	a.hasEverything(t, before)
+	a.checkAdoptedData(t, before)
 
 	c.Site(t).WantUnchanged(t, 3)
 	harness.Run(t, "switchover.yml", "-i", c.Inventory()).Want(t, 0)
-	awaitOutbox(t, a.outside, c.Leader(t))
+	awaitOutbox(t, a.external, c.Leader(t))
 	keys := regexp.MustCompile(`(?m)^ +standby_(of|reindex):.*\n`)
 	harness.WriteFile(t, c.Inventory(), keys.ReplaceAllString(string(harness.ReadFile(t, c.Inventory())), ""))
 	c.Site(t).Want(t, 0)
 	harness.Run(t, "status", "-i", c.Inventory()).Want(t, 0)
 }
 
-// as returns a connection by psql to whichever server accepts writes.
-func (a adoption) as(user, password, database string) harness.Connection {
+// connectAs returns a psql connection to whichever server accepts writes.
+func (a adoption) connectAs(user, password, database string) harness.Connection {
 	uri := fmt.Sprintf("postgresql://%s@%s,%s,%s/%s?target_session_attrs=read-write", user, a.old.Address,
 		a.members[0].Address, a.members[1].Address, database)
 	return harness.Connection{
@@ -74,8 +74,8 @@ func (a adoption) switchOver(t *testing.T, flags ...string) harness.Result {
 	return harness.Run(t, append([]string{"region-switchover.yml", "-i", a.Inventory(), "-e", "to=shop"}, flags...)...)
 }
 
-// checkpoint returns the flag with what pg_controldata prints on the source.
-func (a adoption) checkpoint(t *testing.T) string {
+// checkpointFlag returns the flag with the source's latest checkpoint location, from pg_controldata.
+func (a adoption) checkpointFlag(t *testing.T) string {
 	return "--extra-vars=checkpoint=" + harness.Exec(t, a.old, "sh", "-c", "/usr/lib/postgresql/$0/bin/pg_controldata "+
 		"/var/lib/postgresql/$0/main | sed -n 's/Latest checkpoint location: *//p'", a.Postgres())
 }
@@ -119,12 +119,12 @@ func (a adoption) buildStandby(t *testing.T) {
 	harness.Run(t, "status", "-i", a.Inventory()).Want(t, 0).WantOutput(t, "behind source")
 }
 
-// refuseUnprovenEnds stops the source in ways that leave the standby without all WAL.
-func (a adoption) refuseUnprovenEnds(t *testing.T, w *harness.Traffic) {
+// checkMissingWALRefused stops the source in ways that leave the standby without all WAL.
+func (a adoption) checkMissingWALRefused(t *testing.T, w *harness.Traffic) {
 	const streams = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND usename = 'replicator'"
 	restart := func() { harness.Exec(t, a.old, "systemctl", "restart", "postgresql@"+a.Postgres()+"-main") }
 	harness.Exec(t, a.old, "sh", "-c", "kill -QUIT $(head -1 /var/lib/postgresql/$0/main/postmaster.pid)", a.Postgres())
-	a.switchOver(t, a.checkpoint(t)).Want(t, harness.ExitRefused).WantMentions(t, "has not stopped cleanly")
+	a.switchOver(t, a.checkpointFlag(t)).Want(t, harness.ExitRefused).WantMentions(t, "has not stopped cleanly")
 	restart()
 	harness.AwaitAnswer(t, a.old, "app", streams, "1")
 
@@ -135,19 +135,19 @@ func (a adoption) refuseUnprovenEnds(t *testing.T, w *harness.Traffic) {
 	harness.Run(t, "status", "-i", a.Inventory()).WantOutput(t, "unknown")
 	harness.Exec(t, a.old, "pg_ctlcluster", a.Postgres(), "main", "stop")
 	a.switchOver(t).Want(t, harness.ExitRefused).WantMentions(t, "-e checkpoint=")
-	a.switchOver(t, a.checkpoint(t)).Want(t, harness.ExitRefused).WantMentions(t, "has not received all WAL")
+	a.switchOver(t, a.checkpointFlag(t)).Want(t, harness.ExitRefused).WantMentions(t, "has not received all WAL")
 	restart()
 	harness.SQL(t, a.old, "ALTER ROLE replicator LOGIN")
 	w.AwaitWrites(t, time.Minute)
 	harness.AwaitAnswer(t, a.old, "app", streams, "1")
 }
 
-// removeObstacles runs the switchover beside the running source, and follows its advice. It returns the consent to
-// the one loss that is left.
+// removeObstacles runs the switchover while the source is running, and follows its advice. It returns the consent
+// variable for the one remaining loss.
 func (a adoption) removeObstacles(t *testing.T) (consent string) {
 	const connected = "SELECT active FROM pg_replication_slots WHERE slot_name = 'outbox'"
 	harness.InApp(t, a.old, "INSERT INTO shop.carts SELECT generate_series(1, 500); INSERT INTO sessions VALUES (1)")
-	a.outside.Run(t, "ALTER SUBSCRIPTION outbox DISABLE")
+	a.external.Run(t, "ALTER SUBSCRIPTION outbox DISABLE")
 	harness.AwaitAnswer(t, a.old, "app", connected, "f")
 	replica := a.members[0]
 	if harness.SQL(t, replica, "SELECT count(*) FROM pg_stat_replication") != "0" {
@@ -160,7 +160,7 @@ func (a adoption) removeObstacles(t *testing.T) (consent string) {
 	t.Logf("the refusal:\n%s", harness.Tail(refused.Stdout+refused.Stderr, 4000))
 
 	copyDictionary(t, refused, a.old, replica)
-	a.outside.Run(t, "ALTER SUBSCRIPTION outbox ENABLE")
+	a.external.Run(t, "ALTER SUBSCRIPTION outbox ENABLE")
 	harness.AwaitAnswer(t, a.old, "app", connected, "t")
 	harness.InApp(t, a.old, strings.Replace(findAdvice(t, refused, `ALTER TABLE \.\.\. SET LOGGED`), "...", "sessions", 1))
 	harness.SQL(t, a.old, findAdvice(t, refused, `SET password_encryption.*?;`)+" ALTER ROLE legacy PASSWORD 'legacy'")
@@ -171,17 +171,17 @@ func (a adoption) removeObstacles(t *testing.T) (consent string) {
 	}
 
 	harness.Exec(t, a.old, "pg_ctlcluster", a.Postgres(), "main", "stop")
-	a.switchOver(t, a.checkpoint(t), "--check").Want(t, 7).WantMentions(t, "shop.carts in app", "rebuilds 1 indexes")
-	consent = findAdvice(t, a.switchOver(t, a.checkpoint(t)).Want(t, harness.ExitRefused), `consent=\w+`)
+	a.switchOver(t, a.checkpointFlag(t), "--check").Want(t, 7).WantMentions(t, "shop.carts in app", "rebuilds 1 indexes")
+	consent = findAdvice(t, a.switchOver(t, a.checkpointFlag(t)).Want(t, harness.ExitRefused), `consent=\w+`)
 	harness.Exec(t, a.old, "pg_ctlcluster", a.Postgres(), "main", "start")
 	harness.AwaitAnswer(t, a.old, "app", "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'", "2")
 	return consent
 }
 
-func (a adoption) hasEverything(t *testing.T, before fixturelab.Snapshot) {
+func (a adoption) checkAdoptedData(t *testing.T, before fixturelab.Snapshot) {
 	leader := a.Leader(t)
-	a.outside.AwaitFeed(t, a.members...)
-	awaitOutbox(t, a.outside, leader)
+	a.external.AwaitFeed(t, a.members...)
+	awaitOutbox(t, a.external, leader)
 	before.WantUnchanged(t, leader, fixturelab.EmptiedCarts,
 		`\b(pgrun\w*|pgbouncer|rewind_user)\b`, `ALTER ROLE (postgres|replicator) `) // pgrun's own roles
 	fixturelab.RunAmcheck(t, a.members...)
@@ -190,7 +190,8 @@ func (a adoption) hasEverything(t *testing.T, before fixturelab.Snapshot) {
 	fixturelab.WantAnswerOnEach(t, a.members, "alpine", `SELECT count(*) FROM pg_database
 WHERE datname = 'alpine' AND datcollversion = pg_database_collation_actual_version(oid)`, "1")
 	pooled := client.Printed{Psql: fmt.Sprintf("psql postgresql://app@%s:6432/app", a.Host("vote1").Address)}
-	if _, err := a.as("app", legacyPassword, "app").Machine.Psql(t.Context(), pooled, "TABLE customers"); err != nil {
+	if _, err := a.connectAs("app", legacyPassword, "app").Machine.Psql(t.Context(), pooled,
+		"TABLE customers"); err != nil {
 		t.Errorf("through the pooler: %v", err)
 	}
 	for _, c := range []struct{ user, password, database, query, want string }{
@@ -202,7 +203,7 @@ WHERE datname = 'alpine' AND datcollversion = pg_database_collation_actual_versi
 		{"analyst", "analyst", "alpine", "SELECT 1", "pg_hba.conf rejects"},
 		{"blocked", "blocked", "app", "SELECT 1", "pg_hba.conf rejects"},
 	} {
-		conn := a.as(c.user, c.password, c.database)
+		conn := a.connectAs(c.user, c.password, c.database)
 		got, err := conn.Machine.Psql(t.Context(), conn.Printed, c.query)
 		if got != c.want && (!strings.Contains(c.want, " ") || !strings.Contains(fmt.Sprint(err), c.want)) {
 			t.Errorf("%s in %s: %s returned %q (%v), want %q", c.user, c.database, c.query, got, err, c.want)

@@ -11,14 +11,15 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// loadFixtureExtensions adds pg_cron, pgvector and PostGIS, which hosts of the stage "fixture" have.
+// loadFixtureExtensions adds pg_cron, pgvector and PostGIS, which the image stage "fixture" includes.
 func loadFixtureExtensions(t *testing.T, primary *lab.Host) {
 	t.Helper()
 	fixturelab.MustRunSQL(t, primary, "app", fixture.Extensions)
 }
 
-// servesFixtureExtensions expects each member to search by pgvector and PostGIS, and the primary to run pg_cron's jobs.
-func servesFixtureExtensions(t *testing.T, primary *lab.Host, members ...*lab.Host) {
+// checkFixtureExtensions checks that pgvector and PostGIS queries work on each member, and that the primary runs
+// pg_cron's jobs.
+func checkFixtureExtensions(t *testing.T, primary *lab.Host, members ...*lab.Host) {
 	t.Helper()
 	fixturelab.WantAnswerOnEach(t, members, "app",
 		`SELECT id FROM shop.embeddings ORDER BY embedding <-> '[91,0,0]' LIMIT 1;

@@ -17,12 +17,12 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// journey is the lab of TestFixtureThroughAllProcedures. The host old has the source and the outside server. The
-// balancer of each side is its pooler and its backup host too.
+// journey is the lab of TestFixtureThroughAllProcedures. The host old runs the source and the external server. Each
+// cluster's balancer is also its pooler and its backup host.
 type journey struct {
 	*regionlab.Regions
-	outside fixturelab.ExternalServer
-	clients *harness.Clients
+	external fixturelab.ExternalServer
+	clients  *harness.Clients
 }
 
 func journeyConfig() lab.Config {
@@ -31,7 +31,7 @@ func journeyConfig() lab.Config {
 	}
 }
 
-func journeyOn(c *harness.Cluster, apps *harness.Clients) *journey {
+func newJourney(c *harness.Cluster, apps *harness.Clients) *journey {
 	side := func(names ...string) *harness.Cluster {
 		part := *c.Lab
 		part.Hosts = slices.DeleteFunc(slices.Clone(c.Hosts), func(h *lab.Host) bool {
@@ -41,10 +41,10 @@ func journeyOn(c *harness.Cluster, apps *harness.Clients) *journey {
 	}
 	sides := map[string]*harness.Cluster{"paris": side("db1", "db2", "db3", "lb1"), "milan": side("db4", "lb2")}
 	return &journey{Regions: &regionlab.Regions{Cluster: c, Sides: sides},
-		outside: fixturelab.ExternalServer{Host: c.Host("old")}, clients: apps}
+		external: fixturelab.ExternalServer{Host: c.Host("old")}, clients: apps}
 }
 
-// startSource builds the fixture in Debian's own cluster of PostgreSQL 15.
+// startSource builds the fixture in Debian's default PostgreSQL 15 cluster.
 func (j *journey) startSource(t *testing.T) {
 	old := j.Host("old")
 	fixturelab.PrepareHosts(t, old)
@@ -58,8 +58,8 @@ CREATE DATABASE app OWNER app;`)
 	fixturelab.Load(t, old)
 	loadFixtureExtensions(t, old)
 	fixturelab.StartExternalServer(t, old)
-	j.outside.StartFeed(t, old)
-	subscribeToOutbox(t, j.outside, old, append(j.Sides["paris"].Databases(), old)...)
+	j.external.StartFeed(t, old)
+	subscribeToOutbox(t, j.external, old, append(j.Sides["paris"].Databases(), old)...)
 }
 
 const parisHosts = `    pgbackrest: {cipher_pass: !file secrets/backups}
@@ -79,7 +79,8 @@ const parisHosts = `    pgbackrest: {cipher_pass: !file secrets/backups}
     paris: {hosts: {db1: {}, db2: {}, db3: {}, lb1: {}}}
 `
 
-// describeSource keeps all variables that pgrun init writes for the source, and gives them the hosts of paris.
+// describeSource writes an inventory with the variables that pgrun init generates for the source, and the hosts of
+// paris.
 func (j *journey) describeSource(t *testing.T) harness.Result {
 	path := filepath.Join(j.Dir, "adopted.yml")
 	var list []string

@@ -24,27 +24,28 @@ type journeyStep struct {
 
 func journeySteps() []journeyStep {
 	return []journeyStep{
-		{"source", (*journey).startSource}, {"copy", (*journey).copySource}, {"adoption", (*journey).adopt},
-		{"upgrade and rollback", (*journey).upgradeAndRollBack}, {"upgrade for good", (*journey).upgradeForGood},
+		{"source", (*journey).startSource}, {"copy", (*journey).copySource}, {"adoption", (*journey).adoptSource},
+		{"upgrade and rollback", (*journey).upgradeAndRollBack}, {"final upgrade", (*journey).upgradeAndFinish},
 		{"standby", (*journey).addStandby}, {"region switchover", (*journey).switchRegions},
 		{"restore", (*journey).restoreDroppedDatabase},
 	}
 }
 
 // TestFixtureThroughAllProcedures takes one database through adoption, a major upgrade, its rollback, a second upgrade,
-// a region switchover and a restore, while psql writes. Each must leave it as it was, but for what its plan announced.
+// a region switchover and a restore, while psql writes. Each must leave the database unchanged, except for what its
+// plan announced.
 func TestFixtureThroughAllProcedures(t *testing.T) {
 	t.Parallel()
 	c := harness.StartLab(t, journeyConfig())
-	j := journeyOn(c, c.StartClients(t))
+	j := newJourney(c, c.StartClients(t))
 	for _, step := range journeySteps() {
 		if !step.run(t, j) {
-			return // the next rests on it
+			return // the next step depends on this one
 		}
 	}
 }
 
-// run reports whether the step got to its end, even with a failed check.
+// run runs the step and reports whether it reached its end, even with a failed check.
 func (s journeyStep) run(t *testing.T, j *journey) (ended bool) {
 	t.Run(s.name, func(t *testing.T) {
 		s.do(j, t)
@@ -53,52 +54,53 @@ func (s journeyStep) run(t *testing.T, j *journey) (ended bool) {
 	return ended
 }
 
-func (j *journey) connect(t *testing.T) harness.Connection {
+func (j *journey) connectAsApp(t *testing.T) harness.Connection {
 	return j.clients.Connect(t, "--role", "app", "--database", "app")
 }
 
-// begin gives the unlogged table its rows, which an earlier step may have cost, and starts the writer.
-func (j *journey) begin(t *testing.T, primary *lab.Host, conn harness.Connection) (fixturelab.Snapshot,
+// beginStep refills the unlogged table, which an earlier step may have emptied, takes a snapshot and starts the writer.
+func (j *journey) beginStep(t *testing.T, primary *lab.Host, conn harness.Connection) (fixturelab.Snapshot,
 	*harness.Traffic) {
 	fixturelab.MustRunSQL(t, primary, "app", `TRUNCATE public.by_psql, public.by_pgx;
 INSERT INTO shop.carts SELECT n, jsonb_build_array(n) FROM generate_series(1, 500) n ON CONFLICT DO NOTHING`)
 	return fixturelab.TakeSnapshot(t, primary), conn.WriteByPsql(t, "by_psql")
 }
 
-// serves expects a healthy side, all of the fixture on each member, and all clients at their first attempt.
-func (j *journey) serves(t *testing.T, side, major string) {
+// checkServing checks that the cluster is healthy, that each member has the whole fixture, and that every client can
+// write on its first attempt.
+func (j *journey) checkServing(t *testing.T, side, major string) {
 	t.Helper()
-	conn := j.connect(t)
+	conn := j.connectAsApp(t)
 	conn.WantWriteFromAll(t)
 	primary, members := j.Sides[side].Leader(t), j.Sides[side].Databases()
-	if j.hasKeptReplica(t) {
+	if j.hasRollbackReplica(t) {
 		members = (&upgradelab.Upgrade{Cluster: j.Sides[side]}).RunningVersion(t)
 	} else {
 		j.Sides[side].AwaitMembers(t, 2*time.Minute)
 	}
 	fixturelab.WantAnswerOnEach(t, members, "app", harness.MajorVersionQuery, major)
 	fixturelab.CheckServed(t, members...)
-	servesFixtureExtensions(t, primary, members...)
-	j.outside.AwaitFeed(t, members...)
+	checkFixtureExtensions(t, primary, members...)
+	j.external.AwaitFeed(t, members...)
 	fixturelab.RunAmcheck(t, members...)
-	awaitOutbox(t, j.outside, primary)
+	awaitOutbox(t, j.external, primary)
 	j.Run(t, "status").Want(t, 0)
 }
 
-func (j *journey) hasKeptReplica(t *testing.T) bool {
+func (j *journey) hasRollbackReplica(t *testing.T) bool {
 	return len((&upgradelab.Upgrade{Cluster: j.Sides["paris"]}).RunningVersion(t)) < len(j.Sides["paris"].Databases())
 }
 
-// plans runs a playbook with --check, and expects its plan to name these things.
-func (j *journey) plans(t *testing.T, args []string, names ...string) {
+// checkPlan runs a playbook with --check, and checks that the plan mentions all names.
+func (j *journey) checkPlan(t *testing.T, args []string, names ...string) {
 	t.Helper()
 	plan := harness.Run(t, append(slices.Clone(args), "--check")...).Want(t, harness.ExitWouldChange)
 	t.Logf("the plan:\n%s", plan.Stdout)
 	plan.WantMentions(t, names...)
 }
 
-// perform runs a playbook to its end, and logs what it warns of.
-func (j *journey) perform(t *testing.T, args []string) {
+// runPlaybook runs a playbook that must succeed, and logs its reports and warnings.
+func (j *journey) runPlaybook(t *testing.T, args []string) {
 	t.Helper()
 	r := harness.Run(t, append(slices.Clone(args), "--output", "json")...).Want(t, 0)
 	for _, e := range r.Events {
@@ -111,7 +113,7 @@ func (j *journey) perform(t *testing.T, args []string) {
 func (j *journey) copySource(t *testing.T) {
 	j.describeSource(t).WantOutput(t, "shop.carts").WantOutput(t, "legacy")
 	source := *j.Lab
-	source.Release = "bookworm" // whose PostgreSQL it runs
+	source.Release = "bookworm" // the source runs this release's PostgreSQL
 	admitStandby(t, &harness.Cluster{Lab: &source}, j.Host("old"), j.Run(t, "site.yml").Want(t, harness.ExitRefused))
 	j.Run(t, "site.yml").Want(t, harness.ExitRefused).WantMentions(t, "GRANT CONNECT", "shop.stop")
 	harness.SQL(t, j.Host("old"), "GRANT CONNECT ON DATABASE swedish TO replicator")
@@ -122,84 +124,84 @@ func (j *journey) copySource(t *testing.T) {
 // ownObjects matches what pgrun creates for itself in an adopted database.
 const ownObjects = `^[-+] cluster: ALTER ROLE (postgres|replicator) |^\+ .*\b(pgbouncer|pgrun\w*|rewind_user)\b`
 
-func (j *journey) adopt(t *testing.T) {
+func (j *journey) adoptSource(t *testing.T) {
 	old, paris := j.Host("old"), j.Sides["paris"]
-	// Until the switchover, clients know the source and the new pooler.
+	// Until the switchover, the clients' URI lists the source and the new pooler.
 	uri := fmt.Sprintf("postgresql://app@%s:5432,%s:6432/app?target_session_attrs=read-write&connect_timeout=3",
 		old.Address, paris.Entry())
-	before, w := j.begin(t, old, harness.Connection{
+	before, w := j.beginStep(t, old, harness.Connection{
 		Machine: j.clients.Machine, Printed: client.Printed{Psql: "psql '" + uri + "'", URI: uri},
 	})
 	switchover := j.Args("region-switchover.yml", "-e", "to=paris", "-e", "consent=paris")
 	harness.Run(t, switchover...).Want(t, harness.ExitRefused).WantOutput(t, "is still running")
 	switchover = append(switchover, "-e", "checkpoint="+harness.Exec(t, old, "sh", "-ec", `pg_ctlcluster 15 main stop
 /usr/lib/postgresql/15/bin/pg_controldata /var/lib/postgresql/15/main | sed -n 's/Latest checkpoint location: *//p'`))
-	j.plans(t, switchover, "shop.carts", "legacy")
-	j.perform(t, switchover)
+	j.checkPlan(t, switchover, "shop.carts", "legacy")
+	j.runPlaybook(t, switchover)
 	w.AwaitWrites(t, time.Minute)
 	w.Finish(t, "adoption, with its plan", time.Minute)
 	j.RewriteInventory(t, regexp.MustCompile(` +standby_of:.*\n`).FindString(string(harness.ReadFile(t, j.Inventory()))),
 		"")
 	j.Site(t).Want(t, 0)
 	before.WantUnchanged(t, paris.Leader(t), fixturelab.EmptiedCarts, ownObjects)
-	j.serves(t, "paris", "15")
+	j.checkServing(t, "paris", "15")
 }
 
-func (j *journey) upgrade(t *testing.T, flags ...string) (fixturelab.Snapshot, *harness.Traffic, time.Time) {
+func (j *journey) upgradeMajor(t *testing.T, flags ...string) (fixturelab.Snapshot, *harness.Traffic, time.Time) {
 	paris := j.Sides["paris"]
-	before, w := j.begin(t, paris.Leader(t), j.connect(t))
+	before, w := j.beginStep(t, paris.Leader(t), j.connectAsApp(t))
 	j.setMajor(t, "17")
 	upgrade := j.Args("major-upgrade.yml", append(flags, "-e", "consent=paris", "-e", loseOutbox)...)
-	j.plans(t, upgrade, "outbox")
+	j.checkPlan(t, upgrade, "outbox")
 	begun := time.Now()
-	j.perform(t, upgrade)
+	j.runPlaybook(t, upgrade)
 	w.AwaitWrites(t, time.Minute)
 	w.Finish(t, "major upgrade of the fixture", time.Minute)
 	before.WantUnchanged(t, paris.Leader(t))
-	resubscribeToOutbox(t, j.outside, paris.Databases()...)
-	j.serves(t, "paris", "17")
+	resubscribeToOutbox(t, j.external, paris.Databases()...)
+	j.checkServing(t, "paris", "17")
 	return before, w, begun
 }
 
 func (j *journey) upgradeAndRollBack(t *testing.T) {
 	paris := j.Sides["paris"]
-	before, upgraded, begun := j.upgrade(t)
+	before, upgraded, begun := j.upgradeMajor(t)
 	j.setMajor(t, "15")
 	undo := j.Args("major-upgrade-undo.yml", "-e", "consent=paris")
-	j.plans(t, undo, "everything written since", "shop.carts", "feed")
-	w := j.connect(t).WriteByPsql(t, "by_pgx")
-	j.perform(t, undo)
+	j.checkPlan(t, undo, "everything written since", "shop.carts", "feed")
+	w := j.connectAsApp(t).WriteByPsql(t, "by_pgx")
+	j.runPlaybook(t, undo)
 	w.AwaitWrites(t, time.Minute)
 	w.Stop()
-	hasLostOneRun(t, w, 0)
-	hasLostOneRun(t, upgraded, upgraded.Ledger.LastBefore(begun))
+	checkOneRangeLost(t, w, 0)
+	checkOneRangeLost(t, upgraded, upgraded.Ledger.LastBefore(begun))
 	before.WantUnchanged(t, paris.Leader(t), fixturelab.EmptiedCarts)
 	recopyFeed(t, paris.Leader(t))
-	resubscribeToOutbox(t, j.outside, paris.Databases()...)
-	j.serves(t, "paris", "15")
+	resubscribeToOutbox(t, j.external, paris.Databases()...)
+	j.checkServing(t, "paris", "15")
 }
 
-// recopyFeed does what the manual says of a subscription that went back in time, while its publisher did not.
+// recopyFeed runs the manual's SQL for a subscription that was rewound while its publisher was not.
 func recopyFeed(t *testing.T, primary *lab.Host) {
 	fixturelab.MustRunSQL(t, primary, "app", harness.FindSQL(t, "major-upgrade.md", "SELECT subconninfo"))
 }
 
-// hasLostOneRun expects a writer's rows up to that id, and of the later ones all but a single run of them: those
-// between the moment that the cluster went back to and its start there.
-func hasLostOneRun(t *testing.T, w *harness.Traffic, kept int64) {
+// checkOneRangeLost checks that the writer's rows exist up to the id kept, and that exactly one contiguous range of
+// later rows is lost: those between the point that the cluster was rewound to and its restart.
+func checkOneRangeLost(t *testing.T, w *harness.Traffic, kept int64) {
 	t.Helper()
 	verdict, err := w.Verify(t.Context())
 	harness.Must(t, err)
 	lost := verdict.Lost
 	if len(lost) == 0 || lost[0] <= kept || lost[len(lost)-1]-lost[0] != int64(len(lost)-1) {
-		t.Errorf("%s should have lost one run of rows after %d, and has lost %v", w.Table, kept, lost)
+		t.Errorf("%s should have lost one range of rows after %d, and has lost %v", w.Table, kept, lost)
 	}
 	if len(verdict.Duplicates)+len(verdict.Foreign) > 0 {
 		t.Errorf("%s: duplicates %v, foreign %v", w.Table, verdict.Duplicates, verdict.Foreign)
 	}
 }
 
-func (j *journey) upgradeForGood(t *testing.T) { j.upgrade(t, "-e", "finish=true") }
+func (j *journey) upgradeAndFinish(t *testing.T) { j.upgradeMajor(t, "-e", "finish=true") }
 
 func (j *journey) addStandby(t *testing.T) {
 	j.describeMilan(t)
@@ -208,39 +210,39 @@ func (j *journey) addStandby(t *testing.T) {
 }
 
 func (j *journey) switchRegions(t *testing.T) {
-	before, w := j.begin(t, j.Sides["paris"].Leader(t), j.connect(t))
+	before, w := j.beginStep(t, j.Sides["paris"].Leader(t), j.connectAsApp(t))
 	switchover := j.Args("region-switchover.yml", "-e", "to=milan", "-e", "consent=milan", "-e", loseOutbox)
-	j.plans(t, switchover, "shop.carts", "outbox")
-	j.perform(t, switchover)
+	j.checkPlan(t, switchover, "shop.carts", "outbox")
+	j.runPlaybook(t, switchover)
 	w.AwaitWrites(t, time.Minute)
 	w.Finish(t, "region switchover of the fixture", regionlab.SwitchoverGap)
 	before.WantUnchanged(t, j.Host("db4"), fixturelab.EmptiedCarts)
-	resubscribeToOutbox(t, j.outside, j.Host("db4"))
-	j.serves(t, "milan", "17")
+	resubscribeToOutbox(t, j.external, j.Host("db4"))
+	j.checkServing(t, "milan", "17")
 	j.AwaitStandbyLeader(t, "paris")
-	j.outside.AwaitFeed(t, j.Sides["paris"].Databases()...)
+	j.external.AwaitFeed(t, j.Sides["paris"].Databases()...)
 	fixturelab.RunAmcheck(t, j.Sides["paris"].Databases()...)
 }
 
-// restoreDroppedDatabase goes back to the moment before a DROP DATABASE.
+// restoreDroppedDatabase restores to just before a DROP DATABASE.
 func (j *journey) restoreDroppedDatabase(t *testing.T) {
 	primary := j.Host("db4")
-	before, w := j.begin(t, primary, j.connect(t))
+	before, w := j.beginStep(t, primary, j.connectAsApp(t))
 	moment := time.Now()
 	fixturelab.MustRunSQL(t, primary, "app", "DROP DATABASE swedish; DELETE FROM shop.invoices")
 	w.AwaitWrites(t, 10*time.Second)
 	j.Sides["milan"].AwaitArchived(t, harness.SQL(t, primary, "SELECT pg_walfile_name(pg_switch_wal())"))
 	restore := j.Args("restore.yml", "-l", "milan", "-e", "consent=milan", "-e", harness.TimeTarget(moment))
-	j.plans(t, restore, "shop.carts", "feed", "outbox")
-	j.perform(t, restore)
+	j.checkPlan(t, restore, "shop.carts", "feed", "outbox")
+	j.runPlaybook(t, restore)
 	w.AwaitWrites(t, time.Minute)
 	w.Stop()
-	hasLostOneRun(t, w, w.Ledger.LastBefore(moment))
+	checkOneRangeLost(t, w, w.Ledger.LastBefore(moment))
 	before.WantUnchanged(t, primary, fixturelab.EmptiedCarts)
 	recopyFeed(t, primary)
-	resubscribeToOutbox(t, j.outside, primary)
+	resubscribeToOutbox(t, j.external, primary)
 	j.Run(t, "region-rejoin.yml", "-e", "consent=paris").Want(t, 0)
-	j.serves(t, "milan", "17")
+	j.checkServing(t, "milan", "17")
 	j.AwaitStandbyLeader(t, "paris")
 	fixturelab.RunAmcheck(t, j.Sides["paris"].Databases()...)
 }

@@ -13,23 +13,24 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestRegionsKilled kills the controller at every step of each change of region, under Patroni 4.1.
+// TestRegionsKilled kills the controller at every step of a region switchover, failover and rejoin, under Patroni 4.1.
 func TestRegionsKilled(t *testing.T) {
 	t.Parallel()
 	r := regionlab.Start(t, lab.Config{Name: "regions-killed", Release: "forky"}, "db1 db2", "db4 db5")
 	runSteps(t, r,
 		regionStep{"built", buildRegions}, regionStep{"switchover", killSwitchover},
-		regionStep{"given up", abortSwitchover}, regionStep{"failover", killFailover},
+		regionStep{"aborted", abortSwitchover}, regionStep{"failover", killFailover},
 	)
 }
 
-// killAtEachPoint kills a run at its first new moment within the procedure's own plays, until one gets through them.
+// killAtEachPoint reruns a command and kills it at the next unused kill point in the given plays, until a run
+// completes.
 func killAtEachPoint(t *testing.T, r *regionlab.Regions, plays []string, after func(), args ...string) {
 	k := &harness.Killer{Hit: map[string]bool{}, Plays: plays, MaxKills: 40, AfterKill: func(*testing.T) { after() }}
 	k.RunUntilDone(t, r.Cluster, args...).Want(t, 0)
 }
 
-// checkSingleWriter holds unless both sides take writes.
+// checkSingleWriter fails the test if more than one server accepts writes.
 func checkSingleWriter(t *testing.T, r *regionlab.Regions) {
 	var writers []string
 	for _, h := range r.Databases() {
@@ -39,7 +40,7 @@ func checkSingleWriter(t *testing.T, r *regionlab.Regions) {
 		}
 	}
 	if len(writers) > 1 {
-		t.Fatalf("%q take writes", writers)
+		t.Fatalf("%q accept writes", writers)
 	}
 }
 
@@ -62,7 +63,7 @@ func killSwitchover(t *testing.T, r *regionlab.Regions) {
 	r.CheckFollows(t, "paris", "milan")
 }
 
-// abortSwitchover has the standby stop replaying, so that it does not get to the source's end.
+// abortSwitchover suspends WAL replay on the standby cluster, so that it never reaches the end of the source's WAL.
 func abortSwitchover(t *testing.T, r *regionlab.Regions) {
 	w, standby := r.StartWriting(t, "given_up"), r.AwaitStandbyLeader(t, "paris")
 	harness.Exec(t, standby, "pkill", "-STOP", "-f", "^postgres: .*startup")
@@ -75,11 +76,11 @@ func abortSwitchover(t *testing.T, r *regionlab.Regions) {
 	r.CheckFollows(t, "paris", "milan")
 	r.Run(t, "region-switchover.yml", "-e", "to=paris").Want(t, 0)
 	w.AwaitWrites(t, time.Minute)
-	w.Finish(t, "a switchover that is given up", 2*time.Minute)
+	w.Finish(t, "an aborted switchover", 2*time.Minute)
 	r.CheckFollows(t, "milan", "paris")
 }
 
-// killFailover has paris lose power, and boot again after the failover.
+// killFailover powers paris off, and boots it again after the failover.
 func killFailover(t *testing.T, r *regionlab.Regions) {
 	paris := r.Sides["paris"]
 	for _, h := range paris.Hosts {

@@ -17,18 +17,18 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestRegionsMaintained has a monitor host on the standby's side, and newer packages for both.
+// TestRegionsMaintained monitors both clusters from the standby's region, upgrades their packages and removes a host.
 func TestRegionsMaintained(t *testing.T) {
 	t.Parallel()
 	r := regionlab.Start(t, lab.Config{Name: "regions-maintained", Older: true}, "db1 db2 db3", "db4 db5 db6 mon1")
 	for _, h := range r.Databases() {
-		harness.Must(t, h.PublishPatroni(t.Context())) // a pair needs Patroni 4
+		harness.Must(t, h.PublishPatroni(t.Context())) // a standby cluster and its source need Patroni 4
 	}
 	runSteps(t, r, regionStep{"monitored", checkLinkAlert}, regionStep{"upgraded", upgradeRegions},
 		regionStep{"a host is removed", removeStandbyLeader})
 }
 
-// checkLinkAlert cuts the link, and waits for the alert. TestRunbooks shows that alerts fire after their wait.
+// checkLinkAlert cuts the link and waits until the alert is pending. TestRunbooks covers the firing of alerts.
 func checkLinkAlert(t *testing.T, r *regionlab.Regions) {
 	mon := monitor.Prometheus{Host: r.Host("mon1")}
 	text := strings.Replace(string(harness.ReadFile(t, r.Inventory())), "{db4: {},", "{mon1: {}, db4: {},", 1)
@@ -64,13 +64,13 @@ func awaitStandbyLagAlert(ctx context.Context, p monitor.Prometheus, want bool) 
 		return err
 	}
 	if is := len(replies[0].Data.Result) > 0; is != want {
-		time.Sleep(time.Second) // the hosts need the cores
+		time.Sleep(time.Second) // leave CPU time for the hosts
 		return fmt.Errorf("StandbyClusterBehind is active: %t", is)
 	}
 	return nil
 }
 
-// upgradeRegions takes the standby first, as docs/regions.md says.
+// upgradeRegions upgrades the standby cluster first, as docs/regions.md advises.
 func upgradeRegions(t *testing.T, r *regionlab.Regions) {
 	older := r.RunningVersions(t)
 	harness.Must(t, r.Publish(t.Context()))
@@ -78,13 +78,13 @@ func upgradeRegions(t *testing.T, r *regionlab.Regions) {
 	r.Run(t, "rolling-upgrade.yml", "-l", "milan").Want(t, 0)
 	r.Run(t, "rolling-upgrade.yml", "-l", "paris").Want(t, 0)
 	w.AwaitWrites(t, time.Minute)
-	w.Finish(t, "rolling upgrades of both sides", harness.SwitchoverGap)
+	w.Finish(t, "rolling upgrades of both clusters", harness.SwitchoverGap)
 	for what, version := range r.RunningVersions(t) {
 		if version == older[what] && !strings.HasSuffix(what, "Patroni") {
 			t.Errorf("%s is still %s", what, version)
 		}
 	}
-	t.Logf("versions that run: %v, then %v", older, r.RunningVersions(t))
+	t.Logf("running versions: %v, then %v", older, r.RunningVersions(t))
 	const count = "SELECT count(*) FROM upgraded"
 	harness.AwaitAnswer(t, r.AwaitStandbyLeader(t, "milan"), "app", count, harness.InApp(t, r.Sides["paris"].Leader(t),
 		count))
@@ -92,7 +92,6 @@ func upgradeRegions(t *testing.T, r *regionlab.Regions) {
 	r.CheckFollows(t, "milan", "paris")
 }
 
-// removeStandbyLeader takes out the standby leader.
 func removeStandbyLeader(t *testing.T, r *regionlab.Regions) {
 	w, departs, milan := r.StartWriting(t, "removed"), r.AwaitStandbyLeader(t, "milan"), r.Sides["milan"]
 	r.Run(t, "remove-node.yml", "-e", "host="+departs.Name).Want(t, 0)

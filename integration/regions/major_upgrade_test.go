@@ -12,7 +12,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestRegionsMajorUpgrade upgrades the source, copies the standby anew, and has that take backups again.
+// TestRegionsMajorUpgrade upgrades the source, reinitializes the standby cluster, and checks that it can take backups
+// again.
 func TestRegionsMajorUpgrade(t *testing.T) {
 	t.Parallel()
 	r := regionlab.Start(t, lab.Config{Name: "regions-major", Ready: true}, "db1 backup1", "db4 backup2")

@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// outboxVars are what a cluster of pgrun needs for subscribe, as an overlay.
+// outboxVars is the overlay that a cluster needs for subscribeToOutbox.
 const outboxVars = "postgres: {parameters: {wal_level: logical}}\npatroni: {slots: {outbox: {database: app}}}\n"
 
 func outboxConnection(servers []*lab.Host) string {
@@ -27,12 +27,11 @@ func outboxConnection(servers []*lab.Host) string {
 		"target_session_attrs=read-write connect_timeout=3 tcp_user_timeout=10000"
 }
 
-// subscribeToOutbox creates the fixture's publication and the logical slot outbox, and reads it from whichever of the
-// servers accepts writes. Each row of the tables by_psql and by_pgx adds one to live.outbox: call it before they are
-// written.
+// subscribeToOutbox creates the fixture's publication and the logical slot outbox, and subscribes to whichever server
+// accepts writes. Each row in by_psql and by_pgx adds a row to live.outbox, so call it before writing to those tables.
 func subscribeToOutbox(t *testing.T, o fixturelab.ExternalServer, primary *lab.Host, servers ...*lab.Host) {
 	t.Helper()
-	// A permanent slot is older than the publication, and pgoutput cannot decode what lies between them.
+	// A permanent slot is older than the publication, and pgoutput cannot decode the WAL between the two.
 	fixturelab.MustRunSQL(t, primary, "app", `CREATE PUBLICATION outbox FOR TABLE live.outbox;
 SELECT pg_replication_slot_advance(slot_name, pg_current_wal_lsn())
 FROM pg_replication_slots WHERE slot_name = 'outbox';
@@ -43,8 +42,8 @@ WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = 'outbox');`
 	awaitOutbox(t, o, primary)
 }
 
-// resubscribeToOutbox copies live.outbox anew, as a subscriber must whose slot was lost. The slot has to be there
-// again.
+// resubscribeToOutbox copies live.outbox again, as a subscriber must after its slot was lost. The slot must have been
+// recreated.
 func resubscribeToOutbox(t *testing.T, o fixturelab.ExternalServer, servers ...*lab.Host) {
 	t.Helper()
 	o.Run(t, `ALTER SUBSCRIPTION outbox DISABLE; ALTER SUBSCRIPTION outbox SET (slot_name = NONE);
@@ -52,7 +51,7 @@ DROP SUBSCRIPTION outbox; TRUNCATE live.outbox;
 CREATE SUBSCRIPTION outbox CONNECTION '`+outboxConnection(servers)+`' PUBLICATION outbox WITH (create_slot = false)`)
 }
 
-// awaitOutbox expects at the subscriber every row that the primary has now, and a later one.
+// awaitOutbox inserts a row, and waits until the subscriber has every row of the primary.
 func awaitOutbox(t *testing.T, o fixturelab.ExternalServer, primary *lab.Host) {
 	t.Helper()
 	const ids = "SELECT id FROM live.outbox"

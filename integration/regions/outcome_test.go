@@ -17,7 +17,8 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestRegionsOutcome changes the region of a database that has more than tables. Only milan has a pooler.
+// TestRegionsOutcome switches regions with logical slots, a subscription and an unlogged table. Only milan has a
+// pooler.
 func TestRegionsOutcome(t *testing.T) {
 	t.Parallel()
 	config := lab.Config{Name: "regions-outcome", Extras: lab.Extras{Stage: "former"}}
@@ -48,7 +49,7 @@ GRANT INSERT ON racing TO app`)
 	)
 }
 
-// TestRegionsWithoutBalancers has clients name the poolers beside the servers.
+// TestRegionsWithoutBalancers has clients connect directly to poolers on the database hosts.
 func TestRegionsWithoutBalancers(t *testing.T) {
 	t.Parallel()
 	r := regionlab.Start(t, lab.Config{Name: "regions-beside", Extras: lab.Extras{Stage: "former"}}, "db1", "db4")
@@ -76,7 +77,8 @@ func TestRegionsWithoutBalancers(t *testing.T) {
 
 const loseOutbox = "{patroni: {lose_slots: [outbox]}}"
 
-// checkSwitchoverRefused has a member that is not the standby leader lack a file, and fail to reach the publisher.
+// checkSwitchoverRefused checks the refusals when a replica of the standby cluster lacks a file and cannot reach the
+// publisher.
 func checkSwitchoverRefused(t *testing.T, r *regionlab.Regions) {
 	replica := r.Host("db4")
 	leader := r.AwaitStandbyLeader(t, "milan")
@@ -102,7 +104,7 @@ func checkSwitchoverRefused(t *testing.T, r *regionlab.Regions) {
 	t.Log(plan.Stdout)
 }
 
-// switchOverWithSlot has a client try to write on each member of milan all the time, past the balancer.
+// switchOverWithSlot switches over while clients keep trying to write directly to each member of milan.
 func switchOverWithSlot(t *testing.T, r *regionlab.Regions) {
 	for _, h := range r.Sides["milan"].Databases() {
 		loop := fmt.Sprintf(`while :; do yes 'INSERT INTO racing DEFAULT VALUES; SELECT pg_sleep(0.02);' |
@@ -129,7 +131,7 @@ FROM racing, pg_replication_slots WHERE slot_name = 'outbox'`
 	r.CheckFollows(t, "paris", "milan")
 }
 
-// resolveTwoPrimaries follows the advice of status while the link between the sides stays down.
+// resolveTwoPrimaries follows the advice of pgrun status while the link between the regions stays down.
 func resolveTwoPrimaries(t *testing.T, r *regionlab.Regions) {
 	heal := cutOffRegion(t, r, "paris")
 	failover := []string{"-e", "to=milan", "-e", "consent=milan"}

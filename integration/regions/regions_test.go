@@ -15,7 +15,7 @@ import (
 	"github.com/pgrun/pgrun/integration/lab"
 )
 
-// TestRegions walks through the life of the example two-regions.
+// TestRegions runs the example two-regions through its whole lifecycle.
 func TestRegions(t *testing.T) {
 	t.Parallel()
 	r := regionlab.Start(t, lab.Config{Name: "regions", Ready: true}, "db1 db2 db3 lb1 backup1", "db4 db5 db6 lb2 backup2")
@@ -33,7 +33,7 @@ func buildRegions(t *testing.T, r *regionlab.Regions) {
 		standby, err := r.Sides["milan"].Endpoint(t, 5001).Bool(t.Context(), "select pg_is_in_recovery()")
 		harness.Must(t, err)
 		if !standby {
-			t.Error("the balancer of milan does not lead to a standby")
+			t.Error("the balancer of milan does not route to a standby")
 		}
 	}
 	if got := harness.SQL(t, r.AwaitStandbyLeader(t, "milan"),
@@ -49,7 +49,7 @@ func buildRegions(t *testing.T, r *regionlab.Regions) {
 	r.Site(t).WantUnchanged(t, r.HostCount())
 }
 
-// identifyCopies tells the data of all members apart from later copies.
+// identifyCopies returns a fingerprint of each member's data that changes if the data is re-cloned or rewound.
 func identifyCopies(t *testing.T, r *regionlab.Regions) (list []string) {
 	for _, h := range r.Databases() {
 		list = append(list, harness.Exec(t, h, "sh", "-c", "stat -c '%i %W' /var/lib/postgresql/*/*/PG_VERSION; "+
@@ -78,7 +78,7 @@ func switchOver(t *testing.T, r *regionlab.Regions) {
 	}
 }
 
-// moveLeaders loses the source's leader, and then restarts all members of both sides one by one.
+// moveLeaders stops the source's leader, and then restarts the members of both clusters one by one.
 func moveLeaders(t *testing.T, r *regionlab.Regions) {
 	w, leader := r.StartWriting(t, "moved"), r.Sides["paris"].Leader(t)
 	harness.Exec(t, leader, "systemctl", "stop", "patroni")
@@ -96,7 +96,7 @@ func moveLeaders(t *testing.T, r *regionlab.Regions) {
 	harness.AwaitAnswer(t, first, "app", count, harness.InApp(t, r.Sides["paris"].Leader(t), count))
 }
 
-// catchUpFromArchive has the standby lose its stream and its slot, and go on with the source's archive.
+// catchUpFromArchive breaks the standby cluster's stream and slot, so that it must replay from the source's archive.
 func catchUpFromArchive(t *testing.T, r *regionlab.Regions) {
 	router, leader, standby := r.Host("router"), r.Sides["paris"].Leader(t), r.AwaitStandbyLeader(t, "milan")
 	rule := strings.Fields("FORWARD -p tcp --dport 5432 -j REJECT --reject-with tcp-reset")
@@ -122,7 +122,7 @@ func catchUpFromArchive(t *testing.T, r *regionlab.Regions) {
 	r.CheckFollows(t, "milan", "paris")
 }
 
-// failOver cuts paris off, where a client goes on writing.
+// failOver cuts paris off while a client there keeps writing.
 func failOver(t *testing.T, r *regionlab.Regions) {
 	old, former := harness.WriteTo(t, r.AppEndpointOf(t, "paris"), "diverged"), r.Sides["paris"].Leader(t)
 	harness.AwaitAnswer(t, r.AwaitStandbyLeader(t, "milan"), "app", "SELECT count(*) > 10 FROM diverged", "t")
@@ -145,7 +145,7 @@ func failOver(t *testing.T, r *regionlab.Regions) {
 	heal.link()
 	learnt := checkFenced(t, r, former)
 	old.Stop()
-	// The answer to one commit may have been on its way.
+	// The acknowledgement of one commit may have been in flight.
 	if last, known := old.Ledger.LastBefore(time.Now()), old.Ledger.LastBefore(learnt); last > known+1 {
 		t.Errorf("paris has acknowledged %d rows after it had learnt of the failover", last-known)
 	}
@@ -154,7 +154,7 @@ func failOver(t *testing.T, r *regionlab.Regions) {
 	for _, h := range r.Sides["paris"].Databases() {
 		checkFenced(t, r, h)
 	}
-	for _, h := range r.Sides["paris"].Balancers() { // no run has told them
+	for _, h := range r.Sides["paris"].Balancers() { // no run has reconfigured them
 		harness.Eventually(t, time.Minute, func(ctx context.Context) error {
 			_, err := h.Exec(ctx, "sh", "-c", "nft list table inet pgrun_endpoints | grep -cE 'dport (5001|6432) ' | grep -x 2")
 			return err
@@ -199,7 +199,7 @@ func checkFenced(t *testing.T, r *regionlab.Regions, h *lab.Host) (at time.Time)
 	return at
 }
 
-// countRowsKeptAside starts the former data as docs/regions.md says, and counts its rows.
+// countRowsKeptAside starts a server on the old data as docs/regions.md describes, and counts its rows.
 func countRowsKeptAside(t *testing.T, r *regionlab.Regions, h *lab.Host, acknowledged int) {
 	const script = `cd /var/lib/postgresql/$0/paris.diverged-*
 /usr/lib/postgresql/$0/bin/pg_ctl start -s -D . -l /tmp/aside.log -o "-c port=5999 -c listen_addresses= \
@@ -209,6 +209,6 @@ psql -p 5999 -XAtc 'SELECT count(*) FROM diverged' app
 	rows, err := strconv.Atoi(harness.Exec(t, h, "runuser", "-u", "postgres", "--", "sh", "-ec", script, r.Postgres()))
 	harness.Must(t, err)
 	if rows < acknowledged {
-		t.Errorf("the data that is kept has %d rows of %d", rows, acknowledged)
+		t.Errorf("the old data has %d rows of %d", rows, acknowledged)
 	}
 }

@@ -9,25 +9,26 @@ import (
 	"github.com/pgrun/pgrun/integration/internal/regionlab"
 )
 
-// healing ends the two parts of a cut.
-type healing struct{ link, ssh func() }
+// reconnector has the functions that restore the link between the regions and the controller's SSH access.
+type reconnector struct{ link, ssh func() }
 
-// cutOffRegion parts a side from the other one and from the controller. Its clients still reach it.
-func cutOffRegion(t *testing.T, r *regionlab.Regions, side string) healing {
-	link := func(verb string) {
-		harness.Must(t, r.Host("router").Iptables(t.Context(), verb, "FORWARD", "-j", "DROP"))
+// cutOffRegion isolates a region from the other region and from the controller. Its clients can still reach it.
+func cutOffRegion(t *testing.T, r *regionlab.Regions, side string) reconnector {
+	link := func(op string) {
+		harness.Must(t, r.Host("router").Iptables(t.Context(), op, "FORWARD", "-j", "DROP"))
 	}
-	ssh := func(verb string) {
+	ssh := func(op string) {
 		for _, h := range r.Sides[side].Hosts {
-			harness.Must(t, h.Iptables(t.Context(), verb, "INPUT", "-p", "tcp", "--dport", "22", "-j", "REJECT"))
+			harness.Must(t, h.Iptables(t.Context(), op, "INPUT", "-p", "tcp", "--dport", "22", "-j", "REJECT"))
 		}
 	}
 	link("-I")
 	ssh("-I")
-	return healing{link: func() { link("-D") }, ssh: func() { ssh("-D") }}
+	return reconnector{link: func() { link("-D") }, ssh: func() { ssh("-D") }}
 }
 
-// checkTwoPrimariesReported is for milan after a failover, and paris that the controller reaches and milan does not.
+// checkTwoPrimariesReported checks the reports after a failover to milan, while the controller can reach paris but
+// milan cannot.
 func checkTwoPrimariesReported(t *testing.T, r *regionlab.Regions) {
 	t.Helper()
 	const advice = "region-failover.yml -e to=milan -e consent=milan"
@@ -45,7 +46,7 @@ type regionStep struct {
 	do   func(*testing.T, *regionlab.Regions)
 }
 
-// runSteps ends at the first that fails: each needs the sides as the one before has left them.
+// runSteps stops at the first step that fails, because each step depends on the previous one.
 func runSteps(t *testing.T, r *regionlab.Regions, steps ...regionStep) {
 	for _, step := range steps {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, r) }) {

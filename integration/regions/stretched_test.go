@@ -54,7 +54,7 @@ func TestStretchedFailover(t *testing.T) {
 		harness.Must(t, h.PowerOn(t.Context()))
 	}
 	if leader := lab.Leader(c.AwaitMembers(t, 3*time.Minute)); leader.Name != "db3" {
-		t.Errorf("%s leads again", leader.Name)
+		t.Errorf("%s is the leader again", leader.Name)
 	}
 	c.Site(t).Want(t, harness.ExitRefused).WantOutput(t, "the data away")
 	for _, h := range lost {
